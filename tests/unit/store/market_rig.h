@@ -19,6 +19,7 @@
 #include "base/file.h"
 #include "base/protobuf/wire.h"
 #include "cluster/disk/packed.h"
+#include "store/unpacked.h"
 #include "proto/event.pb.h"
 #include "store/index/make.h"
 #include "store/market/book_saver.h"
@@ -67,7 +68,7 @@ static struct {
     size_t n;
     struct given given[EVENTS_MAX];
     size_t given_n;
-    uint64_t scanned, sequence;
+    uint64_t scanned, cold, sequence;
     uint32_t crc; /* of all bytes of the answer */
     bool is_cut_short;
     struct latest_saver saver;
@@ -258,18 +259,20 @@ static int on_event(void *arg, const struct event_out *e)
     return below(300) == 0; /* the slice is full */
 }
 
+static void on_cold(void *arg) { m.cold++; }
+
 static void ask(const sluice_v1_QueryRequest *request)
 {
     static sluice_v1_QueryRequest r;
     struct market *market = NULL;
     struct answer_from from = { .parts = m.parts, .expiry = &m.expiry, .market = &market };
-    const struct answer_sink sink = { .event = on_event };
+    const struct answer_sink sink = { .event = on_event, .on_cold = on_cold };
     char error[ANSWER_ERROR_BYTES];
     struct query_result result;
 
     event_log_flush(&m.log);
     from.last = event_log_index(&m.log) - 1;
-    m.given_n = m.scanned = m.crc = 0;
+    m.given_n = m.scanned = m.cold = m.crc = 0;
     r = *request;
     do {
         if (query_answer(&from, &r, &sink, &result, error) != 0)
@@ -294,6 +297,63 @@ static void choose(sluice_v1_QueryRequest *r, sluice_v1_QueryRequest_Market mark
     r->to_ns = below(2) == 0 ? some_time() : 0;
     r->to_ns = r->to_ns > r->from_ns ? r->to_ns : 0;
     r->as_of_index = below(4) == 0 ? m.at[below(m.n)].index : 0;
+}
+
+/* --- the saved files -------------------------------------------------------------------------- */
+
+static void restart(void)
+{
+    parts_close(m.parts);
+    unpacked_set_limit(0);
+    unpacked_set_limit(UNPACKED_BYTES_DEFAULT);
+    assert_int_equal(parts_open(&m.parts, m.h->dir, true), 0);
+}
+
+static int save(bool is_new)
+{
+    struct query q = { .to_ns = UINT64_MAX, .expiry = &m.expiry };
+    struct sealed_list list;
+
+    event_log_flush(&m.log);
+    q.last = event_log_index(&m.log) - 1;
+    assert_int_equal(sealed_list_read(&list, m.h->fd), 0);
+    for (size_t i = 0; i < list.n; i++)
+        if (list.at[i].tier == SEALED_PLAIN && !list.at[i].has_index)
+            assert_int_equal(index_save(m.h->fd, &list.at[i], NULL), 0);
+    sealed_list_fini(&list);
+    if (is_new || m.saver.parts == NULL) {
+        parts_close(m.saver.parts);
+        m.saver = (struct latest_saver){ 0 };
+        assert_int_equal(parts_open(&m.saver.parts, m.h->dir, false), 0);
+        names_fini(&m.books.symbols);
+        m.books = (struct book_saver){ .parts = m.saver.parts };
+    }
+    return latest_file_save(&m.saver, &q) ?: book_saver_run(&m.books, &q);
+}
+
+/* Parts that are not the owner's do not read the file, and new ones remember nothing. Returns how
+ * many events those have looked at. */
+static uint64_t expect_as_without(const sluice_v1_QueryRequest *r)
+{
+    struct parts *own = m.parts;
+    uint64_t scanned;
+    uint32_t crc;
+
+    assert_int_equal(parts_open(&m.parts, m.h->dir, false), 0);
+    ask(r);
+    parts_close(m.parts);
+    m.parts = own;
+    crc = m.crc;
+    scanned = m.scanned;
+    ask(r);
+    assert_int_equal(m.crc, crc);
+    return scanned;
+}
+
+static void keep_since(unsigned type, uint64_t record_ns)
+{
+    m.expiry.since_ns[type] = record_ns;
+    m.expiry.since_ns_max = record_ns > m.expiry.since_ns_max ? record_ns : m.expiry.since_ns_max;
 }
 
 #endif

@@ -216,59 +216,6 @@ static void a_quote_without_prices_does_not_replace_the_one_before(void **state)
 
 static const sluice_v1_QueryRequest all_latest = { .market = sluice_v1_QueryRequest_Market_LATEST };
 
-static void restart(void)
-{
-    parts_close(m.parts);
-    assert_int_equal(parts_open(&m.parts, m.h->dir, true), 0);
-}
-
-static int save(bool is_new)
-{
-    struct query q = { .to_ns = UINT64_MAX, .expiry = &m.expiry };
-    struct sealed_list list;
-
-    event_log_flush(&m.log);
-    q.last = event_log_index(&m.log) - 1;
-    assert_int_equal(sealed_list_read(&list, m.h->fd), 0);
-    for (size_t i = 0; i < list.n; i++)
-        if (list.at[i].tier == SEALED_PLAIN && !list.at[i].has_index)
-            assert_int_equal(index_save(m.h->fd, &list.at[i], NULL), 0);
-    sealed_list_fini(&list);
-    if (is_new || m.saver.parts == NULL) {
-        parts_close(m.saver.parts);
-        m.saver = (struct latest_saver){ 0 };
-        assert_int_equal(parts_open(&m.saver.parts, m.h->dir, false), 0);
-        names_fini(&m.books.symbols);
-        m.books = (struct book_saver){ .parts = m.saver.parts };
-    }
-    return latest_file_save(&m.saver, &q) ?: book_saver_run(&m.books, &q);
-}
-
-/* Parts that are not the owner's do not read the file, and new ones remember nothing. Returns how
- * many events those have looked at. */
-static uint64_t expect_as_without(const sluice_v1_QueryRequest *r)
-{
-    struct parts *own = m.parts;
-    uint64_t scanned;
-    uint32_t crc;
-
-    assert_int_equal(parts_open(&m.parts, m.h->dir, false), 0);
-    ask(r);
-    parts_close(m.parts);
-    m.parts = own;
-    crc = m.crc;
-    scanned = m.scanned;
-    ask(r);
-    assert_int_equal(m.crc, crc);
-    return scanned;
-}
-
-static void keep_since(unsigned type, uint64_t record_ns)
-{
-    m.expiry.since_ns[type] = record_ns;
-    m.expiry.since_ns_max = record_ns > m.expiry.since_ns_max ? record_ns : m.expiry.since_ns_max;
-}
-
 static void change_something(unsigned round, uint64_t *packed)
 {
     static sluice_v1_QueryRequest r;
@@ -382,6 +329,72 @@ static void after_a_start_old_segments_are_not_read(void **state)
     r.to_ns = m.at[1870].time_ns;
     assert_true(expect_as_without(&r) > 500);
     assert_in_range(m.scanned, 1, 200);
+}
+
+/* Late trades and quotes, whose cancels and other sides come in later segments. */
+static void add_stragglers(unsigned n)
+{
+    for (unsigned i = 0; i < n; i++) {
+        struct known k = { TRADE + below(2), 1 + below(3), 1 + (below(8) == 0),
+                           .time_ns = START + m.n / 2 + 8 - below(8), .sides = below(3) };
+
+        *(below(3) == 0 ? &k.trade_id : below(2) ? &k.cancels : &k.corrects) = 1 + below(4);
+        add(k);
+        event_log_flush(&m.log);
+    }
+}
+
+static void what_is_settled_follows_late_events_and_retention(void **state)
+{
+    for (unsigned round = 0; round < 400; round++) {
+        add_stragglers(1 + below(3));
+        if (below(4) == 0)
+            keep_since(TRADE + below(2), m.at[m.n - 1 - below(m.n < 30 ? m.n : 30)].record_ns);
+        if (below(8) == 0)
+            m.expiry.first = m.at[m.n - 1 - below(m.n < 40 ? m.n : 40)].index;
+        if (below(30) == 0) {
+            pack_all(SEALED_PLAIN);
+            add_stragglers(1);
+            assert_int_equal(save(below(2)), 0);
+            restart();
+        }
+        expect_as_without(&all_latest);
+    }
+}
+
+static void cancels_and_single_sides_are_saved_with_what_they_need(void **state)
+{
+    static const sluice_v1_QueryRequest named = { .market = sluice_v1_QueryRequest_Market_LATEST,
+                                                  .symbols = { "S30", "S33" },
+                                                  .symbols_count = 2 };
+    static const struct known old[] = {
+        { TRADE, 30, .trade_id = 1 }, { TRADE, 30, .trade_id = 2 }, { TRADE, 30, .cancels = 2 },
+        { TRADE, 31, .trade_id = 3 }, { TRADE, 31, .cancels = 3 },  { TRADE, 32, .trade_id = 4 },
+        { TRADE, 32, .corrects = 4 }, { QUOTE, 32, .sides = BID },  { QUOTE, 33, .sides = ASK },
+        { QUOTE, 33, .sides = BID },
+    }, later[] = {
+        { QUOTE, 30, .sides = BOTH }, { QUOTE, 33, .sides = BID }, { QUOTE, 33, .sides = ASK },
+        { QUOTE, 32, .sides = BID }, { TRADE, 30, .cancels = 1 }, { TRADE, 32, .corrects = 4 },
+    };
+
+    for (size_t i = 0; i < 10 + 6; i++) {
+        struct known k = i < 10 ? old[i] : later[i - 10];
+
+        if (i == 10) {
+            add_segments(1, 3, SEALED_COLD);
+            assert_int_equal(save(true), 0);
+        }
+        k.source = 1;
+        k.time_ns = START + m.n * STEP_NS;
+        add(k);
+        event_log_flush(&m.log);
+        for (unsigned n = 0; i >= 10 && n < 2; n++) {
+            restart();
+            ask(n == 0 ? &named : &all_latest);
+            assert_true(m.cold == 0 || k.type == TRADE);
+            expect_as_without(n == 0 ? &named : &all_latest);
+        }
+    }
 }
 
 static unsigned writes;
@@ -735,6 +748,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_search_that_was_cut_short_goes_on, begin, end),
         cmocka_unit_test_setup_teardown(a_longer_retention_shows_last_events_again, begin, end),
         cmocka_unit_test_setup_teardown(after_a_start_old_segments_are_not_read, begin, end),
+        cmocka_unit_test_setup_teardown(cancels_and_single_sides_are_saved_with_what_they_need,
+                                        begin, end),
+        cmocka_unit_test_setup_teardown(what_is_settled_follows_late_events_and_retention, begin,
+                                        end),
         cmocka_unit_test_setup_teardown(the_file_is_written_only_for_a_reason, begin, end),
         cmocka_unit_test_setup_teardown(a_damaged_or_foreign_file_is_not_used, begin, end),
         cmocka_unit_test_setup_teardown(with_keys_the_file_is_encrypted, begin, end),

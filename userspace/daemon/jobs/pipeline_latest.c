@@ -124,6 +124,7 @@ int pipeline_latest_start(struct pipeline *p)
     if (p->saving == NULL)
         return -ENOMEM;
     e = parts_open(&p->saving->saver.parts, p->log_dir, false);
+    p->saving->saver.frames = &p->saving->frames_left;
     p->saving->books =
         (struct book_saver){ p->saving->saver.parts, note_progress, .arg = &p->latest };
     if (e == 0) {

@@ -16,19 +16,20 @@ void amenders_fini(struct amenders *a) { names_fini(&a->notes); }
 static int on_trade(void *arg, const struct event_out *event)
 {
     const uint32_t id = 1u << sluice_v1_Trade_trade_id_tag;
-    bool *found = arg;
+    struct event_out *found = arg;
     struct index_fields f;
 
     index_fields_read(&f, event->event, event->event_bytes);
-    *found = f.has_trade && (f.texts & (id | EVENT_AMENDMENT_BITS)) == id;
-    return *found;
+    if (f.has_trade && (f.texts & (id | EVENT_AMENDMENT_BITS)) == id)
+        *found = *event;
+    return found->index != 0;
 }
 
 static int read_day(struct amenders *a, const struct index_fields *f, uint64_t day)
 {
     struct query q = *a->query;
     struct query_result result;
-    bool found = false;
+    struct event_out found = { 0 };
     int e;
 
     q.symbols = q.sources = q.types = 1;
@@ -43,7 +44,11 @@ static int read_day(struct amenders *a, const struct index_fields *f, uint64_t d
     q.amendments = AMENDMENTS_NONE;
     e = query_events(a->parts, &q, false, 0, (struct query_place){ 0 }, on_trade, &found, &result);
     a->is_late |= result.late;
-    return e < 0 ? e : found;
+    if (found.index != 0 && found.index < (a->index_min ?: UINT64_MAX)) {
+        a->index_min = found.index;
+        a->record_ns_min = found.record_ns;
+    }
+    return e < 0 ? e : found.index != 0;
 }
 
 /* Finds the note about the event's source and symbol on that day. */

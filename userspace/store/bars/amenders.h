@@ -21,9 +21,10 @@
 
 struct amenders {
     struct parts *parts;
-    const struct query *query; /* gives the end of the log, the expiry and the deadline */
-    bool is_late;              /* the deadline has passed, so a decision may be wrong */
-    struct names notes;        /* begins as zeros */
+    const struct query *query;         /* gives the end of the log, the expiry and the deadline */
+    bool is_late;                      /* the deadline has passed, so a decision may be wrong */
+    struct names notes;                /* begins as zeros */
+    uint64_t index_min, record_ns_min; /* of the trades with ids that were found; 0: none */
 };
 
 void amenders_fini(struct amenders *a);

@@ -8,15 +8,44 @@
 #include <sys/param.h>
 
 #include "base/alloc.h"
+#include "cluster/disk/packed.h"
 #include "proto/event.pb.h"
 #include "store/index/format/fields.h"
 #include "store/query/selection.h"
 
+void settled_free(struct settled **s)
+{
+    for (unsigned i = 0; *s != NULL && i < 2; i++)
+        event_copy_fini(&(*s)->event[i]);
+    free(*s);
+    *s = NULL;
+}
+
+void settled_depends(struct settled *s, const struct event_out *event)
+{
+    if (event->index != 0 && event->index <= s->mark.index) {
+        s->mark.index = event->index;
+        s->mark.record_ns = event->record_ns;
+    }
+}
+
+static int settled_copy(struct settled **ret, const struct settled *s)
+{
+    int e = (*ret = calloc(1, sizeof *s)) != NULL ? 0 : -ENOMEM;
+
+    if (e == 0)
+        (*ret)->mark = s->mark;
+    for (unsigned i = 0; e == 0 && i < 2 && s->event[i].out.index != 0; i++)
+        e = event_copy_set(&(*ret)->event[i], &s->event[i].out);
+    return e;
+}
+
 void last_events_fini(struct last_events *t)
 {
-    for (uint32_t i = 0; i < t->names.n; i++)
-        for (unsigned k = 0; k < LAST_KINDS; k++)
-            newest_fini(&t->symbol[i].last[k]);
+    for (uint32_t i = 0; i < t->names.n * LAST_KINDS; i++) {
+        newest_fini(&t->symbol[i / LAST_KINDS].last[i % LAST_KINDS]);
+        settled_free(&t->symbol[i / LAST_KINDS].settled[i % LAST_KINDS]);
+    }
     names_fini(&t->names);
     free(t->symbol);
     free(t->wanted);
@@ -28,10 +57,14 @@ size_t last_events_bytes(const struct last_events *t)
 {
     size_t bytes = t->names.n * (sizeof *t->symbol + sizeof *t->names.at);
 
-    for (uint32_t i = 0; i < t->names.n; i++)
-        for (unsigned k = 0; k < LAST_KINDS; k++)
-            for (const struct newest *l = &t->symbol[i].last[k]; l != NULL; l = l->rival)
-                bytes += l->copy.room + (l->rival != NULL ? sizeof *l : 0);
+    for (uint32_t i = 0; i < t->names.n * LAST_KINDS; i++) {
+        const struct last_symbol *s = &t->symbol[i / LAST_KINDS];
+        const struct settled *known = s->settled[i % LAST_KINDS];
+
+        for (const struct newest *l = &s->last[i % LAST_KINDS]; l != NULL; l = l->rival)
+            bytes += l->copy.room + (l->rival != NULL ? sizeof *l : 0);
+        bytes += known != NULL ? sizeof *known + known->event[0].room + known->event[1].room : 0;
+    }
     return bytes;
 }
 
@@ -159,6 +192,14 @@ static bool has_expired(const struct newest *l, uint64_t first, uint64_t since_n
     return false;
 }
 
+static bool holds(const struct settled_mark *m, const struct query *q, uint64_t first,
+                  uint64_t since_ns)
+{
+    return m->index >= first && m->record_ns >= since_ns &&
+           m->first <= (q->expiry != NULL ? q->expiry->first : 0) &&
+           packed_hole_in(m->index, m->last) == NULL;
+}
+
 int last_events_expire(struct last_events *t, struct parts *p, const struct query *q)
 {
     struct expiring x = { .table = t, .frames.dir = parts_dir(p) };
@@ -173,6 +214,9 @@ int last_events_expire(struct last_events *t, struct parts *p, const struct quer
     for (unsigned k = 0; k < LAST_KINDS; k++) {
         x.since_ns[k] = q->expiry != NULL ? q->expiry->since_ns[type_of[k]] : 0;
         for (struct last_symbol *s = t->symbol; s != NULL && s < t->symbol + t->names.n; s++) {
+            if (s->settled[k] != NULL && (x.since_ns[k] < t->since_ns[k] ||
+                                          !holds(&s->settled[k]->mark, q, first, x.since_ns[k])))
+                settled_free(&s->settled[k]);
             if (!has_expired(&s->last[k], first, x.since_ns[k]))
                 continue;
             x.to_ns[k] = MAX(x.to_ns[k], s->last[k].copy.out.time_ns + 1);
@@ -240,6 +284,9 @@ int last_events_follow(struct last_events *t, const struct last_events *guide,
                 s->amended_ns = known->amended_ns;
             for (; e == 0 && !s->is_open[k] && l != NULL; l = l->rival)
                 e = newest_append(&s->last[k], &l->copy.out, l->place);
+            if (e == 0 && !s->is_open[k] && q->from_ns == 0 && q->to_ns == UINT64_MAX &&
+                known->settled[k] != NULL && known->settled[k]->mark.last <= q->last)
+                e = settled_copy(&s->settled[k], known->settled[k]);
         }
     }
     return e;

@@ -22,8 +22,22 @@
 
 enum last_kind { LAST_TRADE, LAST_QUOTE, LAST_KINDS };
 
+/* What the answer needs from before a last event that is a cancel, a correction or one side. */
+struct settled {
+    struct settled_mark {
+        uint64_t first, last;      /* it holds for these records, */
+        uint64_t index, record_ns; /* until this one expires: the oldest on which it depends */
+    } mark;
+    /* The trade that stands; or the quote, and its source's last one with other sides. */
+    struct event_copy event[2];
+};
+
+void settled_free(struct settled **s); /* leaves NULL */
+void settled_depends(struct settled *s, const struct event_out *event);
+
 struct last_symbol {
     struct newest last[LAST_KINDS];
+    struct settled *settled[LAST_KINDS]; /* may be NULL, or behind `last` */
     uint64_t amended_ns; /* the time of its last cancel or correction, which counts as a trade */
     uint64_t first_ns;   /* none of its trades and quotes in the covered records is earlier */
     bool is_open[LAST_KINDS]; /* the covered records have to be searched for it, too */
@@ -41,7 +55,8 @@ struct last_events {
     uint32_t symbols_max; /* 0: QUERY_GROUPS_MAX */
     bool remembers;       /* only for queries of all symbols, sources, types and times */
     bool has_open;
-    uint64_t *edge; /* rising; the records from edge[2i] to before edge[2i + 1] are covered */
+    uint64_t settlings; /* how often something was settled anew */
+    uint64_t *edge;     /* rising; the records from edge[2i] to before edge[2i + 1] are covered */
     size_t edges, edges_room;
     uint64_t since_ns[LAST_KINDS]; /* of the expiry with which they were */
 };

@@ -44,24 +44,82 @@ static int by_name(const void *a, const void *b)
     return order != 0 ? order : x->bytes - y->bytes;
 }
 
-static int list_symbol(struct market *m, const struct query *q, const struct name *name,
-                       const struct last_symbol *s)
+/* Is the last event not the answer by itself? */
+static bool needs_earlier(const struct last_symbol *s, enum last_kind kind)
 {
-    const struct event_out *trade = &s->last[LAST_TRADE].copy.out;
-    const struct event_out *quote = &s->last[LAST_QUOTE].copy.out;
-    struct quote_sides *sides = NULL;
-    int e = 0;
+    const struct event_out *last = &s->last[kind].copy.out;
+    struct index_fields f;
 
-    if (trade->index != 0 && is_asked(q, LAST_TRADE))
-        e = s->amended_ns >= trade->time_ns ? standing_trade_find(m, q, name)
-                                            : event_list_add(&m->events, trade);
-    if (e == 0 && quote->index != 0 && is_asked(q, LAST_QUOTE))
-        e = quote_sides_complete(m, q, &sides, quote, &m->events);
-    quote_sides_free(sides);
-    return e;
+    if (last->index == 0 || kind == LAST_TRADE)
+        return last->index != 0 && s->amended_ns >= last->time_ns;
+    index_fields_read(&f, last->event, last->event_bytes);
+    return quote_has_one_side(&f);
 }
 
-static int list_table(struct market *m, const struct query *q, const struct last_events *t)
+static int on_news(void *has_news, const struct event_out *event)
+{
+    *(bool *)has_news = true;
+    return 1;
+}
+
+int latest_settle(struct market *m, const struct query *all, struct last_events *t, uint32_t number,
+                  enum last_kind kind)
+{
+    struct last_symbol *s = &t->symbol[number];
+    const struct event_out *last = &s->last[kind].copy.out;
+    struct settled *old = s->settled[kind], *made;
+    bool has_news = old == NULL || last->index > old->mark.last;
+    int e = 0;
+
+    if (!needs_earlier(s, kind)) {
+        settled_free(&s->settled[kind]);
+        return 0;
+    }
+    struct query q = *all;
+
+    q.types = q.symbols = 1;
+    q.type[0] = type_of(kind);
+    *(char *)mempcpy(q.symbol[0].text, t->names.at[number].text, t->names.at[number].bytes) = '\0';
+    q.first = old != NULL ? old->mark.last + 1 : 0;
+    if (!has_news && q.first <= q.last)
+        e = market_read(m, &q, true, 1, (struct query_place){ 0 }, on_news, &has_news);
+    if (e != 0)
+        return e;
+    if (has_news) {
+        if ((made = calloc(1, sizeof *made)) == NULL)
+            return -ENOMEM;
+        q.first = 0;
+        made->mark.index = UINT64_MAX;
+        settled_depends(made, last);
+        e = kind == LAST_TRADE ? standing_trade_find(m, &q, made)
+                               : quote_sides_settle(m, q, last, old, made);
+        settled_free(e == 0 ? &s->settled[kind] : &made);
+        if (e != 0)
+            return e;
+        s->settled[kind] = made;
+        t->settlings++;
+    }
+    s->settled[kind]->mark.first = q.expiry != NULL ? q.expiry->first : 0;
+    s->settled[kind]->mark.last = q.last;
+    return 0;
+}
+
+static int list_last(struct market *m, const struct query *q, struct last_events *t,
+                     uint32_t number, enum last_kind kind)
+{
+    const int e = is_asked(q, kind) ? latest_settle(m, q, t, number, kind) : 0;
+    const struct settled *s = t->symbol[number].settled[kind];
+    const struct event_out *event = &t->symbol[number].last[kind].copy.out;
+
+    if (e != 0 || !is_asked(q, kind))
+        return e;
+    if (s != NULL && kind == LAST_QUOTE)
+        return quote_sides_join(&m->events, event, &s->event[1].out);
+    event = s != NULL ? &s->event[0].out : event;
+    return event->index != 0 ? event_list_add(&m->events, event) : 0;
+}
+
+static int list_table(struct market *m, const struct query *q, struct last_events *t)
 {
     const struct name **order = malloc((t->names.n + 1ull) * sizeof(struct name *));
     int e = 0;
@@ -71,8 +129,8 @@ static int list_table(struct market *m, const struct query *q, const struct last
     for (uint32_t i = 0; i < t->names.n; i++)
         order[i] = &t->names.at[i];
     qsort(order, t->names.n, sizeof(struct name *), by_name);
-    for (uint32_t i = 0; e == 0 && i < t->names.n; i++)
-        e = list_symbol(m, q, order[i], &t->symbol[order[i] - t->names.at]);
+    for (uint32_t i = 0; e == 0 && i < t->names.n * LAST_KINDS; i++)
+        e = list_last(m, q, t, (uint32_t)(order[i / LAST_KINDS] - t->names.at), i % LAST_KINDS);
     free(order);
     return e;
 }

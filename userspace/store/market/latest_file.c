@@ -6,10 +6,11 @@
 #include <sys/param.h>
 
 #include "base/alloc.h"
-#include "store/market/market.h"
+#include "store/market/market_private.h"
 
-#define SYMBOLS_MAX  200000u /* stops a search whose table cannot fit into MARKET_MEMO_BYTES */
-#define PARTS_BEHIND 32u     /* the file is written then, however few events they have */
+#define SYMBOLS_MAX   200000u /* stops a search whose table cannot fit into MARKET_MEMO_BYTES */
+#define PARTS_BEHIND  32u     /* the file is written then, however few events they have */
+#define SYMBOL_FRAMES 4u      /* each symbol that is settled allows so many more downloads */
 
 enum {
     KIND,
@@ -36,6 +37,19 @@ uint64_t latest_file_records(const struct last_events *t)
 
 /* --- reading ---------------------------------------------------------------------------------- */
 
+static int get_settled(struct settled **at, struct wire *w, const struct event_out *o)
+{
+    const bool is_second = *at != NULL;
+    uint64_t n[4];
+
+    if (!saved_get(w, n, 4))
+        return -EILSEQ;
+    if (!is_second && (*at = calloc(1, sizeof **at)) == NULL)
+        return -ENOMEM;
+    (*at)->mark = (struct settled_mark){ n[0], n[1], n[2], n[3] };
+    return o->index != 0 ? event_copy_set(&(*at)->event[is_second], o) : 0;
+}
+
 static int get_entry(struct last_events *t, struct wire *w)
 {
     const uint8_t *symbol, *enrichment;
@@ -46,9 +60,10 @@ static int get_entry(struct last_events *t, struct wire *w)
 
     if (!saved_get(w, n, NUMBERS) || !wire_bytes(w, &symbol, &symbol_bytes) ||
         !wire_bytes(w, &o.event, &o.event_bytes) ||
-        !wire_bytes(w, &enrichment, &o.enrichment_bytes) || n[KIND] >= LAST_KINDS ||
-        n[INDEX] == 0 || symbol_bytes > INDEX_SYMBOL_BYTES || o.event_bytes == 0 ||
-        o.event_bytes > UINT16_MAX || o.enrichment_bytes > sizeof o.enrichment)
+        !wire_bytes(w, &enrichment, &o.enrichment_bytes) || n[KIND] >= 2 * LAST_KINDS ||
+        (n[INDEX] == 0 ? n[KIND] != LAST_KINDS + LAST_TRADE : o.event_bytes == 0) ||
+        symbol_bytes > INDEX_SYMBOL_BYTES || o.event_bytes > UINT16_MAX ||
+        o.enrichment_bytes > sizeof o.enrichment)
         return -EILSEQ;
     number = last_events_number(t, symbol, symbol_bytes);
     if (number < 0)
@@ -62,6 +77,8 @@ static int get_entry(struct last_events *t, struct wire *w)
     o.slot = (uint32_t)n[SLOT];
     o.arrival = (uint8_t)n[ARRIVAL];
     memcpy(o.enrichment, enrichment, o.enrichment_bytes);
+    if (n[KIND] >= LAST_KINDS)
+        return get_settled(&t->symbol[number].settled[n[KIND] - LAST_KINDS], w, &o);
     return newest_append(&t->symbol[number].last[n[KIND]], &o, n[PLACE]);
 }
 
@@ -103,7 +120,21 @@ int latest_file_load(struct parts *p, uint64_t committed, struct last_events *t,
 static void put_bytes(struct buffer *b, const void *data, size_t bytes)
 {
     buffer_put_varint(b, bytes);
-    buffer_put(b, data, bytes);
+    if (bytes > 0)
+        buffer_put(b, data, bytes);
+}
+
+static void put_entry(struct buffer *b, const struct last_events *t, uint32_t number, unsigned kind,
+                      const struct event_out *o, uint64_t place)
+{
+    const struct last_symbol *s = &t->symbol[number];
+    const uint64_t n[NUMBERS] = { kind,     s->first_ns, s->amended_ns, place,   o->time_ns,
+                                  o->epoch, o->index,    o->record_ns,  o->slot, o->arrival };
+
+    saved_put(b, n, NUMBERS);
+    put_bytes(b, t->names.at[number].text, t->names.at[number].bytes);
+    put_bytes(b, o->event, o->event_bytes);
+    put_bytes(b, o->enrichment, o->enrichment_bytes);
 }
 
 /* Returns the lowest index of its events. */
@@ -116,20 +147,19 @@ static uint64_t put_table(struct buffer *b, const struct last_events *t)
     saved_put(b, t->edge, t->edges);
     for (uint32_t i = 0; i < t->names.n * LAST_KINDS; i++) {
         const struct last_symbol *s = &t->symbol[i / LAST_KINDS];
-        const struct name *name = &t->names.at[i / LAST_KINDS];
+        const struct settled *known = s->settled[i % LAST_KINDS];
 
         for (const struct newest *l = &s->last[i % LAST_KINDS]; l != NULL && l->copy.out.index != 0;
              l = l->rival) {
-            const struct event_out *o = &l->copy.out;
-            const uint64_t n[NUMBERS] = { i % LAST_KINDS, s->first_ns, s->amended_ns, l->place,
-                                          o->time_ns,     o->epoch,    o->index,      o->record_ns,
-                                          o->slot,        o->arrival };
+            put_entry(b, t, i / LAST_KINDS, i % LAST_KINDS, &l->copy.out, l->place);
+            index_min = MIN(index_min, l->copy.out.index);
+        }
+        for (unsigned k = 0; known != NULL && k < 1u + (known->event[1].out.index != 0); k++) {
+            const struct settled_mark *m = &known->mark;
 
-            saved_put(b, n, NUMBERS);
-            put_bytes(b, name->text, name->bytes);
-            put_bytes(b, o->event, o->event_bytes);
-            put_bytes(b, o->enrichment, o->enrichment_bytes);
-            index_min = MIN(index_min, o->index);
+            put_entry(b, t, i / LAST_KINDS, LAST_KINDS + i % LAST_KINDS, &known->event[k].out, 0);
+            saved_put(b, (uint64_t[]){ m->first, m->last, m->index, m->record_ns }, 4);
+            index_min = MIN(index_min, m->index);
         }
     }
     return index_min;
@@ -145,6 +175,24 @@ static bool is_due(const struct latest_saver *s, const struct part_list *list,
         events += list->at[i]->events;
     return s->last == 0 || s->history != q->history || s->index_min < q->expiry->first ||
            events * SAVED_BYTES_FOR_EVENT >= s->bytes || list->n - from >= PARTS_BEHIND;
+}
+
+static int settle(struct latest_saver *s, const struct query *q, struct last_events *t,
+                  struct query_result *result)
+{
+    struct market m = { .parts = s->parts, .query = q, .result = result };
+    int e = 0;
+
+    for (uint32_t i = 0; e == 0 && i < t->names.n; i++) {
+        const uint32_t number = s->next++ % t->names.n;
+        const uint64_t before = t->settlings;
+
+        e = latest_settle(&m, q, t, number, LAST_TRADE)
+                ?: latest_settle(&m, q, t, number, LAST_QUOTE);
+        if (s->frames != NULL)
+            *s->frames += (unsigned)(t->settlings - before) * SYMBOL_FRAMES;
+    }
+    return MIN(e, 0);
 }
 
 /* Saves the events that the search has found, even if the bucket was away and cut it short. */
@@ -168,7 +216,10 @@ static int renew(struct latest_saver *s, const struct part_list *list, struct qu
         last_events_expire(t, s->parts, q) < 0)
         return -EAGAIN;
     searched = last_events_search(t, s->parts, q, &result);
-    s->has_given_up = searched == -E2BIG || last_events_bytes(t) > MARKET_MEMO_BYTES;
+    s->has_given_up = searched == -E2BIG;
+    if (searched == 0 && !result.late)
+        searched = settle(s, q, t, &result);
+    s->has_given_up |= last_events_bytes(t) > MARKET_MEMO_BYTES;
     if (s->has_given_up)
         return saved_remove(dir, LATEST_NAME);
     if (searched == -ENOMEM)
@@ -177,7 +228,7 @@ static int renew(struct latest_saver *s, const struct part_list *list, struct qu
     s->index_min = put_table(body, t);
     s->bytes = body->bytes;
     head.records = latest_file_records(t);
-    if ((head.records != records || s->index_min != index_min ||
+    if ((head.records != records || s->index_min != index_min || t->settlings > 0 ||
          (is_good && head.last != old.last)) &&
         (e = saved_write(dir, LATEST_NAME, &head, body)) < 0)
         return e;

@@ -7,6 +7,8 @@
  *           | arrival | symbol | event | enrichment |
  *
  * Numbers are varints, and the last three have their lengths before them. Rivals follow each other.
+ * The kinds 2 and 3 are the events of a struct settled, for trades and quotes. Its mark follows
+ * each as four numbers, and the index is 0 if no trade stands.
  *
  * Thread, memory and errors: as saved.h, and the table.
  */
@@ -31,6 +33,8 @@ struct latest_saver {
     uint64_t last;      /* the file is complete up to here; 0: it is not, or that is not known */
     uint64_t bytes;     /* of its body */
     uint64_t index_min; /* of its events */
+    uint32_t next;      /* the symbol that is settled first, so that none holds up the others */
+    unsigned *frames;   /* that the job may still download; may be NULL */
     bool has_given_up;  /* there are too many symbols */
 };
 

@@ -42,6 +42,10 @@ int latest_prepare(struct market *m);
 int with_quote_prepare(struct market *m);
 int book_prepare(struct market *m);
 
+/* Brings what is settled for a symbol up to date. The table has to be complete for the query. */
+int latest_settle(struct market *m, const struct query *q, struct last_events *t, uint32_t number,
+                  enum last_kind kind);
+
 /* Frees what is known of the quotes in force. */
 void with_quote_forget(struct market *m);
 

@@ -125,6 +125,38 @@ static bool is_later(const struct event_out *a, const struct event_out *b)
     return a->index != b->index ? a->index > b->index : a->slot > b->slot;
 }
 
+/* The last quote that has not just this side, which may be none. */
+static const struct event_out *other_of(const struct quote_sides *s, enum side side)
+{
+    const struct event_out *other = &s->last[!side].copy.out, *whole = &s->last[WHOLE].copy.out;
+
+    return other->index != 0 && is_later(other, whole) ? other : whole;
+}
+
+int quote_sides_settle(struct market *m, struct query q, const struct event_out *quote,
+                       const struct settled *old, struct settled *ret)
+{
+    struct quote_sides *s = NULL;
+    struct index_fields f, known[2];
+    unsigned n = 0;
+    int e;
+
+    index_fields_read(&f, quote->event, quote->event_bytes);
+    for (; old != NULL && n < 2 && old->event[n].out.index != 0; n++)
+        index_fields_read(&known[n], old->event[n].out.event, old->event[n].out.event_bytes);
+    if (n > 0 && known[0].source_bytes == f.source_bytes &&
+        memcmp(known[0].source, f.source, f.source_bytes) == 0)
+        q.first = old->mark.last + 1;
+    e = add_source(m, q, &s, quote, &f) ?: event_copy_set(&ret->event[0], quote);
+    for (unsigned i = 0; e == 0 && i < n; i++)
+        e = quote_sides_offer(s, &old->event[i].out, &known[i]);
+    if (e == 0 && other_of(s, side_of(&f))->index != 0)
+        e = event_copy_set(&ret->event[1], other_of(s, side_of(&f)));
+    settled_depends(ret, &ret->event[1].out);
+    quote_sides_free(s);
+    return e;
+}
+
 /* --- one event of two ------------------------------------------------------------------------- */
 
 /* Writes the prices or the sizes of both sides at the finer scale. NULL: one does not fit. */
@@ -197,11 +229,22 @@ static int add_joined(struct event_list *list, const struct event_out *quote, en
     return e;
 }
 
+int quote_sides_join(struct event_list *to, const struct event_out *quote,
+                     const struct event_out *other)
+{
+    struct index_fields f;
+
+    if (other->index == 0 || quote->time_ns - other->time_ns > APART_NS_MAX)
+        return event_list_add(to, quote);
+    index_fields_read(&f, other->event, other->event_bytes);
+    return side_of(&f) == WHOLE ? event_list_add(to, quote)
+                                : add_joined(to, quote, side_of(&f) == BID ? ASK : BID, other);
+}
+
 int quote_sides_complete(struct market *m, const struct query *q, struct quote_sides **list,
                          const struct event_out *quote, struct event_list *to)
 {
     const struct quote_sides *s;
-    const struct event_out *other;
     struct index_fields f;
     int e;
 
@@ -211,10 +254,5 @@ int quote_sides_complete(struct market *m, const struct query *q, struct quote_s
     s = find_source(*list, &f);
     if (s == NULL && (e = add_source(m, *q, list, quote, &f)) != 0)
         return e;
-    s = s ?: *list;
-    other = &s->last[side_of(&f) == BID ? ASK : BID].copy.out;
-    if (other->index == 0 || quote->time_ns - other->time_ns > APART_NS_MAX ||
-        !is_later(other, &s->last[WHOLE].copy.out))
-        return event_list_add(to, quote);
-    return add_joined(to, quote, side_of(&f), other);
+    return quote_sides_join(to, quote, other_of(s ?: *list, side_of(&f)));
 }

@@ -17,6 +17,7 @@
 #include "store/query/query.h"
 
 struct market;
+struct settled;
 struct quote_sides; /* what is known of one symbol, as a list by source; it begins as NULL */
 
 bool quote_has_one_side(const struct index_fields *quote);
@@ -29,6 +30,13 @@ int quote_sides_offer(struct quote_sides *list, const struct event_out *quote,
  * know its source yet, that side is looked for among the quotes that q selects. */
 int quote_sides_complete(struct market *m, const struct query *q, struct quote_sides **list,
                          const struct event_out *quote, struct event_list *to);
+
+/* The same in two steps. The first fills ret, and reads only the records that `old` lacks if that
+ * is of the same source. It may be NULL. */
+int quote_sides_settle(struct market *m, struct query q, const struct event_out *quote,
+                       const struct settled *old, struct settled *ret);
+int quote_sides_join(struct event_list *to, const struct event_out *quote,
+                     const struct event_out *other);
 
 void quote_sides_free(struct quote_sides *list);
 

@@ -12,6 +12,7 @@
 
 struct going_back {
     struct market *market;
+    struct settled *ret;
     struct query asked;      /* for the symbol's trades */
     struct query unfiltered; /* the same without the pattern */
     int64_t surplus;         /* matching trades, less the amendments that may take one away */
@@ -36,6 +37,7 @@ static int count_back(void *arg, const struct event_out *event)
     if (e < 0 || (g->surplus > 0 && event->time_ns < g->from_ns))
         return e < 0 ? e : 1;
     g->from_ns = event->time_ns;
+    settled_depends(g->ret, event);
     if (f.has_trade)
         g->surplus += e;
     else if (f.amends)
@@ -64,7 +66,7 @@ static int list_correction(void *arg, const struct event_out *event)
 
     if (event->index != g->change->by.index || event->slot != g->change->by.slot)
         return 0;
-    return event_list_add(&g->market->events, event) ?: 1;
+    return event_copy_set(&g->ret->event[0], event) ?: 1;
 }
 
 static int read_back(struct going_back *g, int (*each)(void *arg, const struct event_out *event))
@@ -86,27 +88,24 @@ static int find(struct going_back *g)
         return e;
     g->change = amendments_change(&g->changes, &g->trade.copy.out);
     if (g->change == NULL)
-        return event_list_add(&m->events, &g->trade.copy.out);
+        return event_copy_set(&g->ret->event[0], &g->trade.copy.out);
     g->unfiltered.from_ns = g->change->by_ns;
     g->unfiltered.to_ns = g->change->by_ns + 1;
     return read_back(g, list_correction);
 }
 
-int standing_trade_find(struct market *m, const struct query *q, const struct name *symbol)
+int standing_trade_find(struct market *m, const struct query *q, struct settled *ret)
 {
-    struct going_back g = { .market = m,
-                            .asked = market_query(m, sluice_v1_EventType_TRADE),
-                            .from_ns = q->from_ns };
+    struct going_back g = {
+        .market = m, .ret = ret, .asked = *q, .unfiltered = *q, .from_ns = q->from_ns
+    };
     int e;
 
-    g.asked.last = q->last;
-    g.asked.symbols = 1;
-    g.asked.symbol[0] = (struct query_name){ 0 };
-    memcpy(g.asked.symbol[0].text, symbol->text, symbol->bytes);
-    g.unfiltered = g.asked;
     g.unfiltered.match = NULL;
     g.amenders = (struct amenders){ .parts = m->parts, .query = &g.unfiltered };
     e = find(&g);
+    settled_depends(ret, &(struct event_out){ .index = g.amenders.index_min,
+                                              .record_ns = g.amenders.record_ns_min });
     amenders_fini(&g.amenders);
     free(g.changes.at);
     newest_fini(&g.trade);

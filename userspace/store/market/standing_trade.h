@@ -7,8 +7,8 @@
 
 #include "store/market/market_private.h"
 
-/* Adds that trade, or its last correction, to m->events, if the query selects one. Returns as the
- * functions of market_private.h. */
-int standing_trade_find(struct market *m, const struct query *q, const struct name *symbol);
+/* Gives ret that trade, or its last correction, if there is one. q: for the trades of one symbol.
+ * Returns as the functions of market_private.h. */
+int standing_trade_find(struct market *m, const struct query *q, struct settled *ret);
 
 #endif
