@@ -3,12 +3,14 @@ import csv
 import io
 import json
 import os
+import time
 import urllib.error
 import urllib.request
 
 import pytest
 
-from sluice_node import Node, expect, expect_equal, free_port, wait_until
+import archive_rig
+from sluice_node import Node, ev, expect, expect_equal, free_port, stored, wait_until
 
 port = free_port()
 SYMBOLS = 3000  # so that the answers have several slices
@@ -165,3 +167,22 @@ def test_after_a_start_latest_begins_with_the_saved_table():
         wait_until(lambda: os.path.exists(own.data + "/log/latest"), "the table is saved")
     with own:
         expect_equal(answers(), answers("--dir", own.data), "the answers with and without the file")
+
+
+def test_the_state_of_an_archived_book_is_saved(tmp_path):
+    def change(n):
+        e = ev.Event(type=ev.ORDERBOOK, source="f", id=b"%d" % n, symbol="B", timestamp_ns=time.time_ns())
+        e.orderbook.is_snapshot = n == 0
+        e.orderbook.bids.add(price=1000 - n % 9, size=n % 7 + 1)
+        e.attributes.update({key: "-" * 120 for key in "abcd"})
+        return e.SerializeToString()
+
+    own = Node("archived-book", archive__url=str(tmp_path), **archive_rig.EAGER)
+    path = own.data + "/log/books"
+    with own:
+        last = [stored(own.port, [change(n + i) for i in range(100)]).index for n in range(0, 12000, 100)][-1]
+        wait_until(lambda: archive_rig.state(own).first_local_index > last - 20, "the changes are only in the bucket")
+    if os.path.exists(path):
+        os.remove(path)
+    with own:
+        wait_until(lambda: os.path.exists(path), "the book is saved")

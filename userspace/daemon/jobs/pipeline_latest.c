@@ -15,7 +15,7 @@
 #define LOOK_NS      (3 * NS_PER_S)
 #define SLICE_NS     (60 * NS_PER_S) /* of a long search, after which its progress is saved */
 #define AGAIN_NS_MAX (600 * NS_PER_S)
-/* Nobody has asked yet, so a step downloads no more frames than these. */
+/* Nobody has asked yet, so a step begins with so few downloads. The savers add to them. */
 #define LATEST_FRAMES 64u
 #define BOOK_FRAMES   8u
 
@@ -125,8 +125,8 @@ int pipeline_latest_start(struct pipeline *p)
         return -ENOMEM;
     e = parts_open(&p->saving->saver.parts, p->log_dir, false);
     p->saving->saver.frames = &p->saving->frames_left;
-    p->saving->books =
-        (struct book_saver){ p->saving->saver.parts, note_progress, .arg = &p->latest };
+    p->saving->books = (struct book_saver){ p->saving->saver.parts, note_progress,
+                                            .arg = &p->latest, .frames = &p->saving->frames_left };
     if (e == 0) {
         parts_borrow(p->saving->saver.parts, p->parts);
         (void)saved_remove(parts_dir(p->saving->saver.parts), SAVED_TEMPORARY);

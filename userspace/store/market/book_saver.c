@@ -10,10 +10,13 @@
 #include "proto/event.pb.h"
 #include "store/market/market.h"
 
-#define EVENTS_DUE  8192
-#define EVENTS_BACK (16u << 20) /* a saver that begins counts about so far back at most */
-#define SYMBOLS_MAX 200000u
-#define COUNT_MAX   (INT32_MAX / 2)
+#define EVENTS_DUE   8192
+#define EVENTS_BACK  (16u << 20) /* a saver that begins counts about so far back at most */
+#define SYMBOLS_MAX  200000u
+#define FRAME_EVENTS 256u /* so many new events of a book pay for one download */
+#define FRAMES_MAX   1024u
+#define RETRY_TIMES  16u /* a book that they could not pay for waits for so many times as many */
+#define COUNT_MAX    (INT32_MAX / 2)
 
 static void begin(struct book_saver *s, const struct part_list *list, const struct query *q)
 {
@@ -77,13 +80,14 @@ static int ask(struct book_saver *s, struct query q, struct name *symbol)
     memcpy(q.symbol[q.symbols++].text, symbol->text, symbol->bytes);
     q.match = s->on_event;
     q.match_arg = s->arg;
+    if (s->frames != NULL)
+        *s->frames = MIN(symbol->uses / FRAME_EVENTS, FRAMES_MAX);
     e = market_give(&market, s->parts, &q, &request, ignore, NULL, &result);
     market_free(market);
-    work = result.events_read / 4;
+    /* -ECANCELED: it needs too much of the archive, or the job ends. */
+    work = e == -ECANCELED ? (uint64_t)symbol->uses * RETRY_TIMES : result.events_read / 4;
     s->events += symbol->uses;
     symbol->uses = -(uint32_t)MIN(work - MIN(work, symbol->uses), COUNT_MAX);
-    if (e == -ECANCELED) /* it needs too much of the archive, or the job ends */
-        symbol->uses = -(uint32_t)COUNT_MAX;
     return e == -ECANCELED ? e : 0;
 }
 

@@ -19,6 +19,7 @@ struct book_saver {
     /* As of struct query; called for the events of a book, and has to return 1. May be NULL. */
     int (*on_event)(void *arg, const struct event_out *event);
     void *arg;
+    unsigned *frames;     /* as of struct latest_saver */
     struct names symbols; /* `uses` is signed, and counts the events since a book was asked for */
     uint64_t history;
     uint64_t counted;          /* up to this record; 0: it has not begun */
