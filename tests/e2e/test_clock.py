@@ -11,7 +11,7 @@ import pytest
 from archive_rig import EAGER, freed
 from proof_rig import SIGNING, checkpoint, keys, prove
 from sluice_cluster import Cluster
-from sluice_node import BIN, WORK, Node, ev, expect, expect_equal, stored, trade, wait_until
+from sluice_node import BIN, FULL, WAIT_S, WORK, Node, ev, expect, expect_equal, stored, trade, wait_until
 from terminal import at_terminal
 from wrong_clock import wrong_clock
 
@@ -48,8 +48,8 @@ def advice(node):
     return [command.split() for command in re.findall(r"`sluice ([^`]*)`", said(node))]
 
 
-def cluster_with(name, *clocks):
-    c = Cluster(name, 3, tls=False)
+def cluster_with(name, *clocks, **settings):
+    c = Cluster(name, 3, tls=False, **settings)
     for m, clock in zip(c, clocks):
         m.start(clock)
     c.init()
@@ -113,6 +113,20 @@ def test_all_clocks_are_corrected():
     expect_equal(count(one), 20, "events before the time is confirmed")
     one.cli("log", "prune", "--confirm-clock", "--yes")
     expect_equal((count(one), count(one, "--source", "new")), (10, 10), "events after that")
+    c.stop()
+
+
+@pytest.mark.skipif(not FULL, reason="it waits for a minute, so only SLUICE_MODE=full runs it")
+def test_idle_hours_are_no_leap():
+    """after half a day, the leader moves the log's time, since its events will expire"""
+    jump = pathlib.Path(WORK, "idle")
+    c = cluster_with("idle", *[wrong_clock(13 * HOUR_S, str(jump))] * 3, audit__sign_interval_s=0,
+                     log__segment_age_s_max=DAY_S)  # a checkpoint or a seal would move the time, too
+    one = c.leader()
+    send(one, "old")
+    last = one.status().last_index
+    jump.touch()
+    wait_until(lambda: one.status().last_index > last, "the log has a new record", 60 + WAIT_S)
     c.stop()
 
 

@@ -3,8 +3,11 @@ import os
 import time
 import urllib.request
 
+import pytest
+
 from sluice_cluster import Cluster
-from sluice_node import WAIT_S, Node, Stream, client_frame, ev, expect, expect_equal, free_port, trade, wait_until, wire
+from sluice_node import (FULL, WAIT_S, Node, Stream, client_frame, ev, expect, expect_equal, free_port, trade,
+                         wait_until, wire)
 from wrong_clock import wrong_clock
 
 DAY_S = 86400
@@ -125,6 +128,20 @@ def test_age():
     expect("quotes" in seen(node), "they are there again, as long as their segment is")
     node.stop()
     node.verify()
+
+
+@pytest.mark.skipif(not FULL, reason="it waits for a minute, so only SLUICE_MODE=full runs it")
+def test_an_idle_node_lets_events_expire():
+    node = Node("idle", audit__sign_interval_s=1)  # a later checkpoint would move the time, too
+    start_at(node, 30 - DAY_S)
+    node.cli("config", "set", "retention.days.trade", "1")
+    send(node, "trades", 10)
+    send(node, "quotes", 10, ev.QUOTE)
+    node.stop()
+    start_at(node, 0)
+    wait_until(lambda: count(node, "--type", "trade") == 0, "the trades have expired", 60 + WAIT_S)
+    expect_equal(count(node), 10, "the quotes")
+    node.stop()
 
 
 def test_leap_while_running():

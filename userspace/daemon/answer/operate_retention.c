@@ -31,6 +31,8 @@
 #define LOOK_MS      50
 #define COUNT_NS_MAX (20 * NS_PER_S)  /* for the events that a change would remove */
 #define APART_NS_MAX (600 * NS_PER_S) /* an operator's clock and the cluster's time */
+#define IDLE_NS      (5 * NS_PER_S)
+#define FOR_EVER_NS  (40000 * EXPIRY_DAY_NS)
 #define REPORT_NS    (3600 * NS_PER_S)
 
 _Static_assert(sizeof((sluice_v1_RetentionStatus *)0)->waits_for == RETENTION_NAMES_BYTES,
@@ -479,6 +481,42 @@ static int count_loss(struct pipeline *p, const struct expiry *before, const str
         snprintf(ret->doubt, sizeof ret->doubt,
                  "by their own timestamps, %" PRIu64 " of them are too young to go", loss.young);
     return 0;
+}
+
+/* Ages go by the log's last record. An idle log gets one when events or their segment have
+ * expired since. While any event still will, it also gets one after half a day, because a longer
+ * pause would pass for a leap. */
+bool retention_wants_record(struct pipeline *p, const struct retention_turn *t)
+{
+    const struct cluster_status *c = &t->cluster;
+    const uint64_t last = cluster_commit_index(p->cluster);
+    const bool is_long = c->time_ns > c->last_time_ns + EXPIRY_DAY_NS / 2;
+    struct settings_copy copy = { .store = p->store };
+    sluice_v1_PruneResponse loss = { 0 };
+    struct expiry before, after;
+    int e;
+
+    if (c->time_ns < c->last_time_ns + IDLE_NS || t->plan.trusted_ns == 0 || t->plan.clock_leaps ||
+        c->disk_full)
+        return false;
+    if (t->plan.has_next && t->plan.next.events > 0 && t->plan.next_ns >= c->last_time_ns &&
+        t->plan.next_ns < c->time_ns)
+        return true;
+    if (last == p->waits.settled_index)
+        return false;
+    copy.ret = malloc(sizeof *copy.ret);
+    e = copy.ret != NULL ? cluster_call(p->cluster, copy_settings, &copy) : -ENOMEM;
+    if (e == 0) {
+        store_expiry(p->store, &before);
+        expiry_add(&before, copy.ret, c->last_time_ns);
+        after = before;
+        expiry_add(&after, copy.ret, c->time_ns + (is_long ? FOR_EVER_NS : 0));
+        e = after.since_ns_max > t->plan.held_ns ? count_loss(p, &before, &after, &loss) : 0;
+    }
+    free(copy.ret);
+    if (is_long && e == 0 && loss.events == 0)
+        p->waits.settled_index = last;
+    return e == 0 ? loss.events > 0 : is_long;
 }
 
 /* Finds the events that go with that setting or, without one, if the time is confirmed. */

@@ -101,7 +101,7 @@ static void add_cut_prune(struct pipeline *p, struct retention_turn *t)
 static int take_turn(struct pipeline *p, struct job *j)
 {
     static struct report_limit leaps;
-    char names[RETENTION_NAMES_BYTES] = "";
+    char names[RETENTION_NAMES_BYTES] = "", error[ADMIN_ERROR_BYTES];
     struct retention_turn t;
     uint64_t first;
     int e = retention_plan(p, &t);
@@ -117,6 +117,8 @@ static int take_turn(struct pipeline *p, struct job *j)
         report_every(&leaps, REPORT_NS, REPORT_WARN, "clock_leaps",
                      "the time of the log has leapt by more than a day, so events do not expire: "
                      "see `sluice status`");
+    if (retention_wants_record(p, &t) && pipeline_barrier(p, error) == 0)
+        return 1;
     add_cut_prune(p, &t);
     first = find_first(p, &t, job_now_ns(j), names);
     e = carry_out(p, &t, first, j);

@@ -80,6 +80,8 @@ struct retention_turn {
 
 /* Also for the status. -EAGAIN: the log is not open, or its segments have changed meanwhile. */
 int retention_plan(struct pipeline *p, struct retention_turn *ret);
+/* Does the log need a record, so that its time goes on and events expire? */
+bool retention_wants_record(struct pipeline *p, const struct retention_turn *t);
 /* Adds the members' disks to the facts, and returns whether one is full. */
 bool retention_ask_disks(struct pipeline *p, struct plan_facts *f);
 /* The highest beginning that a member has from a prune which a failover has cut, or 0. */

@@ -16,6 +16,7 @@ struct retention_waits {
     uint64_t unpacked_bytes_min, gained_ns; /* 0: it does not wait for the packer */
     uint64_t pack_bytes, grown_ns;          /* of the pack that is being written */
     uint64_t asked_index, asked_ns;         /* since when the consumers are wanted there */
+    uint64_t settled_index; /* a log that ends here has no event left that will expire */
 };
 
 struct packing {
