@@ -195,6 +195,42 @@ def test_bodies_that_come_at_once_store_each_trade_once(follower: Node) -> None:
     assert [sum(column) for column in zip(*answers)] == [120, 120] and count(follower, "--symbol", "P") == 120
 
 
+def at_once(node: Node, bodies: list[tuple[str, str]]) -> list[dict]:
+    """The node finds all requests waiting. Returns what became of the one event of each."""
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(contextlib.closing(
+            http.client.HTTPConnection(node.keys["http.listen"], timeout=WAIT_S))) for _ in bodies]
+        node.process.send_signal(signal.SIGSTOP)
+        try:
+            for c, (query, body) in zip(clients, bodies):
+                c.request("POST", "/ingest?format=" + query, body)
+        finally:
+            node.process.send_signal(signal.SIGCONT)
+        return [json.load(c.getresponse())["events"][0] for c in clients]
+
+
+def entries(events: list[dict]) -> int:
+    return len({e["ingestionId"].split("-")[1] for e in events if e["status"] == "accepted"})
+
+
+def test_bodies_with_one_old_trade_each_share_a_lease_and_get_their_own_answers(follower: Node) -> None:
+    ms = now_ms() - 70000
+    assert counts(follower, "binance-trades&symbol=M0&source=m", day(range(3, 61, 3), ms)) == (20, 0)
+    events = at_once(follower, [("binance-stream&source=m", stream(range(i, i + 1), f"M{i % 3}", ms))
+                                for i in range(1, 61)])
+    assert [e["status"] for e in events] == ["accepted", "accepted", "duplicate"] * 20
+    assert [e["firstSlot"] for e in events[2::3]] == list(range(20))
+    assert entries(events) < 30 and count(follower, "--source", "m") == 60
+
+
+def test_a_trade_with_another_id_does_not_share_the_lease_of_its_twin(follower: Node) -> None:
+    at = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(time.time() - 70))
+    events = at_once(follower, [("kraken", json.dumps({"channel": "trade", "data": [
+        {"symbol": "K", "side": "buy", "price": 1, "qty": 1, "trade_id": i, "timestamp": f"{at}.{fraction}Z"}]}))
+        for i in range(1, 4) for fraction in ("123", "123456")])
+    assert sorted(e["status"] for e in events) == ["accepted"] * 3 + ["duplicate"] * 3
+
+
 def test_http_answers_503_while_a_rival_holds_the_lease() -> None:
     ms = now_ms() - 70000
     with Node("rival", http__listen=f"127.0.0.1:{free_port()}") as node:

@@ -289,6 +289,8 @@ static uint64_t deadline_ns(const struct worker *w)
         at = w->flood->next_ns;
     if (w->arbiter != NULL && arbiter_deadline_ns(w) < at)
         at = arbiter_deadline_ns(w);
+    if (http_deadline_ns(w) < at)
+        at = http_deadline_ns(w);
     if (listen_due_ns(w) < at)
         at = listen_due_ns(w);
     if (((w->draining && !w->udp->stopped) || w->udp->holds || receive_delays(w)) &&

@@ -1,8 +1,8 @@
 /*
- * body_question.h - asks which trades of an HTTP body the log has under other ids
- * (net/known_trades.h).
+ * body_question.h - asks which trades of HTTP bodies the log has under other ids
+ * (net/known_trades.h). Bodies that follow each other share one lease, and are asked in rounds.
  *
- * Thread:  a worker fills it in, and reads the answer. In between, it belongs to its own thread.
+ * Thread:  a worker adds trades, and reads the verdicts of earlier rounds. Its own thread asks.
  */
 #ifndef SLUICE_INGEST_CORE_BODY_QUESTION_H
 #define SLUICE_INGEST_CORE_BODY_QUESTION_H
@@ -14,16 +14,14 @@
 
 struct body_question {
     sluice_v1_TradesQuestion where; /* has only sources and symbols */
-    struct trade_lease lease;       /* without `takes`, the lease is only given back */
+    struct trade_lease lease;       /* the first round takes it */
     uint16_t durability;
-    size_t n;
     struct trade_digest trade[BODY_EVENTS_MAX];
+    size_t from, to; /* the trades of this round; one without any gives the lease back */
 
     char error[256]; /* "": it is answered */
-    uint64_t fence;
-    uint32_t duplicates;
-    bool is_degraded;
-    struct trade_verdict known[BODY_EVENTS_MAX]; /* by place; TRADE_SAME or TRADE_NEW */
+    uint64_t fence, index;
+    struct trade_verdict known[BODY_EVENTS_MAX]; /* by place; TRADE_NEW, _AWAY or _SAME */
 };
 
 #endif

@@ -21,6 +21,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "ingest/blocks/blocks.h"
@@ -39,6 +40,7 @@
 
 #define PATH       "/ingest"
 #define CHUNKS_MAX 65536u
+#define LINGER_NS  (10 * NS_PER_MS) /* an idle question waits so long for the next body */
 
 size_t http_region_bytes(const struct config *config)
 {
@@ -329,12 +331,12 @@ static uint64_t body_parse(struct worker *w, struct connection *c, struct http_e
 }
 
 /* The answer names them from the question. */
-static void duplicates_remove(struct worker *w, const struct body_question *q,
+static void duplicates_remove(struct worker *w, const struct trade_verdict *known,
                               struct tcp_request *r)
 {
     r->events = 0;
     for (uint32_t i = 0; i < w->http->events.n; i++) {
-        if (q->known[i].likeness == TRADE_SAME)
+        if (known[i].likeness == TRADE_SAME)
             r->event_bytes -= w->blocks->slices[i].bytes;
         else
             w->blocks->slices[r->events++] = w->blocks->slices[i];
@@ -396,7 +398,7 @@ static bool events_admit(struct worker *w, struct connection *c, struct http_exc
     if (x->has_parent)
         request.parent = x->parent;
     if (x->question != NULL)
-        duplicates_remove(w, &x->question->body, &request);
+        duplicates_remove(w, http_format_known(x), &request);
     if (!tcp_admit(w, c, &request))
         return false;
     x->fenced += request.fence != 0;
@@ -464,30 +466,62 @@ static void resume(struct worker *w, struct connection *c)
 
 bool http_is_due(const struct worker *w) { return w->http->has_news; }
 
+uint64_t http_deadline_ns(const struct worker *w)
+{
+    for (unsigned i = 0; w->http->question != NULL && i < HTTP_QUESTIONS_MAX; i++)
+        if (w->http->question[i].kin != NULL)
+            return w->now_ns + LINGER_NS;
+    return UINT64_MAX;
+}
+
+/* Does the connection in this slot have a request with that question? */
+static bool has_question(const struct worker *w, uint32_t slot, const struct http_question *q)
+{
+    const struct connection *c = &w->tcp->connection[slot];
+    const struct http_exchange *x = &w->http->exchange[slot];
+
+    return x->question == q && x->generation == c->generation &&
+           (c->state == CONN_OPEN || c->state == CONN_FINISH);
+}
+
+/* Returns false if that request still has to wait. */
+static bool asker_resume(struct worker *w, uint32_t slot, const struct http_question *q)
+{
+    const struct http_exchange *x = &w->http->exchange[slot];
+
+    if (x->state != HTTP_ASK || !has_question(w, slot, q))
+        return true;
+    if (!http_format_is_answered(w, x))
+        return false;
+    if (w->tcp->connection[slot].state == CONN_OPEN)
+        resume(w, &w->tcp->connection[slot]);
+    return true;
+}
+
 void http_turn(struct worker *w)
 {
     struct http *h = w->http;
 
-    for (unsigned i = 0; h->question != NULL && i < HTTP_QUESTIONS_MAX; i++) {
-        const struct connection *c = h->question[i].connection;
-
-        if (c != NULL && (c->generation != h->question[i].generation ||
-                          (c->state != CONN_OPEN && c->state != CONN_FINISH)))
-            http_format_question_end(&h->question[i]);
-    }
-    if (!h->has_news)
+    if (h->question == NULL)
         return;
     h->has_news = false;
+    for (struct http_question *q = h->question; q < h->question + HTTP_QUESTIONS_MAX; q++) {
+        while (q->resumed < q->requests && asker_resume(w, q->slot[q->resumed], q))
+            q->resumed++;
+        for (; q->ended < q->resumed && !has_question(w, q->slot[q->ended], q); q->ended++)
+            q->used_ns = w->now_ns;
+        if (q->ended == q->requests && w->now_ns >= MIN(q->until_ns, q->used_ns + LINGER_NS))
+            http_format_question_end(q);
+    }
+    if (!h->has_place)
+        return;
+    h->has_place = false;
     for (uint32_t i = 0, from = h->next_asker; i < w->tcp->connections_max; i++) {
         const uint32_t slot = (from + i) % w->tcp->connections_max;
-        struct connection *c = &w->tcp->connection[slot];
-        const struct http_exchange *x = &h->exchange[slot];
 
-        if (x->state != HTTP_ASK || x->generation != c->generation || c->state != CONN_OPEN ||
-            !http_format_is_answered(w, x))
-            continue;
-        h->next_asker = x->question == NULL ? slot + 1 : h->next_asker;
-        resume(w, c);
+        if (h->exchange[slot].state == HTTP_ASK && has_question(w, slot, NULL) &&
+            asker_resume(w, slot, NULL))
+            h->next_asker = slot + 1;
     }
 }
 

@@ -26,15 +26,18 @@ enum http_state {
     HTTP_WAIT,  /* the events are in a block */
 };
 
-/* Its thread holds the lease until the request has ended. */
+/* Its thread holds the lease until all its requests have ended, and no more are expected. */
 struct http_question {
     struct body_question body;
     struct worker *worker;
-    struct connection *connection; /* NULL: no request needs it */
-    uint32_t generation, events, bytes;
-    _Atomic bool runs, is_answered;
+    const struct trade_kin *kin;    /* NULL: it has ended */
+    uint64_t until_ns, used_ns;     /* bodies may join it until then; one has last needed it */
+    uint32_t slot[BODY_EVENTS_MAX]; /* the connections of its requests ... */
+    uint32_t requests, resumed, ended, events; /* ... and how far they have come */
+    _Atomic uint32_t trades, answered;
+    _Atomic bool runs, has_failed, ends;
     struct thread thread;
-    sem_t ends;
+    sem_t work;
 };
 
 /* The request of one connection. Offsets are in its region. */
@@ -63,6 +66,8 @@ struct http_exchange {
     const char *error_code;           /* is_put_events: the name of its refusal, or NULL */
     uint64_t spent_ns;                /* of the worker's time, to read its events */
     struct http_question *question;   /* about its trades, or NULL */
+    uint32_t first, trades_end;       /* its place in the question's events, and in its trades */
+    uint32_t event_bytes;             /* when it has asked */
     uint64_t asked_ns;                /* when it first wanted one */
     uint8_t fenced;                   /* so often were its events admitted with a fence */
 };
@@ -78,6 +83,7 @@ struct http {
     struct http_question *question; /* HTTP_QUESTIONS_MAX; NULL: none was needed yet */
     uint32_t next_asker;            /* connections take turns */
     _Atomic bool has_news;          /* for those in HTTP_ASK */
+    _Atomic bool has_place;         /* a question's thread has ended */
 };
 
 static inline struct http_exchange *http_exchange_of(const struct worker *w,

@@ -19,7 +19,8 @@
 #include "net/http/http_cors.h"
 
 #define ANONYMOUS "anonymous"
-#define PLACE_NS  (10 * NS_PER_S) /* that a body waits for a place to ask */
+#define PLACE_NS  (10 * NS_PER_S)   /* that a body waits for a place to ask */
+#define SHARED_NS (500 * NS_PER_MS) /* that bodies share a lease */
 
 _Static_assert(BODY_EVENTS_MAX == BATCH_EVENTS_MAX, "a question has room for a body");
 
@@ -91,25 +92,33 @@ static void news_tell(struct worker *w)
 static void question_run(void *question)
 {
     struct http_question *q = question;
+    struct body_question *b = &q->body;
     struct worker *w = q->worker;
 
-    w->wc.ask_trades(w->wc.take_http_arg, &q->body);
-    q->is_answered = true;
-    news_tell(w);
-    while (sem_wait(&q->ends) < 0) {
+    while (!q->ends) {
+        if (sem_wait(&q->work) < 0 || q->ends || q->has_failed || (b->to = q->trades) == b->from)
+            continue;
+        w->wc.ask_trades(w->wc.take_http_arg, b);
+        if (b->error[0] == '\0')
+            q->answered = (uint32_t)(b->from = b->to);
+        else
+            q->has_failed = true;
+        news_tell(w);
     }
-    q->body.lease.takes = 0;
-    w->wc.ask_trades(w->wc.take_http_arg, &q->body);
+    b->to = b->from;
+    w->wc.ask_trades(w->wc.take_http_arg, b);
     q->runs = false;
+    w->http->has_place = true;
     news_tell(w);
 }
 
 void http_format_question_end(struct http_question *q)
 {
-    if (q == NULL || q->connection == NULL)
+    if (q->kin == NULL)
         return;
-    q->connection = NULL;
-    sem_post(&q->ends);
+    q->kin = NULL;
+    q->ends = true;
+    sem_post(&q->work);
 }
 
 static struct http_question *question_find(const struct http *h)
@@ -122,9 +131,14 @@ static struct http_question *question_find(const struct http *h)
 
 bool http_format_is_answered(const struct worker *w, const struct http_exchange *x)
 {
-    return x->question != NULL ? x->question->is_answered
+    return x->question != NULL ? x->question->has_failed || x->question->answered >= x->trades_end
                                : w->http->question == NULL || question_find(w->http) ||
                                      w->now_ns > x->asked_ns + PLACE_NS;
+}
+
+const struct trade_verdict *http_format_known(const struct http_exchange *x)
+{
+    return x->question != NULL ? x->question->body.known + x->first : NULL;
 }
 
 static uint64_t refuse(struct worker *w, const char *why)
@@ -141,8 +155,18 @@ static bool may_write(struct worker *w, struct connection *c, const char *source
            identities_permit(w->stages.identities, sender_entry(w, c), source, strlen(source));
 }
 
+/* What one body needs of a question. */
+struct wish {
+    const struct trade_kin *kin;
+    sluice_v1_TradesQuestion where;
+    struct trade_lease lease;
+    uint16_t durability;
+    uint32_t n;
+    struct trade_digest trade[BODY_EVENTS_MAX];
+};
+
 /* Fills in the trades and their symbol, and returns the times of the first and the last one. */
-static void trades_read(const struct worker *w, struct body_question *q, uint64_t ms[2])
+static void trades_read(const struct worker *w, struct wish *q, uint64_t ms[2])
 {
     struct trade_fields f;
     struct trade_field first = { 0 };
@@ -167,72 +191,143 @@ static void trades_read(const struct worker *w, struct body_question *q, uint64_
     }
 }
 
-static uint64_t question_begin(struct worker *w, struct connection *c, struct http_question *q)
+/* Returns true if the body can join the question. If that is of its kind but too narrow, the wish
+ * grows to replace it. A search need not see what was stored under its own lease, so a trade that
+ * has come with another id needs a new one. */
+static bool question_fits(const struct worker *w, struct http_question *q, struct wish *wish)
+{
+    const struct body_question *b = &q->body;
+    struct trade_lease *l = &wish->lease;
+
+    if (q->kin != wish->kin || q->until_ns <= w->now_ns || q->has_failed ||
+        b->durability != wish->durability ||
+        memcmp(b->where.sources, wish->where.sources, sizeof b->where.sources) != 0)
+        return false;
+    if (b->where.symbols_count == 0 || strcmp(b->where.symbols[0], wish->where.symbols[0]) != 0)
+        l->symbol = wish->where.symbols_count = 0;
+    l->first_day = MIN(l->first_day, b->lease.first_day);
+    l->last_day = MAX(l->last_day, b->lease.last_day);
+    l->until_s = MAX(l->until_s, b->lease.until_s);
+    bool fits = wish->where.symbols_count == b->where.symbols_count &&
+                l->first_day == b->lease.first_day && l->last_day == b->lease.last_day &&
+                l->until_s == b->lease.until_s && l->takes <= b->lease.takes &&
+                q->events + w->http->events.n <= BODY_EVENTS_MAX;
+
+    for (const struct trade_digest *d = b->trade, *end = d + q->trades; fits && d < end; d++)
+        for (uint32_t i = 0; i < wish->n; i++)
+            fits &= d->key != wish->trade[i].key || d->name == wish->trade[i].name;
+    q->until_ns = fits ? q->until_ns : 0;
+    return fits;
+}
+
+static int question_begin(struct worker *w, struct http_question *q, const struct wish *wish)
 {
     thread_join(&q->thread);
-    sem_init(&q->ends, 0, 0);
+    memset(q, 0, sizeof *q);
+    sem_init(&q->work, 0, 0);
     q->worker = w;
-    q->generation = c->generation;
-    q->events = w->http->events.n;
-    q->bytes = w->http->events.bytes;
-    q->is_answered = false;
+    q->body.where = wish->where;
+    q->body.lease = wish->lease;
+    q->body.durability = wish->durability;
+    q->until_ns = w->now_ns + SHARED_NS;
     q->runs = true;
-    if (thread_start(&q->thread, "sluice-ask", question_run, q) < 0) {
+    const int e = thread_start(&q->thread, "sluice-ask", question_run, q);
+
+    if (e < 0)
         q->runs = false;
+    else
+        q->kin = wish->kin;
+    return e;
+}
+
+/* Adds the body to a question, or lets it wait for a place. */
+static uint64_t question_join(struct worker *w, struct connection *c, struct wish *wish)
+{
+    struct http_exchange *x = http_exchange_of(w, c);
+    struct http *h = w->http;
+    struct http_question *q = NULL;
+
+    if (h->question == NULL && (h->question = calloc(HTTP_QUESTIONS_MAX, sizeof *q)) == NULL)
+        return refuse(w, "there is no memory");
+    x->asked_ns = x->asked_ns ?: w->now_ns;
+    for (unsigned i = 0; q == NULL && i < HTTP_QUESTIONS_MAX; i++)
+        q = question_fits(w, &h->question[i], wish) ? &h->question[i] : NULL;
+    if (q == NULL && (q = question_find(h)) != NULL && question_begin(w, q, wish) < 0)
         return refuse(w, "no thread can be started");
+    if (q == NULL && w->now_ns > x->asked_ns + PLACE_NS)
+        return refuse(w, "too many bodies wait for that");
+    x->state = HTTP_ASK;
+    if ((x->question = q) == NULL) {
+        for (unsigned i = 0; i < HTTP_QUESTIONS_MAX; i++)
+            h->question[i].until_ns = 0;
+        return 0;
     }
-    q->connection = c;
-    http_exchange_of(w, c)->question = q;
+    x->first = q->events;
+    x->events = h->events.n;
+    x->event_bytes = h->events.bytes;
+    x->trades_end = q->trades + wish->n;
+    for (uint32_t i = 0; i < wish->n; i++)
+        wish->trade[i].place += (uint16_t)x->first;
+    memcpy(q->body.trade + q->trades, wish->trade, wish->n * sizeof *wish->trade);
+    q->slot[q->requests++] = connection_slot(w, c);
+    q->events += x->events;
+    q->trades = x->trades_end;
+    sem_post(&q->work);
     return 0;
+}
+
+static uint64_t answer_fence(struct worker *w, const struct http_exchange *x)
+{
+    if (x->events != w->http->events.n || x->event_bytes != w->http->events.bytes)
+        return refuse(w, "the format has changed meanwhile");
+    if (x->question->answered < x->trades_end)
+        return refuse(w, x->question->body.error);
+    for (uint32_t i = 0; i < x->events; i++)
+        if (http_format_known(x)[i].likeness == TRADE_AWAY)
+            return refuse(w, "the node cannot read the archive of their time");
+    return x->question->body.fence;
 }
 
 uint64_t http_format_fence(struct worker *w, struct connection *c, const struct http_form *form,
                            bool names_source)
 {
     const struct trade_kin *k = trade_kin_find(form->format);
-    struct http_exchange *x = http_exchange_of(w, c);
-    struct http_question *q = x->question;
-    struct http *h = w->http;
+    const struct http_exchange *x = http_exchange_of(w, c);
     uint64_t ms[2] = { UINT64_MAX, 0 };
+    struct wish wish;
 
-    if (q != NULL && (q->events != h->events.n || q->bytes != h->events.bytes))
-        return refuse(w, "the format has changed meanwhile");
-    if (q != NULL)
-        return q->body.error[0] != '\0' ? refuse(w, q->body.error) : q->body.fence;
+    if (x->question != NULL)
+        return answer_fence(w, x);
     if (k != NULL && w->wc.ask_trades != NULL && may_write(w, c, form->source))
         trades_read(w, NULL, ms);
     if (ms[1] == 0)
         return 0;
     const uint32_t source = trade_source_hash(form->source, strlen(form->source));
     const bool is_live = !k->is_file && ms[0] > w->now_unix_ns / NS_PER_MS - KNOWN_FRESH_MS;
+    /* Kraken's REST answers and its stream have one format, but not the same ids. */
+    const bool has_rivals = strcmp(k->source[0], k->format) == 0;
 
     if (is_live && x->fenced == 0)
         return trade_fence_live(source, ms[0]);
-    if (h->question == NULL && (h->question = calloc(HTTP_QUESTIONS_MAX, sizeof *q)) == NULL)
-        return refuse(w, "there is no memory");
-    x->asked_ns = x->asked_ns ?: w->now_ns;
-    if ((q = question_find(h)) == NULL && w->now_ns > x->asked_ns + PLACE_NS)
-        return refuse(w, "too many bodies wait for that");
-    x->state = HTTP_ASK;
-    if (q == NULL)
-        return 0;
-    memset(&q->body, 0, sizeof q->body);
-    q->body.lease = (struct trade_lease){ .writes = source,
-                                          .until_s = is_live ? 0 : trade_until_s(ms[1]),
-                                          .first_day = (uint16_t)(ms[0] / KNOWN_DAY_MS),
-                                          .last_day = (uint16_t)(ms[1] / KNOWN_DAY_MS),
-                                          .ids = k->is_file ? (uint16_t)(k - trade_kins + 1) : 0,
-                                          .takes = (uint8_t)(1 + 4 * x->fenced) };
-    trades_read(w, &q->body, ms);
-    q->body.durability = x->durability;
-    trade_question_source(&q->body.where, form->source);
+    memset(&wish, 0, offsetof(struct wish, trade));
+    wish.kin = k;
+    wish.durability = x->durability;
+    wish.lease = (struct trade_lease){ .writes = source,
+                                       .until_s = is_live ? 0 : trade_until_s(ms[1]),
+                                       .first_day = (uint16_t)(ms[0] / KNOWN_DAY_MS),
+                                       .last_day = (uint16_t)(ms[1] / KNOWN_DAY_MS),
+                                       .ids = has_rivals ? 0 : (uint16_t)(k - trade_kins + 1),
+                                       .takes = (uint8_t)(1 + 4 * x->fenced) };
+    trades_read(w, &wish, ms);
+    trade_question_source(&wish.where, form->source);
     for (size_t i = 0; i < 3 && (!names_source || strcmp(form->source, k->format) == 0); i++) {
-        const char *other = trade_kin_source(k, i, mapper_columns(http_reader_mapper(h->reader)));
+        const char *other =
+            trade_kin_source(k, i, mapper_columns(http_reader_mapper(w->http->reader)));
 
         if (other != NULL && strcmp(other, form->source) != 0 && may_write(w, c, other))
-            trade_question_source(&q->body.where, other);
+            trade_question_source(&wish.where, other);
     }
-    return question_begin(w, c, q);
+    return question_join(w, c, &wish);
 }
 
 /* The first one in the alphabet, so that all nodes choose the same. */

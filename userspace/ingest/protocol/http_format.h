@@ -31,7 +31,9 @@ uint64_t http_format_fence(struct worker *w, struct connection *c, const struct 
                            bool names_source);
 /* Can a request in HTTP_ASK go on? */
 bool http_format_is_answered(const struct worker *w, const struct http_exchange *x);
-/* Gives the lease of a question back. Safe on NULL. */
+/* The verdicts for the events of a request whose question is answered, or NULL without one. */
+const struct trade_verdict *http_format_known(const struct http_exchange *x);
+/* Gives the lease of a question back. */
 void http_format_question_end(struct http_question *q);
 
 /* A node with http.format stands in for a gateway, so it takes the URLs and headers of that one's

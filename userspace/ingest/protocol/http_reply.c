@@ -195,7 +195,7 @@ static char *put_events(char *at, const struct http_ids *ids, const struct recei
     (void)receipt_next_exception(r, &at_exception, &e);
     (void)receipt_next_assigned(r, &at_assigned, &a);
     for (uint32_t n = 0, i = 0; n < ids->n; n++, id += 1 + id[0]) {
-        const struct trade_verdict *v = ids->asked != NULL ? &ids->asked->known[n] : NULL;
+        const struct trade_verdict *v = ids->known != NULL ? &ids->known[n] : NULL;
 
         at = n == 0 ? PUT(at, "\n{\"id\":") : PUT(at, ",\n{\"id\":");
         if (id[0] > 0)
@@ -266,19 +266,28 @@ static const char *message_of(const struct http_ids *ids, const struct receipt *
     return ids->message;
 }
 
+/* Counts the duplicates that the receipt lacks. */
+static uint32_t known_count(const struct http_ids *ids, bool is_degraded)
+{
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; ids->known != NULL && i < ids->n; i++)
+        n += ids->known[i].likeness == TRADE_SAME && ids->known[i].is_degraded >= is_degraded;
+    return n;
+}
+
 /* Writes what follows the opening brace. */
 static char *put_receipt(char *at, const struct http_ids *ids, const struct receipt *r)
 {
     const char *message = message_of(ids, r);
-    const struct body_question *q = ids->asked;
 
     at = PUT_MEMBER(at, "\"accepted\":", r->accepted);
-    at = PUT_MEMBER(at, ",\"duplicates\":", r->duplicates + (q != NULL ? q->duplicates : 0));
+    at = PUT_MEMBER(at, ",\"duplicates\":", r->duplicates + known_count(ids, false));
     at = PUT_MEMBER(at, ",\"refused\":", r->refused);
     if (message != NULL)
         at = PUT(stpcpy(PUT(at, ",\"message\":\""), message), "\"");
-    at = put_durability(at, q != NULL && q->is_degraded ? sluice_v1_Durability_DEGRADED
-                                                        : r->durability);
+    at = put_durability(at,
+                        known_count(ids, true) > 0 ? sluice_v1_Durability_DEGRADED : r->durability);
     at = put_events(PUT(at, ",\"events\":["), ids, r);
     return PUT(at, "]}\n");
 }
@@ -297,7 +306,7 @@ size_t http_reply_receipt(char *to, size_t cap, const struct http_ids *ids, cons
     rc = frame_get_receipt(&r, f.body, f.body_bytes);
     assert(rc == 0 && cap >= http_reply_bytes_max(ids->n, 0));
     status = status_of(&r);
-    if (ids->asked != NULL && ids->asked->duplicates > 0 && status <= 409)
+    if (status <= 409 && known_count(ids, false) > 0)
         status = 200; /* sending it again would not help */
     /* The events are in the log, but the other region has not confirmed them. */
     if (r.stored != NULL && frame_get_receipt(&stored, r.stored, r.stored_bytes) == 0) {

@@ -13,8 +13,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "ingest/core/body_question.h"
 #include "ingest/protocol/http_events.h"
+#include "net/known_trades.h"
 
 #define HTTP_ERROR_BYTES_MAX 4096u /* of an answer with an error */
 #define HTTP_MESSAGE_BYTES   96u
@@ -31,7 +31,7 @@ struct http_ids {
     const uint8_t *at;
     uint32_t n;
     const char *message; /* explains a refusal, in characters that need no escape; may be NULL */
-    const struct body_question *asked; /* or NULL. The receipt lacks its duplicates */
+    const struct trade_verdict *known; /* n, or NULL. The receipt lacks those with TRADE_SAME */
 };
 
 /* The most bytes of an answer for n events whose ids have id_bytes together. */

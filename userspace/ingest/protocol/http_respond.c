@@ -44,7 +44,6 @@ static void request_end(struct worker *w, struct connection *c, struct http_exch
     } else {
         c->in_end = 0;
     }
-    http_format_question_end(x->question);
     *x = (struct http_exchange){ .generation = c->generation };
     c->frame_ns = 0;
     c->active_ns = w->now_ns;
@@ -152,7 +151,7 @@ void http_respond_receipt(struct worker *w, struct connection *c, const uint8_t 
     struct http_exchange *x = http_exchange_of(w, c);
     char message[HTTP_MESSAGE_BYTES];
     const struct http_ids ids = { http_ids_of(w, c), x->events, x->long_event > 0 ? message : NULL,
-                                  x->question != NULL ? &x->question->body : NULL };
+                                  http_format_known(x) };
     const bool keep_alive = x->keep_alive && c->state == CONN_OPEN;
     char lines[HTTP_CORS_BYTES];
     const struct http_reply_head head = head_of(w, c, x, keep_alive, lines);
@@ -162,7 +161,8 @@ void http_respond_receipt(struct worker *w, struct connection *c, const uint8_t 
     assert(x->state == HTTP_WAIT);
     if (x->fenced > 0 && x->fenced < FENCED_MAX && c->state == CONN_OPEN &&
         is_unchecked(receipt, bytes)) {
-        http_format_question_end(x->question);
+        if (x->question != NULL)
+            x->question->until_ns = 0; /* its lease has ended */
         x->question = NULL;
         x->state = HTTP_ASK; /* the connection is resumed after each receipt */
         return;

@@ -48,7 +48,7 @@ struct trade_sieve {
 };
 
 void trade_sieve_sift(struct sieve *sieve, struct sifting *file, struct block *b);
-/* Takes the question's lease and answers it, or gives the lease back. Any thread; it may wait. */
+/* Answers a round of the question, or gives its lease back. Any thread; it may wait. */
 void trade_sieve_ask(struct trade_sieve *sieve, struct body_question *q);
 
 #endif

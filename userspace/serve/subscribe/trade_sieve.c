@@ -191,35 +191,47 @@ void trade_sieve_sift(struct sieve *sieve, struct sifting *file, struct block *b
     }
 }
 
+struct body_round {
+    struct trade_search search;
+    struct trade_pairs pairs;
+    struct trade_digest trade[BODY_EVENTS_MAX];
+};
+
 /* Release 0.3 needed no pack for a body, so only a collector's trades make one necessary. */
-static void body_search(struct trade_search *s, struct trade_pairs *pairs, struct body_question *q)
+static void body_search(struct body_round *r, struct body_question *q)
 {
+    struct trade_search *s = &r->search;
+    const size_t n = q->to - q->from;
     size_t unreadable = 0;
 
-    qsort(q->trade, q->n, sizeof *q->trade, trade_digest_compare);
-    if (search_run(s, BODY_PATIENCE_NS) == 0)
+    memcpy(r->trade, q->trade + q->from, n * sizeof *r->trade);
+    qsort(r->trade, n, sizeof *r->trade, trade_digest_compare);
+    if (q->index == 0 && search_run(s, BODY_PATIENCE_NS) == 0) {
         q->fence = s->known.fence;
-    for (size_t at = 0; s->query.result == 0 && at < q->n; at += s->n) {
-        s->n = MIN(q->n - at, KNOWN_TRADES_MAX);
-        memcpy(s->trade, q->trade + at, s->n * sizeof *s->trade);
+        q->index = s->known.index;
+    }
+    s->known.index = q->index;
+    for (size_t at = 0; s->query.result == 0 && at < n; at += s->n) {
+        s->n = MIN(n - at, KNOWN_TRADES_MAX);
+        memcpy(s->trade, r->trade + at, s->n * sizeof *s->trade);
         s->trade[0].durability = q->durability;
         (void)search_run(s, BODY_PATIENCE_NS);
         for (size_t i = 0; s->query.result == 0 && i < s->n; i++) {
             struct trade_verdict v = s->known.verdict[i];
 
             if (v.likeness == TRADE_AWAY ||
-                (v.likeness == TRADE_UNREADABLE && s->known.is_collected))
-                strcpy(q->error, "the node cannot read the archive of their time");
-            else if (v.likeness == TRADE_UNREADABLE && unreadable++ == 0)
+                (v.likeness == TRADE_UNREADABLE && s->known.is_collected)) {
+                q->known[s->trade[i].place].likeness = TRADE_AWAY;
+                continue;
+            }
+            if (v.likeness == TRADE_UNREADABLE && unreadable++ == 0)
                 report_warn("trades_unchecked",
                             "the trades of an HTTP body may count twice: a pack "
                             "of their time is frozen, missing or damaged");
-            if (v.likeness != TRADE_SAME && !trade_pair_take(pairs, &s->trade[i], v.alike))
+            if (v.likeness != TRADE_SAME && !trade_pair_take(&r->pairs, &s->trade[i], v.alike))
                 continue;
             v.likeness = TRADE_SAME;
             q->known[s->trade[i].place] = v;
-            q->duplicates++;
-            q->is_degraded |= v.is_degraded;
         }
     }
     if (s->query.result < 0 || *s->stop)
@@ -232,28 +244,28 @@ static void body_search(struct trade_search *s, struct trade_pairs *pairs, struc
 void trade_sieve_ask(struct trade_sieve *sieve, struct body_question *q)
 {
     const struct trade_search *own = &sieve->search;
-    struct {
-        struct trade_search s;
-        struct trade_pairs pairs;
-    } *m = sieve->is_ready && !sieve->stop ? calloc(1, sizeof *m) : NULL;
+    struct body_round *r = sieve->is_ready && !sieve->stop ? calloc(1, sizeof *r) : NULL;
 
-    if (m == NULL) {
+    if (r == NULL) {
         strcpy(q->error, "the node starts, stops or has no memory");
         return;
     }
-    m->s = (struct trade_search){ .log = own->log,
-                                  own->parts,
-                                  own->cluster,
-                                  own->store,
-                                  own->stop,
-                                  sieve->is_durable,
-                                  own->arg,
-                                  q->lease };
-    trade_search_aim(&m->s, &q->where);
-    if (q->lease.takes > 0)
-        body_search(&m->s, &m->pairs, q);
-    else if (q->lease.holder != 0)
-        (void)search_run(&m->s, 0);
-    q->lease = m->s.lease;
-    free(m);
+    r->search = (struct trade_search){ .log = own->log,
+                                       own->parts,
+                                       own->cluster,
+                                       own->store,
+                                       own->stop,
+                                       sieve->is_durable,
+                                       own->arg,
+                                       q->lease };
+    trade_search_aim(&r->search, &q->where);
+    if (q->to > q->from) {
+        body_search(r, q);
+    } else if (q->lease.holder != 0) {
+        r->search.lease.takes = 0;
+        (void)search_run(&r->search, 0);
+    }
+    q->lease.holder = r->search.lease.holder; /* the worker reads the rest meanwhile */
+    q->lease.serial = r->search.lease.serial;
+    free(r);
 }
