@@ -51,6 +51,15 @@ def strangers(node: Node, digit: str) -> None:
     trade = dict(type="trade", symbol="OWN", timestamp=AT, price=1, size=1, tradeId="7")
     load(node, "own" + digit, [dict(trade, source="desk", id=digit * 24), dict(trade, source="binance", id=digit)],
          "--history")
+    # A program's own events agree in much. Their times happen to end in more zeros, or they have other venues.
+    n = "ab".index(digit)
+    trade.update(symbol="DESK", source="desk", timestamp=MS * 10**6)
+    others: list[dict] = [dict(timestamp=MS * 10**6 + (123, 450)[n]),
+                          dict(timestamp=MS * 10**6 + n, tradeId="8", price=2),
+                          dict(tradeId=str((9, LONG)[n]), price=3)]
+    others[2 - n]["venue"] = "XNAS"
+    load(node, "desk" + digit, [trade | more | {"id": digit * 23 + str(i)} for i, more in enumerate(others)],
+         "--history")
 
 
 def test_reconcile_stores_only_the_trades_that_the_log_lacks() -> None:
@@ -99,7 +108,7 @@ def test_reconcile_stores_only_the_trades_that_the_log_lacks() -> None:
     with stalled(new, "BESIDE-trades-1.csv", "".join(f"{i},10.5,2,21,{MS + i}417,True,True\n" for i in (1, 2))):
         assert b" 0 conflict" in new.insist("cluster", "reconcile").stdout
     wanted = dict(STREAM=1200, NAMED=3, FILE=10, SPOTUSDT=3, BEFOREUSDT=3, BOTHUSDT=3, ROWSUSDT=3, OWN=4,
-                  XUSDT=3, BESIDE=3, ALONE=3, ALONEUSDT=3)
+                  XUSDT=3, BESIDE=3, ALONE=3, ALONEUSDT=3, DESK=6)
     assert {symbol: count(new, "--symbol", symbol, "--barrier") for symbol in wanted} == wanted
     cluster.stop()
 

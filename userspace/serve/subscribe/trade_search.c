@@ -38,6 +38,14 @@ static bool is_alike(const struct trade_digest *a, const struct trade_digest *b)
            a->value == b->value && a->side == b->side;
 }
 
+bool trade_search_is_plain(const struct trade_fields *f)
+{
+    return f->trade[sluice_v1_Trade_venue_tag].n + f->trade[sluice_v1_Trade_conditions_tag].n +
+               f->trade[sluice_v1_Trade_currency_tag].n +
+               f->event[sluice_v1_Event_attributes_tag].n + f->event[sluice_v1_Event_extra_tag].n ==
+           0;
+}
+
 static int on_event(void *search, const struct event_out *event)
 {
     struct trade_search *s = search;
@@ -51,7 +59,8 @@ static int on_event(void *search, const struct event_out *event)
         return 1;
     }
     s->passed = ms + 1 < s->trade[s->at].ms ? s->passed + 1 : 0;
-    if (s->passed > 0 || !trade_fields_read(&f, event->event, event->event_bytes))
+    if (s->passed > 0 || !trade_fields_read(&f, event->event, event->event_bytes) ||
+        (s->needs_precision && !trade_search_is_plain(&f)))
         return s->passed > PASSED_MAX;
     const struct trade_digest stored = trade_digest_make(&f);
 
@@ -60,7 +69,7 @@ static int on_event(void *search, const struct event_out *event)
         struct trade_verdict *v = &s->known.verdict[i];
 
         if (s->needs_precision && likeness == TRADE_SAME &&
-            (s->trade[i].zeros == stored.zeros || s->trade[i].side != stored.side))
+            (s->trade[i].zeros / 3 == stored.zeros / 3 || s->trade[i].side != stored.side))
             continue;
         if (likeness > v->likeness)
             *v = (struct trade_verdict){ event->index, event->slot, .likeness = (uint8_t)likeness };

@@ -25,7 +25,7 @@ struct trade_search {
     size_t n, at, passed;    /* trades; the first one still to come; events since one was near */
     size_t end;              /* of the trades that the query is for */
     uint64_t alike_first;    /* no trade before this index is alike */
-    bool needs_precision;    /* the same trade has finer or coarser times, and the same side */
+    bool needs_precision;    /* twins are plain, and have one side and different units of time */
     struct trade_digest trade[KNOWN_TRADES_MAX];
     struct trades_known known;
 };
@@ -35,6 +35,8 @@ void trade_search_aim(struct trade_search *s, const sluice_v1_TradesQuestion *q)
 /* Returns NULL if the question is malformed, or without memory. task_leave() frees it. */
 struct trade_search *trade_search_make(const sluice_v1_TradesQuestion *q);
 void trade_search_run(struct task *t);
+/* Does it lack all that the ready formats of exchanges leave out? */
+bool trade_search_is_plain(const struct trade_fields *f);
 /* Does a collector write an exchange's trades to one of the query's sources? */
 bool trade_search_has_collector(struct trade_search *s);
 

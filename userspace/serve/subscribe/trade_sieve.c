@@ -186,8 +186,10 @@ void trade_sieve_sift(struct sieve *sieve, struct sifting *file, struct block *b
         if (!file->has_failed)
             search(s, file, b);
         for (size_t k = 0; k < s->n; k++)
-            b->verdict[s->trade[k].place] = (uint8_t)decide(
-                file, &s->trade[k], &s->known.verdict[k], strncmp(own, "bybit", 5) == 0);
+            if (!s->needs_precision ||
+                (candidate_read(&f, b, s->trade[k].place) && trade_search_is_plain(&f)))
+                b->verdict[s->trade[k].place] = (uint8_t)decide(
+                    file, &s->trade[k], &s->known.verdict[k], strncmp(own, "bybit", 5) == 0);
     }
 }
 
