@@ -200,13 +200,14 @@ def at_once(node: Node, bodies: list[tuple[str, str]]) -> list[dict]:
     with contextlib.ExitStack() as stack:
         clients = [stack.enter_context(contextlib.closing(
             http.client.HTTPConnection(node.keys["http.listen"], timeout=WAIT_S))) for _ in bodies]
-        node.process.send_signal(signal.SIGSTOP)
+        node.pause()
         try:
             for c, (query, body) in zip(clients, bodies):
                 c.request("POST", "/ingest?format=" + query, body)
         finally:
-            node.process.send_signal(signal.SIGCONT)
-        return [json.load(c.getresponse())["events"][0] for c in clients]
+            node.resume()
+        events = [json.load(c.getresponse())["events"][0] for c in clients]
+    return events
 
 
 def entries(events: list[dict]) -> int:
@@ -229,6 +230,16 @@ def test_a_trade_with_another_id_does_not_share_the_lease_of_its_twin(follower: 
         {"symbol": "K", "side": "buy", "price": 1, "qty": 1, "trade_id": i, "timestamp": f"{at}.{fraction}Z"}]}))
         for i in range(1, 4) for fraction in ("123", "123456")])
     assert sorted(e["status"] for e in events) == ["accepted"] * 3 + ["duplicate"] * 3
+
+
+def test_live_bodies_of_different_sources_share_a_block_and_keep_their_fences() -> None:
+    with Node("shared", http__listen=f"127.0.0.1:{free_port()}", ingest__workers=1) as node:
+        ms = now_ms() + 4000
+        first, second = ([(f"binance-stream&source=s{i}", stream(range(n, n + 1), "A", ms)) for i in range(40)]
+                         for n in (1, 2))
+        assert entries(at_once(node, first)) < 30
+        assert counts(node, "binance-trades&symbol=A&source=s20", day(range(2, 3), ms)) == (1, 0)
+        assert [e["status"] for e in at_once(node, second)] == ["accepted"] * 20 + ["duplicate"] + ["accepted"] * 19
 
 
 def test_http_answers_503_while_a_rival_holds_the_lease() -> None:

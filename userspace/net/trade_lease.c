@@ -9,6 +9,8 @@
 
 #include "net/known_trades.h"
 
+#define SEVERAL_SOURCES 2u /* no hash is even */
+
 static size_t place_of(uint64_t source) { return (source >> 1) % LEASE_SOURCES; }
 
 static bool looks_in(const struct trade_lease *l, uint32_t s)
@@ -72,6 +74,9 @@ uint64_t trade_lease_decide(struct trade_leases *all, const struct trade_lease *
 bool trade_lease_admits(const struct trade_leases *all, uint64_t fence)
 {
     assert(fence != 0); /* free entries have that */
+    for (size_t i = 0; fence >> 32 == SEVERAL_SOURCES && i < LEASE_SOURCES; i++)
+        if ((uint32_t)fence <= all->until_s[i])
+            return false;
     if (fence < FENCE_LEASED)
         return (uint32_t)fence > MAX(all->all_until_s, all->until_s[place_of(fence >> 32)]);
     for (const struct lease_entry *e = all->entry; e < all->entry + LEASES_MAX; e++)
@@ -97,4 +102,10 @@ uint64_t trade_fence_live(uint32_t source, uint64_t first_ms)
 {
     assert(source % 2 == 1 && source >> 31 == 0);
     return (uint64_t)source << 32 | MIN(first_ms / 1000, UINT32_MAX);
+}
+
+uint64_t trade_fence_join(uint64_t a, uint64_t b)
+{
+    assert(a < FENCE_LEASED && b < FENCE_LEASED);
+    return (a >> 32 == b >> 32 ? a >> 32 : SEVERAL_SOURCES) << 32 | MIN((uint32_t)a, (uint32_t)b);
 }

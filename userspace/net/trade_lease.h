@@ -67,5 +67,7 @@ uint32_t trade_source_hash(const void *source, size_t bytes);
 uint32_t trade_until_s(uint64_t last_ms);
 /* The same for all batches of a source in one second, so that they can share a block. */
 uint64_t trade_fence_live(uint32_t source, uint64_t first_ms);
+/* A live fence that is refused whenever one of these two is. */
+uint64_t trade_fence_join(uint64_t a, uint64_t b);
 
 #endif

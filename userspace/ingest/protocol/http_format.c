@@ -288,6 +288,15 @@ static uint64_t answer_fence(struct worker *w, const struct http_exchange *x)
     return x->question->body.fence;
 }
 
+/* A block has one fence, so live bodies of several sources make the open one's stricter. */
+static uint64_t fence_share(struct block *open, uint64_t fence)
+{
+    if (open == NULL || open->fence == 0 || open->fence >= FENCE_LEASED ||
+        open->events + open->requests == 0)
+        return fence;
+    return open->fence = trade_fence_join(open->fence, fence);
+}
+
 uint64_t http_format_fence(struct worker *w, struct connection *c, const struct http_form *form,
                            bool names_source)
 {
@@ -308,7 +317,7 @@ uint64_t http_format_fence(struct worker *w, struct connection *c, const struct 
     const bool has_rivals = strcmp(k->source[0], k->format) == 0;
 
     if (is_live && x->fenced == 0)
-        return trade_fence_live(source, ms[0]);
+        return fence_share(w->stages.open, trade_fence_live(source, ms[0]));
     memset(&wish, 0, offsetof(struct wish, trade));
     wish.kin = k;
     wish.durability = x->durability;
