@@ -167,7 +167,8 @@ def test_http_counts_the_trades_of_a_stream_as_duplicates(follower: Node) -> Non
     assert [e["ingestionId"].split("-")[2] for e in answer["events"][::2]] == [str(i) for i in range(500)]
     assert len({(e["firstIndex"], e["firstSlot"]) for e in answer["events"][1::2]}) == 500
     assert counts(follower, "binance-trades&symbol=H", day(range(1, 1001), ms)) == (0, 1000)
-    assert counts(follower, "binance-trades&symbol=H", day(range(2, 3), ms)) == (0, 1)
+    status, answer = post(follower, "binance-trades&symbol=H", day(range(2, 3), ms))
+    assert (status, answer["accepted"], answer["duplicates"], answer["durability"]) == (200, 0, 1, "quorum")
     assert counts(follower, "binance-trades&symbol=H", f"2,7,2,2,{ms + 2}417,True,True\n") == (1, 0), "another price"
     assert count(follower, "--symbol", "H") == 1001
     assert counts(follower, "binance-trades&symbol=H&source=apart", day(range(2, 3), ms)) == (1, 0)

@@ -276,6 +276,15 @@ static uint32_t known_count(const struct http_ids *ids, bool is_degraded)
     return n;
 }
 
+static unsigned durability_of(const struct http_ids *ids, const struct receipt *r)
+{
+    if (known_count(ids, true) > 0)
+        return sluice_v1_Durability_DEGRADED;
+    if (r->accepted + r->duplicates > 0 || known_count(ids, false) == 0)
+        return r->durability;
+    return ids->wants_region ? sluice_v1_Durability_REGION : sluice_v1_Durability_QUORUM;
+}
+
 /* Writes what follows the opening brace. */
 static char *put_receipt(char *at, const struct http_ids *ids, const struct receipt *r)
 {
@@ -286,8 +295,7 @@ static char *put_receipt(char *at, const struct http_ids *ids, const struct rece
     at = PUT_MEMBER(at, ",\"refused\":", r->refused);
     if (message != NULL)
         at = PUT(stpcpy(PUT(at, ",\"message\":\""), message), "\"");
-    at = put_durability(at,
-                        known_count(ids, true) > 0 ? sluice_v1_Durability_DEGRADED : r->durability);
+    at = put_durability(at, durability_of(ids, r));
     at = put_events(PUT(at, ",\"events\":["), ids, r);
     return PUT(at, "]}\n");
 }

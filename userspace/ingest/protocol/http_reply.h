@@ -32,6 +32,7 @@ struct http_ids {
     uint32_t n;
     const char *message; /* explains a refusal, in characters that need no escape; may be NULL */
     const struct trade_verdict *known; /* n, or NULL. The receipt lacks those with TRADE_SAME */
+    bool wants_region;                 /* as those have, unless they are degraded */
 };
 
 /* The most bytes of an answer for n events whose ids have id_bytes together. */

@@ -150,8 +150,11 @@ void http_respond_receipt(struct worker *w, struct connection *c, const uint8_t 
 {
     struct http_exchange *x = http_exchange_of(w, c);
     char message[HTTP_MESSAGE_BYTES];
+    const bool wants_region =
+        x->durability == sluice_v1_Durability_REGION ||
+        w->stages.admission->settings.durability[sluice_v1_EventType_TRADE] == SETTINGS_REGION;
     const struct http_ids ids = { http_ids_of(w, c), x->events, x->long_event > 0 ? message : NULL,
-                                  http_format_known(x) };
+                                  http_format_known(x), wants_region };
     const bool keep_alive = x->keep_alive && c->state == CONN_OPEN;
     char lines[HTTP_CORS_BYTES];
     const struct http_reply_head head = head_of(w, c, x, keep_alive, lines);
