@@ -200,6 +200,8 @@ static const char *ranges_of(const struct buffer *items)
             coverage_rewind(&c);
         if (i.kind == ITEM_EVENT && i.data[0] == '~')
             coverage_forget(&c);
+        if (i.kind == ITEM_EVENT && i.data[0] == '.')
+            buffer_reset(&c.ranges);
         if (i.kind == ITEM_EVENT && (i.data[0] == 'r' || i.data[0] == 'R'))
             restart(&c, i.data[0] == 'r' ? 29 : 31);
     }
@@ -216,7 +218,7 @@ static const char *ranges_of(const struct buffer *items)
 
 /* e is an event, x a refused quote, ? a loss, < a failover and | a beginning.
  * s is a snapshot, and ~ the answer of a cluster that records no ranges.
- * r and R begin a new process after 29 and 31 days.
+ * . takes the ranges for a report. r and R begin a new process after 29 and 31 days.
  * t1 is a number of trades, f1 fills a gap, and q1 and b1 are milliseconds of quotes and books.
  * c1 is b1 from a connection that is quiet, so it only closes gaps. */
 static void covers(const char *story, const char *wanted)
@@ -236,7 +238,7 @@ static void covers(const char *story, const char *wanted)
             item_put_range(&items, &r);
         else if (*p == 's')
             item_put(&items, ITEM_EVENT, snapshot, sizeof snapshot);
-        else if (strchr("ex?|<~rR", *p) != NULL)
+        else if (strchr("ex?|<~.rR", *p) != NULL)
             item_put(&items, *p == '?' ? ITEM_LOSS : *p == '|' ? ITEM_BEGIN : ITEM_EVENT, p, 1);
     }
     assert_string_equal(ranges_of(&items), wanted);
@@ -259,6 +261,8 @@ static void no_range_covers_a_lost_event(void **state)
     covers("sb1 <|eb2 eb3 sb4 eb5", "[b1-4]b5-5");
     covers("sb1 ?|ec2 eb3", "b1-1[b3-3]");
     covers("sb1 ?|sc4 eb4 eb5", "b1-1[b4-4]b5-5");
+    covers("sb1 ?|sb4 .b4", "[b4-4]"); /* or the node would no longer hear of a quiet book */
+    covers("sb1 ?|sb4 .b4 eb5", "[b4-4]b5-5");
     covers("et1 ~t2 et3 <", "[t2-3]");
     covers("eq1 eb1 xq1 eb2 eq2 eq3", "q1-1b1-2[q1-2]q3-3");
 }

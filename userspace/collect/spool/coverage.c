@@ -131,6 +131,8 @@ static void range_add(struct coverage *c, const struct item *i)
         s->span.last = 0;
     }
     r.is_missing |= c->is_spoiled || (has_timed_events && s->losses != c->losses[s->type]);
+    /* A quiet book repeats its last millisecond even if that is missing, or a node doubts it. */
+    r.is_missing |= s->type == BOOK && r.first == r.last && r.last + 1 == s->sound_ms;
     if (has_timed_events && !r.is_missing && r.first < s->sound_ms)
         r.first = s->sound_ms;
     if (r.is_missing && s->type == BOOK && c->has_snapshot)
