@@ -2,6 +2,7 @@
 import contextlib
 import json
 import subprocess
+import time
 from collections.abc import Iterator
 from typing import Any
 
@@ -192,13 +193,30 @@ def test_unheard(node: Node) -> None:
     for stream, counts in streams.items():
         source = stream.split("/")[0]
         send(node, source, 100000 if source == "former" else 10, isSnapshot=True)
-        commit(node, part(stream, NOON_MS, NOON_MS + 20, is_time=True), source=source)
+        commit(node, part(stream, NOON_MS, NOON_MS + 20, is_time=True, to_ns=(NOON_MS + 10) * 10**6), source=source)
         early, late = attributes(source, -600), attributes(source, 6 if source == "dead" else 61)
         assert "doubtful" not in early and ("no longer heard" in late.get("doubtful", "")) == counts, stream
-        assert early.get("complete_until") == late.get("complete_until") == (stamp(NOON_MS + 20) if counts else None)
+        assert late.get("complete_until") == (stamp(NOON_MS + 20) if counts else None)
+        if source == "deaf":  # by that clock, the report has come after the events were read
+            assert early["complete_until"] == stamp(NOON_MS + 10)
     earlier = attributes("dead", 61, "--at", iso(NOON_MS + 15))
     assert "doubtful" not in earlier and earlier["complete_until"] == stamp(NOON_MS + 15)
     assert "complete until " + stamp(NOON_MS + 20) in node.cli("book", "A", "--source", "dead").stdout.decode()
+
+
+def test_complete_only_with_its_changes(node: Node) -> None:
+    """a report says nothing about a book that was read without the changes that it covers"""
+    def complete_until(*more: str) -> Any:
+        return node.json("book", "A", "--source", "ahead", *more)["attributes"]["complete_until"]
+
+    send(node, "ahead", 10, isSnapshot=True)
+    before = iso(time.time_ns() // 10**6 + 1)
+    commit(node, part("ahead/A/books", NOON_MS, NOON_MS + 20, is_time=True, to_ns=(NOON_MS + 15) * 10**6),
+           source="ahead")
+    assert complete_until() == stamp(NOON_MS + 10)
+    send(node, "ahead", 15)
+    assert complete_until() == stamp(NOON_MS + 20)
+    assert complete_until("--as-of", before) == stamp(NOON_MS + 10)
 
 
 def test_quiet_book(node: Node) -> None:

@@ -91,6 +91,18 @@ static bool is_killed(const struct cluster_gaps *g, const struct gaps_question *
     return heard_ns != 0 && heard_ns + STREAMS_DOUBT_NS < q->now_ns;
 }
 
+/* Reports may be newer than the events from which the book was built. Those of its own stream name
+ * the last change. With a session, only their arrival tells. */
+static uint64_t covered_ns_of(const sluice_v1_ProducerRun *run, const struct gaps_question *q,
+                              bool is_own)
+{
+    const uint64_t ns = MAX(run->highest * NS_PER_MS, q->from_ns);
+    const bool is_ahead =
+        (is_own && run->latest_ns < q->to_ns) || (q->now_ns != 0 && run->heard_ns > q->now_ns);
+
+    return is_ahead && run->latest_ns > q->newest_ns ? MIN(ns, q->newest_ns) : ns;
+}
+
 /* Does the book reach beyond a stream of times that nobody has reported lately? A stream of
  * sessions counts only if it advances, and is not the book's if it stopped well before that. */
 static bool has_stopped(const struct cluster_gaps *g, const sluice_v1_ProducerRun *run,
@@ -102,7 +114,7 @@ static bool has_stopped(const struct cluster_gaps *g, const sluice_v1_ProducerRu
         (!is_own && q->from_ns >= end_ns + STREAMS_UNHEARD_NS))
         return false;
     if (q->covered_ns != NULL && q->from_ns / NS_PER_MS >= run->lowest)
-        *q->covered_ns = MIN(*q->covered_ns, MAX(end_ns - NS_PER_MS, q->from_ns));
+        *q->covered_ns = MIN(*q->covered_ns, covered_ns_of(run, q, is_own));
     return q->whole_ns != UINT64_MAX && q->to_ns > end_ns &&
            run->heard_ns + (is_own || is_killed(g, q) ? STREAMS_DOUBT_NS : STREAMS_UNHEARD_NS) <
                q->now_ns;

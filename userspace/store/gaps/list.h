@@ -30,6 +30,7 @@ struct gaps_question {
     uint64_t whole_ns;    /* the book's numbers show that it lacks no earlier change */
     uint64_t now_ns;      /* if set, the time beyond a stream that has stopped is a gap, too */
     uint64_t *covered_ns; /* if set, it is lowered to where the book's streams of times end */
+    uint64_t newest_ns;   /* of the book's last event, which was read after now_ns */
 };
 
 uint32_t gaps_count(const struct cluster_gaps *g, const struct gaps_question *q);

@@ -350,24 +350,25 @@ static int check_numbers(struct rebuilding *r)
     return market_read(r->market, &all, true, 0, from_the_start, on_last, r) ?: check_next(r);
 }
 
-static int check_gaps(struct rebuilding *r)
+static int check_gaps(struct rebuilding *r, uint64_t began_ns)
 {
     const sluice_v1_QueryRequest *asked = r->market->request;
     const struct query *q = r->market->query;
     struct book_facts *f = &r->state.facts;
+    const bool is_as_of = asked->as_of_ns != 0 || asked->as_of_index != 0;
     uint64_t covered_ns = UINT64_MAX;
     struct gaps_question since = { f->from_ns, q->to_ns, .symbol = q->symbol[0].text,
-                                   .covered_ns = &covered_ns };
+                                   .covered_ns = &covered_ns, .newest_ns = r->newest.out.time_ns };
     struct query_name chosen = { 0 };
 
-    if (asked->as_of_ns != 0 || asked->as_of_index != 0)
+    if (is_as_of)
         since.to_ns = MIN(q->to_ns - 1, MAX(asked->as_of_ns, r->newest.out.time_ns)) + 1;
     r->market->result->gaps = q->gaps.count(q->gaps.arg, &since);
     for (unsigned i = 0; f->snapshot.index != 0 && i < MAX(q->sources, 1); i++) {
         since.source = q->sources > 0
                            ? q->source[i].text
                            : memcpy(chosen.text, r->chosen.source.at, wire_left(&r->chosen.source));
-        since.now_ns = clock_unix_ns();
+        since.now_ns = began_ns;
         if (f->outdated != 0 || q->gaps.count(q->gaps.arg, &since) == 0)
             continue;
         const int e = check_numbers(r);
@@ -382,7 +383,7 @@ static int check_gaps(struct rebuilding *r)
     }
     if (covered_ns != UINT64_MAX && f->gaps == 0 &&
         (f->outdated == 0 || f->outdated == BOOK_UNHEARD))
-        r->complete_ns = MIN(covered_ns, since.to_ns - 1);
+        r->complete_ns = MIN(covered_ns, is_as_of ? since.newest_ns : since.to_ns - 1);
     return 0;
 }
 
@@ -424,12 +425,13 @@ int book_prepare(struct market *m)
         .query = market_query(m, sluice_v1_EventType_ORDERBOOK),
         .mark = { .history = m->query->history, .to_ns = m->query->to_ns, .last = m->query->last },
     };
+    const uint64_t began_ns = clock_unix_ns();
     int e = market_read(m, &r.query, true, 0, from_the_start, on_newest, &r);
 
     if (e == 0 && r.newest.out.index != 0)
         e = rebuild(&r);
     if (e == 0 && m->query->gaps.count != NULL)
-        e = check_gaps(&r);
+        e = check_gaps(&r, began_ns);
     if (e == 0 && r.newest.out.index != 0)
         e = book_write(&m->events, &r.state, &r.newest.out, m->request->book_depth, r.complete_ns);
     event_copy_fini(&r.newest);
