@@ -70,6 +70,8 @@ class Exchange:
         self.subscribers: dict[str, set[Any]] = {channel: set() for channel in CHANNELS}
         self.subscriptions = dict.fromkeys(CHANNELS, 0)
         self.others: list[Exchange] = []
+        self.rest_is_open = threading.Event()  # until it is set, requests wait
+        self.rest_is_open.set()
         self.random = random.Random(1)
         self.loop = asyncio.new_event_loop()
         self.thread = threading.Thread(target=self.loop.run_forever, daemon=True)
@@ -271,6 +273,7 @@ class Exchange:
             return http.HTTPStatus(status), headers, b"go away"
         if path == "/ws":
             return None
+        await self.loop.run_in_executor(None, self.rest_is_open.wait, 60)
         x = next((x for x in (self, *self.others) if x.symbol in urllib.parse.unquote(target)), None)
         if x is None:
             return http.HTTPStatus.BAD_REQUEST, {}, b'{"msg":"no such symbol"}'

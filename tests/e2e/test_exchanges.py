@@ -588,6 +588,45 @@ def test_quiet_beside_dead(node: Node) -> None:
     assert uncovered(node, "beside/ETHUSDT/trades") == 0
 
 
+def test_dead_before_the_snapshot(node: Node) -> None:
+    """the old subscription dies while the new one waits for its snapshot, which swallows a change"""
+    x = Exchange("binance")
+    x.ms, x.step_ms = x.ms - 600000, 100
+    with x, collector(node, x, "swallowed", "books", renew_on="farewell", hold_ms=1):
+        x.change()
+        book_agrees(node, x, "swallowed")
+        old, = x.subscribers["books"]
+        x.rest_is_open.clear()
+        x.send_to(old, {"result": "farewell", "id": 1})
+        x.wait_subscribed("books", 2)
+        x.change(level=("99.5", "1.000"))
+        book_agrees(node, x, "swallowed")
+        x.subscribers["books"].remove(old)
+        x.change(level=("99.5", "2.000"))
+        lost_ms = x.ms
+        x.change(level=("99.5", "3.000"))
+        x.rest_is_open.set()
+        wait_until(lambda: old.closed, "the first connection is closed")
+        x.change()
+        book_agrees(node, x, "swallowed")
+    assert isinstance(book(node, x, "swallowed", "--at", iso(lost_ms)), str)
+    assert uncovered(node, "swallowed/BTCUSDT/books") >= 100
+
+
+def test_two_renewals_of_a_quiet_book(node: Node) -> None:
+    """the same snapshot covers its silence, although the next renewal comes before the old connection is closed"""
+    x = Exchange("okx")
+    x.ms, x.step_ms = x.ms - 600000, 100
+    with x, collector(node, x, "twice", "books", renew_on="farewell", hold_ms=1, overlap_ms=600000):
+        x.change()
+        book_agrees(node, x, "twice")
+        for _ in range(2):
+            x.ms += 10000
+            x.send("books", {"event": "farewell"})
+            wait_until(lambda: stored(node, "twice", "orderbook")[-1].timestamp_ns > x.ms * 10**6, "the next snapshot")
+    assert uncovered(node, "twice/BTC-USDT/books") == 0
+
+
 def test_quiet_book_in_a_renewal(node: Node) -> None:
     """its first change on the new connection is stored as a change, although the old one has gone"""
     with Exchange("coinbase") as x, collector(node, x, "still", "books", "A-B", renew_on="farewell", hold_ms=1):

@@ -76,6 +76,7 @@ struct exchange_book {
     char source[pb_membersize(sluice_v1_Event, source)];
     char venue[pb_membersize(sluice_v1_OrderBook, venue)];
     uint64_t number, time_ns, hash; /* of the last update */
+    uint64_t skipped_number;        /* of the last change that its snapshot had already */
     uint64_t twin_number, twin_ns;  /* how far a connection came that left the book to this one */
     struct book_update held;        /* a snapshot whose time depends on the next change */
     uint64_t held_ns;               /* monotonic: since when; 0: there is none */

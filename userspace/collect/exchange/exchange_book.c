@@ -304,6 +304,8 @@ static const char *old_change_take(struct exchange_book *b, const struct book_up
 
     if (u->previous > u->number || (u->number < b->number && is_later))
         return "its numbers have begun again";
+    if (!b->has_changed)
+        b->skipped_number = MAX(b->skipped_number, u->number);
     if (b->held_ns != 0 && !b->held.has_time) {
         b->held.time_ns = u->time_ns;
         b->is_by_clock = !u->has_time;

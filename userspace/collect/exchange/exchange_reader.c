@@ -58,12 +58,14 @@ static size_t live_count(const struct exchange_line *l)
 }
 
 /* The old connection has missed nothing of a symbol if it has had an event of it since its
- * successor subscribed, or if the new snapshot was its book. */
+ * successor subscribed, and the changes that came before the new snapshot; or if that snapshot was
+ * its book. */
 static bool old_is_whole(const struct exchange_channel *c, size_t i)
 {
-    const struct exchange_stream *s = &c->line->stream[i];
+    const struct exchange_stream *s = &c->line->stream[i], *old = &c->old->stream[i];
 
-    return s->book.is_same || (s->answered_ns != 0 && c->old->stream[i].event_ns >= s->answered_ns);
+    return s->book.is_same || (s->answered_ns != 0 && old->event_ns >= s->answered_ns &&
+                               old->book.number >= s->book.skipped_number);
 }
 
 static bool old_has_missed(const struct exchange_channel *c, size_t i)
@@ -294,6 +296,9 @@ static void channel_hand_over(struct exchange_channel *c)
         if (!old_is_whole(c, i) &&
             (s->book.is_same = exchange_book_is_same(s, &old->stream[i].book)))
             s->symbol->event_ns[c->kind] = x->now_ns;
+        /* This evidence needs no ping, so it counts even if the old one does not last till then. */
+        if (s->book.is_same && s->is_live && !l->has_lost && old->stream[i].next_ms < s->first_ms)
+            exchange_cover_time(&old->stream[i], s->first_ms);
         is_ready &= trusts || s->is_live || !old->stream[i].is_live || old_has_missed(c, i) ||
                     x->now_ns >= limit_ns;
     }
