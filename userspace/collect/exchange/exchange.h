@@ -59,8 +59,8 @@ struct depth_side {
     struct depth_level {
         __int128 price, size; /* of 10^-18 */
         uint32_t orders;
-    } * level; /* the best one first */
-    size_t levels, room;
+    } * level;                  /* the best one first */
+    size_t levels, room, front; /* the room from `level` on, and before it */
 };
 
 struct depth {

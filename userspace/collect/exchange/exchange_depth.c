@@ -16,11 +16,13 @@
 
 enum { BID_SIDE, ASK_SIDE };
 
+/* Most changes are near the best level of a long side, so the levels before them make way. The
+ * memory grows only when there is no room at either end. */
 static bool level_set(struct depth_side *s, bool is_ask, struct depth_level l)
 {
     size_t at = 0;
 
-    if (s->levels > LEVELS_MAX || !ALLOC_GROW(s->level, s->room, s->levels + 1))
+    if (s->levels > LEVELS_MAX || (s->front == 0 && !ALLOC_GROW(s->level, s->room, s->levels + 1)))
         return false;
     for (size_t end = s->levels; at < end;) {
         const size_t middle = (at + end) / 2;
@@ -32,7 +34,13 @@ static bool level_set(struct depth_side *s, bool is_ask, struct depth_level l)
     }
     const size_t was = at < s->levels && s->level[at].price == l.price, is = l.size != 0;
 
-    memmove(&s->level[at + is], &s->level[at + was], (s->levels - at - was) * sizeof l);
+    if (was != is && s->front + was >= is && (at < s->levels / 2 || s->levels == s->room)) {
+        s->level = memmove(s->level + was - is, s->level, at * sizeof l);
+        s->front = s->front + was - is;
+        s->room = s->room + is - was;
+    } else if (was != is) {
+        memmove(&s->level[at + is], &s->level[at + was], (s->levels - at - was) * sizeof l);
+    }
     s->levels = s->levels + is - was;
     if (is)
         s->level[at] = l;
@@ -130,8 +138,9 @@ bool depth_is_equal(const struct depth *a, const struct depth *b)
 
 void depth_fini(struct depth *d)
 {
-    free(d->side[BID_SIDE].level);
-    free(d->side[ASK_SIDE].level);
+    for (const struct depth_side *s = d->side; s < d->side + 2; s++)
+        if (s->level != NULL)
+            free(s->level - s->front);
 }
 
 uint32_t depth_checksum(const struct depth *d, bool of_digits)
