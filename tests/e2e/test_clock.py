@@ -130,6 +130,25 @@ def test_idle_hours_are_no_leap():
     c.stop()
 
 
+@pytest.mark.skipif(not FULL, reason="it waits for a minute, so only SLUICE_MODE=full runs it")
+def test_an_idle_log_does_not_follow_a_leap():
+    """when all clocks jump by years, the leader writes no record that would date the log ahead and expire events"""
+    def steps():
+        return next(j["steps"] for j in one.json("status")["jobs"] if j["name"] == "retain")
+    jump = pathlib.Path(WORK, "idle-leap")
+    c = cluster_with("idle-leap", *[wrong_clock(YEARS_S, str(jump))] * 3, audit__sign_interval_s=0)
+    one = c.leader()
+    one.set("retention.days", "1")
+    send(one, "old")
+    one.cli("log", "prune", "--confirm-clock")
+    jump.touch()
+    wait_until(lambda: not any(said(m) for m in c), "all follow their clocks")
+    last, before = one.status().last_index, steps()
+    wait_until(lambda: steps() > before, "retention has taken a turn", 60 + WAIT_S)
+    expect_equal((one.status().last_index, count(one)), (last, 10), "the log's end, and its events")
+    c.stop()
+
+
 def test_alone():
     """a single node goes on by its monotonic clock, and a script cannot confirm a jump that would cost events"""
     jump = pathlib.Path(WORK, "alone")

@@ -485,7 +485,7 @@ static int count_loss(struct pipeline *p, const struct expiry *before, const str
 
 /* Ages go by the log's last record. An idle log gets one when events or their segment have
  * expired since. While any event still will, it also gets one after half a day, because a longer
- * pause would pass for a leap. */
+ * pause would pass for a leap. It gets none that would be a leap, as the clocks may be wrong. */
 bool retention_wants_record(struct pipeline *p, const struct retention_turn *t)
 {
     const struct cluster_status *c = &t->cluster;
@@ -496,8 +496,8 @@ bool retention_wants_record(struct pipeline *p, const struct retention_turn *t)
     struct expiry before, after;
     int e;
 
-    if (c->time_ns < c->last_time_ns + IDLE_NS || t->plan.trusted_ns == 0 || t->plan.clock_leaps ||
-        c->disk_full)
+    if (c->time_ns < c->last_time_ns + IDLE_NS || t->plan.trusted_ns == 0 ||
+        c->time_ns > t->plan.trusted_ns + EXPIRY_DAY_NS || c->disk_full)
         return false;
     if (t->plan.has_next && t->plan.next.events > 0 && t->plan.next_ns >= c->last_time_ns &&
         t->plan.next_ns < c->time_ns)
