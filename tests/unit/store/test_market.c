@@ -397,6 +397,35 @@ static void cancels_and_single_sides_are_saved_with_what_they_need(void **state)
     }
 }
 
+static void stop_at_once(void *stop) { *(_Atomic bool *)stop = ++m.cold > 0; }
+
+static void a_side_that_is_too_far_back_is_not_searched_for_ever(void **state)
+{
+    _Atomic bool stop = false;
+    struct query q = { .to_ns = UINT64_MAX,
+                       .expiry = &m.expiry,
+                       .stop = &stop,
+                       .on_cold = stop_at_once,
+                       .on_cold_arg = (void *)&stop };
+
+    for (unsigned i = 0; i < 4; i++) {
+        add((struct known){ QUOTE, 1, 1, .time_ns = START + m.n * STEP_NS, .sides = BID });
+        pack_all(i < 3 ? SEALED_COLD : SEALED_PLAIN);
+    }
+    add((struct known){ TRADE, 2, 1, .time_ns = START });
+    assert_int_equal(save(true) ?: saved_remove(m.h->fd, LATEST_NAME), 0);
+    m.saver.last = 0;
+    q.last = event_log_index(&m.log) - 1;
+    for (unsigned i = 0; i < 3; i++) {
+        restart(); /* the frames do not stay in memory */
+        stop = false;
+        m.cold = 0;
+        assert_int_equal(latest_file_save(&m.saver, &q), i == 0 ? -EREMOTEIO : 0);
+        assert_int_equal(m.cold > 0, i == 0);
+    }
+    expect_as_without(&all_latest);
+}
+
 static unsigned writes;
 static int count_writes(enum file_op op, int fd) { return ++writes > 0 ? 0 : -1; }
 static int find_no_room(enum file_op op, int fd) { return op == FILE_WRITE ? -ENOSPC : 0; }
@@ -751,6 +780,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(cancels_and_single_sides_are_saved_with_what_they_need,
                                         begin, end),
         cmocka_unit_test_setup_teardown(what_is_settled_follows_late_events_and_retention, begin,
+                                        end),
+        cmocka_unit_test_setup_teardown(a_side_that_is_too_far_back_is_not_searched_for_ever, begin,
                                         end),
         cmocka_unit_test_setup_teardown(the_file_is_written_only_for_a_reason, begin, end),
         cmocka_unit_test_setup_teardown(a_damaged_or_foreign_file_is_not_used, begin, end),

@@ -205,6 +205,7 @@ static int renew(struct latest_saver *s, const struct part_list *list, struct qu
     const uint64_t records = latest_file_records(t), index_min = put_table(body, t);
     struct query_result result = { 0 };
     int e, searched;
+    bool is_done;
 
     s->history = q->history;
     s->last = 0;
@@ -217,8 +218,12 @@ static int renew(struct latest_saver *s, const struct part_list *list, struct qu
         return -EAGAIN;
     searched = last_events_search(t, s->parts, q, &result);
     s->has_given_up = searched == -E2BIG;
-    if (searched == 0 && !result.late)
+    is_done = searched == 0 && !result.late;
+    if (is_done) {
         searched = settle(s, q, t, &result);
+        /* A symbol that needs too many downloads would need them again with each try. */
+        is_done = searched == -ECANCELED ? t->settlings == 0 : searched == 0 && !result.late;
+    }
     s->has_given_up |= last_events_bytes(t) > MARKET_MEMO_BYTES;
     if (s->has_given_up)
         return saved_remove(dir, LATEST_NAME);
@@ -232,7 +237,7 @@ static int renew(struct latest_saver *s, const struct part_list *list, struct qu
          (is_good && head.last != old.last)) &&
         (e = saved_write(dir, LATEST_NAME, &head, body)) < 0)
         return e;
-    s->last = searched == 0 && !result.late ? q->last : 0;
+    s->last = is_done ? q->last : 0;
     return searched < 0 ? -EREMOTEIO : result.late;
 }
 
