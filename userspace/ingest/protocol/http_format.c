@@ -155,7 +155,7 @@ static bool may_write(struct worker *w, struct connection *c, const char *source
            identities_permit(w->stages.identities, sender_entry(w, c), source, strlen(source));
 }
 
-/* What one body needs of a question. */
+/* The trades of one body, and the lease that they need. */
 struct wish {
     const struct trade_kin *kin;
     sluice_v1_TradesQuestion where;

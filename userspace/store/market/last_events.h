@@ -22,7 +22,7 @@
 
 enum last_kind { LAST_TRADE, LAST_QUOTE, LAST_KINDS };
 
-/* What the answer needs from before a last event that is a cancel, a correction or one side. */
+/* The earlier events that the answer needs if the last is a cancel, a correction or one side. */
 struct settled {
     struct settled_mark {
         uint64_t first, last;      /* it holds for these records, */
