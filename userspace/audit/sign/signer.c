@@ -47,7 +47,6 @@ struct signer {
     uint64_t sign_ns, key_ns, waits_ns; /* monotonic: when each is due; since when `entry` waits */
     uint64_t quiet_ns; /* until then nothing is due, so an error is no failure yet */
     bool has_two_regions, has_led;
-    bool signs_again;  /* a node may have joined, and cannot read `newest` in its log */
     uint64_t archived; /* the last such record, when the list was loaded */
     uint64_t passed;   /* the records up to this one are left to recheck.c */
     uint64_t repeated; /* this node has announced all keys again after that record */
@@ -342,7 +341,6 @@ static int take_checkpoint(struct signer *s, const struct signed_entry *entry, u
         s->differs = (struct note){ 0 };
     if (note_signers(n) == 2)
         s->waits_ns = 0;
-    s->signs_again &= !is_new;
     if (note_is_same(n, &s->newest))
         s->entry = *entry;
     if (is_new && s->cluster.state != CLUSTER_LEADER)
@@ -360,10 +358,8 @@ static int take(void *arg, const struct log_record *r, const void *payload, uint
     if (!signed_entry_read(&entry, r, payload))
         return 0;
     e = list_result(s, signed_add_keys_of(s->dir, &entry, r->time_ns));
-    if (e > 0) {
+    if (e > 0)
         publish(s);
-        s->signs_again |= s->newest.index < committed_first(s->committed);
-    }
     return e < 0 ? e : note_signers(&entry.note) > 0 ? take_checkpoint(s, &entry, r->index) : 0;
 }
 
@@ -510,8 +506,9 @@ static int sign_first(struct signer *s, const struct frontier *f, bool leads)
 
     if (!leads && (lost == NULL || f->first > s->newest.index))
         return 0;
-    if (lost == NULL &&
-        (f->size == 0 || (signed_fits(&s->newest, f) && is_ours(s, &s->newest) && !s->signs_again)))
+    /* A node that is new or was behind cannot read a checkpoint that retention has passed. */
+    if (lost == NULL && (f->size == 0 || (signed_fits(&s->newest, f) && is_ours(s, &s->newest) &&
+                                          s->newest.index >= committed_first(s->committed))))
         return 0;
     if (f->index <= s->newest.index || committed_get(s->committed, f->index, &r, &payload) < 0 ||
         r.term != s->cluster.term ||
