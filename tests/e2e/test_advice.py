@@ -146,6 +146,7 @@ NO_ADVICE = [
     "dbn --csv",  # a program of Databento
     "--format NAME reads it by a mapping",  # [test_files.py: ..._by_the_printed_mapping]
     "to send the rest, add", "--restart sends",  # [test_send.sh, test_files.py: a second start]
+    "sent with --restart, mends",  # [test_trade_twins.py]
     "keeps them apart",  # [test_downloads.py]
     "--custom-type: ", "--dry-run takes", "--format is for", "with --format, the mapping",
 ]

@@ -184,6 +184,10 @@ def test_send_names_a_millisecond_whose_rows_it_cannot_keep_together() -> None:
         assert said("LATE", [head, *row[3:]]) == [1]
         assert said("BAD", [head, *row[:3], f"4,{MS + 1},x,2,sell,0", *row[4:]], "--skip-bad") == [1]
         assert said("FEW", [head, *row], "--count", "5") == [2]
+        for i in range(2):
+            load(node, f"few{i}", [bybit(2, "FEWUSDT", str(LONG + i))])
+        assert count(node, "--symbol", "FEWUSDT") == 5, "both equal trades are taken for the one row"
+        assert said("FEW", [head, *row], "--restart") == [] and count(node, "--symbol", "FEWUSDT") == 6
 
 
 def test_rows_are_paired_anew_if_the_log_has_lost_their_twins() -> None:
