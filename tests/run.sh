@@ -192,16 +192,17 @@ corpora() {
   done
 }
 
-# A few seeds with sanitizers, many without. The quick mode takes 60 of the seeds 1 to 150, which the sample's number picks;
-# `make sim` and the full mode take new ones.
+# A few seeds with sanitizers, many without. The quick mode takes one of three ranges of 60 seeds, which the sample's
+# number picks. Each of them reaches all rare paths soon. `make sim` and the full mode take new seeds.
 simulated() {
   local huge=GLIBC_TUNABLES=glibc.malloc.hugetlb=1 # a fifth of its time is the clearing of small pages
+  local firsts=(1 46 316)
   build asan '' build/asan/sim && check asan/sim 600 build/asan/sim -s 1 -n 5
   if [ "$mode" = full ]; then
     build release '' build/release/sim && check sim $((80000 / $(nproc))) env "$huge" build/release/sim -n 20000 -j "$(nproc)"
     check sim-mutants 40000 tests/sim/mutants.sh
   else
-    build release '' build/release/sim && check sim 400 env "$huge" build/release/sim -s "$((sample % 3 * 45 + 1))" -n 60 -r -j "$(nproc)"
+    build release '' build/release/sim && check sim 400 env "$huge" build/release/sim -s "${firsts[sample % 3]}" -n 60 -r -j "$(nproc)"
   fi
 }
 
