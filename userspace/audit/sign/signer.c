@@ -47,9 +47,9 @@ struct signer {
     uint64_t sign_ns, key_ns, waits_ns; /* monotonic: when each is due; since when `entry` waits */
     uint64_t quiet_ns; /* until then nothing is due, so an error is no failure yet */
     bool has_two_regions, has_led;
-    uint64_t archived; /* the last such record, when the list was loaded */
-    uint64_t passed;   /* the records up to this one are left to recheck.c */
-    uint64_t repeated; /* this node has announced all keys again after that record */
+    uint64_t archived;                /* the last such record, when the list was loaded */
+    uint64_t passed;                  /* the records up to this one are left to recheck.c */
+    uint64_t repeated;                /* this node has announced all keys again after that record */
     const struct tiers_hole *covered; /* this node has signed past that accepted loss */
     struct note differs;              /* it does not fit the own tree; index 0: all do */
     bool is_forked;                   /* that one is in the list */
