@@ -199,7 +199,8 @@ struct body_round {
     struct trade_digest trade[BODY_EVENTS_MAX];
 };
 
-/* Release 0.3 needed no pack for a body, so only a collector's trades make one necessary. */
+/* A body can be sent again when the bucket is back. But a frozen or lost pack may never come, and
+ * release 0.3 needed none, so only a collector's trades make that one necessary. */
 static void body_search(struct body_round *r, struct body_question *q)
 {
     struct trade_search *s = &r->search;
