@@ -203,6 +203,7 @@ simulated() {
     check sim-mutants 40000 tests/sim/mutants.sh
   else
     build release '' build/release/sim && check sim 400 env "$huge" build/release/sim -s "${firsts[sample % 3]}" -n 60 -r -j "$(nproc)"
+    check sim/132 120 build/release/sim -s 132 -n 1 # a prune passes the newest checkpoint while a signer lags
   fi
 }
 
