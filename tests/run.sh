@@ -11,6 +11,8 @@
 #          XDP on Linux 6.1 in an emulated machine
 #   asan, tsan
 #          every end-to-end test in that build, with the quick mode's seeds and operations
+#   planted
+#          all planted bugs
 #   netns  a cluster in network namespaces, with every fault, in the release build (make check-netns)
 #
 # Each test says how long it took, and its processor time. The last lines say how much each part took, and count:
@@ -267,6 +269,7 @@ all_planted() { # tests/planted.txt: name, build, test
   local name b t
   while read -r name b t; do
     planted "$name" "$b" "$t"
+    rm -rf "build/$b-$name"
   done < <(grep -vE '^(#|$)' tests/planted.txt | sampled 3)
 }
 
@@ -288,6 +291,11 @@ if [ "$mode" = netns ]; then
     part namespaces daemons "release:tests/netns/test_$t.py"
     cat "$side/0"
   done
+  summary
+  exit
+fi
+if [ "$mode" = planted ]; then
+  build release '' all && part "planted bugs" all_planted
   summary
   exit
 fi

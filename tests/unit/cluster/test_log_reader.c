@@ -53,6 +53,14 @@ static int setup(void **state)
     return 0;
 }
 
+/* A reader on the owner's disk does not use the page cache, and so reads ahead past its bound. */
+static int setup_direct(void **state)
+{
+    setup(state);
+    log_reader_close(reader);
+    return log_reader_open_on(&reader, disk);
+}
+
 static int teardown(void **state)
 {
     (void)state;
@@ -292,14 +300,15 @@ static void what_was_cached_and_cut_is_not_given(void **state)
 }
 
 #define UNIT(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+#define BOTH(name) UNIT(name), { #name ", read directly", name, setup_direct, teardown, NULL }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        UNIT(what_was_read_ahead_and_cut_is_not_given),
-        UNIT(what_lies_at_other_places_than_before_is_found),
-        UNIT(who_tells_no_bound_reads_every_record_anew),
-        UNIT(through_many_cuts_only_what_is_committed_is_given),
+        BOTH(what_was_read_ahead_and_cut_is_not_given),
+        BOTH(what_lies_at_other_places_than_before_is_found),
+        BOTH(who_tells_no_bound_reads_every_record_anew),
+        BOTH(through_many_cuts_only_what_is_committed_is_given),
         UNIT(a_record_without_a_copy_stays_until_the_next_one),
         UNIT(a_sector_that_cannot_be_read_is_rot),
         UNIT(the_cache_gets_the_committed_records_and_nothing_behind_them),
