@@ -41,16 +41,15 @@ struct seen {
 };
 
 /* Risk scores need the order of the log, so the job reads one segment after the other. Meanwhile
- * the pool sorts the events of the one before, and makes its lists. */
+ * the pool sorts the events of the one before, and writes its index. */
 struct backlog {
     struct pool_queue queue;
+    int dir;
     struct draft {
         struct index_build **build;
         struct seen *of;
         uint64_t origin;
         uint8_t digest[SHA256_BYTES];
-        void *image;
-        size_t bytes;
         int failed;
     } slot[2];
 };
@@ -144,9 +143,16 @@ static int note_index(struct indexer *x, struct seen *s, uint64_t origin, int e)
 
 static void end_draft(void *arg, unsigned slot)
 {
-    struct draft *d = &((struct backlog *)arg)->slot[slot];
+    struct backlog *b = arg;
+    struct draft *d = &b->slot[slot];
+    void *image = NULL;
+    size_t bytes = 0;
 
-    d->failed = d->failed ?: index_build_end(*d->build, d->digest, &d->image, &d->bytes);
+    d->failed = d->failed ?: index_build_end(*d->build, d->digest, &image, &bytes);
+    pthread_mutex_lock(&writing);
+    d->failed = d->failed ?: index_write(b->dir, &d->of->segment, image, bytes);
+    pthread_mutex_unlock(&writing);
+    free(image);
 }
 
 void indexer_offer(int dir, const struct sealed_segment *s, const void *image, uint64_t bytes)
@@ -164,16 +170,11 @@ void indexer_offer(int dir, const struct sealed_segment *s, const void *image, u
     pthread_mutex_unlock(&writing);
 }
 
-static int write_draft(struct indexer *x, struct draft *d)
+static int take_draft(struct indexer *x, struct backlog *b)
 {
-    int e;
+    const struct draft *d = b->queue.tasks > 0 ? &b->slot[pool_take(&b->queue)] : NULL;
 
-    pthread_mutex_lock(&writing);
-    e = d->failed ?: index_write(x->dir, &d->of->segment, d->image, d->bytes);
-    pthread_mutex_unlock(&writing);
-    free(d->image);
-    d->image = NULL;
-    return note_index(x, d->of, d->origin, e);
+    return d != NULL ? note_index(x, d->of, d->origin, d->failed) : 0;
 }
 
 static bool lacks_index(const struct indexer *x, const struct seen *s)
@@ -196,26 +197,27 @@ static bool has_good_index(struct indexer *x, struct seen *s)
     return s->is_good;
 }
 
-/* Leaves a draft in the queue only if the next segment needs one, too. */
+/* Leaves a draft in the queue only if the next segment needs one, too. There is one at most, so the
+ * files appear in the order of the log. */
 static int look_at(struct indexer *x, struct backlog *b, struct seen *s)
 {
-    const unsigned slot = pool_slot(&b->queue), earlier = b->queue.tasks;
+    const unsigned slot = pool_slot(&b->queue);
     struct draft *d = &b->slot[slot];
-    bool overlaps;
     int e;
 
     if (has_good_index(x, s))
-        return earlier > 0 ? write_draft(x, &b->slot[pool_take(&b->queue)]) : 0;
+        return take_draft(x, b);
     d->of = s;
     d->failed = index_gather(x->dir, &s->segment, &x->maker, d->build, d->digest);
     d->origin = d->failed == 0 ? risk_origin(x->maker.risk) : 0;
-    overlaps = d->failed == 0 && b->queue.slots > 1 && lacks_index(x, s + 1);
-    if (overlaps)
+    if ((e = take_draft(x, b)) < 0)
+        return e;
+    if (d->failed == 0 && b->queue.slots > 1 && lacks_index(x, s + 1)) {
         pool_give(&b->queue);
-    else
-        end_draft(b, slot);
-    e = earlier > 0 ? write_draft(x, &b->slot[pool_take(&b->queue)]) : 0;
-    return e < 0 || overlaps ? e : write_draft(x, d);
+        return 0;
+    }
+    end_draft(b, slot);
+    return note_index(x, s, d->origin, d->failed);
 }
 
 /* Brings the journal to the end of the last sealed segment. Returns whether there was work. */
@@ -336,7 +338,8 @@ static int list_segments(struct indexer *x)
 /* Each index needs the state at the end of the one before it. Returns 1 if there was work. */
 static int make_missing(struct indexer *x)
 {
-    struct backlog b = { .slot = { { .build = &x->maker.build }, { .build = &x->second } } };
+    struct backlog b = { .dir = x->dir,
+                         .slot = { { .build = &x->maker.build }, { .build = &x->second } } };
     int e = 0, worked = 0;
 
     pool_queue_init(&b.queue, 2, end_draft, &b);
@@ -354,8 +357,6 @@ static int make_missing(struct indexer *x)
     }
     assert(e < 0 || b.queue.tasks == 0);
     pool_cancel(&b.queue);
-    free(b.slot[0].image);
-    free(b.slot[1].image);
     return e ?: worked;
 }
 
