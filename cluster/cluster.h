@@ -92,6 +92,7 @@ struct cluster_common {
     _Atomic uint32_t member_without_gaps;  /* for PEER_VERSION_GAPS */
     _Atomic uint32_t member_without_bars;  /* for PEER_VERSION_BARS */
     _Atomic uint32_t member_without_audit; /* and for PEER_VERSION_AUDIT */
+    struct wake *wake;                     /* the cluster thread's; cluster_start() sets it */
 };
 
 /* Between one worker and the cluster thread. Both rings hold struct block and are large enough for

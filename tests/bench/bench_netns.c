@@ -243,8 +243,6 @@ static void measure_ingest(void)
     struct worker_config wc = {
         .config = &config,
         .link = &cluster.link,
-        .wake_cluster = fake_cluster_wake,
-        .wake_arg = &cluster,
         .limits = &limits,
     };
 

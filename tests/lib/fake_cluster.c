@@ -15,6 +15,7 @@ int fake_cluster_open(struct fake_cluster *f)
     memset(f, 0, sizeof *f);
     f->answers_max = UINT64_MAX;
     f->wake.fd = f->link.wake.fd = -1;
+    f->link.common.wake = &f->wake;
     rc = ring_init(&f->link.submit, 4096);
     if (rc == 0)
         rc = ring_init(&f->link.answer, 4096);
@@ -23,13 +24,6 @@ int fake_cluster_open(struct fake_cluster *f)
     if (rc == 0)
         rc = wake_open(&f->link.wake);
     return rc;
-}
-
-void fake_cluster_wake(void *arg)
-{
-    struct fake_cluster *f = arg;
-
-    wake_up(&f->wake);
 }
 
 void fake_cluster_verdict(struct block *b, uint32_t i, enum verdict verdict, uint64_t first_index,

@@ -50,8 +50,6 @@ void fake_cluster_region(struct fake_cluster *f, uint64_t index, bool reached);
 /* Gives all blocks back, and ends. */
 void fake_cluster_stop(struct fake_cluster *f);
 void fake_cluster_close(struct fake_cluster *f);
-/* For worker_config.wake_cluster. */
-void fake_cluster_wake(void *f);
 
 /* Sets the verdict of event i, with the exception for its request. */
 void fake_cluster_verdict(struct block *b, uint32_t i, enum verdict verdict, uint64_t first_index,

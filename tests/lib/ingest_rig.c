@@ -53,8 +53,6 @@ void rig_open(struct rig *r)
     struct worker_config wc = {
         .config = &r->config,
         .link = &r->cluster.link,
-        .wake_cluster = fake_cluster_wake,
-        .wake_arg = &r->cluster,
         .limits = &r->limits,
         .tls = r->tls,
         .http_tls = r->http_tls,

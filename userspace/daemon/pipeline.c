@@ -124,13 +124,6 @@ static void on_settings(void *arg, const struct settings *settings)
     jobs_tell(JOB_ON_SETTINGS);
 }
 
-static void wake_cluster(void *arg)
-{
-    struct pipeline *p = arg;
-
-    cluster_wake(p->cluster);
-}
-
 static size_t ring_slots(uint32_t blocks)
 {
     size_t n = 1;
@@ -403,9 +396,8 @@ static int open_workers(struct pipeline *p, char error[PIPELINE_ERROR_BYTES])
             .config = p->config,
             .id = i,
             .link = &p->link[i],
-            .wake_cluster = wake_cluster,
             .on_report = pipeline_gaps_on_report,
-            .wake_arg = p,
+            .report_arg = p,
             .limits = &p->limits,
             .memory_bytes = memory.bytes,
             .multicast = p->multicast,

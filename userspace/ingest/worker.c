@@ -156,6 +156,9 @@ static void complete(struct worker *w, const struct io_uring_cqe *cqe)
     case OP_SEND:
         tcp_on_send(w, index, cqe);
         break;
+    case OP_CLUSTER: /* only a failure completes, for example for lack of memory */
+        (void)eventfd_write(cluster_common(w->link)->wake->fd, 1);
+        break;
     case OP_IGNORED:
         break;
     }
@@ -305,6 +308,7 @@ static void submit(struct worker *w)
     struct io_uring_cqe *cqe;
     uint64_t at = deadline_ns(w), now;
     struct __kernel_timespec ts;
+    unsigned wanted;
 
     if (io_uring_cq_ready(&w->ring) > 0 || work_waiting(w)) {
         worker_entered(io_uring_submit_and_get_events(&w->ring));
@@ -321,7 +325,8 @@ static void submit(struct worker *w)
     at = at == UINT64_MAX ? UINT64_MAX : at > now ? at - now : 0;
     ts.tv_sec = at == UINT64_MAX ? 3600 : (long long)(at / NS_PER_S);
     ts.tv_nsec = at == UINT64_MAX ? 0 : (long long)(at % NS_PER_S);
-    worker_entered(io_uring_submit_and_wait_timeout(&w->ring, &cqe, 1, &ts, NULL));
+    wanted = connection_send_can_wait(w) ? 2 : 1;
+    worker_entered(io_uring_submit_and_wait_timeout(&w->ring, &cqe, wanted, &ts, NULL));
     wake_done(&w->link->wake);
 }
 
@@ -389,7 +394,9 @@ static void turn(struct worker *w)
     (void)blocks_collect(w);
     listen_take_inner(w);
     serve(w);
+    w->ends_turn = true;
     blocks_turn_end(w);
+    w->ends_turn = false;
     udp_turn_end(w);
     afxdp_turn_end(w);
     listen_turn_end(w);

@@ -510,6 +510,51 @@ static void a_client_that_never_reads_stops_only_itself(void **state)
     rig_close(&r);
 }
 
+/* The worker's end of a connection, which is in this process. */
+static int other_end(int fd)
+{
+    struct sockaddr_in own, peer;
+
+    assert_int_equal(getsockname(fd, (struct sockaddr *)&own, &(socklen_t){ sizeof own }), 0);
+    for (int end = 0;; end++) {
+        assert_true(end < 1024);
+        if (getpeername(end, (struct sockaddr *)&peer, &(socklen_t){ sizeof peer }) == 0 &&
+            peer.sin_family == AF_INET && peer.sin_port == own.sin_port)
+            return end;
+    }
+}
+
+/* The worker does not wake for the completion of a small send, though it may have failed. */
+static void lone_receipts_that_meet_a_full_socket_all_arrive(void **state)
+{
+    static struct rig_stream other;
+    const int small = 4096;
+    uint64_t sent = 0;
+    struct pollfd end = { .events = POLLOUT };
+    struct rig r;
+
+    rig_init(&r);
+    rig_open(&r);
+    rig_start(&r);
+    rig_stream_open(&stream, &r, false);
+    rig_stream_open(&other, &r, false);
+    end.fd = other_end(stream.fd);
+    assert_int_equal(setsockopt(end.fd, SOL_SOCKET, SO_SNDBUF, &small, sizeof small), 0);
+    assert_int_equal(setsockopt(stream.fd, SOL_SOCKET, SO_RCVBUF, &small, sizeof small), 0);
+    for (unsigned beyond = 0; beyond < 300; beyond += poll(&end, 1, 0) == 0) {
+        sent++;
+        rig_send(stream.fd, frame, rig_request(frame, sizeof frame, sent, 1, 2 * sent));
+        RIG_WAIT(&r, l->receipts == 2 * sent - 1);
+        rig_send(other.fd, frame, rig_request(frame, sizeof frame, sent, 1, 2 * sent + 1));
+        rig_next_receipt(&other, &receipt, sent);
+    }
+    for (uint64_t i = 1; i <= sent; i++)
+        next_receipt(i);
+    close(stream.fd);
+    close(other.fd);
+    rig_close(&r);
+}
+
 static void one_too_many_is_told_so(void **state)
 {
     struct rig r;
@@ -693,6 +738,7 @@ int main(void)
         cmocka_unit_test(a_token_must_be_one_of_the_file),
         cmocka_unit_test(deadlines_end_those_who_dawdle),
         cmocka_unit_test(a_client_that_never_reads_stops_only_itself),
+        cmocka_unit_test(lone_receipts_that_meet_a_full_socket_all_arrive),
         cmocka_unit_test(one_too_many_is_told_so),
         cmocka_unit_test(a_client_that_has_said_all_still_gets_its_receipts),
         cmocka_unit_test(receipts_for_those_who_left_are_counted),

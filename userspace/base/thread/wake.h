@@ -55,18 +55,21 @@ static inline void wake_drain(struct wake *w)
     }
 }
 
+/* Any thread. After true, the caller has to write a 1 to the fd, since no other thread will. */
+static inline bool wake_claim(struct wake *w)
+{
+    atomic_thread_fence(memory_order_seq_cst);
+    return atomic_load_explicit(&w->asleep, memory_order_relaxed) &&
+           atomic_exchange_explicit(&w->asleep, false, memory_order_acq_rel);
+}
+
 /* Any thread. */
 static inline void wake_up(struct wake *w)
 {
     uint64_t one = 1;
 
-    atomic_thread_fence(memory_order_seq_cst);
-    if (!atomic_load_explicit(&w->asleep, memory_order_relaxed))
-        return;
-    if (!atomic_exchange_explicit(&w->asleep, false, memory_order_acq_rel))
-        return;
     /* Only a full counter can fail here, and then the fd is readable anyway. */
-    if (write(w->fd, &one, sizeof one) < 0) {
+    if (wake_claim(w) && write(w->fd, &one, sizeof one) < 0) {
     }
 }
 

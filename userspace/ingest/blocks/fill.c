@@ -29,5 +29,5 @@ void fill_submit(struct worker *w, struct block *b)
     block_seal(b, (uint16_t)w->config->node.id, (uint8_t)w->config->node.region);
     if (!cluster_link_submit(w->link, b))
         assert(!"the ring holds all blocks");
-    w->wc.wake_cluster(w->wc.wake_arg);
+    worker_wake_cluster(w);
 }

@@ -44,6 +44,24 @@ struct io_uring_sqe *worker_sqe(struct worker *w)
     return sqe;
 }
 
+/* At the end of a turn, the ring's system call takes the write along. That is not worth a wait
+ * behind more than one operation, which is mostly the next receive. */
+void worker_wake_cluster(struct worker *w)
+{
+    static const uint64_t one = 1;
+    struct wake *wake = cluster_common(w->link)->wake;
+    struct io_uring_sqe *sqe;
+
+    if (!w->ends_turn || io_uring_sq_ready(&w->ring) > 1) {
+        wake_up(wake);
+    } else if (wake_claim(wake)) {
+        sqe = worker_sqe(w);
+        io_uring_prep_write(sqe, wake->fd, &one, sizeof one, 0);
+        sqe->flags |= IOSQE_CQE_SKIP_SUCCESS;
+        io_uring_sqe_set_data64(sqe, op_data(OP_CLUSTER, 0));
+    }
+}
+
 int worker_register_buffers(struct worker *w, struct io_uring_buf_ring *ring, uint32_t entries,
                             uint16_t group, char error[256])
 {

@@ -40,7 +40,7 @@
 #define NONE32           UINT32_MAX
 
 /* The purposes of the ring's operations, and the groups of its provided buffers. */
-enum op { OP_WAKE = 1, OP_UDP, OP_RING, OP_ACCEPT, OP_RECV, OP_SEND, OP_IGNORED };
+enum op { OP_WAKE = 1, OP_UDP, OP_RING, OP_ACCEPT, OP_RECV, OP_SEND, OP_CLUSTER, OP_IGNORED };
 enum { GROUP_UDP = 0, GROUP_TCP = 1 };
 
 struct worker_loop;
@@ -83,6 +83,7 @@ struct worker {
     uint64_t now_ns, now_unix_ns;
     uint32_t turn_events; /* of datagrams */
     bool draining;        /* the worker is to end */
+    bool ends_turn;       /* it has taken this turn's events, and is about to submit */
 
     struct ledger ledger;
     struct refusals *refusals;
@@ -117,6 +118,7 @@ static inline uint64_t op_data(enum op op, uint32_t index) { return (uint64_t)op
 
 /* An entry of the ring's submission queue; never NULL. */
 struct io_uring_sqe *worker_sqe(struct worker *w);
+void worker_wake_cluster(struct worker *w);
 /* Gives the kernel an empty ring of provided buffers. */
 int worker_register_buffers(struct worker *w, struct io_uring_buf_ring *ring, uint32_t entries,
                             uint16_t group, char error[256]);

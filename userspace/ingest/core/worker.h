@@ -35,11 +35,10 @@ struct worker;
 
 struct worker_config {
     const struct config *config;
-    uint32_t id;                     /* 0.. */
-    struct cluster_link *link;       /* ring_init()ed and wake_open()ed by the caller */
-    void (*wake_cluster)(void *arg); /* after a push to link->submit */
-    void (*on_report)(void *arg);    /* worker_report() has one more; NULL: nobody takes them */
-    void *wake_arg;
+    uint32_t id;                  /* 0.. */
+    struct cluster_link *link;    /* ring_init()ed and wake_open()ed by the caller */
+    void (*on_report)(void *arg); /* worker_report() has one more; NULL: nobody takes them */
+    void *report_arg;
     uint64_t memory_bytes;        /* that the node may use; 0: not known */
     struct limits *limits;        /* shared by all workers */
     struct feeds *multicast;      /* shared by all workers; NULL: there are none */

@@ -64,7 +64,7 @@ int reports_take(struct worker *w, struct connection *c, const struct frame *f)
         r->generation = c->generation;
         c->reserved += ANSWER_BYTES;
         w->reports->taken++;
-        w->wc.on_report(w->wc.wake_arg);
+        w->wc.on_report(w->wc.report_arg);
         return 0;
     }
     send_answer(w, c, &r->answer);

@@ -81,6 +81,8 @@ void connection_receive(struct worker *w, struct connection *c)
 bool connection_sent(struct worker *w, struct connection *c, int res)
 {
     c->sending = false;
+    if (w->tcp->quick == c)
+        w->tcp->quick = NULL;
     if (c->state == CONN_DEAD || (res <= 0 && res != -EINTR && res != -EAGAIN)) {
         connection_kill(w, c);
         return false;

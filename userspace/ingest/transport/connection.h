@@ -111,6 +111,8 @@ struct tcp {
     uint64_t sweep_ns;
     uint64_t accept_ns; /* no new connections before this time, after descriptors ran out */
     uint32_t turn_events;
+    struct connection *quick; /* has a send of quick_bytes that does not block; or NULL */
+    uint32_t quick_bytes;
 };
 
 void connection_start(struct worker *w, int fd, struct tls *tls,
@@ -129,6 +131,8 @@ void connection_write(struct worker *w, struct connection *c, const uint8_t *dat
 void connection_passed(struct worker *w, struct connection *c, uint32_t bytes);
 /* Sends the waiting output, unless a send is under way. */
 void connection_send(struct worker *w, struct connection *c);
+/* Is a send sure to complete at once, and to leave no work? Then that need not end a sleep. */
+bool connection_send_can_wait(const struct worker *w);
 /* Is there output that the client has not taken yet? */
 static inline bool connection_owes(const struct connection *c)
 {

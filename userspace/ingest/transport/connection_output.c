@@ -16,6 +16,8 @@
 #include "ingest/transport/error_frame.h"
 #include "net/tls/tls.h"
 
+#define QUICK_BYTES_MAX 1024u
+
 uint32_t connection_slot(const struct worker *w, const struct connection *c)
 {
     assert(c >= w->tcp->connection && c < w->tcp->connection + w->tcp->connections_max);
@@ -104,7 +106,8 @@ static uint32_t encrypted(struct worker *w, struct connection *c, const uint8_t 
 /* --- sending ------------------------------------------------------------------------------------
  */
 
-void connection_send(struct worker *w, struct connection *c)
+/* is_quick: the send completes while it is submitted, if need be with EAGAIN. */
+static void begin_send(struct worker *w, struct connection *c, bool is_quick)
 {
     const uint8_t *from = connection_out(w, c) + c->out_start;
     uint32_t bytes = c->out_bytes, room = out_cap(w) - c->out_start;
@@ -118,9 +121,27 @@ void connection_send(struct worker *w, struct connection *c)
     if (bytes == 0)
         return;
     sqe = worker_sqe(w);
-    io_uring_prep_send(sqe, c->fd, from, bytes, MSG_NOSIGNAL);
+    is_quick = is_quick && bytes <= QUICK_BYTES_MAX;
+    io_uring_prep_send(sqe, c->fd, from, bytes, MSG_NOSIGNAL | (is_quick ? MSG_DONTWAIT : 0));
     io_uring_sqe_set_data64(sqe, op_data(OP_SEND, connection_slot(w, c)));
     c->sending = true;
+    if (is_quick) {
+        w->tcp->quick = c;
+        w->tcp->quick_bytes = bytes;
+    }
+}
+
+void connection_send(struct worker *w, struct connection *c) { begin_send(w, c, false); }
+
+/* If the socket is full, the send is repeated after the next completion or sweep. Its client has
+ * then not read for a long time. */
+bool connection_send_can_wait(const struct worker *w)
+{
+    const struct connection *c = w->tcp->quick;
+
+    return c != NULL && c->state == CONN_OPEN && c->pause == PAUSE_NONE && c->receiving &&
+           c->out_bytes + c->cipher_bytes == w->tcp->quick_bytes &&
+           (c->tls == NULL || tls_drainable(c->tls) == 0);
 }
 
 void connection_write(struct worker *w, struct connection *c, const uint8_t *data, size_t bytes)
@@ -137,7 +158,7 @@ void connection_write(struct worker *w, struct connection *c, const uint8_t *dat
     c->out_bytes += (uint32_t)bytes;
     if (at + tail > c->out_touched)
         c->out_touched = at + tail;
-    connection_send(w, c);
+    begin_send(w, c, true);
 }
 
 void connection_passed(struct worker *w, struct connection *c, uint32_t bytes)
