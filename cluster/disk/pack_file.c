@@ -5,10 +5,12 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 #include <xxhash.h>
 
 #include "cluster/log/log.h"
@@ -214,7 +216,7 @@ int pack_output_open(struct pack_output *o, struct disk *d, const char *temporar
 {
     int e = pack_marker_make(d);
 
-    *o = (struct pack_output){ .disk = d, .temporary = temporary, .file = -1 };
+    *o = (struct pack_output){ .disk = d, .temporary = temporary, .file = -1, .unsynced = -1 };
     if (e == 0)
         e = d->ops->remove(d, temporary);
     if (e < 0 && e != -ENOENT)
@@ -225,9 +227,36 @@ int pack_output_open(struct pack_output *o, struct disk *d, const char *temporar
     return e < 0 ? e : 0;
 }
 
-static int flush(struct pack_output *o)
+/* Returns -1 if this is not the real disk, or if the name is no longer the file's. */
+static int open_unsynced(const struct pack_output *o)
 {
-    int e = o->disk->ops->write_now(o->disk, o->file, o->buf, o->used, o->written);
+    const int dir = disk_uring_dir(o->disk);
+    const int fd = dir >= 0 ? openat(dir, o->temporary, O_WRONLY | O_CLOEXEC | O_NOFOLLOW) : -1;
+
+    if (fd < 0 || disk_uring_is_named(o->disk, o->file, o->temporary))
+        return fd;
+    close(fd);
+    return -1;
+}
+
+/* A durable write of each piece would empty the device's cache hundreds of times for one pack, and
+ * the log waits behind that. So there is one sync, before the last piece. */
+static int write_piece(struct pack_output *o, bool is_last)
+{
+    int e = 0;
+
+    if (!is_last && o->written == 0)
+        o->unsynced = open_unsynced(o);
+    if (!is_last && o->unsynced >= 0)
+        return file_write_paced(&o->pace, o->unsynced, o->buf, o->used, o->written);
+    if (o->unsynced >= 0 && (e = file_sync(o->unsynced)) == 0)
+        (void)posix_fadvise(o->unsynced, 0, 0, POSIX_FADV_DONTNEED);
+    return e ?: o->disk->ops->write_now(o->disk, o->file, o->buf, o->used, o->written);
+}
+
+static int flush(struct pack_output *o, bool is_last)
+{
+    int e = write_piece(o, is_last);
 
     assert(o->used % LOG_ALIGN == 0 && o->used > 0);
     o->id = XXH3_64bits_withSeed(o->buf, o->used, o->id);
@@ -251,7 +280,7 @@ static int on_write(void *arg, const void *buf, size_t bytes, uint64_t offset)
         from += n;
         bytes -= n;
         if (o->used == PACK_OUTPUT_BYTES)
-            e = flush(o);
+            e = flush(o, false);
     }
     return e;
 }
@@ -277,12 +306,14 @@ int pack_output_finish(struct pack_output *o, uint64_t held_from, const char *lo
     memcpy(o->buf + end - sizeof t - t.locator_bytes, locator, t.locator_bytes);
     memcpy(o->buf + end - sizeof t, &t, sizeof t);
     o->used = end;
-    return flush(o);
+    return flush(o, true);
 }
 
 void pack_output_close(struct pack_output *o, bool discard)
 {
     if (o->file >= 0) {
+        if (o->unsynced >= 0)
+            close(o->unsynced);
         o->disk->ops->close(o->disk, o->file);
         if (discard)
             (void)o->disk->ops->remove(o->disk, o->temporary);

@@ -18,6 +18,7 @@
 #define SLUICE_CLUSTER_DISK_PACK_FILE_H
 
 #include "base/output/byte_range.h"
+#include "base/file.h"
 #include "cluster/log/disk.h"
 
 #define PACK_FILE_MAGIC      0x4b41504543494c53ull /* "SLICEPAK" */
@@ -72,7 +73,9 @@ int pack_file_read(const struct pack_file *f, void *buf, size_t bytes, uint64_t 
 struct pack_output {
     struct disk *disk;
     const char *temporary;
-    int file; /* -1: closed */
+    int file;     /* -1: closed */
+    int unsynced; /* the same file, through the page cache; -1: not open */
+    struct file_pace pace;
     uint8_t *buf;
     size_t used;
     uint64_t written, id;
