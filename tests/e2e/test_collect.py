@@ -206,6 +206,15 @@ def test_refused_reports(x: Exchange, node: Node) -> None:
     c.says("refuses reports")
 
 
+def test_summary_comes_before_the_report(x: Exchange, node: Node) -> None:
+    """a report that is refused releases nothing, and yet the summary has its stream"""
+    c = Collector(x, [node], "walled")
+    x.trade()
+    c.says("refuses reports")
+    copies = pathlib.Path(WORK, f"state/{c.port}/walled").glob("released*")
+    assert any(b"walled/BTCUSDT/trades" in copy.read_bytes() for copy in copies)
+
+
 def test_refusals_of_a_broker(node: Node) -> None:
     """a foreign source, a used id and an absurd time are gaps; a new type is known; an old backlog waits"""
     with Nats() as nats:
@@ -274,7 +283,6 @@ def test_backlog_for_another_log(kind: str) -> None:
         x.change()  # it becomes part of the snapshot
         x.change()
         c.has(2, "stored")
-        wait_until(lambda: any(pathlib.Path(WORK, f"state/{c.port}/{kind}/released").read_bytes()), "a release")
         c.has(0, "spool_bytes")
         old.stop()
         for read in range(3, 11):
@@ -288,19 +296,29 @@ def test_backlog_for_another_log(kind: str) -> None:
             c.stop()
 
 
-def test_restore_loses_a_stream_that_is_no_longer_read(x: Exchange) -> None:
-    with Node("fewer") as old:
+@pytest.mark.parametrize("torn", ["released", "released.2"])
+def test_restore_loses_a_stream_that_is_no_longer_read(x: Exchange, torn: str) -> None:
+    """also if a copy of the spool's summary is torn; the loss of both is told"""
+    with Node("fewer-" + torn) as old:
         old.set("gaps.wait_ms", "50")
-        new = restored(old, "fewer-restored")
+        new = restored(old, "fewer-restored-" + torn)
         c = Collector(x, [old], "fewer")
         trades(x, 3)
         c.has(3, "stored")
         c.stop()
+    spool = pathlib.Path(WORK, f"state/{c.port}/fewer")
+    (spool / torn).write_bytes(b"")
     with new:
         c.words[c.words.index("trades")] = c.channel = "quotes"
         c.start()
         c.says("log_changed")
         all_are_accounted_for(x, new, "fewer")
+        c.stop()
+        assert "summary are damaged" not in c.log.read_text()
+        for copy in spool.glob("released*"):
+            copy.write_bytes(b"")
+        c.start()
+        c.says("summary are damaged")
         c.stop()
 
 

@@ -10,6 +10,8 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
 
+static int no_sync(enum file_op op, int fd) { return op == FILE_SYNC || op == FILE_SYNC_DIR; }
+
 static void segment_read(const uint8_t *data, size_t bytes)
 {
     char path[] = "/tmp/spool-XXXXXX";
@@ -17,6 +19,7 @@ static void segment_read(const uint8_t *data, size_t bytes)
     struct buffer b = { 0 };
     struct spool s;
 
+    file_fault = no_sync;
     if (file_write(fd, data, bytes, 0) < 0 || spool_open(&s, path, 4096) < 0 ||
         spool_append(&s, "last", 4, true) < 0)
         abort();
@@ -28,7 +31,7 @@ static void segment_read(const uint8_t *data, size_t bytes)
     assert(b.bytes == 4 && memcmp(b.at, "last", 4) == 0);
     spool_release(&s, s.end);
     spool_close(&s);
-    if (file_remove(dir, "released") < 0 || rmdir(path) < 0)
+    if (file_remove(dir, "released") < 0 || file_remove(dir, "released.2") < 0 || rmdir(path) < 0)
         abort();
     buffer_fini(&b);
     close(fd);

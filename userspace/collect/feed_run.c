@@ -23,7 +23,7 @@ struct reporter {
     size_t reported; /* bytes of them */
     uint64_t pause_ns;
     uint64_t stale_welcome_epoch; /* a connection can outlast a failover */
-    bool has_warned;
+    bool has_warned, is_saved;
 };
 
 void feed_wake(struct thread *t, bool *flag)
@@ -108,6 +108,10 @@ static int report_send(struct feed *f, struct reporter *r)
     struct feed_gaps gaps;
     int rc;
 
+    if (r->ranges.bytes > 0 && !r->is_saved) {
+        spool_save(&f->spool);
+        r->is_saved = true;
+    }
     strcpy(q->source, f->source);
     q->state = feed_state_now(f);
     q->state.spool_bytes = f->spool.end - MAX(r->progress.position, f->spool.released);
@@ -191,6 +195,7 @@ static void progress_report(struct feed *f, struct reporter *r)
     r->pause_ns = MIN(r->reported / sizeof(struct feed_range) * PAUSE_NS_OF_RANGE, PAUSE_NS_MAX);
     r->progress = (struct feed_progress){ 0 };
     r->reported = 0;
+    r->is_saved = false;
     buffer_fini(&r->ranges);
 }
 
@@ -261,6 +266,9 @@ int feed_open(struct feed *f, const char *folder, char error[YAML_ERROR_BYTES])
                              ? "another collector uses this spool: give this one another --name"
                          : rc == -EPROTONOSUPPORT ? "a later release has written this spool"
                                                   : strerror(-rc));
+    if (f->spool.has_lost_summary)
+        feed_lose(f, "both copies of the spool's summary are damaged, so earlier events that a "
+                     "failover or a restore removes may leave no gap");
     f->late_end = f->first_own_position = f->spool.end;
     f->progress.position = f->spool.released;
     f->doubt_end = f->spool.is_doubtful ? f->spool.end : 0;

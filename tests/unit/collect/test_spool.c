@@ -10,6 +10,7 @@
 #include <glob.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/file.h"
@@ -24,6 +25,8 @@
 static char dir[32], pattern[40];
 static struct spool s;
 static struct buffer said;
+static unsigned steps_left, reported;
+static bool is_unsynced[2];
 
 static size_t files(bool removes)
 {
@@ -88,21 +91,24 @@ static void it_is_bounded_and_keeps_what_is_not_released(void **state)
     append("abcd");
     assert_int_equal(spool_append(&s, "e", 1, false), -ENOSPC);
     spool_release(&s, 2 * RECORD_BYTES);
-    assert_int_equal(files(false), 3);
+    assert_int_equal(files(false), 4);
     append("f");
     spool_sync(&s);
     reopen(ROOM);
     assert_string_equal(contents(), "cdf");
     spool_release(&s, s.end);
     reopen(ROOM);
-    assert_int_equal(files(false), 1);
+    assert_int_equal(files(false), 2);
     append("gh");
     spool_release(&s, s.end - RECORD_BYTES);
     reopen(ROOM);
     assert_string_equal(contents(), "h");
+    assert_false(s.has_lost_summary);
     flip("released", 0);
+    flip("released.2", 0);
     reopen(ROOM);
     assert_string_equal(contents(), "gh");
+    assert_true(s.has_lost_summary && s.is_doubtful);
 }
 
 static void a_damaged_byte_costs_its_record(void **state)
@@ -153,6 +159,90 @@ static void memory_stands_in_for_a_full_disk_until_the_process_ends(void **state
     assert_string_equal(contents(), "abcdef");
     reopen(ROOM);
     assert_string_equal(contents(), "a?f");
+}
+
+/* Reports and releases the next letter. The summary has all letters so far. */
+static void letter_release(void)
+{
+    buffer_put(&s.summary, &"abc"[s.released / RECORD_BYTES], 1);
+    s.log.epoch = 7;
+    spool_save(&s);
+    reported += steps_left > 0;
+    spool_release(&s, s.released + RECORD_BYTES);
+}
+
+static int no_sync(enum file_op op, int fd) { return op == FILE_SYNC || op == FILE_SYNC_DIR; }
+
+/* Nothing happens after the last step. */
+static int power_fails(enum file_op op, int fd)
+{
+    if (steps_left == 0 || --steps_left == 0)
+        return 1;
+    if (op == FILE_WRITE || op == FILE_SYNC)
+        is_unsynced[fd == s.released_fd[1]] = op == FILE_WRITE;
+    return op == FILE_SYNC;
+}
+
+static void no_power_cut_loses_what_was_reported_or_removed(void **state)
+{
+    static const char *const name[] = { "released", "released.2" };
+
+    file_fault = no_sync;
+    /* A file that was not synced is empty, or has one wrong byte. */
+    for (unsigned cut = 1, at = 0; reported < 3 || steps_left == 0;
+         at = (at + 7) % 77, cut += !at) {
+        files(true);
+        reopen(3 * RECORD_BYTES);
+        append("abc");
+        steps_left = cut;
+        reported = is_unsynced[0] = is_unsynced[1] = 0;
+        file_fault = power_fails;
+        for (int i = 0; i < 3; i++)
+            letter_release();
+        for (int i = 0; i < 2; i++)
+            if (is_unsynced[i] && at == 70)
+                assert_int_equal(ftruncate(s.released_fd[i], 0), 0);
+            else if (is_unsynced[i])
+                flip(name[i], at);
+        spool_close(&s);
+        file_fault = no_sync;
+        assert_int_equal(spool_open(&s, dir, ROOM), 0);
+        assert_false(s.has_lost_summary || s.is_doubtful);
+        assert_in_range(s.summary.bytes, MAX(reported, s.released / RECORD_BYTES), 3);
+        assert_memory_equal(buffer_text(&s.summary), "abc", s.summary.bytes);
+        assert_int_equal(s.log.epoch, s.summary.bytes > 0 ? 7 : 0);
+        assert_string_equal(contents(), &"abc"[s.released / RECORD_BYTES]);
+    }
+}
+
+static void segments_stay_while_the_summary_cannot_be_saved(void **state)
+{
+    reopen(3 * RECORD_BYTES);
+    append("ab");
+    file_fault = disk_is_full;
+    letter_release();
+    file_fault = NULL;
+    assert_int_equal(s.disk_error, -ENOSPC);
+    append("c");
+    assert_int_equal(files(false), 4); /* and none is added */
+    spool_sync(&s);
+    append("d");
+    spool_release(&s, s.released);
+    assert_int_equal(files(false), 4);
+    reopen(ROOM);
+    assert_string_equal(contents(), "b?d");
+}
+
+static void only_a_release_changes_the_log(void **state)
+{
+    append("ab");
+    letter_release();
+    s.log.epoch = 8;
+    spool_save(&s);
+    s.log.epoch = 0;
+    spool_release(&s, s.end);
+    reopen(ROOM);
+    assert_int_equal(s.log.epoch, 7);
 }
 
 static void doubt_outlives_the_process(void **state)
@@ -296,6 +386,9 @@ int main(void)
         TEST(a_damaged_byte_costs_its_record),
         TEST(records_follow_a_torn_one),
         TEST(memory_stands_in_for_a_full_disk_until_the_process_ends),
+        TEST(no_power_cut_loses_what_was_reported_or_removed),
+        TEST(segments_stay_while_the_summary_cannot_be_saved),
+        TEST(only_a_release_changes_the_log),
         TEST(doubt_outlives_the_process),
         TEST(a_second_user_and_a_later_version_are_refused),
         TEST(no_range_covers_a_lost_event),

@@ -17,19 +17,21 @@
 #include "base/file.h"
 #include "base/hash.h"
 
-#define SEGMENTS    16u /* of a full spool */
-#define NAME_DIGITS 16
-#define NAME_ENDING ".v1"
-#define DOUBT       "doubt"
+#define SEGMENTS           16u /* of a full spool */
+#define NAME_DIGITS        16
+#define NAME_ENDING        ".v1"
+#define SUMMARY_ROOM_BYTES (128u << 10) /* is set aside, for about 1,500 streams */
 
 struct head {
     uint32_t bytes, crc, data_crc;
 };
 
-struct mark {
-    uint64_t position, complement;
-    struct spool_log log;
+struct seal {
+    uint64_t turn;
+    uint32_t is_doubtful, crc;
 };
+
+_Static_assert(sizeof(struct spool_mark) == 40 && sizeof(struct seal) == 16, "are stored");
 
 struct segment {
     uint64_t start, end;
@@ -104,64 +106,109 @@ static int folder_open(const char *path)
     char part[PATH_MAX];
 
     for (size_t n = 1; n <= strlen(path); n++) {
+        if (path[n] != '/' && path[n] != '\0')
+            continue;
         snprintf(part, sizeof part, "%.*s", (int)n, path);
-        if ((path[n] == '/' || path[n] == '\0') && mkdir(part, 0700) < 0 && errno != EEXIST)
+        if (mkdir(part, 0700) == 0) {
+            snprintf(part, sizeof part, "%.*s/..", (int)n, path);
+            (void)file_sync_path(AT_FDCWD, part);
+        } else if (errno != EEXIST) {
             return -1;
+        }
     }
     return open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 }
 
-static void summary_load(struct spool *s)
+/* Takes the file if it is the best so far. One without its seal is better than none. */
+static int released_load(struct spool *s, int fd)
 {
+    const size_t front = sizeof s->mark + sizeof(struct head),
+                 bytes = (size_t)lseek(fd, 0, SEEK_END);
+    uint8_t *all = calloc(1, bytes + front + sizeof(struct seal));
+    struct spool_mark mark;
+    struct seal seal;
     struct head h;
-    void *data;
 
-    if (file_read(s->released_fd, &h, sizeof h, sizeof(struct mark)) == 0 &&
-        h.crc == head_crc(0, h.bytes) && (data = buffer_room(&s->summary, h.bytes)) != NULL &&
-        file_read(s->released_fd, data, h.bytes, sizeof(struct mark) + sizeof h) == 0 &&
-        crc32c(0, data, h.bytes) == h.data_crc)
-        s->summary.bytes = h.bytes;
+    if (all == NULL)
+        return -ENOMEM;
+    (void)file_read(fd, all, bytes, 0);
+    memcpy(&mark, all, sizeof mark);
+    memcpy(&h, all + sizeof mark, sizeof h);
+    if (mark.position == ~mark.complement && h.crc == head_crc(0, h.bytes) && h.bytes <= bytes &&
+        crc32c(0, all + front, h.bytes) == h.data_crc) {
+        memcpy(&seal, all + front + h.bytes, sizeof seal);
+        if (seal.crc != crc32c(0, all, front + h.bytes + offsetof(struct seal, crc)))
+            seal = (struct seal){ .is_doubtful = true };
+        if (seal.turn >= s->turn) {
+            s->mark = mark;
+            s->turn = seal.turn;
+            s->is_doubtful = seal.is_doubtful;
+            buffer_reset(&s->summary);
+            buffer_put(&s->summary, all + front, h.bytes);
+        }
+    }
+    free(all);
+    return s->summary.failed ? -ENOMEM : 0;
+}
+
+static int released_open(struct spool *s)
+{
+    static const char *const name[] = { "released", "released.2" };
+    bool is_used = segments(s) > 0;
+    int rc = 0;
+
+    s->mark.position = is_used ? segment_at(s, 0)->start : 0;
+    for (size_t i = 0; i < 2 && rc == 0; i++) {
+        is_used |= faccessat(s->dir, name[i], F_OK, 0) == 0;
+        s->released_fd[i] =
+            openat(s->dir, name[i], O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
+        rc = s->released_fd[i] < 0 ? -errno : released_load(s, s->released_fd[i]);
+    }
+    if (rc < 0)
+        return rc;
+    s->has_lost_summary = is_used && s->turn == 0;
+    s->is_doubtful |= s->has_lost_summary;
+    s->log = s->mark.log;
+    s->released = s->mark.position;
+    s->end = MAX(s->end, s->released);
+    for (size_t i = 0; i < 2; i++)
+        (void)file_allocate(s->released_fd[i], SUMMARY_ROOM_BYTES);
+    /* The last process may have been killed before its sync. */
+    if ((rc = file_sync(s->released_fd[s->turn % 2]) ?: file_sync_dir(s->dir)) == 0)
+        spool_save(s);
+    return rc;
 }
 
 int spool_open(struct spool *s, const char *path, uint64_t bytes_max)
 {
-    uint64_t mark[2] = { 0 };
     struct dirent **entry;
     int n, rc = 0;
 
-    *s = (struct spool){ .dir = -1, .released_fd = -1, .bytes_max = bytes_max };
+    *s = (struct spool){ .dir = -1, .released_fd = { -1, -1 }, .bytes_max = bytes_max };
     if (path == NULL)
         return 0;
-    if ((s->dir = folder_open(path)) < 0 || flock(s->dir, LOCK_EX | LOCK_NB) < 0)
-        return -errno;
-    s->released_fd = openat(s->dir, "released", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
-    if (s->released_fd < 0 || (n = scandir(path, &entry, NULL, alphasort)) < 0)
+    if ((s->dir = folder_open(path)) < 0 || flock(s->dir, LOCK_EX | LOCK_NB) < 0 ||
+        (n = scandir(path, &entry, NULL, alphasort)) < 0)
         return -errno;
     for (int i = 0; i < n; i++) {
         rc = rc < 0 ? rc : segment_load(s, entry[i]->d_name);
-        s->is_doubtful |= strcmp(entry[i]->d_name, DOUBT) == 0;
         free(entry[i]);
     }
     free(entry);
-    if (file_read(s->released_fd, mark, sizeof mark, 0) < 0 || mark[0] != ~mark[1])
-        mark[0] = segments(s) > 0 ? segment_at(s, 0)->start : 0;
-    (void)file_read(s->released_fd, &s->log, sizeof s->log, sizeof mark);
-    summary_load(s);
-    s->released = mark[0];
-    s->end = MAX(s->end, mark[0]);
-    return rc;
+    return rc < 0 ? rc : released_open(s);
 }
 
 void spool_close(struct spool *s)
 {
     for (size_t i = 0; i < segments(s); i++) {
-        if (segment_at(s, i)->end <= s->released)
+        if (segment_at(s, i)->end <= s->saved)
             segment_remove(s, segment_at(s, i));
         else
             close(segment_at(s, i)->fd);
     }
-    if (s->released_fd >= 0)
-        close(s->released_fd);
+    for (size_t i = 0; i < 2; i++)
+        if (s->released_fd[i] >= 0)
+            close(s->released_fd[i]);
     if (s->dir >= 0)
         close(s->dir);
     buffer_fini(&s->segments);
@@ -229,7 +276,7 @@ int spool_append(struct spool *s, const void *data, size_t bytes, bool may_excee
     if (s->record.failed || (used > 0 && used + s->record.bytes > s->bytes_max && !may_exceed))
         return -ENOSPC;
     pthread_mutex_lock(&s->lock);
-    if (s->dir >= 0 && (rc = record_write(s, true)) < 0)
+    if (s->dir >= 0 && !s->is_unsaved && (rc = record_write(s, true)) < 0)
         s->disk_error = rc;
     if (rc < 0)
         rc = record_write(s, false);
@@ -282,32 +329,53 @@ int spool_read(struct spool *s, uint64_t *at, struct buffer *to)
     return -EILSEQ;
 }
 
-/* If the mark is lost, events are only sent again. */
-static void mark_write(const struct spool *s, uint64_t position)
+/* Once the mark has a log, only a release changes it: the next process has to see a change that the
+ * cluster was not yet told of. */
+void spool_save(struct spool *s)
 {
-    const struct mark mark = { position, ~position, s->log };
-    struct buffer record = { 0 };
+    struct seal seal = { .turn = s->turn + 1, .is_doubtful = s->is_doubtful };
+    const int fd = s->released_fd[seal.turn % 2];
+    struct buffer b = { 0 };
+    int rc = -ENOMEM;
 
-    record_put(&record, 0, s->summary.at, s->summary.bytes);
-    if (s->summary.bytes > 0 && !s->summary.failed && !record.failed)
-        (void)file_write(s->released_fd, record.at, record.bytes, sizeof mark);
-    (void)file_write(s->released_fd, &mark, sizeof mark, 0);
-    buffer_fini(&record);
+    if (s->dir < 0)
+        return;
+    s->mark.complement = ~s->mark.position;
+    s->mark.log = s->mark.log.epoch == 0 ? s->log : s->mark.log;
+    buffer_put(&b, &s->mark, sizeof s->mark);
+    record_put(&b, 0, s->summary.at, s->summary.bytes);
+    seal.crc = crc32c(crc32c(0, b.at, b.bytes), &seal, offsetof(struct seal, crc));
+    buffer_put(&b, &seal, sizeof seal);
+    if (!b.failed && !s->summary.failed)
+        rc = file_write(fd, b.at, b.bytes, 0) ?: file_sync(fd);
+    buffer_fini(&b);
+    s->is_unsaved = rc < 0;
+    if (rc < 0) {
+        s->disk_error = rc;
+        return;
+    }
+    s->turn = seal.turn;
+    s->saved = s->mark.position;
 }
 
 void spool_release(struct spool *s, uint64_t position)
 {
     assert(position >= s->released && position <= s->end);
-    if (s->dir >= 0 && position > s->released)
-        mark_write(s, position);
+    if (position > s->released) {
+        s->mark = (struct spool_mark){ position, .log = s->log.epoch != 0 ? s->log : s->mark.log };
+        spool_save(s);
+    }
     s->released = position;
     pthread_mutex_lock(&s->lock);
-    while (segments(s) > 0 && segment_at(s, 0)->end <= position &&
-           (segments(s) > 1 || segment_at(s, 0)->name[0] == '\0')) {
-        const struct segment g = *segment_at(s, 0);
+    for (size_t i = 0; i < segments(s);) {
+        const struct segment g = *segment_at(s, i);
 
+        if (g.name[0] == '\0' ? g.end > position : g.end > s->saved || i + 1 == segments(s)) {
+            i++;
+            continue;
+        }
         s->segments.bytes -= sizeof g;
-        memmove(s->segments.at, segment_at(s, 1), s->segments.bytes);
+        memmove(segment_at(s, i), segment_at(s, i + 1), (segments(s) - i) * sizeof g);
         pthread_mutex_unlock(&s->lock);
         segment_remove(s, &g);
         pthread_mutex_lock(&s->lock);
@@ -319,6 +387,8 @@ void spool_sync(struct spool *s)
 {
     const uint64_t end = s->end;
 
+    if (s->is_unsaved)
+        spool_save(s);
     for (s->synced = MAX(s->synced, s->released); s->synced < end && s->dir >= 0;) {
         const struct segment g = segment_find(s, s->synced);
 
@@ -330,10 +400,8 @@ void spool_sync(struct spool *s)
 
 void spool_doubt(struct spool *s, bool is_doubtful)
 {
-    if (s->dir >= 0 && is_doubtful != s->is_doubtful &&
-        (is_doubtful ? mknodat(s->dir, DOUBT, S_IFREG | 0600, 0) : unlinkat(s->dir, DOUBT, 0)) ==
-            0) {
-        s->is_doubtful = is_doubtful;
-        (void)fsync(s->dir);
-    }
+    if (is_doubtful == s->is_doubtful)
+        return;
+    s->is_doubtful = is_doubtful;
+    spool_save(s);
 }

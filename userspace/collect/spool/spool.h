@@ -7,9 +7,13 @@
  *   POSITION.v1   a segment, named by 16 hexadecimal digits. Each of its records is
  *                 | bytes (4) | crc of the position and bytes (4) | crc of the data (4) | data |
  *   released      | position (8) | its complement (8) |: all records before it are done with.
- *                 | epoch (8) | cluster's id (16) | may follow: the log that has taken them.
- *                 Then a record of position 0 may follow, which sums them up (coverage_save())
- *   doubt         is empty, and exists while books in the spool may follow a lost event
+ *   released.2    | epoch (8) | cluster's id (16) |: the log that has taken them.
+ *                 | a record of position 0 |, which sums them up (coverage_save()).
+ *                 | turn (8) | 1 if books may follow a lost event (4) | crc of all before it (4) |
+ *
+ * The last two are written in turns, in place and with a sync, so a power cut tears at most one,
+ * and a full disk can be freed. The whole one with the higher turn counts. A segment stays until
+ * such a file has passed it.
  *
  * Thread:  one appends, one reads, and one syncs and releases.
  */
@@ -29,14 +33,22 @@ struct spool_log {
     uint8_t cluster_id[16];
 };
 
+struct spool_mark {
+    uint64_t position, complement;
+    struct spool_log log;
+};
+
 struct spool {
-    int dir, released_fd;
+    int dir, released_fd[2];
     uint64_t bytes_max;
     _Atomic uint64_t released, end;
-    _Atomic int disk_error; /* the last one, until somebody takes it */
-    uint64_t synced;
+    _Atomic int disk_error;       /* the last one, until somebody takes it */
+    _Atomic bool is_unsaved;      /* spool_save() has failed, so new records stay in memory */
+    uint64_t synced, saved, turn; /* positions, and the turn of the latter */
+    struct spool_mark mark;
     bool is_doubtful;
-    struct spool_log log; /* spool_release() keeps these two for the next process */
+    bool has_lost_summary; /* at the start, neither file was whole */
+    struct spool_log log;  /* spool_release() keeps these two for the next process */
     struct buffer summary;
     struct buffer record;
     pthread_mutex_t lock; /* for the segments */
@@ -56,6 +68,8 @@ int spool_append(struct spool *s, const void *data, size_t bytes, bool may_excee
 /* Adds the record at *at, which is below s->end, to `to`, and moves *at behind it. -EILSEQ: it has
  * skipped damaged bytes instead. After -ENOMEM, *at is unchanged. */
 int spool_read(struct spool *s, uint64_t *at, struct buffer *to);
+/* Makes the summary durable. Call it before the cluster hears of its ranges. */
+void spool_save(struct spool *s);
 /* Forgets the records before a position. */
 void spool_release(struct spool *s, uint64_t position);
 void spool_sync(struct spool *s);
