@@ -225,6 +225,24 @@ def test_bodies_with_one_old_trade_each_share_a_lease_and_get_their_own_answers(
     assert entries(events) < 30 and count(follower, "--source", "m") == 60
 
 
+def test_old_trades_of_many_sources_share_a_lease_but_not_their_twins(follower: Node) -> None:
+    ms = now_ms() - 70000
+    for i in range(0, 60, 3):
+        pipe(follower, day(range(1, 2), ms), "--format", "binance-trades", "--symbol", "W", "--source", f"w{i}")
+    events = at_once(follower, [(f"binance-stream&source=w{i}", stream(range(1, 2), "W", ms)) for i in range(60)])
+    assert [e["status"] for e in events] == ["duplicate", "accepted", "accepted"] * 20
+    assert entries(events) < 30 and count(follower, "--symbol", "W") == 60
+
+
+def test_many_sources_ask_apart_while_a_stranger_holds_a_lease() -> None:
+    ms = now_ms() - 70000
+    with Node("apart", http__listen=f"127.0.0.1:{free_port()}") as node:
+        assert counts(node, "binance-trades&symbol=A&source=a19", day(range(1, 2), ms)) == (1, 0)
+        with stalled(node, "stranger", stream(range(1, 3), "A", ms), "--source", "stranger"):
+            events = at_once(node, [(f"binance-stream&source=a{i}", stream(range(1, 2), "A", ms)) for i in range(20)])
+        assert [e["status"] for e in events] == ["accepted"] * 19 + ["duplicate"]
+
+
 def test_a_trade_with_another_id_does_not_share_the_lease_of_its_twin(follower: Node) -> None:
     at = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(time.time() - 70))
     events = at_once(follower, [("kraken", json.dumps({"channel": "trade", "data": [

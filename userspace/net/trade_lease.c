@@ -4,12 +4,11 @@
 #include "net/trade_lease.h"
 
 #include <assert.h>
+#include <string.h>
 #include <sys/param.h>
 #include <xxhash.h>
 
 #include "net/known_trades.h"
-
-#define SEVERAL_SOURCES 2u /* no hash is even */
 
 static size_t place_of(uint64_t source) { return (source >> 1) % LEASE_SOURCES; }
 
@@ -18,12 +17,26 @@ static bool looks_in(const struct trade_lease *l, uint32_t s)
     return l->looks[0] == s || l->looks[1] == s || l->looks[2] == s || l->looks[3] == s;
 }
 
+static bool is_for_all(const struct trade_lease *l) { return l->writes % 2 == 0; }
+
+/* Are both of ready formats whose names begin with different exchanges? */
+static bool exchanges_differ(const struct trade_lease *a, const struct trade_lease *b)
+{
+    const char *x = NULL, *y = NULL;
+
+    for (unsigned i = 0; trade_kins[i].format != NULL; i++) {
+        x = a->ids == i + 1 ? trade_kins[i].format : x;
+        y = b->ids == i + 1 ? trade_kins[i].format : y;
+    }
+    return x != NULL && y != NULL && strncmp(x, y, strcspn(x, "-")) != 0;
+}
+
 /* Both have to look, so nobody holds up a source that he may not ask about. */
 static bool are_rivals(const struct trade_lease *a, const struct trade_lease *b)
 {
     return a->holder != b->holder &&
-           (a->writes == 0 || b->writes == 0 ||
-            (looks_in(a, b->writes) && looks_in(b, a->writes))) &&
+           (is_for_all(a) || is_for_all(b) ? !exchanges_differ(a, b)
+                                           : looks_in(a, b->writes) && looks_in(b, a->writes)) &&
            (a->symbol == b->symbol || a->symbol == 0 || b->symbol == 0) &&
            (a->ids != b->ids || a->ids == 0) && a->first_day <= b->last_day &&
            b->first_day <= a->last_day;
@@ -59,7 +72,8 @@ uint64_t trade_lease_decide(struct trade_leases *all, const struct trade_lease *
     own->asked = *asked;
     own->held = gets ? *asked : own->held;
     for (size_t i = 0; gets && i < sizeof asked->looks / sizeof *asked->looks; i++) {
-        uint64_t *s = asked->writes ? &all->until_s[place_of(asked->looks[i])] : &all->all_until_s;
+        uint64_t *s =
+            is_for_all(asked) ? &all->all_until_s : &all->until_s[place_of(asked->looks[i])];
 
         *s = MAX(*s, asked->until_s);
     }
@@ -67,7 +81,8 @@ uint64_t trade_lease_decide(struct trade_leases *all, const struct trade_lease *
         own->fence = gets ? ++all->last_fence | FENCE_LEASED : 0;
     own->held_until_ns =
         own->fence != 0 ? now_ns + MIN(own->held.takes, LEASE_TIMES_MAX) * LEASE_NS : 0;
-    own->waits_until_ns = asked->takes && !gets ? now_ns + LEASE_NS : 0;
+    own->waits_until_ns =
+        asked->takes && !gets && asked->writes != SEVERAL_SOURCES ? now_ns + LEASE_NS : 0;
     return asked->takes && !gets ? 0 : own->fence;
 }
 

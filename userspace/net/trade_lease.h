@@ -8,6 +8,9 @@
  * So the barrier covers all that earlier holders will ever store. Times only decide whose turn it
  * is: rivals are served in the order of their asking.
  *
+ * A node may take one lease for the HTTP bodies of several sources. That is a rival in all sources,
+ * so it never waits for its turn: the node then asks for each source.
+ *
  * Live trades are sent without a question. Their fence names their source and their first second.
  * The leader refuses them if it has granted a lease for trades of that second or a later one, or if
  * an earlier leader may have. Their sender then asks like any other.
@@ -27,6 +30,7 @@
 #define LEASES_MAX      256u           /* further senders wait */
 #define LEASE_SOURCES   256u           /* sources that share a place cause needless questions */
 #define LEASE_COLLECTOR UINT16_MAX     /* as `ids` */
+#define SEVERAL_SOURCES 2u             /* as `writes`, or in a live fence; no hash is even */
 #define FENCE_LEASED    (1ull << 63)   /* lower ones are of trade_fence_live() */
 
 /* A request, little-endian. Without `takes` it extends a busy lease, and ends an idle one. */

@@ -7,6 +7,7 @@
 #include <stdint.h>
 #include <cmocka.h>
 
+#include "net/known_trades.h"
 #include "net/trade_lease.h"
 
 static struct trade_leases all;
@@ -37,6 +38,21 @@ static void unrelated_senders_do_not_wait(void **state)
         assert_true(holds(&other[i]));
     b.symbol = 0;
     assert_false(holds(&b));
+}
+
+static void a_lease_for_several_sources_is_a_rival_in_all_and_takes_no_turn(void **state)
+{
+    struct trade_lease several = { 3, .writes = SEVERAL_SOURCES, .until_s = 9, .ids = 3,
+                                   .takes = 1 };
+
+    assert_false(holds(&several));
+    assert_true(holds(&a));
+    now_ns += LEASE_NS;
+    assert_true(holds(&several));
+    assert_false(holds(&a) || trade_lease_admits(&all, trade_fence_live(5, 9000)));
+    b.ids = (uint16_t)(trade_kin_find("okx") - trade_kins + 1);
+    b.writes = b.looks[0] = 9;
+    assert_true(holds(&b));
 }
 
 static void a_holder_gives_way_after_its_receipts(void **state)
@@ -124,6 +140,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(unrelated_senders_do_not_wait, begin),
+        cmocka_unit_test_setup(a_lease_for_several_sources_is_a_rival_in_all_and_takes_no_turn,
+                               begin),
         cmocka_unit_test_setup(a_holder_gives_way_after_its_receipts, begin),
         cmocka_unit_test_setup(a_silent_holder_loses_its_lease_only_to_a_rival, begin),
         cmocka_unit_test_setup(a_slow_holder_may_ask_for_a_longer_lease, begin),

@@ -81,6 +81,7 @@ struct http {
     uint64_t paid_ns;               /* then the time for refused bodies is within its share again */
     struct http_events events;      /* of the body that was read last */
     struct http_question *question; /* HTTP_QUESTIONS_MAX; NULL: none was needed yet */
+    uint64_t together_ns, apart_ns; /* until then, sources share questions; or they do not */
     uint32_t next_asker;            /* connections take turns */
     _Atomic bool has_news;          /* for those in HTTP_ASK */
     _Atomic bool has_place;         /* a question's thread has ended */

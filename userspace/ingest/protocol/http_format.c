@@ -18,9 +18,11 @@
 #include "net/auth/identities.h"
 #include "net/http/http_cors.h"
 
-#define ANONYMOUS "anonymous"
-#define PLACE_NS  (10 * NS_PER_S)   /* that a body waits for a place to ask */
-#define SHARED_NS (500 * NS_PER_MS) /* that bodies share a lease */
+#define ANONYMOUS        "anonymous"
+#define PLACE_NS         (10 * NS_PER_S)   /* that a body waits for a place to ask */
+#define SHARED_NS        (500 * NS_PER_MS) /* that bodies share a lease */
+#define CHOICE_NS        (5 * NS_PER_S)    /* that sources ask together, or else apart */
+#define SMALL_TRADES_MAX 64u               /* a larger body is worth a lease for its source */
 
 _Static_assert(BODY_EVENTS_MAX == BATCH_EVENTS_MAX, "a question has room for a body");
 
@@ -160,6 +162,7 @@ struct wish {
     const struct trade_kin *kin;
     sluice_v1_TradesQuestion where;
     struct trade_lease lease;
+    struct trade_looks looks;
     uint16_t durability;
     uint32_t n;
     struct trade_digest trade[BODY_EVENTS_MAX];
@@ -215,7 +218,9 @@ static bool question_fits(const struct worker *w, struct http_question *q, struc
 
     for (const struct trade_digest *d = b->trade, *end = d + q->trades; fits && d < end; d++)
         for (uint32_t i = 0; i < wish->n; i++)
-            fits &= d->key != wish->trade[i].key || d->name == wish->trade[i].name;
+            fits &= d->key != wish->trade[i].key || d->name == wish->trade[i].name ||
+                    !(trade_looks_in(&wish->looks, b->looks[d->place].source[0]) ||
+                      trade_looks_in(&b->looks[d->place], wish->looks.source[0]));
     q->until_ns = fits ? q->until_ns : 0;
     return fits;
 }
@@ -240,6 +245,34 @@ static int question_begin(struct worker *w, struct http_question *q, const struc
     return e;
 }
 
+/* A lease and a block for each source cost more than small bodies do. So once half of the places
+ * have other sources, such bodies ask together. Their lease fences live trades of all sources, so
+ * it is only for older ones. */
+static void wish_widen(struct worker *w, const struct http_exchange *x, struct wish *wish)
+{
+    struct http *h = w->http;
+    unsigned others = 0;
+
+    for (size_t i = 0; i < 4; i++) {
+        const char *source = wish->where.sources[i < wish->where.sources_count ? i : 0];
+
+        wish->looks.source[i] = XXH3_64bits(source, strlen(source));
+    }
+    if (w->now_ns < h->apart_ns || x->fenced > 0 || wish->n > SMALL_TRADES_MAX ||
+        wish->lease.until_s > (w->now_unix_ns / NS_PER_MS - KNOWN_FRESH_MS) / 1000)
+        return;
+    for (const struct http_question *q = h->question; q < h->question + HTTP_QUESTIONS_MAX; q++)
+        others += q->runs && q->body.where.sources_count > 0 &&
+                  q->body.lease.writes != wish->lease.writes;
+    if (others >= HTTP_QUESTIONS_MAX / 2)
+        h->together_ns = w->now_ns + CHOICE_NS;
+    if (w->now_ns >= h->together_ns)
+        return;
+    memset(wish->where.sources, 0, sizeof wish->where.sources);
+    wish->where.sources_count = 0;
+    wish->lease.writes = SEVERAL_SOURCES;
+}
+
 /* Adds the body to a question, or lets it wait for a place. */
 static uint64_t question_join(struct worker *w, struct connection *c, struct wish *wish)
 {
@@ -250,6 +283,7 @@ static uint64_t question_join(struct worker *w, struct connection *c, struct wis
     if (h->question == NULL && (h->question = calloc(HTTP_QUESTIONS_MAX, sizeof *q)) == NULL)
         return refuse(w, "there is no memory");
     x->asked_ns = x->asked_ns ?: w->now_ns;
+    wish_widen(w, x, wish);
     for (unsigned i = 0; q == NULL && i < HTTP_QUESTIONS_MAX; i++)
         q = question_fits(w, &h->question[i], wish) ? &h->question[i] : NULL;
     if (q == NULL && (q = question_find(h)) != NULL && question_begin(w, q, wish) < 0)
@@ -266,8 +300,10 @@ static uint64_t question_join(struct worker *w, struct connection *c, struct wis
     x->events = h->events.n;
     x->event_bytes = h->events.bytes;
     x->trades_end = q->trades + wish->n;
-    for (uint32_t i = 0; i < wish->n; i++)
+    for (uint32_t i = 0; i < wish->n; i++) {
         wish->trade[i].place += (uint16_t)x->first;
+        q->body.looks[wish->trade[i].place] = wish->looks;
+    }
     memcpy(q->body.trade + q->trades, wish->trade, wish->n * sizeof *wish->trade);
     q->slot[q->requests++] = connection_slot(w, c);
     q->events += x->events;
@@ -301,10 +337,16 @@ uint64_t http_format_fence(struct worker *w, struct connection *c, const struct 
                            bool names_source)
 {
     const struct trade_kin *k = trade_kin_find(form->format);
-    const struct http_exchange *x = http_exchange_of(w, c);
+    struct http_exchange *x = http_exchange_of(w, c);
     uint64_t ms[2] = { UINT64_MAX, 0 };
     struct wish wish;
 
+    if (x->question != NULL && x->question->body.where.sources_count == 0 &&
+        x->question->answered < x->trades_end) {
+        w->http->apart_ns = w->now_ns + CHOICE_NS;
+        x->question = NULL;
+        x->asked_ns = 0;
+    }
     if (x->question != NULL)
         return answer_fence(w, x);
     if (k != NULL && w->wc.ask_trades != NULL && may_write(w, c, form->source))

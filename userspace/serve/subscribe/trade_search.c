@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <xxhash.h>
 
 #include "base/clock.h"
 #include "cluster/disk/tiers.h"
@@ -63,11 +64,15 @@ static int on_event(void *search, const struct event_out *event)
         (s->needs_precision && !trade_search_is_plain(&f)))
         return s->passed > PASSED_MAX;
     const struct trade_digest stored = trade_digest_make(&f);
+    const struct trade_field *source = &f.event[sluice_v1_Event_source_tag];
+    const uint64_t source_hash = s->looks != NULL ? XXH3_64bits(source->at, source->n) : 0;
 
     for (size_t i = s->at; i < s->end && s->trade[i].ms <= ms + 1; i++) {
         const enum trade_likeness likeness = compare(&s->trade[i], &stored);
         struct trade_verdict *v = &s->known.verdict[i];
 
+        if (s->looks != NULL && !trade_looks_in(&s->looks[s->trade[i].place], source_hash))
+            continue;
         if (s->needs_precision && likeness == TRADE_SAME &&
             (s->trade[i].zeros / 3 == stored.zeros / 3 || s->trade[i].side != stored.side))
             continue;

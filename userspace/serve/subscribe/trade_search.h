@@ -26,6 +26,7 @@ struct trade_search {
     size_t end;              /* of the trades that the query is for */
     uint64_t alike_first;    /* no trade before this index is alike */
     bool needs_precision;    /* twins are plain, and have one side and different units of time */
+    const struct trade_looks *looks; /* by place, if the query is for all sources */
     struct trade_digest trade[KNOWN_TRADES_MAX];
     struct trades_known known;
 };

@@ -15,10 +15,11 @@
 
 #include "base/report.h"
 
-#define CONTENT_ID_BYTES 24u
-#define POLL_US_MAX      20000u
-#define FILE_PATIENCE_NS (20 * NS_PER_S) /* for a leader, and for the lease */
-#define BODY_PATIENCE_NS (5 * NS_PER_S)
+#define CONTENT_ID_BYTES    24u
+#define POLL_US_MAX         20000u
+#define FILE_PATIENCE_NS    (20 * NS_PER_S) /* for a leader, and for the lease */
+#define BODY_PATIENCE_NS    (5 * NS_PER_S)
+#define SEVERAL_PATIENCE_NS (100 * NS_PER_MS) /* then each source is asked for by itself */
 
 /* The ready formats give each trade a digest as its id. */
 static bool candidate_read(struct trade_fields *f, const struct block *b, uint32_t i)
@@ -205,11 +206,12 @@ static void body_search(struct body_round *r, struct body_question *q)
 {
     struct trade_search *s = &r->search;
     const size_t n = q->to - q->from;
+    const uint64_t patience_ns = s->looks != NULL ? SEVERAL_PATIENCE_NS : BODY_PATIENCE_NS;
     size_t unreadable = 0;
 
     memcpy(r->trade, q->trade + q->from, n * sizeof *r->trade);
     qsort(r->trade, n, sizeof *r->trade, trade_digest_compare);
-    if (q->index == 0 && search_run(s, BODY_PATIENCE_NS) == 0) {
+    if (q->index == 0 && search_run(s, patience_ns) == 0) {
         q->fence = s->known.fence;
         q->index = s->known.index;
     }
@@ -218,10 +220,16 @@ static void body_search(struct body_round *r, struct body_question *q)
         s->n = MIN(n - at, KNOWN_TRADES_MAX);
         memcpy(s->trade, r->trade + at, s->n * sizeof *s->trade);
         s->trade[0].durability = q->durability;
-        (void)search_run(s, BODY_PATIENCE_NS);
+        (void)search_run(s, patience_ns);
         for (size_t i = 0; s->query.result == 0 && i < s->n; i++) {
             struct trade_verdict v = s->known.verdict[i];
 
+            /* What follows from these depends on the trade's sources. */
+            if (s->looks != NULL &&
+                (v.likeness == TRADE_AWAY || v.likeness == TRADE_UNREADABLE || v.alike > 0)) {
+                s->query.result = -EAGAIN;
+                break;
+            }
             if (v.likeness == TRADE_AWAY ||
                 (v.likeness == TRADE_UNREADABLE && s->known.is_collected)) {
                 q->known[s->trade[i].place].likeness = TRADE_AWAY;
@@ -262,6 +270,7 @@ void trade_sieve_ask(struct trade_sieve *sieve, struct body_question *q)
                                        own->arg,
                                        q->lease };
     trade_search_aim(&r->search, &q->where);
+    r->search.looks = q->where.sources_count == 0 ? q->looks : NULL;
     if (q->to > q->from) {
         body_search(r, q);
     } else if (q->lease.holder != 0) {
