@@ -42,7 +42,7 @@
 #include "ingest/blocks/late.h"
 #include "ingest/protocol/listen.h"
 #include "ingest/protocol/receive.h"
-#include "ingest/protocol/reports.h"
+#include "ingest/transport/reports.h"
 #include "ingest/blocks/range_queue.h"
 #include "ingest/blocks/region_receipts.h"
 #include "ingest/udp/socket.h"

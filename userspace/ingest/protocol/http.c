@@ -32,6 +32,7 @@
 #include "ingest/protocol/http_refused.h"
 #include "ingest/protocol/http_reply.h"
 #include "ingest/protocol/http_respond.h"
+#include "ingest/protocol/http_trades.h"
 #include "ingest/protocol/tcp.h"
 #include "ingest/transport/refused.h"
 #include "ingest/transport/sender.h"
@@ -67,7 +68,7 @@ int http_open(struct worker *w, char error[256])
 void http_stop(struct worker *w)
 {
     for (unsigned i = 0; w->http->question != NULL && i < HTTP_QUESTIONS_MAX; i++) {
-        http_format_question_end(&w->http->question[i]);
+        http_trades_question_end(&w->http->question[i]);
         thread_join(&w->http->question[i].thread);
     }
 }
@@ -326,7 +327,7 @@ static uint64_t body_parse(struct worker *w, struct connection *c, struct http_e
                      type_of, (void *)(uintptr_t)&w->stages.admission->settings, w->blocks->slices,
                      BATCH_EVENTS_MAX, &w->http->events);
     return form.mapping != NULL && w->http->events.status == 0
-               ? http_format_fence(w, c, &form, form.source != source)
+               ? http_trades_fence(w, c, &form, form.source != source)
                : 0;
 }
 
@@ -398,7 +399,7 @@ static bool events_admit(struct worker *w, struct connection *c, struct http_exc
     if (x->has_parent)
         request.parent = x->parent;
     if (x->question != NULL)
-        duplicates_remove(w, http_format_known(x), &request);
+        duplicates_remove(w, http_trades_known(x), &request);
     if (!tcp_admit(w, c, &request))
         return false;
     x->fenced += request.fence != 0;
@@ -413,7 +414,7 @@ static bool events_admit(struct worker *w, struct connection *c, struct http_exc
 
 static bool answer_take(struct worker *w, struct connection *c, struct http_exchange *x)
 {
-    if (http_format_is_answered(w, x))
+    if (http_trades_is_answered(w, x))
         x->state = HTTP_ADMIT;
     else
         connection_wait(c);
@@ -491,7 +492,7 @@ static bool asker_resume(struct worker *w, uint32_t slot, const struct http_ques
 
     if (x->state != HTTP_ASK || !has_question(w, slot, q))
         return true;
-    if (!http_format_is_answered(w, x))
+    if (!http_trades_is_answered(w, x))
         return false;
     if (w->tcp->connection[slot].state == CONN_OPEN)
         resume(w, &w->tcp->connection[slot]);
@@ -511,7 +512,7 @@ void http_turn(struct worker *w)
         for (; q->ended < q->resumed && !has_question(w, q->slot[q->ended], q); q->ended++)
             q->used_ns = w->now_ns;
         if (q->ended == q->requests && w->now_ns >= MIN(q->until_ns, q->used_ns + LINGER_NS))
-            http_format_question_end(q);
+            http_trades_question_end(q);
     }
     if (!h->has_place)
         return;

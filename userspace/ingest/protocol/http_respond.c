@@ -15,6 +15,7 @@
 #include "ingest/protocol/http_format.h"
 #include "ingest/protocol/http_refused.h"
 #include "ingest/protocol/http_reply.h"
+#include "ingest/protocol/http_trades.h"
 #include "ingest/protocol/put_events.h"
 #include "ingest/transport/refused.h"
 #include "net/frame.h"
@@ -154,7 +155,7 @@ void http_respond_receipt(struct worker *w, struct connection *c, const uint8_t 
         x->durability == sluice_v1_Durability_REGION ||
         w->stages.admission->settings.durability[sluice_v1_EventType_TRADE] == SETTINGS_REGION;
     const struct http_ids ids = { http_ids_of(w, c), x->events, x->long_event > 0 ? message : NULL,
-                                  http_format_known(x), wants_region };
+                                  http_trades_known(x), wants_region };
     const bool keep_alive = x->keep_alive && c->state == CONN_OPEN;
     char lines[HTTP_CORS_BYTES];
     const struct http_reply_head head = head_of(w, c, x, keep_alive, lines);

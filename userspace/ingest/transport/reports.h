@@ -5,8 +5,8 @@
  * Thread:  the worker's; one other thread calls worker_report() and worker_report_done().
  * Limits:  REPORTS_MAX at a time; further ones are answered with AGAIN.
  */
-#ifndef SLUICE_INGEST_PROTOCOL_REPORTS_H
-#define SLUICE_INGEST_PROTOCOL_REPORTS_H
+#ifndef SLUICE_INGEST_TRANSPORT_REPORTS_H
+#define SLUICE_INGEST_TRANSPORT_REPORTS_H
 
 #include "ingest/transport/connection.h"
 #include "net/frame.h"

@@ -1,7 +1,7 @@
 /*
  * reports.c - see reports.h.
  */
-#include "ingest/protocol/reports.h"
+#include "ingest/transport/reports.h"
 
 #include <string.h>
 
