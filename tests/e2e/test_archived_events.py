@@ -195,6 +195,22 @@ def expect_file_stored(node, *words):
                  "an exchange's new trades, and warnings")
 
 
+def posted(node, number):
+    """The status and the answer for a new trade of the archive's time, in an exchange's format."""
+    c = http.client.HTTPConnection(node.keys["http.listen"], timeout=WAIT_S)
+    c.request("POST", "/ingest?format=binance-trades&symbol=SYM7&source=old",
+              "%d,1,1,1,%d,True,True\n" % (number, BEGUN_NS // 10**6 + 700))
+    r = c.getresponse()
+    answer = json.load(r)
+    c.close()
+    return r.status, answer
+
+
+def expect_body_refused(node):
+    status, answer = posted(node, 11)
+    expect(status == 503 and "cannot read the archive" in answer["error"], "the refusal", status, answer)
+
+
 def expect_file_refused_beside_a_collector(node, code, words):
     commit(node, {"stream": "old/SYM7/trades", "first": 1, "last": 1}, source="old")
     path = pathlib.Path(WORK, "SYM7-trades-%d.csv" % node.port)
@@ -206,7 +222,8 @@ def expect_file_refused_beside_a_collector(node, code, words):
 
 def test_frozen_pack(s3):
     """only the events that a frozen pack may have are refused, and their sender is told what to thaw"""
-    node = Node("frozen", **settings(s3, archive__cold__class="GLACIER"))
+    node = Node("frozen", http__listen="127.0.0.1:%d" % free_port(),
+                **settings(s3, archive__cold__class="GLACIER"))
     line = json.dumps({"type": "trade", "source": "text", "id": "1", "symbol": "A", "price": 1, "size": 1,
                        "timestamp": BEGUN_NS}).encode()
     command = "send", "--json", "-", "--address", "127.0.0.1:%d" % node.port, "--retry", "2"
@@ -226,6 +243,8 @@ def test_frozen_pack(s3):
         said = node.cli(*command, text=line, code=1)
         expect(b"ARCHIVE_UNREADABLE" in said.stdout and b"`sluice archive fetch " in said.stderr, "the advice")
         expect_file_stored(node)
+        expect_equal(posted(node, 10)[1].get("accepted"), 1, "a body, while no collector writes its source")
+        node.heard("trades_unchecked")
         node.set("gaps.producers", "feed")
         send_numbered(node, 1)
         with node.stream() as s:
@@ -237,6 +256,7 @@ def test_frozen_pack(s3):
         send_numbered(node, 5)
         wait_until(lambda: gaps_of(node)["open"] == [[3, 3]], "only the batch with the refused event is a gap")
         expect_file_refused_beside_a_collector(node, 1, b"a collector may have stored")
+        expect_body_refused(node)
         for pack in packs:
             pack.thaw = "thawed"
         expect_duplicates(node, first)
@@ -245,7 +265,7 @@ def test_frozen_pack(s3):
 def test_directory_away():
     """a bucket that is not mounted has lost no pack, so a repeated event is to be sent again"""
     bucket = os.path.join(WORK, "away-bucket")
-    with Node("away", archive__url=bucket, **EAGER) as node:
+    with Node("away", archive__url=bucket, http__listen="127.0.0.1:%d" % free_port(), **EAGER) as node:
         node.set("skew.past_ms", "3600000")
         freed(node, stored(node.port, OLD).index)
     shutil.rmtree(os.path.join(node.data, "dedupe"))
@@ -255,6 +275,7 @@ def test_directory_away():
             refusals = send(node, [OLD[7]]).exceptions
             expect_equal([(x.reason, x.archived) for x in refusals], [(wire.OVERLOADED, 0)], "the refusal")
         expect_file_stored(node)
+        expect_body_refused(node)
         expect_file_refused_beside_a_collector(node, 3, b"cannot read the archive")
 
 
