@@ -300,7 +300,8 @@ static void what_was_cached_and_cut_is_not_given(void **state)
 }
 
 #define UNIT(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-#define BOTH(name) UNIT(name), { #name ", read directly", name, setup_direct, teardown, NULL }
+#define BOTH(name)                                                                                 \
+    UNIT(name), { #name ", read directly", name, setup_direct, teardown, NULL }
 
 int main(void)
 {
