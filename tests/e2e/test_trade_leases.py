@@ -243,6 +243,27 @@ def test_many_sources_ask_apart_while_a_stranger_holds_a_lease() -> None:
         assert [e["status"] for e in events] == ["accepted"] * 19 + ["duplicate"]
 
 
+def test_bodies_of_many_sources_stop_waiting_for_a_place_without_a_leader() -> None:
+    cluster, ms = Cluster("leaderless", tls=False, **PATIENT), now_ms() - 70000
+    for node in cluster:
+        node.configure(node.keys | {"ingest.workers": 1, "http.listen": f"127.0.0.1:{free_port()}"})
+    cluster.start()
+    try:
+        cluster.init()
+        cluster.together()
+        leader = cluster.leader()
+        node, other = (member for member in cluster if member is not leader)
+        other.kill()
+        leader.kill()
+        with concurrent.futures.ThreadPoolExecutor(64) as pool:  # eight times the places
+            answers = list(pool.map(lambda i: post(node, f"binance-stream&source=n{i}", stream(range(1, 2), "A", ms)),
+                                    range(64)))
+        assert {status for status, _ in answers} == {503}
+        assert any("too many bodies wait" in answer["error"] for _, answer in answers)
+    finally:
+        cluster.stop()
+
+
 def test_a_trade_with_another_id_does_not_share_the_lease_of_its_twin(follower: Node) -> None:
     at = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(time.time() - 70))
     events = at_once(follower, [("kraken", json.dumps({"channel": "trade", "data": [

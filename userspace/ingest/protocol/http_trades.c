@@ -280,7 +280,6 @@ uint64_t http_trades_fence(struct worker *w, struct connection *c, const struct 
         x->question->answered < x->trades_end) {
         w->http->apart_ns = w->now_ns + CHOICE_NS;
         x->question = NULL;
-        x->asked_ns = 0;
     }
     if (x->question != NULL)
         return answer_fence(w, x);
