@@ -233,6 +233,25 @@ static void segments_stay_while_the_summary_cannot_be_saved(void **state)
     assert_string_equal(contents(), "b?d");
 }
 
+static int segments_fill_the_disk(enum file_op op, int fd)
+{
+    return files(false) > 3 ? disk_is_full(op, fd) : 0;
+}
+
+static void a_summary_that_outgrows_its_file_gets_the_room_of_released_segments(void **state)
+{
+    static const char large[200000];
+
+    reopen(3 * RECORD_BYTES);
+    append("abc");
+    buffer_put(&s.summary, large, sizeof large);
+    file_fault = segments_fill_the_disk;
+    spool_release(&s, 2 * RECORD_BYTES);
+    reopen(ROOM);
+    assert_int_equal(s.summary.bytes, sizeof large);
+    assert_string_equal(contents(), "c");
+}
+
 static void only_a_release_changes_the_log(void **state)
 {
     append("ab");
@@ -388,6 +407,7 @@ int main(void)
         TEST(memory_stands_in_for_a_full_disk_until_the_process_ends),
         TEST(no_power_cut_loses_what_was_reported_or_removed),
         TEST(segments_stay_while_the_summary_cannot_be_saved),
+        TEST(a_summary_that_outgrows_its_file_gets_the_room_of_released_segments),
         TEST(only_a_release_changes_the_log),
         TEST(doubt_outlives_the_process),
         TEST(a_second_user_and_a_later_version_are_refused),

@@ -365,12 +365,19 @@ void spool_release(struct spool *s, uint64_t position)
         s->mark = (struct spool_mark){ position, .log = s->log.epoch != 0 ? s->log : s->mark.log };
         spool_save(s);
     }
+    /* Otherwise a disk that the segments have filled would stay full for ever. */
+    const bool needs_room =
+        s->is_unsaved && s->disk_error == -ENOSPC &&
+        sizeof s->mark + sizeof(struct head) + s->summary.bytes + sizeof(struct seal) >
+            SUMMARY_ROOM_BYTES;
+    const uint64_t done = needs_room ? position : s->saved;
+
     s->released = position;
     pthread_mutex_lock(&s->lock);
     for (size_t i = 0; i < segments(s);) {
         const struct segment g = *segment_at(s, i);
 
-        if (g.name[0] == '\0' ? g.end > position : g.end > s->saved || i + 1 == segments(s)) {
+        if (g.name[0] == '\0' ? g.end > position : g.end > done || i + 1 == segments(s)) {
             i++;
             continue;
         }
@@ -381,6 +388,8 @@ void spool_release(struct spool *s, uint64_t position)
         pthread_mutex_lock(&s->lock);
     }
     pthread_mutex_unlock(&s->lock);
+    if (needs_room)
+        spool_save(s);
 }
 
 void spool_sync(struct spool *s)

@@ -13,7 +13,7 @@
  *
  * The last two are written in turns, in place and with a sync, so a power cut tears at most one,
  * and a full disk can be freed. The whole one with the higher turn counts. A segment stays until
- * such a file has passed it.
+ * such a file has passed it, unless the file has to grow on a full disk.
  *
  * Thread:  one appends, one reads, and one syncs and releases.
  */
