@@ -238,15 +238,16 @@ int main(void)
 {
     setvbuf(stdout, NULL, _IOLBF, 0);
     daemon_close_at_exit(&sluiced);
-    if (!is_left_out("rate")) {
-        daemon_open(&sluiced);
-        measure_log(measure_rate());
-        daemon_close(&sluiced);
-    }
+    /* This is first, because a disk may stall for a while after a large log is removed. */
     if (!is_left_out("latency")) {
         daemon_open(&sluiced);
         measure_latency();
         measure_idle();
+        daemon_close(&sluiced);
+    }
+    if (!is_left_out("rate")) {
+        daemon_open(&sluiced);
+        measure_log(measure_rate());
         daemon_close(&sluiced);
     }
     if (!is_left_out("flat") && env_number("SLUICE_BENCH_NODE_FLAT", 0) > 0) {
