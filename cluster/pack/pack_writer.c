@@ -13,7 +13,7 @@
 #include "base/job/pool.h"
 #include "cluster/pack/pack_format.h"
 
-#define LEVEL 1 /* zstd's; level 3 saves only 2 % of the bytes */
+#define LEVEL 1 /* zstd's; level 3 saves only 2 % of the bytes of real ticks */
 
 /* A task: copies of a frame's records, and what is made of them. */
 struct draft {

@@ -188,7 +188,7 @@ Each file in [tests/bench/](../tests/bench) describes its figures and settings.
 - `make bench` has further parts, such as `replay`, `export`, `dedupe`, and `dataframes` for Python, which needs pandas
   and pyarrow. `SLUICE_TICKS=FILE` adds figures for a CSV file of real ticks.
 - `make bench-release` compares this build with the last release, or with `RELEASE=COMMIT`.
-- `make bench-peers` installs NATS, etcd and several databases, and gives them the same load and queries. `make bench`
+- `make bench-peers` installs NATS, etcd, Valkey and databases, and gives them the same load and queries. `make bench`
   compares with rsyslog and xdp-tools if they are installed.
 - `tests/bench/feeds.py` measures multicast feeds, as root.
 
