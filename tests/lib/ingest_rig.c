@@ -18,6 +18,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/protobuf/wire.h"
 #include "base/clock.h"
 
 static const uint8_t cluster_id_bytes[16] = "a test's cluster";
@@ -524,15 +525,15 @@ void rig_next_receipt(struct rig_stream *s, struct rig_receipt *ret, uint64_t re
 
 uint32_t rig_event_number(const uint8_t *event, size_t bytes)
 {
-    for (size_t i = 0; i + 10 <= bytes; i++) {
-        uint64_t id;
+    struct wire w = wire_init(event, bytes);
+    uint32_t field, n;
+    const uint8_t *at;
+    uint64_t id = 0;
 
-        if (event[i] != 0x1a || event[i + 1] != 8)
-            continue;
-        memcpy(&id, event + i + 2, 8);
-        return (uint32_t)id;
-    }
-    return 0;
+    while (wire_next_bytes(&w, &field, &at, &n))
+        if (field == sluice_v1_Event_id_tag && n == sizeof id)
+            memcpy(&id, at, sizeof id);
+    return (uint32_t)id;
 }
 
 void rig_next_error(struct rig_stream *s, unsigned code)

@@ -115,7 +115,7 @@ enum { RIG_WELCOME = 1, RIG_RECEIPT = 2, RIG_ERROR = 3, RIG_PONG = 4 };
 void rig_stream_open(struct rig_stream *s, const struct rig *r, bool v6);
 /* Writes a frame with a batch of n trades with ids id, id + 1, ... Returns its bytes. */
 size_t rig_request(uint8_t *buf, size_t cap, uint64_t request, uint32_t n, uint64_t id);
-/* Finds the number in an event's id by its tag and length: 1a 08. 0: there is none. */
+/* The number in an event's id, if that has 8 bytes. 0: there is none. */
 uint32_t rig_event_number(const uint8_t *event, size_t bytes);
 /* Checks that the next frame is this request's receipt, with an exception for each duplicate and
  * each refused event, or one for a batch that was refused as a whole. */
