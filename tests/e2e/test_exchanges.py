@@ -649,7 +649,7 @@ def test_bans(node: Node) -> None:
     """Retry-After is obeyed, by the stream and by REST; an unknown symbol is named, and the others go on"""
     with Exchange() as x:
         x.refusals = [(429, {"Retry-After": "1"})]
-        with collector(node, x, "bans", "books", "nosuch") as says:
+        with collector(node, x, "bans", "books", "nosuch", hold_ms=1) as says:
             says("429")
             says('the symbol NOSUCH has the status 400: {"msg":"no such symbol"}')
             n, x.refusals = len(x.requests), [(418, {"Retry-After": "1"})]
