@@ -273,7 +273,8 @@ class Exchange:
             return http.HTTPStatus(status), headers, b"go away"
         if path == "/ws":
             return None
-        await self.loop.run_in_executor(None, self.rest_is_open.wait, 60)
+        if not self.rest_is_open.is_set():  # otherwise no change comes between a counted request and its answer
+            await self.loop.run_in_executor(None, self.rest_is_open.wait, 60)
         x = next((x for x in (self, *self.others) if x.symbol in urllib.parse.unquote(target)), None)
         if x is None:
             return http.HTTPStatus.BAD_REQUEST, {}, b'{"msg":"no such symbol"}'
