@@ -224,7 +224,7 @@ static void body_search(struct body_round *r, struct body_question *q)
         for (size_t i = 0; s->query.result == 0 && i < s->n; i++) {
             struct trade_verdict v = s->known.verdict[i];
 
-            /* What follows from these depends on the trade's sources. */
+            /* These verdicts need the trade's own sources, so its body asks again for those. */
             if (s->looks != NULL &&
                 (v.likeness == TRADE_AWAY || v.likeness == TRADE_UNREADABLE || v.alike > 0)) {
                 s->query.result = -EAGAIN;
