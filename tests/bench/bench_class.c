@@ -18,6 +18,7 @@
  *
  *   class_PART_p50_ratio, _p90_ratio   under the flood, over quiet
  *   class_PART_p50_us, _quiet_p50_us   the two medians themselves
+ *   class_PART_lost                    the batches of class 0 without a receipt under the flood
  *   class_PART_sent_pps                the rate that the sender really reached
  *   class_PART_stored_percent          of the events that were sent while class 0 was measured
  *   class_PART_alone_stored_percent    the same for the flood alone: far below 100 in an overload
@@ -58,6 +59,7 @@ enum figure {
     P90_RATIO,
     P50_US,
     QUIET_P50_US,
+    LOST,
     SENT_PPS,
     STORED_PERCENT,
     ALONE_STORED_PERCENT,
@@ -84,6 +86,7 @@ struct prober {
 
 struct quantiles {
     double p50_us, p90_us, late_p90_us;
+    uint32_t lost;
 };
 
 static struct veth veth;
@@ -184,7 +187,7 @@ static struct quantiles prober_run(struct prober *p, uint32_t n)
         fprintf(stderr, "# %u of %u batches of class 0 got no receipt\n", n - answered, n);
     p50_us = median(p->us, n); /* both calls sort */
     (void)median(p->late_us, n);
-    return (struct quantiles){ p50_us, p->us[n * 9 / 10], p->late_us[n * 9 / 10] };
+    return (struct quantiles){ p50_us, p->us[n * 9 / 10], p->late_us[n * 9 / 10], n - answered };
 }
 
 /* The daemon inherits its processors from this thread. */
@@ -240,6 +243,7 @@ static void measure_pair(const struct load_kind *flood, int alone_ms,
     figures[P90_RATIO][pair] = flooded.p90_us / quiet.p90_us;
     figures[P50_US][pair] = flooded.p50_us;
     figures[QUIET_P50_US][pair] = quiet.p50_us;
+    figures[LOST][pair] = flooded.lost;
     figures[SENT_PPS][pair] = sent * 1e9 / (double)(to.ns - from.ns);
     figures[STORED_PERCENT][pair] = 100 * (double)(to.events_stored - from.events_stored) /
                                     (sent * flood->ids + FLOOD_PROBES * prober.kind.ids);
@@ -263,6 +267,7 @@ static void measure(struct part part, unsigned pairs, uint64_t per_s)
         [P90_RATIO] = { "p90_ratio", "ratio" },
         [P50_US] = { "p50_us", "us" },
         [QUIET_P50_US] = { "quiet_p50_us", "us" },
+        [LOST] = { "lost", "batches" },
         [SENT_PPS] = { "sent_pps", "pps" },
         [STORED_PERCENT] = { "stored_percent", "%" },
         [ALONE_STORED_PERCENT] = { "alone_stored_percent", "%" },

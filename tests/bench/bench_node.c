@@ -225,7 +225,7 @@ static void measure_log(uint64_t events)
 
 /* --- writes ----------------------------------------------------------------------------------- */
 
-/* What the cluster thread has written, itself or by the helpers of its engine. Those come and go,
+/* The bytes that the cluster thread and the helpers of its engine have written. Those come and go,
  * so this subtracts the other threads from the whole process. */
 static uint64_t cluster_written_bytes(void)
 {

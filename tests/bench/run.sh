@@ -216,5 +216,6 @@ target ratio_loss_free_pps at-least 1
 target ratio_cpu_us_per_datagram at-most 0.5
 target flood_goodput_ratio_xdp at-least 0.9
 target class_beside_p90_ratio at-most 2
+target class_beside_lost_highest at-most 0
 target class_overload_p50_ratio at-most 2
 exit $rc

@@ -1,4 +1,4 @@
-"""test_bursts.py - jobs pause in a burst, the status shows that, and whoever needs them ends the pause.
+"""test_bursts.py - jobs pause in a burst, the status shows that, and a command that needs them ends the pause.
 
 The bursts are feigned, and the clock of the pause stands still, so the machine's load does not matter.
 """

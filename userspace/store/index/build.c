@@ -41,7 +41,7 @@ _Static_assert(offsetof(struct item, time_ns) == 0 &&
                    sizeof(struct item) >= sizeof(struct order_slice),
                "for order_by_time()");
 
-/* What is known of a symbol while the lists are written. */
+/* The state of a symbol while the lists are written. */
 struct listed {
     uint32_t row;
     uint32_t next;                   /* the place of its next event in `scratch` */
