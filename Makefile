@@ -224,6 +224,7 @@ $(OUT)/released/%: tests/released/%.c $(OUT)/libsluice.a
 # The made-up daemon has its log in memory, so it stands in for the query engine (tests/lib/fake_admin.c).
 $(addprefix $(OUT)/,unit/test_admin_query unit/test_admin_remote unit/test_http_serve fuzz/fuzz_admin): \
   LDFLAGS += -Wl,--wrap=query_answer
+$(OUT)/unit/test_admin_remote: LDFLAGS += -Wl,--wrap=getaddrinfo
 $(OUT)/unit/test_query: LDFLAGS += -Wl,--wrap=sealed_walk_open,--wrap=sealed_read_record
 $(OUT)/unit/test_file_pace: LDFLAGS += -Wl,--wrap=sync_file_range,--wrap=clock_gettime
 $(OUT)/unit/test_trade_sieve: LDFLAGS += -Wl,--wrap=trade_search_run,--wrap=trade_search_lease

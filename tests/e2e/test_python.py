@@ -404,6 +404,19 @@ def test_silent_node():
         hangs.resume()
 
 
+def resolve_to(monkeypatch, *ips):
+    """Gives these addresses to every other host."""
+    real = socket.getaddrinfo
+    monkeypatch.setattr(socket, "getaddrinfo", lambda host, *more, **named: [
+        found for ip in ([host] if host in ips else ips) for found in real(ip, *more, **named)])
+
+
+def test_silent_address_of_a_name(monkeypatch):
+    resolve_to(monkeypatch, "127.0.0.2", "127.0.0.1")
+    with socket.create_server(("127.0.0.2", node.port)):
+        assert sluice.Client(f"several.test:{node.port}", timeout=3).send(trades(1), source="several").refused == 0
+
+
 def test_tls_and_tokens():
     """each wrong credential has an error that names it"""
     pki, tokens = Pki("pki"), pathlib.Path(WORK, "tokens")
@@ -427,6 +440,7 @@ def test_tls_and_tokens():
 def test_clear_text(monkeypatch):
     """a token does not leave the machine without TLS, unless the user allows it"""
     real = socket.create_connection
+    resolve_to(monkeypatch, "127.0.0.1")
     monkeypatch.setattr(socket, "create_connection", lambda _, timeout: real(("127.0.0.1", node.port), timeout))
     with pytest.raises(sluice.AccessError, match="clear text"):
         sluice.Client("node1.example.org", token="secret").send([])

@@ -12,6 +12,7 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
+#include <netdb.h>
 #include <poll.h>
 #include <pb_decode.h>
 #include <stdio.h>
@@ -453,6 +454,39 @@ static void a_follower_goes_with_its_certificate(void **state)
     assert_int_equal(admin_connections(x->admin), 0);
 }
 
+static in_port_t silent_port; /* in the network's order; 0: lookups are left alone */
+
+typeof(getaddrinfo) __real_getaddrinfo, __wrap_getaddrinfo;
+
+/* Without hints, an address is listed once for each type of socket. The first becomes silent. */
+int __wrap_getaddrinfo(const char *host, const char *port, const struct addrinfo *hints,
+                       struct addrinfo **ret)
+{
+    const int rc =
+        __real_getaddrinfo(host, port, silent_port != 0 ? &(struct addrinfo){ 0 } : hints, ret);
+
+    if (rc == 0 && silent_port != 0)
+        ((struct sockaddr_in *)(void *)(*ret)->ai_addr)->sin_port = silent_port;
+    silent_port = 0;
+    return rc;
+}
+
+static void a_silent_address_leaves_the_next_one_its_turn(void **state)
+{
+    struct sockaddr_in a = { .sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
+    const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    socklen_t bytes = sizeof a;
+
+    serve_remote(*state, true);
+    assert_int_equal(bind(fd, (struct sockaddr *)&a, bytes) ?: listen(fd, 1), 0);
+    assert_int_equal(getsockname(fd, (struct sockaddr *)&a, &bytes), 0);
+    silent_port = a.sin_port;
+    connect_as(*state, "alice");
+    assert_int_equal(answer_to(*state, ADMIN_STATUS), 0);
+    assert_int_equal(poll(&(struct pollfd){ .fd = fd, .events = POLLIN }, 1, 0), 1);
+    close(fd);
+}
+
 #define TEST(name)                                                                                 \
     cmocka_unit_test_setup_teardown(name, admin_fixture_setup, admin_fixture_teardown)
 
@@ -469,6 +503,7 @@ int main(void)
         TEST(those_who_follow_the_log_keep_nobody_out),
         TEST(readers_keep_no_admin_out),
         TEST(a_handshake_has_as_long_as_a_request),
+        TEST(a_silent_address_leaves_the_next_one_its_turn),
         TEST(a_long_tail_arrives_whole),
         TEST(a_follower_that_has_gone_is_noticed),
         TEST(a_follower_goes_with_its_certificate),

@@ -105,7 +105,46 @@ static int dial(const struct addrinfo *to, uint64_t deadline_ns)
     return rc;
 }
 
-static int dial_all(const char *address, uint64_t deadline_ns, char error[ADMIN_CLIENT_ERROR_BYTES])
+static int handshake(struct admin_client *c, const char *address, uint64_t deadline_ns,
+                     char error[ADMIN_CLIENT_ERROR_BYTES])
+{
+    int rc;
+
+    while ((rc = tls_handshake(c->tls)) == -EAGAIN) {
+        rc = wait_for(c->fd, tls_wants(c->tls), deadline_ns);
+        if (rc < 0)
+            return text_fail(error, ADMIN_CLIENT_ERROR_BYTES, rc, "%.200s does not answer: %s",
+                             address, strerror(-rc));
+    }
+    if (rc < 0)
+        snprintf(error, ADMIN_CLIENT_ERROR_BYTES, "%.200s: %s%s", address, tls_error(c->tls),
+                 rc == -EPROTO ? "; is it the port of admin.listen?" : "");
+    return rc;
+}
+
+/* Connects to one of the name's addresses, and shakes hands. Closes c after a failure. */
+static int open_one(struct admin_client *c, struct tls_context *x, const struct addrinfo *to,
+                    const char *address, uint64_t deadline_ns, char error[ADMIN_CLIENT_ERROR_BYTES])
+{
+    int rc = dial(to, deadline_ns);
+
+    if (rc < 0)
+        return text_fail(error, ADMIN_CLIENT_ERROR_BYTES, rc, "no daemon answers at %.200s: %s",
+                         address, strerror(-rc));
+    c->fd = rc;
+    c->buf = malloc(CLIENT_BUF_BYTES);
+    snprintf(error, ADMIN_CLIENT_ERROR_BYTES, "no memory");
+    rc = c->buf == NULL ? -ENOMEM : tls_new_fd(&c->tls, x, false, c->fd);
+    if (rc == 0)
+        rc = handshake(c, address, deadline_ns, error);
+    if (rc < 0)
+        admin_client_close(c);
+    return rc;
+}
+
+/* Tries each address of the name. If all fail, a refusal says more than silence. */
+static int open_any(struct admin_client *c, struct tls_context *x, const char *address,
+                    uint64_t deadline_ns, char error[ADMIN_CLIENT_ERROR_BYTES])
 {
     struct addrinfo hints = { .ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV }, *list;
     const char *port;
@@ -125,30 +164,14 @@ static int dial_all(const char *address, uint64_t deadline_ns, char error[ADMIN_
         left++;
     for (const struct addrinfo *to = list; to != NULL && rc < 0; to = to->ai_next) {
         uint64_t now_ns = clock_monotonic_ns(); /* a silent address leaves the others their share */
+        uint64_t until_ns = now_ns < deadline_ns ? now_ns + (deadline_ns - now_ns) / left-- : 0;
+        const bool was_refused = rc == -EACCES || rc == -EPROTO;
+        char unused[ADMIN_CLIENT_ERROR_BYTES];
+        const int e = open_one(c, x, to, address, until_ns, was_refused ? unused : error);
 
-        rc = dial(to, now_ns < deadline_ns ? now_ns + (deadline_ns - now_ns) / left-- : 0);
+        rc = e < 0 && was_refused ? rc : e;
     }
     freeaddrinfo(list);
-    if (rc < 0)
-        snprintf(error, ADMIN_CLIENT_ERROR_BYTES, "no daemon answers at %.200s: %s", address,
-                 strerror(-rc));
-    return rc;
-}
-
-static int handshake(struct admin_client *c, const char *address, uint64_t deadline_ns,
-                     char error[ADMIN_CLIENT_ERROR_BYTES])
-{
-    int rc;
-
-    while ((rc = tls_handshake(c->tls)) == -EAGAIN) {
-        rc = wait_for(c->fd, tls_wants(c->tls), deadline_ns);
-        if (rc < 0)
-            return text_fail(error, ADMIN_CLIENT_ERROR_BYTES, rc, "%.200s does not answer: %s",
-                             address, strerror(-rc));
-    }
-    if (rc < 0)
-        snprintf(error, ADMIN_CLIENT_ERROR_BYTES, "%.200s: %s%s", address, tls_error(c->tls),
-                 rc == -EPROTO ? "; is it the port of admin.listen?" : "");
     return rc;
 }
 
@@ -164,18 +187,8 @@ int admin_client_open_tls(struct admin_client *ret, const char *address,
     rc = tls_context_new(&x, files, sentence);
     if (rc < 0)
         return text_refuse(error, ADMIN_CLIENT_ERROR_BYTES, "%s", sentence);
-    snprintf(error, ADMIN_CLIENT_ERROR_BYTES, "no memory");
-    ret->buf = malloc(CLIENT_BUF_BYTES);
-    rc = ret->buf == NULL ? -ENOMEM : dial_all(address, deadline_ns, error);
-    if (rc >= 0) {
-        ret->fd = rc;
-        rc = tls_new_fd(&ret->tls, x, false, ret->fd);
-    }
-    if (rc == 0)
-        rc = handshake(ret, address, deadline_ns, error);
+    rc = open_any(ret, x, address, deadline_ns, error);
     tls_context_free(x);
-    if (rc < 0)
-        admin_client_close(ret);
     return rc;
 }
 

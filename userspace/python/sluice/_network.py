@@ -23,6 +23,7 @@ T = TypeVar("T")
 Path = str | os.PathLike[str]
 EVENTS_PORT, HTTP_PORT = 7400, 7480
 CONNECT_S = 5.0
+LEFT_MAX = 64
 FRAME_BYTES_MAX = 1 << 24
 # By the ErrorCode of proto/wire.proto. After any other code, the client connects again.
 ERRORS: dict[int, type[Error]] = {
@@ -37,6 +38,7 @@ class Address(NamedTuple):
     host: str
     port: int
     tls: bool
+    ip: str = ""  # one of the host's addresses, once it is chosen
 
     def __str__(self) -> str:
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
@@ -54,9 +56,26 @@ class Port:
     def __init__(self, addresses: list[Address], example: str) -> None:
         self.addresses, self.example = addresses, example
         self.has_answered = False
+        self.left: list[Address] = []  # the servers that have failed, the latest one last
 
     def leave(self, address: Address) -> None:
-        self.addresses = sorted(self.addresses, key=address.__eq__)
+        self.addresses = sorted(self.addresses, key=address._replace(ip="").__eq__)
+        self.left = [a for a in self.left[-LEFT_MAX:] if a != address] + [address]
+
+    def any_server(self, address: Address, attempt: Callable[[Address], T]) -> T:
+        """Tries each IP address of a name, because one that takes connections may still be stuck."""
+        servers = [address._replace(ip=socket.getnameinfo(found[4], socket.NI_NUMERICHOST | socket.NI_NUMERICSERV)[0])
+                   for found in socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM)]
+        turn = {server: n for n, server in enumerate(self.left)}
+        failures: list[OSError] = []
+        for server in sorted(dict.fromkeys(servers), key=lambda s: turn.get(s, -1)):
+            try:
+                return attempt(server)
+            except OSError as e:
+                failures.append(e)
+                self.leave(server)
+        # An answer says more than silence, and silence says more than a closed port.
+        raise max(failures, key=lambda e: (isinstance(e, (ssl.SSLError, UnavailableError)), e.errno is None))
 
     def first(self, attempt: Callable[[Address], T]) -> T:
         """Tries each address once. A refusal is final only if no other address may still work."""
@@ -65,7 +84,7 @@ class Port:
         failures: dict[Address, Exception] = {}
         for address in self.addresses:
             try:
-                result = attempt(address)
+                result = self.any_server(address, attempt)
                 self.has_answered = True
                 return result
             except ssl.SSLError as e:
@@ -156,7 +175,7 @@ class Cluster:
         """With `by_role`, the cluster's own CA vouches for a node by its role, and not by its host name."""
         by_role = by_role and self.ca is not None
         context = self.context(by_role) if address.tls else None
-        s = socket.create_connection((address.host, address.port), min(self.timeout, CONNECT_S))
+        s = socket.create_connection((address.ip or address.host, address.port), min(self.timeout, CONNECT_S))
         s.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if context:
             s = context.wrap_socket(s, server_hostname=address.host)
