@@ -55,6 +55,19 @@ def refused(text, code):
     return said
 
 
+def stderr_of(program, *words):
+    return subprocess.run([f"{BIN}/{program}", *words], capture_output=True, text=True, timeout=60, check=True).stderr
+
+
+def warnings(text=SAMPLE, *options):
+    pathlib.Path("prod.yaml").write_text(text)
+    return stderr_of("sluice", "deploy", "prod.yaml", *options)
+
+
+def revoked():
+    return yaml.safe_load((HOST / "identities.yaml").read_text())["*"].get("revoked")
+
+
 def on_hosts(name):
     return {f"hosts/{host.name}/{name}" for host in (OUT / "hosts").iterdir()}
 
@@ -66,6 +79,7 @@ def test_another_run_changes_only_what_the_file_has():
     shown = deploy(more, "--dry-run")
     assert '+ "risk":\n  +   token: ...\n' in shown and "dashboards" not in shown
     own = {"clients/risk/" + name for name in ("ca.crt", "client.crt", "client.key", "token", "profile.yaml")}
+    own.add("secrets/issued")
     assert changed(more) == on_hosts("identities.yaml") | own
     (OUT / "clients/risk/notes").write_text("mine")
     assert changed() == on_hosts("identities.yaml") | own | {"secrets/removed"}
@@ -98,7 +112,8 @@ def test_no_clients_certificate_ends_long_before_those_of_the_nodes():
            "--name", "dashboards")
     for end in ("crt", "key"):
         shutil.copy(f"early/reader-dashboards.{end}", OUT / f"clients/dashboards/client.{end}")
-    assert changed() == {"clients/dashboards/client.crt"}
+    assert changed() == {"clients/dashboards/client.crt", "secrets/issued", "secrets/removed",
+                         *on_hosts("identities.yaml")}
 
 
 def test_a_folder_of_release_0_4_stays_readable_for_it_until_a_client_leaves():
@@ -130,7 +145,61 @@ def test_new_hosts_in_all_lines_are_refused():
     moved = SAMPLE.replace("example.org", "example.net")
     for text in (moved, SAMPLE.replace(": { host", "0: { host")):
         assert "second, empty cluster" in refused(text, 4)
-    deploy(moved, "--all-hosts-new")
+    assert not warnings(moved, "--all-hosts-new")
+    shutil.rmtree(OUT / "hosts")
+    assert "second, empty cluster" in refused(SAMPLE, 4)
+    assert not warnings(moved)
+
+
+@pytest.mark.parametrize("is_of_0_4", (False, True))
+def test_new_hosts_over_two_runs_get_a_warning(is_of_0_4):
+    if is_of_0_4:
+        (OUT / "secrets/founders").unlink()
+    assert not warnings(SAMPLE.replace("example.org", "example.net", 5))
+    moved = SAMPLE.replace("example.org", "example.net")
+    assert "second, empty cluster" in warnings(moved)
+    assert not warnings(moved)
+
+
+def test_a_replaced_key_is_revoked_unless_the_operator_keeps_it():
+    client = OUT / "clients/dashboards"
+    client.rename("moved")
+    said = warnings()
+    (mark,) = revoked()
+    assert "loses its access" in said and f'"dashboards {mark}"' in said
+    shutil.copytree("moved", client, dirs_exist_ok=True)
+    assert "client.key is revoked" in refused(SAMPLE, 4)
+    (OUT / "secrets/removed").write_text("dashboards 12\n")
+    assert "16 hex digits" in refused(SAMPLE, 4)
+    (OUT / "secrets/removed").write_text("")
+    assert not warnings() and revoked() == []
+    deploy(SAMPLE.replace("[dashboards]", "[]"))
+    assert not warnings() and mark in revoked() and len(revoked()) == 2
+
+
+def test_a_folder_of_release_0_4_keeps_replaced_keys_valid_and_says_so():
+    for name in ("secrets/monitor", "secrets/issued", "clients/operator/client.key", "clients/dashboards/client.crt"):
+        (OUT / name).unlink()
+    said = warnings()
+    assert said.count("stays valid") == 2 and revoked() is None
+    line = said.split('"')[1]
+    (OUT / "secrets/removed").write_text(line)
+    deploy(SAMPLE.replace("[dashboards]", "[]"))
+    assert line.split() == ["operator", *revoked()]
+    assert "dashboards would work again" in refused(SAMPLE, 4)
+
+
+def test_a_directory_that_seems_to_mean_a_bucket_gets_a_warning():
+    assert warnings(SAMPLE.replace("s3://ticks", "/ticks")).count("archive.url names a directory") == 1
+    for archive, table, region, key in (
+            ("/ticks", "", "", None), ("/ticks", "s3://lake", "r", None), ("s3://ticks", "/lake", "r", None),
+            ("s3://ticks", "lake", "", "table"), ("", "/lake", "r", "table"), ("s3:/ticks", "", "", "archive"),
+            ("ticks/prod", "", "r", "archive")):
+        pathlib.Path("c.yaml").write_text(json.dumps({"archive": {"url": archive, "region": region},
+                                                      "table": {"url": table}}))
+        said = stderr_of("sluice", "config", "check", "c.yaml")
+        assert f"{key}.url names a directory" in said if key else not said
+    assert "archive.url names a directory" in stderr_of("sluiced", "--check", "--config", "c.yaml")
 
 
 def test_files_that_are_large_for_kubernetes_get_a_warning():

@@ -15,6 +15,7 @@
 #include "cli/common/read_point.h"
 #include "cli/common/subcommand.h"
 #include "cli/print/columns.h"
+#include "config/config_url.h"
 
 static const char about[] =
     "sluice config check FILE          checks a configuration file of sluiced\n"
@@ -68,7 +69,7 @@ static const struct command_line command = {
  */
 
 /* Loads a file (NULL: the defaults), and prints its errors, or the configuration. */
-static int file_print(const char *file, const enum config_format *format)
+static int file_print(const char *file, enum config_format format)
 {
     char error[CONFIG_ERROR_BYTES];
     struct config *c;
@@ -76,9 +77,7 @@ static int file_print(const char *file, const enum config_format *format)
 
     if (!cli_config_load(file, &c, error))
         code = cli_error(CLI_NEGATIVE, "%s", error);
-    else if (format == NULL)
-        printf("%s: good\n", file);
-    else if (config_print(c, *format, stdout) < 0)
+    else if (config_print(c, format, stdout) < 0)
         code = cli_error(CLI_REFUSED, "the output cannot be written");
     cli_config_free(c);
     return cli_finish(code);
@@ -87,14 +86,18 @@ static int file_print(const char *file, const enum config_format *format)
 static int check(const struct config_options *o)
 {
     const char *file = o->common.words.arg[0];
-    char error[CONFIG_ERROR_BYTES];
+    char error[CONFIG_ERROR_BYTES], warning[CONFIG_ERROR_BYTES];
     struct config *c;
     bool good;
 
-    if (!o->common.json)
-        return file_print(file, NULL);
     good = cli_config_load(file, &c, error);
+    if (good && config_url_doubt(c, warning))
+        cli_error(CLI_OK, "warning: %s", warning);
     cli_config_free(c);
+    if (!o->common.json && good)
+        printf("%s: good\n", file);
+    if (!o->common.json)
+        return cli_finish(good ? CLI_OK : cli_error(CLI_NEGATIVE, "%s", error));
     return cli_print_json(json_pack("{s:s, s:b, s:s}", "file", file, "good", good, "error", error),
                           good ? CLI_OK : CLI_NEGATIVE);
 }
@@ -123,7 +126,7 @@ static int show(const struct config_options *o)
     if (o->sample)
         format = CONFIG_SAMPLE;
     if (o->file != NULL || o->sample)
-        return file_print(o->file, &format);
+        return file_print(o->file, format);
     return cli_finish(cli_answer(&o->common, &r, print_shown, &json));
 }
 

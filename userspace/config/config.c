@@ -22,6 +22,7 @@
 #include "base/format_rest.h"
 #include "base/text_fault.h"
 #include "config/config_table.h"
+#include "config/config_url.h"
 
 /* --- laying the tree over the table ------------------------------------------------------------
  */
@@ -344,6 +345,36 @@ static bool is_s3(const char *url) { return strncmp(url, "s3://", 5) == 0; }
 static bool is_bucket_url(const char *url)
 {
     return strstr(url, "://") == NULL || is_s3(url) || strncmp(url, "file:///", 8) == 0;
+}
+
+/* The archive and the table share the keys for S3, so one may be a directory beside the other. */
+static bool seems_s3(const struct config_bucket *b, const char *url, const char *other_url)
+{
+    const bool has_s3_keys = b->region[0] != '\0' || b->endpoint[0] != '\0' ||
+                             b->credentials.role != CONFIG_AWS_NONE ||
+                             b->credentials.file[0] != '\0' || b->credentials.profile[0] != '\0' ||
+                             b->credentials.command[0] != '\0';
+
+    if (url[0] == '\0' || strstr(url, "://") != NULL)
+        return false;
+    return strncasecmp(url, "s3:", 3) == 0 || (is_s3(other_url) ? url[0] != '/' : has_s3_keys);
+}
+
+bool config_url_doubt(const struct config *c, char ret[CONFIG_ERROR_BYTES])
+{
+    const struct config_bucket *b = &c->archive.bucket;
+    const bool archive = seems_s3(b, b->url, c->table.url),
+               table = seems_s3(b, c->table.url, b->url);
+
+    if (archive || table)
+        snprintf(
+            ret, CONFIG_ERROR_BYTES,
+            "%s a directory on this machine: write s3://BUCKET/PREFIX for a bucket; a directory "
+            "should have an absolute path, and needs no region, endpoint or credentials",
+            !table     ? "archive.url names"
+            : !archive ? "table.url names"
+                       : "archive.url and table.url each name");
+    return archive || table;
 }
 
 static int check_archive(struct walk *w)

@@ -24,6 +24,7 @@
 #include "base/text_fault.h"
 #include "client/sluice.h"
 #include "cluster/raft/engine.h"
+#include "config/config_url.h"
 #include "daemon/state/pipeline.h"
 #include "daemon/state/relay.h"
 #include "doctor/libraries.h"
@@ -235,7 +236,7 @@ static int choose_engine(const struct config *config, struct uring_choice *ret,
 static int check_host(const struct config *config, struct uring_choice *ret_io,
                       char error[PIPELINE_ERROR_BYTES])
 {
-    char sentence[MEMORY_SENTENCE_BYTES];
+    char sentence[MEMORY_SENTENCE_BYTES], doubt[CONFIG_ERROR_BYTES];
     struct memory_limit limit;
     int rc = choose_engine(config, ret_io, error);
 
@@ -245,6 +246,8 @@ static int check_host(const struct config *config, struct uring_choice *ret_io,
         rc = libraries_check(config, error, PIPELINE_ERROR_BYTES);
     if (rc < 0)
         return rc;
+    if (config_url_doubt(config, doubt))
+        report_warn("url_is_directory", "%s", doubt);
     memory_limit("", &limit);
     rc = memory_check(config, &limit, sentence);
     if (rc > 0)

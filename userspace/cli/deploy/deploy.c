@@ -9,11 +9,14 @@
 
 #include "base/text.h"
 #include "cli/common/text_file.h"
+#include "config/config_url.h"
 #include "net/auth/identities.h"
 
 /* `kubectl apply` copies a Secret, in base64, into an annotation of at most 256 KiB. */
 #define APPLY_BYTES_MAX  (185u << 10)
 #define SECRET_BYTES_MAX (1u << 20)
+
+#define FOUNDERS "secrets/founders" /* ID=HOST of the nodes that are taken to have the cluster */
 
 static const char about[] =
     "sluice deploy FILE            writes a folder for each host and each client of a cluster\n"
@@ -157,21 +160,80 @@ static void check_config(struct folder *f, const json_t *host, const char *dir)
     }
 }
 
-/* New nodes wait to be added only as long as one of their founders has a cluster. */
+static bool has_line(const json_t *text, const char *wanted)
+{
+    size_t bytes;
+
+    EACH_LINE (line, bytes, json_string_value(text) ?: "") {
+        if (bytes == strlen(wanted) && memcmp(line, wanted, bytes) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* New nodes wait to be added only as long as one of their founders has a cluster. Without the
+ * hosts' folders, all nodes look new, and the list of the last run's files tells their hosts. */
 static void check_hosts(struct folder *f, const json_t *values)
 {
+    const bool has_folders = !folder_is_empty(DEPLOY_PATH("%s/hosts", f->path));
+    json_auto_t *written = folder_read(f, DEPLOY_WRITTEN);
     const json_t *host;
     size_t i;
 
     json_array_foreach (json_object_get(values, "hosts"), i, host) {
-        if (json_object_get(host, "is_new") == NULL)
+        if (has_folders
+                ? json_object_get(host, "is_new") == NULL
+                : has_line(written, DEPLOY_PATH("hosts/%s/node.crt", deploy_text(host, "host"))))
             return;
     }
-    if (!folder_is_empty(DEPLOY_PATH("%s/hosts", f->path)))
+    if (has_folders || written != NULL)
         folder_fail(f, "no node keeps its id and its host, so the new ones would begin a second, "
                        "empty cluster: change one line at a time, and finish `sluice cluster "
                        "replace` before the next; give --all-hosts-new if no cluster runs, or if "
                        "the nodes take their data along");
+}
+
+/* Keeps the founders that remain. Returns whether the last one leaves, and then begins the list
+ * anew. That is no failure, because a correct move to new machines ends in the same way. */
+static bool want_founders(struct folder *f, const json_t *values, bool renews)
+{
+    json_auto_t *before = folder_read(f, FOUNDERS);
+    json_auto_t *kept = json_pack("{s[]}", "hosts");
+    json_t *host;
+    size_t i;
+
+    json_array_foreach (json_object_get(values, "hosts"), i, host) {
+        const char *pair = DEPLOY_PATH("%s=%s", deploy_text(host, "id"), deploy_text(host, "host"));
+
+        if (before != NULL ? has_line(before, pair) : json_object_get(host, "is_new") == NULL)
+            json_array_append(json_object_get(kept, "hosts"), host);
+    }
+    const bool is_empty = json_array_size(json_object_get(kept, "hosts")) == 0;
+
+    folder_want(f, FOUNDERS,
+                deploy_fill("<<#hosts>><<id>>=<<host>>\n<</hosts>>", NULL,
+                            is_empty || renews ? values : kept));
+    return before != NULL && is_empty && !renews;
+}
+
+/* Warns for one host only, because most share their urls. */
+static void check_urls(const json_t *values)
+{
+    char sentence[CONFIG_ERROR_BYTES];
+    bool is_doubtful = false;
+    const json_t *hosts = json_object_get(values, "hosts");
+
+    for (size_t i = 0; i < json_array_size(hosts) && !is_doubtful; i++) {
+        const char *text = deploy_text(json_array_get(hosts, i), "config");
+        struct config *c = cli_alloc(sizeof *c);
+
+        is_doubtful =
+            config_parse("", text, strlen(text), c, sentence) == 0 && config_url_doubt(c, sentence);
+        config_fini(c);
+        free(c);
+    }
+    if (is_doubtful)
+        cli_error(CLI_OK, "warning: %s", sentence);
 }
 
 /* Only a warning, because most users of the folder do not need the manifests. */
@@ -291,7 +353,15 @@ static int deploy(const struct deploy_options *o, const char *file, json_t *valu
 
         want_shared(&f, values, file);
         want_texts(&f, values);
+        const bool loses_founders = want_founders(&f, values, o->all_hosts_new);
+
         folder_write(&f);
+        if (f.rc == CLI_OK)
+            check_urls(values);
+        if (f.rc == CLI_OK && loses_founders)
+            cli_error(CLI_OK, "warning: the last of the original nodes leaves the file: install "
+                              "the folders only if `sluice cluster status` lists the nodes that "
+                              "stay as members, or they will begin a second, empty cluster");
         if (f.rc == CLI_OK && closes)
             cli_error(CLI_OK, "the new identities.yaml limits certificates to its names, so "
                               "upgrade all hosts to release 0.5 first: a node of 0.4 refuses the "

@@ -16,9 +16,11 @@
 #include "cli/deploy/deploy.h"
 #include "net/auth/identities.h"
 
-#define RENEW_DAYS 60                /* a node begins to warn at 30 */
-#define REMOVED    "secrets/removed" /* each former client's name and key mark */
-#define MONITOR    "secrets/monitor" /* with this file, the client prometheus reads only metrics */
+#define RENEW_DAYS 60               /* a node begins to warn at 30 */
+#define ISSUED     "secrets/issued" /* the name and mark of each key that a present client has had */
+#define REMOVED    "secrets/removed"  /* the same for the keys that have lost their access */
+#define NO_MARK    "0000000000000000" /* the certificate was gone before ISSUED listed its key */
+#define MONITOR    "secrets/monitor"  /* with this file, the client prometheus reads only metrics */
 
 struct pair {
     EVP_PKEY *key;
@@ -259,56 +261,197 @@ static json_t *client_named(const json_t *values, const char *name)
     return NULL;
 }
 
-/* Returns the text of REMOVED, with a line more for each client that has left since the last run.
- * The mark is 0 if its certificate is gone. */
-static json_t *removed_clients(struct folder *f, const json_t *values)
+/* --- the clients' keys, each as an object with `client` and `key_mark` --- */
+
+static json_t *key_new(const char *name, const char *mark)
+{
+    return json_pack("{ss ss}", "client", name, "key_mark", mark);
+}
+
+static json_t *key_of(const char *name, const json_t *crt)
+{
+    uint64_t mark = 0;
+    const char *why;
+    X509 *x = NULL;
+
+    if (crt != NULL &&
+        certificate_parse(json_string_value(crt), json_string_length(crt), &x, &why) == 0)
+        mark = certificate_key_mark(x);
+    X509_free(x);
+    return key_new(name, DEPLOY_PATH("%016" PRIx64, mark));
+}
+
+/* The key that a client has after this run. */
+static json_t *key_wanted(const struct folder *f, const char *name)
+{
+    return key_of(name, json_object_get(f->files, DEPLOY_PATH("clients/%s/client.crt", name)));
+}
+
+static bool key_is_known(const json_t *key)
+{
+    return strcmp(deploy_text(key, "key_mark"), NO_MARK) != 0;
+}
+
+static bool keys_have(const json_t *keys, const json_t *key)
+{
+    for (size_t i = 0; i < json_array_size(keys); i++) {
+        if (json_equal(json_array_get(keys, i), key))
+            return true;
+    }
+    return false;
+}
+
+static void keys_add(json_t *keys, json_t *key)
+{
+    if (!keys_have(keys, key))
+        json_array_append(keys, key);
+}
+
+static json_t *keys_read(struct folder *f, const char *file)
+{
+    json_auto_t *text = folder_read(f, file);
+    json_t *keys = json_array();
+    size_t bytes;
+
+    EACH_LINE (line, bytes, json_string_value(text) ?: "") {
+        char name[CONFIG_NAME_BYTES], mark[sizeof NO_MARK];
+
+        _Static_assert(sizeof name == 64, "as in the formats of sscanf()");
+        if (bytes == 0)
+            continue;
+        if (sscanf(line, "%63s %16[0-9a-f]", name, mark) != 2 || strlen(mark) != strlen(NO_MARK) ||
+            json_array_append_new(keys, key_new(name, mark)) < 0)
+            folder_fail(f, "each line of %s/%s must have a name and 16 hex digits", f->path, file);
+    }
+    return keys;
+}
+
+static void keys_want(struct folder *f, const char *file, json_t *keys)
+{
+    json_auto_t *all = json_pack("{sO}", "keys", keys);
+
+    if (json_array_size(keys) > 0)
+        folder_want(f, file, deploy_fill("<<#keys>><<client>> <<key_mark>>\n<</keys>>", NULL, all));
+}
+
+/* Returns the keys in ISSUED, and those whose certificates this run replaces or removes, because a
+ * folder of release 0.4 has no such list. */
+static json_t *earlier_keys(struct folder *f)
 {
     json_auto_t *written = folder_read(f, DEPLOY_WRITTEN);
-    json_t *text = folder_read(f, REMOVED) ?: json_string("");
+    json_t *keys = keys_read(f, ISSUED);
+    const bool has_list = json_array_size(keys) > 0;
     size_t bytes;
 
     EACH_LINE (line, bytes, json_string_value(written) ?: "") {
         char name[CONFIG_NAME_BYTES], file[16];
-        struct pair p = { 0 };
 
-        _Static_assert(sizeof name == 64, "as in the formats of sscanf()");
         if (sscanf(line, "clients/%63[^/]/%15s", name, file) != 2 ||
-            strcmp(file, "client.crt") != 0 || client_named(values, name) != NULL)
+            strcmp(file, "client.crt") != 0)
             continue;
-        json_auto_t *before = text;
+        json_auto_t *crt = folder_read(f, DEPLOY_PATH("clients/%s/client.crt", name));
+        json_auto_t *key = key_of(name, crt);
+        json_auto_t *wanted = key_wanted(f, name);
 
-        (void)pair_read(f, DEPLOY_PATH("clients/%s/client", name), &p);
-        text = json_sprintf("%s %016" PRIx64 "\n%s", name, p.who.key_mark,
-                            json_string_value(before) ?: "");
-        pair_fini(&p);
+        if (key != NULL && (key_is_known(key) ? !json_equal(key, wanted) : !has_list))
+            keys_add(keys, key);
     }
-    return text;
+    return keys;
+}
+
+/* Always warns, because the old key may have leaked, or may only have moved to its user. */
+static void replace_key(const struct folder *f, json_t *old, json_t *removed, bool may_revoke)
+{
+    const char *name = deploy_text(old, "client"), *mark = deploy_text(old, "key_mark");
+
+    if (!key_is_known(old)) {
+        cli_error(CLI_OK,
+                  "%s gets a new key, and an old one stays valid because its certificate is gone: "
+                  "to end it, give the client another name",
+                  name);
+    } else if (!may_revoke) {
+        cli_error(CLI_OK,
+                  "%s gets a new key, and the old one stays valid: to end it, add the line \"%s "
+                  "%s\" to %s/" REMOVED " and deploy again",
+                  name, name, mark, f->path);
+    } else {
+        keys_add(removed, old);
+        cli_error(CLI_OK,
+                  "%s gets a new key, and the old one loses its access when the hosts have their "
+                  "new folders: to keep it, take the line \"%s %s\" out of %s/" REMOVED
+                  " and deploy again",
+                  name, name, mark, f->path);
+    }
+}
+
+/* Adds the keys of clients that have left, or that get a new one, to `removed`. */
+static void track_keys(struct folder *f, const json_t *values, json_t *removed, bool may_revoke)
+{
+    json_auto_t *earlier = earlier_keys(f);
+    json_auto_t *issued = json_array();
+    json_t *one;
+    size_t i;
+
+    json_array_foreach (earlier, i, one) {
+        json_auto_t *wanted = key_wanted(f, deploy_text(one, "client"));
+
+        keys_add(key_is_known(wanted) ? issued : removed, one);
+        if (f->rc == CLI_OK && !keys_have(removed, one) && !keys_have(earlier, wanted))
+            replace_key(f, one, removed, may_revoke);
+    }
+    json_array_foreach (json_object_get(values, "clients"), i, one) {
+        json_auto_t *wanted = key_wanted(f, deploy_text(one, "client"));
+
+        if (key_is_known(wanted))
+            keys_add(issued, wanted);
+    }
+    keys_want(f, REMOVED, removed); /* first, so that a run that is killed forgets no key */
+    keys_want(f, ISSUED, issued);
+}
+
+/* A key is revoked only if its name is in use, to keep the list short. */
+static json_t *revoked_keys(struct folder *f, const json_t *values, const json_t *removed)
+{
+    json_t *revoked = json_array(), *key;
+    size_t i;
+
+    json_array_foreach (removed, i, key) {
+        const char *name = deploy_text(key, "client");
+        json_auto_t *wanted = key_wanted(f, name);
+
+        if (client_named(values, name) == NULL)
+            continue;
+        if (!key_is_known(key))
+            folder_fail(f,
+                        "the old certificate of %s would work again, because its key is not known: "
+                        "choose another name, or accept that by taking the line \"%s " NO_MARK
+                        "\" out of %s/" REMOVED,
+                        name, name, f->path);
+        else if (json_equal(key, wanted))
+            folder_fail(f,
+                        "%s/clients/%s/client.key is revoked: remove it to get a new one, or take "
+                        "the line \"%s %s\" out of " REMOVED,
+                        f->path, name, name, deploy_text(key, "key_mark"));
+        json_array_append(revoked, key);
+    }
+    return revoked;
 }
 
 /* Nodes of release 0.4 cannot read these limits, so a folder of that release gets them only when
- * they are needed. A key is revoked only if its name is in use again, to keep the list short. */
+ * they are needed. */
 static void limit_clients(struct folder *f, json_t *values)
 {
     const bool has_monitor = has(f, MONITOR) || !has(f, DEPLOY_WRITTEN);
-    json_auto_t *removed = removed_clients(f, values);
-    json_t *revoked = json_array();
-    size_t bytes;
+    json_auto_t *removed = keys_read(f, REMOVED);
 
-    EACH_LINE (line, bytes, json_string_value(removed) ?: "") {
-        char name[CONFIG_NAME_BYTES], mark[17];
-
-        if (sscanf(line, "%63s %16[0-9a-f]", name, mark) == 2 && client_named(values, name) != NULL)
-            json_array_append_new(revoked, json_pack("{ss}", "key_mark", mark));
-    }
-    if (removed == NULL || json_string_length(removed) > 0)
-        folder_want(f, REMOVED, json_incref(removed));
+    track_keys(f, values, removed, has_monitor || json_array_size(removed) > 0);
     if (has_monitor) {
         folder_want(f, MONITOR, json_string("With this file, prometheus reads only metrics.\n"));
         json_object_set_new(client_named(values, "prometheus"), "role", json_string("monitor"));
     }
-    json_object_set_new(values, "revoked", revoked);
+    json_object_set_new(values, "revoked", revoked_keys(f, values, removed));
     json_object_set_new(values, "is_closed",
-                        json_boolean(has_monitor || json_string_length(removed) > 0));
+                        json_boolean(has_monitor || json_array_size(removed) > 0));
 }
 
 void deploy_secrets(struct folder *f, json_t *values, const char *retired)
