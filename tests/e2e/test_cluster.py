@@ -261,7 +261,7 @@ def test_replace():
     for _ in range(2):
         cluster[1].cli("cluster", "replace", "3", five.place, "--yes")
         expect_equal([x["node"] for x in cluster[1].cluster_status()["members"]], [1, 2, 4, 5], "members")
-    cluster[4].cli("cluster", "remove", "4", "--yes")
+    assert b"stop node 4" in cluster[4].cli("cluster", "remove", "4", "--yes").stderr
     cluster[1].cli("cluster", "remove", "4", "--yes")  # again
     for _ in range(2):  # before and after it has forgotten who leads
         refused(cluster[4].cli("cluster", "remove", "4", "--yes", code=4), "node 4 is not a member of this cluster")

@@ -2,6 +2,7 @@
 import hashlib
 import pathlib
 import signal
+import socket
 import ssl
 import subprocess
 
@@ -12,7 +13,7 @@ import requests
 
 from job_rig import hold, holdable, release
 from sluice_cluster import Cluster, Pki
-from sluice_node import BIN, WAIT_S, WORK, Node, Stream, free_port, wait_until, wire
+from sluice_node import BIN, WAIT_S, WORK, Node, Stream, admin, frames, free_port, varint, wait_until, wire
 from token_issuer import AUDIENCE, ISSUER, Key, key_set
 from wrong_clock import wrong_clock
 
@@ -58,6 +59,13 @@ def asks(node, files):
                     *(f"--{name}={path}" for name, path in files.items()), code=None)
     assert done.returncode == 0 or b"do not give this certificate its role" in done.stderr, done
     return done.returncode == 0
+
+
+def context(files):
+    tls = ssl.create_default_context(cafile=files["ca"])
+    tls.check_hostname = False
+    tls.load_cert_chain(files["cert"], files["key"])
+    return tls
 
 
 def problems(node, code):
@@ -110,14 +118,20 @@ def test_a_node_that_was_down_refuses_what_the_others_have_removed():
     late.start()
     assert rights() == {False}
 
-    give_both(one, before, lines)
     one.start()
+    give_both(one, before, lines)
     wait_until(lambda: rights() == {True}, "what is put back counts again")
     give(one, before + entry("new", "reader"))
     assert get(one, "new") == 200
     wait_until(lambda: "has other identities" in str(problems(one, "identities_differ")), "an addition is reported")
     give(late, "# in another order\n" + entry("new", "reader") + before)
     assert not problems(one, "identities_differ")
+
+    give_both(one, after, [])
+    give_both(two, before, lines)  # it has been down since before the return
+    two.start()
+    wait_until(lambda: "another node has removed" in problems(two, "identities_differ").get("2", ""), "it learns")
+    wait_until(lambda: get(two, "ann") == 401, "the second removal holds")
     cluster.stop()
 
 
@@ -144,6 +158,12 @@ def test_a_node_with_old_files_refuses_removed_certificates():
     cluster.init()
     cluster.together()
     wait_until(lambda: [*problems(one, "identities_differ")] == ["3"], "a token that only one node has is reported")
+    with socket.socket(socket.AF_UNIX) as s:
+        s.connect(one.socket)
+        request = admin.AdminRequest(cluster_status={"timeout_ms": 30000}).SerializeToString()
+        s.sendall(varint(len(request)) + request)
+        status = admin.AdminResponse.FromString(next(frames(s))).cluster_status
+    assert all(n.access.identities <= 4 for n in (status.self, *(m.status for m in status.members)))  # no digests
     give(one, both + entry("eve", "admin"))
     give(one, entry("bob", "admin"))
     wait_until(lambda: get(stale, "ann") != 200, "the removal arrives")
@@ -186,11 +206,8 @@ def test_a_name_that_leaves_the_deployment_loses_its_certificate(tmp_path):
     own, kept = files(out / "hosts/127.0.0.1", "node"), files(tmp_path / "kept")
     node = equip(Node("deployed", http__tls="true", ingest__tcp__tls="true", **{"tls__" + k: own[k] for k in own}))
     give(node, deploy("admins: [ann]\n"))
-    subprocess.run(["cp", "-a", out / "clients/ann", tmp_path / "kept"], check=True)
-    tls = ssl.create_default_context(cafile=kept["ca"])
-    tls.check_hostname = False
-    tls.load_cert_chain(kept["cert"], kept["key"])
-    with node, Stream(node.port, tls=tls) as producer:
+    (out / "clients/ann").rename(tmp_path / "kept")
+    with node, Stream(node.port, tls=context(kept)) as producer:
         assert asks(node, kept) and https("/events", kept) == 200
         for clients in ("", "admins: [ann]\n"):
             give(node, deploy(clients))
@@ -205,7 +222,7 @@ def test_a_name_that_leaves_the_deployment_loses_its_certificate(tmp_path):
 
 def test_the_end_of_a_clients_certificate_is_announced():
     pki, jump = Pki("ending-pki"), pathlib.Path(WORK, "jump")
-    node = equip(Node("ending", **{"tls__" + k: v for k, v in pki.node(1).items()}))
+    node = equip(Node("ending", ingest__tcp__tls="true", **{"tls__" + k: v for k, v in pki.node(1).items()}))
     give(node, "{}")
     pki.cert("create-client", "--role", "reader", "--name", "ann", "--days", "20")
     pki.cert("create-client", "--role", "reader", "--name", "once", "--days", "1")
@@ -223,4 +240,10 @@ def test_the_end_of_a_clients_certificate_is_announced():
         assert not problems(node, "certificate_ending")
         pathlib.Path(pki.files("reader-ann")["cert"]).unlink()
         assert asks(node, pki.client("reader", "ann"))
-        assert not problems(node, "client_certificate") and not problems(node, "certificate_due")
+        wait_until(lambda: "its client" not in str(node.json("status")["problems"]), "the renewed one counts")
+        pki.cert("create-client", "--role", "admin", "--name", "twice", "--days", "20")
+        with Stream(node.port, tls=context(pki.files("admin-twice"))):
+            pathlib.Path(pki.files("admin-twice")["cert"]).unlink()
+            assert asks(node, pki.client("admin", "twice"))
+            assert "its client twice ends in" in problems(node, "client_certificate")["1"]
+        wait_until(lambda: not problems(node, "client_certificate"), "the old instance has left")

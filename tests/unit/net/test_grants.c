@@ -44,16 +44,33 @@ static void test_a_role_comes_back_although_the_clock_is_behind(void **state)
     struct grant_set *reader = granted("ann: {role: reader}");
 
     one.n = 0;
-    grants_record(&one, reader, admin, 900);
+    grants_record(&one, reader, admin, 900, false);
     assert_int_equal(one.n, 0);
-    grants_record(&one, admin, reader, 1000);
+    grants_record(&one, admin, reader, 1000, false);
     assert_int_equal(removed_from_ann(), ROLE_ADMIN | ROLE_PRODUCER);
     other = one;
-    grants_record(&one, reader, admin, 5);
+    grants_record(&one, reader, admin, 5, false);
     assert_false(grants_merge(&one, other.at[0]));
     assert_int_equal(removed_from_ann(), 0);
     free(admin);
     free(reader);
+}
+
+static void test_a_return_found_at_the_start_undoes_only_the_known_removal(void **state)
+{
+    struct grant_set *with = granted("ann: {role: reader}"), *without = granted("{}");
+
+    one.n = 0;
+    grants_record(&one, with, without, 1000, false);
+    other = one;
+    grants_record(&other, without, with, 2000, false);
+    grants_record(&other, with, without, 3000, true);
+    grants_record(&one, without, with, 4000, true);
+    assert_int_equal(removed_from_ann(), 0);
+    assert_true(grants_merge(&one, other.at[0]));
+    assert_int_equal(removed_from_ann(), ROLE_READER);
+    free(with);
+    free(without);
 }
 
 static void test_full_lists_keep_the_same_changes_in_any_order(void **state)
@@ -98,6 +115,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_role_comes_back_although_the_clock_is_behind),
+        cmocka_unit_test(test_a_return_found_at_the_start_undoes_only_the_known_removal),
         cmocka_unit_test(test_full_lists_keep_the_same_changes_in_any_order),
         cmocka_unit_test(test_the_file_is_read_back_unless_it_is_cut),
     };

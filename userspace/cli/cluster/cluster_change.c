@@ -180,7 +180,13 @@ static int take_out(const struct cluster_options *o, const struct admin_request 
     }
     if (rc == CLI_OK && !o->yes)
         rc = confirm(false, CONFIRM_NEEDS_YES, what);
-    return rc == CLI_OK ? cluster_carry_out(o, r) : rc;
+    rc = rc ?: cluster_carry_out(o, r);
+    if (rc == CLI_OK)
+        cli_error(
+            CLI_OK,
+            "stop node %u if it runs: it still serves its events, and learns of no removed tokens",
+            node);
+    return rc;
 }
 
 /* --- commands -----------------------------------------------------------------------------------

@@ -92,6 +92,23 @@ struct asked {
     sluice_v1_NodeReply reply[CLUSTER_MEMBERS_MAX];
 };
 
+/* Replaces the digests of the identities by small numbers, which are equal where the digests were.
+ * With a digest, a reader could test guesses of a token. 0 still means that a node has none. */
+static void hide_digests(sluice_v1_ClusterStatusResponse *s)
+{
+    uint64_t digest[CLUSTER_MEMBERS_MAX + 2] = { 0 };
+
+    for (unsigned i = 0; i <= s->members_count; i++) {
+        sluice_v1_NodeStatus *node = i < s->members_count ? &s->members[i].status : &s->self;
+        unsigned first = 0;
+
+        digest[i + 1] = node->access.identities;
+        while (digest[first] != node->access.identities)
+            first++;
+        node->access.identities = first;
+    }
+}
+
 int pipeline_cluster_status(struct pipeline *p, const sluice_v1_ClusterStatusRequest *request,
                             const struct admin_asker *asker, sluice_v1_ClusterStatusResponse *ret,
                             char error[ADMIN_ERROR_BYTES])
@@ -122,6 +139,7 @@ int pipeline_cluster_status(struct pipeline *p, const sluice_v1_ClusterStatusReq
     free(all);
     if (n < 0)
         return refuse(error, n, "this node is being stopped");
+    hide_digests(ret);
     return request->problems ? pipeline_problems(p, ret, error) : 0;
 }
 

@@ -196,9 +196,11 @@ bool grants_merge(struct grant_changes *c, struct grant_change change)
 }
 
 /* The new stamp is above the known one even if this node's clock is behind. */
-static void record(struct grant_changes *c, uint64_t id, bool removes, uint64_t now_unix_ns)
+static void record(struct grant_changes *c, uint64_t id, bool removes, uint64_t now_unix_ns,
+                   bool was_stopped)
 {
-    const uint64_t known = stamp_of(c, id), stamp = MAX(known + 1, now_unix_ns / 2 * 2 + removes);
+    const uint64_t at_ns = was_stopped && !removes ? 0 : now_unix_ns;
+    const uint64_t known = stamp_of(c, id), stamp = MAX(known + 1, at_ns / 2 * 2 + removes);
 
     if (is_removal(known) == removes)
         return;
@@ -207,15 +209,15 @@ static void record(struct grant_changes *c, uint64_t id, bool removes, uint64_t 
 }
 
 void grants_record(struct grant_changes *c, const struct grant_set *before,
-                   const struct grant_set *after, uint64_t now_unix_ns)
+                   const struct grant_set *after, uint64_t now_unix_ns, bool was_stopped)
 {
     for (size_t i = 0; before != NULL && i < before->n; i++) {
         if (!grants_has(after, before->id[i]))
-            record(c, before->id[i], !is_ban(before->id[i]), now_unix_ns);
+            record(c, before->id[i], !is_ban(before->id[i]), now_unix_ns, was_stopped);
     }
     for (size_t i = 0; i < after->n; i++) {
         if (before != NULL ? !grants_has(before, after->id[i]) : is_ban(after->id[i]))
-            record(c, after->id[i], is_ban(after->id[i]), now_unix_ns);
+            record(c, after->id[i], is_ban(after->id[i]), now_unix_ns, was_stopped);
     }
 }
 

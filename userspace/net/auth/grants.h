@@ -61,9 +61,10 @@ uint64_t grants_digest(const struct grant_set *s);
 bool grants_equal(const struct grant_set *a, const struct grant_set *b);
 
 /* Records the difference between two versions of this node's files. If before is NULL, only the
- * bans are recorded. */
+ * bans are recorded. With was_stopped, the edit may be of any age, so a return undoes only the
+ * removal that this node knows of. */
 void grants_record(struct grant_changes *c, const struct grant_set *before,
-                   const struct grant_set *after, uint64_t now_unix_ns);
+                   const struct grant_set *after, uint64_t now_unix_ns, bool was_stopped);
 /* Takes a change unless a later one is known. Returns whether it did. */
 bool grants_merge(struct grant_changes *c, struct grant_change change);
 

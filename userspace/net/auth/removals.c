@@ -20,6 +20,7 @@ struct removals {
     struct grant_set *held; /* by the files, when they were last looked at; NULL: not known */
     uint32_t version;       /* of the struct auth then; 0: another look is due */
     bool is_saved;
+    bool has_looked;           /* at the files, since the start */
     struct grant_changes told; /* the rest is for the cluster thread, with the auth's lock */
     uint64_t digest;
     uint64_t held_digest;
@@ -104,12 +105,13 @@ int removals_apply(struct auth *a)
     if (held == NULL)
         return -ENOMEM;
     if (r->held == NULL || !grants_equal(r->held, held)) {
-        grants_record(&r->changes, r->held, held, clock_unix_ns());
+        grants_record(&r->changes, r->held, held, clock_unix_ns(), !r->has_looked);
         r->is_saved = false;
     }
     /* Renews the bans of these files that another member has ended, as with an emptied file. Only
      * learning of its end can make this a change, and that has already cleared is_saved. */
-    grants_record(&r->changes, NULL, held, clock_unix_ns());
+    grants_record(&r->changes, NULL, held, clock_unix_ns(), false);
+    r->has_looked = true;
     free(r->held);
     r->held = held;
     held_digest = grants_digest(held);

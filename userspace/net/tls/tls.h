@@ -94,8 +94,8 @@ struct tls_client_end {
     bool is_urgent;  /* less than 14 days are left, and less than a quarter of its life */
 };
 
-/* Lists such clients that are connected, or were within a day, by the certificate that each has
- * shown last. The most urgent one comes first. Returns their number, at most max. */
+/* Lists such clients that are connected, or were within a day, each by its most urgent
+ * certificate in use. The most urgent one comes first. Returns their number, at most max. */
 unsigned tls_context_client_ends(struct tls_context *x, struct tls_client_end *ret, unsigned max);
 
 struct tls;

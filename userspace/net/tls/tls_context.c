@@ -123,9 +123,15 @@ static int64_t urgent_from_s(const struct certificate *c)
 /* The lower, the more a client matters. INT64_MAX: it has gone, or the place is free. */
 static int64_t rank_of(const struct tls_client *c, int64_t at_s)
 {
-    const bool may_return = at_s - c->left_s < DAY_S && at_s < c->certificate.until_s;
+    const bool may_return =
+        !c->is_renewed && at_s - c->left_s < DAY_S && at_s < c->certificate.until_s;
 
     return c->connections > 0 || may_return ? urgent_from_s(&c->certificate) : INT64_MAX;
+}
+
+static bool is_same_client(const struct certificate *a, const struct certificate *b)
+{
+    return a->role == b->role && strcmp(a->name, b->name) == 0;
 }
 
 static struct tls_client *place_for(struct tls_context *x, const struct certificate *shown)
@@ -135,7 +141,7 @@ static struct tls_client *place_for(struct tls_context *x, const struct certific
     struct tls_client *place = NULL;
 
     for (struct tls_client *c = x->client; c < x->client + TLS_CLIENTS_MAX; c++) {
-        if (c->certificate.role == shown->role && strcmp(c->certificate.name, shown->name) == 0)
+        if (is_same_client(&c->certificate, shown) && c->certificate.until_s == shown->until_s)
             return c;
         if (c->connections == 0 && rank_of(c, at_s) > worst) {
             worst = rank_of(c, at_s);
@@ -154,9 +160,13 @@ struct tls_client *tls_context_client_comes(struct tls_context *x, const struct 
     assert(peer->role > CERTIFICATE_NODE && peer->role < CERTIFICATE_ROLES);
     shown.until_s = MIN(until_s, peer->until_s);
     pthread_mutex_lock(&x->lock);
+    for (c = x->client; c < x->client + TLS_CLIENTS_MAX; c++)
+        c->is_renewed |=
+            c->certificate.until_s < shown.until_s && is_same_client(&c->certificate, &shown);
     c = place_for(x, &shown);
     if (c != NULL) {
         c->certificate = shown;
+        c->is_renewed = false;
         c->connections++;
     }
     pthread_mutex_unlock(&x->lock);
@@ -194,7 +204,10 @@ unsigned tls_context_client_ends(struct tls_context *x, struct tls_client_end *r
         memcpy(ret[n].name, x->client[first].certificate.name, sizeof ret[n].name);
         ret[n].until_s = x->client[first].certificate.until_s;
         ret[n].is_urgent = rank[first] <= at_s;
-        rank[first] = INT64_MAX;
+        for (unsigned i = 0; i < TLS_CLIENTS_MAX; i++) {
+            if (is_same_client(&x->client[i].certificate, &x->client[first].certificate))
+                rank[i] = INT64_MAX;
+        }
     }
     pthread_mutex_unlock(&x->lock);
     return n;

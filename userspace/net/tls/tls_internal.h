@@ -14,11 +14,12 @@ enum { TLS_FILE_CA, TLS_FILE_CERT, TLS_FILE_KEY, TLS_FILES };
 
 #define TLS_CLIENTS_MAX 256u
 
-/* The certificate that a client of this server has shown last. */
+/* A certificate that a client of this server has shown, known by its role, name and end. */
 struct tls_client {
     struct certificate certificate; /* until_s is that of its chain; 0: the place is free */
     unsigned connections;
-    int64_t left_s; /* Unix time when the last connection ended */
+    int64_t left_s;  /* Unix time when the last connection ended */
+    bool is_renewed; /* its name has shown one that ends later, since this one last connected */
 };
 
 struct tls_context {
