@@ -6,6 +6,7 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <linux/magic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -160,6 +161,17 @@ void doctor_find_directory(const char *dir, char ret[CONFIG_PATH_BYTES])
     }
 }
 
+static void check_socket_directory(struct doctor *d)
+{
+    char socket[CONFIG_PATH_BYTES];
+    const char *directory;
+
+    snprintf(socket, sizeof socket, "%s", d->config->admin.socket);
+    directory = dirname(socket);
+    if (d->config->admin.socket[0] != '\0' && strcmp(directory, d->config->data.dir) != 0)
+        (void)doctor_service_may_write(d, "disk", directory);
+}
+
 void doctor_disk(struct doctor *d)
 {
     char directory[CONFIG_PATH_BYTES];
@@ -167,6 +179,7 @@ void doctor_disk(struct doctor *d)
     struct statfs fs;
     int fd;
 
+    check_socket_directory(d);
     if (!doctor_service_may_write(d, "disk", d->config->data.dir))
         return;
     doctor_find_directory(d->config->data.dir, directory);

@@ -22,7 +22,7 @@
 #define BLANKS      " \t\r\n\""
 
 struct unit {
-    char command[VALUE_BYTES], writable[VALUE_BYTES], state[VALUE_BYTES],
+    char command[VALUE_BYTES], writable[VALUE_BYTES], state[VALUE_BYTES], runtime[VALUE_BYTES],
         groups[VALUE_BYTES]; /* lists */
     char user[64], group[64];
     bool is_strict, hides_homes;
@@ -55,6 +55,8 @@ static void read_file(struct unit *u, const char *path)
             list_add(u->writable, value);
         else if (strcmp(key, "StateDirectory") == 0)
             list_add(u->state, value);
+        else if (strcmp(key, "RuntimeDirectory") == 0)
+            list_add(u->runtime, value);
         else if (strcmp(key, "SupplementaryGroups") == 0)
             list_add(u->groups, value);
         else if (strcmp(key, "User") == 0)
@@ -168,14 +170,19 @@ static enum trial try_as_user(struct unit *u, const char *directory)
     return (enum trial)WEXITSTATUS(status);
 }
 
-/* systemd makes a StateDirectory, and gives it to the user. Is it the nearest directory of the path
- * that exists at the start? */
+/* Is the path in a StateDirectory or RuntimeDirectory? systemd makes these for the user. */
+static bool is_in_own_directory(const struct unit *u, const char *path)
+{
+    return list_covers(u->state, "/var/lib/", path) || list_covers(u->runtime, "/run/", path);
+}
+
+/* Is such a directory the nearest one of the path that exists at the start? */
 static bool is_made_by_systemd(const struct unit *u, const char *path, const char *there)
 {
     char parent[CONFIG_PATH_BYTES + 4];
 
     snprintf(parent, sizeof parent, "%s/..", there);
-    return list_covers(u->state, "/var/lib/", path) && !list_covers(u->state, "/var/lib/", parent);
+    return is_in_own_directory(u, path) && !is_in_own_directory(u, parent);
 }
 
 bool doctor_service_may_write(struct doctor *d, const char *subject, const char *path)
@@ -196,7 +203,7 @@ bool doctor_service_may_write(struct doctor *d, const char *subject, const char 
                    "the service may not write %s: its unit hides home directories", path);
         doctor_mend(d, "choose a directory outside of /home and /root");
     } else if (u.is_strict && !list_covers(u.writable, "", path) &&
-               !list_covers(u.state, "/var/lib/", path)) {
+               !is_in_own_directory(&u, path)) {
         doctor_say(d, DOCTOR_DANGER, subject,
                    "the service may not write %s: its unit does not allow that", path);
         doctor_mend(d, "systemctl edit sluiced, and add ReadWritePaths=%.150s under [Service]",

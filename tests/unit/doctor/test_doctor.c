@@ -339,14 +339,21 @@ static void a_directory_that_the_service_may_not_write_is_found(void **state)
     assert_non_null(d.units_root);
     run_in(root, "chmod 755 . && mkdir -p $U.d && mkdir -m 555 data && printf '%s\\n' User=nobody "
                  "'ExecStart=/sluiced --config /a.yaml' ProtectSystem=strict ProtectHome=yes "
+                 "RuntimeDirectory=sluice-test "
                  "StateDirectory=sluice-test ReadWritePaths=$PWD/dat >$U");
     snprintf(config.data.dir, sizeof config.data.dir, "%s/data", root);
     strcpy(config.file, "/b.yaml");
     assert_true(doctor_service_may_write(&d, "disk", config.data.dir));
     strcpy(config.file, "/a.yaml");
     assert_true(doctor_service_may_write(&d, "disk", "/var/lib/sluice-test/files"));
+    strcpy(config.admin.socket, "/run/sluice-test/admin.sock");
     doctor_disk(&d);
     only(DOCTOR_DANGER, "its unit does not allow");
+    strcpy(config.admin.socket, "/run/sluice-other/admin.sock");
+    doctor_disk(&d);
+    assert_int_equal(d.n, 2);
+    one_is(DOCTOR_DANGER, "may not write /run/sluice-other:");
+    d.n = 0;
     strcpy(config.rules.files_dir, "/home/files");
     doctor_rules(&d);
     only(DOCTOR_DANGER, "hides home");
