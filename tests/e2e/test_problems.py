@@ -6,8 +6,10 @@ import json
 import pathlib
 import re
 import shutil
+import time
 import urllib.error
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -31,6 +33,9 @@ def shared():
         m.configure({**m.keys, "http.listen": "127.0.0.1:%d" % m.http})
     cluster.start()
     expect_equal(get("/problems", at=cluster[1])["problems"][0]["code"], "refusing", "a node without a cluster")
+    get("/events/k/1", 503, at=cluster[1])
+    expect(b"of no cluster yet" in cluster[1].cli("tail", "--no-follow").stderr, "its empty tail has a warning")
+    cluster[1].cli("gaps", code=4)
     cluster.init()
     leader = cluster.leader()
     node = next(m for m in cluster if m is not leader)
@@ -43,7 +48,7 @@ def get(path, status=200, at=None):
         answer = e
     with answer:
         text = answer.read().decode()
-    expect_equal(answer.status, status, "the status of %s: %s" % (path, text))
+    expect_equal(answer.status, status or answer.status, "the status of %s: %s" % (path, text))
     expect(not any(secret in text for secret in SECRETS), path, "shows a secret:", text)
     return json.loads(text)
 
@@ -224,7 +229,17 @@ def test_what_one_member_needs_is_known_to_all():
     wait_until(lambda: any("would refuse it" in text for text in pending(other)), "a bad file is named")
     expect(b"node 1 would not start" in other.cli("cluster", "ok-to-stop", "1", code=1).stdout, "it has to stay up")
     wait_until(lambda: other.json("cluster", "ok-to-stop", code=None)["ok"], "another node may stop")
-    one.configure({**one.keys, "ledger.save_ms": 200})
+    config.unlink()
+    expect(b"node 1 would not start" in one.cli("cluster", "ok-to-stop", code=1).stdout, "without its file")
+    keys = one.keys
+    for key in ("ingest.tcp.tokens_file", "auth.identities_file", "encryption.keys_file"):
+        named = pathlib.Path(one.home, key)
+        one.configure({**keys, key: str(named)})
+        wait_until(lambda: pending(one) == ["it would fail, because the file of %s is missing" % key], key)
+        expect(b"node 1 would not start" in one.cli("cluster", "ok-to-stop", code=1).stdout, key)
+        named.touch(0)
+        wait_until(lambda: "cannot_start" not in one.cluster_status()["codes"], "an unreadable file is tolerated")
+    one.configure({**keys, "ledger.save_ms": 200})
     for m in (one, other):
         wait_until(lambda: pending(m) == ["ledger.save_ms has changed in its configuration"], "the key is named")
     one.stop()
@@ -257,10 +272,13 @@ def test_a_voter_that_gets_nothing_keeps_the_others_from_stopping():
     deaf.configure(keys)
     deaf.start()
     wait_until(lambda: may_stop(1), "it has caught up")
+    deaf.insist("cluster", "pause")
+    wait_until(lambda: "PAUSED" in get("/health/ready", None, at=deaf).get("error", ""), "it is paused")
+    wait_until(lambda: may_stop(1) and get("/health/caught-up", None, at=deaf).get("ready"), "a pause bars no stop")
     three.stop()
 
 
-def test_restarted_standbys_know_what_they_have():
+def test_restarted_standbys_know_what_they_have(monkeypatch):
     """without a leader, they date their log by its end, and call no answer complete that lacks this end"""
     six = with_http("standbys", 6, second_region=4)
     stored(six[1].port, [trade("kept", b"1")])
@@ -275,13 +293,30 @@ def test_restarted_standbys_know_what_they_have():
     dated = wait_until(lambda: re.search(r"3 of 3 nodes answer; it has the log to index \d+, of (\S+Z)",
                                          m.cli("cluster", "status", code=1).stdout.decode()), "the region answers")
     expect(dated[1] >= newest, dated[1], "is before", newest)
-    for command in (("query", "--count"), ("query", "--order", "log"), ("tail", "--no-follow")):
-        expect(b"may lack events" in m.cli(*command, code=4).stderr, command)
+    monkeypatch.setenv("XDG_STATE_HOME", WORK + "/state")
+    backup, replay = ("backup", WORK + "/backup"), ("replay", "--name", "early", "--target", WORK + "/replayed")
+    soon = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + 4))
+    commands = (("query", "--count"), ("query", "--order", "log"), ("tail", "--no-follow"), backup, replay, ("gaps",),
+                ("tail", "--from", "first", "--to", soon))
+    with ThreadPoolExecutor(len(commands)) as pool:  # each waits for a leader
+        for done in pool.map(lambda command: m.cli(*command, code=4), commands):
+            expect(b"may lack" in done.stderr, done)
+    expect(b"early" not in m.cli("replay", "list").stdout, "the replay is not saved")
+    for command in ("subscription", "withdraw"):
+        expect(b"may be behind" in m.cli(command, "list").stderr, command)
+    for path in ("/gaps", "/subscriptions", "/settings"):
+        expect("may be behind" in get(path, at=m)["note"], path)
     m.cli("get", "1", "--source", "kept", code=4)
     page = get("/events", at=m)
     expect_equal((page["complete"], page["unconfirmed"]), (False, True), "a page")
-    for path in ("/events?count=true", "/events?format=csv", "/events/kept/1"):
+    for path in ("/events?count=true", "/events?format=csv", "/events/kept/1", "/subscribe",
+                 "/subscribe?from=first&to=now"):
         get(path, 503, at=m)
+    m.cli("restore", "--from", six[1].data, "--to", WORK + "/last")
+    expect_equal(m.cli("query", "--count", "--dir", WORK + "/last").stdout, b"1\n", "the copy that needs no leader")
     m.insist("cluster", "failover", "--to", "2", "--yes")
     expect_equal(m.insist("query", "--count", "--barrier").stdout, b"1\n", "the count after the failover")
+    for command in (backup, replay, ("gaps",)):
+        m.cli(*command)
+    expect_equal(len(pathlib.Path(replay[-1]).read_text().splitlines()), 1, "replayed events")
     six.stop()

@@ -11,7 +11,7 @@ import pytest
 from archive_rig import EAGER, archived, consumed, freed, in_one_pack
 from job_rig import held, hold, holdable, reached
 from sluice_cluster import Cluster
-from sluice_node import WORK, Node, expect, expect_equal, stored, trade, wait_until
+from sluice_node import WORK, Node, admin, expect, expect_equal, stored, trade, wait_until
 from test_archive import keys_file
 from test_signed import CHANGES, EVENTS, SIGNING, forge, keys_of, send, signed, written
 
@@ -301,6 +301,9 @@ def test_restore_before_a_prune(is_signed):
         new.cli("audit", "check", path, "--key", keys_of(new))
         if not is_signed:
             wait_until(lambda: "up to record %d " % first in "".join(unproved()), "the status names the rest")
+            request = admin.AdminRequest(cluster_status=admin.ClusterStatusRequest())
+            wait_until(lambda: next(new.ask(request)).cluster_status.self.needs.failing_job == "tree",
+                       "other members would be told")
             new.insist("log", "prune", "--before", str(first + 1), "--yes")
         wait_until(lambda: not unproved(), "all events have proofs")
 

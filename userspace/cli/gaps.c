@@ -10,6 +10,7 @@
 #include "base/json/json_make.h"
 #include "base/text.h"
 #include "cli/common/cli.h"
+#include "cli/common/read_point.h"
 #include "cli/files/gaps_dir.h"
 #include "cli/files/log_dir.h"
 #include "cli/common/subcommand.h"
@@ -280,13 +281,30 @@ static void print_why_untracked(const struct gaps_options *o)
     free(s);
 }
 
+/* Finds out whether the node knows enough of its log to say that there is no gap. */
+static int check_node(const struct gaps_options *o, bool *ret_is_sure)
+{
+    sluice_v1_StatusResponse *s = cli_alloc(sizeof *s);
+    const int rc = read_point_status(&o->common, s);
+
+    if (rc == CLI_OK) {
+        read_point_note(s);
+        *ret_is_sure = s->applied_index > 0 && !s->unconfirmed;
+    }
+    free(s);
+    return rc;
+}
+
 static int list(const struct gaps_options *o)
 {
     sluice_v1_GapsRequest request = sluice_v1_GapsRequest_init_zero;
     const json_t *rows;
     json_t *all = NULL;
+    bool is_sure = true;
     int rc = read_request(o, &request);
 
+    if (rc == CLI_OK && o->dir == NULL)
+        rc = check_node(o, &is_sure);
     if (rc == CLI_OK)
         rc = o->dir != NULL ? ask_directory(o, &request, &all)
                             : gaps_json(ask_node, &o->common, &request, 0, UINT64_MAX, &all);
@@ -296,10 +314,15 @@ static int list(const struct gaps_options *o)
     for (size_t i = 0; i < json_array_size(rows) && !o->runs && !o->closed; i++)
         if (!is_summed(o, json_array_get(rows, i)))
             rc = CLI_NEGATIVE;
+    if (rc == CLI_OK && !is_sure)
+        rc = cli_error(CLI_REFUSED, "the answer may lack gaps: no leader has confirmed the log of "
+                                    "this node yet; ask another node, or again when one leads");
     if (o->common.json)
         return cli_print_json(all, rc);
     if (json_array_size(rows) > 0)
         print_rows(o, rows);
+    else if (!is_sure)
+        puts("this node knows of none so far");
     else if (json_integer_value(json_object_get(json_object_get(all, "totals"), "producers")) ==
                  0 &&
              json_integer_value(json_object_get(json_object_get(all, "totals"), "streams")) == 0)

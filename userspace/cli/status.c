@@ -98,6 +98,7 @@ static json_t *status_json(const sluice_v1_StatusResponse *s)
     return JSON_ADD(
         o, FIELDS(s, uptime_ns, start_ns, node, region, term, epoch, leader, leader_heard_ns),
         MEMBER_IF(s->lag_ns != UINT64_MAX, "lagNs", s->lag_ns),
+        MEMBER_IF(s->unconfirmed, "unconfirmed", json_true()),
         MEMBER("problem", problem_of(s, problem)),
         MEMBER("peers",
                JSON_LIST(p, s->peers, JSON_MAKE(FIELDS(p, node, voter, address, connected_ns)))),

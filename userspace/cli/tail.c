@@ -11,6 +11,7 @@
 #include "cli/common/type_names.h"
 #include "cli/print/event_line.h"
 #include "cli/query/query.h"
+#include "store/answer/live.h"
 #include "store/follow/position.h"
 
 static const char about[] =
@@ -211,6 +212,24 @@ static int print_response(const struct admin_response *response, bool json)
     return CLI_OK;
 }
 
+/* Checks the node before a tail that has an end. The node does not know that this command ends a
+ * tail at the time of --to, so it could not say then that events are missing. */
+static int check_node(const struct tail_options *o)
+{
+    const struct query_options *q = &o->query;
+    const bool needs_confirmed = !o->no_follow && q->request.to_ns > clock_unix_ns() &&
+                                 (o->from != NULL || q->after != NULL);
+    sluice_v1_StatusResponse *s = cli_alloc(sizeof *s);
+    int rc = needs_confirmed ? read_point_status(&q->common, s) : cli_status(&q->common, s);
+
+    if (rc == CLI_OK && needs_confirmed && s->unconfirmed)
+        rc = cli_error(CLI_REFUSED, LIVE_UNCONFIRMED);
+    if (rc == CLI_OK && strcmp(s->role, "waiting") == 0)
+        fputs("sluice: warning: this node is of no cluster yet, so it has no events\n", stderr);
+    free(s);
+    return rc;
+}
+
 static int run(struct tail_options *o, struct admin_request *r)
 {
     struct query_options *q = &o->query;
@@ -251,6 +270,8 @@ int tail_main(int argc, char **argv)
         rc = query_options_end(&o.query);
     if (rc == CLI_OK)
         rc = make_request(&o, &r);
+    if (rc == CLI_OK && (o.no_follow || o.query.to != NULL))
+        rc = check_node(&o);
     if (index != 0)
         r.tail.from_index = index;
     return rc == CLI_OK ? run(&o, &r) : rc;

@@ -11,6 +11,7 @@
 #include "base/text.h"
 #include "base/utf8.h"
 #include "cli/common/confirm.h"
+#include "cli/common/read_point.h"
 #include "cli/common/subcommand.h"
 #include "cli/print/columns.h"
 #include "store/event_out.h"
@@ -329,7 +330,7 @@ static int undo(const struct withdraw_options *o, sluice_v1_WithdrawResponse *an
 static int list(const struct withdraw_options *o, sluice_v1_WithdrawResponse *answer)
 {
     const sluice_v1_WithdrawRequest r = { .kind = sluice_v1_WithdrawRequest_Kind_LIST };
-    const int rc = ask(o, &r, false, answer);
+    const int rc = read_point_ask_and_note(&o->common) ?: ask(o, &r, false, answer);
     struct columns *t;
 
     if (rc != CLI_OK)

@@ -1,5 +1,5 @@
 /*
- * read_point.c - checks before `get` and `tail` how many events this node may be missing.
+ * read_point.c - checks before a read how many events this node may be missing.
  *
  * A node that follows may be behind. With --barrier it waits until it has all entries that were
  * committed when it was asked. Otherwise stderr shows how far it may be behind, and --max-lag-s
@@ -9,9 +9,16 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <time.h>
+
+#include "base/clock.h"
+#include "cluster/cluster.h"
+#include "serve/health/state_json.h"
 
 #define LAG_S_MAX (UINT32_MAX / 1000)
+#define LOOK_NS   (50 * NS_PER_MS)
 
 #define FLAG_STRUCT struct cli_options
 const struct flag read_point_flags[] = {
@@ -50,5 +57,34 @@ int read_point(const struct cli_options *o)
 
     if (rc == CLI_OK && !o->barrier && p.members > 1 && p.node != p.leader)
         tell(&p);
+    return rc;
+}
+
+int read_point_status(const struct cli_options *o, sluice_v1_StatusResponse *ret)
+{
+    const uint64_t deadline_ns = clock_monotonic_ns() + CLUSTER_RECEIPTED_NS;
+    int rc = cli_status(o, ret);
+
+    while (rc == CLI_OK && ret->unconfirmed && clock_monotonic_ns() < deadline_ns) {
+        nanosleep(&(struct timespec){ .tv_nsec = LOOK_NS }, NULL);
+        rc = cli_status(o, ret);
+    }
+    return rc;
+}
+
+void read_point_note(const sluice_v1_StatusResponse *s)
+{
+    if (s->unconfirmed || s->lag_ns > STATE_BEHIND_NS)
+        fputs("sluice: " STATE_BEHIND_NOTE "\n", stderr);
+}
+
+int read_point_ask_and_note(const struct cli_options *o)
+{
+    sluice_v1_StatusResponse *s = cli_alloc(sizeof *s);
+    const int rc = cli_status(o, s);
+
+    if (rc == CLI_OK)
+        read_point_note(s);
+    free(s);
     return rc;
 }

@@ -13,4 +13,13 @@ extern const struct flag read_point_flags[];
  * stderr. */
 int read_point(const struct cli_options *o);
 
+/* As cli_status(), but it gives a restarted member some seconds to have its log confirmed by a
+ * leader. The caller has to look at ret->unconfirmed. */
+int read_point_status(const struct cli_options *o, sluice_v1_StatusResponse *ret);
+
+/* Says on stderr if the node's replicated state may be old. */
+void read_point_note(const sluice_v1_StatusResponse *s);
+/* The same, but it asks for the status. Call it before the state is read. Returns as cli_status(). */
+int read_point_ask_and_note(const struct cli_options *o);
+
 #endif

@@ -6,18 +6,26 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/common/read_point.h"
 #include "cli/files/log_dir.h"
 #include "cluster/copy/copy.h"
+#include "store/answer/live.h"
 
 _Static_assert(ORIGIN_ID_BYTES == COPY_LOG_ID_BYTES, "the same id");
 
-int origin_commit_index(const struct query_options *q, uint64_t *ret)
+int origin_fix_end(struct query_options *q)
 {
     sluice_v1_StatusResponse *status = cli_alloc(sizeof *status);
-    int rc = cli_status(&q->common, status);
+    int rc = q->common.barrier ? read_point(&q->common) : CLI_OK;
 
     if (rc == CLI_OK)
-        *ret = status->commit_index;
+        rc = read_point_status(&q->common, status);
+    if (rc == CLI_OK && q->request.as_of_index == 0 && q->request.as_of_ns == 0) {
+        if (status->unconfirmed)
+            rc = cli_error(CLI_REFUSED, LIVE_UNCONFIRMED);
+        else
+            q->request.as_of_index = status->commit_index;
+    }
     free(status);
     return rc;
 }

@@ -11,7 +11,8 @@
 #define ORIGIN_ID_BYTES 16u
 
 int origin_cluster_id(const struct query_options *q, uint8_t ret[ORIGIN_ID_BYTES]);
-/* The last index that a node has committed now. */
-int origin_commit_index(const struct query_options *q, uint64_t *ret);
+/* Waits for --barrier, and for a restarted node's leader. Then a request without an end gets the
+ * last index that the node has committed, or is refused if the node does not know that. */
+int origin_fix_end(struct query_options *q);
 
 #endif

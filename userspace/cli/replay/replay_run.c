@@ -236,8 +236,8 @@ int replay_run(struct replay_options *o, struct replay_place *place, struct repl
         return cli_error(CLI_REFUSED, "signals cannot be handled");
     if (o->query.dir != NULL) /* a node that runs there has priority */
         step_back();
-    else if (o->query.request.as_of_index == 0 && o->query.request.as_of_ns == 0)
-        rc = origin_commit_index(&o->query, &o->query.request.as_of_index);
+    else
+        rc = origin_fix_end(&o->query);
     if (rc == CLI_OK)
         rc = replay_target_open(&r.target, o, &r.place);
     if (rc == CLI_OK) {

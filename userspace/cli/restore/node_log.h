@@ -17,7 +17,7 @@
 
 struct node_log {
     sluice_v1_StatusResponse status;
-    uint64_t asked_ns; /* Unix time, just before the status */
+    uint64_t asked_ns; /* Unix time, before the status */
     uint64_t last;     /* the last record that was committed and stored then */
     char path[PATH_MAX];
     struct disk *disk; /* NULL: closed */

@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "cli/common/cli.h"
+#include "cli/common/read_point.h"
 #include "cli/common/subcommand.h"
 #include "cli/common/times.h"
 #include "cli/print/columns.h"
@@ -124,7 +125,7 @@ static int list(const struct subscription_options *o)
 {
     struct admin_request q = { .which = ADMIN_SUBSCRIPTIONS };
 
-    return ask_and_print(o, &q);
+    return read_point_ask_and_note(&o->common) ?: ask_and_print(o, &q);
 }
 
 static int show(const struct subscription_options *o)
@@ -132,7 +133,7 @@ static int show(const struct subscription_options *o)
     struct admin_request q = { .which = ADMIN_SUBSCRIPTIONS };
 
     snprintf(q.subscriptions.name, sizeof q.subscriptions.name, "%s", o->name);
-    return ask_and_print(o, &q);
+    return read_point_ask_and_note(&o->common) ?: ask_and_print(o, &q);
 }
 
 static int read_place(const struct subscription_options *o, sluice_v1_SubscriptionSetRequest *ret)

@@ -276,6 +276,7 @@ static void add_refusal(struct pipeline *p, const struct cluster_status *c,
         snprintf(r->refuses, sizeof r->refuses, "%s", why);
     else
         pipeline_refusal(p, r->refuses, sizeof r->refuses);
+    r->refuses_by_setting = why == NULL && r->refuses[0] != '\0';
 }
 
 static void add_dedupe(struct pipeline *p, sluice_v1_StatusResponse *r)
@@ -418,6 +419,7 @@ static void on_status(void *arg, sluice_v1_StatusResponse *r)
     r->persisted_index = c.persisted_index;
     r->commit_index = c.commit_index;
     r->applied_index = c.applied_index;
+    r->unconfirmed = c.applied_index > 0 && cluster_inherited_index(p->cluster) > c.applied_index;
     r->checkpoint_index = c.checkpoint_index;
     r->log_bytes = c.log_bytes;
     r->disk_free_bytes = c.disk_free_bytes;

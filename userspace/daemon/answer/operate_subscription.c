@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "daemon/state/operate.h"
 #include "serve/subscribe/holds.h"
+#include "store/answer/live.h"
 #include "store/follow/committed.h"
 #include "store/follow/follower.h"
 #include "store/query/backlog.h"
@@ -187,6 +188,12 @@ static int find_place(struct pipeline *p, const sluice_v1_SubscriptionSetRequest
     if (e < 0)
         return refuse(error, -EAGAIN, "the log cannot be read now: %s", strerror(-e));
     log = committed_source(committed, pipeline_type_names, p);
+    if (!has_after && !request->from_first && live_lacks_inherited(&log, log.last(log.arg))) {
+        committed_close(committed);
+        return refuse(
+            error, -EAGAIN,
+            "this node has restarted, and no leader has confirmed the end of its log yet");
+    }
     code = has_after ? follower_start_after(&f, &log, &after, &fault)
                      : follower_start_since(&f, &log, time_ns, &fault);
     ret->epoch = f.at.epoch;

@@ -60,6 +60,7 @@ struct needs {
     pthread_mutex_t lock;
     struct watch file;     /* of the configuration */
     struct json_t *values; /* that it had at the start; NULL: it is not watched */
+    struct json_t *next;   /* the values for the next start; NULL: not known */
     char change[sizeof((sluice_v1_Needs *)0)->restart]; /* of these values; "": none */
     bool is_refused;      /* this program would not start with the file */
     sluice_v1_Needs told; /* to the cluster */

@@ -5,7 +5,7 @@
  * Thread:  the job `timeline`, and those of requests, in turn (needs.lock).
  * Memory:  allocates only at the start, and when the configuration's file has changed.
  * Errors:  a file that cannot be read counts as unchanged, since the node may have given up the
- *          right to read it.
+ *          right to read it. A file that does not exist keeps the node from starting.
  */
 #include <errno.h>
 #include <jansson.h>
@@ -44,11 +44,13 @@ void needs_init(struct pipeline *p)
     pthread_mutex_init(&p->needs.lock, NULL);
     if (watch_init(&p->needs.file, &file, 1) == 0)
         (void)read_values(file, &p->needs.values);
+    p->needs.next = json_incref(p->needs.values);
 }
 
 void needs_fini(struct pipeline *p)
 {
     json_decref(p->needs.values);
+    json_decref(p->needs.next);
     watch_fini(&p->needs.file);
     pthread_mutex_destroy(&p->needs.lock);
 }
@@ -73,7 +75,42 @@ static void compare_config(struct needs *n, const char *file)
             break;
         }
     }
-    json_decref(now);
+    json_decref(n->next);
+    n->next = now;
+}
+
+/* systemd makes the files of LoadCredential= only when it starts the service. */
+static bool is_missing(const char *path)
+{
+    static const char credentials[] = "/run/credentials/";
+    struct stat st;
+
+    return path[0] != '\0' && strncmp(path, credentials, strlen(credentials)) != 0 &&
+           stat(path, &st) < 0 && (errno == ENOENT || errno == ENOTDIR);
+}
+
+/* Finds a missing file without which a start fails, and returns its name for a sentence, or NULL.
+ * Such a file may come or go while the configuration stays the same. */
+static const char *find_missing_file(const struct needs *n, const char *config_file)
+{
+    static const char *const keys[] = { "tls.ca",
+                                        "tls.cert",
+                                        "tls.key",
+                                        "ingest.tcp.tokens_file",
+                                        "auth.identities_file",
+                                        "auth.jwt.keys",
+                                        "encryption.keys_file" };
+
+    if (n->values != NULL && is_missing(config_file))
+        return "its configuration";
+    for (size_t i = 0; i < sizeof keys / sizeof *keys; i++) {
+        const char *path = json_string_value(json_object_get(n->next, keys[i])) ?: "";
+        const bool is_address = strstr(path, "://") != NULL;
+
+        if (!is_address && is_missing(path))
+            return keys[i];
+    }
+    return NULL;
 }
 
 /* A package puts a new file in the program's place, so the one that runs loses its name. */
@@ -103,7 +140,7 @@ static void note_job(void *arg, const struct job_status *s)
         *failing = s->kind->name;
 }
 
-/* The table and the checkpoints also have problems while the steps of their jobs succeed. */
+/* The table, the tree and the checkpoints also have problems while the steps of their jobs succeed. */
 static const char *find_failing_job(struct pipeline *p)
 {
     sluice_v1_SignedStatus checkpoints = { 0 };
@@ -117,6 +154,8 @@ static const char *find_failing_job(struct pipeline *p)
         table_status(p->table, &table);
     if (table.problem[0] != '\0')
         return "table";
+    if (p->tree != NULL && tree_unproved(p->tree) != 0)
+        return "tree";
     (void)signer_status(p->signer, &checkpoints);
     return checkpoints.problem[0] != '\0' ? "signer" : "";
 }
@@ -125,15 +164,21 @@ void needs_look(struct pipeline *p)
 {
     struct needs *n = &p->needs;
     sluice_v1_Needs now = { 0 };
+    const char *missing;
 
     pthread_mutex_lock(&n->lock);
     if (n->values != NULL && watch_due(&n->file, WATCH_CHANGED))
         compare_config(n, p->config->file);
-    snprintf(now.restart, sizeof now.restart, "%s",
-             n->change[0] == '\0' && is_program_replaced() ? "its program was replaced"
-                                                           : n->change);
+    missing = find_missing_file(n, p->config->file);
+    if (missing != NULL)
+        snprintf(now.restart, sizeof now.restart,
+                 "it would fail, because the file of %s is missing", missing);
+    else
+        snprintf(now.restart, sizeof now.restart, "%s",
+                 n->change[0] == '\0' && is_program_replaced() ? "its program was replaced"
+                                                               : n->change);
     snprintf(now.failing_job, sizeof now.failing_job, "%s", find_failing_job(p));
-    now.cannot_start = cannot_start(p);
+    now.cannot_start = missing != NULL || cannot_start(p);
     if (memcmp(&now, &n->told, sizeof now) != 0)
         cluster_note_needs(p->cluster, &now);
     n->told = now;

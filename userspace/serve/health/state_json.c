@@ -8,6 +8,13 @@
 #include "base/json/json_make.h"
 #include "base/date.h"
 
+json_t *state_json_note_lag(json_t *object, uint64_t lag_ns)
+{
+    if (lag_ns > STATE_BEHIND_NS)
+        json_object_set_new(object, "note", json_string(STATE_BEHIND_NOTE));
+    return object;
+}
+
 double archive_days_until_full(const sluice_v1_ArchiveStatus *s)
 {
     return (double)(s->disk_full_s * 100 / DAY_S) / 100;

@@ -8,7 +8,15 @@
 
 #include <jansson.h>
 
+#include "base/clock.h"
 #include "proto/admin.pb.h"
+
+/* A node with more lag than this adds the note to its lists of replicated state. */
+#define STATE_BEHIND_NS   (2 * NS_PER_S)
+#define STATE_BEHIND_NOTE "this node may be behind its cluster"
+
+/* Adds that note to an object if the lag calls for it. Returns the object, which may be NULL. */
+json_t *state_json_note_lag(json_t *object, uint64_t lag_ns);
 
 double archive_days_until_full(const sluice_v1_ArchiveStatus *s);
 json_t *archive_status_json(const sluice_v1_ArchiveStatus *s);

@@ -111,7 +111,7 @@ static void answer_probe(struct http_answerer *a, struct http_connection *c, boo
 
     if (s != NULL) {
         a->config->source.status(a->config->source.arg, s);
-        why = s->refuses;
+        why = needs_log && s->refuses_by_setting ? "" : s->refuses;
         if (why[0] == '\0' && needs_log)
             why = cluster_behind_problem(behind, s->node, s->behind_ms);
     }
@@ -158,6 +158,7 @@ static int find_event(struct http_answerer *a, const struct event_path *path, st
 static void answer_event(struct http_answerer *a, struct http_connection *c)
 {
     const struct admin_source *ask = &a->config->source;
+    const bool has_log = ask->log.last(ask->log.arg) > 0;
     char error[PARAMETERS_ERROR_BYTES], *text;
     struct event_path path;
     struct event_view view;
@@ -185,6 +186,13 @@ static void answer_event(struct http_answerer *a, struct http_connection *c)
         memcpy(get.source, path.source, sizeof get.source);
         memcpy(get.id, path.id, path.id_bytes);
         http_answer_slow_event(a, c, &get, &output);
+        return;
+    }
+    if (e < 0 && !has_log) {
+        struct follow_fault fault;
+
+        (void)fault_no_log(&fault);
+        http_refuse(c, 503, "%s", fault.message);
         return;
     }
     if (e == -ENOENT) {

@@ -16,6 +16,7 @@
 #include "net/admin_frame.h"
 #include "net/http/http_query.h"
 #include "serve/cluster/state.h"
+#include "serve/health/state_json.h"
 #include "serve/http/parameters.h"
 #include "serve/http/task_answer.h"
 #include "store/gaps/gaps_json.h"
@@ -75,12 +76,13 @@ static int put_change(void *arg, const sluice_v1_SettingEntry *s)
 void http_answer_settings(struct http_answerer *a, struct http_connection *c)
 {
     const struct admin_source *ask = &a->config->source;
+    const uint64_t lag_ns = ask->lag_ns(ask->arg);
     json_t *all = json_pack("{s:[], s:[]}", "settings", "changes");
     int e = ask->settings(ask->arg, false, put_setting, json_object_get(all, "settings"));
 
     if (e == 0)
         e = ask->settings(ask->arg, true, put_change, json_object_get(all, "changes"));
-    http_answer_json(c, all, "the settings", e);
+    http_answer_json(c, state_json_note_lag(all, lag_ns), "the settings", e);
 }
 
 /* --- refusals --------------------------------------------------------------------------------- */
@@ -227,6 +229,7 @@ int http_ask_gaps(const void *source, const sluice_v1_GapsRequest *request,
 void http_answer_gaps(struct http_answerer *a, struct http_connection *c)
 {
     const struct parameters_from from = { .query = c->request.query, .now_ns = clock_unix_ns() };
+    const uint64_t lag_ns = a->config->source.lag_ns(a->config->source.arg);
     char error[PARAMETERS_ERROR_BYTES];
     struct gaps_parameters asked;
     json_t *all = NULL;
@@ -237,7 +240,7 @@ void http_answer_gaps(struct http_answerer *a, struct http_connection *c)
         return;
     }
     e = gaps_json(http_ask_gaps, &a->config->source, &asked.request, asked.skip, asked.limit, &all);
-    http_answer_json(c, all, "the gaps", e);
+    http_answer_json(c, state_json_note_lag(all, lag_ns), "the gaps", e);
 }
 
 void http_answer_feeds(struct http_answerer *a, struct http_connection *c)

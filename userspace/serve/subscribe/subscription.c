@@ -13,6 +13,7 @@
 #include "base/clock.h"
 #include "base/format_rest.h"
 #include "base/protobuf/wire.h"
+#include "store/answer/live.h"
 #include "store/follow/follower.h"
 #include "store/query/filter.h"
 
@@ -120,6 +121,11 @@ static unsigned open_place(struct subscription *s, const struct record_source *l
     /* An epoch that is too early only takes a reader back without need. */
     const uint64_t epoch = position_last_epoch(log);
 
+    /* Such a node would take an old record for "now", or for the record of a time. */
+    if ((r->to_now || (!s->has_after && !r->from_first)) && last > 0 &&
+        live_lacks_inherited(log, last))
+        return fail(ret_error, CODE(NOT_READY),
+                    "this node has restarted, and no leader has confirmed the end of its log yet");
     f->name.epoch = s->after_epoch = r->after_epoch;
     f->last = r->to_now ? last : UINT64_MAX;
     f->to_ns = r->to_time_ns;

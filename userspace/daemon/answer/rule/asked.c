@@ -201,7 +201,7 @@ static int begin(struct asked *a, bool changes)
         return asked_refuse(
             a, -EAGAIN, "this node has no log open that is known as committed (see sluice status)");
     if (!changes && status.state != CLUSTER_LEADER && status.lag_ns > BEHIND_NS)
-        snprintf(a->answer.note, sizeof a->answer.note, "this node may be behind its cluster");
+        snprintf(a->answer.note, sizeof a->answer.note, STATE_BEHIND_NOTE);
     a->epoch = status.epoch;
     a->type_name = pipeline_type_names(a->p);
     a->until_ns = clock_monotonic_ns() + SEARCH_NS;

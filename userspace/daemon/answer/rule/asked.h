@@ -9,9 +9,10 @@
 #include "daemon/state/operate.h"
 #include "deliver/definition.h"
 #include "deliver/rule_event.h"
+#include "serve/health/state_json.h"
 
 #define KIND(name) sluice_v1_RuleRequest_Kind_##name
-#define BEHIND_NS  (2 * NS_PER_S) /* a node that lags by more may have old rules */
+#define BEHIND_NS  STATE_BEHIND_NS /* a node that lags by more may have old rules */
 #define CHANGE_NS  (10 * NS_PER_S)
 
 struct asked {

@@ -53,9 +53,12 @@ static void add_subscription(void *list, const sluice_v1_SubscriptionEntry *e)
 static int view_subscriptions(struct view_asked *v)
 {
     json_t *list = json_array();
-    const int e = pipeline_subscriptions_each(v->p, true, add_subscription, list, v->error)
-                      ?: put(v, json_pack("{s:O}", "subscriptions", list));
+    struct cluster_status node;
+    int e;
 
+    cluster_status(v->p->cluster, &node);
+    e = pipeline_subscriptions_each(v->p, true, add_subscription, list, v->error)
+            ?: put(v, state_json_note_lag(json_pack("{s:O}", "subscriptions", list), node.lag_ns));
     json_decref(list);
     return e;
 }
