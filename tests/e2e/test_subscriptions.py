@@ -483,8 +483,15 @@ def test_a_position_in_doubt():
     back, = re.findall("^id: (.*)\nevent: error", get("/subscribe?to=now", ids[1])[2], re.M)
     expect_equal(early.result()[0], ("failover", back), "a query that has waited for the failover")
     expect_equal(get("/events?order=log&after=" + back)[0], None, "a query that only ends among the entries in doubt")
-    with pytest.raises(urllib.error.HTTPError, match="400"):
-        get("/events?order=log&after=" + dated[1])
+    for rest in "after=" + ids[1], "after=%s@1" % ids[1], "as-of=" + ids[1], "as-of=" + ids[1].split("-")[1]:
+        warning, _, text = get("/events?" + rest)
+        expect_equal((warning, json.loads(text).get("warning")), (("failover", None), "failover"), rest)
+    for path in "/events?limit=1", "/events?limit=1&order=newest", "/events?limit=1&order=log":
+        page = json.loads(get(path)[2])
+        expect_equal(get(path + "&after=%(next)s&as-of=%(lastIndex)d" % page)[0], None, "pages that began later")
+    for where in (), ("--dir", node.data):
+        for words, advice in (["--after"], "again"), (["--as-of"], "again"), (["--order", "log", "--after"], back):
+            expect(advice in node.cli("query", *where, *words, ids[1]).stderr.decode(), where, words)
     expect_equal(get("/subscribe?to=now", back)[:2], (None, dated), "a browser that was sent back")
     expect_equal(get("/subscribe?to=now", dated[1])[:2], (None, dated[2:]), "and that connects again")
     expect_equal(get("/subscribe?to=now&after=" + dated[1])[:2], (None, dated[2:]), "after, with the epoch")

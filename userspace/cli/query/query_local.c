@@ -16,6 +16,7 @@
 #include "store/gaps/list.h"
 #include "store/answer/answer.h"
 #include "store/bars/dates.h"
+#include "store/query/doubt.h"
 
 static int on_event(void *arg, const struct event_out *event)
 {
@@ -64,6 +65,15 @@ static struct withdrawn *read_withdrawn(const char *log, uint64_t last)
     return list;
 }
 
+static void warn_of_doubt(const struct query_options *o, const struct answer_from *from)
+{
+    const struct query_cursor cursor = query_cursor_of(&o->request);
+    struct follow_fault warning;
+
+    if (query_parts_doubt(from->parts, from->last, &cursor, &warning))
+        fprintf(stderr, "sluice: warning: %s\n", warning.message);
+}
+
 int query_local(struct query_options *o)
 {
     const struct answer_sink sink = { o, on_event, on_count, on_bar, NULL };
@@ -107,6 +117,8 @@ int query_local(struct query_options *o)
         from.gaps.arg = read_gaps(o, log);
         result.gaps = gaps_count(from.gaps.arg, &question);
     }
+    if (e >= 0)
+        warn_of_doubt(o, &from);
     free(from.gaps.arg);
     free(withdrawn);
     parts_close(from.parts);

@@ -99,6 +99,11 @@ class Answer:
             if cut := response.getheader("Sluice-Cut"):
                 bars = {"from": "first", "to": "last"}.get(cut, "first and the last")
                 warnings.warn(f"the range cuts the {bars} bar's period, so events may be left out", CutWarning, 4)
+            if response.getheader("Sluice-Warning") == "failover":
+                back = response.getheader("Sluice-Resume-After")
+                advice = f"drop the events after {back}, and continue there" if back else "begin again"
+                warnings.warn(f"a forced failover may have replaced events: if you began to read before it, {advice}; "
+                              "if you began after it, nothing is missing", GapWarning, 4)
             if doubt := DATE_DOUBTS.get(response.getheader("Sluice-Warning", "")):
                 warnings.warn(f"{doubt}; give the daily bars' time_zone, or add 00:00 to the dates", DateWarning, 4)
             lag = response.getheader("Sluice-Lag-Ms", "0")

@@ -230,13 +230,11 @@ static int take_all(struct reading *r, unsigned of)
 /* An empty time or zone counts as none. */
 static bool is_given(const char *text) { return text != NULL && text[0] != '\0'; }
 
-static int read_after(struct reading *r, bool takes_log_epoch)
+static int read_after(struct reading *r, uint64_t *ret_log_epoch)
 {
     struct ingestion_id id = { 0 };
-    uint64_t log_epoch;
 
-    if (r->after != NULL &&
-        (position_parse(&id, &log_epoch, r->after) < 0 || (log_epoch != 0 && !takes_log_epoch)))
+    if (r->after != NULL && position_parse(&id, ret_log_epoch, r->after) < 0)
         return REFUSE(r->error,
                       "after takes the ingestionId of the last event that you have, like 1-42-7");
     r->request.after_index = id.index;
@@ -324,7 +322,7 @@ static int read_times(struct reading *r, uint64_t *from_ns, uint64_t *to_ns)
 }
 
 /* Puts the options that were kept aside into the request. */
-static int end_request(struct reading *r)
+static int end_request(struct reading *r, uint64_t *ret_log_epoch)
 {
     sluice_v1_QueryRequest *q = &r->request;
     const char *wrong;
@@ -338,7 +336,7 @@ static int end_request(struct reading *r)
     if (r->conditions != NULL && r->conditions[0] == '\0')
         return REFUSE(r->error, "conditions takes cta, utp, or a table as YAML or JSON");
     e = COPY(r, "where", q->pattern, r->where) ?: COPY(r, "venue", q->book_venue, r->venue);
-    e = e ?: read_after(r, false) ?: read_times(r, &q->from_ns, &q->to_ns);
+    e = e ?: read_after(r, ret_log_epoch) ?: read_times(r, &q->from_ns, &q->to_ns);
     if (e < 0 || q->what != sluice_v1_QueryRequest_What_BARS)
         return e;
     snprintf(q->bar_zone, sizeof q->bar_zone, "%s", r->zone ?: "");
@@ -367,7 +365,7 @@ int parameters_query(sluice_v1_QueryRequest *ret, struct http_output *ret_output
     if (route == ROUTE_LATEST || route == ROUTE_BOOK)
         r.request.market = route == ROUTE_LATEST ? sluice_v1_QueryRequest_Market_LATEST
                                                  : sluice_v1_QueryRequest_Market_BOOK;
-    e = take_all(&r, groups[route]) ?: put_output(&r, ret_output) ?: end_request(&r);
+    e = take_all(&r, groups[route]) ?: put_output(&r, ret_output) ?: end_request(&r, &ret_output->log_epoch);
     if (e < 0)
         return e;
     *ret = r.request;
@@ -412,7 +410,7 @@ int parameters_subscribe(sluice_v1_Subscribe *ret, struct http_output *ret_outpu
 {
     struct reading r = { .with = from, .decimals = NO_DECIMALS, .error = error };
     struct ingestion_id after;
-    int e = take_all(&r, SUBSCRIBE) ?: put_output(&r, ret_output) ?: read_after(&r, true);
+    int e = take_all(&r, SUBSCRIBE) ?: put_output(&r, ret_output) ?: read_after(&r, &ret_output->log_epoch);
 
     *ret = (sluice_v1_Subscribe)sluice_v1_Subscribe_init_zero;
     e = e ?: COPY(&r, "where", ret->pattern, r.where);

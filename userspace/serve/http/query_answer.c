@@ -311,6 +311,20 @@ static bool begin(struct query_stream *q, struct http_connection *c)
     return !c->is_head;
 }
 
+/* The cursor names the log's epoch where the next page would otherwise get a false warning. */
+static void put_next(const struct query_stream *q, char *ret, size_t room)
+{
+    const struct query_cursor next = query_cursor_of(&q->query.request);
+    const uint64_t epoch = live_query_next_epoch(&q->query, &q->source->log);
+    char id[POSITION_TEXT_BYTES];
+
+    position_text(id, &next.after);
+    if (epoch != 0)
+        snprintf(ret, room, "\"%s@%" PRIu64 "\"", id, epoch);
+    else
+        snprintf(ret, room, "\"%s\"", id);
+}
+
 static void finish(struct query_stream *q, struct http_connection *c)
 {
     const sluice_v1_QueryRequest *r = &q->query.request;
@@ -327,13 +341,14 @@ static void finish(struct query_stream *q, struct http_connection *c)
         return;
     }
     if (goes_on)
-        snprintf(next, sizeof next, "\"%" PRIu64 "-%" PRIu64 "-%" PRIu32 "\"", r->after_epoch,
-                 r->after_index, r->after_slot);
+        put_next(q, next, sizeof next);
     if (q->lag_ns != UINT64_MAX)
         snprintf(lag, sizeof lag, "%" PRIu64, (uint64_t)(q->lag_ns / NS_PER_MS));
     if (cutting_bounds(q)[0] != '\0')
         snprintf(cut, sizeof cut, ",\"cut\":\"%s\"", cutting_bounds(q));
-    if (q->query.date_doubt != DATE_IS_SURE)
+    if (q->query.end.warning[0] != '\0')
+        strcpy(warning, ",\"warning\":\"failover\"");
+    else if (q->query.date_doubt != DATE_IS_SURE)
         snprintf(warning, sizeof warning, ",\"warning\":\"%s\"",
                  date_warnings[q->query.date_doubt]);
     if (q->gaps > 0)
@@ -466,6 +481,7 @@ static void begin_stream(struct http_answerer *a, struct http_connection *c, str
     q->task = (struct task){ .all = &a->tasks, .run = slice_run, .free = slice_free };
     q->stream.kind = &query_kind;
     q->source = &a->config->source;
+    q->query.log_epoch = q->output.log_epoch;
     q->query.calendars = q->source->calendars;
     http_begin(c, &q->stream);
 }

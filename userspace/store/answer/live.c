@@ -74,7 +74,7 @@ static void account(struct live_query *q, const struct query_result *done, uint6
     sluice_v1_QueryRequest *r = &q->request;
 
     if (!q->has_begun)
-        q->after = (struct ingestion_id){ r->after_epoch, r->after_index, r->after_slot };
+        q->cursor = query_cursor_of(r);
     q->has_begun = true;
     q->end.events += done->events;
     q->end.scanned += done->events_read;
@@ -186,12 +186,23 @@ void live_query_check_after(struct live_query *q, const struct record_source *lo
 {
     struct follow_fault warning;
 
-    if (q->request.log_order && q->after.index != 0 &&
-        position_is_in_doubt(log, &q->after, &(struct reader_name){ 0 }, &warning)) {
+    q->cursor.log_epoch = q->log_epoch;
+    if (query_cursor_is_in_doubt(log, &q->cursor, &warning)) {
         snprintf(q->end.warning, sizeof q->end.warning, "%s", warning.message);
         q->resume = warning.resume;
     }
-    q->after.index = 0;
+    q->cursor = (struct query_cursor){ 0 };
+}
+
+uint64_t live_query_next_epoch(const struct live_query *q, const struct record_source *log)
+{
+    const struct query_cursor next = query_cursor_of(&q->request);
+    struct ingestion_id last = { 0 };
+    struct follow_fault warning;
+
+    if (query_cursor_is_in_doubt(log, &next, &warning))
+        (void)position_of_record(log, q->end.last_index, &last);
+    return log->history(log->arg) == q->history ? last.epoch : 0;
 }
 
 void live_query_slice(struct live_query *q, const struct record_source *log, struct parts *parts,

@@ -14,6 +14,7 @@
 #define SLUICE_STORE_ANSWER_LIVE_H
 
 #include "store/follow/source.h"
+#include "store/query/doubt.h"
 #include "store/answer/answer.h"
 #include "store/bars/dates.h"
 #include "store/query/fetch.h"
@@ -40,7 +41,8 @@ struct live_query {
     uint64_t history;       /* of the log that has end.last_index */
     const struct withdrawn *withdrawn; /* as the first slice has found it */
     const struct tiers_hole *hole;     /* that a slice has left out, or NULL */
-    struct ingestion_id after;         /* where the first slice began, until that is checked */
+    struct query_cursor cursor;        /* of the first slice, until that is checked */
+    uint64_t log_epoch;                /* the caller may set it: as in struct query_cursor */
     struct ingestion_id resume;        /* the position that end.warning names; index 0: none */
     struct dates dates;
     enum date_doubt date_doubt; /* the caller has to tell it */
@@ -71,10 +73,14 @@ bool live_lacks_inherited(const struct record_source *log, uint64_t last);
     "the answer may lack events: this node has restarted, and no leader has confirmed the end of " \
     "its log yet; ask another node, or again when one leads"
 
-/* Sets end.warning if a query in the log's order begins after a position that is in doubt. Call it
+/* Sets end.warning if the query's `after` or `as-of` is a position that is in doubt. Call it
  * on the thread of the log's source, while no slice runs. Only the first call after the first slice
  * checks, because until then the node may still be catching up. */
 void live_query_check_after(struct live_query *q, const struct record_source *log);
+
+/* After the last slice, on the same thread: the log's epoch, if the cursor of the next page would
+ * be in doubt without it, or else 0. */
+uint64_t live_query_next_epoch(const struct live_query *q, const struct record_source *log);
 
 /* Passes one slice to the sink, whose event() returns 1 when it is full. stop becomes true when
  * nobody waits any more. */

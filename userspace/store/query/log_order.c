@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "store/follow/follower.h"
+#include "store/query/doubt.h"
 #include "store/query/filter.h"
 #include "store/query/selection.h"
 
@@ -209,6 +210,46 @@ static uint64_t source_last(void *arg)
 /* The parts do not change during a query. */
 static uint64_t source_history(void *arg) { return 0; }
 
+static struct record_source source_of(struct scan *s)
+{
+    return (struct record_source){ .arg = s,
+                                   .get = source_get,
+                                   .expiry = source_expiry,
+                                   .first = source_first,
+                                   .last = source_last,
+                                   .history = source_history,
+                                   .skip = source_skip,
+                                   .event = source_event };
+}
+
+static void source_close(struct scan *s)
+{
+    close_part(s);
+    parts_put(&s->divided[0]);
+    parts_put(&s->divided[1]);
+}
+
+bool query_parts_doubt(struct parts *p, uint64_t last, const struct query_cursor *c,
+                       struct follow_fault *ret_warning)
+{
+    const struct query all = { .to_ns = UINT64_MAX, .last = last };
+    struct query_result result = { 0 };
+    struct scan s = { 0 };
+    const struct record_source log = source_of(&s);
+    bool is_in_doubt = false;
+
+    if (c->after.index == 0 && c->as_of.index == 0)
+        return false;
+    do {
+        if (run_begin(&s.run, p, &all, &result) == 0)
+            is_in_doubt = query_cursor_is_in_doubt(&log, c, ret_warning);
+        source_close(&s);
+        run_end(&s.run);
+    } while (run_again(&s.run, -EILSEQ)); /* only if an index was damaged */
+    free(s.plain);
+    return is_in_doubt && ret_warning->code != FOLLOW_NOT_READY;
+}
+
 /* --- the receiver ----------------------------------------------------------------------------- */
 
 static int selects(void *arg, const struct block_view *view, uint32_t slot)
@@ -240,14 +281,7 @@ static int take(void *arg, const struct event_out *event)
 
 static int follow(struct scan *s)
 {
-    const struct record_source log = { .arg = s,
-                                       .get = source_get,
-                                       .expiry = source_expiry,
-                                       .first = source_first,
-                                       .last = source_last,
-                                       .history = source_history,
-                                       .skip = source_skip,
-                                       .event = source_event };
+    const struct record_source log = source_of(s);
     const struct query *q = s->run.query;
     const struct receiver receiver = { s, selects, q->match != NULL ? matches : NULL, take };
     struct ingestion_id after = { s->after.epoch, s->after.index, s->after.slot };
@@ -269,9 +303,7 @@ static int follow(struct scan *s)
     if (code == FOLLOW_OK)
         result->expired = f->expired;
     follower_fini(f);
-    close_part(s);
-    parts_put(&s->divided[0]);
-    parts_put(&s->divided[1]);
+    source_close(s);
     return code == FOLLOW_OK                                ? 0
            : code == FOLLOW_NOT_READY && source_last(s) > 0 ? result->fault.error
                                                             : -ENOENT;
