@@ -335,6 +335,18 @@ def test_many_unfinished_executions():
     expect_equal([int(e["id"]) for e in in_file(node, "rest")], [*range(1, 200, 2)], "events")
 
 
+def test_too_many_unfinished_executions():
+    """only --force replaces a flow whose finished events would come again with new keys"""
+    put(node, "over", "over", flow(machine(A=task("slow", Retry=retry(seconds=200))), breaker=NO_BREAKER))
+    server.does["slow"] = lambda c: throw("Later") if number_of(c) < 1100 else None
+    send(node, "over", range(1101))
+    reaches(node, "over", delivered=1, failedAttempts=1100)
+    expect(b"will begin again" in node.insist("rule", "disable", "over").stderr, "a note")
+    expect(b"--force" in put(node, "over", "over", {"file": "over"}, code=4).stderr, "the way forward")
+    put(node, "over", "over", {"file": "over"}, "--force")
+    put(node, "over", "over", {"file": "other"})
+
+
 @pytest.mark.parametrize("name, stuck", [("fw", 5), ("fwf", 1200)])
 def test_edits_between_webhook_and_flow(name, stuck):
     """while one symbol is stuck, edits and a restart repeat no event of the others"""

@@ -80,6 +80,7 @@ bool executions_give(struct runner *r, struct item *it)
     if (x == NULL)
         return false;
     TAILQ_INSERT_TAIL(&r->executions->unfinished, x, unfinished);
+    LIST_INSERT_HEAD(&r->executions->by_symbol[it->symbol_hash % EXECUTIONS_CHAINS], x, by_symbol);
     STAILQ_INSERT_TAIL(&r->executions->inbox, x, link);
     return true;
 }
@@ -87,7 +88,13 @@ bool executions_give(struct runner *r, struct item *it)
 void executions_finish(struct runner *r, struct execution *x)
 {
     struct executions *all = r->executions;
+    struct execution *earlier = LIST_NEXT(x, by_symbol);
 
+    while (earlier != NULL && earlier->item->symbol_hash != x->item->symbol_hash)
+        earlier = LIST_NEXT(earlier, by_symbol);
+    if (earlier != NULL)
+        earlier->is_overtaken = true;
+    LIST_REMOVE(x, by_symbol);
     TAILQ_REMOVE(&all->unfinished, x, unfinished);
     all->finished_place = MAX(all->finished_place, x->item->place);
     all->admitted--;
@@ -107,8 +114,10 @@ static void tell_unfinished(const struct runner *r, uint64_t scanned, uint64_t k
 
     if (finished <= known_end)
         return;
-    for (; x != NULL && x->item->place < end && !w.has_ended; x = TAILQ_NEXT(x, unfinished))
+    for (; x != NULL && x->item->place < end && !w.has_ended; x = TAILQ_NEXT(x, unfinished)) {
         unfinished_add(&w, x->item->place, x->item->symbol_hash);
+        w.is_inexact |= w.symbols > 0 && x->is_overtaken;
+    }
     unfinished_close(&w, end, &r->rule);
     ret->unfinished.size = w.bytes;
 }

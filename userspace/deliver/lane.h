@@ -49,7 +49,9 @@ struct ending {
 struct execution {
     struct item *item;
     TAILQ_ENTRY(execution) unfinished; /* unless it is redriven */
+    LIST_ENTRY(execution) by_symbol;   /* the same */
     STAILQ_ENTRY(execution) link;
+    bool is_overtaken;         /* a later one of its symbol has finished; with the runner's lock */
     bool is_redriven, is_back; /* is_back: the redrive may go on with it */
     size_t weight;             /* its memory, with its item */
 
@@ -71,6 +73,8 @@ struct execution {
 
 STAILQ_HEAD(execution_list, execution);
 
+#define EXECUTIONS_CHAINS 1024u
+
 /* With the runner's lock. */
 struct executions {
     struct wake wake;                      /* of the executor */
@@ -79,6 +83,8 @@ struct executions {
     uint32_t admitted;                     /* it has taken them, and they are unfinished */
     size_t admitted_bytes;
     uint64_t finished_place; /* the highest of those that have finished */
+    /* The unfinished ones by their symbol's hash, the newest first. */
+    LIST_HEAD(, execution) by_symbol[EXECUTIONS_CHAINS];
 };
 
 /* Why the rule has given up some events. */

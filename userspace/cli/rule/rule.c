@@ -90,7 +90,9 @@ static const struct flag flags[] = {
     { "dry-run", NULL, FLAG_BOOL(dry_run),
       "with set: checks the rules, and changes nothing; with delete: only counts\n"
       "the rule's dead letters" },
-    { "force", NULL, FLAG_BOOL(force), "with delete: drops the rule's dead letters" },
+    { "force", NULL, FLAG_BOOL(force),
+      "with delete: drops the rule's dead letters\n"
+      "with set: replaces a flow even if finished events come again" },
     { "yes", NULL, FLAG_BOOL(yes), "with delete --force: does not ask" },
     { .name = NULL },
 };
@@ -109,7 +111,8 @@ static const struct rule_command {
     struct subcommand is;
     int (*run)(const struct rule_options *o);
 } commands[] = {
-    { { "set", KEY_OPTIONS "|from|time-zone|dry-run", 0, 1, "the name of one rule" }, rule_set },
+    { { "set", KEY_OPTIONS "|from|time-zone|dry-run|force", 0, 1, "the name of one rule" },
+      rule_set },
     { { "list", "", 0, 0, "no argument" }, rule_print_list },
     { { "show", "", 1, 1, "the name of one rule" }, rule_print_one },
     { { "test", KEY_OPTIONS "|from|to|time-zone|samples", 0, 1, "the name of one rule" },

@@ -104,7 +104,10 @@ static int check_together(const struct rule_options *o, const struct rule_source
 
 int rule_check(const struct rule_options *o, const struct rule_source *s, uint64_t *ret_place)
 {
-    sluice_v1_RuleRequest r = { .kind = KIND(SET), .dry_run = true };
+    /* Repeats do not matter to a test, or to a rule that gets a new offset. */
+    sluice_v1_RuleRequest r = { .kind = KIND(SET),
+                                .dry_run = true,
+                                .force = o->force || o->only_tries || o->from != NULL };
     struct rule_answers a = { .arg = NULL };
     int rc = s->n > 1 ? check_together(o, s) : CLI_OK;
 
@@ -126,7 +129,7 @@ static void tell(json_t *list, const char *name, const char *result)
 
 int rule_set(const struct rule_options *o)
 {
-    sluice_v1_RuleRequest r = { .kind = KIND(SET), .dry_run = o->dry_run };
+    sluice_v1_RuleRequest r = { .kind = KIND(SET), .dry_run = o->dry_run, .force = o->force };
     json_t *list = o->common.json ? json_array() : NULL;
     struct rule_answers a = { .arg = NULL };
     struct rule_source s = { .n = 0 };

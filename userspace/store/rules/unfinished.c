@@ -74,6 +74,8 @@ void unfinished_close(struct unfinished_writer *w, uint64_t place, const sluice_
             mark_put(w, (struct mark){ MAX(m.place, place), m.has_symbol, m.symbol });
     }
     mark_put(w, (struct mark){ .place = end });
+    if (w->is_inexact || (end > place && unfinished_is_inexact(was)))
+        mark_put(w, (struct mark){ .place = end });
     w->has_ended = true;
 }
 
@@ -97,6 +99,17 @@ uint64_t unfinished_end(const sluice_v1_RuleState *rule)
     while (mark_next(&list, &m))
         end = m.place;
     return end;
+}
+
+bool unfinished_is_inexact(const sluice_v1_RuleState *rule)
+{
+    struct wire list = wire_init(rule->unfinished.bytes, rule->unfinished.size);
+    struct mark m = { 0 };
+    bool ends_twice = false;
+
+    for (uint64_t before = 0; mark_next(&list, &m); before = m.place)
+        ends_twice = m.place == before;
+    return ends_twice || rule->unfinished.size + MARK_BYTES_MAX > CLUSTER_UNFINISHED_BYTES;
 }
 
 bool unfinished_shows_done(const sluice_v1_RuleState *rule, uint64_t place,

@@ -6,7 +6,8 @@
  *
  * The last mark is the list's end. The rule has dealt with all events before the end, except those
  * that a mark stands for. A mark stands for the event at its place; with a symbol, it stands for
- * all events of that symbol from its place on.
+ * all events of that symbol from its place on. If some of those have finished, the end is written
+ * twice.
  *
  * The list only prevents repeats, so a node may drop it, as release 0.4 does.
  *
@@ -26,6 +27,7 @@ struct unfinished_writer {
     pb_size_t bytes;
     uint64_t place; /* of the last mark */
     bool has_ended;
+    bool is_inexact; /* the caller sets it: a mark with a symbol stands for a finished event */
     uint32_t symbols, symbol[CLUSTER_UNFINISHED_BYTES / 5];
 };
 
@@ -38,6 +40,8 @@ void unfinished_close(struct unfinished_writer *w, uint64_t place, const sluice_
 void unfinished_take_lanes(sluice_v1_RuleState *rule);
 /* 0: the rule has no list. */
 uint64_t unfinished_end(const sluice_v1_RuleState *rule);
+/* Would the rule's next start repeat finished events, because the list has no room for them? */
+bool unfinished_is_inexact(const sluice_v1_RuleState *rule);
 /* Does the list show that this event is dealt with? symbol_hash is NULL if it is not known. */
 bool unfinished_shows_done(const sluice_v1_RuleState *rule, uint64_t place,
                            const uint32_t *symbol_hash);

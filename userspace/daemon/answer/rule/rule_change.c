@@ -10,6 +10,7 @@
 #include "base/distance.h"
 #include "cluster/wire/peer_frame.h"
 #include "daemon/answer/rule/asked.h"
+#include "store/rules/unfinished.h"
 
 #define CHANGE(name) sluice_v1_RuleChange_Kind_##name
 #define TRIES        5u /* while other operators change rules, too */
@@ -177,6 +178,33 @@ static int parse(struct asked *a, struct rule_definition *ret, const char *text)
                                  f.column, f.sentence);
 }
 
+/* A change starts a flow again from its list of unfinished executions, unless it names a place.
+ * Only a flow gives the repeats their keys again. */
+static int check_repeats(struct asked *a, const sluice_v1_RuleState *rule, bool will_be_flow)
+{
+    const sluice_v1_RuleRequest *r = a->request;
+    int e;
+
+    if (rule == NULL || a->answer.unchanged || r->force || r->event[0] != '\0' ||
+        r->from_time_ns != 0 || r->from_first || r->from_now || !unfinished_is_inexact(rule))
+        return 0;
+    e = asked_definitions(a);
+    if (e < 0 || a->definition[rule - a->rules.rule].flow.machine == NULL)
+        return e;
+    if (!will_be_flow)
+        return asked_refuse(
+            a, -EBUSY,
+            "%s has too many unfinished executions to list, so the new target would get finished "
+            "events again, with new keys: let the rule run until they have ended (each takes five "
+            "minutes at most), or add --force",
+            rule->name);
+    snprintf(a->answer.note, sizeof a->answer.note,
+             "%s has too many unfinished executions to list, so some finished ones will begin "
+             "again, too; unchanged tasks keep their keys",
+             rule->name);
+    return 0;
+}
+
 /* The text for the log is read once more, as the leader will read it. */
 static int make_set(struct asked *a, const sluice_v1_RuleState *rule, sluice_v1_RuleChange *c)
 {
@@ -213,6 +241,7 @@ static int make_set(struct asked *a, const sluice_v1_RuleState *rule, sluice_v1_
             rule != NULL && rule->enabled != c->disabled &&
             strlen(json) == rule->definition_bytes &&
             memcmp(json, rules_definition(&a->rules, rule), rule->definition_bytes) == 0;
+        e = check_repeats(a, rule, kept.flow.machine != NULL);
     }
     rule_definition_fini(&asked);
     rule_definition_fini(&kept);
@@ -258,6 +287,8 @@ static int make_change(struct asked *a, sluice_v1_RuleChange *c)
             r->name);
     if (r->kind == KIND(ENABLE) || r->kind == KIND(DISABLE))
         a->answer.unchanged = rule->enabled == (r->kind == KIND(ENABLE));
+    if (r->kind == KIND(DISABLE))
+        e = check_repeats(a, rule, true);
     if (r->kind == KIND(ENABLE) || r->kind == KIND(SET))
         e = find_place(a, &c->place);
     a->answer.unchanged = a->answer.unchanged && c->place == 0;
