@@ -445,7 +445,7 @@ def no_other(frame):
     return None if frame.error.code == wire.ERROR_TOO_MANY_READERS else frame
 
 
-def test_a_position_in_doubt():
+def test_a_position_in_doubt(tmp_path, monkeypatch):
     """a node that was killed cannot know which entries were committed, so after its failover each reader is told"""
     three = Cluster("doubt", tls=False)
     node, http = three[1], "127.0.0.1:%d" % free_port()
@@ -455,6 +455,17 @@ def test_a_position_in_doubt():
     stored(three.leader().port, [trade("doubt", b"%d" % i, i) for i in range(3)])
     ids = [json.loads(x)["ingestionId"]
            for x in node.insist("query", "--order", "log", "--json", "--barrier").stdout.splitlines()]
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
+    origins = {"node": (), "dir": ("--dir", node.data)}
+
+    def stopped_replays(when):
+        """Each has been stopped after its last event."""
+        for origin, words in origins.items():
+            node.cli("replay", "--name", when + origin, "--target", "stdout", *words)
+            state = tmp_path / "sluice/replays" / (when + origin) / "state.json"
+            state.write_text(state.read_text().replace('"done"', '"stopped"'))
+
+    stopped_replays("before")
     for m in three:
         m.kill()
     for m in node, three.member(4), three.member(5):
@@ -489,7 +500,7 @@ def test_a_position_in_doubt():
     for path in "/events?limit=1", "/events?limit=1&order=newest", "/events?limit=1&order=log":
         page = json.loads(get(path)[2])
         expect_equal(get(path + "&after=%(next)s&as-of=%(lastIndex)d" % page)[0], None, "pages that began later")
-    for where in (), ("--dir", node.data):
+    for where in origins.values():
         for words, advice in (["--after"], "again"), (["--as-of"], "again"), (["--order", "log", "--after"], back):
             expect(advice in node.cli("query", *where, *words, ids[1]).stderr.decode(), where, words)
     expect_equal(get("/subscribe?to=now", back)[:2], (None, dated), "a browser that was sent back")
@@ -512,6 +523,17 @@ def test_a_position_in_doubt():
     with pytest.warns(sluice.GapWarning, match=back):
         rest = list(sluice.Client("127.0.0.1:%d" % node.port).subscribe(after=ids[1], end="now"))
     expect_equal(len(rest), 1, "Python")
+    stopped_replays("after")
+    for origin in origins:
+        expect(back in node.cli("replay", "resume", "before" + origin, code=1).stderr.decode(), origin)
+        expect(b"failover" not in node.cli("replay", "resume", "after" + origin).stderr, origin)
+    list(sluice.Client("127.0.0.1:%d" % node.port).subscribe("moved", end="now"))
+    seek = "subscription", "seek", "moved", "--to"
+    wait_until(lambda: node.cli(*seek, "first", code=None).returncode == 0, "the name is free")
+    expect(back in node.insist(*seek, ids[1]).stderr.decode(), "a seek warns")
+    expect(b"failover" not in node.insist(*seek, dated[1]).stderr, "but not with the present epoch")
+    expect(back in node.cli(*seek, ids[1] + "@1", code=4).stderr.decode(), "and refuses an earlier one")
+    node.insist("subscription", "delete", "moved")
 
     stored(three.leader().port, [trade("doubt", b"later")])
     later = json.loads(node.insist("query", "--order", "log", "--json", "--barrier").stdout.splitlines()[-1])

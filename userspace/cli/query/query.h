@@ -30,6 +30,7 @@ struct query_options {
     uint32_t decimals;
     struct export *export; /* owned; NULL: the format is for people */
     sluice_v1_QueryRequest request;
+    bool is_false_doubt; /* the log will warn of the request's position, but has given it itself */
     /* Gets the events instead of stdout. Returns 0, 1 to end, or a negative errno. NULL: stdout. */
     int (*event)(void *arg, const struct event_out *event);
     void *arg;
@@ -54,6 +55,15 @@ int query_bars_end(struct query_options *o);
 int query_local(struct query_options *o);
 /* query_node.c: for a running node. */
 int query_node(struct query_options *o);
+
+struct query_doubt {
+    uint64_t log_epoch; /* the present one; 0: it is not known */
+    char warning[sizeof((sluice_v1_QueryEnd *)0)->warning]; /* "": the position is in no doubt */
+};
+
+/* query_doubt.c: asks about a position, whose index may be 0. Returns an exit code. */
+int query_doubt_ask(const struct query_options *o, const struct ingestion_id *at,
+                    struct query_doubt *ret);
 
 /* After the last line: prints whether the answer is complete. */
 int query_ended(const struct query_options *o, const sluice_v1_QueryEnd *end);

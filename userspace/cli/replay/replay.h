@@ -38,6 +38,7 @@ struct replay_place {
     uint64_t time_ns; /* the time of the last of them */
     uint64_t epoch, index;
     uint32_t slot;
+    uint64_t log_epoch;  /* of the log that has given the events; 0: it is not known */
     uint64_t file_bytes; /* bytes of the target, if it is a file that has only these events */
 };
 

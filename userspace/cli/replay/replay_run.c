@@ -148,6 +148,25 @@ static int on_event(void *arg, const struct event_out *event)
 
 /* --- from the beginning to the end ------------------------------------------------------------ */
 
+/* Refuses a saved place that a failover has put in doubt since, and notes the log's epoch. */
+static int check_place(struct run_state *r, struct query_options *q)
+{
+    const struct ingestion_id at = { r->place.epoch, r->place.index, r->place.slot };
+    struct query_doubt doubt;
+    const int rc = query_doubt_ask(q, &at, &doubt);
+
+    if (rc != CLI_OK)
+        return rc;
+    if (doubt.warning[0] != '\0' && doubt.log_epoch != r->place.log_epoch)
+        return cli_error(CLI_NEGATIVE,
+                         "the replay cannot go on, so remove it with `sluice replay cancel %s`, "
+                         "and begin a new one; %s",
+                         r->state->name, doubt.warning);
+    q->is_false_doubt = doubt.warning[0] != '\0';
+    r->settled.log_epoch = r->place.log_epoch = doubt.log_epoch;
+    return CLI_OK;
+}
+
 /* Reads and sends the events behind the place. */
 static int read_events(struct run_state *r, struct replay_options *o)
 {
@@ -238,6 +257,8 @@ int replay_run(struct replay_options *o, struct replay_place *place, struct repl
         step_back();
     else
         rc = origin_fix_end(&o->query);
+    if (rc == CLI_OK && state != NULL)
+        rc = check_place(&r, &o->query);
     if (rc == CLI_OK)
         rc = replay_target_open(&r.target, o, &r.place);
     if (rc == CLI_OK) {

@@ -267,7 +267,7 @@ int replay_state_save(struct replay_state *s, const struct replay_options *o,
 {
     json_t *j = JSON_MAKE(FIELDS(s, name), MEMBER("state", word), FIELDS(place, events),
                           MEMBER("lastTimeNs", place->time_ns),
-                          FIELDS(place, epoch, index, slot, file_bytes));
+                          FIELDS(place, epoch, index, slot, log_epoch, file_bytes));
     char *text = NULL;
     int e = j != NULL ? -put_options(j, o) : ENOMEM;
 
@@ -316,6 +316,7 @@ const char *replay_state_word(const struct replay_state *s, struct replay_place 
                                   .epoch = number(s, "epoch"),
                                   .index = number(s, "index"),
                                   .slot = (uint32_t)number(s, "slot"),
+                                  .log_epoch = number(s, "logEpoch"),
                                   .file_bytes = number(s, "fileBytes") };
     return replay_state_text(s, "state");
 }

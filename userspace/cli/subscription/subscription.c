@@ -13,8 +13,10 @@
 #include "cli/common/subcommand.h"
 #include "cli/common/times.h"
 #include "cli/print/columns.h"
+#include "cli/query/query.h"
 #include "serve/health/state_json.h"
 #include "store/event_out.h"
+#include "store/follow/position.h"
 #include "store/state/positions.h"
 
 static const char about[] =
@@ -139,6 +141,7 @@ static int show(const struct subscription_options *o)
 static int read_place(const struct subscription_options *o, sluice_v1_SubscriptionSetRequest *ret)
 {
     struct ingestion_id id;
+    uint64_t log_epoch;
 
     if (o->to == NULL)
         return cli_usage("seek needs --to");
@@ -147,11 +150,23 @@ static int read_place(const struct subscription_options *o, sluice_v1_Subscripti
     ret->from_first = strcmp(o->to, "first") == 0;
     if (ret->from_first)
         return CLI_OK;
-    if (ingestion_id_parse(&id, o->to) == 0) {
+    if (strlen(o->to) < sizeof ret->after && position_parse(&id, &log_epoch, o->to) == 0) {
         snprintf(ret->after, sizeof ret->after, "%s", o->to);
         return CLI_OK;
     }
     return times_read_past("to", o->to, o->zone, false, clock_unix_ns(), &ret->from_time_ns);
+}
+
+/* The node has checked a position that comes with the epoch of its log. */
+static void warn_of_doubt(const struct subscription_options *o)
+{
+    const struct query_options query = { .common = o->common };
+    struct query_doubt doubt;
+    struct ingestion_id at;
+
+    if (ingestion_id_parse(&at, o->to) == 0 && query_doubt_ask(&query, &at, &doubt) == CLI_OK &&
+        doubt.warning[0] != '\0')
+        fprintf(stderr, "sluice: warning: %s\n", doubt.warning);
 }
 
 static int seek(const struct subscription_options *o)
@@ -160,7 +175,11 @@ static int seek(const struct subscription_options *o)
     int rc = read_place(o, &q.subscription_set);
 
     snprintf(q.subscription_set.name, sizeof q.subscription_set.name, "%s", o->name);
-    return rc == CLI_OK ? ask_and_print(o, &q) : rc;
+    if (rc == CLI_OK)
+        rc = ask_and_print(o, &q);
+    if (rc == CLI_OK)
+        warn_of_doubt(o);
+    return rc;
 }
 
 static int delete (const struct subscription_options *o)

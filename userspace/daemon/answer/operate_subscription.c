@@ -182,7 +182,7 @@ static int find_place(struct pipeline *p, const sluice_v1_SubscriptionSetRequest
     if (has_after + (request->from_time_ns != 0) + request->from_first > 1)
         return refuse(error, -EINVAL,
                       "only one of after, from_time_ns and from_first can be the beginning");
-    if (has_after && ingestion_id_parse(&after, request->after) < 0)
+    if (has_after && position_parse(&after, &f.name.epoch, request->after) < 0)
         return refuse(error, -EINVAL, "a position is <epoch>-<index>-<slot>");
     e = committed_open(&committed, p->cluster, p->store, p->log_dir);
     if (e < 0)
