@@ -167,6 +167,21 @@ static void add_committed(json_t *to, uint64_t day)
     free(text);
 }
 
+/* There may be more than two, and they may lie years apart: a node that is left alone dates the log
+ * by its own clock. */
+static void add_all_days(json_t *to)
+{
+    uint64_t last_day = UINT64_MAX;
+
+    for (uint64_t i = 1; i <= sim.newest->committed; i++) {
+        const uint64_t day = sim.newest->entry[i].time_ns / TRAIL_DAY_NS;
+
+        if (day != last_day)
+            add_committed(to, day);
+        last_day = day;
+    }
+}
+
 /* Takes the entries out of those that are due, and returns the number of the others. The log has
  * those, but they count only if the line that they repeat is lost. */
 static size_t tick_off(json_t *due, const json_t *entries, const char *who)
@@ -256,8 +271,7 @@ static void check_list(struct sim_node *n, const char *who)
     if ((may_lack || !has_first_day(n)) && is_of_another_history())
         return; /* the node takes what it lacks from that day */
     due = json_object();
-    add_committed(due, first_day());
-    add_committed(due, first_day() + 1);
+    add_all_days(due);
     do {
         if (trail_answer(nodes[number_of(n)].trail, &request, &page, error) < 0)
             violation("%s cannot be listed: %s", who, error);
