@@ -112,8 +112,7 @@ def test_no_clients_certificate_ends_long_before_those_of_the_nodes():
            "--name", "dashboards")
     for end in ("crt", "key"):
         shutil.copy(f"early/reader-dashboards.{end}", OUT / f"clients/dashboards/client.{end}")
-    assert changed() == {"clients/dashboards/client.crt", "secrets/issued", "secrets/removed",
-                         *on_hosts("identities.yaml")}
+    assert changed() == {"clients/dashboards/client.crt", "secrets/issued"}
 
 
 def test_a_folder_of_release_0_4_stays_readable_for_it_until_a_client_leaves():
@@ -161,12 +160,15 @@ def test_new_hosts_over_two_runs_get_a_warning(is_of_0_4):
     assert not warnings(moved)
 
 
-def test_a_replaced_key_is_revoked_unless_the_operator_keeps_it():
+def test_a_replaced_key_is_revoked_on_request_or_with_its_name():
     client = OUT / "clients/dashboards"
     client.rename("moved")
     said = warnings()
+    assert "stays valid" in said and revoked() == []
+    (OUT / "secrets/removed").write_text(said.split('"')[1])
+    assert not warnings()
     (mark,) = revoked()
-    assert "loses its access" in said and f'"dashboards {mark}"' in said
+    assert f'"dashboards {mark}"' in said
     shutil.copytree("moved", client, dirs_exist_ok=True)
     assert "client.key is revoked" in refused(SAMPLE, 4)
     (OUT / "secrets/removed").write_text("dashboards 12\n")

@@ -15,7 +15,6 @@
 #include "cli/common/read_point.h"
 #include "cli/common/subcommand.h"
 #include "cli/print/columns.h"
-#include "config/config_url.h"
 
 static const char about[] =
     "sluice config check FILE          checks a configuration file of sluiced\n"

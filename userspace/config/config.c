@@ -22,7 +22,6 @@
 #include "base/format_rest.h"
 #include "base/text_fault.h"
 #include "config/config_table.h"
-#include "config/config_url.h"
 
 /* --- laying the tree over the table ------------------------------------------------------------
  */

@@ -436,4 +436,8 @@ socklen_t config_socket_address(const struct in6_addr *ip, uint16_t port,
 /* ADDRESS:PORT, or nothing. */
 void config_endpoint_text(const struct config_endpoint *e, char ret_text[CONFIG_ENDPOINT_BYTES]);
 
+/* Returns whether archive.url or table.url names a directory but seems to mean a bucket, and then
+ * writes a warning. Such a url is valid. */
+bool config_url_doubt(const struct config *c, char ret[CONFIG_ERROR_BYTES]);
+
 #endif

@@ -24,7 +24,6 @@
 #include "base/text_fault.h"
 #include "client/sluice.h"
 #include "cluster/raft/engine.h"
-#include "config/config_url.h"
 #include "daemon/state/pipeline.h"
 #include "daemon/state/relay.h"
 #include "doctor/libraries.h"

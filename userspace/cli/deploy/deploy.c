@@ -9,7 +9,6 @@
 
 #include "base/text.h"
 #include "cli/common/text_file.h"
-#include "config/config_url.h"
 #include "net/auth/identities.h"
 
 /* `kubectl apply` copies a Secret, in base64, into an annotation of at most 256 KiB. */

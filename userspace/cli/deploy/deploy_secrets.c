@@ -359,33 +359,25 @@ static json_t *earlier_keys(struct folder *f)
     return keys;
 }
 
-/* Always warns, because the old key may have leaked, or may only have moved to its user. */
-static void replace_key(const struct folder *f, json_t *old, json_t *removed, bool may_revoke)
+/* The old key may have leaked, or may only have moved to its user, so the operator decides. */
+static void warn_of_old_key(const struct folder *f, const json_t *old)
 {
-    const char *name = deploy_text(old, "client"), *mark = deploy_text(old, "key_mark");
+    const char *name = deploy_text(old, "client");
 
-    if (!key_is_known(old)) {
+    if (key_is_known(old))
+        cli_error(CLI_OK,
+                  "%s gets a new key, and the old one stays valid: to end it, add the line \"%s "
+                  "%s\" to %s/" REMOVED " and deploy again",
+                  name, name, deploy_text(old, "key_mark"), f->path);
+    else
         cli_error(CLI_OK,
                   "%s gets a new key, and an old one stays valid because its certificate is gone: "
                   "to end it, give the client another name",
                   name);
-    } else if (!may_revoke) {
-        cli_error(CLI_OK,
-                  "%s gets a new key, and the old one stays valid: to end it, add the line \"%s "
-                  "%s\" to %s/" REMOVED " and deploy again",
-                  name, name, mark, f->path);
-    } else {
-        keys_add(removed, old);
-        cli_error(CLI_OK,
-                  "%s gets a new key, and the old one loses its access when the hosts have their "
-                  "new folders: to keep it, take the line \"%s %s\" out of %s/" REMOVED
-                  " and deploy again",
-                  name, name, mark, f->path);
-    }
 }
 
-/* Adds the keys of clients that have left, or that get a new one, to `removed`. */
-static void track_keys(struct folder *f, const json_t *values, json_t *removed, bool may_revoke)
+/* Lists the keys of the present clients, and adds those of clients that have left to `removed`. */
+static void track_keys(struct folder *f, const json_t *values, json_t *removed)
 {
     json_auto_t *earlier = earlier_keys(f);
     json_auto_t *issued = json_array();
@@ -397,7 +389,7 @@ static void track_keys(struct folder *f, const json_t *values, json_t *removed, 
 
         keys_add(key_is_known(wanted) ? issued : removed, one);
         if (f->rc == CLI_OK && !keys_have(removed, one) && !keys_have(earlier, wanted))
-            replace_key(f, one, removed, may_revoke);
+            warn_of_old_key(f, one);
     }
     json_array_foreach (json_object_get(values, "clients"), i, one) {
         json_auto_t *wanted = key_wanted(f, deploy_text(one, "client"));
@@ -444,7 +436,7 @@ static void limit_clients(struct folder *f, json_t *values)
     const bool has_monitor = has(f, MONITOR) || !has(f, DEPLOY_WRITTEN);
     json_auto_t *removed = keys_read(f, REMOVED);
 
-    track_keys(f, values, removed, has_monitor || json_array_size(removed) > 0);
+    track_keys(f, values, removed);
     if (has_monitor) {
         folder_want(f, MONITOR, json_string("With this file, prometheus reads only metrics.\n"));
         json_object_set_new(client_named(values, "prometheus"), "role", json_string("monitor"));
