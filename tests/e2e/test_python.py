@@ -417,6 +417,17 @@ def test_silent_address_of_a_name(monkeypatch):
         assert sluice.Client(f"several.test:{node.port}", timeout=3).send(trades(1), source="several").refused == 0
 
 
+def test_refusing_address_of_a_name(monkeypatch):
+    def attempt(server):
+        if server.ip == "127.0.0.2":
+            raise sluice.AccessError("it has old tokens")
+        return server.ip
+
+    resolve_to(monkeypatch, "127.0.0.2", "127.0.0.1")
+    port = sluice._network.Port([sluice._network.Address("several.test", 1, False)], "")
+    assert port.first(attempt) == "127.0.0.1"
+
+
 def test_tls_and_tokens():
     """each wrong credential has an error that names it"""
     pki, tokens = Pki("pki"), pathlib.Path(WORK, "tokens")

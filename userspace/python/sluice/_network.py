@@ -67,15 +67,16 @@ class Port:
         servers = [address._replace(ip=socket.getnameinfo(found[4], socket.NI_NUMERICHOST | socket.NI_NUMERICSERV)[0])
                    for found in socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM)]
         turn = {server: n for n, server in enumerate(self.left)}
-        failures: list[OSError] = []
+        failures: list[Exception] = []
         for server in sorted(dict.fromkeys(servers), key=lambda s: turn.get(s, -1)):
             try:
                 return attempt(server)
-            except OSError as e:
+            except (OSError, AccessError, TLSError, UpgradeError) as e:
                 failures.append(e)
                 self.leave(server)
-        # An answer says more than silence, and silence says more than a closed port.
-        raise max(failures, key=lambda e: (isinstance(e, (ssl.SSLError, UnavailableError)), e.errno is None))
+        # A server that may answer later counts most. Then come a refusal, silence, and a closed port.
+        raise max(failures, key=lambda e: (isinstance(e, UnavailableError), isinstance(e, (ssl.SSLError, Error)),
+                                           getattr(e, "errno", None) is None))
 
     def first(self, attempt: Callable[[Address], T]) -> T:
         """Tries each address once. A refusal is final only if no other address may still work."""
