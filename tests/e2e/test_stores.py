@@ -140,16 +140,20 @@ SWEEP = "versions=&prefix=prod%2Fpacks%2F"
 
 
 def test_versions_are_turned_on(s3):
-    """a running node notices them, and removes a pruned pack for good"""
-    s3.versions = False
-    with new_node("turned-on", s3) as node:
+    """a running node notices them, and removes a pruned pack and the table's pruned file for good"""
+    s3.versions, s3.page = False, 1000
+    with new_node("turned-on", s3, table__url="s3://ticks/lake", table__delay_s_max=1,
+                  table__snapshot_age_s_max=1) as node:
         freed(node, send(node, "one"))
+        node.cli("wait", "--for", "table")
+        table_file = min(s3.newest("/data/"))
         with s3.lock:
             s3.versions = True
         freed(node, last := send(node, "two"))
         node.insist("log", "prune", "--before", str(last), "--yes")
         wait_until(lambda: not s3.newest(FIRST_PACK), "the first pack leaves the list")
         expect_equal(len(versions_of(s3, FIRST_PACK)), 0, "its versions")
+        wait_until(lambda: not versions_of(s3, table_file), "no version of the table's file is left")
 
 
 @pytest.mark.parametrize("has_lock", (True, False))

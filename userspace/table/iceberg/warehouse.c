@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 
+#include "archive/catalog.h"
 #include "table/iceberg/names.h"
 
 #define METADATA_BYTES_MAX (64u << 20)
@@ -56,12 +57,18 @@ int warehouse_write(struct bucket *b, struct bucket_call *c, const char *name, c
 
 /* In a bucket with versions, only the removal of the version frees the space. Where that is locked
  * or forbidden, a delete marker at least takes the name out of the lists, and the table's status
- * tells of it. */
+ * tells of it.
+ *
+ * A file from before versions were turned on shows no version, so its removal only hides it. Only
+ * the list of versions tells, and that request is spent on files with events alone. */
 int warehouse_remove(struct bucket *b, struct bucket_call *c, const char *name)
 {
     struct bucket_object o = object_named(name, 0);
     int e = bucket_stat(b, c, &o) ?: bucket_remove(b, c, &o);
 
+    if (e == 0 && o.version[0] == '\0' && strstr(name, "/data/") != NULL &&
+        strncmp(bucket_url(b), "s3://", 5) == 0)
+        (void)catalog_remove_versions(b, &(struct bucket_call){ .stop = c->stop }, name);
     if (e == -EACCES && o.version[0] != '\0') {
         o.version[0] = '\0';
         e = bucket_remove(b, c, &o);
