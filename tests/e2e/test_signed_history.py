@@ -308,6 +308,25 @@ def test_restore_before_a_prune(is_signed):
         wait_until(lambda: not unproved(), "all events have proofs")
 
 
+def test_restore_before_a_prune_without_a_checkpoint():
+    """the restored node cannot continue the old tree, and says so"""
+    bucket = pathlib.Path(WORK, "unstated-bucket")
+    old = Node("unstated", **EAGER, audit__sign_interval_s=3600, archive__url=str(bucket))
+    with in_one_pack(old):
+        send_tile(old, "removed")
+        reached(old, "signed")
+    with in_one_pack(old):
+        point = send_tile(old, "kept")
+    with old:
+        old.insist("log", "prune", "--before", str(point), "--yes")
+        wait_until(lambda: not list(bucket.glob("packs/%020d-*" % 1)), "the first pack is removed")
+    new = Node("unstated-restored", **{**EAGER, **SIGNING}, archive__url=str(bucket) + "-new")
+    old.cli("restore", "--from", str(bucket), "--to", new.data, "--at", str(point))
+    with new:
+        expect_equal(signed(new, send(new, "new"))["size"], 300 + EVENTS, "the size")
+        new.heard("extends no earlier checkpoint")
+
+
 def writer_of(fifo):
     """Opens a FIFO for writing, or returns None while it has no reader."""
     try:

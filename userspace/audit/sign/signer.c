@@ -508,6 +508,11 @@ static int check_beginning(struct signer *s, const struct frontier *f)
                          s->self.members[m].node);
     }
     free(k);
+    if (e == 0 && s->newest.index == 0)
+        report_warn("tree_begins_anew",
+                    "the log states no hashes in front of record %" PRIu64
+                    ", so a tree begins there, which extends no earlier checkpoint",
+                    f->first);
     return e;
 }
 
