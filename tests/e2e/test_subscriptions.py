@@ -499,7 +499,8 @@ def test_a_position_in_doubt(tmp_path, monkeypatch):
         expect_equal((warning, json.loads(text).get("warning")), (("failover", None), "failover"), rest)
     for path in "/events?limit=1", "/events?limit=1&order=newest", "/events?limit=1&order=log":
         page = json.loads(get(path)[2])
-        expect_equal(get(path + "&after=%(next)s&as-of=%(lastIndex)d" % page)[0], None, "pages that began later")
+        expect(page["next"] in ids, "the cursor is a plain id")
+        expect_equal(get(path + "&after=%(next)s@%(nextEpoch)d&as-of=%(lastIndex)d" % page)[0], None, "a later reader")
     for where in origins.values():
         for words, advice in (["--after"], "again"), (["--as-of"], "again"), (["--order", "log", "--after"], back):
             expect(advice in node.cli("query", *where, *words, ids[1]).stderr.decode(), where, words)

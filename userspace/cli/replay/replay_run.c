@@ -159,9 +159,9 @@ static int check_place(struct run_state *r, struct query_options *q)
         return rc;
     if (doubt.warning[0] != '\0' && doubt.log_epoch != r->place.log_epoch)
         return cli_error(CLI_NEGATIVE,
-                         "the replay cannot go on, so remove it with `sluice replay cancel %s`, "
-                         "and begin a new one; %s",
-                         r->state->name, doubt.warning);
+                         "the replay cannot go on: %s. If that lasts, remove it with `sluice "
+                         "replay cancel %s`, and begin a new one",
+                         doubt.warning, r->state->name);
     q->is_false_doubt = doubt.warning[0] != '\0';
     r->settled.log_epoch = r->place.log_epoch = doubt.log_epoch;
     return CLI_OK;

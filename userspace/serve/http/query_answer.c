@@ -311,7 +311,8 @@ static bool begin(struct query_stream *q, struct http_connection *c)
     return !c->is_head;
 }
 
-/* The cursor names the log's epoch where the next page would otherwise get a false warning. */
+/* Writes the value of `next`. The member `nextEpoch` follows it if the next page would get a false
+ * warning without the log's epoch. */
 static void put_next(const struct query_stream *q, char *ret, size_t room)
 {
     const struct query_cursor next = query_cursor_of(&q->query.request);
@@ -320,7 +321,7 @@ static void put_next(const struct query_stream *q, char *ret, size_t room)
 
     position_text(id, &next.after);
     if (epoch != 0)
-        snprintf(ret, room, "\"%s@%" PRIu64 "\"", id, epoch);
+        snprintf(ret, room, "\"%s\",\"nextEpoch\":%" PRIu64, id, epoch);
     else
         snprintf(ret, room, "\"%s\"", id);
 }
@@ -329,8 +330,8 @@ static void finish(struct query_stream *q, struct http_connection *c)
 {
     const sluice_v1_QueryRequest *r = &q->query.request;
     bool goes_on = q->sent > 0 && market_can_continue(r) && (q->query.limited || ends_early(q));
-    char next[64] = "null", lag[32] = "null", gaps[32] = "", lost[128] = "", cut[16] = "",
-         warning[32] = "", tail[432];
+    char next[104] = "null", lag[32] = "null", gaps[32] = "", lost[128] = "", cut[16] = "",
+         warning[32] = "", tail[472];
     const struct tiers_hole *hole = q->query.hole;
 
     if (q->output.format != FORMAT_JSON) {

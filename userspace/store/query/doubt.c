@@ -41,10 +41,9 @@ bool query_cursor_is_in_doubt(const struct record_source *log, const struct quer
     if ((c->after.index == 0 && c->as_of.index == 0) ||
         (log->epoch != NULL && log->epoch(log->arg) <= 1))
         return false;
-    if (c->log_order && c->after.index != 0 &&
-        is_in_doubt(log, &c->after, c->log_epoch, ret_warning))
-        return true;
-    if ((c->log_order || !may_be_replaced(log, c->after, c->log_epoch)) &&
+    if (c->log_order && c->after.index != 0) /* such a reader has no event beyond its position */
+        return is_in_doubt(log, &c->after, c->log_epoch, ret_warning);
+    if (!may_be_replaced(log, c->after, c->log_epoch) &&
         !may_be_replaced(log, c->as_of, c->log_epoch))
         return false;
     *ret_warning = (struct follow_fault){

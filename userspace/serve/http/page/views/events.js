@@ -82,14 +82,14 @@ export function events(view) {
     // The second metrics say whether the node is busy.
     if (isAll && past.length < 2) await new Promise(resolve => { follow(view.signal, () => past.length > 1 && resolve(0)); setTimeout(resolve, 3000) })
     const sampled = isAll && (perSecond('log_events') ?? 0) > BUSY_PER_S ? await sample(view) : []
-    /** @type {{ events: LogEvent[], gaps?: number, next?: string, warning?: string }} */
+    /** @type {{ events: LogEvent[], gaps?: number, next?: string, nextEpoch?: number, warning?: string }} */
     const found = sampled.length > 0 ? { events: sampled } : await view.json('/events', { ...filter, limit: ROWS, order: 'newest', after: query.after })
     isLoaded = true
     show(body, table(found.events, isAll ? 'The log has no events yet.' : 'There is no such event.', [
       ['Time (UTC)', e => moment(e.timestamp), 'whole'], ['Type', e => e.type], ['Symbol', e => e.symbol && link(e.symbol, 'events', { ...query, symbol: e.symbol, after: '' })],
       ['Price', price, 'number'], ['Size', size, 'number'], ['Source', e => e.source], ['Id', e => mono(e.id)], ['Risk', e => e.risk, 'number'],
       ['Why', e => why(e.ingestionId), 'number']]),
-    make('div', { class: 'buttons' }, query.after && link('Newest', 'events', { ...query, after: '' }), found.next && link('Older', 'events', { ...query, after: found.next })))
+    make('div', { class: 'buttons' }, query.after && link('Newest', 'events', { ...query, after: '' }), found.next && link('Older', 'events', { ...query, after: found.nextEpoch ? `${found.next}@${found.nextEpoch}` : found.next })))
     return [note(found.events.length > 0 && (sampled.length > 0 ? 'These are a sample of the newest.' : 'The newest come first.'),
       found.events.length > 0 && !filter.symbol && ' Choose a symbol for a chart.', Boolean(found.gaps) && bad(' Events may be missing: this time has open gaps.'),
       found.warning === 'failover' && bad(' A forced failover may have replaced events of the pages before this one. Choose Newest to begin again.'))]
