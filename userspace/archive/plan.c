@@ -274,14 +274,19 @@ static struct archive_action check_changed(const struct archive_facts *f)
 }
 
 /* The stub of one damaged copy would replace that of another, whose intact bytes may still be in
- * the cache. So the node first tries to upload the records through the stub that it has. */
+ * the cache. So the node keeps its stub while that copy is in the bucket. Otherwise, it first tries
+ * to upload the records through that stub. */
 static bool waits_for_healing(const struct archive_facts *f, const struct catalog_object *o)
 {
     if (catalog_is_good(o) || o->has[CATALOG_LOST] || o->notes.has_stub)
         return false;
     CATALOG_EACH (other, f->catalog) {
-        if (other->first == o->first && other->last == o->last && other->notes.has_stub)
-            return heal(f).heals; /* also while upload_of() delays it */
+        if (other->first != o->first || other->last != o->last || !other->notes.has_stub)
+            continue;
+        if (!o->has[CATALOG_PACK] ||
+            (other->has[CATALOG_PACK] && !other->has[CATALOG_GONE] && !other->has[CATALOG_CUT]))
+            return true;
+        return heal(f).heals; /* also while upload_of() delays it */
     }
     return false;
 }

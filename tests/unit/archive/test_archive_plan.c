@@ -134,7 +134,7 @@ static void test_a_node_that_has_missed_a_prune_does_not_upload_its_records(void
     EXPECT(UPLOAD, 1, 20);
 }
 
-static void test_a_stub_names_another_damaged_copy_only_after_healing_has_failed(void **state)
+static void test_a_stub_names_another_damaged_copy_only_if_its_own_is_missing(void **state)
 {
     add(1, 10, 1, "vb");
     add(1, 10, 1, "vbs")->copy = 1;
@@ -143,7 +143,13 @@ static void test_a_stub_names_another_damaged_copy_only_after_healing_has_failed
     f.now_ns += NS_PER_S;
     EXPECT(UPLOAD, 1, 10);
     f.heal_ns = f.now_ns + 1;
+    EXPECT(REST, 0, 0);
+    objects[1].has[CATALOG_PACK] = false;
     EXPECT(STUB, 1, 10);
+    f.heal_ns = 0;
+    EXPECT(UPLOAD, 1, 10);
+    f.leads = objects[0].has[CATALOG_PACK] = false;
+    EXPECT(REST, 0, 0);
 }
 
 static void test_a_fetched_pack_stays_until_the_bucket_has_a_good_one(void **state)
@@ -353,7 +359,7 @@ int main(void)
         TEST(test_each_pack_is_read_again_before_its_records_are_freed),
         TEST(test_a_log_that_is_ahead_is_uploaded_in_time),
         TEST(test_a_node_that_has_missed_a_prune_does_not_upload_its_records),
-        TEST(test_a_stub_names_another_damaged_copy_only_after_healing_has_failed),
+        TEST(test_a_stub_names_another_damaged_copy_only_if_its_own_is_missing),
         TEST(test_a_fetched_pack_stays_until_the_bucket_has_a_good_one),
         TEST(test_a_lost_pack_gets_its_stub_only_after_the_entry),
         TEST(test_a_cut_pack_gets_no_stub_and_is_removed_only_by_retention),
