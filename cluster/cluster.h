@@ -380,7 +380,7 @@ struct cluster_status {
     uint64_t lag_ns;       /* everything that was committed so long ago is applied; UINT64_MAX: not
                             * known */
     uint64_t behind_ms;    /* as in NodeStatus */
-    uint64_t still_ns;     /* for how long the log has not grown, though more is committed */
+    uint64_t still_ns;     /* for how long the log has not grown, though entries wait for it */
     uint16_t lost_node;    /* of a leader: it lacks what it had confirmed for long; 0: none */
     uint64_t last_time_ns; /* Unix, of the last record that is applied; 0: none in this run */
     uint64_t time_ns;      /* the cluster's time (raft/log_time.h) */

@@ -136,6 +136,8 @@ static sluice_v1_FaultKind node_note_kind(const struct cluster *c)
 {
     if (node_note(c) == c->recovery->note && c->recovery->rewind.unpruned != 0)
         return FAULT_KIND(PRUNE_TAKEN_BACK);
+    if (node_note(c) == c->repair->note && repair_is_pending(c))
+        return FAULT_KIND(LOG_DAMAGED);
     return FAULT_KIND(OTHER);
 }
 

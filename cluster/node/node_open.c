@@ -444,6 +444,8 @@ static int node_resume(struct cluster *c)
 /* Records that were read ahead may be gone. */
 static void on_log_cut(struct cluster *c)
 {
+    if (repair_is_pending(c)) /* the damage may outlast the cut */
+        cluster_want_scrub(c, c->repair->damage.first);
     repair_log_cut(c);
 #ifndef PLANT_READ_AHEAD_KEPT
     fetch_log_cut(c);

@@ -150,7 +150,7 @@ struct engine {
     uint64_t votes_ms; /* from then on this node votes */
     uint64_t current_ms;        /* what was committed by then is applied here; 0: not known */
     uint64_t led_ms;            /* when this node last gave up the lead; 0: never */
-    uint64_t unwritten_index;   /* the first committed entry that the disk here lacks; 0: none */
+    uint64_t unwritten_index;   /* the first appended entry that the disk here lacks; 0: none */
     uint64_t unwritten_ms;      /* since when it is that one */
     struct proposal *receiving; /* the entry of the message that the engine looks at */
     bool lacks_room;            /* the entries of that message were dropped: the disk is full */
@@ -378,7 +378,7 @@ void lag_note(struct cluster *c, const struct raft_append_entries *a, uint64_t a
 uint64_t lag_ms(const struct cluster *c);
 /* The same, but 0 while the lag is no more than that of a node that keeps up. */
 uint64_t lag_behind_ms(const struct cluster *c);
-/* Notes, once a turn, whether the others have committed an entry that this disk has not written. */
+/* Notes, once a turn, whether the log has an entry that this disk has not written yet. */
 void lag_note_disk(struct cluster *c, uint64_t now_ns);
 /* For how long this node's log has not grown, although its leader has committed more; 0: it does.
  * For a leader, that is the log on its disk. */

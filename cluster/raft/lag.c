@@ -80,7 +80,7 @@ uint64_t lag_behind_ms(const struct cluster *c)
 void lag_note_disk(struct cluster *c, uint64_t now_ns)
 {
     const uint64_t next = log_persisted_index(c->log) + 1;
-    const uint64_t unwritten = next <= c->commit_index ? next : 0;
+    const uint64_t unwritten = next <= log_last_index(c->log) ? next : 0;
 
     if (unwritten != c->engine->unwritten_index) {
         c->engine->unwritten_index = unwritten;

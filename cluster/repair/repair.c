@@ -186,8 +186,16 @@ int repair_segment(struct cluster *c, const struct log_damage *d)
     return 0;
 }
 
+bool repair_is_pending(const struct cluster *c)
+{
+    const struct repair *r = c->repair;
+
+    return !c->repairing && r->note[0] != '\0' && r->damage.first > c->config.log.base.index;
+}
+
 void repair_close(struct cluster *c)
 {
+    repair_log_cut(c); /* the next log may be another one */
     stop(c->repair);
     c->repair->whole_to = 0;
     c->repairing = false;
@@ -205,10 +213,18 @@ void repair_log_cut(struct cluster *c)
 {
     struct repair *r = c->repair;
 
-    if (c->repairing || !r->active)
+    if (c->repairing)
         return;
     stop(r);
     r->note[0] = '\0';
+}
+
+void repair_found_whole(struct cluster *c, uint64_t first)
+{
+    struct repair *r = c->repair;
+
+    if (!c->repairing && !r->active && r->damage.first == first)
+        r->note[0] = '\0';
 }
 
 void repair_replaced(struct cluster *c, uint64_t first, uint64_t last)

@@ -134,9 +134,13 @@ int repair_begin(struct cluster *c, const struct log_damage *d, const char *rot)
 /* Of a node that is open, and a segment that is not its last. Returns 0; -EBUSY: later; -EAGAIN:
  * not of what is applied; -ENOTSUP: there are no other nodes. */
 int repair_segment(struct cluster *c, const struct log_damage *d);
+/* Is the node open, with a damaged segment that is neither repaired nor removed yet? */
+bool repair_is_pending(const struct cluster *c);
 /* The log is going to be cut: a segment that is made anew beside it may become the last one, so
  * that is given up. The scrub finds its rot again. */
 void repair_log_cut(struct cluster *c);
+/* This segment is good again without a repair, as when an operator has put its file back. */
+void repair_found_whole(struct cluster *c, uint64_t first);
 /* These records were written anew from another source, so they need no repair. */
 void repair_replaced(struct cluster *c, uint64_t first, uint64_t last);
 /* While the node does not open: the end of the segments that may be packed; 0: none may. */

@@ -33,6 +33,7 @@ struct scrub {
     uint64_t due_ns;  /* when what was read is paid for */
     uint64_t next;    /* the pass goes on with this record's segment; 0: with the packs */
     uint64_t pass_ns; /* but not before then */
+    uint64_t damaged; /* the first record of the segment that was last told as damaged; 0: none */
     char trouble[JOB_TEXT_BYTES]; /* until a pass has been without one */
     bool has_trouble;             /* this pass */
 };
@@ -69,7 +70,17 @@ static bool tell(struct scrub *s, const struct log_damage *damage)
     struct found f = { s->c, damage, 0 };
 
     assert(damage->first > 0 && !damage->last);
-    return cluster_call(s->c, found_run, &f) < 0 || f.result != -EBUSY;
+    if (cluster_call(s->c, found_run, &f) == 0 && f.result == -EBUSY)
+        return false;
+    s->damaged = damage->first;
+    return true;
+}
+
+static void whole_run(void *arg)
+{
+    const struct scrub *s = arg;
+
+    repair_found_whole(s->c, s->damaged);
 }
 
 /* The segment of record index. Returns where to go on, 0: there is none behind it. */
@@ -85,6 +96,8 @@ static uint64_t look(struct scrub *s, struct job *j, uint64_t index)
         (void)job_sleep_until(j, job_now_ns(j) + SCRUB_BUSY_NS);
         return index;
     }
+    if (e == 0 && index <= s->damaged && s->damaged < next && cluster_call(s->c, whole_run, s) == 0)
+        s->damaged = 0;
     if (e < 0 && e != -ENOENT && e != -EILSEQ) {
         snprintf(s->trouble, sizeof s->trouble,
                  "the segment of record %" PRIu64 " cannot be looked at: %s", index,

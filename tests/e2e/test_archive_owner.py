@@ -40,6 +40,10 @@ def in_bucket(node, bucket):
     return int(node.cli("query", "--dir", str(bucket), "--count").stdout)
 
 
+def is_contested(node):
+    return ("archive_contested", "critical") in [(p["code"], p["severity"]) for p in node.json("status")["problems"]]
+
+
 def test_copy_of_a_quiet_node():
     """a copy whose log continues the bucket's changes nothing, also after a stay elsewhere, until it takes over"""
     node, bucket = in_directory("resting", archive__remove_after_s=0)
@@ -104,6 +108,7 @@ def test_copy_is_fenced():
         problem(copy, FENCED)
         wait_until(lambda: state(copy).is_listed, "it lists the bucket")
         expect_equal(state(copy).unsafe_events, 200, "events at risk")
+        expect(not is_contested(copy), "the original has removed none of its packs")
         expect_events(copy, "one")
         expect(b"another history than" in copy.cli("archive", "drill", code=1).stderr, "the drill")
         for n in range(40):
@@ -164,6 +169,7 @@ def test_drill_after_the_prune_of_a_copy():
         wait_until(lambda: not list(bucket.glob("packs/%020d-*" % 1)), "the first pack is removed")
     with node:
         wait_until(lambda: node.status().first_index == 1, "the log is open")
+        wait_until(lambda: is_contested(node), "the removed pack is a critical problem")
         expect(b"but the node's log with record 1" in node.cli("archive", "drill", code=1).stderr, "the drill")
 
 
@@ -257,6 +263,7 @@ def test_prune_of_a_copy_is_undone():
         wait_until(lambda: list(bucket.glob("catalog/%020d-*.gone" % 1)), "the first pack is marked")
     with node:
         problem(node, FENCED)
+        wait_until(lambda: is_contested(node), "the mark is a critical problem")
         expect_events(node, "one")
         for path in set(bucket.glob("*/*-*")) - set(own):
             if path.suffix != ".gone":

@@ -5,6 +5,7 @@ import json
 import os
 import pathlib
 import re
+import shutil
 import signal
 import urllib.request
 
@@ -298,20 +299,54 @@ def test_failover():
         m.verify()
 
 
-@pytest.mark.parametrize("pruned", [1, 2])
-def test_repair_with_larger_segments(pruned):
-    """a node that has lost its oldest segment mends its log although the others have pruned a part of that segment"""
-    cluster = Cluster("larger-%d" % pruned, tls=False, log__pack_padded_after_s=86400, log__scrub_pause_s=1)
+def with_larger_segments(name):
+    """Returns a cluster with several segments, and its node whose segments are twice as large as the others'."""
+    cluster = Cluster(name, tls=False, log__pack_padded_after_s=86400, log__scrub_pause_s=1)
     node = cluster[2]
     node.configure({**node.keys, "log.segment_bytes": "2MiB"})
     cluster.start()
     cluster.init()
     send_large(cluster.lead(cluster[1]), "large", 45)
     cluster.together()
-    node.stop()
+    return cluster, node
+
+
+def prune_small_segments(cluster, pruned):
+    """Returns the first record that is left."""
     first = int(sorted(pathlib.Path(cluster[1].data).glob("log/0*.seg"))[pruned].name[17:33], 16)
     cluster.leader().insist("log", "prune", "--before", str(first), "--yes")
     wait_until(lambda: first_file(cluster[1]) == first_file(cluster[3]) == first, "the others remove their segments")
+    return first
+
+
+def rot(segment):
+    with segment.open("r+b") as f:
+        f.seek(200000)
+        f.write(b"rot" * 2000)
+
+
+def damage_of(node):
+    return "".join(p["text"] for p in node.json("status")["problems"] if p["code"] == "log_damaged")
+
+
+def test_damage_of_a_single_node_is_critical():
+    with Node("rotten", log__segment_bytes="1MiB", log__pack_padded_after_s=86400, log__scrub_pause_s=1) as node:
+        send_large(node, "large", 25)
+        segment = min(pathlib.Path(node.data).glob("log/0*.seg"))
+        good = pathlib.Path(shutil.copy(segment, node.home))
+        rot(segment)
+        wait_until(lambda: "there is no other node" in damage_of(node), "the damage is a problem")
+        node.cli("status", "--check", code=1)
+        good.replace(segment)
+        wait_until(lambda: not damage_of(node), "a good file ends it")
+
+
+@pytest.mark.parametrize("pruned", [1, 2])
+def test_repair_with_larger_segments(pruned):
+    """a node that has lost its oldest segment mends its log although the others have pruned a part of that segment"""
+    cluster, node = with_larger_segments("larger-%d" % pruned)
+    node.stop()
+    first = prune_small_segments(cluster, pruned)
     min(pathlib.Path(node.data).glob("log/0*.seg")).unlink()
     node.launch()
     node.heard("the log begins after index %d now" % (first - 1))
@@ -319,3 +354,24 @@ def test_repair_with_larger_segments(pruned):
     expect(count(node) == count(cluster[1]) > 0, "it has the events of the others")
     cluster.stop()
     node.cli("log", "verify", node.data)
+
+
+def test_rot_that_the_others_have_pruned():
+    """all nodes list damage that nobody can repair, and the runbook's steps end it"""
+    cluster, node = with_larger_segments("hopeless")
+    prune_small_segments(cluster, 1)
+    cluster.together()
+    rot(segment := min(pathlib.Path(node.data).glob("log/0*.seg")))
+    wait_until(lambda: "the other nodes have removed these entries" in damage_of(cluster[1]), "another node lists it")
+    cluster[1].cli("cluster", "status", code=1)
+    cluster[1].cli("cluster", "ok-to-stop", "3", code=1)
+    node.stop()
+    verified = node.cli("log", "verify", node.data, code=1)
+    expect(segment.name.encode() in verified.stdout + verified.stderr, "the file is named", verified)
+    segment.unlink()
+    node.launch()
+    node.heard("whole again")
+    cluster.together()
+    expect(count(node) == count(cluster[1]) > 0, "it has the events of the others")
+    wait_until(lambda: not damage_of(cluster[1]), "the problem ends")
+    cluster.stop()

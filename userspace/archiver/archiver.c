@@ -211,6 +211,7 @@ static int refresh(struct archiver_loop *l, int *ret_fence)
         pthread_mutex_lock(&a->job.thread.lock);
         changes = catalog_update(&a->catalog, &list, from, job_now_ns(&a->job));
         a->listed_archived = archived;
+        a->listed_own_head = a->fence.is_ours;
         /* The head was read after the list, so it covers each removal that the list shows. */
         a->facts.head_first = a->fence.head.first;
         pthread_mutex_unlock(&a->job.thread.lock);

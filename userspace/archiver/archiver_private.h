@@ -87,6 +87,7 @@ struct archiver {
     struct bucket_features features;
     bool is_listed, has_classes;
     uint64_t listed_archived; /* facts.archived when the list was begun */
+    bool listed_own_head;     /* the newest head was of this log then */
     uint64_t disputed_ns;     /* since then, removals have found the clocks in dispute; or 0 */
     uint64_t stubs_end;       /* up to there, the stubs had no gap when they were last listed */
     char problem[BUCKET_WHY_BYTES], note[BUCKET_WHY_BYTES];

@@ -47,6 +47,21 @@ static uint64_t first_without_stub(const struct archiver *a, uint64_t end)
     return a->is_listed && end < a->facts.base ? end + 1 : 0;
 }
 
+/* With the lock, for a fenced node. Has the bucket's owner marked or removed a pack whose records
+ * have left this disk? A follower cannot tell, because it may have missed a prune. */
+static bool is_contested(const struct archiver *a)
+{
+    uint64_t end = a->facts.first - 1;
+
+    if (!a->is_listed || a->listed_own_head || !a->facts.leads || a->facts.is_moving)
+        return false;
+    CATALOG_EACH (o, &a->catalog) {
+        if (o->notes.has_stub && !o->has[CATALOG_GONE] && o->first <= end + 1)
+            end = MAX(end, o->last);
+    }
+    return end < MIN(a->facts.base, a->stubs_end);
+}
+
 /* Packs that overlap are one hole. */
 static void add_holes(const struct archiver *a, sluice_v1_ArchiveStatus *ret)
 {
@@ -105,6 +120,7 @@ void archiver_status(struct archiver *a, uint64_t events, sluice_v1_ArchiveStatu
     f = listed_facts(a);
     f.settled = MAX(f.settled, f.kept); /* the pack may end inside a segment of this node */
     ret->is_fenced = bucket_is_fenced(a->bucket);
+    ret->is_contested = ret->is_fenced && is_contested(a);
     if (a->is_listed && !ret->is_fenced)
         c = archive_plan_coverage(&f);
     add_holes(a, ret);

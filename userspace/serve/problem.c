@@ -31,6 +31,9 @@ static const struct kind {
                                       "sluice cert --help" },
     [PROBLEM_REGION_DOWN] = { CRITICAL, "region_down", "cluster", "sluice cluster status" },
     [PROBLEM_LOG_STALLED] = { CRITICAL, "log_stalled", "cluster", "sluice cluster status" },
+    [PROBLEM_LOG_DAMAGED] = { CRITICAL, "log_damaged", "cluster", "sluice cluster status" },
+    [PROBLEM_ARCHIVE_CONTESTED] = { CRITICAL, "archive_contested", "archive",
+                                    "sluice archive status" },
     [PROBLEM_LEADER_SILENT] = { CRITICAL, "leader_silent", "cluster", "sluice cluster status" },
     [PROBLEM_NODE_DOWN] = { WARNING, "node_down", "cluster", "sluice cluster status" },
     [PROBLEM_QUORUM_AT_RISK] = { WARNING, "quorum_at_risk", "cluster", "sluice cluster status" },
@@ -122,7 +125,8 @@ enum problem_bar problem_bars(enum problem_kind kind)
 {
     assert(kind < PROBLEM_KINDS);
     switch (kind) {
-    case PROBLEM_REFUSING: /* a pause is a good time for a restart */
+    case PROBLEM_REFUSING:          /* a pause is a good time for a restart */
+    case PROBLEM_ARCHIVE_CONTESTED: /* a new archive.url needs one */
         return PROBLEM_BARS_NONE;
     case PROBLEM_CANNOT_START:
         return PROBLEM_BARS_SUBJECT;

@@ -220,12 +220,14 @@ static void a_leader_whose_disk_hangs_says_so(void **state)
     test_disk_stall(t.disk, true);
     node_rig_submit(0);
     node_rig_turn();
+    node_rig_later_ms(50);
+    assert_int_equal(lag_still_ms(t.c), 50); /* nothing is committed, as on a single node */
     for (unsigned i = 0; i < 3; i++) {
         answer(OTHER, 0, log_last_index(t.c->log), false);
         answer(THIRD, 0, log_last_index(t.c->log), false);
         node_rig_later_ms(50);
     }
-    assert_int_equal(lag_still_ms(t.c), 150);
+    assert_int_equal(lag_still_ms(t.c), 200);
     test_disk_stall(t.disk, false);
     node_rig_turn();
     assert_int_equal(lag_still_ms(t.c), 0);

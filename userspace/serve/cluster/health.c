@@ -266,7 +266,7 @@ const char *cluster_log_problem(char ret[CLUSTER_PROBLEM_BYTES], uint32_t node, 
     else if (still_ms >= STILL_MS_MAX && node == leader)
         snprintf(ret, CLUSTER_PROBLEM_BYTES,
                  "the disk of the leader, node %" PRIu32 ", has finished no write for %" PRIu64
-                 " s, so receipts wait: if that lasts, kill the node, and another one takes over",
+                 " s, so receipts wait: if that lasts and there are other voters, kill the node",
                  node, still_ms / 1000);
     else if (still_ms >= STILL_MS_MAX)
         snprintf(ret, CLUSTER_PROBLEM_BYTES,
@@ -295,6 +295,9 @@ static void judge_log(const sluice_v1_NodeStatus *n, const struct problem_sink *
     if (cluster_log_problem(problem, n->node, n->leader, n->last_index, n->still_ms,
                             n->lost_node)[0] != '\0')
         problem_of_node(to, PROBLEM_LOG_STALLED, n->node, "%s", problem);
+    if (fault_of_member_note(n) == FAULT_KIND(LOG_DAMAGED))
+        problem_of_node(to, PROBLEM_LOG_DAMAGED, n->node, "the log of node %" PRIu32 ": %.400s",
+                        n->node, n->note);
     if (n->differs_from != 0)
         problem_of_node(to, PROBLEM_LOGS_DIFFER, n->node, "%s",
                         cluster_digest_problem(problem, n->node, n->differs_from, n->differs_at));

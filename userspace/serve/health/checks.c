@@ -100,6 +100,11 @@ static void check_archive_and_table(const struct problem_sink *to,
     const sluice_v1_TableStatus *t = &s->table;
     const uint64_t archived_s = age_s(a->safe_ns ?: s->retention.held_ns, now_ns);
 
+    if (a->is_contested)
+        problem_say(to, PROBLEM_ARCHIVE_CONTESTED, "",
+                    "another history of this cluster removes packs whose events have left this "
+                    "node's disk: stop the other one now, unless this node is a copy or a failover "
+                    "has left it behind");
     if (a->problem[0] != '\0')
         problem_say(to, PROBLEM_ARCHIVE_FAILING, "", "the archive: %s", a->problem);
     else if (a->is_listed && s->events - a->unsafe_events < limits->events_due &&

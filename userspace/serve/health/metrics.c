@@ -95,7 +95,7 @@ static void put_cluster(struct writer *w, const sluice_v1_StatusResponse *s)
                 "Replication lag: how stale a read at this node may be; +Inf: not known.",
                 s->lag_ns);
     one_seconds(w, GAUGE, "cluster_stalled_seconds",
-                "For how long the log here has not grown, although the leader has committed more.",
+                "For how long the log here has not grown, although entries wait for it.",
                 s->still_ns);
     one(w, GAUGE, "cluster_incomplete_node",
         "On the leader: a node that has lost confirmed entries and is not catching up; 0: none.",
