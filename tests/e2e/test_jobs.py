@@ -9,7 +9,8 @@ from sluice_node import WAIT_S, Node, expect, expect_equal, free_port, wait_unti
 
 
 def job(node, name):
-    return next(j for j in node.json("status")["jobs"] if j["name"] == name)
+    """A node answers before it has started all of its jobs."""
+    return wait_until(lambda: [j for j in node.json("status")["jobs"] if j["name"] == name], "the job has started")[0]
 
 
 def failing(node):
