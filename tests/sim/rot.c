@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "cluster/disk/base.h"
@@ -188,10 +189,25 @@ static uint64_t mends_to(uint64_t last)
     return sim.region < last ? sim.region : last;
 }
 
+/* The last entry that the node's epoch has in common with the newest one; UINT64_MAX: it is that
+ * one. A node that has missed a failover may have packed entries that no other log has. */
+static uint64_t shared_to(const struct sim_node *n)
+{
+    const struct history *own = sim.history[n->epoch];
+    uint64_t index = 0;
+
+    if (own == NULL || own == sim.newest)
+        return UINT64_MAX;
+    while (index < own->committed && index < sim.newest->committed &&
+           own->entry[index + 1].term == sim.newest->entry[index + 1].term)
+        index++;
+    return index;
+}
+
 static bool flip_in_pack(struct sim_node *n, bool is_down)
 {
-    const uint64_t index =
-        sim.packs && chance(50) ? packs_rot(n, mends_to(UINT64_MAX), is_down) : 0;
+    const uint64_t shared = shared_to(n), last = MIN(mends_to(UINT64_MAX), shared);
+    const uint64_t index = sim.packs && chance(50) ? packs_rot(n, last, is_down) : 0;
 
     if (index == 0)
         return false;
