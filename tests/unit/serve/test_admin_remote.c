@@ -462,8 +462,8 @@ typeof(getaddrinfo) __real_getaddrinfo, __wrap_getaddrinfo;
 int __wrap_getaddrinfo(const char *host, const char *port, const struct addrinfo *hints,
                        struct addrinfo **ret)
 {
-    const int rc =
-        __real_getaddrinfo(host, port, silent_port != 0 ? &(struct addrinfo){ 0 } : hints, ret);
+    const struct addrinfo none = { 0 };
+    const int rc = __real_getaddrinfo(host, port, silent_port != 0 ? &none : hints, ret);
 
     if (rc == 0 && silent_port != 0)
         ((struct sockaddr_in *)(void *)(*ret)->ai_addr)->sin_port = silent_port;

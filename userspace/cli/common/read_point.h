@@ -19,7 +19,7 @@ int read_point_status(const struct cli_options *o, sluice_v1_StatusResponse *ret
 
 /* Says on stderr if the node's replicated state may be old. */
 void read_point_note(const sluice_v1_StatusResponse *s);
-/* The same, but it asks for the status. Call it before the state is read. Returns as cli_status(). */
+/* The same, but it asks for the status, and returns an exit code. Call it before the read. */
 int read_point_ask_and_note(const struct cli_options *o);
 
 #endif

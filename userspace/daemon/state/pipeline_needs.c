@@ -140,7 +140,7 @@ static void note_job(void *arg, const struct job_status *s)
         *failing = s->kind->name;
 }
 
-/* The table, the tree and the checkpoints also have problems while the steps of their jobs succeed. */
+/* The table, the tree and the checkpoints may have problems although their steps succeed. */
 static const char *find_failing_job(struct pipeline *p)
 {
     sluice_v1_SignedStatus checkpoints = { 0 };

@@ -365,7 +365,8 @@ int parameters_query(sluice_v1_QueryRequest *ret, struct http_output *ret_output
     if (route == ROUTE_LATEST || route == ROUTE_BOOK)
         r.request.market = route == ROUTE_LATEST ? sluice_v1_QueryRequest_Market_LATEST
                                                  : sluice_v1_QueryRequest_Market_BOOK;
-    e = take_all(&r, groups[route]) ?: put_output(&r, ret_output) ?: end_request(&r, &ret_output->log_epoch);
+    e = take_all(&r, groups[route]) ?: put_output(&r, ret_output);
+    e = e ?: end_request(&r, &ret_output->log_epoch);
     if (e < 0)
         return e;
     *ret = r.request;
@@ -410,8 +411,9 @@ int parameters_subscribe(sluice_v1_Subscribe *ret, struct http_output *ret_outpu
 {
     struct reading r = { .with = from, .decimals = NO_DECIMALS, .error = error };
     struct ingestion_id after;
-    int e = take_all(&r, SUBSCRIBE) ?: put_output(&r, ret_output) ?: read_after(&r, &ret_output->log_epoch);
+    int e = take_all(&r, SUBSCRIBE) ?: put_output(&r, ret_output);
 
+    e = e ?: read_after(&r, &ret_output->log_epoch);
     *ret = (sluice_v1_Subscribe)sluice_v1_Subscribe_init_zero;
     e = e ?: COPY(&r, "where", ret->pattern, r.where);
     if (e < 0)
