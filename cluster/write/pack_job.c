@@ -122,8 +122,12 @@ static void remove_replaced(const struct pack_job *j, struct disk *d)
     }
     for (unsigned i = 0; i < j->packs; i++) {
         if (j->pack[i].first >= j->name.first && j->pack[i].last <= j->name.last &&
-            pack_name_compare(&j->pack[i], &j->name) != 0)
+            pack_name_compare(&j->pack[i], &j->name) != 0) {
             remove_pack(d, &j->pack[i]);
+            /* After a power cut, a damaged pack of the same records could hide the new one. */
+            if (j->pack[i].first == j->name.first && j->pack[i].last == j->name.last)
+                (void)d->ops->sync_dir(d);
+        }
     }
 }
 
