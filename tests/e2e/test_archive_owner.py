@@ -412,3 +412,22 @@ def test_rehearsal():
         path.write_bytes(good)
         node.cli("archive", "verify")
         well(node)
+
+
+def test_a_cut_copy_of_a_lost_pack():
+    """accept-loss names a copy that only has the mark of an abandoned failover, and without the mark it counts"""
+    node, bucket = in_directory("uncut")
+    with in_one_pack(node):
+        last = send(node, "one")
+    pack = min(bucket.glob("packs/*-c0.pack"))
+    other = pack.stem.removesuffix("c0") + "c1"
+    pack.rename(pack.with_stem(other))
+    shutil.copy(bucket / "catalog" / (pack.stem + ".json"), bucket / "catalog" / (other + ".json"))
+    (mark := bucket / "catalog" / (other + ".cut")).write_text("cut")
+    with node:
+        problem(node, "no good pack")
+        expect(mark.name.encode() in node.cli("archive", "accept-loss", str(last), "--yes", code=4).stderr, "the mark")
+        mark.unlink()
+        well(node)
+        wait_until(lambda: node.cli("query", "--source", "one", code=None).returncode == 0, "the stub names the copy")
+        expect_events(node, "one")

@@ -157,6 +157,8 @@ bool accept_loss(uint64_t first, uint64_t last)
             move_recent_packs(first, last);
         if (s->missing_index != 0 && the_leader() != NULL)
             ask(the_leader(), s->missing_index);
+        if (strstr(command.why, "marked as cut") != NULL) /* this operator removes no marks */
+            return false;
         for (const uint64_t look_ns = sim.now_ns + NS_PER_S; sim.now_ns < look_ns;)
             sim_step();
     }

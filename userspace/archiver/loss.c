@@ -126,6 +126,18 @@ static bool reaches_hole(const struct loss *l, const struct catalog_object *o)
     return false;
 }
 
+/* A failover marks the packs that it cuts, but the log may go on with their records after all. */
+static bool is_wrongly_cut(const struct loss *l, const struct catalog_object *o)
+{
+    struct bucket_call call = { .stop = l->call->stop };
+
+    if (!o->has[CATALOG_CUT] || !o->has[CATALOG_PACK] || o->has[CATALOG_BAD] || o->is_given_up ||
+        catalog_find(&l->all, o) != NULL || !reaches_hole(l, o))
+        return false;
+    return o->last == l->object.last ? memcmp(o->digest, l->object.digest, sizeof o->digest) == 0
+                                     : archiver_compare_old(l->a, &call, o) == 0;
+}
+
 /* A directory that is not mounted has lost nothing. A pack that awaits its removal is a copy. */
 static int check_bucket(struct loss *l, struct bucket *b)
 {
@@ -160,6 +172,12 @@ static int check_bucket(struct loss *l, struct bucket *b)
                            "move those to DIR/packs, where `sluice query --dir DIR` reads "
                            "them"
                          : "");
+        if (e == 0 && is_wrongly_cut(l, o)) {
+            catalog_name(o, CATALOG_CUT, name);
+            e = FAIL(l->call, -EEXIST,
+                     "a pack that is marked as cut has these very records: remove %.150s/%s",
+                     bucket_url(b), name);
+        }
     }
     catalog_fini(&c);
     return e;
