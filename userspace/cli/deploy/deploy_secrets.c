@@ -17,7 +17,7 @@
 #include "net/auth/identities.h"
 
 #define RENEW_DAYS 60                 /* a node begins to warn at 30 */
-#define ISSUED     "secrets/issued"   /* the name and mark of each key that a client has had */
+#define ISSUED     "secrets/issued"   /* the name and mark of each key of the present clients */
 #define REMOVED    "secrets/removed"  /* the same for the keys that have lost their access */
 #define NO_MARK    "0000000000000000" /* the certificate was gone before ISSUED listed its key */
 #define MONITOR    "secrets/monitor"  /* with this file, the client prometheus reads only metrics */
