@@ -469,6 +469,9 @@ void cluster_free_archived(struct cluster *c, uint64_t history, uint64_t last);
 /* As a leader, it seals a segment when it is so old, and begins the next one at once, so that it
  * can be uploaded. 0: it does not. Does not wait. */
 void cluster_seal_by(struct cluster *c, uint64_t age_ns);
+/* As a leader, it seals the open segment now and begins the next one, so that all records up to
+ * here become settled on every member. Does not wait for that. Returns 0 or -errno. */
+int cluster_settle(struct cluster *c);
 /* The last record that somebody has waited for, by a HurryRequest to this node as the leader, or 0.
  * The job should not wait for its interval until it has got that far. Cheap; any thread. */
 enum cluster_hurry {

@@ -147,6 +147,18 @@ void cluster_free_archived(struct cluster *c, uint64_t history, uint64_t last)
 
 void cluster_seal_by(struct cluster *c, uint64_t age_ns) { atomic_store(&c->seal_by_ns, age_ns); }
 
+static void settle_run(void *arg)
+{
+    struct cluster *c = arg;
+
+    if (c->lead != LEAD_READY)
+        return;
+    c->engine->seal_due_ns = node_now_ns(c);
+    c->engine->settles = true;
+}
+
+int cluster_settle(struct cluster *c) { return cluster_call(c, settle_run, c); }
+
 void cluster_note_claims(struct cluster *c, enum cluster_claim kind,
                          const uint64_t claim[CLUSTER_CLAIMS])
 {

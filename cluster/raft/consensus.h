@@ -168,6 +168,7 @@ struct engine {
     struct appended submitting;
     uint64_t seal_due_ns; /* monotonic: when the segment is to be sealed, since it holds what is
                            * worth it (an event, a setting); 0: it does not */
+    bool settles;         /* cluster_settle(): the next segment begins right after that seal */
     bool disk_full, disk_full_told;
     uint64_t yield_ms, yield_term; /* when the lead was last to be handed over for a full disk */
     struct proposal *failed_proposals; /* the log may still borrow them: freed after log_close() */

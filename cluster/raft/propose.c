@@ -542,8 +542,8 @@ static int propose_seal(struct cluster *c, uint64_t now_ns)
 {
     /* A segment can be uploaded only when the next one has begun. A copied log that waits for its
      * members must stay at its end, or grow.c would seal it again and again. */
-    const bool begins =
-        log_at_segment_end(c->log) && atomic_load(&c->seal_by_ns) > 0 && !c->state.copied;
+    const bool begins = log_at_segment_end(c->log) && !c->state.copied &&
+                        (atomic_load(&c->seal_by_ns) > 0 || c->engine->settles);
     struct proposal *p;
     int e;
 
@@ -561,6 +561,8 @@ static int propose_seal(struct cluster *c, uint64_t now_ns)
     p = proposal_new(begins ? LOG_BARRIER : LOG_SEAL, NULL, 0);
     if (p == NULL)
         return cluster_fail(c, -ENOMEM, "seal: out of memory");
+    if (begins && c->engine->seal_due_ns == 0)
+        c->engine->settles = false;
     e = propose_append(c, &p->write, NULL, p);
     if (e < 0)
         proposal_failed(c, p);

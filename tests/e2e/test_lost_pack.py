@@ -679,6 +679,28 @@ def test_overlapping_packs(case):
     expect_equal((said["reason"], said["lastIndex"]), ("lost", max(p[1] for p in packs_of(bucket))), "the restore")
 
 
+def test_records_in_an_open_segment():
+    """the only copy lies in the segment that one member still writes, and no more events come"""
+    bucket = pathlib.Path(WORK, "open-bucket")
+    cluster = Cluster("open", tls=False, archive__url=str(bucket), **{**EAGER, "archive__delay_s_max": 3600})
+    cluster[1].configure({**cluster[1].keys, "log.segment_bytes": "8MiB"})
+    cluster.start()
+    cluster.init()
+    leader = cluster[2]
+    cluster.lead(leader)
+    send_large(leader, "large", 20)
+    for node in leader, cluster[3]:
+        freed(node, 10)
+    cluster.stop()
+    lose(bucket, 10)
+    cluster.start()
+    cluster.lead(leader)
+    wait_until(lambda: leader.cli("query", "--count", "--barrier", code=None).stdout == b"%d\n" % (20 * LARGE) and
+               files_of(bucket, 10) and state(leader).missing_index == 0, "the pack is replaced")
+    cluster.stop()
+    expect_equal(leader.cli("query", "--count", "--dir", str(bucket)).stdout, b"%d\n" % (20 * LARGE), "the bucket")
+
+
 def test_move_passes_bad_packs(s3):
     """the packs between a frozen and a missing one, and those after them, reach the new bucket"""
     node = Node("passing", **in_store(s3.endpoint, REGION, KEY, SECRET, "s3://ticks/old"))

@@ -52,6 +52,8 @@ def quick() -> list[Task]:
     return [*tasks, *units("release", listed), simulator_range(SIMULATOR_FIRST_SEEDS[0]),
             simulator("release", "-s 132 -n 1", 1), simulator("release", "-s 52000149 -n 1", 2),
             simulator("release", "-s 52002205 -n 1", 2),  # a former member has missed a prune
+            simulator("release", "-s 52006425 -n 1", 2),  # a power cut follows the repair of a pack
+            simulator("release", "-s 52007993 -n 1", 2),  # a replacement ends in the leader's open segment
             simulator("release", "-s %d -n 4" % WITHDRAWALS_FIRST_SEED, 5),
             simulator("release", "-s %d -n 6 -r" % TRADES_FIRST_SEED, 3)]
 

@@ -371,6 +371,17 @@ static bool pass_unreadable(struct archiver_loop *l, const struct archive_action
     return action->passes && l->unreadable != 0;
 }
 
+/* The leader cannot fill this gap, but a member whose segments end elsewhere may have its records.
+ * That member uploads only whole segments, and its pack is recorded only when the leader has
+ * settled all of it. In a quiet log, these segments stay open for archive.delay_s_max or longer. */
+static void seal_for_helpers(struct archiver_loop *l, uint64_t gap_last)
+{
+    const struct archive_facts *f = &l->a->facts;
+
+    if (f->leads && f->members > 1 && gap_last > l->sealed && cluster_settle(l->a->cluster) == 0)
+        l->sealed = f->archived;
+}
+
 static int take_step(struct archiver_loop *l, const struct archive_action *action)
 {
     struct archiver *a = l->a;
@@ -381,6 +392,8 @@ static int take_step(struct archiver_loop *l, const struct archive_action *actio
     l->unreadable = 0;
     e = run_step(a, action);
     retry_ns = job_now_ns(&a->job);
+    if (action->heals && e < 0)
+        seal_for_helpers(l, action->last);
     if (action->heals && e < 0 && pass_unreadable(l, action))
         return 0;
     if ((action->step == ARCHIVE_STUB && e == -EILSEQ && !o->has[CATALOG_BAD]) ||
@@ -490,6 +503,7 @@ static void note_gap(struct archiver_loop *l)
     a->facts.heal_ns = f->leads || l->has_healed ? 0 : f->now_ns + turns * HELPER_NS;
     pthread_mutex_unlock(&a->job.thread.lock);
     l->retry_ns = 0;
+    l->sealed = f->leads ? l->sealed : 0; /* its seal may have been lost with the lead */
     l->gap = gap;
     l->leads = f->leads;
 }

@@ -32,6 +32,7 @@ struct archiver_loop {
     uint64_t noted_epoch; /* in which it has compared that note with the log */
     uint64_t pass_ns;     /* no round of facts.heal_from begins before then */
     uint64_t unreadable;  /* the last record of the pack at which this step has failed; or 0 */
+    uint64_t sealed;      /* as the leader, it has ended the segments with the records up to here */
     uint64_t losses;      /* as in struct cluster_tiers */
     size_t sample;
 };

@@ -309,7 +309,8 @@ static int write_stub(struct archiver *a, struct bucket *b, struct bucket_call *
         a->stubs_from = MIN(a->stubs_from, r.pack->range.first);
         pthread_mutex_unlock(&a->stub_lock);
         if (e < 0 && r.error == 0)
-            FAIL(call, e, "cannot write the stub of %s: %s", r.object.name, strerror(-e));
+            FAIL(call, e, "cannot write the stub of %s: %s", r.object.name,
+                 e == -EILSEQ ? "the bytes from the bucket are damaged" : strerror(-e));
     }
     if (d != NULL)
         d->ops->fini(d);
