@@ -4,6 +4,7 @@
  *
  *   - in the end no member lists a problem of the archive
  *   - a hole has only records of that pack, and none that another recorded pack has
+ *   - a pack whose mark of a cut the operator is told to remove has the committed records
  *   - every member counts the hole's events as the committed log does
  */
 #include "tests/sim/sim.h"
@@ -85,6 +86,36 @@ static void move_recent_packs(uint64_t first, uint64_t last)
     }
 }
 
+static void check_not_cut(const struct stored *mark, const struct catalog_object *o)
+{
+    char name[BUCKET_NAME_BYTES];
+
+    catalog_name(o, CATALOG_PACK, name);
+    STORED_EACH(s)
+    {
+        if (s->place == mark->place && strcmp(s->object.name, name) == 0 &&
+            sim.newest->entry[o->last].term == s->last_term && twin_has(s->side, o->last))
+            return;
+    }
+    violation("the operator is told to bring back %s, which is not of the log", name);
+}
+
+/* As the manual says for a refusal that names the mark of a cut. */
+static void remove_named_mark(void)
+{
+    struct catalog_object o;
+
+    STORED_EACH(s)
+    {
+        if (s->harm == HARM_LOST || catalog_name_read(s->object.name, &o) != CATALOG_CUT ||
+            strstr(command.why, s->object.name) == NULL)
+            continue;
+        check_not_cut(s, &o);
+        trace("the operator removes %s", s->object.name);
+        s->harm = HARM_LOST;
+    }
+}
+
 static void ask(struct sim_node *n, uint64_t record)
 {
     pthread_t thread;
@@ -157,8 +188,7 @@ bool accept_loss(uint64_t first, uint64_t last)
             move_recent_packs(first, last);
         if (s->missing_index != 0 && the_leader() != NULL)
             ask(the_leader(), s->missing_index);
-        if (strstr(command.why, "marked as cut") != NULL) /* this operator removes no marks */
-            return false;
+        remove_named_mark();
         for (const uint64_t look_ns = sim.now_ns + NS_PER_S; sim.now_ns < look_ns;)
             sim_step();
     }

@@ -266,12 +266,27 @@ static uint64_t good_end(const struct history *h, uint64_t end, const struct sto
     return end;
 }
 
-bool archive_is_replaced(const struct stored *s, uint64_t known_ns)
+static bool is_replaced_in(const struct history *h, const struct stored *s, uint64_t known_ns)
 {
     struct catalog_object o;
 
-    return is_good(s, sim.newest, &o) &&
-           good_end(sim.newest, MAX(o.first, archive_beginning()) - 1, s, known_ns) >= o.last;
+    return is_good(s, h, &o) &&
+           good_end(h, MAX(o.first, archive_beginning()) - 1, s, known_ns) >= o.last;
+}
+
+bool archive_is_replaced(const struct stored *s, uint64_t known_ns)
+{
+    return is_replaced_in(sim.newest, s, known_ns);
+}
+
+/* A leader that was given up cannot know that the failover has cut the replacement. If the new
+ * epoch needs the records, archive_check() still demands them. */
+static bool seems_replaced(const struct stored *s)
+{
+    const uint64_t known_ns = sim.now_ns - MIN(sim.now_ns, LISTED_NS), epoch = sim.current->epoch;
+
+    return archive_is_replaced(s, known_ns) || (sim.current != sim.node && loss_cuts(epoch) &&
+                                                is_replaced_in(sim.history[epoch], s, known_ns));
 }
 
 struct stub_search {
@@ -383,7 +398,7 @@ static void check_needless(struct stored *s)
         return;
     twin_on_remove(s);
     if (is_good(s, sim.newest, &o) && o.last >= archive_beginning() &&
-        !(s->was_harmed && archive_is_replaced(s, sim.now_ns - MIN(sim.now_ns, LISTED_NS))))
+        !(s->was_harmed && seems_replaced(s)))
         violation("node %u removes the good pack up to entry %" PRIu64, number_of(sim.current),
                   o.last);
     s->was_verified = false;

@@ -51,7 +51,7 @@ bool loss_may_be_full(void)
 
 void loss_fail_write(struct sim_node *n, unsigned within)
 {
-    if (n->c == NULL || !n->opened)
+    if (n->c == NULL || !n->opened || test_disk_is_off(n->disk))
         return;
     n->fails_at = test_disk_operations(n->disk) + draw(within);
     test_disk_fault_at(n->disk, n->fails_at, chance(50) ? TEST_DISK_ERROR : TEST_DISK_POWER_CUT,
