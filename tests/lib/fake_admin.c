@@ -99,6 +99,8 @@ static void fake_status(void *arg, sluice_v1_StatusResponse *ret)
     ret->last_index = ret->commit_index = atomic_load(&f->commit);
     ret->events = 1234567;
     ret->behind_ms = f->behind_ms;
+    ret->still_ns = f->still_ns;
+    ret->leader = f->leader;
     ret->digest.size = 32;
     ret->workers_count = 1;
     ret->workers[0].blocks = 8;

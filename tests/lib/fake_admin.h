@@ -46,7 +46,8 @@ struct fake_admin {
     _Atomic bool unbalanced, watch_fails, rot;
     _Atomic bool refuse;     /* every setting */
     _Atomic bool query_hold; /* no query goes on, until it is told to stop */
-    _Atomic uint64_t history, behind_ms;
+    _Atomic uint64_t history, behind_ms, still_ns;
+    _Atomic uint32_t leader;
     _Atomic unsigned query_slices, query_stops; /* begun; told to stop */
     _Atomic unsigned reads;
     char set_key[64], set_value[128];

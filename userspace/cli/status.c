@@ -360,12 +360,14 @@ static void print_text(const sluice_v1_StatusResponse *s)
         print_feeds(s);
 }
 
+/* Scripts rely on these few causes. So a leader's own slow disk counts only with --check. */
 static int judge(const sluice_v1_StatusResponse *s)
 {
     char problem[CLUSTER_PROBLEM_BYTES];
+    const bool has_bad_log = s->differs_from != 0 || s->lost_node != 0 ||
+                             (s->node != s->leader && problem_of(s, problem)[0] != '\0');
 
-    return s->error[0] || problem_of(s, problem)[0] || s->disk_full ||
-                   strcmp(s->role, "failed") == 0
+    return s->error[0] || has_bad_log || s->disk_full || strcmp(s->role, "failed") == 0
                ? CLI_NEGATIVE
                : CLI_OK;
 }

@@ -181,6 +181,19 @@ static void status_is_a_table_or_a_document(void **state)
     json_decref(j);
 }
 
+static void only_a_follower_that_stands_still_fails_the_plain_status(void **state)
+{
+    struct fixture *x = *state;
+
+    serve(x, true);
+    x->fake.still_ns = 7 * NS_PER_S;
+    x->fake.leader = 8;
+    assert_int_equal(sluice(x, "status"), 1);
+    x->fake.leader = 7;
+    assert_int_equal(sluice(x, "status"), 0);
+    has("has finished no write for 7 s");
+}
+
 static void a_ledger_that_does_not_balance_ends_with_1(void **state)
 {
     struct fixture *x = *state;
@@ -418,6 +431,7 @@ int main(int argc, char **argv)
         SERVED(without_a_daemon_it_ends_with_3_and_says_so),
         SERVED(endpoints_are_a_table_or_a_document),
         SERVED(status_is_a_table_or_a_document),
+        SERVED(only_a_follower_that_stands_still_fails_the_plain_status),
         SERVED(a_ledger_that_does_not_balance_ends_with_1),
         SERVED(tail_prints_what_matches_as_json_lines),
         SERVED(get_prints_one_event_or_ends_with_1),

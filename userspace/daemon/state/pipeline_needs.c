@@ -121,13 +121,24 @@ static bool is_program_replaced(void)
     return stat("/proc/self/exe", &st) == 0 && st.st_nlink == 0;
 }
 
-/* A new program may accept a configuration that this one refuses. */
+static bool has_changed(const struct needs *n, const char *key)
+{
+    return n->next != NULL &&
+           !json_equal(json_object_get(n->values, key), json_object_get(n->next, key));
+}
+
+/* A new program may accept a configuration that this one refuses. A start does not read a file
+ * that the configuration no longer names. */
 static bool cannot_start(struct pipeline *p)
 {
     bool is_refused = p->needs.is_refused && !is_program_replaced();
 
     pthread_mutex_lock(&p->files_lock);
-    is_refused |= p->auth != NULL && !auth_would_open(p->auth);
+    for (enum auth_file file = 0; p->auth != NULL && file < AUTH_FILES; file++) {
+        const char *key = auth_refused_key(p->auth, file);
+
+        is_refused |= key != NULL && !has_changed(&p->needs, key);
+    }
     pthread_mutex_unlock(&p->files_lock);
     return is_refused;
 }

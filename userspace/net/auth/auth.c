@@ -254,11 +254,10 @@ int auth_refresh(struct auth *a, enum auth_file file, enum watch_when when,
     return rc < 0 ? rc : 1;
 }
 
-bool auth_would_open(const struct auth *a)
+const char *auth_refused_key(const struct auth *a, enum auth_file file)
 {
-    for (enum auth_file file = 0; file < AUTH_FILES; file++) {
-        if (a->watch[file].refused)
-            return false;
-    }
-    return !a->has_empty_identities;
+    const bool is_empty = file == AUTH_IDENTITIES && a->has_empty_identities;
+
+    assert(file < AUTH_FILES);
+    return a->watch[file].refused || is_empty ? kind[file].key : NULL;
 }

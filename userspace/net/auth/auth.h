@@ -97,8 +97,9 @@ void auth_close(struct auth *a);
 /* Returns 1 if a new file is in use, 0 if there is none, or an error. Reads from the disk. */
 int auth_refresh(struct auth *a, enum auth_file file, enum watch_when when,
                  char error[AUTH_ERROR_BYTES]);
-/* Would a start accept the files as auth_refresh() has last seen them? Not beside that function. */
-bool auth_would_open(const struct auth *a);
+/* Returns the file's key in the configuration if a start would refuse the file as auth_refresh()
+ * has last seen it, or else NULL. It must not run beside that function. */
+const char *auth_refused_key(const struct auth *a, enum auth_file file);
 
 /* *ret is NULL if a is. 0 or -ENOMEM. */
 int auth_view_open(struct auth_view **ret, struct auth *a);
