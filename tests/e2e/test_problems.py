@@ -6,6 +6,7 @@ import json
 import pathlib
 import re
 import shutil
+import subprocess
 import time
 import urllib.error
 import urllib.request
@@ -13,11 +14,12 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from archive_rig import LARGE, send_large
 from flow_rig import flow, machine
 from kept_node import acknowledge
 from rule_rig import ingestion_id, lines, put, reaches, send
 from sluice_cluster import Cluster
-from sluice_node import BIN, WAIT_S, WORK, Stream, ev, expect, expect_equal, free_port, stored, trade, wait_until
+from sluice_node import BIN, WAIT_S, WORK, Node, Stream, ev, expect, expect_equal, free_port, stored, trade, wait_until
 from target_servers import Webhook
 
 SECRETS = ("in-the-path", "in-the-query", "in-a-header")
@@ -253,6 +255,18 @@ def test_what_one_member_needs_is_known_to_all():
     three.stop()
 
 
+def test_a_moved_file_does_not_bar_a_start(tmp_path):
+    old, new = tmp_path / "old", tmp_path / "new"
+    old.write_text("a" * 32 + "\n")
+    with Node("moved", ingest__tcp__tokens_file=str(old)) as one:
+        def codes():
+            return [p["code"] for p in one.json("status")["problems"]]
+        old.rename(new)
+        wait_until(lambda: "tokens_refused" in one.stderr() and "cannot_start" in codes(), "the file is missed")
+        one.configure({**one.keys, "ingest.tcp.tokens_file": str(new)})
+        wait_until(lambda: "cannot_start" not in codes(), "only the new file counts")
+
+
 def test_a_voter_that_gets_nothing_keeps_the_others_from_stopping():
     """it listens at another port than the others dial, so it can ask them, but hears no leader"""
     three = with_http("deaf")
@@ -278,6 +292,12 @@ def test_a_voter_that_gets_nothing_keeps_the_others_from_stopping():
     three.stop()
 
 
+def begin_tail(at, *words):
+    """The limit ends a tail that waits for an event which it has skipped."""
+    return subprocess.Popen(["timeout", str(2 * WAIT_S), BIN + "/sluice", "tail", "--socket", at.socket, "--json",
+                             *words], stdout=subprocess.PIPE)
+
+
 def test_restarted_standbys_know_what_they_have(monkeypatch):
     """without a leader, they date their log by its end, and call no answer complete that lacks this end"""
     six = with_http("standbys", 6, second_region=4)
@@ -297,10 +317,13 @@ def test_restarted_standbys_know_what_they_have(monkeypatch):
     backup, replay = ("backup", WORK + "/backup"), ("replay", "--name", "early", "--target", WORK + "/replayed")
     soon = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + 4))
     commands = (("query", "--count"), ("query", "--order", "log"), ("tail", "--no-follow"), backup, replay, ("gaps",),
-                ("tail", "--from", "first", "--to", soon))
+                ("tail", "--from", "first", "--to", soon), ("replay", "--target", "stdout"))
+    recorders = [begin_tail(m, "--from", begin, "--to", "2100-01-01", "--count", "1")
+                 for begin in ("first", "2001-01-01")]
     with ThreadPoolExecutor(len(commands)) as pool:  # each waits for a leader
         for done in pool.map(lambda command: m.cli(*command, code=4), commands):
             expect(b"may lack" in done.stderr, done)
+    m.cli("log", "verify", backup[1])
     expect(b"early" not in m.cli("replay", "list").stdout, "the replay is not saved")
     for command in ("subscription", "withdraw"):
         expect(b"may be behind" in m.cli(command, "list").stderr, command)
@@ -316,7 +339,36 @@ def test_restarted_standbys_know_what_they_have(monkeypatch):
     expect_equal(m.cli("query", "--count", "--dir", WORK + "/last").stdout, b"1\n", "the copy that needs no leader")
     m.insist("cluster", "failover", "--to", "2", "--yes")
     expect_equal(m.insist("query", "--count", "--barrier").stdout, b"1\n", "the count after the failover")
+    for recorder in recorders:
+        lines_out = recorder.communicate(timeout=WAIT_S)[0].splitlines()
+        expect_equal((recorder.returncode, [json.loads(x)["source"] for x in lines_out]), (0, ["kept"]), "a tail waits")
     for command in (backup, replay, ("gaps",)):
         m.cli(*command)
     expect_equal(len(pathlib.Path(replay[-1]).read_text().splitlines()), 1, "replayed events")
     six.stop()
+
+
+def test_the_past_is_read_without_a_leader():
+    """a restarted member gives the events of its checkpoint at once, and a tail gets each later one once"""
+    three = with_http("past", log__segment_bytes="1MiB")
+    m, total = three[1], 40 * LARGE
+    send_large(three.leader(), "past", total // LARGE)
+    three.together()
+    three.stop()
+    m.launch()
+    wait_until(lambda: m.answers() and m.status().unconfirmed, "it waits for a leader")
+    with begin_tail(m, "--from", "2001-01-01", "--count", str(total)) as tail:
+        known = m.cli("replay", "--target", "stdout", code=4).stdout.splitlines()
+        expect(0 < len(known) < total, "the checkpoint has a part of the events", len(known))
+        url = "http://127.0.0.1:%d/subscribe?format=ndjson&from=2001-01-01T00:00:00Z" % m.http
+        with urllib.request.urlopen(url, timeout=WAIT_S) as answer:
+            expect_equal(json.loads(answer.readline())["id"], json.loads(known[0])["id"], "a subscription")
+        get("/subscribe?from=2100-01-01T00:00:00Z", 503, at=m)
+        printed = [tail.stdout.readline() for _ in known]
+        three[2].start()
+        three[3].start()
+        printed += tail.stdout.readlines()
+    expect_equal(tail.returncode, 0, "the tail's exit code")
+    ids = {json.loads(line)["id"] for line in printed}
+    expect_equal((len(printed), len(ids)), (total, total), "all events, once")
+    three.stop()

@@ -526,7 +526,11 @@ def test_a_position_in_doubt(tmp_path, monkeypatch):
     expect_equal(len(rest), 1, "Python")
     stopped_replays("after")
     for origin in origins:
-        expect(back in node.cli("replay", "resume", "before" + origin, code=1).stderr.decode(), origin)
+        said = node.cli("replay", "resume", "before" + origin, code=1).stderr.decode()
+        expect(back in said and "replayed 0 events" in said, "it warns, and goes on to its end", said)
+        state = tmp_path / "sluice/replays" / ("before" + origin) / "state.json"
+        state.write_text(state.read_text().replace('"done"', '"stopped"'))
+        expect(b"in doubt" in node.cli("replay", "resume", "before" + origin, code=1).stderr, "that is remembered")
         expect(b"failover" not in node.cli("replay", "resume", "after" + origin).stderr, origin)
     list(sluice.Client("127.0.0.1:%d" % node.port).subscribe("moved", end="now"))
     seek = "subscription", "seek", "moved", "--to"

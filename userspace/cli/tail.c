@@ -11,7 +11,6 @@
 #include "cli/common/type_names.h"
 #include "cli/print/event_line.h"
 #include "cli/query/query.h"
-#include "store/answer/live.h"
 #include "store/follow/position.h"
 
 static const char about[] =
@@ -32,6 +31,7 @@ struct tail_options {
     struct query_options query; /* which events */
     const char *from;
     bool no_follow;
+    bool node_ends_it;               /* the node knows TailRequest.follow_ns */
     char after[POSITION_TEXT_BYTES]; /* --after, without its epoch of the log */
     uint64_t log_epoch;
 };
@@ -44,7 +44,8 @@ static const struct flag flags[] = {
       "like 10:00 or \"15m ago\": only events that happened then or later\n"
       "(default: only new events)" },
     { "to", "TIME", FLAG_TEXT(query.to),
-      "only events that happened before this time; the tail ends then" },
+      "only events that happened before this time; the tail ends with those\n"
+      "that are committed by then" },
     { "time-zone", "ZONE", FLAG_TEXT(query.zone),
       "the zone of these times (default: America/New_York); `local` is this\n"
       "machine's" },
@@ -160,8 +161,27 @@ static int print_past(struct tail_options *o, sluice_v1_TailRequest *r)
     q->event = print_event;
     q->arg = o;
     rc = query_node(q);
-    r->from_index = q->last + 1;
+    r->from_index = (q->request.as_of_index ?: q->last) + 1;
     r->count_max -= r->count_max > 0 ? q->events : 0;
+    return rc;
+}
+
+/* A query fails if it reaches the unconfirmed end of a restarted member's log. A tail that follows
+ * gets the missing events later, so it takes over from the query in front of that end. */
+static int avoid_unconfirmed_end(struct tail_options *o, sluice_v1_TailRequest *r)
+{
+    sluice_v1_StatusResponse *s = cli_alloc(sizeof *s);
+    const int rc = read_point_status(&o->query.common, s);
+
+    if (rc == CLI_OK && s->unconfirmed) {
+        const uint64_t first = s->first_index ?: 1;
+
+        if (s->applied_index > first)
+            o->query.request.as_of_index = s->applied_index - 1;
+        else
+            r->from_index = first;
+    }
+    free(s);
     return rc;
 }
 
@@ -212,22 +232,34 @@ static int print_response(const struct admin_response *response, bool json)
     return CLI_OK;
 }
 
-/* Checks the node before a tail that has an end. The node does not know that this command ends a
- * tail at the time of --to, so it could not say then that events are missing. */
-static int check_node(const struct tail_options *o)
+/* Looks at the node before a tail that has an end. */
+static int check_node(struct tail_options *o)
 {
-    const struct query_options *q = &o->query;
-    const bool needs_confirmed = !o->no_follow && q->request.to_ns > clock_unix_ns() &&
-                                 (o->from != NULL || q->after != NULL);
     sluice_v1_StatusResponse *s = cli_alloc(sizeof *s);
-    int rc = needs_confirmed ? read_point_status(&q->common, s) : cli_status(&q->common, s);
+    const int rc = cli_status(&o->query.common, s);
 
-    if (rc == CLI_OK && needs_confirmed && s->unconfirmed)
-        rc = cli_error(CLI_REFUSED, LIVE_UNCONFIRMED);
     if (rc == CLI_OK && strcmp(s->role, "waiting") == 0)
         fputs("sluice: warning: this node is of no cluster yet, so it has no events\n", stderr);
+    o->node_ends_it = rc == CLI_OK && strverscmp(s->version, "0.5") >= 0;
     free(s);
     return rc;
+}
+
+/* The node ends the tail at the time of --to, because only it knows which events are still due. */
+static int print_tail(const struct tail_options *o, struct admin_request *r)
+{
+    const uint64_t now_ns = clock_unix_ns();
+    uint64_t until_ns = o->no_follow ? 0 : o->query.request.to_ns;
+
+    if (until_ns != 0 && o->node_ends_it) {
+        r->tail.follow_ns = until_ns > now_ns ? until_ns - now_ns : 1;
+        until_ns = 0;
+    }
+    if (until_ns != 0)
+        fputs("sluice: warning: the node runs an earlier release, so events that are still on "
+              "their way at the time of --to are left out\n",
+              stderr);
+    return cli_follow(&o->query.common, r, until_ns, print_response);
 }
 
 static int run(struct tail_options *o, struct admin_request *r)
@@ -238,6 +270,10 @@ static int run(struct tail_options *o, struct admin_request *r)
 
     o->no_follow |= past;
     r->tail.follow = !o->no_follow;
+    if (r->tail.follow && r->tail.from_index == 0 && q->from != NULL)
+        rc = avoid_unconfirmed_end(o, &r->tail);
+    if (rc != CLI_OK)
+        return rc;
     if (r->tail.from_index == 0 && (q->from != NULL || (q->to != NULL && o->no_follow))) {
         rc = print_past(o, &r->tail);
         if (rc != CLI_OK || o->no_follow || (q->request.limit > 0 && r->tail.count_max == 0))
@@ -250,7 +286,7 @@ static int run(struct tail_options *o, struct admin_request *r)
     }
     type_names_from(&q->common);
     if (rc == CLI_OK)
-        rc = cli_follow(&q->common, r, o->no_follow ? 0 : q->request.to_ns, print_response);
+        rc = print_tail(o, r);
     type_names_from(NULL);
     return rc == CLI_OK && is_in_doubt ? CLI_NEGATIVE : rc;
 }

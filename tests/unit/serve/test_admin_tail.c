@@ -259,6 +259,21 @@ static void append_full_block(struct fake_admin *f)
     fake_admin_commit(f);
 }
 
+static void a_tail_whose_time_is_up_still_gives_all_that_is_committed(void **state)
+{
+    struct fixture *x = *state;
+    struct admin_request r = { .which = ADMIN_TAIL,
+                               .tail = { .from_index = 1, .follow = true, .follow_ns = 1 } };
+
+    for (unsigned i = 0; i < 20; i++)
+        append_full_block(&x->fake);
+    serve(x, true);
+    assert_int_equal(tail_count(x, &r), 20 * x->fake.record[1]->events);
+    r.tail.from_index = 0;
+    r.tail.follow_ns = 20 * NS_PER_MS;
+    assert_int_equal(tail_count(x, &r), 0);
+}
+
 static void a_slow_reader_is_paused_hurts_nobody_and_misses_nothing(void **state)
 {
     struct fixture *x = *state;
@@ -367,6 +382,7 @@ int main(void)
         TEST(a_symbol_with_the_same_hash_is_not_taken_for_another),
         TEST(a_tail_ends_after_the_number_of_events_asked_for),
         TEST(a_tail_from_before_the_log_is_refused),
+        TEST(a_tail_whose_time_is_up_still_gives_all_that_is_committed),
         TEST(a_slow_reader_is_paused_hurts_nobody_and_misses_nothing),
         TEST(an_answer_that_nobody_reads_is_dropped_with_its_connection),
         TEST(a_peer_that_only_closes_its_sending_side_gets_its_answer),

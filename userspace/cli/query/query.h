@@ -30,7 +30,7 @@ struct query_options {
     uint32_t decimals;
     struct export *export; /* owned; NULL: the format is for people */
     sluice_v1_QueryRequest request;
-    bool is_false_doubt; /* the log will warn of the request's position, but has given it itself */
+    bool handles_doubt; /* the caller has dealt with the log's warning about the position */
     /* Gets the events instead of stdout. Returns 0, 1 to end, or a negative errno. NULL: stdout. */
     int (*event)(void *arg, const struct event_out *event);
     void *arg;

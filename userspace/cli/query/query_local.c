@@ -70,7 +70,7 @@ static void warn_of_doubt(const struct query_options *o, const struct answer_fro
     const struct query_cursor cursor = query_cursor_of(&o->request);
     struct follow_fault warning;
 
-    if (!o->is_false_doubt && query_parts_doubt(from->parts, from->last, &cursor, &warning))
+    if (!o->handles_doubt && query_parts_doubt(from->parts, from->last, &cursor, &warning))
         fprintf(stderr, "sluice: warning: %s\n", warning.message);
 }
 

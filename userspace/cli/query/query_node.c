@@ -173,7 +173,7 @@ int query_node(struct query_options *o)
         fputs("sluice: warning: the node runs an earlier release, which may give a date the daily "
               "bar of another day\n",
               stderr);
-    if (r.end.warning[0] != '\0' && !o->is_false_doubt)
+    if (r.end.warning[0] != '\0' && !o->handles_doubt)
         fprintf(stderr, "sluice: warning: %s\n", r.end.warning);
     return rc == CLI_OK || r.result > 0 ? query_ended(o, &r.end) : rc;
 }

@@ -13,7 +13,7 @@
 
 _Static_assert(ORIGIN_ID_BYTES == COPY_LOG_ID_BYTES, "the same id");
 
-int origin_fix_end(struct query_options *q)
+int origin_fix_end(struct query_options *q, bool is_saved)
 {
     sluice_v1_StatusResponse *status = cli_alloc(sizeof *status);
     int rc = q->common.barrier ? read_point(&q->common) : CLI_OK;
@@ -21,10 +21,10 @@ int origin_fix_end(struct query_options *q)
     if (rc == CLI_OK)
         rc = read_point_status(&q->common, status);
     if (rc == CLI_OK && q->request.as_of_index == 0 && q->request.as_of_ns == 0) {
-        if (status->unconfirmed)
-            rc = cli_error(CLI_REFUSED, LIVE_UNCONFIRMED);
-        else
+        if (!status->unconfirmed)
             q->request.as_of_index = status->commit_index;
+        else if (is_saved)
+            rc = cli_error(CLI_REFUSED, LIVE_UNCONFIRMED);
     }
     free(status);
     return rc;

@@ -39,6 +39,7 @@ struct replay_place {
     uint64_t epoch, index;
     uint32_t slot;
     uint64_t log_epoch;  /* of the log that has given the events; 0: it is not known */
+    bool was_in_doubt;   /* it was once resumed at a position in doubt */
     uint64_t file_bytes; /* bytes of the target, if it is a file that has only these events */
 };
 

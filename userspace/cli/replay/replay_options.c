@@ -32,8 +32,9 @@ static const char examples[] =
     "  sluice replay --dir /mnt/copy --target day.pb --format protobuf\n"
     "  sluice replay resume day\n"
     "\n"
-    "Exit codes: 0 all events were sent, 1 the target refused some, 2 usage, 3 cannot reach\n"
-    "the daemon or the target, 4 refused, 5 stored, but not yet confirmed by the other region.\n"
+    "Exit codes: 0 all events were sent, 1 the target refused some, or a failover has put the\n"
+    "resumed position in doubt, 2 usage, 3 cannot reach the daemon or the target, 4 refused,\n"
+    "5 stored, but not yet confirmed by the other region.\n"
     "A signal ends the program after it has said how far it came.\n";
 
 #define FLAG_STRUCT struct replay_options

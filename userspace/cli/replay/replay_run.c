@@ -148,7 +148,7 @@ static int on_event(void *arg, const struct event_out *event)
 
 /* --- from the beginning to the end ------------------------------------------------------------ */
 
-/* Refuses a saved place that a failover has put in doubt since, and notes the log's epoch. */
+/* Warns of a saved place that a failover has put in doubt since, and notes the log's epoch. */
 static int check_place(struct run_state *r, struct query_options *q)
 {
     const struct ingestion_id at = { r->place.epoch, r->place.index, r->place.slot };
@@ -157,12 +157,11 @@ static int check_place(struct run_state *r, struct query_options *q)
 
     if (rc != CLI_OK)
         return rc;
-    if (doubt.warning[0] != '\0' && doubt.log_epoch != r->place.log_epoch)
-        return cli_error(CLI_NEGATIVE,
-                         "the replay cannot go on: %s. If that lasts, remove it with `sluice "
-                         "replay cancel %s`, and begin a new one",
-                         doubt.warning, r->state->name);
-    q->is_false_doubt = doubt.warning[0] != '\0';
+    if (doubt.warning[0] != '\0' && doubt.log_epoch != r->place.log_epoch) {
+        fprintf(stderr, "sluice: warning: %s\n", doubt.warning);
+        r->settled.was_in_doubt = r->place.was_in_doubt = true;
+    }
+    q->handles_doubt = doubt.warning[0] != '\0';
     r->settled.log_epoch = r->place.log_epoch = doubt.log_epoch;
     return CLI_OK;
 }
@@ -236,7 +235,12 @@ static int finish(struct run_state *r, int rc)
         return rc;
     }
     sum_up(r);
-    return r->target->kind->end(r->target);
+    rc = r->target->kind->end(r->target);
+    if (r->place.was_in_doubt)
+        return cli_error(CLI_NEGATIVE,
+                         "this replay went on from a position that a failover had put "
+                         "in doubt, so its target may differ from the log there");
+    return rc;
 }
 
 int replay_run(struct replay_options *o, struct replay_place *place, struct replay_state *state)
@@ -256,7 +260,7 @@ int replay_run(struct replay_options *o, struct replay_place *place, struct repl
     if (o->query.dir != NULL) /* a node that runs there has priority */
         step_back();
     else
-        rc = origin_fix_end(&o->query);
+        rc = origin_fix_end(&o->query, state != NULL);
     if (rc == CLI_OK && state != NULL)
         rc = check_place(&r, &o->query);
     if (rc == CLI_OK)

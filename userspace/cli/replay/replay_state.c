@@ -267,7 +267,7 @@ int replay_state_save(struct replay_state *s, const struct replay_options *o,
 {
     json_t *j = JSON_MAKE(FIELDS(s, name), MEMBER("state", word), FIELDS(place, events),
                           MEMBER("lastTimeNs", place->time_ns),
-                          FIELDS(place, epoch, index, slot, log_epoch, file_bytes));
+                          FIELDS(place, epoch, index, slot, log_epoch, was_in_doubt, file_bytes));
     char *text = NULL;
     int e = j != NULL ? -put_options(j, o) : ENOMEM;
 
@@ -318,6 +318,7 @@ const char *replay_state_word(const struct replay_state *s, struct replay_place 
                                   .slot = (uint32_t)number(s, "slot"),
                                   .log_epoch = number(s, "logEpoch"),
                                   .file_bytes = number(s, "fileBytes") };
+    ret->was_in_doubt = json_is_true(json_object_get(s->document, "wasInDoubt"));
     return replay_state_text(s, "state");
 }
 

@@ -400,6 +400,17 @@ static int copy(struct backup *b)
     return rc == CLI_OK ? print(b, &copied) : rc;
 }
 
+/* The copy is sound as far as it goes, but a script must not take it for an up-to-date one. */
+static int fail_unconfirmed(const sluice_v1_StatusResponse *s)
+{
+    return cli_error(CLI_REFUSED,
+                     "the backup may lack events: node %" PRIu32
+                     " has restarted, and no leader has confirmed the end of its log yet. Try "
+                     "another node, or again when one leads. If none will, stop this node, and "
+                     "copy all that it has: sluice restore --from %s --to NEW_DIR",
+                     s->node, s->data_dir);
+}
+
 int backup_main(int argc, char **argv)
 {
     struct backup b = { 0 };
@@ -421,6 +432,8 @@ int backup_main(int argc, char **argv)
         rc = open_target(&b);
     if (rc == CLI_OK && (rc = confirm_replaced(&b)) < 0)
         rc = copy(&b);
+    if (b.node.status.unconfirmed && (rc == CLI_OK || rc == CLI_REFUSED))
+        rc = fail_unconfirmed(&b.node.status);
     copy_dir_close(&b.target);
     node_log_close(&b.node);
     return rc;

@@ -114,14 +114,6 @@ int node_log_open(struct node_log *n, const struct cli_options *o)
         rc = read_point_status(o, &n->status);
         if (rc != CLI_OK)
             return rc;
-        if (s->unconfirmed)
-            return cli_error(CLI_REFUSED,
-                             "a backup may lack events: node %" PRIu32
-                             " has restarted, and no leader has confirmed the end of its log yet. "
-                             "Try another node, or again when one leads. If none will, stop this "
-                             "node, and copy all that it has: "
-                             "sluice restore --from %s --to NEW_DIR",
-                             s->node, s->data_dir);
         n->last = s->applied_index < s->persisted_index ? s->applied_index : s->persisted_index;
         if (n->last == 0 || s->last_index == 0 || s->node == 0 ||
             s->cluster_id.size != sizeof s->cluster_id.bytes)

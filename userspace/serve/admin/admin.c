@@ -8,6 +8,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <limits.h>
 #include <poll.h>
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -492,12 +493,15 @@ static int wait_ms(const struct admin *a, int timeout_ms, uint64_t now_ns)
             until = a->connection[i]->tap.next_ns;
         if (tail->on && tail->look_ns > now_ns && tail->look_ns < until)
             until = tail->look_ns;
+        if (tail->on && tail->until_ns > now_ns && tail->until_ns < until)
+            until = tail->until_ns;
     }
     if (a->accept_after_ns != 0 && a->accept_after_ns < until)
         until = a->accept_after_ns;
     if (until == UINT64_MAX)
         return timeout_ms;
     ms = until > now_ns ? (until - now_ns + NS_PER_MS - 1) / NS_PER_MS : 0;
+    ms = ms < INT_MAX ? ms : INT_MAX;
     return timeout_ms >= 0 && (uint64_t)timeout_ms < ms ? timeout_ms : (int)ms;
 }
 

@@ -48,6 +48,8 @@ struct admin_tail {
     uint64_t left;       /* events to send; UINT64_MAX: no limit */
     uint64_t look_ns;    /* monotonic: when it next looks for a leader's confirmation; 0: never */
     uint64_t give_up_ns; /* monotonic: when it begins without one */
+    uint64_t until_ns;   /* monotonic: when it stops following; 0: never, or it has */
+    bool is_from_now;
     struct follower *follower;
     struct tail_filter *filter;
 };

@@ -219,6 +219,9 @@ void tail_begin(struct admin_answerer *a, struct admin_connection *c,
         t->look_ns = clock_monotonic_ns();
         t->give_up_ns = t->look_ns + CLUSTER_RECEIPTED_NS;
     }
+    if (request->follow && request->follow_ns != 0)
+        t->until_ns = clock_monotonic_ns() + MIN(request->follow_ns, (uint64_t)INT64_MAX);
+    t->is_from_now = request->from_index == 0;
     t->follower->wants_risk = matcher_asks_for_risk(&t->filter->matcher);
     t->on = true;
     if (start(t->follower, log, request, &fault) != FOLLOW_OK)
@@ -248,11 +251,16 @@ static int take(void *arg, const struct event_out *event)
     return --c->tail.left == 0 ? RECEIVER_DONE : 0;
 }
 
+static bool has_followed_enough(const struct admin_tail *t, uint64_t now_ns)
+{
+    return t->until_ns != 0 && t->until_ns <= now_ns;
+}
+
 bool tail_is_due(const struct admin_connection *c, const struct record_source *log, uint64_t now_ns)
 {
     if (c->tail.look_ns != 0)
         return c->tail.look_ns <= now_ns;
-    return follower_is_due(c->tail.follower, log);
+    return has_followed_enough(&c->tail, now_ns) || follower_is_due(c->tail.follower, log);
 }
 
 /* Moves the tail's end to that of the log. The wait ends when that is confirmed, or the time is up.
@@ -265,12 +273,35 @@ static void confirmation_await(struct admin_tail *t, const struct record_source 
     t->look_ns = t->is_unconfirmed && now_ns < t->give_up_ns ? now_ns + TAIL_LOOK_NS : 0;
 }
 
+/* The tail goes on to the present end of the log, however far its reader is behind. */
+static void stop_following(struct admin_answerer *a, struct admin_connection *c)
+{
+    const struct record_source *log = &a->source.log;
+    struct admin_tail *t = &c->tail;
+    struct follow_fault fault;
+
+    t->until_ns = 0;
+    t->follower->last = log->last(log->arg);
+    t->is_unconfirmed = !t->is_from_now && live_lacks_inherited(log, t->follower->last);
+    if (t->follower->last > 0)
+        return;
+    (void)fault_no_log(&fault);
+    if (waits_for_cluster(a))
+        tail_end(c);
+    else
+        fail(c, &fault);
+}
+
 int tail_work(struct admin_answerer *a, struct admin_connection *c, uint64_t now_ns)
 {
     const struct receiver receiver = { c, selects, matches, take };
     struct follower *f = c->tail.follower;
     struct follow_fault fault;
 
+    if (has_followed_enough(&c->tail, now_ns)) {
+        stop_following(a, c);
+        return 1;
+    }
     if (c->tail.look_ns != 0)
         confirmation_await(&c->tail, &a->source.log, now_ns);
     if (c->tail.look_ns != 0 || !follower_is_due(f, &a->source.log))

@@ -113,6 +113,13 @@ static unsigned open_pattern(struct subscription *s, const char *text, sluice_v1
     return e == 0 ? 0 : fail(ret_error, CODE(SUBSCRIPTION), "%s", error);
 }
 
+/* Such a node would take its last applied record for "now", or for the record of any later time. */
+static unsigned fail_unconfirmed(sluice_v1_Error *ret_error)
+{
+    return fail(ret_error, CODE(NOT_READY),
+                "this node has restarted, and no leader has confirmed the end of its log yet");
+}
+
 static unsigned open_place(struct subscription *s, const struct record_source *log,
                            const sluice_v1_Subscribe *r, sluice_v1_Error *ret_error)
 {
@@ -120,12 +127,10 @@ static unsigned open_place(struct subscription *s, const struct record_source *l
     const uint64_t last = log->last(log->arg);
     /* An epoch that is too early only takes a reader back without need. */
     const uint64_t epoch = position_last_epoch(log);
+    const bool is_unconfirmed = last > 0 && live_lacks_inherited(log, last);
 
-    /* Such a node would take an old record for "now", or for the record of a time. */
-    if ((r->to_now || (!s->has_after && !r->from_first)) && last > 0 &&
-        live_lacks_inherited(log, last))
-        return fail(ret_error, CODE(NOT_READY),
-                    "this node has restarted, and no leader has confirmed the end of its log yet");
+    if (is_unconfirmed && r->to_now)
+        return fail_unconfirmed(ret_error);
     f->name.epoch = s->after_epoch = r->after_epoch;
     f->last = r->to_now ? last : UINT64_MAX;
     f->to_ns = r->to_time_ns;
@@ -145,6 +150,8 @@ static unsigned open_place(struct subscription *s, const struct record_source *l
         (void)position_is_in_doubt(log, &s->begun, &f->name, &s->warning);
     }
     f->name.epoch = epoch;
+    if (is_unconfirmed && !s->has_after && !r->from_first && f->start > last)
+        return fail_unconfirmed(ret_error);
     return tell_fault(s, ret_error);
 }
 
