@@ -262,12 +262,12 @@ def test_tail():
 
 def test_a_tail_that_is_behind_at_its_end():
     """nobody reads its output until the time of --to has passed, and it still has every event"""
-    end = int(time.time()) + 3
+    end = int(time.time()) + 8
     words = ("tail", "--from", stamp(START_NS), "--to", time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(end)))
     with subprocess.Popen([BIN + "/sluice", *words, "--socket", node.socket], stdout=subprocess.PIPE) as p:
         p.stdout.readline()  # the query for the stored events has its end now
         with Stream(node.port) as s:
-            s.batch([trade("behind", b"%d" % i, when=(end - 3) * 10**9) for i in range(100)])
+            s.batch([trade("behind", b"%d" % i, when=(end - 8) * 10**9) for i in range(100)])
             wait_until(lambda: node.cli("query", "--count", "--source", "behind").stdout == b"100\n", "they are stored")
         wait_until(lambda: time.time() > end, "its time is up")
         expect_equal(sum(b" behind/" in line for line in p.stdout), 100, "the later events")

@@ -45,7 +45,7 @@ static const struct flag flags[] = {
       "(default: only new events)" },
     { "to", "TIME", FLAG_TEXT(query.to),
       "only events that happened before this time; the tail ends with those\n"
-      "that are committed by then" },
+      "that the node knows as committed by then" },
     { "time-zone", "ZONE", FLAG_TEXT(query.zone),
       "the zone of these times (default: America/New_York); `local` is this\n"
       "machine's" },
@@ -288,6 +288,9 @@ static int run(struct tail_options *o, struct admin_request *r)
     if (rc == CLI_OK)
         rc = print_tail(o, r);
     type_names_from(NULL);
+    /* The node may have fallen behind while the tail ran. */
+    if (rc == CLI_OK && !o->no_follow && q->to != NULL && clock_unix_ns() >= q->request.to_ns)
+        rc = read_point(&q->common);
     return rc == CLI_OK && is_in_doubt ? CLI_NEGATIVE : rc;
 }
 
