@@ -58,6 +58,17 @@ void loss_fail_write(struct sim_node *n, unsigned within)
                        -EIO, 0);
 }
 
+void loss_heal(struct sim_node *n)
+{
+    /* A node may outlast the power of its disk, if only its background work has failed. */
+    if (n->c != NULL && test_disk_is_off(n->disk))
+        machine_crash(n);
+    n->slow_ns = n->stopped_ns = 0;
+    loss_make_room(n);
+    n->fails_at = 0;
+    test_disk_fault_at(n->disk, TEST_DISK_NEVER, TEST_DISK_ERROR, 0, 0);
+}
+
 bool loss_has_failed(const struct sim_node *n)
 {
     return n->fails_at != 0 && test_disk_operations(n->disk) > n->fails_at;

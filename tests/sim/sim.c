@@ -264,13 +264,7 @@ static void heal(void)
     for (unsigned i = 1; i <= sim.nodes; i++) {
         struct sim_node *n = &sim.node[i];
 
-        /* A node may outlast the power of its disk, if only its background work has failed. */
-        if (n->c != NULL && test_disk_is_off(n->disk))
-            machine_crash(n);
-        n->slow_ns = n->stopped_ns = 0;
-        loss_make_room(n);
-        n->fails_at = 0;
-        test_disk_fault_at(n->disk, TEST_DISK_NEVER, TEST_DISK_ERROR, 0, 0);
+        loss_heal(n);
         if (n->gone)
             continue;
         if (n->c == NULL && n->up_ns != UINT64_MAX)

@@ -685,7 +685,8 @@ bool deposed_at_change(const struct sim_node *n); /* true: no other fault may ha
 /* loss.c */
 void loss_fill(struct sim_node *n);
 void loss_make_room(struct sim_node *n);
-bool loss_may_be_full(void); /* any disk, as far as a node knows */
+void loss_heal(struct sim_node *n); /* ends the faults of its disk and its machine */
+bool loss_may_be_full(void);        /* any disk, as far as a node knows */
 /* One of its next writes fails, or the power does meanwhile. */
 void loss_fail_write(struct sim_node *n, unsigned within);
 bool loss_has_failed(const struct sim_node *n);
