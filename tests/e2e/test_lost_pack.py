@@ -695,8 +695,9 @@ def test_records_in_an_open_segment():
     lose(bucket, 10)
     cluster.start()
     cluster.lead(leader)
+    wait_until(lambda: files_of(bucket, 10), "the member uploads its records")
     wait_until(lambda: leader.cli("query", "--count", "--barrier", code=None).stdout == b"%d\n" % (20 * LARGE) and
-               files_of(bucket, 10) and state(leader).missing_index == 0, "the pack is replaced")
+               state(leader).missing_index == 0, "the leader reads them")
     cluster.stop()
     expect_equal(leader.cli("query", "--count", "--dir", str(bucket)).stdout, b"%d\n" % (20 * LARGE), "the bucket")
 
