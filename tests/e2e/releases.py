@@ -10,7 +10,7 @@ import subprocess
 import pytest
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-RELEASES = ("dd0f6d2", "d02f2c5", "c889112c", "905d33d5")
+RELEASES = ("dd0f6d2", "d02f2c5", "c889112c", "905d33d5", "4a20594d")
 
 
 def why_not_built():

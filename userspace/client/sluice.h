@@ -48,7 +48,7 @@
 extern "C" {
 #endif
 
-#define SLUICE_VERSION "0.5.0"
+#define SLUICE_VERSION "0.6.0"
 
 struct sluice_client;
 

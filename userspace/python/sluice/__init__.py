@@ -18,7 +18,7 @@ from ._errors import (AccessError, CutWarning, DataError, DateWarning, Error, Ga
 from ._event import Event, Level
 from ._subscription import Subscription
 
-__version__ = "0.5.0"
+__version__ = "0.6.0"
 __all__ = ["AccessError", "Answer", "Client", "CutWarning", "DataError", "DateWarning", "Error", "Event", "GapWarning",
            "HiddenRowsWarning", "IncompleteError", "InUseError", "Level", "LoadRange", "PrecisionWarning", "Refusal",
            "RefusedError", "RequestError", "RetentionError", "RollbackError", "SendResult", "StaleWarning",
