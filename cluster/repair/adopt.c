@@ -198,9 +198,12 @@ int adopt_begin_there(struct cluster *c)
 {
     struct cluster_checkpoint *k = c->fetch->adopt.state;
     uint64_t index = k->message.index;
-    int e = forget_write_base(c, k);
+    int e;
 
     assert(!c->engine->checkpoint_writing && (c->repairing || !c->raft_open));
+    /* A fenced node saves its term when it enters the promised epoch. */
+    assert(c->fenced || k->message.term <= c->state.term);
+    e = forget_write_base(c, k);
     if (e == -ENOSPC || e == -EDQUOT)
         return -ENOSPC;
     if (e < 0)
@@ -265,8 +268,9 @@ static int adopt_far(struct cluster *c, uint64_t now_ns)
         e = c->control->stand_down(c);
     if (e == -EAGAIN || e == -ENOSPC)
         return 0;
+    /* The sender may have pruned after an election of which this node has not heard. */
     if (e == 0)
-        e = adopt_begin_there(c);
+        e = repair_raise_term(c, m->term) ?: adopt_begin_there(c);
     if (e > 0)
         count_skipped(c->engine);
     if (e != -ENOSPC)

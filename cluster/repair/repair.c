@@ -379,8 +379,9 @@ static int failed(struct cluster *c, int e)
 
 int repair_raise_term(struct cluster *c, uint64_t term)
 {
-    if (!c->repairing || term <= c->state.term)
+    if (term <= c->state.term)
         return 0;
+    assert(c->repairing || !c->raft_open);
     c->state.term = term;
     c->state.voted_for = 0;
     return state_write(c);
@@ -418,7 +419,7 @@ static int finish(struct cluster *c)
 {
     struct repair *r = c->repair;
     char text[WHAT_BYTES];
-    int e = repair_raise_term(c, log_rebuild_term(r->rebuild));
+    int e = c->repairing ? repair_raise_term(c, log_rebuild_term(r->rebuild)) : 0;
 
     assert(r->active && log_rebuild_next(r->rebuild) == 0);
     /* The records are of a later epoch, and nothing proves that they were here before. So the app

@@ -145,7 +145,8 @@ void repair_found_whole(struct cluster *c, uint64_t first);
 void repair_replaced(struct cluster *c, uint64_t first, uint64_t last);
 /* While the node does not open: the end of the segments that may be packed; 0: none may. */
 uint64_t repair_whole_to(const struct cluster *c);
-/* No term enters the log of a node that repairs before it is in the state file. */
+/* Saves a later term while the engine is closed. No term may enter the log before it is in the
+ * state file. */
 int repair_raise_term(struct cluster *c, uint64_t term);
 int repair_turn(struct cluster *c, uint64_t now_ns); /* returns the work done or an error */
 uint64_t repair_deadline_ns(const struct cluster *c, uint64_t now_ns);

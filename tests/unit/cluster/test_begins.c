@@ -364,6 +364,36 @@ static void readers_hear_of_an_adopted_base_at_once(void **state)
     assert_int_equal(c->engine->events_own, c->engine->events_answered);
 }
 
+/* While the node fetches, the others elect a leader and prune again. The node hears only the
+ * follower, whose base is the first sign of the new term. */
+static void a_base_of_a_later_term_raises_the_saved_term(void **state)
+{
+    const struct cluster *c = regions_node[FOUNDERS].c;
+    uint64_t first;
+    unsigned l;
+
+    (void)state;
+    (void)leave_behind();
+    for (unsigned ms = 0; !c->fetching; ms++) {
+        assert_true(ms < WAIT_MS);
+        regions_turn();
+    }
+    regions_cut_off(FOUNDERS, last_is_cut_off = true);
+    l = regions_leader_of(ANYWHERE);
+    regions_stop(l);
+    regions_start(l);
+    l = regions_leader_of(ANYWHERE);
+    first = prune_at(l);
+    regions_pass_ms(1000);
+    assert_true(c->fetching && c->state.term < regions_node[l].c->state.term);
+    regions_cut_between(FOUNDERS, l == 1 ? 2 : 1, false);
+    wait_pruned(first);
+    regions_stop(FOUNDERS);
+    regions_start(FOUNDERS);
+    regions_cut_off(FOUNDERS, last_is_cut_off = false);
+    settle();
+}
+
 static const struct disk_ops *disk_with_room;
 static unsigned bases_refused;
 
@@ -477,6 +507,8 @@ int main(void)
                                         regions_teardown),
         cmocka_unit_test_setup_teardown(a_node_whose_lost_segments_reach_across_the_base_is_mended,
                                         setup, regions_teardown),
+        cmocka_unit_test_setup_teardown(a_base_of_a_later_term_raises_the_saved_term, setup,
+                                        regions_teardown),
         cmocka_unit_test_setup_teardown(readers_hear_of_an_adopted_base_at_once, setup,
                                         regions_teardown),
         cmocka_unit_test_setup_teardown(a_node_without_room_for_the_base_waits, setup,
