@@ -337,7 +337,7 @@ sim: $(OUT)/sim ## SEEDS=n new runs of a simulated cluster
 sim-mutants: ## plant bugs in the cluster and see the simulator find them
 	@tests/sim/mutants.sh
 
-instructions: $(COUNTER) ## count the instructions of an event on the hot paths; fail at 3 % above tests/instructions/counts.txt
+instructions: $(COUNTER) ## count the instructions of an event on the hot paths; fail at 3 % above or below tests/instructions/counts.txt
 	@SLUICE_BIN=$(OUT) tests/instructions/check.sh || [ $$? = 77 ]
 
 instructions-update: $(COUNTER) ## write these counts anew
@@ -353,7 +353,7 @@ bench-page: ## measure for docs/performance.md and the README, and write them (a
 	@$(MAKE) -s -j$$(nproc) BUILD=release all benches peers build/release/wan build/commit-905d33d5/build/release/sluiced
 	@tests/bench/report.py --run $(PARTS)
 
-RELEASE ?= 905d33d5
+RELEASE ?= 4a20594d
 build/commit-%/build/release/sluiced:
 	@rm -rf build/commit-$* && mkdir -p build/commit-$*
 	@git archive -o build/commit-$*.tar $* && tar -xf build/commit-$*.tar -C build/commit-$* && rm build/commit-$*.tar

@@ -2,7 +2,8 @@
 # check.sh - counts the instructions for an event on each hot path, and compares them with counts.txt.
 #
 # `check.sh [--write]`; `make instructions` and `make instructions-update` build the programs and call it.
-# SLUICE_BIN is the build. Exit 1: a count is more than 3 % above the one in the file, or the two lists differ.
+# SLUICE_BIN is the build. Exit 1: a count differs by more than 3 % from the one in the file, or the two lists differ.
+# A lower count fails, too, because a stale baseline would hide a later loss of the same size.
 # Exit 77: the counts belong to another compiler or architecture, or the processor lacks AVX2.
 #
 # Valgrind shows the program one fixed processor, with AVX2 and without AVX-512 or the SHA extensions. libc is told to
@@ -44,12 +45,12 @@ awk -v dumps="$build/instructions" '
   /^#/ { next }
   NR == FNR { before[$1] = $2; next }
   !($1 in before) { printf "%-32s %9.1f  is not in the file\n", $1, $2; bad = 1; next }
-  { over = $2 > before[$1] * 1.03; bad = bad || over
-    printf "%-32s %9.1f %+7.1f %%%s\n", $1, $2, 100 * ($2 / before[$1] - 1), over ? "  TOO MANY" : ""
+  { over = $2 > before[$1] * 1.03; under = $2 < before[$1] * 0.97; bad = bad || over || under
+    printf "%-32s %9.1f %+7.1f %%%s\n", $1, $2, 100 * ($2 / before[$1] - 1), over ? "  TOO MANY" : under ? "  STALE" : ""
     delete before[$1] }
   END {
     for (path in before) { printf "%-32s was not counted\n", path; bad = 1 }
     if (bad) print "FAILED: see where they go with `callgrind_annotate --threshold=100 " dumps "/PATH.callgrind`. " \
-                   "If the change is worth it, run `make instructions-update`."
+                   "If a count is stale, or the change is worth it, run `make instructions-update`."
     exit bad
   }' "$counts" "$dir/now"
