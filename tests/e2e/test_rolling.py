@@ -489,6 +489,43 @@ def test_905d33d5():
         m.verify()
 
 
+def test_4a20594d():
+    """three nodes go from 4a20594d to this build and back; no node finishes the upgrade while another one is old"""
+    cluster = Cluster("fifth", 3)
+    begin(cluster, "4a20594d")
+
+    def nobody_finishes():
+        cluster.healthy()
+        old = [b"node %d " % m.number for m in cluster if m.binaries != BIN]
+        for m in cluster:
+            said = m.cli("cluster", "upgrade", "finish", code=4).stderr
+            expect(any(name in said for name in old), said)
+
+    nobody_finishes()
+    with load(cluster, {1: 0, 3: 0}, events_a_turn=30) as recorders:
+        for step, _ in enumerate(guided(cluster, recorders, BIN, old="0.5.0")):
+            if step < 2:
+                nobody_finishes()
+        expect_equal(len(list(guided(cluster, recorders, earlier("4a20594d"), "--back", old="0.5.0"))), 3, "restarts")
+    for m in cluster:
+        check_receipts(m, recorders)
+        m.ledger()
+    cluster.stop()
+    for m in cluster:
+        m.verify()
+
+
+def test_a_newer_command_finishes_an_earlier_upgrade():
+    node = Node("earlier-upgrade")
+    node.binaries = earlier("905d33d5")
+    node.start()
+    node.stop()
+    node.binaries = earlier("4a20594d")
+    with node:
+        expect(b"the upgrade to 0.5.0 is finished" in node.cli("cluster", "upgrade", "finish").stdout, "its release")
+        expect(b"still runs release 0.5.0" in node.cli("cluster", "upgrade", "finish", code=4).stderr, "the next one")
+
+
 def test_an_early_node_is_asked_for_the_next_step():
     """a node of d02f2c5 passes on only a part of each status, which still shows who is done"""
     cluster = Cluster("asked", tls=False)

@@ -320,14 +320,3 @@ int cluster_transfer(const struct cluster_options *o)
     r.cluster_change.kind = sluice_v1_MembershipRequest_Kind_TRANSFER;
     return rc == CLI_OK ? cluster_carry_out(o, &r) : rc;
 }
-
-int cluster_upgrade(const struct cluster_options *o)
-{
-    const struct admin_request r = { .which = ADMIN_RECOVERY,
-                                     .recovery.kind =
-                                         sluice_v1_RecoveryRequest_Kind_FINISH_UPGRADE };
-
-    if (strcmp(o->common.words.arg[0], "finish") != 0)
-        return cli_usage("upgrade takes the word finish");
-    return cluster_carry_out(o, &r);
-}

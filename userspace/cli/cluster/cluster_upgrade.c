@@ -1,6 +1,6 @@
 /*
  * cluster_upgrade.c - `sluice cluster upgrade`: finds the next step of a rolling upgrade, or of
- * the way back. It needs only the status, so a node of any release can be asked.
+ * the way back, and finishes the upgrade. A node of any release can be asked for the next step.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -45,6 +45,16 @@ static int rank_of(const struct plan *p, const sluice_v1_ClusterMember *m)
 
 #define STEP(p, name, ...) ((p)->step = (name), snprintf((p)->text, sizeof(p)->text, __VA_ARGS__))
 
+static void find_newest(struct plan *p)
+{
+    p->newest =
+        (sluice_v1_NodeStatus){ .version = SLUICE_VERSION, .peer_version = PEER_VERSION_MAX };
+    for (pb_size_t i = 0; i < p->s.members_count; i++) {
+        if (is_older(&p->newest, &p->s.members[i].status))
+            p->newest = p->s.members[i].status;
+    }
+}
+
 /* Returns the exit code. */
 static int decide(struct plan *p)
 {
@@ -52,12 +62,7 @@ static int decide(struct plan *p)
     const char *release = p->newest.version;
     bool finished = false, mixed = false;
 
-    p->newest =
-        (sluice_v1_NodeStatus){ .version = SLUICE_VERSION, .peer_version = PEER_VERSION_MAX };
-    for (const sluice_v1_ClusterMember *m = p->s.members; m < end; m++) {
-        if (is_older(&p->newest, &m->status))
-            p->newest = m->status;
-    }
+    find_newest(p);
     for (const sluice_v1_ClusterMember *m = p->s.members; m < end; m++) {
         finished |= m->status.writes_version >= p->newest.peer_version;
         mixed |= m->has_status && is_older(&m->status, &p->newest);
@@ -131,13 +136,50 @@ static int print_plan(const struct plan *p, int rc)
     return cli_finish(rc);
 }
 
+/* A node finishes the upgrade to its own release, and reports success if that upgrade was finished
+ * long ago. So a node of an earlier release is asked only if its own upgrade is still open, and no
+ * member is newer. A node of the newest release checks the other members itself. */
+static bool may_ask_to_finish(const struct plan *p)
+{
+    const sluice_v1_NodeStatus *asked = &p->s.self;
+
+    for (pb_size_t i = 0; i < p->s.members_count; i++) {
+        if (is_older(asked, &p->s.members[i].status))
+            return false;
+    }
+    return !is_older(asked, &p->newest) || asked->writes_version < asked->peer_version;
+}
+
+static int finish(const struct cluster_options *o)
+{
+    const struct admin_request r = { .which = ADMIN_RECOVERY,
+                                     .recovery.kind =
+                                         sluice_v1_RecoveryRequest_Kind_FINISH_UPGRADE };
+    struct plan *p;
+    int rc;
+
+    if (strcmp(o->common.words.arg[0], "finish") != 0)
+        return cli_usage("upgrade takes the word finish");
+    p = cli_alloc(sizeof *p);
+    rc = cluster_fetch_status(o, &p->s);
+    if (rc == CLI_OK)
+        find_newest(p);
+    if (rc == CLI_OK && !may_ask_to_finish(p))
+        rc = cli_error(CLI_REFUSED,
+                       "node %" PRIu32 " still runs release %s, so the upgrade to %s cannot be "
+                       "finished: `sluice cluster upgrade` shows the next step",
+                       p->s.self.node, cluster_release(&p->s.self), p->newest.version);
+    free(p);
+    return rc == CLI_OK ? cluster_carry_out(o, &r) : rc;
+}
+
 int cluster_guide_upgrade(const struct cluster_options *o)
 {
     struct plan *p;
     int rc;
 
     if (o->common.words.args > 0)
-        return o->back ? cli_usage("upgrade --back takes no argument") : cluster_upgrade(o);
+        return o->back ? cli_usage("upgrade --back takes no argument") : finish(o);
     p = cli_alloc(sizeof *p);
     p->back = o->back;
     p->waits = json_array();
