@@ -239,8 +239,6 @@ def test_what_one_member_needs_is_known_to_all():
         one.configure({**keys, key: str(named)})
         wait_until(lambda: pending(one) == ["it would fail, because the file of %s is missing" % key], key)
         expect(b"node 1 would not start" in one.cli("cluster", "ok-to-stop", code=1).stdout, key)
-        named.touch(0)
-        wait_until(lambda: "cannot_start" not in one.cluster_status()["codes"], "an unreadable file is tolerated")
     one.configure({**keys, "ledger.save_ms": 200})
     for m in (one, other):
         wait_until(lambda: pending(m) == ["ledger.save_ms has changed in its configuration"], "the key is named")

@@ -21,14 +21,11 @@
 #include "base/job/disturb.h"
 #include "base/options/command_line.h"
 #include "base/report.h"
-#include "base/text_fault.h"
 #include "client/sluice.h"
 #include "cluster/raft/engine.h"
 #include "daemon/state/pipeline.h"
 #include "daemon/state/relay.h"
-#include "doctor/libraries.h"
-#include "doctor/memory.h"
-#include "doctor/uring.h"
+#include "daemon/state/start_check.h"
 
 enum { DEV_HTTP_PORT = 7480 };
 
@@ -216,44 +213,22 @@ static void say_by_relay(void)
                     strerror(-e));
 }
 
-/* Chooses between io_uring and epoll, once for the whole process. */
-static int choose_engine(const struct config *config, struct uring_choice *ret,
-                         char error[PIPELINE_ERROR_BYTES])
-{
-    const int e = uring_choose(config->io_engine, ret);
-
-    if (e < 0)
-        return text_fail(error, PIPELINE_ERROR_BYTES, e,
-                         "io_engine demands io_uring, but %s: set io_engine: auto, or %s",
-                         ret->reason, ret->remedy);
-    io_engine_set(ret->engine);
-    return 0;
-}
-
-/* What a machine may lack, or have in another version. A kill for want of memory comes without a
- * word: this is the word. */
+/* Checks what a machine may lack, and chooses between io_uring and epoll for the whole process.
+ * The kernel gives no warning before it kills a process for lack of memory, so the node does. */
 static int check_host(const struct config *config, struct uring_choice *ret_io,
                       char error[PIPELINE_ERROR_BYTES])
 {
-    char sentence[MEMORY_SENTENCE_BYTES], doubt[CONFIG_ERROR_BYTES];
-    struct memory_limit limit;
-    int rc = choose_engine(config, ret_io, error);
+    char doubt[CONFIG_ERROR_BYTES];
+    const int rc = engine_check(error) ?: start_check_host(config, ret_io, error);
 
-    if (rc == 0)
-        rc = engine_check(error);
-    if (rc == 0)
-        rc = libraries_check(config, error, PIPELINE_ERROR_BYTES);
     if (rc < 0)
         return rc;
+    if (rc > 0)
+        report_warn("memory", "%s", error);
     if (config_url_doubt(config, doubt))
         report_warn("url_is_directory", "%s", doubt);
-    memory_limit("", &limit);
-    rc = memory_check(config, &limit, sentence);
-    if (rc > 0)
-        report_warn("memory", "%s", sentence);
-    if (rc < 0)
-        snprintf(error, PIPELINE_ERROR_BYTES, "%s", sentence);
-    return rc < 0 ? -EINVAL : 0;
+    io_engine_set(ret_io->engine);
+    return 0;
 }
 
 static int start(struct pipeline **ret, const struct config *config, struct uring_choice *ret_io,
@@ -278,6 +253,9 @@ static int check_only(const struct config *config)
         report_error("check_failed", "%s", error);
         return 2;
     }
+    /* Only a warning, because scripts check a configuration before they install its secrets. */
+    if (start_check_files(config, false, error) < 0)
+        report_warn("check_files", "a start would fail with the present files: %s", error);
     puts("The configuration is good, and this host suits it. sluice doctor looks further.");
     return 0;
 }

@@ -12,39 +12,11 @@
 #include "base/file.h"
 #include "doctor/checks.h"
 #include "doctor/memory.h"
+#include "doctor/ports.h"
 #include "ingest/xdp/card.h"
 
 /* --- ports --------------------------------------------------------------------------------------
  */
-
-/* Binds as the node will, and lets go at once. Returns 0 or a negative errno. */
-static int try_port(const struct config_endpoint *at, int type)
-{
-    const bool v4 = IN6_IS_ADDR_V4MAPPED(&at->ip);
-    union {
-        struct sockaddr any;
-        struct sockaddr_in v4;
-        struct sockaddr_in6 v6;
-    } to = { .any.sa_family = v4 ? AF_INET : AF_INET6 };
-    int fd = socket(to.any.sa_family, type | SOCK_CLOEXEC, 0), one = 1, e = 0;
-
-    if (fd < 0)
-        return -errno;
-    if (v4) {
-        memcpy(&to.v4.sin_addr, at->ip.s6_addr + 12, sizeof to.v4.sin_addr);
-        to.v4.sin_port = htons((uint16_t)at->port);
-    } else {
-        to.v6.sin6_addr = at->ip;
-        to.v6.sin6_port = htons((uint16_t)at->port);
-        (void)setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &one, sizeof one);
-    }
-    if (type == SOCK_STREAM) /* else a connection of the last run is in the way */
-        (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof one);
-    if (bind(fd, &to.any, v4 ? sizeof to.v4 : sizeof to.v6) < 0)
-        e = -errno;
-    close(fd);
-    return e;
-}
 
 /* Returns how many findings it has made. */
 static unsigned check_port(struct doctor *d, const char *key, const struct config_endpoint *at,
@@ -52,7 +24,7 @@ static unsigned check_port(struct doctor *d, const char *key, const struct confi
 {
     const char *protocol = type == SOCK_DGRAM ? "UDP" : "TCP";
     char text[CONFIG_ITEM_BYTES];
-    int e = try_port(at, type);
+    int e = ports_try(at, type);
 
     if (e == 0)
         return 0;
@@ -71,7 +43,7 @@ static unsigned check_port(struct doctor *d, const char *key, const struct confi
 
 static void check_ports(struct doctor *d)
 {
-    const struct config *c = d->config;
+    struct listen_ports all;
     unsigned wrong = 0;
 
     if (d->node != 0) {
@@ -79,20 +51,9 @@ static void check_ports(struct doctor *d)
                    (int)d->node);
         return;
     }
-    for (uint32_t i = 0; i < c->ingest.address.n; i++) {
-        const struct config_endpoint at = { c->ingest.address.at[i].ip, c->ingest.port };
-
-        if (c->ingest.udp.enabled)
-            wrong += check_port(d, "ingest.port", &at, SOCK_DGRAM);
-        if (c->ingest.tcp.enabled)
-            wrong += check_port(d, "ingest.port", &at, SOCK_STREAM);
-    }
-    if (c->peer.listen.port != 0)
-        wrong += check_port(d, "peer.listen", &c->peer.listen, SOCK_STREAM);
-    if (c->admin.listen.port != 0)
-        wrong += check_port(d, "admin.listen", &c->admin.listen, SOCK_STREAM);
-    if (c->http.listen.port != 0)
-        wrong += check_port(d, "http.listen", &c->http.listen, SOCK_STREAM);
+    ports_list(d->config, &all);
+    for (unsigned i = 0; i < all.n; i++)
+        wrong += check_port(d, all.port[i].key, &all.port[i].at, all.port[i].type);
     if (wrong == 0)
         doctor_say(d, DOCTOR_GOOD, "ports", "the ports are free");
 }

@@ -54,27 +54,37 @@ static void warn_of_end(struct pipeline *p)
                     who.end.ca[0] != '\0' ? "a CA of " : "", p->config->tls.cert);
 }
 
-int files_open_tls(struct pipeline *p, char error[PIPELINE_ERROR_BYTES])
+int files_load_tls(struct tls_context **ret, const struct config *config,
+                   char error[PIPELINE_ERROR_BYTES])
 {
-    const struct config_tls *t = &p->config->tls;
+    const struct config_tls *t = &config->tls;
     const struct tls_files files = { t->ca, t->cert, t->key };
     char sentence[TLS_ERROR_BYTES];
     struct tls_identity who;
     int e;
 
-    if (!config_has_tls(p->config))
-        return 0;
-    e = tls_context_new(&p->tls, &files, sentence);
+    e = tls_context_new(ret, &files, sentence);
     if (e < 0)
         return text_fail(error, PIPELINE_ERROR_BYTES, e, "%s", sentence);
-    tls_context_identity(p->tls, &who);
-    if (who.certificate.role != CERTIFICATE_NODE || who.certificate.node != p->config->node.id)
+    tls_context_identity(*ret, &who);
+    if (who.certificate.role != CERTIFICATE_NODE || who.certificate.node != config->node.id)
         return text_refuse(
             error, PIPELINE_ERROR_BYTES,
             "%s is not the certificate of node %u, which is node.id: its role is %s %u", t->cert,
-            p->config->node.id, certificate_role_name(who.certificate.role), who.certificate.node);
-    warn_of_end(p);
+            config->node.id, certificate_role_name(who.certificate.role), who.certificate.node);
     return 0;
+}
+
+int files_open_tls(struct pipeline *p, char error[PIPELINE_ERROR_BYTES])
+{
+    int e;
+
+    if (!config_has_tls(p->config))
+        return 0;
+    e = files_load_tls(&p->tls, p->config, error);
+    if (e == 0)
+        warn_of_end(p);
+    return e;
 }
 
 /* --- again --------------------------------------------------------------------------------------

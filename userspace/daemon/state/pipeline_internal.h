@@ -20,6 +20,7 @@
 #include "ingest/feed/feeds.h"
 #include "ingest/core/worker.h"
 #include "daemon/state/pipeline.h"
+#include "daemon/state/start_check.h"
 #include "serve/admin/admin.h"
 #include "serve/subscribe/readers.h"
 #include "trades/trade_sieve.h"
@@ -60,10 +61,14 @@ struct needs {
     pthread_mutex_t lock;
     struct watch file;     /* of the configuration */
     struct json_t *values; /* that it had at the start; NULL: it is not watched */
-    struct json_t *next;   /* the values for the next start; NULL: not known */
     char change[sizeof((sluice_v1_Needs *)0)->restart]; /* of these values; "": none */
-    bool is_refused;      /* this program would not start with the file */
-    sluice_v1_Needs told; /* to the cluster */
+    bool is_refused;       /* this program would not start with the file */
+    struct config *edited; /* the file's present contents; NULL: unchanged, or not readable */
+    bool is_next_unknown;  /* the file has changed, and could not be loaded */
+    bool was_privileged;   /* the process started with capabilities */
+    struct watch start_file[START_FILES]; /* the files that the next start reads */
+    bool are_files_good;                  /* start_check_files() has accepted these files */
+    sluice_v1_Needs told;                 /* to the cluster */
 };
 
 #define RETENTION_NAMES_BYTES 96u
@@ -226,6 +231,9 @@ void pipeline_refusals(struct pipeline *p, sluice_v1_LedgerResponse *r);
 
 /* pipeline_files.c. With the process's privileges, as the key may be root's alone. */
 int files_open_tls(struct pipeline *p, char error[PIPELINE_ERROR_BYTES]);
+/* Loads and checks the node's TLS files. The caller frees *ret, also after a failure. */
+int files_load_tls(struct tls_context **ret, const struct config *config,
+                   char error[PIPELINE_ERROR_BYTES]);
 /* Is there anything to look at? */
 bool files_any(const struct pipeline *p);
 void files_look(struct pipeline *p, enum watch_when when);

@@ -3,9 +3,9 @@
  * members with its status. So the cluster has the same health at whichever node one asks.
  *
  * Thread:  the job `timeline`, and those of requests, in turn (needs.lock).
- * Memory:  allocates only at the start, and when the configuration's file has changed.
- * Errors:  a file that cannot be read counts as unchanged, since the node may have given up the
- *          right to read it. A file that does not exist keeps the node from starting.
+ * Memory:  keeps a changed configuration. Files are parsed again only when they have changed, or
+ *          while they are refused.
+ * Errors:  start_check.h says which failures of the next start a running node can predict.
  */
 #include <errno.h>
 #include <jansson.h>
@@ -13,10 +13,21 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/report.h"
+#include "base/text_fault.h"
+#include "base/utf8.h"
 #include "daemon/state/pipeline_internal.h"
+#include "daemon/state/privileges.h"
+
+static void free_config(struct config *c)
+{
+    if (c != NULL)
+        config_fini(c);
+    free(c);
+}
 
 /* Returns as config_load(). A pipe cannot be read for a second time. */
-static int read_values(const char *file, json_t **ret)
+static int read_config(const char *file, struct config **ret)
 {
     char error[CONFIG_ERROR_BYTES];
     struct config *c;
@@ -30,43 +41,56 @@ static int read_values(const char *file, json_t **ret)
         return -ENOMEM;
     e = config_load(file, c, error);
     if (e == 0)
-        *ret = config_values(c);
-    config_fini(c);
-    free(c);
+        *ret = c;
+    else
+        free_config(c);
     return e;
+}
+
+static void watch_start_files(struct needs *n, const struct config *next)
+{
+    struct start_file files[START_FILES];
+
+    start_check_list(next, files);
+    for (unsigned i = 0; i < START_FILES; i++) {
+        watch_fini(&n->start_file[i]);
+        if (files[i].path[0] != '\0')
+            (void)watch_init(&n->start_file[i], &files[i].path, 1);
+    }
 }
 
 /* The file is read again, because options of the command line have changed p->config. */
 void needs_init(struct pipeline *p)
 {
+    struct needs *n = &p->needs;
     const char *file = p->config->file;
+    struct config *c = NULL;
 
-    pthread_mutex_init(&p->needs.lock, NULL);
-    if (watch_init(&p->needs.file, &file, 1) == 0)
-        (void)read_values(file, &p->needs.values);
-    p->needs.next = json_incref(p->needs.values);
+    pthread_mutex_init(&n->lock, NULL);
+    if (watch_init(&n->file, &file, 1) == 0 && read_config(file, &c) == 0)
+        n->values = config_values(c);
+    free_config(c);
+    n->was_privileged = privileges_any();
+    watch_start_files(n, p->config);
+    n->are_files_good = true; /* otherwise this start fails */
 }
 
 void needs_fini(struct pipeline *p)
 {
     json_decref(p->needs.values);
-    json_decref(p->needs.next);
+    free_config(p->needs.edited);
     watch_fini(&p->needs.file);
+    for (unsigned i = 0; i < START_FILES; i++)
+        watch_fini(&p->needs.start_file[i]);
     pthread_mutex_destroy(&p->needs.lock);
 }
 
 /* A member never looks at peer.founders again, and that key changes with every other host. */
-static void compare_config(struct needs *n, const char *file)
+static void name_changed_key(struct needs *n)
 {
-    json_t *now = NULL, *value;
+    json_t *now = config_values(n->edited), *value;
     const char *key;
 
-    n->change[0] = '\0';
-    n->is_refused = read_values(file, &now) == -EINVAL;
-    if (n->is_refused)
-        snprintf(
-            n->change, sizeof n->change,
-            "its configuration has changed, and this release would refuse it: see sluiced --check");
     json_object_foreach(now, key, value)
     {
         if (strcmp(key, "peer.founders") != 0 &&
@@ -75,42 +99,64 @@ static void compare_config(struct needs *n, const char *file)
             break;
         }
     }
-    json_decref(n->next);
-    n->next = now;
+    json_decref(now);
 }
 
-/* systemd makes the files of LoadCredential= only when it starts the service. */
-static bool is_missing(const char *path)
+static void compare_config(struct needs *n, const struct config *running)
 {
-    static const char credentials[] = "/run/credentials/";
-    struct stat st;
+    const char *dir_in_file = json_string_value(json_object_get(n->values, "data.dir")) ?: "";
+    int e;
 
-    return path[0] != '\0' && strncmp(path, credentials, strlen(credentials)) != 0 &&
-           stat(path, &st) < 0 && (errno == ENOENT || errno == ENOTDIR);
+    free_config(n->edited);
+    n->edited = NULL;
+    n->change[0] = '\0';
+    e = read_config(running->file, &n->edited);
+    n->is_next_unknown = e < 0;
+    n->is_refused = e == -EINVAL || e == -EFBIG || (e == -EACCES && !n->was_privileged);
+    if (n->is_refused)
+        snprintf(
+            n->change, sizeof n->change,
+            "its configuration has changed, and this release would refuse it: see sluiced --check");
+    if (e < 0)
+        return;
+    name_changed_key(n);
+    if (strcmp(dir_in_file, running->data.dir) != 0) /* --data overrides the file */
+        strcpy(n->edited->data.dir, running->data.dir);
+    watch_start_files(n, n->edited);
+    n->are_files_good = false;
 }
 
-/* Finds a missing file without which a start fails, and returns its name for a sentence, or NULL.
- * Such a file may come or go while the configuration stays the same. */
-static const char *find_missing_file(const struct needs *n, const char *config_file)
+static int refuse_missing(const char *name, char error[PIPELINE_ERROR_BYTES])
 {
-    static const char *const keys[] = { "tls.ca",
-                                        "tls.cert",
-                                        "tls.key",
-                                        "ingest.tcp.tokens_file",
-                                        "auth.identities_file",
-                                        "auth.jwt.keys",
-                                        "encryption.keys_file" };
+    return text_fail(error, PIPELINE_ERROR_BYTES, -ENOENT, "the file of %s is missing", name);
+}
 
-    if (n->values != NULL && is_missing(config_file))
-        return "its configuration";
-    for (size_t i = 0; i < sizeof keys / sizeof *keys; i++) {
-        const char *path = json_string_value(json_object_get(n->next, keys[i])) ?: "";
-        const bool is_address = strstr(path, "://") != NULL;
+/* Runs the checks of the next start. Files and addresses may change while the
+ * configuration stays the same. */
+static int check_start(struct needs *n, const struct config *running,
+                       char error[PIPELINE_ERROR_BYTES])
+{
+    const struct config *next = n->edited ?: running;
+    struct start_file files[START_FILES];
+    struct uring_choice io;
+    int e = 0;
 
-        if (!is_address && is_missing(path))
-            return keys[i];
+    if (n->values != NULL && start_check_is_missing(running->file))
+        return refuse_missing("its configuration", error);
+    if (n->is_next_unknown)
+        return 0;
+    start_check_list(next, files);
+    for (unsigned i = 0; i < START_FILES; i++) {
+        if (start_check_is_missing(files[i].path))
+            return refuse_missing(files[i].key, error);
+        n->are_files_good &= !watch_due(&n->start_file[i], WATCH_CHANGED);
     }
-    return NULL;
+    if (!n->are_files_good)
+        e = start_check_files(next, n->was_privileged, error);
+    n->are_files_good = e == 0;
+    if (e == 0 && n->edited != NULL)
+        e = start_check_host(next, &io, error);
+    return e < 0 ? e : start_check_places(next, running, n->was_privileged, error);
 }
 
 /* A package puts a new file in the program's place, so the one that runs loses its name. */
@@ -119,28 +165,6 @@ static bool is_program_replaced(void)
     struct stat st;
 
     return stat("/proc/self/exe", &st) == 0 && st.st_nlink == 0;
-}
-
-static bool has_changed(const struct needs *n, const char *key)
-{
-    return n->next != NULL &&
-           !json_equal(json_object_get(n->values, key), json_object_get(n->next, key));
-}
-
-/* A new program may accept a configuration that this one refuses. A start does not read a file
- * that the configuration no longer names. */
-static bool cannot_start(struct pipeline *p)
-{
-    bool is_refused = p->needs.is_refused && !is_program_replaced();
-
-    pthread_mutex_lock(&p->files_lock);
-    for (enum auth_file file = 0; p->auth != NULL && file < AUTH_FILES; file++) {
-        const char *key = auth_refused_key(p->auth, file);
-
-        is_refused |= key != NULL && !has_changed(&p->needs, key);
-    }
-    pthread_mutex_unlock(&p->files_lock);
-    return is_refused;
 }
 
 static void note_job(void *arg, const struct job_status *s)
@@ -171,25 +195,34 @@ static const char *find_failing_job(struct pipeline *p)
     return checkpoints.problem[0] != '\0' ? "signer" : "";
 }
 
+/* The status has room for only the beginning of the reason, so the log gets all of it, once. */
+static void describe_failure(const struct needs *n, const char *error, sluice_v1_Needs *now)
+{
+    snprintf(now->restart, sizeof now->restart, "it would fail, because %.104s", error);
+    utf8_make_plain(now->restart);
+    if (strcmp(now->restart, n->told.restart) != 0)
+        report_warn("cannot_start", "the next start would fail: %s", error);
+}
+
 void needs_look(struct pipeline *p)
 {
     struct needs *n = &p->needs;
     sluice_v1_Needs now = { 0 };
-    const char *missing;
+    char error[PIPELINE_ERROR_BYTES];
 
     pthread_mutex_lock(&n->lock);
     if (n->values != NULL && watch_due(&n->file, WATCH_CHANGED))
-        compare_config(n, p->config->file);
-    missing = find_missing_file(n, p->config->file);
-    if (missing != NULL)
-        snprintf(now.restart, sizeof now.restart,
-                 "it would fail, because the file of %s is missing", missing);
+        compare_config(n, p->config);
+    now.cannot_start = check_start(n, p->config, error) < 0;
+    if (now.cannot_start)
+        describe_failure(n, error, &now);
     else
         snprintf(now.restart, sizeof now.restart, "%s",
                  n->change[0] == '\0' && is_program_replaced() ? "its program was replaced"
                                                                : n->change);
     snprintf(now.failing_job, sizeof now.failing_job, "%s", find_failing_job(p));
-    now.cannot_start = missing != NULL || cannot_start(p);
+    /* A new program may accept a configuration that this one refuses. */
+    now.cannot_start |= n->is_refused && !is_program_replaced();
     if (memcmp(&now, &n->told, sizeof now) != 0)
         cluster_note_needs(p->cluster, &now);
     n->told = now;

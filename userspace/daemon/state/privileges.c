@@ -73,6 +73,14 @@ static bool is_closed(const char *path, int mode)
     return closed;
 }
 
+bool privileges_any(void)
+{
+    struct __user_cap_header_struct header = { .version = _LINUX_CAPABILITY_VERSION_3 };
+    struct __user_cap_data_struct now[2];
+
+    return syscall(SYS_capget, &header, now) < 0 || (now[0].effective | now[1].effective) != 0;
+}
+
 bool privileges_opens(const char *directory)
 {
     struct stat st;

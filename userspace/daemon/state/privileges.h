@@ -27,4 +27,7 @@ bool privileges_reads(const char *file);
 /* Also sets no_new_privs. Returns 0 or a negative errno. ret_kept: names, "" for none. */
 int privileges_drop(const struct privileges *keep, char *ret_kept, size_t bytes);
 
+/* Returns false if the calling thread certainly has no capability. */
+bool privileges_any(void);
+
 #endif

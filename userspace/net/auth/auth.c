@@ -74,8 +74,7 @@ static const struct {
     [AUTH_REMOVED] = { .free = free },
 };
 
-/* "": there is none. */
-static const char *path_of(const struct config *c, enum auth_file file)
+const char *auth_path(const struct config *c, enum auth_file file)
 {
     return file == AUTH_TOKENS                ? c->ingest.tcp.tokens_file
            : file == AUTH_IDENTITIES          ? c->auth.identities_file
@@ -136,9 +135,10 @@ static int check_roles(const struct config *c, const struct identities *i,
     return 0;
 }
 
-static int load(const struct auth *a, enum auth_file file, void **ret, char error[AUTH_ERROR_BYTES])
+static int load(const struct config *c, enum auth_file file, void **ret,
+                char error[AUTH_ERROR_BYTES])
 {
-    const char *path = path_of(a->config, file);
+    const char *path = auth_path(c, file);
     const size_t max = kind[file].bytes_max;
     char *text = malloc(max + 1);
     ssize_t n = text != NULL ? file_load(AT_FDCWD, path, text, max + 1) : -ENOMEM;
@@ -149,14 +149,14 @@ static int load(const struct auth *a, enum auth_file file, void **ret, char erro
     else
         rc = kind[file].parse(ret, path, text, (size_t)n, error);
     free(text);
-    if (rc == 0 && file == AUTH_IDENTITIES && (rc = check_roles(a->config, *ret, error)) < 0)
+    if (rc == 0 && file == AUTH_IDENTITIES && (rc = check_roles(c, *ret, error)) < 0)
         identities_free(*ret);
     return rc;
 }
 
 static int begin(struct auth *a, enum auth_file file, char error[AUTH_ERROR_BYTES])
 {
-    const char *path = path_of(a->config, file);
+    const char *path = auth_path(a->config, file);
     void *it;
     int rc;
 
@@ -164,7 +164,7 @@ static int begin(struct auth *a, enum auth_file file, char error[AUTH_ERROR_BYTE
         return 0;
     rc = watch_init(&a->watch[file], &path, 1);
     if (rc == 0)
-        rc = load(a, file, &it, error);
+        rc = load(a->config, file, &it, error);
     if (rc == -ENODATA) /* a start with an empty file of identities is taken for a mistake */
         return -EINVAL;
     return rc < 0 ? rc : auth_part_take(a, file, it);
@@ -240,9 +240,7 @@ int auth_refresh(struct auth *a, enum auth_file file, enum watch_when when,
     assert(file < AUTH_FILES);
     if (w->n == 0 || !watch_due(w, when))
         return 0;
-    rc = load(a, file, &it, error);
-    if (file == AUTH_IDENTITIES)
-        a->has_empty_identities = rc == -ENODATA;
+    rc = load(a->config, file, &it, error);
     if (rc == -ENODATA && file == AUTH_IDENTITIES) /* the last one was removed */
         rc = parse_identities(&it, w->path[0], "{}", 2, error);
     if (rc == 0) {
@@ -254,10 +252,14 @@ int auth_refresh(struct auth *a, enum auth_file file, enum watch_when when,
     return rc < 0 ? rc : 1;
 }
 
-const char *auth_refused_key(const struct auth *a, enum auth_file file)
+int auth_check(const struct config *config, enum auth_file file, char error[AUTH_ERROR_BYTES])
 {
-    const bool is_empty = file == AUTH_IDENTITIES && a->has_empty_identities;
+    void *it;
+    int rc;
 
-    assert(file < AUTH_FILES);
-    return a->watch[file].refused || is_empty ? kind[file].key : NULL;
+    assert(file < AUTH_FILES && auth_path(config, file)[0] != '\0');
+    rc = load(config, file, &it, error);
+    if (rc == 0)
+        kind[file].free(it);
+    return rc;
 }

@@ -97,9 +97,11 @@ void auth_close(struct auth *a);
 /* Returns 1 if a new file is in use, 0 if there is none, or an error. Reads from the disk. */
 int auth_refresh(struct auth *a, enum auth_file file, enum watch_when when,
                  char error[AUTH_ERROR_BYTES]);
-/* Returns the file's key in the configuration if a start would refuse the file as auth_refresh()
- * has last seen it, or else NULL. It must not run beside that function. */
-const char *auth_refused_key(const struct auth *a, enum auth_file file);
+/* Returns the path of the file, or "" if the configuration names none. */
+const char *auth_path(const struct config *c, enum auth_file file);
+
+/* Reads the file as auth_open() does, and keeps nothing. Returns 0 or a negative errno. */
+int auth_check(const struct config *config, enum auth_file file, char error[AUTH_ERROR_BYTES]);
 
 /* *ret is NULL if a is. 0 or -ENOMEM. */
 int auth_view_open(struct auth_view **ret, struct auth *a);

@@ -21,7 +21,6 @@ struct auth {
     struct watch watch[AUTH_FILES]; /* n is 0: there is no such file */
     struct issuer *issuer;          /* NULL: the keys are in a file, or there are none */
     struct removals *removals;      /* NULL: no other members, or neither tokens nor identities */
-    bool has_empty_identities;      /* a running node accepts that, and a start does not */
     _Atomic uint32_t version;       /* grows with each change */
     pthread_mutex_t lock;
     struct auth_part *part[AUTH_PARTS]; /* with the lock; NULL: there is none */

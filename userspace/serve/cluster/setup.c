@@ -126,8 +126,11 @@ void cluster_judge_restart(const sluice_v1_NodeStatus *n, const struct problem_s
     if (n->needs.cannot_start)
         problem_of_node(to, PROBLEM_CANNOT_START, n->node,
                         "node %" PRIu32 " would not start with its present configuration, tokens, "
-                        "identities or keys: one of these files is missing, wrong or empty",
-                        n->node);
+                        "identities or keys: %s",
+                        n->node,
+                        n->needs.restart[0] != '\0'
+                            ? n->needs.restart
+                            : "one of these files is missing, wrong or empty");
     if (n->needs.restart[0] != '\0')
         problem_of_node(to, PROBLEM_RESTART, n->node, "node %" PRIu32 ": a restart is pending: %s",
                         n->node, n->needs.restart);
