@@ -264,7 +264,9 @@ static int real_allocate(struct disk *d, int file, uint64_t bytes)
     assert(bytes > 0 && bytes % 4096 == 0);
     if (!real_of(d)->allocates)
         return -EOPNOTSUPP;
-    return fallocate(file, 0, 0, (off_t)bytes) < 0 ? -errno : 0;
+    if (fallocate(file, 0, 0, (off_t)bytes) == 0)
+        return 0;
+    return errno == ENOSYS || errno == EPERM ? -EOPNOTSUPP : -errno; /* a sandbox refuses it */
 }
 
 static int real_write_now(struct disk *d, int file, const void *buf, size_t bytes, uint64_t offset)

@@ -42,7 +42,7 @@ static void take_earlier(struct cluster *c, int dir)
 {
     int file;
 
-    if (faccessat(dir, TRAIL_FOLDER, F_OK, 0) == 0 && peers_noted(c->peers) >= PEER_VERSION_AUDIT)
+    if (file_exists(dir, TRAIL_FOLDER) && peers_noted(c->peers) >= PEER_VERSION_AUDIT)
         version_raise(c, PEER_VERSION_AUDIT);
     else if ((file = file_create(dir, FINISHED_NAME)) >= 0)
         close(file); /* even if save() finds no room, the next start does not come here */

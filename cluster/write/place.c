@@ -212,7 +212,7 @@ static void find(int dir, const char *directory, struct found *ret)
     struct segment_list list;
     struct disk *d;
 
-    *ret = (struct found){ .any = faccessat(dir, "state", F_OK, 0) == 0 };
+    *ret = (struct found){ .any = file_exists(dir, "state") };
     if (disk_real_open_shared(&d, directory) < 0)
         return;
     if (segment_list_read(&list, d) == 0) {

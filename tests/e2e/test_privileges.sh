@@ -94,6 +94,14 @@ of_another their_log data/log
 of_another their_socket .
 done_with "root where a directory is another user's: two capabilities are kept, and said"
 
+# 439 is faccessat2, which older seccomp profiles refuse with EPERM.
+wrap=("$python" -c 'import runpy, sys; runpy.run_path(sys.argv[1])["block_calls"](439, 439, 1, sys.argv[2:])'
+  "$root/tests/e2e/without_io_uring.py")
+mkdir -m 700 "$work/their_parent"
+chown $other "$work/their_parent"
+of_another their_parent/ours
+done_with "root below another user's directory keeps them, too, even without faccessat2"
+
 # --- an ordinary user ------------------------------------------------------------------------------
 
 wrap=("${as_nobody[@]}")

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
 
 #include "base/clock.h"
@@ -50,7 +51,8 @@ int file_allocate(int fd, uint64_t bytes)
         return r < 0 ? r : 0;
     if (fstatvfs(fd, &v) == 0 && bytes + bytes / 8 > (uint64_t)v.f_bavail * v.f_frsize)
         return -ENOSPC;
-    if (fallocate(fd, 0, 0, (off_t)bytes) == 0 || errno == EOPNOTSUPP || errno == ENOSYS)
+    if (fallocate(fd, 0, 0, (off_t)bytes) == 0 || errno == EOPNOTSUPP || errno == ENOSYS ||
+        errno == EPERM)
         return 0;
     return error_of(errno);
 }
@@ -232,4 +234,34 @@ int file_read(int fd, void *buf, size_t bytes, uint64_t offset)
         bytes -= (size_t)n;
     }
     return 0;
+}
+
+bool file_exists(int dirfd, const char *name)
+{
+    struct stat st;
+
+    return fstatat(dirfd, name, &st, AT_SYMLINK_NOFOLLOW) == 0;
+}
+
+uint64_t file_born_ns(int fd)
+{
+    struct statx st;
+
+    if (statx(fd, "", AT_EMPTY_PATH, STATX_BTIME, &st) < 0 || !(st.stx_mask & STATX_BTIME))
+        return 0;
+    return (uint64_t)st.stx_btime.tv_sec * NS_PER_S + st.stx_btime.tv_nsec;
+}
+
+void file_close_from(int first_fd)
+{
+    assert(first_fd >= 0);
+    if (close_range((unsigned)first_fd, ~0u, 0) == 0)
+        return;
+    /* closefrom() visits only the open descriptors, but aborts if it cannot list them. */
+    if (access("/proc/self/fd", R_OK) == 0) {
+        closefrom(first_fd);
+        return;
+    }
+    for (int fd = getdtablesize() - 1; fd >= first_fd; fd--)
+        close(fd);
 }

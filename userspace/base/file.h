@@ -69,6 +69,12 @@ int file_read(int fd, void *buf, size_t bytes, uint64_t offset);
 /* Reads the first line, without its end. Returns false if there is none. */
 bool file_read_line(const char *path, char *ret, size_t bytes_max);
 
+/* Use these three instead of faccessat(), statx() and close_range(). A sandbox may refuse those
+ * recent system calls with EPERM, and the C library then has no fallback. */
+bool file_exists(int dirfd, const char *name); /* also true for a dangling symbolic link */
+uint64_t file_born_ns(int fd);                 /* the creation time; 0 if it is unknown */
+void file_close_from(int first_fd);            /* closes all higher ones, too; safe after fork() */
+
 /* The next two are inline, because libsluice must not take these names from its programs. */
 
 /* Reads to the end, but at most bytes_max bytes. Returns their number. */

@@ -86,12 +86,15 @@ static int make_folders(const struct bucket *b, char *folder, mode_t inherited)
     return e ?: make_directory(folder, inherited);
 }
 
-/* NFS has links but no such renames, and SMB the other way round. */
+/* NFS has links but no such renames, and SMB the other way round. A sandbox may refuse the
+ * rename, too. */
 static int rename_unless_exists(const char *from, const char *to)
 {
     if (renameat2(AT_FDCWD, from, AT_FDCWD, to, RENAME_NOREPLACE) == 0)
         return 0;
-    return errno == EINVAL && link(from, to) == 0 ? 0 : -errno;
+    if (errno != EINVAL && errno != ENOSYS && errno != EPERM)
+        return -errno;
+    return link(from, to) == 0 ? 0 : -errno;
 }
 
 static int directory_write(struct bucket *b, struct bucket_call *c, struct bucket_object *o,

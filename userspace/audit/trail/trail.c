@@ -188,7 +188,7 @@ static int finish_day(struct trail *t)
     char name[DAYS_NAME_BYTES];
 
     days_name(t->copy.at.day, name);
-    if (t->access->bucket == NULL || faccessat(t->copy.files.days.dir, name, F_OK, 0) < 0)
+    if (t->access->bucket == NULL || !file_exists(t->copy.files.days.dir, name))
         return 0;
     cluster_status(t->cluster, &c);
     if (c.state == CLUSTER_LEADER && c.time_ns / TRAIL_DAY_NS > t->copy.at.day)

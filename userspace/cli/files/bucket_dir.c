@@ -59,12 +59,13 @@ static int make_temporary(char ret[PATH_MAX])
 
     snprintf(ret, PATH_MAX, "%.4000s/sluice-XXXXXX", tmp != NULL && tmp[0] != '\0' ? tmp : "/tmp");
     if (mkdtemp(ret) == NULL || pipe2(ends, O_CLOEXEC) < 0 || (cleaner = fork()) < 0)
-        return cli_error(CLI_REFUSED, "cannot make the temporary directory %s: %s", ret,
-                         strerror(errno));
+        return cli_error(CLI_REFUSED,
+                         "cannot make the temporary directory %s: %s (TMPDIR sets its location)",
+                         ret, strerror(errno));
     if (cleaner == 0) {
         (void)setsid();
         (void)dup2(ends[0], STDIN_FILENO);
-        closefrom(STDIN_FILENO + 1);
+        file_close_from(STDIN_FILENO + 1);
         while (read(STDIN_FILENO, &byte, 1) < 0 && errno == EINTR) {
         }
         (void)nftw(ret, remove_file, 4, FTW_DEPTH | FTW_PHYS);

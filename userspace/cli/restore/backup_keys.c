@@ -58,7 +58,7 @@ static int read_hash_key(struct disk *d, uint8_t ret[HASH_KEY_BYTES])
 int backup_keys_choose(const struct copy_dir *target, bool has_keys, struct log_copy *c,
                        uint8_t hash_key[HASH_KEY_BYTES])
 {
-    const bool is_encrypted = faccessat(target->lock, ENCRYPTED, F_OK, 0) == 0;
+    const bool is_encrypted = file_exists(target->lock, ENCRYPTED);
     struct log_origin end;
     int e = 0;
 

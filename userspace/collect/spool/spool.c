@@ -159,7 +159,7 @@ static int released_open(struct spool *s)
 
     s->mark.position = is_used ? segment_at(s, 0)->start : 0;
     for (size_t i = 0; i < 2 && rc == 0; i++) {
-        is_used |= faccessat(s->dir, name[i], F_OK, 0) == 0;
+        is_used |= file_exists(s->dir, name[i]);
         s->released_fd[i] =
             openat(s->dir, name[i], O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
         rc = s->released_fd[i] < 0 ? -errno : released_load(s, s->released_fd[i]);

@@ -12,6 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/file.h"
 #include "daemon/state/privileges.h"
 
 #define FD          3 /* of the socket, in the process */
@@ -27,8 +28,9 @@ static _Noreturn void child(int fd, int (*detach)(void *), void *arg)
     int rc;
 
     (void)prctl(PR_SET_NAME, "sluice-detacher");
-    if ((fd != FD && dup2(fd, FD) < 0) || close_range(FD + 1, ~0u, 0) < 0)
+    if (fd != FD && dup2(fd, FD) < 0)
         _exit(1);
+    file_close_from(FD + 1);
     if (privileges_drop(&keep, names, sizeof names) < 0)
         _exit(1);
     do {

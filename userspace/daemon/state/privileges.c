@@ -55,19 +55,22 @@ static void names_of(uint64_t mask, char *ret, size_t bytes)
 }
 
 /* Not by modes and owners: those of every directory on the way count, and there are ACLs. */
-static bool is_closed(const char *path, int mode)
+static bool is_closed(const char *path)
 {
     struct __user_cap_header_struct header = { .version = _LINUX_CAPABILITY_VERSION_3 };
     struct __user_cap_data_struct now[2], none[2];
     bool closed;
-    int rc;
+    int fd, rc;
 
     if (syscall(SYS_capget, &header, now) < 0)
         return false;
     memcpy(none, now, sizeof none);
     none[0].effective = none[1].effective = 0;
     rc = (int)syscall(SYS_capset, &header, none);
-    closed = rc == 0 && faccessat(AT_FDCWD, path, mode, AT_EACCESS) < 0 && errno == EACCES;
+    fd = open(path, O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+    closed = rc == 0 && fd < 0 && errno == EACCES;
+    if (fd >= 0)
+        close(fd);
     rc = rc < 0 ? rc : (int)syscall(SYS_capset, &header, now);
     assert(rc == 0);
     return closed;
@@ -86,10 +89,10 @@ bool privileges_opens(const char *directory)
     struct stat st;
 
     return stat(directory, &st) == 0 &&
-           (st.st_uid != geteuid() || is_closed(directory, R_OK | W_OK | X_OK));
+           (st.st_uid != geteuid() || (st.st_mode & S_IRWXU) != S_IRWXU || is_closed(directory));
 }
 
-bool privileges_reads(const char *file) { return file[0] != '\0' && is_closed(file, R_OK); }
+bool privileges_reads(const char *file) { return file[0] != '\0' && is_closed(file); }
 
 int privileges_drop(const struct privileges *keep, char *ret_kept, size_t bytes)
 {

@@ -22,6 +22,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/file.h"
 #include "base/report.h"
 #include "daemon/state/privileges.h"
 
@@ -166,8 +167,9 @@ static _Noreturn void child(int from)
     (void)prctl(PR_SET_NAME, "sluice-relay");
     (void)privileges_drop(&none, names, sizeof names);
     /* Nothing of the daemon's stays open, nor the directory that it was started in. */
-    if (chdir("/") < 0 || dup2(from, STDIN_FILENO) < 0 || close_range(STDERR_FILENO + 1, ~0u, 0))
+    if (chdir("/") < 0 || dup2(from, STDIN_FILENO) < 0)
         _exit(1);
+    file_close_from(STDERR_FILENO + 1);
     /* All others stay blocked: a signal to the whole group is the daemon's business. */
     sigaction(SIGUSR1, &orphaned, NULL);
     signal(SIGALRM, SIG_DFL);

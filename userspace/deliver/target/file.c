@@ -19,6 +19,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/file.h"
 #include "deliver/target/attempt.h"
 
 #define RECORD_BYTES_MAX (256 * 1024)
@@ -46,9 +47,9 @@ static int file_open(struct target *t)
 {
     const int flags = O_RDWR | O_CREAT | O_APPEND | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC;
     struct file *f = t->state;
-    struct statx st;
+    struct stat st;
 
-    *f = (struct file){ .born_ns = clock_unix_ns() };
+    *f = (struct file){ 0 };
     f->dir = open(t->host->config->files_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (f->dir < 0)
         return -errno;
@@ -60,11 +61,10 @@ static int file_open(struct target *t)
         return e;
     }
     f->is_open = true;
-    if (statx(f->fd, "", AT_EMPTY_PATH, STATX_TYPE | STATX_BTIME, &st) < 0 || fsync(f->dir) < 0)
+    f->born_ns = file_born_ns(f->fd) ?: clock_unix_ns();
+    if (fstat(f->fd, &st) < 0 || fsync(f->dir) < 0)
         return -errno;
-    if (st.stx_mask & STATX_BTIME)
-        f->born_ns = (uint64_t)st.stx_btime.tv_sec * NS_PER_S + st.stx_btime.tv_nsec;
-    return S_ISREG(st.stx_mode) ? 0 : -EINVAL;
+    return S_ISREG(st.st_mode) ? 0 : -EINVAL;
 }
 
 /* Locks the file that has the name now. Returns its size. */
@@ -149,7 +149,7 @@ static int rotate(struct target *t)
 
     for (; last < t->o->keep; last++) {
         snprintf(to, sizeof to, "%s.%u", t->o->file, last);
-        if (faccessat(f->dir, to, F_OK, AT_SYMLINK_NOFOLLOW) < 0)
+        if (!file_exists(f->dir, to))
             break;
     }
     for (; last > 0; last--) {

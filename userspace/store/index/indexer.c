@@ -168,7 +168,7 @@ void indexer_offer(int dir, const struct sealed_segment *s, const void *image, u
         (uint64_t)v.f_bavail * v.f_frsize < SPARE_BYTES || pthread_mutex_trylock(&writing) != 0)
         return;
     sealed_index_name(s->epoch, s->first, name);
-    if (faccessat(dir, name, F_OK, 0) < 0)
+    if (!file_exists(dir, name))
         (void)index_write(dir, s, &pieces);
     pthread_mutex_unlock(&writing);
 }
@@ -483,7 +483,7 @@ static void remove_left_over(const char *path)
 
         snprintf(segment, sizeof segment, "%.*s.seg", (int)(end - f->d_name), f->d_name);
         if (strcmp(end, ".idx.tmp") == 0 ||
-            (strcmp(end, ".idx") == 0 && faccessat(dirfd(d), segment, F_OK, 0) < 0))
+            (strcmp(end, ".idx") == 0 && !file_exists(dirfd(d), segment)))
             (void)file_remove(dirfd(d), f->d_name);
     }
     if (d != NULL)

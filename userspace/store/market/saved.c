@@ -141,7 +141,7 @@ int saved_write(int dir, const char *name, struct saved_head *head, const struct
 
 int saved_remove(int dir, const char *name)
 {
-    return faccessat(dir, name, F_OK, 0) == 0 ? file_remove(dir, name) : 0;
+    return file_exists(dir, name) ? file_remove(dir, name) : 0;
 }
 
 int saved_parts(struct parts *p, const struct query *q, struct part_list *ret)
