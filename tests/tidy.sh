@@ -67,6 +67,8 @@ hit=$(grep -nE '\b(TODO|FIXME)\b' "${all[@]}" || true)
 [ -z "$hit" ] || bad "unfinished:"$'\n'"$hit"
 hit=$(grep -nE '\b(strcat|sprintf|gets|strtok)\(' "${source[@]}" || true)
 [ -z "$hit" ] || bad "unbounded string functions:"$'\n'"$hit"
+hit=$(git grep -nE '\b(faccessat|statx|close_range|closefrom)\(' -- userspace cluster ':!userspace/base/file.[ch]' ':!userspace/doctor' || true)
+[ -z "$hit" ] || bad "a sandbox may refuse these calls, so use those of base/file.h:"$'\n'"$hit"
 hit=$(git grep -nE '\b(sleep|usleep)\(' -- 'tests/unit/*.c' 'tests/lib/*.c' || true)
 [ -z "$hit" ] || bad "a sleep in place of a condition:"$'\n'"$hit"
 

@@ -38,13 +38,12 @@ static uint32_t crc_of(const struct home_file *f)
 static int identify(int fd, struct home_file *ret)
 {
     char id[MACHINE_ID_BYTES];
-    struct statx st;
+    struct stat st;
 
-    if (statx(fd, "", AT_EMPTY_PATH, STATX_INO | STATX_BTIME, &st) < 0)
+    if (fstat(fd, &st) < 0)
         return -errno;
-    *ret = (struct home_file){ .version = VERSION, .inode = st.stx_ino };
-    if (st.stx_mask & STATX_BTIME)
-        ret->born_ns = (uint64_t)st.stx_btime.tv_sec * NS_PER_S + st.stx_btime.tv_nsec;
+    *ret = (struct home_file){ .version = VERSION, .inode = st.st_ino };
+    ret->born_ns = file_born_ns(fd);
     if (file_load(AT_FDCWD, "/etc/machine-id", id, sizeof id) == sizeof id)
         ret->machine = claims_hash(id, sizeof id);
     return 0;

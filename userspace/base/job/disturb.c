@@ -82,8 +82,7 @@ static const char *lock_step(struct job *j)
     step_lock = openat(folder, file_of(j, "step", name), O_RDONLY | O_CREAT | O_CLOEXEC, 0644);
     if (step_lock < 0)
         return "it cannot open its file in SLUICE_JOB_HOLDS";
-    if (flock(step_lock, LOCK_SH | LOCK_NB) == 0 &&
-        faccessat(folder, file_of(j, "hold", name), F_OK, 0) < 0)
+    if (flock(step_lock, LOCK_SH | LOCK_NB) == 0 && !file_exists(folder, file_of(j, "hold", name)))
         return NULL;
     end_step(j);
     return "a test holds it";
@@ -104,10 +103,7 @@ static void begin_step(struct job *j)
     }
 }
 
-bool disturb_feigns_burst(void)
-{
-    return folder >= 0 && faccessat(folder, "burst.feign", F_OK, 0) == 0;
-}
+bool disturb_feigns_burst(void) { return folder >= 0 && file_exists(folder, "burst.feign"); }
 
 int disturb_init(uint32_t node)
 {
