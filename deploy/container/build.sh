@@ -1,19 +1,22 @@
 #!/usr/bin/env bash
-# build.sh [NAME] - builds the image NAME (default sluice) with podman or docker, from the packages in build/deb.
+# build.sh [NAME] - builds the image NAME (default localhost/sluice) with podman or docker, from the packages in build/deb.
 #
-# Without packages, it makes them (make deb). BASE=IMAGE names another base than Debian 12. With BASE=debootstrap the
-# base is made here, from apt's mirror, for machines that reach no registry; this needs root.
+# Without packages, it makes them (make deb); PACKAGES=DIR takes them from another directory. BASE=IMAGE names another
+# base than Debian 12. With BASE=debootstrap the base is made here, from apt's mirror, for machines that reach no
+# registry; this needs root.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-name=${1:-sluice}
+packages=${PACKAGES:-build/deb}
 tool=$(command -v podman || command -v docker) || { echo "build.sh: needs podman or docker" >&2; exit 1; }
-options=()
+options=(-t "${1:-sluice}")
+# The files for compose and Kubernetes name localhost/sluice. Podman adds that prefix by itself, but docker does not.
+[ -n "${1-}" ] || options+=(-t localhost/sluice)
 
-compgen -G 'build/deb/sluice_*.deb' >/dev/null || make -s deb
+[ -n "${PACKAGES-}" ] || compgen -G 'build/deb/sluice_*.deb' >/dev/null || make -s deb
 context=$(mktemp -d)
 trap 'rm -rf --one-file-system "$context"' EXIT # debootstrap mounts /proc below it
-cp build/deb/sluice_*.deb "$context/sluice.deb"
-cp build/deb/libraft0_*.deb "$context/libraft0.deb"
+cp "$packages"/sluice_*.deb "$context/sluice.deb"
+cp "$packages"/libraft0_*.deb "$context/libraft0.deb"
 
 if [ "${BASE-}" = debootstrap ]; then
   BASE=localhost/debian-bookworm
@@ -31,4 +34,4 @@ fi
 [ -z "${BASE-}" ] || options+=(--build-arg "BASE=$BASE")
 # Isolation by chroot needs no runtime, and so works inside of containers and small machines, too.
 [ "$(basename "$tool")" != podman ] || options+=(--isolation=chroot)
-"$tool" build -q --network=host "${options[@]}" -t "$name" -f deploy/container/Containerfile "$context"
+"$tool" build -q --network=host "${options[@]}" -f deploy/container/Containerfile "$context"

@@ -23,7 +23,8 @@ services:
     security_opt: [no-new-privileges]  # add "seccomp=./seccomp.json" to allow io_uring
     cap_drop: [ALL]
     read_only: true
+    tmpfs: ["/tmp:mode=1777"]    # for `sluice restore` and `sluice archive drill`
     stop_grace_period: 60s       # the node commits and answers what it has accepted
-    restart: on-failure
+    restart: always              # also after a reboot; podman needs podman-restart.service for that
 volumes:
   data: {}

@@ -69,13 +69,22 @@ expect "$(xargs <"$work/said")" 'READY=1 STOPPING=1' 'what systemd is told'
 done_with 'the installed daemon takes events with the configuration that came with it, and says when it is ready'
 
 if command -v pkg-config >/dev/null && [ "$(basename "$bin")" = release ]; then
-  printf '#include <sluice.h>\nint main(void) { return sluice_reason_is_transient(0); }\n' >"$work/p.c"
+  printf '#include <sluice.h>\nvoid *volatile used = sluice_send;\nint main(void) { return !used; }\n' >"$work/p.c"
   export PKG_CONFIG_PATH=$tree/usr/lib/pkgconfig PKG_CONFIG_SYSROOT_DIR=$tree
   # shellcheck disable=SC2046 # flags
-  exits 0 gcc "$work/p.c" $(PKG_CONFIG_PATH=$PKG_CONFIG_PATH pkg-config --cflags sluice) -L"$tree/usr/lib" -lsluice -lssl -lcrypto -lprotobuf-nanopb -lpthread -o "$work/p"
+  exits 0 gcc "$work/p.c" $(pkg-config --cflags --libs sluice) -o "$work/p"
   exits 0 "$work/p"
   done_with 'a producer is compiled and linked with what is installed'
 fi
+
+# echo takes the place of the image's builder. Docker needs the full name that the manifests use.
+mkdir "$work/image"
+printf '#!/bin/sh\necho "$@"\n' >"$work/image/podman"
+chmod +x "$work/image/podman"
+touch "$work"/image/{sluice,libraft0}_1.deb
+exits 0 env -u BASE PATH="$work/image:$PATH" PACKAGES="$work/image" "$root/deploy/container/build.sh"
+says ' -t localhost/sluice '
+done_with 'the image gets the name that the files for compose and Kubernetes use'
 
 command -v systemd-analyze >/dev/null || { leave_out 'there is no systemd-analyze to judge the units'; exit 0; }
 grep -q '^ExecStart=/usr/bin/sluice collect ' "$tree/usr/lib/systemd/system/sluice-collect.service" || fail 'no collector is started'
