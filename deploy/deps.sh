@@ -8,6 +8,7 @@
 #   lint          build, and what tidy, lint, valgrind, the sanitizers and the fuzzers need
 #   producers     build, and Go and Java for the manual's producers
 #   deb           build, and what `make deb` needs
+#   container     test, podman and what makes the image, for tests/container/
 #   web           test, a browser and npm, for `make test-web`
 #   ecosystem     test, npm and Go, for `make test-ecosystem`
 #   peers         test, and the programs of others that `make bench-peers` measures
@@ -59,11 +60,17 @@ add_set() {
       ;;
     producers) add_set build; add golang-go protoc-gen-go golang-google-protobuf-dev default-jdk-headless libprotobuf-java ;;
     deb) add_set build; add git build-essential debhelper dpkg-dev fakeroot lintian ;;
+    container)
+      add_set test
+      add_set distribution
+      add debhelper podman podman-compose runc iptables
+      add dnsmasq-base aardvark-dns # the containers' host names
+      ;;
     web) add_set test; add chromium npm ;;
     ecosystem) add_set test; add npm golang-go golang-golang-x-mod-dev ;;
     peers) add_set test; add etcd-server libsqlite3-dev libpq-dev postgresql clickhouse-server influxdb ;;
     distribution) add mmdebstrap debian-archive-keyring ;;
-    *) say "there is no set $1; there are build, test, lint, producers, deb, web, ecosystem, peers and distribution"; exit 2 ;;
+    *) say "there is no set $1; there are build, test, lint, producers, deb, container, web, ecosystem, peers and distribution"; exit 2 ;;
   esac
 }
 [ $# -gt 0 ] || set -- test lint
@@ -83,8 +90,11 @@ ID='' VERSION_ID='' PRETTY_NAME='this system'
 [ ! -r /etc/os-release ] || . /etc/os-release
 system=$ID-$VERSION_ID
 case $system in
-  debian-12) rename libllhttp-dev node-llhttp ;; # It has the parser's C source.
-  debian-1[3-9] | debian-) ;;                    # Debian's testing has no number.
+  debian-12)
+    rename libllhttp-dev node-llhttp # It has the parser's C source.
+    rename aardvark-dns golang-github-containernetworking-plugin-dnsname
+    ;;
+  debian-1[3-9] | debian-) ;; # Debian's testing has no number.
   ubuntu-24.04) # Its libraft is 0.22.0, so the user has to build the right one.
     rename libllhttp-dev node-llhttp
     rename bpftool linux-tools-generic

@@ -1,50 +1,23 @@
 #!/usr/bin/env bash
 # run.sh - the image, and the files for compose and Kubernetes, as docs/install.md and docs/deploy.md have them.
 #
-# The image is built on a Debian 12 that debootstrap fetches, since no registry may be in reach. The containers run in a
-# network namespace of this test, and all that podman stores is below build/container. The first run takes minutes.
-# Exit: 0, 1, or 77 with a reason when a tool or the right is missing, and with SLUICE_MODE=quick.
+# podman.sh builds the image, and isolates the containers.
+# Exit: 0, 1, or 77 with a reason when a capability is missing, and with SLUICE_MODE=quick.
 set -euo pipefail
 export SLUICE_MODE=${SLUICE_MODE-full}
-top=$(cd "$(dirname "$0")/../.." && pwd)
-skip() { printf '%s\n' "$*"; exit 77; }
+# shellcheck source=tests/container/podman.sh
+. "$(dirname "$0")/podman.sh"
 
 [ "$SLUICE_MODE" = full ] || skip "containers only in full mode"
-[ "$(id -u)" = 0 ] || skip "needs root, for containers in namespaces"
-for tool in podman podman-compose runc debootstrap iptables npm; do
-  command -v $tool >/dev/null || skip "$tool is not installed"
-done
-[ -e /usr/lib/cni/dnsname ] || [ -e /usr/lib/podman/aardvark-dns ] ||
-  skip "containers have no names: golang-github-containernetworking-plugin-dnsname is not installed"
-
-store=$top/build/container
+command -v npm >/dev/null || skip "npm is not installed"
 if [ "${1-}" != inside ]; then
-  mkdir -p "$store"
-  cat >"$store/storage.conf" <<END
-[storage]
-driver = "overlay"
-graphroot = "$store/images"
-runroot = "$store/run"
-END
-  # Without systemd, nobody makes control groups. Podman would raise the limits, which not every machine allows.
-  cat >"$store/containers.conf" <<END
-[engine]
-runtime = "runc"
-cgroup_manager = "cgroupfs"
-events_logger = "file"
-[containers]
-default_ulimits = ["nofile=16384:16384", "nproc=8192:8192"]
-[network]
-network_config_dir = "$store/networks"
-END
-  export CONTAINERS_STORAGE_CONF=$store/storage.conf CONTAINERS_CONF=$store/containers.conf
-  BASE=debootstrap "$top/deploy/container/build.sh" localhost/sluice >"$store/log" 2>&1 ||
-    { tail -n 20 "$store/log"; exit 1; }
-  # The test's own network reaches no registry.
+  prepare
   [ -d "$store/types/node_modules/typescript" ] ||
     npm install --silent --no-audit --no-fund --prefix "$store/types" kubernetes-models@4 yaml@2 typescript@5
-  exec unshare -n sh -c 'ip link set lo up && exec "$@"' sh bash "$0" inside
+  exec "${isolated[@]}" bash "$0" inside
 fi
+start_podman
+build_image
 
 # shellcheck source=tests/e2e/lib.sh
 . "$top/tests/e2e/lib.sh"
@@ -52,6 +25,11 @@ cd "$top/deploy/container"
 files=() first=
 compose() { podman-compose "${files[@]}" "$@"; }
 inside() { podman exec "container_${first}_1" "$@"; }
+# Stops all containers as a shutdown does, and runs the command of podman-restart.service.
+reboot_containers() {
+  exits 0 podman stop --all -t 60
+  exits 0 podman start --all --filter restart-policy=always
+}
 finish() {
   local rc=$?
   [ $rc = 0 ] || { grep -h ^Error "$work/out" "$work/err"; podman ps -a; podman logs "container_${first}_1" 2>&1 | tail -n 15; } || true
@@ -76,17 +54,19 @@ exits 0 inside grep -E '^(Cap(Prm|Eff|Bnd)|Seccomp|Uid)' /proc/1/status
 expect "$(grep -c '0000000000000000$' "$work/out") $(awk '/^Seccomp:|^Uid/ { printf "%s ", $2 }' "$work/out")" '3 7400 2 ' \
   'capabilities, user and filter of the node'
 exits 1 inside touch /etc/file
+exits 0 inside mktemp
 inside sluice doctor --config /etc/sluice/one.yaml --json >"$work/found" || true # the host may have no clock
 ! grep -q '"subject":"\(disk\|io_uring\|memory\|limits\)","level":"danger"' "$work/found" || fail "$(cat "$work/found")"
-exits 0 podman restart -t 60 container_sluice_1
+reboot_containers
 until_true "the node is back" inside sluice status
 exits 0 inside sluice status --json
-expect "$(json "$work/out" events)" 1000 "events after a restart"
+expect "$(json "$work/out" events)" 1000 "events after a reboot"
 expect "$(json "$work/out" ioEngine)" epoll "the engine with the default profile"
 exits 0 compose down -v -t 60
-done_with "one node: no root, no capability, nothing to write but its data, and the default seccomp profile"
+done_with "one node: no root, no capability, nothing to write but its data and /tmp, and the default seccomp profile"
 
-exits 0 podman run -d --name container_sluice_1 --cap-drop ALL --read-only --security-opt seccomp=./seccomp.json localhost/sluice
+exits 0 podman run -d --name container_sluice_1 --network none --cap-drop ALL --read-only \
+  --security-opt seccomp=./seccomp.json localhost/sluice
 until_true "the node answers" inside sluice status
 exits 0 inside sluice send --generate 1000 --quiet
 exits 0 inside sluice status --json
@@ -104,6 +84,9 @@ files=(-f compose.yaml) first=ams1.example.org
 exits 0 compose up -d
 until_true "six nodes are a cluster" inside sluice cluster status
 exits 0 compose run --rm -T operator send --generate 1000 --durability region
+reboot_containers
+until_true "the cluster is back after a reboot" inside sluice cluster status
+exits 0 inside mktemp
 exits 0 inside sluice query --count --barrier
 expect "$(cat "$work/out")" 1000 "events that are durable in both regions"
 exits 0 compose down -v -t 60

@@ -299,6 +299,9 @@ def test_texts_stay_text():
     assert pod["volumes"][0]["secret"]["optional"]
     assert [*pod["nodeSelector"].values()] == ["no"]
     assert len(yaml.safe_load(files()["compose.yaml"])["services"]) == 8
+    one = yaml.safe_load(pathlib.Path(ROOT, "deploy/container/one.yaml").read_text())["services"]["sluice"]
+    for node in one, yaml.safe_load(files()["compose.yaml"])["services"][HOST.name]:
+        assert (node["restart"], node["tmpfs"]) == ("always", ["/tmp:mode=1777"])
 
 
 def test_hosts_may_be_addresses():
