@@ -298,9 +298,9 @@ test: ## install what is missing, build, and run the fixed list of tests
 	@deploy/deps.sh test
 	@tests/run.sh quick
 
-check-full: ## the tests with every sanitizer, long campaigns, all planted bugs and fuzzing
+check-full: ## the tests with every sanitizer, long campaigns, all planted bugs and fuzzing; resumes; SLICE_SECONDS=n runs a part
 	@deploy/deps.sh
-	@tests/run.sh full
+	@tests/run.sh full $(if $(SLICE_SECONDS),--seconds $(SLICE_SECONDS))
 
 check-netns: ## three, four and six daemons in network namespaces, with every fault, under load (<= 10 minutes, root)
 	@deploy/deps.sh test

@@ -3,7 +3,6 @@ import http.server
 import json
 import pathlib
 import threading
-import time
 from typing import Any
 
 import pytest
@@ -12,7 +11,7 @@ from websockets.legacy.protocol import broadcast
 from exchange_rig import Exchange
 from sluice_node import Node, wait_until
 from test_exchange_rest import Venue, collector, feed, stored
-from test_exchange_streams import connections, crowd, failing, play_until
+from test_exchange_streams import connections, crowd, play_until
 from test_exchanges import run, uncovered
 
 
@@ -87,26 +86,6 @@ def test_constant_funding_rate(node: Node) -> None:
             tick(fundingRate="0.0002")
             wait_until(lambda: len(stored(node, "constant")) == 3, "all rates")
     assert uncovered(node, f"constant/{x.symbol}_PERP/funding") == 0
-
-
-def test_market_reopens(node: Node) -> None:
-    """after a pause of all streams, the first event does not make the others dead"""
-    with Exchange("bybit-spot") as x:
-        other, = crowd(x, 1)
-        with collector(node, feed(x, "paused", "trades", x.symbol, other.symbol, ping_ms=60) | {"silence": "3s"}) as c:
-            other.wait_subscribed("trades")
-            lead_s = 0.0
-            for between, after in [(0, 1)] * 14 + [(0, 36), (2, 0)]:  # pings are about 100 ms apart
-                began = time.monotonic()
-                x.trade()
-                pings_pass(x, between)
-                other.trade()
-                lead_s = max(lead_s, time.monotonic() - began)
-                pings_pass(x, after)
-            if lead_s > 1:
-                pytest.skip("the test has stalled, so the other stream was truly silent")
-            wait_until(lambda: len(stored(node, "paused")) == 32, "all trades")
-    assert not failing(c.log.read_text())
 
 
 def test_many_refusals(node: Node) -> None:

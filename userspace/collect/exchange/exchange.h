@@ -211,7 +211,9 @@ struct exchange {
     struct exchange_rest rest;
     struct debt_file debts;
     struct mapper *mapper;
-    uint64_t now_ns, message_id[2];
+    uint64_t now_ns, unix_ns; /* the times that exchange_do_work() was last given */
+    uint64_t turn_ns;         /* when the timers are checked next */
+    uint64_t message_id[2];
     uint64_t connect_ns;   /* after a refused handshake, nothing connects before then */
     uint64_t sample_ns;    /* of the last sample of any stream */
     uint64_t reopening_ns; /* until then, streams may follow the first one after a common pause */
@@ -226,6 +228,12 @@ struct exchange {
 static inline bool exchange_has_passed(const struct exchange *x, uint64_t since_ns, uint64_t ms)
 {
     return x->now_ns >= since_ns + ms * NS_PER_MS;
+}
+
+/* Converts a monotonic time, which may be later than x->now_ns, to Unix time. */
+static inline uint64_t exchange_to_unix_ns(const struct exchange *x, uint64_t monotonic_ns)
+{
+    return x->unix_ns + monotonic_ns - x->now_ns;
 }
 
 static inline bool exchange_stream_is_live(const struct exchange_stream *s)
@@ -257,6 +265,13 @@ static inline struct stream_watch *exchange_watch_of(const struct exchange_strea
 {
     return &s->symbol->watch[s->line->channel->kind];
 }
+
+/* --- exchange_reader.c ------------------------------------------------------------------------ */
+
+/* Runs one round of the reader: checks the timers, serves the connections, and waits in
+ * feed_wait(). All decisions on silence and renewal use the given monotonic and Unix time. Returns
+ * 0, -ECANCELED when the feed stops, or another errno if no attempt to connect can succeed. */
+int exchange_do_work(struct exchange *x, uint64_t now_ns, uint64_t unix_ns);
 
 /* --- exchange_choice.c ------------------------------------------------------------------------ */
 

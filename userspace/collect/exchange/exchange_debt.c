@@ -196,7 +196,7 @@ static void debt_open(const struct exchange_stream *s)
     if (d->state != DEBT_NONE || s->line->channel->kind == CHANNEL_BOOKS || s->request == 0)
         return;
     d->asked_ns = s->asked_ns;
-    d->since_ms = (clock_unix_ns() - (clock_monotonic_ns() - s->asked_ns)) / NS_PER_MS;
+    d->since_ms = exchange_to_unix_ns(s->line->channel->exchange, s->asked_ns) / NS_PER_MS;
     debt_move(s, DEBT_OPEN);
 }
 

@@ -265,7 +265,7 @@ static bool search_take(struct exchange_stream *s, const char *text, size_t byte
 void exchange_latest_take(struct exchange_stream *s, const char *text, size_t bytes)
 {
     struct stream_watch *w = exchange_watch_of(s);
-    const uint64_t since_ns = clock_unix_ns() - (clock_monotonic_ns() - w->since_ns);
+    const uint64_t since_ns = exchange_to_unix_ns(s->line->channel->exchange, w->since_ns);
     struct survey v = { s, .lowest = UINT64_MAX };
 
     if (!exchange_debt_wants_latest(s))

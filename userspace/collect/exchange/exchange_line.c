@@ -149,9 +149,7 @@ static int line_read(struct exchange_line *l, struct websocket_fault *fault)
             break;
         l->heard_ns = x->now_ns;
         if (step == WEBSOCKET_ALIVE && is_timeless(l))
-            l->pong_unix_ms =
-                (clock_unix_ns() - clock_monotonic_ns() + websocket_answered_ns(l->socket)) /
-                NS_PER_MS;
+            l->pong_unix_ms = exchange_to_unix_ns(x, websocket_answered_ns(l->socket)) / NS_PER_MS;
         if (step == WEBSOCKET_OPENED) {
             l->is_open = true;
             l->opened_ns = l->event_ns = l->pinged_ns = x->now_ns;

@@ -196,6 +196,7 @@ static bool request_run(struct probe *p, const char *subject, const struct rest_
     const uint64_t limit_ns = clock_monotonic_ns() + WAIT_NS;
 
     for (;;) {
+        x->unix_ns = clock_unix_ns();
         x->now_ns = clock_monotonic_ns();
         const uint64_t open_ns = exchange_request_admit(x, question);
 
@@ -543,6 +544,7 @@ static void channels_try(struct probe *p)
     for (size_t running = trials; running > 0;) {
         struct pollfd fd[CHANNELS];
 
+        x->unix_ns = clock_unix_ns();
         x->now_ns = clock_monotonic_ns();
         uint64_t until_ns = x->now_ns + EXCHANGE_TURN_NS;
 

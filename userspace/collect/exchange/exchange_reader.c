@@ -202,31 +202,41 @@ static bool lines_serve(struct exchange *x, bool is_turn, uint64_t until_ns)
     return ready >= 0;
 }
 
+int exchange_do_work(struct exchange *x, uint64_t now_ns, uint64_t unix_ns)
+{
+    const bool is_turn = now_ns >= x->turn_ns;
+    int e = 0;
+
+    x->now_ns = now_ns;
+    x->unix_ns = unix_ns;
+    if (is_turn) {
+        e = links_tend(x);
+        x->turn_ns = now_ns + EXCHANGE_TURN_NS;
+    }
+    const uint64_t rest_ns = exchange_rest_do_work(x);
+    const bool goes_on = lines_serve(x, is_turn, MIN(rest_ns, x->turn_ns));
+
+    return e == 0 && !goes_on ? -ECANCELED : e;
+}
+
 static int reader_run(void *reader)
 {
     struct exchange *x = reader;
-    uint64_t tend_ns = 0;
-    bool goes_on = true;
     int e = 0;
 
     exchange_debts_load(x);
-    while (e == 0 && goes_on) {
-        x->now_ns = clock_monotonic_ns();
-        const bool is_turn = x->now_ns >= tend_ns;
+    while (e == 0) {
+        /* Unix time is read first. A pause between the two reads then makes converted times too
+         * early, which can only widen a gap. */
+        const uint64_t unix_ns = clock_unix_ns();
 
-        if (is_turn) {
-            e = links_tend(x);
-            tend_ns = x->now_ns + EXCHANGE_TURN_NS;
-        }
-        const uint64_t rest_ns = exchange_rest_do_work(x);
-
-        goes_on = lines_serve(x, is_turn, MIN(rest_ns, tend_ns));
+        e = exchange_do_work(x, clock_monotonic_ns(), unix_ns);
     }
     for (struct exchange_group *g = x->group; g < x->group + x->groups; g++)
         for (struct exchange_link *k = g->link; k < g->link + CHANNELS; k++)
             link_close(k);
     exchange_debts_save(x, true);
-    return e;
+    return e == -ECANCELED ? 0 : e;
 }
 
 static void reader_close(void *reader)

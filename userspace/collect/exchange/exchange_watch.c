@@ -77,6 +77,9 @@ static void market_note(struct exchange *x)
 
     if (x->now_ns - x->sample_ns >= allowed_ns / 4 * 3)
         x->reopening_ns = x->now_ns + allowed_ns / 2;
+#ifdef PLANT_REOPENING_IS_SILENCE
+    x->reopening_ns = 0;
+#endif
     x->sample_ns = x->now_ns;
 }
 
@@ -211,7 +214,7 @@ static void silence_report(const struct exchange_stream *s, uint64_t silent_ns, 
     if (s->symbol->event_ns[c->kind] == 0 && (s->symbol->is_known || s->is_confirmed) &&
         s->range.is_time) {
         s->symbol->event_ns[c->kind] = w->since_ns;
-        s->symbol->covered_ms[c->kind] = (clock_unix_ns() - silent_ns) / NS_PER_MS;
+        s->symbol->covered_ms[c->kind] = exchange_to_unix_ns(c->exchange, w->since_ns) / NS_PER_MS;
     }
 }
 
