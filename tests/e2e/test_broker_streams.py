@@ -17,6 +17,7 @@ import pytest
 from kafka_rig import NOT_AUTHORIZED, NOT_LEADER, Broker, Log
 from link_rig import Reader, events_of
 from sluice_node import WAIT_S, Node, expect, expect_equal, sanitizer, wait_until
+from stalls import StallMeter, excused_by_stall, repeat_after_stall
 from target_servers import Nats, Scripted, background
 from test_brokers import NOW_MS, consumer, drained, expect_gaps, expect_prices, from_nats, publish, tick
 
@@ -396,39 +397,44 @@ def kafka_old_message(node: Node) -> None:
     expect_gaps(node, "old", [(0, 0), (2, 2)])
 
 
-def needs_known_gaps(reader: Reader) -> None:
-    """A collector waits for the cluster's gaps only for a short time, and says so if it begins without them."""
-    reader.heard("feed_connected")
-    if "gaps_unknown" in reader.log.read_text():
-        pytest.skip("the machine has stalled, so the collector has begun without the cluster's gaps")
+def read_copy(node: Node, source: str, log: Log, gaps: list[tuple[int, int]]) -> Reader:
+    """Reads a log with a new collector, which has to learn the cluster's gaps within the 3 s that it waits for them."""
+    with Broker(ticks=[log]) as broker, contextlib.ExitStack() as stack:
+        with StallMeter() as meter:
+            reader = stack.enter_context(reading(node, broker, source))
+            reader.heard("feed_connected")
+        with excused_by_stall(meter.longest_s, 0.25):  # the response takes several turns of the CPUs and the disk
+            expect("gaps_unknown" not in reader.log.read_text(), "the collector has begun without the cluster's gaps")
+        expect_gaps(node, source, gaps)
+    return reader
 
 
 def kafka_rolled_back(node: Node) -> None:
     """A new collector sees from a gap's time that its offset is used again."""
-    old, new = Log(), Log()
-    old.add(tick(1), b"nonsense", ms=NOW_MS - 100000)
-    new.batches = old.batches[:1]
-    new.add(tick(2), tick(3), b"nonsense")
-    for log, gaps in ((old, [(1, 1)]), (new, [(1, 1), (3, 3)])):
-        with Broker(ticks=[log]) as broker, reading(node, broker, "copied") as reader:
-            needs_known_gaps(reader)
-            expect_gaps(node, "copied", gaps)
-    logged(reader, "rolled back", "1 to 1")
-    expect_prices(node, "copied", [1, 2, 3])
+    def attempt(number: int) -> None:
+        old, new, source = Log(), Log(), f"copied{number}"
+        old.add(tick(1), b"nonsense", ms=NOW_MS - 100000)
+        new.batches = old.batches[:1]
+        new.add(tick(2), tick(3), b"nonsense")
+        with Broker(ticks=[old]) as broker, reading(node, broker, source):
+            expect_gaps(node, source, [(1, 1)])
+        logged(read_copy(node, source, new, [(1, 1), (3, 3)]), "rolled back", "1 to 1")
+        expect_prices(node, source, [1, 2, 3])
+    repeat_after_stall(attempt)
 
 
 def kafka_marker_in_a_gap(node: Node) -> None:
     """After a rollback, a transaction's marker at a gap's offset does not close the gap."""
-    old, new = Log(), Log()
-    old.add(tick(1), tick(2), b"nonsense", ms=NOW_MS - 100000)
-    new.batches = old.batches[:1]
-    new.transact(tick(3))
-    new.add(tick(4), b"nonsense")
-    for log, gaps in ((old, [(2, 2)]), (new, [(2, 2), (4, 4)])):
-        with Broker(ticks=[log]) as broker, reading(node, broker, "marked") as reader:
-            needs_known_gaps(reader)
-            expect_gaps(node, "marked", gaps)
-    logged(reader, "rolled back", "1 to 2")
+    def attempt(number: int) -> None:
+        old, new, source = Log(), Log(), f"marked{number}"
+        old.add(tick(1), tick(2), b"nonsense", ms=NOW_MS - 100000)
+        new.batches = old.batches[:1]
+        new.transact(tick(3))
+        new.add(tick(4), b"nonsense")
+        with Broker(ticks=[old]) as broker, reading(node, broker, source):
+            expect_gaps(node, source, [(2, 2)])
+        logged(read_copy(node, source, new, [(2, 2), (4, 4)]), "rolled back", "1 to 2")
+    repeat_after_stall(attempt)
 
 
 CASES = [nats_subjects, nats_unclaimed, nats_busy, nats_subject_limit, nats_removals, nats_limits, nats_mistyped,

@@ -11,6 +11,7 @@ from websockets.legacy.protocol import broadcast
 
 from exchange_rig import REFUSALS, Exchange, iso
 from sluice_node import Node, wait_until
+from stalls import excused_by_stall, repeat_after_stall
 from test_exchanges import book, book_agrees, changes, collector, exact, run, stored, uncovered
 
 
@@ -89,7 +90,12 @@ def test_one_checksum_of_200(node: Node) -> None:
 @pytest.mark.parametrize("name, channel", [("bybit-spot", "trades"), ("okx", "books")])
 def test_dead_beside_thin(node: Node, name: str, channel: str, capsys: pytest.CaptureFixture[str]) -> None:
     """a busy stream that dies is reported and subscribed again alone; a thin one is left in peace"""
-    x, source = Exchange(name), "dead-" + name
+    repeat_after_stall(lambda number: dead_beside_thin(node, name, channel, f"dead{number}-{name}", capsys))
+
+
+def dead_beside_thin(node: Node, name: str, channel: str, source: str, capsys: pytest.CaptureFixture[str]) -> None:
+    capsys.readouterr()  # discards the log of an earlier attempt
+    x = Exchange(name)
     busy, thin = crowd(x, 2)
     sends: list[Any] = [one.trade if channel == "trades" else one.change for one in (x, busy, thin)]
     event, busy_send, thin_event = sends
@@ -108,19 +114,18 @@ def test_dead_beside_thin(node: Node, name: str, channel: str, capsys: pytest.Ca
         x.ms += 10000
         play_until([event, busy_event], lambda: x.subscriptions[channel] >= 2 or longest_pause(times) > 3,
                    "a new subscription")
-        if x.subscriptions[channel] < 2:
-            pytest.skip("the test has stalled, so the collector has learnt to expect long pauses")
+        with excused_by_stall(longest_pause(times), 3):  # the collector has then learnt to expect long pauses
+            assert x.subscriptions[channel] >= 2
         thin_event()
         renewed_ns = x.ms * 10**6
         play_until([event, busy_event], lambda: any(
             e.symbol == x.symbol and e.timestamp_ns > renewed_ns
             for e in stored(node, source, "trade") or changes(node, source)), "a further event")
     assert uncovered(node, stream) >= 10000
-    if longest_pause(times) > 0.8:
-        pytest.skip("the test has stalled, so an alarm for another stream would not be false")
-    assert failing(capsys.readouterr().out) == {stream}
-    assert [uncovered(node, f"{source}/{one.symbol}/{channel}") for one in (busy, thin)] == [0, 0]
-    assert connections(x) == busy.subscriptions[channel] == thin.subscriptions[channel] == 1
+    with excused_by_stall(longest_pause(times), 0.8):  # an alarm for another stream is then correct
+        assert failing(capsys.readouterr().out) == {stream}
+        assert [uncovered(node, f"{source}/{one.symbol}/{channel}") for one in (busy, thin)] == [0, 0]
+        assert connections(x) == busy.subscriptions[channel] == thin.subscriptions[channel] == 1
 
 
 def test_snapshot_within_the_silence(node: Node) -> None:

@@ -25,6 +25,7 @@ import pytest
 
 from exchange_rig import CHANNELS, iso
 from sluice_node import BIN, FULL, WAIT_S, Node, free_port
+from stalls import excused_by_stall, repeat_after_stall
 from test_exchanges import variant
 from truth_rig import DEPTH, Market, Stream, Venue
 
@@ -95,13 +96,14 @@ class Run:
     """Plays one seed: calm, faults, recovery, and calm again. Then it holds the truth and the node's answers."""
 
     def __init__(self, node: Node, port: int, seed: int) -> None:
-        self.node, self.port, self.source, self.dice = node, port, f"seed{seed}", random.Random(seed)
+        self.node, self.port, self.seed = node, port, seed
         self.exchange, self.plot = EXCHANGES[seed % len(EXCHANGES)], PLOTS[seed % len(PLOTS)]
+
+    def play(self, attempt: int) -> None:
+        self.source, self.dice = f"seed{self.seed}-{attempt}", random.Random(self.seed)
         self.collectors: dict[str, Collector] = {}
         self.diary = [f"{self.exchange}, {self.plot}"]
         self.fault_times: dict[Market, list[int]] = defaultdict(list)
-
-    def play(self) -> None:
         self.x = Venue(self.exchange, self.source, COINS)
         with self.x, contextlib.ExitStack() as self.endings:
             self.endings.callback(self.x.rest_is_open.set)
@@ -114,8 +116,9 @@ class Run:
                 self.steps(1)
             self.recovered_ms = self.settle()
             if self.plot == "halt":
-                self.halt()
-            self.finish()
+                self.halt_and_finish()
+            else:
+                self.finish()
         self.wait(self.awaited_streams, "all holes are gaps")
         self.gaps = {stream.name: self.gaps_of(stream) for stream in self.x.streams}
         self.stored = self.events()
@@ -168,15 +171,20 @@ class Run:
         self.steps(CALM_STEPS)
         return settled_ms
 
-    def halt(self) -> None:
+    def halt_and_finish(self) -> None:
         """The whole exchange stands still, and one market opens before the others. That is no fault."""
         self.steps(1, with_thin=True)
         time.sleep(HALT_S)
+        log = self.collectors["first"].log
+        before = len(log.read_text())
         self.x.do(self.x.step, self.x.markets[-1:])
         self.steps(1, with_thin=True)
-        if time.time_ns() // 10**6 - self.x.steps[-2] > LEAD_MS_MAX:
-            pytest.skip("the test has stalled, so the other markets were truly silent")
-        self.steps(THIN_STEPS - 1, with_thin=True)
+        lead_ms = time.time_ns() // 10**6 - self.x.steps[-2]
+        with excused_by_stall(lead_ms / 1000, LEAD_MS_MAX / 1000):  # the other markets were then really silent
+            self.steps(THIN_STEPS - 1, with_thin=True)
+            self.finish()
+            if lead_ms > LEAD_MS_MAX:  # without a stall, test_no_false_alarm judges the alarms
+                assert "stream_failing" not in log.read_text()[before:]
 
     def finish(self) -> None:
         self.steps(1, with_thin=True)
@@ -335,7 +343,7 @@ def runs() -> Iterator[dict[int, tuple[Run, Future[None]]]]:
     node.set("gaps.wait_ms", "50")
     pool = ThreadPoolExecutor(4)
     made = {seed: Run(node, port, seed) for seed in SEEDS}
-    yield {seed: (one, pool.submit(one.play)) for seed, one in made.items()}
+    yield {seed: (one, pool.submit(repeat_after_stall, one.play)) for seed, one in made.items()}
     pool.shutdown(cancel_futures=True)
 
 

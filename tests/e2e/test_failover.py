@@ -19,6 +19,7 @@ from recorder import Recorder, all_have_receipts, check_receipts, more_receipts,
 from sluice_cluster import Cluster
 from sluice_node import (BIN, WORK, Stream, ev, expect, expect_equal, fields_of, mount_tmpfs, only_reason, trade,
                          wait_until, wire)
+from stalls import StallMeter, excused_by_stall, repeat_after_stall
 from terminal import at_terminal
 
 seed, _ = seeded()
@@ -141,18 +142,20 @@ def test_refusals():
 
 def test_election_is_no_loss():
     """a region that elects a leader gets three seconds to show it, before it is taken for lost"""
-    silent = leader_of(1).number
-    signalled([silent], signal.SIGSTOP)
-    try:
-        begun = time.monotonic()
-        report = as_json(4, "failover", "--to", "2", "--dry-run")["report"]
-        has_waited = time.monotonic() - begun >= 3
-    finally:
-        signalled([silent], signal.SIGCONT)
-    cluster.healthy()
-    if report["othersAnswering"] < 2:
-        pytest.skip("the machine has stalled the rest of the region, too")
-    expect(report["oldLeader"] in ONE or has_waited, report)
+    def attempt(_):
+        silent = leader_of(1).number
+        signalled([silent], signal.SIGSTOP)
+        try:
+            with StallMeter() as meter:
+                begun = time.monotonic()
+                report = as_json(4, "failover", "--to", "2", "--dry-run")["report"]
+                has_waited = time.monotonic() - begun >= 3
+        finally:
+            signalled([silent], signal.SIGCONT)
+        cluster.healthy()
+        with excused_by_stall(meter.longest_s, 0.1):  # the region's other two nodes have 0.3 s to respond
+            expect(report["othersAnswering"] >= 2 and (report["oldLeader"] in ONE or has_waited), report)
+    repeat_after_stall(attempt)
 
 
 def test_lost_by_kill():
