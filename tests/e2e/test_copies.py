@@ -90,14 +90,14 @@ def killed_at(stop, *args):
     """Returns the number of stops, before and after each system call, or None if it has ended before."""
     done = subprocess.run([sys.executable, os.path.join(HERE, "kill_at.py"), str(stop), SLUICE, *args], check=False,
                           capture_output=True, env=dict(os.environ, SLUICE_SOCKET=node.socket))
+    if done.returncode == 77:
+        pytest.skip("ptrace is not allowed here")
     return int(done.stdout.split()[-1]) if done.returncode == 0 else None
 
 
 def stops(*args):
     """Where to kill that command, which is run to its end once: not while the program is loaded."""
     first, last = killed_at(0, "--version"), killed_at(0, *args)
-    if first is None:
-        pytest.skip("ptrace is not allowed here")
     return range(first, last, 2 if FULL else (last - first) // 8)
 
 

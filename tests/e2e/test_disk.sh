@@ -119,7 +119,7 @@ if mount -o remount,abort "$disk" 2>/dev/null || echo 1 >"/sys/fs/ext4/$(basenam
   wait "${background[0]}" || true
   background=()
   umount -l "$disk"
-  mount -o loop "$work/image" "$disk" || skip "the image cannot be mounted again"
+  mount -o loop "$work/image" "$disk" || fail "the image cannot be mounted again"
   start_node
   check_receipts
   load 1000 || fail "send after the disk is back"

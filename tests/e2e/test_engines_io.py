@@ -2,6 +2,7 @@
 
 A seccomp filter refuses io_uring, as in a container. test_disk.sh and test_full_disk.py show a full disk with the
 engine that they get; without_io_uring.py runs them with the other one."""
+import ctypes
 import errno
 import itertools
 import json
@@ -43,9 +44,13 @@ def finding(node, wrap):
 
 
 def need_io_uring():
-    found = finding(Node("probe", io_engine="io_uring"), [])
-    if "demands io_uring, but" in found["what"]:
+    """Asks the kernel directly, so that a wrong verdict of the product cannot cause a skip."""
+    io_uring_setup, single_issuer, defer_taskrun = 425, 1 << 12, 1 << 13
+    params = (ctypes.c_uint32 * 30)(0, 0, single_issuer | defer_taskrun)  # struct io_uring_params
+    ring = ctypes.CDLL(None).syscall(io_uring_setup, 1, params)
+    if ring < 0:
         pytest.skip("the kernel refuses io_uring")
+    os.close(ring)
 
 
 def reports(name, wrap, engine, reason, **settings):

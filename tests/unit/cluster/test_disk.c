@@ -26,6 +26,7 @@
 #include "tests/lib/log_fixture.h"
 #include "userspace/base/clock.h"
 #include "userspace/base/io_engine.h"
+#include "tests/lib/capability.h"
 #include "tests/lib/skip.h"
 
 static char dir[FIXTURE_DIR_BYTES];
@@ -504,7 +505,7 @@ int main(void)
 
     io_engine_set(IO_ENGINE_EPOLL);
     failed = cmocka_run_group_tests_name("threads", tests, NULL, NULL);
-    if (io_engine_probe() < 0)
+    if (!capability_has_io_uring())
         return failed + cmocka_run_group_tests_name("io_uring", refused, NULL, NULL);
     io_engine_set(IO_ENGINE_URING);
     return failed + cmocka_run_group_tests_name("io_uring", tests, NULL, NULL);

@@ -19,6 +19,7 @@
 #include "base/hash.h"
 #include "tests/lib/log_fixture.h"
 #include "tests/lib/test_disk.h"
+#include "tests/lib/capability.h"
 #include "tests/lib/skip.h"
 
 #define RECORDS_MAX 400u
@@ -246,7 +247,7 @@ static unsigned cached_pages(unsigned first)
     unsigned char is_in[PAGES];
     unsigned n = 0;
 
-    if (disk->buffered || sysconf(_SC_PAGESIZE) != LOG_ALIGN)
+    if (!capability_has_direct_io(dir) || sysconf(_SC_PAGESIZE) != LOG_ALIGN)
         SKIP("it needs O_DIRECT, and pages of 4 KiB");
     assert_int_equal(mincore(map, PAGES * LOG_ALIGN, is_in), 0);
     for (unsigned i = first; i < PAGES; i++)

@@ -22,6 +22,7 @@
 
 #include "doctor/uring.h"
 #include "proto/admin.pb.h"
+#include "tests/lib/capability.h"
 #include "tests/lib/skip.h"
 
 /* From here on this process's call `number` gives `error`. */
@@ -83,8 +84,9 @@ static void a_refusal_chooses_epoll(void **state)
 
 static void a_refusal_of_a_later_call_chooses_epoll(void **state)
 {
-    if (io_engine_probe() < 0)
+    if (!capability_has_io_uring())
         SKIP("the kernel refuses io_uring");
+    assert_int_equal(io_engine_probe(), 0);
     blocked(SYS_io_uring_enter, EPERM, "a seccomp profile");
     blocked(SYS_io_uring_register, EPERM, "a seccomp profile");
 }

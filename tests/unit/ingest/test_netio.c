@@ -17,6 +17,7 @@
 
 #include "base/clock.h"
 #include "ingest/netio/netio_open.h"
+#include "tests/lib/capability.h"
 #include "tests/lib/skip.h"
 
 #define BUFFERS      4u
@@ -47,7 +48,7 @@ static void begin(unsigned buffers)
     };
     char error[256];
 
-    if (engine == IO_ENGINE_URING && io_engine_probe() < 0)
+    if (engine == IO_ENGINE_URING && !capability_has_io_uring())
         SKIP("the kernel refuses io_uring");
     if (netio_open(&io, engine, &limits, error) < 0)
         fail_msg("%s", error);

@@ -20,6 +20,7 @@
 #include "base/clock.h"
 #include "ingest/udp/flood.h"
 #include "tests/lib/ingest_rig.h"
+#include "tests/lib/capability.h"
 #include "tests/lib/skip.h"
 
 #define BLOCKS 64u /* the default */
@@ -298,12 +299,10 @@ static void a_stall_waits_in_the_kernel_and_an_overload_still_loses_by_class(voi
     uint32_t ms;
 
     (void)state;
+    if (!capability_has_receive_buffer((int)u.kernel_bytes))
+        SKIP("net.core.rmem_max is too small");
     run_open(&u);
     (void)rig_snapshot(&u.rig);
-    if (u.rig.snap.fallback[0] != '\0') {
-        run_close(&u);
-        SKIP("net.core.rmem_max is too small");
-    }
     assert_int_equal(u.rig.snap.disk_pause_ms, UINT32_MAX);
     run_for(&u, 60);
     assert_int_equal(lost(&u, 3), 0);
