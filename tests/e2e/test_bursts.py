@@ -1,9 +1,16 @@
 """test_bursts.py - jobs pause in a burst, the status shows that, and a command that needs them ends the pause.
 
-The bursts are feigned, and the clock of the pause stands still, so the machine's load does not matter.
+All bursts but the last are feigned, and the clock of the pause stands still, so the machine's load does not matter.
 """
+import contextlib
 import itertools
+import json
+import os
+import pathlib
 import re
+import shutil
+import signal
+import subprocess
 
 import pytest
 import requests
@@ -11,7 +18,7 @@ import requests
 from archive_rig import LARGE, send, send_large
 from job_rig import file_of, holdable, reached
 from sluice_cluster import Cluster
-from sluice_node import WAIT_S, Node, expect, expect_equal, free_port, wait_until
+from sluice_node import BIN, WAIT_S, WORK, Node, expect, expect_equal, free_port, sanitizer, wait_until
 
 PAUSING = {"index", "tree", "latest"}
 RECORDS = 20  # more than a segment
@@ -86,3 +93,36 @@ def test_followers_pause_and_signers_still_get_their_trees() -> None:
     reached(other, "signed", index, hurry=False)
     await_pause(other, {"tree"})
     cluster.stop()
+
+
+def test_a_real_burst_pauses_the_jobs_until_it_ends() -> None:
+    """the node measures the rate and the idle time itself; a loop of the lowest priority keeps its only CPU busy"""
+    if sanitizer():
+        pytest.skip("the rate of a burst needs a build without a sanitizer")
+    cpu = max(os.sched_getaffinity(0))
+    if not re.search(r"^cpu%d \d+ \d+ \d+ [1-9]" % cpu, pathlib.Path("/proc/stat").read_text(), re.MULTILINE):
+        pytest.skip("the kernel does not count the idle time of each CPU")
+    if shutil.disk_usage(WORK).free < 5 << 30:  # no job pauses on a disk that is nearly full
+        pytest.skip("the disk has less than 5 GiB free")
+    pinned = ["taskset", "--cpu-list", str(cpu)]
+    node = Node("real", audit__sign_interval_s=3600)
+    node.start(wrap=pinned)
+    node.set("type.large", "64")
+    reached(node, "indexed,consumed", send(node, "calm"), hurry=False)
+    expect_equal(paused(node), set(), "the paused jobs before the burst")
+    with contextlib.ExitStack() as stack:
+        loop = stack.enter_context(subprocess.Popen([*pinned, "nice", "-n", "19", "sh", "-c", "while :; do :; done"]))
+        stack.callback(loop.kill)
+        # Large events reach the 8 MiB/s of a burst with little CPU time.
+        sender = stack.enter_context(subprocess.Popen(
+            [BIN + "/sluice", "send", "--generate", "0", "--rate", "2000", "--size", "16000", "--types", "custom:1",
+             "--source", "real", "--address", "127.0.0.1:%d" % node.port, "--quiet", "--json-summary"],
+            stdout=subprocess.PIPE))
+        stack.callback(sender.kill)
+        wait_until(lambda: paused(node), "a job pauses; an unoptimised build may be too slow for a burst")
+        sender.send_signal(signal.SIGINT)
+        accepted = int(json.loads(sender.communicate(timeout=WAIT_S)[0])["accepted"])
+        wait_until(lambda: not paused(node), "the pause ends, although the CPU is still busy")
+    reached(node, "indexed,consumed", hurry=False)
+    expect_equal(int(node.cli("query", "--source", "real", "--count").stdout), accepted, "events")
+    node.stop()
