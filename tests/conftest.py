@@ -70,6 +70,11 @@ def pytest_sessionstart(session: pytest.Session) -> None:
     signal.signal(signal.SIGTERM, give_up)
 
 
+def skip_reason(report: Any) -> str:
+    """The runner allows no expected failure, so pytest's xfail cannot hide a fault either."""
+    return "an expected failure" if hasattr(report, "wasxfail") else report.longrepr[2].removeprefix("Skipped: ")
+
+
 def pytest_terminal_summary(terminalreporter: Any) -> None:
     """Prints a line for each case and each retry, which tests/runner/outcome.py counts."""
     if "SLUICE_PORTS" not in os.environ:  # the runner has not started this
@@ -77,7 +82,7 @@ def pytest_terminal_summary(terminalreporter: Any) -> None:
     reports = terminalreporter.stats
     lines = ["ok   " + report.nodeid for report in reports.get("passed", [])]
     lines += ["FAIL " + report.nodeid for report in reports.get("failed", []) + reports.get("error", [])]
-    lines += ["skipped: " + report.longrepr[2].removeprefix("Skipped: ") for report in reports.get("skipped", [])]
+    lines += ["skipped: " + skip_reason(report) for report in reports.get("skipped", []) + reports.get("xfailed", [])]
     lines += ["retried: " + reason for reason in retries]
     terminalreporter.write_line("\n".join(lines))
 
@@ -105,7 +110,11 @@ def earlier_cases(request: pytest.FixtureRequest) -> None:
         if earlier in unselected:
             unselected.remove(earlier)
             unusable[case.parent] = earlier.name + " did not pass"
-            earlier.function()
+            try:
+                earlier.function()
+            except pytest.skip.Exception as skipped:
+                unusable[case.parent] = str(skipped)
+                raise
             del unusable[case.parent]
     case.stash[made_before] = len(nodes)
 
@@ -119,7 +128,7 @@ def pytest_runtest_call() -> None:
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
     report = (yield).get_result()
     if not report.passed:
-        unusable.setdefault(item, item.name + " did not pass")
+        unusable.setdefault(item, skip_reason(report) if report.skipped else item.name + " did not pass")
     if not report.failed:
         return
     before = item.stash.get(made_before, 0)

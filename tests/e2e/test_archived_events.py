@@ -329,7 +329,7 @@ def test_directory_away():
         expect_file_refused_beside_a_collector(node, 3, b"cannot read the archive")
 
 
-@pytest.mark.skipif(os.environ.get("SLUICE_MODE") != "full", reason="it waits for the bucket's timeout")
+@pytest.mark.full  # it waits for the bucket's timeout
 def test_file_beside_silent_bucket(s3):
     """a node that waits for its bucket does not count as lost"""
     with Node("unheard", **settings(s3)) as node:

@@ -11,7 +11,7 @@ import pytest
 from archive_rig import EAGER, freed
 from proof_rig import SIGNING, checkpoint, keys, prove
 from sluice_cluster import Cluster
-from sluice_node import BIN, FULL, WAIT_S, WORK, Node, ev, expect, expect_equal, stored, trade, wait_until
+from sluice_node import BIN, WAIT_S, WORK, Node, ev, expect, expect_equal, stored, trade, wait_until
 from terminal import at_terminal
 from wrong_clock import wrong_clock
 
@@ -116,7 +116,7 @@ def test_all_clocks_are_corrected():
     c.stop()
 
 
-@pytest.mark.skipif(not FULL, reason="it waits for a minute, so only SLUICE_MODE=full runs it")
+@pytest.mark.full  # it waits for a minute
 def test_idle_hours_are_no_leap():
     """after half a day, the leader moves the log's time, since its events will expire"""
     jump = pathlib.Path(WORK, "idle")
@@ -130,7 +130,7 @@ def test_idle_hours_are_no_leap():
     c.stop()
 
 
-@pytest.mark.skipif(not FULL, reason="it waits for a minute, so only SLUICE_MODE=full runs it")
+@pytest.mark.full  # it waits for a minute
 def test_an_idle_log_does_not_follow_a_leap():
     """when all clocks jump by years, the leader writes no record that would date the log ahead and expire events"""
     def steps():

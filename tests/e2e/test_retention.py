@@ -7,7 +7,7 @@ import pytest
 
 from job_rig import reached
 from sluice_cluster import Cluster
-from sluice_node import (FULL, WAIT_S, Node, Stream, client_frame, ev, expect, expect_equal, free_port, trade,
+from sluice_node import (WAIT_S, Node, Stream, client_frame, ev, expect, expect_equal, free_port, trade,
                          wait_until, wire)
 from wrong_clock import wrong_clock
 
@@ -128,7 +128,7 @@ def test_age():
     node.verify()
 
 
-@pytest.mark.skipif(not FULL, reason="it waits for a minute, so only SLUICE_MODE=full runs it")
+@pytest.mark.full  # it waits for a minute
 def test_an_idle_node_lets_events_expire():
     node = Node("idle", audit__sign_interval_s=1)  # a later checkpoint would move the time, too
     start_at(node, 30 - DAY_S)

@@ -184,7 +184,7 @@ def test_a_pause_in_a_table_does_not_cut_a_book(node: Node) -> None:
     assert load(node, "books.csv", rows, "--source", "paused") == (0, 2, 0)
 
 
-@pytest.mark.skipif(os.environ.get("SLUICE_MODE") != "full", reason="it waits for two timeouts")
+@pytest.mark.full  # it waits for two timeouts
 def test_questions_stay_away_from_a_silent_node(node: Node) -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
         node.cli("send", "--address", f"127.0.0.1:{silent.getsockname()[1]},127.0.0.1:{node.port}", "--batch", "1",

@@ -1,7 +1,7 @@
 /*
  * skip.h - ends a case of cmocka that cannot run here, and says why.
  *
- * tests/run.sh counts the skipped cases by their reasons, and fails one that has none.
+ * tests/run.sh counts the skipped cases, and fails on a reason that tests/skips.txt lacks.
  */
 #ifndef SLUICE_TESTS_LIB_SKIP_H
 #define SLUICE_TESTS_LIB_SKIP_H

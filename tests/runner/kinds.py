@@ -8,6 +8,7 @@ import subprocess
 
 from listing import Entry
 from outcome import judge_build, judge_planted, judge_step
+from skips import EARLIER_RELEASE, LONG_CASE
 from tasks import Task
 
 PROCESSORS = len(os.sched_getaffinity(0))
@@ -43,14 +44,26 @@ def source_of(path: str) -> str:
         return f.read()
 
 
+@functools.cache
 def has_threads(path: str) -> bool:
     """Whether threads meet in this unit test, so that TSan has something to find."""
     signs = r"^ \* .*[Tt]hread|pthread_create|worker_start|admin_start|sluice_open|cluster_start"
     return path.endswith(".c") and re.search(signs, source_of(path), re.MULTILINE) is not None
 
 
+@functools.cache
 def uses_releases(path: str) -> bool:
     return re.search(r"^(from|import) releases\b", source_of(path), re.MULTILINE) is not None
+
+
+@functools.cache
+def has_long_cases(path: str) -> bool:
+    return "pytest.mark.full" in source_of(path)
+
+
+def deferrable(path: str) -> list[str]:
+    """The reasons for which this file may defer cases. CI finds those cases by the same signs, and runs them."""
+    return [LONG_CASE] * has_long_cases(path) + [EARLIER_RELEASE] * uses_releases(path)
 
 
 def make(build: str, *targets: str) -> list[str]:
@@ -123,7 +136,7 @@ def end_to_end(build: str, entry: Entry, full: bool = False, releases: bool = Fa
     """`full` adds the long cases and rounds, and `releases` the cases that run programs of earlier releases."""
     task = Task(build + entry.path.removeprefix("tests"), "end-to-end tests, " + build, end_to_end_command(entry.path),
                 {"SLUICE_BIN": "build/" + build, "SLUICE_MODE": "full" if full else "quick"}, [programs(build)],
-                entry.seconds)
+                entry.seconds, defers=deferrable(entry.path))
     if build != "release":
         task.seconds *= 2
         task.weight = 3  # six such nodes need that much for their handshakes, which have a time limit
@@ -137,6 +150,13 @@ def end_to_end(build: str, entry: Entry, full: bool = False, releases: bool = Fa
         task.env["SLUICE_RELEASES"] = "1"
         task.needs.append(earlier_releases())
     return task
+
+
+def long_cases(entry: Entry) -> Task:
+    """Only the cases of a file that have the mark `full`."""
+    task = end_to_end("release", entry, full=True, releases=True)
+    return dataclasses.replace(task, name=task.name.replace(", full", ", long cases"), part="long end-to-end cases",
+                               command=[*task.command, "-m", "full"], seconds=90)
 
 
 def in_two_parts(task: Task, cases: str) -> list[Task]:
@@ -185,7 +205,21 @@ def planted(bug: str) -> Task:
     # before other builds.
     removing = ["bash", "-c", 'trap \'rm -rf "$0"\' EXIT; "$@"', out, *command]
     return Task("planted " + bug, "planted bugs", removing, env, [planted_programs(build, bug, *targets)],
-                2 * BUILD_SECONDS, judge=functools.partial(judge_planted, by_pytest=test.endswith(".py")))
+                2 * BUILD_SECONDS, defers=deferrable(test) if test.startswith("tests/e2e/") else [],
+                judge=functools.partial(judge_planted, by_pytest=test.endswith(".py")))
+
+
+def mutants() -> list[Task]:
+    """A task for each bug of tests/sim/mutants.txt."""
+    names = re.findall(r"^\w+", source_of("tests/sim/mutants.txt"), re.MULTILINE)
+    return [Task("tests/sim/mutants.sh " + name, "the simulator's mutants", ["tests/sim/mutants.sh", "4000", name],
+                 needs=[simulator_program("release")], seconds=50, limit_s=40000, compiles=True, judge=judge_step)
+            for name in names]
+
+
+def runner_tests() -> Task:
+    command = [*PYTHON, "-m", "unittest", "discover", "-b", "tests/runner"]
+    return Task("tests/runner", "the runner's tests", command, seconds=10, judge=judge_step)
 
 
 def step(command: str, seconds: float, needs: list[Task], compiles: bool = False) -> Task:

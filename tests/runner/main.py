@@ -1,7 +1,8 @@
 """main.py - builds and runs the tests of a mode, and counts their cases.
 
 Each test gets a line when it ends, and its output is shown if it fails. The summary has the processor time of each
-part, every skip and retry by its reason, what has failed, and as its last line "N passed, N failed, N skipped".
+part, every skip and retry by its reason, what has not run, what has failed, and as its last line
+"N passed, N failed, N skipped".
 """
 import argparse
 import collections
@@ -13,9 +14,11 @@ import tempfile
 import textwrap
 import time
 
+from journal import Journal
 from kinds import PROCESSORS
 from modes import MODES
-from outcome import TIMED_OUT, gist
+from outcome import TIMED_OUT, Outcome, gist
+from sample import advance_seed
 from tasks import Result, Task, run_all
 
 SANITIZERS = {"ASAN_OPTIONS": "detect_leaks=1:abort_on_error=0",
@@ -23,6 +26,8 @@ SANITIZERS = {"ASAN_OPTIONS": "detect_leaks=1:abort_on_error=0",
               "TSAN_OPTIONS": "halt_on_error=1:second_deadlock_stack=1"}
 # Tests wait for much of their time, so more of them run at once than there are processors.
 SLOTS = min(2 * PROCESSORS + 2, 32)
+UNFINISHED = 3  # the exit code of a slice of the mode `full` that has no failure, but leaves tests for the next
+NAMES_MAX = 30  # the summary names so many of the tests that have not run
 
 
 class Report:
@@ -31,6 +36,7 @@ class Report:
         self.passed = self.failed = 0
         self.processor_s: dict[str, float] = collections.defaultdict(float)
         self.skips: collections.Counter[str] = collections.Counter()
+        self.deferred: collections.Counter[str] = collections.Counter()
         self.retries: collections.Counter[str] = collections.Counter()
         self.failures: dict[str, str] = {}
 
@@ -38,13 +44,17 @@ class Report:
         if task.compiles:
             print("      %s ..." % task.name, flush=True)
 
-    def on_end(self, task: Task, result: Result) -> None:
-        outcome = result.outcome
+    def count(self, outcome: Outcome) -> None:
         self.passed += outcome.passed
         self.failed += outcome.failed
-        self.processor_s[task.part] += result.processor_s
         self.skips.update(outcome.skips)
+        self.deferred.update(outcome.deferred)
         self.retries.update(outcome.retries)
+
+    def on_end(self, task: Task, result: Result) -> None:
+        outcome = result.outcome
+        self.count(outcome)
+        self.processor_s[task.part] += result.processor_s
         word = "FAIL" if outcome.failed else "skip" if outcome.skips and not outcome.passed else "ok"
         print("%-5s %-52s %6.1f s %6.1f s of processor time" % (word, task.name, result.wall_s, result.processor_s))
         for reason, n in collections.Counter(outcome.skips).items():
@@ -55,19 +65,58 @@ class Report:
             self.failures[task.name] = "%s: %s\n%s" % (task.name, fault, gist(result.output))
         sys.stdout.flush()
 
-    def summary(self) -> None:
+    def summary(self, not_run: dict[Task, str]) -> None:
         """The failures are shown again, because often only the end of a long output is kept."""
         print("== summary, after %d s" % (time.monotonic() - self.begun))
         seconds = collections.Counter({part: round(s) for part, s in self.processor_s.items()})
         for title, counts in (("processor time in seconds", seconds), ("skipped cases", self.skips),
-                              ("retries", self.retries)):
+                              ("cases left to other tasks", self.deferred), ("retries", self.retries)):
             if counts:
                 print(title + ":\n" + "\n".join("%6d  %s" % (n, what) for what, n in counts.most_common()))
+        for reason in sorted(set(not_run.values())):
+            names = [task.name for task in not_run if not_run[task] == reason]
+            print("not run: %d tests, because %s: %s%s" % (len(names), reason, "; ".join(names[:NAMES_MAX]),
+                                                           "; ..." if len(names) > NAMES_MAX else ""))
         for text in self.failures.values():
             print("\n" + text)
         if self.failures:
             print("\nfailed: " + "; ".join(self.failures))
         print("%d passed, %d failed, %d skipped" % (self.passed, self.failed, self.skips.total()))
+
+
+def run(tasks: list[Task], seconds: float, folder: str) -> int:
+    """Extra tasks that have not begun within `seconds` are reported as not run, which is no failure."""
+    report = Report()
+    report.summary(run_all(tasks, SLOTS, lambda: time.monotonic() >= report.begun + seconds, folder,
+                           report.on_start, report.on_end))
+    return 0 if report.failed == 0 and report.passed > 0 else 1
+
+
+def run_slice(tasks: list[Task], seconds: float, folder: str, journal: Journal) -> int:
+    """Runs the tasks that are not done yet. The summary also counts the cases of the earlier slices."""
+    report = Report()
+    for task in tasks:
+        report.count(journal.done.get(task.name, Outcome()))
+    left = [task for task in tasks if task.name not in journal.done]
+    print("%d of %d tests were done by earlier calls with the same sources" % (len(tasks) - len(left), len(tasks)))
+    done_before = len(journal.done)
+
+    def on_end(task: Task, result: Result) -> None:
+        report.on_end(task, result)
+        if task in left:  # builds are left to make, since their files may be gone by the next slice
+            journal.record(task.name, result.outcome)
+
+    def is_late() -> bool:
+        """Even a slice that is shorter than its builds has to finish a test, or the run would never end."""
+        return time.monotonic() >= report.begun + seconds and len(journal.done) > done_before
+
+    not_run = run_all(left, SLOTS, is_late, folder, report.on_start, on_end)
+    if not_run:
+        print("The run is unfinished. Repeat the command to continue it.")
+    elif not report.failed:
+        journal.remove()
+    report.summary(not_run)
+    return 1 if report.failed else UNFINISHED if not_run else 0
 
 
 def main() -> int:
@@ -78,8 +127,16 @@ def main() -> int:
     parser.add_argument("names", nargs="*", metavar="NAME", help="run only the tests whose names have one of these")
     parser.add_argument("--list", action="store_true", help="print the names of the tests, and run nothing")
     parser.add_argument("--seconds", type=float, default=math.inf, metavar="S",
-                        help="in the mode ci, start no sample of sanitizers or planted bugs after so many seconds")
+                        help="after so many seconds, start no further sample of sanitizers or planted bugs (ci), or "
+                        "end this slice with exit code %d (full)" % UNFINISHED)
+    parser.add_argument("--next-seed", action="store_true", help="advance tests/seed.txt, and run nothing")
     arguments = parser.parse_args()
+    if arguments.next_seed:
+        advance_seed()
+        return 0
+    journal = Journal() if arguments.mode == "full" else None
+    if journal:
+        os.environ["SLUICE_SEED"] = str(journal.seed)
     os.environ.update(SANITIZERS)
     os.environ["PYTEST_DISABLE_PLUGIN_AUTOLOAD"] = "1"  # plugins that this machine happens to have
     # A make that has started this program shares no job slots with it, but its variables hold for all builds.
@@ -95,11 +152,10 @@ def main() -> int:
         return 0
     for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):  # so that the running tasks are ended, too
         signal.signal(number, lambda received, _: sys.exit(128 + received))
-    report = Report()
     with tempfile.TemporaryDirectory(prefix="sluice-run.") as folder:
-        run_all(tasks, SLOTS, arguments.seconds, folder, report.on_start, report.on_end)
-    report.summary()
-    return 0 if report.failed == 0 and report.passed > 0 else 1
+        if journal and not arguments.names:
+            return run_slice(tasks, arguments.seconds, folder, journal)
+        return run(tasks, arguments.seconds, folder)
 
 
 if __name__ == "__main__":

@@ -2,7 +2,6 @@
 import fnmatch
 import glob
 import os
-import random
 from collections.abc import Callable
 
 import kinds
@@ -19,7 +18,12 @@ CLUSTERS_IN_NAMESPACES = ["tests/netns/test_cluster.py", "tests/netns/test_regio
 SIMULATOR_FIRST_SEEDS = [1, 46, 316]
 TRADES_FIRST_SEED = 5000000  # of the runs with trades, as in tests/sim/trades.h
 WITHDRAWALS_FIRST_SEED = 6000000  # as in tests/sim/withdrawals.h
+NEW_FIRST_SEED = 10 ** 9  # the simulator's seeds in the mode `full` begin here, above those ranges
+NEW_SEEDS, NEW_SEEDS_PER_TASK = 20000, 250
 PLANTED_MAX = 5
+LONG_CASES_PERIOD = 3  # each long end-to-end case runs with one of so many consecutive seeds
+SHIPPED_FILES = ["deploy/*", "tests/container/*", "userspace/cli/deploy/*"]
+FUZZING = "fuzzers"  # the fuzzers' part of the summary
 
 
 def entries(paths: list[str]) -> list[Entry]:
@@ -49,7 +53,7 @@ def quick() -> list[Task]:
     print("tests/list.txt leaves %d files of tests to `tests/run.sh ci`" % left)
     # With seed 132, a prune passes the newest checkpoint while a signer lags. With 52000149, a failover cuts
     # checkpoints that a node has collected from the archive.
-    return [*tasks, *units("release", listed), simulator_range(SIMULATOR_FIRST_SEEDS[0]),
+    return [*tasks, *units("release", listed), kinds.runner_tests(), simulator_range(SIMULATOR_FIRST_SEEDS[0]),
             simulator("release", "-s 132 -n 1", 1), simulator("release", "-s 52000149 -n 1", 2),
             simulator("release", "-s 52002205 -n 1", 2),  # a former member has missed a prune
             simulator("release", "-s 52006425 -n 1", 2),  # a power cut follows the repair of a pack
@@ -68,11 +72,11 @@ def end_to_end_in_ci(sample: Sample) -> list[Task]:
     """Every end-to-end test that `make test` has not run wholly. Samples of all of them run without io_uring or with
     delays, which takes the place of the plain run, and under ASan."""
     paths = end_to_end_tests()
-    drawn = sample.draw("end to end", [path for path in paths if path not in CLUSTERS_IN_NAMESPACES], len(paths))
-    sanitized = {*drawn[:9], "tests/e2e/test_stopping.py"}  # that one is there for the sanitizers
+    pool = [path for path in paths if path not in CLUSTERS_IN_NAMESPACES]
+    sanitized = {*sample.draw("asan", pool, 9), "tests/e2e/test_stopping.py"}  # that one is there for the sanitizers
     both_ways = [path for path in paths if matches(path, ALWAYS_WITHOUT_IO_URING)]
-    with_epoll = {*drawn[9:19], *both_ways}
-    delayed = drawn[19:25]
+    with_epoll = {*sample.draw("epoll", pool, 10), *both_ways}
+    delayed = sample.draw("delays", pool, 6)
     tasks = []
     for entry in entries(paths):
         runs = []
@@ -91,12 +95,18 @@ def end_to_end_in_ci(sample: Sample) -> list[Task]:
     return tasks + extras([end_to_end("asan", entry) for entry in entries(sorted(sanitized))])
 
 
+def long_cases_in_turn(sample: Sample) -> list[Task]:
+    """The long cases of some files. Those of the clusters in namespaces run every time."""
+    paths = [path for path in end_to_end_tests() if kinds.has_long_cases(path) and path not in CLUSTERS_IN_NAMESPACES]
+    return [kinds.long_cases(entry) for entry in entries(sample.in_turn(paths, LONG_CASES_PERIOD))]
+
+
 def units_in_ci(sample: Sample) -> list[Task]:
     """Half of the unit tests under ASan, and some under TSan. Those that `make test` leaves out run in any case."""
     paths = unit_tests()
     longest = [entry.path for entry in entries(paths) if not entry.in_make_test]
     others = [path for path in paths if path not in longest]
-    sanitized = sample.draw("asan", others, len(others) // 2) + sample.draw("asan", longest, 1)
+    sanitized = sample.in_turn(others, 2) + sample.draw("asan", longest, 1)
     threaded = sample.draw("tsan", list(filter(kinds.has_threads, others)), 8)
     with_epoll = [path for path in others if matches(path, ALWAYS_WITHOUT_IO_URING)]
     return [*extras(units("asan", entries(sanitized)) + units("tsan", entries(threaded))),
@@ -123,10 +133,16 @@ def ecosystem_sample(sample: Sample, changed: list[str]) -> Task:
     return task
 
 
+def shipped_image() -> Task:
+    """It counts as a build, so it never runs beside tests/container/run.sh, which has the same store of images."""
+    return step("tests/container/shipped.sh", 300, [programs("release")], compiles=True)
+
+
 def checks_in_turn(sample: Sample, changed: list[str]) -> list[Task]:
-    """Each of these long checks runs if its files have changed. Unless two are due, the sample picks one more."""
+    """Each of these long checks runs in its turn, and whenever its files have changed."""
     # Without optimisation, a build takes a third of the time.
     fuzz = step("make -s fuzz FUZZ_OPTIMISE=-O0 FUZZ_SECONDS=4 FUZZ_SEED=%d" % sample.number("fuzz"), 400, [])
+    fuzz.part = FUZZING
     fuzz.env["FUZZ_TIMEOUT"] = "60"  # it counts real time, and beside the other tasks a fuzzer gets a sixth of a core
     arm64 = step("make -s cross CFLAGS_release=-O0", 150, [])
     debian = step("tests/distribution/run.sh WERROR=1 CFLAGS_release=-O0 tests/distribution/node.sh", 200, [])
@@ -141,10 +157,10 @@ def checks_in_turn(sample: Sample, changed: list[str]) -> list[Task]:
         web: ["userspace/serve/http/page/*", "tests/web/*"],
         ecosystem_sample(sample, changed): ["tests/ecosystem/*", "userspace/python/*", "userspace/table/*"],
     }
-    due = [task for task, patterns in files.items() if any(matches(path, patterns) for path in changed)]
+    turn = list(files)[sample.seed % len(files)]
+    files[shipped_image()] = SHIPPED_FILES
+    due = [task for task, patterns in files.items() if task is turn or any(matches(path, patterns) for path in changed)]
     others = [task for task in files if task not in due]
-    if len(due) < 2:
-        due.append(others.pop(sample.number("turn") % len(others)))
     print("not this time: " + ("; ".join(task.name for task in others) or "nothing"))
     return due
 
@@ -158,15 +174,18 @@ def lint(sample: Sample, changed: list[str]) -> Task:
 
 
 def ci() -> list[Task]:
-    """what .ci/run adds to make test, with samples that the commit's hash picks"""
+    """what .ci/run adds to make test, with samples that tests/seed.txt picks"""
     sample, changed = Sample(), changed_files()
-    print("SLUICE_SAMPLE=%s repeats these samples" % sample.text)
+    print("SLUICE_SAMPLE=%d repeats these samples" % sample.seed)
     use_seed(sample.number("seed"))
     counters = kinds.test_programs("release", "benchmarks", ["benches", "build/release/instructions/count",
                                                              "build/release/instructions/make_log"])
-    return [*end_to_end_in_ci(sample), *units_in_ci(sample), step("tests/instructions/check.sh", 60, [counters]),
-            step("tests/tidy.sh", 60, []), lint(sample, changed), *checks_in_turn(sample, changed),
-            *extras([*kinds.corpora("asan"), simulator("asan", "-s 1 -n 5", 30), *planted_sample(sample, changed)])]
+    checks = checks_in_turn(sample, changed)
+    # A fuzzer begins by running its whole corpus under ASan and UBSan, which saves building the programs twice.
+    corpora = [] if any(task.part == FUZZING for task in checks) else kinds.corpora("asan")
+    return [*end_to_end_in_ci(sample), *long_cases_in_turn(sample), *units_in_ci(sample),
+            step("tests/instructions/check.sh", 60, [counters]), step("tests/tidy.sh", 60, []), lint(sample, changed),
+            *checks, *extras([*corpora, simulator("asan", "-s 1 -n 5", 30), *planted_sample(sample, changed)])]
 
 
 def all_end_to_end(build: str, full: bool = False) -> list[Task]:
@@ -214,7 +233,7 @@ def netns() -> list[Task]:
 
 def full() -> list[Task]:
     """make check-full: everything in every build, with new seeds, long campaigns, packages and an old kernel"""
-    use_seed(random.randrange(1, 100000))
+    first = NEW_FIRST_SEED + int(os.environ["SLUICE_SEED"]) * NEW_SEEDS  # main.py sets the seed from the journal
     os.environ["SLUICE_MODE"] = "full"
     threaded = list(filter(kinds.has_threads, unit_tests()))
     tasks = [task for build in ("release", "asan", "tsan") for task in all_end_to_end(build, full=True)]
@@ -223,14 +242,16 @@ def full() -> list[Task]:
               simulator("asan", "-s 1 -n 5", 30),
               simulator("release", "-s %d -n 100 -r -j %d" % (TRADES_FIRST_SEED, PROCESSORS), 60),
               simulator("release", "-s %d -n 300 -j %d" % (WITHDRAWALS_FIRST_SEED, PROCESSORS), 300),
-              simulator("release", "-n 20000 -j %d" % PROCESSORS, 8000 / PROCESSORS)]
+              *kinds.mutants(), shipped_image(), kinds.runner_tests()]
+    tasks += [simulator("release", "-s %d -n %d" % (seed, NEW_SEEDS_PER_TASK), 600)
+              for seed in range(first, first + NEW_SEEDS, NEW_SEEDS_PER_TASK)]
     # These compile for themselves.
-    for command, seconds in (("tests/sim/mutants.sh", 4000), ("tests/systemd/run.sh", 300),
+    for command, seconds in (("tests/systemd/run.sh", 300),
                              ("tests/container/run.sh", 300), ("tests/kernel/run.sh", 600),
                              ("tests/distribution/run.sh tests/distribution/node.sh", 600),
                              ("make -s fuzz FUZZ_SECONDS=" + os.environ.get("FUZZ_SECONDS", "60"), 600)):
         tasks.append(step(command, seconds, [programs("release")], compiles=True))
-    return tasks
+    return extras(tasks)
 
 
 MODES: dict[str, Callable[[], list[Task]]] = {

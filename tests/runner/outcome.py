@@ -5,8 +5,8 @@ are lines of its output:
 
     [       OK ] NAME, [  FAILED  ] NAME    from cmocka
     ok   WORDS, FAIL WORDS                  from tests/e2e/lib.sh and tests/conftest.py
-    skipped: REASON                         a case that cannot run here
-    retried: REASON                         a command or a batch was given again
+    skipped: REASON                         a case that cannot run here; skips.py checks the reason
+    retried: REASON                         a command, a batch or a case was repeated
 
 A program without such lines is one case. A case that cmocka skips without a reason counts as failed.
 """
@@ -22,6 +22,7 @@ class Outcome:
     passed: int = 0
     failed: int = 0
     skips: list[str] = field(default_factory=list)  # the reason of each skipped case
+    deferred: list[str] = field(default_factory=list)  # the reason of each case that another task runs
     retries: list[str] = field(default_factory=list)
     fault: str = ""  # why it has failed, if the output does not say so
 
@@ -32,8 +33,10 @@ def lines(pattern: str, output: str) -> list[str]:
 
 def judge_program(code: int, output: str) -> Outcome:
     if code == SKIPPED:
-        reason = output.strip().rpartition("\n")[2].removeprefix("skipped: ")
-        return Outcome(skips=[reason]) if reason else Outcome(failed=1, fault="it is skipped without a reason")
+        earlier, _, last = output.strip().rpartition("\n")
+        if not last:
+            return Outcome(failed=1, fault="it is skipped without a reason")
+        return Outcome(skips=[*lines(r"skipped: (.+)", earlier), last.removeprefix("skipped: ")])
     outcome = Outcome(passed=len(lines(r"(?:\[       OK \]|ok  ) ", output)),
                       skips=lines(r"skipped: (.+)", output), retries=lines(r"retried: (.+)", output))
     # cmocka names each failed or skipped case a second time, at its end.
@@ -53,15 +56,17 @@ def judge_build(code: int, output: str) -> Outcome:
 
 
 def judge_step(code: int, output: str) -> Outcome:
-    """One case, whatever it prints."""
-    return judge_program(code, output if code == SKIPPED else "")
+    """One case, whatever it prints, and the cases that it skips."""
+    if code == SKIPPED:
+        return judge_program(code, output)
+    return Outcome(passed=int(code == 0), failed=int(code != 0), skips=lines(r"skipped: (.+)", output))
 
 
 def judge_planted(code: int, output: str, by_pytest: bool) -> Outcome:
     """The test of a planted bug has to fail. One that could run none of its cases here has missed nothing."""
     test = judge_program(code, output)
     if test.passed == 0 and test.failed == 0:
-        return Outcome(skips=test.skips[:1])
+        return Outcome(skips=sorted(set(test.skips)))
     # pytest exits with 1 if a case has failed, and with more if it could not run them. A shell exits with 126 or 127
     # if it cannot start the test. A test that hangs has not shown why.
     found = code == 1 if by_pytest else code not in (0, SKIPPED, TIMED_OUT, 126, 127)

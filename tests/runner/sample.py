@@ -1,15 +1,14 @@
 """sample.py - chooses what CI runs of the checks that are too long for every commit.
 
-The choice depends on the commit alone, so a second run repeats it, and the next commit gets another one.
-SLUICE_SAMPLE=TEXT draws the samples from that text instead of the commit's hash.
+The choice depends on tests/seed.txt, and not on the hash or the time of a commit. SLUICE_SAMPLE=NUMBER and
+SLUICE_BASE=COMMIT override that file's two values.
 """
 import hashlib
 import os
+import pathlib
 import subprocess
 
-# A fresh clone does not know which of its commits are new. Without SLUICE_BASE, those are new that are at most this
-# much older than the newest one.
-NEW_FOR_S = 4 * 3600
+SEED_FILE = pathlib.Path("tests/seed.txt")
 
 
 def git(*args: str) -> str:
@@ -17,23 +16,40 @@ def git(*args: str) -> str:
     return subprocess.run(["git", *args], capture_output=True, text=True, check=False).stdout.strip()
 
 
+def committed(key: str) -> str:
+    lines = SEED_FILE.read_text(encoding="utf-8").splitlines()
+    return dict(line.split() for line in lines if line and not line.startswith("#"))[key]
+
+
+def advance_seed() -> None:
+    """Begins a piece of work: writes the next seed, and makes the current commit the base."""
+    comments = [line for line in SEED_FILE.read_text(encoding="utf-8").splitlines() if line.startswith("#")]
+    values = ["seed %d" % (int(committed("seed")) + 1), "base " + (git("rev-parse", "HEAD") or committed("base"))]
+    SEED_FILE.write_text("\n".join(comments + values) + "\n", encoding="utf-8")
+
+
 def changed_files() -> list[str]:
-    """The files that the new commits have changed."""
-    base = os.environ.get("SLUICE_BASE")
-    if base is None:
-        newest_s = int(git("log", "-1", "--format=%ct") or 0)
-        base = git("rev-list", "-1", "--before=@%d" % (newest_s - NEW_FOR_S), "HEAD")
+    """The files that differ from the base commit. If a clone lacks that commit, all files count as changed."""
+    base = git("rev-parse", "--quiet", "--verify", os.environ.get("SLUICE_BASE", committed("base")) + "^{commit}")
     return (git("diff", "--name-only", base) if base else git("ls-files")).splitlines()
+
+
+def hash_of(text: str) -> int:
+    return int.from_bytes(hashlib.sha256(text.encode()).digest()[:8], "big")
 
 
 class Sample:
     def __init__(self) -> None:
-        self.text = os.environ.get("SLUICE_SAMPLE") or git("rev-parse", "HEAD")[:12] or "0"
+        self.seed = int(os.environ.get("SLUICE_SAMPLE") or committed("seed"))
 
     def number(self, purpose: str) -> int:
         """From 1 to 100,000, and independent of the numbers for other purposes."""
-        digest = hashlib.sha256(("%s %s" % (self.text, purpose)).encode()).digest()
-        return int.from_bytes(digest[:8], "big") % 100000 + 1
+        return hash_of("%d %s" % (self.seed, purpose)) % 100000 + 1
 
     def draw(self, purpose: str, names: list[str], n: int) -> list[str]:
+        """Picks n names. A new name may replace one of them, but brings in no other."""
         return sorted(names, key=lambda name: self.number(purpose + " " + name))[:n]
+
+    def in_turn(self, names: list[str], period: int) -> list[str]:
+        """Picks each name once in `period` consecutive seeds, whatever the other names are."""
+        return [name for name in names if (hash_of(name) + self.seed) % period == 0]

@@ -13,6 +13,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from outcome import TIMED_OUT, Outcome, judge_program
+from skips import check_skips
 
 GRACE_S = 10  # between SIGTERM, at which a test says where it hangs, and SIGKILL
 PORTS = range(10000, 32000)  # below those that the kernel gives to clients
@@ -29,7 +30,8 @@ class Task:
     limit_s: float = 1200  # only for a task that hangs: one that works stays far below, even on a slow machine
     compiles: bool = False  # it uses all processors, so only one such task runs at a time
     weight: int = 1  # it counts as so many tasks, so fewer others share the processors with it
-    is_extra: bool = False  # it comes after all others, and is skipped if the run's time is over by then
+    is_extra: bool = False  # it comes after all others, and does not start once the run's time is over
+    defers: list[str] = field(default_factory=list)  # the reasons for which it may leave cases to another task
     judge: Callable[[int, str], Outcome] = judge_program  # from the exit code and the output
 
 
@@ -77,8 +79,9 @@ class Running:
         with open(self.log, encoding="utf-8", errors="replace") as f:
             output = f.read()
         os.remove(self.log)  # a process that has left the session may still write to it
-        return Result(self.task.judge(code, output), output, code, time.monotonic() - self.begun,
-                      usage.ru_utime + usage.ru_stime)
+        outcome = self.task.judge(code, output)
+        check_skips(outcome, self.task.defers)
+        return Result(outcome, output, code, time.monotonic() - self.begun, usage.ru_utime + usage.ru_stime)
 
 
 def in_order(wanted: list[Task]) -> list[Task]:
@@ -107,12 +110,13 @@ def end_all(running: list[Running]) -> None:
         one.signal(signal.SIGKILL)
 
 
-def run_all(wanted: list[Task], slots: int, extras_for_s: float, folder: str, on_start: Callable[[Task], None],
-            on_end: Callable[[Task, Result], None]) -> None:
-    """A task that needs a failed one is skipped. So are extra tasks and their builds, once `extras_for_s` are over."""
+def run_all(wanted: list[Task], slots: int, is_late: Callable[[], bool], folder: str, on_start: Callable[[Task], None],
+            on_end: Callable[[Task, Result], None]) -> dict[Task, str]:
+    """Returns the wanted tasks that have not run, each with the reason. A task does not run if it needs a failed one.
+    Extra tasks and their builds do not start once is_late() is true."""
     essential = in_order([task for task in wanted if not task.is_extra])
     waiting = essential + [task for task in in_order(wanted) if task not in essential]
-    extras_until = time.monotonic() + extras_for_s
+    not_run: dict[Task, str] = {}
     running: list[Running] = []
     succeeded: dict[Task, bool] = {}
 
@@ -123,10 +127,10 @@ def run_all(wanted: list[Task], slots: int, extras_for_s: float, folder: str, on
             return False
         return all(needed in succeeded for needed in task.needs)
 
-    def why_skipped(task: Task) -> str:
-        if task not in essential and time.monotonic() >= extras_until:
-            return "this machine is too slow for all samples within the time limit"
-        return "" if all(succeeded[needed] for needed in task.needs) else "its build has failed"
+    def why_not_run(task: Task) -> str:
+        if task not in essential and is_late():
+            return "the time limit was reached"
+        return "" if all(succeeded[needed] for needed in task.needs) else "a build has failed"
 
     # Python writes a byte into this pipe for each signal that has a handler, so the end of a task ends the wait.
     woken, wake = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
@@ -137,9 +141,9 @@ def run_all(wanted: list[Task], slots: int, extras_for_s: float, folder: str, on
             task = next(filter(may_start, waiting), None)
             if task is not None:
                 waiting.remove(task)
-                if reason := why_skipped(task):
+                if reason := why_not_run(task):
                     succeeded[task] = False
-                    on_end(task, Result(Outcome(skips=[reason])))
+                    not_run[task] = reason
                 else:
                     on_start(task)
                     slot = min(set(range(slots)) - {other.slot for other in running})
@@ -156,3 +160,4 @@ def run_all(wanted: list[Task], slots: int, extras_for_s: float, folder: str, on
                     on_end(one.task, result)
     finally:
         end_all(running)
+    return {task: not_run[task] for task in wanted if task in not_run}
