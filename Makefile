@@ -32,7 +32,7 @@ CFLAGS_asan    := -O1 -g1 -fno-omit-frame-pointer -fsanitize=address,undefined -
 CFLAGS_tsan    := -O1 -g1 -fno-omit-frame-pointer -fsanitize=thread -Wno-tsan
 FUZZ_OPTIMISE  ?= -O1
 CFLAGS_fuzz    := $(FUZZ_OPTIMISE) -g1 -fno-omit-frame-pointer -fsanitize=address,undefined,fuzzer-no-link -fno-sanitize-recover=all
-# Many programs are linked with sanitizers, and gold does it in less than half of the time.
+# gold links the many unit tests and programs with sanitizers in about half of the time.
 GOLD           := $(if $(shell command -v ld.gold),-fuse-ld=gold)
 LDFLAGS_asan   := -fsanitize=address,undefined $(GOLD)
 LDFLAGS_tsan   := -fsanitize=thread $(GOLD)
@@ -237,7 +237,7 @@ $(OUT)/fuzz/fuzz_websocket: LDFLAGS += $(foreach f,connect read read_ahead write
 $(foreach c,$(UNIT_SRC),$(eval $(OUT)/unit/$(basename $(notdir $c)): $(OUT)/$(c:.c=.o)))
 $(OUT)/unit/%: $(TESTLIB) $(CORE)
 	@mkdir -p $(@D)
-	@$(CC) $(LDFLAGS) -o $@ $(filter %.o,$^) $(filter %.a,$^) $(LDLIBS) -lcmocka
+	@$(CC) $(LDFLAGS) $(if $(SYSROOT),,$(GOLD)) -o $@ $(filter %.o,$^) $(filter %.a,$^) $(LDLIBS) -lcmocka
 
 SIM_OBJ := $(patsubst %.c,$(OUT)/%.o,$(wildcard tests/sim/*.c))
 $(OUT)/sim $(OUT)/coverage/sim: private LDFLAGS += $(shell sed -n 's/^WRAP(\(.*\));/-Wl,--wrap=\1/p' tests/sim/*.c)
