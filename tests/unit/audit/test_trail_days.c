@@ -223,9 +223,20 @@ static void a_lost_pack_is_not_taken_for_a_prune_nor_hides_one(void **state)
     assert_false(loses(101, 200, false));
 }
 
+/* The drill expects a file for each day that has a record with lines. */
+static void the_padding_of_an_empty_record_is_no_line(void **state)
+{
+    const char empty[16] = TRAIL_HEAD, shortest[16] = TRAIL_HEAD "{}\n";
+    const struct log_record r = { .type = LOG_TRAIL, .payload_bytes = sizeof empty };
+
+    assert_false(lines_are_in(&r, empty));
+    assert_true(lines_are_in(&r, shortest));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_padding_of_an_empty_record_is_no_line),
         TEST(the_loss_of_the_last_edition_is_noticed),
         TEST(the_last_edition_counts_without_the_earlier_ones),
         TEST(a_node_writes_a_lost_edition_or_mark_again),

@@ -112,6 +112,15 @@ static void print_entry(void *arg, const struct audit_entry *given)
     print(p, members_of(p, e.actor, node, action, detail, result, message));
 }
 
+bool lines_are_in(const struct log_record *r, const void *payload)
+{
+    const size_t head = strlen(TRAIL_HEAD);
+
+    return r->type == LOG_TRAIL && r->payload_bytes > head &&
+           memcmp(payload, TRAIL_HEAD, head) == 0 &&
+           memchr((const char *)payload + head, '\n', r->payload_bytes - head) != NULL;
+}
+
 void lines_print(FILE *out, const struct log_record *r, const void *payload)
 {
     struct printer p = { out, r, 1 };
@@ -122,7 +131,7 @@ void lines_print(FILE *out, const struct log_record *r, const void *payload)
         (void)audit_entries(r, payload, &to);
         return;
     }
-    if (r->payload_bytes < strlen(TRAIL_HEAD) || memcmp(at, TRAIL_HEAD, strlen(TRAIL_HEAD)) != 0)
+    if (!lines_are_in(r, payload))
         return;
     for (at += strlen(TRAIL_HEAD); (next = memchr(at, '\n', (size_t)(end - at))) != NULL;
          at = next + 1)

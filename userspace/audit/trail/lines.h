@@ -32,6 +32,9 @@ struct trail_id {
     uint64_t epoch, index, number;
 };
 
+/* Is the record a LOG_TRAIL with at least one line? The record that ends a quiet day has only the
+ * head and padding, so its own day may never get a file. */
+bool lines_are_in(const struct log_record *r, const void *payload);
 /* Prints the lines of any record, which may have none. */
 void lines_print(FILE *out, const struct log_record *r, const void *payload);
 /* Prints that the records from `first` up to r were removed before this node had read them. */

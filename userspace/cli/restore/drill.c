@@ -128,7 +128,7 @@ static void note_record(void *arg, const struct pack_record *p)
     struct stretch s = { r->index, r->index, .time_ns = r->time_ns };
     struct frontier f;
 
-    if (r->type == LOG_TRAIL && r->payload_bytes > strlen(TRAIL_HEAD)) {
+    if (lines_are_in(r, p->payload)) {
         const uint64_t day = r->time_ns / TRAIL_DAY_NS;
         char name[NAME_BYTES] = DAYS_IN_BUCKET;
 
