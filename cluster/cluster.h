@@ -278,6 +278,8 @@ struct cluster_config {
     void (*grants)(void *arg, const sluice_v1_GrantsRequest *request, sluice_v1_GrantsPage *ret);
     void (*access)(void *arg, sluice_v1_AccessStatus *ret);
     void *access_arg;
+    /* For the node's status; may be NULL. Its owner changes it only on the cluster thread. */
+    const sluice_v1_Homes *homes;
     struct trade_leases *leases; /* for net/trades/trade_lease.h; NULL: no lease is denied */
 };
 

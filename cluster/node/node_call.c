@@ -154,6 +154,9 @@ static void tell_shared(const struct cluster_config *config, sluice_v1_NodeStatu
     ret->has_access = config->access != NULL;
     if (ret->has_access)
         config->access(config->access_arg, &ret->access);
+    ret->has_homes = config->homes != NULL;
+    if (ret->has_homes)
+        ret->homes = *config->homes;
 }
 
 void node_tell_status(struct cluster *c, sluice_v1_NodeStatus *ret)
@@ -619,6 +622,9 @@ static void do_question(const struct node_caller *to, const sluice_v1_NodeReques
         break;
     case sluice_v1_NodeRequest_grants_tag:
         do_grants(to, &request->body.grants);
+        break;
+    case sluice_v1_NodeRequest_witness_tag:
+        node_do_witness(to, &request->body.witness);
         break;
     default:
         refuse_unknown(to);

@@ -57,6 +57,8 @@ bool node_leads(const struct node_caller *to);
 
 /* node_call_members.c */
 void node_do_membership(const struct node_caller *to, const sluice_v1_MembershipRequest *request);
+/* Answers with the status if the asking process runs at its member's recorded address. */
+void node_do_witness(const struct node_caller *to, const sluice_v1_WitnessRequest *request);
 /* Fills in a member's address (member.h): the place from the operator (HOST:PORT), and the rest
  * from the node itself. Returns false if the place is invalid. */
 bool node_address(const char *place, const sluice_v1_NodeStatus *s,

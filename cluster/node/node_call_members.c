@@ -1,6 +1,7 @@
 /*
  * node_call_members.c - answers requests to change the members, or the leader. Each new node is
  * asked who it is first, one after the other. Then the leader makes the change (change.c).
+ * A member that has moved to another machine is asked who it is, too, when it wants a witness.
  */
 #include <assert.h>
 #include <errno.h>
@@ -271,4 +272,54 @@ void node_do_membership(const struct node_caller *to, const sluice_v1_Membership
         return;
     }
     ask_newcomer(w);
+}
+
+/* --- moved members ---------------------------------------------------------------------------- */
+
+#define CALL_BACK_NS NS_PER_S
+
+static const sluice_v1_NodeRequest status_request = { .which_body =
+                                                          sluice_v1_NodeRequest_status_tag };
+
+struct witness_call {
+    struct node_caller to;
+    uint64_t process;
+};
+
+static void on_called_back(void *arg, const struct peer_answer *answer)
+{
+    struct witness_call *call = arg;
+    sluice_v1_NodeReply reply;
+
+    assert(call->process != 0); /* a status without homes must not match */
+    if (node_reply_decode(&reply, answer) == 0 && reply.status.homes.process == call->process)
+        node_do(&call->to, &status_request);
+    else
+        node_refuse(&call->to, -EXDEV, "the asker does not answer at the address of node %u",
+                    call->to.remote.node);
+    free(call);
+}
+
+/* A reply returns on the caller's connection, so without the call back a clone would get one. */
+void node_do_witness(const struct node_caller *to, const sluice_v1_WitnessRequest *request)
+{
+    uint8_t bytes[sluice_v1_NodeRequest_size];
+    struct witness_call *call;
+    int e = -ENOMEM;
+
+    if (to->ask != NULL || !to->remote.member || request->process == 0) {
+        node_refuse(to, -EACCES, "only other members may ask for a witness");
+        return;
+    }
+    call = malloc(sizeof *call);
+    if (call != NULL) {
+        *call = (struct witness_call){ *to, request->process };
+        e = peers_call(to->c->peers, to->remote.node, NULL, bytes,
+                       node_request_encode(&status_request, bytes), CALL_BACK_NS, on_called_back,
+                       call);
+    }
+    if (e < 0) {
+        free(call);
+        node_refuse(to, e, "node %u cannot be called back: %s", to->remote.node, strerror(-e));
+    }
 }

@@ -196,7 +196,8 @@ def test_sweep_fails(s3):
             s3.faults.clear()
         wait_until(lambda: not is_reported(), "the problem ends")
         home = os.path.join(node.data, "archive-home")
-        os.rename(shutil.copy(home, home + "-copy"), home)
+        os.truncate(shutil.copy(home, home + "-copy"), 296)  # without the path, by which it would pass
+        os.rename(home + "-copy", home)
         send(node, "three")
         problem(node, "this data directory was copied")
 

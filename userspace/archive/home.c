@@ -6,6 +6,7 @@
 #include <limits.h>
 #include <pthread.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -17,12 +18,20 @@
 #define VERSION          1u
 #define MACHINE_ID_BYTES 32
 
-_Static_assert(sizeof(struct home_file) == 296, "stored, and within one sector");
+struct home {
+    struct home_file file;
+    struct home_path tail;
+};
+
+_Static_assert(sizeof(struct home_file) == 296, "stored, and read by release 0.5");
+_Static_assert(sizeof(struct home) == 312, "stored, and within one sector");
 
 static const char *const kind_name[HOME_KINDS] = { "archive", "table" };
 
 /* A reader would take a file that is being written for a damaged one. */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+
+const char *home_kind_name(enum home_kind kind) { return kind_name[kind]; }
 
 static void path_of(const char *data_dir, enum home_kind kind, char ret[PATH_MAX])
 {
@@ -34,27 +43,61 @@ static uint32_t crc_of(const struct home_file *f)
     return crc32c(0, (const char *)f + sizeof f->crc, sizeof *f - sizeof f->crc);
 }
 
-/* Says where the open file lies. The device is left out, since its number may change at a boot. */
-static int identify(int fd, struct home_file *ret)
+static uint32_t tail_crc_of(const struct home *h)
 {
-    char id[MACHINE_ID_BYTES];
+    const size_t from = offsetof(struct home, file.version);
+
+    return crc32c(0, (const char *)h + from, offsetof(struct home, tail.crc) - from);
+}
+
+/* Reads the file, and gives zeros for a part that is missing or damaged. */
+static int load(int fd, struct home *ret)
+{
+    struct home h = { 0 };
+    const ssize_t n = file_load_fd(fd, &h, sizeof h);
+
+    if (n < 0)
+        return (int)n;
+    if ((size_t)n < sizeof h.file || h.file.version != VERSION || h.file.crc != crc_of(&h.file))
+        h = (struct home){ 0 };
+    else if ((size_t)n < sizeof h || h.tail.crc != tail_crc_of(&h))
+        h.tail = (struct home_path){ 0 };
+    *ret = h;
+    return 0;
+}
+
+/* Says where the open file lies. The device is left out, since its number may change at a boot. */
+static int identify(const char *data_dir, int fd, struct home *ret)
+{
+    char id[MACHINE_ID_BYTES], path[PATH_MAX];
     struct stat st;
 
     if (fstat(fd, &st) < 0)
         return -errno;
-    *ret = (struct home_file){ .version = VERSION, .inode = st.st_ino };
-    ret->born_ns = file_born_ns(fd);
+    *ret = (struct home){ .file = { .version = VERSION, .inode = st.st_ino } };
+    ret->file.born_ns = file_born_ns(fd);
     if (file_load(AT_FDCWD, "/etc/machine-id", id, sizeof id) == sizeof id)
-        ret->machine = claims_hash(id, sizeof id);
+        ret->file.machine = claims_hash(id, sizeof id);
+    if (realpath(data_dir, path) != NULL)
+        ret->tail.path = claims_hash(path, strlen(path));
     return 0;
 }
 
 static bool known_to_differ(uint64_t a, uint64_t b) { return a != 0 && b != 0 && a != b; }
 
-static bool is_copy(const struct home_file *stored, const struct home_file *now)
+static bool known_to_match(uint64_t a, uint64_t b) { return a != 0 && a == b; }
+
+static bool may_be_copy(const struct home *stored, const struct home *now)
 {
-    return stored->inode != now->inode || known_to_differ(stored->born_ns, now->born_ns) ||
-           known_to_differ(stored->machine, now->machine);
+    if (stored->file.version == 0)
+        return false;
+    /* The original cannot be at the same path of the same machine, too. */
+    if (known_to_match(stored->tail.path, now->tail.path) &&
+        known_to_match(stored->file.machine, now->file.machine))
+        return false;
+    return stored->file.inode != now->file.inode ||
+           known_to_differ(stored->file.born_ns, now->file.born_ns) ||
+           known_to_differ(stored->file.machine, now->file.machine);
 }
 
 /* A full list gives up its newest place, since the oldest ones are most likely in production. */
@@ -67,59 +110,88 @@ static void bar(struct home_file *f, uint64_t place)
     f->barred[i] = place;
 }
 
-/* Returns 1 if the place is barred, 0, or an error. A full disk must not keep the bucket from
- * getting the log, so a write that fails is left to the next call. */
-static int check_file(const char *data_dir, int fd, uint64_t place)
+/* Returns a verdict or an error. A full disk must not keep the bucket from getting the log, so a
+ * write that fails is left to the next call, unless it was to save the word of the witnesses. */
+static int judge_file(const char *data_dir, int fd, uint64_t place, bool has_witnesses)
 {
-    struct home_file stored = { 0 }, now = { 0 };
-    const ssize_t n = file_load_fd(fd, &stored, sizeof stored);
-    const int e = n < 0 ? (int)n : identify(fd, &now);
+    struct home stored = { 0 }, now = { 0 };
+    int e = load(fd, &stored) ?: identify(data_dir, fd, &now);
 
     if (e < 0)
         return e;
-    if (n == sizeof stored && stored.version == VERSION && stored.crc == crc_of(&stored)) {
-        memcpy(now.barred, stored.barred, sizeof now.barred);
-        if (is_copy(&stored, &now))
-            bar(&now, stored.place);
-    }
     for (unsigned i = 0; i < HOME_BARRED_MAX; i++) {
-        if (now.barred[i] == place)
-            return 1;
+        if (stored.file.barred[i] == place)
+            return HOME_BARRED;
     }
-    now.place = place;
-    now.crc = crc_of(&now);
+    memcpy(now.file.barred, stored.file.barred, sizeof now.file.barred);
+    if (may_be_copy(&stored, &now)) {
+        if (stored.file.place != place)
+            bar(&now.file, stored.file.place);
+        else if (!has_witnesses)
+            return HOME_DOUBTFUL;
+    }
+    now.file.place = place;
+    now.file.crc = crc_of(&now.file);
+    now.tail.crc = tail_crc_of(&now);
     if (memcmp(&now, &stored, sizeof now) == 0)
-        return 0;
-    if (file_write(fd, &now, sizeof now, 0) == 0 && file_sync(fd) == 0)
-        (void)file_sync_path(AT_FDCWD, data_dir);
-    return 0;
+        return HOME_PASSED;
+    e = file_write(fd, &now, sizeof now, 0) ?: file_sync(fd) ?: file_sync_path(AT_FDCWD, data_dir);
+    return e < 0 && has_witnesses ? e : HOME_PASSED;
 }
 
-int home_check(const char *data_dir, enum home_kind kind, uint64_t place,
-               char why[BUCKET_WHY_BYTES])
+static int judge(const char *data_dir, enum home_kind kind, uint64_t place, bool has_witnesses,
+                 char why[BUCKET_WHY_BYTES])
 {
     char path[PATH_MAX];
-    int fd, e;
+    int fd, verdict;
 
     assert(kind < HOME_KINDS);
     path_of(data_dir, kind, path);
     pthread_mutex_lock(&lock);
     fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
-    if (fd < 0) /* the disk may be full or read-only */
+    if (fd < 0 && !has_witnesses) /* the disk may be full or read-only */
         fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
-    e = fd < 0 ? -errno : check_file(data_dir, fd, place);
+    verdict = fd < 0 ? -errno : judge_file(data_dir, fd, place, has_witnesses);
     if (fd >= 0)
         close(fd);
     pthread_mutex_unlock(&lock);
-    if (e == 0 || e == -ENOENT)
+    if (verdict == -ENOENT)
+        return HOME_PASSED;
+    if (verdict < 0)
+        return text_fail(why, BUCKET_WHY_BYTES, verdict, "cannot %s %s: %s",
+                         has_witnesses ? "write" : "read", path, strerror(-verdict));
+    return verdict;
+}
+
+int home_judge(const char *data_dir, enum home_kind kind, uint64_t place,
+               char why[BUCKET_WHY_BYTES])
+{
+    return judge(data_dir, kind, place, false, why);
+}
+
+int home_clear(const char *data_dir, enum home_kind kind, uint64_t place,
+               char why[BUCKET_WHY_BYTES])
+{
+    return judge(data_dir, kind, place, true, why);
+}
+
+int home_check(const char *data_dir, enum home_kind kind, uint64_t place,
+               char why[BUCKET_WHY_BYTES])
+{
+    const int verdict = home_judge(data_dir, kind, place, why);
+
+    if (verdict < 0)
+        return verdict;
+    if (verdict == HOME_PASSED)
         return 0;
-    if (e < 0)
-        return text_fail(why, BUCKET_WHY_BYTES, e, "cannot read %s: %s", path, strerror(-e));
     return text_fail(why, BUCKET_WHY_BYTES, -EXDEV,
                      "this data directory was copied, or has moved to another machine, so the node "
                      "leaves the %s alone: give a copy its own %s.url, or run `sluice archive "
-                     "take-over` if the original is gone for good",
-                     kind_name[kind], kind_name[kind]);
+                     "take-over` if the original is gone for good%s",
+                     kind_name[kind], kind_name[kind],
+                     verdict == HOME_DOUBTFUL
+                         ? "; in a cluster, a moved node resumes once most other voters confirm it"
+                         : "");
 }
 
 int home_take_over(const char *data_dir)

@@ -5,8 +5,13 @@
  * comparison of logs can refuse the copy. DATA/archive-home and DATA/table-home therefore name
  * their own inode, its time of birth, and the machine. In a copy, these do not fit.
  *
- * Each file is a struct home_file, little-endian, and is overwritten in place. If it is missing or
- * damaged, the directory counts as an original.
+ * They do not fit after a move either, so there are two exceptions (docs/design/archive.md): the
+ * directory has kept its path and its machine, or other voters have cleared it as witnesses.
+ *
+ *   | struct home_file | struct home_path |
+ *
+ * Each file is little-endian, and is overwritten in place. If its first part is missing or damaged,
+ * the directory counts as an original. Release 0.5 reads and writes only that part.
  *
  * Thread:  any that may wait.
  */
@@ -28,12 +33,32 @@ struct home_file {
     uint64_t barred[HOME_BARRED_MAX];
 };
 
+struct home_path {
+    uint64_t path; /* hash of the directory's resolved path; 0: not known */
+    uint32_t zero;
+    uint32_t crc; /* CRC-32C from home_file.version to here, so a write by 0.5 voids the path */
+};
+
+enum home_verdict {
+    HOME_PASSED,   /* the node may change the place */
+    HOME_DOUBTFUL, /* the directory was copied or moved while it used the place */
+    HOME_BARRED,   /* the place belongs to an ancestor, and only an operator frees it */
+};
+
 /* Notes that the directory uses this place, which is a hash of its URL and the cluster's id.
- * Returns 0 if the node may change the place, -EXDEV if it belongs to the original of this copy, or
- * another error if the file cannot be read. */
+ * Returns a verdict, or a negative errno if the file cannot be read. */
+int home_judge(const char *data_dir, enum home_kind kind, uint64_t place,
+               char why[BUCKET_WHY_BYTES]);
+/* As home_judge(), for a member that has enough witnesses: a doubtful directory passes from now on.
+ * Also fails if that cannot be saved. */
+int home_clear(const char *data_dir, enum home_kind kind, uint64_t place,
+               char why[BUCKET_WHY_BYTES]);
+/* As home_judge(), but returns 0 if the directory has passed, and -EXDEV for another verdict. */
 int home_check(const char *data_dir, enum home_kind kind, uint64_t place,
                char why[BUCKET_WHY_BYTES]);
 /* Makes the directory an original, by removing both files. Returns 0 or a negative errno. */
 int home_take_over(const char *data_dir);
+/* "archive" or "table". */
+const char *home_kind_name(enum home_kind kind);
 
 #endif

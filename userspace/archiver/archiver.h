@@ -29,6 +29,11 @@ int archiver_start_move(struct archiver *a);
 void archiver_stop(struct archiver *a);
 void archiver_close(struct archiver *a);
 
+/* The bucket's place for archive/home.h. The node must belong to a cluster. */
+uint64_t archiver_place(const struct archiver *a);
+/* Ends the job's pause after a failure. */
+void archiver_wake(struct archiver *a);
+
 /* The node frees archived records while its log is larger, or its disk fuller. 0: no limit. */
 void archiver_limit(struct archiver *a, uint64_t bytes, uint64_t disk_percent);
 

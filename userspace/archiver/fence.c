@@ -68,16 +68,18 @@ static uint64_t claim_of(const struct catalog_head *h)
     return claims_hash(h, sizeof *h);
 }
 
-static uint64_t place_of(const struct archiver *a)
+uint64_t archiver_place(const struct archiver *a)
 {
     const char *url = bucket_url(a->bucket);
 
     return claims_hash(url, strlen(url)) ^ claims_hash(cluster_id(a->cluster), 16);
 }
 
+void archiver_wake(struct archiver *a) { job_wake(&a->job); }
+
 bool archiver_had_head(const struct archiver *a)
 {
-    return a->fence.claims.file.place == place_of(a);
+    return a->fence.claims.file.place == archiver_place(a);
 }
 
 /* A node that is only behind gets there. */
@@ -228,7 +230,7 @@ int archiver_check_head(struct archiver *a)
         verdict = judge_by_claims(a, &log, &h);
     if (verdict == OURS && h.number > 0) {
         claims_confirm(&f->claims, claim_of(&h));
-        claims_set_place(&f->claims, place_of(a));
+        claims_set_place(&f->claims, archiver_place(a));
     }
     if (verdict == OURS && (!f->is_ours || h.number != f->head.number))
         (void)fenced_file(a, 0);
@@ -248,7 +250,7 @@ int archiver_check_head(struct archiver *a)
     }
     if (verdict == AHEAD && bucket_is_fenced(a->bucket) && !f->has_other_pack)
         return close_gate(a, "its newest head", "is ahead of this log");
-    e = home_check(a->config->data.dir, HOME_ARCHIVE, place_of(a), a->call.why);
+    e = home_check(a->config->data.dir, HOME_ARCHIVE, archiver_place(a), a->call.why);
     if (e < 0) {
         f->is_accepted = false;
         return e == -EXDEV ? fence(a) : e;

@@ -289,6 +289,7 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
         .grants = removals_answer,
         .access = removals_tell,
         .access_arg = p->auth,
+        .homes = pipeline_home_is_shared(f) ? &p->homes : NULL,
         .leases = &p->leases,
     };
     struct cluster_app app;

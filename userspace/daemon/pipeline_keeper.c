@@ -90,6 +90,7 @@ static void start_late(struct pipeline *p)
     if (pipeline_start_workers(p, error) < 0)
         pipeline_fail(p, error);
     job_wake(&p->keeper[KEEPER_TIMELINE]);
+    job_wake(&p->keeper[KEEPER_HOME]);
     report_info("ready", "node %u takes events in", p->config->node.id);
 }
 
@@ -180,6 +181,7 @@ static const struct job_kind chores[KEEPER_JOBS] = {
     [KEEPER_TIMELINE] = { "timeline", "timeline_not_kept", CHORE, .step = timeline_step },
     [KEEPER_FOUNDERS] = { "founders", "not_founded", CHORE, .step = pipeline_founders_step },
     [KEEPER_REMOVALS] = { "removals", "grants_not_saved", CHORE, .step = pipeline_removals_step },
+    [KEEPER_HOME] = { "home", "home_not_checked", CHORE, .step = pipeline_home_step },
 };
 
 int keeper_start(struct pipeline *p)
@@ -189,6 +191,7 @@ int keeper_start(struct pipeline *p)
     for (unsigned i = 0; e == 0 && i < KEEPER_JOBS; i++) {
         if ((i != KEEPER_FILES || files_any(p)) &&
             (i != KEEPER_REMOVALS || removals_are_shared(p->auth)) &&
+            (i != KEEPER_HOME || pipeline_home_is_shared(p->config)) &&
             (i != KEEPER_FOUNDERS || p->config->peer.founders.n > 0))
             e = job_start(&p->keeper[i], &chores[i], p);
     }

@@ -244,16 +244,20 @@ static int open_writer(struct table *t)
     return job_fail(&t->job, e, "%s", why);
 }
 
+uint64_t table_place(const struct table *t)
+{
+    const char *url = bucket_url(t->bucket), *name = t->config.config->table.name;
+
+    return claims_hash(url, strlen(url)) ^ claims_hash(name, strlen(name)) ^
+           claims_hash(cluster_id(t->config.cluster), 16);
+}
+
+void table_wake(struct table *t) { job_wake(&t->job); }
+
 /* Followers check this, too, because a copy of their directory may come to lead. */
 static int check_home(const struct table *t, char why[BUCKET_WHY_BYTES])
 {
-    const struct config *config = t->config.config;
-    const char *url = bucket_url(t->bucket), *name = config->table.name;
-
-    return home_check(config->data.dir, HOME_TABLE,
-                      claims_hash(url, strlen(url)) ^ claims_hash(name, strlen(name)) ^
-                          claims_hash(cluster_id(t->config.cluster), 16),
-                      why);
+    return home_check(t->config.config->data.dir, HOME_TABLE, table_place(t), why);
 }
 
 /* A table in another place does not wait for an archive that cannot be reached. */

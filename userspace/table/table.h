@@ -34,6 +34,11 @@ int table_start(struct table **ret, const struct table_config *config, char why[
 void table_stop(struct table *t);
 void table_close(struct table *t);
 
+/* The table's place for archive/home.h. The node must belong to a cluster. */
+uint64_t table_place(const struct table *t);
+/* Ends the job's pause after a failure. */
+void table_wake(struct table *t);
+
 /* Does not ask the bucket, so only the leader knows the table's figures. */
 void table_status(struct table *t, sluice_v1_TableStatus *ret);
 /* May wait for the bucket. Returns 0, or a negative errno with a sentence. */

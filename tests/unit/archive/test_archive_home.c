@@ -1,5 +1,6 @@
 /*
- * test_archive_home.c - each sign by which a data directory knows that it is a copy.
+ * test_archive_home.c - each sign by which a data directory knows that it is a copy, and the
+ * exceptions for one that has only moved.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -9,6 +10,8 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
 
 #include "archive/home.h"
 #include "base/hash.h"
@@ -17,7 +20,8 @@
 enum { ORIGINAL_BUCKET = 7, OWN_BUCKET = 8 };
 
 /* Rewrites the file as if the member at this offset had been another when it was written. Returns
- * false if this machine or file system does not tell that member. */
+ * false if this machine or file system does not tell that member. Like release 0.5, it
+ * leaves the tail alone, so the path is unknown afterwards. */
 static bool change_member(const char *dir, size_t offset)
 {
     struct home_file f;
@@ -61,12 +65,139 @@ static void another_birth(void **state) { check_sign(offsetof(struct home_file, 
 
 static void another_machine(void **state) { check_sign(offsetof(struct home_file, machine)); }
 
+static char original[32], elsewhere[40];
+
+static int judge(const char *dir, uint64_t place)
+{
+    char why[BUCKET_WHY_BYTES];
+
+    return home_judge(dir, HOME_TABLE, place, why);
+}
+
+static int clear(const char *dir, uint64_t place)
+{
+    char why[BUCKET_WHY_BYTES];
+
+    return home_clear(dir, HOME_TABLE, place, why);
+}
+
+static int make_directories(void **state)
+{
+    strcpy(original, "/tmp/sluice-home-XXXXXX");
+    assert_non_null(mkdtemp(original));
+    snprintf(elsewhere, sizeof elsewhere, "%s-copy", original);
+    assert_int_equal(judge(original, ORIGINAL_BUCKET), HOME_PASSED);
+    return mkdir(elsewhere, 0700);
+}
+
+static int remove_directories(void **state)
+{
+    assert_int_equal(home_take_over(original) ?: home_take_over(elsewhere), 0);
+    return rmdir(original) ?: rmdir(elsewhere);
+}
+
+struct stored {
+    struct home_file file;
+    struct home_path tail;
+};
+
+static struct stored load(const char *dir)
+{
+    struct stored s;
+    char path[64];
+
+    snprintf(path, sizeof path, "%s/table-home", dir);
+    assert_int_equal(file_load(AT_FDCWD, path, &s, sizeof s), sizeof s);
+    return s;
+}
+
+/* Writes the first bytes of s to a new file, as a copy does. A file system may reuse an inode at
+ * once, so the stored inode is changed as well. */
+static void copy_to(const char *dir, struct stored s, size_t bytes)
+{
+    const char *from = (const char *)&s + sizeof s.file.crc;
+    const int fd = open(dir, O_RDONLY | O_DIRECTORY);
+
+    s.file.inode = UINT64_MAX;
+    s.file.crc = crc32c(0, from, sizeof s.file - sizeof s.file.crc);
+    s.tail.crc = crc32c(0, from, sizeof s - sizeof s.file.crc - sizeof s.tail.crc);
+    assert_int_equal(file_replace(fd, "new", "table-home", &s, bytes, false), 0);
+    close(fd);
+}
+
+static void the_same_path_passes_only_on_the_same_known_machine(void **state)
+{
+    struct stored s = load(original);
+
+    copy_to(original, s, sizeof s);
+    assert_int_equal(judge(original, ORIGINAL_BUCKET),
+                     s.file.machine != 0 ? HOME_PASSED : HOME_DOUBTFUL);
+    s.file.machine++;
+    copy_to(original, s, sizeof s);
+    assert_int_equal(judge(original, ORIGINAL_BUCKET), HOME_DOUBTFUL);
+    s.file.machine = 0;
+    copy_to(original, s, sizeof s);
+    assert_int_equal(judge(original, ORIGINAL_BUCKET), HOME_DOUBTFUL);
+}
+
+static void a_link_from_the_original_path_does_not_pass(void **state)
+{
+    copy_to(elsewhere, load(original), sizeof(struct stored));
+    assert_int_equal(home_take_over(original), 0);
+    assert_int_equal(rmdir(original) ?: symlink(elsewhere, original), 0);
+    assert_int_equal(judge(original, ORIGINAL_BUCKET), HOME_DOUBTFUL);
+    assert_int_equal(unlink(original) ?: mkdir(original, 0700), 0);
+}
+
+static void a_copy_without_a_whole_path_is_doubtful(void **state)
+{
+    const struct stored s = load(original);
+
+    for (size_t bytes = sizeof s.file; bytes < sizeof s; bytes++) {
+        copy_to(original, s, bytes);
+        assert_int_equal(judge(original, ORIGINAL_BUCKET), HOME_DOUBTFUL);
+    }
+}
+
+static void a_file_of_release_0_5_gains_the_path_and_keeps_its_first_part(void **state)
+{
+    const struct stored before = load(original);
+    char path[64];
+
+    snprintf(path, sizeof path, "%s/table-home", original);
+    assert_int_equal(truncate(path, 296), 0);
+    assert_int_equal(judge(original, ORIGINAL_BUCKET), HOME_PASSED);
+    const struct stored after = load(original);
+
+    assert_memory_equal(&after, &before, sizeof after);
+    assert_int_equal(after.file.version, 1);
+    assert_int_equal(after.file.crc, crc32c(0, (const char *)&after + 4, 292));
+}
+
+static void witnesses_clear_a_move_but_no_place_of_an_ancestor(void **state)
+{
+    copy_to(elsewhere, load(original), sizeof(struct stored));
+    assert_int_equal(judge(elsewhere, OWN_BUCKET), HOME_PASSED);
+    copy_to(original, load(elsewhere), sizeof(struct stored));
+    assert_int_equal(judge(original, OWN_BUCKET), HOME_DOUBTFUL);
+    assert_int_equal(clear(original, OWN_BUCKET), HOME_PASSED);
+    assert_int_equal(judge(original, OWN_BUCKET), HOME_PASSED);
+    assert_int_equal(clear(original, ORIGINAL_BUCKET), HOME_BARRED);
+}
+
+#define WITH_DIRECTORIES(f) cmocka_unit_test_setup_teardown(f, make_directories, remove_directories)
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(another_inode),
         cmocka_unit_test(another_birth),
         cmocka_unit_test(another_machine),
+        WITH_DIRECTORIES(the_same_path_passes_only_on_the_same_known_machine),
+        WITH_DIRECTORIES(a_link_from_the_original_path_does_not_pass),
+        WITH_DIRECTORIES(a_copy_without_a_whole_path_is_doubtful),
+        WITH_DIRECTORIES(a_file_of_release_0_5_gains_the_path_and_keeps_its_first_part),
+        WITH_DIRECTORIES(witnesses_clear_a_move_but_no_place_of_an_ancestor),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -10,6 +10,7 @@
 
 #include "base/json/json_make.h"
 #include "cli/cluster/cluster.h"
+#include "serve/cluster/witnesses.h"
 
 #define LOOKS_MAX 20
 #define LOOK_NS   100000000
@@ -77,6 +78,7 @@ int cluster_find_waits(const struct cluster_options *o, sluice_v1_ClusterStatusR
                 json_array_append_new(
                     waits, json_string(cluster_behind_problem(behind, n->node, UINT64_MAX)));
         }
+        witnesses_add_waits(s, node, waits);
         if (json_array_size(waits) == 0 || looks == LOOKS_MAX)
             return CLI_OK;
         json_array_clear(waits);

@@ -289,7 +289,8 @@ int deploy_install(const struct deploy_options *o, const char *from)
         (in.wanted.archive.bucket.url[0] != '\0' || in.wanted.table.url[0] != '\0'))
         cli_error(CLI_OK,
                   "the node keeps its data; if this machine or its system is new, it leaves its "
-                  "bucket and its table alone until you run `sluice archive take-over` here");
+                  "bucket and its table alone until most other voters confirm it, or you run "
+                  "`sluice archive take-over` here");
     if (etc->rc == CLI_OK && !o->is_dry && o->root == NULL)
         start(&in);
     keyring_close(in.ring);

@@ -80,6 +80,7 @@ enum {
     KEEPER_TIMELINE,
     KEEPER_FOUNDERS,
     KEEPER_REMOVALS,
+    KEEPER_HOME,
     KEEPER_JOBS
 };
 
@@ -150,6 +151,7 @@ struct pipeline {
     _Atomic uint64_t log_events_before;
     uint64_t started_ns; /* monotonic */
     struct job keeper[KEEPER_JOBS];
+    sluice_v1_Homes homes;              /* the job `home` changes it, on the cluster thread */
     bool begun;                         /* with policy_lock */
     bool port_lost[XDP_INTERFACES_MAX]; /* the keeper has said so */
 
@@ -202,6 +204,10 @@ int pipeline_founders_step(void *arg, struct job *j);
  * have removed. The job then keeps asking them. */
 int pipeline_removals_catch_up(struct pipeline *p);
 int pipeline_removals_step(void *arg, struct job *j);
+
+/* pipeline_home.c. The job runs on a node that has a peer port, and a bucket or a table. */
+bool pipeline_home_is_shared(const struct config *config);
+int pipeline_home_step(void *arg, struct job *j);
 
 /* pipeline_needs.c */
 void needs_init(struct pipeline *p);
