@@ -87,6 +87,8 @@ def start(pods: list[Pod], bucket: HttpsBucket) -> None:
     for pod, host in zip(pods, HOSTS, strict=True):
         wait_until(lambda: responds(pod.readiness_url(host)), pod.name + " is ready")
     assert "ro" in pods[0].execute("findmnt", "--noheadings", "--output=VFS-OPTIONS", "/").split(",")
+    # With a machine id in the image, a copied volume in another pod would pass for the original.
+    pods[0].execute("test", "!", "-s", "/etc/machine-id")
     print("ok   three pods with a read-only root pass their readiness probes")
 
 

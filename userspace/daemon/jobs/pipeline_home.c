@@ -15,8 +15,12 @@
 #include "daemon/state/pipeline_internal.h"
 #include "serve/cluster/witnesses.h"
 
-#define EVERY_NS  (100 * NS_PER_MS) /* short, because a rolling restart soon stops a witness */
-#define ANSWER_NS (2 * NS_PER_S)    /* includes the witness's call back */
+/* A moved node asks often at first, because a rolling restart soon stops a witness. A staging copy
+ * never gets witnesses, so it must not keep that pace. */
+#define EAGER_FOR_NS   (120 * NS_PER_S)
+#define EAGER_EVERY_NS (100 * NS_PER_MS)
+#define EVERY_NS       (2 * NS_PER_S)
+#define ANSWER_NS      (2 * NS_PER_S) /* includes the witness's call back */
 
 struct home_step {
     struct pipeline *p;
@@ -128,8 +132,10 @@ int pipeline_home_step(void *arg, struct job *j)
         check(&s, HOME_TABLE, table_place(p->table));
     (void)cluster_call(p->cluster, publish, &s);
     if (is_doubtful(&s.homes.kinds[HOME_ARCHIVE]) || is_doubtful(&s.homes.kinds[HOME_TABLE])) {
+        const bool is_eager = job_now_ns(j) < p->started_ns + EAGER_FOR_NS;
+
         ask_witnesses(&s);
-        job_due(j, job_now_ns(j) + EVERY_NS);
+        job_due(j, job_now_ns(j) + (is_eager ? EAGER_EVERY_NS : EVERY_NS));
     }
     return s.error < 0 ? job_fail(j, s.error, "%s", s.why) : 0;
 }
