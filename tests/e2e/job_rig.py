@@ -54,7 +54,7 @@ def hold(node, *jobs):
     if node.runs():
         expect("SLUICE_JOB_HOLDS" in pathlib.Path(node.log).read_text(errors="replace"),
                "node %d was started before holdable()" % node.number)
-        names = {j.name for j in node.status().jobs}
+        names = {j.name for j in node.jobs()}
         expect(names >= set(jobs), "node %d has only the jobs" % node.number, *sorted(names))
     for job in jobs:
         file_of(node, job, "hold").touch()

@@ -11,6 +11,7 @@ the choices of a run, not its timing. pytest runs the tests: see tests/conftest.
 import atexit
 import contextlib
 import ctypes
+import errno
 import json
 import os
 import random
@@ -538,6 +539,24 @@ class Node:
             expect(not response.error, response.error)
             return response.status
         raise EOFError
+
+    def jobs(self) -> list:
+        """All jobs. status() has at most 24."""
+        request, jobs = admin.AdminRequest(status_page=admin.StatusPageRequest()), []
+        with socket.socket(socket.AF_UNIX) as s:
+            s.settimeout(WAIT_S)
+            s.connect(self.socket)
+            responses = frames(s)
+            while True:
+                s.sendall(varint(request.ByteSize()) + request.SerializeToString())
+                response = admin.AdminResponse.FromString(next(responses))
+                if response.code == errno.EBADMSG:  # a node before 0.6
+                    return list(self.status().jobs)
+                expect(not response.error, response.error)
+                jobs += [item.job for item in response.status_page.items if item.HasField("job")]
+                if response.status_page.next == 0:
+                    return jobs
+                request.status_page.first = response.status_page.next
 
     def tail(self, first=1, **more):
         """Yields (index, slot, stored bytes) of what is committed now."""

@@ -20,7 +20,7 @@ def sleeps(node: Node) -> dict[str, int]:
 
 
 def ledger_steps(node: Node) -> int:
-    return int(next(j.steps for j in node.status().jobs if j.name == "ledger"))
+    return int(next(j.steps for j in node.jobs() if j.name == "ledger"))
 
 
 def sleep_through_other_work(node: Node) -> bool:

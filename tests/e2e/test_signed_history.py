@@ -352,7 +352,7 @@ def test_drill_after_a_late_checkpoint():
         last = send(c[1], "late")
         due = time.monotonic() + SIGNING["audit__sign_interval_s"]
         wait_until(lambda: time.monotonic() > due and any(j.name == "tree" and j.index >= last
-                                                          for j in c[1].status().jobs), "its next step would sign")
+                                                          for j in c[1].jobs()), "its next step would sign")
         aside = key.rename(key.with_name("key-aside"))
         os.mkfifo(key, 0o600)
     with wait_until(lambda: writer_of(key), "the signer has its tree, and waits for its key") as slow:

@@ -59,7 +59,7 @@ def expect_everywhere(node, source, index, events):
 
 
 def position(node, job):
-    return next(j.index for j in node.status().jobs if j.name == job)
+    return next(j.index for j in node.jobs() if j.name == job)
 
 
 def checkpoints_in_log(node):

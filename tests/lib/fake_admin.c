@@ -82,7 +82,7 @@ void fake_admin_block(struct fake_admin *f, uint32_t n)
     fake_admin_commit(f);
 }
 
-static void fake_status(void *arg, sluice_v1_StatusResponse *ret)
+static void fake_status(void *arg, sluice_v1_StatusResponse *ret, struct status_list *list)
 {
     struct fake_admin *f = arg;
 
@@ -104,8 +104,14 @@ static void fake_status(void *arg, sluice_v1_StatusResponse *ret)
     ret->digest.size = 32;
     ret->workers_count = 1;
     ret->workers[0].blocks = 8;
-    ret->notes_count = 1;
-    strcpy(ret->notes[0], "no XDP: \"socket\" mode");
+    if (list != NULL)
+        status_list_add_note(list, sluice_v1_FaultKind_FAULT_OTHER, "no XDP: \"socket\" mode");
+    for (unsigned i = 0; list != NULL && i < f->more_notes; i++) {
+        char text[32];
+
+        snprintf(text, sizeof text, "note %u", i);
+        status_list_add_note(list, sluice_v1_FaultKind_FAULT_OTHER, text);
+    }
     ret->listening_count = 1;
     strcpy(ret->listening[0], "udp 127.0.0.1:7400");
     strcpy(ret->environment, "dev");

@@ -50,6 +50,7 @@ struct fake_admin {
     _Atomic uint32_t leader;
     _Atomic unsigned query_slices, query_stops; /* begun; told to stop */
     _Atomic unsigned reads;
+    _Atomic unsigned more_notes; /* in the status, after its first note */
     char set_key[64], set_value[128];
     uint32_t set_uid;
     char set_by[CERTIFICATE_NAME_BYTES];

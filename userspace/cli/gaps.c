@@ -270,14 +270,16 @@ static void print_why_untracked(const struct gaps_options *o)
 {
     const char *why = "no tracked producer has sent a batch: see the setting gaps.producers";
     sluice_v1_StatusResponse *s = cli_alloc(sizeof *s);
+    struct status_list list = { 0 };
 
-    if (o->dir == NULL && cli_status(&o->common, s) == CLI_OK) {
-        for (pb_size_t i = 0; i < s->notes_count; i++) {
-            if (fault_of_status_note(s, i) == FAULT_KIND(GAPS_UNTRACKED))
-                why = s->notes[i];
-        }
+    if (o->dir == NULL)
+        (void)cli_status_and_list(&o->common, s, &list);
+    for (size_t i = 0; i < list.notes_count; i++) {
+        if (list.notes[i].kind == FAULT_KIND(GAPS_UNTRACKED))
+            why = list.notes[i].text;
     }
     puts(why);
+    status_list_fini(&list);
     free(s);
 }
 

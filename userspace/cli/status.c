@@ -86,7 +86,25 @@ static json_t *job_json(const sluice_v1_JobStatus *j)
                      MEMBER_IF(j->paused, "backlogBytes", j->backlog_bytes));
 }
 
-static json_t *status_json(const sluice_v1_StatusResponse *s)
+static json_t *jobs_json(const struct status_list *list)
+{
+    json_t *all = json_array();
+
+    for (size_t i = 0; i < list->jobs_count; i++)
+        json_array_append_new(all, job_json(&list->jobs[i]));
+    return all;
+}
+
+static json_t *notes_json(const struct status_list *list)
+{
+    json_t *all = json_array();
+
+    for (size_t i = 0; i < list->notes_count; i++)
+        json_array_append_new(all, json_string(list->notes[i].text));
+    return all;
+}
+
+static json_t *status_json(const sluice_v1_StatusResponse *s, const struct status_list *list)
 {
     char cluster[33], digest[65], problem[CLUSTER_PROBLEM_BYTES];
     json_t *o =
@@ -119,8 +137,7 @@ static json_t *status_json(const sluice_v1_StatusResponse *s)
                          JSON_MAKE(FIELDS(w, worker, connections, blocks_free, blocks)))),
         MEMBER_IF(s->has_pause, "pause", JSON_MAKE(FIELDS(&s->pause, worker_ms, disk_ms))),
         MEMBER("listening", JSON_LIST(text, s->listening, *text)),
-        MEMBER("notes", JSON_LIST(text, s->notes, *text)),
-        MEMBER("jobs", JSON_LIST(j, s->jobs, job_json(j))));
+        MEMBER("notes", notes_json(list)), MEMBER("jobs", jobs_json(list)));
 }
 
 static const char *duration_text(char ret[48], uint64_t ns)
@@ -257,11 +274,13 @@ static void row_gaps(struct columns *t, const sluice_v1_GapsStatus *g)
                     g->unreported);
 }
 
-static void row_paused_jobs(struct columns *t, const sluice_v1_StatusResponse *s)
+static void row_paused_jobs(struct columns *t, const struct status_list *list)
 {
     char text[48];
 
-    for (const sluice_v1_JobStatus *j = s->jobs; j < s->jobs + s->jobs_count; j++) {
+    for (size_t i = 0; i < list->jobs_count; i++) {
+        const sluice_v1_JobStatus *j = &list->jobs[i];
+
         if (j->paused)
             columns_row(t, "job", "%s has paused for %s: %s", j->name,
                         duration_text(text, j->for_ns), j->text);
@@ -301,11 +320,11 @@ static void print_feeds(const sluice_v1_StatusResponse *s)
     }
 }
 
-static void print_text(const sluice_v1_StatusResponse *s)
+static void print_text(const sluice_v1_StatusResponse *s, const struct status_list *list)
 {
     struct columns *t = columns_open("ll", isatty(STDOUT_FILENO), NULL);
     char text[48], id[33], mem[32], problem[CLUSTER_PROBLEM_BYTES];
-    pb_size_t i;
+    size_t i;
 
     if (s->environment[0] != '\0')
         columns_pair(t, "environment", s->environment);
@@ -320,7 +339,7 @@ static void print_text(const sluice_v1_StatusResponse *s)
     columns_pair(t, "started in", duration_text(text, s->start_ns));
     row_log(t, s);
     row_retention(t, s);
-    row_paused_jobs(t, s);
+    row_paused_jobs(t, list);
     if (s->has_archive)
         archive_status_rows(t, &s->archive, false);
     if (s->has_table)
@@ -352,8 +371,8 @@ static void print_text(const sluice_v1_StatusResponse *s)
                     "the disk may pause for %" PRIu32 " ms and a worker for %" PRIu32
                     " ms before datagrams are lost",
                     s->pause.disk_ms, s->pause.worker_ms);
-    for (i = 0; i < s->notes_count; i++)
-        columns_pair(t, "note", s->notes[i]);
+    for (i = 0; i < list->notes_count; i++)
+        columns_pair(t, "note", list->notes[i].text);
     columns_close(t);
     feed_lines_print(s, stdout);
     if (s->feeds_count > 0)
@@ -373,7 +392,8 @@ static int judge(const sluice_v1_StatusResponse *s)
 }
 
 /* The problems need the other members. If they cannot be had, the rest is shown without them. */
-static int show(const struct cli_options *o, bool check, const sluice_v1_StatusResponse *s)
+static int show(const struct cli_options *o, bool check, const sluice_v1_StatusResponse *s,
+                const struct status_list *list)
 {
     /* For an exit code, the members get as much time as `sluice cluster status` gives them. */
     const sluice_v1_ClusterStatusRequest quick = PROBLEMS_REQUEST, patient = { .problems = true };
@@ -390,15 +410,15 @@ static int show(const struct cli_options *o, bool check, const sluice_v1_StatusR
     else if (check && problems_reach(&c->problems, sluice_v1_Problem_Severity_WARNING))
         rc = CLI_NEGATIVE;
     if (o->json) {
-        json_t *all = status_json(s);
+        json_t *all = status_json(s, list);
 
         if (known)
             json_object_set_new(all, "problems", problems_json(&c->problems));
         rc = cli_print_json(all, rc);
     } else {
-        print_text(s);
+        print_text(s, list);
         if (known)
-            problem_lines_print(stdout, &c->problems, s);
+            problem_lines_print(stdout, &c->problems, list);
         rc = cli_finish(rc);
     }
     free(c);
@@ -409,15 +429,17 @@ int status_main(int argc, char **argv)
 {
     struct status_options own = { 0 };
     struct cli_options o = { 0 };
+    struct status_list list = { 0 };
     sluice_v1_StatusResponse *s;
     int rc = cli_parse(&command, argc, argv, &own, &o);
 
     if (rc >= 0)
         return rc;
     s = cli_alloc(sizeof *s);
-    rc = cli_status(&o, s);
+    rc = cli_status_and_list(&o, s, &list);
     if (rc == CLI_OK)
-        rc = show(&o, own.check, s);
+        rc = show(&o, own.check, s, &list);
+    status_list_fini(&list);
     free(s);
     return rc;
 }

@@ -88,7 +88,9 @@
           .role = ADMIN_READERS, .class = ADMIN_LOOK)                                              \
     WAITS(WITHDRAW, 35, withdraw, WithdrawRequest, pipeline_withdraw, WITHDRAW,                    \
           sluice_v1_WithdrawResponse, .role = ADMIN_ADMINS, .class = ADMIN_WORK,                   \
-          .changes = describe_change)
+          .changes = describe_change)                                                              \
+    SERVED(STATUS_PAGE, 36, status_page, StatusPageRequest, status_page_answer,                    \
+           .role = ADMIN_READERS, .class = ADMIN_INLINE)
 
 /* Subcommands whose role, class or words are not those of their request. A row has a name, the
  * request, a condition on the request r, and members of struct admin_row. The first one that holds
@@ -147,6 +149,7 @@ enum admin_response_body {
     ADMIN_BODY_WHY = 33,
     ADMIN_BODY_WAIT = 34,
     ADMIN_BODY_WITHDRAW = 35,
+    ADMIN_BODY_STATUS_PAGE = 36,
     ADMIN_BODIES_END
 };
 

@@ -13,7 +13,7 @@
 
 #include <jansson.h>
 
-#include "proto/admin.pb.h"
+#include "net/status_list.h"
 
 /* The ClusterStatusRequest for the list. A silent member delays the answer by its timeout. */
 #define PROBLEMS_REQUEST                                                                           \
@@ -137,6 +137,7 @@ struct problem_limits {
 };
 
 void problems_check_node(const struct problem_sink *to, const sluice_v1_StatusResponse *s,
+                         const struct status_list *list,
                          const sluice_v1_ClusterStatusResponse *cluster,
                          const struct problem_limits *limits, uint64_t now_ns);
 void problems_check_rule(const struct problem_sink *to, const sluice_v1_RuleState *r,

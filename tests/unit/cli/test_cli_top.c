@@ -8,6 +8,7 @@
 #include <stdint.h>
 #include <cmocka.h>
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -128,6 +129,34 @@ static void a_counter_that_began_anew_counts_whole(void **state)
     assert_true(top_rate(&f, 30, 1000) > 14.9 && top_rate(&f, 30, 1000) < 15.1);
 }
 
+static void notes_of_several_pages_are_all_shown(void **state)
+{
+    struct fixture *x = *state;
+
+    x->fake.more_notes = 70;
+    serve(x, true);
+    assert_int_equal(sluice(x, "top --once --interval 10"), 0);
+    has("note: note 69");
+    assert_int_equal(sluice(x, "status"), 0);
+    has("note 69");
+    has_not("omits");
+}
+
+static void later_pages_come_from_the_snapshot_of_the_first(void **state)
+{
+    struct fixture *x = *state;
+    struct admin_request r = { .which = ADMIN_STATUS_PAGE, .status_page.first = 2 };
+
+    x->fake.more_notes = 2;
+    serve(x, true);
+    call(x, &r);
+    assert_int_equal(x->response.code, EINVAL);
+    call(x, &(struct admin_request){ .which = ADMIN_STATUS_PAGE, .status_page.items_max = 2 });
+    x->fake.more_notes = 0;
+    call(x, &r);
+    assert_non_null(memmem(x->response.body, x->response.body_bytes, "note 1", 6));
+}
+
 #define SERVED(f) cmocka_unit_test_setup_teardown(f, admin_fixture_setup, admin_fixture_teardown)
 
 int main(int argc, char **argv)
@@ -135,6 +164,8 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         SERVED(one_picture_has_all),
         SERVED(a_name_cannot_drive_the_terminal),
+        SERVED(notes_of_several_pages_are_all_shown),
+        SERVED(later_pages_come_from_the_snapshot_of_the_first),
         SERVED(the_same_as_a_document),
         SERVED(wrong_usage_and_no_daemon_are_told),
         cmocka_unit_test(latencies_are_those_between_two_looks),

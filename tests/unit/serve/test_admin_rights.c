@@ -52,6 +52,7 @@ static const struct expected {
     const char *refusal; /* its words for a refusal; NULL: the same, or else "request: " */
 } requests[] = {
     { { .which = ADMIN_STATUS }, READERS, INLINE },
+    { { .which = ADMIN_STATUS_PAGE }, READERS, INLINE },
     { { .which = ADMIN_LEDGER }, READERS, INLINE },
     { { ADMIN_GET, .get.ingestion_id = "3-2-1" }, READERS, INLINE, "read events: get 3-2-1" },
     { { .which = ADMIN_TAIL }, READERS, STREAM, "read events: tail" },

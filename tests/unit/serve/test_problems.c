@@ -39,7 +39,11 @@ static const char *found(void)
 
 static const char *of_node(void)
 {
-    problems_check_node(&to, &status, &cluster, &limits, AGO(0));
+    struct status_list items = { 0 };
+
+    status_list_add_frozen(&items, &status);
+    problems_check_node(&to, &status, &items, &cluster, &limits, AGO(0));
+    status_list_fini(&items);
     return found();
 }
 

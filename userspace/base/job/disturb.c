@@ -14,6 +14,7 @@
 #define LOOK_NS      (10 * NS_PER_MS) /* between two looks of a held job */
 #define DELAY_MS_MAX 3600000u
 #define NAME_BYTES   16u
+#define EXTRA_JOBS   40u
 
 static int folder = -1;
 static bool has_seed;
@@ -105,6 +106,36 @@ static void begin_step(struct job *j)
 
 bool disturb_feigns_burst(void) { return folder >= 0 && file_exists(folder, "burst.feign"); }
 
+struct extra_job {
+    struct job job;
+    struct job_kind kind;
+    char name[NAME_BYTES];
+    int result; /* of every step */
+};
+
+static int extra_step(void *arg, struct job *j) { return ((struct extra_job *)arg)->result; }
+
+/* The extra jobs run until the process ends. */
+static int start_extra_jobs(void)
+{
+    static struct extra_job extra[EXTRA_JOBS];
+    int e = 0;
+
+    extra[EXTRA_JOBS - 1].result = -EIO;
+    for (unsigned i = 0; e == 0 && i < EXTRA_JOBS; i++) {
+        struct extra_job *x = &extra[i];
+
+        snprintf(x->name, sizeof x->name, "extra%u", i + 1);
+        x->kind = (struct job_kind){ .name = x->name,
+                                     .report = "jobs_disturbed",
+                                     .retry_ns_min = LOOK_NS,
+                                     .retry_ns_max = 60 * NS_PER_S,
+                                     .step = extra_step };
+        e = job_start(&x->job, &x->kind, x);
+    }
+    return e;
+}
+
 int disturb_init(uint32_t node)
 {
     static const struct job_gate gate = { begin_step, end_step };
@@ -126,5 +157,5 @@ int disturb_init(uint32_t node)
     }
     if (folder >= 0 || has_seed)
         jobs_set_gate(&gate);
-    return 0;
+    return folder >= 0 && faccessat(folder, "jobs.extra", F_OK, 0) == 0 ? start_extra_jobs() : 0;
 }

@@ -13,6 +13,8 @@
  *                   lock, knows that the job is between two steps and stays there.
  *       burst.feign While it exists, the job `burst` sees a burst and a disk with room, and its
  *                   clock stands still. So the pause of other jobs does not depend on the machine.
+ *       jobs.extra  If it exists at the start, the node runs 40 more jobs, extra1 to extra40. They
+ *                   do nothing, and the last one always fails.
  *
  * A job that is held or delayed still stops at once.
  *
@@ -26,7 +28,7 @@
 #include <stdint.h>
 
 /* Reads the environment, and reports what it switches on. Returns 0, or a negative errno if the
- * folder cannot be opened. */
+ * folder cannot be opened or an extra job cannot start. */
 int disturb_init(uint32_t node);
 bool disturb_feigns_burst(void);
 

@@ -154,6 +154,17 @@ static int open_address(struct admin_client *c, const struct cli_options *o)
                      "%s", sentence);
 }
 
+static int send_request(struct admin_client *c, const struct admin_request *r)
+{
+    const int rc = admin_client_send(c, r);
+
+    if (rc == -EACCES || rc == -EPROTO)
+        return cli_error(CLI_REFUSED, "%s", admin_client_error(c));
+    if (rc < 0)
+        return cli_error(CLI_UNREACHABLE, "the request cannot be sent: %s", strerror(-rc));
+    return CLI_OK;
+}
+
 int cli_ask(struct admin_client *c, const struct cli_options *o, const struct admin_request *r)
 {
     struct cli_options at = *o;
@@ -162,14 +173,7 @@ int cli_ask(struct admin_client *c, const struct cli_options *o, const struct ad
     *c = (struct admin_client){ .fd = -1 };
     if (rc == CLI_OK)
         rc = at.address != NULL ? open_address(c, &at) : open_socket(c, &at);
-    if (rc != CLI_OK)
-        return rc;
-    rc = admin_client_send(c, r);
-    if (rc == -EACCES || rc == -EPROTO)
-        return cli_error(CLI_REFUSED, "%s", admin_client_error(c));
-    if (rc < 0)
-        return cli_error(CLI_UNREACHABLE, "the request cannot be sent: %s", strerror(-rc));
-    return CLI_OK;
+    return rc ?: send_request(c, r);
 }
 
 int cli_unreadable(void)
@@ -195,23 +199,32 @@ int cli_any_response_in(struct admin_client *c, int ms, struct admin_response *r
     return CLI_OK;
 }
 
-int cli_response_in(struct admin_client *c, int ms, struct admin_response *ret)
+/* Reports the response's error, if it has one. */
+static int check_refusal(const struct admin_response *r)
 {
-    const int rc = cli_any_response_in(c, ms, ret);
-
-    if (rc != CLI_OK || (ret->error[0] == '\0' && ret->code == 0))
-        return rc;
-    return cli_error(ret->code == ENOENT ? CLI_NEGATIVE : CLI_REFUSED, "%s",
-                     ret->error[0] ? ret->error : strerror((int)ret->code));
+    if (r->error[0] == '\0' && r->code == 0)
+        return CLI_OK;
+    return cli_error(r->code == ENOENT ? CLI_NEGATIVE : CLI_REFUSED, "%s",
+                     r->error[0] ? r->error : strerror((int)r->code));
 }
 
-static int response_within(struct admin_client *c, int ms, struct admin_response *ret)
+int cli_response_in(struct admin_client *c, int ms, struct admin_response *ret)
 {
-    int rc = cli_response_in(c, ms, ret);
+    return cli_any_response_in(c, ms, ret) ?: check_refusal(ret);
+}
+
+static int any_response_within(struct admin_client *c, int ms, struct admin_response *ret)
+{
+    int rc = cli_any_response_in(c, ms, ret);
 
     return rc != -1
                ? rc
                : cli_error(CLI_UNREACHABLE, "the daemon does not answer within %d s", ms / 1000);
+}
+
+static int response_within(struct admin_client *c, int ms, struct admin_response *ret)
+{
+    return any_response_within(c, ms, ret) ?: check_refusal(ret);
 }
 
 int cli_decode(const struct admin_response *r, enum admin_response_body which,
@@ -301,6 +314,54 @@ int cli_status(const struct cli_options *o, sluice_v1_StatusResponse *ret)
     const struct admin_request r = { .which = ADMIN_STATUS };
 
     return cli_call(o, &r, ADMIN_BODY_STATUS, sluice_v1_StatusResponse_fields, ret);
+}
+
+/* A node before 0.6 does not know the request for pages, and has its lists in `status`. */
+static int read_status_pages(struct admin_client *c, const sluice_v1_StatusResponse *status,
+                             struct status_list *list)
+{
+    struct admin_request r = {
+        .which = ADMIN_STATUS_PAGE,
+        .status_page = { .sections = STATUS_SECTIONS, .items_max = STATUS_PAGE_ITEMS },
+    };
+    struct admin_response response;
+    sluice_v1_StatusPage page;
+
+    do {
+        int rc = send_request(c, &r) ?: any_response_within(c, ASK_MS_MAX, &response);
+
+        if (rc == CLI_OK && response.code == EBADMSG && r.status_page.first == 0) {
+            status_list_add_frozen(list, status);
+            break;
+        }
+        if (rc == CLI_OK)
+            rc = check_refusal(&response);
+        if (rc == CLI_OK)
+            rc = cli_decode(&response, ADMIN_BODY_STATUS_PAGE, sluice_v1_StatusPage_fields, &page);
+        if (rc != CLI_OK)
+            return rc;
+        if (page.next != 0 && page.next <= r.status_page.first)
+            return cli_unreadable();
+        status_list_add_page(list, &page);
+        r.status_page.first = page.next;
+    } while (page.next != 0);
+    return list->error < 0 ? cli_error(CLI_REFUSED, "no memory") : CLI_OK;
+}
+
+int cli_status_and_list(const struct cli_options *o, sluice_v1_StatusResponse *ret,
+                        struct status_list *list)
+{
+    const struct admin_request r = { .which = ADMIN_STATUS };
+    struct admin_response response;
+    struct admin_client c;
+    int rc = cli_ask(&c, o, &r) ?: response_within(&c, ASK_MS_MAX, &response);
+
+    if (rc == CLI_OK)
+        rc = cli_decode(&response, ADMIN_BODY_STATUS, sluice_v1_StatusResponse_fields, ret);
+    if (rc == CLI_OK)
+        rc = read_status_pages(&c, ret, list);
+    admin_client_close(&c);
+    return rc;
 }
 
 int cli_settings_each(const struct cli_options *o, bool history,

@@ -10,6 +10,7 @@
 #include "cli/common/admin_client.h"
 #include "cli/common/options.h"
 #include "net/admin_frame.h"
+#include "net/status_list.h"
 
 #define ASK_MS_MAX    20000           /* a daemon that is silent for so long does not answer */
 #define ASK_DATA_HERE "./sluice-data" /* the default of data.dir */
@@ -60,6 +61,9 @@ int cli_follow(const struct cli_options *o, const struct admin_request *r, uint6
                int (*print)(const struct admin_response *response, bool json));
 
 int cli_status(const struct cli_options *o, sluice_v1_StatusResponse *ret);
+/* The same, and adds all jobs and notes to `list`, which needs status_list_fini() in every case. */
+int cli_status_and_list(const struct cli_options *o, sluice_v1_StatusResponse *ret,
+                        struct status_list *list);
 /* Calls each() for every setting, or with `history` for every change of one. */
 int cli_settings_each(const struct cli_options *o, bool history,
                       int (*each)(void *arg, const sluice_v1_SettingEntry *e), void *arg);

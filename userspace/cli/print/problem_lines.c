@@ -7,15 +7,6 @@
 
 #include "base/text.h"
 
-static bool is_note_of(const sluice_v1_StatusResponse *s, const char *text)
-{
-    for (pb_size_t i = 0; i < s->notes_count; i++) {
-        if (strcmp(s->notes[i], text) == 0)
-            return true;
-    }
-    return false;
-}
-
 static void print_line(FILE *out, const char *before, const char *text)
 {
     fputs(before, out);
@@ -23,14 +14,13 @@ static void print_line(FILE *out, const char *before, const char *text)
     putc('\n', out);
 }
 
-void problem_lines_print(FILE *out, const sluice_v1_ProblemList *list,
-                         const sluice_v1_StatusResponse *s)
+void problem_lines_print(FILE *out, const sluice_v1_ProblemList *list, const struct status_list *s)
 {
     for (pb_size_t i = 0; i < list->problems_count; i++) {
         const sluice_v1_Problem *p = &list->problems[i];
 
         if (p->severity == sluice_v1_Problem_Severity_INFO) {
-            if (!is_note_of(s, p->text))
+            if (!status_list_has_note(s, p->text))
                 print_line(out, "note: ", p->text);
             continue;
         }

@@ -6,10 +6,9 @@
 
 #include <stdio.h>
 
-#include "proto/admin.pb.h"
+#include "net/status_list.h"
 
 /* Leaves out the plain notes of s, which both commands print themselves. */
-void problem_lines_print(FILE *out, const sluice_v1_ProblemList *list,
-                         const sluice_v1_StatusResponse *s);
+void problem_lines_print(FILE *out, const sluice_v1_ProblemList *list, const struct status_list *s);
 
 #endif

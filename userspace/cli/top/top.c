@@ -105,11 +105,12 @@ static int look_take(const struct cli_options *o, struct top_look *ret)
                                            .cluster_status = PROBLEMS_REQUEST };
     int rc;
 
+    status_list_fini(&ret->list);
     memset(ret, 0, sizeof *ret);
     rc = cli_call(o, &cluster, ADMIN_BODY_CLUSTER_STATUS, sluice_v1_ClusterStatusResponse_fields,
                   &ret->cluster);
     if (rc == CLI_OK)
-        rc = cli_status(o, &ret->status);
+        rc = cli_status_and_list(o, &ret->status, &ret->list);
     if (rc == CLI_OK)
         rc = cli_call(o, &ledger, ADMIN_BODY_LEDGER, sluice_v1_LedgerResponse_fields, &ret->ledger);
     ret->at_ns = clock_monotonic_ns();
@@ -195,6 +196,8 @@ static int run(const struct top_options *o)
             break;
     }
     screen_close();
+    status_list_fini(&look[0].list);
+    status_list_fini(&look[1].list);
     free(look);
     return rc;
 }

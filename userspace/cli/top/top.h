@@ -13,6 +13,7 @@
 /* The answers of the node at one moment. */
 struct top_look {
     sluice_v1_StatusResponse status;
+    struct status_list list;
     sluice_v1_LedgerResponse ledger;
     sluice_v1_ClusterStatusResponse cluster; /* without members: of no cluster yet */
     uint64_t at_ns;                          /* monotonic */

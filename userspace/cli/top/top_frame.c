@@ -211,7 +211,7 @@ void top_print(const struct top_frame *f, FILE *out)
     p->out = out;
     print_head(p);
     if (f->now->cluster.has_problems)
-        problem_lines_print(out, &f->now->cluster.problems, &f->now->status);
+        problem_lines_print(out, &f->now->cluster.problems, &f->now->list);
     else
         print_own_judgement(p);
     print_figures(p);
@@ -221,7 +221,7 @@ void top_print(const struct top_frame *f, FILE *out)
     refusal_table(&p->table, &f->now->ledger, REFUSALS_SHOWN);
     columns_print_any(&p->table, p->out, 0);
     print_reasons(p);
-    for (pb_size_t i = 0; i < f->now->status.notes_count; i++)
-        fprintf(out, "%snote: %s\n", i == 0 ? "\n" : "", f->now->status.notes[i]);
+    for (size_t i = 0; i < f->now->list.notes_count; i++)
+        fprintf(out, "%snote: %s\n", i == 0 ? "\n" : "", f->now->list.notes[i].text);
     free(p);
 }

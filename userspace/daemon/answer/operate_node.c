@@ -61,74 +61,56 @@ static const char *role_name(enum cluster_state s)
     }
 }
 
-static void add_note_of_kind(sluice_v1_StatusResponse *r, sluice_v1_FaultKind kind,
-                             const char *note)
+static void add_note(struct status_list *list, const char *note)
 {
-    const size_t max = sizeof r->notes / sizeof r->notes[0];
-
-    for (pb_size_t i = 0; i < r->notes_count; i++) {
-        if (strcmp(r->notes[i], note) == 0)
-            return;
-    }
-    if (r->notes_count == max)
-        return;
-    _Static_assert(pb_arraysize(sluice_v1_StatusResponse, note_kinds) ==
-                       pb_arraysize(sluice_v1_StatusResponse, notes),
-                   "each note has a kind");
-    r->note_kinds[r->notes_count] = kind;
-    snprintf(r->notes[r->notes_count++], sizeof r->notes[0], "%s", note);
-    r->note_kinds_count = r->notes_count;
+    status_list_add_note(list, FAULT_KIND(OTHER), note);
 }
 
-static void add_note(sluice_v1_StatusResponse *r, const char *note)
-{
-    add_note_of_kind(r, FAULT_KIND(OTHER), note);
-}
-
-static void add_proofs(const struct pipeline *p, sluice_v1_StatusResponse *r)
+static void add_proofs(const struct pipeline *p, sluice_v1_StatusResponse *r,
+                       struct status_list *list)
 {
     const uint64_t last = p->tree != NULL ? tree_unproved(p->tree) : 0;
-    char note[sizeof r->notes[0]];
+    char note[STATUS_NOTE_BYTES];
 
     r->has_signed_status = signer_status(p->signer, &r->signed_status);
     if (r->signed_status.problem[0] != '\0')
-        add_note_of_kind(r, FAULT_KIND(PROOFS), r->signed_status.problem);
+        status_list_add_note(list, FAULT_KIND(PROOFS), r->signed_status.problem);
     if (last == 0)
         return;
     snprintf(note, sizeof note,
              "checkpoints cannot prove the events up to record %" PRIu64
              " on this node, which lacks the hashes in front of its log: see docs/audit.md",
              last);
-    add_note_of_kind(r, FAULT_KIND(PROOFS), note);
+    status_list_add_note(list, FAULT_KIND(PROOFS), note);
 }
 
-static void add_port_note(sluice_v1_StatusResponse *r, const struct prefilter_port *port)
+static void add_port_note(struct status_list *list, const struct prefilter_port *port)
 {
-    char note[sizeof r->notes[0]], current[PREFILTER_NOTE_BYTES];
+    char note[STATUS_NOTE_BYTES], current[PREFILTER_NOTE_BYTES];
     const char *at = prefilter_current_note(port, current);
 
     if (port->mode != PREFILTER_SOCKET && !port->attached) {
         snprintf(note, sizeof note, "xdp on %.15s: the program is no longer attached", port->name);
-        add_note(r, note);
+        add_note(list, note);
     }
     while (*at != '\0') { /* a note for each reason */
         const char *end = strstr(at, PREFILTER_NOTE_END);
         size_t bytes = end ? (size_t)(end - at) : strlen(at);
 
         snprintf(note, sizeof note, "xdp on %.15s: %.*s", port->name, (int)bytes, at);
-        add_note(r, note);
+        add_note(list, note);
         at += bytes + (end ? strlen(PREFILTER_NOTE_END) : 0);
     }
 }
 
-static void add_xdp_notes(struct pipeline *p, sluice_v1_StatusResponse *r)
+static void add_xdp_notes(struct pipeline *p, struct status_list *list)
 {
-    char note[sizeof r->notes[0]];
+    char note[STATUS_NOTE_BYTES];
 
     for (uint32_t i = 0; i < prefilter_ports(p->prefilter); i++)
-        add_port_note(r, prefilter_port(p->prefilter, i));
+        add_port_note(list, prefilter_port(p->prefilter, i));
     if (prefilter_lines_note(p->prefilter, note, sizeof note))
-        add_note(r, note);
+        add_note(list, note);
 }
 
 static void add_listening(struct pipeline *p, sluice_v1_StatusResponse *r, uint16_t udp,
@@ -152,9 +134,9 @@ static void add_listening(struct pipeline *p, sluice_v1_StatusResponse *r, uint1
 }
 
 /* For a minute after the last late event, or after there was no room for all of them. */
-static void add_late_note(sluice_v1_StatusResponse *r, bool late, const struct ledger *l)
+static void add_late_note(struct status_list *list, bool late, const struct ledger *l)
 {
-    char note[sizeof r->notes[0]];
+    char note[STATUS_NOTE_BYTES];
 
     if (!late && l->late_refused == 0)
         return;
@@ -162,7 +144,7 @@ static void add_late_note(sluice_v1_StatusResponse *r, bool late, const struct l
              "events too old for the dedupe index's memory: %ju taken, in blocks of their own; "
              "%ju refused as overloaded",
              (uintmax_t)l->late_events, (uintmax_t)l->late_refused);
-    add_note(r, note);
+    add_note(list, note);
 }
 
 static void add_latency(sluice_v1_StatusResponse *r, const struct latency *l)
@@ -187,9 +169,10 @@ static void add_pause(sluice_v1_StatusResponse *r, const struct worker_snapshot 
     r->has_pause = true;
 }
 
-static void status_workers(struct pipeline *p, sluice_v1_StatusResponse *r)
+static void status_workers(struct pipeline *p, sluice_v1_StatusResponse *r,
+                           struct status_list *list)
 {
-    char note[sizeof r->notes[0]];
+    char note[STATUS_NOTE_BYTES];
     struct ledger all = { 0 };
     struct worker_snapshot s;
     bool late = false;
@@ -203,33 +186,33 @@ static void status_workers(struct pipeline *p, sluice_v1_StatusResponse *r)
         late |= s.late;
         r->workers[i] = (sluice_v1_WorkerStatus){ i, s.connections, s.blocks_free, s.blocks };
         if (s.fallback[0] != '\0')
-            add_note(r, s.fallback);
+            add_note(list, s.fallback);
         if (s.flood)
-            add_note(r, "class 3 sends more than the node can store, and is held back for the "
-                        "receipts of class 0 (pipeline.flood_percent)");
+            add_note(list, "class 3 sends more than the node can store, and is held back for the "
+                           "receipts of class 0 (pipeline.flood_percent)");
         if (i == 0)
             add_listening(p, r, s.udp_port, s.tcp_port);
     }
     r->workers_count = (pb_size_t)p->workers;
     pthread_mutex_unlock(&p->snapshot_lock);
-    add_late_note(r, late, &all);
+    add_late_note(list, late, &all);
     if (all.datagram_drop[DROP_TOO_LONG] == 0)
         return;
     snprintf(note, sizeof note,
              "datagrams dropped as too long: %ju; ingest.udp.datagram_bytes_max is %ju bytes",
              (uintmax_t)all.datagram_drop[DROP_TOO_LONG],
              (uintmax_t)p->config->ingest.udp.datagram_bytes_max);
-    add_note(r, note);
+    add_note(list, note);
 }
 
-static void add_files(struct pipeline *p, sluice_v1_StatusResponse *r)
+static void add_files(struct pipeline *p, sluice_v1_StatusResponse *r, struct status_list *list)
 {
     char note[FILES_NOTES][FILES_NOTE_BYTES];
 
     files_status(p, r->tls, sizeof r->tls, note);
     for (unsigned i = 0; i < FILES_NOTES; i++) {
         if (note[i][0] != '\0')
-            add_note(r, note[i]);
+            add_note(list, note[i]);
     }
     if (p->tls != NULL) {
         struct tls_identity who;
@@ -311,20 +294,20 @@ static void add_io_engine(const struct pipeline *p, sluice_v1_StatusResponse *r)
     snprintf(r->io_engine_reason, sizeof r->io_engine_reason, "%s", p->io_reason);
 }
 
-static void add_relay_note(sluice_v1_StatusResponse *r)
+static void add_relay_note(struct status_list *list)
 {
-    char note[sizeof r->notes[0]];
+    char note[STATUS_NOTE_BYTES];
 
     if (relay_lost() == 0)
         return;
     snprintf(note, sizeof note, "stderr: %llu lines could not be written; is it read?",
              (unsigned long long)relay_lost());
-    add_note(r, note);
+    add_note(list, note);
 }
 
-static void add_gaps(struct pipeline *p, sluice_v1_StatusResponse *r)
+static void add_gaps(struct pipeline *p, sluice_v1_StatusResponse *r, struct status_list *list)
 {
-    char note[sizeof r->notes[0]];
+    char note[STATUS_NOTE_BYTES];
     int node;
 
     r->has_gaps = pipeline_gaps_status(p, &r->gaps);
@@ -334,7 +317,7 @@ static void add_gaps(struct pipeline *p, sluice_v1_StatusResponse *r)
         (node = cluster_lacking(p->cluster, PEER_VERSION_GAPS)) <= 0)
         return;
     snprintf(note, sizeof note, GAPS_OFF_NOTE ", because %s", cluster_lack((uint32_t)node).text);
-    add_note_of_kind(r, FAULT_KIND(GAPS_UNTRACKED), note);
+    status_list_add_note(list, FAULT_KIND(GAPS_UNTRACKED), note);
 }
 
 static void add_replication(const struct cluster_status *c, sluice_v1_StatusResponse *r)
@@ -349,19 +332,20 @@ static void add_replication(const struct cluster_status *c, sluice_v1_StatusResp
     r->differs_at = c->differs_at;
 }
 
-static void add_cluster_notes(const struct cluster_status *c, sluice_v1_StatusResponse *r)
+static void add_cluster_notes(const struct cluster_status *c, struct status_list *list)
 {
     if (c->note[0] != '\0')
-        add_note(r, c->note);
+        add_note(list, c->note);
     if (c->disk_full)
-        add_note_of_kind(r, FAULT_KIND(DISK_FULL),
-                         "disk full: new events are refused until there is room");
+        status_list_add_note(list, FAULT_KIND(DISK_FULL),
+                             "disk full: new events are refused until there is room");
     if (c->waits_for_region)
-        add_note(r,
+        add_note(list,
                  "removed events stay on the disk until the other region knows of it: bring that "
                  "region back, or remove each of its nodes with sluice cluster remove N --dead");
     if (c->state == CLUSTER_WAITING && c->note[0] == '\0')
-        add_note(r, "of no cluster yet: it waits for sluice cluster init, or to be added to one");
+        add_note(list,
+                 "of no cluster yet: it waits for sluice cluster init, or to be added to one");
 }
 
 void pipeline_put_job(const struct job_status *s, sluice_v1_JobStatus *ret)
@@ -386,17 +370,16 @@ void pipeline_put_job(const struct job_status *s, sluice_v1_JobStatus *ret)
         snprintf(ret->problem, sizeof ret->problem, "%s", s->kind->problem ?: "job_failing");
 }
 
-static void add_job(void *arg, const struct job_status *s)
+static void add_job(void *list, const struct job_status *s)
 {
-    sluice_v1_StatusResponse *r = arg;
+    sluice_v1_JobStatus job;
 
-    assert(r->jobs_count < sizeof r->jobs / sizeof *r->jobs);
-    pipeline_put_job(s, &r->jobs[r->jobs_count++]);
+    pipeline_put_job(s, &job);
+    status_list_add_job(list, &job);
 }
 
-static void on_status(void *arg, sluice_v1_StatusResponse *r)
+static void fill_status(struct pipeline *p, sluice_v1_StatusResponse *r, struct status_list *list)
 {
-    struct pipeline *p = arg;
     struct cluster_status c;
 
     cluster_status(p->cluster, &c);
@@ -434,15 +417,15 @@ static void on_status(void *arg, sluice_v1_StatusResponse *r)
     add_io_engine(p, r);
     add_data_dir(p, r);
     snprintf(r->error, sizeof r->error, "%s", c.error);
-    add_cluster_notes(&c, r);
-    add_relay_note(r);
+    add_cluster_notes(&c, list);
+    add_relay_note(list);
     add_dedupe(p, r);
     feeds_status(p->multicast, r);
     indexer_count(p->indexer, &r->segments, &r->segments_without_index);
     add_region(p, r);
     add_refusal(p, &c, r);
     add_readers(p, r);
-    add_files(p, r);
+    add_files(p, r, list);
     pipeline_peers(p, r);
     pipeline_endpoints(p, r);
     retention_status(p, r);
@@ -451,13 +434,21 @@ static void on_status(void *arg, sluice_v1_StatusResponse *r)
     if (r->has_table)
         table_status(p->table, &r->table);
     pipeline_rules_status(p, r);
-    add_gaps(p, r);
+    add_gaps(p, r, list);
     r->events_set_aside = orphan_open_events(p->config->data.dir);
-    add_proofs(p, r);
-    jobs_each(add_job, r);
-    status_workers(p, r);
+    add_proofs(p, r, list);
+    jobs_each(add_job, list);
+    status_workers(p, r, list);
     pipeline_xdp_line(p, r->xdp, sizeof r->xdp);
-    add_xdp_notes(p, r);
+    add_xdp_notes(p, list);
+}
+
+static void on_status(void *arg, sluice_v1_StatusResponse *r, struct status_list *list)
+{
+    struct status_list unwanted = { 0 };
+
+    fill_status(arg, r, list ?: &unwanted);
+    status_list_fini(&unwanted);
 }
 
 static int on_watch(void *arg, struct wake *w)

@@ -13,6 +13,7 @@
 
 struct gathered {
     sluice_v1_StatusResponse status;
+    struct status_list list;
     struct cluster_rules rules;
 };
 
@@ -63,8 +64,10 @@ int pipeline_problems(struct pipeline *p, sluice_v1_ClusterStatusResponse *clust
         return refuse(error, -ENOMEM, "no memory");
     cluster->has_problems = true;
     pipeline_admin_source(p, p->committed, &source);
-    source.status(p, &g->status);
-    problems_check_node(&c.to, &g->status, cluster, &limits, c.now_ns);
+    source.status(p, &g->status, &g->list);
+    if (g->list.error < 0)
+        e = refuse(error, g->list.error, "no memory");
+    problems_check_node(&c.to, &g->status, &g->list, cluster, &limits, c.now_ns);
     check_refusals(&p->timeline, &c.to);
     if (g->status.has_rules && bus_copy_rules(p->cluster, p->store, &g->rules) < 0)
         e = refuse(error, -ESHUTDOWN, "this node is being stopped");
@@ -78,6 +81,7 @@ int pipeline_problems(struct pipeline *p, sluice_v1_ClusterStatusResponse *clust
     /* Lags need an index of the log's end, which is too much work for every scrape. */
     if (e == 0 && c.has_still)
         e = pipeline_subscriptions_each(p, true, check_subscription, &c, error);
+    status_list_fini(&g->list);
     free(g);
     return e;
 }

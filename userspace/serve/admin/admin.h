@@ -35,6 +35,7 @@
 #include "cluster/log/log.h"
 #include "config/config.h"
 #include "net/admin_frame.h"
+#include "net/status_list.h"
 #include "net/tls/tls.h"
 #include "proto/admin.pb.h"
 #include "store/follow/source.h"
@@ -120,8 +121,8 @@ struct admin_source {
 
     void *arg;
 
-    /* Fill in a zeroed message. */
-    void (*status)(void *arg, sluice_v1_StatusResponse *ret);
+    /* Fill in a zeroed message. The jobs and notes are added only to `list`, which may be NULL. */
+    void (*status)(void *arg, sluice_v1_StatusResponse *ret, struct status_list *list);
     void (*ledger)(void *arg, sluice_v1_LedgerResponse *ret);
 
     /* May the name of an unknown type be meant? May be NULL. */

@@ -40,6 +40,7 @@ void connection_close(struct admin_connection *c)
     if (c == NULL)
         return;
     tail_close(&c->tail);
+    status_list_fini(&c->status_list);
     if (c->tls != NULL)
         (void)tls_close_notify(c->tls);
     tls_free(c->tls);
@@ -111,13 +112,49 @@ void connection_reply_bytes(struct admin_connection *c, enum admin_response_body
     connection_answer(c, head > 0 ? head + (int64_t)bytes : head);
 }
 
+/* Fills in a->scratch.status and the empty list. Returns false after it has sent an error. */
+static bool take_status(struct admin_answerer *a, struct admin_connection *c,
+                        struct status_list *list)
+{
+    memset(&a->scratch, 0, sizeof a->scratch);
+    a->source.status(a->source.arg, &a->scratch.status, list);
+    if (list->error < 0)
+        connection_fail(c, -list->error, false, "no memory for the status");
+    return list->error == 0;
+}
+
 void status_answer(struct admin_answerer *a, struct admin_connection *c,
                    const sluice_v1_StatusRequest *request)
 {
-    memset(&a->scratch, 0, sizeof a->scratch);
-    a->source.status(a->source.arg, &a->scratch.status);
-    connection_reply(c, true, ADMIN_BODY_STATUS, sluice_v1_StatusResponse_fields,
-                     &a->scratch.status);
+    struct status_list list = { 0 };
+    const bool is_complete = take_status(a, c, &list);
+
+    if (is_complete) {
+        status_list_to_frozen(&list, &a->scratch.status);
+        connection_reply(c, true, ADMIN_BODY_STATUS, sluice_v1_StatusResponse_fields,
+                         &a->scratch.status);
+    }
+    status_list_fini(&list);
+}
+
+/* All pages come from one snapshot. Otherwise, a note that ends between two pages would move
+ * another note to a page that the client has already read. */
+void status_page_answer(struct admin_answerer *a, struct admin_connection *c,
+                        const sluice_v1_StatusPageRequest *request)
+{
+    sluice_v1_StatusPage *page = &a->scratch.status_page;
+
+    if (request->first == 0) {
+        status_list_fini(&c->status_list);
+        c->has_status_list = take_status(a, c, &c->status_list);
+    } else if (!c->has_status_list) {
+        connection_fail(c, EINVAL, false, "this connection has not read the status's first page");
+    }
+    if (!c->has_status_list)
+        return;
+    memset(page, 0, sizeof *page);
+    status_list_page(&c->status_list, request, page);
+    connection_reply(c, true, ADMIN_BODY_STATUS_PAGE, sluice_v1_StatusPage_fields, page);
 }
 
 void ledger_answer(struct admin_answerer *a, struct admin_connection *c,

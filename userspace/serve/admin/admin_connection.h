@@ -73,6 +73,8 @@ struct admin_connection {
     struct admin_tap tap;
     struct admin_operation *operation; /* the operation that it waits for; NULL: none */
     struct admin_query *query;         /* the query whose answer it gets; NULL: none */
+    struct status_list status_list;    /* the snapshot whose pages the client is reading */
+    bool has_status_list;
     uint8_t *in, *out;
 };
 
@@ -92,6 +94,7 @@ struct admin_answerer {
     struct admin_connection *tap; /* the connection that has the tap; NULL: none */
     union {
         sluice_v1_StatusResponse status;
+        sluice_v1_StatusPage status_page;
         sluice_v1_LedgerResponse ledger;
         sluice_v1_XdpStatusResponse xdp_status;
         sluice_v1_PolicyTestResponse policy_test;

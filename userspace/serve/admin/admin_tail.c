@@ -82,7 +82,7 @@ static bool waits_for_cluster(const struct admin_answerer *a)
 
     if (a->source.log.last(a->source.log.arg) > 0)
         return false;
-    a->source.status(a->source.arg, &status);
+    a->source.status(a->source.arg, &status, NULL);
     return strcmp(status.role, "waiting") == 0;
 }
 

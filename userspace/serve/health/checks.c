@@ -127,15 +127,16 @@ static void check_archive_and_table(const struct problem_sink *to,
         problem_say(to, PROBLEM_PRUNED_REMAIN, "", "the table: %s", t->old_versions);
 }
 
-static void check_notes(const struct problem_sink *to, const sluice_v1_StatusResponse *s)
+static void check_notes(const struct problem_sink *to, const struct status_list *list,
+                        uint32_t node)
 {
-    for (pb_size_t i = 0; i < s->notes_count; i++) {
-        const sluice_v1_FaultKind kind = fault_of_status_note(s, i);
+    for (size_t i = 0; i < list->notes_count; i++) {
+        const sluice_v1_FaultKind kind = list->notes[i].kind;
 
         if (kind == FAULT_KIND(PROOFS))
-            problem_say(to, PROBLEM_PROOFS, "", "%s", s->notes[i]);
-        else if (kind != FAULT_KIND(DISK_FULL) || !has(to, "disk_full", s->node))
-            problem_say(to, PROBLEM_NOTE, "", "%s", s->notes[i]);
+            problem_say(to, PROBLEM_PROOFS, "", "%s", list->notes[i].text);
+        else if (kind != FAULT_KIND(DISK_FULL) || !has(to, "disk_full", node))
+            problem_say(to, PROBLEM_NOTE, "", "%s", list->notes[i].text);
     }
 }
 
@@ -225,6 +226,7 @@ static void check_gaps(const struct problem_sink *to, const sluice_v1_GapsStatus
 }
 
 void problems_check_node(const struct problem_sink *to, const sluice_v1_StatusResponse *s,
+                         const struct status_list *list,
                          const sluice_v1_ClusterStatusResponse *cluster,
                          const struct problem_limits *limits, uint64_t now_ns)
 {
@@ -255,9 +257,9 @@ void problems_check_node(const struct problem_sink *to, const sluice_v1_StatusRe
     }
     if (s->retention.clock[0] != '\0')
         problem_of_node(to, PROBLEM_CLOCK, s->node, "%s", s->retention.clock);
-    check_notes(to, s);
-    for (pb_size_t i = 0; i < s->jobs_count; i++)
-        check_job(to, &s->jobs[i]);
+    check_notes(to, list, s->node);
+    for (size_t i = 0; i < list->jobs_count; i++)
+        check_job(to, &list->jobs[i]);
 }
 
 void problems_check_rule(const struct problem_sink *to, const sluice_v1_RuleState *r,

@@ -23,7 +23,7 @@
 
 /* --- the node --------------------------------------------------------------------------------- */
 
-static void put_node(struct writer *w, const sluice_v1_StatusResponse *s)
+static void put_node(struct writer *w, const sluice_v1_StatusResponse *s, size_t notes)
 {
     static const char *const roles[] = { "starting", "waiting", "repairing", "fenced",
                                          "follower", "leader",  "failed",    "stopped" };
@@ -62,7 +62,7 @@ static void put_node(struct writer *w, const sluice_v1_StatusResponse *s)
         s->refuses[0] == '\0');
     one_seconds(w, GAUGE, "uptime_seconds", "Time since the start.", s->uptime_ns);
     one(w, GAUGE, "resident_memory_bytes", "Memory that the process has in RAM.", s->rss_bytes);
-    one(w, GAUGE, "warnings", "Notes that `sluice status` shows now.", s->notes_count);
+    one(w, GAUGE, "warnings", "Notes that `sluice status` shows now.", notes);
     family(w, GAUGE, "certificate_expiry_timestamp_seconds",
            "Unix time when the node's certificate or a CA of it expires; none without TLS.");
     if (s->certificate_until_s > 0)
@@ -214,22 +214,22 @@ static void put_signed(struct writer *w, const sluice_v1_SignedStatus *s)
         s->problem[0] != '\0');
 }
 
-static void put_jobs(struct writer *w, const sluice_v1_JobStatus *all, pb_size_t n)
+static void put_jobs(struct writer *w, const sluice_v1_JobStatus *all, size_t n)
 {
     const uint64_t backlog_bytes = jobs_backlog_bytes();
 
     family(w, GAUGE, "job_problem", "1 if a background job fails, or makes no progress.");
-    for (const sluice_v1_JobStatus *j = all; j < all + n; j++)
-        sample(w, "name", j->name, j->problem[0] != '\0');
+    for (size_t i = 0; i < n; i++)
+        sample(w, "name", all[i].name, all[i].problem[0] != '\0');
     family(w, COUNTER, "job_steps", "Steps that it has taken, since the start.");
-    for (const sluice_v1_JobStatus *j = all; j < all + n; j++)
-        sample(w, "name", j->name, j->steps);
+    for (size_t i = 0; i < n; i++)
+        sample(w, "name", all[i].name, all[i].steps);
     family(w, COUNTER, "job_failures", "Those that have failed.");
-    for (const sluice_v1_JobStatus *j = all; j < all + n; j++)
-        sample(w, "name", j->name, j->failures);
+    for (size_t i = 0; i < n; i++)
+        sample(w, "name", all[i].name, all[i].failures);
     family(w, GAUGE, "job_paused", "1 while a background job pauses in a burst.");
-    for (const sluice_v1_JobStatus *j = all; j < all + n; j++)
-        sample(w, "name", j->name, j->paused);
+    for (size_t i = 0; i < n; i++)
+        sample(w, "name", all[i].name, all[i].paused);
     one(w, GAUGE, "jobs_backlog_bytes",
         "Events since the slowest job that can pause was up to date; 0 until it first was.",
         backlog_bytes != JOBS_BACKLOG_UNKNOWN ? backlog_bytes : 0);
@@ -737,7 +737,7 @@ void metrics_write(FILE *out, const struct metrics_of *m, bool open_metrics)
 {
     struct writer w = { .out = out, .open_metrics = open_metrics };
 
-    put_node(&w, &m->status);
+    put_node(&w, &m->status, m->list.notes_count);
     put_problems(&w, m->problems);
     put_cluster(&w, &m->status);
     one(&w, GAUGE, "events_set_aside",
@@ -747,7 +747,7 @@ void metrics_write(FILE *out, const struct metrics_of *m, bool open_metrics)
     put_archive(&w, &m->status.archive);
     put_table(&w, &m->status.table);
     put_signed(&w, &m->status.signed_status);
-    put_jobs(&w, m->status.jobs, m->status.jobs_count);
+    put_jobs(&w, m->list.jobs, m->list.jobs_count);
     put_dedupe(&w, &m->status);
     put_workers(&w, m);
     put_subscriptions(&w, m);

@@ -16,7 +16,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 
-#include "proto/admin.pb.h"
+#include "net/status_list.h"
 #include "store/follow/position.h"
 
 /* The number of answers by status. */
@@ -30,6 +30,7 @@ struct http_answers {
 
 struct metrics_of {
     sluice_v1_StatusResponse status;
+    struct status_list list;
     const sluice_v1_ProblemList *problems; /* NULL: not known */
     sluice_v1_LedgerResponse ledger;
     sluice_v1_XdpStatusResponse xdp;

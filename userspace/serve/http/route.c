@@ -62,7 +62,7 @@ static void finish_metrics(struct task_answer *t, struct http_connection *c)
     FILE *out = m != NULL ? open_memstream(&text, &bytes) : NULL;
 
     if (out != NULL) {
-        ask->status(ask->arg, &m->status);
+        ask->status(ask->arg, &m->status, &m->list);
         ask->ledger(ask->arg, &m->ledger);
         ask->xdp_status(ask->arg, false, &m->xdp);
         take_subscriptions(ask, &m->subscriptions);
@@ -75,11 +75,13 @@ static void finish_metrics(struct task_answer *t, struct http_connection *c)
         m->http_connections = atomic_load(a->connections);
         metrics_write(out, m, open_metrics);
     }
-    if (out != NULL && fclose(out) == 0)
+    if (out != NULL && fclose(out) == 0 && m->list.error == 0)
         http_answer(c, 200, open_metrics ? METRICS_OPEN : METRICS_TEXT, text, bytes);
     else
         http_refuse(c, 503, "no memory");
     free(text);
+    if (m != NULL)
+        status_list_fini(&m->list);
     free(m);
 }
 
@@ -110,7 +112,7 @@ static void answer_probe(struct http_answerer *a, struct http_connection *c, boo
     const char *why = "no memory";
 
     if (s != NULL) {
-        a->config->source.status(a->config->source.arg, s);
+        a->config->source.status(a->config->source.arg, s, NULL);
         why = needs_log && s->refuses_by_setting ? "" : s->refuses;
         if (why[0] == '\0' && needs_log)
             why = cluster_behind_problem(behind, s->node, s->behind_ms);

@@ -249,7 +249,7 @@ void http_answer_feeds(struct http_answerer *a, struct http_connection *c)
     json_t *all = NULL;
 
     if (s != NULL) {
-        a->config->source.status(a->config->source.arg, s);
+        a->config->source.status(a->config->source.arg, s, NULL);
         all = json_pack("{s:o}", "feeds", gaps_feeds_json(s, clock_unix_ns()));
     }
     free(s);

@@ -72,7 +72,7 @@ static int view_archive(struct view_asked *v)
     if (s == NULL)
         return -ENOMEM;
     pipeline_admin_source(v->p, v->p->committed, &source);
-    source.status(v->p, s);
+    source.status(v->p, s, NULL);
     e = put(v, json_pack("{s:o, s:o}", "archive", archive_status_json(&s->archive), "table",
                          s->has_table ? table_status_json(&s->table) : json_null()));
     free(s);

@@ -1,0 +1,150 @@
+/*
+ * status_list.c - see status_list.h.
+ */
+#include "net/status_list.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdio.h>
+#include <sys/param.h>
+
+#include "base/alloc.h"
+#include "base/utf8.h"
+#include "net/fault.h"
+
+#define FROZEN_JOBS  pb_arraysize(sluice_v1_StatusResponse, jobs)
+#define FROZEN_NOTES pb_arraysize(sluice_v1_StatusResponse, notes)
+_Static_assert(pb_arraysize(sluice_v1_StatusResponse, note_kinds) == FROZEN_NOTES,
+               "each note has a kind");
+
+void status_list_fini(struct status_list *l)
+{
+    free(l->jobs);
+    free(l->notes);
+    *l = (struct status_list){ 0 };
+}
+
+void status_list_add_job(struct status_list *l, const sluice_v1_JobStatus *job)
+{
+    if (ALLOC_GROW(l->jobs, l->jobs_room, l->jobs_count + 1))
+        l->jobs[l->jobs_count++] = *job;
+    else
+        l->error = -ENOMEM;
+}
+
+bool status_list_has_note(const struct status_list *l, const char *text)
+{
+    for (size_t i = 0; i < l->notes_count; i++) {
+        if (strcmp(l->notes[i].text, text) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* A truncated text may end within a character, which protobuf does not allow in a string. */
+static void copy_text(char *to, size_t bytes, const char *text)
+{
+    snprintf(to, bytes, "%.*s", (int)bytes - 1, text);
+    if (strlen(text) >= bytes)
+        utf8_make_plain(to);
+}
+
+void status_list_add_note(struct status_list *l, sluice_v1_FaultKind kind, const char *text)
+{
+    sluice_v1_StatusNote note = { .kind = kind };
+
+    copy_text(note.text, sizeof note.text, text);
+    if (status_list_has_note(l, note.text))
+        return;
+    if (ALLOC_GROW(l->notes, l->notes_room, l->notes_count + 1))
+        l->notes[l->notes_count++] = note;
+    else
+        l->error = -ENOMEM;
+}
+
+/* --- pages ------------------------------------------------------------------------------------ */
+
+void status_list_page(const struct status_list *l, const sluice_v1_StatusPageRequest *request,
+                      sluice_v1_StatusPage *ret)
+{
+    const uint64_t sections = request->sections ?: STATUS_SECTIONS;
+    const size_t jobs = (sections & STATUS_SECTION(job)) != 0 ? l->jobs_count : 0;
+    const size_t notes = (sections & STATUS_SECTION(note)) != 0 ? l->notes_count : 0;
+    const size_t items_max = MIN(request->items_max ?: UINT32_MAX, STATUS_PAGE_ITEMS);
+    size_t at = request->first;
+
+    assert(l->error == 0 && ret->items_count == 0);
+    for (; at < jobs + notes && ret->items_count < items_max; at++) {
+        sluice_v1_StatusItem *item = &ret->items[ret->items_count++];
+
+        if (at < jobs) {
+            item->which_section = sluice_v1_StatusItem_job_tag;
+            item->section.job = l->jobs[at];
+        } else {
+            item->which_section = sluice_v1_StatusItem_note_tag;
+            item->section.note = l->notes[at - jobs];
+        }
+    }
+    ret->next = at < jobs + notes ? (uint32_t)at : 0;
+    assert(ret->next == 0 || ret->next > request->first);
+}
+
+void status_list_add_page(struct status_list *l, const sluice_v1_StatusPage *page)
+{
+    for (pb_size_t i = 0; i < page->items_count; i++) {
+        const sluice_v1_StatusItem *item = &page->items[i];
+
+        if (item->which_section == sluice_v1_StatusItem_job_tag)
+            status_list_add_job(l, &item->section.job);
+        else if (item->which_section == sluice_v1_StatusItem_note_tag)
+            status_list_add_note(l, item->section.note.kind, item->section.note.text);
+    }
+}
+
+/* --- releases before 0.6 ---------------------------------------------------------------------- */
+
+enum job_rank { RANK_FAILING, RANK_PAUSED, RANK_OTHER, RANKS };
+
+static enum job_rank rank_of(const sluice_v1_JobStatus *job)
+{
+    return job->problem[0] != '\0' ? RANK_FAILING : job->paused ? RANK_PAUSED : RANK_OTHER;
+}
+
+static void put_frozen_note(sluice_v1_StatusResponse *s, sluice_v1_FaultKind kind, const char *text)
+{
+    assert(s->notes_count < FROZEN_NOTES && s->note_kinds_count == s->notes_count);
+    copy_text(s->notes[s->notes_count++], sizeof s->notes[0], text);
+    s->note_kinds[s->note_kinds_count++] = kind;
+}
+
+void status_list_to_frozen(const struct status_list *l, sluice_v1_StatusResponse *ret)
+{
+    const bool fits = l->jobs_count <= FROZEN_JOBS && l->notes_count <= FROZEN_NOTES;
+    const size_t notes = fits ? l->notes_count : MIN(l->notes_count, FROZEN_NOTES - 1);
+    char omitted[sizeof ret->notes[0]];
+
+    assert(l->error == 0 && ret->jobs_count == 0 && ret->notes_count == 0);
+    for (enum job_rank rank = RANK_FAILING; rank < RANKS; rank++) {
+        for (size_t i = 0; i < l->jobs_count && ret->jobs_count < FROZEN_JOBS; i++) {
+            if (rank_of(&l->jobs[i]) == rank)
+                ret->jobs[ret->jobs_count++] = l->jobs[i];
+        }
+    }
+    for (size_t i = 0; i < notes; i++)
+        put_frozen_note(ret, l->notes[i].kind, l->notes[i].text);
+    if (fits)
+        return;
+    snprintf(
+        omitted, sizeof omitted,
+        "this status omits %zu of the jobs and %zu of the notes; sluice 0.6 or later shows all",
+        l->jobs_count - ret->jobs_count, l->notes_count - notes);
+    put_frozen_note(ret, FAULT_KIND(OTHER), omitted);
+}
+
+void status_list_add_frozen(struct status_list *l, const sluice_v1_StatusResponse *s)
+{
+    for (pb_size_t i = 0; i < s->jobs_count; i++)
+        status_list_add_job(l, &s->jobs[i]);
+    for (pb_size_t i = 0; i < s->notes_count; i++)
+        status_list_add_note(l, fault_of_status_note(s, i), s->notes[i]);
+}

@@ -1,0 +1,49 @@
+/*
+ * status_list.h - the parts of a node's status that can grow: its jobs and its notes.
+ *
+ * StatusResponse is frozen, because released commands decode it into arrays of fixed sizes. The
+ * complete lists travel in the pages of a StatusPageRequest. To add a section to the status, add a
+ * member to StatusItem, to struct status_list and to STATUS_SECTIONS, and handle it in
+ * status_list_page(), status_list_add_page() and status_list_fini().
+ *
+ * Thread:  any, one for each list.
+ * Memory:  a list starts as zeros, and grows on the heap until status_list_fini().
+ * Errors:  an item that cannot be added sets `error`, so that the caller checks only once.
+ */
+#ifndef SLUICE_NET_STATUS_LIST_H
+#define SLUICE_NET_STATUS_LIST_H
+
+#include "proto/admin.pb.h"
+
+#define STATUS_SECTION(member) (UINT64_C(1) << sluice_v1_StatusItem_##member##_tag)
+#define STATUS_SECTIONS        (STATUS_SECTION(job) | STATUS_SECTION(note)) /* of this release */
+#define STATUS_PAGE_ITEMS      pb_arraysize(sluice_v1_StatusPage, items)
+#define STATUS_NOTE_BYTES      pb_membersize(sluice_v1_StatusNote, text)
+
+struct status_list {
+    sluice_v1_JobStatus *jobs;
+    sluice_v1_StatusNote *notes;
+    size_t jobs_count, jobs_room, notes_count, notes_room;
+    int error; /* 0, or -ENOMEM if the list is incomplete */
+};
+
+/* Frees the items, and leaves an empty list. */
+void status_list_fini(struct status_list *l);
+
+void status_list_add_job(struct status_list *l, const sluice_v1_JobStatus *job);
+/* Does nothing if the list already has a note with this text. */
+void status_list_add_note(struct status_list *l, sluice_v1_FaultKind kind, const char *text);
+bool status_list_has_note(const struct status_list *l, const char *text);
+
+/* Fills in the requested page of the list. ret is zeroed. */
+void status_list_page(const struct status_list *l, const sluice_v1_StatusPageRequest *request,
+                      sluice_v1_StatusPage *ret);
+void status_list_add_page(struct status_list *l, const sluice_v1_StatusPage *page);
+
+/* For commands before 0.6: copies the jobs and notes that fit into a StatusResponse, failing jobs
+ * first. If some do not fit, the last note says how many. */
+void status_list_to_frozen(const struct status_list *l, sluice_v1_StatusResponse *ret);
+/* For nodes before 0.6, which have no pages: adds the jobs and notes of their StatusResponse. */
+void status_list_add_frozen(struct status_list *l, const sluice_v1_StatusResponse *s);
+
+#endif
