@@ -16,7 +16,6 @@
 #include "cli/print/columns.h"
 #include "store/event_out.h"
 
-#define ANSWER_MS_MAX 120000
 #define SYMBOLS_SHOWN 20u
 #define RANGE_BYTES   200u
 
@@ -72,7 +71,7 @@ static int ask(const struct withdraw_options *o, const sluice_v1_WithdrawRequest
 
     r.withdraw.has_withdrawal = true;
     r.withdraw.dry_run = dry_run;
-    return cli_answers(&o->common, &r, ANSWER_MS_MAX, take_answer, answer);
+    return cli_answers(&o->common, &r, take_answer, answer);
 }
 
 /* --- what is printed -------------------------------------------------------------------------- */
@@ -150,12 +149,12 @@ static int count_load(const struct withdraw_options *o, const sluice_v1_Withdraw
 
     strcpy(r.query.sources[0], w->source);
     c->sign = 1;
-    rc = cli_answers(&o->common, &r, ANSWER_MS_MAX, take_count, c);
+    rc = cli_answers(&o->common, &r, take_count, c);
     if (rc != CLI_OK || w->first == 1)
         return rc;
     r.query.as_of_index = w->first - 1;
     c->sign = -1;
-    return cli_answers(&o->common, &r, ANSWER_MS_MAX, take_count, c);
+    return cli_answers(&o->common, &r, take_count, c);
 }
 
 static void print_load(FILE *out, const sluice_v1_Withdrawal *w, const struct counting *c)

@@ -27,6 +27,8 @@
 /* The longest request that admin_request_encode() makes: a query with a pattern. */
 #define ADMIN_REQUEST_ENCODED_MAX (sluice_v1_QueryRequest_size + 16u)
 
+#define ADMIN_QUERY_TIMEOUT_MS 60000u /* of a query whose timeout_ms is 0 */
+
 /* QueryRequest.what on the wire, if the request has `market`. */
 #define ADMIN_QUERY_WHAT_MARKET ((sluice_v1_QueryRequest_What)7)
 

@@ -150,6 +150,7 @@ enum admin_response_body {
     ADMIN_BODY_WAIT = 34,
     ADMIN_BODY_WITHDRAW = 35,
     ADMIN_BODY_STATUS_PAGE = 36,
+    ADMIN_BODY_QUERY_PROGRESS = 37,
     ADMIN_BODIES_END
 };
 

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "cli/common/await.h"
 #include "serve/admin/admin_connection.h"
 #include "tests/lib/admin_fixture.h"
 
@@ -176,6 +177,68 @@ static void a_stop_ends_queries(void **state)
     assert_int_equal(atomic_load(&x->fake.query_stops), 1);
 }
 
+/* Without progress_ms, the server behaves as a node before 0.6. */
+static void a_command_waits_for_a_working_node_until_the_timeout(void **state)
+{
+    struct fixture *x = *state;
+    struct admin_request r = { .which = ADMIN_QUERY,
+                               .query = { .after_index = 1000, .timeout_ms = 70000 } };
+    struct await w;
+
+    serve(x, true);
+    fake_admin_block(&x->fake, 1);
+    for (r.query.progress_ms = 0; r.query.progress_ms <= 1; r.query.progress_ms++) {
+        atomic_store(&x->fake.query_hold, true);
+        ask(x, &r);
+        await_init(&w, &r, 4 * WAIT_MS);
+        assert_int_equal(w.limit_ms, 70000 + 2 * WAIT_MS);
+        w.probe_after_ms = 1;
+        w.limit_ms = 50;
+        assert_int_equal(await_next(&w, &x->client, &x->response), -ETIME);
+        atomic_store(&x->fake.query_hold, false);
+        w.limit_ms = 0;
+        assert_int_equal(await_next(&w, &x->client, &x->response), 0);
+        end_of(x);
+    }
+}
+
+static void a_command_notices_a_node_that_hangs(void **state)
+{
+    static const struct admin_request requests[] = {
+        { .which = ADMIN_QUERY, .query.timeout_ms = UINT32_MAX },
+        { .which = ADMIN_ARCHIVE },
+        { .which = ADMIN_STATUS },
+    };
+    struct fixture *x = *state;
+    struct await w;
+
+    serve(x, false); /* the socket exists, but no thread serves it */
+    assert_int_equal(admin_client_open(&x->client, x->path), 0);
+    for (size_t i = 0; i < sizeof requests / sizeof *requests; i++) {
+        ask(x, &requests[i]);
+        await_init(&w, &requests[i], 20);
+        assert_int_equal(await_next(&w, &x->client, &x->response), -ETIMEDOUT);
+    }
+}
+
+static void progress_comes_between_whole_responses(void **state)
+{
+    struct fixture *x = *state;
+    const struct admin_request r = { .which = ADMIN_QUERY, .query.progress_ms = 1 };
+    unsigned events = 0;
+
+    serve(x, true);
+    fill(x);
+    atomic_store(&x->fake.query_hold, true);
+    ask(x, &r);
+    next(x);
+    assert_int_equal(x->response.which, ADMIN_BODY_QUERY_PROGRESS);
+    atomic_store(&x->fake.query_hold, false);
+    for (next(x); !x->response.done; next(x))
+        events += x->response.which == ADMIN_BODY_EVENT;
+    assert_int_equal(events, BLOCKS * EVENTS);
+}
+
 int main(void)
 {
 #define QUERY_TEST(f)                                                                              \
@@ -187,6 +250,9 @@ int main(void)
         QUERY_TEST(who_goes_away_ends_his_query),
         QUERY_TEST(a_refusal_is_a_sentence),
         QUERY_TEST(a_stop_ends_queries),
+        QUERY_TEST(a_command_waits_for_a_working_node_until_the_timeout),
+        QUERY_TEST(a_command_notices_a_node_that_hangs),
+        QUERY_TEST(progress_comes_between_whole_responses),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

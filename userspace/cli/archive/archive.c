@@ -11,6 +11,7 @@
 #include "archiver/holdings/holdings.h"
 #include "base/clock.h"
 #include "cli/archive/archive_status.h"
+#include "cli/common/await.h"
 #include "cli/common/confirm.h"
 #include "cli/common/subcommand.h"
 #include "cli/common/times.h"
@@ -188,7 +189,7 @@ static int ask(const struct archive_options *o, sluice_v1_ArchiveRequest_Kind ki
     struct admin_request q = { .which = ADMIN_ARCHIVE, .archive = { kind, .days = o->days } };
 
     snprintf(q.archive.name, sizeof q.archive.name, "%s", name);
-    return cli_answers(&o->common, &q, kind == KIND(LIST) ? ASK_MS_MAX : -1, take_response, ret);
+    return cli_answers(&o->common, &q, take_response, ret);
 }
 
 /* The records of a cut pack are not the log's. It is only listed, and so is a lost one. */
@@ -310,6 +311,7 @@ static int ask_each(const struct archive_options *o, sluice_v1_ArchiveRequest_Ki
 {
     sluice_v1_ArchiveResponse *r = cli_alloc(sizeof *r);
     uint64_t next_ns = clock_monotonic_ns() + NS_PER_S;
+    char activity[64];
     int rc = CLI_OK;
 
     *ret_thawing = 0;
@@ -317,7 +319,10 @@ static int ask_each(const struct archive_options *o, sluice_v1_ArchiveRequest_Ki
         if (again && e->pack.state != STATE(THAWING))
             continue;
         progress(all, (size_t)(e - all->at), &next_ns);
+        snprintf(activity, sizeof activity, "pack %zu of %zu", (size_t)(e - all->at) + 1, all->n);
+        await_activity = activity;
         rc = ask(o, kind, e->pack.name, r);
+        await_activity = NULL;
         if (rc == CLI_OK && r->packs_count == 0) { /* it was replaced, or has expired */
             e->pack.name[0] = '\0';
         } else if (rc == CLI_OK) {
@@ -439,7 +444,7 @@ static int accept_loss(const struct archive_options *o, sluice_v1_ArchiveRespons
     int rc = choice_read(o, &c);
 
     q.archive.record = c.index;
-    if ((rc = rc ?: cli_answers(&o->common, &q, -1, take_response, r)) != CLI_OK)
+    if ((rc = rc ?: cli_answers(&o->common, &q, take_response, r)) != CLI_OK)
         return rc;
     snprintf(what, sizeof what,
              "This %s up the records %" PRIu64 " to %" PRIu64 " for good, with %s.%s",
@@ -448,7 +453,7 @@ static int accept_loss(const struct archive_options *o, sluice_v1_ArchiveRespons
              p->state == STATE(DAMAGED) ? " Some of them may still be readable." : "");
     q.archive.dry_run = false;
     if (!o->dry_run && (rc = confirm(o->yes, CONFIRM_NEEDS_YES, what)
-                                 ?: cli_answers(&o->common, &q, -1, take_response, r)) != CLI_OK)
+                                 ?: cli_answers(&o->common, &q, take_response, r)) != CLI_OK)
         return rc;
     if (o->common.json)
         return cli_print_json(json_pack("{s:b, s:I, s:I, s:I, s:I, s:I}", "accepted", !o->dry_run,

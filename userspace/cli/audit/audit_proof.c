@@ -87,7 +87,7 @@ static int ask(const struct audit_options *o, const struct admin_request *q, uin
     int rc = cli_ask(&client, &o->common, q);
 
     if (rc == CLI_OK)
-        rc = cli_any_response_in(&client, -1, &r);
+        rc = cli_any_response_to(&client, q, &r);
     if (rc == CLI_OK) {
         *ret_error = r.code ?: r.error[0] != '\0' ? EIO : 0;
         strcpy(w.why, r.error);
@@ -299,7 +299,7 @@ static int report_break(const struct audit_options *o, const char *finding)
         json_t *page = NULL;
 
         if (cli_ask(&client, &o->common, &q) == CLI_OK &&
-            cli_response_in(&client, -1, &r) == CLI_OK && r.which == ADMIN_BODY_AUDIT)
+            cli_response_to(&client, &q, &r) == CLI_OK && r.which == ADMIN_BODY_AUDIT)
             page = json_loadb((const char *)r.body, r.body_bytes, 0, NULL);
         admin_client_close(&client);
         record = loss_in(page);

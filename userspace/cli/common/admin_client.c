@@ -19,6 +19,7 @@
 #include "base/clock.h"
 #include "base/text_fault.h"
 #include "net/frame.h"
+#include "net/keep_alive.h"
 
 #define CLIENT_BUF_BYTES (ADMIN_RESPONSE_BYTES_MAX + ADMIN_DELIMITER_MAX)
 #define CONNECT_MS_MAX   10000 /* to connect and shake hands */
@@ -26,6 +27,7 @@
 int admin_client_open(struct admin_client *ret, const char *path)
 {
     struct sockaddr_un address = { .sun_family = AF_UNIX };
+    const struct timeval limit = { .tv_sec = CONNECT_MS_MAX / 1000 };
     int rc;
 
     *ret = (struct admin_client){ .fd = -1 };
@@ -37,8 +39,12 @@ int admin_client_open(struct admin_client *ret, const char *path)
         return -ENOMEM;
     ret->fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
     rc = ret->fd < 0 ? -errno : 0;
+    /* Without a limit, connect() blocks for ever once the backlog of a hanging node is full. */
+    if (rc == 0)
+        (void)setsockopt(ret->fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
     if (rc == 0 && connect(ret->fd, (struct sockaddr *)&address, sizeof address) < 0)
-        rc = -errno;
+        rc = errno == EAGAIN ? -ETIMEDOUT : -errno;
+    memcpy(&ret->peer, &address, sizeof address);
     if (rc < 0)
         admin_client_close(ret);
     return rc;
@@ -95,6 +101,7 @@ static int dial(const struct addrinfo *to, uint64_t deadline_ns)
     if (fd < 0)
         return -errno;
     (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
+    keep_alive(fd);
     if (connect(fd, to->ai_addr, to->ai_addrlen) < 0)
         rc = errno == EINPROGRESS ? wait_for(fd, POLLOUT, deadline_ns) : -errno;
     if (rc == 0 && getsockopt(fd, SOL_SOCKET, SO_ERROR, &rc, &bytes) == 0)
@@ -132,6 +139,8 @@ static int open_one(struct admin_client *c, struct tls_context *x, const struct 
         return text_fail(error, ADMIN_CLIENT_ERROR_BYTES, rc, "no daemon answers at %.200s: %s",
                          address, strerror(-rc));
     c->fd = rc;
+    c->peer_bytes = to->ai_addrlen;
+    memcpy(&c->peer, to->ai_addr, to->ai_addrlen);
     c->buf = malloc(CLIENT_BUF_BYTES);
     snprintf(error, ADMIN_CLIENT_ERROR_BYTES, "no memory");
     rc = c->buf == NULL ? -ENOMEM : tls_new_fd(&c->tls, x, false, c->fd);
@@ -188,7 +197,10 @@ int admin_client_open_tls(struct admin_client *ret, const char *address,
     if (rc < 0)
         return text_refuse(error, ADMIN_CLIENT_ERROR_BYTES, "%s", sentence);
     rc = open_any(ret, x, address, deadline_ns, error);
-    tls_context_free(x);
+    if (rc == 0)
+        ret->context = x;
+    else
+        tls_context_free(x);
     return rc;
 }
 
@@ -206,6 +218,7 @@ void admin_client_close(struct admin_client *c)
     if (c->tls != NULL)
         (void)tls_close_notify(c->tls);
     tls_free(c->tls);
+    tls_context_free(c->context);
     if (c->fd >= 0)
         close(c->fd);
     free(c->buf);
@@ -251,7 +264,7 @@ static ssize_t client_read(struct admin_client *c, void *to, size_t bytes, int t
         if (n < 0 && c->tls == NULL)
             n = -errno;
     }
-    return n;
+    return n == -ETIMEDOUT ? -EHOSTUNREACH : n; /* TCP has given up, so more waiting is useless */
 }
 
 int admin_client_send(struct admin_client *c, const struct admin_request *r)
@@ -339,5 +352,27 @@ int admin_client_next(struct admin_client *c, int timeout_ms, struct admin_respo
     c->answered = true;
     rc = c->port ? -EBADMSG : admin_response_decode(ret, c->buf + c->at + head, body);
     c->at += head + body;
+    return rc;
+}
+
+int admin_client_probe(const struct admin_client *c, int timeout_ms)
+{
+    const uint64_t deadline_ns = clock_monotonic_ns() + (uint64_t)timeout_ms * NS_PER_MS;
+    const struct admin_request request = { .which = ADMIN_STATUS };
+    struct sockaddr_storage peer = c->peer;
+    const struct addrinfo to = { .ai_family = peer.ss_family,
+                                 .ai_addr = (struct sockaddr *)&peer,
+                                 .ai_addrlen = c->peer_bytes };
+    struct admin_client probe = { .fd = -1 };
+    char unused[ADMIN_CLIENT_ERROR_BYTES];
+    struct admin_response response;
+    int rc = c->context != NULL
+                 ? open_one(&probe, c->context, &to, "", deadline_ns, unused)
+                 : admin_client_open(&probe, ((struct sockaddr_un *)&peer)->sun_path);
+
+    if (rc == 0)
+        rc =
+            admin_client_send(&probe, &request) ?: admin_client_next(&probe, timeout_ms, &response);
+    admin_client_close(&probe);
     return rc;
 }

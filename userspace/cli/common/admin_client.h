@@ -8,6 +8,8 @@
 #ifndef SLUICE_CLI_COMMON_ADMIN_CLIENT_H
 #define SLUICE_CLI_COMMON_ADMIN_CLIENT_H
 
+#include <sys/socket.h>
+
 #include "net/admin_frame.h"
 #include "net/tls/tls.h"
 
@@ -20,6 +22,10 @@ struct admin_client {
     size_t at, bytes; /* [at, bytes) was received, and is not used yet */
     bool answered;
     const char *port; /* the name of the port, if it is the wrong one; or NULL */
+    /* For admin_client_probe(), which has to reach the same node, even if its name has several. */
+    struct sockaddr_storage peer;
+    socklen_t peer_bytes;
+    struct tls_context *context; /* NULL: the socket */
 };
 
 int admin_client_open(struct admin_client *ret, const char *path);
@@ -36,5 +42,7 @@ const char *admin_client_error(const struct admin_client *c);
 int admin_client_next(struct admin_client *c, int timeout_ms, struct admin_response *ret);
 /* Can admin_client_next() return without waiting? */
 bool admin_client_ready(const struct admin_client *c);
+/* Asks c's node for its status on a second connection. Returns 0 after any response. */
+int admin_client_probe(const struct admin_client *c, int timeout_ms);
 
 #endif

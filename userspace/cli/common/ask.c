@@ -9,11 +9,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "base/clock.h"
 #include "base/io_engine.h"
 #include "base/protobuf/field_walk.h"
+#include "cli/common/await.h"
 #include "cli/common/cli.h"
 #include "cli/common/reach.h"
 #include "config/config.h"
@@ -181,12 +183,9 @@ int cli_unreadable(void)
     return cli_error(CLI_REFUSED, "the daemon's answer is not of this version");
 }
 
-int cli_any_response_in(struct admin_client *c, int ms, struct admin_response *ret)
+/* Reports a failure of admin_client_next(), and returns the exit code. */
+static int check_received(const struct admin_client *c, int rc)
 {
-    int rc = admin_client_next(c, ms, ret);
-
-    if (rc == -ETIMEDOUT)
-        return -1;
     if (rc == -EACCES || (rc < 0 && c->port != NULL) ||
         (rc == -EPROTO && admin_client_error(c) != NULL))
         return cli_error(CLI_REFUSED, "%s", admin_client_error(c));
@@ -197,6 +196,13 @@ int cli_any_response_in(struct admin_client *c, int ms, struct admin_response *r
     if (rc < 0)
         return cli_error(CLI_UNREACHABLE, "the connection to the daemon broke: %s", strerror(-rc));
     return CLI_OK;
+}
+
+int cli_any_response_in(struct admin_client *c, int ms, struct admin_response *ret)
+{
+    const int rc = admin_client_next(c, ms, ret);
+
+    return rc == -ETIMEDOUT ? -1 : check_received(c, rc);
 }
 
 /* Reports the response's error, if it has one. */
@@ -213,18 +219,36 @@ int cli_response_in(struct admin_client *c, int ms, struct admin_response *ret)
     return cli_any_response_in(c, ms, ret) ?: check_refusal(ret);
 }
 
-static int any_response_within(struct admin_client *c, int ms, struct admin_response *ret)
+static int await_response(struct await *w, struct admin_client *c, struct admin_response *ret)
 {
-    int rc = cli_any_response_in(c, ms, ret);
+    const int rc = await_next(w, c, ret);
 
-    return rc != -1
-               ? rc
-               : cli_error(CLI_UNREACHABLE, "the daemon does not answer within %d s", ms / 1000);
+    if (rc == -ETIMEDOUT)
+        return cli_error(CLI_UNREACHABLE, "the daemon does not answer within %d s",
+                         (int)(MIN(w->limit_ms ?: UINT64_MAX, ASK_MS_MAX) / 1000));
+    if (rc == -ETIME)
+        return cli_error(CLI_NEGATIVE,
+                         "the query has passed its timeout, and the answer is incomplete: the node "
+                         "still waits for its disk, its bucket or other queries");
+    return check_received(c, rc);
 }
 
-static int response_within(struct admin_client *c, int ms, struct admin_response *ret)
+int cli_any_response_to(struct admin_client *c, const struct admin_request *r,
+                        struct admin_response *ret)
 {
-    return any_response_within(c, ms, ret) ?: check_refusal(ret);
+    struct await w;
+    int rc;
+
+    await_init(&w, r, ASK_MS_MAX);
+    rc = await_response(&w, c, ret);
+    await_fini(&w);
+    return rc;
+}
+
+int cli_response_to(struct admin_client *c, const struct admin_request *r,
+                    struct admin_response *ret)
+{
+    return cli_any_response_to(c, r, ret) ?: check_refusal(ret);
 }
 
 int cli_decode(const struct admin_response *r, enum admin_response_body which,
@@ -235,31 +259,34 @@ int cli_decode(const struct admin_response *r, enum admin_response_body which,
     return r->which == which && pb_decode(&in, fields, ret_message) ? CLI_OK : cli_unreadable();
 }
 
-static int converse(const struct cli_options *o, const struct admin_request *r, int ms, bool all,
+static int converse(const struct cli_options *o, const struct admin_request *r, bool all,
                     cli_take take, void *arg)
 {
     struct admin_response response = { .done = false };
     struct admin_client c;
+    struct await w;
     int rc = cli_ask(&c, o, r);
 
+    await_init(&w, r, ASK_MS_MAX);
     for (bool more = true; rc == CLI_OK && more; more = all && !response.done) {
-        rc = response_within(&c, ms, &response);
+        rc = await_response(&w, &c, &response) ?: check_refusal(&response);
         if (rc == CLI_OK)
             rc = take(arg, &response);
     }
+    await_fini(&w);
     admin_client_close(&c);
     return rc;
 }
 
 int cli_answer(const struct cli_options *o, const struct admin_request *r, cli_take take, void *arg)
 {
-    return converse(o, r, ASK_MS_MAX, false, take, arg);
+    return converse(o, r, false, take, arg);
 }
 
-int cli_answers(const struct cli_options *o, const struct admin_request *r, int ms, cli_take take,
+int cli_answers(const struct cli_options *o, const struct admin_request *r, cli_take take,
                 void *arg)
 {
-    return converse(o, r, ms, true, take, arg);
+    return converse(o, r, true, take, arg);
 }
 
 int cli_call(const struct cli_options *o, const struct admin_request *r,
@@ -270,7 +297,7 @@ int cli_call(const struct cli_options *o, const struct admin_request *r,
     int rc = cli_ask(&c, o, r);
 
     if (rc == CLI_OK)
-        rc = response_within(&c, ASK_MS_MAX, &response);
+        rc = cli_response_to(&c, r, &response);
     if (rc == CLI_OK)
         rc = cli_decode(&response, which, fields, ret_message);
     admin_client_close(&c);
@@ -328,7 +355,7 @@ static int read_status_pages(struct admin_client *c, const sluice_v1_StatusRespo
     sluice_v1_StatusPage page;
 
     do {
-        int rc = send_request(c, &r) ?: any_response_within(c, ASK_MS_MAX, &response);
+        int rc = send_request(c, &r) ?: cli_any_response_to(c, &r, &response);
 
         if (rc == CLI_OK && response.code == EBADMSG && r.status_page.first == 0) {
             status_list_add_frozen(list, status);
@@ -354,7 +381,7 @@ int cli_status_and_list(const struct cli_options *o, sluice_v1_StatusResponse *r
     const struct admin_request r = { .which = ADMIN_STATUS };
     struct admin_response response;
     struct admin_client c;
-    int rc = cli_ask(&c, o, &r) ?: response_within(&c, ASK_MS_MAX, &response);
+    int rc = cli_ask(&c, o, &r) ?: cli_response_to(&c, &r, &response);
 
     if (rc == CLI_OK)
         rc = cli_decode(&response, ADMIN_BODY_STATUS, sluice_v1_StatusResponse_fields, ret);
@@ -375,7 +402,7 @@ int cli_settings_each(const struct cli_options *o, bool history,
     int rc = cli_ask(&c, o, &r), more = 0;
 
     if (rc == CLI_OK)
-        rc = response_within(&c, ASK_MS_MAX, &response);
+        rc = cli_response_to(&c, &r, &response);
     if (rc == CLI_OK)
         field_walk_init(&walk, response.body, response.body_bytes);
     while (rc == CLI_OK && (more = field_walk_next(&walk, &f)) > 0) {

@@ -38,6 +38,12 @@ int cli_ask(struct admin_client *c, const struct cli_options *o, const struct ad
 int cli_response_in(struct admin_client *c, int ms, struct admin_response *ret);
 /* The same, but it leaves a refusal to the caller. */
 int cli_any_response_in(struct admin_client *c, int ms, struct admin_response *ret);
+/* The same two for the only response to r. They wait as await.h describes, and so do cli_answer(),
+ * cli_answers() and cli_call(). */
+int cli_response_to(struct admin_client *c, const struct admin_request *r,
+                    struct admin_response *ret);
+int cli_any_response_to(struct admin_client *c, const struct admin_request *r,
+                        struct admin_response *ret);
 
 /* Reports an answer that cannot be decoded. */
 int cli_unreadable(void);
@@ -50,8 +56,8 @@ typedef int (*cli_take)(void *arg, const struct admin_response *response);
 /* Sends a request, and passes its one response to take(). */
 int cli_answer(const struct cli_options *o, const struct admin_request *r, cli_take take,
                void *arg);
-/* The same for all responses up to the last. ms: the longest wait for each; -1: no limit. */
-int cli_answers(const struct cli_options *o, const struct admin_request *r, int ms, cli_take take,
+/* The same for all responses up to the last. */
+int cli_answers(const struct cli_options *o, const struct admin_request *r, cli_take take,
                 void *arg);
 /* Sends a request, and decodes its one response. */
 int cli_call(const struct cli_options *o, const struct admin_request *r,

@@ -13,7 +13,6 @@
 #include "base/json/json_make.h"
 
 #define CLOCKS_APART_NS (600 * NS_PER_S) /* more than nodes of one cluster may be */
-#define COUNT_MS_MAX    60000
 
 int confirm(bool yes, enum confirm_script script, const char *what)
 {
@@ -56,9 +55,7 @@ static int ask_node(const struct cli_options *o, const sluice_v1_PruneRequest *r
     r.prune.dry_run = true;
     rc = cli_ask(&c, o, &r);
     if (rc == CLI_OK)
-        rc = cli_any_response_in(&c, COUNT_MS_MAX, ret_response);
-    if (rc < 0)
-        rc = cli_error(CLI_UNREACHABLE, "the daemon does not say which events would go");
+        rc = cli_any_response_to(&c, &r, ret_response);
     if (rc == CLI_OK && ret_response->code == 0)
         rc = cli_decode(ret_response, ADMIN_BODY_PRUNE, sluice_v1_PruneResponse_fields, ret);
     admin_client_close(&c);

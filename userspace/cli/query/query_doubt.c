@@ -61,7 +61,7 @@ static int ask_node(const struct query_options *o, const struct ingestion_id *at
         ret->log_epoch = status->epoch;
     free(status);
     if (at->index != 0 && at->epoch < ret->log_epoch)
-        rc = cli_answers(&o->common, &r, ASK_MS_MAX, take_end, &end);
+        rc = cli_answers(&o->common, &r, take_end, &end);
     snprintf(ret->warning, sizeof ret->warning, "%s", end.warning);
     return rc;
 }

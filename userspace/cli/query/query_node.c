@@ -15,6 +15,7 @@
 #include "store/market/event_list.h"
 #include "store/bars/options.h"
 
+#define PROGRESS_MS 1000u
 #define LAG_TOLD_NS NS_PER_S
 
 struct reading {
@@ -141,6 +142,7 @@ int query_node(struct query_options *o)
     ask = cli_alloc(sizeof *ask);
     ask->which = ADMIN_QUERY;
     ask->query = o->request;
+    ask->query.progress_ms = PROGRESS_MS;
     if (o->request.market != sluice_v1_QueryRequest_Market_NO_MARKET)
         ask->query.what = ADMIN_QUERY_WHAT_MARKET;
     if (o->request.what == sluice_v1_QueryRequest_What_BARS &&
@@ -152,7 +154,7 @@ int query_node(struct query_options *o)
     if (o->request.quote_age_ms_max > 0)
         ask->query.market = sluice_v1_QueryRequest_Market_WITH_RECENT_QUOTE;
     type_names_from(&o->common);
-    rc = cli_answers(&o->common, ask, ASK_MS_MAX, on_response, &r);
+    rc = cli_answers(&o->common, ask, on_response, &r);
     type_names_from(NULL);
     free(ask);
     event_copy_fini(&r.quote);

@@ -70,7 +70,7 @@ static int query(struct trial *t, sluice_v1_QueryRequest_What what)
 {
     t->ask.query.what = what;
     t->ask.query.limit = what == WHAT(EVENTS) ? MEASURED_MAX : 0;
-    return cli_answers(&t->o->common, &t->ask, -1, take, t);
+    return cli_answers(&t->o->common, &t->ask, take, t);
 }
 
 static uint64_t scaled(const struct trial *t, uint64_t bytes)

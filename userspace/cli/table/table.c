@@ -72,7 +72,7 @@ static int ask(struct asking *a, sluice_v1_TableRequest_Kind kind)
 {
     const struct admin_request q = { .which = ADMIN_TABLE, .table = { kind } };
 
-    return cli_answers(&a->options->common, &q, -1, take_response, &a->answer);
+    return cli_answers(&a->options->common, &q, take_response, &a->answer);
 }
 
 static int ask_again(struct asking *a)

@@ -140,7 +140,7 @@ static int query_ask(const struct suggestion *s, struct admin_request *q, struct
     q->query.from_ns = s->from_ns;
     q->query.to_ns = s->to_ns;
     q->query.timeout_ms = QUERY_TIMEOUT_MS;
-    return cli_answers(s->node, q, ASK_MS_MAX, response_take, sums);
+    return cli_answers(s->node, q, response_take, sums);
 }
 
 static int counts_ask(struct suggestion *s)

@@ -1,4 +1,5 @@
 """Asks a node over HTTP, and reads its answer as a stream of Arrow."""
+import contextlib
 import http.client
 import itertools
 import json
@@ -12,13 +13,14 @@ from ._errors import (AccessError, CutWarning, DateWarning, Error, GapWarning, I
 from ._network import Address, Cluster, Patience
 from ._older import fault_of_sentence
 from ._progress import Progress
+from ._waiting import Overdue, PatientSocket
 
 if TYPE_CHECKING:
     import pandas
     import polars
     import pyarrow
 
-QUERY_S = 60
+QUERY_S, EXPORT_S = 60, 86_400  # the node's default timeouts; the second is for events in Arrow without a limit
 DATE_DOUBTS = {
     "ambiguous-date": "a daily bar was chosen by its timestamp, which may be the next day's midnight further east",
     "unread-date": "archived bars of the hours before a date were not read, and may include daily bars",
@@ -47,7 +49,8 @@ class Answer:
         self._target = f"{path}?{urlencode(parameters)}"
         if len(self._target) > TARGET_BYTES_MAX:
             raise RequestError("the query is too long: ask for the symbols in several groups, or for all of them")
-        self._query_s = float(given.get("timeout", QUERY_S))  # the node may search so long in silence
+        is_export = path != "/bars" and not given.keys() & {"limit", "count", "group-by"}
+        self._query_s = float(given.get("timeout", EXPORT_S if is_export else QUERY_S))
 
     def __repr__(self) -> str:
         return f"<sluice.Answer {self._target}: call to_pandas(), to_polars() or to_arrow()>"
@@ -119,7 +122,7 @@ class Answer:
                     batch = _tables.with_times(batch, self._times) if self._times else batch
                     yield batch if exact else _tables.with_floats(batch)
                 response.read()  # the end of HTTP's own framing
-            except (OSError, http.client.HTTPException, pyarrow.ArrowInvalid) as e:
+            except (OSError, Overdue, http.client.HTTPException, pyarrow.ArrowInvalid) as e:
                 self._cluster.http.leave(self._asked)
                 error = IncompleteError(f"the answer broke off after {rows:,} rows ({e}). The node may have stopped, "
                                         "or the query has reached its timeout or scan_max")
@@ -130,21 +133,27 @@ class Answer:
         patience = Patience(self._cluster.http, min(self._cluster.retry, self._cluster.timeout))
         while True:
             try:
-                return self._cluster.http.first(self._ask_at)
+                return self._cluster.http.first(lambda address: self._ask_at(address, progress))
+            except Overdue as e:
+                raise IncompleteError(str(e)) from None
             except UnavailableError as e:
                 progress.update(0, f"waiting: {e}")
                 patience.wait(e)
 
-    def _ask_at(self, address: Address) -> http.client.HTTPResponse:
+    def _ask_at(self, address: Address, progress: Progress) -> http.client.HTTPResponse:
         token = self._cluster.token(address)
         connection = http.client.HTTPConnection(address.host, address.port)
-        with self._cluster.connect(address, by_role=False) as connection.sock:  # the response keeps it open
-            connection.sock.settimeout(self._cluster.timeout + self._query_s)
+        with contextlib.ExitStack() as cleanup:
+            connection.sock = cleanup.enter_context(self._cluster.connect(address, by_role=False))
             try:
                 connection.request("GET", self._target, headers={"Authorization": "Bearer " + token} if token else {})
-                response = connection.getresponse()
+                patient: Any = PatientSocket(self._cluster, address, connection.sock, self._query_s,
+                                             lambda: progress.update(progress.rows, "waiting for the node"))
+                response = http.client.HTTPResponse(patient)
+                response.begin()
                 if response.status == 200:
                     self._asked = address
+                    cleanup.pop_all()  # the response closes the socket
                     return response
                 with response:
                     message = response.read(1 << 16).decode(errors="replace")

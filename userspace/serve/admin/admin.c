@@ -489,6 +489,8 @@ static int wait_ms(const struct admin *a, int timeout_ms, uint64_t now_ns)
             (is_pending(a->connection[i]) && connection_wants_input(a->connection[i])))
             return 0;
         until = deadline < until ? deadline : until;
+        if (query_progress_due_ns(a->connection[i]) < until)
+            until = query_progress_due_ns(a->connection[i]);
         if (a->connection[i]->tap.on && a->connection[i]->tap.next_ns < until)
             until = a->connection[i]->tap.next_ns;
         if (tail->on && tail->look_ns > now_ns && tail->look_ns < until)

@@ -329,7 +329,7 @@ int connection_work(struct admin_answerer *a, struct admin_connection *c, uint64
     if (c->operation != NULL)
         return operation_work(a, c);
     if (c->query != NULL)
-        return query_work(c);
+        return query_work(c, now_ns);
     if (c->tail.on)
         return tail_work(a, c, now_ns);
     rc = request_find(c, &head, &body);

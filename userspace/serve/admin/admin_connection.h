@@ -201,7 +201,9 @@ void query_begin_get(struct admin_answerer *a, struct admin_connection *c,
                      const struct live_get *get);
 /* Would query_work() do anything now? */
 bool query_runnable(const struct admin_connection *c);
-int query_work(struct admin_connection *c);
+/* When query_work() sends the next QueryProgress; monotonic. UINT64_MAX: none is pending. */
+uint64_t query_progress_due_ns(const struct admin_connection *c);
+int query_work(struct admin_connection *c, uint64_t now_ns);
 /* To be called before c is closed. Does nothing if it has no query. */
 void query_leave(struct admin_connection *c);
 

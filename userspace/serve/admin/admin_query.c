@@ -3,7 +3,7 @@
  * buffer with responses. While that buffer is sent, the next task fills a second one.
  *
  * Thread:  the server's, and a task for each slice. While that runs, the server only touches
- *          `ready`.
+ *          `ready` and the progress.
  * Memory:  two buffers of SLICE_BYTES for each query; for counts and bars as much as they need,
  *          which QUERY_GROUPS_MAX limits.
  */
@@ -12,15 +12,17 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "base/clock.h"
 #include "base/job/pool.h"
 #include "base/output/buffer.h"
 #include "base/thread/step_back.h"
 
-#define SLICE_BYTES   (512u * 1024u)
-#define TIMEOUT_MS    60000u
-#define FRAME_MAX     (UINT16_MAX + ADMIN_EVENT_EXTRA + 64u) /* with an event */
-#define OUT_BYTES_MAX (256u << 20)
+#define SLICE_BYTES     (512u * 1024u)
+#define PROGRESS_MS_MIN 10u
+#define FRAME_MAX       (UINT16_MAX + ADMIN_EVENT_EXTRA + 64u) /* with an event */
+#define OUT_BYTES_MAX   (256u << 20)
 
 struct admin_query {
     struct task task; /* first: this is what task.h frees */
@@ -29,6 +31,7 @@ struct admin_query {
     struct buffer out;   /* the slice fills it */
     struct buffer ready; /* of the slice before; it is sent from `at` on */
     size_t at;
+    uint64_t progress_every_ns, progress_due_ns; /* 0: the client wants no QueryProgress */
 };
 
 /* --- a slice's thread ------------------------------------------------------------------------- */
@@ -154,7 +157,11 @@ void query_begin(struct admin_answerer *a, struct admin_connection *c,
         q->query.request.market = sluice_v1_QueryRequest_Market_WITH_QUOTE;
     q->query.calendars = a->source.calendars;
     if (request->timeout_ms == 0)
-        q->query.request.timeout_ms = TIMEOUT_MS;
+        q->query.request.timeout_ms = ADMIN_QUERY_TIMEOUT_MS;
+    if (request->progress_ms > 0) {
+        q->progress_every_ns = MAX(request->progress_ms, PROGRESS_MS_MIN) * NS_PER_MS;
+        q->progress_due_ns = clock_monotonic_ns() + q->progress_every_ns;
+    }
     q->query.more = true;
     c->query = q;
 }
@@ -216,12 +223,36 @@ static void begin_slice(struct admin_query *q)
     }
 }
 
-int query_work(struct admin_connection *c)
+/* A QueryProgress waits while only a part of `ready` is sent, which may end within a frame. */
+uint64_t query_progress_due_ns(const struct admin_connection *c)
+{
+    const struct admin_query *q = c->query;
+
+    if (q == NULL || q->progress_every_ns == 0 || c->closing || !connection_has_room(c) ||
+        q->at < q->ready.bytes)
+        return UINT64_MAX;
+    return q->progress_due_ns;
+}
+
+static void send_progress(struct admin_connection *c, uint64_t now_ns)
+{
+    struct admin_query *q = c->query;
+    const sluice_v1_QueryProgress progress = { .events = q->query.progress.events,
+                                               .indexes = q->query.progress.indexes };
+
+    connection_reply(c, false, ADMIN_BODY_QUERY_PROGRESS, sluice_v1_QueryProgress_fields,
+                     &progress);
+    q->progress_due_ns = now_ns + q->progress_every_ns;
+}
+
+int query_work(struct admin_connection *c, uint64_t now_ns)
 {
     struct admin_query *q = c->query;
     size_t cap, n;
     uint8_t *to;
 
+    if (query_progress_due_ns(c) <= now_ns)
+        send_progress(c, now_ns);
     if (!query_runnable(c))
         return 0;
     if (q->at == q->ready.bytes) {

@@ -111,6 +111,7 @@ static int take_request(struct asking *a, char error[ANSWER_ERROR_BYTES])
     q->history = a->from->history;
     q->expiry = a->from->expiry;
     q->stop = a->from->stop;
+    q->progress = a->from->progress;
     q->gaps = a->from->gaps;
     /* A replay is told at the hole, and the state of a market cannot do without any event. */
     if (!r->log_order && r->market == sluice_v1_QueryRequest_Market_NO_MARKET)

@@ -31,6 +31,7 @@ struct answer_from {
     uint64_t last;                           /* highest index that may be shown */
     const struct expiry *expiry;             /* as of struct query */
     const _Atomic bool *stop;                /* may be NULL */
+    struct query_progress *progress;         /* may be NULL */
     const char *(*type_name)(unsigned type); /* for patterns; may be NULL */
     uint64_t history;                        /* as of struct query */
     struct market **market; /* as of market_give(); NULL: the answer is made in one piece */

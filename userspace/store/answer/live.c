@@ -36,6 +36,7 @@ static void run(struct live_query *q, const struct record_source *log, struct pa
     struct answer_from from = { .parts = parts,
                                 .expiry = &expiry,
                                 .stop = stop,
+                                .progress = &q->progress,
                                 .history = q->history,
                                 .market = &q->market,
                                 .calendars = q->calendars,

@@ -44,6 +44,7 @@ struct live_query {
     struct query_cursor cursor;        /* of the first slice, until that is checked */
     uint64_t log_epoch;                /* the caller may set it: as in struct query_cursor */
     struct ingestion_id resume;        /* the position that end.warning names; index 0: none */
+    struct query_progress progress;    /* any thread may read it, also during a slice */
     struct dates dates;
     enum date_doubt date_doubt; /* the caller has to tell it */
     bool has_begun;

@@ -44,6 +44,11 @@ struct query_gaps {
     void *arg;
 };
 
+/* The work that a query has done so far, for another thread to read. */
+struct query_progress {
+    _Atomic uint64_t events, indexes;
+};
+
 struct query {
     /* An event has to fit one of each kind. An empty list fits all events. */
     struct query_name symbol[QUERY_NAMES_MAX], source[QUERY_NAMES_MAX];
@@ -65,9 +70,10 @@ struct query {
     struct frame_reader *frames;
     /* Cancels and corrections of trades; this needs a type, and an order by time. */
     enum { AMENDMENTS_TOO, AMENDMENTS_NONE, AMENDMENTS_ONLY } amendments;
-    uint64_t deadline_ns;     /* monotonic; 0: none */
-    uint64_t events_read_max; /* 0: no limit */
-    const _Atomic bool *stop; /* may be NULL; true ends it: -ECANCELED */
+    uint64_t deadline_ns;            /* monotonic; 0: none */
+    uint64_t events_read_max;        /* 0: no limit */
+    const _Atomic bool *stop;        /* may be NULL; true ends it: -ECANCELED */
+    struct query_progress *progress; /* may be NULL */
     /* Called before the query may have to wait for the bucket. May be NULL. */
     void (*on_cold)(void *arg);
     void *on_cold_arg;

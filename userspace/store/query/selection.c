@@ -120,8 +120,12 @@ int run_count(struct run *r)
         return 1;
     }
     result->events_read++;
-    if (result->events_read % LOOK_EVERY == 0 && look_at_clock(r) == -ECANCELED)
-        return -ECANCELED;
+    if (result->events_read % LOOK_EVERY == 0) {
+        if (r->query->progress != NULL)
+            r->query->progress->events += LOOK_EVERY;
+        if (look_at_clock(r) == -ECANCELED)
+            return -ECANCELED;
+    }
     return result->full || result->late;
 }
 
@@ -362,6 +366,8 @@ int opened_init(struct opened *o, struct run *r, struct part *part)
     o->index = o->of.index;
     if (e == 0 && o->index == NULL)
         return 0;
+    if (e == 0 && r->query->progress != NULL)
+        r->query->progress->indexes++;
     if (e == 0 && memcmp(o->index->header.digest, part->digest, sizeof part->digest) != 0)
         e = -EILSEQ;
     if (e == 0)
