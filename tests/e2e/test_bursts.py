@@ -31,7 +31,7 @@ def in_burst(node: Node) -> Node:
 
 
 def paused(node: Node) -> set[str]:
-    return {j.name for j in node.status().jobs if j.paused}
+    return {j.name for j in node.jobs() if j.paused}
 
 
 def await_pause(node: Node, jobs: set[str]) -> None:
@@ -53,7 +53,7 @@ def test_the_status_shows_the_pause_and_a_query_gets_all_events() -> None:
         expect_equal({(j["name"], j["state"], int(j["backlogBytes"]) > 1 << 20)
                       for j in status["jobs"] if j.get("paused")},
                      {(name, "waiting", True) for name in PAUSING}, "the paused jobs")
-        expect(not any(j.problem for j in node.status().jobs), "a pause is no problem")
+        expect(not any(j.problem for j in node.jobs()), "a pause is no problem")
         expect(re.search(rb"index has paused for .* backlog is [1-9]\d* MiB", node.cli("status").stdout), "the text")
         metrics = requests.get("http://127.0.0.1:%d/metrics" % port, timeout=WAIT_S).text
         expect('sluice_job_paused{name="tree"} 1\n' in metrics, "the metric of the pause")

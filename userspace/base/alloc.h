@@ -90,4 +90,31 @@ static inline void alloc_unmap(void *p, size_t bytes)
         munmap(p, bytes);
 }
 
+/* For the large, mostly unused state of a request that has a thread of its own. calloc() would
+ * write to all of it, and each new thread may get another of malloc's arenas, which keeps it
+ * after free(). These zeroed pages use memory only once they are written, and only until
+ * alloc_sparse_free(). Returns NULL without memory. */
+static inline void *alloc_sparse(size_t bytes)
+{
+#ifdef __SANITIZE_ADDRESS__ /* it checks only the heap */
+    return calloc(1, bytes);
+#else
+    void *p = alloc_map(bytes, 0);
+
+    if (p != NULL && bytes >= ALLOC_LARGE_BYTES)
+        (void)madvise(p, bytes, MADV_NOHUGEPAGE);
+    return p;
+#endif
+}
+
+/* p may be NULL. */
+static inline void alloc_sparse_free(void *p, size_t bytes)
+{
+#ifdef __SANITIZE_ADDRESS__
+    free(p);
+#else
+    alloc_unmap(p, bytes);
+#endif
+}
+
 #endif

@@ -26,6 +26,8 @@
 #include "daemon/state/pipeline.h"
 #include "daemon/state/relay.h"
 #include "daemon/state/start_check.h"
+#include "doctor/arenas.h"
+#include "doctor/memory.h"
 
 enum { DEV_HTTP_PORT = 7480 };
 
@@ -219,6 +221,7 @@ static int check_host(const struct config *config, struct uring_choice *ret_io,
                       char error[PIPELINE_ERROR_BYTES])
 {
     char doubt[CONFIG_ERROR_BYTES];
+    struct memory_limit limit;
     const int rc = engine_check(error) ?: start_check_host(config, ret_io, error);
 
     if (rc < 0)
@@ -228,6 +231,8 @@ static int check_host(const struct config *config, struct uring_choice *ret_io,
     if (config_url_doubt(config, doubt))
         report_warn("url_is_directory", "%s", doubt);
     io_engine_set(ret_io->engine);
+    memory_limit("", &limit);
+    arenas_limit(config, limit.bytes);
     return 0;
 }
 

@@ -122,6 +122,8 @@ static const struct {
     bool reads;
 } requests[] = {
     { ADMIN_STATUS, true },
+    /* The jobs and notes. */
+    { ADMIN_STATUS_PAGE, true },
     { ADMIN_LEDGER, true },
     { ADMIN_GET, true },
     { ADMIN_TAIL, true },
@@ -225,6 +227,16 @@ static void another_ca_is_refused_on_both_sides(void **state)
     assert_int_equal(open_as(x, &others, "alice", error), -EACCES);
     assert_non_null(strstr(error, "the peer's certificate is not signed by our CA"));
     connect_as(x, "alice");
+    assert_int_equal(answer_to(x, ADMIN_STATUS), 0);
+}
+
+static void a_probe_reaches_the_node_with_the_same_certificate(void **state)
+{
+    struct fixture *x = *state;
+
+    serve_remote(x, true);
+    connect_as(x, "alice");
+    assert_int_equal(admin_client_probe(&x->client, WAIT_MS), 0);
     assert_int_equal(answer_to(x, ADMIN_STATUS), 0);
 }
 
@@ -504,6 +516,7 @@ int main(void)
         TEST(readers_keep_no_admin_out),
         TEST(a_handshake_has_as_long_as_a_request),
         TEST(a_silent_address_leaves_the_next_one_its_turn),
+        TEST(a_probe_reaches_the_node_with_the_same_certificate),
         TEST(a_long_tail_arrives_whole),
         TEST(a_follower_that_has_gone_is_noticed),
         TEST(a_follower_goes_with_its_certificate),

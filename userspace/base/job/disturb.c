@@ -157,5 +157,5 @@ int disturb_init(uint32_t node)
     }
     if (folder >= 0 || has_seed)
         jobs_set_gate(&gate);
-    return folder >= 0 && faccessat(folder, "jobs.extra", F_OK, 0) == 0 ? start_extra_jobs() : 0;
+    return folder >= 0 && file_exists(folder, "jobs.extra") ? start_extra_jobs() : 0;
 }

@@ -14,6 +14,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/alloc.h"
 #include "base/clock.h"
 #include "base/report.h"
 #include "client/sluice.h"
@@ -113,7 +114,7 @@ int pipeline_cluster_status(struct pipeline *p, const sluice_v1_ClusterStatusReq
                             const struct admin_asker *asker, sluice_v1_ClusterStatusResponse *ret,
                             char error[ADMIN_ERROR_BYTES])
 {
-    struct asked *all = calloc(1, sizeof *all);
+    struct asked *all = alloc_sparse(sizeof *all);
     uint64_t ns = request->timeout_ms != 0 ? request->timeout_ms * NS_PER_MS : STATUS_NS;
     int n;
 
@@ -136,7 +137,7 @@ int pipeline_cluster_status(struct pipeline *p, const sluice_v1_ClusterStatusReq
         snprintf(to->sentence, sizeof to->sentence, "%.*s", (int)sizeof to->sentence - 1,
                  all->reply[i].sentence);
     }
-    free(all);
+    alloc_sparse_free(all, sizeof *all);
     if (n < 0)
         return refuse(error, n, "this node is being stopped");
     hide_digests(ret);

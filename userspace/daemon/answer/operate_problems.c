@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
 #include "base/clock.h"
 #include "daemon/state/operate.h"
 #include "serve/problem.h"
@@ -55,7 +56,7 @@ int pipeline_problems(struct pipeline *p, sluice_v1_ClusterStatusResponse *clust
         .table_s = p->config->table.delay_s_max + PROBLEMS_GRACE_S,
         .events_due = timeline_log_events_ago(&p->timeline, archive_s),
     };
-    struct gathered *g = calloc(1, sizeof *g);
+    struct gathered *g = alloc_sparse(sizeof *g);
     struct admin_source source;
     uint64_t redriving;
     int e = 0;
@@ -82,6 +83,6 @@ int pipeline_problems(struct pipeline *p, sluice_v1_ClusterStatusResponse *clust
     if (e == 0 && c.has_still)
         e = pipeline_subscriptions_each(p, true, check_subscription, &c, error);
     status_list_fini(&g->list);
-    free(g);
+    alloc_sparse_free(g, sizeof *g);
     return e;
 }

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
 #include "base/clock.h"
 #include "base/format_rest.h"
 #include "cluster/disk/tiers.h"
@@ -327,7 +328,7 @@ int pipeline_why(struct pipeline *p, const sluice_v1_WhyRequest *request,
                  const struct admin_asker *asker, struct admin_rule_answer *ret,
                  char error[ADMIN_ERROR_BYTES])
 {
-    struct why *w = calloc(1, sizeof *w);
+    struct why *w = alloc_sparse(sizeof *w);
     int e = 0;
 
     if (w == NULL)
@@ -344,6 +345,6 @@ int pipeline_why(struct pipeline *p, const sluice_v1_WhyRequest *request,
         e = put_answer(w->all, ret, error);
     committed_close(w->log);
     json_decref(w->all);
-    free(w);
+    alloc_sparse_free(w, sizeof *w);
     return e;
 }

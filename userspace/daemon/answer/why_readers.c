@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
 #include "daemon/answer/why.h"
 #include "deliver/report/rule_report.h"
 
@@ -122,7 +123,7 @@ static void tell_rules(struct why *w, struct rules_asked *q)
 
 void why_rules(struct why *w, const struct admin_asker *asker)
 {
-    struct rules_asked *q = calloc(1, sizeof *q);
+    struct rules_asked *q = alloc_sparse(sizeof *q);
 
     if (q == NULL) {
         why_say(w, "rule", "not known: no memory");
@@ -135,7 +136,7 @@ void why_rules(struct why *w, const struct admin_asker *asker)
     tell_rules(w, q);
     why_set(w, "rules", q->steps);
     why_set(w, "deadLetters", q->letters);
-    free(q);
+    alloc_sparse_free(q, sizeof *q);
 }
 
 /* --- subscriptions ---------------------------------------------------------------------------- */

@@ -9,6 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 #define SEARCH_NS (5 * NS_PER_S)
 #define END_BYTES (sluice_v1_RuleAnswer_size + 4u)
 
@@ -232,7 +234,7 @@ int pipeline_rule(struct pipeline *p, const sluice_v1_RuleRequest *request,
         [KIND(FORMAT_DELETE)] = { format_change, true },
     };
     const unsigned kind = (unsigned)request->kind;
-    struct asked *a = calloc(1, sizeof *a);
+    struct asked *a = alloc_sparse(sizeof *a);
     int e;
 
     if (a == NULL)
@@ -253,6 +255,6 @@ int pipeline_rule(struct pipeline *p, const sluice_v1_RuleRequest *request,
                         &a->answer);
     forget_definitions(a);
     committed_close(a->log);
-    free(a);
+    alloc_sparse_free(a, sizeof *a);
     return e;
 }

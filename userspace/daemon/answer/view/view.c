@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
 #include "base/json/json_times.h"
 #include "serve/problem.h"
 #include "serve/health/state_json.h"
@@ -108,7 +109,7 @@ static int answer(struct view_asked *v, struct http_text path, struct http_text 
 int pipeline_view(void *arg, const char *path, const char *query, FILE *out,
                   char error[ADMIN_ERROR_BYTES])
 {
-    struct view_asked *v = calloc(1, sizeof *v);
+    struct view_asked *v = alloc_sparse(sizeof *v);
     int e;
 
     if (v == NULL)
@@ -118,6 +119,6 @@ int pipeline_view(void *arg, const char *path, const char *query, FILE *out,
     v->error = error;
     e = answer(v, (struct http_text){ path, strlen(path) },
                (struct http_text){ query, strlen(query) });
-    free(v);
+    alloc_sparse_free(v, sizeof *v);
     return e;
 }
