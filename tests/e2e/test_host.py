@@ -1,14 +1,18 @@
 """test_host.py - memory that does not suffice in a container or on a small host is said at the start, with what to
 change. With what the message asks for the node then runs."""
+import ctypes
 import os
 import re
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from sluice_node import Node, expect, expect_equal, sanitizer, wait_until
+from sluice_node import WAIT_S, Node, expect, expect_equal, free_port, read_proc, sanitizer, wait_until
 
 # As root it makes a group for memory, which the node is then in.
 GROUPS = ("/sys/fs/cgroup/memory", "/sys/fs/cgroup")
+PR_SET_THP_DISABLE = 41
 LIMITS = ("memory.limit_in_bytes", "memory.max")
 
 
@@ -31,6 +35,33 @@ def put(path, text):
         f.write(text)
 
 
+def fetch(node: Node, *paths: str) -> None:
+    for path in paths:
+        with urllib.request.urlopen("http://" + node.keys["http.listen"] + path, timeout=WAIT_S) as response:
+            response.read()
+
+
+@pytest.mark.parametrize("arenas", [16, 512])
+def test_monitoring_leaves_no_memory_behind(arenas: int) -> None:
+    """with the arenas that malloc has on 2 and on 64 CPUs, the requests of Prometheus and the console do not add up"""
+    if sanitizer():
+        pytest.skip("a sanitizer takes more memory than the node")
+    ctypes.CDLL(None).prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0)  # nodes inherit it; huge pages would round their heaps up
+    node = Node("watched-%d" % arenas, ingest__workers=1, http__listen="127.0.0.1:%d" % free_port())
+    node.wrap = ("env", "MALLOC_ARENA_MAX=%d" % arenas)
+    paths = ("/metrics", "/health/ready", "/cluster", "/problems", "/history", "/rules", "/alarms", "/deadletters",
+             "/subscriptions", "/archive", "/refused", "/gaps", "/feeds", "/settings")
+
+    def heap_mib() -> int:
+        return int(read_proc("%d/status" % node.process.pid).split("RssAnon:")[1].split()[0]) >> 10
+
+    with node, ThreadPoolExecutor(4) as pool:
+        node.cli("wait", "--ready")
+        before = heap_mib()
+        list(pool.map(lambda _: fetch(node, *paths), range(16)))
+        expect(heap_mib() - before < 16, "the node has grown from %d to %d MiB" % (before, heap_mib()))
+
+
 def test_little_is_asked_for():
     """where what may be written counts as used, as with vm.overcommit_memory=2, a node starts, and
     says when it cannot"""
@@ -43,6 +74,17 @@ def test_little_is_asked_for():
     node.start(wrap=["prlimit", "--data=%d" % (640 << 20)])  # the budget of docs/install.md
     node.cli("send", "--generate", "10000", "--address", "127.0.0.1:%d" % node.port, "--quiet")
     node.stop()
+
+
+def survives_the_console(wrap: list[str]) -> None:
+    """The manual's configuration for 128 MiB, while events arrive and the console repeats its queries."""
+    node = Node("manual", ingest__workers=1, dedupe__memory_bytes_max="16MiB", log__segment_bytes="4MiB",
+                http__listen="127.0.0.1:%d" % free_port())
+    node.wrap = (*wrap, "env", "MALLOC_ARENA_MAX=16")
+    with node:
+        for _ in range(14):
+            node.cli("send", "--generate", "5000", "--address", "127.0.0.1:%d" % node.port, "--quiet")
+            fetch(node, "/metrics", "/latest", "/bars", "/events?limit=50&order=newest", "/events?group-by=symbol")
 
 
 def test_too_little_memory_is_said():
@@ -69,6 +111,7 @@ def test_too_little_memory_is_said():
         expect("memory is limited" not in node.stderr().split("start_failed")[-1].split("\n", 1)[1],
                "it is still warned of:", node.stderr())
         node.stop()
+        survives_the_console(wrap)
     finally:
         wait_until(lambda: open(os.path.join(group, "cgroup.procs"), encoding="utf-8").read() == "", "an empty group")
         os.rmdir(group)
