@@ -12,6 +12,7 @@ import botocore.credentials
 import requests
 
 from job_rig import hold, holdable, release
+from releases import earlier, needs_releases
 from sluice_cluster import Cluster, Pki
 from sluice_node import BIN, WAIT_S, WORK, Node, Stream, admin, frames, free_port, varint, wait_until, wire
 from token_issuer import AUDIENCE, ISSUER, Key, key_set
@@ -27,8 +28,9 @@ def entry(name, role):
 
 
 def equip(node, **more):
+    ports = ("http", "admin") if "tls.ca" in node.keys else ("http",)
     node.configure({**node.keys, IDS: node.home + "/ids", **more,
-                    **{port + ".listen": "127.0.0.1:%d" % free_port() for port in ("http", "admin")}})
+                    **{port + ".listen": "127.0.0.1:%d" % free_port() for port in ports}})
     return node
 
 
@@ -103,6 +105,7 @@ def test_a_node_that_was_down_refuses_what_the_others_have_removed():
     late.stop()
     for node in (one, two):
         give_both(node, after, [])
+    wait_until(lambda: not any(problems(node, "identities_differ") for node in (one, two)), "both voters agree")
     hold(late, "removals")
     since = late.said()
     late.start()
@@ -127,11 +130,68 @@ def test_a_node_that_was_down_refuses_what_the_others_have_removed():
     give(late, "# in another order\n" + entry("new", "reader") + before)
     assert not problems(one, "identities_differ")
 
-    give_both(one, after, [])
+    give(one, before.replace(entry("ann", "admin"), ""))
     give_both(two, before, lines)  # it has been down since before the return
     two.start()
     wait_until(lambda: "another node has removed" in problems(two, "identities_differ").get("2", ""), "it learns")
     wait_until(lambda: get(two, "ann") == 401, "the second removal holds")
+    cluster.stop()
+
+
+def begin(cluster: Cluster, identities: str) -> None:
+    for node in cluster:
+        give(equip(node), identities)
+    cluster.start()
+    cluster.init()
+    cluster.together()
+
+
+def holds_back(asked: Node, node: Node) -> bool:
+    return any(note.startswith(f"node {node.number}:") and "held back" in note
+               for note in asked.cluster_status()["notes"])
+
+
+def test_an_accidental_edit_is_held_back_and_named() -> None:
+    cluster = Cluster("accident", 6, tls=False, second_region=4)
+    both = entry("ann", "reader") + entry("bob", "reader")
+    begin(cluster, both)
+    leader, standby = cluster.leader(), cluster[4]
+    second, third = (cluster[n] for n in (1, 2, 3) if n != leader.number)
+    for node in (standby, leader):
+        give(node, "")
+        wait_until(lambda: holds_back(third, node), "the node is named")
+    standby.stop()
+    give(standby, entry("foreign", "reader"))
+    standby.start()
+    wait_until(lambda: holds_back(third, standby), "the edit is held after a restart")
+    give(cluster[5], entry("ann", "reader"))
+    wait_until(lambda: get(third, "bob") == 401, "an ordinary removal spreads")
+    assert [get(node, "ann") for node in (leader, standby, second, third)] == [401, 401, 200, 200]
+    wait_until(lambda: problems(third, "identities_differ").get("6", "").endswith("on node 5"), "its origin is named")
+    give(second, "")
+    wait_until(lambda: get(third, "ann") == 401, "the edit spreads with the second voter")
+    cluster.stop()
+
+
+@needs_releases
+def test_edits_beside_nodes_of_the_last_release() -> None:
+    cluster = Cluster("mixed", tls=False)
+    new, old, other = cluster
+    old.binaries = other.binaries = earlier("4a20594d")
+    both = entry("ann", "reader") + entry("bob", "reader")
+    begin(cluster, both)
+    give(new, "")
+    wait_until(lambda: holds_back(new, new), "the edit is held")
+    give(new, entry("ann", "reader"))
+    wait_until(lambda: get(old, "bob") == 401, "an ordinary removal spreads")
+    give(new, both)
+    wait_until(lambda: get(old, "bob") == 200, "the old voters agree with the return")
+    for binaries in (old.binaries, BIN):
+        new.stop()
+        new.binaries = binaries
+        new.start()
+        wait_until(lambda: not problems(new, "identities_differ"), "the nodes have the same identities")
+        assert get(new, "ann") == get(new, "bob") == 200
     cluster.stop()
 
 
@@ -143,7 +203,7 @@ def key_mark(files):
 
 def test_a_node_with_old_files_refuses_removed_certificates():
     cluster = Cluster("stale")
-    one, _, stale = cluster
+    one, two, stale = cluster
     ann, bob, eve, unlisted = (cluster.pki.client("admin", name) for name in ("ann", "bob", "eve", "unlisted"))
     both = entry("ann", "admin") + entry("bob", "admin")
 
@@ -163,15 +223,19 @@ def test_a_node_with_old_files_refuses_removed_certificates():
         request = admin.AdminRequest(cluster_status={"timeout_ms": 30000}).SerializeToString()
         s.sendall(varint(len(request)) + request)
         status = admin.AdminResponse.FromString(next(frames(s))).cluster_status
-    assert all(n.access.identities <= 4 for n in (status.self, *(m.status for m in status.members)))  # no digests
+    for told in (status.self, *(m.status for m in status.members)):
+        assert told.access.identities <= 4 and told.access.grants == 0  # no digests
     give(one, both + entry("eve", "admin"))
+    give(one, both)
     give(one, entry("bob", "admin"))
     wait_until(lambda: get(stale, "ann") != 200, "the removal arrives")
     assert all(accepted())  # no member limits the certificates
     give(one, entry("bob", "admin") + CLOSED)
     wait_until(lambda: accepted() == [False, True, False, True], "removed names lose their certificates")
     stale.stop()
-    give(one, both + '"*": {certificates: refused, revoked: ["%s"]}\n' % key_mark(ann))
+    wait_until(lambda: get(two, "ann") != 200, "the second voter has the removal")
+    for node in (one, two):
+        give(node, both + '"*": {certificates: refused, revoked: ["%s"]}\n' % key_mark(ann))
     stale.start()
     wait_until(lambda: get(stale, "ann") == 200, "the name is back")
     assert accepted() == [False, True, False, True]
@@ -179,9 +243,9 @@ def test_a_node_with_old_files_refuses_removed_certificates():
     give(stale, both + CLOSED)
     give(stale, "")
     wait_until(lambda: "3" in problems(stale, "cannot_start"), "it says that it would not start")
-    wait_until(lambda: accepted() == [False, False, False, True], "the other member renews its limit")
-    give(stale, both)
-    give(one, both)
+    wait_until(lambda: accepted() == [False, False, False, True], "the limits stay")
+    for node in (stale, one, two):
+        give(node, both)
     wait_until(lambda: all(accepted()), "both limits are lifted")
     cluster.stop()
 
@@ -218,6 +282,41 @@ def test_a_name_that_leaves_the_deployment_loses_its_certificate(tmp_path):
         for proof in ((scraper, None), (None, "prometheus")):
             assert [https(path, *proof) for path in ("/metrics", "/events", "/latest", "/refused")] == [200] + [403] * 3
         assert not asks(node, scraper)
+
+
+def test_deploy_rotates_a_token_with_an_overlap(tmp_path: pathlib.Path) -> None:
+    token, old = tmp_path / "t/clients/ann/token", tmp_path / "t/clients/ann/token.old"
+    node = equip(Node("rotated"))
+
+    def deploy(*options: str, readers: str = "ann") -> str:
+        (tmp_path / "t.yaml").write_text(f"name: t\nreaders: [{readers}]\nregions:\n  one:\n" + "".join(
+            f"    {n}: {{ host: 127.0.0.{n}, zone: z{n} }}\n" for n in (1, 2, 3)))
+        said = subprocess.check_output([BIN + "/sluice", "deploy", str(tmp_path / "t.yaml"), *options], text=True,
+                                       stderr=subprocess.STDOUT)
+        give(node, (tmp_path / "t/hosts/127.0.0.1/identities.yaml").read_text())
+        return said
+
+    def first_and_current() -> list[int]:
+        return [get(node, "", token=shown) for shown in (first, token.read_text().strip())]
+
+    deploy()
+    first = token.read_text().strip()
+    with node:
+        token.rename(old)
+        assert first not in deploy("--dry-run")
+        for _ in range(2):
+            assert "previous token of ann stays valid" in deploy()
+            assert first not in token.read_text() and first_and_current() == [200, 200]
+        old.unlink()
+        deploy()
+        assert first_and_current() == [401, 200]
+        for forgotten in (first + "\n", ""):
+            old.write_text(forgotten)
+            assert "is ignored" in deploy() and first_and_current() == [401, 200]
+        old.write_text(token.read_text())
+        assert "has the current token" in deploy()
+        deploy(readers="")
+        assert not old.exists()
 
 
 def test_the_end_of_a_clients_certificate_is_announced():

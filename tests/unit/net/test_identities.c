@@ -83,6 +83,14 @@ static void a_star_is_for_all_others(void **state)
     identities_free(i);
 }
 
+static void a_previous_token_needs_a_different_token(void **state)
+{
+    (void)state;
+    is_refused("a: {previous_token: 0123456789abcdef}", "needs a different token");
+    is_refused("a: {token: 0123456789abcdef, previous_token: 0123456789abcdef}", "different");
+    is_refused("a: {token: 0123456789abcdef, previous_token: short}", "at least 16");
+}
+
 static void the_longest_network_counts(void **state)
 {
     struct identities *i = parse("10.0.0.0/8: {sources: [ten]}\n10.1.0.0/16: {sources: [floor]}\n"
@@ -244,6 +252,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_source_belongs_to_those_who_list_it),
         cmocka_unit_test(a_star_is_for_all_others),
+        cmocka_unit_test(a_previous_token_needs_a_different_token),
         cmocka_unit_test(the_longest_network_counts),
         cmocka_unit_test(a_token_leads_to_its_name),
         cmocka_unit_test(every_entry_of_a_long_file_is_found),

@@ -24,7 +24,10 @@ static const char about[] =
     "\n"
     "FILE names the regions, the hosts, the bucket and the clients: see production.md in the\n"
     "manual. Another run changes only what FILE has changed, and renews the certificates that end\n"
-    "within 60 days.\n";
+    "within 60 days.\n"
+    "\n"
+    "To rotate a client's token, rename its file `token` to `token.old`, and deploy. The hosts\n"
+    "accept both tokens until you delete `token.old` and deploy again.\n";
 
 static const char examples[] = "Examples:\n"
                                "  sluice deploy prod.yaml --dry-run\n"
@@ -259,13 +262,9 @@ static bool becomes_closed(struct folder *f, const json_t *values)
     if (!json_is_true(json_object_get(values, "is_closed")))
         return false;
     json_array_foreach (json_object_get(values, "hosts"), i, host) {
-        json_auto_t *text =
-            folder_read(f, DEPLOY_PATH("hosts/%s/identities.yaml", deploy_text(host, "host")));
-        char error[IDENTITIES_ERROR_BYTES];
-        struct identities *before;
+        struct identities *before = deploy_host_identities(f, host);
 
-        if (text == NULL || identities_parse(&before, "", json_string_value(text),
-                                             json_string_length(text), error) < 0)
+        if (before == NULL)
             continue;
         const bool was_closed = before->is_closed;
 

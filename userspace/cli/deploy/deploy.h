@@ -85,8 +85,11 @@ bool folder_is_empty(const char *path);
 
 /* Keeps or makes the CA, keys, certificates and tokens. Adds the folder's random `mark`, gives each
  * client its `token`, and flags the hosts that the folder did not have with `is_new`. Sets
- * `is_closed` and `revoked` for the certificates of removed clients. */
+ * `is_closed` and `revoked` for the certificates of removed clients. A client with a file
+ * token.old also gets `is_rotating` and `previous_token`. */
 void deploy_secrets(struct folder *f, json_t *values, const char *retired);
+/* Returns the identities that the last run gave to a host, for the caller to free, or NULL. */
+struct identities *deploy_host_identities(struct folder *f, const json_t *host);
 /* Fails unless a node can read the certificates, keys and identities in this folder of a host.
  * Returns its keys for the caller to close, or NULL. */
 struct keyring *deploy_check_secrets(struct folder *f);

@@ -36,8 +36,11 @@ static bool knows_a_token(const char *dir, const char *identities)
 
     if (grants_load(dir, NULL, &held) == 0 &&
         identities_parse(&all, "", identities, strlen(identities), error) == 0) {
-        for (const struct identity_entry *e = all->at; e < all->at + all->n; e++)
+        for (const struct identity_entry *e = all->at; e < all->at + all->n; e++) {
             knows |= e->has_token && grants_roles(held, grants_holder_of_token(e->token)) != 0;
+            knows |= e->has_previous_token &&
+                     grants_roles(held, grants_holder_of_token(e->previous_token)) != 0;
+        }
     }
     identities_free(all);
     free(held);

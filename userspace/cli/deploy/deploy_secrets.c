@@ -238,7 +238,72 @@ static json_t *take_token(struct folder *f, const char *name)
     return json_stringn(text, bytes);
 }
 
-static void issue_client(struct issuer *s, json_t *client)
+struct identities *deploy_host_identities(struct folder *f, const json_t *host)
+{
+    json_auto_t *text =
+        folder_read(f, DEPLOY_PATH("hosts/%s/identities.yaml", deploy_text(host, "host")));
+    char error[IDENTITIES_ERROR_BYTES];
+    struct identities *all = NULL;
+
+    if (text != NULL)
+        (void)identities_parse(&all, "", json_string_value(text), json_string_length(text), error);
+    return all;
+}
+
+/* Do the hosts' folders of the last run show that this is not a token of the client? */
+static bool token_has_ended(struct folder *f, const json_t *values, const char *name,
+                            const json_t *token)
+{
+    uint8_t digest[TOKEN_DIGEST_BYTES] = { 0 };
+    bool has_files = false, is_valid = false;
+    const json_t *host;
+    size_t i;
+
+    if (!token_digest(json_string_value(token), json_string_length(token), digest))
+        folder_fail(f, "there is not enough memory");
+    json_array_foreach (json_object_get(values, "hosts"), i, host) {
+        struct identities *all = deploy_host_identities(f, host);
+        const uint32_t entry = all != NULL ? identities_find_token(all, digest) : IDENTITY_NONE;
+
+        has_files |= all != NULL;
+        is_valid |= entry != IDENTITY_NONE && strcmp(all->at[entry].name, name) == 0;
+        identities_free(all);
+    }
+    return has_files && !is_valid;
+}
+
+/* Keeps the token in a client's file token.old valid. A forgotten file of that name must not bring
+ * back a token that has already ended. */
+static void take_previous_token(struct folder *f, const json_t *values, json_t *client)
+{
+    const char *name = deploy_text(client, "client");
+    const char *file = DEPLOY_PATH("clients/%s/token.old", name);
+    json_auto_t *line = folder_read(f, file);
+    const char *text = json_string_value(line) ?: "";
+    json_auto_t *token = json_stringn(text, strspn(text, "0123456789abcdef"));
+
+    if (line == NULL || f->rc != CLI_OK)
+        return;
+    folder_want(f, file, json_incref(line)); /* so that it is removed together with its client */
+    if (json_equal(token, json_object_get(client, "token"))) {
+        cli_error(CLI_OK,
+                  "warning: %s/%s has the current token: delete the file `token` to get a new one",
+                  f->path, file);
+    } else if (json_string_length(token) != 64 || token_has_ended(f, values, name, token)) {
+        cli_error(CLI_OK, "warning: %s/%s is ignored, because it has no valid token of %s", f->path,
+                  file, name);
+    } else {
+        json_object_set_new(client, "is_rotating", json_true());
+        json_object_set(client, "previous_token", token);
+        cli_error(CLI_OK,
+                  "the previous token of %s stays valid until you delete %s/%s and deploy again. "
+                  "All hosts need release 0.6 for that: an older node refuses the new "
+                  "identities.yaml, and cannot start with it",
+                  name, f->path, file);
+    }
+}
+
+static void issue_client(struct issuer *s, const json_t *values, json_t *client)
 {
     const char *name = deploy_text(client, "client"), *dir = DEPLOY_PATH("clients/%s", name);
     struct certificate who = { .role = CERTIFICATE_ADMIN };
@@ -247,6 +312,7 @@ static void issue_client(struct issuer *s, json_t *client)
         who.role++;
     issue(s, dir, who, name, NULL);
     json_object_set_new(client, "token", take_token(s->f, DEPLOY_PATH("%s/token", dir)));
+    take_previous_token(s->f, values, client);
 }
 
 static json_t *client_named(const json_t *values, const char *name)
@@ -467,7 +533,7 @@ void deploy_secrets(struct folder *f, json_t *values, const char *retired)
     }
     json_array_foreach (json_object_get(values, "clients"), i, one) {
         if (f->rc == CLI_OK && json_is_true(json_object_get(one, "is_named")))
-            issue_client(&s, one);
+            issue_client(&s, values, one);
     }
     limit_clients(f, values);
     if (hosts != NULL)

@@ -107,6 +107,7 @@ static void hide_digests(sluice_v1_ClusterStatusResponse *s)
         while (digest[first] != node->access.identities)
             first++;
         node->access.identities = first;
+        node->access.grants = 0;
     }
 }
 

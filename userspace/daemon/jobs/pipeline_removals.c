@@ -1,6 +1,6 @@
 /*
  * pipeline_removals.c - the job that asks the other members which tokens and identities they have
- * removed (net/auth/removals.h).
+ * removed, and whether they agree with an edit that this node holds back (net/auth/removals.h).
  *
  * Thread:  the start's, and then the job's. files_lock is held while the node's grants change.
  */
@@ -74,11 +74,38 @@ static int ask_members(struct pipeline *p, uint64_t until_ns)
     return e ?: silent;
 }
 
+/* If an edit is held back, asks the members what their files grant. Returns 0 or -ENOMEM. */
+static int ask_voters(struct pipeline *p)
+{
+    sluice_v1_Member member[CLUSTER_MEMBERS_MAX];
+    sluice_v1_NodeReply *reply;
+    bool is_held;
+    int n, e;
+
+    pthread_mutex_lock(&p->files_lock);
+    is_held = removals_are_held(p->auth);
+    pthread_mutex_unlock(&p->files_lock);
+    if (!is_held)
+        return 0;
+    reply = calloc(CLUSTER_MEMBERS_MAX, sizeof *reply);
+    if (reply == NULL)
+        return -ENOMEM;
+    n = cluster_members(p->cluster, ANSWER_NS, member, reply);
+    pthread_mutex_lock(&p->files_lock);
+    e = n < 0 ? 0 : removals_count_votes(p->auth, member, reply, (unsigned)n);
+    pthread_mutex_unlock(&p->files_lock);
+    free(reply);
+    return e;
+}
+
 int pipeline_removals_catch_up(struct pipeline *p)
 {
     const uint64_t until_ns = clock_monotonic_ns() + START_NS;
-    int silent = removals_are_shared(p->auth) ? ask_members(p, until_ns) : 0;
+    int silent, e;
 
+    if (!removals_are_shared(p->auth))
+        return 0;
+    silent = ask_members(p, until_ns);
     while (silent > 0 && clock_monotonic_ns() < until_ns) {
         (void)poll(NULL, 0, START_PAUSE_MS);
         const int now = ask_members(p, until_ns);
@@ -88,7 +115,10 @@ int pipeline_removals_catch_up(struct pipeline *p)
     if (silent > 0)
         report_info("removals_unheard",
                     "%d of the members have not said yet which tokens they have removed", silent);
-    return silent < 0 ? silent : 0;
+    pthread_mutex_lock(&p->files_lock);
+    e = silent < 0 ? silent : removals_start(p->auth);
+    pthread_mutex_unlock(&p->files_lock);
+    return e ?: ask_voters(p);
 }
 
 /* A member that does not answer has a problem of its own, so it is no failure here. */
@@ -97,6 +127,7 @@ int pipeline_removals_step(void *arg, struct job *j)
     struct pipeline *p = arg;
     int e = ask_members(p, 0);
 
+    e = e < 0 ? e : ask_voters(p);
     pthread_mutex_lock(&p->files_lock);
     e = e < 0 ? e : removals_save(p->auth);
     pthread_mutex_unlock(&p->files_lock);

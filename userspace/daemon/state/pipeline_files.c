@@ -118,23 +118,40 @@ static void look_tls(struct pipeline *p, enum watch_when when)
     warn_of_end(p);
 }
 
-/* Keys with an address are not here: net/auth/issuer.c. */
-static void look_auth(struct pipeline *p, enum auth_file file, enum watch_when when)
+static void tell_auth(struct pipeline *p, enum auth_file file, int rc, const char *error,
+                      bool asked)
 {
     static const char *const event[AUTH_FILES][2] = {
         [AUTH_TOKENS] = { "tokens_refused", "tokens_taken" },
         [AUTH_KEYS] = { "keys_refused", "keys_taken" },
         [AUTH_IDENTITIES] = { "identities_refused", "identities_taken" },
     };
-    char error[AUTH_ERROR_BYTES];
-    int rc = auth_refresh(p->auth, file, when, error);
 
-    tell(&p->files_auth[file], event[file][0], rc, error, when == WATCH_ALWAYS);
+    tell(&p->files_auth[file], event[file][0], rc, error, asked);
     if (rc > 0)
         report_info(event[file][1], "%s",
                     file == AUTH_TOKENS ? p->config->ingest.tcp.tokens_file
                     : file == AUTH_KEYS ? p->config->auth.jwt.keys
                                         : p->config->auth.identities_file);
+}
+
+/* Keys with an address are not here: net/auth/issuer.c. */
+static void look_auth(struct pipeline *p, enum watch_when when)
+{
+    char error[AUTH_FILES][AUTH_ERROR_BYTES];
+    int rc[AUTH_FILES];
+
+    for (enum auth_file file = 0; file < AUTH_FILES; file++)
+        rc[file] = auth_refresh(p->auth, file, when, error[file]);
+    if (removals_are_shared(p->auth)) {
+        /* The job `removals` tries both again, and reports a failure. */
+        (void)removals_apply(p->auth);
+        (void)removals_save(p->auth);
+        if (when == WATCH_ALWAYS && removals_are_held(p->auth))
+            job_wake(&p->keeper[KEEPER_REMOVALS]);
+    }
+    for (enum auth_file file = 0; file < AUTH_FILES; file++)
+        tell_auth(p, file, rc[file], error[file], when == WATCH_ALWAYS);
 }
 
 bool files_any(const struct pipeline *p) { return p->tls != NULL || p->auth != NULL; }
@@ -144,10 +161,8 @@ void files_look(struct pipeline *p, enum watch_when when)
     pthread_mutex_lock(&p->files_lock);
     if (p->tls != NULL)
         look_tls(p, when);
-    for (enum auth_file file = 0; p->auth != NULL && file < AUTH_FILES; file++)
-        look_auth(p, file, when);
-    if (removals_are_shared(p->auth))
-        (void)removals_save(p->auth); /* the job `removals` tries again, and reports a failure */
+    if (p->auth != NULL)
+        look_auth(p, when);
     pthread_mutex_unlock(&p->files_lock);
 }
 

@@ -15,7 +15,6 @@
 #include "net/auth/auth_internal.h"
 #include "net/auth/issuer.h"
 #include "net/auth/jwks.h"
-#include "net/auth/removals.h"
 #include "net/auth/tokens.h"
 
 _Static_assert(AUTH_ERROR_BYTES >= 256 + IDENTITIES_ERROR_BYTES, "a file and what is wrong fit");
@@ -244,7 +243,7 @@ int auth_refresh(struct auth *a, enum auth_file file, enum watch_when when,
     if (rc == -ENODATA && file == AUTH_IDENTITIES) /* the last one was removed */
         rc = parse_identities(&it, w->path[0], "{}", 2, error);
     if (rc == 0) {
-        rc = auth_part_take(a, file, it) ?: removals_apply(a);
+        rc = auth_part_take(a, file, it);
         if (rc < 0)
             snprintf(error, AUTH_ERROR_BYTES, "no memory for %.200s", w->path[0]);
     }

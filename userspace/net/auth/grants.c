@@ -14,9 +14,12 @@
 #include "base/file.h"
 
 #define ROLES_PER_HOLDER 3u /* an admin's */
-#define HOLDERS_PER_NAME 3u /* the name, its token and its access key */
+#define HOLDERS_PER_NAME 5u /* the name, two tokens, rotation_mark() and the access key */
 #define FILE_BYTES_MAX   (8 << 20)
 #define FILE_MAGIC       "SLGRANT1"
+#define COUNT_KIND_SHIFT 28
+#define COUNT_SHIFT      4
+#define COUNT_MASK       0xffffffu
 
 struct grants_file {
     uint64_t check;
@@ -26,6 +29,8 @@ struct grants_file {
 };
 _Static_assert(sizeof(struct grants_file) == 32 && sizeof(struct grant_change) == 16, "stored");
 _Static_assert(TOKENS_BYTES_MAX / 2 * sizeof(uint64_t) <= FILE_BYTES_MAX / 2, "all grants fit");
+_Static_assert(TOKENS_BYTES_MAX <= COUNT_MASK && ROLE_ANY >> COUNT_SHIFT == 0,
+               "a count has no role");
 
 static uint64_t holder_of(const void *data, size_t bytes, uint64_t seed)
 {
@@ -45,6 +50,12 @@ uint64_t grants_holder_of_key(const struct identity_entry *e)
 }
 
 uint64_t grants_ban_of_key(uint64_t key_mark) { return holder_of(&key_mark, sizeof key_mark, 2); }
+
+/* A grant that permits nothing, and only records that a token is a `previous_token`. */
+static uint64_t rotation_mark(const uint8_t digest[TOKEN_DIGEST_BYTES])
+{
+    return holder_of(digest, TOKEN_DIGEST_BYTES, 3) | ROLE_PRODUCER;
+}
 
 static bool is_ban(uint64_t id) { return (id & ROLE_ANY) == 0; }
 
@@ -85,6 +96,34 @@ static void add(struct grant_set *s, uint64_t holder, unsigned roles)
     }
 }
 
+/* The roles that the set gives to an identity's secrets or, if it has none, to its name. */
+static unsigned roles_of_entry(const struct grant_set *s, const struct identity_entry *e)
+{
+    if (!identity_has_secret(e))
+        return grants_roles(s, grants_holder_of_name(e->name));
+    return (e->has_token ? grants_roles(s, grants_holder_of_token(e->token)) : 0) |
+           (e->has_previous_token ? grants_roles(s, grants_holder_of_token(e->previous_token))
+                                  : 0) |
+           (e->key_id[0] != '\0' ? grants_roles(s, grants_holder_of_key(e)) : 0);
+}
+
+/* Counts the clients of the files to which the set gives at least one of their roles. */
+static void count_clients(const struct grant_set *s, const struct token_list *tokens,
+                          const struct identities *i, uint32_t ret[CLIENT_KINDS])
+{
+    memset(ret, 0, CLIENT_KINDS * sizeof *ret);
+    for (size_t k = 0; tokens != NULL && k < tokens->n; k++) {
+        if (k == 0 || memcmp(tokens->digest[k - 1], tokens->digest[k], TOKEN_DIGEST_BYTES) != 0)
+            ret[CLIENT_LINE] += grants_roles(s, grants_holder_of_token(tokens->digest[k])) != 0;
+    }
+    for (size_t k = 0; i != NULL && k < i->n; k++) {
+        const struct identity_entry *e = &i->at[k];
+
+        if ((roles_of_entry(s, e) & (e->role ?: ROLE_ALL)) != 0)
+            ret[identity_has_secret(e) ? CLIENT_SECRET : CLIENT_NAME]++;
+    }
+}
+
 struct grant_set *grants_of_files(const struct token_list *tokens, const struct identities *i)
 {
     const size_t lines = tokens != NULL ? tokens->n : 0, names = i != NULL ? i->n : 0;
@@ -103,6 +142,10 @@ struct grant_set *grants_of_files(const struct token_list *tokens, const struct 
             add(s, grants_holder_of_name(e->name), e->role ?: ROLE_ALL);
         if (e->has_token)
             add(s, grants_holder_of_token(e->token), e->role);
+        if (e->has_previous_token) {
+            add(s, grants_holder_of_token(e->previous_token), e->role);
+            s->id[s->n++] = rotation_mark(e->previous_token);
+        }
         if (e->key_id[0] != '\0')
             add(s, grants_holder_of_key(e), e->role);
     }
@@ -111,12 +154,30 @@ struct grant_set *grants_of_files(const struct token_list *tokens, const struct 
     if (i != NULL && i->is_closed)
         s->id[s->n++] = GRANT_BAN_UNLISTED;
     qsort(s->id, s->n, sizeof *s->id, by_id);
+    count_clients(s, tokens, i, s->clients);
+    s->has_counts = true;
     return s;
+}
+
+struct grant_set *grants_join(const struct grant_set *s, const struct grant_set *more, bool bans)
+{
+    struct grant_set *all = set_new(s->n + more->n);
+
+    if (all == NULL)
+        return NULL;
+    memcpy(all, s, sizeof *s + s->n * sizeof *s->id);
+    for (size_t i = 0; i < more->n; i++) {
+        if (is_ban(more->id[i]) == bans && !grants_has(s, more->id[i]))
+            all->id[all->n++] = more->id[i];
+    }
+    qsort(all->id, all->n, sizeof *all->id, by_id);
+    return all;
 }
 
 bool grants_equal(const struct grant_set *a, const struct grant_set *b)
 {
-    return a->n == b->n && memcmp(a->id, b->id, a->n * sizeof *a->id) == 0;
+    return a->n == b->n && memcmp(a->id, b->id, a->n * sizeof *a->id) == 0 &&
+           memcmp(a->clients, b->clients, sizeof a->clients) == 0;
 }
 
 uint64_t grants_digest(const struct grant_set *s)
@@ -196,8 +257,8 @@ bool grants_merge(struct grant_changes *c, struct grant_change change)
 }
 
 /* The new stamp is above the known one even if this node's clock is behind. */
-static void record(struct grant_changes *c, uint64_t id, bool removes, uint64_t now_unix_ns,
-                   bool was_stopped)
+static void record(struct grant_changes *to, const struct grant_changes *c, uint64_t id,
+                   bool removes, uint64_t now_unix_ns, bool was_stopped)
 {
     const uint64_t at_ns = was_stopped && !removes ? 0 : now_unix_ns;
     const uint64_t known = stamp_of(c, id), stamp = MAX(known + 1, at_ns / 2 * 2 + removes);
@@ -205,20 +266,88 @@ static void record(struct grant_changes *c, uint64_t id, bool removes, uint64_t 
     if (is_removal(known) == removes)
         return;
     assert(is_removal(stamp) == removes);
-    (void)grants_merge(c, (struct grant_change){ id, stamp });
+    (void)grants_merge(to, (struct grant_change){ id, stamp });
+}
+
+void grants_prepare(struct grant_changes *edit, const struct grant_changes *known,
+                    const struct grant_set *before, const struct grant_set *after,
+                    uint64_t now_unix_ns, bool was_stopped)
+{
+    for (size_t i = 0; before != NULL && i < before->n; i++) {
+        if (!grants_has(after, before->id[i]))
+            record(edit, known, before->id[i], !is_ban(before->id[i]), now_unix_ns, was_stopped);
+    }
+    for (size_t i = 0; i < after->n; i++) {
+        if (before != NULL ? !grants_has(before, after->id[i]) : is_ban(after->id[i]))
+            record(edit, known, after->id[i], is_ban(after->id[i]), now_unix_ns, was_stopped);
+    }
 }
 
 void grants_record(struct grant_changes *c, const struct grant_set *before,
                    const struct grant_set *after, uint64_t now_unix_ns, bool was_stopped)
 {
-    for (size_t i = 0; before != NULL && i < before->n; i++) {
-        if (!grants_has(after, before->id[i]))
-            record(c, before->id[i], !is_ban(before->id[i]), now_unix_ns, was_stopped);
+    grants_prepare(c, c, before, after, now_unix_ns, was_stopped);
+}
+
+bool grants_would_change(const struct grant_changes *known, const struct grant_changes *edit)
+{
+    for (const struct grant_change *c = edit->at; c < edit->at + edit->n; c++) {
+        const uint64_t stamp = stamp_of(known, c->id);
+
+        if (!is_ban(c->id) && c->stamp > stamp && is_removal(c->stamp) != is_removal(stamp))
+            return true;
     }
-    for (size_t i = 0; i < after->n; i++) {
-        if (before != NULL ? !grants_has(before, after->id[i]) : is_ban(after->id[i]))
-            record(c, after->id[i], is_ban(after->id[i]), now_unix_ns, was_stopped);
+    return false;
+}
+
+/* --- accidents -------------------------------------------------------------------------------- */
+
+/* Does the edit bring back a removed grant, or make a previous token the current one again? */
+static bool is_stale(const struct grant_changes *known, const struct grant_set *before,
+                     const struct grant_set *after, const struct identities *i)
+{
+    for (const struct grant_change *c = known->at; c < known->at + known->n; c++) {
+        if (!is_ban(c->id) && is_removal(c->stamp) && grants_has(after, c->id) &&
+            !grants_has(before, c->id))
+            return true;
     }
+    for (size_t k = 0; i != NULL && k < i->n; k++) {
+        const uint64_t mark = rotation_mark(i->at[k].token);
+
+        if (i->at[k].has_token && grants_has(before, mark) && !grants_has(after, mark))
+            return true;
+    }
+    return false;
+}
+
+/* Judges each file separately, so that a long file cannot hide the loss of a short one. */
+static bool locks_out_most(const struct grant_set *before, const struct token_list *tokens,
+                           const struct identities *i)
+{
+    const uint32_t *had = before->clients;
+    uint32_t kept[CLIENT_KINDS];
+
+    if (!before->has_counts) /* saved by release 0.5: any removal may be too large */
+        return true;
+    count_clients(before, tokens, i, kept);
+    /* A name that has lost its token is still in the file, but its client is locked out. */
+    kept[CLIENT_NAME] = MIN(kept[CLIENT_NAME], had[CLIENT_NAME]);
+    return 2 * kept[CLIENT_LINE] < had[CLIENT_LINE] ||
+           2 * (kept[CLIENT_SECRET] + kept[CLIENT_NAME]) < had[CLIENT_SECRET] + had[CLIENT_NAME];
+}
+
+sluice_v1_HeldEdit grants_judge(const struct grant_changes *known, const struct grant_set *before,
+                                const struct grant_set *after, const struct token_list *tokens,
+                                const struct identities *i)
+{
+    if (is_stale(known, before, after, i))
+        return sluice_v1_HeldEdit_HELD_EDIT_STALE;
+    if (locks_out_most(before, tokens, i))
+        return sluice_v1_HeldEdit_HELD_EDIT_MOST_CLIENTS;
+    /* `sluice deploy` writes this ban in the last line, so every truncation loses it. */
+    if (grants_has(before, GRANT_BAN_UNLISTED) && !grants_has(after, GRANT_BAN_UNLISTED))
+        return sluice_v1_HeldEdit_HELD_EDIT_TRUNCATED;
+    return sluice_v1_HeldEdit_HELD_EDIT_NONE;
 }
 
 /* --- the file --------------------------------------------------------------------------------- */
@@ -249,7 +378,8 @@ static void keep_room(const char *temporary, size_t bytes)
 
 int grants_save(const char *dir, const struct grant_changes *c, const struct grant_set *held)
 {
-    const size_t bytes = file_bytes(c->n, held->n);
+    const size_t counts = held->has_counts ? CLIENT_KINDS : 0;
+    const size_t bytes = file_bytes(c->n, counts + held->n);
     struct grants_file *f = malloc(bytes);
     char path[PATH_MAX], temporary[PATH_MAX];
     int e;
@@ -259,9 +389,11 @@ int grants_save(const char *dir, const struct grant_changes *c, const struct gra
         return -ENOMEM;
     memcpy(f->magic, FILE_MAGIC, sizeof f->magic);
     f->changes = c->n;
-    f->held = held->n;
+    f->held = counts + held->n;
     memcpy(f->word, c->at, c->n * sizeof *c->at);
-    memcpy(f->word + 2 * c->n, held->id, held->n * sizeof *held->id);
+    for (size_t k = 0; k < counts; k++)
+        f->word[2 * c->n + k] = (k + 1) << COUNT_KIND_SHIFT | held->clients[k] << COUNT_SHIFT;
+    memcpy(f->word + 2 * c->n + counts, held->id, held->n * sizeof *held->id);
     f->check = file_check(f);
     snprintf(path, sizeof path, "%s/grants", dir);
     snprintf(temporary, sizeof temporary, "%s/grants.new", dir);
@@ -269,6 +401,20 @@ int grants_save(const char *dir, const struct grant_changes *c, const struct gra
     keep_room(temporary, bytes);
     free(f);
     return e;
+}
+
+/* Moves the counts of clients out of the ids that were read, if the file has them. */
+static void take_counts(struct grant_set *s)
+{
+    for (size_t k = 0; k < CLIENT_KINDS; k++) {
+        if (k == s->n || s->id[k] >> COUNT_KIND_SHIFT != k + 1)
+            return;
+    }
+    for (size_t k = 0; k < CLIENT_KINDS; k++)
+        s->clients[k] = s->id[k] >> COUNT_SHIFT & COUNT_MASK;
+    s->has_counts = true;
+    s->n -= CLIENT_KINDS;
+    memmove(s->id, s->id + CLIENT_KINDS, s->n * sizeof *s->id);
 }
 
 static int file_take(const struct grants_file *f, size_t bytes, struct grant_changes *ret_changes,
@@ -285,6 +431,7 @@ static int file_take(const struct grants_file *f, size_t bytes, struct grant_cha
         return -ENOMEM;
     held->n = f->held;
     memcpy(held->id, f->word + 2 * f->changes, held->n * sizeof *held->id);
+    take_counts(held);
     *ret_held = held;
     if (ret_changes != NULL) {
         ret_changes->n = f->changes;

@@ -123,15 +123,16 @@ bool identities_take(struct identities *i, uint32_t entry, uint32_t n, uint64_t 
 /* --- one entry ------------------------------------------------------------------------------
  */
 
-static int set_token(struct reading *r, struct identity_entry *e, const struct yaml_node *n)
+static int set_token(struct reading *r, const struct yaml_node *n, bool *ret_has,
+                     uint8_t ret_digest[TOKEN_DIGEST_BYTES])
 {
     if (n->type != YAML_SCALAR || strlen(n->text) < TOKEN_BYTES_MIN)
         return REFUSE(r, n,
                       "a token needs at least %u characters: make one with `openssl rand "
                       "-hex 32`",
                       TOKEN_BYTES_MIN);
-    e->has_token = true;
-    return token_digest(n->text, strlen(n->text), e->token) ? 0 : -ENOMEM;
+    *ret_has = true;
+    return token_digest(n->text, strlen(n->text), ret_digest) ? 0 : -ENOMEM;
 }
 
 static int set_key_id(struct reading *r, struct identity_entry *e, const struct yaml_node *n)
@@ -207,7 +208,9 @@ static int set_member(struct reading *r, uint32_t entry, const struct yaml_node 
     int rc = 0;
 
     if (strcmp(n->name, "token") == 0)
-        return set_token(r, e, n);
+        return set_token(r, n, &e->has_token, e->token);
+    if (strcmp(n->name, "previous_token") == 0)
+        return set_token(r, n, &e->has_previous_token, e->previous_token);
     if (strcmp(n->name, "access_key_id") == 0)
         return set_key_id(r, e, n);
     if (strcmp(n->name, "secret_access_key") == 0)
@@ -222,8 +225,8 @@ static int set_member(struct reading *r, uint32_t entry, const struct yaml_node 
         return set_revoked(r, n);
     if (strcmp(n->name, "sources") != 0)
         return REFUSE(r, n,
-                      "%.64s is not one of sources, events_per_s, token, role, access_key_id and "
-                      "secret_access_key",
+                      "%.64s is not one of sources, events_per_s, token, previous_token, role, "
+                      "access_key_id and secret_access_key",
                       n->name);
     if (n->type != YAML_SEQUENCE)
         return REFUSE(r, n, "sources is a list, like [feed-a]");
@@ -275,6 +278,9 @@ static int read_entry(struct reading *r, uint32_t entry, const struct yaml_node 
         rc = set_member(r, entry, m);
     if (rc < 0)
         return rc;
+    if (e->has_previous_token &&
+        (!e->has_token || memcmp(e->token, e->previous_token, sizeof e->token) == 0))
+        return REFUSE(r, n, "%.64s has a previous_token, so it needs a different token", n->name);
     if ((e->key_id[0] == '\0') != (e->secret[0] == '\0'))
         return REFUSE(r, n, "%.64s needs both access_key_id and secret_access_key", n->name);
     if ((identity_has_secret(e) || e->role != 0) && (e->is_network || strcmp(e->name, "*") == 0))
@@ -363,6 +369,8 @@ static uint64_t digest_of(const struct identities *i)
                                    e->has_sources };
 
         sum += XXH3_64bits(facts, sizeof facts);
+        if (e->has_previous_token) /* not among the facts, so that release 0.5 gets the same sum */
+            sum += XXH3_64bits_withSeed(e->previous_token, sizeof e->previous_token, facts[0]);
     }
     for (const struct identity_source *s = i->source; s <= i->source + i->source_mask; s++)
         sum += s->used ? XXH3_64bits_withSeed(s->text, s->bytes, 2ull * s->owner + s->prefix) : 0;
@@ -496,6 +504,11 @@ uint32_t identities_find_token(const struct identities *i, const uint8_t digest[
 {
     for (uint32_t e = 0; e < i->n; e++) {
         if (i->at[e].has_token && memcmp(i->at[e].token, digest, TOKEN_DIGEST_BYTES) == 0)
+            return e;
+    }
+    for (uint32_t e = 0; e < i->n; e++) {
+        if (i->at[e].has_previous_token &&
+            memcmp(i->at[e].previous_token, digest, TOKEN_DIGEST_BYTES) == 0)
             return e;
     }
     return IDENTITY_NONE;

@@ -6,6 +6,7 @@
  *     events_per_s: 50000
  *   replay:
  *     token: "a long random text"        # a token of its own, which gives a role
+ *     previous_token: "an older text"    # also accepted, while the token is rotated
  *     role: admin                        # producer (if it is left out), reader, admin, monitor
  *   orders:                              # signs its PutEvents with this key
  *     access_key_id: AKIAORDERS
@@ -48,8 +49,8 @@
 
 struct identity_entry {
     char name[IDENTITY_NAME_BYTES]; /* or the network, as it is written */
-    bool is_network, has_token, has_sources;
-    uint8_t token[TOKEN_DIGEST_BYTES];
+    bool is_network, has_token, has_previous_token, has_sources;
+    uint8_t token[TOKEN_DIGEST_BYTES], previous_token[TOKEN_DIGEST_BYTES];
     char key_id[IDENTITIES_KEY_ID_BYTES_MAX + 1]; /* "": it has no access key */
     char secret[SIGV4_SECRET_BYTES_MAX + 1];
     uint8_t secret_digest[TOKEN_DIGEST_BYTES];

@@ -35,6 +35,8 @@ static uint32_t count(const char *text, size_t bytes)
     return n;
 }
 
+static int by_digest(const void *a, const void *b) { return memcmp(a, b, TOKEN_DIGEST_BYTES); }
+
 int token_list_parse(struct token_list **ret, const char *text, size_t bytes)
 {
     const uint32_t n = count(text, bytes);
@@ -53,6 +55,7 @@ int token_list_parse(struct token_list **ret, const char *text, size_t bytes)
         }
     }
     assert(l->n == n);
+    qsort(l->digest, n, TOKEN_DIGEST_BYTES, by_digest);
     *ret = l;
     return 0;
 }

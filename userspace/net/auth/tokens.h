@@ -20,7 +20,7 @@
 
 struct token_list {
     uint32_t n;
-    uint8_t digest[][TOKEN_DIGEST_BYTES];
+    uint8_t digest[][TOKEN_DIGEST_BYTES]; /* ascending */
 };
 
 /* 0 or -ENOMEM. */

@@ -3,9 +3,18 @@
  * date will lock out.
  */
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "base/date.h"
+#include "net/auth/removals.h"
 #include "serve/cluster/state.h"
+
+#define EDITORS_BYTES 160u
+
+static bool holds_edit(const sluice_v1_NodeStatus *n)
+{
+    return n->access.held_edit != sluice_v1_HeldEdit_HELD_EDIT_NONE;
+}
 
 /* Returns the member with the identities that most have, of those that have missed no removal. */
 static const sluice_v1_NodeStatus *usual_member(const sluice_v1_ClusterStatusResponse *s,
@@ -17,7 +26,7 @@ static const sluice_v1_NodeStatus *usual_member(const sluice_v1_ClusterStatusRes
         const sluice_v1_NodeStatus *one = &s->members[i].status;
         unsigned same = 0;
 
-        if (!one->has_access || one->access.is_outdated)
+        if (!one->has_access || one->access.is_outdated || holds_edit(one))
             continue;
         for (pb_size_t k = 0; k < s->members_count; k++)
             same += s->members[k].status.has_access &&
@@ -30,16 +39,51 @@ static const sluice_v1_NodeStatus *usual_member(const sluice_v1_ClusterStatusRes
     return usual;
 }
 
+/* Lists the members from whose files the removals can have come that n has missed. Those are
+ * outdated themselves only if several nodes were edited differently. */
+static void list_editors(const sluice_v1_ClusterStatusResponse *s, const sluice_v1_NodeStatus *n,
+                         bool are_outdated, char ret[EDITORS_BYTES])
+{
+    size_t used = 0;
+
+    ret[0] = '\0';
+    for (pb_size_t i = 0; i < s->members_count && used < EDITORS_BYTES; i++) {
+        const sluice_v1_NodeStatus *one = &s->members[i].status;
+
+        if (one->has_access && one->access.is_outdated == are_outdated && !holds_edit(one) &&
+            one->access.identities != n->access.identities)
+            used += (size_t)snprintf(ret + used, EDITORS_BYTES - used, "%snode %" PRIu32,
+                                     used > 0 ? ", " : "", one->node);
+    }
+}
+
+static void tell_outdated(const sluice_v1_ClusterStatusResponse *s, const sluice_v1_NodeStatus *n,
+                          const struct problem_sink *to)
+{
+    char editors[EDITORS_BYTES];
+
+    list_editors(s, n, false, editors);
+    if (editors[0] == '\0')
+        list_editors(s, n, true, editors);
+    problem_of_node(to, PROBLEM_IDENTITIES_DIFFER, n->node,
+                    "node %" PRIu32 " still has tokens or identities that another node has "
+                    "removed, and refuses them: give it the current files%s%s",
+                    n->node, editors[0] != '\0' ? ", or undo the edit on " : "", editors);
+}
+
 static void judge_identities(const sluice_v1_ClusterStatusResponse *s,
                              const sluice_v1_NodeStatus *n, const struct problem_sink *to)
 {
     const sluice_v1_NodeStatus *usual = usual_member(s, n);
 
-    if (n->access.is_outdated)
+    if (holds_edit(n))
         problem_of_node(to, PROBLEM_IDENTITIES_DIFFER, n->node,
-                        "node %" PRIu32 " still has tokens or identities that another node has "
-                        "removed, and refuses them: give it the current files",
-                        n->node);
+                        "node %" PRIu32 ": an edit of its tokens or identities is held back, "
+                        "because it %s. Only this node refuses what the edit removes: restore its "
+                        "files, or give the same files to most voters",
+                        n->node, removals_reason_text(n->access.held_edit));
+    else if (n->access.is_outdated)
+        tell_outdated(s, n, to);
     else if (n->access.identities != usual->access.identities)
         problem_of_node(to, PROBLEM_IDENTITIES_DIFFER, n->node,
                         "node %" PRIu32 " has other identities or tokens than node %" PRIu32
