@@ -86,6 +86,9 @@ struct cluster_common {
     _Atomic bool region_reached;
     _Atomic uint64_t region_lost_ns; /* since when it could not (monotonic); 0: it could, or there
                                       * is one region */
+    /* The node has applied all that was committed at this monotonic time. 0: no such time is known.
+     * UINT64_MAX: the node can have no peers, so it is always current. */
+    _Atomic uint64_t current_ns;
     /* An event with a timestamp above that is never looked up on the disk. */
     _Atomic uint64_t late_before_ns;
     _Atomic uint32_t old_member;           /* cluster_lacking() for PEER_VERSION_FLOWS */

@@ -233,6 +233,7 @@ static int persisted_turn(struct cluster *c, uint64_t now_ns)
     int e = 0;
 
     lag_note_disk(c, now_ns);
+    lag_publish(c, now_ns);
     if (!c->state.bootstrapped && log_persisted_index(c->log) > 0) {
         c->state.bootstrapped = 1;
         e = state_write(c);

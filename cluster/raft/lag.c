@@ -15,6 +15,8 @@
 #include "base/clock.h"
 #include "cluster/raft/consensus.h"
 
+#define PUBLISH_NS (50 * NS_PER_MS) /* the precision of cluster_common.current_ns */
+
 static bool is_kept(const struct cluster *c, const struct promise *p)
 {
     return p->ms != 0 && c->applied_index >= p->index &&
@@ -100,4 +102,25 @@ uint64_t lag_still_ms(const struct cluster *c)
                    log_last_index(c->log) == c->engine->following.last
                ? node_now_ns(c) / NS_PER_MS - since_ms
                : 0;
+}
+
+/* Publishes a time instead of the lag, so that the lag grows while this thread is blocked. A leader
+ * applies only what its own disk has written, so a hanging write counts as lag. */
+void lag_publish(struct cluster *c, uint64_t now_ns)
+{
+    _Atomic uint64_t *current_ns;
+    uint64_t ms;
+
+    if (c->config.links == 0)
+        return;
+    current_ns = &cluster_common(c->config.link)->current_ns;
+    if (*current_ns >= now_ns || now_ns - *current_ns < PUBLISH_NS)
+        return;
+    ms = lag_ms(c);
+    if (ms == 0 && consensus_leads(c))
+        ms = lag_still_ms(c);
+    if (ms == 0 && c->environment.send == NULL)
+        *current_ns = UINT64_MAX;
+    else if (ms < (now_ns - *current_ns) / NS_PER_MS)
+        *current_ns = now_ns - ms * NS_PER_MS;
 }

@@ -10,6 +10,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <pb_decode.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -258,6 +259,71 @@ static void a_name_moves_to_the_end_past_events_that_it_does_not_want(void **sta
     assert_int_equal(positions_find(store_positions(store), "few")[1].index, at[BLOCKS - 1]);
 }
 
+/* Gives the reader one turn, so many seconds from now. Returns false if it sends nothing. */
+static bool turn_after(struct program *p, unsigned seconds, sluice_v1_Events *ret)
+{
+    pb_istream_t in;
+    ssize_t n;
+
+    assert_true(reader_work(p->reader, &source, NULL, clock_monotonic_ns() + seconds * NS_PER_S));
+    n = read(p->fd, p->buf, sizeof p->buf);
+    if (n < 0)
+        return false;
+    assert_int_equal(frame_parse_server(&p->frame, p->buf, (size_t)n, FRAME_MAX), 0);
+    in = pb_istream_from_buffer(p->frame.body, p->frame.body_bytes);
+    *ret = (sluice_v1_Events){ 0 };
+    assert_true(pb_decode(&in, sluice_v1_Events_fields, ret));
+    return true;
+}
+
+static void heartbeats_come_only_on_request_and_leave_turns_for_events(void **state)
+{
+    static struct program p;
+    sluice_v1_Events frame = { 0 };
+    char last[48];
+
+    (void)state;
+    ask(&p, &(sluice_v1_Subscribe){ 0 });
+    assert_false(turn_after(&p, 3600, &frame));
+    leave(&p);
+    ask(&p, &(sluice_v1_Subscribe){ .heartbeat_ms = 3600 * 1000 });
+    assert_false(turn_after(&p, 0, &frame));
+    test_app_fill(&t, 0, 10, 200, 1000);
+    test_app_submit(&t, 0);
+    assert_int_equal(cluster_wait(t.cluster, test_app_answer(&t)->index, 60 * NS_PER_S), 0);
+    assert_true(turn_after(&p, 3600, &frame) && frame.has_heartbeat);
+    snprintf(last, sizeof last, "1-%" PRIu64 "-9", at[BLOCKS - 1]);
+    assert_string_equal(frame.position, last);
+    assert_int_equal(frame.epoch, 1);
+    assert_int_equal(frame.heartbeat.lag_ms, 0); /* a single node is never behind */
+    assert_true(turn_after(&p, 7200, &frame) && has_block(&p, at[BLOCKS - 1] + 1));
+    leave(&p);
+}
+
+static int still_fetching(void *arg, uint64_t index, struct log_record *ret,
+                          const void **ret_payload)
+{
+    return -EINPROGRESS;
+}
+
+static void heartbeats_continue_while_the_archive_or_the_last_ack_is_awaited(void **state)
+{
+    const sluice_v1_Subscribe q = {
+        .name = "n", .session = 1, .from_first = true, .to_now = true, .heartbeat_ms = 3000
+    };
+    static struct program p;
+    sluice_v1_Events frame = { 0 };
+
+    (void)state;
+    ask(&p, &q);
+    assert_true(turn_after(&p, 3, &frame) && frame.has_heartbeat && frame.end);
+    leave(&p);
+    source.try_get = still_fetching;
+    ask(&p, &q);
+    assert_true(turn_after(&p, 3, &frame) && frame.has_heartbeat && !frame.end);
+    leave(&p);
+}
+
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -265,6 +331,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(a_name_behind_the_beginning_is_told_once_and_continues_there),
         T(the_same_run_continues_at_once),
+        T(heartbeats_come_only_on_request_and_leave_turns_for_events),
+        T(heartbeats_continue_while_the_archive_or_the_last_ack_is_awaited),
         T(a_new_name_begins_at_the_beginning),
         T(a_name_moves_to_the_end_past_events_that_it_does_not_want),
     };

@@ -18,6 +18,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cluster/freshness.h"
 #include "import/mapping/mapping_set.h"
 #include "ingest/blocks/blocks.h"
 #include "ingest/blocks/receipt.h"
@@ -84,6 +85,8 @@ static void send_welcome(struct worker *w, struct connection *c, const sluice_v1
     m.knows_cancels = m.knows_feeds = true;
     m.epoch = atomic_load_explicit(&cluster_common(w->link)->region_epoch, memory_order_relaxed);
     m.withdrawn_last = w->stages.admission->withdrawn_last;
+    m.has_freshness = hello->reads;
+    m.freshness = freshness_of_link(w->link, w->now_ns);
     m.cluster_id.size = 16;
     memcpy(m.cluster_id.bytes, w->cluster_id, 16);
     _Static_assert(sizeof m.mapping > MAPPING_TEXT_BYTES_MAX, "a mapping fits");

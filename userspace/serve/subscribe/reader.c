@@ -44,8 +44,9 @@ struct reader {
     struct hold *hold;   /* of a subscription with a name */
     uint8_t in[ACK_MAX]; /* a part of one */
     size_t in_bytes;
-    bool closing; /* no new frames are made */
-    bool broken;  /* nothing can be sent any more */
+    bool made_heartbeat; /* in the last turn */
+    bool closing;        /* no new frames are made */
+    bool broken;         /* nothing can be sent any more */
     struct identity who;
     size_t out_at, out_bytes;
     uint8_t out[HEAD_ROOM + FRAME_BODY_MAX];
@@ -341,6 +342,14 @@ static void make_frame(struct reader *r, const struct record_source *log, uint64
         return;
     if (has_lost_name(r))
         return;
+    /* Heartbeats take at most every other turn, so events still flow if turns are seconds apart. */
+    r->made_heartbeat =
+        !r->made_heartbeat && subscription_heartbeat_is_due(r->subscription, now_ns);
+    if (r->made_heartbeat) {
+        put_head(r, subscription_heartbeat(r->subscription, log, now_ns, r->out + HEAD_ROOM,
+                                           FRAME_BODY_MAX));
+        return;
+    }
     if (!subscription_is_due(r->subscription, log, now_ns))
         return;
     if (subscription_fill(r->subscription, log, now_ns, r->out + HEAD_ROOM, FRAME_BODY_MAX, &bytes,
@@ -491,6 +500,7 @@ bool reader_is_due(const struct reader *r, const struct record_source *log, uint
     if (r->hold != NULL && hold_state(r->hold) != HOLD_HELD)
         return hold_state(r->hold) == HOLD_REFUSED;
     return r->subscription == NULL || r->request != NULL ||
+           subscription_heartbeat_is_due(r->subscription, now_ns) ||
            subscription_is_due(r->subscription, log, now_ns);
 }
 

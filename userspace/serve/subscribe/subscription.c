@@ -5,6 +5,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <pb_encode.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,6 +14,7 @@
 #include "base/clock.h"
 #include "base/format_rest.h"
 #include "base/protobuf/wire.h"
+#include "net/heartbeat.h"
 #include "store/answer/live.h"
 #include "store/follow/follower.h"
 #include "store/query/filter.h"
@@ -46,9 +48,11 @@ struct subscription {
     struct ingestion_id begun;   /* the position after which it began */
     struct ingestion_id given;   /* the last event */
     struct ingestion_id acked;
-    struct ingestion_id had;  /* up to here, an earlier connection may still await an Ack */
-    uint64_t told_ns;         /* when the last frame was made; 0: none was */
-    struct ingestion_id told; /* in it */
+    struct ingestion_id had;        /* up to here, an earlier connection may still await an Ack */
+    uint64_t told_ns;               /* when the last frame was made; 0: none was */
+    struct ingestion_id told;       /* in it */
+    uint64_t heartbeat_interval_ns; /* 0: no heartbeats */
+    uint64_t heartbeat_ns;          /* when the last heartbeat or else the first frame was made */
     struct body body;
 };
 
@@ -166,6 +170,7 @@ unsigned subscription_open(struct subscription **ret, const struct record_source
         return fail(ret_error, CODE(NOT_READY), "no memory for the subscription");
     s->share = request->share;
     s->shares = request->shares;
+    s->heartbeat_interval_ns = heartbeat_interval_ns(request->heartbeat_ms);
     s->has_name = request->name[0] != '\0';
     s->has_after = request->after[0] != '\0';
     code = check_request(request, ret_error);
@@ -394,8 +399,33 @@ unsigned subscription_fill(struct subscription *s, const struct record_source *l
     if (s->body.events == 0 && !s->follower.ended && !is_progress_due(s, now_ns))
         return 0;
     put_end(s);
+    s->heartbeat_ns = s->heartbeat_ns ?: now_ns;
     s->told_ns = now_ns;
     s->told = s->follower.at;
     *ret_bytes = (size_t)(s->body.at - to);
     return 0;
+}
+
+bool subscription_heartbeat_is_due(const struct subscription *s, uint64_t now_ns)
+{
+    return s->heartbeat_interval_ns != 0 && s->told_ns != 0 &&
+           now_ns >= s->heartbeat_ns + s->heartbeat_interval_ns;
+}
+
+size_t subscription_heartbeat(struct subscription *s, const struct record_source *log,
+                              uint64_t now_ns, uint8_t *to, size_t room)
+{
+    sluice_v1_Events frame = { .end = subscription_has_ended(s),
+                               .epoch = MAX(s->follower.name.epoch, s->told.epoch),
+                               .has_heartbeat = true,
+                               .heartbeat = record_source_freshness(log, now_ns) };
+    pb_ostream_t out = pb_ostream_from_buffer(to, room);
+    bool fits;
+
+    if (s->told.index != 0)
+        position_text(frame.position, &s->told);
+    fits = pb_encode(&out, sluice_v1_Events_fields, &frame);
+    assert(fits);
+    s->heartbeat_ns = now_ns;
+    return out.bytes_written;
 }

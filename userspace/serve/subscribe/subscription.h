@@ -78,6 +78,12 @@ bool subscription_is_due(const struct subscription *s, const struct record_sourc
 unsigned subscription_fill(struct subscription *s, const struct record_source *log, uint64_t now_ns,
                            uint8_t *to, size_t room, size_t *ret_bytes, sluice_v1_Error *ret_error);
 
+/* Is the heartbeat due that the request has asked for? None comes before the first frame. */
+bool subscription_heartbeat_is_due(const struct subscription *s, uint64_t now_ns);
+/* Writes a heartbeat as subscription_fill() writes its frame, and returns its length. */
+size_t subscription_heartbeat(struct subscription *s, const struct record_source *log,
+                              uint64_t now_ns, uint8_t *to, size_t room);
+
 /* Did the last frame say that the subscription has ended? */
 bool subscription_has_ended(const struct subscription *s);
 

@@ -11,6 +11,7 @@
 
 #include "base/clock.h"
 #include "cluster/failover/orphan.h"
+#include "cluster/freshness.h"
 #include "store/index/scores.h"
 #include "store/index/summary.h"
 #include "store/state/positions.h"
@@ -483,6 +484,11 @@ static int source_wait_receipted(void *arg, uint64_t index, uint64_t timeout_ns)
     return cluster_wait_receipted(((const struct committed *)arg)->cluster, index, timeout_ns);
 }
 
+static sluice_v1_Freshness source_freshness(void *arg, uint64_t now_ns)
+{
+    return freshness_of_cluster(((const struct committed *)arg)->cluster, now_ns);
+}
+
 static uint64_t source_history(void *arg)
 {
     return cluster_history(((const struct committed *)arg)->cluster);
@@ -542,6 +548,7 @@ struct record_source committed_source(struct committed *c,
                                    .inherited = source_inherited,
                                    .receipted = source_receipted,
                                    .wait_receipted = source_wait_receipted,
+                                   .freshness = source_freshness,
                                    .kept = source_kept,
                                    .find = source_find,
                                    .find_archived = source_find_archived,

@@ -14,6 +14,7 @@
 #include "cluster/snapshot/epoch_end.h"
 #include "cluster/log/log.h"
 #include "cluster/disk/tiers.h"
+#include "proto/wire.pb.h"
 #include "store/event_out.h"
 #include "store/expiry.h"
 #include "store/index/risk/risk.h"
@@ -53,6 +54,8 @@ struct record_source {
     uint64_t (*inherited)(void *arg);
     uint64_t (*receipted)(void *arg);
     int (*wait_receipted)(void *arg, uint64_t index, uint64_t timeout_ns);
+    /* As freshness_of_cluster(). Never waits; any thread. */
+    sluice_v1_Freshness (*freshness)(void *arg, uint64_t now_ns);
     /* Retention has given up the records below this one. Never waits; any thread. */
     uint64_t (*kept)(void *arg);
     /* Finds the event (source, id), without its epoch. Returns 0, -ENOENT, or another negative
@@ -88,5 +91,12 @@ struct record_source {
     /* Prepares an event of the record that was read last, with its stored risk score. */
     int (*event)(void *arg, uint32_t slot, struct event_out *ret);
 };
+
+/* A source without a running node has no cluster to lag behind. */
+static inline sluice_v1_Freshness record_source_freshness(const struct record_source *log,
+                                                          uint64_t now_ns)
+{
+    return log->freshness != NULL ? log->freshness(log->arg, now_ns) : (sluice_v1_Freshness){ 0 };
+}
 
 #endif
