@@ -65,8 +65,10 @@ static int secure(struct sluice_client *c, uint64_t deadline_ns)
 }
 
 /* Closes the connection in good order, as far as that takes no time. */
-static void connection_close(struct connection *conn)
+void connect_close(struct connection *conn)
 {
+    if (conn->fd < 0)
+        return;
     if (conn->tls)
         (void)tls_close_notify(conn->tls);
     tls_free(conn->tls);
@@ -75,8 +77,7 @@ static void connection_close(struct connection *conn)
     conn->fd = -1;
 }
 
-/* Connects, and serves the connection until it ends. Returns as serve_run(). */
-static int connection_run(struct sluice_client *c)
+int connect_open(struct sluice_client *c)
 {
     struct connection *conn = &c->connection;
     uint64_t now_ns, deadline_ns;
@@ -94,8 +95,19 @@ static int connection_run(struct sluice_client *c)
     now_ns = conn->read_ns = conn->written_ns = conn->answered_ns = clock_monotonic_ns();
     deadline_ns = now_ns + c->options.connect_timeout_ms * NS_PER_MS;
     rc = c->tls ? secure(c, deadline_ns) : 0;
-    if (rc == 0)
-        rc = serve_greet(c, deadline_ns);
+    return rc == 0 ? serve_greet(c, deadline_ns) : rc;
+}
+
+/* Connects, and serves the connection until it ends. Returns as serve_run(). */
+static int connection_run(struct sluice_client *c)
+{
+    struct connection *conn = &c->connection;
+    int rc = 0;
+
+    if (c->finder)
+        finder_take(c);
+    else
+        rc = connect_open(c);
     if (rc == 0) {
         pthread_mutex_lock(&c->mutex);
         c->unsent = c->head; /* all requests without a receipt are sent again, oldest first */
@@ -109,7 +121,9 @@ static int connection_run(struct sluice_client *c)
         c->stats.disconnects++;
         pthread_mutex_unlock(&c->mutex);
     }
-    connection_close(conn);
+    connect_close(conn);
+    if (!finder_has_found(c) || rc != -ECONNABORTED)
+        finder_stop(c);
     return rc;
 }
 
@@ -196,5 +210,6 @@ void connect_thread(void *arg)
             c->failures = 0;
         backoff_wait(c);
     }
+    finder_stop(c);
     client_complete_all(c, -ECANCELED);
 }

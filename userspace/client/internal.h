@@ -9,6 +9,7 @@
  * reply.c    takes the frames of the server
  * retry.c    requests that are sent again later, since the server cannot take them now
  * read.c     a client that reads events, in place of sending them
+ * finder.c   looks for a better node while a reader's own node is stale
  * feed_report.c  the reports of a collector
  * types.c    names of event types
  *
@@ -86,7 +87,9 @@ struct connection {
     bool welcome;
     bool knows_cancels; /* as the welcome said */
     bool knows_feeds;
-    bool useful;       /* it has brought an answer, so the next back-off starts anew */
+    bool has_heartbeats;           /* the welcome had `freshness` */
+    sluice_v1_Freshness freshness; /* of the welcome, or of the last heartbeat */
+    bool useful;                   /* it has brought an answer, so the next back-off starts anew */
     uint64_t leave_ns; /* nothing new is sent, and it ends when all is answered, or then; 0: not */
     uint64_t ping_nonce;
     unsigned useless; /* frames in a row that answered nothing */
@@ -98,6 +101,7 @@ struct connection {
     char peer[CLIENT_HOST_BYTES_MAX + 80];
 };
 
+struct finder;
 struct reading;
 
 enum report_stage { REPORT_SETTLED, REPORT_QUEUED, REPORT_SENT };
@@ -151,6 +155,7 @@ struct sluice_client {
 
     /* The thread's own. */
     struct connection connection;
+    struct finder *finder;          /* NULL: no better node is looked for */
     struct sluice_outcome *outcome; /* of the receipt being passed on */
     size_t outcomes_max;
     struct choices choices[CLIENT_ADDRESSES_MAX]; /* of address[] */
@@ -211,6 +216,10 @@ bool address_all_refuse(struct sluice_client *c, bool refused);
 
 /* connect.c */
 void connect_thread(void *arg);
+/* Connects to the next server of at_address, and waits for its Welcome. Returns 0, or as
+ * serve_run(). The caller calls connect_close() in both cases. */
+int connect_open(struct sluice_client *c);
+void connect_close(struct connection *conn);
 uint64_t client_random(struct sluice_client *c);
 
 /* A pause that doubles with each step, up to options.backoff_ms_max. Half of it is jitter, so that
@@ -224,6 +233,15 @@ static inline uint64_t client_pause_ns(struct sluice_client *c, uint64_t ms_min,
     return ms * NS_PER_MS / 2 + client_random(c) % (ms * NS_PER_MS / 2 + 1);
 }
 
+/* finder.c. For the client's thread. */
+/* After a heartbeat: starts, updates or stops the search, as connection.freshness requires. */
+void finder_update(struct sluice_client *c);
+/* Is a connection to a better node ready? */
+bool finder_has_found(const struct sluice_client *c);
+/* Moves that connection to the client, whose own connection is closed, and ends the search. */
+void finder_take(struct sluice_client *c);
+void finder_stop(struct sluice_client *c); /* safe without a search */
+
 /* read.c. All but the first and the last function are for the client's thread only. */
 int reading_new(struct reading **ret, const struct sluice_subscription *subscription,
                 const sluice_v1_TradesQuestion *q, sluice_refusal_fn on_refusal);
@@ -235,8 +253,9 @@ sluice_refusal_fn reading_on_refusal(const struct reading *r);
 /* Takes an Events or Error frame. Returns 0, or as serve_run(). */
 int reading_take(struct sluice_client *c, const struct frame *f);
 int reading_refused(struct sluice_client *c, const sluice_v1_Error *error, int status);
-/* A connection has been made. */
-void reading_connected(struct reading *r);
+/* Prepares the request for a new connection. Returns how long the server may be silent, in
+ * nanoseconds, or 0 if the server sends no heartbeats. */
+uint64_t reading_connected(struct sluice_client *c);
 /* The server has closed the connection. Was that the end of the subscription? */
 bool reading_ended(struct sluice_client *c);
 /* The next position to acknowledge on this connection; false: none. */

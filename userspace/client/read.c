@@ -7,12 +7,16 @@
 #include "client/internal.h"
 
 #include <errno.h>
+#include <pb_decode.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/random.h>
 
 #include "base/alloc.h"
 #include "base/protobuf/wire.h"
+#include "net/heartbeat.h"
+#include "net/keep_alive.h"
 
 struct reading {
     sluice_v1_Subscribe request; /* `after` moves on */
@@ -20,6 +24,8 @@ struct reading {
     sluice_reading_fn on_reading;
     sluice_refusal_fn on_refusal;
     uint64_t frame_epoch; /* 0: the frame has none */
+    bool frame_is_heartbeat;
+    bool is_stale; /* as on_state was last told on this connection */
     bool is_over;
     bool has_begun, has_ended; /* on this connection; acknowledging may take longer */
     bool by_hand, waits;
@@ -130,7 +136,18 @@ bool reading_ack(struct sluice_client *c, char ret[sizeof((sluice_v1_Ack *)0)->p
     return due;
 }
 
-void reading_connected(struct reading *r) { r->has_ended = r->has_begun = false; }
+uint64_t reading_connected(struct sluice_client *c)
+{
+    const uint32_t silence_ms = MAX(c->options.receipt_timeout_ms, 3 * HEARTBEAT_MS_MIN);
+    const bool has_heartbeats = c->connection.has_heartbeats;
+    struct reading *r = c->reading;
+
+    r->has_ended = r->has_begun = r->is_stale = false;
+    r->request.heartbeat_ms = has_heartbeats ? MIN(HEARTBEAT_MS, silence_ms / 3) : 0;
+    if (!has_heartbeats)
+        keep_alive_client(c->connection.fd, silence_ms);
+    return has_heartbeats ? silence_ms * NS_PER_MS : 0;
+}
 
 static void end(struct sluice_client *c, int status, const char *position)
 {
@@ -153,6 +170,7 @@ static void begin(struct sluice_client *c)
     if (r->has_begun)
         return;
     r->has_begun = true;
+    r->waits = true; /* a standby program may take the name while this one reconnects */
     pthread_mutex_lock(&c->mutex);
     r->ack_due = r->ack[0] != '\0';
     pthread_mutex_unlock(&c->mutex);
@@ -183,10 +201,16 @@ static bool field_take(struct sluice_client *c, struct wire *w, size_t *n, char 
     if (number == sluice_v1_Events_epoch_tag && type == WIRE_VARINT)
         return wire_varint(w, &r->frame_epoch);
     if (number > sluice_v1_Events_end_tag && number != sluice_v1_Events_known_tag &&
-        number != sluice_v1_Events_warning_tag)
+        number != sluice_v1_Events_warning_tag && number != sluice_v1_Events_heartbeat_tag)
         return wire_skip(w, type);
     if (type != WIRE_LENGTH || !wire_bytes(w, &data, &bytes))
         return false;
+    if (number == sluice_v1_Events_heartbeat_tag) {
+        pb_istream_t in = pb_istream_from_buffer(data, bytes);
+
+        r->frame_is_heartbeat = true;
+        return pb_decode(&in, sluice_v1_Freshness_fields, &c->connection.freshness);
+    }
     if (number == sluice_v1_Events_warning_tag) {
         client_say(c, 1, "warning: %.*s", (int)bytes, (const char *)data);
         return true;
@@ -201,6 +225,20 @@ static bool field_take(struct sluice_client *c, struct wire *w, size_t *n, char 
     return event_add(r, n, data, bytes);
 }
 
+static void heartbeat_take(struct sluice_client *c)
+{
+    const bool is_stale = heartbeat_is_stale(&c->connection.freshness);
+
+    if (is_stale && !c->reading->is_stale)
+        client_say(c, 1, "warning: %s is behind its cluster, so new events may be delayed",
+                   c->connection.peer);
+    else if (!is_stale && c->reading->is_stale)
+        client_say(c, 1, "%s has caught up with its cluster", c->connection.peer);
+    c->reading->is_stale = is_stale;
+    if (c->reading->request.heartbeat_ms != 0 && !c->reading->has_ended)
+        finder_update(c);
+}
+
 int reading_take(struct sluice_client *c, const struct frame *f)
 {
     char position[sizeof(c->reading->request.after)] = "";
@@ -210,6 +248,7 @@ int reading_take(struct sluice_client *c, const struct frame *f)
     size_t n = 0;
 
     r->frame_epoch = 0;
+    r->frame_is_heartbeat = false;
     while (wire_left(&w) > 0) {
         if (!field_take(c, &w, &n, position, sizeof(position), &is_end)) {
             client_say(c, 0, "%s: sent events that are not valid", c->connection.peer);
@@ -218,6 +257,10 @@ int reading_take(struct sluice_client *c, const struct frame *f)
     }
     c->connection.useless = 0;
     c->connection.useful = true;
+    if (r->frame_is_heartbeat && n == 0) {
+        heartbeat_take(c);
+        return 0;
+    }
     begin(c);
     if (position[0] != '\0') {
         go_on_after(r, position);

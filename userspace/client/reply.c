@@ -263,6 +263,8 @@ static int welcome_take(struct sluice_client *c, const struct frame *f)
     pthread_mutex_unlock(&c->mutex);
     c->connection.knows_cancels = welcome.knows_cancels;
     c->connection.knows_feeds = welcome.knows_feeds;
+    c->connection.has_heartbeats = welcome.has_freshness;
+    c->connection.freshness = welcome.freshness;
     c->connection.welcome = true;
     return 0;
 }

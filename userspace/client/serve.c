@@ -446,23 +446,34 @@ static int acks_write(struct sluice_client *c)
 
 int serve_reading(struct sluice_client *c)
 {
+    const uint64_t silence_ns = reading_connected(c);
+    uint64_t heard_ns;
     int rc = subscribe(c);
 
-    reading_connected(c->reading);
     if (rc == 0)
         rc = frames_take(c);
+    heard_ns = clock_monotonic_ns();
     while (rc == 0) {
+        const uint64_t deadline_ns = silence_ns != 0 ? heard_ns + silence_ns : UINT64_MAX;
+        /* Read before the poll, so that a process that was paused looks at its socket again. */
+        const bool is_overdue = clock_monotonic_ns() >= deadline_ns;
         int blocked = acks_write(c);
 
         if (blocked < 0)
             return write_failed(c, blocked);
         int revents =
-            client_poll(c, c->connection.fd, blocked ? POLLIN | POLLOUT : POLLIN, UINT64_MAX);
+            client_poll(c, c->connection.fd, blocked ? POLLIN | POLLOUT : POLLIN, deadline_ns);
 
         if (client_is_closing(c))
             return -ECANCELED;
-        if (revents & ~POLLOUT)
+        if (revents & ~POLLOUT) {
             rc = serve_read(c);
+            heard_ns = clock_monotonic_ns(); /* after the callbacks, whose time is no silence */
+        } else if (is_overdue) {
+            rc = lost(c, -ETIMEDOUT, "has sent neither events nor heartbeats in time");
+        }
+        if (rc == 0 && finder_has_found(c))
+            rc = lost(c, -ECONNABORTED, "is behind its cluster: moving to a current node");
     }
     return rc;
 }

@@ -161,6 +161,11 @@ int sluice_failed(struct sluice_client *c);
  * A client either sends events or reads them. A client that reads connects again in the same way,
  * and continues behind the last events that it has passed on. With TLS it needs the certificate of
  * a reader or an admin. docs/subscriptions.md says more.
+ *
+ * A reader leaves a server that sends neither events nor heartbeats for receipt_timeout_ms, but at
+ * least 3 s. Time spent in callbacks does not count. If the server is 15 s behind its cluster,
+ * on_state gets a warning, and the reader moves as soon as it finds a current server. A reader that
+ * has held its name waits for it after a reconnect, as with wait_for_name.
  */
 
 struct sluice_event {
@@ -203,8 +208,8 @@ struct sluice_subscription {
     uint64_t after_epoch; /* what sluice_epoch() gave with that position */
 };
 
-/* As sluice_open(), for a client that reads. The options about receipts and requests are not used.
- * -EINVAL also: no callback, or a text that is too long. */
+/* As sluice_open(), for a client that reads. Of the options about receipts and requests, it uses
+ * only receipt_timeout_ms. -EINVAL also: no callback, or a text that is too long. */
 int sluice_subscribe(struct sluice_client **ret, const struct sluice_options *options,
                      const struct sluice_subscription *subscription);
 

@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include <pb_decode.h>
+#include <pb_encode.h>
 
 #include "tests/lib/client_rig.h"
 
@@ -83,27 +84,40 @@ static struct sluice_client *subscribe(const char *after)
     return c;
 }
 
-/* Accepts, and returns what the client asks for. */
-static const sluice_v1_Subscribe *asked(void)
+/* Accepts and welcomes a client. Without freshness, the server is of a release before 0.6. */
+static void greet(struct server *s, const sluice_v1_Freshness *freshness)
 {
-    static sluice_v1_Subscribe q;
-    const sluice_v1_Welcome welcome = { .protocol = 1, .epoch = 2 };
+    sluice_v1_Welcome welcome = { .protocol = 1, .epoch = 2 };
     sluice_v1_Hello hello;
     uint8_t frame[128];
+    struct frame f;
+
+    welcome.has_freshness = freshness != NULL;
+    if (freshness != NULL)
+        welcome.freshness = *freshness;
+    server_accept(s);
+    assert_true(server_read(s, &f));
+    assert_int_equal(frame_get_hello(&hello, &f), 0);
+    assert_true(hello.reads);
+    server_write(s, frame, frame_put_welcome(frame, sizeof frame, &welcome));
+}
+
+/* Accepts, and returns what the client asks for. */
+static const sluice_v1_Subscribe *asked_at(struct server *s, const sluice_v1_Freshness *freshness)
+{
+    static sluice_v1_Subscribe q;
     pb_istream_t in;
     struct frame f;
 
-    server_accept(&server);
-    assert_true(server_read(&server, &f));
-    assert_int_equal(frame_get_hello(&hello, &f), 0);
-    assert_true(hello.reads);
-    server_write(&server, frame, frame_put_welcome(frame, sizeof frame, &welcome));
-    assert_true(server_read(&server, &f));
+    greet(s, freshness);
+    assert_true(server_read(s, &f));
     assert_int_equal(f.kind, CLIENT_SUBSCRIBE);
     in = pb_istream_from_buffer(f.body, f.body_bytes);
     assert_true(pb_decode(&in, sluice_v1_Subscribe_fields, &q));
     return &q;
 }
+
+static const sluice_v1_Subscribe *asked(void) { return asked_at(&server, NULL); }
 
 /* n events of 100 bytes that begin with `byte`. */
 static void send_events(unsigned n, uint8_t byte, const char *position, bool end)
@@ -350,6 +364,102 @@ static void what_cannot_be_asked_for_is_refused_at_once(void **state)
     assert_int_equal(sluice_subscribe(&c, &o, &s), -EINVAL);
 }
 
+static void a_reader_that_has_held_its_name_waits_for_it(void **state)
+{
+    struct sluice_client *c = subscribe_to_name(0);
+
+    (void)asked();
+    send_events(1, 'a', "1-7-3", false);
+    is_acknowledged("1-7-3");
+    send_error(sluice_v1_ErrorCode_ERROR_SUBSCRIPTION_IN_USE, "");
+    assert_string_equal(asked()->after, "1-7-3");
+    assert_int_equal(got.endings, 0);
+    sluice_close(c);
+    server_drop(&server);
+}
+
+static const sluice_v1_Freshness current = { .epoch = 2 }, stale = { .lag_ms = 15000, .epoch = 2 };
+
+static void send_heartbeat(const sluice_v1_Freshness *freshness)
+{
+    const sluice_v1_Events events = { .has_heartbeat = true, .heartbeat = *freshness };
+    uint8_t head[16], body[128];
+    pb_ostream_t out = pb_ostream_from_buffer(body, sizeof body);
+
+    assert_true(pb_encode(&out, sluice_v1_Events_fields, &events));
+    server_write(&server, head,
+                 frame_put_events_head(head, sizeof head, (uint32_t)out.bytes_written));
+    server_write(&server, body, (ssize_t)out.bytes_written);
+}
+
+/* The client knows `server`, and then four times the other one. */
+static struct sluice_client *subscribe_at_two(struct server *other, uint32_t silence_ms)
+{
+    const struct sluice_subscription s = { .after = "2-1-0",
+                                           .on_events = on_events,
+                                           .on_reading = on_reading };
+    struct sluice_options o = options_make();
+    struct sluice_client *c;
+    char list[5 * sizeof server.address];
+
+    server_listen(other);
+    snprintf(list, sizeof list, "%s,%s,%s,%s,%s", server.address, other->address, other->address,
+             other->address, other->address);
+    o.addresses = list;
+    o.receipt_timeout_ms = silence_ms;
+    got.calls = got.endings = 0;
+    assert_int_equal(sluice_subscribe(&c, &o, &s), 0);
+    return c;
+}
+
+static void a_silent_server_is_left(void **state)
+{
+    struct server other = { 0 };
+    struct sluice_client *c = subscribe_at_two(&other, 1);
+
+    assert_int_equal(asked_at(&server, &current)->heartbeat_ms, 1000);
+    assert_int_equal(asked_at(&other, NULL)->heartbeat_ms, 0);
+    sluice_close(c);
+    server_drop(&server);
+    server_end(&other);
+}
+
+/* The client finds three servers that it must pass over, and then a better one. */
+static void moves(const sluice_v1_Freshness *own, const sluice_v1_Freshness *no_better,
+                  const sluice_v1_Freshness *better)
+{
+    const sluice_v1_Freshness *passed[] = { NULL, &(sluice_v1_Freshness){ .epoch = 1 }, no_better };
+    struct server other = { 0 };
+    struct sluice_client *c = subscribe_at_two(&other, UINT32_MAX);
+    struct frame f;
+
+    assert_int_equal(asked_at(&server, &current)->heartbeat_ms, 3000);
+    send_heartbeat(own);
+    for (unsigned i = 0; i < 3; i++) {
+        greet(&other, passed[i]);
+        assert_false(server_read(&other, &f));
+    }
+    send_events(1, 'a', "2-7-3", false); /* they arrive although the other server does not answer */
+    wait_for(1, 0);
+    assert_string_equal(asked_at(&other, better)->after, "2-7-3");
+    assert_false(server_read(&server, &f));
+    assert_int_equal(got.calls, 1);
+    sluice_close(c);
+    server_drop(&server);
+    server_end(&other);
+}
+
+static void a_stale_server_is_left_only_for_a_current_one(void **state)
+{
+    moves(&stale, &(sluice_v1_Freshness){ .lag_ms = 14000, .epoch = 2 }, &current);
+}
+
+static void a_cut_off_region_is_left_only_for_a_later_epoch(void **state)
+{
+    moves(&(sluice_v1_Freshness){ .epoch = 2, .region_silent_ms = 15000 }, &current,
+          &(sluice_v1_Freshness){ .epoch = 3 });
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -361,6 +471,10 @@ int main(void)
         cmocka_unit_test(what_a_callback_has_got_is_acknowledged),
         cmocka_unit_test(a_name_in_use_ends_the_reading_or_is_waited_for),
         cmocka_unit_test(what_cannot_be_asked_for_is_refused_at_once),
+        cmocka_unit_test(a_reader_that_has_held_its_name_waits_for_it),
+        cmocka_unit_test(a_silent_server_is_left),
+        cmocka_unit_test(a_stale_server_is_left_only_for_a_current_one),
+        cmocka_unit_test(a_cut_off_region_is_left_only_for_a_later_epoch),
     };
 
     return cmocka_run_group_tests(tests, client_rig_setup, client_rig_teardown);
