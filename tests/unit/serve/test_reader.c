@@ -20,6 +20,7 @@
 
 #include "base/clock.h"
 #include "net/frame.h"
+#include "net/keep_alive.h"
 #include "serve/subscribe/reader.h"
 #include "store/follow/committed.h"
 #include "tests/lib/test_app.h"
@@ -324,6 +325,25 @@ static void heartbeats_continue_while_the_archive_or_the_last_ack_is_awaited(voi
     leave(&p);
 }
 
+static bool has_gone(uint32_t ack_ms, uint32_t sent_ms, uint8_t retransmits, uint8_t probes)
+{
+    return keep_alive_has_gone(&(struct tcp_info){ .tcpi_last_ack_recv = ack_ms,
+                                                   .tcpi_last_data_sent = sent_ms,
+                                                   .tcpi_retransmits = retransmits,
+                                                   .tcpi_probes = probes });
+}
+
+static void a_dead_machine_is_told_from_a_paused_reader(void **state)
+{
+    assert_true(has_gone(30000, 4000, 7, 0));
+    assert_true(has_gone(30000, 900000, 0, 3));
+    assert_false(has_gone(29000, 4000, 7, 0));
+    assert_false(has_gone(110000, 900000, 0, 0)); /* between two probes */
+    assert_false(has_gone(240000, 900000, 0, 2)); /* one was lost, and one is on its way */
+    assert_false(has_gone(110000, 110000, 9, 0)); /* the retransmission was answered */
+    assert_false(has_gone(120000, 10, 9, 0));     /* the next one is on its way */
+}
+
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -334,6 +354,7 @@ int main(void)
         T(heartbeats_come_only_on_request_and_leave_turns_for_events),
         T(heartbeats_continue_while_the_archive_or_the_last_ack_is_awaited),
         T(a_new_name_begins_at_the_beginning),
+        cmocka_unit_test(a_dead_machine_is_told_from_a_paused_reader),
         T(a_name_moves_to_the_end_past_events_that_it_does_not_want),
     };
 

@@ -18,6 +18,7 @@
 #include "base/clock.h"
 #include "base/protobuf/wire.h"
 #include "net/frame.h"
+#include "net/keep_alive.h"
 #include "serve/output.h"
 #include "trades/trade_search.h"
 
@@ -42,7 +43,8 @@ struct reader {
     bool has_searched;
     struct holds *holds;
     struct hold *hold;   /* of a subscription with a name */
-    uint8_t in[ACK_MAX]; /* a part of one */
+    uint64_t watch_ns;   /* when watch_holder() looks next */
+    uint8_t in[ACK_MAX]; /* a part of an Ack */
     size_t in_bytes;
     bool made_heartbeat; /* in the last turn */
     bool closing;        /* no new frames are made */
@@ -198,6 +200,7 @@ static void ask_for_name(struct reader *r, const struct record_source *log)
         put_code(r, sluice_v1_ErrorCode_ERROR_SUBSCRIPTION, wrong);
         return;
     }
+    keep_alive_watch(r->fd);
     name_address(r->fd, address);
     subscription_begun(r->subscription, &begin);
     r->hold = hold_ask(r->holds, r->request, address, &begin, log->history(log->arg));
@@ -462,6 +465,20 @@ static void look(struct reader *r, struct auth_view *auth)
         put_code(r, sluice_v1_ErrorCode_ERROR_NOT_PERMITTED, "the certificate has expired");
 }
 
+/* Ends the connection of a named reader whose machine has gone, which frees the name. The kernel
+ * alone would retransmit for a quarter of an hour. */
+static void watch_holder(struct reader *r, uint64_t now_ns)
+{
+    struct tcp_info info = { 0 };
+    socklen_t bytes = sizeof info;
+
+    if (r->hold == NULL || now_ns < r->watch_ns)
+        return;
+    r->watch_ns = now_ns + NS_PER_S / 2;
+    (void)getsockopt(r->fd, IPPROTO_TCP, TCP_INFO, &info, &bytes);
+    r->broken |= keep_alive_has_gone(&info);
+}
+
 void reader_stop(struct reader *r)
 {
     if (r->broken || r->closing || has_output(r))
@@ -474,6 +491,7 @@ bool reader_work(struct reader *r, const struct record_source *log, struct auth_
                  uint64_t now_ns)
 {
     take_input(r, log);
+    watch_holder(r, now_ns);
     if (!r->broken && !r->closing && !has_output(r) &&
         (r->request != NULL || r->subscription != NULL))
         look(r, auth);
