@@ -210,6 +210,7 @@ class Connection:
         token = cluster.token(address)
         self.address, self.opened = address, time.monotonic()
         self.input, self.output = bytearray(), bytearray()
+        self.silent_s = 0.0  # the time spent waiting since the node's last bytes
         self.socket = cluster.connect(address, by_role=True)
         self.socket.setblocking(False)
         self.selector = selectors.DefaultSelector()
@@ -227,6 +228,7 @@ class Connection:
         self.batch_events_max: int = dict(welcome)[5]
         self.knows_cancels = bool(dict(welcome).get(9))
         self.epoch: int = dict(welcome).get(10, 0)
+        self.freshness: bytes | None = dict(welcome).get(13)  # None: the node sends no heartbeats
         names = [dict(pb.fields(value)) for field, value in welcome if field == 7]
         self.types: dict[int, str] = {name[1]: name[2].decode() for name in names}
 
@@ -287,11 +289,13 @@ class Connection:
             except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
                 self.selector.modify(self.socket, selectors.EVENT_READ | (selectors.EVENT_WRITE if self.output else 0))
                 if not self.selector.select(seconds):
+                    self.silent_s += seconds
                     return None
                 continue
             if not data:
                 raise ConnectionError("the node has closed the connection")
             self.input += data
+            self.silent_s = 0.0
 
 
 def error_of(fields: dict[int, Any], is_hello: bool) -> Error:

@@ -10,12 +10,15 @@ from collections.abc import AsyncIterator, Iterator
 from . import _protobuf as pb
 from ._errors import GapWarning, InUseError, RetentionError, RollbackError, StaleWarning
 from ._event import Event, read_event
+from ._finder import Finder, Freshness
 from ._network import Cluster, Connection, Patience, log
 
 POLL_S = 0.25  # so soon a loop notices close(), and its thread that it was cancelled
 ACK_S = 0.1
 BEHIND_S = 0.02
 FINISH_S = 2.0
+HEARTBEAT_S = 3.0
+SILENCE_S_MIN, SILENCE_S_MAX = 3.0, 10.0  # the client's timeout counts within these limits
 
 
 class Subscription:
@@ -64,7 +67,10 @@ class Reader:
         self.of, self.cluster = subscription, subscription._cluster
         self.connection: Connection | None = None
         self.patience = Patience(self.cluster.events, self.cluster.retry)
-        self.heard = self.acked_at = self.in_use_since = 0.0
+        self.finder: Finder | None = None
+        self.is_stale = False  # as the logger was last told on this connection
+        self.silence_s = min(max(self.cluster.timeout, SILENCE_S_MIN), SILENCE_S_MAX)
+        self.acked_at = self.in_use_since = 0.0
         self.acked: str | None = None  # on this connection; None before its first frame
         self.has_begun = self.has_ended = False
         self.written = self.cluster.written if subscription._ends_now else (0, 0)
@@ -80,35 +86,33 @@ class Reader:
         An error that moves the position is left to deliver(), so that a cancelled task does not miss it.
         """
         try:
-            if not self.connection:
-                self.connection = self.cluster.events.first(lambda at: Connection(self.cluster, at, reads=True))
-                after = pb.text(2, self.of.position)
-                self.connection.send(4, self.of._request + (after or self.of._start) + pb.number(11, self.of.epoch))
-                self.heard, self.acked = time.monotonic(), None
+            self.connection = self.connect()
             frame = self.connection.receive(5, POLL_S)
-            if frame is not None:
-                self.heard, self.has_begun, self.has_ended = time.monotonic(), True, bool(dict(frame).get(3))
+            if frame is None:
+                self.check_silence(self.connection)
+            elif 7 in dict(frame):
+                self.take_heartbeat(self.connection, Freshness.read(dict(frame)[7]))
+            else:
+                self.has_begun, self.has_ended = True, bool(dict(frame).get(3))
                 self.patience, self.in_use_since = Patience(self.cluster.events, math.inf), 0.0
                 types, self.acked = self.connection.types, self.acked or ""
-                position, self.epoch = dict(frame)[2].decode(), dict(frame).get(4, 0)
+                position, self.epoch = dict(frame).get(2, b"").decode(), dict(frame).get(4, 0)
                 if warning := dict(frame).get(6):
                     warnings.warn(warning.decode(), GapWarning)
                 self.has_ended = self.has_ended and not self.ends_too_early(position)
                 return [read_event(data, types) for field, data in frame if field == 1], position
-            if time.monotonic() - self.heard > self.cluster.timeout:  # a quiet log and a hanging node look the same
-                if not self.has_begun:
-                    raise TimeoutError("the node does not answer")
-                self.leave()
         except (RollbackError, RetentionError) as e:
             self.epoch = self.of.epoch  # after a rollback, the events that the program keeps may still be in doubt
             if isinstance(e, RetentionError) and self.connection and self.connection.epoch:
                 self.epoch = self.connection.epoch
             self.leave()
             return [], e
-        except InUseError:  # the name of a program that has ended becomes free after a moment
+        except InUseError as e:  # the name of a program that has ended becomes free after a moment
             self.leave()
+            if self.has_begun and not self.in_use_since:
+                log.warning("the subscription waits for its name: %s", e)
             self.in_use_since = self.in_use_since or time.monotonic()
-            if time.monotonic() - self.in_use_since > self.cluster.timeout:
+            if not self.has_begun and time.monotonic() - self.in_use_since > self.cluster.timeout:
                 raise
             time.sleep(POLL_S)
         except OSError as e:
@@ -117,6 +121,45 @@ class Reader:
             self.leave()
             self.patience.wait(e)
         return [], ""
+
+    def connect(self) -> Connection:
+        """Returns the connection to read from. It subscribes again if there is none, or a better node was found."""
+        better = self.finder.take() if self.finder else None
+        if better:
+            log.warning("the subscription moves to %s, because its node is behind the cluster", better.address)
+            self.leave()
+        if self.connection:
+            return self.connection
+        connection = better or self.cluster.events.first(lambda at: Connection(self.cluster, at, reads=True))
+        start = pb.text(2, self.of.position) or self.of._start
+        heartbeat_ms = int(min(HEARTBEAT_S, self.silence_s / 3) * 1000)
+        connection.send(4, self.of._request + start + pb.number(11, self.of.epoch) + pb.number(13, heartbeat_ms))
+        self.acked, self.is_stale = None, False
+        return connection
+
+    def check_silence(self, connection: Connection) -> None:
+        """Without heartbeats, a quiet log looks like a hanging node, so the loop then reconnects without a warning."""
+        has_heartbeats = self.has_begun and connection.freshness is not None
+        if connection.silent_s < (self.silence_s if has_heartbeats else self.cluster.timeout):
+            return
+        if has_heartbeats or not self.has_begun:
+            raise TimeoutError("the node does not answer")
+        self.leave()
+
+    def take_heartbeat(self, connection: Connection, own: Freshness) -> None:
+        if own.is_stale() and not self.is_stale:
+            log.warning("%s is behind its cluster, so new events may be delayed", connection.address)
+        self.is_stale = own.is_stale()
+        if own.is_suspect():
+            self.finder = self.finder or Finder(self.cluster, own)
+            self.finder.own = own
+        else:
+            self.stop_finder()
+
+    def stop_finder(self) -> None:
+        if self.finder:
+            self.finder.stop()
+        self.finder = None
 
     def ends_too_early(self, position: str) -> bool:
         """For a follower, "now" may be before the events that this client has sent. Then the loop asks again."""
@@ -153,12 +196,14 @@ class Reader:
             self.connection.send(5, pb.text(1, self.of.position))
 
     def leave(self) -> None:
+        self.stop_finder()
         if self.connection:
             self.cluster.events.leave(self.connection.address)
             self.connection.close()
         self.connection = None
 
     def close(self) -> None:
+        self.stop_finder()
         if self.connection:
             if self.of._name:
                 self.acknowledge()
