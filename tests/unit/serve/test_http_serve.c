@@ -52,6 +52,13 @@ static void authorize(void *arg, const struct http_request *request, int fd, con
     snprintf(ret->headers, sizeof ret->headers, "Access-Control-Allow-Origin: *\r\n");
 }
 
+static _Atomic uint64_t node_lag_ms;
+
+static sluice_v1_Freshness freshness(void *arg, uint64_t now_ns)
+{
+    return (sluice_v1_Freshness){ .lag_ms = node_lag_ms };
+}
+
 static int setup(void **state)
 {
     struct fixture *x = calloc(1, sizeof *x);
@@ -60,6 +67,8 @@ static int setup(void **state)
     assert_non_null(x);
     fake_admin_init(&x->fake);
     fake_admin_source(&x->fake, &source);
+    source.log.freshness = freshness;
+    node_lag_ms = 0;
     x->answer = malloc(ANSWER_BYTES);
     assert_non_null(x->answer);
     x->fd = -1;
@@ -319,6 +328,25 @@ static void a_browser_follows_the_log_and_comes_back(void **state)
     assert_non_null(strstr(x->answer, "id: 3-1-1\ndata: "));
 }
 
+static void a_stale_node_warns_and_ends_only_beyond_max_lag(void **state)
+{
+    struct fixture *x = *state;
+
+    fake_admin_block(&x->fake, 1);
+    x->fd = connect_after(
+        x, "GET /subscribe?heartbeat-s=1&max-lag-s=60 HTTP/1.1\r\nHost: x\r\n\r\n", 0);
+    read_until(x, x->fd, "event: heartbeat\ndata: {\"behind\":false}\n\n");
+    node_lag_ms = 60000;
+    read_until(x, x->fd, "{\"behind\":true}");
+    fake_admin_block(&x->fake, 1);
+    read_until(x, x->fd, "id: 3-2-0\ndata: ");
+    node_lag_ms = 60001;
+    read_until(x, x->fd, "event: error");
+    assert_int_equal(count(x->answer, "event: warning"), 1);
+    get(x, "/subscribe?max-lag-s=60", 503);
+    get(x, "/subscribe?to=now", 200);
+}
+
 static void a_subscription_can_end_and_can_select(void **state)
 {
     struct fixture *x = *state;
@@ -509,6 +537,7 @@ int main(void)
         TEST(an_event_is_found_by_its_place_and_by_its_id),
         TEST(a_browser_follows_the_log_and_comes_back),
         TEST(a_subscription_can_end_and_can_select),
+        TEST(a_stale_node_warns_and_ends_only_beyond_max_lag),
         TEST(a_position_that_was_taken_back_is_said_to_a_browser),
         TEST(a_slow_client_costs_one_place_and_no_other_waits),
         TEST(connections_are_accepted_until_there_are_workers),

@@ -43,7 +43,7 @@ struct reading {
     enum http_format format;
     enum event_shape shape;
     enum time_form times;
-    uint32_t timeout_s, lag_s_max, decimals;
+    uint32_t timeout_s, lag_s_max, heartbeat_s, decimals;
     bool verbatim, barrier, has_limit, has_all_others;
     char *error;
     char values[HTTP_HEAD_BYTES_MAX];
@@ -148,12 +148,14 @@ static const struct parameter {
     QUERY_FLAGS(HEADING, ROW, TAKE)
     /* These are not in that table, or have another name or other values there. */
     ROW(ANY_QUERY | ONE, "barrier", NULL, FLAG_BOOL(barrier), "")
-    ROW(ANY_QUERY | ONE, "max-lag-s", "N",
+    ROW(ANY_QUERY | ONE | SUBSCRIBE, "max-lag-s", "N",
         FLAG_NUMBER(lag_s_max, 1, UINT32_MAX / 1000, .takes = "a number of seconds, from 1 on"), "")
     ROW(ANY_QUERY, "format", "FORMAT",
         FLAG_CHOICE(format, "json|ndjson|csv|parquet|arrow", .min = FORMAT_JSON), "")
     ROW(SUBSCRIBE, "format", "FORMAT",
         FLAG_CALL(format, take_stream_format, .takes = "sse or ndjson"), "")
+    ROW(SUBSCRIBE, "heartbeat-s", "N",
+        FLAG_NUMBER(heartbeat_s, 1, 15, .takes = "a number of seconds, from 1 to 15"), "")
     ROW(BARS, "length", "LENGTH", FLAG_CALL(request, bars_take_length, .takes = BARS_LENGTHS), "")
     ROW(BOOK, "at", "TIME", FLAG_TEXT(at), "")
     ROW(BOOK, "venue", "VENUE", FLAG_TEXT(venue), "")
@@ -247,6 +249,7 @@ static int put_output(struct reading *r, struct http_output *ret)
 {
     *ret = (struct http_output){
         .read_point = { .barrier = r->barrier, .lag_ms_max = r->lag_s_max * 1000 },
+        .heartbeat_s = r->heartbeat_s,
         .format = r->format,
         .shape = r->shape,
         .times = r->times,

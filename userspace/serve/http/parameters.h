@@ -46,7 +46,8 @@ struct parameters_from {
 /* How current the answer is, and how it is written. */
 struct http_output {
     sluice_v1_ReadPointRequest read_point;
-    uint64_t log_epoch; /* the suffix of a query's `after`; 0: it has none */
+    uint64_t log_epoch;   /* the suffix of a query's `after`; 0: it has none */
+    uint32_t heartbeat_s; /* of /subscribe; 0: not given */
     enum http_format format;
     enum event_shape shape;
     enum time_form times;

@@ -17,6 +17,7 @@
  *
  * The heartbeat is a comment, or in NDJSON a space. That becomes part of the next event's line,
  * where JSON allows it. An empty line would fail in every client that parses each line.
+ * With `heartbeat-s`, the comment becomes an event, because a browser's script cannot see comments.
  */
 #include "serve/http/subscribe.h"
 
@@ -30,6 +31,7 @@
 #include "base/protobuf/wire.h"
 #include "base/text.h"
 #include "event/event_json.h"
+#include "net/heartbeat.h"
 #include "serve/http/parameters.h"
 #include "store/follow/position.h"
 
@@ -48,6 +50,9 @@ struct follower {
     enum event_shape shape;
     enum time_form times;
     bool is_sse, begun;
+    bool is_stale;                    /* the node was, in the last turn */
+    uint32_t lag_ms_max, heartbeat_s; /* of the request; 0: not given */
+    uint64_t opened_ns;
     uint64_t told_ns;                  /* when something was sent last */
     struct wire left;                  /* of the frame: what is not sent yet */
     unsigned id_member;                /* the member of an event that is its position */
@@ -182,6 +187,7 @@ static void put_piece(struct follower *f, struct http_connection *c, uint64_t no
     const uint8_t *data = NULL;
     uint32_t field, bytes = 0;
     uint64_t number;
+    bool has_event = false;
     size_t n = 0;
     unsigned type;
 
@@ -205,10 +211,62 @@ static void put_piece(struct follower *f, struct http_connection *c, uint64_t no
             return;
         }
         n += (size_t)more;
+        has_event |= field == sluice_v1_Events_events_tag;
     }
     http_put(c, f->piece, n);
-    if (n > 0)
+    /* A script does not see an id without data, so that does not replace its heartbeat. */
+    if (f->heartbeat_s != 0 ? has_event : n > 0)
         f->told_ns = now_ns;
+}
+
+/* --- the node's lag --------------------------------------------------------------------------- */
+
+static bool exceeds_max_lag(const struct follower *f, uint64_t now_ns)
+{
+    return f->lag_ms_max != 0 && record_source_freshness(f->log, now_ns).lag_ms > f->lag_ms_max;
+}
+
+static void fail_for_lag(struct follower *f, struct http_connection *c)
+{
+    sluice_v1_Error error = { .code = sluice_v1_ErrorCode_ERROR_NOT_READY };
+
+    snprintf(error.message, sizeof error.message,
+             "this node may be more than %u s behind its cluster: try another node",
+             f->lag_ms_max / 1000);
+    fail(f, c, &error);
+}
+
+/* A subscription's first seconds are exempt, because a node that has just started does not know its
+ * lag yet. */
+static bool is_node_stale(const struct follower *f, uint64_t now_ns)
+{
+    const sluice_v1_Freshness node = record_source_freshness(f->log, now_ns);
+
+    return heartbeat_is_stale(&node) && now_ns >= f->opened_ns + HEARTBEAT_MS * NS_PER_MS;
+}
+
+/* Warns once each time that the node becomes stale. */
+static void warn_if_stale(struct follower *f, struct http_connection *c, uint64_t now_ns)
+{
+    static const char warning[] =
+        "event: warning\ndata: {\"warning\":\"this node is behind its cluster, so new events may "
+        "be delayed\",\"reason\":\"behind\"}\n\n";
+    const bool was_stale = f->is_stale;
+
+    f->is_stale = is_node_stale(f, now_ns);
+    if (f->is_sse && f->is_stale && !was_stale)
+        http_put(c, warning, strlen(warning));
+}
+
+static void put_heartbeat(struct follower *f, struct http_connection *c, uint64_t now_ns)
+{
+    const char *text = f->is_sse ? ":\n\n" : " ";
+
+    if (f->is_sse && f->heartbeat_s != 0)
+        text = f->is_stale ? "event: heartbeat\ndata: {\"behind\":true}\n\n"
+                           : "event: heartbeat\ndata: {\"behind\":false}\n\n";
+    http_put(c, text, strlen(text));
+    f->told_ns = now_ns;
 }
 
 /* --- turns ------------------------------------------------------------------------------------ */
@@ -217,7 +275,7 @@ static struct follower *of(const struct http_stream *s) { return (struct followe
 
 static bool is_silent(const struct follower *f, uint64_t now_ns)
 {
-    return now_ns >= f->told_ns + HEARTBEAT_NS;
+    return now_ns >= f->told_ns + (f->heartbeat_s != 0 ? f->heartbeat_s * NS_PER_S : HEARTBEAT_NS);
 }
 
 static void follower_work(struct http_stream *s, struct http_connection *c, uint64_t now_ns)
@@ -226,7 +284,12 @@ static void follower_work(struct http_stream *s, struct http_connection *c, uint
     sluice_v1_Error error;
     size_t bytes = 0;
 
+    if (exceeds_max_lag(f, now_ns)) {
+        fail_for_lag(f, c);
+        return;
+    }
     begin(f, c);
+    warn_if_stale(f, c, now_ns);
     if (wire_left(&f->left) == 0 && !subscription_has_ended(f->subscription) &&
         subscription_is_due(f->subscription, f->log, now_ns)) {
         if (subscription_fill(f->subscription, f->log, now_ns, f->frame, sizeof f->frame, &bytes,
@@ -243,8 +306,7 @@ static void follower_work(struct http_stream *s, struct http_connection *c, uint
     if (wire_left(&f->left) == 0 && subscription_has_ended(f->subscription)) {
         http_end(c);
     } else if (is_silent(f, now_ns)) {
-        http_put(c, f->is_sse ? ":\n\n" : " ", f->is_sse ? 3 : 1);
-        f->told_ns = now_ns;
+        put_heartbeat(f, c, now_ns);
     }
 }
 
@@ -253,6 +315,7 @@ static bool follower_is_due(const struct http_stream *s, uint64_t now_ns)
     const struct follower *f = of(s);
 
     return !f->begun || wire_left(&f->left) > 0 || is_silent(f, now_ns) ||
+           exceeds_max_lag(f, now_ns) || is_node_stale(f, now_ns) != f->is_stale ||
            subscription_is_due(f->subscription, f->log, now_ns);
 }
 
@@ -332,7 +395,9 @@ static void open_subscription(struct http_answerer *a, struct http_connection *c
 
     f->stream.kind = &follower_kind;
     f->log = &a->config->source.log;
-    f->told_ns = a->now_ns;
+    f->opened_ns = a->now_ns;
+    /* A heartbeat after the first frame shows a script where the subscription has begun. */
+    f->told_ns = f->heartbeat_s != 0 ? 0 : a->now_ns;
     f->id_member = (unsigned)event_member_find("ingestionId", strlen("ingestionId"));
     f->left = wire_init(NULL, 0);
     http_begin(c, &f->stream);
@@ -372,6 +437,8 @@ void http_answer_subscribe(struct http_answerer *a, struct http_connection *c)
     } else {
         f->shape = output.shape;
         f->times = output.times;
+        f->lag_ms_max = output.read_point.lag_ms_max;
+        f->heartbeat_s = output.heartbeat_s;
         f->is_sse = output.format == FORMAT_SSE ||
                     (output.format == FORMAT_ANY && !http_accepts(c, "application/x-ndjson"));
         open_subscription(a, c, f, request);
