@@ -11,13 +11,19 @@
 #include "cli/common/type_names.h"
 #include "cli/print/event_line.h"
 #include "cli/query/query.h"
+#include "cli/tail_follow.h"
 #include "store/follow/position.h"
 
 static const char about[] =
     "sluice tail [options]\n"
     "\n"
     "Prints committed events, one a line, in the order of the log, and then new ones as they\n"
-    "come.\n";
+    "come.\n"
+    "\n"
+    "With a profile, the tail continues at another node if its own fails, is silent for 10 s, or\n"
+    "is 15 s behind the cluster. Otherwise a silent node ends it with exit code 3, and a node "
+    "that\n"
+    "falls behind causes a warning, or exit code 4 with --max-lag-s.\n";
 
 static const char examples[] = "Examples:\n"
                                "  sluice tail\n"
@@ -215,23 +221,6 @@ static void take_after(struct tail_options *o)
 
 /* --- the tail --------------------------------------------------------------------------------- */
 
-static bool is_in_doubt;
-
-static int print_response(const struct admin_response *response, bool json)
-{
-    sluice_v1_QueryEnd end;
-    int rc;
-
-    if (response->which != ADMIN_BODY_QUERY_END)
-        return event_line_print(response, json);
-    rc = cli_decode(response, ADMIN_BODY_QUERY_END, sluice_v1_QueryEnd_fields, &end);
-    if (rc != CLI_OK)
-        return rc;
-    fprintf(stderr, "sluice: warning: %s\n", end.warning);
-    is_in_doubt |= !end.epoch_is_pruned; /* that alone is no sign of a loss */
-    return CLI_OK;
-}
-
 /* Looks at the node before a tail that has an end. */
 static int check_node(struct tail_options *o)
 {
@@ -246,7 +235,7 @@ static int check_node(struct tail_options *o)
 }
 
 /* The node ends the tail at the time of --to, because only it knows which events are still due. */
-static int print_tail(const struct tail_options *o, struct admin_request *r)
+static int print_tail(const struct tail_options *o, struct admin_request *r, bool *ret_in_doubt)
 {
     const uint64_t now_ns = clock_unix_ns();
     uint64_t until_ns = o->no_follow ? 0 : o->query.request.to_ns;
@@ -259,13 +248,14 @@ static int print_tail(const struct tail_options *o, struct admin_request *r)
         fputs("sluice: warning: the node runs an earlier release, so events that are still on "
               "their way at the time of --to are left out\n",
               stderr);
-    return cli_follow(&o->query.common, r, until_ns, print_response);
+    return tail_follow(&o->query.common, r, until_ns, ret_in_doubt);
 }
 
 static int run(struct tail_options *o, struct admin_request *r)
 {
     struct query_options *q = &o->query;
     bool past = q->to != NULL && q->request.to_ns <= clock_unix_ns();
+    bool is_in_doubt = false;
     int rc = CLI_OK;
 
     o->no_follow |= past;
@@ -286,7 +276,7 @@ static int run(struct tail_options *o, struct admin_request *r)
     }
     type_names_from(&q->common);
     if (rc == CLI_OK)
-        rc = print_tail(o, r);
+        rc = print_tail(o, r, &is_in_doubt);
     type_names_from(NULL);
     /* The node may have fallen behind while the tail ran. */
     if (rc == CLI_OK && !o->no_follow && q->to != NULL && clock_unix_ns() >= q->request.to_ns)

@@ -12,6 +12,7 @@
 #include "base/thread/thread.h"
 #include "cli/common/cli.h"
 #include "cli/common/profile.h"
+#include "net/heartbeat.h"
 
 #define ADMIN_MS_MAX  10000
 #define INGEST_MS_MAX 2000 /* after that, the producer tries the nodes in turn */
@@ -26,18 +27,22 @@ static struct probe {
     const char *address;
     struct tls_files tls;
     bool of_admin;
-    uint64_t rank; /* with error and `pending`: under the lock */
+    uint64_t rank; /* from here on, and `pending`: under the lock */
     char error[ADMIN_CLIENT_ERROR_BYTES];
+    sluice_v1_Freshness freshness; /* of a member */
+    uint64_t ended_ns;
+    unsigned threads; /* that probe this node now */
 } probe[PROFILE_NODES_MAX];
 static unsigned probes, pending;
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t ended = PTHREAD_COND_INITIALIZER;
 static const struct profile *profile;
 static uint32_t only_region;
+static const char *chosen; /* the address for the command's requests */
 
 void reach_only_region(uint32_t region) { only_region = region; }
 
-static uint64_t rank_of(struct admin_client *c)
+static uint64_t rank_of(struct admin_client *c, sluice_v1_Freshness *ret_freshness)
 {
     const struct admin_request q = { .which = ADMIN_STATUS };
     struct admin_response r = { 0 };
@@ -51,6 +56,7 @@ static uint64_t rank_of(struct admin_client *c)
         rank = rc == -ETIMEDOUT ? SILENT : REFUSES;
     else if (command_line_choice("waiting|starting|repairing|failed", s->role) < 0)
         rank = s->epoch * PER_EPOCH + (s->leader == s->node ? LEADS : s->leader ? LED : MEMBER);
+    *ret_freshness = (sluice_v1_Freshness){ .lag_ms = s->lag_ns / NS_PER_MS, .epoch = s->epoch };
     free(s);
     return rank;
 }
@@ -59,19 +65,33 @@ static void probe_run(void *arg)
 {
     char error[ADMIN_CLIENT_ERROR_BYTES];
     struct probe *p = arg;
+    sluice_v1_Freshness freshness = { 0 };
     struct admin_client c;
     const int rc = admin_client_open_tls(&c, p->address, &p->tls, error);
     uint64_t rank = rc == -EINVAL || rc == -EACCES || rc == -EPROTO ? REFUSES : SILENT;
 
     if (rc == 0)
-        rank = p->of_admin ? rank_of(&c) : MEMBER;
+        rank = p->of_admin ? rank_of(&c, &freshness) : MEMBER;
     admin_client_close(&c);
     pthread_mutex_lock(&lock);
     p->rank = rank;
     strcpy(p->error, rc < 0 ? error : "");
+    p->freshness = freshness;
+    p->ended_ns = clock_monotonic_ns();
+    p->threads--;
     pending--;
     pthread_cond_signal(&ended);
     pthread_mutex_unlock(&lock);
+}
+
+/* The caller has the lock. */
+static void probe_start(struct probe *p)
+{
+    const bool runs = thread_start_detached("sluice-probe", 0, probe_run, p) == 0;
+
+    p->rank = SILENT;
+    p->threads += runs;
+    pending += runs;
 }
 
 /* Returns the best probe, and of equal ones the first. The caller has the lock. */
@@ -83,7 +103,7 @@ static const struct probe *probe_all(uint64_t ms)
 
     (void)OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT, NULL); /* probes may run during exit() */
     for (unsigned i = 0; i < probes && probes > 1; i++)
-        pending += thread_start_detached("sluice-probe", 0, probe_run, &probe[i]) == 0;
+        probe_start(&probe[i]);
     for (bool in_time = true; pending > 0 && in_time;) {
         in_time = thread_wait(&ended, &lock, until_ns);
         for (unsigned i = probes; i-- > 0;)
@@ -109,7 +129,8 @@ static int list_probes(const struct cli_options *o, bool of_admin, const struct 
                                              : only_region == 0 || n->region == only_region;
 
         if (suits && address[0] != '\0')
-            probe[probes++] = (struct probe){ n, address, *tls, of_admin, SILENT, "" };
+            probe[probes++] =
+                (struct probe){ .node = n, .address = address, .tls = *tls, .of_admin = of_admin };
     }
     if (probes > 0)
         return CLI_OK;
@@ -165,7 +186,6 @@ static int choose(const struct cli_options *o, const char **ret)
 
 int reach_admin(struct cli_options *o)
 {
-    static const char *chosen;
     static int rc = -1; /* of the first call, which decides for the process */
 
     if (o->profile == NULL || o->socket != NULL)
@@ -179,6 +199,31 @@ int reach_admin(struct cli_options *o)
     o->address = o->address ?: chosen;
     o->profile = o->config = NULL; /* beside a profile, --config only gives keys and buckets */
     return rc;
+}
+
+bool reach_has_others(void) { return probes > 1; }
+int reach_again(const struct cli_options *o) { return choose(o, &chosen); }
+
+bool reach_better(const sluice_v1_Freshness *own)
+{
+    const uint64_t now_ns = clock_monotonic_ns();
+    bool found = false;
+
+    pthread_mutex_lock(&lock);
+    for (unsigned i = 0; i < probes && !found; i++) {
+        struct probe *p = &probe[i];
+
+        if (p->address == chosen || p->threads > 0)
+            continue;
+        found = p->rank >= MEMBER && p->ended_ns + HEARTBEAT_CURRENT_MS * NS_PER_MS > now_ns &&
+                heartbeat_is_better(&p->freshness, own);
+        if (found)
+            chosen = p->address;
+        else
+            probe_start(p);
+    }
+    pthread_mutex_unlock(&lock);
+    return found;
 }
 
 int reach_ingest(const struct cli_options *o, const char *option, const char **addresses,

@@ -497,6 +497,8 @@ static int wait_ms(const struct admin *a, int timeout_ms, uint64_t now_ns)
             until = tail->look_ns;
         if (tail->on && tail->until_ns > now_ns && tail->until_ns < until)
             until = tail->until_ns;
+        if (tail->on && tail->heartbeat_ns > now_ns && tail->heartbeat_ns < until)
+            until = tail->heartbeat_ns;
     }
     if (a->accept_after_ns != 0 && a->accept_after_ns < until)
         until = a->accept_after_ns;

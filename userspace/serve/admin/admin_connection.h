@@ -44,11 +44,14 @@ struct admin_tap {
 
 struct admin_tail {
     bool on, follow;
-    bool is_unconfirmed; /* it ends before records that the node has had since its start */
-    uint64_t left;       /* events to send; UINT64_MAX: no limit */
-    uint64_t look_ns;    /* monotonic: when it next looks for a leader's confirmation; 0: never */
-    uint64_t give_up_ns; /* monotonic: when it begins without one */
-    uint64_t until_ns;   /* monotonic: when it stops following; 0: never, or it has */
+    bool is_unconfirmed;   /* it ends before records that the node has had since its start */
+    uint64_t left;         /* events to send; UINT64_MAX: no limit */
+    uint64_t look_ns;      /* monotonic: when it next looks for a leader's confirmation; 0: never */
+    uint64_t give_up_ns;   /* monotonic: when it begins without one */
+    uint64_t until_ns;     /* monotonic: when it stops following; 0: never, or it has */
+    uint64_t heartbeat_ns; /* monotonic: when the next heartbeat is due; 0: never */
+    uint64_t heartbeat_interval_ns;
+    uint64_t log_epoch; /* at the tail's start */
     bool is_from_now;
     struct follower *follower;
     struct tail_filter *filter;

@@ -16,6 +16,7 @@
 #include "base/clock.h"
 #include "base/text_fault.h"
 #include "cluster/cluster.h"
+#include "net/heartbeat.h"
 #include "store/follow/follower.h"
 #include "store/query/filter.h"
 
@@ -224,10 +225,17 @@ void tail_begin(struct admin_answerer *a, struct admin_connection *c,
     t->is_from_now = request->from_index == 0;
     t->follower->wants_risk = matcher_asks_for_risk(&t->filter->matcher);
     t->on = true;
-    if (start(t->follower, log, request, &fault) != FOLLOW_OK)
+    if (request->heartbeat_ms != 0) {
+        t->heartbeat_interval_ns = heartbeat_interval_ns(request->heartbeat_ms);
+        t->heartbeat_ns = 1; /* at once */
+        t->log_epoch = position_last_epoch(log);
+    }
+    if (start(t->follower, log, request, &fault) != FOLLOW_OK) {
+        fault.error = request->resumes && fault.code == FOLLOW_AHEAD ? -EAGAIN : fault.error;
         fail(c, &fault);
-    else if (request->from_index != 0 && request->from_slot != 0 && request->log_epoch == 0)
+    } else if (request->from_index != 0 && request->from_slot != 0 && request->log_epoch == 0) {
         warn_of_doubt(c, log, request->takes_warning);
+    }
 }
 
 static int selects(void *arg, const struct block_view *view, uint32_t slot)
@@ -256,8 +264,30 @@ static bool has_followed_enough(const struct admin_tail *t, uint64_t now_ns)
     return t->until_ns != 0 && t->until_ns <= now_ns;
 }
 
+static bool is_heartbeat_due(const struct admin_tail *t, uint64_t now_ns)
+{
+    return t->heartbeat_ns != 0 && t->heartbeat_ns <= now_ns;
+}
+
+static void put_heartbeat(struct admin_connection *c, const struct record_source *log,
+                          uint64_t now_ns)
+{
+    const struct ingestion_id *at = &c->tail.follower->at;
+    const sluice_v1_TailHeartbeat m = { .has_freshness = true,
+                                        .freshness = record_source_freshness(log, now_ns),
+                                        .epoch = at->epoch,
+                                        .index = at->index,
+                                        .slot = at->slot,
+                                        .log_epoch = MAX(c->tail.log_epoch, at->epoch) };
+
+    connection_reply(c, false, ADMIN_BODY_TAIL_HEARTBEAT, sluice_v1_TailHeartbeat_fields, &m);
+    c->tail.heartbeat_ns = now_ns + c->tail.heartbeat_interval_ns;
+}
+
 bool tail_is_due(const struct admin_connection *c, const struct record_source *log, uint64_t now_ns)
 {
+    if (is_heartbeat_due(&c->tail, now_ns))
+        return true;
     if (c->tail.look_ns != 0)
         return c->tail.look_ns <= now_ns;
     return has_followed_enough(&c->tail, now_ns) || follower_is_due(c->tail.follower, log);
@@ -298,6 +328,8 @@ int tail_work(struct admin_answerer *a, struct admin_connection *c, uint64_t now
     struct follower *f = c->tail.follower;
     struct follow_fault fault;
 
+    if (is_heartbeat_due(&c->tail, now_ns))
+        put_heartbeat(c, &a->source.log, now_ns);
     if (has_followed_enough(&c->tail, now_ns)) {
         stop_following(a, c);
         return 1;
