@@ -338,12 +338,24 @@ def test_names():
     three.close()
     again, got = first_events(node, 3, after=events[8].enrichment.ingestion_id)
     expect_equal(got, [9, 10], "the same run has undone events that it had acknowledged")
+    before = position(node)["position"]
+    released = node.json("subscription", "release", "prices")[0]
+    expect_equal((released["held"], released["position"]), (False, before), "a released name")
+    sends(node, 11, 1)
+    while (frame := again.next()).HasField("events"):
+        acknowledge(again, frame.events.position)
+    expect("released" in frame.error.message, "the former holder is told", frame)
     again.close()
+    four, got = first_events(node, 4)
+    expect_equal(got, [11], "the former holder's ack does not count")
+    four.close()
+    node.cli("subscription", "release", "news", code=1)
     wait_until(lambda: not position(node)["held"], "it has gone")
     node.cli("subscription", "delete", "prices")
     expect_equal(node.json("subscription", "list"), [], "subscriptions")
     audit = node.cli("log", "audit", node.data).stdout.decode()
     expect("subscription seek prices --to " in audit and "subscription delete prices" in audit, audit)
+    expect("subscription release prices" in audit, audit)
     for subscribe, words in (({"name": "a b", "session": 1}, "1 to 64 letters"), ({"name": "a"}, "needs a session"),
                              ({"name": "a", "session": 1, "shares": 65}, "64 programs at most")):
         s, frame = read_named(node.port, **subscribe)

@@ -90,7 +90,10 @@
           sluice_v1_WithdrawResponse, .role = ADMIN_ADMINS, .class = ADMIN_WORK,                   \
           .changes = describe_change)                                                              \
     SERVED(STATUS_PAGE, 36, status_page, StatusPageRequest, status_page_answer,                    \
-           .role = ADMIN_READERS, .class = ADMIN_INLINE)
+           .role = ADMIN_READERS, .class = ADMIN_INLINE)                                           \
+    WAITS(SUBSCRIPTION_RELEASE, 40, subscription_release, SubscriptionReleaseRequest,              \
+          pipeline_subscription_release, SUBSCRIPTIONS, sluice_v1_SubscriptionsResponse,           \
+          .role = ADMIN_ADMINS, .class = ADMIN_WORK, .changes = describe_change)
 
 /* Subcommands whose role, class or words are not those of their request. A row has a name, the
  * request, a condition on the request r, and members of struct admin_row. The first one that holds

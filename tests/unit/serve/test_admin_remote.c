@@ -150,6 +150,7 @@ static const struct {
     { ADMIN_WHY, true },
     { ADMIN_WAIT, true },
     { ADMIN_WITHDRAW, true },
+    { ADMIN_SUBSCRIPTION_RELEASE, false },
     { ADMIN_PROOF, true },
     { ADMIN_SIGNED, true },
     { ADMIN_TABLE, false },

@@ -24,6 +24,7 @@ static const char about[] =
     "sluice subscription show NAME        shows one\n"
     "sluice subscription seek NAME --to WHERE\n"
     "                                     moves it: its program continues there\n"
+    "sluice subscription release NAME     frees it from a hung program, and keeps its position\n"
     "sluice subscription delete NAME      removes it\n"
     "\n"
     "Programs make these subscriptions, and acknowledge the events that they have processed. The\n"
@@ -182,6 +183,14 @@ static int seek(const struct subscription_options *o)
     return rc;
 }
 
+static int release(const struct subscription_options *o)
+{
+    struct admin_request q = { .which = ADMIN_SUBSCRIPTION_RELEASE };
+
+    snprintf(q.subscription_release.name, sizeof q.subscription_release.name, "%s", o->name);
+    return ask_and_print(o, &q);
+}
+
 static int delete (const struct subscription_options *o)
 {
     struct admin_request q = { .which = ADMIN_SUBSCRIPTION_SET, .subscription_set.remove = true };
@@ -207,6 +216,7 @@ static const struct subscription_command {
     { { "list", "", 0, 0, "no argument" }, list },
     { { "show", "", 1, 1, "the name of one subscription" }, show },
     { { "seek", "to|time-zone", 1, 1, "the name of one subscription" }, seek },
+    { { "release", "", 1, 1, "the name of one subscription" }, release },
     { { "delete", "", 1, 1, "the name of one subscription" }, delete },
 };
 

@@ -1,6 +1,6 @@
 /*
  * operate_subscription.c - named subscriptions, for operators: tells their positions and how far
- * they are behind; moves and removes them. On threads of their own, several at a time.
+ * they are behind; moves, releases and removes them. On threads of their own, several at a time.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -284,5 +284,53 @@ int pipeline_subscription_set(struct pipeline *p, const sluice_v1_SubscriptionSe
     else if (!request->remove)
         e = tell_one(p, &known->positions, c.name, ret, error);
     free(known);
+    return e;
+}
+
+/* Writes the entry that the holder's node would write if the program had ended, so all releases
+ * apply it alike. It changes nothing if another program has taken the share meanwhile. It repeats
+ * the position, because releases before 0.6 list an operator's entry as a seek to there. */
+static int release_share(struct pipeline *p, uint64_t epoch, const sluice_v1_NamedPosition *at,
+                         const struct admin_asker *asker, char error[ADMIN_ERROR_BYTES])
+{
+    sluice_v1_PositionChange c = { .kind = sluice_v1_PositionChange_Kind_RELEASE,
+                                   .share = at->share,
+                                   .shares = at->shares,
+                                   .session = at->session,
+                                   .epoch = at->epoch,
+                                   .index = at->index,
+                                   .slot = at->slot };
+    struct known *known = NULL;
+    int e;
+
+    memcpy(c.name, at->name, sizeof c.name);
+    memcpy(c.holder, at->holder, sizeof c.holder);
+    pipeline_actor(p, asker, c.actor, sizeof c.actor);
+    e = change(p, epoch, &c, &known, error);
+    free(known);
+    return e;
+}
+
+int pipeline_subscription_release(struct pipeline *p,
+                                  const sluice_v1_SubscriptionReleaseRequest *request,
+                                  const struct admin_asker *asker,
+                                  sluice_v1_SubscriptionsResponse *ret,
+                                  char error[ADMIN_ERROR_BYTES])
+{
+    const uint64_t epoch = cluster_epoch(p->cluster, UINT64_MAX);
+    struct known *before = NULL, *after = NULL;
+    /* Without the barrier, a node that is behind might not know the present holder. */
+    int e = pipeline_barrier(p, error) ?: take_known(p, &before, error);
+    const sluice_v1_NamedPosition *at =
+        e == 0 ? positions_find(&before->positions, request->name) : NULL;
+
+    for (uint32_t i = 0; e == 0 && at != NULL && i < at->shares; i++) {
+        if (at[i].holder[0] != '\0')
+            e = release_share(p, epoch, &at[i], asker, error);
+    }
+    e = e ?: take_known(p, &after, error);
+    e = e ?: tell_one(p, &after->positions, request->name, ret, error);
+    free(before);
+    free(after);
     return e;
 }

@@ -109,7 +109,7 @@ static void decide(struct hold *hold, bool found, const sluice_v1_NamedPosition 
             "deleted",
             hold->ask.name, CLUSTER_POSITIONS_MAX);
     else if (at->holder[0] == '\0')
-        refuse(hold, CODE(NOT_READY), "%s was moved: subscribe again", at->name);
+        refuse(hold, CODE(NOT_READY), "%s was moved or released: subscribe again", at->name);
     else if (at->shares != hold->ask.shares)
         refuse(hold, CODE(SUBSCRIPTION_IN_USE), "%s is in use, and divided among %u programs",
                at->name, at->shares);
