@@ -128,7 +128,7 @@ function openView() {
 function start() {
   session.abort()
   const { signal } = session = new AbortController()
-  const soon = () => AbortSignal.any([signal, AbortSignal.timeout(15000)])
+  const soon = () => AbortSignal.any([signal, AbortSignal.timeout(10000)])
   repeat(signal, () => checkNode(soon()), () => { /* the header says it */ }, 1000)
   repeat(signal, () => checkHealth(soon()), error => {
     show($('health'), make('span', { class: 'pill critical' }, reason(error)))

@@ -8,6 +8,10 @@ import { Refusal, ask, parse, reason } from '../requests.js'
 
 const ROWS = 50
 const BUSY_PER_S = 5000
+const STALE_S = 15
+
+/** Is the node far behind its cluster? An unknown lag is NaN, and counts as stale. */
+const isStale = () => !((past.at(-1)?.sum('cluster_lag_seconds') ?? 0) < STALE_S)
 
 /** @param {Decimal} [bid] @param {Decimal} [offer] */
 const sides = (bid, offer) => (bid === undefined && offer === undefined ? '' : `${bid ?? '–'} / ${offer ?? '–'}`)
@@ -92,6 +96,7 @@ export function events(view) {
     make('div', { class: 'buttons' }, query.after && link('Newest', 'events', { ...query, after: '' }), found.next && link('Older', 'events', { ...query, after: found.nextEpoch ? `${found.next}@${found.nextEpoch}` : found.next })))
     return [note(found.events.length > 0 && (sampled.length > 0 ? 'These are a sample of the newest.' : 'The newest come first.'),
       found.events.length > 0 && !filter.symbol && ' Choose a symbol for a chart.', Boolean(found.gaps) && bad(' Events may be missing: this time has open gaps.'),
+      isStale() && bad(' This node is behind its cluster, so newer events may be missing. Open the console of another node.'),
       found.warning === 'failover' && bad(' A forced failover may have replaced events of the pages before this one. Choose Newest to begin again.'))]
   }, 2000, 20)
 }
