@@ -1,0 +1,94 @@
+"""test_reader_moves.py - `sluice tail` and the Python package leave a silent or cut-off node, and get each event once.
+"""
+import base64
+import json
+import os
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from sluice_cluster import Cluster
+from sluice_node import BIN, ROOT, WAIT_S, WORK, Node, at_end, free_port, stored, trade, wait_until
+
+PROFILE = Path(WORK, "moves.yaml")
+TAIL = [os.path.join(BIN, "sluice"), "tail", "--json", "--from", "first"]
+PROGRAM = """
+import base64, itertools, json, sys, sluice
+events = sluice.Client(sys.argv[1]).subscribe(start="first", where={"source": [sys.argv[2]]})
+for event in itertools.islice(events, 4):
+    print(json.dumps({"id": base64.b64encode(event.id.encode()).decode()}), flush=True)
+"""
+
+
+class Reader:
+    """A process that prints events as JSON."""
+
+    def __init__(self, name: str, *command: str) -> None:
+        self.out, self.err = Path(WORK, name + ".out"), Path(WORK, name + ".err")
+        with self.out.open("w") as out, self.err.open("w") as err:
+            self.process = subprocess.Popen(command, stdout=out, stderr=err,
+                                            env={**os.environ, "PYTHONPATH": os.path.join(ROOT, "userspace/python")})
+        at_end(self.process.kill)
+
+    def ids(self) -> str:
+        lines = self.out.read_text().split("\n")[:-1]
+        return b"".join(base64.b64decode(json.loads(line)["id"]) for line in lines).decode()
+
+    def ends(self, code: int, ids: str) -> None:
+        assert (self.process.wait(WAIT_S), self.ids()) == (code, ids), self.err.read_text()
+
+
+@pytest.fixture(scope="module", name="four")
+def cluster_with_a_profile() -> Iterator[Cluster]:
+    four = Cluster("moves", 4)
+    for m in four:
+        m.configure({**m.keys, "admin.listen": "127.0.0.1:%d" % free_port()})
+    nodes = [{"id": m.number, "name": "n%d" % m.number, "admin": m.keys["admin.listen"]} for m in four]
+    PROFILE.write_text(json.dumps({**four.pki.client("admin", "ann"), "nodes": nodes}))
+    four.start()
+    four.init()
+    four.healthy()
+    yield four
+    for m in four:
+        m.kill()
+
+
+def send(node: Node, source: str, ids: str) -> None:
+    stored(node.port, [trade(source, ident.encode()) for ident in ids], despite="a node is paused or cut off")
+
+
+def start_readers(four: Cluster, source: str) -> list[Reader]:
+    """Both read four events. The tail begins at the best node, and the program at node 3."""
+    addresses = ",".join("127.0.0.1:%d" % four[n].port for n in (3, 1, 2))
+    return [Reader(source + "-tail", *TAIL, "--profile", str(PROFILE), "--source", source, "--count", "4"),
+            Reader(source + "-python", sys.executable, "-B", "-c", PROGRAM, addresses, source)]
+
+
+def test_readers_leave_a_silent_node(four: Cluster) -> None:
+    send(four.lead(four[3]), "silent", "ab")
+    readers = start_readers(four, "silent")
+    local = Reader("local", *TAIL, "--socket", four[3].socket, "--source", "silent")
+    wait_until(lambda: all(r.ids() == "ab" for r in [*readers, local]), "all have the first events")
+    four[3].pause()
+    send(four[1], "silent", "cde")
+    for reader in readers:
+        reader.ends(0, "abcd")
+    local.ends(3, "ab")
+    after = local.err.read_text().split("--after ")[1].strip()
+    Reader("rest", *TAIL[:3], "--socket", four[1].socket, "--after", after, "--count", "3").ends(0, "cde")
+    four[3].resume()
+
+
+def test_readers_leave_a_cut_off_node(four: Cluster) -> None:
+    """Node 3 is removed from the cluster, so it hears no leader."""
+    four.together()
+    send(four.lead(four[3]), "stale", "ab")
+    readers = start_readers(four, "stale")
+    wait_until(lambda: all(r.ids() == "ab" for r in readers), "both have the first events")
+    four.lead(four[1]).insist("cluster", "remove", "3", "--yes")
+    send(four[1], "stale", "cde")
+    for reader in readers:
+        reader.ends(0, "abcd")
