@@ -73,6 +73,12 @@ struct cluster_common {
     /* Written by the workers: a bit for each link, by cluster_link_bit(). */
     _Alignas(RING_CACHE_LINE) _Atomic uint64_t submitted; /* its ring may have blocks */
     _Alignas(RING_CACHE_LINE) _Atomic uint64_t holders;   /* it is woken when region_* change */
+    /* The workers' queues for datagrams (userspace/ingest/blocks/datagram_queue.h). */
+    struct cluster_queued {
+        _Atomic uint64_t events, bytes;
+        _Atomic uint64_t dropped;   /* events without room, since the queues were last empty */
+        _Atomic uint64_t abandoned; /* events that were still queued at a stop */
+    } queued;
 
     /* The rest is written by the cluster thread.
      *

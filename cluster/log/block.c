@@ -39,7 +39,7 @@ void block_fini(struct block *b)
 
 void block_reset(struct block *b)
 {
-    b->events = b->requests = b->exceptions = b->ranges = b->accepted = 0;
+    b->events = b->requests = b->exceptions = b->ranges = b->accepted = b->queued = 0;
     b->bytes = sizeof(struct block_header);
     b->opened_ns = b->receive_time_ns = b->fence = 0;
     b->refuse_reason = 0;

@@ -102,6 +102,7 @@ enum verdict {
     VERDICT_CONFLICT,
     VERDICT_REFUSED,
     VERDICT_WITHDRAWN, /* the first event with its id is withdrawn, so no retry helps */
+    VERDICT_QUEUED,    /* set by the worker, which will submit a copy: datagram_queue.h */
     VERDICT_N,
 };
 
@@ -170,6 +171,8 @@ struct block {
     struct block_request request[BLOCK_REQUESTS_MAX];
     struct block_exception exception[BLOCK_EXCEPTIONS_MAX];
     struct block_range range[BLOCK_RANGES_MAX];
+    bool range_has_request[BLOCK_RANGES_MAX]; /* its batches get receipts */
+    uint32_t queued;                          /* events with VERDICT_QUEUED */
 
     /* Filled by the cluster thread. */
     uint8_t verdict[BLOCK_EVENTS_MAX]; /* by original order */

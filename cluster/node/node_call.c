@@ -192,6 +192,10 @@ void node_tell_status(struct cluster *c, sluice_v1_NodeStatus *ret)
     tell_shared(&c->config, ret);
     ret->has_needs = true;
     ret->needs = c->needs;
+    if (c->config.links > 0) {
+        ret->needs.queued_events = cluster_common(c->config.link)->queued.events;
+        ret->needs.queue_dropped = cluster_common(c->config.link)->queued.dropped;
+    }
     peers_tell_clones(c->peers, ret);
     ret->events_set_aside = orphan_open_events(c->config.dir);
     snprintf(ret->note, sizeof ret->note, "%s", node_note(c));

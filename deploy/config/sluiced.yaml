@@ -156,6 +156,10 @@ ingest:
     buffers: 4096
     # A larger datagram is dropped and counted. Allowed: 1500 to 65507.
     datagram_bytes_max: 16KiB
+    # Memory for datagrams that wait for a leader, shared by all workers and used only then.
+    # An event takes its size and up to 58 bytes. A node with little memory uses less.
+    # Allowed: 1MiB to 64GiB.
+    queue_bytes_max: 128MiB
   xdp:
     # How datagrams are received. auto: by native XDP, in the driver; if that is not possible,
     # by generic XDP, in the kernel's network core (not on virtual interfaces, where datagrams

@@ -55,7 +55,9 @@ static void give_back(struct fake_cluster *f, struct block *b)
         f->decide(f->arg, b);
     for (uint32_t i = 0; i < b->events; i++)
         changed |= b->verdict[i] != VERDICT_COMMITTED;
-    if (changed)
+    if (b->refuse_reason != 0) /* as propose_refuse(), which leaves the payload alone */
+        b->accepted = 0;
+    else if (changed)
         block_reseal(b, f->scratch);
     b->term = FAKE_TERM;
     if (b->accepted > 0)

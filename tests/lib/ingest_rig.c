@@ -75,6 +75,8 @@ void rig_open(struct rig *r)
         .take_http = r->take_http,
         .take_http_arg = r->take_http_arg,
         .traces = r->traces,
+        .queue_bytes_max = r->queue_bytes_max,
+        .feed_producers = r->feed_producers,
     };
     struct settings settings;
     char error[AUTH_ERROR_BYTES];

@@ -25,9 +25,11 @@ struct rig {
     struct tls_context *http_tls;
     int (*take_http)(void *arg, int fd, struct tls *tls, const uint8_t *data, size_t bytes);
     void *take_http_arg;
-    struct trace_pool *traces;   /* of the worker; NULL: no tracing */
-    struct auth *auth;           /* of the worker; NULL: the config names no tokens */
-    struct worker_snapshot snap; /* of the last rig_snapshot() */
+    struct trace_pool *traces;             /* of the worker; NULL: no tracing */
+    struct auth *auth;                     /* of the worker; NULL: the config names no tokens */
+    uint64_t queue_bytes_max;              /* of the worker; 0: it queues no datagrams */
+    struct feed_producers *feed_producers; /* of the worker; NULL: no producer is tracked */
+    struct worker_snapshot snap;           /* of the last rig_snapshot() */
     uint16_t udp_port, tcp_port;
 };
 

@@ -160,6 +160,7 @@ struct config_udp {
     uint64_t receive_buffer_bytes;
     uint32_t buffers; /* per worker, a power of two */
     uint64_t datagram_bytes_max;
+    uint64_t queue_bytes_max;
 };
 
 enum config_xdp_mode { CONFIG_XDP_AUTO, CONFIG_XDP_NATIVE, CONFIG_XDP_GENERIC, CONFIG_XDP_SOCKET };

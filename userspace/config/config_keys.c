@@ -179,6 +179,10 @@ const struct config_key config_keys[] = {
       "Datagrams that a worker can hold; a power of two." },
     { "ingest.udp.datagram_bytes_max", TYPE_SIZE, AT(ingest.udp.datagram_bytes_max), 1500, 65507,
       "16KiB", "A larger datagram is dropped and counted." },
+    { "ingest.udp.queue_bytes_max", TYPE_SIZE, AT(ingest.udp.queue_bytes_max), MiB, 64 * GiB,
+      "128MiB",
+      "Memory for datagrams that wait for a leader, shared by all workers and used only then. An "
+      "event takes its size and up to 58 bytes. A node with little memory uses less." },
     { "ingest.xdp.mode", TYPE_CHOICE, AT_CHOICE(ingest.xdp.mode, xdp_modes), NONE, "auto",
       "How datagrams are received. auto: by native XDP, in the driver; if that is not possible, by "
       "generic XDP, in the kernel's network core (not on virtual interfaces, where datagrams that "

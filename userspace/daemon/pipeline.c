@@ -145,8 +145,8 @@ static size_t ring_slots(uint32_t blocks)
 static int start_links(struct pipeline *p)
 {
     for (unsigned i = 0; i <= p->workers; i++) {
-        /* The worker's blocks, and a late one. */
-        const size_t slots = ring_slots(p->config->pipeline.blocks + 1);
+        /* The worker's blocks, a late one, and one with queued datagrams. */
+        const size_t slots = ring_slots(p->config->pipeline.blocks + 2);
         int e = ring_init(&p->link[i].submit, slots);
 
         p->link[i].number = i;
@@ -418,6 +418,7 @@ static int open_workers(struct pipeline *p, char error[PIPELINE_ERROR_BYTES])
             .report_arg = p,
             .limits = &p->limits,
             .memory_bytes = memory.bytes,
+            .queue_bytes_max = memory_for_datagram_queue(p->config, memory.bytes),
             .multicast = p->multicast,
             .prefilter = p->prefilter,
             .tls = p->config->ingest.tcp.tls ? p->tls : NULL,
@@ -672,6 +673,11 @@ static void drain_workers(struct pipeline *p)
         while (!worker_drained(p->worker[i]))
             nanosleep(&pause, NULL);
     }
+    if (cluster_common(p->link)->queued.abandoned > 0)
+        report_warn("datagrams_lost",
+                    "the node stops with %ju queued events from datagrams, which the cluster has "
+                    "not confirmed: they are dropped, and counted as refused (stopping)",
+                    (uintmax_t)cluster_common(p->link)->queued.abandoned);
 }
 
 /* Ends the threads that ask the node something, or act by themselves. */

@@ -33,6 +33,7 @@
 #define DEDUPE_STEP_BYTES  (16 * MIB)
 #define POOL_THREAD_BYTES  (32 * MIB) /* two slots of each job that uses the pool */
 #define BLOCKS_FEW         8u
+#define QUEUE_PARTS        32u /* queued datagrams may always take one such part of the limit */
 /* Of a segment's bytes, while its index is made (store/index/build.h): events of 100 bytes take 2.3
  * to 2.9 times as much. */
 #define INDEX_TIMES 3u
@@ -122,6 +123,15 @@ uint32_t memory_job_threads(const struct config *c, uint32_t cores, uint64_t lim
     while (n > 1 && need.full + pool_bytes(c, n, c->log.segment_bytes) > limit / 2)
         n--;
     return c->jobs.threads ?: n;
+}
+
+uint64_t memory_for_datagram_queue(const struct config *c, uint64_t limit)
+{
+    struct memory_need need;
+
+    memory_need(c, limit, &need);
+    return MIN(c->ingest.udp.queue_bytes_max,
+               MAX(limit - MIN(need.full, limit), limit / QUEUE_PARTS));
 }
 
 /* --- what there is ------------------------------------------------------------------------------

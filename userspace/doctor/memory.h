@@ -30,6 +30,10 @@ struct memory_limit {
 void memory_need(const struct config *config, uint64_t limit, struct memory_need *ret);
 /* jobs.threads, or as many as the cores allow, while the node needs at most half of its memory. */
 uint32_t memory_job_threads(const struct config *c, uint32_t cores, uint64_t limit);
+
+/* Returns ingest.udp.queue_bytes_max, or less if the rest of the node leaves less of the limit. A
+ * queue that makes the kernel kill the node would lose all of its events. */
+uint64_t memory_for_datagram_queue(const struct config *c, uint64_t limit);
 /* Of one receive queue with frames that are copied, as docs/xdp.md has it. */
 uint64_t memory_of_xdp_queue(const struct config *c);
 

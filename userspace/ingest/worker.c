@@ -32,6 +32,7 @@
 #include "ingest/transport/connection.h"
 #include "ingest/core/core.h"
 #include "ingest/feed/arbiter.h"
+#include "ingest/blocks/datagram_queue.h"
 #include "ingest/blocks/doubt.h"
 #include "ingest/transport/endpoint.h"
 #include "ingest/udp/flood.h"
@@ -81,6 +82,7 @@ struct whole {
     struct calendars calendars;
     struct blocks blocks;
     struct late late;
+    struct datagram_queue queue;
     struct ack ack;
     struct doubts doubts;
     struct hold hold;
@@ -203,7 +205,7 @@ static void snapshot_fill(struct worker *w, struct worker_snapshot *ret)
     for (unsigned c = 0; c < WORKER_CLASSES; c++)
         l->ring_waiting[c] = afxdp_count_waiting(w, c);
     for (unsigned t = 0; t < LEDGER_TYPES; t++)
-        l->in_flight[t] += w->doubts->in_flight[t];
+        l->in_flight[t] += w->doubts->in_flight[t] + w->queue->in_flight[t];
     blocks_count(w, l->in_flight);
     late_count(w, l->in_flight);
     ret->connections = w->tcp->connections;
@@ -246,8 +248,9 @@ static void control_turn_end(struct worker *w)
     if (w->draining) {
         receive_drain_step(w);
         if (w->udp->stopped && w->tcp->connections == 0 && blocks_are_answered(w) &&
-            late_is_empty(w) && hold_is_empty(w) && doubt_is_empty(w) &&
-            (w->arbiter == NULL || !arbiter_holds_copies(w)) && blocks_deadline_ns(w) == UINT64_MAX)
+            late_is_empty(w) && datagram_queue_is_empty(w) && hold_is_empty(w) &&
+            doubt_is_empty(w) && (w->arbiter == NULL || !arbiter_holds_copies(w)) &&
+            blocks_deadline_ns(w) == UINT64_MAX)
             atomic_store_explicit(&w->loop->drained, true, memory_order_release);
     }
     if (atomic_load_explicit(&w->loop->snapshot.wanted, memory_order_acquire)) {
@@ -280,6 +283,8 @@ static uint64_t deadline_ns(const struct worker *w)
 {
     uint64_t at = blocks_deadline_ns(w);
 
+    if (!datagram_queue_is_empty(w) && datagram_queue_deadline_ns(w) < at)
+        at = datagram_queue_deadline_ns(w);
     if (hold_deadline_ns(w) < at)
         at = hold_deadline_ns(w);
     if (tracer_deadline_ns(w) < at)
@@ -440,6 +445,7 @@ static struct worker *parts_open(void)
         .loop = &p->loop,
         .blocks = &p->blocks,
         .late = &p->late,
+        .queue = &p->queue,
         .ack = &p->ack,
         .doubts = &p->doubts,
         .hold = &p->hold,
@@ -455,6 +461,7 @@ static struct worker *parts_open(void)
         .stages.calendars = &p->calendars,
     };
     inner_open(&p->worker);
+    datagram_queue_init(&p->worker);
     return &p->worker;
 }
 
@@ -624,6 +631,7 @@ void worker_close(struct worker *w)
     tracer_close(w);
     range_queue_close(w);
     free(w->reports);
+    datagram_queue_fini(w);
     late_close(w);
     blocks_close(w);
     auth_view_close(w->auth);

@@ -34,6 +34,7 @@ static const struct kind {
     [PROBLEM_LOG_DAMAGED] = { CRITICAL, "log_damaged", "cluster", "sluice cluster status" },
     [PROBLEM_ARCHIVE_CONTESTED] = { CRITICAL, "archive_contested", "archive",
                                     "sluice archive status" },
+    [PROBLEM_DATAGRAM_QUEUE_FULL] = { CRITICAL, "datagram_queue_full", "cluster", "sluice ledger" },
     [PROBLEM_LEADER_SILENT] = { CRITICAL, "leader_silent", "cluster", "sluice cluster status" },
     [PROBLEM_NODE_DOWN] = { WARNING, "node_down", "cluster", "sluice cluster status" },
     [PROBLEM_QUORUM_AT_RISK] = { WARNING, "quorum_at_risk", "cluster", "sluice cluster status" },
@@ -43,6 +44,7 @@ static const struct kind {
     [PROBLEM_NODE_REMOVED] = { WARNING, "node_removed", "cluster", "sluice cluster status" },
     [PROBLEM_BOTH_REGIONS_VOTE] = { WARNING, "both_regions_vote", "cluster",
                                     "sluice cluster switchover --help" },
+    [PROBLEM_DATAGRAMS_QUEUED] = { WARNING, "datagrams_queued", "cluster", "sluice ledger" },
     [PROBLEM_DISK_LOW] = { WARNING, "disk_low", "archive", "sluice archive status" },
     [PROBLEM_ALARM] = { WARNING, "alarm_raised", "alarms", "sluice rule show " },
     [PROBLEM_RULE_FAILING] = { WARNING, "rule_failing", "rules", "sluice rule show " },
@@ -129,6 +131,8 @@ enum problem_bar problem_bars(enum problem_kind kind)
     case PROBLEM_ARCHIVE_CONTESTED: /* a new archive.url needs one */
         return PROBLEM_BARS_NONE;
     case PROBLEM_CANNOT_START:
+    case PROBLEM_DATAGRAMS_QUEUED:
+    case PROBLEM_DATAGRAM_QUEUE_FULL:
         return PROBLEM_BARS_SUBJECT;
     case PROBLEM_DISK_FULL:
     case PROBLEM_REGION_DOWN:

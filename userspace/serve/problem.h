@@ -35,6 +35,7 @@ enum problem_kind {
     PROBLEM_LOG_STALLED,
     PROBLEM_LOG_DAMAGED,
     PROBLEM_ARCHIVE_CONTESTED,
+    PROBLEM_DATAGRAM_QUEUE_FULL,
     PROBLEM_LEADER_SILENT,
     PROBLEM_NODE_DOWN,
     PROBLEM_QUORUM_AT_RISK,
@@ -43,6 +44,7 @@ enum problem_kind {
     PROBLEM_NODE_NOT_READY,
     PROBLEM_NODE_REMOVED,
     PROBLEM_BOTH_REGIONS_VOTE,
+    PROBLEM_DATAGRAMS_QUEUED,
     PROBLEM_DISK_LOW,
     PROBLEM_ALARM,
     PROBLEM_RULE_FAILING,
@@ -115,7 +117,7 @@ bool problem_is_unhealthy(const sluice_v1_Problem *p);
 /* Which nodes must not be stopped while the cluster has a problem. */
 enum problem_bar {
     PROBLEM_BARS_NONE,
-    PROBLEM_BARS_SUBJECT,    /* it would not come back */
+    PROBLEM_BARS_SUBJECT,    /* it would not come back, or would lose events */
     PROBLEM_BARS_NEIGHBOURS, /* its subject is of no use now, so its region needs its other nodes */
     PROBLEM_BARS_ALL,
 };

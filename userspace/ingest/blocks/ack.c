@@ -55,8 +55,8 @@ static uint32_t tally(struct worker *w, const struct block *b)
             l->refused[type]++;
             l->reason[sluice_v1_Reason_WITHDRAWN]++;
             break;
-        case VERDICT_N:
-            assert(!"a verdict");
+        default: /* A queued event is still in flight. */
+            assert(b->verdict[i] == VERDICT_QUEUED);
         }
     }
     return doubted;
@@ -205,7 +205,8 @@ static void answer(struct worker *w, const struct block *b)
 
 void ack_block(struct worker *w, const struct block *b)
 {
-    latency_count(&w->latency, w->now_ns > b->opened_ns ? w->now_ns - b->opened_ns : 0, b->events);
+    latency_count(&w->latency, w->now_ns > b->opened_ns ? w->now_ns - b->opened_ns : 0,
+                  b->events - b->queued);
     if (b->traces != NULL)
         tracer_answered(w, b);
     if (b->ranges > 0 || b->late)

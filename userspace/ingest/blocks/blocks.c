@@ -9,7 +9,8 @@
  *
  * The blocks are also the buffer for a slow or stalled disk. So only half of them are handed over
  * before they are full, each class leaves some to the class above it, and connections, which can
- * wait without a loss, leave half of them to datagrams.
+ * wait without a loss, leave half of them to datagrams. If the blocks run short because the cluster
+ * stores nothing at all, datagrams go on to datagram_queue.c.
  *
  * Thread:  the worker's.
  * Memory:  the blocks are mapped in blocks_open(); free ones form a LIFO, so warm ones go first.
@@ -29,6 +30,7 @@
 #include "base/clock.h"
 #include "ingest/blocks/ack.h"
 #include "ingest/blocks/blocks.h"
+#include "ingest/blocks/datagram_queue.h"
 #include "ingest/blocks/doubt.h"
 #include "ingest/blocks/fill.h"
 #include "ingest/blocks/late.h"
@@ -45,6 +47,8 @@
 #define BLOCK_WORTH_EVENTS  128u
 #define CLASS_RESERVE_PARTS 16u /* a class leaves one such part of the blocks to each higher one */
 #define DATAGRAMS_RECENT_NS NS_PER_S
+#define STALL_NS            (500 * NS_PER_MS)
+#define OPEN_NS_MAX         (4 * NS_PER_S) /* block_desc.receive_delta_ns ends at 4.29 s */
 
 static uint32_t block_number(const struct worker *w, const struct block *b)
 {
@@ -131,11 +135,23 @@ bool blocks_allow_class(const struct worker *w, unsigned class)
     return w->blocks->free_n >= class * w->blocks->n / CLASS_RESERVE_PARTS;
 }
 
+/* Is at most a quarter of the blocks free, because the cluster stores nothing? */
+static bool is_stalled(const struct worker *w)
+{
+    const struct blocks *s = w->blocks;
+
+    if (s->free_n > s->n / 4 || s->at_cluster == 0 || !datagram_queue_is_on(w))
+        return false;
+    return s->is_leaderless ||
+           (w->now_ns >= s->answered_ns + STALL_NS &&
+            w->now_ns >= s->handed[s->handed_head & s->handed_mask]->opened_ns + STALL_NS);
+}
+
 bool blocks_allow_streams(const struct worker *w)
 {
     const struct blocks *s = w->blocks;
 
-    return blocks_ready(w) && (s->streamed_at_cluster < half_of_blocks(s) ||
+    return blocks_ready(w) && ((s->streamed_at_cluster < half_of_blocks(s) && !is_stalled(w)) ||
                                s->datagram_ns + DATAGRAMS_RECENT_NS <= w->now_ns);
 }
 
@@ -180,6 +196,24 @@ static struct block *open_take(struct worker *w)
     return b;
 }
 
+/* Answers and frees a block whose events have their verdicts. */
+static void finish(struct worker *w, struct block *b)
+{
+    if (w->arbiter != NULL)
+        arbiter_answered(w, block_number(w, b), b);
+    ack_block(w, b);
+    free_push(w, b);
+}
+
+/* Should b go directly to the datagram queue? See docs/design/datagram-queue.md#high-rates. */
+static bool bypasses_cluster(const struct worker *w, const struct block *b)
+{
+    const struct blocks *s = w->blocks;
+
+    return b->requests == 0 && b->events > 0 &&
+           (is_stalled(w) || (s->is_leaderless && s->free_n < s->n / 2 && datagram_queue_is_on(w)));
+}
+
 /* Gives the open block to the cluster. A block without events is not for the log, and only waits
  * until it can be answered. */
 static void hand_over(struct worker *w)
@@ -187,12 +221,18 @@ static void hand_over(struct worker *w)
     struct blocks *s = w->blocks;
     struct block *b = w->stages.open;
     const struct class_bytes classes = s->open_classes;
+    bool is_queued;
 
     admit_flush(w);
     s->open_classes = (struct class_bytes){ { 0 } };
     if (!b || (b->events == 0 && b->requests == 0 && b->ranges == 0))
         return;
     w->stages.open = NULL;
+    is_queued = bypasses_cluster(w, b) && datagram_queue_take_open(w, b);
+    if (is_queued) {
+        finish(w, b);
+        return;
+    }
     assert(s->handed_tail - s->handed_head <= s->handed_mask);
     s->handed[s->handed_tail++ & s->handed_mask] = b;
     if (b->events == 0) {
@@ -396,14 +436,18 @@ void blocks_turn_end(struct worker *w)
     late_turn_end(w, w->blocks->handed_tail, w->blocks->handed_head);
     if (open_is_used(w) && (w->draining || w->now_ns >= blocks_deadline_ns(w)))
         hand_over(w);
+    if (!datagram_queue_is_empty(w))
+        datagram_queue_turn_end(w);
 }
 
 uint64_t blocks_deadline_ns(const struct worker *w)
 {
     uint64_t old_ns, wanted_ns;
 
-    if (!open_is_used(w) || w->blocks->at_cluster >= half_of_blocks(w->blocks))
+    if (!open_is_used(w))
         return UINT64_MAX;
+    if (w->blocks->at_cluster >= half_of_blocks(w->blocks))
+        return datagram_queue_is_on(w) ? w->stages.open->opened_ns + OPEN_NS_MAX : UINT64_MAX;
     old_ns = w->stages.open->opened_ns + w->config->pipeline.block_age_us_max * NS_PER_US;
     wanted_ns = open_wanted_ns(w);
     return wanted_ns < old_ns ? wanted_ns : old_ns;
@@ -427,6 +471,12 @@ uint32_t blocks_collect(struct worker *w)
     doubt_turn(w);
     tracer_turn(w);
     while ((b = ring_pop(&w->link->answer))) {
+        s->answered_ns = w->now_ns;
+        s->is_leaderless = b->refuse_reason == REASON(NOT_LEADER);
+        if (b == w->queue->retry) {
+            datagram_queue_on_answer(w);
+            continue;
+        }
         if (b->late) {
             late_answered(w);
             continue;
@@ -443,10 +493,8 @@ uint32_t blocks_collect(struct worker *w)
         b = s->handed[s->handed_head & s->handed_mask];
         s->answered[block_number(w, b)] = false;
         s->handed_head++;
-        if (w->arbiter != NULL)
-            arbiter_answered(w, block_number(w, b), b);
-        ack_block(w, b);
-        free_push(w, b);
+        datagram_queue_take_refused(w, b);
+        finish(w, b);
         n++;
     }
     return n + late_collect(w);

@@ -25,6 +25,8 @@ struct blocks {
     uint32_t open_streamed; /* such events in the open block */
     bool open_overlaps;     /* it was opened while another one was with the cluster */
     uint64_t handed_ns;     /* when the last block went there */
+    uint64_t answered_ns;   /* when the last block came back */
+    bool is_leaderless;     /* that block was refused as NOT_LEADER */
     uint32_t at_cluster, streamed_at_cluster;
     struct class_bytes *classes; /* by block number */
     struct class_bytes open_classes, classes_at_cluster;

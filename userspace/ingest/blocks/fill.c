@@ -21,12 +21,17 @@ uint16_t fill_request(struct worker *w, struct block *b, const struct block_requ
     return (uint16_t)b->requests++;
 }
 
-void fill_submit(struct worker *w, struct block *b)
+void fill_seal(const struct worker *w, struct block *b)
 {
     /* Clears the verdicts of the block's last use, because block_seal() would leave out events by
      * them. */
     memset(b->verdict, VERDICT_COMMITTED, b->events);
     block_seal(b, (uint16_t)w->config->node.id, (uint8_t)w->config->node.region);
+}
+
+void fill_submit(struct worker *w, struct block *b)
+{
+    fill_seal(w, b);
     if (!cluster_link_submit(w->link, b))
         assert(!"the ring holds all blocks");
     worker_wake_cluster(w);

@@ -53,6 +53,8 @@ static inline bool fill_fits(const struct worker *w, struct fill f, uint32_t n,
 /* Adds a request without events. Returns its number in b. */
 uint16_t fill_request(struct worker *w, struct block *b, const struct block_request *request);
 
+/* Seals b with all its events. */
+void fill_seal(const struct worker *w, struct block *b);
 /* Seals b, and gives it to the cluster. */
 void fill_submit(struct worker *w, struct block *b);
 

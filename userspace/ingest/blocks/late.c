@@ -31,6 +31,7 @@
 #include "base/clock.h"
 #include "ingest/blocks/ack.h"
 #include "ingest/blocks/blocks.h"
+#include "ingest/blocks/datagram_queue.h"
 #include "ingest/blocks/fill.h"
 #include "ingest/blocks/late.h"
 #include "ingest/core/core.h"
@@ -281,8 +282,9 @@ void late_turn_end(struct worker *w, uint64_t handed, uint64_t answered)
 
     if (is_used(l->open) && (l->closed_n == 0 || w->draining))
         close_open(l);
+    /* Sets `after` if it is NOT_YET, and lowers it if the open block went to the datagram queue. */
     for (uint32_t i = 0; i < l->closed_n; i++) {
-        if (l->closed[i].after == NOT_YET)
+        if (l->closed[i].after > handed + is_used(w->stages.open))
             l->closed[i].after = handed + is_used(w->stages.open);
     }
     if (l->closed_n == 0 || l->sent || answered < l->closed[0].after)
@@ -322,6 +324,7 @@ uint32_t late_collect(struct worker *w)
 
     if (!l->answered)
         return 0;
+    datagram_queue_take_refused(w, b);
     ack_block(w, b);
     let_go(w, b);
     l->sent = l->answered = false;

@@ -7,6 +7,7 @@
 
 #include "base/alloc.h"
 #include "base/job/job.h"
+#include "ingest/blocks/datagram_queue.h"
 #include "ingest/blocks/late.h"
 
 #define ITEMS (2 * RANGE_QUEUE_MAX)
@@ -59,8 +60,10 @@ void range_queue_add(struct worker *w, const struct block *b)
 {
     const uint64_t pushed = w->range_queue->pushed;
 
+    if (b->refuse_reason != 0)
+        return;
     if (memchr(b->verdict, VERDICT_REFUSED, b->events) != NULL) {
-        if (b->late && b->refuse_reason == 0)
+        if (b->late && b != w->queue->retry)
             push_others(w, b);
     } else if (memchr(b->verdict, VERDICT_COMMITTED, b->events) == NULL) {
         for (const struct block_range *r = b->range; r < b->range + b->ranges; r++)

@@ -111,7 +111,8 @@ static void note_late(struct worker *w, const struct block *b, const struct bloc
 
 /* Batches with and without times do not share a range, because the times must be those of its
  * numbers: they tell a copy from a restart. Returns false if there is no room. */
-static bool add_number(struct worker *w, struct block *b, const struct numbered *batch, uint32_t n)
+static bool add_number(struct worker *w, struct block *b, const struct numbered *batch, uint32_t n,
+                       bool has_request)
 {
     const uint64_t first_ns = n > 0 ? time_of(w, w->blocks->slices[0]) : 0;
     const uint64_t last_ns = n > 1 ? time_of(w, w->blocks->slices[n - 1]) : first_ns;
@@ -119,6 +120,8 @@ static bool add_number(struct worker *w, struct block *b, const struct numbered 
     const uint64_t latest_ns = MAX(first_ns, last_ns);
     struct block_range *r = newest_range(b, batch->producer);
 
+    if (r != NULL && b->range_has_request[r - b->range] != has_request)
+        r = NULL; /* Q5 in docs/design/datagram-queue.md */
     if (r != NULL && batch->number == r->last)
         return true;
     if (r != NULL && batch->number != 0 && batch->number - 1 == r->last &&
@@ -131,6 +134,7 @@ static bool add_number(struct worker *w, struct block *b, const struct numbered 
     }
     if (!fill_fits(w, fill_of(b), 0, sizeof *r, false))
         return false;
+    b->range_has_request[b->ranges] = has_request;
     r = &b->range[b->ranges++];
     *r = (struct block_range){ .first = batch->number,
                                .last = batch->number,
@@ -206,6 +210,6 @@ void sequence_admit_tracked(struct worker *w, const struct numbered *batch, uint
                    (w->late->open != late && late != NULL && late->events != late_events);
         b = w->late->open;
     }
-    if (is_split || !add_number(w, b, batch, n))
+    if (is_split || !add_number(w, b, batch, n, request != NULL))
         atomic_fetch_add_explicit(&w->range_queue->unreported, 1, memory_order_relaxed);
 }

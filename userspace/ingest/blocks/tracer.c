@@ -171,7 +171,7 @@ static void result_take(struct trace *x, const struct block *b)
             x->reason = sluice_v1_Reason_ID_CONFLICT;
         else if (b->verdict[i] == VERDICT_WITHDRAWN)
             x->reason = sluice_v1_Reason_WITHDRAWN;
-        else if (b->verdict[i] == VERDICT_REFUSED)
+        else if (b->verdict[i] == VERDICT_REFUSED || b->verdict[i] == VERDICT_QUEUED)
             x->reason = (uint8_t)(b->refuse_reason ?: sluice_v1_Reason_ARCHIVE_UNREADABLE);
     }
     x->index = x->accepted > 0 ? b->index : 0;

@@ -10,6 +10,7 @@
  *   tcp.c                 bytes of connections to their protocol, and requests into blocks
  *   sequence.c            the numbers of tracked batches into blocks
  *   blocks.c, late.c blocks to the cluster and back; both use fill.c
+ *   datagram_queue.c      events without a request, while the cluster cannot store them
  *   ack.c                 answers to a block that came back; they may have to wait in doubt.c and
  *                         region_receipts.c; receipt.c sends them
  *   range_queue.c         numbers that brought no new event, for the log
@@ -43,6 +44,7 @@
 struct worker_loop;
 struct blocks;
 struct connection;
+struct datagram_queue;
 struct late;
 struct ack;
 struct arbiter;
@@ -94,6 +96,7 @@ struct worker {
     struct worker_loop *loop; /* worker.c */
     struct blocks *blocks;
     struct late *late;
+    struct datagram_queue *queue;
     struct ack *ack;
     struct doubts *doubts; /* doubt.h */
     struct hold *hold;     /* region_receipts.h */

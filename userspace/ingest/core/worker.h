@@ -5,8 +5,8 @@
  * array of datagrams and frames, highest class first, run the stages over them, seal a block when
  * it is full, old enough, or when the cluster thread has nothing of this worker's in flight; take
  * back answered blocks, write receipts, free the blocks. After worker_open() it allocates nothing,
- * but for connections over TLS, unusual JSON (import/json/quick_json.h), and the threads
- * that ask about the trades of a body.
+ * but for connections over TLS, unusual JSON (import/json/quick_json.h), datagrams that wait for a
+ * leader, and the threads that ask about the trades of a body.
  *
  * core.h lists the files of a worker.
  */
@@ -42,6 +42,7 @@ struct worker_config {
     void (*on_report)(void *arg); /* worker_report() has one more; NULL: nobody takes them */
     void *report_arg;
     uint64_t memory_bytes;        /* that the node may use; 0: not known */
+    uint64_t queue_bytes_max;     /* of all workers' datagram queues; 0: nothing is queued */
     struct limits *limits;        /* shared by all workers */
     struct feeds *multicast;      /* shared by all workers; NULL: there are none */
     struct prefilter *prefilter;  /* NULL: only the kernel's sockets are used */

@@ -298,6 +298,9 @@ void arbiter_answered(struct worker *w, uint32_t block, const struct block *b)
 
         for (uint32_t i = c->first; i < (uint32_t)c->first + c->events; i++)
             is_stored &= b->verdict[i] == VERDICT_COMMITTED || b->verdict[i] == VERDICT_DUPLICATE;
+        /* A second copy of a queued datagram would only take room in the queue. */
+        if (!is_stored && b->queued > 0)
+            is_stored = memchr(b->verdict + c->first, VERDICT_REFUSED, c->events) == NULL;
         window_settle(c->ref, is_stored);
     }
     claims->n = 0;

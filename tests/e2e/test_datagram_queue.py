@@ -1,0 +1,135 @@
+"""test_datagram_queue.py - datagrams that reach a node without a leader are stored once, or their loss is reported."""
+import json
+import socket
+import subprocess
+
+import pytest
+
+import releases
+from recorder import Recorder, all_have_receipts, check_receipts, more_receipts
+from sluice_cluster import Cluster
+from sluice_node import FULL, SEED, Node, admin, batch_bytes, ev, expect_equal, free_port, trade, wait_until, wire
+
+DATAGRAMS = 600_000 if FULL else 5_000
+GROUPS = ("239.1.1.1", "239.1.1.2")
+
+
+def delivered(node: Node) -> int:
+    return next(node.ask(admin.AdminRequest(ledger=admin.LedgerRequest()))).ledger.datagrams_delivered
+
+
+def in_flight(node: Node) -> int:
+    return next(node.ask(admin.AdminRequest(ledger=admin.LedgerRequest()))).ledger.total.in_flight
+
+
+def send(node: Node, numbers: range) -> None:
+    """Sends trades of about 128 bytes without ids, as fast as the node reads them."""
+    before = delivered(node)
+    burst = 200 if "rmem_max" in str(node.status().notes) else 20_000  # what its socket holds
+    with socket.socket(type=socket.SOCK_DGRAM) as s:
+        for sent, n in enumerate(numbers, 1):
+            s.sendto(trade("udp", b"", n, padding=70), ("127.0.0.1", node.port))
+            if sent % burst == 0 or sent == len(numbers):
+                wait_until(lambda: delivered(node) >= before + sent, "the node reads the datagrams")
+
+
+def stored(node: Node, source: str) -> list[int]:
+    events = (ev.Event.FromString(raw) for _, _, raw in node.tail())
+    return sorted(e.trade.sequence for e in events if e.source == source)
+
+
+def lists(node: Node, code: str) -> bool:
+    return code in node.cluster_status()["codes"]
+
+
+def started(cluster: Cluster) -> None:
+    cluster.start()
+    cluster.init()
+    cluster.healthy()
+
+
+def send_feed(port: int, numbers: list[int]) -> None:
+    with socket.socket(type=socket.SOCK_DGRAM) as s:
+        s.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, socket.inet_aton("127.0.0.1"))
+        for n in numbers:
+            datagram = batch_bytes([trade("feed", b"", n)], seq=n, producer="feed")
+            for group in GROUPS:
+                s.sendto(datagram, (group, port))
+
+
+def test_a_standby_stores_its_datagrams_after_a_failover() -> None:
+    cluster, port = Cluster("queue", 6, second_region=4), free_port()
+    standby = cluster[4]
+    lines = ("%s: {group: '%s:%d', interface: lo}" % (line, group, port) for line, group in zip("ab", GROUPS))
+    standby.configure({**standby.keys, "ingest.feeds.f": "{%s}" % ", ".join(lines)})
+    started(cluster)
+    standby.insist("config", "set", "gaps.wait_ms", "50")
+    tcp = Recorder("tcp", lambda: standby.port, SEED, {wire.NOT_LEADER, wire.OVERLOADED})
+    cluster.together()
+    for n in 1, 2, 3:
+        cluster[n].kill()
+    tcp.start()
+    tcp.go.set()
+    send(standby, range(DATAGRAMS))
+    send_feed(port, [1, 2, 3, 5, 6])
+    wait_until(lambda: "has %d events from datagrams" % (DATAGRAMS + 5) in str(standby.cluster_status()["problems"]),
+               "all datagrams are queued, and only one copy of the feed's")
+    assert standby.json("ledger")["events"]["total"]["inFlight"] >= DATAGRAMS + 5
+    assert b"only in its memory" in standby.cli("cluster", "ok-to-stop", "4", code=1).stdout
+    standby.cli("cluster", "failover", "--to", "2", "--yes")
+    more_receipts([tcp], 1)
+    tcp.go.clear()
+    all_have_receipts([tcp])
+    for left in range(DATAGRAMS, 0, -50_000):
+        wait_until(lambda: in_flight(standby) < left, "the queue shrinks")
+    standby.ledger()
+    cluster.together()
+    assert not lists(standby, "datagrams_queued")
+    assert stored(standby, "udp") == list(range(DATAGRAMS))
+    assert stored(standby, "feed") == [1, 2, 3, 5, 6]
+    check_receipts(standby, [tcp])
+    gaps = wait_until(lambda: standby.json("gaps", code=None)["gaps"], "the gap is open")
+    expect_equal([(int(g["first"]), int(g["last"])) for g in gaps], [(4, 4)], "the gaps")
+    cluster.stop()
+
+
+@pytest.mark.parametrize("release", [None, pytest.param("4a20594d", marks=releases.needs_releases)])
+def test_a_commit_after_the_refusal_doubles_nothing(release: str | None) -> None:
+    """The leader appends the first attempts, but they are committed only after the standby has queued them."""
+    cluster = Cluster("late-%s" % release, 4, second_region=4)
+    *voters, standby = cluster
+    if release:
+        releases.earlier(release, "sluice")
+        for voter in voters:
+            voter.binaries = releases.earlier(release)
+    started(cluster)
+    leader = cluster.leader()
+    followers = [voter for voter in voters if voter is not leader]
+    for follower in followers:
+        follower.pause()
+    send(standby, range(500))
+    wait_until(lambda: lists(standby, "datagrams_queued"), "datagrams are queued")
+    ledger = subprocess.check_output([leader.binaries + "/sluice", "ledger", "--json", "--socket", standby.socket])
+    assert json.loads(ledger)["events"]["total"]["inFlight"] == 500
+    for follower in followers:
+        follower.resume()
+    standby.ledger()
+    cluster.together()
+    assert stored(leader, "udp") == list(range(500))
+    cluster.stop()
+
+
+def test_a_full_queue_and_a_stop_report_their_losses() -> None:
+    cluster = Cluster("full", ingest__udp__queue_bytes_max="1MiB")
+    node = cluster[2]
+    started(cluster)
+    cluster[1].kill()
+    cluster[3].kill()
+    send(node, range(8000))
+    wait_until(lambda: lists(node, "datagram_queue_full"), "the queue is full")
+    node.stop()
+    cluster.start()
+    reasons = node.ledger()["events"]["reasons"]
+    expect_equal(reasons["not_leader"] + reasons["stopping"], 8000, "refused events")
+    node.heard("stops with %d queued events" % reasons["stopping"])
+    cluster.stop()

@@ -1,0 +1,341 @@
+/*
+ * test_datagram_queue.c - a worker keeps the datagrams that its cluster refuses, and stores each of
+ * them once. The fake cluster has a log that recognises events by their keys, as dedupe does.
+ */
+#include <stdarg.h>
+#include <stddef.h>
+#include <setjmp.h>
+#include <stdint.h>
+#include <cmocka.h>
+
+#include <stdbool.h>
+#include <string.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "store/gaps/feed_producers.h"
+#include "tests/lib/ingest_rig.h"
+
+#define TRADE      1u
+#define EVENTS_MAX 4096u
+#define NOT_LEADER sluice_v1_Reason_NOT_LEADER
+
+enum behaviour {
+    STORES,
+    REFUSES,
+    LOSES_ANSWERS, /* it stores the events, and refuses the block */
+    RESEALS,       /* it removes the duplicates, and refuses the block */
+    HAS_FULL_DISK,
+};
+
+static struct rig r;
+static struct rig_stream stream;
+static struct rig_receipt receipt;
+static struct feed_producers producers;
+static int udp;
+static _Atomic enum behaviour behaviour;
+static _Atomic uint64_t retries; /* late blocks that the cluster has decided or refused */
+
+/* Written by the cluster's thread. A test reads it after the worker has counted the answers. */
+static struct {
+    uint32_t n;
+    struct stored {
+        struct key128 key;
+        uint64_t content, received_ns;
+        uint32_t number;
+    } event[EVENTS_MAX];
+    uint64_t batches; /* a bit for each number in a range */
+} the_log;
+
+/* Replaces the C library's function, so that a test can move all clocks forward. */
+static _Atomic time_t skipped_s;
+int clock_gettime(clockid_t id, struct timespec *t)
+{
+    const int e = (int)syscall(SYS_clock_gettime, id, t);
+
+    t->tv_sec += skipped_s;
+    return e;
+}
+
+static struct stored stored_of(const struct block *b, uint32_t i)
+{
+    const struct block_desc *d = &b->desc[i];
+
+    return (struct stored){ d->key, b->content[i], b->receive_time_ns + d->receive_delta_ns,
+                            rig_event_number(block_payload(b) + d->offset, d->bytes) };
+}
+
+/* A retry has to be the same event, down to its time of arrival. */
+static bool log_has(const struct stored *e, bool is_retry)
+{
+    for (const struct stored *s = the_log.event; s < the_log.event + the_log.n; s++) {
+        if (memcmp(&s->key, &e->key, sizeof e->key) != 0)
+            continue;
+        assert(!is_retry || (s->content == e->content && s->received_ns == e->received_ns));
+        return true;
+    }
+    return false;
+}
+
+static void decide(void *arg, struct block *b)
+{
+    const enum behaviour now = behaviour;
+    const bool stores = now == STORES || now == LOSES_ANSWERS;
+
+    for (uint32_t i = 0; i < b->events; i++) {
+        const struct stored e = stored_of(b, i);
+
+        assert(the_log.n < EVENTS_MAX);
+        if (log_has(&e, b->late))
+            b->verdict[i] = VERDICT_DUPLICATE;
+        else if (stores)
+            the_log.event[the_log.n++] = e;
+    }
+    for (uint32_t i = 0; stores && i < b->ranges; i++) {
+        for (uint64_t n = b->range[i].first; n <= b->range[i].last; n++)
+            the_log.batches |= 1ull << n;
+    }
+    if (now == RESEALS)
+        block_reseal(b, r.cluster.scratch);
+    if (now != STORES) {
+        memset(b->verdict, VERDICT_REFUSED, b->events);
+        b->refuse_reason = now == HAS_FULL_DISK ? sluice_v1_Reason_DISK_FULL : NOT_LEADER;
+    }
+    retries += b->late;
+}
+
+static int setup(void **state)
+{
+    memset(&the_log, 0, sizeof the_log);
+    retries = 0;
+    rig_init(&r);
+    rig_set(&r, "gaps.producers", "p");
+    r.queue_bytes_max = 1 << 20;
+    r.feed_producers = &producers;
+    return 0;
+}
+
+static void begin(enum behaviour first)
+{
+    behaviour = first;
+    rig_open(&r);
+    r.cluster.decide = decide;
+    rig_start(&r);
+    udp = rig_udp(&r, false);
+}
+
+static int teardown(void **state)
+{
+    close(udp);
+    rig_close(&r);
+    assert_int_equal(r.cluster.link.common.queued.bytes, 0);
+    return 0;
+}
+
+static uint64_t queued(void) { return r.cluster.link.common.queued.events; }
+
+/* Sends a batch of the producer "p", which is tracked if seq is not 0, and waits until it is in a
+ * block. With id 0, its events have no ids. */
+static void send_batch(uint32_t n, uint64_t id, uint64_t seq, bool wants_receipt)
+{
+    const uint64_t before = rig_snapshot(&r)->decoded[TRADE];
+    uint8_t data[16384];
+    size_t bytes = rig_batch(data, sizeof data, TRADE, n, id, seq, wants_receipt);
+
+    memcpy(data + bytes, "\x12\x01p", 3);
+    rig_send(udp, data, bytes + (seq != 0 ? 3 : 0));
+    RIG_WAIT(&r, l->decoded[TRADE] == before + n);
+    rig_check_balance(&r.snap.ledger);
+}
+
+static void store_all(void)
+{
+    behaviour = STORES;
+    fake_cluster_hold(&r.cluster, false);
+    RIG_WAIT(&r, l->in_flight[TRADE] == 0);
+}
+
+static void datagrams_are_in_flight_until_they_are_stored_in_order(void **state)
+{
+    uint64_t before;
+
+    begin(REFUSES);
+    for (uint32_t i = 0; i < 30; i++)
+        send_batch(100, 1 + 100 * i, 0, false);
+    RIG_WAIT(&r, queued() == 3000);
+    behaviour = HAS_FULL_DISK;
+    before = retries;
+    RIG_WAIT(&r, retries > before + 2);
+    assert_int_equal(r.snap.ledger.in_flight[TRADE], 3000);
+    store_all();
+    assert_int_equal(r.snap.ledger.committed[TRADE], 3000);
+    for (uint32_t i = 0; i < 3000; i++)
+        assert_int_equal(the_log.event[i].number, i + 1);
+}
+
+static void a_lost_answer_does_not_double_events_without_ids(void **state)
+{
+    begin(LOSES_ANSWERS);
+    for (uint32_t i = 1; i <= 5; i++) {
+        send_batch(10, 0, 0, false);
+        RIG_WAIT(&r, queued() == 10 * i);
+        skipped_s += 2; /* one block cannot express the times of all five batches */
+    }
+    store_all();
+    assert_int_equal(the_log.n, 50);
+    assert_int_equal(r.snap.ledger.duplicate[TRADE], 50);
+}
+
+static void a_resealed_block_keeps_its_new_events_and_vouches_for_no_batch(void **state)
+{
+    struct worker_range range;
+
+    begin(STORES);
+    send_batch(1, 2, 0, false);
+    store_all();
+    behaviour = RESEALS;
+    send_batch(4, 1, 7, false);
+    RIG_WAIT(&r, queued() == 3);
+    store_all();
+    assert_int_equal(the_log.n, 4);
+    assert_int_equal(the_log.event[1].number, 1);
+    assert_int_equal(the_log.event[2].number, 3);
+    assert_int_equal(the_log.event[3].number, 4);
+    assert_int_equal(r.snap.ledger.reason[NOT_LEADER], 1);
+    assert_int_equal(the_log.batches, 0);
+    assert_false(worker_take_range(r.worker, &range));
+}
+
+/* While half of the blocks are with the cluster, the next batches share the open one. */
+static void occupy_half_of_the_blocks(void)
+{
+    fake_cluster_hold(&r.cluster, true);
+    for (uint32_t i = 1; i <= r.config.pipeline.blocks / 2; i++) {
+        send_batch(1, i, 0, false);
+        RIG_WAIT(&r, r.cluster.taken == i);
+    }
+}
+
+static void requests_in_the_same_block_are_refused_with_their_numbers(void **state)
+{
+    struct worker_range range;
+    uint8_t frame[1024];
+
+    begin(REFUSES);
+    rig_stream_open(&stream, &r, false);
+    occupy_half_of_the_blocks();
+    send_batch(1, 11, 1, false);
+    send_batch(1, 12, 2, true);
+    rig_send(stream.fd, frame, rig_request(frame, sizeof frame, 9, 2, 100));
+    RIG_WAIT(&r, l->decoded[TRADE] == 8);
+    send_batch(1, 13, 3, false);
+    fake_cluster_hold(&r.cluster, false);
+    rig_next_receipt(&stream, &receipt, 9);
+    assert_int_equal(receipt.r.refused, 2);
+    assert_int_equal(receipt.exception[0].reason, NOT_LEADER);
+    close(stream.fd);
+    RIG_WAIT(&r, queued() == 6);
+    assert_false(worker_take_range(r.worker, &range));
+    store_all();
+    assert_int_equal(the_log.n, 6);
+    assert_int_equal(the_log.batches, 1 << 1 | 1 << 3);
+}
+
+static void late_datagrams_are_queued_too(void **state)
+{
+    begin(REFUSES);
+    fake_cluster_late_before(&r.cluster, clock_unix_ns() - 60 * NS_PER_S);
+    rig_timestamp_ns = clock_unix_ns() - 120 * NS_PER_S;
+    send_batch(5, 1, 1, false);
+    rig_timestamp_ns = 0;
+    RIG_WAIT(&r, queued() == 5 && l->late_events == 5);
+    store_all();
+    assert_int_equal(the_log.n, 5);
+    assert_int_equal(the_log.batches, 1 << 1);
+}
+
+static void a_full_queue_keeps_the_oldest_events_and_counts_the_others(void **state)
+{
+    r.queue_bytes_max = 4096;
+    begin(REFUSES);
+    send_batch(10, 1, 1, false);
+    RIG_WAIT(&r, queued() == 10);
+    send_batch(100, 11, 2, false);
+    RIG_WAIT(&r, l->reason[NOT_LEADER] == 100);
+    assert_int_equal(r.cluster.link.common.queued.dropped, 100);
+    store_all();
+    assert_int_equal(the_log.n, 10);
+    assert_int_equal(the_log.batches, 1 << 1);
+    assert_int_equal(r.cluster.link.common.queued.dropped, 0);
+}
+
+static void a_silent_cluster_does_not_use_up_the_blocks(void **state)
+{
+    r.config.pipeline.block_bytes_max = 16384;
+    begin(REFUSES);
+    occupy_half_of_the_blocks();
+    skipped_s++;
+    for (uint32_t i = 0; i < 50; i++)
+        send_batch(50, 5 + 50 * i, 0, false);
+    fake_cluster_hold(&r.cluster, false);
+    RIG_WAIT(&r, queued() == 2504 && retries > 1);
+    store_all();
+    assert_int_equal(r.snap.ledger.committed[TRADE], 2504);
+}
+
+static void a_stop_stores_the_queue_if_there_is_a_leader(void **state)
+{
+    begin(REFUSES);
+    fake_cluster_hold_late(&r.cluster, true);
+    for (uint32_t i = 0; i < 30; i++)
+        send_batch(100, 0, 0, false);
+    RIG_WAIT(&r, queued() == 3000);
+    behaviour = STORES;
+    worker_drain(r.worker);
+    fake_cluster_hold_late(&r.cluster, false);
+    RIG_WAIT(&r, worker_drained(r.worker));
+    assert_int_equal(rig_snapshot(&r)->committed[TRADE], 3000);
+}
+
+static void a_pause_holds_the_queue_and_a_stop_counts_it(void **state)
+{
+    static struct admission paused;
+    struct settings settings = r.admission.settings;
+
+    begin(REFUSES);
+    fake_cluster_hold_late(&r.cluster, true);
+    send_batch(1, 1, 0, false);
+    RIG_WAIT(&r, queued() == 1);
+    send_batch(10, 2, 0, false);
+    RIG_WAIT(&r, queued() == 11);
+    settings.ingest_paused = true;
+    admission_init(&paused, &settings, &r.config.ingest.udp.allow);
+    worker_set_admission(r.worker, &paused);
+    RIG_WAIT(&r, worker_admission_seen(r.worker) == &paused);
+    behaviour = STORES;
+    fake_cluster_hold_late(&r.cluster, false);
+    RIG_WAIT(&r, l->committed[TRADE] > 0); /* the first event was submitted before the pause */
+    worker_drain(r.worker);
+    RIG_WAIT(&r, worker_drained(r.worker));
+    assert_int_equal(rig_snapshot(&r)->reason[sluice_v1_Reason_STOPPING], 10);
+    assert_int_equal(r.cluster.link.common.queued.abandoned, 10);
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(datagrams_are_in_flight_until_they_are_stored_in_order),
+        TEST(a_lost_answer_does_not_double_events_without_ids),
+        TEST(a_resealed_block_keeps_its_new_events_and_vouches_for_no_batch),
+        TEST(requests_in_the_same_block_are_refused_with_their_numbers),
+        TEST(late_datagrams_are_queued_too),
+        TEST(a_full_queue_keeps_the_oldest_events_and_counts_the_others),
+        TEST(a_silent_cluster_does_not_use_up_the_blocks),
+        TEST(a_stop_stores_the_queue_if_there_is_a_leader),
+        TEST(a_pause_holds_the_queue_and_a_stop_counts_it),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,363 @@
+/*
+ * datagram_queue.c - see datagram_queue.h.
+ */
+#include "ingest/blocks/datagram_queue.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <sys/param.h>
+
+#include "base/alloc.h"
+#include "base/clock.h"
+#include "base/report.h"
+#include "ingest/blocks/ack.h"
+#include "ingest/blocks/fill.h"
+
+#define RETRY_NS       (200 * NS_PER_MS)
+#define REPORT_NS      (10 * NS_PER_S)
+#define MALLOC_PADDING 16u /* what the allocator adds to an item */
+
+/* The queued part of one block. Its ranges follow the descriptors, and the events' bytes follow the
+ * ranges. The descriptors' offsets are not used. */
+struct queue_item {
+    TAILQ_ENTRY(queue_item) link;
+    uint64_t opened_ns, receive_time_ns; /* as in the block */
+    uint32_t delta_ns_max;               /* the highest receive_delta_ns */
+    uint32_t event_bytes;
+    uint16_t events, ranges;
+    bool is_submitted;
+    struct block_desc desc[];
+};
+
+/* What is to be queued of a sealed block. */
+struct selection {
+    uint32_t events, event_bytes, ranges;
+    struct {
+        uint16_t original; /* index into the arrays of struct block */
+        uint16_t slot;     /* index into the sealed descriptors */
+    } event[BLOCK_EVENTS_MAX];
+    uint16_t range[BLOCK_RANGES_MAX];
+};
+
+static struct cluster_queued *shared(const struct worker *w)
+{
+    return &cluster_common(w->link)->queued;
+}
+
+/* --- items ------------------------------------------------------------------------------------ */
+
+static struct block_range *ranges_of(struct queue_item *item)
+{
+    return (struct block_range *)(item->desc + item->events);
+}
+
+static uint8_t *bytes_of(struct queue_item *item)
+{
+    return (uint8_t *)(ranges_of(item) + item->ranges);
+}
+
+static size_t item_bytes(uint32_t events, uint32_t event_bytes, uint32_t ranges)
+{
+    return sizeof(struct queue_item) + events * sizeof(struct block_desc) +
+           ranges * sizeof(struct block_range) + event_bytes;
+}
+
+/* Returns NULL if the item would exceed the limit (Q6). */
+static struct queue_item *item_alloc(struct worker *w, size_t bytes)
+{
+    const size_t charged = bytes + MALLOC_PADDING;
+    const uint64_t before = atomic_fetch_add(&shared(w)->bytes, charged);
+    struct queue_item *item = before + charged <= w->wc.queue_bytes_max ? malloc(bytes) : NULL;
+
+    if (item == NULL)
+        atomic_fetch_sub(&shared(w)->bytes, charged);
+    return item;
+}
+
+/* Keeps the order of arrival: a refused block is older than those that bypassed the cluster. */
+static void item_insert(struct worker *w, struct queue_item *item)
+{
+    struct datagram_queue *q = w->queue;
+    struct queue_item *before = TAILQ_LAST(&q->items, queue_items);
+
+    while (before != NULL && before->opened_ns > item->opened_ns)
+        before = TAILQ_PREV(before, queue_items, link);
+    if (before != NULL)
+        TAILQ_INSERT_AFTER(&q->items, before, item, link);
+    else
+        TAILQ_INSERT_HEAD(&q->items, item, link);
+    for (uint32_t i = 0; i < item->events; i++)
+        q->in_flight[item->desc[i].type]++;
+    atomic_fetch_add(&shared(w)->events, item->events);
+}
+
+static void item_free(struct worker *w, struct queue_item *item)
+{
+    struct datagram_queue *q = w->queue;
+    const size_t bytes = item_bytes(item->events, item->event_bytes, item->ranges);
+
+    TAILQ_REMOVE(&q->items, item, link);
+    for (uint32_t i = 0; i < item->events; i++) {
+        assert(q->in_flight[item->desc[i].type] > 0); /* Q4 */
+        q->in_flight[item->desc[i].type]--;
+    }
+    if (atomic_fetch_sub(&shared(w)->events, item->events) == item->events)
+        atomic_store(&shared(w)->dropped, 0);
+    atomic_fetch_sub(&shared(w)->bytes, bytes + MALLOC_PADDING);
+    free(item);
+}
+
+static void free_all(struct worker *w)
+{
+    for (struct queue_item *item = TAILQ_FIRST(&w->queue->items), *next; item; item = next) {
+        next = TAILQ_NEXT(item, link);
+        item_free(w, item);
+    }
+}
+
+void datagram_queue_init(struct worker *w) { TAILQ_INIT(&w->queue->items); }
+
+void datagram_queue_fini(struct worker *w)
+{
+    free_all(w);
+    if (w->queue->retry != NULL)
+        block_fini(w->queue->retry);
+    free(w->queue->retry);
+}
+
+/* --- into the queue --------------------------------------------------------------------------- */
+
+static const struct block_header *sealed_header(const struct block *b)
+{
+    return (const struct block_header *)block_payload(b);
+}
+
+static const struct block_desc *sealed_desc(const struct block *b, uint32_t slot)
+{
+    return (const struct block_desc *)(block_payload(b) + sealed_header(b)->desc_offset) + slot;
+}
+
+static bool is_same_event(const struct block_desc *a, const struct block_desc *b)
+{
+    return a->key.lo == b->key.lo && a->key.hi == b->key.hi && a->timestamp_ns == b->timestamp_ns;
+}
+
+/* Finds the events without a request (Q2) in the sealed payload. After block_reseal(), the payload
+ * has only some of b->desc, in the same order. Of two equal events, it has the first. */
+static void select_events(const struct block *b, struct selection *ret)
+{
+    const struct block_header *h = sealed_header(b);
+    bool is_complete = true;
+    uint16_t slot = 0;
+
+    assert(h->magic == BLOCK_MAGIC && h->events <= b->events);
+    ret->events = ret->event_bytes = ret->ranges = 0;
+    for (uint16_t i = 0; i < b->events; i++) {
+        const bool is_sealed = slot < h->events && is_same_event(&b->desc[i], sealed_desc(b, slot));
+
+        if (b->request_of[i] == REQUEST_NONE && is_sealed) {
+            ret->event[ret->events].original = i;
+            ret->event[ret->events++].slot = slot;
+            ret->event_bytes += sealed_desc(b, slot)->bytes;
+        } else if (b->request_of[i] == REQUEST_NONE) {
+            is_complete = false;
+        }
+        slot += is_sealed;
+    }
+    assert(slot == h->events);
+    for (uint16_t i = 0; is_complete && i < h->ranges; i++) {
+        if (!b->range_has_request[i]) /* Q5 */
+            ret->range[ret->ranges++] = i;
+    }
+}
+
+static int retry_block_open(struct worker *w)
+{
+    struct block *b = ALLOC_ALIGNED(struct block);
+
+    if (b == NULL || block_init(b, w->wc.id) < 0) {
+        free(b);
+        return -ENOMEM;
+    }
+    b->late = true;
+    w->queue->retry = b;
+    return 0;
+}
+
+/* Copies the selection into a new item. Returns 0 or -ENOMEM. */
+static int enqueue(struct worker *w, struct block *b, const struct selection *s)
+{
+    const int e = w->queue->retry == NULL ? retry_block_open(w) : 0;
+    struct queue_item *item =
+        e == 0 ? item_alloc(w, item_bytes(s->events, s->event_bytes, s->ranges)) : NULL;
+    uint8_t *to;
+
+    if (item == NULL)
+        return -ENOMEM;
+    *item = (struct queue_item){ .opened_ns = b->opened_ns,
+                                 .receive_time_ns = b->receive_time_ns,
+                                 .event_bytes = s->event_bytes,
+                                 .events = (uint16_t)s->events,
+                                 .ranges = (uint16_t)s->ranges };
+    for (uint32_t i = 0; i < s->ranges; i++)
+        ranges_of(item)[i] = block_ranges(sealed_header(b))[s->range[i]];
+    to = bytes_of(item);
+    for (uint32_t i = 0; i < s->events; i++) {
+        const struct block_desc *d = sealed_desc(b, s->event[i].slot);
+
+        item->desc[i] = *d;
+        item->delta_ns_max = MAX(item->delta_ns_max, d->receive_delta_ns);
+        to = mempcpy(to, block_payload(b) + d->offset, d->bytes);
+        b->verdict[s->event[i].original] = VERDICT_QUEUED;
+    }
+    b->queued = s->events;
+    item_insert(w, item);
+    return 0;
+}
+
+void datagram_queue_take_refused(struct worker *w, struct block *b)
+{
+    static struct report_limit limit;
+    struct selection s;
+    uint64_t dropped;
+    int e;
+
+    if (b->refuse_reason != sluice_v1_Reason_NOT_LEADER || !datagram_queue_is_on(w))
+        return;
+    select_events(b, &s);
+    e = s.events + s.ranges > 0 ? enqueue(w, b, &s) : 0;
+    if (e == 0)
+        return;
+    dropped = atomic_fetch_add(&shared(w)->dropped, s.events) + s.events;
+    report_every(&limit, REPORT_NS, REPORT_WARN, "datagram_queue_full",
+                 "the queue for datagrams is full at %" PRIu64 " bytes "
+                 "(ingest.udp.queue_bytes_max), and has dropped %" PRIu64 " events so far",
+                 w->wc.queue_bytes_max, dropped);
+}
+
+bool datagram_queue_take_open(struct worker *w, struct block *b)
+{
+    struct selection s;
+    int e;
+
+    assert(b->requests == 0 && b->events > 0);
+    fill_seal(w, b);
+    select_events(b, &s);
+    assert(s.events == b->events);
+    e = enqueue(w, b, &s);
+    if (e == 0)
+        b->refuse_reason = sluice_v1_Reason_NOT_LEADER;
+    return e == 0;
+}
+
+/* --- to the cluster and back ------------------------------------------------------------------ */
+
+/* Is there room for the item in b, and can b express the times at which its events arrived (Q1)? */
+static bool item_fits(const struct worker *w, const struct block *b, const struct queue_item *item)
+{
+    const uint32_t events = b->events + item->events, ranges = b->ranges + item->ranges;
+    const size_t bytes = b->bytes + item->event_bytes + BLOCK_PADDING_ROOM +
+                         events * sizeof(struct block_desc) + ranges * sizeof(struct block_range);
+
+    return events <= BLOCK_EVENTS_MAX && ranges <= BLOCK_RANGES_MAX &&
+           bytes <= w->block_bytes_max && item->receive_time_ns >= b->receive_time_ns &&
+           item->receive_time_ns - b->receive_time_ns <= UINT32_MAX - item->delta_ns_max;
+}
+
+static void item_append(const struct worker *w, struct block *b, struct queue_item *item)
+{
+    memcpy(b->range + b->ranges, ranges_of(item), item->ranges * sizeof b->range[0]);
+    b->ranges += item->ranges;
+    memcpy(block_payload(b) + b->bytes, bytes_of(item), item->event_bytes);
+    for (uint32_t i = 0; i < item->events; i++) {
+        const uint32_t at = b->events++;
+        struct block_desc *d = &b->desc[at];
+
+        *d = item->desc[i];
+        d->offset = b->bytes;
+        d->receive_delta_ns += (uint32_t)(item->receive_time_ns - b->receive_time_ns);
+        b->content[at] = hash_content(w->stages.hash_key, block_payload(b) + d->offset, d->bytes);
+        b->request_of[at] = REQUEST_NONE;
+        b->type[at] = d->type;
+        b->bytes += d->bytes;
+    }
+}
+
+/* The first item always fits, because it came from one block. */
+static void submit_oldest(struct worker *w)
+{
+    struct datagram_queue *q = w->queue;
+    struct queue_item *item = TAILQ_FIRST(&q->items);
+    struct block *b = q->retry;
+
+    assert(q->submitted == 0);
+    block_reset(b);
+    b->opened_ns = item->opened_ns;
+    b->receive_time_ns = item->receive_time_ns;
+    do {
+        item_append(w, b, item);
+        item->is_submitted = true;
+        q->submitted++;
+        item = TAILQ_NEXT(item, link);
+    } while (item != NULL && item_fits(w, b, item));
+    if (b->events > 0)
+        fill_submit(w, b);
+    else /* It has only the numbers of empty batches, which ack_block() passes on. */
+        datagram_queue_on_answer(w);
+}
+
+void datagram_queue_on_answer(struct worker *w)
+{
+    struct datagram_queue *q = w->queue;
+    const bool is_decided = q->retry->refuse_reason == 0;
+    uint32_t events = 0;
+
+    assert(q->submitted > 0);
+    for (struct queue_item *item = TAILQ_FIRST(&q->items), *next; q->submitted > 0; item = next) {
+        next = TAILQ_NEXT(item, link);
+        if (!item->is_submitted)
+            continue;
+        item->is_submitted = false;
+        q->submitted--;
+        events += item->events;
+        if (is_decided) /* Q3 */
+            item_free(w, item);
+    }
+    assert(events == q->retry->events); /* Q4 */
+    if (is_decided)
+        ack_block(w, q->retry);
+    q->due_ns = is_decided ? 0 : w->now_ns + RETRY_NS;
+    q->is_refused_at_stop = !is_decided && w->draining;
+}
+
+/* Counts all items as refused, because the node stops and cannot store them (Q7). */
+static void abandon(struct worker *w)
+{
+    for (unsigned t = 0; t < LEDGER_TYPES; t++) {
+        w->ledger.refused[t] += w->queue->in_flight[t];
+        w->ledger.reason[sluice_v1_Reason_STOPPING] += w->queue->in_flight[t];
+        atomic_fetch_add(&shared(w)->abandoned, w->queue->in_flight[t]);
+    }
+    free_all(w);
+}
+
+static bool is_paused(const struct worker *w)
+{
+    return w->stages.admission->settings.ingest_paused;
+}
+
+void datagram_queue_turn_end(struct worker *w)
+{
+    const struct datagram_queue *q = w->queue;
+
+    assert(!datagram_queue_is_empty(w));
+    if (q->submitted == 0 && w->draining && (q->is_refused_at_stop || is_paused(w)))
+        abandon(w);
+    else if (w->now_ns >= datagram_queue_deadline_ns(w))
+        submit_oldest(w);
+}
+
+uint64_t datagram_queue_deadline_ns(const struct worker *w)
+{
+    return w->queue->submitted > 0 || is_paused(w) ? UINT64_MAX : w->queue->due_ns;
+}
