@@ -72,6 +72,19 @@ def on_hosts(name):
     return {f"hosts/{host.name}/{name}" for host in (OUT / "hosts").iterdir()}
 
 
+def test_only_new_deployments_retry_forever() -> None:
+    """The `sluice` of release 0.5 refuses a profile with that key."""
+    profiles = {p: p.read_text() for p in OUT.glob("clients/*/profile.yaml")}
+    assert {yaml.safe_load(text)["retry"] for text in profiles.values()} == {"forever"}
+    for path, text in profiles.items():
+        path.write_text(text.replace("retry: forever\n", ""))
+    assert changed() == set()
+    with min(profiles).open("a") as one:
+        one.write("retry: forever\n")
+    deploy(SAMPLE)
+    assert {p: p.read_text() for p in profiles} == profiles
+
+
 def test_another_run_changes_only_what_the_file_has():
     assert changed() == set()
     assert {p.stat().st_mode & 0o777 for p in OUT.rglob("*")} == {0o600, 0o700}

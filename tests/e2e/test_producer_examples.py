@@ -31,7 +31,7 @@ class Producer:
     def __init__(self, command: list[str]) -> None:
         self.name, self.given = command[0], 0
         self.log = Path(WORK, self.name + ".log")
-        env = dict(os.environ, GOCACHE=os.path.join(ROOT, "build/go-cache"), SLUICE_TOKEN="",
+        env = dict(os.environ, GOCACHE=os.path.join(ROOT, "build/go-cache"), SLUICE_TOKEN="", SLUICE_RETRY="forever",
                    JDK_JAVA_OPTIONS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC")  # these make Java start faster
         with self.log.open("w") as log:
             self.process = subprocess.Popen(command, cwd=os.path.join(ROOT, "deploy/examples/producers"), env=env,

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from sluice_cluster import Cluster
-from sluice_node import BIN, WORK, Node, free_port
+from sluice_node import BIN, FULL, WORK, Node, free_port, wait_until
 
 HOME = Path(WORK, "laptop")
 PROD = HOME / ".config/sluice/prod"
@@ -82,6 +82,24 @@ def test_mistakes_get_a_sentence():
                        ("status --profile prod --key lost.key", "lost.key"),
                        ("send --profile prod --udp --generate 1", "for TCP")):
         assert said in sluice(line, 2)
+
+
+def test_a_profile_can_make_send_outlast_an_outage(six: Cluster) -> None:
+    """Only the full mode waits until the default limit has passed."""
+    (HOME / "patient.yaml").write_text(json.dumps({**json.loads((HOME / "feed.yaml").read_text()), "retry": "forever"}))
+    line, log = "send --generate 3 --node 1 --profile ./patient.yaml", HOME / "patient.log"
+    six[1].insist("cluster", "pause")
+    six.together()
+    sluice(line + " --retry 0.2", 1)
+    with log.open("w") as stderr:
+        sender = subprocess.Popen([os.path.join(BIN, "sluice"), *line.split()], cwd=HOME, stderr=stderr)
+    try:
+        if FULL:
+            wait_until(lambda: "still trying" in log.read_text(), "the sender reports its wait")
+        six[1].insist("cluster", "resume")
+        assert sender.wait(120) == 0
+    finally:
+        sender.kill()
 
 
 def test_a_failover_reaches_its_region_while_the_other_one_is_silent(six):

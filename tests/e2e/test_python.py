@@ -385,7 +385,7 @@ def test_killed_leader():
     connect(*nodes).send(trades(1), source="first")
     events = iter(connect(*nodes).subscribe("follower", {"source": [{"anything-but": "own"}]}, start="first"))
     assert next(events).source == "first"
-    result = connect(*nodes).send(rows(), source="nameless")
+    result = connect(*nodes, retry=float("inf")).send(rows(), source="nameless")
     assert (result.accepted + result.duplicates, result.refused) == (6000, 0)
     connect(*nodes).send(trades(1), source="last")
     got = list(itertools.takewhile(lambda event: event.source != "last", events))

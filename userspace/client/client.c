@@ -671,7 +671,7 @@ void sluice_recall_if(struct sluice_client *c, bool (*is_stale)(void *arg, void 
 void sluice_retry_on(struct sluice_client *c)
 {
     pthread_mutex_lock(&c->mutex);
-    c->options.retry_ms_max = UINT32_MAX;
+    c->options.retry_ms_max = SLUICE_RETRY_FOREVER;
     pthread_mutex_unlock(&c->mutex);
 }
 

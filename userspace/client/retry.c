@@ -93,7 +93,9 @@ bool retry_later(struct sluice_client *c, struct request *r, uint32_t durability
 
     assert(r->attempts > 0);
     pthread_mutex_lock(&c->mutex);
-    uint64_t end_ns = r->first_sent_ns + c->options.retry_ms_max * NS_PER_MS;
+    uint64_t end_ns = c->options.retry_ms_max == SLUICE_RETRY_FOREVER
+                          ? UINT64_MAX
+                          : r->first_sent_ns + c->options.retry_ms_max * NS_PER_MS;
     bool late = c->no_retries || now_ns >= end_ns;
 
     pthread_mutex_unlock(&c->mutex);

@@ -96,6 +96,10 @@ typedef void (*sluice_receipt_fn)(void *arg, const struct sluice_receipt *receip
  * except for errors that sluice_open() finds in the files for TLS. */
 typedef void (*sluice_state_fn)(void *arg, int connected, const char *sentence);
 
+/* For retry_ms_max: sends refused events again without a limit of time, for example until an
+ * operator has failed over. The limits in flight still bound the client's memory. */
+#define SLUICE_RETRY_FOREVER UINT32_MAX
+
 struct sluice_options {
     const char *addresses;       /* "host:port[,...]"; IPv6 in brackets; default 127.0.0.1:7400 */
     const char *producer;        /* at most 64 bytes; may be NULL */

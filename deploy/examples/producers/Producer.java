@@ -4,6 +4,7 @@
 //
 // It repeats a batch, at one node after the other, until a node confirms it. That is safe,
 // because Sluice recognises the events that it has stored. SLUICE_TOKEN may have a token.
+// With SLUICE_RETRY=forever, it never gives up.
 import java.io.IOException;
 import java.io.InputStreamReader;
 import java.io.Reader;
@@ -22,7 +23,8 @@ public final class Producer {
     private static final int BATCH_EVENTS = 500;
     private static final int READ_CHARS = 32_768; // keeps a batch well below the limit of a request
     private static final long ANSWER_WITHIN_MS = 5_000; // a node that hangs closes no connection
-    private static final long GIVE_UP_AFTER_MS = 120_000;
+    private static final long GIVE_UP_AFTER_MS =
+        "forever".equals(System.getenv("SLUICE_RETRY")) ? Long.MAX_VALUE : 120_000;
     private static final long FIRST_PAUSE_MS = 125;
     private static final long LONGEST_PAUSE_MS = 2_000;
 

@@ -4,6 +4,7 @@
 //
 // It repeats a batch, at one node after the other, until a node confirms it. That is safe,
 // because Sluice recognises the events that it has stored. SLUICE_TOKEN may have a token.
+// With SLUICE_RETRY=forever, it never gives up.
 package main
 
 import (
@@ -67,7 +68,8 @@ func (p *producer) send(events []string) error {
 	key := hex.EncodeToString(random)
 	body := strings.Join(events, "\n")
 	pause := firstPause
-	for begun := time.Now(); time.Since(begun) < giveUpAfter; {
+	forever := os.Getenv("SLUICE_RETRY") == "forever"
+	for begun := time.Now(); forever || time.Since(begun) < giveUpAfter; {
 		status, answer, err := p.post(body, key)
 		switch {
 		case err != nil:

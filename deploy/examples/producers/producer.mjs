@@ -4,12 +4,13 @@
 //
 // It repeats a batch, at one node after the other, until a node confirms it. That is safe,
 // because Sluice recognises the events that it has stored. SLUICE_TOKEN may have a token.
+// With SLUICE_RETRY=forever, it never gives up.
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 const BATCH_EVENTS = 500;
 const ANSWER_WITHIN_MS = 5000; // a node that hangs closes no connection
-const GIVE_UP_AFTER_MS = 120000;
+const GIVE_UP_AFTER_MS = process.env.SLUICE_RETRY === 'forever' ? Infinity : 120000;
 const FIRST_PAUSE_MS = 125;
 const LONGEST_PAUSE_MS = 2000;
 

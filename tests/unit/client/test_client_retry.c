@@ -295,6 +295,25 @@ static void after_the_deadline_the_refusal_is_told(void **state)
     sluice_close(c);
 }
 
+static void retries_can_go_on_forever(void **state)
+{
+    struct sluice_options o = options_make();
+
+    o.retry_ms_max = SLUICE_RETRY_FOREVER;
+    o.receipt_timeout_ms = o.ping_ms = UINT32_MAX;
+    time_hold();
+    struct sluice_client *c = client_open(&o);
+
+    assert_int_equal(batch_of_two(c), 1);
+    for (unsigned i = 0; i < 2; i++) /* together longer than any other value of retry_ms_max */
+        refuse_for(c, &server, sluice_v1_Reason_NOT_LEADER, UINT32_MAX / 8 * 5);
+    refuse_for(c, &server, sluice_v1_Reason_NOT_LEADER, o.backoff_ms_max);
+    server_receipt(&server, 1, 2);
+    reports_wait(1);
+    assert_int_equal(reports.result[1].outcome[0].reason, 0);
+    sluice_close(c);
+}
+
 /* For a program that is to end, and wants to know where things stand. */
 static void retries_can_be_given_up(void **state)
 {
@@ -542,6 +561,7 @@ int main(void)
         TEST(of_a_batch_the_least_durability_is_told),
         TEST(what_was_decided_stays_decided),
         TEST(after_the_deadline_the_refusal_is_told),
+        TEST(retries_can_go_on_forever),
         TEST(retries_can_be_given_up),
         TEST(a_batch_with_an_assigned_id_is_not_sent_again),
         TEST(a_batch_without_ids_that_may_be_taken_is_not_sent_again),

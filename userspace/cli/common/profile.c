@@ -36,15 +36,19 @@ static int read_node(struct profile *p, const struct yaml_node *y, struct text_f
 
 int profile_read(struct profile *ret, const struct yaml_node *root, struct text_fault *f)
 {
-    static const char *const keys[] = { "ca", "cert", "key", "nodes", NULL };
+    static const char *const keys[] = { "ca", "cert", "key", "retry", "nodes", NULL };
+    static const char *const retries[] = { "default", "forever", NULL };
     const struct yaml_node *nodes = yaml_child(root, "nodes");
     struct tls_files *t = &ret->tls;
+    unsigned retry = 0;
 
     if (spec_keys(root, "a profile", keys, f) < 0 ||
         spec_text(root, "ca", PATH_MAX, &t->ca, f) < 0 ||
         spec_text(root, "cert", PATH_MAX, &t->cert, f) < 0 ||
-        spec_text(root, "key", PATH_MAX, &t->key, f) < 0)
+        spec_text(root, "key", PATH_MAX, &t->key, f) < 0 ||
+        spec_word(root, "retry", retries, &retry, f) < 0)
         return -EINVAL;
+    ret->retries_forever = retry == 1;
     if (!t->ca || !t->cert || !t->key || !nodes || nodes->type != YAML_SEQUENCE)
         return spec_fault(f, root, "a profile needs ca, cert, key and a list of nodes");
     for (const struct yaml_node *y = nodes->first; y != NULL; y = y->next) {
@@ -77,10 +81,13 @@ static const char *beside(const char *path, const char *file)
     return ret;
 }
 
+static struct profile loaded;
+
+bool profile_retries_forever(void) { return loaded.retries_forever; }
+
 const struct profile *profile_load(const char *name)
 {
     static struct yaml_doc doc;
-    static struct profile p;
     char path[PATH_MAX], error[YAML_ERROR_BYTES];
     struct text_file file = { 0 };
     struct text_fault f;
@@ -91,13 +98,13 @@ const struct profile *profile_load(const char *name)
         rc = cli_error(CLI_USAGE, "%s", error);
     if (rc == CLI_OK && doc.nodes == 0)
         rc = cli_error(CLI_USAGE, "%s is empty", path);
-    if (rc == CLI_OK && profile_read(&p, doc.node, &f) < 0)
+    if (rc == CLI_OK && profile_read(&loaded, doc.node, &f) < 0)
         rc = cli_error(CLI_USAGE, "%s:%u:%u: %s", path, f.line, f.column, f.sentence);
     free(file.data);
     if (rc != CLI_OK)
         return NULL;
-    p.tls.ca = beside(path, p.tls.ca);
-    p.tls.cert = beside(path, p.tls.cert);
-    p.tls.key = beside(path, p.tls.key);
-    return &p;
+    loaded.tls.ca = beside(path, loaded.tls.ca);
+    loaded.tls.cert = beside(path, loaded.tls.cert);
+    loaded.tls.key = beside(path, loaded.tls.key);
+    return &loaded;
 }

@@ -14,6 +14,7 @@
 
 struct profile {
     struct tls_files tls;
+    bool retries_forever; /* the default of `sluice send --retry` */
     unsigned nodes;
     struct profile_node {
         uint32_t id, region;
@@ -26,5 +27,7 @@ int profile_read(struct profile *ret, const struct yaml_node *root, struct text_
 /* Finds and reads the profile of a name or a path. A process has one profile, which lives until its
  * end. Returns NULL after an error message. */
 const struct profile *profile_load(const char *name);
+/* Has a profile with `retry: forever` been loaded? */
+bool profile_retries_forever(void);
 
 #endif

@@ -275,6 +275,22 @@ static bool becomes_closed(struct folder *f, const json_t *values)
     return false;
 }
 
+/* Profiles of an earlier release never gain this key, which that release's `sluice` refuses. */
+static bool profiles_retry_forever(struct folder *f, const json_t *values)
+{
+    json_t *client;
+    size_t i;
+
+    json_array_foreach (json_object_get(values, "clients"), i, client) {
+        json_auto_t *old =
+            folder_read(f, DEPLOY_PATH("clients/%s/profile.yaml", deploy_text(client, "client")));
+
+        if (old != NULL && strstr(json_string_value(old), "\nretry: forever") != NULL)
+            return true;
+    }
+    return false;
+}
+
 static void want_texts(struct folder *f, const json_t *values)
 {
     json_t *one;
@@ -350,6 +366,8 @@ static int deploy(const struct deploy_options *o, const char *file, json_t *valu
         const bool closes = becomes_closed(&f, values);
 
         want_shared(&f, values, file);
+        json_object_set_new(values, "retries_forever",
+                            json_boolean(is_first || profiles_retry_forever(&f, values)));
         want_texts(&f, values);
         const bool loses_founders = want_founders(&f, values, o->all_hosts_new);
 

@@ -68,6 +68,8 @@ static const struct flag flags[] = {
     { "history", NULL, FLAG_BOOL(history),
       "to another Sluice: send events of any year, as `sluice send --history`" },
     { "token-file", "FILE", FLAG_TEXT(token_file), "the token that the other Sluice asks for" },
+    { "retry", "forever", FLAG_CHOICE(retries_forever, "forever", .min = 1, .in_full = true),
+      "to another Sluice over TCP: outlast any outage (default: 30 s)" },
     { "same-cluster", NULL, FLAG_BOOL(same_cluster),
       "allow a replay to the cluster that the events come from" },
     { "quiet", NULL, FLAG_BOOL(quiet), "no progress, and no summary" },

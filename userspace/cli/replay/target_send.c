@@ -138,8 +138,8 @@ static struct target_send *open_any(struct target **ret, const struct replay_opt
                                         .datagram_bytes = 1432,
                                         .requests_in_flight = 64,
                                         .connect_timeout_s = 5,
-                                        .give_up_s = 30,
-                                        .retry_s = 30 };
+                                        .give_up_s = o->retries_forever ? 0 : 30,
+                                        .retry_s = o->retries_forever ? SEND_FOREVER_S : 30 };
     return s;
 }
 

@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "cli/common/cli.h"
 #include "base/text.h"
+#include "cli/common/profile.h"
 #include "cli/common/reach.h"
 #include "cli/send/send_load.h"
 #include "client/sluice.h"
@@ -137,6 +138,10 @@ static int take_timeout(void *s, const char *name, const char *value)
 
 static int take_retry(void *s, const char *name, const char *value)
 {
+    if (strcmp(value, "forever") == 0) {
+        *(double *)s = SEND_FOREVER_S;
+        return 0;
+    }
     return valid_if(take_real(s, name, value) == 0 && *(double *)s <= 86400);
 }
 
@@ -266,9 +271,10 @@ static const struct flag flags[] = {
       "over TCP: end after S seconds without an answer from any server\n"
       "(0: never; default 30, but not while a feed is open: a pipe that\n"
       "has JSON in a format, or has paused for a second before an event)" },
-    { "retry", "S", FLAG_CALL(retry_s, take_retry, .takes = "seconds, at most 86400"),
+    { "retry", "S", FLAG_CALL(retry_s, take_retry, .takes = "seconds, at most 86400, or forever"),
       "over TCP: how long to send events again that the server cannot\n"
-      "accept now (default as for --give-up; 0: they count as refused)" },
+      "accept now (default as for --give-up; 0: they count as refused).\n"
+      "forever: outlast any outage; this also means --give-up 0" },
     { "durability", "D", FLAG_CHOICE(durability, "quorum|region", .min = SLUICE_QUORUM),
       "over TCP: quorum or region: where events must be durable to count as\n"
       "accepted. If the settings ask for more for a type, that counts" },
@@ -337,6 +343,20 @@ static bool is_from_pipe(const struct send_options *o)
            (S_ISFIFO(st.st_mode) || S_ISSOCK(st.st_mode));
 }
 
+/* Sets the time limits that no option has given. A limit in an option overrides the profile. */
+static void patience_set(struct send_options *o, const struct command_words *words)
+{
+    const bool has_give_up = command_line_given(words, "give-up") > 0;
+    const bool has_retry = command_line_given(words, "retry") > 0;
+
+    if (profile_retries_forever() && !has_retry && (!has_give_up || o->give_up_s == 0))
+        o->retry_s = SEND_FOREVER_S;
+    if (o->retry_s >= SEND_FOREVER_S && !has_give_up)
+        o->give_up_s = 0;
+    o->outlasts = is_from_pipe(o) && !has_give_up && o->retry_s < SEND_FOREVER_S;
+    o->retries_on = o->outlasts && !has_retry;
+}
+
 static int options_check(struct send_options *o, const struct cli_options *common)
 {
     if (o->from_line && o->from == SEND_FROM_GENERATOR)
@@ -369,8 +389,7 @@ static int options_check(struct send_options *o, const struct cli_options *commo
     if (!o->udp && cli_tls_files(&o->tls) % 3 != 0)
         return cli_usage("TLS needs all of --ca, --cert and --key (or $SLUICE_CA, $SLUICE_CERT, "
                          "$SLUICE_KEY)");
-    o->outlasts = is_from_pipe(o) && !command_line_given(&common->words, "give-up");
-    o->retries_on = o->outlasts && !command_line_given(&common->words, "retry");
+    patience_set(o, &common->words);
     o->limits_connecting = o->connect_timeout_s > 0 || (o->give_up_s > 0 && o->give_up_s < 5);
     if (o->connect_timeout_s == 0)
         o->connect_timeout_s = o->give_up_s > 0 && o->give_up_s < 5 ? o->give_up_s : 5;

@@ -94,6 +94,8 @@ enum send_market {
     SEND_MARKET_REFERENCE, /* one of these three */
 };
 
+#define SEND_FOREVER_S 1e9 /* retry_s of `--retry forever`, and the highest value of other times */
+
 struct send_options {
     char **words; /* the options as they were given, for commands that are printed */
     unsigned words_n;

@@ -47,6 +47,7 @@ struct send_tcp {
     pthread_mutex_t mutex, files_mutex;
     bool connected, ever_connected, given_up;
     uint64_t begun_ns;
+    struct send_stall stall;
     const int *input_fd;
     uint64_t closed_ns; /* when its writer was first seen to be gone */
     char sentence[512]; /* the last error from the client */
@@ -277,6 +278,7 @@ static bool is_lost(struct send_tcp *t, bool *ret_connected)
         patience_s = goes_on ? 0 : t->options->connect_timeout_s;
         silence_s = (double)(clock_monotonic_ns() - t->begun_ns) / (double)NS_PER_S;
     }
+    send_stall_check(&t->stall, t->options, &t->totals);
     if (ret_connected)
         *ret_connected = t->connected;
     pthread_mutex_unlock(&t->mutex);

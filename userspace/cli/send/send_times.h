@@ -1,13 +1,16 @@
 /*
- * send_times.h - turns the time limits of `sluice send` into those of libsluice.
+ * send_times.h - turns the time limits of `sluice send` into those of libsluice, and reports
+ * a wait without a limit.
  */
 #ifndef SLUICE_CLI_SEND_SEND_TIMES_H
 #define SLUICE_CLI_SEND_SEND_TIMES_H
 
+#include "base/clock.h"
 #include "cli/send/send.h"
 #include "client/sluice.h"
 
 #define SEND_PING_MS_MAX 1000
+#define SEND_STALL_S     30
 
 /* The addresses share the user's limit for connecting, so silent ones leave the others a turn. */
 static inline void send_times_set(struct sluice_options *to, const struct send_options *o)
@@ -20,10 +23,36 @@ static inline void send_times_set(struct sluice_options *to, const struct send_o
 
     if (o->limits_connecting && addresses > 1 && turn_ms < to->connect_timeout_ms)
         to->connect_timeout_ms = (uint32_t)turn_ms + 1;
-    to->retry_ms_max = (uint32_t)(o->retry_s * 1000);
+    to->retry_ms_max =
+        o->retry_s >= SEND_FOREVER_S ? SLUICE_RETRY_FOREVER : (uint32_t)(o->retry_s * 1000);
     to->ping_ms = SEND_PING_MS_MAX;
     if (o->give_up_s > 0 && o->give_up_s * 1000 / 3 < SEND_PING_MS_MAX)
         to->ping_ms = (uint32_t)(o->give_up_s * 1000 / 3) + 1;
+}
+
+struct send_stall {
+    uint64_t answered, since_ns; /* the count of answered events, and when it last changed */
+    bool is_reported;
+};
+
+/* Reports once that events have got no final answer for a long time, if no limit will end that. */
+static inline void send_stall_check(struct send_stall *s, const struct send_options *o,
+                                    const struct send_totals *t)
+{
+    const uint64_t now_ns = clock_monotonic_ns();
+
+    if (t->answered >= t->events)
+        return;
+    if (s->since_ns == 0 || t->answered != s->answered)
+        *s = (struct send_stall){ .answered = t->answered, .since_ns = now_ns };
+    if (o->retry_s < SEND_FOREVER_S || o->quiet || s->is_reported ||
+        now_ns - s->since_ns < SEND_STALL_S * NS_PER_S)
+        return;
+    s->is_reported = true;
+    fprintf(stderr,
+            "sluice: the cluster has accepted nothing for %d s; still trying (retry forever). "
+            "`sluice cluster status` shows its problems\n",
+            SEND_STALL_S);
 }
 
 #endif

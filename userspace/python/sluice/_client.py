@@ -43,6 +43,7 @@ class Client:
     insecure    Allows a token to travel in clear text beyond this machine.
     timeout     After so many seconds of silence, the client tries the next node.
     retry       After so many seconds without progress, `send` gives up. A query does so after `timeout`.
+                With `math.inf`, `send` outlasts any outage.
     progress    Shows long work on stderr. The default is to do so in a terminal and in a notebook.
     """
 
