@@ -240,7 +240,7 @@ static const struct flag flags[] = {
     { "tcp", NULL, FLAG_SET(udp, false), NULL },
     { "udp", NULL, FLAG_BOOL(udp), "(default TCP)" },
     { "address", "HOST:PORT", FLAG_TEXT(address),
-      "default 127.0.0.1:7400; with TCP several, separated by commas.\n"
+      "default 127.0.0.1:7400; with TCP or --receipts a list with commas.\n"
       "Or multicast groups, which all get the same numbered batches" },
     { "interface", "NAME", FLAG_TEXT(interface),
       "for groups: the interface, or one for each, separated by commas" },
@@ -272,15 +272,17 @@ static const struct flag flags[] = {
       "(0: never; default 30, but not while a feed is open: a pipe that\n"
       "has JSON in a format, or has paused for a second before an event)" },
     { "retry", "S", FLAG_CALL(retry_s, take_retry, .takes = "seconds, at most 86400, or forever"),
-      "over TCP: how long to send events again that the server cannot\n"
+      "with receipts: how long to send events again that the server cannot\n"
       "accept now (default as for --give-up; 0: they count as refused).\n"
       "forever: outlast any outage; this also means --give-up 0" },
     { "durability", "D", FLAG_CHOICE(durability, "quorum|region", .min = SLUICE_QUORUM),
       "over TCP: quorum or region: where events must be durable to count as\n"
       "accepted. If the settings ask for more for a type, that counts" },
-    { "receipts", NULL, FLAG_BOOL(udp_receipts), "over UDP: ask for receipts, and count them" },
+    { "receipts", NULL, FLAG_BOOL(udp_receipts),
+      "over UDP: ask for receipts, and resend what gets none" },
     { "wait", "S", FLAG_CALL(wait_s, take_real, .takes = "seconds"),
-      "over UDP: how long to wait for receipts at the end (default 2)" },
+      "over UDP: how long to wait for the next receipt at the end (default\n"
+      "2; with --retry or a list of addresses, as long as --retry)" },
     { "datagram-bytes", "N", FLAG_NUMBER(datagram_bytes, 256, 65507),
       "the largest datagram of more than one event (default 1432)" },
     { .name = NULL },
@@ -355,6 +357,10 @@ static void patience_set(struct send_options *o, const struct command_words *wor
         o->give_up_s = 0;
     o->outlasts = is_from_pipe(o) && !has_give_up && o->retry_s < SEND_FOREVER_S;
     o->retries_on = o->outlasts && !has_retry;
+    o->is_retry_given = has_retry;
+    if (!command_line_given(words, "wait") && o->retry_s > o->wait_s &&
+        (has_retry || strchr(o->address, ',') != NULL))
+        o->wait_s = o->retry_s;
 }
 
 static int options_check(struct send_options *o, const struct cli_options *common)

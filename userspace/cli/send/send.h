@@ -134,6 +134,7 @@ struct send_options {
     uint32_t batch, datagram_bytes, requests_in_flight;
     double connect_timeout_s, give_up_s, wait_s, retry_s;
     bool limits_connecting; /* the user has set the time, so it holds for all addresses together */
+    bool is_retry_given;
     bool outlasts, retries_on; /* give_up_s, and retry_s, count only from the end of a pipe */
     int durability;            /* enum sluice_durability; TCP */
 };
@@ -475,6 +476,11 @@ int send_udp_open(struct send_udp **ret, const struct send_options *o);
 int send_udp_batch(struct send_udp *u, const struct send_batch *batch);
 /* Sends the datagrams that wait to fill a sendmmsg(). */
 int send_udp_flush(struct send_udp *u);
+/* Does a datagram wait for a receipt, and may have to be sent again? */
+bool send_udp_is_resending(const struct send_udp *u);
+/* Waits a moment, at most until that time or until fd (or -1) is readable. Then takes receipts and
+ * sends repeats. Returns as send_udp_flush(). */
+int send_udp_tend(struct send_udp *u, int fd, uint64_t until_ns);
 int send_udp_finish(struct send_udp *u);
 void send_udp_totals(struct send_udp *u, struct send_totals *ret);
 void send_udp_close(struct send_udp *u);

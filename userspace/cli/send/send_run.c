@@ -87,6 +87,16 @@ static void each_second(struct send_run *r)
     fputs(" \033[K\r", stderr);
 }
 
+/* Sends datagrams again while the input pauses. The next flush meets any error again. */
+static void udp_tend(struct send_run *r)
+{
+    int rc = 0;
+
+    while (rc == 0 && send_udp_is_resending(r->udp) && !send_is_interrupted() &&
+           !send_events_ready(&r->events))
+        rc = send_udp_tend(r->udp, r->events.fd, UINT64_MAX);
+}
+
 /* Reads one event, and waits for the input as long as necessary. */
 static int event_read(struct send_run *r)
 {
@@ -95,6 +105,8 @@ static int event_read(struct send_run *r)
 
     if (!there && r->tcp)
         send_tcp_tend(r->tcp, &r->events);
+    if (!there && r->udp)
+        udp_tend(r);
     int rc = send_events_next(&r->events, r->batch);
     const uint64_t waited_ns = there ? 0 : clock_monotonic_ns() - begun_ns;
 
@@ -307,7 +319,7 @@ static int input_next(struct send_run *r)
 static int pace(struct send_run *r, uint64_t sent)
 {
     double rate = r->options->rate;
-    int rc;
+    int rc = 0;
 
     if (rate <= 0)
         return 0;
@@ -317,9 +329,13 @@ static int pace(struct send_run *r, uint64_t sent)
         return 0;
     if (r->udp && (rc = send_udp_flush(r->udp)) != 0)
         return rc;
-    while (!send_is_interrupted() && clock_monotonic_ns() < r->batch->due_ns)
-        send_wait(-1, 0, r->batch->due_ns);
-    return 0;
+    while (rc == 0 && !send_is_interrupted() && clock_monotonic_ns() < r->batch->due_ns) {
+        if (r->udp && send_udp_is_resending(r->udp))
+            rc = send_udp_tend(r->udp, -1, r->batch->due_ns);
+        else
+            send_wait(-1, 0, r->batch->due_ns);
+    }
+    return rc;
 }
 
 int send_run_all(struct send_run *r)
