@@ -420,7 +420,7 @@ def test_names_of_sluice_send(lan):
 
 
 def test_several_nodes(lan):
-    """each node has the events once, and a held copy is stored when the first one is lost with its leader"""
+    """each node has the events once, and a node without a leader queues one copy"""
     def member(n, feed):
         return lan.node({"f": feed}, number=n, port=PORT + n, peer="127.0.0.1:%d" % (7500 + n), node__id=n,
                         peer__listen='"127.0.0.1:%d"' % (7500 + n), ingest__workers=1)
@@ -455,6 +455,7 @@ def test_several_nodes(lan):
     wait_until(lambda: one.status().role != "leader", "no node leads")
     lan.send(A4, d := batch(21, ids=False))
     lan.send(B4, d)
-    wait_until(lambda: one.json("ledger", code=None)["events"]["total"]["refused"] == 3, "the first copy is refused")
+    wait_until(lambda: "has 3 events from datagrams" in str(one.cluster_status()), "the first copy is queued")
     two.start()
-    wait_until(lambda: stored(one) == wanted + [210, 211, 212], "the second copy is stored")
+    wait_until(lambda: stored(one) == wanted + [210, 211, 212], "the queued copy is stored")
+    expect_equal(one.ledger()["events"]["total"]["refused"], 0, "refused events")
