@@ -19,6 +19,7 @@
 #include "cluster/gaps.h"
 #include "cluster/log/block.h"
 #include "cluster/log/log.h"
+#include "cluster/pulse.h"
 #include "cluster/rules.h"
 #include "cluster/wire/member.h"
 #include "proto/entry.pb.h"
@@ -102,6 +103,8 @@ struct cluster_common {
     _Atomic uint32_t member_without_bars;  /* for PEER_VERSION_BARS */
     _Atomic uint32_t member_without_audit; /* and for PEER_VERSION_AUDIT */
     struct wake *wake;                     /* the cluster thread's; cluster_start() sets it */
+
+    _Alignas(RING_CACHE_LINE) struct pulse pulse; /* changes in every turn */
 };
 
 /* Between one worker and the cluster thread. Both rings hold struct block and are large enough for
@@ -258,8 +261,9 @@ struct cluster_config {
     /* A new directory waits, without a log, for the cluster of this id to add and fill it; NULL: it
      * begins one. */
     const uint8_t *join_cluster_id;
-    uint64_t join_epoch;  /* of that cluster, once it is known; 0: this region's first */
-    unsigned election_ms; /* 0: CLUSTER_ELECTION_MS */
+    uint64_t join_epoch;    /* of that cluster, once it is known; 0: this region's first */
+    unsigned election_ms;   /* 0: CLUSTER_ELECTION_MS */
+    bool ignores_sick_disk; /* it keeps the lead and its producers: see raft/liveness.c */
     /* Entries below a checkpoint that a follower can still be brought up with by the engine, the
      * same on all nodes; further back it fetches in bulk. 0: CLUSTER_TRAILING. */
     unsigned trailing;

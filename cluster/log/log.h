@@ -234,6 +234,11 @@ bool log_has_room(const struct log *l);
 
 /* Has the disk had no room for a whole segment after the last one? */
 bool log_is_cramped(const struct log *l);
+/* Has the log recently taken more than 16 MiB a second? */
+bool log_is_under_load(const struct log *l);
+/* Nonzero while no record can be appended before a write to the next segment has finished. The
+ * number changes as that segment is filled. */
+uint64_t log_awaited_preparation(const struct log *l);
 
 /* Does the next record begin within the first `percent` of its segment? */
 bool log_tail_is_below(const struct log *l, unsigned percent);

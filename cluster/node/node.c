@@ -300,6 +300,7 @@ static const struct node_step {
     { NODE_OPEN, repair_turn, repair_deadline_ns },
     { NODE_FENCED | NODE_OPEN, log_turn, log_turn_deadline_ns },
     { NODE_OPEN, persisted_turn, NULL },
+    { NODE_ANY, liveness_turn, NULL }, /* after log_turn, which collects finished writes */
     { NODE_OPEN, tick_turn, tick_deadline_ns },
     { NODE_OPEN, read_index_turn, read_index_deadline_ns },
     { NODE_OPEN, region_turn, region_deadline_ns },

@@ -102,6 +102,9 @@ static int consensus_send(struct cluster *c, bool stale, struct raft_update *u)
                 continue;
             m->append_entries_result.capacity = yield_capacity(c);
         } else if (m->type == RAFT_APPEND_ENTRIES) {
+            if (c->engine->liveness.handover == HANDOVER_SILENT &&
+                guard_votes_in(&c->raft.configuration, m->server_id))
+                continue;
             probe_with_one(c, m);
             guard_demotion(c, m);
         }
@@ -152,6 +155,7 @@ int consensus_step(struct cluster *c, struct raft_event *event)
     if (update.flags & (RAFT_UPDATE_CURRENT_TERM | RAFT_UPDATE_VOTED_FOR)) {
         c->state.term = raft_current_term(&c->raft);
         c->state.voted_for = raft_voted_for(&c->raft);
+        liveness_publish(c);
 #ifndef PLANT_VOTE_UNSAVED
         e = state_write(c);
 #endif
@@ -460,7 +464,8 @@ int consensus_newest_members(struct cluster *c, struct member ret[CLUSTER_MEMBER
 
 bool consensus_is_quiet(const struct cluster *c)
 {
-    return c->quiet || (consensus_leads(c) && raft_transferee(&c->raft) != 0);
+    return c->quiet || (consensus_leads(c) && (raft_transferee(&c->raft) != 0 ||
+                                               c->engine->liveness.handover != HANDOVER_NONE));
 }
 
 uint16_t consensus_leader(const struct cluster *c)

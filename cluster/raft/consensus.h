@@ -26,6 +26,7 @@
  *   confirmed.c          entries that this node had confirmed to a leader, and its disk has lost
  *   version.c            up to which version the cluster may write formats
  *   yield.c              full disks: which entries get the last room, and who leads
+ *   liveness.c           disks that hang or are slow: when a leader hands over
  *
  * Thread: the node's.
  */
@@ -138,6 +139,34 @@ struct withheld {
     uint64_t last, sent_ms;
 };
 
+/* docs/design/liveness.md describes these states. */
+enum handover { HANDOVER_NONE, HANDOVER_DRAINS, HANDOVER_TOLD, HANDOVER_SILENT };
+
+/* One entry on its way to this node's disk. */
+struct write_sample {
+    uint64_t index;     /* 0: no entry is followed */
+    uint64_t taken_ns;  /* since its append */
+    uint64_t trails_ns; /* since a majority has had it */
+};
+
+/* liveness.c */
+struct liveness {
+    uint64_t turn_ns;                               /* monotonic: the previous turn */
+    uint64_t last, durable, committed, preparation; /* the state of the log at that turn */
+    uint64_t waited_ns; /* for how long the log has waited, and no write has finished */
+    uint64_t hung_ns;   /* the part of that time in which this leader has trailed */
+    uint64_t probed;    /* the entry that tests the other disks meanwhile; 0: none yet */
+    struct write_sample sample;
+    uint64_t sampled_ns;     /* monotonic: the end of the previous sample */
+    uint64_t trail_score_ns; /* of samples that were slow compared with the other voters */
+    enum handover handover;
+    uint64_t drain_until_ns; /* monotonic: the end of HANDOVER_DRAINS */
+    uint64_t keep_until_ns;  /* monotonic: until then, only a hung disk causes a handover */
+    /* The term and last index of this node's leadership. The term is 0 again once the node has
+     * saved those entries and a later term. */
+    uint64_t led_term, led_index;
+};
+
 /* What the files of this room keep, beside the engine's own state. */
 struct engine {
     /* consensus.c */
@@ -175,6 +204,7 @@ struct engine {
 
     struct entry_cache *cache; /* entry.c; NULL: the node has no peers */
     struct forward forward;
+    struct liveness liveness;
     struct region region;
     struct withheld withheld[CLUSTER_MEMBERS_MAX];
 
@@ -518,6 +548,11 @@ bool propose_idle(const struct cluster *c);
 /* The disk of this leader is full: it hands the lead to a voter that has the log, and room. Returns
  * 1 while that may succeed (blocks wait), 0 if not, or a negative errno. */
 int yield_lead(struct cluster *c);
+/* The next voter by number that answers, has room as far as this node knows, and has all of the log
+ * if `whole` is set. NULL if there is none. */
+struct peer_heard *yield_next_voter(struct cluster *c, uint64_t now_ms, bool whole);
+/* Is this leader free to begin a transfer of its own accord? */
+bool yield_may_transfer(const struct cluster *c);
 /* Tells the log when the disk gets full, and when it has room again. */
 void yield_report(struct cluster *c);
 /* The room that a node reports to its leader. Earlier releases only tell 0 from the others. */
@@ -534,6 +569,11 @@ bool yield_majority_has(struct cluster *c, enum yield_capacity capacity);
 bool yield_allows_routine(struct cluster *c);
 /* The same for an operator's change of a rule, which has more room. */
 bool yield_allows_change(struct cluster *c);
+
+/* liveness.c */
+int liveness_turn(struct cluster *c, uint64_t now_ns); /* the work done or a negative errno */
+/* Updates the pulse. To be called before a new term is saved, because that write may block. */
+void liveness_publish(struct cluster *c);
 
 /* commit.c */
 int commit_turn(struct cluster *c); /* applies and answers what has become committed */

@@ -68,9 +68,7 @@ bool yield_allows_routine(struct cluster *c) { return allows_up_to(c, ROUTINE_PE
 
 bool yield_allows_change(struct cluster *c) { return allows_up_to(c, CHANGE_PERCENT); }
 
-/* The next voter by number that answers, has room as far as this node knows, and has all of the log
- * if `whole` is set. NULL if there is none. */
-static struct peer_heard *next_voter(struct cluster *c, uint64_t now_ms, bool whole)
+struct peer_heard *yield_next_voter(struct cluster *c, uint64_t now_ms, bool whole)
 {
     const struct raft_configuration *all = &c->raft.configuration;
     struct peer_heard *next = NULL;
@@ -93,6 +91,12 @@ static struct peer_heard *next_voter(struct cluster *c, uint64_t now_ms, bool wh
     return next;
 }
 
+bool yield_may_transfer(const struct cluster *c)
+{
+    return c->lead != LEAD_NONE && !c->changing && c->raft.configuration_uncommitted_index == 0 &&
+           c->raft.leader_state.promotee_id == 0 && raft_transferee(&c->raft) == 0;
+}
+
 int yield_lead(struct cluster *c)
 {
     const uint64_t now = node_now_ns(c) / NS_PER_MS;
@@ -101,21 +105,20 @@ int yield_lead(struct cluster *c)
     int e;
 
     assert(consensus_leads(c) && !consensus_is_quiet(c));
-    if (c->lead == LEAD_NONE || c->changing || c->raft.configuration_uncommitted_index != 0 ||
-        c->raft.leader_state.promotee_id != 0)
+    if (!yield_may_transfer(c))
         return 0;
     if (c->engine->yield_term != c->state.term ||
         now >= c->engine->yield_ms + still_ms + PAUSE_MS) {
-        if (next_voter(c, now, false) == NULL)
+        if (yield_next_voter(c, now, false) == NULL)
             return 0;
         c->engine->yield_term = c->state.term;
         c->engine->yield_ms = now;
     }
     if (now >= c->engine->yield_ms + still_ms)
         return 0;
-    to = next_voter(c, now, true);
+    to = yield_next_voter(c, now, true);
     if (to == NULL)
-        return next_voter(c, now, false) != NULL;
+        return yield_next_voter(c, now, false) != NULL;
     assert(to->node != c->config.node);
     report_warn("disk_full", "this node's disk is full: it hands the lead to node %u", to->node);
     to->yielded_ms = now;

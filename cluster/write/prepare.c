@@ -107,16 +107,13 @@ void prepare_note_append(struct log *l, uint32_t bytes)
     l->load_drained_ns = MIN(MAX(l->load_drained_ns, l->now_ns) + ns, l->now_ns + LOAD_NS_MAX);
 }
 
-static bool is_under_load(const struct log *l)
-{
-    return l->load_drained_ns > l->now_ns + LOAD_NS_MIN;
-}
+bool log_is_under_load(const struct log *l) { return l->load_drained_ns > l->now_ns + LOAD_NS_MIN; }
 
 /* Under load, zeros gain little, and would take half of the disk's throughput. The same holds for
  * large records, which a slow disk gets at a lower rate. */
 static bool takes_bulk(const struct log *l)
 {
-    return is_under_load(l) || mean_record_bytes(l) > BULK_BYTES;
+    return log_is_under_load(l) || mean_record_bytes(l) > BULK_BYTES;
 }
 
 /* A record may wait behind one write of zeros. But those have to keep up with the records, unless
@@ -125,7 +122,7 @@ static uint64_t paced_bytes(const struct log *l)
 {
     uint64_t bytes = PACED_BYTES;
 
-    while (!is_under_load(l) && bytes < 2 * MIN(mean_record_bytes(l), BULK_BYTES))
+    while (!log_is_under_load(l) && bytes < 2 * MIN(mean_record_bytes(l), BULK_BYTES))
         bytes *= 2;
     return bytes - l->next_offset % bytes;
 }
@@ -348,6 +345,11 @@ bool prepare_may_take(const struct log *l)
 #endif
     return l->prepare == PREPARE_READY && l->in_flight == 0 && !l->next_writing &&
            !l->header_writing;
+}
+
+uint64_t log_awaited_preparation(const struct log *l)
+{
+    return l->tail.ended && (l->next_writing || l->header_writing) ? l->next_offset + 1 : 0;
 }
 
 static void on_named(struct disk_write *w, int result)

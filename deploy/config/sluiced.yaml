@@ -41,6 +41,9 @@ peer:
   # When the leader is silent for this long, and up to twice as long, another node stands for
   # election. Use the same value on all nodes. Allowed: 50 to 10000.
   election_ms: 300
+  # A leader whose disk hangs, or is much slower than those of the other voters, hands over.
+  # If its disk hangs, it also sends its producers to other nodes.
+  disk_handover: true
   # Speed limit for a node that is more than 65,536 entries behind and fetches the log from
   # the others. It leaves them and the network room for events. 0: no limit. Allowed: 0 to
   # 16GiB.

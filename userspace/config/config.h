@@ -139,6 +139,7 @@ struct config_peer {
     uint32_t user_timeout_ms;
     uint32_t pack_level;
     uint32_t election_ms;
+    bool disk_handover;
     uint64_t fetch_bytes_per_s; /* 0: no limit */
 };
 

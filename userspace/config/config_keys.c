@@ -75,6 +75,9 @@ const struct config_key config_keys[] = {
     { "peer.election_ms", TYPE_NUMBER, AT(peer.election_ms), 50, 10000, "300",
       "When the leader is silent for this long, and up to twice as long, another node stands for "
       "election. Use the same value on all nodes." },
+    { "peer.disk_handover", TYPE_BOOL, AT(peer.disk_handover), NONE, "true",
+      "A leader whose disk hangs, or is much slower than those of the other voters, hands over. "
+      "If its disk hangs, it also sends its producers to other nodes." },
     { "peer.fetch_bytes_per_s", TYPE_SIZE, AT(peer.fetch_bytes_per_s), 0, 16 * GiB, "0",
       "Speed limit for a node that is more than 65,536 entries behind and fetches the log from the "
       "others. It leaves them and the network room for events. 0: no limit." },

@@ -275,6 +275,7 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
         .links = p->workers + 1,
         .peering = peering_of(p),
         .election_ms = f->peer.election_ms,
+        .ignores_sick_disk = !f->peer.disk_handover,
         .fetch_bytes_per_s = f->peer.fetch_bytes_per_s,
         .version = SLUICE_VERSION,
         .environment = f->environment,

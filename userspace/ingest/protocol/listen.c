@@ -363,6 +363,15 @@ static void timed_out(struct worker *w, struct connection *c, unsigned error)
         connection_finish(w, c, error);
 }
 
+/* Does the connection wait for a cluster thread that cannot answer? */
+static bool waits_in_vain(const struct worker *w, const struct connection *c)
+{
+    if (c->pause == PAUSE_DISMISSAL)
+        return true;
+    return w->tcp->dismisses && !c->is_dismissed &&
+           (c->requests > 0 || c->pause == PAUSE_BLOCK || c->pause == PAUSE_LATE);
+}
+
 static void look_at(struct worker *w, struct connection *c)
 {
     const struct config_tcp *limit = &w->config->ingest.tcp;
@@ -382,6 +391,8 @@ static void look_at(struct worker *w, struct connection *c)
     else if (c->state == CONN_OPEN && c->requests == 0 && c->pause == PAUSE_NONE &&
              now - c->active_ns > limit->idle_s_max * NS_PER_S)
         timed_out(w, c, sluice_v1_ErrorCode_ERROR_IDLE_TIMEOUT);
+    else if (waits_in_vain(w, c))
+        connection_dismiss(w, c);
     else if (lapsed != 0)
         connection_finish(w, c, lapsed);
     else if (c->frames->waited != NULL && (c->pause == PAUSE_BLOCK || c->pause == PAUSE_LATE) &&
@@ -410,6 +421,7 @@ static void sweep(struct worker *w)
     if (w->now_ns < t->sweep_ns)
         return;
     t->sweep_ns = w->now_ns + SWEEP_INTERVAL_NS;
+    t->dismisses = pulse_dismisses(&cluster_common(w->link)->pulse, &t->pulse_watch, w->now_ns);
     for (; n > 0 && t->connections > 0; n--) {
         struct connection *c = &t->connection[t->sweep_at];
 

@@ -163,6 +163,13 @@ bool tcp_admit(struct worker *w, struct connection *c, const struct tcp_request 
     bool too_large = r->too_large;
     enum admit a;
 
+    if (w->tcp->dismisses) /* the node may have recovered since the last sweep */
+        w->tcp->dismisses =
+            pulse_dismisses(&cluster_common(w->link)->pulse, &w->tcp->pulse_watch, w->now_ns);
+    if (w->tcp->dismisses) {
+        connection_pause(w, c, PAUSE_DISMISSAL);
+        return false;
+    }
     if (!connection_has_room(w, c, r->answer_bytes)) {
         connection_pause(w, c, PAUSE_OUTPUT);
         return false;

@@ -231,10 +231,22 @@ void connection_finish(struct worker *w, struct connection *c, unsigned error)
     connection_settle(w, c);
 }
 
+void connection_dismiss(struct worker *w, struct connection *c)
+{
+    assert(c->state == CONN_OPEN || c->state == CONN_FINISH);
+    c->is_dismissed = true;
+    if (c->state == CONN_OPEN) {
+        connection_finish(w, c, sluice_v1_ErrorCode_ERROR_NOT_READY);
+        return;
+    }
+    c->error = c->error ?: sluice_v1_ErrorCode_ERROR_NOT_READY;
+    connection_settle(w, c);
+}
+
 /* Continues an end that has begun, as far as possible. */
 void connection_settle(struct worker *w, struct connection *c)
 {
-    if (c->state != CONN_FINISH || c->requests > 0)
+    if (c->state != CONN_FINISH || (c->requests > 0 && !c->is_dismissed))
         return;
     if (c->error != 0 && (c->tls == NULL || tls_is_ready(c->tls))) {
         uint8_t frame[ERROR_BYTES_MAX];

@@ -30,7 +30,14 @@ enum connection_state {
     CONN_DEAD,   /* waits for the kernel to give back its operations */
 };
 
-enum connection_pause { PAUSE_NONE, PAUSE_BLOCK, PAUSE_LATE, PAUSE_OUTPUT, PAUSE_TIME };
+enum connection_pause {
+    PAUSE_NONE,
+    PAUSE_BLOCK,
+    PAUSE_LATE,
+    PAUSE_OUTPUT,
+    PAUSE_TIME,
+    PAUSE_DISMISSAL, /* the next sweep calls connection_dismiss() */
+};
 
 struct connection {
     const struct connection_frames *frames;
@@ -40,6 +47,7 @@ struct connection {
     uint8_t pause; /* enum connection_pause */
     uint8_t error; /* ErrorCode to be sent in CONN_FINISH */
     bool http;
+    bool is_dismissed;              /* it gets no more receipts */
     bool receiving, sending, ended; /* ended: the client's side */
     bool history;                   /* an operator loads the past: Hello.history */
     bool reads;                     /* the client reads events, and sends none: Hello.reads */
@@ -106,6 +114,8 @@ struct tcp {
     uint32_t batch_events_max;
     uint32_t sweep_at;
     uint64_t sweep_ns;
+    struct pulse_watch pulse_watch;
+    bool dismisses;     /* pulse_dismisses(), at the last sweep */
     uint64_t accept_ns; /* no new connections before this time, after descriptors ran out */
     uint32_t turn_events;
     struct connection *quick; /* has a send of quick_bytes that does not block; or NULL */
@@ -159,6 +169,8 @@ static inline void connection_wait(struct connection *c)
 void connection_unpause(struct worker *w, struct connection *c);
 /* Reads no more frames, writes the receipts that are due, and then the Error, if it is not 0. */
 void connection_finish(struct worker *w, struct connection *c, unsigned error);
+/* Ends the connection with ERROR_NOT_READY, without waiting for the receipts that are due. */
+void connection_dismiss(struct worker *w, struct connection *c);
 /* Counts a client that is refused, notes it under `reason`, and reports its address and why. */
 void connection_refused(struct worker *w, const struct connection *c, struct report_limit *limit,
                         const char *event, const char *reason, const char *why);

@@ -50,7 +50,7 @@ bool connection_answered(struct connection *c, uint32_t bytes)
     assert(c->requests > 0 && c->reserved >= bytes);
     c->requests--;
     c->reserved -= bytes;
-    return c->state == CONN_OPEN || c->state == CONN_FINISH;
+    return c->state == CONN_OPEN || (c->state == CONN_FINISH && !c->is_dismissed);
 }
 
 /* The number of free bytes in the circle. */
