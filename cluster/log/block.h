@@ -138,6 +138,7 @@ struct block_forward {
     uint64_t id;         /* 0: this node decides */
     uint64_t arrived_ns; /* when it came from the worker, monotonic */
     uint64_t due_ns;     /* after sending: when it counts as lost */
+    uint64_t sent_ns;    /* when it was last sent; 0: that copy is known to be lost or rejected */
     uint64_t term;       /* the term in which it was sent */
     uint32_t delay_ms;   /* the pause before the next try, after a refusal */
     uint16_t to;         /* the node that has to answer; 0: none */

@@ -270,6 +270,7 @@ static bool in_hello(struct peer_in *in, const struct peer_frame *f)
         log_time_heard(c, h.node, h.unix_s * NS_PER_S); /* before any vote of that node */
         peers_introduced(in->p, &h);
         in_dial_back(in);
+        forward_lost(c, h.node); /* its previous connection may have lost answers */
         in_heard(in, h.epoch);
         repair_introduced(c, h.node);
         (void)recovery_hears(c, h.node, PEER_HELLO, h.epoch);

@@ -24,6 +24,9 @@
  * Late blocks (block.late) have no order. They are sent as they come, one by one, and wait at the
  * leader without holding up the others, while their events are looked up there.
  *
+ * A backlog may need longer than these timeouts to cross a thin link. It is neither sent again nor
+ * refused while the leader's answers keep coming (docs/design/liveness.md).
+ *
  * The leader's side is in forward_leader.c.
  *
  * Thread:  the cluster thread's.
@@ -35,6 +38,7 @@
 #include <errno.h>
 #include <stddef.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "cluster/raft/consensus.h"
@@ -46,6 +50,7 @@
 #define UNANSWERED_NS (1 * NS_PER_S)
 #define LIMIT_NS      (CLUSTER_FORWARD_MS * NS_PER_MS)
 #define LOOK_UP_NS    (60 * NS_PER_S) /* the same for a late block that the leader has */
+#define BACKLOG_BYTES (32u << 10)     /* fewer cross any usable link within UNANSWERED_NS */
 _Static_assert(AGAIN_MS_MAX *NS_PER_MS < UNANSWERED_NS, "a no is heard before silence is");
 
 void forward_init(struct cluster *c)
@@ -103,13 +108,29 @@ static void forward_end(struct cluster *c, struct block *b)
     forward_decided(c, b);
 }
 
+static bool has_backlog(const struct cluster *c)
+{
+    size_t bytes = 0;
+
+    for (const struct block *b = c->engine->answers; b != NULL && bytes < BACKLOG_BYTES;
+         b = b->next)
+        bytes += forward_waits(b) ? b->write.record.payload_bytes : 0;
+    return bytes >= BACKLOG_BYTES;
+}
+
+/* The end of a wait that began at since_ns. Each step of a backlog restarts the wait. */
+static uint64_t limit_ns(const struct cluster *c, uint64_t since_ns)
+{
+    return MAX(since_ns, c->engine->forward.progress_ns) + LIMIT_NS;
+}
+
 /* When b is refused, if nobody has decided about it. */
 static uint64_t give_up_ns(const struct cluster *c, const struct block *b)
 {
     const bool looked_up = b->late && b->forward.to != 0 && b->forward.to == target(c) &&
                            b->forward.term == c->state.term;
 
-    return b->forward.arrived_ns + (looked_up ? LOOK_UP_NS : LIMIT_NS);
+    return looked_up ? b->forward.arrived_ns + LOOK_UP_NS : limit_ns(c, b->forward.arrived_ns);
 }
 
 static bool is_too_old(const struct cluster *c, const struct block *b, uint64_t now_ns)
@@ -178,7 +199,14 @@ static int take_arrived(struct cluster *c, uint64_t now_ns)
 /* When b wants to be sent to this leader: at once, if nobody of this term has it. */
 static uint64_t due_ns(const struct cluster *c, const struct block *b, uint16_t leader)
 {
-    return b->forward.to != leader || b->forward.term != c->state.term ? 0 : b->forward.due_ns;
+    const struct block_forward *f = &b->forward;
+
+    if (f->to != leader || f->term != c->state.term)
+        return 0;
+    /* The block may still be on the link, where a copy would only delay the blocks behind it. */
+    if (f->sent_ns != 0 && f->sent_ns >= c->engine->forward.crossed_ns && has_backlog(c))
+        return limit_ns(c, f->sent_ns);
+    return f->due_ns;
 }
 
 /* Is it sent whenever it is due, whatever becomes of the others? */
@@ -219,7 +247,7 @@ void forward_lost(struct cluster *c, uint16_t node)
 {
     for (struct block *b = c->engine->answers; b != NULL; b = b->next) {
         if (forward_waits(b) && b->forward.to == node)
-            b->forward.due_ns = 0;
+            b->forward.due_ns = b->forward.sent_ns = 0;
     }
 }
 
@@ -261,6 +289,7 @@ static int send_block(struct cluster *c, struct block *b, uint16_t leader, uint6
     }
     b->forward.to = leader;
     b->forward.term = c->state.term;
+    b->forward.sent_ns = now_ns;
     b->forward.due_ns = now_ns + UNANSWERED_NS;
     b->forward.again |= b->forward.sent;
     b->forward.sent = true;
@@ -475,12 +504,17 @@ int forward_receive_answer(struct cluster *c, uint16_t from, const void *body, s
 
     if (peer_forwarded_get(&h, &x, body, bytes) < 0)
         return -EBADMSG;
+    /* The answer for a block that was refused meanwhile also shows that the link is draining. */
+    if (h->outcome == PEER_DECIDED && has_backlog(c))
+        c->engine->forward.progress_ns = node_now_ns(c);
     b = find_waiting(c, h);
     if (b == NULL)
         return 0;
     if (b->events != h->events || !b->forward.sent)
         return -EBADMSG;
     if (h->outcome == PEER_DECIDED) {
+        if (!b->forward.again) /* otherwise the answer may be for an earlier copy */
+            c->engine->forward.crossed_ns = MAX(c->engine->forward.crossed_ns, b->forward.sent_ns);
         set_decided(c, b, h, x);
         note_receipted(c, h, x);
         forward_end(c, b);
@@ -495,6 +529,7 @@ int forward_receive_answer(struct cluster *c, uint16_t from, const void *body, s
                                            : sluice_v1_Reason_OVERLOADED);
         forward_end(c, b);
     } else if (from == b->forward.to) {
+        b->forward.sent_ns = 0;
         b->forward.due_ns = node_now_ns(c) + b->forward.delay_ms * NS_PER_MS;
         if (!goes_alone(c, b)) {
             rewind_all(c);
@@ -536,8 +571,8 @@ uint64_t forward_deadline_ns(const struct cluster *c, uint64_t now_ns)
 
     if (c->lead == LEAD_READY)
         return at;
-    if (c->engine->arrived != NULL && c->engine->arrived->forward.arrived_ns + LIMIT_NS < at)
-        at = c->engine->arrived->forward.arrived_ns + LIMIT_NS;
+    if (c->engine->arrived != NULL)
+        at = MIN(at, limit_ns(c, c->engine->arrived->forward.arrived_ns));
     for (const struct block *b = c->engine->answers; b != NULL; b = b->next) {
         if (b->wait_index <= c->applied_index || (leads && !forward_waits(b)))
             continue;

@@ -15,11 +15,13 @@ struct forward_pool;
 
 struct forward {
     uint64_t process, last_id;
-    unsigned waiting;    /* blocks among the answers that nobody has decided about yet */
-    unsigned late;       /* late ones of those */
-    uint64_t plain_term; /* whose leader knows no late blocks: they go in the row of the others */
-    uint64_t blocked_ns; /* until then nothing is sent: no connection, or it was not taken */
-    uint64_t term;       /* of the last sending, and to whom it went */
+    unsigned waiting;     /* blocks among the answers that nobody has decided about yet */
+    unsigned late;        /* late ones of those */
+    uint64_t plain_term;  /* whose leader knows no late blocks: they go in the row of the others */
+    uint64_t blocked_ns;  /* until then nothing is sent: no connection, or it was not taken */
+    uint64_t crossed_ns;  /* the blocks that were sent before this time have left the link */
+    uint64_t progress_ns; /* when the leader last decided about a block of a backlog */
+    uint64_t term;        /* of the last sending, and to whom it went */
     uint16_t to;
     uint32_t place;            /* of that among the sendings (peer_forward.h) */
     bool anew;                 /* the next one is the oldest block that waits */
@@ -44,7 +46,7 @@ int forward_receive_answer(struct cluster *c, uint16_t from, const void *body, s
 /* The node ends, and no write is under way: what is not decided about is refused, whoever would
  * have to decide. */
 void forward_give_up(struct cluster *c);
-/* The connection to that node is lost, and what was sent on it may be. */
+/* A connection to or from that node is lost, and the blocks or answers on it may be. */
 void forward_lost(struct cluster *c, uint16_t node);
 /* A block of this node's workers, among the answers, is for the leader to decide about. */
 void forward_begin(struct cluster *c, struct block *b);

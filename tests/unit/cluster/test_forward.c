@@ -369,6 +369,77 @@ static void a_block_that_nobody_decides_about_is_refused_in_the_end(void **state
     assert_null(node_rig_answer());
 }
 
+#define LARGE_EVENT_BYTES 3000u
+
+static int post_head(void *arg, const struct node_post *p)
+{
+    assert_true(t.posts < POSTS && p->type == PEER_FORWARD);
+    memcpy(t.sent[t.posts++].body, p->iov->iov_base, sizeof(struct peer_forward));
+    return 0;
+}
+
+/* Submits n blocks of 36 kB, a millisecond apart. The rig keeps only the heads of their posts. */
+static void start_backlog(unsigned n)
+{
+    node_rig_start(false);
+    node_rig_follow(OTHER);
+    t.c->environment.post = post_head;
+    for (unsigned i = 0; i < n; i++) {
+        node_rig_submit(i);
+        t.block[i]->write.record.payload_bytes = EVENTS * LARGE_EVENT_BYTES;
+        node_rig_later_ms(1);
+    }
+}
+
+static void decide_post(unsigned i)
+{
+    struct peer_forward f;
+
+    memcpy(&f, t.sent[i].body, sizeof f);
+    word.head = (struct peer_forwarded){ .process = f.process,
+                                         .id = f.id,
+                                         .events = EVENTS,
+                                         .accepted = EVENTS,
+                                         .index = 70 + i,
+                                         .term = t.c->state.term,
+                                         .outcome = PEER_DECIDED };
+    assert_int_equal(node_receive(t.c, OTHER, PEER_FORWARDED, &word, sizeof word.head), 0);
+    node_rig_turn();
+}
+
+static void a_backlog_that_moves_is_neither_sent_again_nor_refused(void **state)
+{
+    start_backlog(BLOCKS);
+    for (unsigned i = 0; i < BLOCKS; i++) {
+        node_rig_later_ms(3000);
+        assert_true(forward_deadline_ns(t.c, t.now_ns) > t.now_ns);
+        decide_post(i);
+        assert_ptr_equal(node_rig_answer(), t.block[i]);
+        assert_int_equal(t.block[i]->refuse_reason, 0);
+    }
+    assert_int_equal(t.posts, BLOCKS);
+}
+
+static void a_backlog_that_stands_still_is_refused(void **state)
+{
+    start_backlog(2);
+    decide_post(0);
+    node_rig_later_ms(CLUSTER_FORWARD_MS);
+    assert_int_equal(t.block[1]->refuse_reason, sluice_v1_Reason_NOT_LEADER);
+    assert_int_equal(t.posts, 2);
+}
+
+static void a_backlog_is_sent_again_if_an_answer_or_a_connection_is_lost(void **state)
+{
+    start_backlog(2);
+    decide_post(1);
+    node_rig_later_ms(1000);
+    assert_int_equal(t.posts, 3);
+    forward_lost(t.c, OTHER);
+    node_rig_turn();
+    assert_int_equal(t.posts, 4);
+}
+
 static void an_answer_is_for_one_block_of_one_process(void **state)
 {
     (void)state;
@@ -432,6 +503,9 @@ int main(void)
         TEST(none_overtakes_one_that_is_sent_again),
         TEST(without_a_connection_it_is_tried_again),
         TEST(a_block_that_nobody_decides_about_is_refused_in_the_end),
+        TEST(a_backlog_that_moves_is_neither_sent_again_nor_refused),
+        TEST(a_backlog_that_stands_still_is_refused),
+        TEST(a_backlog_is_sent_again_if_an_answer_or_a_connection_is_lost),
         TEST(an_answer_is_for_one_block_of_one_process),
         TEST(nothing_is_allocated_for_a_block),
     };
