@@ -9,6 +9,7 @@
  *   peer.c      the table of nodes; in and out of the cluster thread's loop
  *   peer_link.c one connection: socket, TLS, readiness
  *   peer_out.c  a node that is dialled: its queue, and when to dial it again
+ *   peer_lookup.c the addresses of its name
  *   peer_far.c  the newest entries, compressed for the other region
  *   peer_in.c   a node that has dialled us: HELLO, then its messages, into the engine or node.c
  *   peer_call.c CALLs and their answers

@@ -59,6 +59,14 @@ void out_readdress(struct peer_out *o, const char *host, uint16_t port);
 /* For a member that reaches this node, but is not reached by it. */
 void out_seek(struct peer_out *o, uint64_t now_ns);
 
+/* --- peer_lookup.c --- */
+
+void out_dial(struct peer_out *o, uint64_t now_ns);
+/* Dials one of the addresses in o->found. */
+void out_connect_found(struct peer_out *o);
+/* Forgets the host's addresses, and abandons a lookup of them. */
+void out_forget_addresses(struct peer_out *o);
+
 /* --- peer_out.c --- */
 
 /* Something that waits for the connection. */
@@ -90,7 +98,8 @@ struct peer_out {
     size_t first_n;
     enum out_state state;
     struct peer_link *link;
-    struct resolving *resolving;
+    struct resolving *resolving; /* may outlast OUT_RESOLVING */
+    struct addrinfo *found;      /* by the last lookup of host that succeeded; or NULL */
     struct peer_decoder decoder; /* answers */
     uint64_t dial_ns, deadline_ns, backoff_ms, up_ns, stuck_ns, ping_ns;
     struct peer_item *item; /* circular, PEER_QUEUE_MAX */
@@ -112,6 +121,8 @@ void out_free(struct peer_out *o);
 /* Closes the connection, and forgets what waits. error: one sentence; NULL: nobody needs to know.
  */
 void out_lost(struct peer_out *o, const char *error);
+void out_failed(struct peer_out *o, const char *format, ...) __attribute__((format(printf, 2, 3)));
+void out_connect(struct peer_out *o, const struct sockaddr *a, socklen_t n);
 int out_turn(struct peer_out *o, uint64_t now_ns); /* the work done, or a final error */
 uint64_t out_deadline_ns(const struct peer_out *o);
 /* The message without the entries that this connection has carried already, or will. */

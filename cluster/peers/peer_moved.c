@@ -22,6 +22,7 @@ void out_readdress(struct peer_out *o, const char *host, uint16_t port)
         return;
     snprintf(o->host, sizeof o->host, "%s", host);
     o->port = port;
+    out_forget_addresses(o);
     o->backoff_ms = PEER_BACKOFF_MS_MIN;
     if (o->state != OUT_IDLE)
         out_lost(o, NULL);

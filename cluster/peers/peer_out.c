@@ -5,7 +5,6 @@
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
-#include <netdb.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,12 +19,6 @@
 #define TURN_BYTES   (4u << 20) /* written to one node before the next one's turn */
 #define COMPLAIN_NS  (10 * NS_PER_S)
 #define ANSWER_BYTES (16u << 10) /* read at once of what comes back */
-
-/* A name that is being looked up; outlives its node, whose `resolving` points to it. */
-struct resolving {
-    uv_getaddrinfo_t request;
-    struct peer_out *out; /* NULL: nobody waits for it any more */
-};
 
 static const struct peer_decoder_memory no_entries; /* answers have none */
 
@@ -71,6 +64,7 @@ static void out_forget(struct peer_out *o)
 void out_free(struct peer_out *o)
 {
     out_lost(o, NULL);
+    out_forget_addresses(o);
     free(o->first);
     peer_decoder_fini(&o->decoder);
     free(o->rest);
@@ -89,11 +83,6 @@ void out_lost(struct peer_out *o, const char *error)
     o->failures += o->state != OUT_UP;
     link_close(o->link);
     o->link = NULL;
-    if (o->resolving != NULL) {
-        o->resolving->out = NULL;
-        (void)uv_cancel((uv_req_t *)&o->resolving->request);
-        o->resolving = NULL;
-    }
     o->state = OUT_IDLE;
     out_forget(o);
     /* Half of it by chance, so that nodes do not dial in step. */
@@ -113,8 +102,7 @@ void out_lost(struct peer_out *o, const char *error)
                  o->known.node, o->host, o->port, o->said);
 }
 
-__attribute__((format(printf, 2, 3))) static void out_failed(struct peer_out *o, const char *format,
-                                                             ...)
+void out_failed(struct peer_out *o, const char *format, ...)
 {
     char sentence[HANDSHAKE_SENTENCE_MAX + 1];
     va_list args;
@@ -312,7 +300,7 @@ static void out_ready(struct peer_link *l, int events)
     }
 }
 
-static void out_connect(struct peer_out *o, const struct sockaddr *a, socklen_t n)
+void out_connect(struct peer_out *o, const struct sockaddr *a, socklen_t n)
 {
     int fd = socket(a->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 
@@ -333,70 +321,6 @@ static void out_connect(struct peer_out *o, const struct sockaddr *a, socklen_t 
     }
     o->state = OUT_CONNECTING;
     link_poll(o->link, UV_WRITABLE);
-}
-
-/* Some of a host's addresses may not be reachable from here: often only those of IPv4, or only
- * those of IPv6, are. */
-static const struct addrinfo *next_address(const struct addrinfo *found, unsigned failures)
-{
-    const struct addrinfo *a = found;
-    unsigned n = 0;
-
-    for (; a != NULL; a = a->ai_next)
-        n++;
-    assert(n > 0);
-    for (a = found, n = failures % n; n > 0; n--)
-        a = a->ai_next;
-    return a;
-}
-
-static void on_resolved(uv_getaddrinfo_t *request, int status, struct addrinfo *found)
-{
-    struct resolving *r = request->data;
-    struct peer_out *o = r->out;
-
-    assert(o == NULL || (o->resolving == r && o->state == OUT_RESOLVING));
-    if (o != NULL) {
-        const struct addrinfo *a = NULL;
-
-        o->resolving = NULL;
-        o->deadline_ns = node_now_ns(o->p->c) + PEER_HELLO_MS * NS_PER_MS;
-        if (status == 0 && found != NULL)
-            a = next_address(found, o->failures);
-        if (a == NULL)
-            out_failed(o, "its name is not found: %s", uv_strerror(status));
-        else
-            out_connect(o, a->ai_addr, a->ai_addrlen);
-    }
-    uv_freeaddrinfo(found);
-    free(r);
-}
-
-static void out_dial(struct peer_out *o, uint64_t now_ns)
-{
-    static const struct addrinfo hints = { .ai_socktype = SOCK_STREAM };
-    struct sockaddr_storage a;
-    struct resolving *r;
-    char service[8];
-    socklen_t n;
-
-    o->deadline_ns = now_ns + PEER_HELLO_MS * NS_PER_MS;
-    if (link_address(o->host, o->port, &a, &n) == 0) {
-        out_connect(o, (struct sockaddr *)&a, n);
-        return;
-    }
-    snprintf(service, sizeof service, "%u", o->port);
-    r = calloc(1, sizeof *r);
-    if (r == NULL ||
-        uv_getaddrinfo(o->p->loop, &r->request, on_resolved, o->host, service, &hints) < 0) {
-        free(r);
-        out_lost(o, "its name cannot be looked up");
-        return;
-    }
-    r->request.data = r;
-    r->out = o;
-    o->resolving = r;
-    o->state = OUT_RESOLVING;
 }
 
 /* --- the queue ----------------------------------------------------------------------------------
@@ -754,8 +678,11 @@ int out_turn(struct peer_out *o, uint64_t now_ns)
         out_dial(o, now_ns);
         return 1;
     }
-    if (o->state != OUT_IDLE && o->state != OUT_RESOLVING && o->state != OUT_UP &&
-        now_ns >= o->deadline_ns) {
+    if (o->state == OUT_RESOLVING && now_ns >= o->deadline_ns) {
+        out_connect_found(o);
+        return 1;
+    }
+    if (o->state != OUT_IDLE && o->state != OUT_UP && now_ns >= o->deadline_ns) {
         out_lost(o, o->state == OUT_HELLO ? "no answer to the HELLO" : "no connection in time");
         return 1;
     }
@@ -775,8 +702,6 @@ uint64_t out_deadline_ns(const struct peer_out *o)
 {
     if (o->state == OUT_IDLE)
         return o->dial_ns;
-    if (o->state == OUT_RESOLVING) /* the resolver has its own patience */
-        return UINT64_MAX;
     if (o->state != OUT_UP)
         return o->deadline_ns;
     if (o->stuck_ns != 0)

@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "cluster/log/segment.h"
+#include "cluster/peers/peer_internal.h"
 #include "tests/lib/log_fixture.h"
 #include "tests/lib/peers_rig.h"
 
@@ -187,6 +188,8 @@ static void blocks_may_come_to_any_node(void **state)
     peers_rig_together(lead);
 }
 
+static _Atomic enum { DNS_WORKS, DNS_FAILS, DNS_HANGS } dns;
+
 /* In place of the C library's, for libuv: a host with an IPv6 and an IPv4 address, of which only
  * the second is listened at. */
 int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints,
@@ -202,6 +205,12 @@ int getaddrinfo(const char *name, const char *service, const struct addrinfo *hi
     (void)hints;
     assert_string_equal(name, "both.example.org");
     assert_non_null(both);
+    while (dns == DNS_HANGS)
+        peers_rig_pause();
+    if (dns == DNS_FAILS) {
+        free(both);
+        return EAI_AGAIN;
+    }
     both->six = (struct sockaddr_in6){ .sin6_family = AF_INET6,
                                        .sin6_port = port,
                                        .sin6_addr = in6addr_loopback };
@@ -235,6 +244,42 @@ static void all_addresses_of_a_name_are_tried(void **state)
     peers_rig_start();
     peers_rig_found(0);
     peers_rig_together(peers_rig_leader());
+}
+
+static void break_connection(void *arg)
+{
+    const struct cluster *c = arg;
+
+    out_lost(peers_out(c->peers, 2), NULL);
+}
+
+/* Waits until node 1 has a connection to node 2. Returns false at the deadline. */
+static bool await_connection(void)
+{
+    const uint64_t until_ns = clock_monotonic_ns() + WAIT_NS;
+    uint64_t connected_ns[CLUSTER_MEMBERS_MAX] = { 0 };
+    sluice_v1_NodeStatus s;
+
+    while (connected_ns[1] == 0 && clock_monotonic_ns() < until_ns) {
+        peers_rig_pause();
+        assert_int_equal(cluster_self(rig_app[0].cluster, &s, connected_ns), 0);
+    }
+    return connected_ns[1] != 0;
+}
+
+static void the_last_known_addresses_are_dialled_while_dns_fails_or_hangs(void **state)
+{
+    all_addresses_of_a_name_are_tried(state);
+    assert_true(await_connection());
+    for (unsigned fault = DNS_FAILS; fault <= DNS_HANGS; fault++) {
+        bool is_connected;
+
+        dns = fault;
+        assert_int_equal(cluster_call(rig_app[0].cluster, break_connection, rig_app[0].cluster), 0);
+        is_connected = await_connection();
+        dns = DNS_WORKS;
+        assert_true(is_connected);
+    }
 }
 
 static void members_say_what_they_are(void **state)
@@ -484,6 +529,7 @@ int main(void)
         TEST(blocks_may_come_to_any_node),
         TEST(without_its_leader_it_goes_on_and_the_old_one_follows),
         TEST(all_addresses_of_a_name_are_tried),
+        TEST(the_last_known_addresses_are_dialled_while_dns_fails_or_hangs),
         TEST(members_say_what_they_are),
         TEST(a_setting_can_be_changed_at_any_node),
         TEST(what_cannot_become_a_cluster_is_refused),
