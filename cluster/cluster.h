@@ -379,6 +379,8 @@ enum cluster_state {
     CLUSTER_STOPPED
 };
 
+#define CLUSTER_DELAY_BYTES 200u
+
 struct cluster_status {
     enum cluster_state state;
     uint64_t term, epoch, first_index, last_index, persisted_index, commit_index, applied_index;
@@ -418,6 +420,8 @@ struct cluster_status {
     bool waits_for_region; /* old segments stay until the other region knows that they may go */
     char error[LOG_ERROR_BYTES]; /* CLUSTER_FAILED: why */
     char note[LOG_ERROR_BYTES];  /* what is damaged, and what is done about it; may be empty */
+    char unready[CLUSTER_DELAY_BYTES]; /* the disk or link that prevents receipts; may be empty */
+    bool is_blocked; /* the numbers are from before that: see cluster_set_impatient() */
 };
 
 /* Recovers and replays; returns when the node is leader and has applied all that its log holds (a
@@ -451,6 +455,12 @@ const uint8_t *cluster_id(const struct cluster *c);
 void cluster_status(struct cluster *c, struct cluster_status *ret);
 /* Runs fn on the cluster thread. -ESHUTDOWN when it has ended. */
 int cluster_call(struct cluster *c, void (*fn)(void *arg), void *arg);
+/* Sets whether the calling thread stops waiting for a cluster thread that has been blocked for 3 s,
+ * and returns the previous value. cluster_call() then returns -ETIMEDOUT without running fn, and
+ * cluster_status() gives the last known status. For threads that serve probes and the status. */
+bool cluster_set_impatient(bool is);
+/* Copies the members of the last known status, and returns their number. Never waits. */
+unsigned cluster_known_members(struct cluster *c, sluice_v1_Member ret[CLUSTER_MEMBERS_MAX]);
 /* The epoch of all state that is read from now on, for a request that is computed from it. A fenced
  * node first gets up to 3 s, and at most timeout_ns, to enter the next one. 0: it has none. */
 uint64_t cluster_epoch(struct cluster *c, uint64_t timeout_ns);

@@ -15,7 +15,10 @@
 #include "base/report.h"
 #include "cluster/core.h"
 
-#define WAIT_NS (100 * NS_PER_MS) /* a wait for an index looks so often if all is over */
+#define WAIT_NS    (100 * NS_PER_MS) /* a wait for an index looks so often if all is over */
+#define WATCHED_NS (500 * NS_PER_MS) /* a thread that was only paused gets this long to resume */
+
+static _Thread_local bool is_impatient;
 
 int cluster_fail(struct cluster *c, int error, const char *format, ...)
 {
@@ -87,10 +90,55 @@ uint64_t cluster_history(const struct cluster *c)
     return atomic_load_explicit(&c->history_public, memory_order_acquire);
 }
 
+bool cluster_set_impatient(bool is)
+{
+    const bool was = is_impatient;
+
+    is_impatient = is;
+    return was;
+}
+
+/* Removes a call from the queue. Returns false if the cluster thread has taken it already. */
+static bool call_cancel(struct cluster *c, const struct call *call)
+{
+    for (struct call **at = &c->calls; *at != NULL; at = &(*at)->next) {
+        if (*at == call) {
+            *at = call->next;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Waits with c->lock held. A running call uses the caller's memory, so it is always awaited. */
+static int call_await(struct cluster *c, const struct call *call)
+{
+    while (!call->done && !c->ended) {
+        uint64_t until_ns = THREAD_FOREVER;
+
+        if (is_impatient) {
+            const uint64_t now_ns = clock_monotonic_ns();
+            const uint64_t watched_ns = pulse_blocked_ns(&c->calls_watch, c->calls_ns, now_ns);
+            const bool is_blocked =
+                watched_ns >= WATCHED_NS && now_ns >= c->calls_ns + PULSE_HUNG_NS;
+            const bool is_cancelled = is_blocked && call_cancel(c, call);
+
+            if (is_cancelled)
+                return -ETIMEDOUT;
+            until_ns = now_ns + WAIT_NS;
+        }
+        (void)thread_wait(&c->changed, &c->lock, until_ns);
+    }
+    if (call->done)
+        return 0;
+    (void)call_cancel(c, call);
+    return -ESHUTDOWN;
+}
+
 int cluster_call(struct cluster *c, void (*fn)(void *arg), void *arg)
 {
     struct call call = { .fn = fn, .arg = arg }, **end;
-    int e = 0;
+    int e;
 
     assert(!thread_is_self(&c->thread));
     pthread_mutex_lock(&c->lock);
@@ -101,17 +149,7 @@ int cluster_call(struct cluster *c, void (*fn)(void *arg), void *arg)
     pthread_mutex_unlock(&c->lock);
     cluster_wake(c);
     pthread_mutex_lock(&c->lock);
-    while (!call.done && !c->ended)
-        pthread_cond_wait(&c->changed, &c->lock);
-    if (!call.done) {
-        for (end = &c->calls; *end != NULL; end = &(*end)->next) {
-            if (*end == &call) {
-                *end = call.next;
-                break;
-            }
-        }
-        e = -ESHUTDOWN;
-    }
+    e = call_await(c, &call);
     pthread_mutex_unlock(&c->lock);
     return e;
 }

@@ -87,6 +87,14 @@ struct call {
     struct call *next;
 };
 
+/* What other threads report while the cluster thread is blocked. */
+struct known_status {
+    struct cluster_status status;
+    uint64_t taken_ns; /* monotonic */
+    sluice_v1_Member member[CLUSTER_MEMBERS_MAX];
+    pb_size_t members;
+};
+
 enum lead {
     LEAD_NONE,  /* nothing of this term is in the log yet */
     LEAD_BEGUN, /* until lead_index is applied */
@@ -227,6 +235,9 @@ struct cluster {
     bool ended;       /* the thread takes no more calls */
     bool interrupted; /* nobody waits for answers any more */
     struct call *calls;
+    uint64_t calls_ns;              /* monotonic: when the thread last looked for calls */
+    struct pulse_watch calls_watch; /* shared by the impatient callers */
+    struct known_status known;
     sluice_v1_Claims claims[CLUSTER_CLAIM_KINDS];
     atomic_bool stop_wanted, drain_wanted;
     atomic_bool ends; /* a stop is near, with other nodes or without */

@@ -32,6 +32,7 @@
 #include "cluster/node/packer.h"
 #include "cluster/node/upgrade.h"
 #include "cluster/peers/peer.h"
+#include "net/fault.h"
 
 #define DRAIN_NS_MAX (3 * NS_PER_S)
 #define TURNS_NS_MAX (100 * NS_PER_US) /* of turns in a row, without a look at the descriptors */
@@ -80,6 +81,7 @@ static int cluster_run_calls(struct cluster *c)
     int n = 0;
 
     pthread_mutex_lock(&c->lock);
+    c->calls_ns = clock_monotonic_ns();
     while (c->calls != NULL) {
         struct call *call = c->calls;
 
@@ -283,6 +285,8 @@ static bool cluster_may_stop(const struct cluster *c)
            (c->peers != NULL || commit_idle(c));
 }
 
+static void status_renew(struct cluster *c);
+
 static void on_prepare(uv_prepare_t *p)
 {
     struct cluster *c = p->data;
@@ -301,6 +305,8 @@ static void on_prepare(uv_prepare_t *p)
         uv_stop(&c->loop->uv);
         return;
     }
+    if (c->calls_ns >= c->known.taken_ns + NS_PER_S)
+        status_renew(c);
     news_tell(c, c->loop->told_state, &c->loop->news);
     wake_prepare(&c->wake);
     more = done > 0 ||
@@ -577,11 +583,10 @@ struct status_call {
     struct cluster_status *ret;
 };
 
-static void status_fill(void *arg)
+static void status_fill(struct cluster *c, struct cluster_status *r)
 {
-    struct status_call *s = arg;
-    struct cluster *c = s->c;
-    struct cluster_status *r = s->ret;
+    char delay[CLUSTER_DELAY_BYTES];
+    const sluice_v1_FaultKind kind = node_describe_delay(c, delay);
 
     r->start_ns = c->loop != NULL ? c->loop->start_ns : 0; /* a simulated node has no loop */
     memcpy(r->cluster_id, c->state.cluster_id, sizeof r->cluster_id);
@@ -596,6 +601,10 @@ static void status_fill(void *arg)
     int64_t free_bytes = c->disk->ops->free_bytes(c->disk);
     r->disk_free_bytes = free_bytes > 0 ? (uint64_t)free_bytes : 0;
     snprintf(r->note, sizeof r->note, "%s", node_note(c));
+    if (kind == FAULT_KIND(NO_PROGRESS))
+        snprintf(r->unready, sizeof r->unready, "%s", delay);
+    else if (kind == FAULT_KIND(OTHER) && r->note[0] == '\0')
+        snprintf(r->note, sizeof r->note, "%s", delay);
     r->repaired_segments = c->repair->segments;
     r->scrub_passes = atomic_load(&c->scrub_passes);
     if (c->log == NULL)
@@ -635,6 +644,59 @@ static void status_fill(void *arg)
     r->lost_node = confirmed_lost_node(c);
 }
 
+static void status_renew(struct cluster *c)
+{
+    struct known_status now = { .taken_ns = node_now_ns(c) };
+    struct member member[CLUSTER_MEMBERS_MAX];
+
+    status_fill(c, &now.status);
+    if (c->log != NULL)
+        node_tell_members(member, consensus_newest_members(c, member), now.member, &now.members);
+    pthread_mutex_lock(&c->lock);
+    c->known = now;
+    pthread_mutex_unlock(&c->lock);
+}
+
+/* Also keeps the result, so that the last known status is never older than one that was shown. */
+static void status_run(void *arg)
+{
+    const struct status_call *s = arg;
+
+    status_fill(s->c, s->ret);
+    pthread_mutex_lock(&s->c->lock);
+    s->c->known.status = *s->ret;
+    pthread_mutex_unlock(&s->c->lock);
+}
+
+/* Gives the last known status, aged by the time for which the cluster thread has been blocked. The
+ * caller holds c->lock. */
+static void status_recall(const struct cluster *c, struct cluster_status *r)
+{
+    const uint64_t blocked_ns = clock_monotonic_ns() - c->calls_watch.turn_ns;
+
+    *r = c->known.status;
+    r->is_blocked = true;
+    if (c->config.peering != NULL) { /* the other members may have gone on, with any leader */
+        r->leader = 0;
+        r->lag_ns += r->lag_ns != UINT64_MAX ? blocked_ns : 0;
+        r->behind_ms += r->behind_ms != UINT64_MAX ? blocked_ns / NS_PER_MS : 0;
+    }
+    snprintf(r->unready, sizeof r->unready,
+             "node %u has been blocked for %llu s, probably by the disk of %.100s", c->config.node,
+             blocked_ns / NS_PER_S, c->config.dir);
+}
+
+unsigned cluster_known_members(struct cluster *c, sluice_v1_Member ret[CLUSTER_MEMBERS_MAX])
+{
+    unsigned n;
+
+    pthread_mutex_lock(&c->lock);
+    n = c->known.members;
+    memcpy(ret, c->known.member, n * sizeof *ret);
+    pthread_mutex_unlock(&c->lock);
+    return n;
+}
+
 struct needs_call {
     struct cluster *c;
     const sluice_v1_Needs *needs;
@@ -649,7 +711,10 @@ static void needs_keep(void *arg)
 
 void cluster_note_needs(struct cluster *c, const sluice_v1_Needs *needs)
 {
+    const bool was_impatient = cluster_set_impatient(false); /* callers report each change once */
+
     (void)cluster_call(c, needs_keep, &(struct needs_call){ c, needs });
+    cluster_set_impatient(was_impatient);
 }
 
 static void believe_clock(void *arg) { log_time_believe(arg); }
@@ -659,11 +724,16 @@ void cluster_believe_clock(struct cluster *c) { (void)cluster_call(c, believe_cl
 void cluster_status(struct cluster *c, struct cluster_status *ret)
 {
     struct status_call s = { c, ret };
+    int e;
 
     memset(ret, 0, sizeof *ret);
-    cluster_call(c, status_fill, &s);
+    e = cluster_call(c, status_run, &s);
     pthread_mutex_lock(&c->lock);
+    if (e == -ETIMEDOUT)
+        status_recall(c, ret);
     ret->state = c->run_state;
+    if (ret->is_blocked && ret->state == CLUSTER_LEADER && ret->leader == 0)
+        ret->state = CLUSTER_FOLLOWER;
     memcpy(ret->error, c->error, sizeof ret->error);
     pthread_mutex_unlock(&c->lock);
     ret->node = c->config.node;

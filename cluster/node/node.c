@@ -14,6 +14,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "base/clock.h"
@@ -21,6 +22,7 @@
 #include "cluster/peers/peer.h"
 #include "cluster/raft/consensus.h"
 #include "cluster/repair/repair.h"
+#include "net/fault.h"
 #include "net/trades/trade_lease.h"
 
 #define RETENTION_DAYS  365u            /* in a new cluster, until an operator says otherwise */
@@ -172,6 +174,23 @@ bool node_disk_is_full(struct cluster *c)
              c->app.ready(c->app.arg, 1) != -ENOSPC)
         c->engine->disk_full = false;
     return c->engine->disk_full;
+}
+
+/* A node that does not hear its leader either is unready already, for lack of a leader. */
+sluice_v1_FaultKind node_describe_delay(const struct cluster *c, char ret[CLUSTER_DELAY_BYTES])
+{
+    const uint64_t now_ns = node_now_ns(c);
+    const uint16_t leader = c->raft_open && !consensus_leads(c) ? consensus_leader(c) : 0;
+    const bool is_heard = leader != 0 && now_ns / NS_PER_MS <= c->heard_ms + CLUSTER_FORWARD_MS;
+    const uint64_t down_ns = is_heard && c->peers != NULL ? peers_down_ns(c->peers, leader) : 0;
+
+    if (down_ns == 0 || now_ns < down_ns + PULSE_STALLED_NS)
+        return liveness_describe(c, ret);
+    snprintf(ret, CLUSTER_DELAY_BYTES,
+             "the link from node %u to the leader, node %u, has been down for %llu s: %.100s",
+             c->config.node, leader, (now_ns - down_ns) / NS_PER_S,
+             peers_said(c->peers, leader)[0] != '\0' ? peers_said(c->peers, leader) : "no answer");
+    return FAULT_KIND(NO_PROGRESS);
 }
 
 /* --- steps --------------------------------------------------------------------------------------

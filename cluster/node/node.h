@@ -100,6 +100,9 @@ int node_receive(struct cluster *c, uint16_t from, enum peer_type type, const vo
                  size_t bytes);
 
 bool node_disk_is_full(struct cluster *c); /* as far as it knows, and asks again */
+/* Names the disk or link that delays this node. Returns the kind of the sentence, which may be
+ * empty. */
+sluice_v1_FaultKind node_describe_delay(const struct cluster *c, char ret[CLUSTER_DELAY_BYTES]);
 /* A node that gets its environment from the caller: for cluster.c, and tests. */
 struct cluster *node_new(const struct cluster_config *config, const struct cluster_app *app,
                          const struct node_environment *environment);

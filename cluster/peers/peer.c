@@ -62,6 +62,13 @@ struct peer_out *peers_out(const struct peers *p, uint16_t node)
     return NULL;
 }
 
+uint64_t peers_down_ns(const struct peers *p, uint16_t node)
+{
+    const struct peer_out *o = peers_out(p, node);
+
+    return o != NULL ? o->down_ns : 0;
+}
+
 uint64_t peers_connected_ns(const struct peers *p, uint16_t node)
 {
     const struct peer_out *o = peers_out(p, node);

@@ -87,6 +87,8 @@ int peers_post(void *arg, const struct node_post *p);
 
 /* Is there a connection to it, and since when (monotonic, 0: there is none) ? */
 uint64_t peers_connected_ns(const struct peers *p, uint16_t node);
+/* Since when that node has been dialled without success (monotonic); 0: it is connected. */
+uint64_t peers_down_ns(const struct peers *p, uint16_t node);
 
 /* A member that is not known to speak this version: it is of an earlier release, or was not there
  * since this node started. From PEER_VERSION_BEGINS on, the version that all speak is remembered

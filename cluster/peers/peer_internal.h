@@ -102,6 +102,7 @@ struct peer_out {
     struct addrinfo *found;      /* by the last lookup of host that succeeded; or NULL */
     struct peer_decoder decoder; /* answers */
     uint64_t dial_ns, deadline_ns, backoff_ms, up_ns, stuck_ns, ping_ns;
+    uint64_t down_ns;       /* peers_down_ns() */
     struct peer_item *item; /* circular, PEER_QUEUE_MAX */
     uint32_t item_head, items;
     /* The entries up to sent_to were queued in that term, and the node has rejected none since. */

@@ -209,6 +209,7 @@ static void out_welcomed(struct peer_out *o, const struct peer_frame *f)
     o->version = w.version;
     o->up_ns = node_now_ns(o->p->c);
     o->stuck_ns = 0;
+    o->down_ns = 0;
     o->said[0] = '\0';
     peer_decoder_accept(&o->decoder, PEER_TYPE_SET(PEER_REPLY) | PEER_TYPE_SET(PEER_REFUSE));
     /* Once: whether it was done before a connection was lost is not known. */
@@ -675,6 +676,7 @@ int out_turn(struct peer_out *o, uint64_t now_ns)
     const uint64_t patience_ns = o->p->c->config.peering->user_timeout_ms * NS_PER_MS;
 
     if (o->state == OUT_IDLE && now_ns >= o->dial_ns) {
+        o->down_ns = o->down_ns ?: now_ns;
         out_dial(o, now_ns);
         return 1;
     }

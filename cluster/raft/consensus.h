@@ -159,6 +159,9 @@ struct liveness {
     struct write_sample sample;
     uint64_t sampled_ns;     /* monotonic: the end of the previous sample */
     uint64_t trail_score_ns; /* of samples that were slow compared with the other voters */
+    uint64_t slow_score_ns;  /* of samples that were slow by themselves */
+    uint64_t write_ns;       /* the duration of the last such sample */
+    bool has_trailed;        /* the disk was slower than the others, and has been slow since */
     enum handover handover;
     uint64_t drain_until_ns; /* monotonic: the end of HANDOVER_DRAINS */
     uint64_t keep_until_ns;  /* monotonic: until then, only a hung disk causes a handover */
@@ -574,6 +577,8 @@ bool yield_allows_change(struct cluster *c);
 int liveness_turn(struct cluster *c, uint64_t now_ns); /* the work done or a negative errno */
 /* Updates the pulse. To be called before a new term is saved, because that write may block. */
 void liveness_publish(struct cluster *c);
+/* Describes a disk that hangs or is slow. Returns the kind of the sentence, which may be empty. */
+sluice_v1_FaultKind liveness_describe(const struct cluster *c, char ret[CLUSTER_DELAY_BYTES]);
 
 /* commit.c */
 int commit_turn(struct cluster *c); /* applies and answers what has become committed */

@@ -8,17 +8,21 @@
  */
 #include <assert.h>
 #include <errno.h>
+#include <stdio.h>
 #include <sys/param.h>
 
 #include "base/report.h"
 #include "cluster/raft/consensus.h"
+#include "net/fault.h"
 
 #define TURN_NS_MAX     NS_PER_S /* counted between two turns; a longer gap is a pause */
 #define SLOW_NS         (100 * NS_PER_MS)
 #define SCORE_NS_MAX    (20 * NS_PER_S)
-#define IDLE_NS_MAX     (2 * NS_PER_S) /* counted between two samples */
-#define FAST_WEIGHT     3u             /* so a score grows only if 3/4 of the time are slow */
-#define PROBE_NS        (2 * NS_PER_S) /* into a hang, the other disks are tested */
+#define REPORTED_NS     (10 * NS_PER_S) /* the score from which the status names the disk */
+#define OUTDATED_NS     (60 * NS_PER_S) /* unless the last sample is this old */
+#define IDLE_NS_MAX     (2 * NS_PER_S)  /* counted between two samples */
+#define FAST_WEIGHT     3u              /* so a score grows only if 3/4 of the time are slow */
+#define PROBE_NS        (2 * NS_PER_S)  /* into a hang, the other disks are tested */
 #define DRAIN_ELECTIONS 2u
 #define RETRY_NS        (60 * NS_PER_S)   /* after a transfer that has failed */
 #define REPEAT_NS       (3600 * NS_PER_S) /* after one that has succeeded */
@@ -41,6 +45,11 @@ static void sample_end(struct cluster *c, uint64_t now_ns)
 
     assert(s->trails_ns <= s->taken_ns);
     l->trail_score_ns = score(l->trail_score_ns, is_slow && trails, weight_ns);
+    /* A single hung write is not reported as a slow disk afterwards. */
+    l->slow_score_ns = score(l->slow_score_ns, is_slow, MIN(weight_ns, REPORTED_NS / 2));
+    l->has_trailed = l->trail_score_ns >= REPORTED_NS || (l->has_trailed && l->slow_score_ns > 0);
+    if (is_slow)
+        l->write_ns = s->taken_ns;
     l->sampled_ns = now_ns;
     l->sample.index = 0;
 }
@@ -237,4 +246,22 @@ int liveness_turn(struct cluster *c, uint64_t now_ns)
     }
     liveness_publish(c);
     return leads && !c->config.ignores_sick_disk ? handover_turn(c, now_ns) : 0;
+}
+
+sluice_v1_FaultKind liveness_describe(const struct cluster *c, char ret[CLUSTER_DELAY_BYTES])
+{
+    const struct liveness *l = &c->engine->liveness;
+
+    ret[0] = '\0';
+    if (l->waited_ns >= (is_deposed(c) ? PULSE_HUNG_NS : PULSE_STALLED_NS)) {
+        snprintf(ret, CLUSTER_DELAY_BYTES, "the disk of node %u has finished no write for %llu s",
+                 c->config.node, l->waited_ns / NS_PER_S);
+        return FAULT_KIND(NO_PROGRESS);
+    }
+    if (l->slow_score_ns < REPORTED_NS || l->turn_ns > l->sampled_ns + OUTDATED_NS)
+        return FAULT_KIND(OTHER);
+    snprintf(ret, CLUSTER_DELAY_BYTES, "the disk of node %u takes %llu ms for a write%s",
+             c->config.node, l->write_ns / NS_PER_MS,
+             l->has_trailed ? ", much longer than those of the other voters" : "");
+    return l->has_trailed ? FAULT_KIND(DISK_SLOW) : FAULT_KIND(OTHER);
 }

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "cluster/write/log_private.h"
+#include "net/fault.h"
 #include "tests/lib/regions_rig.h"
 
 #define HANGS   UINT32_MAX /* as write_ms */
@@ -280,6 +281,45 @@ static void a_leader_that_cannot_begin_a_segment_hands_over(void **state)
     assert_true(leads(follower) || leads(other));
 }
 
+static void assert_described(unsigned n, sluice_v1_FaultKind kind, const char *words)
+{
+    char text[CLUSTER_DELAY_BYTES];
+
+    assert_int_equal(node_describe_delay(regions_node[n].c, text), kind);
+    assert_true(words != NULL ? strstr(text, words) != NULL : text[0] == '\0');
+}
+
+static void a_node_is_unready_until_its_hung_write_finishes(void **state)
+{
+    start(1);
+    set_disks(HANGS, 0);
+    run_ms(9500);
+    assert_described(leader, FAULT_KIND(OTHER), NULL);
+    run_ms(1000);
+    assert_described(leader, FAULT_KIND(NO_PROGRESS), "has finished no write for 10 s");
+    machine[leader].is_idle = true;
+    set_disks(0, 0);
+    run_ms(STEP_MS);
+    assert_described(leader, FAULT_KIND(OTHER), NULL);
+}
+
+static void a_slow_disk_is_named_before_and_after_the_handover(void **state)
+{
+    start(3);
+    machine[leader].is_idle = machine[other].is_idle = true;
+    set_disks(200, 0);
+    for (unsigned i = 0; i < 2; i++) {
+        run_ms(15000);
+        assert_described(leader, FAULT_KIND(DISK_SLOW), "takes 200 ms for a write");
+        assert_described(follower, FAULT_KIND(OTHER), NULL);
+    }
+    set_disks(0, 0);
+    machine[other].write_ms = 200;
+    run_ms(15000);
+    assert_described(leader, FAULT_KIND(OTHER), NULL);
+    assert_described(other, FAULT_KIND(OTHER), "takes 200 ms for a write");
+}
+
 /* Returns for how long a worker watches a pulse that stands still, until it dismisses producers. */
 static uint64_t dismissal_ms(enum pulse_role role)
 {
@@ -318,6 +358,8 @@ int main(void)
         TEST(a_follower_whose_disk_hangs_dismisses_nobody),
         TEST(the_configuration_can_forbid_a_handover),
         TEST(a_leader_that_cannot_begin_a_segment_hands_over),
+        TEST(a_node_is_unready_until_its_hung_write_finishes),
+        TEST(a_slow_disk_is_named_before_and_after_the_handover),
         cmocka_unit_test(a_blocked_node_dismisses_sooner_if_it_was_deposed),
     };
 

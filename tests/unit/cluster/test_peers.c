@@ -282,6 +282,78 @@ static void the_last_known_addresses_are_dialled_while_dns_fails_or_hangs(void *
     }
 }
 
+static atomic_bool is_blocked;
+
+static void block(void *arg)
+{
+    for (is_blocked = true; is_blocked;)
+        peers_rig_pause();
+}
+
+static void call_block(void *arg) { (void)cluster_call(arg, block, NULL); }
+static void set_flag(void *arg) { *(bool *)arg = true; }
+
+static void an_impatient_thread_gets_the_last_status_of_a_blocked_node(void **state)
+{
+    struct cluster_status before, during, after;
+    struct thread blocker = { 0 };
+    bool has_run = false;
+    struct cluster *c;
+    int e;
+
+    peers_rig_start();
+    peers_rig_found(0);
+    c = rig_app[peers_rig_leader()].cluster;
+    cluster_status(c, &before);
+    assert_int_equal(thread_start(&blocker, "blocker", call_block, c), 0);
+    while (!is_blocked)
+        peers_rig_pause();
+    cluster_set_impatient(true);
+    cluster_status(c, &during);
+    e = cluster_call(c, set_flag, &has_run);
+    cluster_set_impatient(false);
+    is_blocked = false;
+    thread_join(&blocker);
+    cluster_status(c, &after);
+
+    assert_true(during.is_blocked && during.applied_index >= before.applied_index);
+    assert_true(during.lag_ns >= PULSE_HUNG_NS && during.state != CLUSTER_LEADER);
+    assert_non_null(strstr(during.unready, "has been blocked for"));
+    assert_int_equal(e, -ETIMEDOUT);
+    assert_false(has_run || after.is_blocked);
+}
+
+/* Makes node 1 dial the others at its own port, which refuses it, as if for ten seconds already. */
+static void misdirect(void *arg)
+{
+    const struct cluster *c = arg;
+    char host[PEER_HOST_BYTES];
+    uint16_t port;
+
+    (void)link_split(c->config.peering->listen, host, &port);
+    for (uint16_t node = 2; node <= NODES; node++) {
+        out_readdress(peers_out(c->peers, node), host, port);
+        peers_out(c->peers, node)->seek_ns = UINT64_MAX;
+        peers_out(c->peers, node)->down_ns = node_now_ns(c) - PULSE_STALLED_NS;
+    }
+}
+
+static void a_node_that_cannot_dial_its_leader_is_unready(void **state)
+{
+    struct cluster_status s = { 0 };
+
+    peers_rig_start();
+    peers_rig_found(0);
+    peers_rig_together(peers_rig_leader());
+    assert_int_equal(cluster_call(rig_app[0].cluster, misdirect, rig_app[0].cluster), 0);
+    for (const uint64_t until_ns = clock_monotonic_ns() + WAIT_NS; s.unready[0] == '\0';) {
+        assert_true(clock_monotonic_ns() < until_ns);
+        peers_rig_pause();
+        cluster_status(rig_app[0].cluster, &s);
+    }
+    assert_non_null(strstr(s.unready, "the link from node 1 to the leader"));
+}
+
 static void members_say_what_they_are(void **state)
 {
     sluice_v1_Member listed[CLUSTER_MEMBERS_MAX];
@@ -530,6 +602,8 @@ int main(void)
         TEST(without_its_leader_it_goes_on_and_the_old_one_follows),
         TEST(all_addresses_of_a_name_are_tried),
         TEST(the_last_known_addresses_are_dialled_while_dns_fails_or_hangs),
+        TEST(an_impatient_thread_gets_the_last_status_of_a_blocked_node),
+        TEST(a_node_that_cannot_dial_its_leader_is_unready),
         TEST(members_say_what_they_are),
         TEST(a_setting_can_be_changed_at_any_node),
         TEST(what_cannot_become_a_cluster_is_refused),

@@ -166,6 +166,6 @@ void pipeline_answer_ledger(void *arg, sluice_v1_LedgerResponse *r)
     r->log_agrees = before.events_own + before.events_orphaned <=
                         run_sums.committed + run_sums.in_flight + after.events_doubtful &&
                     (run_sums.committed <= after.events_own + after.events_orphaned ||
-                     after.applied_index < after.answered_index);
+                     after.applied_index < after.answered_index || after.is_blocked);
     r->since_ns = p->ledger_since_ns;
 }

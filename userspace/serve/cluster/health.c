@@ -295,6 +295,10 @@ static void judge_log(const sluice_v1_NodeStatus *n, const struct problem_sink *
     if (cluster_log_problem(problem, n->node, n->leader, n->last_index, n->still_ms,
                             n->lost_node)[0] != '\0')
         problem_of_node(to, PROBLEM_LOG_STALLED, n->node, "%s", problem);
+    if (fault_of_member_note(n) == FAULT_KIND(NO_PROGRESS))
+        problem_of_node(to, PROBLEM_NODE_NOT_READY, n->node, "%.400s", n->note);
+    if (fault_of_member_note(n) == FAULT_KIND(DISK_SLOW))
+        problem_of_node(to, PROBLEM_DISK_SLOW, n->node, "%.400s", n->note);
     if (fault_of_member_note(n) == FAULT_KIND(LOG_DAMAGED))
         problem_of_node(to, PROBLEM_LOG_DAMAGED, n->node, "the log of node %" PRIu32 ": %.400s",
                         n->node, n->note);

@@ -1,0 +1,40 @@
+/*
+ * operate_blocked.c - see operate_blocked.h. Only the cluster thread can ask the other members, so
+ * the response has the status of none, and lists no problems about them.
+ */
+#include "daemon/answer/operate_blocked.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "serve/problem.h"
+
+bool pipeline_answer_blocked(struct pipeline *p, sluice_v1_ClusterStatusResponse *ret)
+{
+    sluice_v1_NodeStatus *self = &ret->self;
+    struct cluster_status c;
+
+    cluster_status(p->cluster, &c);
+    if (!c.is_blocked)
+        return false;
+    memset(ret, 0, sizeof *ret);
+    ret->has_self = ret->has_problems = true;
+    self->node = c.node;
+    self->region = c.region;
+    self->term = c.term;
+    self->epoch = c.epoch;
+    memcpy(self->cluster_id, c.cluster_id, sizeof self->cluster_id);
+    snprintf(self->note, sizeof self->note, "%s", c.unready);
+    ret->members_count = self->members_count =
+        (pb_size_t)cluster_known_members(p->cluster, self->members);
+    for (pb_size_t i = 0; i < ret->members_count; i++) {
+        sluice_v1_ClusterMember *m = &ret->members[i];
+
+        m->has_member = true;
+        m->member = self->members[i];
+        snprintf(m->sentence, sizeof m->sentence, "not asked, because node %u is blocked", c.node);
+    }
+    problem_of_node(&(struct problem_sink){ &ret->problems }, PROBLEM_LOG_STALLED, c.node,
+                    "%s; it cannot ask other members for their status", c.unready);
+    return true;
+}
