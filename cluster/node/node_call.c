@@ -200,6 +200,8 @@ void node_tell_status(struct cluster *c, sluice_v1_NodeStatus *ret)
     ret->events_set_aside = orphan_open_events(c->config.dir);
     snprintf(ret->note, sizeof ret->note, "%s", node_note(c));
     ret->note_kind = node_note_kind(c);
+    if (ret->note[0] == '\0')
+        ret->note_kind = node_describe_delay(c, ret->note);
     if (c->log != NULL || c->repairing)
         memcpy(ret->cluster_id, c->state.cluster_id, sizeof ret->cluster_id);
     if (c->log == NULL)

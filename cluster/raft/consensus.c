@@ -155,7 +155,9 @@ int consensus_step(struct cluster *c, struct raft_event *event)
     if (update.flags & (RAFT_UPDATE_CURRENT_TERM | RAFT_UPDATE_VOTED_FOR)) {
         c->state.term = raft_current_term(&c->raft);
         c->state.voted_for = raft_voted_for(&c->raft);
+#ifndef PLANT_TERM_NOT_PUBLISHED
         liveness_publish(c);
+#endif
 #ifndef PLANT_VOTE_UNSAVED
         e = state_write(c);
 #endif

@@ -92,6 +92,9 @@ static void measure(struct cluster *c, uint64_t now_ns)
     l->durable = durable;
     l->preparation = preparation;
     l->committed = consensus_leads(c) ? c->commit_index : 0;
+#ifdef PLANT_DISKS_NOT_COMPARED
+    l->committed = consensus_leads(c) ? last : 0;
+#endif
 }
 
 /* --- handing over ----------------------------------------------------------------------------- */
@@ -168,6 +171,9 @@ static int handover_begin(struct cluster *c, uint64_t now_ns)
 static int handover_fail(struct liveness *l, uint64_t now_ns)
 {
     l->handover = hangs(l) ? HANDOVER_SILENT : HANDOVER_NONE;
+#ifdef PLANT_HUNG_LEADER_SPEAKS
+    l->handover = HANDOVER_NONE;
+#endif
     l->keep_until_ns = now_ns + RETRY_NS;
     return 1;
 }

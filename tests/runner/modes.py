@@ -18,6 +18,7 @@ CLUSTERS_IN_NAMESPACES = ["tests/netns/test_cluster.py", "tests/netns/test_regio
 SIMULATOR_FIRST_SEEDS = [1, 46, 316]
 TRADES_FIRST_SEED = 5000000  # of the runs with trades, as in tests/sim/trades.h
 WITHDRAWALS_FIRST_SEED = 6000000  # as in tests/sim/withdrawals.h
+SICK_FIRST_SEED = 7000000  # as in tests/sim/sick.c; ten seeds in a row have each lasting fault
 NEW_FIRST_SEED = 10 ** 9  # the simulator's seeds in the mode `full` begin here, above those ranges
 NEW_SEEDS, NEW_SEEDS_PER_TASK = 20000, 250
 PLANTED_MAX = 5
@@ -59,6 +60,7 @@ def quick() -> list[Task]:
             simulator("release", "-s 52006425 -n 1", 2),  # a power cut follows the repair of a pack
             simulator("release", "-s 52007993 -n 1", 2),  # a replacement ends in the leader's open segment
             simulator("release", "-s %d -n 4" % WITHDRAWALS_FIRST_SEED, 5),
+            simulator("release", "-s %d -n 10" % SICK_FIRST_SEED, 8),
             simulator("release", "-s %d -n 6 -r" % TRADES_FIRST_SEED, 3)]
 
 
@@ -242,6 +244,7 @@ def full() -> list[Task]:
               simulator("asan", "-s 1 -n 5", 30),
               simulator("release", "-s %d -n 100 -r -j %d" % (TRADES_FIRST_SEED, PROCESSORS), 60),
               simulator("release", "-s %d -n 300 -j %d" % (WITHDRAWALS_FIRST_SEED, PROCESSORS), 300),
+              simulator("release", "-s %d -n 1000 -j %d" % (SICK_FIRST_SEED, PROCESSORS), 400),
               *kinds.mutants(), shipped_image(), kinds.runner_tests()]
     tasks += [simulator("release", "-s %d -n %d" % (seed, NEW_SEEDS_PER_TASK), 600)
               for seed in range(first, first + NEW_SEEDS, NEW_SEEDS_PER_TASK)]

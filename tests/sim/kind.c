@@ -191,8 +191,11 @@ static void draw_trades(void)
 void kind_draw(void)
 {
     sim.has_trades = trades_are_in(sim.seed);
+    sim.is_sick = sick_is_in(sim.seed);
     if (sim.has_trades) {
         draw_trades();
+    } else if (sim.is_sick) {
+        sick_draw();
     } else {
         draw_features();
         draw_faults();
@@ -223,4 +226,6 @@ void kind_schedule(void)
         plan_begin();
     if (sim.deposes)
         deposed_begin();
+    if (sim.is_sick)
+        sick_begin();
 }

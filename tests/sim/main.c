@@ -18,6 +18,7 @@
  * The seeds from 5000000 to 5999999 are runs with trades (trades.h); the odd ones have failovers.
  * They have rare paths of their own, for which -r takes no further seeds.
  * The seeds from 6000000 to 6999999 are runs with withdrawals (withdrawals.h).
+ * The seeds from 7000000 to 7999999 are runs with one lasting fault (sick.c). Do not use -r there.
  */
 #include "tests/sim/trades.h"
 

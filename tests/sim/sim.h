@@ -14,6 +14,7 @@
  * rule_checks.c checks of the rules' places and dead letters
  * trades.h   files, streams and HTTP bodies bring the same trades under different ids
  * withdrawals.h the operator withdraws loads, and undoes that
+ * sick.c     one fault lasts, and the cluster has to stay in service meanwhile
  * retention.c moves the log's beginning, and knows what is forgotten
  * retainer.c the daemon's job that does so by age or size
  * packs.c    the nodes pack their segments
@@ -69,7 +70,8 @@
 #define AGAIN_MAX    4096
 #define LINK_MAX     4096 /* messages under way on one link */
 #define DURABLE_MAX  4096
-#define FAULTS_NS    (20ull * NS_PER_S)
+#define CHAOS_NS     (20ull * NS_PER_S) /* of random faults; a lasting one gets twice as long */
+#define FAULTS_NS    (sim.is_sick ? 2 * CHAOS_NS : CHAOS_NS)
 #define SIM_UNIX_NS  (sim.bootstrap.time_ns + 3600 * NS_PER_S) /* by a right clock, at first */
 #define HEAL_NS      (30ull * NS_PER_S)
 #define MOST_WAIT_NS (4ull * NS_PER_S) /* for a moment at which most of a region may be lost */
@@ -403,6 +405,7 @@ struct sim {
     bool signs, has_trail;     /* in this run */
     bool has_table;            /* in this run */
     bool has_trades;           /* in this run */
+    bool is_sick;              /* this is a run of sick.c */
     bool table_is_apart;       /* from the archive */
     bool stalls_requests;      /* of jobs, across a failover */
     bool loses_stubs;          /* a node, during the move */
@@ -681,6 +684,12 @@ void plan_part(unsigned set);
 void deposed_begin(void);
 void deposed_step(void);
 bool deposed_at_change(const struct sim_node *n); /* true: no other fault may happen now */
+
+/* sick.c */
+bool sick_is_in(uint64_t seed);
+void sick_draw(void);
+void sick_begin(void);
+void sick_step(void);
 
 /* loss.c */
 void loss_fill(struct sim_node *n);

@@ -14,7 +14,7 @@
 #define TRADES_FIRST_SEED 5000000u
 #define TRADES_SEEDS      1000000u
 #define TRADE_NS          (10 * NS_PER_MS)
-#define TRADES_IN_FAULTS  ((uint32_t)(FAULTS_NS / TRADE_NS))
+#define TRADES_IN_FAULTS  ((uint32_t)(CHAOS_NS / TRADE_NS))
 #define TRADES_MAX        (TRADES_IN_FAULTS + 27u) /* the others are for the last inputs */
 #define TRADE_BYTES_MAX   128u
 

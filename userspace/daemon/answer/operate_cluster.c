@@ -18,6 +18,7 @@
 #include "base/clock.h"
 #include "base/report.h"
 #include "client/sluice.h"
+#include "daemon/answer/operate_blocked.h"
 #include "daemon/state/operate.h"
 #include "audit/trail/trail.h"
 
@@ -111,9 +112,8 @@ static void hide_digests(sluice_v1_ClusterStatusResponse *s)
     }
 }
 
-int pipeline_cluster_status(struct pipeline *p, const sluice_v1_ClusterStatusRequest *request,
-                            const struct admin_asker *asker, sluice_v1_ClusterStatusResponse *ret,
-                            char error[ADMIN_ERROR_BYTES])
+static int gather_status(struct pipeline *p, const sluice_v1_ClusterStatusRequest *request,
+                         sluice_v1_ClusterStatusResponse *ret, char error[ADMIN_ERROR_BYTES])
 {
     struct asked *all = alloc_sparse(sizeof *all);
     uint64_t ns = request->timeout_ms != 0 ? request->timeout_ms * NS_PER_MS : STATUS_NS;
@@ -143,6 +143,22 @@ int pipeline_cluster_status(struct pipeline *p, const sluice_v1_ClusterStatusReq
         return refuse(error, n, "this node is being stopped");
     hide_digests(ret);
     return request->problems ? pipeline_problems(p, ret, error) : 0;
+}
+
+int pipeline_cluster_status(struct pipeline *p, const sluice_v1_ClusterStatusRequest *request,
+                            const struct admin_asker *asker, sluice_v1_ClusterStatusResponse *ret,
+                            char error[ADMIN_ERROR_BYTES])
+{
+    const bool was_impatient = cluster_set_impatient(true);
+    bool is_blocked = pipeline_answer_blocked(p, ret);
+    int e = 0;
+
+    if (!is_blocked) {
+        e = gather_status(p, request, ret, error);
+        is_blocked = e < 0 && pipeline_answer_blocked(p, ret);
+    }
+    cluster_set_impatient(was_impatient);
+    return is_blocked ? 0 : e;
 }
 
 /* --- a new cluster ------------------------------------------------------------------------------

@@ -248,6 +248,7 @@ static void add_refusal(struct pipeline *p, const struct cluster_status *c,
                       : c->state == CLUSTER_REPAIRING ? "the node's log is being repaired"
                       : c->state == CLUSTER_FENCED    ? "the node's region was given up"
                       : c->state >= CLUSTER_FAILED    ? "the node has stopped"
+                      : c->unready[0] != '\0'         ? c->unready
                       : c->leader == 0 || c->leader_heard_ns > CLUSTER_FORWARD_MS * NS_PER_MS
                           ? "the cluster has no leader now"
                       : c->disk_full                    ? "the disk is full"

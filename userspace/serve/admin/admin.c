@@ -22,6 +22,7 @@
 #include "base/clock.h"
 #include "base/text_fault.h"
 #include "base/thread/thread.h"
+#include "cluster/cluster.h"
 #include "net/auth/auth.h"
 #include "serve/admin/admin_connection.h"
 
@@ -570,6 +571,7 @@ static void admin_thread(void *arg)
     struct admin *a = arg;
     const struct admin_source *s = &a->answerer.source;
 
+    cluster_set_impatient(true); /* one waiting request would hold up the status */
     while (!thread_stops(&a->thread)) {
         admin_do_work(a, LOG_READER_REST_MS);
         s->log.rest(s->log.arg);

@@ -8,6 +8,7 @@
 #include <sys/socket.h>
 
 #include "base/alloc.h"
+#include "cluster/cluster.h"
 #include "serve/http/route.h"
 #include "serve/loop.h"
 
@@ -74,6 +75,7 @@ static void on_turn(void *arg)
 {
     struct http_serve *s = arg;
 
+    cluster_set_impatient(true); /* one waiting request would hold up the probes */
     if (s->follows) {
         wake_done(&s->commits);
         wake_drain(&s->commits);
