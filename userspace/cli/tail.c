@@ -21,9 +21,8 @@ static const char about[] =
     "come.\n"
     "\n"
     "With a profile, the tail continues at another node if its own fails, is silent for 10 s, or\n"
-    "is 15 s behind the cluster. Otherwise a silent node ends it with exit code 3, and a node "
-    "that\n"
-    "falls behind causes a warning, or exit code 4 with --max-lag-s.\n";
+    "is 15 s behind the cluster. Otherwise a silent node ends it with exit code 3, and a node\n"
+    "that falls behind causes a warning, or exit code 4 with --max-lag-s.\n";
 
 static const char examples[] = "Examples:\n"
                                "  sluice tail\n"

@@ -13,7 +13,6 @@
 #include "cli/common/reach.h"
 #include "cli/print/event_line.h"
 #include "net/heartbeat.h"
-#include "net/keep_alive.h"
 #include "store/follow/position.h"
 
 /* These end one connection, as the exit codes do. */
@@ -209,8 +208,6 @@ static int follow_node(struct tailing *t)
     t->has_heartbeat = false;
     t->stale_heartbeats = 0;
     t->printed = 0;
-    if (rc == CLI_OK && c.tls != NULL) /* finds an older node's machine that has restarted */
-        keep_alive(c.fd);
     while (rc == CLI_OK && !t->is_done) {
         if (!admin_client_ready(&c)) /* no more output is there now */
             rc = cli_finish(CLI_OK);

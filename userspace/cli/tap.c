@@ -222,5 +222,5 @@ int tap_main(int argc, char **argv)
     if (o.all)
         r->reasons_count = 0;
     r->follow = r->count_max == 0;
-    return cli_follow(&o.common, &o.request, 0, tap_print);
+    return cli_follow(&o.common, &o.request, tap_print);
 }

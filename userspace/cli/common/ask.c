@@ -304,16 +304,7 @@ int cli_call(const struct cli_options *o, const struct admin_request *r,
     return rc;
 }
 
-/* For cli_response_in(). */
-static int ms_until(uint64_t unix_ns)
-{
-    uint64_t now_ns = clock_unix_ns();
-    uint64_t left_ms = unix_ns > now_ns ? (unix_ns - now_ns) / NS_PER_MS + 1 : 0;
-
-    return left_ms < INT_MAX ? (int)left_ms : INT_MAX;
-}
-
-int cli_follow(const struct cli_options *o, const struct admin_request *r, uint64_t until_ns,
+int cli_follow(const struct cli_options *o, const struct admin_request *r,
                int (*print)(const struct admin_response *response, bool json))
 {
     struct admin_client c;
@@ -324,14 +315,12 @@ int cli_follow(const struct cli_options *o, const struct admin_request *r, uint6
         if (!admin_client_ready(&c)) /* no more output is there now */
             rc = cli_finish(CLI_OK);
         if (rc == CLI_OK)
-            rc = cli_response_in(&c, until_ns != 0 ? ms_until(until_ns) : -1, &response);
-        if (rc == -1 && clock_unix_ns() < until_ns)
-            rc = CLI_OK;
-        else if (rc == CLI_OK && response.which != ADMIN_BODY_NONE)
+            rc = cli_response_in(&c, -1, &response);
+        if (rc == CLI_OK && response.which != ADMIN_BODY_NONE)
             rc = print(&response, o->json);
     }
     admin_client_close(&c);
-    return cli_finish(rc == -1 && until_ns != 0 ? CLI_OK : rc);
+    return cli_finish(rc);
 }
 
 /* --- requests that several commands make ------------------------------------------------------ */

@@ -62,8 +62,8 @@ int cli_answers(const struct cli_options *o, const struct admin_request *r, cli_
 /* Sends a request, and decodes its one response. */
 int cli_call(const struct cli_options *o, const struct admin_request *r,
              enum admin_response_body which, const pb_msgdesc_t *fields, void *ret_message);
-/* Prints responses until the daemon has sent the last one, or until that Unix time, if not 0. */
-int cli_follow(const struct cli_options *o, const struct admin_request *r, uint64_t until_ns,
+/* Prints responses until the daemon has sent the last one. */
+int cli_follow(const struct cli_options *o, const struct admin_request *r,
                int (*print)(const struct admin_response *response, bool json));
 
 int cli_status(const struct cli_options *o, sluice_v1_StatusResponse *ret);
