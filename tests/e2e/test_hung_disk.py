@@ -57,6 +57,7 @@ def test_the_others_go_on_and_the_blocked_node_says_why_it_is_not_ready(disk: st
         wait_until(lambda: "blocked" in get(port, "/health/ready")[1], "the former leader is not ready")
         expect_equal([get(port, path)[0] for path in ("/metrics", "/health/live", "/health/ready")], [200, 200, 503],
                      "the statuses of the metrics and the probes")
+        expect_equal(get(port, "/feeds")[0], 503, "the status of a list that the node cannot read")
         expect(b"probably by the disk" in sick.cli("status", "--check", code=1).stdout, "the status names the disk")
     finally:
         subprocess.run(["fsfreeze", "--unfreeze", disk], check=True)

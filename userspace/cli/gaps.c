@@ -274,11 +274,7 @@ static void print_why_untracked(const struct gaps_options *o)
 
     if (o->dir == NULL)
         (void)cli_status_and_list(&o->common, s, &list);
-    for (size_t i = 0; i < list.notes_count; i++) {
-        if (list.notes[i].kind == FAULT_KIND(GAPS_UNTRACKED))
-            why = list.notes[i].text;
-    }
-    puts(why);
+    puts(status_list_find_note(&list, FAULT_KIND(GAPS_UNTRACKED)) ?: why);
     status_list_fini(&list);
     free(s);
 }

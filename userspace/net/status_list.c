@@ -41,6 +41,15 @@ bool status_list_has_note(const struct status_list *l, const char *text)
     return false;
 }
 
+const char *status_list_find_note(const struct status_list *l, sluice_v1_FaultKind kind)
+{
+    for (size_t i = 0; i < l->notes_count; i++) {
+        if (l->notes[i].kind == kind)
+            return l->notes[i].text;
+    }
+    return NULL;
+}
+
 /* A truncated text may end within a character, which protobuf does not allow in a string. */
 static void copy_text(char *to, size_t bytes, const char *text)
 {

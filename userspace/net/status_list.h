@@ -34,6 +34,8 @@ void status_list_add_job(struct status_list *l, const sluice_v1_JobStatus *job);
 /* Does nothing if the list already has a note with this text. */
 void status_list_add_note(struct status_list *l, sluice_v1_FaultKind kind, const char *text);
 bool status_list_has_note(const struct status_list *l, const char *text);
+/* Returns the text of the first note of this kind, or NULL. */
+const char *status_list_find_note(const struct status_list *l, sluice_v1_FaultKind kind);
 
 /* Fills in the requested page of the list. ret is zeroed. */
 void status_list_page(const struct status_list *l, const sluice_v1_StatusPageRequest *request,

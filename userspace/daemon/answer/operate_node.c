@@ -337,6 +337,10 @@ static void add_cluster_notes(const struct cluster_status *c, struct status_list
 {
     if (c->note[0] != '\0')
         add_note(list, c->note);
+    if (c->is_blocked)
+        status_list_add_note(
+            list, FAULT_KIND(NO_PROGRESS),
+            "this node is blocked, so its status lacks peers, rules, gaps and feeds");
     if (c->disk_full)
         status_list_add_note(list, FAULT_KIND(DISK_FULL),
                              "disk full: new events are refused until there is room");

@@ -15,6 +15,7 @@
 #include "base/text.h"
 #include "net/admin_frame.h"
 #include "net/http/http_query.h"
+#include "net/fault.h"
 #include "serve/cluster/state.h"
 #include "serve/health/state_json.h"
 #include "serve/http/parameters.h"
@@ -243,15 +244,23 @@ void http_answer_gaps(struct http_answerer *a, struct http_connection *c)
     http_answer_json(c, state_json_note_lag(all, lag_ns), "the gaps", e);
 }
 
+/* A blocked node cannot read its feeds, and must not claim that there are none. */
 void http_answer_feeds(struct http_answerer *a, struct http_connection *c)
 {
     sluice_v1_StatusResponse *s = calloc(1, sizeof *s);
+    struct status_list list = { 0 };
     json_t *all = NULL;
 
-    if (s != NULL) {
-        a->config->source.status(a->config->source.arg, s, NULL);
+    if (s != NULL)
+        a->config->source.status(a->config->source.arg, s, &list);
+    const bool is_blocked = status_list_find_note(&list, FAULT_KIND(NO_PROGRESS)) != NULL;
+
+    if (s != NULL && !is_blocked)
         all = json_pack("{s:o}", "feeds", gaps_feeds_json(s, clock_unix_ns()));
-    }
+    status_list_fini(&list);
     free(s);
-    http_answer_json(c, all, "the feeds", all != NULL ? 0 : -ENOMEM);
+    if (is_blocked)
+        http_refuse(c, 503, "this node is blocked, and cannot read its feeds: ask another node");
+    else
+        http_answer_json(c, all, "the feeds", all != NULL ? 0 : -ENOMEM);
 }
