@@ -11,12 +11,13 @@ from sluice_node import BIN, WORK, Node, free_port, wait_until
 COPIED = "this data directory was copied"
 
 
-def production(name: str) -> tuple[Cluster, pathlib.Path]:
-    """Three running voters, and the bucket of their archive and table."""
+def production(name: str, third: str = BIN) -> tuple[Cluster, pathlib.Path]:
+    """Three running voters, and the bucket of their archive and table. Node 3 runs the programs in `third`."""
     bucket = pathlib.Path(WORK, name + "-bucket")
     settings: dict[str, object] = {**EAGER, "archive__local_days": 30}
     cluster = Cluster(name, tls=False, **settings, archive__url=str(bucket), table__url=str(bucket),
                       table__delay_s_max=1)
+    cluster[3].binaries = third
     for node in cluster:
         holdable(node)
     cluster.start()
@@ -148,7 +149,12 @@ def test_snapshot_at_the_same_path_stays_fenced() -> None:
 def test_beside_release_0_5() -> None:
     """0.5 reads the longer files and is no witness, so a move beside it needs take-over"""
     earlier = releases.earlier("4a20594d")
-    cluster, _ = production("mixed")
+    cluster, _ = production("mixed", third=earlier)  # the upgrade is unfinished, so a node can go back
+    cluster[3].stop()
+    cluster[3].binaries = BIN
+    cluster[3].start()
+    wait_until(lambda: len(homes(cluster[3])[0]) == len(homes(cluster[1])[0]) == len(homes(cluster[3])[1]),
+               "node 3 has the longer files")
     before = {node.number: homes(node) for node in cluster}
     cluster[3].stop()
     cluster[3].binaries = cluster[1].binaries = earlier
