@@ -20,8 +20,8 @@ uint64_t pipeline_disk_full_s(struct pipeline *p, uint64_t free_bytes)
 void pipeline_archive_status(struct pipeline *p, sluice_v1_StatusResponse *r)
 {
     struct cluster_tiers t = { 0 };
+    const int e = cluster_tiers(p->cluster, &t);
 
-    (void)cluster_tiers(p->cluster, &t);
     r->has_archive = true;
     r->archive = (sluice_v1_ArchiveStatus){
         .segment_bytes = t.segment_bytes,
@@ -34,6 +34,9 @@ void pipeline_archive_status(struct pipeline *p, sluice_v1_StatusResponse *r)
     };
     if (p->archiver != NULL)
         archiver_status(p->archiver, r->events, &r->archive);
+    if (e == -ETIMEDOUT)
+        snprintf(r->archive.problem, sizeof r->archive.problem,
+                 "this node is blocked, so the sizes and positions of its tiers are unknown");
     if (r->archive.problem[0] == '\0' && r->archive.unsafe_events > 0 && r->region_lost_ns > 0)
         snprintf(r->archive.problem, sizeof r->archive.problem,
                  "new events are not uploaded until both regions have them: bring the other region "

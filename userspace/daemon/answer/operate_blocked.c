@@ -1,14 +1,43 @@
 /*
- * operate_blocked.c - see operate_blocked.h. Only the cluster thread can ask the other members, so
- * the response has the status of none, and lists no problems about them.
+ * operate_blocked.c - see operate_blocked.h.
  */
 #include "daemon/answer/operate_blocked.h"
 
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "base/text_fault.h"
+#include "cluster/pulse.h"
 #include "serve/problem.h"
 
+#define POLL_US 50000u
+
+void pipeline_recent_status(struct pipeline *p, struct cluster_status *ret)
+{
+    const bool was_impatient = cluster_set_impatient(true);
+
+    cluster_status(p->cluster, ret);
+    cluster_set_impatient(was_impatient);
+}
+
+int pipeline_await_unblocked(struct pipeline *p, char error[ADMIN_ERROR_BYTES])
+{
+    const bool was_impatient = cluster_set_impatient(true);
+    const uint64_t until_ns = was_impatient ? 0 : clock_monotonic_ns() + PULSE_STALLED_NS;
+    struct cluster_status c;
+
+    cluster_status(p->cluster, &c);
+    while (c.is_blocked && clock_monotonic_ns() < until_ns) {
+        usleep(POLL_US);
+        cluster_status(p->cluster, &c);
+    }
+    cluster_set_impatient(was_impatient);
+    return c.is_blocked ? text_fail(error, ADMIN_ERROR_BYTES, -EAGAIN, "%s", c.unready) : 0;
+}
+
+/* Only the cluster thread can ask the other members, so the response has the status of none, and
+ * lists no problems about them. */
 bool pipeline_answer_blocked(struct pipeline *p, sluice_v1_ClusterStatusResponse *ret)
 {
     sluice_v1_NodeStatus *self = &ret->self;

@@ -741,10 +741,19 @@ int pipeline_audit(struct pipeline *p, const sluice_v1_AuditRequest *request,
     case number:                                                                                   \
         return handler(arg, &request->member, asker, &ret->member, error);
 
+static bool works_while_blocked(const struct admin_request *r)
+{
+    return r->which == ADMIN_CLUSTER_STATUS || r->which == ADMIN_AUDIT || r->which == ADMIN_SIGNED;
+}
+
 int pipeline_operate(void *arg, const struct admin_request *request,
                      const struct admin_asker *asker, union admin_operation_answer *ret,
                      char error[ADMIN_ERROR_BYTES])
 {
+    const int e = works_while_blocked(request) ? 0 : pipeline_await_unblocked(arg, error);
+
+    if (e < 0) /* `sluice wait` repeats a request that was refused as busy */
+        return request->which == ADMIN_WAIT ? -EBUSY : e;
     switch (request->which) {
         ADMIN_REQUESTS(ADMIN_SKIP, OPERATE)
     default:

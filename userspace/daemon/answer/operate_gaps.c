@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "daemon/state/operate.h"
+#include "daemon/answer/operate_blocked.h"
 #include "store/gaps/list.h"
 
 #define ACCEPT_NS (10 * NS_PER_S)
@@ -80,11 +81,21 @@ bool pipeline_gaps_status(struct pipeline *p, sluice_v1_GapsStatus *ret)
 uint32_t pipeline_gaps_count(void *arg, const struct gaps_question *q)
 {
     struct pipeline *p = arg;
+    char error[ADMIN_ERROR_BYTES];
     uint32_t n = 0;
+    struct question question = { p, q, &n };
+    bool was_impatient;
+    int e;
 
-    if (atomic_load(&p->feed_producers.log_has_ranges) &&
-        cluster_call(p->cluster, count_run, &(struct question){ p, q, &n }) < 0)
-        return 1; /* the node is stopping, and cannot rule out a gap */
+    if (!atomic_load(&p->feed_producers.log_has_ranges))
+        return 0;
+    was_impatient = cluster_set_impatient(true);
+    e = cluster_call(p->cluster, count_run, &question);
+    cluster_set_impatient(was_impatient);
+    if (e == -ETIMEDOUT)
+        e = pipeline_await_unblocked(p, error) ?: cluster_call(p->cluster, count_run, &question);
+    if (e < 0)
+        return 1; /* the node is blocked or stopping, and cannot rule out a gap */
     return n;
 }
 

@@ -19,6 +19,7 @@
 #include "cluster/wire/peer_frame.h"
 #include "base/utf8.h"
 #include "config/settings/settings_spelling.h"
+#include "daemon/answer/operate_blocked.h"
 #include "daemon/state/operate.h"
 #include "daemon/state/relay.h"
 #include "net/fault.h"
@@ -721,7 +722,7 @@ static uint64_t on_lag(void *arg)
 
     if (p->config->peer.listen.port == 0)
         return 0;
-    cluster_status(p->cluster, &c);
+    pipeline_recent_status(p, &c);
     return c.lag_ns;
 }
 

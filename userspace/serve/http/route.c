@@ -197,6 +197,10 @@ static void answer_event(struct http_answerer *a, struct http_connection *c)
         http_refuse(c, 503, "%s", fault.message);
         return;
     }
+    if (e == -ETIMEDOUT) {
+        http_refuse(c, 503, "this node is blocked, and cannot look up the event: ask another node");
+        return;
+    }
     if (e == -ENOENT) {
         http_refuse(c, 404, "there is no such event");
         return;

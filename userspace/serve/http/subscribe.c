@@ -236,13 +236,14 @@ static void fail_for_lag(struct follower *f, struct http_connection *c)
     fail(f, c, &error);
 }
 
-/* A subscription's first seconds are exempt, because a node that has just started does not know its
- * lag yet. */
+/* A node that has just started does not know its lag yet, so an unknown lag counts only after the
+ * subscription's first seconds. */
 static bool is_node_stale(const struct follower *f, uint64_t now_ns)
 {
     const sluice_v1_Freshness node = record_source_freshness(f->log, now_ns);
 
-    return heartbeat_is_stale(&node) && now_ns >= f->opened_ns + HEARTBEAT_MS * NS_PER_MS;
+    return heartbeat_is_stale(&node) &&
+           (node.lag_ms != UINT64_MAX || now_ns >= f->opened_ns + HEARTBEAT_MS * NS_PER_MS);
 }
 
 /* Warns once each time that the node becomes stale. */
@@ -406,7 +407,9 @@ static void open_subscription(struct http_answerer *a, struct http_connection *c
         date_last_id(f, request);
     if (subscription_open(&f->subscription, f->log, request, &error) == 0) {
         const struct follow_fault *warning = subscription_warning(f->subscription);
+        const uint64_t lag_ms = record_source_freshness(f->log, a->now_ns).lag_ms;
 
+        http_tell_lag(c, lag_ms != UINT64_MAX ? lag_ms * NS_PER_MS : UINT64_MAX);
         if (warning != NULL)
             http_warn_of_doubt(c, &warning->resume);
         return;

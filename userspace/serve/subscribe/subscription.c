@@ -362,6 +362,15 @@ static bool is_fault_due(const struct subscription *s, uint64_t now_ns)
     return !waits_for_ack(s) || now_ns - s->told_ns >= ACK_NS;
 }
 
+/* A subscription "to now" ends at this node's last record, often before its first heartbeat. */
+static bool ends_at_stale_node(const struct subscription *s, const struct record_source *log,
+                               uint64_t now_ns)
+{
+    const sluice_v1_Freshness node = record_source_freshness(log, now_ns);
+
+    return s->follower.last != UINT64_MAX && node.lag_ms != UINT64_MAX && heartbeat_is_stale(&node);
+}
+
 /* An error has no epoch. With its old one, the program would be taken back from the position that
  * the error gives, and get the same error again. So a frame goes first, also for a warning. */
 static bool owes_epoch(const struct subscription *s)
@@ -390,6 +399,9 @@ unsigned subscription_fill(struct subscription *s, const struct record_source *l
     s->body = (struct body){ .at = to, .end = to + room - END_BYTES_MAX };
     if (s->told_ns == 0 && s->warning.code != FOLLOW_OK)
         put_text(&s->body, sluice_v1_Events_warning_tag, s->warning.message);
+    else if (s->told_ns == 0 && ends_at_stale_node(s, log, now_ns))
+        put_text(&s->body, sluice_v1_Events_warning_tag,
+                 "this node is behind its cluster, so the subscription may lack the newest events");
     if (s->matcher.pattern != NULL)
         s->matcher.type_name = log->type_names(log->arg);
     if (s->fault.code == FOLLOW_OK)
