@@ -368,12 +368,11 @@ static void readers_hear_of_an_adopted_base_at_once(void **state)
  * follower, whose base is the first sign of the new term. */
 static void a_base_of_a_later_term_raises_the_saved_term(void **state)
 {
+    uint64_t first = leave_behind();
     const struct cluster *c = regions_node[FOUNDERS].c;
-    uint64_t first;
     unsigned l;
 
     (void)state;
-    (void)leave_behind();
     for (unsigned ms = 0; !c->fetching; ms++) {
         assert_true(ms < WAIT_MS);
         regions_turn();
