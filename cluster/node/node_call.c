@@ -159,6 +159,16 @@ static void tell_shared(const struct cluster_config *config, sluice_v1_NodeStatu
         ret->homes = *config->homes;
 }
 
+static void tell_needs(const struct cluster *c, sluice_v1_NodeStatus *ret)
+{
+    ret->has_needs = true;
+    ret->needs = c->needs;
+    if (c->config.links > 0) {
+        ret->needs.queued_events = cluster_common(c->config.link)->queued.events;
+        ret->needs.queue_dropped = cluster_common(c->config.link)->queued.dropped;
+    }
+}
+
 void node_tell_status(struct cluster *c, sluice_v1_NodeStatus *ret)
 {
     const struct cluster_peering *peering = c->config.peering;
@@ -190,12 +200,7 @@ void node_tell_status(struct cluster *c, sluice_v1_NodeStatus *ret)
     if (tls != NULL)
         peers_tell_tls(tls, ret);
     tell_shared(&c->config, ret);
-    ret->has_needs = true;
-    ret->needs = c->needs;
-    if (c->config.links > 0) {
-        ret->needs.queued_events = cluster_common(c->config.link)->queued.events;
-        ret->needs.queue_dropped = cluster_common(c->config.link)->queued.dropped;
-    }
+    tell_needs(c, ret);
     peers_tell_clones(c->peers, ret);
     ret->events_set_aside = orphan_open_events(c->config.dir);
     snprintf(ret->note, sizeof ret->note, "%s", node_note(c));
