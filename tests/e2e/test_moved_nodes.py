@@ -131,6 +131,21 @@ def test_staging_copy_has_no_witness() -> None:
     cluster.stop()
 
 
+def test_a_copy_at_the_same_path_is_reported() -> None:
+    node = Node("same-path", **EAGER, archive__url=WORK + "/same-path-bucket")
+    with node:
+        reached(node, "archived", send(node, "one"))
+    assert "data_moved" not in node.stderr()
+    shutil.copytree(shutil.move(node.data, node.data + "-original"), node.data)
+    machine = pathlib.Path("/etc/machine-id")
+    with node:
+        if machine.exists() and len(machine.read_bytes()) >= 32:
+            reached(node, "archived", send(node, "two"))
+            wait_until(lambda: "data_moved" in node.stderr(), "the node warns")
+        else:
+            problem(node, COPIED)
+
+
 def test_snapshot_at_the_same_path_stays_fenced() -> None:
     """a directory that was set back has the original's path and machine, but not the bucket's history"""
     node = Node("set-back", **EAGER, archive__url=WORK + "/set-back-bucket")

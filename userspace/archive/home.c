@@ -13,6 +13,7 @@
 #include "archive/claims.h"
 #include "base/clock.h"
 #include "base/file.h"
+#include "base/report.h"
 #include "base/text_fault.h"
 
 #define VERSION          1u
@@ -87,6 +88,12 @@ static bool known_to_differ(uint64_t a, uint64_t b) { return a != 0 && b != 0 &&
 
 static bool known_to_match(uint64_t a, uint64_t b) { return a != 0 && a == b; }
 
+static bool is_other_file(const struct home *stored, const struct home *now)
+{
+    return stored->file.version != 0 && (stored->file.inode != now->file.inode ||
+                                         known_to_differ(stored->file.born_ns, now->file.born_ns));
+}
+
 static bool may_be_copy(const struct home *stored, const struct home *now)
 {
     if (stored->file.version == 0)
@@ -95,9 +102,7 @@ static bool may_be_copy(const struct home *stored, const struct home *now)
     if (known_to_match(stored->tail.path, now->tail.path) &&
         known_to_match(stored->file.machine, now->file.machine))
         return false;
-    return stored->file.inode != now->file.inode ||
-           known_to_differ(stored->file.born_ns, now->file.born_ns) ||
-           known_to_differ(stored->file.machine, now->file.machine);
+    return is_other_file(stored, now) || known_to_differ(stored->file.machine, now->file.machine);
 }
 
 /* A full list gives up its newest place, since the oldest ones are most likely in production. */
@@ -136,6 +141,13 @@ static int judge_file(const char *data_dir, int fd, uint64_t place, bool has_wit
     if (memcmp(&now, &stored, sizeof now) == 0)
         return HOME_PASSED;
     e = file_write(fd, &now, sizeof now, 0) ?: file_sync(fd) ?: file_sync_path(AT_FDCWD, data_dir);
+    if (e == 0 && stored.file.place == place && is_other_file(&stored, &now) &&
+        !may_be_copy(&stored, &now))
+        report_warn("data_moved",
+                    "%s has copied files at the original's path, so the node takes it for the "
+                    "original, and its prunes will delete from the bucket. If this is only a "
+                    "copy, stop the node, and give it its own archive.url and table.url",
+                    data_dir);
     return e < 0 && has_witnesses ? e : HOME_PASSED;
 }
 
