@@ -59,7 +59,7 @@ def test_the_others_go_on_and_the_blocked_node_says_why_it_is_not_ready(disk: st
                      "the statuses of the metrics and the probes")
         expect_equal(get(port, "/feeds")[0], 503, "the status of a list that the node cannot read")
         expect(b"probably by the disk" in sick.cli("status", "--check", code=1).stdout, "the status names the disk")
-        expect_equal([get(port, path)[0] for path in ("/events/feed/id-1", "/gaps")], [503, 503], "other reads")
+        expect_equal([get(port, path)[0] for path in ("/events/feed/id-1", "/gaps", "/rules")], [503] * 3, "reads")
         expect(b"probably by the disk" in sick.cli("rule", "list", code=4).stderr, "a command names the disk")
         expect(b"unknown" in sick.cli("archive", "status", code=1).stdout, "the tiers do not look empty")
         wait_until(lambda: "may lack the newest" in get(port, "/subscribe?from=first&to=now")[1],

@@ -10,6 +10,7 @@
 
 #include "base/alloc.h"
 #include "base/json/json_times.h"
+#include "daemon/answer/operate_blocked.h"
 #include "serve/problem.h"
 #include "serve/health/state_json.h"
 #include "serve/health/view_request.h"
@@ -103,7 +104,11 @@ static int answer(struct view_asked *v, struct http_text path, struct http_text 
         return refuse(v->error, -ENOENT,
                       "there is nothing at this path: /openapi.json describes what there is");
     wrong = view_request_read(&v->request.rule, view, path, query);
-    return wrong != NULL ? refuse(v->error, -EINVAL, "%s", wrong) : writers[view](v);
+    if (wrong != NULL)
+        return refuse(v->error, -EINVAL, "%s", wrong);
+    if (view == VIEW_PROBLEMS || view == VIEW_HISTORY) /* these work at a blocked node */
+        return writers[view](v);
+    return pipeline_await_unblocked(v->p, v->error) ?: writers[view](v);
 }
 
 int pipeline_view(void *arg, const char *path, const char *query, FILE *out,
