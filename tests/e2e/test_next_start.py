@@ -9,8 +9,8 @@ import subprocess
 
 import pytest
 
-from sluice_cluster import Pki
-from sluice_node import BIN, WAIT_S, Node, free_port
+from sluice_cluster import Cluster, Pki
+from sluice_node import BIN, WAIT_S, Node, free_port, wait_until
 
 KEY = "one " + "ab" * 32 + "\n"
 
@@ -89,6 +89,31 @@ def test_the_certificate_of_another_node(node, certificates):
 def test_a_port_of_another_program(node):
     with socket.create_server(("127.0.0.1", free_port())) as other:
         does_not_start_again(node, {"peer.listen": "127.0.0.1:%d" % other.getsockname()[1]}, "already in use")
+
+
+def test_two_keys_with_one_port(node):
+    does_not_start_again(node, {"http.listen": "127.0.0.1:%d" % node.port}, "already in use")
+
+
+def test_a_file_in_the_place_of_the_socket(node):
+    does_not_start_again(node, {"admin.socket": node.keys["encryption.keys_file"]}, "is not a socket")
+
+
+def test_the_data_of_another_node(node):
+    with Node("other", node__id=2) as other:
+        does_not_start_again(node, {"data.dir": other.data}, "belongs to node.id 2")
+
+
+def test_a_member_without_a_peer_port():
+    cluster = Cluster("members", tls=False)
+    cluster.start()
+    cluster.init()
+    cluster.healthy()
+    node = cluster[1]
+    node.configure({key: value for key, value in node.keys.items() if not key.startswith("peer.")})
+    wait_until(lambda: "would not start" in verdict(node), "the node knows its members")
+    cluster.stop()
+    assert "needs peer.listen" in sluiced(node).stderr
 
 
 def test_ordinary_edits(node, tmp_path):

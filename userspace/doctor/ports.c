@@ -32,6 +32,27 @@ void ports_list(const struct config *c, struct listen_ports *ret)
     add(ret, "http.listen", c->http.listen, SOCK_STREAM);
 }
 
+static bool is_wildcard(const struct in6_addr *ip)
+{
+    return IN6_IS_ADDR_UNSPECIFIED(ip) || (IN6_IS_ADDR_V4MAPPED(ip) && ip->s6_addr32[3] == 0);
+}
+
+static bool overlap(const struct in6_addr *a, const struct in6_addr *b)
+{
+    return IN6_IS_ADDR_V4MAPPED(a) == IN6_IS_ADDR_V4MAPPED(b) &&
+           (is_wildcard(a) || is_wildcard(b) || IN6_ARE_ADDR_EQUAL(a, b));
+}
+
+bool ports_is_repeated(const struct listen_ports *list, const struct listen_port *p)
+{
+    for (const struct listen_port *q = list->port; q < p; q++) {
+        if (strcmp(q->key, p->key) != 0 && q->type == p->type && q->at.port == p->at.port &&
+            overlap(&q->at.ip, &p->at.ip))
+            return true;
+    }
+    return false;
+}
+
 int ports_try(const struct config_endpoint *at, int type)
 {
     const bool v4 = IN6_IS_ADDR_V4MAPPED(&at->ip);

@@ -19,6 +19,9 @@ struct listen_ports {
 
 void ports_list(const struct config *c, struct listen_ports *ret);
 
+/* Returns true if an earlier port of the list, with another key, would keep p from being bound. */
+bool ports_is_repeated(const struct listen_ports *list, const struct listen_port *p);
+
 /* Binds as the node will, and closes the socket at once. Returns 0 or a negative errno. */
 int ports_try(const struct config_endpoint *at, int type);
 

@@ -7,23 +7,15 @@
 
 #include "cli/deploy/deploy.h"
 #include "cluster/copy/log_keys.h"
-#include "cluster/log/state.h"
-#include "cluster/log/twoslot.h"
+#include "cluster/copy/log_owner.h"
 #include "net/auth/grants.h"
 
 static bool is_of_node(const char *log, const struct config *config)
 {
-    struct node_state s = { 0 };
-    struct disk *d;
-    int e = disk_real_open_shared(&d, log);
+    struct node_state s;
 
-    if (e < 0)
-        return false;
-    e = twoslot_peek(d, STATE_NAME, STATE_MAGIC, &s, STATE_BYTES_PLAIN);
-    if (e == -EILSEQ)
-        e = twoslot_peek(d, STATE_NAME, STATE_MAGIC, &s, sizeof s);
-    d->ops->fini(d);
-    return e >= 0 && s.node == config->node.id && s.region == config->node.region;
+    return log_owner_read(log, &s) == 0 && s.node == config->node.id &&
+           s.region == config->node.region;
 }
 
 /* Did the node that wrote the data accept one of these identities' tokens? */

@@ -159,6 +159,19 @@ static int check_start(struct needs *n, const struct config *running,
     return e < 0 ? e : start_check_places(next, running, n->was_privileged, error);
 }
 
+/* A member of several nodes cannot start on its data without peer.listen. */
+static int check_peering(struct pipeline *p, char error[PIPELINE_ERROR_BYTES])
+{
+    const struct config *next = p->needs.edited;
+    sluice_v1_Member members[CLUSTER_MEMBERS_MAX];
+
+    if (next == NULL || next->peer.listen.port != 0 ||
+        strcmp(next->data.dir, p->config->data.dir) != 0 ||
+        cluster_known_members(p->cluster, members) < 2)
+        return 0;
+    return text_refuse(error, PIPELINE_ERROR_BYTES, "a member of a cluster needs peer.listen");
+}
+
 /* A package puts a new file in the program's place, so the one that runs loses its name. */
 static bool is_program_replaced(void)
 {
@@ -213,7 +226,7 @@ void needs_look(struct pipeline *p)
     pthread_mutex_lock(&n->lock);
     if (n->values != NULL && watch_due(&n->file, WATCH_CHANGED))
         compare_config(n, p->config);
-    now.cannot_start = check_start(n, p->config, error) < 0;
+    now.cannot_start = check_start(n, p->config, error) < 0 || check_peering(p, error) < 0;
     if (now.cannot_start)
         describe_failure(n, error, &now);
     else

@@ -11,10 +11,12 @@
 #include "archive/bucket/bucket.h"
 #include "base/crypto/keyring.h"
 #include "base/text_fault.h"
+#include "cluster/copy/log_owner.h"
 #include "daemon/state/pipeline_internal.h"
 #include "doctor/libraries.h"
 #include "doctor/memory.h"
 #include "doctor/ports.h"
+#include "serve/admin/admin_path.h"
 
 _Static_assert(PIPELINE_ERROR_BYTES >= AUTH_ERROR_BYTES &&
                    PIPELINE_ERROR_BYTES >= KEYRING_ERROR_BYTES &&
@@ -145,6 +147,44 @@ static int check_directories(const struct config *c, bool was_privileged,
     return 0;
 }
 
+/* A restored copy belongs to no node yet. An empty or missing directory passes, too, because an
+ * operator moves the data there only after the stop. */
+static int check_owner(const struct config *next, const struct config *running,
+                       char error[PIPELINE_ERROR_BYTES])
+{
+    struct node_state owner = { .node = running->node.id, .region = running->node.region };
+    char log[CONFIG_PATH_BYTES + sizeof "/log"];
+
+    snprintf(log, sizeof log, "%s/log", next->data.dir);
+    if (strcmp(next->data.dir, running->data.dir) != 0 && log_owner_read(log, &owner) < 0)
+        return 0;
+    if (owner.copied || (owner.node == next->node.id && owner.region == next->node.region))
+        return 0;
+    return text_refuse(error, PIPELINE_ERROR_BYTES,
+                       "data.dir belongs to node.id %u and node.region %u", owner.node,
+                       owner.region);
+}
+
+static bool is_same_file(const char *a, const char *b)
+{
+    struct stat x, y;
+
+    return strcmp(a, b) == 0 ||
+           (stat(a, &x) == 0 && stat(b, &y) == 0 && x.st_dev == y.st_dev && x.st_ino == y.st_ino);
+}
+
+static int check_admin_socket(const struct config *next, const struct config *running,
+                              char error[PIPELINE_ERROR_BYTES])
+{
+    char why[ADMIN_OPEN_ERROR_BYTES];
+    const char *path = next->admin.socket;
+    const int e = is_same_file(path, running->admin.socket) ? 0 : admin_path_check(path, why);
+
+    if (e != -EEXIST && e != -EADDRINUSE)
+        return 0;
+    return text_fail(error, PIPELINE_ERROR_BYTES, e, "admin.socket: %s", why);
+}
+
 /* Opening a bucket validates its settings, and makes no request. */
 static int check_bucket(const struct config_bucket *c, char error[PIPELINE_ERROR_BYTES])
 {
@@ -172,7 +212,7 @@ static int check_ports(const struct config *next, const struct config *running, 
             if (own.port[i].type == p->type && own.port[i].at.port == p->at.port)
                 at.port = 0;
         }
-        e = ports_try(&at, p->type);
+        e = ports_is_repeated(&wanted, p) ? -EADDRINUSE : ports_try(&at, p->type);
         if (e == -EADDRINUSE || e == -EADDRNOTAVAIL || (e == -EACCES && !was_privileged)) {
             config_endpoint_text(&p->at, text);
             return text_fail(error, PIPELINE_ERROR_BYTES, e, "%s: %s: %s", p->key, text,
@@ -187,13 +227,8 @@ int start_check_places(const struct config *next, const struct config *running, 
 {
     struct config_bucket table;
 
-    if (strcmp(next->data.dir, running->data.dir) == 0 &&
-        (next->node.id != running->node.id || next->node.region != running->node.region))
-        return text_refuse(error, PIPELINE_ERROR_BYTES,
-                           "data.dir belongs to node.id %u and node.region %u", running->node.id,
-                           running->node.region);
     config_table_bucket(next, &table);
-    return check_directories(next, was_privileged, error)
+    return check_owner(next, running, error) ?: check_directories(next, was_privileged, error) ?: check_admin_socket(next, running, error)
                ?: check_bucket(&next->archive.bucket, error)
                ?: check_bucket(&table, error)
                ?: check_ports(next, running, was_privileged, error);

@@ -25,6 +25,7 @@
 #include "cluster/cluster.h"
 #include "net/auth/auth.h"
 #include "serve/admin/admin_connection.h"
+#include "serve/admin/admin_path.h"
 
 #define ACCEPTS_PER_TURN  8u
 #define TAILS_THAT_END    4u                /* beside connections_max of those that follow */
@@ -50,39 +51,14 @@ struct admin {
     struct thread thread;
 };
 
-/* Does anybody accept on path? 1, 0, or a negative errno. */
-static int socket_answers(const struct sockaddr_un *address)
-{
-    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0), rc;
-
-    if (fd < 0)
-        return -errno;
-    rc = connect(fd, (const struct sockaddr *)address, sizeof *address) < 0 ? -errno : 0;
-    close(fd);
-    /* If the backlog is full, a process has the socket. */
-    if (rc == 0 || rc == -EAGAIN)
-        return 1;
-    return rc == -ECONNREFUSED || rc == -ENOENT ? 0 : rc;
-}
-
 /* Removes a dead daemon's socket, so that ours can take its place. */
 static int remove_stale(const struct sockaddr_un *address, char error[ADMIN_OPEN_ERROR_BYTES])
 {
-    struct stat st;
-    int rc;
+    const int rc = admin_path_check(address->sun_path, error);
 
-    if (lstat(address->sun_path, &st) < 0)
-        return errno == ENOENT ? 0 : -errno;
-    if (!S_ISSOCK(st.st_mode))
-        return text_fail(error, ADMIN_OPEN_ERROR_BYTES, -EEXIST, "%s exists and is not a socket",
-                         address->sun_path);
-    rc = socket_answers(address);
-    if (rc == 0)
-        return unlink(address->sun_path) < 0 && errno != ENOENT ? -errno : 0;
-    if (rc > 0)
-        return text_fail(error, ADMIN_OPEN_ERROR_BYTES, -EADDRINUSE,
-                         "a daemon answers on %s already", address->sun_path);
-    return rc;
+    if (rc <= 0)
+        return rc;
+    return unlink(address->sun_path) < 0 && errno != ENOENT ? -errno : 0;
 }
 
 static int socket_bind(struct admin *a, char error[ADMIN_OPEN_ERROR_BYTES])
