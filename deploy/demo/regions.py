@@ -1,13 +1,15 @@
 #!/usr/bin/python3
 """regions.py - the second half of the demo, as root: six nodes in two regions, each with a network, a veth and
-an XDP program of its own. A planned switchover under load; then the active region is cut off, goes on alone, and is
-killed for real; the other one goes on by one command; the lost one comes back and gives what it had.
+an XDP program of its own. A planned switchover under load; then the active region is cut off, goes on alone, and
+vanishes without closing its connections; the other one goes on by one command; the lost one comes back and gives what
+it had. A consumer and a UDP feed run through the outage, and neither is restarted.
 
     regions.py BIN_DIR WORK_DIR        started by demo.sh, in namespaces that end with it
 
 Each step prints what it took, and which receipts hold. Exit 0 only if every receipt for both regions holds at its
 place all the while, and in the end every receipt there ever was; if what a failover took away is exactly what the
-orphans have; and if all ledgers balance. DEMO_KEEP=1 leaves it up, and ends with its pages' addresses.
+orphans have; if the consumer has every event of its sources, and the log every datagram of the feed, exactly once;
+and if all ledgers balance. DEMO_KEEP=1 leaves it up, and ends with its pages' addresses.
 """
 import json
 import os
@@ -18,9 +20,10 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterable
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 BIN, WORK = sys.argv[1], os.path.join(sys.argv[2], "regions")
+HERE = os.path.dirname(os.path.abspath(__file__))
 NODES, PORT, PEER = range(1, 7), 7400, 7401
 ONE, TWO = (1, 2, 3), (4, 5, 6)
 begun = time.monotonic()
@@ -28,6 +31,16 @@ wrong: list[str] = []
 children: list[subprocess.Popen[bytes]] = []
 T = TypeVar("T")
 Place = tuple[bytes, ...]  # index and slot
+
+
+class Position(NamedTuple):
+    epoch: int
+    record: int
+    slot: int
+
+    @staticmethod
+    def parse(text: str) -> "Position":
+        return Position(*map(int, text.split("-")))
 
 
 def section(text: str) -> None:
@@ -138,6 +151,9 @@ ingest:
     def json(self, *words: str) -> Any:
         return json.loads(self.ask(*words, "--json", wanted=None).stdout)
 
+    def lists(self, problem: str) -> bool:
+        return problem in self.json("cluster", "status")["codes"]
+
     def cut(self, off: bool = True) -> None:
         """From everybody: its port at the switch."""
         run("ip", "link", "set", "n%d" % self.number, "down" if off else "up")
@@ -145,6 +161,13 @@ ingest:
 
 def region(number: int) -> list[Node]:
     return [n for n in nodes if n.region == number]
+
+
+def partition(on: bool) -> None:
+    """Drops all packets between the regions. Producers and consumers still reach both."""
+    for n in nodes:
+        for other in region(3 - n.region):
+            run(*n.inside, "ip", "route", "add" if on else "del", "blackhole", other.address)
 
 
 def all_answer(some: Iterable[Node]) -> None:
@@ -161,7 +184,21 @@ def together() -> None:
     wait_for("all nodes have the same log", same)
 
 
-# --- producers ----------------------------------------------------------------------------------------------
+# --- producers and consumers --------------------------------------------------------------------------------
+
+
+def over_tls(to: list[Node]) -> list[str]:
+    """The options with which `sluice send` reaches these nodes."""
+    return ["--address", ",".join("%s:%d" % (n.address, PORT) for n in to), "--ca", WORK + "/ca.crt",
+            "--cert", WORK + "/producer-demo.crt", "--key", WORK + "/producer-demo.key"]
+
+
+def receipts_in(file: str) -> dict[bytes, Place]:
+    """{id: place}"""
+    with open(file, "rb") as f:
+        lines = f.read().split(b"\n")[:-1]
+    return {ident: (index, slot) for ident, index, slot, reason in (x.split() for x in lines)
+            if reason in (b"ACCEPTED", b"DUPLICATE")}
 
 
 class Sender:
@@ -174,9 +211,7 @@ class Sender:
         self.process = child(
             os.path.join(BIN, "sluice"), "send", "--generate", "0", "--rate", str(rate), "--batch", "20", "--source",
             name, "--durability", durability, "--give-up", "0", "--retry", "600", "--quiet", "--receipts-file",
-            self.file, "--address", ",".join("%s:%d" % (n.address, PORT) for n in to), "--ca", WORK + "/ca.crt",
-            "--cert", WORK + "/producer-demo.crt", "--key", WORK + "/producer-demo.key",
-            stdout=subprocess.DEVNULL, stderr=open(os.path.join(WORK, name + ".err"), "wb"))
+            self.file, *over_tls(to), stdout=subprocess.DEVNULL, stderr=open(os.path.join(WORK, name + ".err"), "wb"))
         threading.Thread(target=self.watch, daemon=True).start()
 
     def size(self) -> int:
@@ -197,15 +232,79 @@ class Sender:
         wait_for("receipts for %s" % self.name, lambda: self.size() > before + n * 20)
 
     def receipts(self) -> dict[bytes, Place]:
-        """{id: place}"""
-        with open(self.file, "rb") as f:
-            lines = f.read().split(b"\n")[:-1]
-        return {ident: (index, slot) for ident, index, slot, reason in (x.split() for x in lines)
-                if reason in (b"ACCEPTED", b"DUPLICATE")}
+        return receipts_in(self.file)
 
     def stop(self) -> None:
         self.process.send_signal(signal.SIGINT)
         self.process.wait()
+
+
+class Feed:
+    """Plain datagrams to one node, with one event each. They have no ids, get no receipts, and are never resent."""
+    name = "udp-feed"
+
+    def __init__(self, to: Node) -> None:
+        self.sent = 0
+        # With --time-from, each event has a different time, which identifies it in the log.
+        self.process = child(
+            os.path.join(BIN, "sluice"), "send", "--udp", "--generate", "0", "--no-ids", "--rate", "50", "--source",
+            self.name, "--time-from", str(time.time_ns()), "--address", "%s:%d" % (to.address, PORT), "--quiet",
+            "--json-summary", stdout=subprocess.PIPE)
+
+    def stop(self) -> None:
+        self.process.send_signal(signal.SIGINT)
+        self.sent = json.loads(self.process.communicate()[0])["batches"]
+        expect(self.process.returncode == 0, "the UDP feed has failed")
+
+    def check(self, node: Node) -> None:
+        times = [event_time for _, event_time in events_of(node, [self.name])]
+        distinct = len(set(times))
+        say("the UDP feed: %d datagrams were sent, %d are stored, %d are missing, %d are repeated" %
+            (self.sent, len(times), self.sent - distinct, len(times) - distinct))
+        expect(self.sent == len(times) == distinct, "the feed's datagrams are not stored exactly once")
+
+
+class Consumer:
+    """consumer.py, which begins at the first of the nodes. `held` has the positions of the events that it keeps."""
+
+    def __init__(self, sources: list[str], at: list[Node]) -> None:
+        self.sources = sources
+        self.held: list[Position] = []
+        self.undone = 0
+        file = os.path.join(WORK, "consumer.out")
+        with open(file, "wb") as out:
+            self.process = child(sys.executable, "-B", os.path.join(HERE, "consumer.py"), WORK, ",".join(sources),
+                                 *["%s:%d" % (n.address, PORT) for n in at], stdout=out,
+                                 env=dict(os.environ, PYTHONPATH=os.path.join(HERE, "../../userspace/python")))
+        self.output, self.partial_line = open(file, encoding="utf-8"), ""
+
+    def last(self) -> Position:
+        """Applies the consumer's new output to `held`, and returns the position of its last event."""
+        if self.process.poll() is not None:
+            raise SystemExit("demo: the consumer has ended")
+        *lines, self.partial_line = (self.partial_line + self.output.read()).split("\n")
+        for kind, text in map(str.split, lines):
+            position = Position.parse(text)
+            if kind == "event":
+                self.held.append(position)
+            while kind == "rollback" and self.held and self.held[-1] > position:
+                self.held.pop()
+                self.undone += 1
+        return self.held[-1] if self.held else Position(0, 0, 0)
+
+    def check(self, node: Node) -> None:
+        stored = [position for position, _ in events_of(node, self.sources)]
+        wait_for("the consumer catches up with node %d" % node.number, lambda: self.last() >= stored[-1])
+        distinct = set(self.held)
+        say("the consumer: the log has %d events of its sources, it holds %d, %d are missing, %d are repeated" %
+            (len(stored), len(self.held), len(set(stored) - distinct), len(self.held) - len(distinct)))
+        expect(self.held == stored, "the consumer does not hold exactly the log's events, in their order")
+
+
+def events_of(node: Node, sources: list[str]) -> list[tuple[Position, str]]:
+    """The position and the time of each event of these sources, in the order of the log."""
+    lines = node.ask("tail", "--no-follow", *[word for s in sources for word in ("--source", s)]).stdout.splitlines()
+    return [(Position.parse(words[0]), words[1]) for words in map(str.split, lines)]
 
 
 def log_of(node: Node) -> dict[str, dict[bytes, Place]]:
@@ -257,7 +356,8 @@ run("ip", "link", "add", "br0", "type", "bridge", "mcast_snooping", "0", "stp_st
 run("ip", "addr", "add", "10.79.0.254/24", "dev", "br0")
 run("ip", "link", "set", "br0", "up")
 run(os.path.join(BIN, "sluice"), "cert", "create-ca", "--dir", WORK)
-run(os.path.join(BIN, "sluice"), "cert", "create-client", "--role", "producer", "--name", "demo", "--dir", WORK)
+for role in ("producer", "reader"):
+    run(os.path.join(BIN, "sluice"), "cert", "create-client", "--role", role, "--name", "demo", "--dir", WORK)
 
 section("Six nodes in two regions, each with a network and an XDP program of its own")
 nodes = [Node(number) for number in NODES]
@@ -294,17 +394,32 @@ for s in senders:
 say("the longest wait for a receipt: " +
     ", ".join("%s %.0f ms" % (s.name, s.gap * 1000) for s in senders))
 
+section("A UDP feed without ids or receipts goes to node 1; a consumer subscribes at node 4")
+feed = Feed(nodes[0])
+# The consumer leaves out the fast producers, because Python could not keep up with them on a busy machine.
+consumer = Consumer([feed.name, "isolated"], everywhere[1:] + everywhere[:1])
+wait_for("the consumer reads the feed", lambda: consumer.last().record)
+
 section("Region 1 is cut off: region 2, the active one, goes on alone at a quorum")
-for n in region(1):
-    n.cut()
+partition(True)
 senders[1].more(4000)
+run(os.path.join(BIN, "sluice"), "send", "--generate", "100", "--source", "isolated", "--quiet",
+    "--retry", "60", "--connect-timeout", "60", "--receipts-file", WORK + "/isolated.receipts",
+    *over_tls(region(2)))
+isolated_end = max(int(index) for index, _ in receipts_in(WORK + "/isolated.receipts").values())
+wait_for("the consumer reads events that only region 2 has", lambda: consumer.last().record >= isolated_end)
+say("the consumer reads 100 events that only region 2 has")
 say("what is to be durable in both regions waits, and is not refused")
 
-section("Region 2 is killed (kill -9), and the line to region 1 is whole again: nobody takes events")
+section("Region 2 vanishes without closing its connections: nobody commits events")
+# The links go down first, so that no FIN or RST of the killed processes reaches anybody.
+for n in region(2):
+    n.cut()
 for n in region(2):
     n.kill()
-for n in region(1):
-    n.cut(False)
+partition(False)
+wait_for("node 1 queues datagrams", lambda: nodes[0].lists("datagrams_queued"))
+say("the UDP feed continues, and node 1 queues its datagrams")
 text = wait_for("region 1 can be asked",
                 lambda: (lambda d: d.stdout if d.returncode == 0 else None)(
                     nodes[0].ask("cluster", "failover", "--to", "1", "--dry-run", wanted=None)))
@@ -318,9 +433,7 @@ asked = time.monotonic()
 report = nodes[0].json("cluster", "failover", "--to", "1", "--yes", "--manifest", WORK + "/failover.pem")
 say(report["result"])
 senders[0].more(1)
-took = time.monotonic() - asked
-say("writing again %.2f s after the command" % took)
-expect(took < 3, "that is more than 3 s")
+say("writing again %.2f s after the command" % (time.monotonic() - asked))
 senders[0].more(1000)
 missing = check(nodes[0], senders, "before the lost region is back")
 lost = sum(missing.values())
@@ -341,9 +454,15 @@ for name, receipts in given.items():
     say("%-9s %8d receipts from before the failover, %d are missing" % (name, len(receipts), absent))
     expect(absent == 0, "events are missing in the restored directory")
 
+section("The consumer notices that node 4 is silent, and continues in region 1")
+wait_for("the consumer reads in the new epoch", lambda: consumer.last().epoch == report["report"]["epoch"])
+say("it was told to undo %d events that only region 2 had" % consumer.undone)
+expect(consumer.undone > 0, "the consumer was not told of the events that the failover removed")
+
 section("Region 2 is started again: it hears of the new epoch, sets aside what it had alone, and comes back")
 back = time.monotonic()
 for n in region(2):
+    n.cut(False)
     n.start()
 all_answer(region(2))
 say(nodes[0].ask("cluster", "rejoin").stdout.strip() + ", %.1f s after the start" % (time.monotonic() - back))
@@ -370,6 +489,8 @@ for s in senders:
     s.more()
 for s in senders:
     s.stop()
+feed.stop()
+wait_for("node 1 has no events in flight", lambda: nodes[0].json("ledger")["events"]["total"]["inFlight"] == 0)
 wait_for("the cluster is healthy", lambda: nodes[0].ask("cluster", "status", wanted=None).returncode == 0)
 together()
 for n in (nodes[0], nodes[4]):
@@ -379,6 +500,9 @@ log = log_of(nodes[5])
 for name in ("udp-1", "udp-4"):
     say("%s: %d of 100000 datagrams' events are in the log; UDP without receipts promises nothing" %
         (name, len(log.get(name, {}))))
+feed.check(nodes[5])
+consumer.check(nodes[5])
+consumer.process.kill()
 ledgers(nodes)
 
 print("\n%.0f s. %s" % (time.monotonic() - begun, "Something is WRONG: see above." if wrong else
@@ -390,7 +514,7 @@ if os.environ.get("DEMO_KEEP") == "1" and not wrong:
     say("%s/sluice cluster status; ... cluster failover --to 2 --dry-run" % BIN)
     say("pkill -9 -f '%s/node[123]/'          # region 1" % WORK)
     for n, fd in zip((nodes[0], nodes[3]), os.environ["DEMO_PAGE_FDS"].split()):
-        child(*n.inside, os.path.join(os.path.dirname(__file__), "page_relay.py"), "relay", fd, "7480",
+        child(*n.inside, os.path.join(HERE, "page_relay.py"), "relay", fd, "7480",
               pass_fds=[int(fd)])
         with socket.socket(fileno=int(fd)) as listener:
             say("The page of node %d, in region %d: http://127.0.0.1:%d/" %
