@@ -1,6 +1,7 @@
 """test_hung_disk.py - real nodes, of which the leader has a frozen file system."""
 import http.client
 import os
+import socket
 import subprocess
 from collections.abc import Iterator
 
@@ -43,6 +44,14 @@ def stores(port: int, number: int) -> bool:
         return stream.batch([trade("feed", b"id-%d" % number)]).refused == 0
 
 
+def lists_a_queue(ingest_port: int, http_port: int) -> bool:
+    """Sends more datagrams each time, because the node's free blocks take the first ones."""
+    with socket.socket(type=socket.SOCK_DGRAM) as s:
+        for n in range(200):
+            s.sendto(trade("udp", b"", n, padding=1000), ("127.0.0.1", ingest_port))
+    return "datagrams_queued" in get(http_port, "/problems")[1]
+
+
 def test_the_others_go_on_and_the_blocked_node_says_why_it_is_not_ready(disk: str) -> None:
     cluster, port = Cluster("hung", tls=False, log__segment_bytes="8MiB"), free_port()
     sick = cluster[1]
@@ -64,6 +73,7 @@ def test_the_others_go_on_and_the_blocked_node_says_why_it_is_not_ready(disk: st
         expect(b"unknown" in sick.cli("archive", "status", code=1).stdout, "the tiers do not look empty")
         wait_until(lambda: "may lack the newest" in get(port, "/subscribe?from=first&to=now")[1],
                    "a subscription with an end is warned")
+        wait_until(lambda: lists_a_queue(sick.port, port), "the node says what a kill would lose")
     finally:
         subprocess.run(["fsfreeze", "--unfreeze", disk], check=True)
     wait_until(lambda: get(port, "/health/ready")[0] == 200, "the node is ready again without traffic")

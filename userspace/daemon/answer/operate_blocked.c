@@ -9,6 +9,7 @@
 
 #include "base/text_fault.h"
 #include "cluster/pulse.h"
+#include "serve/cluster/state.h"
 #include "serve/problem.h"
 
 #define POLL_US 50000u
@@ -65,5 +66,10 @@ bool pipeline_answer_blocked(struct pipeline *p, sluice_v1_ClusterStatusResponse
     }
     problem_of_node(&(struct problem_sink){ &ret->problems }, PROBLEM_LOG_STALLED, c.node,
                     "%s; it cannot ask other members for their status", c.unready);
+    /* An operator who is about to kill the node must see what that would lose. */
+    self->has_needs = true;
+    self->needs.queued_events = cluster_common(p->link)->queued.events;
+    self->needs.queue_dropped = cluster_common(p->link)->queued.dropped;
+    cluster_judge_restart(self, &(struct problem_sink){ &ret->problems });
     return true;
 }
