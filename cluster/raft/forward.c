@@ -563,10 +563,10 @@ int forward_turn(struct cluster *c, uint64_t now_ns)
 
 uint64_t forward_deadline_ns(const struct cluster *c, uint64_t now_ns)
 {
-    uint64_t at = forward_answer_due_ns(c), due;
+    uint64_t at = forward_answer_due_ns(c), abandon_ns = UINT64_MAX, due;
     const uint16_t to = target(c);
     uint16_t leader = to;
-    bool leads = consensus_leads(c), alone;
+    bool leads = consensus_leads(c), is_writing = false, alone;
     unsigned place = 0;
 
     if (c->lead == LEAD_READY)
@@ -576,14 +576,16 @@ uint64_t forward_deadline_ns(const struct cluster *c, uint64_t now_ns)
     for (const struct block *b = c->engine->answers; b != NULL; b = b->next) {
         if (b->wait_index <= c->applied_index || (leads && !forward_waits(b)))
             continue;
-        if (!forward_waits(b))
+        if (!forward_waits(b)) {
             leader = 0; /* see send_waiting() */
-        if (!forward_waits(b) && b->index > log_persisted_index(c->log))
-            continue; /* it cannot be given up before its write has ended, and that wakes */
+            abandon_ns = MIN(abandon_ns, give_up_ns(c, b));
+            is_writing |= b->index > log_persisted_index(c->log);
+            continue;
+        }
         due = give_up_ns(c, b);
         if (due < at)
             at = due;
-        alone = forward_waits(b) && goes_alone(c, b);
+        alone = goes_alone(c, b);
         if (alone ? to == 0 : leader == 0 || place++ >= CLUSTER_FORWARD_WINDOW)
             continue;
         due = due_ns(c, b, to);
@@ -592,5 +594,6 @@ uint64_t forward_deadline_ns(const struct cluster *c, uint64_t now_ns)
         if (due < at)
             at = due;
     }
-    return at;
+    /* commit_abandon() waits for the writes of all admitted blocks, whose end wakes the node. */
+    return is_writing ? at : MIN(at, abandon_ns);
 }

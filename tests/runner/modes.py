@@ -61,6 +61,7 @@ def quick() -> list[Task]:
             simulator("release", "-s 52007993 -n 1", 2),  # a replacement ends in the leader's open segment
             simulator("release", "-s %d -n 4" % WITHDRAWALS_FIRST_SEED, 5),
             simulator("release", "-s %d -n 10" % SICK_FIRST_SEED, 8),
+            simulator("release", "-s 7000207 -n 1", 1),  # a former leader's old block waits for a later write
             simulator("release", "-s %d -n 6 -r" % TRADES_FIRST_SEED, 3)]
 
 
