@@ -90,8 +90,10 @@ static struct sim_event draw_event(void)
         uint64_t back = chance(80) && sim.number > 300 ? 300 : sim.number;
 
         e.number = sim.number - (uint32_t)draw(back);
+        /* Runs with lasting faults are so long that even the large tables drop events. */
         if (chance(10))
-            e.version = sim.remembers && e.number % 2 == 0 ? OTHER_TIME : OTHER_BYTES;
+            e.version =
+                sim.remembers && !sim.is_sick && e.number % 2 == 0 ? OTHER_TIME : OTHER_BYTES;
         return e;
     }
     if (sim.number == NUMBERS_MAX)

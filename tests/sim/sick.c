@@ -207,12 +207,17 @@ static void check_dismissal(struct sim_node *n, struct patient *p)
 
 static void check_service(void)
 {
+    /* A slow disk takes fewer blocks than the clients send, so forwarded blocks may time out until
+     * the handover, which has its own limit. */
+    const bool is_overloaded = sick.fault == LEADER_IS_SLOW && sick.victim->led;
     uint64_t paused_ns;
 
     for (unsigned i = 1; i <= sim.founders; i++) {
         struct sim_node *n = &sim.node[i];
 
         check_dismissal(n, &sick.node[i]);
+        if (is_overloaded)
+            sick.node[i].receipts.changed_ns = sim.now_ns;
         paused_ns = pause_ns(&sick.node[i].receipts, n->last_block);
         if (!is_healthy(n))
             readers_lost(n); /* the timeouts of the clients are not simulated */
