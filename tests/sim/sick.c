@@ -51,7 +51,7 @@ static struct {
     struct patient {
         uint64_t disk_ns; /* the completion that this file has delayed */
         struct pulse_watch watch;
-        struct progress receipts;
+        struct progress receipts, durable;
     } node[NODES + 1];
 } sick;
 
@@ -193,13 +193,17 @@ static void check_dismissal(struct sim_node *n, struct patient *p)
     const bool was_leader = n == sick.victim && leader_hangs();
     const uint64_t due_ns =
         sick.saves_term ? sick.blocked_ns + PULSE_HUNG_NS + NS_PER_S : sick.begin_ns + HELD_NS_MAX;
+    /* A slow disk finishes its writes in any order, so the oldest may wait as long as in a hang. */
+    const uint64_t stalled_ns = pause_ns(&p->durable, log_persisted_index(n->c->log));
+    const bool is_stalled = n == sick.victim && sick.fault == LEADER_IS_SLOW &&
+                            stalled_ns + 2 * LOOK_NS >= PULSE_HUNG_NS;
     bool dismisses;
 
     if (sim.now_ns < n->stopped_ns && !is_blocked)
         return; /* the workers are starved, too */
     dismisses = pulse_dismisses(is_blocked ? &sick.blocked_pulse : &n->link.common.pulse, &p->watch,
                                 machine_monotonic_ns(n));
-    if (dismisses && !was_leader && !(is_blocked && sick.fault == FOLLOWER_HANGS))
+    if (dismisses && !was_leader && !is_stalled && !(is_blocked && sick.fault == FOLLOWER_HANGS))
         violation("node %u dismisses its producers without need", number_of(n));
     if (!dismisses && was_leader && sim.now_ns > due_ns)
         violation("node %u holds its producers, although its disk hangs", number_of(n));
