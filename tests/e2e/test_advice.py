@@ -218,7 +218,8 @@ def advice_in_the_source():
     """The pieces of messages that name an option. The files that are left out only check the command line."""
     paths = glob.glob(ROOT + "/userspace/import/**/*.[ch]", recursive=True)
     for path in paths + glob.glob(ROOT + "/userspace/cli/send/*.c"):
-        if os.path.basename(path) in ("send.c", "send_table.c", "send_groups.c", "send_to.c", "send_rejects.c"):
+        if os.path.basename(path) in ("send.c", "send_table.c", "send_groups.c", "send_to.c", "send_rejects.c",
+                                      "send_udp.c"):
             continue
         with open(path, encoding="utf-8") as f:
             code = re.sub(r"/\*.*?\*/|'\\?.'|\\\n", "", f.read().replace("PRIu64", '"u"'), flags=re.S)

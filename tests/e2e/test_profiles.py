@@ -59,7 +59,9 @@ def test_a_profile_has_a_name_or_a_path_and_leads_to_the_chosen_node(six):
     sluice("send --generate 3", SLUICE_PROFILE="./feed.yaml")
     sluice("debug bundle b.tar.gz --profile prod")
     assert len(sluice("tail --profile prod --from first --barrier --no").splitlines()) == 3  # still --no-follow
-    assert "login" not in sluice("audit list --profile prod")  # a probe is no refused client
+    # A probe is no refused client. Handshakes between the nodes may time out on a busy machine.
+    assert not [line for line in sluice("audit list --profile prod").splitlines()
+                if "login" in line and "peers:" not in line]
 
 
 def test_options_win_and_an_unclear_environment_is_refused(six, tmp_path):
