@@ -226,10 +226,13 @@ int start_check_places(const struct config *next, const struct config *running, 
                        char error[PIPELINE_ERROR_BYTES])
 {
     struct config_bucket table;
+    int e;
 
     config_table_bucket(next, &table);
-    return check_owner(next, running, error) ?: check_directories(next, was_privileged, error) ?: check_admin_socket(next, running, error)
-               ?: check_bucket(&next->archive.bucket, error)
-               ?: check_bucket(&table, error)
-               ?: check_ports(next, running, was_privileged, error);
+    e = check_owner(next, running, error);
+    e = e ?: check_directories(next, was_privileged, error);
+    e = e ?: check_admin_socket(next, running, error);
+    e = e ?: check_bucket(&next->archive.bucket, error);
+    e = e ?: check_bucket(&table, error);
+    return e ?: check_ports(next, running, was_privileged, error);
 }
