@@ -87,7 +87,7 @@ struct call {
     struct call *next;
 };
 
-/* What other threads report while the cluster thread is blocked. */
+/* Other threads report this status while the cluster thread is blocked. */
 struct known_status {
     struct cluster_status status;
     uint64_t taken_ns; /* monotonic */

@@ -29,7 +29,7 @@ struct queue_item {
     struct block_desc desc[];
 };
 
-/* What is to be queued of a sealed block. */
+/* The part of a sealed block that enters the queue. */
 struct selection {
     uint32_t events, event_bytes, ranges;
     struct {
