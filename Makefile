@@ -348,7 +348,7 @@ bench: ## measure: lines of "bench NAME VALUE UNIT"
 	@$(MAKE) -s -j$$(nproc) BUILD=release all benches build/release/wan
 	@tests/bench/run.sh build/release
 
-bench-page: ## measure for docs/performance.md and the README, and write them (an hour, root; PARTS renews some)
+bench-page: ## measure for docs/reference/performance.md and the README, and write them (an hour, root; PARTS renews some)
 	@deploy/deps.sh test
 	@$(MAKE) -s -j$$(nproc) BUILD=release all benches peers build/release/wan build/commit-905d33d5/build/release/sluiced
 	@tests/bench/report.py --run $(PARTS)
@@ -412,8 +412,7 @@ install: all ## install under PREFIX (/usr/local) and /etc/sluice, or all of it 
 	install -D -m644 deploy/systemd/sysusers.conf $(DESTDIR)$(PREFIX)/lib/sysusers.d/sluice.conf
 	install -D -m644 deploy/systemd/tmpfiles.conf $(DESTDIR)$(PREFIX)/lib/tmpfiles.d/sluice.conf
 	install -D -m644 -t $(DOC) README.md CHANGELOG.md STYLE.md LICENSE deploy/systemd/xdp.conf deploy/container/seccomp.json
-	install -D -m644 -t $(DOC)/docs $(wildcard docs/*.md docs/*.png docs/*.svg)
-	install -D -m644 -t $(DOC)/docs/design $(wildcard docs/design/*.md)
+	for d in docs/ docs/*/; do install -D -m644 -t $(DOC)/$$d $$d*.* || exit 1; done
 	install -D -m644 -t $(DOC) deploy/config/multicast.yaml deploy/config/prod.yaml
 	install -D -m644 -t $(DOC)/prometheus deploy/prometheus/prometheus.yml deploy/prometheus/sluice.rules.yml
 	install -D -m644 -t $(DOC)/rules deploy/rules/*.yaml

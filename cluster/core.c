@@ -44,7 +44,7 @@ const char *cluster_start_advice(int error)
     if (error != -ENOMEM && error != -EAGAIN)
         return "";
     return " (the kernel gives this process no more memory or threads: see "
-           "vm.overcommit_memory, ulimit -d, -v and -u, and docs/install.md)";
+           "vm.overcommit_memory, ulimit -d, -v and -u, and docs/operate/install.md)";
 }
 
 void cluster_note(char note[LOG_ERROR_BYTES], const char *event, const char *format, ...)

@@ -1,7 +1,7 @@
 /*
  * core.h - struct cluster, which all rooms of cluster/ share. The cluster thread owns it.
  *
- * docs/architecture.md#folders lists the rooms in their order. Above them, cluster.c is the thread
+ * architecture.md#folders lists the rooms in their order. Above them, cluster.c is the thread
  * with its loop, start and stop. core.c says how a node fails, and how other threads reach it.
  *
  * These words are not the same. At its start, the log *recovers* what the disk holds

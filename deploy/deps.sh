@@ -212,7 +212,7 @@ done
 find_missing
 if [ ${#missing[@]} -gt 0 ]; then
   say "could not get: ${missing[*]/#libraft-dev/libraft-dev $raft}"
-  ! is_missing libraft-dev || say "docs/install.md says how to build libraft $raft from its source"
+  ! is_missing libraft-dev || say "docs/operate/install.md says how to build libraft $raft from its source"
   exit 1
 fi
 say "all there"

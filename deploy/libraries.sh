@@ -33,6 +33,6 @@ for need in "program:${cc[0]}" "program:$pkg_config" "$@"; do
 done
 [ ${#missing[@]} -gt 0 ] || exit 0
 printf -v names '%s, ' "${missing[@]}"
-printf 'Sluice cannot be built without: %s.\nOn Debian and Ubuntu, run deploy/deps.sh build. For other systems, see docs/install.md.\n' \
+printf 'Sluice cannot be built without: %s.\nOn Debian and Ubuntu, run deploy/deps.sh build. For other systems, see docs/operate/install.md.\n' \
   "${names%, }" >&2
 exit 1

@@ -5,6 +5,7 @@
 - Pages and comments may name a source file or a folder by the end of its path: `raft/guard.c`, or `guard.c`.
 - A page that is named anywhere else, as in a --help text or a test, must exist, too.
 - docs/README.md must link to every page.
+- A page that has moved leaves a pointer for the releases that name it. Only tests/released/pages.txt names a pointer.
 
 Prints one line for each mistake, and then exits with 1.
 """
@@ -26,6 +27,7 @@ ELSEWHERE = (
 )
 # Inputs of tests, and records of earlier releases.
 NOT_READ = ('tests/fuzz/corpus/', 'tests/released/*/', 'tests/paths.py')
+RELEASED_PAGES = 'tests/released/pages.txt'
 
 LINK = re.compile(r'\]\((?!\w+:)([^)#\s]*)(?:#([^)\s]*))?\)')
 FENCE = re.compile(r'^ *```.*?^ *```$', re.S | re.M)
@@ -41,6 +43,10 @@ SCRIPT_COMMENT = r'(^\s*""".*?"""|(?:^|(?<=\s))#[^\n]*)'
 def read(path: str) -> str:
     with open(path, encoding='utf-8', errors='replace') as f:
         return f.read()
+
+
+def has_moved(path: str) -> bool:
+    return path.endswith('.md') and read(path).startswith('# This page has moved\n')
 
 
 def blank(match: re.Match[str]) -> str:
@@ -76,6 +82,8 @@ def mistakes(path: str, text: str, known: set[str]) -> Iterator[tuple[int, str]]
     for at, target, anchor in links:
         if not os.path.exists(target):
             yield at, f'there is no {target}'
+        elif path != RELEASED_PAGES and has_moved(target):
+            yield at, f'{target} has moved'
         elif anchor and anchor not in anchors(target):
             yield at, f'{target} has no heading #{anchor}'
     for at, part in prose(path, text):
@@ -100,7 +108,7 @@ def main() -> int:
             found.append(f'{path}:{line}: {what}')
     contents = {'docs/' + m[1] for m in LINK.finditer(read('docs/README.md'))} | {'docs/README.md'}
     found += [f'docs/README.md does not link to {page}' for page in fnmatch.filter(files, 'docs/*.md')
-              if page not in contents]
+              if page not in contents and not has_moved(page)]
     for mistake in found:
         print(mistake)
     return 1 if found else 0

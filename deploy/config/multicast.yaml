@@ -1,4 +1,4 @@
-# A node with an A and a B line of one feed, on loopback, to try multicast: see docs/multicast.md.
+# A node with an A and a B line of one feed, on loopback, to try multicast: see docs/send/multicast.md.
 data:
   dir: ./data
 ingest:

@@ -95,7 +95,7 @@ auth:
     name_claim: sub
     # By how much the issuer's clock and this one may differ. Allowed: 0 to 600.
     leeway_s: 60
-  # File with the sources and rates of producers, and with tokens: docs/auth.md has an
+  # File with the sources and rates of producers, and with tokens: docs/operate/auth.md has an
   # example. It is read again when it changes. Empty: every producer may write every source.
   identities_file: ""
   # Programs on this machine may send and read without a token or a certificate. false: they

@@ -1,6 +1,6 @@
 # one.yaml - one node for the programs of this machine: docker compose -f one.yaml up -d
 #
-# build.sh makes the image. docs/install.md explains the options.
+# build.sh makes the image. docs/operate/install.md explains the options.
 services:
   sluice:
     image: localhost/sluice

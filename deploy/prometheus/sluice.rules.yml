@@ -86,7 +86,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "On {{ $labels.instance }}, the line {{ $labels.line }} misses {{ $value | humanizePercentage }} of the feed {{ $labels.feed }}"
-          action: "docs/multicast.md#a-line-receives-nothing"
+          action: "docs/send/multicast.md#a-line-receives-nothing"
       - alert: SluiceLineLags
         expr: rate(sluice_line_delay_seconds_total[5m]) / rate(sluice_line_datagrams_total[5m]) > 0.1
         for: 5m
@@ -152,7 +152,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The disk of {{ $labels.instance }} will be full in {{ $value | humanizeDuration }}"
-          action: "docs/sizing.md"
+          action: "docs/operate/sizing.md"
       - alert: SluiceCertificateExpires
         expr: sluice_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: { severity: warning }
@@ -210,7 +210,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The events of {{ $labels.instance }} do not fit a signed checkpoint"
-          action: "docs/audit.md#when-a-signed-checkpoint-differs"
+          action: "docs/operate/audit.md#when-a-signed-checkpoint-differs"
 
       - alert: SluiceCheckpointsIncomplete
         expr: sluice_checkpoint_problem == 1 and sluice_checkpoint_differs == 0
@@ -218,7 +218,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Checkpoints of {{ $labels.instance }} lack a signature, or do not reach the bucket"
-          action: "docs/audit.md#how-they-are-made"
+          action: "docs/operate/audit.md#how-they-are-made"
 
   - name: sluice-jobs
     rules:
@@ -229,7 +229,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The job {{ $labels.name }} of {{ $labels.instance }} fails, or makes no progress"
-          action: "docs/jobs.md#when-a-job-fails"
+          action: "docs/operate/jobs.md#when-a-job-fails"
 
   - name: sluice-gaps
     rules:
@@ -246,20 +246,20 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The feed {{ $labels.feed }} of {{ $labels.collector }} is silent or not connected"
-          action: "docs/gaps.md#the-feeds-of-collectors"
+          action: "docs/send/gaps.md#the-feeds-of-collectors"
       - alert: SluiceCollectorUnheard
         expr: max by (job, collector) (sluice_collector_state{state="unheard"})
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "The collector {{ $labels.collector }} has stopped reporting"
-          action: "docs/gaps.md#the-feeds-of-collectors"
+          action: "docs/send/gaps.md#the-feeds-of-collectors"
       - alert: SluiceStreamUntracked
         expr: max by (job) (delta(sluice_streams_untracked_total[15m])) > 0
         labels: { severity: warning }
         annotations:
           summary: "Not all streams are tracked, so losses may go unnoticed"
-          action: "docs/gaps.md#streams"
+          action: "docs/send/gaps.md#streams"
       - alert: SluiceEventsSetAside
         expr: sluice_events_set_aside > 0
         for: 5m

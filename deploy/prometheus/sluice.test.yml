@@ -51,7 +51,7 @@ tests:
           - exp_labels: { instance: "n", feed: f, line: a, severity: warning }
             exp_annotations:
               summary: "On n, the line a misses 100% of the feed f"
-              action: "docs/multicast.md#a-line-receives-nothing"
+              action: "docs/send/multicast.md#a-line-receives-nothing"
       - eval_time: 15m
         alertname: SluiceLineLags
         exp_alerts:

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""availability.py - injects faults into six nodes, and writes the tables of docs/availability.md. As root.
+"""availability.py - injects faults into six nodes, and writes the tables of docs/concepts/availability.md. As root.
 
 It needs `make all build/release/wan`. Each row has a process and a cluster of its own, whose messages are saved in
 build/bench-page. The tables are made from tests/bench/availability.json, in which a run replaces only its own rows.
@@ -22,7 +22,7 @@ from availability_run import ROLES, ROWS, Result, measure, measure_datagrams
 from lab import why_impossible
 from sluice_node import BIN, ROOT, WORK, at_end, nodes
 
-PAGE, FIGURES = Path(ROOT, "docs/availability.md"), Path(here, "availability.json")
+PAGE, FIGURES = Path(ROOT, "docs/concepts/availability.md"), Path(here, "availability.json")
 LOGS = Path(ROOT, "build/bench-page")
 NAMES = [*ROWS, "datagrams"]
 KINDS = {"udp": "plain UDP", "udp_receipts": "UDP with receipts", "tcp": "TCP", "tcp_region": "TCP, `region`",

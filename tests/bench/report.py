@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""report.py - measures, and writes docs/performance.md, its plot, and the section Speed of README.md.
+"""report.py - measures, and writes docs/reference/performance.md, its plot, and the section Speed of README.md.
 
     report.py --run [PART...]   runs these parts, or all
     report.py --saved PART...   takes their output from build/bench-page, also that of a part which has ended early
@@ -105,7 +105,7 @@ of the same machine. Events are trades of 128 bytes, sent in batches over TCP, u
 - A receipt's latency counts from when its batch was due. One stall of the machine can decide the p99 of a run, but not
   the median of each second's p99.
 
-`make bench-page` measures all parts in about an hour, as root, and lets [report.py](../tests/bench/report.py) write
+`make bench-page` measures all parts in about an hour, as root, and lets [report.py](../../tests/bench/report.py) write
 this page. `make bench-page PARTS='rates curve'` renews only those. `SLUICE_BENCH_DIR` says where the logs go (default
 `/tmp`)."""
 
@@ -264,12 +264,12 @@ SECTIONS = [
             *rate("send_vendor_csv_events_per_s", "Binance's CSV of trades"),
         ]),
         Part("files_late", "files SLUICE_BENCH_ARGUMENTS=late", [
-            *rate("send_late_events_per_s", "Sluice's CSV as [late events](files.md#backfill)"),
+            *rate("send_late_events_per_s", "Sluice's CSV as [late events](../send/files.md#backfill)"),
         ]),
     ]),
     Section("Live feeds", """
-        [`sluice collect`](collect.md) reads Binance's trades from a WebSocket on loopback. ITCH has a million made-up
-        open orders.""", [
+        [`sluice collect`](../collect/collect.md) reads Binance's trades from a WebSocket on loopback. ITCH has a
+        million made-up open orders.""", [
         Part("feed_rate", "collect SLUICE_BENCH_ARGUMENTS=rate", [
             *rate("websocket_rate", "trades"),
             Row("websocket_rate_ratio", "the burst, over that of `sluice send` with these lines", RATIO),
@@ -329,7 +329,7 @@ SECTIONS = [
     Section("The table", """
         Rates are by the processor time of the writer's thread, for the events of `sluice send --generate`.""", [
         Part("table", "table", [
-            Row("table_events_per_s_generated", "writing the [table](table.md)", EVENTS),
+            Row("table_events_per_s_generated", "writing the [table](../read/table.md)", EVENTS),
             Row("table_bytes_generated", "an event in it", BYTES),
             Row("table_events_per_s_history", "writing a history of 4,000 days with 200 rows each", EVENTS),
         ]),
@@ -337,7 +337,7 @@ SECTIONS = [
     Section("Proofs", """
         A node is offered 500,000 events a second. One without processor time to spare is slowed by the tree.""", [
         Part("tree", "tree", [
-            Row("tree_ingest_ratio", "a burst with the [Merkle tree](audit.md#proofs), relative to without",
+            Row("tree_ingest_ratio", "a burst with the [Merkle tree](../operate/audit.md#proofs), relative to without",
                 RATIO),
             Row("tree_ns_per_event", "processor time of its thread for an event", NS),
             Row("tree_proof_ms", "`sluice audit prove` among 2 million events", MS),
@@ -356,7 +356,7 @@ SECTIONS = [
             Row("rule_latency_us_p50", "from the receipt to the webhook, p50", US_AS_MS),
         ]),
         Part("flows", "flows", [
-            Row("flow_executions_per_s", "a [flow](flows.md) with three calls", Unit("executions/s", 1,
+            Row("flow_executions_per_s", "a [flow](../rules/flows.md) with three calls", Unit("executions/s", 1,
                 "executions/s")),
         ]),
     ]),
@@ -365,7 +365,7 @@ SECTIONS = [
 END = """
 ## Further measurements
 
-Each file in [tests/bench/](../tests/bench) describes its figures and settings.
+Each file in [tests/bench/](../../tests/bench) describes its figures and settings.
 
 - `make bench` prints lines `bench NAME VALUE UNIT`, one for each run, and `SLUICE_BENCHES=node` chooses a bench.
   `SLUICE_BENCH_PAIRS`, `SLUICE_BENCH_BURST_S` and `SLUICE_BENCH_LATENCY_S` set the number and length of the runs.
@@ -380,15 +380,15 @@ Each file in [tests/bench/](../tests/bench) describes its figures and settings.
 ## Known limits
 
 - A sustained rate comes from a short burst into a small log. The open segment, with up to 390,000 events, needs no
-  index yet, and the dedupe index has little to merge. A load of hours [costs more](sizing.md). On the other hand, a
-  core may be idle while the last job catches up.
+  index yet, and the dedupe index has little to merge. A load of hours [costs more](../operate/sizing.md). On the other
+  hand, a core may be idle while the last job catches up.
 - Each event is hashed with SHA-256 by a worker, and again for the Merkle tree. A processor without SHA instructions
   takes several times as long for that, and ingest is slower.
 - On a virtual machine, steal time lowers all rates, and `make bench` warns above 5 %. A host that throttles it also
   causes latency spikes at multiples of 100 ms, because disk requests count against its quota for each such period.
   That hits single events much more than batches. The part `steady` shows whether a machine stalls like this.
-- One thread makes an answer. Packed events come more slowly, although the [pool](jobs.md#the-pool) helps to unpack
-  them. A rare symbol takes longest, because all events between its own are unpacked.
+- One thread makes an answer. Packed events come more slowly, although the [pool](../operate/jobs.md#the-pool) helps
+  to unpack them. A rare symbol takes longest, because all events between its own are unpacked.
 - Late events cost more processor time as the archive grows: `tests/bench/archive.py growth` shows how much.
 - An event that comes again in another encoding is compared with the stored one, for which a whole block is read. That
   is far slower in random order than in that of the log. When the queue is full, events are refused as OVERLOADED.
@@ -539,7 +539,7 @@ def readme(old: str, results: Results) -> str:
             if rows:
                 blocks.append(table(head, rows))
         if CURVE.name in names:
-            blocks.append(f"![{PLOT_WORDS}](docs/{PLOT_FILE})")
+            blocks.append(f"![{PLOT_WORDS}](docs/reference/{PLOT_FILE})")
     new, count = re.subn(r"^## Speed\n.*?^(?=\[Performance\])", lambda _: "\n\n".join(["## Speed", *blocks, ""]), old,
                          flags=re.M | re.S)
     if count != 1:
@@ -560,10 +560,10 @@ def picture(figures: dict[str, Figure]) -> str:
 
 
 def write(root: Path, results: Results) -> None:
-    files = {FIGURES_FILE: dumped(results), "docs/performance.md": page(results),
+    files = {FIGURES_FILE: dumped(results), "docs/reference/performance.md": page(results),
              "README.md": readme((root / "README.md").read_text(encoding="utf-8"), results)}
     if CURVE.name in results:
-        files["docs/" + PLOT_FILE] = picture(results[CURVE.name].figures)
+        files["docs/reference/" + PLOT_FILE] = picture(results[CURVE.name].figures)
     for name, text in files.items():
         (root / name).write_text(text, encoding="utf-8")
 

@@ -1,4 +1,4 @@
-"""bar_model.py - bars as docs/bars.md describes them, in plain Python: it sorts all events, and walks through them."""
+"""bar_model.py - bars as read/bars.md describes them, in plain Python: it sorts all events, and walks through them."""
 import collections
 import dataclasses
 import datetime

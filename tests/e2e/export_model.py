@@ -1,4 +1,4 @@
-"""export_model.py - random events of every kind, and the rows that docs/export.md promises for them."""
+"""export_model.py - random events of every kind, and the rows that docs/read/export.md promises for them."""
 import base64
 import calendar
 import decimal

@@ -1,4 +1,4 @@
-"""risk_model.py - the risk score as docs/risk.md has it, made from the events that `sluice query` prints.
+"""risk_model.py - the risk score as docs/read/risk.md has it, made from the events that `sluice query` prints.
 
 Written from that page, with Python's integers, to be compared with what a node says.
 """

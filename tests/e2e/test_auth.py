@@ -166,8 +166,8 @@ def test_identities():
         expect("accepted    250" in out, out)
         return node.ledger()["events"]["reasons"].get("sender_rate_limited")
     wait_until(slowed_down, "a batch comes too early")
-    # The example of docs/auth.md is a good file.
-    with open(os.path.join(ROOT, "docs", "auth.md"), encoding="utf-8") as f:
+    # The example of docs/operate/auth.md is a good file.
+    with open(os.path.join(ROOT, "docs/operate/auth.md"), encoding="utf-8") as f:
         example = next(block for block in re.findall(r"```yaml\n(.*?)```", f.read(), re.DOTALL) if "feed-a" in block)
     write("ids.yaml", example)
     node.process.send_signal(signal.SIGHUP)
@@ -320,9 +320,9 @@ def test_no_keys():
 
 
 def check_issuer(name, keys, usual, cases, identities=None, **header):
-    """Starts a node with the lines that docs/auth.md has for this issuer. A case is the claims that differ from the
+    """Starts a node with the lines that operate/auth.md has for this issuer. A case is the claims that differ from the
     usual ones, with None for one that is missing, and the statuses. The first of the keys signs."""
-    with open(os.path.join(ROOT, "docs", "auth.md"), encoding="utf-8") as f:
+    with open(os.path.join(ROOT, "docs/operate/auth.md"), encoding="utf-8") as f:
         block = re.search(r"```yaml\n# %s\n(.*?)```" % name, f.read(), re.DOTALL).group(1)
     rules = dict(re.findall(r"^(\w+): (.*?)(?: +#.*)?$", block, re.M))
     (key, jwk), *others = keys

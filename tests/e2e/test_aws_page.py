@@ -43,7 +43,7 @@ def test_the_example_and_the_steps_of_a_move():
     for name in ("start.sh", "sluiced.yaml"):
         with open(os.path.join(where, name), "w", encoding="utf-8") as f:
             f.write(moved(read(EXAMPLE, name)))
-    page = read(ROOT, "docs/aws.md")
+    page = read(ROOT, "docs/concepts/aws.md")
     said = shell(BEFORE + moved("".join(blocks(page, "sh")) + AFTER), where, "".join(blocks(page, "text")).splitlines())
 
     expect("\n3\n" in said, "the count of step 4", said)
@@ -70,7 +70,7 @@ def test_the_example_and_the_steps_of_a_move():
 
 
 def test_the_page_on_the_language():
-    text = section("docs/states-language.md", "Try a definition")
+    text = section("docs/reference/states-language.md", "Try a definition")
     shell("".join(blocks(text, "sh")), EXAMPLE, ["Compensate calls compensation", 'succeeded: {"compensated":true}'])
     said = shell("sluice flow test state-machine.json --event event.json --mock - 2>&1 <<'END' || true\n%sEND"
                  % blocks(text, "json")[0], EXAMPLE, [])

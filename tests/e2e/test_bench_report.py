@@ -13,12 +13,12 @@ from sluice_node import ROOT
 SCRIPT = pathlib.Path(ROOT, "tests/bench/report.py")
 MACHINE = "machine 2 cores, Some CPU, 3 GHz, kernel 6.1.0-9-amd64, ext4 on /dev/sda\n"
 KILLS = MACHINE + "note Three were killed.\n" + "".join(f"bench leader_kill_gap_ms {n} ms\n" for n in (996, 451, 12345))
-FILES = "docs/performance.md", "README.md", "tests/bench/figures.json"
+FILES = "docs/reference/performance.md", "README.md", "tests/bench/figures.json"
 
 
 @pytest.fixture
 def tree(tmp_path: pathlib.Path) -> pathlib.Path:
-    for folder in "docs", "tests/bench", "build/bench-page":
+    for folder in "docs/reference", "tests/bench", "build/bench-page":
         (tmp_path / folder).mkdir(parents=True)
     for name in FILES:
         shutil.copy(pathlib.Path(ROOT, name), tmp_path / name)
@@ -79,10 +79,10 @@ ratio NAME_sustained_nats_sync 247
 def test_the_plot_has_each_point_on_logarithmic_axes(tree: pathlib.Path) -> None:
     output = MACHINE + "".join(f"bench curve_3_p50_{10**(n + 4)} {10**(n + 3)} us\n" for n in range(3))
     assert renew(tree, "curve", output).returncode == 0
-    circles = ElementTree.parse(tree / "docs/latency.svg").findall("{*}circle")
+    circles = ElementTree.parse(tree / "docs/reference/latency.svg").findall("{*}circle")
     x, y = ([float(circle.attrib[name]) for circle in circles] for name in ("cx", "cy"))
     assert x[2] - x[1] == x[1] - x[0] > 0 and y[2] - y[1] == y[1] - y[0] < 0
-    assert "(latency.svg)" in texts(tree)[0] and "(docs/latency.svg)" in texts(tree)[1]
+    assert "(latency.svg)" in texts(tree)[0] and "(docs/reference/latency.svg)" in texts(tree)[1]
 
 
 @pytest.mark.parametrize("output, words", [

@@ -206,7 +206,7 @@ class Run:
         def add(step: int, *call: Any) -> None:
             plan[step].append(functools.partial(*call))
 
-        # Without numbers or checksums, nothing shows a message that was left out (docs/exchanges.md).
+        # Without numbers or checksums, nothing shows a message that was left out (docs/collect/exchanges.md).
         faults = [("drop", "books"), ("drop", "books"), ("drop", "books" if x.family == "bybit" else "trades"),
                   ("stall", "books"), ("stall", "trades"), ("break", dice.choice(list(CHANNELS))),
                   *((kind, channel) for kind in ("repeat", "silence") for channel in CHANNELS)]
@@ -358,7 +358,7 @@ def run(request: pytest.FixtureRequest, runs: dict[int, tuple[Run, Future[None]]
 
 
 def lies_in(gap: Any, serial: int, ms: int) -> bool:
-    """The milliseconds of the two events around a gap in time may lack events, too (docs/exchanges.md)."""
+    """The milliseconds of the two events around a gap in time may lack events, too (docs/collect/exchanges.md)."""
     if gap["unit"] == "ms":
         return int(gap["first"]) - 1 <= ms <= int(gap["last"]) + 1
     return int(gap["first"]) <= serial <= int(gap["last"])

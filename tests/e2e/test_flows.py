@@ -124,8 +124,8 @@ def test_a_file_runs_as_it_is():
 
 
 def test_the_page():
-    """the commands and configurations of docs/flows.md work as written"""
-    with open(os.path.join(ROOT, "docs", "flows.md"), encoding="utf-8") as f:
+    """the commands and configurations of docs/rules/flows.md work as written"""
+    with open(os.path.join(ROOT, "docs/rules/flows.md"), encoding="utf-8") as f:
         page = f.read().replace("http://localhost:9001", server.base)
     first, second, _ = blocks(page, "yaml")
     own = Node("page")

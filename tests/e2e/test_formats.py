@@ -1,5 +1,5 @@
 """test_formats.py - mappings: the ready ones and a cluster's own, by POST /ingest, `sluice send` and `sluice format`.
-The examples in docs/mappings.md are run as they are written.
+The examples in docs/reference/mappings.md are run as they are written.
 """
 import decimal
 import json
@@ -166,7 +166,7 @@ def test_tokens():
 
 def test_page():
     """the page's mappings make the events that it shows, and the same by HTTP and by `sluice send`"""
-    with open(os.path.join(ROOT, "docs", "mappings.md"), encoding="utf-8") as f:
+    with open(os.path.join(ROOT, "docs/reference/mappings.md"), encoding="utf-8") as f:
         examples = re.findall(r"```yaml\n# (\w+)\.yaml\n(.*?)```.*?```(json|csv)\n(.*?)```.*?```json\n(.*?)```",
                               f.read(), re.S)
     expect_equal([e[2] for e in examples], ["json", "csv", "json"], "the page's examples")

@@ -1,5 +1,5 @@
 """test_http.py - a node takes events by POST /ingest from clients that are not ours: Python's http.client, requests
-and curl. The examples in docs/http-send.md are run as they are written.
+and curl. The examples in docs/send/http-send.md are run as they are written.
 """
 import gzip
 import http.client
@@ -187,8 +187,8 @@ def test_many_at_once():
 
 
 def test_the_page():
-    """the commands in docs/http-send.md work as they are written"""
-    with open(os.path.join(ROOT, "docs/http-send.md"), encoding="utf-8") as f:
+    """the commands in docs/send/http-send.md work as they are written"""
+    with open(os.path.join(ROOT, "docs/send/http-send.md"), encoding="utf-8") as f:
         page = f.read().split("\n## PutEvents\n")[0]
     home = os.path.join(WORK, "page")
     os.mkdir(home)

@@ -190,7 +190,7 @@ def test_follow():
 
 
 def test_figures():
-    """the figures are those of `sluice ledger` and `sluice status`, and docs/metrics.md lists them all"""
+    """the figures are those of `sluice ledger` and `sluice status`, and docs/reference/metrics.md lists them all"""
     account, status = node.ledger(), node.json("status")
     text = ask("/metrics")[0].decode()
     values = dict(re.findall(r"^(sluice_\S+) (\S+)$", text, re.M))
@@ -202,7 +202,7 @@ def test_figures():
     expect_equal(values['sluice_node_role{role="leader"}'], "1", "the role")
     expect_equal(int(values["sluice_event_latency_seconds_count"]), total["decoded"], "events with a latency")
     families = re.findall(r"^# HELP (\S+) (.*)\n# TYPE \1 (\w+)$", text, re.M)
-    with open(os.path.join(ROOT, "docs/metrics.md"), encoding="utf-8") as page:
+    with open(os.path.join(ROOT, "docs/reference/metrics.md"), encoding="utf-8") as page:
         rows = re.findall(r"^\| `(sluice_\w+)` \| (\w+) \| .*? \| (.*) \|$", page.read(), re.M)
     expect_equal(sorted(rows), sorted((name, kind, text) for name, text, kind in families), "the page's rows")
 
@@ -326,10 +326,10 @@ def test_described():
 
 
 def test_page_commands():
-    """the commands of docs/http-read.md work as they stand there"""
+    """the commands of docs/read/http-read.md work as they stand there"""
     with Stream(node.port) as stream:
         stream.batch([trade("feed-1", b"T-1001", 1)])
-    with open(os.path.join(ROOT, "docs/http-read.md"), encoding="utf-8") as page:
+    with open(os.path.join(ROOT, "docs/read/http-read.md"), encoding="utf-8") as page:
         commands = re.findall(r"^curl .*?(?=  +#|$)", page.read(), re.M)
     expect(len(commands) >= 6, "there are commands")
     for command in commands:

@@ -21,7 +21,7 @@ grep -q '^ExecStart=/usr/sbin/sluiced ' "$tree/usr/lib/systemd/system/sluiced.se
 ! grep -rn '@[A-Z]*@' "$tree/usr/lib/systemd" "$tree/usr/lib/pkgconfig" || fail 'a placeholder is left'
 done_with 'make install puts everything where the unit expects it'
 
-for page in README.md docs/README.md docs/bars.md docs/python.md; do
+for page in README.md docs/README.md docs/read/bars.md docs/send/python.md; do
   page=$tree/usr/share/doc/sluice/$page
   links=$(grep -oP '\]\(\K[^)#:]+(?=[)#])' "$page") || fail "$page has no links"
   for link in $links; do

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # test_pattern.sh - `sluice pattern` as people use it: answers, exit codes, errors with their place, files as
-# editors write them, text from events on a terminal, and the examples of docs/patterns.md.
+# editors write them, text from events on a terminal, and the examples of docs/reference/patterns.md.
 . "$(dirname "$0")/lib.sh"
 
 cd "$work" || exit 1
@@ -85,7 +85,7 @@ done_with 'control characters stay text'
 "$python" -c 'import re, sys
 page = open(sys.argv[1], encoding="utf-8").read().split("## Test a pattern")[1]
 open("commands.sh", "w").write(re.search(r"```sh\n(.*?)```", page, re.S)[1])
-open("wanted", "w").write(re.search(r"```\n\n```\n(.*?)```", page, re.S)[1])' "$root/docs/patterns.md"
+open("wanted", "w").write(re.search(r"```\n\n```\n(.*?)```", page, re.S)[1])' "$root/docs/reference/patterns.md"
 PATH="$bin:$PATH" bash commands.sh >shown 2>&1 || [ $? = 1 ]
-diff wanted shown || not_so 0 'docs/patterns.md shows something else'
-done_with 'the example of docs/patterns.md'
+diff wanted shown || not_so 0 'docs/reference/patterns.md shows something else'
+done_with 'the example of docs/reference/patterns.md'

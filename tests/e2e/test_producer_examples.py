@@ -1,5 +1,5 @@
 """test_producer_examples.py - the programs in deploy/examples/producers store every event once, although the leader is
-killed and a node falls silent. They run side by side, by the commands of docs/producers.md.
+killed and a node falls silent. They run side by side, by the commands of docs/send/producers.md.
 
 `deploy/deps.sh test producers` installs their languages.
 """
@@ -71,7 +71,7 @@ def three_nodes() -> Iterator[Cluster]:
 
 @pytest.fixture(name="producers")
 def examples(cluster: Cluster) -> Iterator[list[Producer]]:
-    commands = re.findall(r"\| `(.*) \$NODES` \|", section("docs/producers.md", "Go, Java and Node"))
+    commands = re.findall(r"\| `(.*) \$NODES` \|", section("docs/send/producers.md", "Go, Java and Node"))
     expect_equal(len(commands), 3, "commands on the page")
     producers = [Producer(c.split() + ["http://" + node.keys["http.listen"] for node in cluster]) for c in commands]
     yield producers

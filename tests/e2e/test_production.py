@@ -1,4 +1,4 @@
-"""test_production.py - docs/production.md as it is written, on six hosts. Each case continues the one before."""
+"""test_production.py - operate/production.md as it is written, on six hosts. Each case continues the one before."""
 import json
 import os
 import subprocess
@@ -14,7 +14,7 @@ HOSTS = [f"{city}{n}.example.org" for city in ("ams", "fra") for n in (1, 2, 3)]
 
 
 def page(title, language="sh"):
-    return blocks(section("docs/production.md", title), language)
+    return blocks(section("docs/operate/production.md", title), language)
 
 
 def install(host, folder=None):
@@ -171,6 +171,6 @@ def test_all_disks_are_lost(m):
     m.run("".join(f"ssh {host} 'systemctl stop sluiced; rm -r /var/lib/sluice'\n" for host in reversed(HOSTS)))
     m.run("".join(map(install, HOSTS)))
     wait_until(lambda: "already holds a cluster" in m.attempt("sluice cluster status --node 2").stdout, "they wait")
-    restore, begin = blocks(section("docs/deploy.md", "Restore"), "sh")
+    restore, begin = blocks(section("docs/operate/deploy.md", "Restore"), "sh")
     m.run(restore + "sluice deploy prod.yaml\n" + "".join(map(install, HOSTS)) + begin)
     has_everywhere(m, 40)

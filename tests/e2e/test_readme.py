@@ -3,13 +3,13 @@
 The commands are taken out of their pages and run verbatim, in a directory made as the text before them says; only
 the ports and the place of the programs are replaced:
 
-    README.md           the three commands that send and read events
-    docs/tutorial.md    every command, at its own ports, in a network namespace
-    docs/producers.md   Python over UDP; `sluice get` must find what it sent
-    docs/tls.md         "Set up", with its configuration
-    docs/cluster.md     "Try it on one machine"; so too in docs/regions.md
+    README.md                 the three commands that send and read events
+    docs/tutorial.md          every command, at its own ports, in a network namespace
+    docs/send/producers.md    Python over UDP; `sluice get` must find what it sent
+    docs/operate/tls.md       "Set up", with its configuration
+    docs/operate/cluster.md   "Try it on one machine"; so too in docs/operate/regions.md
 
-docs/producers.md has more programs: see test_producers.py and tests/ecosystem/test_node_producer.py.
+docs/send/producers.md has more programs: see test_producers.py and tests/ecosystem/test_node_producer.py.
 """
 import os
 import re
@@ -33,7 +33,7 @@ def shared():
 
 def program(language):
     """The one program over UDP in this language, sending to the test's node."""
-    programs = blocks(section("docs/producers.md", "UDP"), language)
+    programs = blocks(section("docs/send/producers.md", "UDP"), language)
     expect_equal(len(programs), 1, "programs over UDP in " + language)
     text, n = re.subn(r"\b7400\b", str(node.port), programs[0])
     expect_equal(n, 1, "places of the port in the program in " + language)
@@ -42,7 +42,7 @@ def program(language):
 
 def command(name):
     """The command in backticks beside those programs that begins with this name."""
-    commands = re.findall(r"`(%s [^`]*)`" % re.escape(name), section("docs/producers.md", "UDP"))
+    commands = re.findall(r"`(%s [^`]*)`" % re.escape(name), section("docs/send/producers.md", "UDP"))
     expect_equal(len(commands), 1, "commands of " + name)
     return commands[0]
 
@@ -143,8 +143,8 @@ def test_tutorial():
 
 
 def test_tls():
-    """the commands of "Set up" in docs/tls.md, with their configuration"""
-    where, text = os.path.join(WORK, "tls"), section("docs/tls.md", "Set up")
+    """the commands of "Set up" in docs/operate/tls.md, with their configuration"""
+    where, text = os.path.join(WORK, "tls"), section("docs/operate/tls.md", "Set up")
     ingest, remote = free_port(), free_port()
     config, commands = blocks(text, "yaml"), blocks(text, "sh")
     expect_equal((len(config), len(commands)), (1, 2), "blocks of yaml and sh")
@@ -156,14 +156,14 @@ def test_tls():
 
 
 def test_cluster():
-    """the commands of docs/cluster.md, with their configuration"""
-    commands_of("docs/cluster.md", r"\b74(?=[01][1-3$])", "three", "node2.yaml",
+    """the commands of docs/operate/cluster.md, with their configuration"""
+    commands_of("docs/operate/cluster.md", r"\b74(?=[01][1-3$])", "three", "node2.yaml",
                 ("a cluster of 3 nodes; node ", "accepted    1000\n", "rack3"))
 
 
 def test_regions():
-    """the commands of docs/regions.md, with their configuration"""
-    commands_of("docs/regions.md", r"\b74(?=[23][1-6$])", "six", "region2.yaml",
+    """the commands of docs/operate/regions.md, with their configuration"""
+    commands_of("docs/operate/regions.md", r"\b74(?=[23][1-6$])", "six", "region2.yaml",
                 ("a cluster of 6 nodes; node ", "accepted    1000\n", "would lose nothing",
                  "region 2 is the active one; node "))
 

@@ -1,4 +1,4 @@
-"""test_risk.py - the risk score of each event is that of docs/risk.md, as another implementation computes it, and the
+"""test_risk.py - the risk score of each event is that of read/risk.md, as another implementation computes it, and the
 same however it is asked for: from indexes, from memory, after a restart, and in patterns.
 
 Environment: SLUICE_BIN (where sluiced and sluice are).
@@ -93,7 +93,7 @@ def test_model():
 
 def test_example():
     """the page's example is what the node says"""
-    with open(os.path.join(ROOT, "docs/risk.md"), encoding="utf-8") as page:
+    with open(os.path.join(ROOT, "docs/read/risk.md"), encoding="utf-8") as page:
         rows = re.findall(r"^\| ([\d.]+) \| (\d+) \| (\d+) \|", page.read().split("## Example")[1], re.MULTILINE)
     expect_equal(len(rows), 6, "rows")
     send(*(trade("e%d" % i, 100, 100, "ACME") for i in range(128)))

@@ -74,7 +74,7 @@ def guided(cluster, recorders, binaries, *way, old="0.3"):
         meanwhile = cluster.running()[0].json("cluster", "upgrade", *way, code=1)
         expect(meanwhile["next"] is None and "node %d is silent" % member.number in str(meanwhile["waits"]), meanwhile)
         more_receipts([r for r in recorders if r.port() != member.port], 10)
-        if way and old == "0.3":  # as docs/upgrade.md says
+        if way and old == "0.3":  # as docs/operate/upgrade.md says
             subprocess.run(["rm", "-rf", "log/latest", "log/books"], cwd=member.data, check=True)
         member.binaries = binaries
         member.start()

@@ -19,7 +19,7 @@ def shared():
 
 def examples(page, language, title=None):
     """The blocks of a page, or of its section with this title."""
-    with open(os.path.join(ROOT, "docs", page), encoding="utf-8") as f:
+    with open(os.path.join(ROOT, "docs/rules", page), encoding="utf-8") as f:
         text = section(f.name, title) if title else f.read()
     text = text.replace("localhost:8080", "127.0.0.1:%d" % hook.port)
     found = blocks(text.replace("sluice send", "sluice send --address 127.0.0.1:%d" % node.port), language)

@@ -1,5 +1,5 @@
 """test_shippers.py - POST /ingest for clients that go by the status, what a receipt tells to withdraw, generations, and
-the requests that the recipes of docs/recipes.md describe.
+the requests that the recipes of docs/send/recipes.md describe.
 """
 import csv
 import json
@@ -20,7 +20,7 @@ from sluice_node import WAIT_S, Node, batch_bytes, expect, expect_equal, free_po
 ADDRESS = "127.0.0.1:%d" % free_port()
 JSON, NDJSON, PROTOBUF = "application/json", "application/x-ndjson", "application/x-protobuf"
 NOW_NS = time.time_ns()
-PAGE = "docs/recipes.md"
+PAGE = "docs/send/recipes.md"
 
 
 @pytest.fixture(scope="module", name="node", autouse=True)

@@ -2,7 +2,7 @@
 
 usage: python_engines.py ENGINE <LINES
 
-The lines are those of docs/engines.md. They leave `trades`, and the objects that the further questions go to.
+The lines are those of docs/read/engines.md. They leave `trades`, and the objects that the further questions go to.
 """
 import json
 import os

@@ -1,5 +1,5 @@
 """test_engines.py - query engines read one table, which six nodes wrote to MinIO while their leader was killed and
-their region failed over. Each runs its lines of docs/engines.md, and has to get the model's counts and sums."""
+their region failed over. Each runs its lines of docs/read/engines.md, and has to get the model's counts and sums."""
 import http.server
 import json
 import os
@@ -42,7 +42,7 @@ model: dict[str, list] = {"events": [], "asia": []}
 
 def lines_of(title, language, nth=0):
     """A block of the page, with this test's addresses and secrets."""
-    text = blocks(section("docs/engines.md", title), language)[nth]
+    text = blocks(section("docs/read/engines.md", title), language)[nth]
     for word, ours in (("node1:7480", CATALOG), ("store:9000", STORE), ("KEY", KEY), ("SECRET", SECRET),
                        ("TOKEN", issuer.token(role="reader", seconds=3600))):
         text = text.replace(word, ours)

@@ -143,7 +143,7 @@ static void draw_faults(void)
     sim.lies = !sim.two && chance(30);
     sim.sizes_differ = sim.packs && chance(30);
     sim.sizes_differ |= sim.seed % 4 == 1; /* also without packs */
-    sim.backs_up &= !sim.sizes_differ;     /* it would begin anew: see docs/backup.md */
+    sim.backs_up &= !sim.sizes_differ;     /* it would begin anew: see docs/operate/backup.md */
 }
 
 /* A run without these is the same as if they did not exist. The table is most at risk in a

@@ -20,7 +20,7 @@
 #include "cluster/write/log_private.h"
 #include "daemon/state/operate.h"
 
-/* A lone survivor with a wrong clock may let events expire one day early (docs/retention.md). With
+/* A lone survivor with a wrong clock may let events expire one day early (retention.md). With
  * two days, no event may expire in a run, and all checks rely on that. */
 #define KEPT_DAYS 2
 

@@ -83,7 +83,7 @@ if [ ! -d "$store/bookworm" ]; then
 fi
 cp -a "$store/bookworm" "$tree"
 cp "$deb" "$tree/root/sluice.deb"
-cp "$(dirname "$deb")"/libraft0_*.deb "$tree/root/libraft0.deb" # as docs/install.md says; make deb has it
+cp "$(dirname "$deb")"/libraft0_*.deb "$tree/root/libraft0.deb" # as docs/operate/install.md says; make deb has it
 "${nspawn[@]}" apt-get -q -o APT::Update::Error-Mode=any update </dev/null >"$work/fetched" 2>&1 ||
   skip "no mirror of Debian can be reached: $(grep -m 1 '^E:' "$work/fetched")"
 install=(apt-get -q install -y --no-install-recommends /root/libraft0.deb /root/sluice.deb)
@@ -132,7 +132,7 @@ exits 0 sluice status --config $config # at once: what is started answers
 expect "$(inside stat -c %U $SLUICE_SOCKET)" sluice 'user that it runs as'
 may_do_nothing
 takes 1 1000
-done_with "installed as docs/install.md says; started is when it answers; receipts for 1000 events"
+done_with "installed as docs/operate/install.md says; started is when it answers; receipts for 1000 events"
 
 exits 0 inside systemd-analyze security --no-pager --threshold=20 sluiced
 done_with "$(grep -o 'Overall exposure level.*[0-9]' "$work/out") (2.0 at most)"

@@ -1,5 +1,5 @@
 // test_page.js - the console in Chromium, at real nodes: one without events, one at work, one that asks for a
-// token, and six in two regions, one of which goes down. Other pages use a node as docs/http-send.md says.
+// token, and six in two regions, one of which goes down. Other pages use a node as docs/send/http-send.md says.
 //
 // SCREENSHOTS=DIR saves each of these states, wide and narrow, light and dark. CHROMIUM names another browser.
 'use strict'
@@ -379,8 +379,8 @@ const tests = {
     await row('after-the-restart')
     await page.locator('main:not(.stale)').waitFor()
   },
-  async 'the example of docs/http-read.md follows events, also over a restart'() {
-    const example = /```js\n(.*?)```/s.exec(fs.readFileSync(path.join(__dirname, '../../docs/http-read.md'), 'utf8'))[1]
+  async 'the example of docs/read/http-read.md follows events, also over a restart'() {
+    const example = /```js\n(.*?)```/s.exec(fs.readFileSync(path.join(__dirname, '../../docs/read/http-read.md'), 'utf8'))[1]
     const prices = []
     page.on('console', message => { if (message.type() === 'log') prices.push(message.text()) })
     await page.evaluate(`{ ${example}; window.example = events }`)

@@ -28,9 +28,9 @@ static const char about[] =
     "sluice format test NAME|MAPPING.yaml [BODY]\n"
     "\n"
     "A format is a mapping with a name: a YAML file that says where the fields of an event are in\n"
-    "others' JSON or tables (docs/mappings.md). POST /ingest?format=NAME and `sluice send "
-    "--format\n"
-    "NAME` use it. `set` gives it to all nodes. `test` prints the events that the file BODY, or\n"
+    "others' JSON or tables (docs/reference/mappings.md). POST /ingest?format=NAME and\n"
+    "`sluice send --format NAME` use it. `set` gives it to all nodes.\n"
+    "`test` prints the events that the file BODY, or\n"
     "standard input, would become, and stores nothing. It needs no daemon for a ready format or a\n"
     "file.\n";
 

@@ -21,7 +21,7 @@ static const char about[] =
     "\n"
     "Patterns are those of Amazon EventBridge. The event may be any JSON object; `check` also\n"
     "refuses fields that Sluice's own events do not have. FILE may be - for standard input.\n"
-    "docs/patterns.md has the operators, and docs/events.md the fields.\n";
+    "docs/reference/patterns.md has the operators, and docs/reference/events.md the fields.\n";
 
 static const char examples[] =
     "Examples:\n"

@@ -67,7 +67,7 @@ static const struct flag flags[] = {
     { "symbol", "SYMBOL", FLAG_CALL(query, query_take_symbol),
       "only this symbol; --type, --source and --symbol may be repeated" },
     { "where", "PATTERN", FLAG_TEXT(query.where),
-      "only events that match this pattern: a file, or JSON (docs/patterns.md)" },
+      "only events that match this pattern: a file, or JSON (docs/reference/patterns.md)" },
     { .name = NULL },
 };
 

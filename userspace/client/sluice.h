@@ -164,7 +164,7 @@ int sluice_failed(struct sluice_client *c);
  *
  * A client either sends events or reads them. A client that reads connects again in the same way,
  * and continues behind the last events that it has passed on. With TLS it needs the certificate of
- * a reader or an admin. docs/subscriptions.md says more.
+ * a reader or an admin. docs/read/subscriptions.md says more.
  *
  * A reader leaves a server that sends neither events nor heartbeats for receipt_timeout_ms, but at
  * least 3 s. Time spent in callbacks does not count. If the server is 15 s behind its cluster,
@@ -194,7 +194,7 @@ typedef void (*sluice_reading_fn)(void *arg, int status, const char *position);
 
 /* Fields of Subscribe in wire.proto. NULL and 0 leave a field out. */
 struct sluice_subscription {
-    const char *pattern; /* which events, as docs/patterns.md says */
+    const char *pattern; /* which events, as docs/reference/patterns.md says */
     const char *after;
     uint64_t from_time_ns;
     int from_first;

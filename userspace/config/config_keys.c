@@ -124,8 +124,8 @@ const struct config_key config_keys[] = {
     { "auth.jwt.leeway_s", TYPE_NUMBER, AT(auth.jwt.leeway_s), 0, 600, "60",
       "By how much the issuer's clock and this one may differ." },
     { "auth.identities_file", TYPE_PATH, AT(auth.identities_file), NONE, "",
-      "File with the sources and rates of producers, and with tokens: docs/auth.md has an example. "
-      "It is read again when it changes. Empty: every producer may write every source." },
+      "File with the sources and rates of producers, and with tokens: docs/operate/auth.md has an "
+      "example. It is read again when it changes. Empty: every producer may write every source." },
     { "auth.local_access", TYPE_BOOL, AT(auth.local_access), NONE, "true",
       "Programs on this machine may send and read without a token or a certificate. false: they "
       "need one, and datagrams from a loopback address are dropped. The admin socket stays open." },

@@ -1,5 +1,5 @@
 /*
- * pipeline.c - THE MAP: every stage and ring of a node. docs/architecture.md#threads has the
+ * pipeline.c - THE MAP: every stage and ring of a node. docs/design/architecture.md#threads has the
  * threads, and what stops each of them.
  *
  *   stage     file                       thread   gets                  gives

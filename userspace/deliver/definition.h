@@ -1,5 +1,5 @@
 /*
- * definition.h - a rule or an alarm as an operator has written it (docs/rules.md).
+ * definition.h - a rule or an alarm as an operator has written it (docs/rules/rules.md).
  *
  * The log keeps a definition as JSON, which is YAML, too. So the command line, the node that stores
  * it and the node that runs it all read it with this code.

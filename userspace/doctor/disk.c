@@ -1,7 +1,7 @@
 /*
  * disk.c - the file system under data.dir: its kind, its room, and how long a durable write takes.
  *
- * The writes go to a file without a name, which is gone when it is closed. docs/install.md has the
+ * The writes go to a file without a name, which is gone when it is closed. install.md has the
  * table of file systems; cluster/write/place.c decides at the start of a node.
  */
 #include <errno.h>

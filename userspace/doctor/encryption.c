@@ -116,7 +116,7 @@ void doctor_judge_encryption(struct doctor *d, const char *sys, const struct doc
     if (has_keys) {
         doctor_cost(d, "packs are encrypted, but whoever gets the disk can read the newest events, "
                        "unless the disk or its provider encrypts them");
-        doctor_mend(d, "put data.dir on a LUKS device, as docs/encryption.md shows");
+        doctor_mend(d, "put data.dir on a LUKS device, as docs/operate/encryption.md shows");
     }
 }
 

@@ -108,7 +108,7 @@ static void check_card(struct doctor *d, int fd, const char *name, uint64_t *loc
                    card.driver, why);
         doctor_cost(d,
                     "its datagrams come by generic XDP or the kernel's sockets, which is slower");
-        doctor_mend(d, "as the sentence says; docs/xdp.md has each driver");
+        doctor_mend(d, "as the sentence says; docs/operate/xdp.md has each driver");
     } else {
         doctor_say(d, DOCTOR_GOOD, "xdp", "%s: driver %s, %u receive queues for %u workers", name,
                    card.driver[0] != '\0' ? card.driver : "(none)", card.queues,

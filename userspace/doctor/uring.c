@@ -54,7 +54,7 @@ struct uring_choice uring_explain(const char *root, int error)
         return refused("a seccomp profile blocks io_uring",
                        "allow io_uring_setup, io_uring_enter and io_uring_register in the "
                        "container's profile (docker run --security-opt seccomp=FILE); "
-                       "docs/install.md has one");
+                       "docs/operate/install.md has one");
     if (error == ENOSYS)
         return refused("this kernel has no io_uring", "install Linux 6.1 or newer, with io_uring");
     if (error == EOPNOTSUPP)

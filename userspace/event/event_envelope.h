@@ -1,6 +1,6 @@
 /*
  * event_envelope.h - the members of Amazon EventBridge's envelope, as a stored event has them
- * (docs/events.md). event_json.h prints them, and patterns ask for them one by one.
+ * (docs/reference/events.md). event_json.h prints them, and patterns ask for them one by one.
  *
  * The defaults are replicated settings. They are kept for the whole process, because a process
  * belongs to one cluster, and every thread that prints or matches events needs them.

@@ -1,5 +1,5 @@
 /*
- * event_json.h - an event as one JSON object, in the form of docs/events.md: exact decimal numbers,
+ * event_json.h - an event as one JSON object, in the form of events.md: exact decimal numbers,
  * RFC 3339 times, and ids as text.
  *
  * `sluice tail --json` prints protobuf's own mapping instead (cli/print/print_event.h).

@@ -1,5 +1,5 @@
 /*
- * event_view.h - a stored event as the members that its JSON form has (docs/events.md), each read
+ * event_view.h - a stored event as the members that its JSON form has (events.md), each read
  * only when it is asked for, and nothing copied.
  *
  * The table in event_member.c says what the members are. event_json.h prints them, and patterns ask

@@ -1,5 +1,5 @@
 /*
- * heartbeat.h - the limits by which readers judge a node. docs/subscriptions.md has the design, and
+ * heartbeat.h - the limits by which readers judge a node. read/subscriptions.md has the design, and
  * the Python package repeats these rules.
  */
 #ifndef SLUICE_NET_HEARTBEAT_H

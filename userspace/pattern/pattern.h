@@ -3,8 +3,8 @@
  *
  *   {"type": ["trade"], "symbol": ["AAPL", "MSFT"], "price": [{"numeric": [">", 187.5]}]}
  *
- * docs/patterns.md has the operators. A pattern is compiled once, and then held against any JSON
- * object, or against stored events in their JSON form (docs/events.md) without making JSON of them.
+ * patterns.md has the operators. A pattern is compiled once, and then held against any JSON
+ * object, or against stored events in their JSON form (events.md) without making JSON of them.
  *
  * Thread:  any; a compiled pattern never changes, so threads may share it.
  * Memory:  allocated in pattern_compile(). A match of a stored event allocates nothing.

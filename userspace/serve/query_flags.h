@@ -32,7 +32,7 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
         "offset like +03:00, or `local` for this machine's. With this option,\n" \
         "daily bars are the zone's days, and not those of UTC") \
     ROW(NOT_BOOK | SUBSCRIBE, "where", "PATTERN", FLAG_TEXT(where), \
-        "events that match this pattern: a file, or JSON (docs/patterns.md)") \
+        "events that match this pattern: a file, or JSON (docs/reference/patterns.md)") \
     ROW(ANY_QUERY, "as-of", "POINT", FLAG_TEXT(as_of), \
         "answer as if the log ended at this time, index or event id") \
     HEADING("\nWhat to print:") \
@@ -63,7 +63,7 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
         "table, json, csv, parquet or arrow; for bars also chart;\n" \
         "--json is --format json") \
     ROW(ANY_QUERY, "columns", "NAMES", FLAG_TEXT(columns), \
-        "only these columns, like time,symbol,price (docs/export.md)") \
+        "only these columns, like time,symbol,price (docs/read/export.md)") \
     ROW(ANY_QUERY | SUBSCRIBE | ONE, "times", "FORM", \
         FLAG_CHOICE(times, "rfc3339|ms", .min = TIME_FORM_RFC3339), \
         "write all times as rfc3339, or as ms: milliseconds since 1970") \
@@ -76,7 +76,7 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
     ROW(ANY_QUERY, "verbatim", NULL, FLAG_BOOL(verbatim), \
         "in CSV, leave out the apostrophe that keeps a spreadsheet from taking\n" \
         "text for a formula: for programs") \
-    HEADING("\nBars (docs/bars.md):") \
+    HEADING("\nBars (docs/read/bars.md):") \
     ROW(BARS, "session", "SESSION", \
         FLAG_CHOICE(request.bar_session, "pre|regular|post|extended", .min = 1, \
                     .takes = "regular, pre, post or extended"), \

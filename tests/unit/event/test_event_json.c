@@ -1,5 +1,5 @@
 /*
- * test_event_json.c - the JSON form of events, as docs/events.md has it.
+ * test_event_json.c - the JSON form of events, as docs/reference/events.md has it.
  */
 #include <stdarg.h>
 #include <stddef.h>
@@ -242,7 +242,7 @@ static void every_generated_event_is_one_json_object(void **state)
     generate_close(g);
 }
 
-/* --- docs/events.md --------------------------------------------------------------------------- */
+/* --- docs/reference/events.md ----------------------------------------------------------------- */
 
 static void trade_of_the_page(void)
 {
@@ -322,7 +322,7 @@ static void the_page_shows_this_form_and_names_every_member(void **state)
     static void (*const make[])(void) = { trade_of_the_page, quote_of_the_page, book_of_the_page,
                                           news_of_the_page };
     static char page[65536];
-    FILE *f = fopen("docs/events.md", "r");
+    FILE *f = fopen("docs/reference/events.md", "r");
     const char *at = page;
 
     if (f == NULL)

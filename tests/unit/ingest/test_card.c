@@ -1,5 +1,5 @@
 /*
- * test_card.c - what is done with each driver is what the kernel's sources ask for (docs/xdp.md).
+ * test_card.c - what is done with each driver is what the kernel's sources ask for (xdp.md).
  */
 #include <stdarg.h>
 #include <stddef.h>

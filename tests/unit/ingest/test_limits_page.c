@@ -1,5 +1,5 @@
 /*
- * test_limits_page.c - the limits in docs/limits.md have the figures of the code: each
+ * test_limits_page.c - the limits in docs/reference/limits.md have the figures of the code: each
  * row is known here, and each figure here has its row.
  */
 #include <stdarg.h>
@@ -33,7 +33,7 @@
 #include "store/query/query.h"
 #include "store/rules/rules.h"
 
-#define PAGE "docs/limits.md"
+#define PAGE "docs/reference/limits.md"
 
 #define MEMBER(message, field) (((message *)NULL)->field)
 /* Of nanopb's fields; a string has room for its NUL. */

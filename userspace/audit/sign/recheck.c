@@ -121,7 +121,7 @@ static int take_entry(struct recheck *r, const struct log_record *record, const 
     if (e == 0)
         report_error("checkpoint_differs",
                      "this node's events up to record %" PRIu64 " are not those that node %u had "
-                     "signed then: see docs/audit.md",
+                     "signed then: see docs/operate/audit.md",
                      entry.note.index, entry.note.by[0].node);
     return MIN(e, 0);
 }
@@ -159,7 +159,7 @@ static int pass_hole(struct recheck *r)
     if (r->hole_last == 0)
         report_error("checkpoints_skipped",
                      "the archive cannot be read from record %" PRIu64 " on, so this node may lack "
-                     "checkpoints and keys: see docs/audit.md",
+                     "checkpoints and keys: see docs/operate/audit.md",
                      r->left.next);
     r->hole = r->hole ?: r->left.next;
     r->hole_last = MAX(r->hole_last, r->left.next);

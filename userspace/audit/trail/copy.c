@@ -121,7 +121,7 @@ static void warn_unchecked(uint64_t index, const char *why)
 {
     report_warn("audit_unchecked",
                 "this node's audit trail begins with record %" PRIu64
-                ", and the bucket may lack earlier days (%s): see docs/audit.md",
+                ", and the bucket may lack earlier days (%s): see docs/operate/audit.md",
                 index, why);
 }
 

@@ -275,7 +275,7 @@ static int replace(struct trail_files *f, uint64_t day, const struct buffer *fil
         return e;
     report_error("audit_edited",
                  DAYS_FOLDER "/%s was edited or removed, and is made anew from the log: see "
-                             "docs/audit.md",
+                             "docs/operate/audit.md",
                  name);
     AUDIT_SET(n.detail, DAYS_FOLDER "/%s", name);
     audit_note(AUDIT_CHANGE, &n);

@@ -1,5 +1,5 @@
 /*
- * lines.h - the audit trail as JSON lines, one for each entry (docs/audit.md has the members).
+ * lines.h - the audit trail as JSON lines, one for each entry (operate/audit.md has the members).
  *
  *   LOG_TRAIL:   | {"trail":1}\n | line\n | line\n | ... |
  *

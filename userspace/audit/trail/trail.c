@@ -221,7 +221,7 @@ static int compare_day(struct trail *t, struct days *d, uint64_t day, bool is_ol
     if (e == DAYS_ADDED)
         report_warn("audit_edition",
                     "a day of the audit trail in the bucket lacked entries of this log, and has a "
-                    "new edition: see docs/audit.md");
+                    "new edition: see docs/operate/audit.md");
     return e < 0 ? e : e == DAYS_HAS;
 }
 

@@ -1,5 +1,5 @@
 /*
- * job.h - the one way to do background work (docs/jobs.md).
+ * job.h - the one way to do background work (docs/operate/jobs.md).
  *
  * A job is a step that is taken again and again. The step has no thread, clock or random numbers of
  * its own: it asks its job. The runner takes the step when an event or a deadline comes, repeats a

@@ -1,5 +1,5 @@
 /*
- * pool.h - the threads that share the heavy work of jobs and queries (docs/jobs.md#the-pool).
+ * pool.h - the threads that share the heavy work of jobs and queries (operate/jobs.md#the-pool).
  *
  * An owner has a queue with a few slots. It fills a slot with a task, gives it to the pool, and
  * takes the results in the order in which it gave the tasks. While it waits, it runs its own tasks.

@@ -22,9 +22,10 @@ static const char about[] =
     "                                    call?\n"
     "sluice flow test FILE --event FILE  runs it once, and prints each step\n"
     "\n"
-    "A state machine is written in the Amazon States Language (docs/states-language.md). A task\n"
-    "gets its answers from the mock file if the test case has its state, and otherwise from the\n"
-    "real function. One of the files may be - for standard input.\n";
+    "A state machine is written in the Amazon States Language\n"
+    "(docs/reference/states-language.md). A task gets its answers from the mock file if the test\n"
+    "case has its state, and otherwise from the real function.\n"
+    "One of the files may be - for standard input.\n";
 
 static const char examples[] =
     "Examples:\n"

@@ -112,7 +112,7 @@ int mock_read(struct mock *ret, const char *path, const char *name, const struct
     machines = member(ret, &ret->tree.node[1], "StateMachines", VALUE_OBJECT);
     if (machines == NULL)
         return cli_error(CLI_USAGE,
-                         "%s has no object StateMachines; docs/states-language.md shows "
+                         "%s has no object StateMachines; docs/reference/states-language.md shows "
                          "a mock file",
                          ret->file.name);
     if (case_find(ret, machines, name) != CLI_OK)

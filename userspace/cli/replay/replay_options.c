@@ -51,7 +51,7 @@ static const struct flag flags[] = {
     { "type", "TYPE", FLAG_CALL(query, query_take_type),
       "of this type: trade, quote, orderbook, bar, or a name or number of your own" },
     { "where", "PATTERN", FLAG_TEXT(query.where),
-      "events that match this pattern: a file, or JSON (docs/patterns.md)" },
+      "events that match this pattern: a file, or JSON (docs/reference/patterns.md)" },
     { "after", "ID", FLAG_TEXT(query.after), "continue after the event with this id" },
     { "limit", "N", FLAG_NUMBER(query.request.limit, 1, UINT64_MAX), "only the first N events" },
     { .help = "\n"
@@ -63,7 +63,7 @@ static const struct flag flags[] = {
     { "gap-max", "S", FLAG_TEXT(gap_max), "wait at most S seconds between two events" },
     { "name", "NAME", FLAG_TEXT(name), "save the position, so that `resume NAME` can continue" },
     { "format", "FORMAT", FLAG_TEXT(form),
-      "of a file: json (default; an object a line, see docs/events.md), or protobuf:\n"
+      "of a file: json (default; an object a line, see docs/reference/events.md), or protobuf:\n"
       "EventBatch messages, each after its length" },
     { "history", NULL, FLAG_BOOL(history),
       "to another Sluice: send events of any year, as `sluice send --history`" },

@@ -1,5 +1,5 @@
 /*
- * exchange.h - what the files of exchange_reader share. A file (docs/exchange-file.md) describes
+ * exchange.h - what the files of exchange_reader share. A file (exchange-file.md) describes
  * the exchange. The reader watches and restarts each stream by itself (docs/design/collect.md).
  *
  * A group of symbols has one connection for each channel, and two while that is renewed. These two

@@ -1,6 +1,6 @@
 /*
  * exchange_derivative.h - gives funding rates, open interest, liquidations and mark prices the same
- * members for all exchanges (docs/derivatives.md).
+ * members for all exchanges (docs/collect/derivatives.md).
  *
  * A channel's mapping makes a draft: an event with the exchange's values as attributes. The stored
  * event has the type OTHER with a name, and the checked values as a JSON object in `extra`. Every

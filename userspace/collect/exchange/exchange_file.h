@@ -25,7 +25,7 @@ enum channel_kind {
     CHANNELS
 };
 
-/* A description's keys for one channel (docs/exchange-file.md). Texts that it lacks are NULL. */
+/* A description's keys for one channel (exchange-file.md). Texts that it lacks are NULL. */
 struct exchange_keys {
     const char *documented; /* the date and the name of the source that the description follows */
 

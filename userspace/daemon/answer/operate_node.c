@@ -80,7 +80,7 @@ static void add_proofs(const struct pipeline *p, sluice_v1_StatusResponse *r,
         return;
     snprintf(note, sizeof note,
              "checkpoints cannot prove the events up to record %" PRIu64
-             " on this node, which lacks the hashes in front of its log: see docs/audit.md",
+             " on this node, which lacks the hashes in front of its log: see docs/operate/audit.md",
              last);
     status_list_add_note(list, FAULT_KIND(PROOFS), note);
 }

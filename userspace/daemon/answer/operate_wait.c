@@ -1,6 +1,6 @@
 /*
  * operate_wait.c - answers one look of `sluice wait`: which goals have not reached a record, and
- * which jobs are late (docs/jobs.md#wait-for-the-jobs).
+ * which jobs are late (docs/operate/jobs.md#wait-for-the-jobs).
  *
  * The node remembers nothing of a wait. The client asks again and again, so it has no thread while
  * it waits, and it outlasts a restart of the node or a new leader. Each look hurries the late jobs

@@ -1,6 +1,6 @@
 /*
  * pipeline_retention.c - the job that removes what the log does not keep any more. It never
- * sleeps for what it waits for (docs/retention.md).
+ * sleeps for what it waits for (docs/operate/retention.md).
  *
  * Every node makes a plan about once a minute, for its status. Only the leader carries it out: it
  * proposes where the log begins, and all nodes free their disks. A follower without room for that

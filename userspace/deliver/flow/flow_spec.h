@@ -1,5 +1,5 @@
 /*
- * flow_spec.h - the target `flow` of a rule, as an operator has written it (docs/flows.md).
+ * flow_spec.h - the target `flow` of a rule, as an operator has written it (docs/rules/flows.md).
  *
  * The key `flow` has the state machine: as a group, as its JSON in a text, or as "zstd:" and that
  * JSON compressed, in base64. `sluice rule set` puts one of the last two in place of a file's name.

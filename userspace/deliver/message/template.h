@@ -60,7 +60,7 @@ int template_render(const struct template *t, const struct template_values *v, s
 
 /* The value of {{event}}. Returns 0 or -EBADMSG. */
 int template_put_whole(struct buffer *out, const struct template_values *v);
-/* An event in one of the forms of docs/events.md. Returns 0 or -EBADMSG. */
+/* An event in one of the forms of docs/reference/events.md. Returns 0 or -EBADMSG. */
 int template_put_event(struct buffer *out, struct event_view *view, enum event_shape shape);
 /* Appends any text as a field of that context would be; for TEMPLATE_JSON, inside a string. */
 void template_escape(struct buffer *out, enum template_context context, const char *text,

@@ -1,5 +1,5 @@
 /*
- * target.h - the places to which a rule delivers events. docs/targets.md describes them for users.
+ * target.h - the places to which a rule delivers events. rules/targets.md describes them for users.
  *
  * A target makes one attempt to deliver a batch, and waits for the answer. Order, retries, rates
  * and positions belong to its caller (deliver/lane.c).

@@ -1,7 +1,7 @@
 /*
  * table_options.h - what a user says of a table that the table does not say itself.
  *
- * They have the same names wherever tables are read. docs/json-and-csv.md explains them.
+ * They have the same names wherever tables are read. docs/reference/json-and-csv.md explains them.
  *
  * Thread:  set before reading, not changed afterwards.
  * Memory:  borrows the texts.

@@ -1,5 +1,5 @@
 /*
- * plan_mapping.c - writes a plan as a mapping (docs/mappings.md).
+ * plan_mapping.c - writes a plan as a mapping (docs/reference/mappings.md).
  */
 #include <string.h>
 

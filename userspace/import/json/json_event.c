@@ -1,7 +1,7 @@
 /*
  * json_event.c - see json_event.h.
  *
- * Two forms are read: protobuf's own mapping, and that of docs/events.md, whose members all stand
+ * Two forms are read: protobuf's own mapping, and that of events.md, whose members all stand
  * in the event itself. One member that only the second form has, such as `price` or `ingestionId`
  * outside of a detail, decides. The first form refuses such a member, so no line is right in both.
  */
@@ -156,7 +156,7 @@ static int attributes_take(struct form *f, const struct json_tree *t,
     return 0;
 }
 
-/* --- the form of docs/events.md -------------------------------------------------------------- */
+/* --- the form of docs/reference/events.md ----------------------------------------------------- */
 
 const char *json_event_added(unsigned i)
 {

@@ -2,7 +2,7 @@
  * json_event.h - one JSON object as an event, in every spelling, or a sentence about its mistake.
  *
  * An event has protobuf's JSON mapping, as `sluice tail --json` prints it, or the form of
- * docs/events.md, as `sluice query --format json` does. What Sluice has added to an event is
+ * reference/events.md, as `sluice query --format json` does. What Sluice has added to an event is
  * skipped, so both can be sent again. Any other unknown name is an error.
  *
  * Field names are in lowerCamelCase or snake_case. Numbers are taken as they are written, never by

@@ -10,7 +10,7 @@
 #include "base/json/json_tree.h"
 #include "import/event_form.h"
 
-/* Is this one of their names in the form of docs/events.md? */
+/* Is this one of their names in the form of docs/reference/events.md? */
 bool json_extra_is_flat(const char *name);
 /* Takes all of them from the event, whose tree was read from `text`. */
 int json_extra_take_flat(struct form *f, const struct json_tree *t, struct json_slice text);

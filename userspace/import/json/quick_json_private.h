@@ -124,7 +124,7 @@ struct quick_json {
     uint64_t unknown;   /* json_name_bit() of the other names there, whose values are null */
     uint32_t type;
     pb_size_t detail;     /* its tag; 0: it has none */
-    bool flat;            /* it has the form of docs/events.md */
+    bool flat;            /* it has the form of docs/reference/events.md */
     bool printed;         /* as in struct form */
     bool unless_printed;  /* a value means something else in a printed event */
     bool only_if_printed; /* a level has no price */

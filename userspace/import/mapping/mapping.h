@@ -1,6 +1,6 @@
 /*
  * mapping.h - a mapping says where the fields of an event are in somebody else's JSON objects or
- * table rows. It is written in YAML (docs/mappings.md), and compiled once; mapper.h applies it.
+ * table rows. It is written in YAML (mappings.md), and compiled once; mapper.h applies it.
  *
  * Thread:  any; a compiled mapping does not change.
  * Memory:  allocated in mapping_compile().

@@ -25,7 +25,7 @@
 
 #define PUT_MEMBER(at, name, value) text_uint64_put(PUT(at, name), (value))
 
-/* As in docs/events.md: text, or hex: and its bytes. */
+/* As in docs/reference/events.md: text, or hex: and its bytes. */
 static char *put_id(char *at, const uint8_t *id, size_t bytes)
 {
     if (text_id_is_readable((const char *)id, bytes))

@@ -1,7 +1,7 @@
 /*
  * http_reply.h - the answers of POST /ingest, as JSON.
  *
- * docs/http-send.md describes them.
+ * docs/send/http-send.md describes them.
  *
  * Thread:  any.
  * Memory:  none; an answer is written in one piece, with its head, to the caller's buffer.

@@ -1,6 +1,6 @@
 /*
  * put_events.h - EventBridge's PutEvents: turns the entries of a request into events, and a receipt
- * into its answer. docs/http-send.md#putevents describes both.
+ * into its answer. docs/send/http-send.md#putevents describes both.
  *
  * An event's id is a hash of the body, the entry's position and the SDK's invocation id, which is
  * the same for all attempts of one call. So every node gives a retry the same ids.

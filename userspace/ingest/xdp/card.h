@@ -2,7 +2,7 @@
  * card.h - facts about network drivers: how AF_XDP sockets are bound to them, and what to do if one
  * refuses a program.
  *
- * Each figure comes from the kernel's sources; docs/xdp.md names the file and function.
+ * Each figure comes from the kernel's sources; docs/operate/xdp.md names the file and function.
  *
  * Thread:  any; no state.
  * Memory:  the caller's.

@@ -6,7 +6,7 @@
     for event in client.subscribe(name="prices"):
         print(event.symbol, event.price)
 
-The manual is docs/python.md.
+The manual is docs/send/python.md.
 """
 import pkgutil
 

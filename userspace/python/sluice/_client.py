@@ -158,7 +158,7 @@ class Client:
         """The events from `start` on and before `end`, in the order of their times.
 
         `with_quote` gives each trade with the quote that was in force. `options` are the other ones of
-        docs/query.md, such as `time_zone="UTC"`, `order="newest"` or `group_by="symbol"`.
+        docs/read/query.md, such as `time_zone="UTC"`, `order="newest"` or `group_by="symbol"`.
         """
         return self._ask("/events", options, symbol=symbol, type=type, source=source, start=start, end=end, where=where,
                          columns=columns, limit=limit, with_quote=with_quote)
@@ -215,7 +215,7 @@ def pattern(where: Pattern) -> str:
 
 
 def dated(text: str, zone: tzinfo | None) -> str | datetime:
-    """Completes the times of docs/query.md that depend on the present."""
+    """Completes the times of docs/read/query.md that depend on the present."""
     now = datetime.now(zone)
     if text == "now" or re.fullmatch(r"(\d+ ?[a-z]+ ?)+ ago", text):
         parts = [(int(n), UNITS_S.get(unit, UNITS_S.get(unit.removesuffix("s"), 0) * (len(unit) > 2)))

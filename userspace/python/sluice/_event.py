@@ -21,7 +21,7 @@ class Level(NamedTuple):
 
 @dataclasses.dataclass(kw_only=True, repr=False)
 class Event:
-    """One event, with the members of docs/events.md. Those that it does not have are None."""
+    """One event, with the members of docs/reference/events.md. Those that it does not have are None."""
     type: str
     time_ns: int
     symbol: str | None = None

@@ -33,7 +33,7 @@ PASSING = {14: "the node is overloaded", 15: "the disk is full", 16: "the node i
            29: "an archived pack that may have these events is frozen or lost; run `sluice archive fetch`"}
 REASONS = {
     1: ("DECODE_MALFORMED", "the node cannot read the event"),
-    2: ("DECODE_BOUNDS", "a field or the whole event is too long; see docs/limits.md"),
+    2: ("DECODE_BOUNDS", "a field or the whole event is too long; see docs/reference/limits.md"),
     3: ("TYPE_UNKNOWN", "the cluster does not know this type"),
     4: ("TYPE_NOT_ADMITTED", "the settings refuse this type"),
     5: ("TYPE_DETAIL_MISMATCH", "the members are not those of this type"),

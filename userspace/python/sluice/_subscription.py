@@ -1,4 +1,4 @@
-"""Follows the log over the port for events, as docs/subscriptions.md describes it."""
+"""Follows the log over the port for events, as docs/read/subscriptions.md describes it."""
 import asyncio
 import concurrent.futures
 import math

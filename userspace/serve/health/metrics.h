@@ -1,5 +1,5 @@
 /*
- * metrics.h - the figures of a node as Prometheus reads them (docs/metrics.md lists all).
+ * metrics.h - the figures of a node as Prometheus reads them (docs/reference/metrics.md lists all).
  *
  * They are the answers that `sluice status`, `sluice ledger` and `sluice xdp status` get, in
  * Prometheus' words: seconds, bytes, and counters that end with _total.

@@ -7,7 +7,7 @@
  * Each connection gets one answer, which says "Connection: close": the client's next request may be
  * one for a worker.
  *
- * route.c lists the paths, and docs/http-send.md describes them.
+ * route.c lists the paths, and docs/send/http-send.md describes them.
  *
  * Thread:  one, poll(); and a task (serve/task.h) for each slice of a query's answer.
  * Memory:  20 KiB for each connection, and its answer: at most HTTP_OUT_BYTES_MAX, beyond which

@@ -1,6 +1,6 @@
 /*
  * amendments.h - says which trades were cancelled or corrected, for bars and for last trades.
- * docs/bars.md has the rules.
+ * docs/read/bars.md has the rules.
  *
  * Thread:  any.
  * Memory:  some 500 bytes for each cancel or correction, of which there are at most 500,000.

@@ -1,5 +1,5 @@
 /*
- * bars.h - answers a request for bars (docs/bars.md).
+ * bars.h - answers a request for bars (docs/read/bars.md).
  *
  * Thread:  any, as query.h.
  * Memory:  as bar_set.h, and 400 bytes for each cancel or correction.

@@ -1,5 +1,5 @@
 /*
- * conditions.h - a table of sale conditions: what a trade counts for in a bar (docs/bars.md).
+ * conditions.h - a table of sale conditions: what a trade counts for in a bar (docs/read/bars.md).
  *
  * A rule is a set of restrictions. A trade has the restrictions of all its conditions.
  *

@@ -1,5 +1,5 @@
 # Sale conditions of the Consolidated Tape Association: tapes A and B, which are the securities
-# that are not listed on Nasdaq. docs/bars.md explains the keys.
+# that are not listed on Nasdaq. docs/read/bars.md explains the keys.
 #
 # Source: the consolidated columns of the sale condition table in the CTS Pillar Multicast Output
 # Binary Specification (ctaplan.com/tech-specs), as dxFeed's knowledge base reproduces them.

@@ -1,5 +1,5 @@
 # Sale conditions of the UTP Plan: tape C, which is the securities that are listed on Nasdaq.
-# docs/bars.md explains the keys.
+# docs/read/bars.md explains the keys.
 #
 # Source: the consolidated columns of the sale condition matrix in the UTP Data Feed Services
 # Specification (utpplan.com/DOC/UtpBinaryOutputSpec.pdf), as dxFeed's knowledge base reproduces

@@ -1,6 +1,6 @@
 /*
  * consumer.h - the one way to make something from the log and keep it: the tree, the signed
- * checkpoints, the audit trail and the table. docs/retention.md says what retention waits for.
+ * checkpoints, the audit trail and the table. operate/retention.md says what retention waits for.
  *
  * A consumer keeps its position with its results. That position is checked here after a start, an
  * error, a failover or a restore, and the consumer is told what the log has taken back, and what it

@@ -1,6 +1,6 @@
 /*
  * market.h - the state of the market at a moment: the last trade and quote of each symbol, trades
- * with the quotes that were in force, and order books. docs/market-state.md has the rules.
+ * with the quotes that were in force, and order books. docs/read/market-state.md has the rules.
  *
  * All three answer with events. These are prepared some at a time, and wait in a struct market for
  * the next slice of the answer (store/answer/live.h).

@@ -1,6 +1,6 @@
 /*
  * doubt.h - finds out whether a query names a place at which a forced failover may have replaced
- * events. See "Positions in doubt" in docs/subscriptions.md.
+ * events. See "Positions in doubt" in docs/read/subscriptions.md.
  *
  * Thread:  that of the log's source.  Memory: the caller's.
  */

@@ -2,7 +2,7 @@
  * event_batch.h - turns stored events into the rows of a batch.
  *
  * A value that its column cannot hold is rounded, null, or made UTF-8, and the event's bytes go
- * into `raw` (docs/export.md).
+ * into `raw` (docs/read/export.md).
  *
  * Thread:  one owner.
  * Memory:  that of the batch (column_batch.h). Events are copied.

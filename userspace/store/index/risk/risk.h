@@ -1,5 +1,5 @@
 /*
- * risk.h - gives each event of the log its risk score, in the order of the log: docs/risk.md.
+ * risk.h - gives each event of the log its risk score, in the order of the log: docs/read/risk.md.
  *
  * A struct risk is at a place in the log: between the last record that it was given and the next.
  * Its state depends only on the records in front of that place. So two of them at the same place of
