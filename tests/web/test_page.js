@@ -363,9 +363,10 @@ const tests = {
     await sees('.u-legend', new Date(timeS[0] * 1000).toISOString().slice(11, 19))
   },
   async 'it says that the events of a stale node are not the newest'() {
-    await page.route('**/metrics', route => route.fulfill({ body: 'sluice_cluster_lag_seconds +Inf\n' }))
+    await page.route('**/metrics', route => route.fulfill({ body: 'sluice_cluster_lag_seconds +Inf\nsluice_region_unreachable_seconds 15\n' }))
     await open('events', { source: 'feed-1' })
     await sees('#found', 'This node is behind its cluster')
+    await sees('#found', 'The other region is unreachable')
     await page.unroute('**/metrics')
   },
   async 'it says that the node is down, and goes on when it is back'() {

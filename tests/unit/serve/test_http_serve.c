@@ -52,11 +52,11 @@ static void authorize(void *arg, const struct http_request *request, int fd, con
     snprintf(ret->headers, sizeof ret->headers, "Access-Control-Allow-Origin: *\r\n");
 }
 
-static _Atomic uint64_t node_lag_ms;
+static _Atomic uint64_t node_lag_ms, region_silent_ms;
 
 static sluice_v1_Freshness freshness(void *arg, uint64_t now_ns)
 {
-    return (sluice_v1_Freshness){ .lag_ms = node_lag_ms };
+    return (sluice_v1_Freshness){ .lag_ms = node_lag_ms, .region_silent_ms = region_silent_ms };
 }
 
 static int setup(void **state)
@@ -68,7 +68,7 @@ static int setup(void **state)
     fake_admin_init(&x->fake);
     fake_admin_source(&x->fake, &source);
     source.log.freshness = freshness;
-    node_lag_ms = 0;
+    node_lag_ms = region_silent_ms = 0;
     x->answer = malloc(ANSWER_BYTES);
     assert_non_null(x->answer);
     x->fd = -1;
@@ -347,6 +347,35 @@ static void a_stale_node_warns_and_ends_only_beyond_max_lag(void **state)
     get(x, "/subscribe?to=now", 200);
 }
 
+static void ndjson_warns_of_a_stale_node_and_ends_beyond_max_lag(void **state)
+{
+    struct fixture *x = *state;
+
+    fake_admin_block(&x->fake, 1);
+    node_lag_ms = 60000;
+    x->fd = connect_after(
+        x, "GET /subscribe?format=ndjson&heartbeat-s=1&max-lag-s=60 HTTP/1.1\r\nHost: x\r\n\r\n",
+        0);
+    read_until(x, x->fd, "\"reason\":\"behind\"}\n");
+    node_lag_ms = 60001;
+    read_until(x, x->fd, "{\"error\":\"this node may be more than 60 s behind");
+    assert_null(strstr(get(x, "/subscribe?to=now&format=ndjson", 200), "warning"));
+}
+
+static void a_node_that_may_have_missed_a_failover_warns_on_request(void **state)
+{
+    struct fixture *x = *state;
+
+    fake_admin_block(&x->fake, 1);
+    region_silent_ms = 14999;
+    assert_null(strstr(get(x, "/subscribe?to=now&heartbeat-s=1", 200), "warning"));
+    region_silent_ms = 15000;
+    assert_null(strstr(get(x, "/subscribe?to=now", 200), "warning"));
+    assert_int_equal(count(get(x, "/subscribe?to=now&heartbeat-s=1", 200), "\"region\"}\n\n"), 1);
+    assert_int_equal(
+        count(get(x, "/subscribe?to=now&heartbeat-s=1&format=ndjson", 200), "\"region\"}\n"), 1);
+}
+
 static void a_subscription_can_end_and_can_select(void **state)
 {
     struct fixture *x = *state;
@@ -373,6 +402,7 @@ static void a_position_that_was_taken_back_is_said_to_a_browser(void **state)
     text = get(x, "/subscribe?after=2-2-0", 200);
     assert_non_null(strstr(text, "id: 2-1-1\nevent: error\ndata: {\"error\":"));
     get(x, "/subscribe?after=2-2-0&format=ndjson", 400);
+    assert_non_null(strstr(x->answer, "Sluice-Resume-After: 2-1-1"));
 }
 
 static void a_slow_client_costs_one_place_and_no_other_waits(void **state)
@@ -538,6 +568,8 @@ int main(void)
         TEST(a_browser_follows_the_log_and_comes_back),
         TEST(a_subscription_can_end_and_can_select),
         TEST(a_stale_node_warns_and_ends_only_beyond_max_lag),
+        TEST(ndjson_warns_of_a_stale_node_and_ends_beyond_max_lag),
+        TEST(a_node_that_may_have_missed_a_failover_warns_on_request),
         TEST(a_position_that_was_taken_back_is_said_to_a_browser),
         TEST(a_slow_client_costs_one_place_and_no_other_waits),
         TEST(connections_are_accepted_until_there_are_workers),

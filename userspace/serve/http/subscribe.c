@@ -18,6 +18,8 @@
  * The heartbeat is a comment, or in NDJSON a space. That becomes part of the next event's line,
  * where JSON allows it. An empty line would fail in every client that parses each line.
  * With `heartbeat-s`, the comment becomes an event, because a browser's script cannot see comments.
+ * That parameter also enables the messages that readers of earlier releases do not expect: warnings
+ * as lines of NDJSON, and the warning that the node may have missed a failover.
  */
 #include "serve/http/subscribe.h"
 
@@ -51,6 +53,7 @@ struct follower {
     enum time_form times;
     bool is_sse, begun;
     bool is_stale;                    /* the node was, in the last turn */
+    bool is_region_silent;            /* the other region was, in the last turn */
     uint32_t lag_ms_max, heartbeat_s; /* of the request; 0: not given */
     uint64_t opened_ns;
     uint64_t told_ns;                  /* when something was sent last */
@@ -107,16 +110,18 @@ static void fail(struct follower *f, struct http_connection *c, const sluice_v1_
     char body[6 * sizeof error->message + 256], id[ID_BYTES];
     size_t n = 0;
 
+    /* After events were taken back, those that the client keeps may still be in doubt. */
+    snprintf(id, sizeof id, "%s", error->position);
+    if (error->code == sluice_v1_ErrorCode_ERROR_LOG_BEGINS_LATER)
+        put_id(f, id, error->position, strlen(error->position));
     if (!f->begun && !can_continue(f, error)) {
+        if (error->position[0] != '\0')
+            http_add_header(c, "Sluice-Resume-After", id);
         http_refuse(c, error->code == sluice_v1_ErrorCode_ERROR_NOT_READY ? 503 : 400, "%s",
                     error->message);
         return;
     }
     begin(f, c);
-    /* After events were taken back, those that the client keeps may still be in doubt. */
-    snprintf(id, sizeof id, "%s", error->position);
-    if (error->code == sluice_v1_ErrorCode_ERROR_LOG_BEGINS_LATER)
-        put_id(f, id, error->position, strlen(error->position));
     if (can_continue(f, error))
         n += (size_t)snprintf(body, sizeof body, "id: %s\n", id);
     n += (size_t)snprintf(body + n, sizeof body - n,
@@ -172,12 +177,21 @@ static ssize_t put_position(struct follower *f, char *to, const char *position, 
     return stpcpy(at, "\n\n") - to;
 }
 
-static ssize_t put_warning(char *to, const char *sentence, size_t bytes)
+/* Writes a warning, unless the reader would take its line for an event. reason may be NULL. */
+static size_t put_warning(const struct follower *f, char *to, const char *sentence, size_t bytes,
+                          const char *reason)
 {
-    char *at = stpcpy(to, "event: warning\ndata: {\"warning\":");
+    char *at;
 
+    if (!f->is_sse && f->heartbeat_s == 0)
+        return 0;
+    at = stpcpy(to, f->is_sse ? "event: warning\ndata: {\"warning\":" : "{\"warning\":");
     at += text_json_put(at, sentence, bytes);
-    return stpcpy(at, "}\n\n") - to;
+    if (reason != NULL) {
+        at = stpcpy(at, ",\"reason\":");
+        at += text_json_put(at, reason, strlen(reason));
+    }
+    return (size_t)(stpcpy(at, f->is_sse ? "}\n\n" : "}\n") - to);
 }
 
 /* Sends a piece of the frame. In NDJSON, that is nothing if the frame has only a position. */
@@ -204,8 +218,8 @@ static void put_piece(struct follower *f, struct http_connection *c, uint64_t no
             more = put_event(f, f->piece + n, data, bytes, type_name);
         else if (field == sluice_v1_Events_position_tag && f->is_sse)
             more = put_position(f, f->piece + n, (const char *)data, bytes);
-        else if (field == sluice_v1_Events_warning_tag && f->is_sse)
-            more = put_warning(f->piece + n, (const char *)data, bytes);
+        else if (field == sluice_v1_Events_warning_tag)
+            more = (ssize_t)put_warning(f, f->piece + n, (const char *)data, bytes, NULL);
         if (more < 0) {
             http_abort(c);
             return;
@@ -246,17 +260,32 @@ static bool is_node_stale(const struct follower *f, uint64_t now_ns)
            (node.lag_ms != UINT64_MAX || now_ns >= f->opened_ns + HEARTBEAT_MS * NS_PER_MS);
 }
 
-/* Warns once each time that the node becomes stale. */
-static void warn_if_stale(struct follower *f, struct http_connection *c, uint64_t now_ns)
+/* A region that was cut off during a failover keeps its own leader, so it reports no lag. */
+static bool is_region_silent(const struct follower *f, uint64_t now_ns)
 {
-    static const char warning[] =
-        "event: warning\ndata: {\"warning\":\"this node is behind its cluster, so new events may "
-        "be delayed\",\"reason\":\"behind\"}\n\n";
-    const bool was_stale = f->is_stale;
+    return f->heartbeat_s != 0 &&
+           record_source_freshness(f->log, now_ns).region_silent_ms >= HEARTBEAT_STALE_MS;
+}
+
+static void send_warning(struct follower *f, struct http_connection *c, const char *reason,
+                         const char *sentence)
+{
+    http_put(c, f->piece, put_warning(f, f->piece, sentence, strlen(sentence), reason));
+}
+
+/* Warns once each time that the node becomes stale, or loses contact with the other region. */
+static void warn_of_node(struct follower *f, struct http_connection *c, uint64_t now_ns)
+{
+    const bool was_stale = f->is_stale, was_region_silent = f->is_region_silent;
 
     f->is_stale = is_node_stale(f, now_ns);
-    if (f->is_sse && f->is_stale && !was_stale)
-        http_put(c, warning, strlen(warning));
+    f->is_region_silent = is_region_silent(f, now_ns);
+    if (f->is_stale && !was_stale)
+        send_warning(f, c, "behind",
+                     "this node is behind its cluster, so new events may be delayed");
+    if (f->is_region_silent && !was_region_silent)
+        send_warning(f, c, "region",
+                     "the other region is unreachable, so this node may have missed a failover");
 }
 
 static void put_heartbeat(struct follower *f, struct http_connection *c, uint64_t now_ns)
@@ -290,7 +319,7 @@ static void follower_work(struct http_stream *s, struct http_connection *c, uint
         return;
     }
     begin(f, c);
-    warn_if_stale(f, c, now_ns);
+    warn_of_node(f, c, now_ns);
     if (wire_left(&f->left) == 0 && !subscription_has_ended(f->subscription) &&
         subscription_is_due(f->subscription, f->log, now_ns)) {
         if (subscription_fill(f->subscription, f->log, now_ns, f->frame, sizeof f->frame, &bytes,
@@ -317,6 +346,7 @@ static bool follower_is_due(const struct http_stream *s, uint64_t now_ns)
 
     return !f->begun || wire_left(&f->left) > 0 || is_silent(f, now_ns) ||
            exceeds_max_lag(f, now_ns) || is_node_stale(f, now_ns) != f->is_stale ||
+           is_region_silent(f, now_ns) != f->is_region_silent ||
            subscription_is_due(f->subscription, f->log, now_ns);
 }
 

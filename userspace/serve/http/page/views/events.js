@@ -12,6 +12,8 @@ const STALE_S = 15
 
 /** Is the node far behind its cluster? An unknown lag is NaN, and counts as stale. */
 const isStale = () => !((past.at(-1)?.sum('cluster_lag_seconds') ?? 0) < STALE_S)
+/** A region that was cut off during a failover keeps its own leader, so it reports no lag. */
+const isRegionSilent = () => (past.at(-1)?.sum('region_unreachable_seconds') ?? 0) >= STALE_S
 
 /** @param {Decimal} [bid] @param {Decimal} [offer] */
 const sides = (bid, offer) => (bid === undefined && offer === undefined ? '' : `${bid ?? '–'} / ${offer ?? '–'}`)
@@ -97,6 +99,7 @@ export function events(view) {
     return [note(found.events.length > 0 && (sampled.length > 0 ? 'These are a sample of the newest.' : 'The newest come first.'),
       found.events.length > 0 && !filter.symbol && ' Choose a symbol for a chart.', Boolean(found.gaps) && bad(' Events may be missing: this time has open gaps.'),
       isStale() && bad(' This node is behind its cluster, so newer events may be missing. Open the console of another node.'),
+      isRegionSilent() && bad(' The other region is unreachable. If it has taken over, only its nodes have the newer events.'),
       found.warning === 'failover' && bad(' A forced failover may have replaced events of the pages before this one. Choose Newest to begin again.'))]
   }, 2000, 20)
 }
