@@ -10,8 +10,10 @@ from pathlib import Path
 
 import pytest
 
+import sluice
 from sluice_cluster import Cluster
-from sluice_node import BIN, ROOT, WAIT_S, WORK, Node, at_end, free_port, stored, trade, wait_until
+from sluice_node import (BIN, ROOT, WAIT_S, WORK, Node, Stream, at_end, client_frame, free_port, stored, trade,
+                         wait_until, wire)
 
 PROFILE = Path(WORK, "moves.yaml")
 TAIL = [os.path.join(BIN, "sluice"), "tail", "--json", "--from", "first"]
@@ -67,6 +69,16 @@ def start_readers(four: Cluster, source: str) -> list[Reader]:
             Reader(source + "-python", sys.executable, "-B", "-c", PROGRAM, addresses, source)]
 
 
+def wait_for_a_name_until_stale(node: Node) -> None:
+    """Without a leader, a named reader gets only heartbeats, and keeps its connection."""
+    with Stream(node.port, hello=False) as s:
+        s.send(client_frame(1, wire.Hello(protocol=1, reads=True).SerializeToString()))
+        s.next()
+        s.send(client_frame(4, wire.Subscribe(name="waits", session=1, heartbeat_ms=1000).SerializeToString()))
+        while (frame := s.next()).events.heartbeat.lag_ms < 15000:
+            assert frame.events.HasField("heartbeat") and not (frame.events.position or frame.events.epoch), frame
+
+
 def test_readers_leave_a_silent_node(four: Cluster) -> None:
     send(four.lead(four[3]), "silent", "ab")
     readers = start_readers(four, "silent")
@@ -90,5 +102,8 @@ def test_readers_leave_a_cut_off_node(four: Cluster) -> None:
     wait_until(lambda: all(r.ids() == "ab" for r in readers), "both have the first events")
     four.lead(four[1]).insist("cluster", "remove", "3", "--yes")
     send(four[1], "stale", "cde")
+    wait_for_a_name_until_stale(four[3])
+    with pytest.raises(sluice.UnavailableError, match="reaches no leader"):
+        list(sluice.Client("127.0.0.1:%d" % four[3].port, retry=0).subscribe("impatient"))
     for reader in readers:
         reader.ends(0, "abcd")

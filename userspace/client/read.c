@@ -128,6 +128,8 @@ bool reading_ack(struct sluice_client *c, char ret[sizeof((sluice_v1_Ack *)0)->p
     struct reading *r = c->reading;
     bool due;
 
+    if (!r->has_begun) /* a node refuses an Ack until it has granted the name */
+        return false;
     pthread_mutex_lock(&c->mutex);
     due = r->ack_due;
     r->ack_due = false;

@@ -378,6 +378,22 @@ static void a_reader_that_has_held_its_name_waits_for_it(void **state)
     server_drop(&server);
 }
 
+static void no_ack_is_sent_before_the_name_is_granted(void **state)
+{
+    struct sluice_client *c = subscribe_to_name(0);
+    struct frame f;
+
+    assert_int_equal(sluice_ack(c, "1-7-3"), 0);
+    (void)asked();
+    assert_int_equal(shutdown(server.fd, SHUT_WR), 0);
+    assert_false(server_read(&server, &f));
+    (void)asked();
+    send_events(0, 0, "1-7-3", false);
+    is_acknowledged("1-7-3");
+    sluice_close(c);
+    server_drop(&server);
+}
+
 static const sluice_v1_Freshness current = { .epoch = 2 }, stale = { .lag_ms = 15000, .epoch = 2 };
 
 static void send_heartbeat(const sluice_v1_Freshness *freshness)
@@ -472,6 +488,7 @@ int main(void)
         cmocka_unit_test(a_name_in_use_ends_the_reading_or_is_waited_for),
         cmocka_unit_test(what_cannot_be_asked_for_is_refused_at_once),
         cmocka_unit_test(a_reader_that_has_held_its_name_waits_for_it),
+        cmocka_unit_test(no_ack_is_sent_before_the_name_is_granted),
         cmocka_unit_test(a_silent_server_is_left),
         cmocka_unit_test(a_stale_server_is_left_only_for_a_current_one),
         cmocka_unit_test(a_cut_off_region_is_left_only_for_a_later_epoch),

@@ -113,6 +113,8 @@ struct program {
 
 static void ask(struct program *p, const sluice_v1_Subscribe *q)
 {
+    const uint64_t now_ns =
+        clock_monotonic_ns(); /* stands still, so that no heartbeat comes first */
     int fd[2], e = -EAGAIN;
     struct frame f;
     ssize_t n;
@@ -130,7 +132,7 @@ static void ask(struct program *p, const sluice_v1_Subscribe *q)
         struct pollfd wait = { .fd = p->fd, .events = POLLIN };
 
         assert_true(turns < TURNS_MAX);
-        (void)reader_work(p->reader, &source, NULL, clock_monotonic_ns());
+        (void)reader_work(p->reader, &source, NULL, now_ns);
         if (poll(&wait, 1, TURN_MS) == 0)
             continue;
         n = read(p->fd, p->buf + p->bytes, sizeof p->buf - p->bytes);

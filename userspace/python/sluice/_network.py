@@ -112,14 +112,18 @@ class Patience:
         self.since: float | None = None
         self.pause_s = 0.01
 
+    def note_failure(self, why: object) -> float:
+        """Returns the seconds since the first failure."""
+        if self.since is None:
+            self.since = time.monotonic()
+            log.info("trying again: %s", why)
+        return time.monotonic() - self.since
+
     def wait(self, why: object) -> float:
         """Returns for how long the attempts have failed."""
         if not self.port.has_answered:  # most likely the address is wrong, which the user wants to hear at once
             raise UnavailableError(f"no node answers: {why}") from None
-        if self.since is None:
-            self.since = time.monotonic()
-            log.info("trying again: %s", why)
-        waited = time.monotonic() - self.since
+        waited = self.note_failure(why)
         if waited >= self.seconds:
             raise UnavailableError(f"gave up after {waited:.0f} s: {why}") from None
         time.sleep(self.pause_s * random.uniform(0.5, 1))

@@ -150,6 +150,11 @@ class Reader:
         if own.is_stale() and not self.is_stale:
             log.warning("%s is behind its cluster, so new events may be delayed", connection.address)
         self.is_stale = own.is_stale()
+        if self.is_stale and not self.has_begun:  # `retry` limits the wait for the first frame
+            why = "the node reaches no leader that could grant the subscription's name"
+            waited_s = self.patience.note_failure(why)
+            if waited_s >= self.patience.seconds:
+                raise TimeoutError(why)
         if own.is_suspect():
             self.finder = self.finder or Finder(self.cluster, own)
             self.finder.own = own

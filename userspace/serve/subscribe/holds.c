@@ -14,7 +14,9 @@
 #include "base/clock.h"
 #include "base/format_rest.h"
 #include "base/thread/thread.h"
+#include "cluster/freshness.h"
 #include "net/fault.h"
+#include "net/heartbeat.h"
 
 #define KIND(name) sluice_v1_PositionChange_Kind_##name
 #define CODE(name) sluice_v1_ErrorCode_ERROR_##name
@@ -27,6 +29,7 @@
 #define CHANGES_MAX 160u            /* in one entry; more than fit */
 
 _Static_assert(RENEW_NS < POSITIONS_HOLD_NS, "a program that is there keeps its place");
+_Static_assert(HEARTBEAT_STALE_MS < 2 * PATIENCE_NS / NS_PER_MS, "see give_up()");
 
 struct hold {
     struct holds *all;
@@ -37,6 +40,7 @@ struct hold {
     bool tried;                   /* the entry may be committed */
     bool moved;                   /* since the last entry */
     bool released;
+    bool waits_for_leader;         /* its reader gets heartbeats, and decides when to leave */
     uint64_t asked_ns, renewed_ns; /* monotonic */
     struct subscription_name name; /* when it was decided */
     sluice_v1_Error refusal;
@@ -240,15 +244,23 @@ static void not_written(struct holds *h, size_t from, size_t end)
         h->batch[i]->moved |= h->change[i].index != 0 && h->change[i].kind != KIND(HOLD);
 }
 
+/* Refuses the requests that have waited too long. A reader with heartbeats may wait while the node
+ * is stale, because the reader then looks for a better node itself. If the node only begins to lag,
+ * that reader gets twice the time, in which a node without a leader becomes stale. */
 static void give_up(struct holds *h, int e, const char *sentence)
 {
-    uint64_t now_ns = clock_monotonic_ns();
+    const uint64_t now_ns = clock_monotonic_ns();
+    const sluice_v1_Freshness node = freshness_of_cluster(h->config.cluster, now_ns);
+    const bool lags = node.lag_ms >= HEARTBEAT_CURRENT_MS;
 
     for (size_t i = 0; i < h->n; i++) {
         struct hold *hold = h->batch[i];
+        const uint64_t patience_ns = hold->waits_for_leader && lags ? 2 * PATIENCE_NS : PATIENCE_NS;
 
+        if (hold->waits_for_leader && heartbeat_is_stale(&node))
+            hold->asked_ns = now_ns;
         if (atomic_load(&hold->state) == HOLD_ASKED &&
-            (e == -EOPNOTSUPP || e == -ESHUTDOWN || now_ns - hold->asked_ns >= PATIENCE_NS))
+            (e == -EOPNOTSUPP || e == -ESHUTDOWN || now_ns - hold->asked_ns >= patience_ns))
             refuse(hold, CODE(NOT_READY), "%s cannot be held now: %s", hold->ask.name,
                    *sentence != '\0' ? sentence : strerror(-e));
     }
@@ -401,6 +413,8 @@ struct hold *hold_ask(struct holds *h, const sluice_v1_Subscribe *request, const
     hold->all = h;
     hold->history = history;
     hold->asked_ns = clock_monotonic_ns();
+    /* The end of `to_now` is already fixed, and would be outdated after a long wait. */
+    hold->waits_for_leader = request->heartbeat_ms != 0 && !request->to_now;
     snprintf(c->name, sizeof c->name, "%s", request->name);
     snprintf(c->holder, sizeof c->holder, "%s", address);
     memcpy(c->pattern, request->pattern, sizeof c->pattern - 1); /* too long names stay too long */

@@ -331,6 +331,21 @@ static void search_work(struct reader *r, const struct record_source *log)
     }
 }
 
+static void put_heartbeat(struct reader *r, const struct record_source *log, uint64_t now_ns)
+{
+    put_head(r, subscription_heartbeat(r->subscription, log, now_ns, r->out + HEAD_ROOM,
+                                       FRAME_BODY_MAX));
+}
+
+/* Sends heartbeats until a leader grants the name, so that the reader can judge this node. */
+static void wait_for_name(struct reader *r, const struct record_source *log, uint64_t now_ns)
+{
+    assert(r->hold != NULL);
+    subscription_start_heartbeats(r->subscription, now_ns);
+    if (subscription_heartbeat_is_due(r->subscription, now_ns))
+        put_heartbeat(r, log, now_ns);
+}
+
 static void make_frame(struct reader *r, const struct record_source *log, uint64_t now_ns)
 {
     sluice_v1_Error error;
@@ -341,16 +356,18 @@ static void make_frame(struct reader *r, const struct record_source *log, uint64
             search_work(r, log);
         return;
     }
-    if ((r->subscription == NULL || r->request != NULL) && !open_subscription(r, log))
+    if ((r->subscription == NULL || r->request != NULL) && !open_subscription(r, log)) {
+        if (!r->closing)
+            wait_for_name(r, log, now_ns);
         return;
+    }
     if (has_lost_name(r))
         return;
     /* Heartbeats take at most every other turn, so events still flow if turns are seconds apart. */
     r->made_heartbeat =
         !r->made_heartbeat && subscription_heartbeat_is_due(r->subscription, now_ns);
     if (r->made_heartbeat) {
-        put_head(r, subscription_heartbeat(r->subscription, log, now_ns, r->out + HEAD_ROOM,
-                                           FRAME_BODY_MAX));
+        put_heartbeat(r, log, now_ns);
         return;
     }
     if (!subscription_is_due(r->subscription, log, now_ns))
@@ -516,7 +533,8 @@ bool reader_is_due(const struct reader *r, const struct record_source *log, uint
     if (r->search != NULL)
         return search_is_due(r);
     if (r->hold != NULL && hold_state(r->hold) != HOLD_HELD)
-        return hold_state(r->hold) == HOLD_REFUSED;
+        return hold_state(r->hold) == HOLD_REFUSED ||
+               subscription_heartbeat_is_due(r->subscription, now_ns);
     return r->subscription == NULL || r->request != NULL ||
            subscription_heartbeat_is_due(r->subscription, now_ns) ||
            subscription_is_due(r->subscription, log, now_ns);

@@ -52,7 +52,7 @@ struct subscription {
     uint64_t told_ns;               /* when the last frame was made; 0: none was */
     struct ingestion_id told;       /* in it */
     uint64_t heartbeat_interval_ns; /* 0: no heartbeats */
-    uint64_t heartbeat_ns;          /* when the last heartbeat or else the first frame was made */
+    uint64_t heartbeat_ns;          /* when the present interval began; 0: none has */
     struct body body;
 };
 
@@ -411,16 +411,21 @@ unsigned subscription_fill(struct subscription *s, const struct record_source *l
     if (s->body.events == 0 && !s->follower.ended && !is_progress_due(s, now_ns))
         return 0;
     put_end(s);
-    s->heartbeat_ns = s->heartbeat_ns ?: now_ns;
+    subscription_start_heartbeats(s, now_ns);
     s->told_ns = now_ns;
     s->told = s->follower.at;
     *ret_bytes = (size_t)(s->body.at - to);
     return 0;
 }
 
+void subscription_start_heartbeats(struct subscription *s, uint64_t now_ns)
+{
+    s->heartbeat_ns = s->heartbeat_ns ?: now_ns;
+}
+
 bool subscription_heartbeat_is_due(const struct subscription *s, uint64_t now_ns)
 {
-    return s->heartbeat_interval_ns != 0 && s->told_ns != 0 &&
+    return s->heartbeat_interval_ns != 0 && s->heartbeat_ns != 0 &&
            now_ns >= s->heartbeat_ns + s->heartbeat_interval_ns;
 }
 
@@ -428,12 +433,13 @@ size_t subscription_heartbeat(struct subscription *s, const struct record_source
                               uint64_t now_ns, uint8_t *to, size_t room)
 {
     sluice_v1_Events frame = { .end = subscription_has_ended(s),
-                               .epoch = MAX(s->follower.name.epoch, s->told.epoch),
                                .has_heartbeat = true,
                                .heartbeat = record_source_freshness(log, now_ns) };
     pb_ostream_t out = pb_ostream_from_buffer(to, room);
     bool fits;
 
+    if (s->told_ns != 0)
+        frame.epoch = MAX(s->follower.name.epoch, s->told.epoch);
     if (s->told.index != 0)
         position_text(frame.position, &s->told);
     fits = pb_encode(&out, sluice_v1_Events_fields, &frame);

@@ -78,7 +78,9 @@ bool subscription_is_due(const struct subscription *s, const struct record_sourc
 unsigned subscription_fill(struct subscription *s, const struct record_source *log, uint64_t now_ns,
                            uint8_t *to, size_t room, size_t *ret_bytes, sluice_v1_Error *ret_error);
 
-/* Is the heartbeat due that the request has asked for? None comes before the first frame. */
+/* Lets heartbeats begin before the first frame, which a named subscription has to wait for. */
+void subscription_start_heartbeats(struct subscription *s, uint64_t now_ns);
+/* Is the heartbeat due that the request has asked for? */
 bool subscription_heartbeat_is_due(const struct subscription *s, uint64_t now_ns);
 /* Writes a heartbeat as subscription_fill() writes its frame, and returns its length. */
 size_t subscription_heartbeat(struct subscription *s, const struct record_source *log,
