@@ -3,6 +3,7 @@
 import base64
 import json
 import os
+import socket
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -77,6 +78,25 @@ def wait_for_a_name_until_stale(node: Node) -> None:
         s.send(client_frame(4, wire.Subscribe(name="waits", session=1, heartbeat_ms=1000).SerializeToString()))
         while (frame := s.next()).events.heartbeat.lag_ms < 15000:
             assert frame.events.HasField("heartbeat") and not (frame.events.position or frame.events.epoch), frame
+
+
+@pytest.mark.parametrize("dead, needs_s, expected", [
+    (2, 0.1, [0.25] * 3), (1, 2, [0.25, 0.25, 1, 1, 5, 5]), (0, 2, [5])])
+def test_python_leaves_dead_addresses_early(monkeypatch: pytest.MonkeyPatch, dead: int, needs_s: float,
+                                            expected: list[float]) -> None:
+    """The last address answers after `needs_s`, and is reached even if that is long."""
+    limits = []
+
+    def create_connection(address: tuple[str, int], limit_s: float) -> socket.socket:
+        limits.append(limit_s)
+        if address[1] <= dead or limit_s < needs_s:
+            raise TimeoutError("timed out")
+        return socket.socket()
+
+    monkeypatch.setattr(socket, "create_connection", create_connection)
+    nodes = sluice.Client(*("127.0.0.1:%d" % (n + 1) for n in range(dead + 1)))._cluster
+    nodes.events.first(lambda address: nodes.connect(address, by_role=True)).close()
+    assert limits == expected
 
 
 def test_readers_leave_a_silent_node(four: Cluster) -> None:

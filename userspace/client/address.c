@@ -6,6 +6,10 @@
  * refuse us. So each address has its turn before one is tried again. The resolver may return them
  * in another order each time.
  *
+ * A dead machine does not answer a connect. If there are other servers, an address therefore gets
+ * 250 ms at first. After a timeout, its next turn has one second, and the third turn has the full
+ * time, so a distant server is still reached. Then the limits repeat.
+ *
  * Thread:  the client's own.
  * Memory:  the list of getaddrinfo(), while it connects.
  * Errors:  said in a sentence and returned.
@@ -18,11 +22,14 @@
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/clock.h"
 #include "client/lookup.h"
+
+#define TIMEOUTS_KEPT_NS (300 * NS_PER_S) /* a later outage begins with the shortest limit again */
 
 static int one_parse(struct address *ret, const char *text, size_t bytes)
 {
@@ -193,28 +200,59 @@ static void peer_name(struct connection *conn, const struct address *a, const st
         snprintf(conn->peer + n, sizeof(conn->peer) - (size_t)n, " (%s)", numeric);
 }
 
+/* Returns the longest time that one connect may take in this turn. */
+static uint64_t turn_limit_ns(const struct sluice_client *c, const struct choices *ch)
+{
+    const uint64_t limit_ms[] = { 250, 1000, c->options.connect_timeout_ms };
+
+    return NS_PER_MS * (address_has_others(c)
+                            ? limit_ms[ch->timeouts % (sizeof(limit_ms) / sizeof(limit_ms[0]))]
+                            : c->options.connect_timeout_ms);
+}
+
+/* Tries the addresses of a name until one connects. Returns as socket_connect(). */
+static int turn_run(struct sluice_client *c, struct choices *ch, const struct addrinfo *list)
+{
+    const uint64_t begun_ns = clock_monotonic_ns();
+    const uint64_t deadline_ns = begun_ns + c->options.connect_timeout_ms * NS_PER_MS;
+    const struct addrinfo *to[CLIENT_CHOICES_MAX];
+    bool has_timed_out = false;
+    int rc = -EHOSTUNREACH;
+
+    if (begun_ns - ch->timeout_ns >= TIMEOUTS_KEPT_NS)
+        ch->timeouts = 0;
+    ch->n = order(ch, list, to);
+    for (unsigned i = 0; i < ch->n && rc < 0 && rc != -ECANCELED; i++) {
+        const uint64_t full_ns = share_ns(deadline_ns, ch->n - i);
+        const uint64_t until_ns = clock_monotonic_ns() + turn_limit_ns(c, ch);
+
+        rc = socket_connect(c, to[i], MIN(until_ns, full_ns));
+        has_timed_out |= rc == -ETIMEDOUT;
+        ch->was_cut_short |= rc == -ETIMEDOUT && until_ns < full_ns;
+        turn_taken(ch, to[i]);
+        if (rc >= 0 && ch->n > 1)
+            peer_name(&c->connection, &c->address[c->at_address], to[i]);
+    }
+    if (has_timed_out) {
+        ch->timeouts++;
+        ch->timeout_ns = clock_monotonic_ns();
+    }
+    return rc;
+}
+
 int address_connect(struct sluice_client *c)
 {
     const struct address *a = &c->address[c->at_address];
     struct choices *ch = &c->choices[c->at_address];
-    const struct addrinfo *to[CLIENT_CHOICES_MAX];
     struct addrinfo *list;
     int rc;
 
+    ch->was_cut_short = false;
     peer_name(&c->connection, a, NULL);
     rc = names_get(c, a, &list);
     if (rc < 0)
         return rc;
-    uint64_t deadline_ns = clock_monotonic_ns() + c->options.connect_timeout_ms * NS_PER_MS;
-
-    rc = -EHOSTUNREACH;
-    ch->n = order(ch, list, to);
-    for (unsigned i = 0; i < ch->n && rc < 0 && rc != -ECANCELED; i++) {
-        rc = socket_connect(c, to[i], share_ns(deadline_ns, ch->n - i));
-        turn_taken(ch, to[i]);
-        if (rc >= 0 && ch->n > 1)
-            peer_name(&c->connection, a, to[i]);
-    }
+    rc = turn_run(c, ch, list);
     freeaddrinfo(list);
     if (rc >= 0 || rc == -ECANCELED)
         return rc;

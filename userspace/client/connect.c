@@ -176,7 +176,8 @@ static void next_address(struct sluice_client *c)
     bool has_untried = false;
 
     /* The count of turns ends the round of a name that can no longer be looked up. */
-    ch->had_round |= ch->n_tried >= ch->n || c->connection.number / c->addresses >= ch->n;
+    ch->had_round |= !ch->was_cut_short &&
+                     (ch->n_tried >= ch->n || c->connection.number / c->addresses >= ch->n);
     for (unsigned i = 0; i < c->addresses; i++)
         has_untried |= !c->choices[i].had_round;
     c->has_untried = has_untried;

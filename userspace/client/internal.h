@@ -54,9 +54,12 @@ struct address {
 struct choices {
     uint64_t tried[CLIENT_CHOICES_MAX]; /* hashes of the addresses that had their turn */
     unsigned n_tried;
-    unsigned n;        /* how many addresses it had last */
-    bool had_round;    /* each of them has had a turn, at some time */
-    unsigned refusals; /* of token, certificate or protocol, in a row */
+    unsigned n;          /* how many addresses it had last */
+    bool had_round;      /* each of them has had a turn, at some time */
+    unsigned refusals;   /* of token, certificate or protocol, in a row */
+    unsigned timeouts;   /* recent turns in which a connect has timed out */
+    uint64_t timeout_ns; /* when the last one did */
+    bool was_cut_short;  /* the last turn has left an address before its full time */
 };
 
 struct request {

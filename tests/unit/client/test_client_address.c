@@ -8,6 +8,7 @@
 #include <stdint.h>
 #include <cmocka.h>
 
+#include <poll.h>
 #include <semaphore.h>
 
 #include "client/lookup.h"
@@ -181,6 +182,39 @@ static void a_resolver_that_hangs_does_not_keep_a_client_from_closing(void **sta
     sem_wait(&hangs);
 }
 
+/* Fills the server's queue, so that later connects get no answer. Returns the socket in it. */
+static int make_silent(const struct server *s)
+{
+    const int fd = socket(AF_INET, SOCK_STREAM, 0);
+    struct sockaddr_in at;
+    socklen_t bytes = sizeof(at);
+
+    assert_int_equal(listen(s->listen_fd, 0), 0);
+    assert_int_equal(getsockname(s->listen_fd, (struct sockaddr *)&at, &bytes), 0);
+    assert_int_equal(connect(fd, (struct sockaddr *)&at, bytes), 0);
+    assert_int_equal(poll(&(struct pollfd){ s->listen_fd, POLLIN, 0 }, 1, -1), 1);
+    return fd;
+}
+
+static void a_dead_address_is_left_early_and_keeps_its_full_turn(void **state)
+{
+    const int queued = make_silent(&server);
+    struct sluice_options o = options_make();
+    struct sluice_client *c;
+    char list[80];
+
+    snprintf(list, sizeof(list), "%s,127.0.0.2%s", server.address, strchr(server.address, ':'));
+    o.addresses = list;
+    o.connect_timeout_ms = UINT32_MAX;
+    c = client_open(&o);
+    assert_int_equal(batch_send(c, 1, 2, -1, NULL), 0);
+    refuse_at(&second, sluice_v1_ErrorCode_ERROR_STOPPING);
+    server_accept(&second);
+    assert_true(sluice_has_untried(c));
+    sluice_close(c);
+    close(queued);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -191,6 +225,7 @@ int main(void)
         TEST(when_all_of_a_name_refuse_us_the_client_ends),
         TEST(one_that_refuses_is_enough_when_no_other_answers),
         TEST(a_name_is_looked_up_again_for_each_connection),
+        TEST(a_dead_address_is_left_early_and_keeps_its_full_turn),
         TEST(a_resolver_that_hangs_does_not_keep_a_client_from_closing),
     };
 

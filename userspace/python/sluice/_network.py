@@ -23,6 +23,9 @@ T = TypeVar("T")
 Path = str | os.PathLike[str]
 EVENTS_PORT, HTTP_PORT = 7400, 7480
 CONNECT_S = 5.0
+# A dead machine does not answer a connect. If there are other servers, each timeout selects the next of these limits.
+CONNECT_LIMITS_S = (0.25, 1.0, CONNECT_S)
+TIMEOUTS_KEPT_S = 300.0  # a later outage begins with the shortest limit again
 LEFT_MAX = 64
 FRAME_BYTES_MAX = 1 << 24
 # By the ErrorCode of proto/wire.proto. After any other code, the client connects again.
@@ -34,11 +37,16 @@ TOKEN_EXPIRED = 21  # a new connection may have a new token, so this is final on
 log = logging.getLogger("sluice")
 
 
+class EarlyTimeout(TimeoutError):
+    """A connect was abandoned before its full time, so the server may only be distant."""
+
+
 class Address(NamedTuple):
     host: str
     port: int
     tls: bool
     ip: str = ""  # one of the host's addresses, once it is chosen
+    has_others: bool = False  # set with `ip`: another server can be tried instead
 
     def __str__(self) -> str:
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
@@ -59,13 +67,15 @@ class Port:
         self.left: list[Address] = []  # the servers that have failed, the latest one last
 
     def leave(self, address: Address) -> None:
-        self.addresses = sorted(self.addresses, key=address._replace(ip="").__eq__)
+        self.addresses = sorted(self.addresses, key=address._replace(ip="", has_others=False).__eq__)
         self.left = [a for a in self.left[-LEFT_MAX:] if a != address] + [address]
 
     def any_server(self, address: Address, attempt: Callable[[Address], T]) -> T:
         """Tries each IP address of a name, because one that takes connections may still be stuck."""
         servers = [address._replace(ip=socket.getnameinfo(found[4], socket.NI_NUMERICHOST | socket.NI_NUMERICSERV)[0])
                    for found in socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM)]
+        has_others = len(self.addresses) > 1 or len(set(servers)) > 1
+        servers = [server._replace(has_others=has_others) for server in servers]
         turn = {server: n for n, server in enumerate(self.left)}
         failures: list[Exception] = []
         for server in sorted(dict.fromkeys(servers), key=lambda s: turn.get(s, -1)):
@@ -75,15 +85,17 @@ class Port:
                 failures.append(e)
                 self.leave(server)
         # A server that may answer later counts most. Then come a refusal, silence, and a closed port.
-        raise max(failures, key=lambda e: (isinstance(e, UnavailableError), isinstance(e, (ssl.SSLError, Error)),
-                                           getattr(e, "errno", None) is None))
+        raise max(failures, key=lambda e: (isinstance(e, UnavailableError), isinstance(e, EarlyTimeout),
+                                           isinstance(e, (ssl.SSLError, Error)), getattr(e, "errno", None) is None))
 
     def first(self, attempt: Callable[[Address], T]) -> T:
-        """Tries each address once. A refusal is final only if no other address may still work."""
+        """Tries each address, and again after an EarlyTimeout. A refusal is final only if no other may still work."""
         if not self.addresses:
             raise RequestError(f"this needs another port of the node: give Client its address, too, as {self.example}")
         failures: dict[Address, Exception] = {}
-        for address in self.addresses:
+        for address in self.addresses * len(CONNECT_LIMITS_S):
+            if address in failures and not isinstance(failures[address], EarlyTimeout):
+                continue
             try:
                 result = self.any_server(address, attempt)
                 self.has_answered = True
@@ -160,6 +172,7 @@ class Cluster:
         self.get_token, self.insecure, self.timeout, self.retry = token, insecure, timeout, retry
         self.ca, self.cert, self.key = ca, cert, key
         self.written = (0, 0)  # the highest epoch and index of a receipt
+        self.timeouts: dict[Address, tuple[int, float]] = {}  # of recent connects: their count, and the last one's time
 
     def token(self, address: Address) -> str:
         if self.get_token is None:
@@ -176,11 +189,28 @@ class Cluster:
             raise AccessError("a token is one line of ASCII, as a str")
         return token.strip()
 
+    def dial(self, address: Address) -> socket.socket:
+        """Opens a TCP connection within the server's present limit."""
+        since = time.monotonic() - TIMEOUTS_KEPT_S
+        self.timeouts = {server: (n, at) for server, (n, at) in self.timeouts.copy().items() if at > since}
+        count, _ = self.timeouts.get(address, (0, 0.0))
+        full_s = min(self.timeout, CONNECT_S)
+        limit_s = min(full_s, CONNECT_LIMITS_S[count % len(CONNECT_LIMITS_S)]) if address.has_others else full_s
+        try:
+            s = socket.create_connection((address.ip or address.host, address.port), limit_s)
+        except TimeoutError as e:
+            self.timeouts[address] = count + 1, time.monotonic()
+            if limit_s < full_s:
+                raise EarlyTimeout(e) from None
+            raise
+        s.settimeout(full_s)
+        return s
+
     def connect(self, address: Address, by_role: bool) -> socket.socket:
         """With `by_role`, the cluster's own CA vouches for a node by its role, and not by its host name."""
         by_role = by_role and self.ca is not None
         context = self.context(by_role) if address.tls else None
-        s = socket.create_connection((address.ip or address.host, address.port), min(self.timeout, CONNECT_S))
+        s = self.dial(address)
         s.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if context:
             s = context.wrap_socket(s, server_hostname=address.host)

@@ -61,7 +61,7 @@ class PatientSocket(io.RawIOBase):
     def node_hangs(self) -> bool:
         """Any response or refusal shows that the node runs. If it has ended, the query's connection reports that."""
         try:
-            with self.cluster.connect(self.address, by_role=False) as probe:
+            with self.cluster.connect(self.address._replace(has_others=False), by_role=False) as probe:
                 probe.sendall(f"GET /health/ready HTTP/1.1\r\nHost: {self.address}\r\n\r\n".encode())
                 probe.recv(4096)
         except (OSError, TLSError) as e:
