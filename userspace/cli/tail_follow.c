@@ -5,6 +5,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -30,6 +31,7 @@ struct tailing {
     bool is_waiting;   /* the user has been told that the node is not ready */
     /* Of the present connection. */
     bool has_heartbeat;
+    bool has_drained; /* no input was waiting at some time since the last heartbeat */
     uint64_t printed;
     unsigned stale_heartbeats; /* in a row */
 };
@@ -109,8 +111,12 @@ static int take_warning(struct tailing *t, const struct admin_response *response
 static int judge_node(struct tailing *t, const sluice_v1_Freshness *node)
 {
     const uint64_t lag_s_max = t->options->lag_s_max;
-    const bool moves = heartbeat_is_suspect(node) && can_move(t) && reach_better(node);
+    /* A heartbeat from a slow tail's backlog may be minutes old. Its lag is a reason to move only
+     * if --max-lag-s would otherwise end the tail. */
+    const bool stays = heartbeat_is_stale(node) && !t->has_drained && lag_s_max == 0;
+    const bool moves = !stays && heartbeat_is_suspect(node) && can_move(t) && reach_better(node);
 
+    t->has_drained = false;
     if (moves)
         return cli_error(TAIL_MOVES, "the node is behind its cluster: moving to a current node");
     if (!heartbeat_is_stale(node) && t->stale_heartbeats > 0)
@@ -209,8 +215,11 @@ static int follow_node(struct tailing *t)
     t->stale_heartbeats = 0;
     t->printed = 0;
     while (rc == CLI_OK && !t->is_done) {
-        if (!admin_client_ready(&c)) /* no more output is there now */
+        if (!admin_client_ready(&c)) { /* no more output is there now */
             rc = cli_finish(CLI_OK);
+            if (!t->has_drained)
+                t->has_drained = poll(&(struct pollfd){ .fd = c.fd, .events = POLLIN }, 1, 0) == 0;
+        }
         rc = rc ?: take_next(t, &c);
     }
     admin_client_close(&c);

@@ -8,6 +8,7 @@
 
 #include <errno.h>
 #include <pb_decode.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -25,7 +26,8 @@ struct reading {
     sluice_refusal_fn on_refusal;
     uint64_t frame_epoch; /* 0: the frame has none */
     bool frame_is_heartbeat;
-    bool is_stale; /* as on_state was last told on this connection */
+    bool is_stale;    /* as on_state was last told on this connection */
+    bool has_drained; /* no input was waiting at some time since the last heartbeat */
     bool is_over;
     bool has_begun, has_ended; /* on this connection; acknowledging may take longer */
     bool by_hand, waits;
@@ -145,6 +147,7 @@ uint64_t reading_connected(struct sluice_client *c)
     struct reading *r = c->reading;
 
     r->has_ended = r->has_begun = r->is_stale = false;
+    r->has_drained = true;
     r->request.heartbeat_ms = has_heartbeats ? MIN(HEARTBEAT_MS, silence_ms / 3) : 0;
     if (!has_heartbeats)
         keep_alive_client(c->connection.fd, silence_ms);
@@ -227,6 +230,17 @@ static bool field_take(struct sluice_client *c, struct wire *w, size_t *n, char 
     return event_add(r, n, data, bytes);
 }
 
+/* Notes whether any input waits behind the frame that was just handled. */
+static void note_backlog(struct sluice_client *c, const struct frame *f)
+{
+    const struct connection *conn = &c->connection;
+
+    if (!c->reading->has_drained && f->body + f->body_bytes == conn->input + conn->input_bytes)
+        c->reading->has_drained =
+            poll(&(struct pollfd){ .fd = conn->fd, .events = POLLIN }, 1, 0) == 0;
+}
+
+/* A heartbeat from a slow reader's backlog may be minutes old, so its lag is no reason to move. */
 static void heartbeat_take(struct sluice_client *c)
 {
     const bool is_stale = heartbeat_is_stale(&c->connection.freshness);
@@ -237,8 +251,11 @@ static void heartbeat_take(struct sluice_client *c)
     else if (!is_stale && c->reading->is_stale)
         client_say(c, 1, "%s has caught up with its cluster", c->connection.peer);
     c->reading->is_stale = is_stale;
-    if (c->reading->request.heartbeat_ms != 0 && !c->reading->has_ended)
+    if (is_stale && !c->reading->has_drained)
+        finder_stop(c);
+    else if (c->reading->request.heartbeat_ms != 0 && !c->reading->has_ended)
         finder_update(c);
+    c->reading->has_drained = false;
 }
 
 int reading_take(struct sluice_client *c, const struct frame *f)
@@ -261,6 +278,7 @@ int reading_take(struct sluice_client *c, const struct frame *f)
     c->connection.useful = true;
     if (r->frame_is_heartbeat && n == 0) {
         heartbeat_take(c);
+        note_backlog(c, f);
         return 0;
     }
     begin(c);
@@ -269,6 +287,7 @@ int reading_take(struct sluice_client *c, const struct frame *f)
         r->request.after_epoch = r->frame_epoch;
     }
     r->on_events(c->options.arg, r->event, n, r->request.after);
+    note_backlog(c, f);
     if (has_name(r) && !r->by_hand && r->request.after[0] != '\0')
         (void)sluice_ack(c, r->request.after);
     r->has_ended = is_end != 0;

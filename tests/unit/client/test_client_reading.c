@@ -11,6 +11,7 @@
 
 #include <pb_decode.h>
 #include <pb_encode.h>
+#include <sys/ioctl.h>
 
 #include "tests/lib/client_rig.h"
 
@@ -476,6 +477,27 @@ static void a_cut_off_region_is_left_only_for_a_later_epoch(void **state)
           &(sluice_v1_Freshness){ .epoch = 3 });
 }
 
+static void a_heartbeat_from_the_backlog_starts_no_search(void **state)
+{
+    struct server other = { 0 };
+    struct sluice_client *c = subscribe_at_two(&other, UINT32_MAX);
+
+    (void)asked_at(&server, &current);
+    pthread_mutex_lock(&got.mutex); /* blocks the handler */
+    send_events(1, 'a', "2-7-3", false);
+    send_heartbeat(&current);
+    send_heartbeat(&stale);
+    send_events(1, 'b', "2-8-3", false);
+    for (int unsent = 1; unsent > 0; sched_yield())
+        assert_int_equal(ioctl(server.fd, TIOCOUTQ, &unsent), 0);
+    pthread_mutex_unlock(&got.mutex);
+    wait_for(2, 0);
+    assert_null(c->finder);
+    sluice_close(c);
+    server_drop(&server);
+    server_end(&other);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -492,6 +514,7 @@ int main(void)
         cmocka_unit_test(a_silent_server_is_left),
         cmocka_unit_test(a_stale_server_is_left_only_for_a_current_one),
         cmocka_unit_test(a_cut_off_region_is_left_only_for_a_later_epoch),
+        cmocka_unit_test(a_heartbeat_from_the_backlog_starts_no_search),
     };
 
     return cmocka_run_group_tests(tests, client_rig_setup, client_rig_teardown);

@@ -245,6 +245,7 @@ class Connection:
         self.address, self.opened = address, time.monotonic()
         self.input, self.output = bytearray(), bytearray()
         self.silent_s = 0.0  # the time spent waiting since the node's last bytes
+        self.has_drained = True  # no input was waiting at some time since a reader's last heartbeat
         self.socket = cluster.connect(address, by_role=True)
         self.socket.setblocking(False)
         self.selector = selectors.DefaultSelector()
@@ -321,6 +322,7 @@ class Connection:
             try:
                 data = self.socket.recv(1 << 18)
             except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
+                self.has_drained = True
                 self.selector.modify(self.socket, selectors.EVENT_READ | (selectors.EVENT_WRITE if self.output else 0))
                 if not self.selector.select(seconds):
                     self.silent_s += seconds

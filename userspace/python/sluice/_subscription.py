@@ -155,7 +155,10 @@ class Reader:
             waited_s = self.patience.note_failure(why)
             if waited_s >= self.patience.seconds:
                 raise TimeoutError(why)
-        if own.is_suspect():
+        # A heartbeat from a slow reader's backlog may be minutes old, so its lag is no reason to move.
+        stays = own.is_stale() and not connection.has_drained
+        connection.has_drained = False
+        if own.is_suspect() and not stays:
             self.finder = self.finder or Finder(self.cluster, own)
             self.finder.own = own
         else:
