@@ -327,6 +327,37 @@ static void heartbeats_continue_while_the_archive_or_the_last_ack_is_awaited(voi
     leave(&p);
 }
 
+static uint64_t next_history(void *arg) { return cluster_history(t.cluster) + 1; }
+static uint64_t nothing_committed(void *arg) { return 0; }
+
+static sluice_v1_Freshness in_epoch_two(void *arg, uint64_t now_ns)
+{
+    return (sluice_v1_Freshness){ .epoch = 2 };
+}
+
+/* A node that has taken another node's base has a new history, and no committed record yet. */
+static void a_new_history_is_called_a_failover_only_in_a_new_epoch(void **state)
+{
+    static uint8_t frame[SUBSCRIPTION_ROOM_MIN];
+
+    for (int is_failover = 0; is_failover <= 1; is_failover++) {
+        struct record_source log = source;
+        struct subscription *s;
+        sluice_v1_Error error;
+        size_t bytes;
+
+        assert_int_equal(subscription_open(&s, &log, &(sluice_v1_Subscribe){ 0 }, &error), 0);
+        log.history = next_history;
+        log.last = nothing_committed;
+        if (is_failover)
+            log.freshness = in_epoch_two;
+        assert_int_equal(subscription_fill(s, &log, 1, frame, sizeof frame, &bytes, &error),
+                         sluice_v1_ErrorCode_ERROR_NOT_READY);
+        assert_int_equal(strstr(error.message, "failover") != NULL, is_failover);
+        subscription_close(s);
+    }
+}
+
 static bool has_gone(uint32_t ack_ms, uint32_t sent_ms, uint8_t retransmits, uint8_t probes)
 {
     return keep_alive_has_gone(&(struct tcp_info){ .tcpi_last_ack_recv = ack_ms,
@@ -356,6 +387,7 @@ int main(void)
         T(heartbeats_come_only_on_request_and_leave_turns_for_events),
         T(heartbeats_continue_while_the_archive_or_the_last_ack_is_awaited),
         T(a_new_name_begins_at_the_beginning),
+        T(a_new_history_is_called_a_failover_only_in_a_new_epoch),
         cmocka_unit_test(a_dead_machine_is_told_from_a_paused_reader),
         T(a_name_moves_to_the_end_past_events_that_it_does_not_want),
     };

@@ -235,7 +235,8 @@ void live_query_slice(struct live_query *q, const struct record_source *log, str
     if (log->history(log->arg) == q->history)
         run(q, log, parts, stop, sink, &done);
     if (log->history(log->arg) != q->history)
-        refuse(q, -ESTALE, "a failover has cut the log of this node while it was read: ask again");
+        refuse(q, -ESTALE,
+               "a failover or a prune has changed this node's log while it was read: ask again");
     account(q, &done, (clock_monotonic_ns() - start_ns) / NS_PER_MS);
     q->lacks_only_hole = q->result == 0 && !q->more && q->hole != NULL;
     if (q->lacks_only_hole)

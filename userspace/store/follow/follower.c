@@ -6,6 +6,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "cluster/cluster.h"
 
@@ -109,12 +110,19 @@ static enum follow_code prepare_risk(struct follower *f, const struct record_sou
     return e == 0 ? FOLLOW_OK : fault_no_risk(ret_fault, e);
 }
 
+static enum follow_code history_changed(const struct follower *f, const struct record_source *log,
+                                        struct follow_fault *ret)
+{
+    return fault_log_cut(ret, log, MAX(f->name.epoch, f->at.epoch));
+}
+
 /* Ends a start that began in this history. */
 static enum follow_code started(struct follower *f, const struct record_source *log,
                                 uint64_t history, struct follow_fault *ret_fault)
 {
     f->epoch = f->at.epoch;
-    return f->history == history ? prepare_risk(f, log, ret_fault) : fault_log_cut(ret_fault);
+    return f->history == history ? prepare_risk(f, log, ret_fault)
+                                 : history_changed(f, log, ret_fault);
 }
 
 /* Checks the position, and goes there. */
@@ -234,10 +242,11 @@ static enum follow_code recheck(struct follower *f, const struct record_source *
         return prepare_risk(f, log, ret_fault);
     }
     if (has_missed(f)) /* and is not told yet */
-        return fault_log_cut(ret_fault);
+        return history_changed(f, log, ret_fault);
     f->name.epoch = f->name.epoch ?: f->at.epoch;
     code = go_after(f, log, f->at, ret_fault);
-    return code == FOLLOW_NOT_READY || code == FOLLOW_AHEAD ? fault_log_cut(ret_fault) : code;
+    return code == FOLLOW_NOT_READY || code == FOLLOW_AHEAD ? history_changed(f, log, ret_fault)
+                                                            : code;
 }
 
 /* Handles the case that the log begins after the next record. */
@@ -361,7 +370,7 @@ static enum follow_code run_records(struct follower *f, const struct record_sour
         int e = read_wanted(f, log);
 
         if (e == -ESTALE)
-            return fault_log_cut(ret_fault);
+            return history_changed(f, log, ret_fault);
         if (e < 0 && !f->counts_expired)
             return fault_not_read(ret_fault, f->next, e);
         if (e <= 0)

@@ -257,8 +257,14 @@ enum follow_code fault_no_log(struct follow_fault *ret)
                  "another");
 }
 
-enum follow_code fault_log_cut(struct follow_fault *ret)
+/* The history also changes without a failover, when a lagging node takes another node's base. */
+enum follow_code fault_log_cut(struct follow_fault *ret, const struct record_source *log,
+                               uint64_t epoch)
 {
+    if (record_source_freshness(log, 0).epoch == MAX(epoch, 1))
+        return fault(ret, FOLLOW_NOT_READY, -EAGAIN,
+                     "this node has reloaded its log, for example to catch up after a prune: ask "
+                     "again with the last position that you have");
     return fault(ret, FOLLOW_NOT_READY, -ESTALE,
                  "a failover has cut the log of this node: ask again with the last position that "
                  "you have, to learn whether it is still valid");
@@ -649,7 +655,9 @@ static enum follow_code check_whole(const struct record_source *log, const struc
         if (doubt != FOLLOW_OK)
             code = doubt;
     }
-    return log->history(log->arg) == history ? code : fault_log_cut(ret);
+    return log->history(log->arg) == history
+               ? code
+               : fault_log_cut(ret, log, MAX(at->epoch, reader != NULL ? reader->epoch : 0));
 }
 
 enum follow_code position_check(const struct record_source *log, const struct ingestion_id *at,

@@ -130,7 +130,9 @@ uint64_t position_lag_entries(const struct ingestion_id *at, const struct ingest
 
 /* These fill in a fault, and return its code. */
 enum follow_code fault_no_log(struct follow_fault *ret);
-enum follow_code fault_log_cut(struct follow_fault *ret);
+/* The log's history has changed. epoch: the latest one that the reader knows, or 0. */
+enum follow_code fault_log_cut(struct follow_fault *ret, const struct record_source *log,
+                               uint64_t epoch);
 enum follow_code fault_unreadable(struct follow_fault *ret, uint64_t index, int error);
 enum follow_code fault_no_risk(struct follow_fault *ret, int error);
 enum follow_code fault_pruned(struct follow_fault *ret, const struct record_source *log,

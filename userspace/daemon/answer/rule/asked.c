@@ -167,7 +167,8 @@ int64_t asked_commit(struct asked *a, const struct rule_entry *entry)
     int64_t index;
 
     if (cluster_history(a->p->cluster) != a->history)
-        return asked_refuse(a, -EAGAIN, "a failover has cut the log of this node: ask again");
+        return asked_refuse(a, -EAGAIN,
+                            "a failover or a prune has changed this node's log: ask again");
     index = bus_commit(a->p->cluster, entry, CHANGE_NS, sentence);
     return index > 0 ? index : asked_refuse(a, (int)index, "%s", sentence);
 }
