@@ -520,6 +520,13 @@ def test_a_position_in_doubt(tmp_path, monkeypatch):
     expect_equal(get("/subscribe?to=now", dated[1])[:2], (None, dated[2:]), "and that connects again")
     expect_equal(get("/subscribe?to=now&after=" + dated[1])[:2], (None, dated[2:]), "after, with the epoch")
     expect("event: warning\n" in get("/subscribe?to=now&after=" + ids[1])[2], "a warning as an event")
+    ndjson = "/subscribe?to=now&format=ndjson&heartbeat-s=3&after=" + ids[1]
+    expect(back in json.loads(get(ndjson)[2].splitlines()[0])["warning"], "a warning as a line")
+    with pytest.raises(urllib.error.HTTPError) as refused:
+        get(ndjson + "@1")
+    with refused.value as response:
+        expect_equal((response.code, response.headers["Sluice-Resume-After"]), (400, back), "NDJSON is sent back")
+    expect("id: %s\nevent: error" % back in get("/subscribe?to=now&after=%s@1" % ids[1])[2], "and so is a script")
     for path in "/subscribe?to=now&format=ndjson&after=", "/events?order=log&after=":
         warning, _, text = get(path + ids[1])
         expect_equal((warning, ids[2] in text), (("failover", back), True), path)
