@@ -204,6 +204,7 @@ def test_lost_by_kill():
     expect_equal({(f["events"], f["epoch"], f["into"], f["reconciled"]) for f in files}, {(30, 1, 2, False)}, "what")
     text = asked(4, "orphans")
     expect("30 events" in text and "of epoch 1" in text, text)
+    expect_equal((text.count("all committed there"), text.count("may have receipts")), (3, 3), "warnings in " + text)
     expect_equal(text.count("withdrawn.1 %s %s alone\n" % (record, record)), 3, "files that name the lost withdrawal")
     expect_equal(cluster[1].json("withdraw", "list"), [], "withdrawals")
     text = asked(4, "remove", "2", "--force", "--dry-run")

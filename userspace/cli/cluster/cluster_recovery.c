@@ -281,6 +281,8 @@ static void print_withdrawals(const sluice_v1_Orphan *o)
                o->withdrawals - named);
 }
 
+/* Orphan.committed is only a lower bound: a restart forgets the commit index, and a follower learns
+ * it after the receipts have left. So the text never suggests that an entry had no receipt. */
 static void print_orphan(const sluice_v1_Orphan *o)
 {
     char first[CLI_TIME_BYTES], last[CLI_TIME_BYTES], bytes[CLI_BYTES_BYTES];
@@ -293,13 +295,14 @@ static void print_orphan(const sluice_v1_Orphan *o)
     printf("    entries %" PRIu64 " to %" PRIu64 " of epoch %" PRIu64 ", %s; %" PRIu64
            " events, %s; epoch %" PRIu64 " has others there%s\n",
            (uint64_t)o->first, (uint64_t)o->last, (uint64_t)o->epoch,
-           o->committed >= o->last    ? "all known as committed there"
-           : o->committed >= o->first ? "some known as committed there"
-                                      : "none known as committed there",
+           o->committed >= o->last ? "all committed there" : "possibly all committed there",
            (uint64_t)o->events, cli_bytes(bytes, o->bytes), (uint64_t)o->into,
            o->reconciled ? "; offered again" : "");
     printf("    from %s to %s\n", cli_time(first, (int64_t)o->first_time_ns),
            cli_time(last, (int64_t)o->last_time_ns));
+    if (!o->reconciled && o->events > 0)
+        printf("    these events may have receipts: keep the file, and run `sluice cluster "
+               "reconcile`\n");
     print_withdrawals(o);
 }
 
