@@ -23,6 +23,7 @@
 #include "base/clock.h"
 #include "base/protobuf/wire.h"
 #include "base/thread/thread.h"
+#include "client/ids.h"
 #include "net/frame.h"
 #include "proto/event.pb.h"
 #include "proto/wire.pb.h"
@@ -343,8 +344,7 @@ static int request_make(struct request **ret, struct sluice_client *c, const voi
     }
     at = mark_put(at, c, mark);
     assert(at == r->frame + body);
-    *ret = r;
-    return 0;
+    return ids_assign(ret, c, r);
 }
 
 /* Puts the header in front of the events that are there already. */
@@ -396,7 +396,8 @@ static int room_get(struct sluice_client *c, uint32_t events, size_t body, int t
             return -ECANCELED;
         if (c->failed)
             return c->failed;
-        if (body + HEAD_BYTES > c->frame_bytes_max || events > c->batch_events_max)
+        if (body + HEAD_BYTES > c->frame_bytes_max || events > c->batch_events_max ||
+            body + HEAD_BYTES > c->options.bytes_in_flight_max) /* with assigned ids */
             return -EMSGSIZE;
         if (c->requests < c->options.requests_in_flight_max &&
             c->bytes + body + HEAD_BYTES <= c->options.bytes_in_flight_max)

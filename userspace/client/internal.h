@@ -43,6 +43,7 @@
 #define CLIENT_SENTENCE_MAX     512u
 #define CLIENT_PING_IDLE_MS     5000u /* unless options.ping_ms is less */
 #define CLIENT_CLUSTER_ID_BYTES 16u
+#define CLIENT_ID_PREFIX_BYTES  12u
 #define CLIENT_TYPES_MAX        64u /* those of Welcome.types */
 
 struct address {
@@ -69,7 +70,9 @@ struct request {
     uint64_t first_sent_ns, sent_ns;
     uint64_t connection; /* the last one on which it was sent completely */
     uint32_t attempts, events;
-    bool nameless; /* an event has no id */
+    bool nameless;         /* an event has no id */
+    bool has_assigned_ids; /* they begin with id_prefix (ids.h) */
+    uint8_t id_prefix[CLIENT_ID_PREFIX_BYTES];
     size_t bytes;
     bool waiting; /* in the list of waiting requests, until due_ns */
     uint64_t due_ns;

@@ -16,6 +16,7 @@
 
 #include "base/clock.h"
 #include "base/utf8.h"
+#include "client/ids.h"
 #include "net/fault.h"
 #include "net/frame.h"
 
@@ -209,6 +210,7 @@ static int receipt_take(struct sluice_client *c, const struct frame *f)
     };
 
     c->connection.useful = true;
+    ids_report(r, c->outcome);
     tell_archived(c, &receipt);
     client_complete(c, r, &out);
     c->connection.answered_ns = clock_monotonic_ns(); /* after the callback: its time is ours */

@@ -137,7 +137,8 @@ void retry_stray(struct sluice_client *c, const struct request *r)
         return;
     conn->leave_ns = now_ns + borne_ns;
     client_say(c, 0,
-               without_leader ? "%s: does not lead, and knows no leader"
+               without_leader ? "%s: commits nothing: it has no leader, or a stalled disk or link "
+                                "(`sluice status` there says which)"
                               : "%s: does not reach the other region",
                conn->peer);
 }

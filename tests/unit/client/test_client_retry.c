@@ -388,6 +388,35 @@ static void a_batch_without_ids_that_may_be_taken_is_not_sent_again(void **state
     sluice_close(c);
 }
 
+static void a_client_that_waits_forever_assigns_missing_ids(void **state)
+{
+    struct sluice_options o = options_make();
+    const struct result *got = &reports.result[1];
+    const uint8_t nameless[] = { 0x08, 1, 0x12, 1, 's' }; /* type and source */
+    uint8_t named[EVENT_MAX], sent[512];
+    const void *events[] = { nameless, named };
+    const size_t bytes[] = { sizeof nameless, event_make(named, "a") };
+    struct frame f;
+
+    o.allow_missing_ids = 1;
+    o.retry_ms_max = SLUICE_RETRY_FOREVER;
+    struct sluice_client *c = client_open(&o);
+
+    assert_int_equal(sluice_send(c, events, bytes, 2, (void *)1, -1, NULL), 0);
+    server_welcome(&server);
+    assert_int_equal(server_read_batch(&server, &f), 1);
+    memcpy(sent, server.in, f.frame_bytes);
+    refuse(&server, 1, 2, sluice_v1_Reason_NOT_LEADER);
+    assert_int_equal(server_read_batch(&server, &f), 1);
+    assert_memory_equal(server.in, sent, f.frame_bytes);
+    server_receipt(&server, 1, 2);
+    assert_int_equal(sluice_flush(c, -1), 0);
+    assert_int_equal(got->outcome[1].id_bytes, 0);
+    assert_int_equal(got->outcome[0].id_bytes, sizeof got->id);
+    assert_non_null(memmem(sent, f.frame_bytes, got->id, sizeof got->id));
+    sluice_close(c);
+}
+
 /* The first answer was lost with its region: all of the batch has another place now. */
 static void after_a_failover_the_last_place_is_told(void **state)
 {
@@ -565,6 +594,7 @@ int main(void)
         TEST(retries_can_be_given_up),
         TEST(a_batch_with_an_assigned_id_is_not_sent_again),
         TEST(a_batch_without_ids_that_may_be_taken_is_not_sent_again),
+        TEST(a_client_that_waits_forever_assigns_missing_ids),
         TEST(after_a_failover_the_last_place_is_told),
         TEST(others_go_on_while_one_waits),
         TEST(what_waits_outlives_a_break_and_not_a_close),

@@ -216,6 +216,18 @@ static void summary_text(const struct send_run *r, const struct send_totals *t, 
     send_load_print(r->load);
 }
 
+static void missing_ids_print(const struct send_run *r, const struct send_totals *t)
+{
+    const uint64_t undecided = t->by_reason[sluice_v1_Reason_NOT_LEADER] +
+                               t->by_reason[sluice_v1_Reason_REGION_UNREACHABLE];
+
+    if (undecided > 0 && r->tcp && r->options->allow_missing_ids &&
+        r->options->retry_s < SEND_FOREVER_S)
+        send_error(0, "refused events without ids were not retried, because they may be stored: "
+                      "check with `sluice query` before you resend them. To wait for a failover, "
+                      "give events ids, or use --retry forever, which assigns them");
+}
+
 int send_summary(struct send_run *r, int rc)
 {
     static struct send_totals t;
@@ -231,6 +243,7 @@ int send_summary(struct send_run *r, int rc)
     else if (!is_whole(r, &t) && !r->failed && !send_load_is_refused(r->load) &&
              t.by_reason[sluice_v1_Reason_WITHDRAWN] == 0)
         rest_print(r, &t);
+    missing_ids_print(r, &t);
     if (t.read_otherwise > 0)
         send_error(0,
                    "warning: %" PRIu64 " of the duplicates stay as release 0.3 or other options "

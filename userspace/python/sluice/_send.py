@@ -27,7 +27,8 @@ QUORUM, REGION, DEGRADED = 1, 2, 3
 DUPLICATE, BATCH_TOO_LARGE = 100, 18
 # By the Reason of proto/wire.proto.
 PASSING = {14: "the node is overloaded", 15: "the disk is full", 16: "the node is stopping",
-           17: "the node is too slow", 22: "the node knows no leader", 23: "the other region does not confirm",
+           17: "the node is too slow", 22: "the node has no leader, or a stalled disk or link",
+           23: "the other region does not confirm",
            24: "an operator has paused the cluster", 26: "this sender's rate limit is reached",
            28: "a member of the cluster is too old for these events",
            29: "an archived pack that may have these events is frozen or lost; run `sluice archive fetch`"}

@@ -1,0 +1,125 @@
+/*
+ * ids.c - see ids.h.
+ */
+#include "client/ids.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+
+#include "base/protobuf/wire.h"
+#include "proto/event.pb.h"
+
+#define ID_BYTES       (CLIENT_ID_PREFIX_BYTES + 4u)
+#define ID_FIELD_BYTES (2u + ID_BYTES)
+
+/* Returns the request's EventBatch, whose first fields are the events. */
+static struct wire body_of(const struct request *r)
+{
+    const uint8_t *body = r->data + FRAME_BATCH_HEAD_MAX;
+
+    return wire_init(body, (size_t)(r->frame + r->bytes - body));
+}
+
+static uint32_t next_event(struct wire *body, const uint8_t **ret)
+{
+    uint32_t field = 0, bytes = 0;
+    const bool is_there = wire_next_bytes(body, &field, ret, &bytes);
+
+    assert(is_there && field == sluice_v1_EventBatch_events_tag);
+    return bytes;
+}
+
+/* Returns the length of the event's id, or -1 if the event lacks that field. */
+static int64_t id_length(const uint8_t *event, uint32_t bytes)
+{
+    struct wire w = wire_init(event, bytes);
+    const uint8_t *data;
+    uint32_t field, length;
+
+    while (wire_next_bytes(&w, &field, &data, &length)) {
+        if (field == sluice_v1_Event_id_tag)
+            return length;
+    }
+    return -1;
+}
+
+static void copy_with_ids(struct request *to, const struct request *from)
+{
+    struct wire body = body_of(from);
+    uint8_t *at = to->data + FRAME_BATCH_HEAD_MAX;
+
+    to->frame = at;
+    to->has_assigned_ids = true;
+    to->nameless = false;
+    for (uint32_t i = 0; i < from->events; i++) {
+        const uint8_t *event;
+        const uint32_t bytes = next_event(&body, &event);
+        const int64_t length = id_length(event, bytes);
+
+        at += frame_put_event_head(at, FRAME_EVENT_HEAD_MAX,
+                                   bytes + (length < 0 ? ID_FIELD_BYTES : 0));
+        at = mempcpy(at, event, bytes);
+        to->nameless |= length == 0; /* the server would refuse a second id field */
+        if (length >= 0)
+            continue;
+        *at++ = sluice_v1_Event_id_tag << 3 | WIRE_LENGTH;
+        *at++ = ID_BYTES;
+        at = mempcpy(at, to->id_prefix, sizeof to->id_prefix);
+        at = mempcpy(at, &i, sizeof i);
+    }
+    at = mempcpy(at, body.at, (size_t)(body.end - body.at));
+    to->bytes = (size_t)(at - to->frame);
+}
+
+static bool waits_forever(struct sluice_client *c)
+{
+    pthread_mutex_lock(&c->mutex);
+    const bool is_forever = c->options.retry_ms_max == SLUICE_RETRY_FOREVER;
+
+    pthread_mutex_unlock(&c->mutex);
+    return is_forever;
+}
+
+int ids_assign(struct request **ret, struct sluice_client *c, struct request *r)
+{
+    /* The length in front of an event may need one more byte. */
+    const size_t room = FRAME_BATCH_HEAD_MAX + r->bytes + (size_t)r->events * (ID_FIELD_BYTES + 1);
+    struct request *copy;
+    ssize_t got;
+    int e;
+
+    if (!r->nameless || !waits_forever(c)) {
+        *ret = r;
+        return 0;
+    }
+    got = getrandom(r->id_prefix, sizeof r->id_prefix, 0);
+    e = got < 0 ? -errno : 0;
+    copy = e == 0 ? malloc(sizeof *copy + room) : NULL;
+    if (copy != NULL) {
+        *copy = *r;
+        copy_with_ids(copy, r);
+        assert(FRAME_BATCH_HEAD_MAX + copy->bytes <= room);
+        *ret = copy;
+    }
+    free(r);
+    return e == 0 && copy == NULL ? -ENOMEM : e;
+}
+
+void ids_report(const struct request *r, struct sluice_outcome *outcome)
+{
+    struct wire body = body_of(r);
+
+    for (uint32_t i = 0; r->has_assigned_ids && i < r->events; i++) {
+        const uint8_t *event;
+        const uint32_t bytes = next_event(&body, &event);
+
+        if (bytes < ID_BYTES ||
+            memcmp(event + bytes - ID_BYTES, r->id_prefix, sizeof r->id_prefix) != 0)
+            continue;
+        outcome[i].id = event + bytes - ID_BYTES;
+        outcome[i].id_bytes = ID_BYTES;
+    }
+}
