@@ -116,6 +116,14 @@ void block_seal(struct block *b, uint16_t node, uint8_t region)
     log_write_seal(&b->write);
 }
 
+/* An event in conflict may have to be compared. An event without a request is queued if the block
+ * is refused after all, because its first copy may be lost, too. */
+static bool is_kept_aside(const struct block *b, uint32_t i)
+{
+    return b->verdict[i] == VERDICT_CONFLICT ||
+           (b->verdict[i] != VERDICT_COMMITTED && b->request_of[i] == REQUEST_NONE);
+}
+
 /* The remaining events and those that are kept aside are together smaller than the block was. Only
  * the record's end is rounded up. */
 void block_reseal(struct block *b, void *scratch)
@@ -125,7 +133,7 @@ void block_reseal(struct block *b, void *scratch)
 
     assert(h.magic == BLOCK_MAGIC);
     for (uint32_t i = 0; i < b->events; i++) {
-        if (b->verdict[i] != VERDICT_CONFLICT)
+        if (!is_kept_aside(b, i))
             continue;
         memcpy((uint8_t *)scratch + kept, block_payload(b) + b->desc[i].offset, b->desc[i].bytes);
         kept += b->desc[i].bytes;
@@ -140,7 +148,7 @@ void block_reseal(struct block *b, void *scratch)
 #endif
     memcpy(b->buf + at, scratch, kept);
     for (uint32_t i = 0; i < b->events; i++) {
-        if (b->verdict[i] != VERDICT_CONFLICT)
+        if (!is_kept_aside(b, i))
             continue;
         b->desc[i].offset = at - LOG_HEADER_BYTES;
         at += b->desc[i].bytes;

@@ -214,9 +214,9 @@ void block_reset(struct block *b);
  * If that is 0, there is nothing to append (and block_view() refuses the block). */
 void block_seal(struct block *b, uint16_t node, uint8_t region);
 
-/* Seals the block again, after events have been left out. Events in conflict are kept behind the
- * record until the block is reset, with their new offsets in b->desc, because they may have to be
- * compared. scratch: BLOCK_BYTES_MAX. */
+/* Seals the block again, after events have been left out. Those in conflict or without a request
+ * are kept behind the record until the block is reset, with their new offsets in b->desc.
+ * scratch: BLOCK_BYTES_MAX. */
 void block_reseal(struct block *b, void *scratch);
 
 /* The index of the first event with this id, for an event whose verdict is VERDICT_CONFLICT. */

@@ -2,6 +2,7 @@
 import json
 import socket
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -70,13 +71,19 @@ def test_a_standby_stores_its_datagrams_after_a_failover() -> None:
         cluster[n].kill()
     tcp.start()
     tcp.go.set()
+    senders = ThreadPoolExecutor()
+    without_ids = ("send", "--generate", "10", "--no-ids", "--address", "127.0.0.1:%d" % standby.port, "--source")
+    patient = senders.submit(standby.cli, *without_ids, "patient", "--retry", "forever")
+    hasty = senders.submit(standby.cli, *without_ids, "hasty", code=1)
     send(standby, range(DATAGRAMS))
     send_feed(port, [1, 2, 3, 5, 6])
     wait_until(lambda: "has %d events from datagrams" % (DATAGRAMS + 5) in str(standby.cluster_status()["problems"]),
                "all datagrams are queued, and only one copy of the feed's")
     assert standby.json("ledger")["events"]["total"]["inFlight"] >= DATAGRAMS + 5
     assert b"only in its memory" in standby.cli("cluster", "ok-to-stop", "4", code=1).stdout
+    assert b"--retry forever, which assigns" in hasty.result().stderr
     standby.cli("cluster", "failover", "--to", "2", "--yes")
+    patient.result()
     more_receipts([tcp], 1)
     tcp.go.clear()
     all_have_receipts([tcp])
@@ -87,6 +94,7 @@ def test_a_standby_stores_its_datagrams_after_a_failover() -> None:
     assert not lists(standby, "datagrams_queued")
     assert stored(standby, "udp") == list(range(DATAGRAMS))
     assert stored(standby, "feed") == [1, 2, 3, 5, 6]
+    assert len(stored(standby, "patient")) == 10
     check_receipts(standby, [tcp])
     gaps = wait_until(lambda: standby.json("gaps", code=None)["gaps"], "the gap is open")
     expect_equal([(int(g["first"]), int(g["last"])) for g in gaps], [(4, 4)], "the gaps")
@@ -116,6 +124,40 @@ def test_a_commit_after_the_refusal_doubles_nothing(release: str | None) -> None
     standby.ledger()
     cluster.together()
     assert stored(leader, "udp") == list(range(500))
+    cluster.stop()
+
+
+def test_a_rejoining_node_obeys_a_pause_and_its_queue_closes_the_gap() -> None:
+    cluster = Cluster("rejoin", 4, tls=False, second_region=4)
+    *voters, standby = cluster
+    started(cluster)
+    standby.insist("config", "set", "gaps.producers", "feed")
+    cluster.together()
+
+    def send_batch(node: Node, n: int) -> None:
+        with socket.socket(type=socket.SOCK_DGRAM) as s:
+            s.sendto(batch_bytes([trade("feed", b"", n)], seq=n, producer="feed"), ("127.0.0.1", node.port))
+
+    send_batch(voters[0], 1)
+    wait_until(lambda: stored(standby, "feed"), "the first batch is stored")
+    for voter in voters:
+        voter.kill()
+    wait_until(lambda: not any(peer.connected_ns for peer in standby.status().peers), "the standby is alone")
+    send_batch(standby, 2)
+    wait_until(lambda: lists(standby, "datagrams_queued"), "the second batch is queued")
+    standby.pause()
+    for voter in voters:
+        voter.start()
+    leader = cluster.leader(voters)
+    send_batch(leader, 3)
+    wait_until(lambda: leader.json("gaps", code=None)["gaps"], "the queued batch is a gap")
+    leader.insist("cluster", "pause")
+    standby.resume()
+    cluster.together()
+    assert (stored(leader, "feed"), in_flight(standby)) == ([1, 3], 1)
+    leader.insist("cluster", "resume")
+    wait_until(lambda: not leader.json("gaps", code=None)["gaps"], "the gap closes")
+    assert stored(leader, "feed") == [1, 2, 3]
     cluster.stop()
 
 

@@ -121,6 +121,7 @@ static void begin(enum behaviour first)
     behaviour = first;
     rig_open(&r);
     r.cluster.decide = decide;
+    r.cluster.link.common.current_ns = UINT64_MAX;
     rig_start(&r);
     udp = rig_udp(&r, false);
 }
@@ -187,7 +188,7 @@ static void a_lost_answer_does_not_double_events_without_ids(void **state)
     assert_int_equal(r.snap.ledger.duplicate[TRADE], 50);
 }
 
-static void a_resealed_block_keeps_its_new_events_and_vouches_for_no_batch(void **state)
+static void a_resealed_block_keeps_all_events_and_leaves_no_gap(void **state)
 {
     struct worker_range range;
 
@@ -195,15 +196,18 @@ static void a_resealed_block_keeps_its_new_events_and_vouches_for_no_batch(void 
     send_batch(1, 2, 0, false);
     store_all();
     behaviour = RESEALS;
+    fake_cluster_hold_late(&r.cluster, true);
     send_batch(4, 1, 7, false);
-    RIG_WAIT(&r, queued() == 3);
+    RIG_WAIT(&r, queued() == 4);
+    the_log.n = 0; /* a failover removes the first copy of the duplicate */
+    behaviour = STORES;
+    fake_cluster_hold_late(&r.cluster, false);
     store_all();
     assert_int_equal(the_log.n, 4);
-    assert_int_equal(the_log.event[1].number, 1);
-    assert_int_equal(the_log.event[2].number, 3);
-    assert_int_equal(the_log.event[3].number, 4);
-    assert_int_equal(r.snap.ledger.reason[NOT_LEADER], 1);
-    assert_int_equal(the_log.batches, 0);
+    for (uint32_t i = 0; i < 4; i++)
+        assert_int_equal(the_log.event[i].number, i + 1);
+    assert_int_equal(r.snap.ledger.reason[NOT_LEADER], 0);
+    assert_int_equal(the_log.batches, 1 << 7);
     assert_false(worker_take_range(r.worker, &range));
 }
 
@@ -322,19 +326,42 @@ static void a_pause_holds_the_queue_and_a_stop_counts_it(void **state)
     assert_int_equal(r.cluster.link.common.queued.abandoned, 10);
 }
 
+static void a_node_that_is_behind_submits_only_a_queue_that_fills_up(void **state)
+{
+    r.queue_bytes_max = 32768;
+    begin(REFUSES);
+    r.cluster.link.common.current_ns = 0;
+    for (uint32_t i = 1; i <= 3; i++) {
+        send_batch(1, 0, 0, false);
+        RIG_WAIT(&r, queued() == i);
+        skipped_s++;
+    }
+    assert_int_equal(retries, 0);
+    while (r.cluster.link.common.queued.bytes < r.queue_bytes_max / 2) {
+        const uint64_t before = queued();
+
+        send_batch(10, 0, 0, false);
+        RIG_WAIT(&r, queued() > before);
+    }
+    RIG_WAIT(&r, retries > 0);
+    r.cluster.link.common.current_ns = UINT64_MAX;
+    store_all();
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(datagrams_are_in_flight_until_they_are_stored_in_order),
         TEST(a_lost_answer_does_not_double_events_without_ids),
-        TEST(a_resealed_block_keeps_its_new_events_and_vouches_for_no_batch),
+        TEST(a_resealed_block_keeps_all_events_and_leaves_no_gap),
         TEST(requests_in_the_same_block_are_refused_with_their_numbers),
         TEST(late_datagrams_are_queued_too),
         TEST(a_full_queue_keeps_the_oldest_events_and_counts_the_others),
         TEST(a_silent_cluster_does_not_use_up_the_blocks),
         TEST(a_stop_stores_the_queue_if_there_is_a_leader),
         TEST(a_pause_holds_the_queue_and_a_stop_counts_it),
+        TEST(a_node_that_is_behind_submits_only_a_queue_that_fills_up),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

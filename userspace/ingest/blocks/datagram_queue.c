@@ -10,10 +10,12 @@
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "base/report.h"
+#include "cluster/freshness.h"
 #include "ingest/blocks/ack.h"
 #include "ingest/blocks/fill.h"
 
 #define RETRY_NS       (200 * NS_PER_MS)
+#define CURRENT_MS     3000u /* a node with more lag may have missed a pause */
 #define REPORT_NS      (10 * NS_PER_S)
 #define MALLOC_PADDING 16u /* what the allocator adds to an item */
 
@@ -34,7 +36,7 @@ struct selection {
     uint32_t events, event_bytes, ranges;
     struct {
         uint16_t original; /* index into the arrays of struct block */
-        uint16_t slot;     /* index into the sealed descriptors */
+        uint32_t offset;   /* of its bytes, from the start of the payload */
     } event[BLOCK_EVENTS_MAX];
     uint16_t range[BLOCK_RANGES_MAX];
 };
@@ -142,12 +144,11 @@ static bool is_same_event(const struct block_desc *a, const struct block_desc *b
     return a->key.lo == b->key.lo && a->key.hi == b->key.hi && a->timestamp_ns == b->timestamp_ns;
 }
 
-/* Finds the events without a request (Q2) in the sealed payload. After block_reseal(), the payload
- * has only some of b->desc, in the same order. Of two equal events, it has the first. */
+/* Finds the events without a request (Q2). After block_reseal(), the sealed payload has only some
+ * of b->desc, in the same order, and of two equal events the first. The others lie behind it. */
 static void select_events(const struct block *b, struct selection *ret)
 {
     const struct block_header *h = sealed_header(b);
-    bool is_complete = true;
     uint16_t slot = 0;
 
     assert(h->magic == BLOCK_MAGIC && h->events <= b->events);
@@ -155,17 +156,16 @@ static void select_events(const struct block *b, struct selection *ret)
     for (uint16_t i = 0; i < b->events; i++) {
         const bool is_sealed = slot < h->events && is_same_event(&b->desc[i], sealed_desc(b, slot));
 
-        if (b->request_of[i] == REQUEST_NONE && is_sealed) {
+        if (b->request_of[i] == REQUEST_NONE) {
             ret->event[ret->events].original = i;
-            ret->event[ret->events++].slot = slot;
-            ret->event_bytes += sealed_desc(b, slot)->bytes;
-        } else if (b->request_of[i] == REQUEST_NONE) {
-            is_complete = false;
+            ret->event[ret->events++].offset =
+                is_sealed ? sealed_desc(b, slot)->offset : b->desc[i].offset;
+            ret->event_bytes += b->desc[i].bytes;
         }
         slot += is_sealed;
     }
     assert(slot == h->events);
-    for (uint16_t i = 0; is_complete && i < h->ranges; i++) {
+    for (uint16_t i = 0; i < h->ranges; i++) {
         if (!b->range_has_request[i]) /* Q5 */
             ret->range[ret->ranges++] = i;
     }
@@ -203,11 +203,11 @@ static int enqueue(struct worker *w, struct block *b, const struct selection *s)
         ranges_of(item)[i] = block_ranges(sealed_header(b))[s->range[i]];
     to = bytes_of(item);
     for (uint32_t i = 0; i < s->events; i++) {
-        const struct block_desc *d = sealed_desc(b, s->event[i].slot);
+        const struct block_desc *d = &b->desc[s->event[i].original];
 
         item->desc[i] = *d;
         item->delta_ns_max = MAX(item->delta_ns_max, d->receive_delta_ns);
-        to = mempcpy(to, block_payload(b) + d->offset, d->bytes);
+        to = mempcpy(to, block_payload(b) + s->event[i].offset, d->bytes);
         b->verdict[s->event[i].original] = VERDICT_QUEUED;
     }
     b->queued = s->events;
@@ -346,6 +346,27 @@ static bool is_paused(const struct worker *w)
     return w->stages.admission->settings.ingest_paused;
 }
 
+/* A node that is behind may not know of a pause yet. It waits only while that risks no events. */
+static bool waits_for_log(const struct worker *w)
+{
+    return freshness_of_link(w->link, w->now_ns).lag_ms > CURRENT_MS && !w->draining &&
+           atomic_load(&shared(w)->bytes) < w->wc.queue_bytes_max / 2;
+}
+
+/* Waits once more after the node has caught up, because a worker takes new settings only at the
+ * start of a turn. */
+static void attempt(struct worker *w)
+{
+    struct datagram_queue *q = w->queue;
+    const bool has_waited = q->waits_for_log;
+
+    q->waits_for_log = waits_for_log(w);
+    if (q->waits_for_log || has_waited)
+        q->due_ns = w->now_ns + RETRY_NS;
+    else
+        submit_oldest(w);
+}
+
 void datagram_queue_turn_end(struct worker *w)
 {
     const struct datagram_queue *q = w->queue;
@@ -354,7 +375,7 @@ void datagram_queue_turn_end(struct worker *w)
     if (q->submitted == 0 && w->draining && (q->is_refused_at_stop || is_paused(w)))
         abandon(w);
     else if (w->now_ns >= datagram_queue_deadline_ns(w))
-        submit_oldest(w);
+        attempt(w);
 }
 
 uint64_t datagram_queue_deadline_ns(const struct worker *w)

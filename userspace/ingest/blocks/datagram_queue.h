@@ -19,6 +19,7 @@ struct datagram_queue {
     uint32_t submitted;                        /* items that are with the cluster in `retry` */
     uint64_t due_ns;                           /* of the next attempt */
     bool is_refused_at_stop;                   /* an attempt has failed while the worker drains */
+    bool waits_for_log;                        /* at the last attempt, the node was behind */
     uint64_t in_flight[LEDGER_TYPES];
 };
 
