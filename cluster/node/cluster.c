@@ -676,6 +676,7 @@ static void status_recall(const struct cluster *c, struct cluster_status *r)
 
     *r = c->known.status;
     r->is_blocked = true;
+    r->still_ns += blocked_ns;
     if (c->config.peering != NULL) { /* the other members may have gone on, with any leader */
         r->leader = 0;
         r->lag_ns += r->lag_ns != UINT64_MAX ? blocked_ns : 0;

@@ -39,6 +39,11 @@ def get(port: int, path: str) -> tuple[int, str]:
         connection.close()
 
 
+def metrics(port: int) -> dict[str, float]:
+    samples = (line.rsplit(" ", 1) for line in get(port, "/metrics")[1].splitlines() if line[0] != "#")
+    return {name.removeprefix("sluice_"): float(value) for name, value in samples}
+
+
 def stores(port: int, number: int) -> bool:
     with Stream(port) as stream:
         return stream.batch([trade("feed", b"id-%d" % number)]).refused == 0
@@ -66,6 +71,11 @@ def test_the_others_go_on_and_the_blocked_node_says_why_it_is_not_ready(disk: st
         wait_until(lambda: "blocked" in get(port, "/health/ready")[1], "the former leader is not ready")
         expect_equal([get(port, path)[0] for path in ("/metrics", "/health/live", "/health/ready")], [200, 200, 503],
                      "the statuses of the metrics and the probes")
+        before = metrics(port)
+        expect_equal({"rules_enabled", "gaps_open", 'tier_bytes{tier="segments"}'} & set(before), set(), "false zeros")
+        expect(metrics(port)["cluster_stalled_seconds"] > before["cluster_stalled_seconds"], "the stall grows")
+        waits = sick.cli("cluster", "ok-to-stop", code=1).stdout
+        expect(b"probably by the disk" in waits and b"no node leads" not in waits, waits)
         expect_equal(get(port, "/feeds")[0], 503, "the status of a list that the node cannot read")
         expect(b"probably by the disk" in sick.cli("status", "--check", code=1).stdout, "the status names the disk")
         expect_equal([get(port, path)[0] for path in ("/events/feed/id-1", "/gaps", "/rules")], [503] * 3, "reads")

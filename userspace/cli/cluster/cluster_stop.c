@@ -10,6 +10,7 @@
 
 #include "base/json/json_make.h"
 #include "cli/cluster/cluster.h"
+#include "net/fault.h"
 #include "serve/cluster/witnesses.h"
 
 #define LOOKS_MAX 20
@@ -52,6 +53,23 @@ static void add_problems(const sluice_v1_ClusterStatusResponse *s, uint32_t node
     free(list);
 }
 
+/* A blocked node has the status of no member, not even its own. The others may well be healthy. */
+static bool is_blocked(const sluice_v1_ClusterStatusResponse *s)
+{
+    const sluice_v1_ClusterMember *self = member_of(s, s->self.node);
+
+    return self != NULL && !self->has_status &&
+           fault_of_member_note(&s->self) == FAULT_KIND(NO_PROGRESS);
+}
+
+static void add_blocked(const sluice_v1_ClusterStatusResponse *s, json_t *waits)
+{
+    for (pb_size_t i = 0; i < s->problems.problems_count; i++)
+        json_array_append_new(waits, json_string(s->problems.problems[i].text));
+    json_array_append_new(waits, json_string("the state of the cluster is unknown here: ask "
+                                             "another member"));
+}
+
 /* Under load, followers always lack the newest entries. So they get a moment to reach the index
  * that was committed at the first look. */
 int cluster_find_waits(const struct cluster_options *o, sluice_v1_ClusterStatusResponse *s,
@@ -66,7 +84,10 @@ int cluster_find_waits(const struct cluster_options *o, sluice_v1_ClusterStatusR
 
         if (rc != CLI_OK)
             return rc;
-        add_problems(s, node, waits);
+        if (is_blocked(s))
+            add_blocked(s, waits);
+        else
+            add_problems(s, node, waits);
         if (leader == NULL || json_array_size(waits) > 0)
             return CLI_OK;
         wanted = looks == 1 ? leader->commit_index : wanted;

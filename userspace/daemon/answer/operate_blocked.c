@@ -9,6 +9,7 @@
 
 #include "base/text_fault.h"
 #include "cluster/pulse.h"
+#include "net/fault.h"
 #include "serve/cluster/state.h"
 #include "serve/problem.h"
 
@@ -55,6 +56,7 @@ bool pipeline_answer_blocked(struct pipeline *p, sluice_v1_ClusterStatusResponse
     self->epoch = c.epoch;
     memcpy(self->cluster_id, c.cluster_id, sizeof self->cluster_id);
     snprintf(self->note, sizeof self->note, "%s", c.unready);
+    self->note_kind = FAULT_KIND(NO_PROGRESS);
     ret->members_count = self->members_count =
         (pb_size_t)cluster_known_members(p->cluster, self->members);
     for (pb_size_t i = 0; i < ret->members_count; i++) {

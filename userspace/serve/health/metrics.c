@@ -2,7 +2,8 @@
  * metrics.c - see metrics.h.
  *
  * A family is written with all its samples, also when it has none, so that the page of the manual
- * can be compared with any node's answer.
+ * can be compared with any node's answer. Only a blocked node leaves out the families that it
+ * cannot read, because a 0 would be false.
  */
 #include "serve/health/metrics.h"
 
@@ -13,6 +14,7 @@
 #include "base/hex.h"
 #include "base/job/pause.h"
 #include "cluster/log/log.h"
+#include "net/fault.h"
 #include "serve/health/metrics_writer.h"
 #include "serve/problem.h"
 #include "store/gaps/streams.h"
@@ -736,6 +738,7 @@ static void put_collectors(struct writer *w, const sluice_v1_StatusResponse *s)
 void metrics_write(FILE *out, const struct metrics_of *m, bool open_metrics)
 {
     struct writer w = { .out = out, .open_metrics = open_metrics };
+    const bool is_blocked = status_list_find_note(&m->list, FAULT_KIND(NO_PROGRESS)) != NULL;
 
     put_node(&w, &m->status, m->list.notes_count);
     put_problems(&w, m->problems);
@@ -744,17 +747,20 @@ void metrics_write(FILE *out, const struct metrics_of *m, bool open_metrics)
         "Events that a failover has set aside, until they are reconciled.",
         m->status.events_set_aside);
     put_log(&w, &m->status);
-    put_archive(&w, &m->status.archive);
+    if (!is_blocked)
+        put_archive(&w, &m->status.archive);
     put_table(&w, &m->status.table);
     put_signed(&w, &m->status.signed_status);
     put_jobs(&w, m->list.jobs, m->list.jobs_count);
     put_dedupe(&w, &m->status);
     put_workers(&w, m);
     put_subscriptions(&w, m);
-    put_gaps(&w, &m->status.gaps, &m->gaps);
-    put_collectors(&w, &m->status);
-    put_rules(&w, &m->status.rules);
-    put_executions(&w, &m->status.rules.counts);
+    if (!is_blocked) {
+        put_gaps(&w, &m->status.gaps, &m->gaps);
+        put_collectors(&w, &m->status);
+        put_rules(&w, &m->status.rules);
+        put_executions(&w, &m->status.rules.counts);
+    }
     put_functions(&w);
     put_answers(&w, m->http_answers);
     put_datagrams(&w, &m->ledger);
