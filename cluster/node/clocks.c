@@ -7,25 +7,69 @@
 
 #include "cluster/node/node_call.h"
 #include "cluster/peers/peer.h"
+#include "cluster/peers/peer_delay.h"
 #include "cluster/raft/consensus.h"
+#include "net/fault.h"
 
 /* An answer that was long on its way makes that clock seem behind. */
 #define ANSWER_NS LOG_TIME_NEAR_NS
 
+static void take_clock(struct cluster *c, const sluice_v1_NodeStatus *s)
+{
+    if (s->node != 0 && s->node <= UINT16_MAX && s->node != c->config.node)
+        log_time_heard(c, (uint16_t)s->node, s->unix_ns);
+}
+
 static void on_answer(void *arg, const struct peer_answer *a)
 {
-    struct cluster *c = arg;
     sluice_v1_NodeReply reply;
 
-    if (node_reply_decode(&reply, a) == 0 && reply.has_status && reply.status.node != 0 &&
-        reply.status.node <= UINT16_MAX && reply.status.node != c->config.node)
-        log_time_heard(c, (uint16_t)reply.status.node, reply.status.unix_ns);
+    if (node_reply_decode(&reply, a) == 0 && reply.has_status)
+        take_clock(arg, &reply.status);
+}
+
+/* A call waits behind entries that the member cannot write yet. So the link is not blamed under
+ * load, or while the member's note names a slow disk or a repair. */
+static bool is_busy(const struct cluster *c, const sluice_v1_NodeStatus *s)
+{
+    return (c->log != NULL && log_is_under_load(c->log)) ||
+           (s->note[0] != '\0' && s->note_kind != FAULT_KIND(LINK_SLOW) &&
+            s->note_kind != FAULT_KIND(NO_PROGRESS));
+}
+
+static void on_timed_answer(void *arg, const struct peer_answer *a)
+{
+    struct peer_delay *d = arg;
+    sluice_v1_NodeReply reply;
+    const int e = node_reply_decode(&reply, a);
+
+    if (e == 0 && reply.has_status) {
+        peer_delay_measure(d, is_busy(d->c, &reply.status));
+        if (d->last.round_trip_ns <= ANSWER_NS)
+            take_clock(d->c, &reply.status);
+    }
+    d->called_ns = 0;
+}
+
+/* One call at a time also measures the link, and therefore has a longer timeout. */
+static int ask(struct cluster *c, uint16_t node)
+{
+    static const sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_status_tag };
+    uint8_t bytes[sluice_v1_NodeRequest_size];
+    const size_t n = node_request_encode(&request, bytes);
+    struct peer_delay *d = peer_delay_of(c->peers, node);
+    int e;
+
+    if (d == NULL || d->called_ns != 0)
+        return peers_call(c->peers, node, NULL, bytes, n, ANSWER_NS, on_answer, c);
+    e = peers_call(c->peers, node, NULL, bytes, n, PEER_DELAY_NS_MAX, on_timed_answer, d);
+    if (e == 0)
+        d->called_ns = node_now_ns(c);
+    return e;
 }
 
 int clocks_turn(struct cluster *c, uint64_t now_ns)
 {
-    static const sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_status_tag };
-    uint8_t bytes[sluice_v1_NodeRequest_size];
     struct member member[CLUSTER_MEMBERS_MAX];
     int n, asked = 0;
 
@@ -36,10 +80,8 @@ int clocks_turn(struct cluster *c, uint64_t now_ns)
     n = c->peers != NULL && c->log != NULL ? consensus_newest_members(c, member) : 0;
     assert(n <= (int)CLUSTER_MEMBERS_MAX);
     for (int i = 0; i < n; i++) {
-        if (member[i].node != c->config.node &&
-            peers_call(c->peers, member[i].node, NULL, bytes, node_request_encode(&request, bytes),
-                       ANSWER_NS, on_answer, c) == 0)
-            asked++;
+        if (member[i].node != c->config.node)
+            asked += ask(c, member[i].node) == 0;
     }
     return asked;
 }

@@ -20,6 +20,7 @@
 #include "base/clock.h"
 #include "cluster/failover/failover.h"
 #include "cluster/peers/peer.h"
+#include "cluster/peers/peer_delay.h"
 #include "cluster/raft/consensus.h"
 #include "cluster/repair/repair.h"
 #include "net/fault.h"
@@ -176,6 +177,18 @@ bool node_disk_is_full(struct cluster *c)
     return c->engine->disk_full;
 }
 
+/* A slow link makes no node unready. It only explains why a node hears no leader. */
+static sluice_v1_FaultKind describe_slowness(const struct cluster *c, bool lacks_leader,
+                                             char ret[CLUSTER_DELAY_BYTES])
+{
+    const sluice_v1_FaultKind of_disk = liveness_describe(c, ret);
+    const bool has_sick_link = ret[0] == '\0' && peer_delay_describe(c->peers, lacks_leader, ret);
+
+    if (!has_sick_link)
+        return of_disk;
+    return lacks_leader ? FAULT_KIND(NO_PROGRESS) : FAULT_KIND(LINK_SLOW);
+}
+
 /* A node that does not hear its leader either is unready already, for lack of a leader. */
 sluice_v1_FaultKind node_describe_delay(const struct cluster *c, char ret[CLUSTER_DELAY_BYTES])
 {
@@ -185,7 +198,7 @@ sluice_v1_FaultKind node_describe_delay(const struct cluster *c, char ret[CLUSTE
     const uint64_t down_ns = is_heard && c->peers != NULL ? peers_down_ns(c->peers, leader) : 0;
 
     if (down_ns == 0 || now_ns < down_ns + PULSE_STALLED_NS)
-        return liveness_describe(c, ret);
+        return describe_slowness(c, c->raft_open && !consensus_leads(c) && !is_heard, ret);
     snprintf(ret, CLUSTER_DELAY_BYTES,
              "the link from node %u to the leader, node %u, has been down for %llu s: %.100s",
              c->config.node, leader, (now_ns - down_ns) / NS_PER_S,

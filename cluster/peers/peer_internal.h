@@ -8,6 +8,7 @@
 #include "base/report.h"
 #include "cluster/wire/handshake.h"
 #include "cluster/peers/peer.h"
+#include "cluster/peers/peer_delay.h"
 #include "cluster/wire/peer_decoder.h"
 
 #define PEER_HOST_BYTES  256u
@@ -113,6 +114,7 @@ struct peer_out {
     size_t rest_at, rest_n, rest_cap;
     char said[HANDSHAKE_SENTENCE_MAX + 1]; /* the last complaint */
     struct report_limit report;
+    struct peer_delay delay;
     sluice_v1_Clone clone;
     uint64_t clone_until_ns; /* until then it counts as running twice */
 };

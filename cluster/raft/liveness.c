@@ -254,15 +254,28 @@ int liveness_turn(struct cluster *c, uint64_t now_ns)
     return leads && !c->config.ignores_sick_disk ? handover_turn(c, now_ns) : 0;
 }
 
+/* A follower stops reading from its leader while its log has no room for entries. It is unready
+ * then, and the reason is its disk. */
+static bool hears_no_leader(const struct cluster *c)
+{
+    return consensus_leader(c) == 0 ||
+           node_now_ns(c) / NS_PER_MS >= c->heard_ms + CLUSTER_FORWARD_MS;
+}
+
 sluice_v1_FaultKind liveness_describe(const struct cluster *c, char ret[CLUSTER_DELAY_BYTES])
 {
     const struct liveness *l = &c->engine->liveness;
+    const bool follows = c->raft_open && !consensus_leads(c);
+    const bool is_unready =
+        l->waited_ns >=
+        (is_deposed(c) || (follows && hears_no_leader(c)) ? PULSE_HUNG_NS : PULSE_STALLED_NS);
 
     ret[0] = '\0';
-    if (l->waited_ns >= (is_deposed(c) ? PULSE_HUNG_NS : PULSE_STALLED_NS)) {
+    /* A follower may refuse blocks before it is unready, and its producers need the reason. */
+    if (is_unready || (follows && l->waited_ns >= PULSE_HUNG_NS)) {
         snprintf(ret, CLUSTER_DELAY_BYTES, "the disk of node %u has finished no write for %llu s",
                  c->config.node, l->waited_ns / NS_PER_S);
-        return FAULT_KIND(NO_PROGRESS);
+        return is_unready ? FAULT_KIND(NO_PROGRESS) : FAULT_KIND(OTHER);
     }
     if (l->slow_score_ns < REPORTED_NS || l->turn_ns > l->sampled_ns + OUTDATED_NS)
         return FAULT_KIND(OTHER);

@@ -47,6 +47,7 @@ static const struct kind {
     [PROBLEM_DATAGRAMS_QUEUED] = { WARNING, "datagrams_queued", "cluster", "sluice ledger" },
     [PROBLEM_DISK_LOW] = { WARNING, "disk_low", "archive", "sluice archive status" },
     [PROBLEM_DISK_SLOW] = { WARNING, "disk_slow", "cluster", "sluice cluster status" },
+    [PROBLEM_LINK_SLOW] = { WARNING, "link_slow", "cluster", "sluice cluster status" },
     [PROBLEM_ALARM] = { WARNING, "alarm_raised", "alarms", "sluice rule show " },
     [PROBLEM_RULE_FAILING] = { WARNING, "rule_failing", "rules", "sluice rule show " },
     [PROBLEM_PROOFS] = { WARNING, "proofs", "audit", "sluice audit checkpoint" },
@@ -114,6 +115,7 @@ static const bool is_healthy_with[PROBLEM_KINDS] = {
     [PROBLEM_CANNOT_START] = true,      [PROBLEM_IDENTITIES_DIFFER] = true,
     [PROBLEM_ISSUER_FAILING] = true,    [PROBLEM_CLIENT_CERTIFICATE] = true,
     [PROBLEM_STREAM_FAILING] = true,    [PROBLEM_DISK_SLOW] = true,
+    [PROBLEM_LINK_SLOW] = true,
 };
 
 /* A later release may list a code that this one does not know. */

@@ -9,6 +9,7 @@
 #include <cmocka.h>
 #include <string.h>
 
+#include "cluster/peers/peer_delay.h"
 #include "cluster/write/log_private.h"
 #include "net/fault.h"
 #include "tests/lib/regions_rig.h"
@@ -303,6 +304,18 @@ static void a_node_is_unready_until_its_hung_write_finishes(void **state)
     assert_described(leader, FAULT_KIND(OTHER), NULL);
 }
 
+static void a_follower_that_hears_no_leader_names_its_hung_disk(void **state)
+{
+    start(3);
+    machine[follower].write_ms = HANGS;
+    run_ms(3500);
+    assert_described(follower, FAULT_KIND(OTHER), "has finished no write for 3 s");
+    regions_stop(leader);
+    regions_stop(other);
+    run_ms(5500);
+    assert_described(follower, FAULT_KIND(NO_PROGRESS), "has finished no write for");
+}
+
 static void a_slow_disk_is_named_before_and_after_the_handover(void **state)
 {
     start(3);
@@ -339,6 +352,50 @@ static void a_blocked_node_dismisses_sooner_if_it_was_deposed(void **state)
     assert_int_equal(dismissal_ms(PULSE_KEEPS_PRODUCERS), WAIT_MS);
 }
 
+/* Adds samples of a link that sends 100 packets in each, and returns whether it was ever sick. */
+static bool becomes_sick(struct peer_delay *d, unsigned samples, uint64_t round_trip_ms,
+                         uint32_t lost, uint64_t bytes)
+{
+    bool was_sick = false;
+
+    for (unsigned i = 0; i < samples; i++) {
+        struct peer_sample s = d->last;
+
+        s.round_trip_ns = round_trip_ms * NS_PER_MS;
+        s.at_ns += (round_trip_ms / 1000 + 1) * NS_PER_S;
+        s.tcp = (struct tcp_totals){ s.tcp.bytes + bytes, s.tcp.packets + 100, s.tcp.lost + lost };
+        peer_delay_add(d, &s);
+        was_sick |= d->is_sick;
+    }
+    return was_sick;
+}
+
+static void a_far_thin_or_lossy_link_is_sick_until_it_recovers(void **state)
+{
+    struct peer_delay far = { 0 }, thin = { 0 }, lossy = { 0 };
+
+    assert_true(becomes_sick(&far, 10, 800, 0, 1000));
+    assert_true(becomes_sick(&thin, 3, 6000, 0, 1500000));
+    assert_true(becomes_sick(&lossy, 10, 1, 20, 1000));
+    assert_true(becomes_sick(&far, 11, 60, 0, 1000));
+    assert_false(far.is_sick);
+}
+
+static void distance_bursts_pauses_and_load_make_no_link_sick(void **state)
+{
+    struct peer_delay d = { 0 };
+
+    for (unsigned i = 0; i < 10; i++) {
+        assert_false(becomes_sick(&d, 8, 900, 15, 1000));
+        assert_false(becomes_sick(&d, 10, 200, 2, 1000));
+        assert_false(becomes_sick(&d, 1, 25000, 0, 1000));
+        assert_false(becomes_sick(&d, 10, 60, 0, 1000));
+    }
+    assert_false(becomes_sick(&d, 100, 900, 0, 10000000));
+    d.last.is_busy = true;
+    assert_false(becomes_sick(&d, 100, 900, 0, 1000));
+}
+
 #define TEST(name) cmocka_unit_test_teardown(name, regions_teardown)
 
 int main(void)
@@ -359,8 +416,11 @@ int main(void)
         TEST(the_configuration_can_forbid_a_handover),
         TEST(a_leader_that_cannot_begin_a_segment_hands_over),
         TEST(a_node_is_unready_until_its_hung_write_finishes),
+        TEST(a_follower_that_hears_no_leader_names_its_hung_disk),
         TEST(a_slow_disk_is_named_before_and_after_the_handover),
         cmocka_unit_test(a_blocked_node_dismisses_sooner_if_it_was_deposed),
+        cmocka_unit_test(a_far_thin_or_lossy_link_is_sick_until_it_recovers),
+        cmocka_unit_test(distance_bursts_pauses_and_load_make_no_link_sick),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

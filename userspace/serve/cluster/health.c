@@ -105,8 +105,9 @@ static bool is_of_use(const sluice_v1_ClusterStatusResponse *s, const sluice_v1_
                         "%s, and has the log to index %" PRIu64 " of %" PRIu64 "%s",
                         cluster_behind_problem(behind, n->node, n->behind_ms), n->last_index,
                         leader->commit_index,
-                        n->leader == 0 ? "; it hears no leader: can the others reach its peer port?"
-                                       : "");
+                        n->leader == 0 && fault_of_member_note(n) != FAULT_KIND(NO_PROGRESS)
+                            ? "; it hears no leader: can the others reach its peer port?"
+                            : "");
         /* A voter that only applies entries late still confirms them. */
         return n->leader == leader->node && n->behind_ms != UINT64_MAX && n->still_ms == 0 &&
                n->last_index + LAG_ENTRIES_MAX >= leader->commit_index;
@@ -299,6 +300,8 @@ static void judge_log(const sluice_v1_NodeStatus *n, const struct problem_sink *
         problem_of_node(to, PROBLEM_NODE_NOT_READY, n->node, "%.400s", n->note);
     if (fault_of_member_note(n) == FAULT_KIND(DISK_SLOW))
         problem_of_node(to, PROBLEM_DISK_SLOW, n->node, "%.400s", n->note);
+    if (fault_of_member_note(n) == FAULT_KIND(LINK_SLOW))
+        problem_of_node(to, PROBLEM_LINK_SLOW, n->node, "%.400s", n->note);
     if (fault_of_member_note(n) == FAULT_KIND(LOG_DAMAGED))
         problem_of_node(to, PROBLEM_LOG_DAMAGED, n->node, "the log of node %" PRIu32 ": %.400s",
                         n->node, n->note);
