@@ -197,7 +197,7 @@ int log_append(struct log *l, struct log_write *w)
     l->last_index = r->index;
     l->last_term = r->term;
     l->last_time_ns = r->time_ns;
-    prepare_note_append(l, bytes);
+    prepare_note_append(l, r->payload_bytes);
     enlist(l, w);
     l->disk->ops->write(l->disk, &w->io);
     return 0;

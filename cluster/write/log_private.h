@@ -78,8 +78,9 @@ struct log {
     bool has_taken;      /* a segment has begun since the start */
     bool naming;         /* the tail's name is not durable yet, and so none of its records is */
     uint64_t free_bytes, free_checked_ns;
-    uint64_t load_drained_ns; /* when the leaky bucket of prepare.c is empty */
-    unsigned names_left;      /* segments whose names have room in the directory */
+    uint64_t load_drained_ns;    /* when the leaky bucket of prepare.c is empty */
+    uint64_t payload_drained_ns; /* the same for the bucket that counts no padding */
+    unsigned names_left;         /* segments whose names have room in the directory */
 
     void *zeros;         /* PREPARE_BYTES */
     void *page, *header; /* LOG_ALIGN each */
@@ -94,7 +95,7 @@ void log_report(struct log *l);
 /* prepare.c */
 bool prepare_may_take(const struct log *l);
 int prepare_do_work(struct log *l);
-void prepare_note_append(struct log *l, uint32_t bytes);
+void prepare_note_append(struct log *l, uint32_t payload_bytes);
 int prepare_take(struct log *l, uint64_t term); /* makes the prepared file the tail */
 /* Gets disk space for one record from whatever is free, if the log has none ready. Returns 0,
  * -ENOSPC or the final error. */

@@ -100,20 +100,35 @@ static uint64_t mean_record_bytes(const struct log *l)
     return records > 0 ? (l->tail.offset - LOG_ALIGN) / records : 0;
 }
 
-void prepare_note_append(struct log *l, uint32_t bytes)
+/* Returns when a leaky bucket is empty, after these bytes were added. */
+static uint64_t bucket_add(const struct log *l, uint64_t drained_ns, uint32_t bytes)
 {
     const uint64_t ns = bytes * NS_PER_S / LOAD_BYTES_PER_S;
 
-    l->load_drained_ns = MIN(MAX(l->load_drained_ns, l->now_ns) + ns, l->now_ns + LOAD_NS_MAX);
+    return MIN(MAX(drained_ns, l->now_ns) + ns, l->now_ns + LOAD_NS_MAX);
+}
+
+void prepare_note_append(struct log *l, uint32_t payload_bytes)
+{
+    l->load_drained_ns =
+        bucket_add(l, l->load_drained_ns, roundup(LOG_HEADER_BYTES + payload_bytes, LOG_ALIGN));
+    l->payload_drained_ns = bucket_add(l, l->payload_drained_ns, payload_bytes);
 }
 
 bool log_is_under_load(const struct log *l) { return l->load_drained_ns > l->now_ns + LOAD_NS_MIN; }
+
+/* Padding does not count as load for the zeros. Many small records need them most: without zeros,
+ * each record takes three disk requests. */
+static bool has_payload_load(const struct log *l)
+{
+    return l->payload_drained_ns > l->now_ns + LOAD_NS_MIN;
+}
 
 /* Under load, zeros gain little, and would take half of the disk's throughput. The same holds for
  * large records, which a slow disk gets at a lower rate. */
 static bool takes_bulk(const struct log *l)
 {
-    return log_is_under_load(l) || mean_record_bytes(l) > BULK_BYTES;
+    return has_payload_load(l) || mean_record_bytes(l) > BULK_BYTES;
 }
 
 /* A record may wait behind one write of zeros. But those have to keep up with the records, unless
@@ -122,7 +137,7 @@ static uint64_t paced_bytes(const struct log *l)
 {
     uint64_t bytes = PACED_BYTES;
 
-    while (!log_is_under_load(l) && bytes < 2 * MIN(mean_record_bytes(l), BULK_BYTES))
+    while (!has_payload_load(l) && bytes < 2 * MIN(mean_record_bytes(l), BULK_BYTES))
         bytes *= 2;
     return bytes - l->next_offset % bytes;
 }

@@ -147,15 +147,15 @@ static void large_records_get_few_zeros_and_small_ones_all_again(void **state)
     assert_int_equal(l->next_offset, bytes);
 }
 
-/* Appends records of 40 KiB, one in each period, by a clock that is ahead of the fixture's. Returns
+/* Appends records, one in each period, by a clock that is ahead of the fixture's. Returns
  * the zeros that were written meanwhile, in percent of the records. */
-static uint64_t zeros_percent(unsigned records, uint64_t period_ms)
+static uint64_t zeros_percent_of(unsigned records, uint32_t payload_bytes, uint64_t period_ns)
 {
-    const uint32_t bytes = 40 << 10, payload_bytes = bytes - LOG_HEADER_BYTES;
+    const uint32_t bytes = record_bytes(payload_bytes);
 
     watch.zero_bytes = 0;
     for (unsigned i = 0; i < records; i++) {
-        const uint64_t now_ns = l->now_ns + period_ms * NS_PER_MS;
+        const uint64_t now_ns = l->now_ns + period_ns;
         struct fixture_write *f =
             fixture_write_make(log_last_index(l) + 1, FIXTURE_TERM, LOG_EVENTS, payload_bytes, 0);
 
@@ -167,6 +167,19 @@ static uint64_t zeros_percent(unsigned records, uint64_t period_ms)
         fixture_write_free(f);
     }
     return 100 * watch.zero_bytes / records / bytes;
+}
+
+/* The same for records of 40 KiB. */
+static uint64_t zeros_percent(unsigned records, uint64_t period_ms)
+{
+    return zeros_percent_of(records, (40 << 10) - LOG_HEADER_BYTES, period_ms * NS_PER_MS);
+}
+
+static void many_small_records_keep_their_zeros(void **state)
+{
+    (void)zeros_percent_of(1500, 200, 50 * NS_PER_US);
+    assert_true(log_is_under_load(l)); /* so the leader does not take its disk for a slow one */
+    assert_in_range(zeros_percent_of(600, 200, 50 * NS_PER_US), 100, 150);
 }
 
 static void a_log_under_load_writes_few_zeros_until_it_is_quiet_again(void **state)
@@ -224,6 +237,7 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(a_log_under_load_writes_few_zeros_until_it_is_quiet_again,
                                         setup, teardown),
+        cmocka_unit_test_setup_teardown(many_small_records_keep_their_zeros, setup, teardown),
         cmocka_unit_test_setup_teardown(marks_and_new_segments_do_not_block, setup, teardown),
         cmocka_unit_test_setup_teardown(no_record_is_reported_before_its_segments_name_is_durable,
                                         setup, teardown),
