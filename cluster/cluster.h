@@ -68,6 +68,13 @@ struct compare_link {
     _Atomic(struct wake *) comparer; /* NULL: there is none */
 };
 
+/* Tells the workers when to submit their small blocks (group.h). */
+struct cluster_schedule {
+    _Atomic uint64_t due_ns;   /* of the next group, monotonic */
+    _Atomic uint64_t expected; /* cluster_link_bit() of each worker that will submit a block then */
+    _Atomic bool is_far;       /* from the leader: every block that is not full is grouped */
+};
+
 /* The part of the links that exists only once. So the cluster thread visits only the links that
  * have work, however many there are. */
 struct cluster_common {
@@ -80,6 +87,7 @@ struct cluster_common {
         _Atomic uint64_t dropped;   /* events without room, since the queues were last empty */
         _Atomic uint64_t abandoned; /* events that were still queued at a stop */
     } queued;
+    _Alignas(RING_CACHE_LINE) struct cluster_schedule schedule; /* written by both sides */
 
     /* The rest is written by the cluster thread.
      *
@@ -248,12 +256,18 @@ struct cluster_peering {
 /* The setting log.packs. */
 enum cluster_packs { PACKS_AUTO, PACKS_ON, PACKS_OFF };
 
+struct cluster_group_config {
+    uint64_t interval_ns; /* between small records; 0: group commit is off */
+    uint32_t bytes_max;   /* of a joined block's record */
+};
+
 struct cluster_config {
     const char *dir; /* data directory; made when it does not exist */
     uint16_t node;   /* 1.. */
     uint8_t region;  /* 1 or 2 */
     uint64_t segment_age_ns_max;
     struct log_config log;
+    struct cluster_group_config group;
     struct disk *disk; /* NULL: the real <dir>/log; else borrowed, for tests that break it */
     struct cluster_link *link;
     unsigned links;

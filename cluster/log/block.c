@@ -42,9 +42,9 @@ void block_reset(struct block *b)
     b->events = b->requests = b->exceptions = b->ranges = b->accepted = b->queued = 0;
     b->bytes = sizeof(struct block_header);
     b->opened_ns = b->receive_time_ns = b->fence = 0;
-    b->refuse_reason = 0;
+    b->refuse_reason = b->first_slot = 0;
     b->index = b->term = b->wait_index = 0;
-    b->at_app = false;
+    b->at_app = b->is_grouped = false;
     b->next = NULL;
     b->traces = NULL;
     memset(b->by_type, 0, sizeof b->by_type);

@@ -161,7 +161,8 @@ struct block {
     uint32_t requests;
     uint32_t exceptions;
     uint32_t ranges;
-    uint64_t fence; /* of all its requests (net/trades/trade_lease.h), or 0. It is not stored */
+    uint64_t fence;  /* of all its requests (net/trades/trade_lease.h), or 0. It is not stored */
+    bool is_grouped; /* it may wait for other blocks, and be joined with them: cluster/group.h */
     struct block_desc desc[BLOCK_EVENTS_MAX];
     uint64_t content[BLOCK_EVENTS_MAX];    /* hash_content(); for a conflict: block_first_index() */
     uint16_t position[BLOCK_EVENTS_MAX];   /* in its request */
@@ -181,9 +182,11 @@ struct block {
     uint32_t accepted;                 /* accepted events: the entry's count */
     uint32_t refuse_reason; /* of all its events; 0: VERDICT_REFUSED is ARCHIVE_UNREADABLE */
     uint64_t index, term;   /* index 0: no event of it entered the log */
+    uint32_t first_slot;    /* of its accepted events; above 0 only for a part of a joined block */
     uint64_t wait_index;    /* answered once this index is committed */
     struct log_write write;
     struct block_forward forward;
+    struct block *parts; /* of a joined block, linked by `next`: block_join.h */
     bool at_app;         /* the look-up of its events: aside.c */
     struct block *aside; /* the next one there */
     struct block *next;  /* the next one in the list that its owner keeps it in */

@@ -36,6 +36,7 @@
 #include "cluster/core.h"
 #include "cluster/raft/log_time.h"
 #include "cluster/log/segment.h"
+#include "cluster/group.h"
 #include "cluster/raft/aside.h"
 #include "cluster/raft/forward.h"
 
@@ -206,6 +207,7 @@ struct engine {
     struct proposal *failed_proposals; /* the log may still borrow them: freed after log_close() */
 
     struct entry_cache *cache; /* entry.c; NULL: the node has no peers */
+    struct group group;
     struct forward forward;
     struct liveness liveness;
     struct region region;
@@ -545,6 +547,8 @@ int propose_turn(struct cluster *c,
                  uint64_t now_ns); /* returns the work done or a negative errno */
 /* An entry of this type is in the segment that is appended to: it will have to be sealed. */
 void propose_note_content(struct cluster *c, uint32_t type);
+/* Has a link a block that propose_collect() has not taken yet? */
+bool propose_has_submitted(const struct cluster *c);
 bool propose_idle(const struct cluster *c);
 
 /* yield.c */

@@ -290,6 +290,7 @@ struct config_pipeline {
     uint32_t blocks; /* per worker */
     uint64_t block_bytes_max;
     uint32_t block_age_us_max;
+    uint32_t group_commit_us;
     uint32_t flood_percent;
     uint64_t held_bytes_max;
     struct config_stage_ms_max stage_ms_max;
