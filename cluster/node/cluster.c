@@ -310,7 +310,7 @@ static void on_prepare(uv_prepare_t *p)
     news_tell(c, c->loop->told_state, &c->loop->news);
     wake_prepare(&c->wake);
     more = done > 0 ||
-           (c->log != NULL && !consensus_is_quiet(c) && !propose_idle(c) &&
+           (c->log != NULL && !consensus_is_quiet(c) && propose_has_submitted(c) &&
             c->engine->arrived == NULL) ||
            (c->disk_fd < 0 && c->engine->appended_n > 0);
     if (!more) {

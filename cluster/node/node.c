@@ -223,6 +223,18 @@ static uint64_t change_deadline_ns(const struct cluster *c, uint64_t now_ns)
 /* The workers may be running already, so blocks that have waited for too long are refused. */
 static int answers_turn(struct cluster *c, uint64_t now_ns) { return commit_answers(c); }
 
+/* forward_turn() or blocks_turn() releases a group that is due, unless this node is handing over
+ * the lead. */
+static uint64_t submitted_deadline_ns(const struct cluster *c, uint64_t now_ns)
+{
+    const uint64_t forward_ns = forward_deadline_ns(c, now_ns);
+    uint64_t group_ns = group_due_ns(&c->engine->group);
+
+    if (group_ns <= now_ns && consensus_is_quiet(c))
+        group_ns = now_ns + RETRY_NS;
+    return group_ns < forward_ns ? group_ns : forward_ns;
+}
+
 static int blocks_turn(struct cluster *c, uint64_t now_ns)
 {
     return c->lead == LEAD_READY && !consensus_is_quiet(c) ? propose_turn(c, now_ns) : 0;
@@ -323,7 +335,7 @@ static const struct node_step {
     { NODE_FENCED | NODE_OPEN, recovery_turn, recovery_deadline_ns },
     { NODE_OPEN, lead_turn, lead_deadline_ns },
     { NODE_OPEN, change_turn, change_deadline_ns },
-    { NODE_ANY, forward_turn, forward_deadline_ns },
+    { NODE_ANY, forward_turn, submitted_deadline_ns },
     { NODE_REPAIRS, answers_turn, NULL },
     { NODE_REPAIRS, recovery_turn, recovery_deadline_ns },
     { NODE_OPEN, reconcile_turn, reconcile_deadline_ns },

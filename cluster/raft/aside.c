@@ -31,13 +31,14 @@ static void aside_append(struct cluster *c, struct block *b)
     c->engine->aside.last = b;
 }
 
-/* Which node has made it, and which worker there. */
+/* Which node has made it, and which worker there. A joined block may be of any worker. */
 static bool is_of_one_maker(const struct block *a, const struct block *b)
 {
     const struct block_header *of_a = (const struct block_header *)block_payload(a);
     const struct block_header *of_b = (const struct block_header *)block_payload(b);
 
-    return a->worker == b->worker && of_a->node == of_b->node;
+    return (a->worker == b->worker || a->parts != NULL || b->parts != NULL) &&
+           of_a->node == of_b->node;
 }
 
 static bool has_to_wait(const struct cluster *c, const struct block *b)

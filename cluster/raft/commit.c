@@ -313,7 +313,6 @@ int commit_answers(struct cluster *c)
 
     while (*link != NULL && ((*link)->late || (*link)->wait_index <= c->applied_index)) {
         struct block *b = *link;
-        bool pushed;
         int e;
 
         if (b->wait_index > c->applied_index) {
@@ -338,11 +337,19 @@ int commit_answers(struct cluster *c)
         c->engine->events_answered += is_of_worker(b) ? b->accepted : 0;
         if (is_of_worker(b) && b->index > c->engine->answered_index)
             c->engine->answered_index = b->index;
-        if (!touched[b->worker])
-            waiting[workers++] = &c->config.link[b->worker].wake;
-        touched[b->worker] = true;
-        pushed = ring_push(&c->config.link[b->worker].answer, b);
-        assert(pushed); /* the ring has a slot for every block of the worker */
+        b = group_answer(&c->engine->group, b, c->read_buf, node_now_ns(c));
+        while (b != NULL) {
+            struct block *next = b->next;
+            bool pushed;
+
+            if (!touched[b->worker])
+                waiting[workers++] = &c->config.link[b->worker].wake;
+            touched[b->worker] = true;
+            b->next = NULL;
+            pushed = ring_push(&c->config.link[b->worker].answer, b);
+            assert(pushed); /* the ring has a slot for every block of the worker */
+            b = next;
+        }
     }
     for (unsigned i = 0; i < workers; i++)
         wake_up(waiting[i]);

@@ -52,6 +52,7 @@
 #define LOOK_UP_NS    (60 * NS_PER_S) /* the same for a late block that the leader has */
 #define BACKLOG_BYTES (32u << 10)     /* fewer cross any usable link within UNANSWERED_NS */
 _Static_assert(AGAIN_MS_MAX *NS_PER_MS < UNANSWERED_NS, "a no is heard before silence is");
+_Static_assert(GROUP_PER_ROUND_TRIP < CLUSTER_FORWARD_WINDOW, "a group finds room in the window");
 
 void forward_init(struct cluster *c)
 {
@@ -399,6 +400,8 @@ void forward_give_up(struct cluster *c)
 {
     assert(log_persisted_index(c->log) == log_last_index(c->log));
     (void)propose_collect(c, node_now_ns(c));
+    group_release(&c->engine->group, node_now_ns(c));
+    (void)propose_collect(c, node_now_ns(c)); /* for the blocks that were held */
     while (c->engine->arrived != NULL) {
         struct block *b = c->engine->arrived;
 
@@ -513,6 +516,8 @@ int forward_receive_answer(struct cluster *c, uint16_t from, const void *body, s
     if (b->events != h->events || !b->forward.sent)
         return -EBADMSG;
     if (h->outcome == PEER_DECIDED) {
+        if (!b->forward.again && !b->late && b->forward.sent_ns != 0)
+            group_note_response(&c->engine->group, node_now_ns(c) - b->forward.sent_ns);
         if (!b->forward.again) /* otherwise the answer may be for an earlier copy */
             c->engine->forward.crossed_ns = MAX(c->engine->forward.crossed_ns, b->forward.sent_ns);
         set_decided(c, b, h, x);

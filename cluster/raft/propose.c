@@ -29,7 +29,10 @@ int propose_init(struct cluster *c)
      * twice that again: a follower hears of a commit only with the next message of its leader. */
     c->engine->appended_max = 4 * c->config.log.writes_max;
     c->engine->appended = calloc(c->engine->appended_max, sizeof *c->engine->appended);
-    return c->engine->appended ? 0 : -ENOMEM;
+    if (c->engine->appended == NULL)
+        return -ENOMEM;
+    return group_init(&c->engine->group, c->config.group,
+                      c->config.links > 0 ? &cluster_common(c->config.link)->schedule : NULL);
 }
 
 void propose_abandon(struct cluster *c)
@@ -63,6 +66,7 @@ void propose_reset(struct cluster *c)
 void propose_fini(struct cluster *c)
 {
     propose_reset(c);
+    group_fini(&c->engine->group);
     free(c->engine->appended);
     c->engine->appended = NULL;
 }
@@ -172,6 +176,16 @@ void propose_note_content(struct cluster *c, uint32_t type)
         c->engine->seal_due_ns = node_now_ns(c) + (by_ns > 0 && by_ns < age_ns ? by_ns : age_ns);
 }
 
+/* Tells group commit about the blocks of other nodes, with which this node shares its rate. */
+static void note_foreign(struct cluster *c, const struct log_write *w)
+{
+    const struct block_header *h = (const void *)((const uint8_t *)w->buf + LOG_HEADER_BYTES);
+
+    if (w->record.type == LOG_EVENTS && w->record.payload_bytes >= sizeof *h &&
+        h->node != c->config.node)
+        group_note_foreign(&c->engine->group, h);
+}
+
 /* Hands the entry to the log. It stays in c->engine->appended until it is applied. */
 static int propose_write(struct cluster *c, struct appended *entry)
 {
@@ -185,6 +199,7 @@ static int propose_write(struct cluster *c, struct appended *entry)
     if (e < 0)
         return cluster_fail(c, e, "log: append of index %" PRIu64 ": %s", w->record.index,
                             strerror(-e));
+    note_foreign(c, w);
     entry->ends_segment = log_at_segment_end(c->log);
     a = &c->engine->appended[(c->engine->appended_head + c->engine->appended_n) %
                              c->engine->appended_max];
@@ -421,21 +436,39 @@ static struct block *next_submitted(struct cluster *c, uint64_t *pending)
     return NULL;
 }
 
-static bool has_submitted(const struct cluster *c)
+bool propose_has_submitted(const struct cluster *c)
 {
     return c->config.links > 0 && atomic_load(&cluster_common(c->config.link)->submitted) != 0;
+}
+
+/* Moves the blocks that group commit releases to the arrived ones. Returns their number. */
+static int collect_released(struct cluster *c, uint64_t now_ns)
+{
+    struct group *g = &c->engine->group;
+    int released = 0;
+
+    if (now_ns >= group_due_ns(g))
+        group_release(g, now_ns);
+    for (struct block *b = group_next(g); b != NULL; b = group_next(g)) {
+        *c->engine->arrived_tail = b;
+        c->engine->arrived_tail = &b->next;
+        released++;
+    }
+    return released;
 }
 
 int propose_collect(struct cluster *c, uint64_t now_ns)
 {
     int taken = 0, returned = aside_turn(c);
-    uint64_t pending =
-        has_submitted(c) ? atomic_exchange(&cluster_common(c->config.link)->submitted, 0) : 0;
+    uint64_t pending = propose_has_submitted(c)
+                           ? atomic_exchange(&cluster_common(c->config.link)->submitted, 0)
+                           : 0;
     struct block *b;
 
     tell_late_before(c);
+    if (c->lead == LEAD_READY)
+        group_note_response(&c->engine->group, 0);
     while (taken < (int)CLUSTER_BLOCKS_PER_TURN && (b = next_submitted(c, &pending)) != NULL) {
-        b->next = NULL;
         b->wait_index = 0;
         b->refuse_reason = 0;
         b->exceptions_before = b->exceptions;
@@ -443,13 +476,12 @@ int propose_collect(struct cluster *c, uint64_t now_ns)
         if (b->receive_time_ns < c->begun_unix_ns) /* the clock was set back: commit_count() */
             c->begun_unix_ns = b->receive_time_ns;
         memset(b->verdict, VERDICT_COMMITTED, b->events);
-        *c->engine->arrived_tail = b;
-        c->engine->arrived_tail = &b->next;
+        group_add(&c->engine->group, b, now_ns);
         taken++;
     }
     if (pending != 0)
         atomic_fetch_or(&cluster_common(c->config.link)->submitted, pending);
-    return returned + taken;
+    return returned + taken + collect_released(c, now_ns);
 }
 
 /* Until an upgrade is finished, a follower can only be told that none of its block was taken. So
@@ -607,5 +639,6 @@ int propose_turn(struct cluster *c, uint64_t now_ns)
 
 bool propose_idle(const struct cluster *c)
 {
-    return !has_submitted(c) && c->engine->arrived == NULL;
+    return !propose_has_submitted(c) && c->engine->group.held.first == NULL &&
+           c->engine->arrived == NULL;
 }

@@ -288,8 +288,12 @@ pipeline:
   # A block is full at this size. Allowed: 16KiB to 256KiB.
   block_bytes_max: 256KiB
   # A block that is not full is sent on after this time, unless half of the blocks are in
-  # progress. Allowed: 1 to 1000000.
+  # progress, or it waits for group commit. Allowed: 1 to 1000000.
   block_age_us_max: 2000
+  # Small blocks of all workers and nodes share one write to the log in this time. A higher
+  # value saves disk requests, and delays receipts. 0: group commit is off. Allowed: 0 to
+  # 100000.
+  group_commit_us: 850
   # While class 3 sends more datagrams than the node can store and class 0 waits for receipts,
   # class 3 gets this share of what the node could store. 100: it is never held back. Allowed:
   # 1 to 100.

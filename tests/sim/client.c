@@ -192,6 +192,7 @@ bool client_send_fenced(struct sim_node *n, const struct sent *sent, uint64_t fe
         n->sent[i].lookups = n->lookups_in_row;
         fill_block(n->c, n->block[i], &n->sent[i]);
         n->block[i]->fence = fence;
+        n->block[i]->is_grouped = true;
         n->block[i]->late = chance(20);
         if (!cluster_link_submit(&n->link, n->block[i]))
             assert(!"the ring holds all blocks");
@@ -251,6 +252,7 @@ void client_send(void)
         for (uint32_t e = 0; e < sent->events; e++)
             sent->event[e] = draw_event();
         fill_block(n->c, n->block[i], sent);
+        n->block[i]->is_grouped = sent->events < EVENTS_MAX - 2; /* the others count as full */
         n->block[i]->late = chance(20);
         if (!cluster_link_submit(&n->link, n->block[i]))
             assert(!"the ring holds all blocks");
@@ -366,7 +368,7 @@ static void check_answered(struct sim_node *n, const struct block *b, const stru
 
     for (uint32_t i = 0; i < b->events; i++) {
         const struct sim_event *e = &sent->event[i];
-        struct dedupe_place told = { b->index, slot };
+        struct dedupe_place told = { b->index, (uint16_t)(b->first_slot + slot) };
         struct accepted *a;
 
         if (b->verdict[i] == VERDICT_REFUSED && !archive_may_refuse(sent->ns))

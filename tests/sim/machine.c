@@ -133,6 +133,10 @@ void machine_start(struct sim_node *n)
         .region = region_of(number_of(n)),
         .segment_age_ns_max = sim.segment_age_ns,
         .log = { .segment_bytes = n->segment_bytes, .writes_max = 8, .mark_idle_ms = 10 },
+        /* The clients send a block about every 10 ms, so only a long interval joins any. The
+         * checks expect at most EVENTS_MAX events in an entry. */
+        .group = { .interval_ns = sim.seed % 3 == 0 ? 20 * NS_PER_MS : 0,
+                   .bytes_max = LOG_HEADER_BYTES + EVENTS_MAX * block_event_cost(EVENT_BYTES) },
         .disk = n->disk,
         .link = &n->link,
         .links = 1,

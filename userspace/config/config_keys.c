@@ -301,7 +301,10 @@ const struct config_key config_keys[] = {
       CONFIG_BLOCK_BYTES_MAX, "256KiB", "A block is full at this size." },
     { "pipeline.block_age_us_max", TYPE_NUMBER, AT(pipeline.block_age_us_max), 1, 1000000, "2000",
       "A block that is not full is sent on after this time, unless half of the blocks are in "
-      "progress." },
+      "progress, or it waits for group commit." },
+    { "pipeline.group_commit_us", TYPE_NUMBER, AT(pipeline.group_commit_us), 0, 100000, "850",
+      "Small blocks of all workers and nodes share one write to the log in this time. A higher "
+      "value saves disk requests, and delays receipts. 0: group commit is off." },
     { "pipeline.flood_percent", TYPE_NUMBER, AT(pipeline.flood_percent), 1, 100, "5",
       "While class 3 sends more datagrams than the node can store and class 0 waits for receipts, "
       "class 3 gets this share of what the node could store. 100: it is never held back." },

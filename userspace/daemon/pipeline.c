@@ -266,6 +266,8 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
                  .disk_free_bytes_min = f->log.disk_free_bytes_min,
                  .writes_max = f->log.writes_max,
                  .mark_idle_ms = f->log.mark_idle_ms },
+        .group = { .interval_ns = f->pipeline.group_commit_us * NS_PER_US,
+                   .bytes_max = (uint32_t)f->pipeline.block_bytes_max },
         .scrub_bytes_per_s = f->log.scrub_bytes_per_s,
         .scrub_pause_ms = f->log.scrub_pause_s * 1000ull,
         .packs = &p->packs,

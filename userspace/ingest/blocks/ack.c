@@ -175,7 +175,7 @@ static uint32_t receipt_fill(struct receipt *ret, struct ack *ack, const struct 
     ret->epoch = b->term >> CLUSTER_EPOCH_SHIFT;
     ret->term = b->term;
     ret->index = b->index;
-    ret->first_slot = slot;
+    ret->first_slot = b->first_slot + slot;
     ret->assigned = assigned_fill(ack, b, q, slot);
     return ret->accepted;
 }

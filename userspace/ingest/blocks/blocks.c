@@ -5,7 +5,8 @@
  * over when the next request does not fit, when it is old enough, and, if a client waits for a
  * receipt or it has BLOCK_WORTH_EVENTS, at the end of a turn while fewer than BLOCKS_AHEAD of this
  * worker's are with the cluster: so batches grow by themselves when the log is slower than the
- * network. Small blocks also keep BLOCKS_APART_NS between them, in case the log is not.
+ * network. Small blocks also keep BLOCKS_APART_NS between them, in case the log is not. A small
+ * block that is ready by these rules then waits for its group (docs/design/group-commit.md).
  *
  * The blocks are also the buffer for a slow or stalled disk. So only half of them are handed over
  * before they are full, each class leaves some to the class above it, and connections, which can
@@ -28,6 +29,7 @@
 
 #include "base/alloc.h"
 #include "base/clock.h"
+#include "cluster/group.h"
 #include "ingest/blocks/ack.h"
 #include "ingest/blocks/blocks.h"
 #include "ingest/blocks/datagram_queue.h"
@@ -191,6 +193,7 @@ static struct block *open_take(struct worker *w)
     block_reset(b);
     b->opened_ns = w->now_ns;
     s->open_streamed = 0;
+    s->open_group_ns = 0;
     s->open_overlaps = s->at_cluster > 0;
     w->stages.open = b;
     return b;
@@ -429,18 +432,8 @@ static uint64_t open_wanted_ns(const struct worker *w)
                : 0;
 }
 
-void blocks_turn_end(struct worker *w)
-{
-    admit_flush(w);
-    meter_turn(&w->blocks->filled, w->now_ns);
-    late_turn_end(w, w->blocks->handed_tail, w->blocks->handed_head);
-    if (open_is_used(w) && (w->draining || w->now_ns >= blocks_deadline_ns(w)))
-        hand_over(w);
-    if (!datagram_queue_is_empty(w))
-        datagram_queue_turn_end(w);
-}
-
-uint64_t blocks_deadline_ns(const struct worker *w)
+/* When the open block could be handed over if there were no group commit. */
+static uint64_t open_ready_ns(const struct worker *w)
 {
     uint64_t old_ns, wanted_ns;
 
@@ -451,6 +444,53 @@ uint64_t blocks_deadline_ns(const struct worker *w)
     old_ns = w->stages.open->opened_ns + w->config->pipeline.block_age_us_max * NS_PER_US;
     wanted_ns = open_wanted_ns(w);
     return wanted_ns < old_ns ? wanted_ns : old_ns;
+}
+
+static bool open_is_grouped(const struct worker *w)
+{
+    const struct block *b = w->stages.open;
+
+    return b->events > 0 && (group_is_small(b->events, b->bytes) ||
+                             atomic_load(&cluster_common(w->link)->schedule.is_far));
+}
+
+/* Hands the ready block over, unless it has to wait for its group. The block asks only once when
+ * that is due: a busy worker might otherwise miss one group after the other. */
+static void hand_over_with_group(struct worker *w)
+{
+    struct cluster_schedule *schedule = &cluster_common(w->link)->schedule;
+    struct blocks *s = w->blocks;
+    const bool is_grouped = open_is_grouped(w);
+
+    if (is_grouped && s->open_group_ns == 0) {
+        s->open_group_ns = atomic_load(&schedule->due_ns);
+        if (w->now_ns < s->open_group_ns)
+            atomic_fetch_or(&schedule->expected, cluster_link_bit(w->link->number));
+    }
+    if (is_grouped && w->now_ns < s->open_group_ns)
+        return;
+    w->stages.open->is_grouped = is_grouped;
+    hand_over(w);
+}
+
+void blocks_turn_end(struct worker *w)
+{
+    admit_flush(w);
+    meter_turn(&w->blocks->filled, w->now_ns);
+    late_turn_end(w, w->blocks->handed_tail, w->blocks->handed_head);
+    if (open_is_used(w) && w->draining)
+        hand_over(w);
+    else if (w->now_ns >= open_ready_ns(w))
+        hand_over_with_group(w);
+    if (!datagram_queue_is_empty(w))
+        datagram_queue_turn_end(w);
+}
+
+uint64_t blocks_deadline_ns(const struct worker *w)
+{
+    const uint64_t ready_ns = open_ready_ns(w), group_ns = w->blocks->open_group_ns;
+
+    return ready_ns > group_ns ? ready_ns : group_ns;
 }
 
 bool blocks_answerable(const struct worker *w)

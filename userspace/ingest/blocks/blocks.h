@@ -24,6 +24,7 @@ struct blocks {
     bool *streamed;         /* by block number: most of its events came over connections */
     uint32_t open_streamed; /* such events in the open block */
     bool open_overlaps;     /* it was opened while another one was with the cluster */
+    uint64_t open_group_ns; /* when its group is due; 0: it has not asked yet */
     uint64_t handed_ns;     /* when the last block went there */
     uint64_t answered_ns;   /* when the last block came back */
     bool is_leaderless;     /* that block was refused as NOT_LEADER */
