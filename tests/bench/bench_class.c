@@ -22,6 +22,7 @@
  *   class_PART_sent_pps                the rate that the sender really reached
  *   class_PART_stored_percent          of the events that were sent while class 0 was measured
  *   class_PART_alone_stored_percent    the same for the flood alone: far below 100 in an overload
+ *   class_PART_stored_ratio            the flood's stored share beside class 0, over that alone
  *   class_PART_alone_events_per_s      what the node stored of the flood alone
  *
  * Arguments: [PART [PAIRS [DATAGRAMS_PER_S]]].
@@ -63,6 +64,7 @@ enum figure {
     SENT_PPS,
     STORED_PERCENT,
     ALONE_STORED_PERCENT,
+    STORED_RATIO,
     ALONE_EVENTS_PER_S,
     FIGURES
 };
@@ -222,7 +224,7 @@ static void measure_pair(const struct load_kind *flood, int alone_ms,
 {
     struct quantiles quiet, flooded;
     struct totals begun, alone, from, to;
-    double sent, stored_alone;
+    double sent, stored_alone, stored_beside;
 
     node_open();
     (void)prober_run(&prober, QUIET_WARM);
@@ -250,6 +252,10 @@ static void measure_pair(const struct load_kind *flood, int alone_ms,
     stored_alone = (double)(alone.events_stored - begun.events_stored);
     figures[ALONE_STORED_PERCENT][pair] =
         100 * stored_alone / (double)((alone.datagrams_sent - begun.datagrams_sent) * flood->ids);
+    stored_beside = (double)(to.events_stored - from.events_stored) -
+                    (FLOOD_PROBES - flooded.lost) * prober.kind.ids;
+    figures[STORED_RATIO][pair] =
+        100 * stored_beside / (sent * flood->ids) / figures[ALONE_STORED_PERCENT][pair];
     figures[ALONE_EVENTS_PER_S][pair] = stored_alone * 1e9 / (double)(alone.ns - begun.ns);
     fprintf(stderr,
             "# p50 / p90: quiet %.0f / %.0f us, flooded %.0f / %.0f us; "
@@ -271,6 +277,7 @@ static void measure(struct part part, unsigned pairs, uint64_t per_s)
         [SENT_PPS] = { "sent_pps", "pps" },
         [STORED_PERCENT] = { "stored_percent", "%" },
         [ALONE_STORED_PERCENT] = { "alone_stored_percent", "%" },
+        [STORED_RATIO] = { "stored_ratio", "ratio" },
         [ALONE_EVENTS_PER_S] = { "alone_events_per_s", "events/s" },
     };
     double figures[FIGURES][PAIRS];

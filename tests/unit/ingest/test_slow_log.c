@@ -353,6 +353,7 @@ static void a_flood_is_held_back_for_the_receipts_of_class_0(void **state)
                             .per_ms = { [0] = 1, [3] = 100 },
                             .block_bytes_max = 16 * 1024,
                             .receipts = true };
+    uint64_t taken;
 
     (void)state;
     run_open(&u);
@@ -361,6 +362,13 @@ static void a_flood_is_held_back_for_the_receipts_of_class_0(void **state)
         worker_ns += FLOOD_STEP_NS / 50;
         run_for(&u, 1);
     } while (!u.rig.snap.flood || u.rig.snap.blocks_free < BLOCKS / 2 - 4); /* else it leaves 12 */
+    /* The worker's clock now nearly stands still, so only the window lets class 3 in. */
+    tick_ns = 1;
+    run_for(&u, BLOCKS);
+    taken = u.rig.snap.ledger.decoded[type_of[3]];
+    run_for(&u, 50);
+    assert_true(u.rig.snap.flood);
+    assert_true(u.rig.snap.ledger.decoded[type_of[3]] - taken >= FLOOD_WINDOW_BYTES / 128);
     assert_int_equal(lost(&u, 0), 0);
     tick_ns = NS_PER_MS; /* for what is held back */
     run_close(&u);

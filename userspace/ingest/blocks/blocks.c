@@ -43,6 +43,7 @@
 #include "ingest/stages/stages.h"
 #include "ingest/transport/connection.h"
 #include "ingest/transport/refused.h"
+#include "ingest/udp/flood.h"
 
 #define BLOCKS_AHEAD        2u
 #define BLOCKS_APART_NS     (200 * NS_PER_US)
@@ -405,10 +406,13 @@ void admit_late_end(struct worker *w)
 }
 
 /* Does a client wait for the block, or does it have enough events? A write of one event costs as
- * much as one of a hundred. */
+ * much as one of a hundred. A flood that is held back also waits for the block, once that has
+ * the whole window. */
 static bool open_is_wanted(const struct worker *w)
 {
-    return w->stages.open->requests > 0 || w->stages.open->events >= BLOCK_WORTH_EVENTS;
+    return w->stages.open->requests > 0 || w->stages.open->events >= BLOCK_WORTH_EVENTS ||
+           (w->flood->interval_ns != 0 &&
+            w->blocks->open_classes.of[FLOOD_CLASS] >= FLOOD_WINDOW_BYTES);
 }
 
 static bool open_is_used(const struct worker *w)

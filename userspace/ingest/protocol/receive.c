@@ -252,6 +252,23 @@ static enum admit serve(struct worker *w, const struct datagram *d)
     return d->bytes.data[0] != 0x08 ? serve_batch(w, d) : serve_event(w, d);
 }
 
+static uint64_t bytes_in_progress(const struct worker *w, unsigned class)
+{
+    return (uint64_t)w->blocks->classes_at_cluster.of[class] + w->blocks->open_classes.of[class];
+}
+
+static void update_flood_window(struct worker *w)
+{
+    w->flood->has_window = bytes_in_progress(w, FLOOD_CLASS) < FLOOD_WINDOW_BYTES;
+}
+
+static inline void count_served(struct worker *w, unsigned class, const struct datagram *d)
+{
+    w->blocks->open_classes.of[class] += d->bytes.bytes;
+    if (class == FLOOD_CLASS)
+        update_flood_window(w);
+}
+
 /* Takes events until the turn has `until`. Rings and sockets alternate, one datagram each. Returns
  * false if there is no block left. */
 static bool serve_class(struct worker *w, unsigned class, uint32_t until)
@@ -264,14 +281,14 @@ static bool serve_class(struct worker *w, unsigned class, uint32_t until)
         if (ring) {
             if (serve(w, &d) == ADMIT_WAIT)
                 return false;
-            w->blocks->open_classes.of[class] += d.bytes.bytes;
+            count_served(w, class, &d);
             afxdp_done(w, class);
         }
         socket = socket && udp_next(w, class, &d);
         if (socket) {
             if (serve(w, &d) == ADMIT_WAIT)
                 return false;
-            w->blocks->open_classes.of[class] += d.bytes.bytes;
+            count_served(w, class, &d);
             udp_done(w, class);
         }
     }
@@ -283,11 +300,8 @@ static uint32_t at_most(uint32_t a, uint32_t b) { return a < b ? a : b; }
 
 static bool is_ahead(const struct worker *w, unsigned class)
 {
-    const struct blocks *s = w->blocks;
-
-    return w->flood->urgent && class > 0 && s->at_cluster > 0 && !w->draining &&
-           (uint64_t)s->classes_at_cluster.of[class] + s->open_classes.of[class] >=
-               FLOOD_AHEAD_BYTES;
+    return w->flood->urgent && class > 0 && w->blocks->at_cluster > 0 && !w->draining &&
+           bytes_in_progress(w, class) >= FLOOD_AHEAD_BYTES;
 }
 
 static bool is_delayed(const struct worker *w, unsigned class)
@@ -348,6 +362,7 @@ void receive_serve(struct worker *w)
     bool room;
 
     w->turn_events = 0;
+    update_flood_window(w);
     room = serve_held(w) && serve_starved(w) && serve_all(w);
     /* Datagrams stay first until they had a block. */
     w->receive->datagrams_first =

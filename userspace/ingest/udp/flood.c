@@ -9,6 +9,9 @@
  *   - it sends more than this worker has ever taken of it
  *   - the highest class has events, and somebody waits for receipts
  *
+ * A class that is held back keeps a small window of bytes in progress, so it gets what the log can
+ * store without a queue. Slow commits would starve such a window, so the class also has a rate.
+ *
  * The node may have become faster meanwhile. So the verdict ends after some time, and the class has
  * one step to show it. That time grows with the age of the flood.
  *

@@ -18,6 +18,9 @@
 #define FLOOD_DELAY_MS    50u
 #define FLOOD_QUEUE_PARTS 8u
 
+/* A class that is held back may exceed its rate while it has fewer bytes in blocks than this. */
+#define FLOOD_WINDOW_BYTES (32u << 10)
+
 /* Totals of a worker. */
 struct flood_counts {
     uint64_t ns;
@@ -33,6 +36,7 @@ struct flood {
     uint64_t began_ns, until_ns; /* of the losses, and of the verdict that they are a flood */
     uint64_t interval_ns;        /* for each datagram; 0: the class is not held back */
     uint64_t allowed, next_ns;   /* `taken` may grow so far until then */
+    bool has_window; /* the class is below FLOOD_WINDOW_BYTES; receive.c keeps this current */
 };
 
 static inline bool flood_is_due(const struct flood *f, uint64_t now_ns)
@@ -49,7 +53,7 @@ void flood_turn(struct flood *f, uint64_t now_ns);
 /* May a datagram of this class be taken now? */
 static inline bool flood_allows(const struct flood *f, unsigned class)
 {
-    return class != FLOOD_CLASS || f->interval_ns == 0 || f->taken < f->allowed;
+    return class != FLOOD_CLASS || f->interval_ns == 0 || f->has_window || f->taken < f->allowed;
 }
 
 static inline void flood_take(struct flood *f, unsigned class) { f->taken += class == FLOOD_CLASS; }
