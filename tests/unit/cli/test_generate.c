@@ -74,6 +74,36 @@ static void the_same_options_make_the_same_bytes_from_any_start(void **state)
     generate_close(b);
 }
 
+/* The digest is FNV-1a of the results of release 0.5, for all types at every size. */
+static void the_bytes_are_those_of_earlier_releases(void **state)
+{
+    const uint64_t prime = 0x100000001b3;
+    uint64_t digest = 0xcbf29ce484222325;
+    struct generate_options o;
+
+    generate_options_init(&o);
+    assert_int_equal(generate_parse_mix(&o, "trade,quote,book,custom,bar"), 0);
+    o.time_from_ns = TIME_NS;
+    o.symbols = GENERATE_SYMBOLS_MAX;
+    for (uint32_t size = 0; size <= GENERATE_EVENT_BYTES_MAX; size++) {
+        const uint64_t events = size == 0 ? 20000 : size < 600 || size > 16400 ? 20 : 1;
+
+        o.seed = o.run = o.event_bytes = size;
+        o.without_ids = size % 7 == 1;
+        struct generate *g = open_with(&o);
+
+        for (uint64_t i = 0; i < events; i++) {
+            const ssize_t bytes = generate_event(g, i * i * i, buf);
+
+            digest = (digest ^ (uint64_t)bytes) * prime;
+            for (ssize_t at = 0; at < bytes; at++)
+                digest = (digest ^ buf[at]) * prime;
+        }
+        generate_close(g);
+    }
+    assert_int_equal(digest, 0xfd53bfd736b2ed69);
+}
+
 static void events_are_what_sluice_takes(void **state)
 {
     unsigned by_type[4] = { 0 };
@@ -225,6 +255,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_same_options_make_the_same_bytes_from_any_start),
+        cmocka_unit_test(the_bytes_are_those_of_earlier_releases),
         cmocka_unit_test(events_are_what_sluice_takes),
         cmocka_unit_test(prices_wander_and_do_not_jump),
         cmocka_unit_test(exact_sizes_are_exact),

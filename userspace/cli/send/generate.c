@@ -4,6 +4,10 @@
  * Every random value is a hash of (seed, n, purpose). A price at n is the sum of smooth noises of
  * doubling period and growing height. It wanders like a random walk, but can be computed at any n
  * without the prices before it.
+ *
+ * Events are serialized here, because nanopb takes longer to encode an event than a node takes to
+ * store it. Fields are in the order of their numbers. The bytes must not change between releases,
+ * or a node would see a repeated run as other events under the same ids.
  */
 #include "cli/send/generate.h"
 
@@ -13,8 +17,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <pb_encode.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/protobuf/wire.h"
@@ -29,6 +32,11 @@
 #define ROOM_FOR_BOOK      400u /* an exact size below this has one level a side */
 #define ATTRIBUTE_MAX      168u /* 32 bytes of key, 128 of value, and their lengths */
 #define ATTRIBUTE_MIN      12u
+#define ATTRIBUTES_MAX     16u
+#define SYMBOL_BYTES       3u
+#define BODY_BYTES_MAX     pb_membersize(sluice_v1_Custom, body.bytes)
+
+#define TAG(message, field) sluice_v1_##message##_##field##_tag
 
 /* The purposes of hashes, so that no two random values of one event are the same. */
 enum draw {
@@ -49,7 +57,8 @@ struct generate {
     struct generate_options options;
     char source[65];
     uint32_t shares;
-    sluice_v1_Event event; /* only what this event has is set: clearing all of it would be 50 KiB */
+    char id_prefix[18];                       /* "<run in hex>-" */
+    uint8_t detail[GENERATE_EVENT_BYTES_MAX]; /* of the current event, serialized */
 };
 
 static const char *const venues[] = {
@@ -132,7 +141,7 @@ int generate_open(struct generate **ret, const struct generate_options *options)
     }
     strcpy(g->source, options->source);
     g->options.source = g->source;
-    strcpy(g->event.source, g->source);
+    snprintf(g->id_prefix, sizeof g->id_prefix, "%llx-", (unsigned long long)options->run);
     *ret = g;
     return 0;
 }
@@ -147,8 +156,10 @@ void generate_close(struct generate *g) { free(g); }
 
 size_t generate_id(const struct generate *g, uint64_t n, char ret[GENERATE_ID_BYTES_MAX])
 {
-    return (size_t)snprintf(ret, GENERATE_ID_BYTES_MAX, "%llx-%llu",
-                            (unsigned long long)g->options.run, (unsigned long long)n);
+    char *end = text_uint64_put(stpcpy(ret, g->id_prefix), n);
+
+    *end = '\0';
+    return (size_t)(end - ret);
 }
 
 /* --- prices --------------------------------------------------------------------------------- */
@@ -159,6 +170,7 @@ static int64_t price_ticks(const struct generate *g, uint64_t symbol, uint64_t n
     int64_t base = 1000 + (int64_t)(draw(g, DRAW_BASE, symbol, 0) % 49000); /* 10 to 500 */
     int64_t walk = 0;
 
+#pragma GCC unroll 7 /* makes the divisors constants, so no division instruction remains */
     for (unsigned octave = NOISE_OCTAVE_FIRST; octave <= NOISE_OCTAVE_LAST; octave += 2) {
         uint64_t cell = n >> octave, in_cell = n & ((1ull << octave) - 1);
         uint64_t key = symbol << 8 | octave;
@@ -187,6 +199,41 @@ static const char *venue(const struct generate *g, uint64_t n, uint64_t what)
     return venues[draw(g, DRAW_VENUE, n, what) % (sizeof(venues) / sizeof(venues[0]))];
 }
 
+/* --- fields --------------------------------------------------------------------------------- */
+
+/* Each function named _put writes at `to`, and returns the end of what it has written. */
+
+static uint8_t *length_put(uint8_t *to, unsigned field, size_t bytes)
+{
+    *to++ = (uint8_t)(field << 3 | WIRE_LENGTH);
+    return wire_put_varint(to, bytes);
+}
+
+static uint8_t *bytes_put(uint8_t *to, unsigned field, const void *data, size_t bytes)
+{
+    return mempcpy(length_put(to, field, bytes), data, bytes);
+}
+
+static uint8_t *string_put(uint8_t *to, unsigned field, const char *text)
+{
+    return bytes_put(to, field, text, strlen(text));
+}
+
+static uint8_t *price_put(uint8_t *to, unsigned field, int64_t ticks)
+{
+    assert(ticks > 0); /* so the zigzag encoding only doubles it */
+    return wire_put_number(to, field, 2 * (uint64_t)(TICK * ticks));
+}
+
+static uint8_t *filler_put(uint8_t *to, int filler, size_t bytes)
+{
+    memset(to, filler, bytes);
+    return to + bytes;
+}
+
+/* The size of a field with so many bytes of contents, including its tag and length. */
+static size_t field_bytes(size_t bytes) { return 1 + wire_varint_bytes(bytes) + bytes; }
+
 /* --- details -------------------------------------------------------------------------------- */
 
 struct market {
@@ -194,262 +241,248 @@ struct market {
     uint64_t time_ns;
 };
 
-static void trade_make(struct generate *g, uint64_t n, const struct market *m)
+static uint8_t *trade_put(uint8_t *to, const struct generate *g, uint64_t n, const struct market *m)
 {
-    sluice_v1_Trade *t = &g->event.detail.trade;
-    bool buy = draw(g, DRAW_TYPE, n, 1) & 1;
+    const bool buy = draw(g, DRAW_TYPE, n, 1) & 1;
+    char id[20];
+    const char *id_end = text_uint64_put(id, n + 1);
 
-    g->event.which_detail = sluice_v1_Event_trade_tag;
-    *t = (sluice_v1_Trade){ .price = TICK * (buy ? m->ask : m->bid),
-                            .price_scale = PRICE_SCALE,
-                            .size = lots(g, n, 0),
-                            .sequence = n + 1,
-                            .aggressor = buy ? sluice_v1_Side_BUY : sluice_v1_Side_SELL,
-                            .currency = "USD",
-                            .venue_timestamp_ns = m->time_ns };
-    strcpy(t->venue, venue(g, n, 0));
-    strcpy(t->conditions, conditions[draw(g, DRAW_CONDITION, n, 0) % 8]);
-    snprintf(t->trade_id, sizeof(t->trade_id), "%llu", (unsigned long long)n + 1);
+    to = price_put(to, TAG(Trade, price), buy ? m->ask : m->bid);
+    to = wire_put_number(to, TAG(Trade, price_scale), PRICE_SCALE);
+    to = wire_put_number(to, TAG(Trade, size), lots(g, n, 0));
+    to = string_put(to, TAG(Trade, venue), venue(g, n, 0));
+    to = string_put(to, TAG(Trade, conditions), conditions[draw(g, DRAW_CONDITION, n, 0) % 8]);
+    to = wire_put_number(to, TAG(Trade, sequence), n + 1);
+    to = bytes_put(to, TAG(Trade, trade_id), id, (size_t)(id_end - id));
+    to = wire_put_number(to, TAG(Trade, aggressor), buy ? sluice_v1_Side_BUY : sluice_v1_Side_SELL);
+    to = string_put(to, TAG(Trade, currency), "USD");
+    return wire_put_fixed64(to, TAG(Trade, venue_timestamp_ns), m->time_ns);
 }
 
-static void quote_make(struct generate *g, uint64_t n, const struct market *m)
+static uint8_t *quote_put(uint8_t *to, const struct generate *g, uint64_t n, const struct market *m)
 {
-    sluice_v1_Quote *q = &g->event.detail.quote;
-
-    g->event.which_detail = sluice_v1_Event_quote_tag;
-    *q = (sluice_v1_Quote){ .bid_price = TICK * m->bid,
-                            .bid_size = lots(g, n, 0),
-                            .ask_price = TICK * m->ask,
-                            .ask_size = lots(g, n, 1),
-                            .price_scale = PRICE_SCALE,
-                            .conditions = "R",
-                            .sequence = n + 1,
-                            .currency = "USD",
-                            .venue_timestamp_ns = m->time_ns };
-    strcpy(q->bid_venue, venue(g, n, 0));
-    strcpy(q->ask_venue, venue(g, n, 1));
+    to = price_put(to, TAG(Quote, bid_price), m->bid);
+    to = wire_put_number(to, TAG(Quote, bid_size), lots(g, n, 0));
+    to = price_put(to, TAG(Quote, ask_price), m->ask);
+    to = wire_put_number(to, TAG(Quote, ask_size), lots(g, n, 1));
+    to = wire_put_number(to, TAG(Quote, price_scale), PRICE_SCALE);
+    to = string_put(to, TAG(Quote, bid_venue), venue(g, n, 0));
+    to = string_put(to, TAG(Quote, ask_venue), venue(g, n, 1));
+    to = string_put(to, TAG(Quote, conditions), "R");
+    to = wire_put_number(to, TAG(Quote, sequence), n + 1);
+    to = string_put(to, TAG(Quote, currency), "USD");
+    return wire_put_fixed64(to, TAG(Quote, venue_timestamp_ns), m->time_ns);
 }
 
-static void book_make(struct generate *g, uint64_t n, const struct market *m)
+static uint8_t *level_put(uint8_t *to, unsigned side, int64_t ticks, uint64_t size, uint64_t orders)
 {
-    sluice_v1_OrderBook *b = &g->event.detail.orderbook;
+    uint8_t level[3 * 11], *end = level; /* three tags with their varints */
+
+    end = price_put(end, TAG(Level, price), ticks);
+    end = wire_put_number(end, TAG(Level, size), size);
+    end = wire_put_number(end, TAG(Level, orders), orders);
+    return bytes_put(to, side, level, (size_t)(end - level));
+}
+
+static uint64_t orders_at(const struct generate *g, uint64_t n, unsigned level)
+{
+    return 1 + draw(g, DRAW_LEVEL, n, 1 + level) % 20;
+}
+
+static uint8_t *book_put(uint8_t *to, const struct generate *g, uint64_t n, const struct market *m)
+{
     uint32_t exact = g->options.event_bytes;
     unsigned levels = exact && exact < ROOM_FOR_BOOK
                           ? 1
                           : 1 + (unsigned)(draw(g, DRAW_LEVEL, n, 0) % BOOK_LEVELS_MAX);
 
-    g->event.which_detail = sluice_v1_Event_orderbook_tag;
-    b->bids_count = b->asks_count = (pb_size_t)levels;
-    for (unsigned i = 0; i < levels; i++) {
-        uint32_t orders = 1 + (uint32_t)(draw(g, DRAW_LEVEL, n, 1 + i) % 20);
-
-        b->bids[i] = (sluice_v1_Level){ TICK * (m->bid - (int)i), lots(g, n, 2 * i), orders };
-        b->asks[i] = (sluice_v1_Level){ TICK * (m->ask + (int)i), lots(g, n, 2 * i + 1), orders };
-    }
-    b->price_scale = PRICE_SCALE;
-    b->size_scale = 0;
-    b->sequence = n + 1;
-    b->is_snapshot = levels > 1;
-    b->venue_timestamp_ns = m->time_ns;
-    strcpy(b->venue, venue(g, n, 0));
-    strcpy(b->currency, "USD");
+    for (unsigned i = 0; i < levels; i++)
+        to = level_put(to, TAG(OrderBook, bids), m->bid - i, lots(g, n, 2 * i), orders_at(g, n, i));
+    for (unsigned i = 0; i < levels; i++)
+        to = level_put(to, TAG(OrderBook, asks), m->ask + i, lots(g, n, 2 * i + 1),
+                       orders_at(g, n, i));
+    to = wire_put_number(to, TAG(OrderBook, price_scale), PRICE_SCALE);
+    to = string_put(to, TAG(OrderBook, venue), venue(g, n, 0));
+    to = wire_put_number(to, TAG(OrderBook, sequence), n + 1);
+    to = wire_put_number(to, TAG(OrderBook, is_snapshot), levels > 1);
+    to = string_put(to, TAG(OrderBook, currency), "USD");
+    return wire_put_fixed64(to, TAG(OrderBook, venue_timestamp_ns), m->time_ns);
 }
 
-static void bar_make(struct generate *g, uint64_t n, const struct market *m)
+static uint8_t *bar_put(uint8_t *to, const struct generate *g, uint64_t n, const struct market *m)
 {
     const bool rises = draw(g, DRAW_TYPE, n, 1) & 1;
 
-    g->event.which_detail = sluice_v1_Event_bar_tag;
-    g->event.detail.bar =
-        (sluice_v1_Bar){ .open = TICK * (rises ? m->bid : m->ask),
-                         .high = TICK * (m->ask + (int64_t)(draw(g, DRAW_LEVEL, n, 0) % 5)),
-                         .low = TICK * (m->bid - (int64_t)(draw(g, DRAW_LEVEL, n, 1) % 5)),
-                         .close = TICK * (rises ? m->ask : m->bid),
-                         .price_scale = PRICE_SCALE,
-                         .volume = lots(g, n, 0),
-                         .length_ns = NS_PER_S,
-                         .currency = "USD" };
+    to = price_put(to, TAG(Bar, open), rises ? m->bid : m->ask);
+    to = price_put(to, TAG(Bar, high), m->ask + (int64_t)(draw(g, DRAW_LEVEL, n, 0) % 5));
+    to = price_put(to, TAG(Bar, low), m->bid - (int64_t)(draw(g, DRAW_LEVEL, n, 1) % 5));
+    to = price_put(to, TAG(Bar, close), rises ? m->ask : m->bid);
+    to = wire_put_number(to, TAG(Bar, price_scale), PRICE_SCALE);
+    to = wire_put_number(to, TAG(Bar, volume), lots(g, n, 0));
+    to = wire_put_number(to, TAG(Bar, length_ns), NS_PER_S);
+    return string_put(to, TAG(Bar, currency), "USD");
 }
 
-static void custom_make(struct generate *g, uint64_t n)
+/* The body ends with as much of the padding as fits into it. */
+static uint8_t *custom_put(uint8_t *to, const struct generate *g, uint64_t n, size_t padding)
 {
-    sluice_v1_Custom *c = &g->event.detail.custom;
+    const size_t bytes = 16 + draw(g, DRAW_BODY, n, 0) % 48;
 
-    g->event.which_detail = sluice_v1_Event_custom_tag;
-    strcpy(c->schema, "generate/1");
-    c->body.size = (pb_size_t)(16 + draw(g, DRAW_BODY, n, 0) % 48);
-    for (pb_size_t i = 0; i < c->body.size; i++)
-        c->body.bytes[i] = (uint8_t)(draw(g, DRAW_BODY, n, i / 8) >> 8 * (i % 8));
+    padding = MIN(padding, BODY_BYTES_MAX - bytes);
+    to = string_put(to, TAG(Custom, schema), "generate/1");
+    to = length_put(to, TAG(Custom, body), bytes + padding);
+    for (size_t i = 0; i < bytes; i++)
+        *to++ = (uint8_t)(draw(g, DRAW_BODY, n, i / 8) >> 8 * (i % 8));
+    return filler_put(to, 0x5a, padding);
 }
 
-static void detail_make(struct generate *g, uint64_t n, const struct market *m)
+/* Describes the contents of generate.detail. */
+struct detail {
+    uint32_t type; /* of the event */
+    unsigned tag;
+    const uint8_t *end;
+};
+
+static struct detail detail_make(struct generate *g, uint64_t n, const struct market *m)
 {
     const struct generate_options *o = &g->options;
     uint64_t pick = draw(g, DRAW_TYPE, n, 0) % g->shares;
+    uint8_t *to = g->detail;
 
-    if (pick < o->trades) {
-        g->event.type = sluice_v1_EventType_TRADE;
-        trade_make(g, n, m);
-    } else if (pick < o->trades + o->quotes) {
-        g->event.type = sluice_v1_EventType_QUOTE;
-        quote_make(g, n, m);
-    } else if (pick < o->trades + o->quotes + o->books) {
-        g->event.type = sluice_v1_EventType_ORDERBOOK;
-        book_make(g, n, m);
-    } else if (pick >= g->shares - o->bars) {
-        g->event.type = sluice_v1_EventType_BAR;
-        bar_make(g, n, m);
-    } else {
-        memcpy(&g->event.type, &o->custom_type, sizeof(o->custom_type));
-        custom_make(g, n);
-    }
+    if (pick < o->trades)
+        return (struct detail){ sluice_v1_EventType_TRADE, TAG(Event, trade),
+                                trade_put(to, g, n, m) };
+    if (pick < o->trades + o->quotes)
+        return (struct detail){ sluice_v1_EventType_QUOTE, TAG(Event, quote),
+                                quote_put(to, g, n, m) };
+    if (pick < o->trades + o->quotes + o->books)
+        return (struct detail){ sluice_v1_EventType_ORDERBOOK, TAG(Event, orderbook),
+                                book_put(to, g, n, m) };
+    if (pick >= g->shares - o->bars)
+        return (struct detail){ sluice_v1_EventType_BAR, TAG(Event, bar), bar_put(to, g, n, m) };
+    return (struct detail){ o->custom_type, TAG(Event, custom), custom_put(to, g, n, 0) };
 }
 
 /* --- exact sizes ---------------------------------------------------------------------------- */
 
-/* The bytes that one attribute takes in an Event. */
-static size_t attribute_bytes(size_t key, size_t value)
+/* Writes the attribute "pada", "padb" ... with exactly this size, or returns NULL. Where a length
+ * gets a second byte, the size jumps by two. Another length of the key avoids that gap. */
+static uint8_t *pad_attribute_put(uint8_t *to, unsigned number, size_t bytes)
 {
-    size_t inner = 2 + key + 1 + wire_varint_bytes(value) + value;
+    const char name[4] = { 'p', 'a', 'd', (char)('a' + number) };
 
-    return 1 + wire_varint_bytes(inner) + inner;
-}
+    for (size_t key = sizeof name; key <= 32; key++)
+        for (size_t over = 6; over <= 8 && key + over < bytes; over++) {
+            const size_t value = bytes - key - over, inner = field_bytes(key) + field_bytes(value);
 
-static void attribute_put(struct generate *g, size_t key, size_t value)
-{
-    sluice_v1_Event_AttributesEntry *a = &g->event.attributes[g->event.attributes_count];
-
-    memset(a->key, 'x', key);
-    memcpy(a->key, "pad", 3);
-    a->key[3] = (char)('a' + g->event.attributes_count);
-    a->key[key] = '\0';
-    memset(a->value, '.', value);
-    a->value[value] = '\0';
-    g->event.attributes_count++;
-}
-
-/* Where the length gets a second byte, the size jumps by two. Another length of the key avoids that
- * gap. */
-static bool attribute_fit(struct generate *g, size_t bytes)
-{
-    for (size_t key = 4; key <= 32; key++)
-        for (size_t over = 6; over <= 8; over++) {
-            size_t value = bytes - key - over;
-
-            if (bytes > key + over && value <= 128 && attribute_bytes(key, value) == bytes) {
-                attribute_put(g, key, value);
-                return true;
-            }
+            if (value > 128 || field_bytes(inner) != bytes)
+                continue;
+            to = length_put(to, TAG(Event, attributes), inner);
+            to = length_put(to, TAG(Event_AttributesEntry, key), key);
+            to = filler_put(mempcpy(to, name, sizeof name), 'x', key - sizeof name);
+            to = length_put(to, TAG(Event_AttributesEntry, value), value);
+            return filler_put(to, '.', value);
         }
-    return false;
+    return NULL;
 }
 
-static int attributes_pad(struct generate *g, size_t missing)
+/* Fills the missing bytes with attributes, or returns NULL. */
+static uint8_t *padding_put(uint8_t *to, size_t missing)
 {
-    while (missing) {
-        /* Does not leave a rest that is too small for another attribute. */
-        size_t bytes = missing <= ATTRIBUTE_MAX ? missing : ATTRIBUTE_MAX;
+    for (unsigned number = 0; missing > 0; number++) {
+        size_t bytes = MIN(missing, ATTRIBUTE_MAX);
+        uint8_t *end;
 
+        /* Does not leave a rest that is too small for another attribute. */
         if (missing > bytes && missing - bytes < ATTRIBUTE_MIN)
             bytes -= ATTRIBUTE_MIN;
-        if (g->event.attributes_count == 16 || bytes < ATTRIBUTE_MIN)
-            return -EMSGSIZE;
+        if (number == ATTRIBUTES_MAX || bytes < ATTRIBUTE_MIN)
+            return NULL;
         /* 130 bytes cannot be reached with one attribute, because a length of 128 takes two
          * bytes. */
-        if (!attribute_fit(g, bytes)) {
-            bytes -= ATTRIBUTE_MIN;
-            if (!attribute_fit(g, bytes))
-                return -EMSGSIZE;
-        }
-        missing -= bytes;
+        end = pad_attribute_put(to, number, bytes)
+                  ?: pad_attribute_put(to, number, bytes - ATTRIBUTE_MIN);
+        if (end == NULL)
+            return NULL;
+        missing -= (size_t)(end - to);
+        to = end;
     }
-    return 0;
+    return to;
 }
 
-/* A custom event grows in its body, as far as possible. */
-static void body_pad(struct generate *g, size_t missing)
+/* Returns how many bytes an event lacks for its exact size, or a negative number if it is too
+ * large. head_bytes come before its symbol. A custom event first grows in its body. */
+static ssize_t exact_size_fit(struct generate *g, uint64_t n, struct detail *d, size_t head_bytes)
 {
-    sluice_v1_Custom *c = &g->event.detail.custom;
-    size_t room = sizeof(c->body.bytes) - c->body.size;
+    const ssize_t room = g->options.event_bytes - (ssize_t)(head_bytes + field_bytes(SYMBOL_BYTES));
     /* The lengths of body and detail grow by at most four bytes. Attributes fill the rest. */
-    size_t grow = missing > ATTRIBUTE_MIN + 4 ? missing - ATTRIBUTE_MIN - 4 : 0;
+    const ssize_t growth =
+        room - (ssize_t)field_bytes((size_t)(d->end - g->detail)) - ATTRIBUTE_MIN - 4;
 
-    if (grow > room)
-        grow = room;
-    memset(c->body.bytes + c->body.size, 0x5a, grow);
-    c->body.size = (pb_size_t)(c->body.size + grow);
-}
-
-static int size_get(struct generate *g, size_t *ret)
-{
-    return pb_get_encoded_size(ret, sluice_v1_Event_fields, &g->event) ? 0 : -EMSGSIZE;
-}
-
-static int exact_size(struct generate *g)
-{
-    size_t wanted = g->options.event_bytes, bytes;
-
-    if (size_get(g, &bytes) < 0 || bytes > wanted)
-        return -EMSGSIZE;
-    if (g->event.which_detail == sluice_v1_Event_custom_tag) {
-        body_pad(g, wanted - bytes);
-        if (size_get(g, &bytes) < 0)
-            return -EMSGSIZE;
-        assert(bytes <= wanted);
-    }
-    if (wanted - bytes > 0 && wanted - bytes < ATTRIBUTE_MIN && g->event.symbol[0]) {
-        /* If there is too little room for an attribute, the symbol grows instead. */
-        size_t n = strlen(g->event.symbol);
-
-        memset(g->event.symbol + n, '.', wanted - bytes);
-        g->event.symbol[n + wanted - bytes] = '\0';
-        return 0;
-    }
-    return attributes_pad(g, wanted - bytes);
+    if (d->tag == TAG(Event, custom) && growth > 0)
+        d->end = custom_put(g->detail, g, n, (size_t)growth);
+    return room - (ssize_t)field_bytes((size_t)(d->end - g->detail));
 }
 
 /* --- events --------------------------------------------------------------------------------- */
 
-static void attributes_make(struct generate *g, uint64_t n)
+/* AAA, AAB, ...: 17,576 are enough for GENERATE_SYMBOLS_MAX. */
+static uint8_t *symbol_put(uint8_t *to, uint64_t symbol, size_t dots)
 {
-    g->event.attributes_count = 0;
-    if (g->options.event_bytes || draw(g, DRAW_ATTRIBUTE, n, 0) % 16)
-        return;
-    g->event.attributes_count = 1;
-    strcpy(g->event.attributes[0].key, "feed");
-    strcpy(g->event.attributes[0].value, draw(g, DRAW_ATTRIBUTE, n, 1) & 1 ? "cqs" : "uqdf");
+    const uint64_t letters = 26;
+
+    to = length_put(to, TAG(Event, symbol), SYMBOL_BYTES + dots);
+    *to++ = (uint8_t)('A' + symbol / letters / letters);
+    *to++ = (uint8_t)('A' + symbol / letters % letters);
+    *to++ = (uint8_t)('A' + symbol % letters);
+    return filler_put(to, '.', dots);
+}
+
+/* One event in 16 names its feed in an attribute. */
+static uint8_t *feed_put(uint8_t *to, const struct generate *g, uint64_t n)
+{
+    uint8_t entry[16], *end = entry;
+
+    if (draw(g, DRAW_ATTRIBUTE, n, 0) % 16 != 0)
+        return to;
+    end = string_put(end, TAG(Event_AttributesEntry, key), "feed");
+    end = string_put(end, TAG(Event_AttributesEntry, value),
+                     draw(g, DRAW_ATTRIBUTE, n, 1) & 1 ? "cqs" : "uqdf");
+    return bytes_put(to, TAG(Event, attributes), entry, (size_t)(end - entry));
 }
 
 ssize_t generate_event(struct generate *g, uint64_t n, uint8_t *buf)
 {
-    static const uint64_t letters = 26;
     const struct generate_options *o = &g->options;
     uint64_t symbol = draw(g, DRAW_SYMBOL, n, 0) % o->symbols;
     uint64_t time_ns = o->time_from_ns ? o->time_from_ns + n * NS_PER_US : clock_unix_ns();
     int64_t mid = price_ticks(g, symbol, n);
     int64_t half = 1 + (int64_t)(draw(g, DRAW_SPREAD, n, 0) % 3);
     struct market market = { mid - half, mid + half, time_ns };
+    struct detail d = detail_make(g, n, &market);
     char id[GENERATE_ID_BYTES_MAX];
+    uint8_t *to = buf;
+    ssize_t missing;
+    size_t dots;
 
-    g->event.timestamp_ns = time_ns;
-    g->event.id.size = 0;
-    if (!o->without_ids) {
-        g->event.id.size = (pb_size_t)generate_id(g, n, id);
-        memcpy(g->event.id.bytes, id, g->event.id.size);
-    }
-    /* AAA, AAB, ...: 17,576 are enough for GENERATE_SYMBOLS_MAX. */
-    snprintf(g->event.symbol, sizeof(g->event.symbol), "%c%c%c",
-             (char)('A' + symbol / letters / letters), (char)('A' + symbol / letters % letters),
-             (char)('A' + symbol % letters));
-    attributes_make(g, n);
-    detail_make(g, n, &market);
-    if (o->event_bytes && exact_size(g) < 0)
+    to = wire_put_number(to, TAG(Event, type), d.type);
+    to = string_put(to, TAG(Event, source), g->source);
+    if (!o->without_ids)
+        to = bytes_put(to, TAG(Event, id), id, generate_id(g, n, id));
+    to = wire_put_fixed64(to, TAG(Event, timestamp_ns), time_ns);
+    missing = o->event_bytes ? exact_size_fit(g, n, &d, (size_t)(to - buf)) : 0;
+    if (missing < 0)
         return -EMSGSIZE;
-
-    pb_ostream_t out = pb_ostream_from_buffer(buf, GENERATE_EVENT_BYTES_MAX);
-
-    if (!pb_encode(&out, sluice_v1_Event_fields, &g->event))
+    /* If there is too little room for an attribute, the symbol grows instead. */
+    dots = missing < ATTRIBUTE_MIN ? (size_t)missing : 0;
+    to = symbol_put(to, symbol, dots);
+    if (d.tag < TAG(Event, attributes))
+        to = bytes_put(to, d.tag, g->detail, (size_t)(d.end - g->detail));
+    to = o->event_bytes ? padding_put(to, (size_t)missing - dots) : feed_put(to, g, n);
+    if (to == NULL)
         return -EMSGSIZE;
-    assert(o->event_bytes == 0 || out.bytes_written == o->event_bytes);
-    return (ssize_t)out.bytes_written;
+    if (d.tag > TAG(Event, attributes))
+        to = bytes_put(to, d.tag, g->detail, (size_t)(d.end - g->detail));
+    assert(o->event_bytes == 0 || to - buf == o->event_bytes);
+    return to - buf;
 }

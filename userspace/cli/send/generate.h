@@ -6,7 +6,7 @@
  * on the options and n (its time too, if options.time_from_ns is set), so a run can be repeated
  * from any n, with the same bytes under the same ids.
  * Thread:  one generator, one thread.
- * Memory:  one decoded event; nothing is allocated per event.
+ * Memory:  one serialized detail; nothing is allocated per event.
  * Errors:  -EINVAL: invalid options; -EMSGSIZE: an event cannot have options.event_bytes.
  */
 #ifndef SLUICE_CLI_GENERATE_H
