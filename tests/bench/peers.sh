@@ -109,9 +109,9 @@ valkey_start() {
 # run PROGRAM MODE CONNECTIONS WINDOW EVENTS SECONDS [PER_S]: sets line[PROGRAM], which is empty after a failure
 run() {
   local program=$1 client=${1%-sync} p code
-  # About one new cluster of NATS in six finds "no suitable peers" for the stream. Its client then exits with 75,
-  # before it has measured anything, and the servers are started anew.
-  for _ in 1 2 3 4; do
+  # Up to one new cluster of NATS 2.10 in six never admits its third server, and finds "no suitable peers" for the
+  # stream. Waiting does not help. Its client exits with 75 before it has measured anything, and the servers restart.
+  for _ in {1..10}; do
     servers_end
     read -ra p < <(ports)
     mkdir -p "$dir/data"

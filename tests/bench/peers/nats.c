@@ -25,7 +25,7 @@
 #include "tests/lib/sample.h"
 
 #define WAIT_NS   (60 * NS_PER_S)
-#define MAKE_NS   (15 * NS_PER_S)
+#define MAKE_NS   (6 * NS_PER_S)
 #define REPLY     "_INBOX.%03u." /* of a connection, by its number */
 #define REPLY_N   11u
 #define HEAD_MAX  128u
@@ -163,7 +163,7 @@ static uint16_t stream_make(int fd)
     const uint64_t until = clock_monotonic_ns() + MAKE_NS;
     unsigned leader = 0;
 
-    while (leader == 0) {
+    for (; leader == 0; (void)poll(NULL, 0, 100)) {
         json_t *j = api(fd, "$JS.API.STREAM.CREATE.bench", STREAM_NEW);
         json_t *cluster = json_object_get(j, "cluster");
         const char *name = json_string_value(json_object_get(cluster, "leader"));
