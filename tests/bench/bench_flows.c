@@ -8,6 +8,8 @@
  *             its execution has reached a webhook
  *   waiting   the first function throws, so WAITING executions wait for their retries: the daemon's
  *             memory, and the latency of another rule before and meanwhile
+ *
+ * An argument names the only part to run.
  */
 #include <arpa/inet.h>
 #include <pthread.h>
@@ -246,13 +248,16 @@ static void measure_waiting(void)
     daemon_close(&sluiced);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
     setvbuf(stdout, NULL, _IOLBF, 0);
     daemon_close_at_exit(&sluiced);
     server_open();
-    measure_rate();
-    measure_latency();
-    measure_waiting();
+    if (argc == 1 || strcmp(argv[1], "rate") == 0)
+        measure_rate();
+    if (argc == 1 || strcmp(argv[1], "latency") == 0)
+        measure_latency();
+    if (argc == 1 || strcmp(argv[1], "waiting") == 0)
+        measure_waiting();
     return 0;
 }

@@ -9,6 +9,7 @@
  * grow until one loses, which is tried twice, as this machine may have done something else.
  *
  * Beside each figure is what `sluice status` said just before the first pause, at the same scale.
+ * The argument `afxdp` skips the sockets.
  */
 #include <dirent.h>
 #include <poll.h>
@@ -145,8 +146,9 @@ static void measure(bool afxdp, bool disk)
                afxdp ? "afxdp" : "socket", i ? said : longest);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
+    const unsigned cases = argc > 1 && strcmp(argv[1], "afxdp") == 0 ? 2 : 4;
     static uint8_t bytes[256];
 
     setvbuf(stdout, NULL, _IOLBF, 0);
@@ -159,7 +161,7 @@ int main(void)
     load_open(&load, &veth);
     load_events(&single, bytes, sizeof bytes, 1, 0);
     single.per_s = RATE;
-    for (unsigned i = 0; i < 4; i++)
+    for (unsigned i = 0; i < cases; i++)
         measure(i < 2, i % 2 == 1);
     load_close(&load);
     veth_close(&veth);

@@ -11,21 +11,26 @@
  *          is idle and every sealed segment has its index. So it includes the index, the risk score
  *          and the files of the dedupe index, also where they are made after the last receipt. The
  *          open segment has no index, and holds up to 8 % of the default number of events.
- *   query  the time to count the last minute's events by symbol. It is asked when the events of a
- *          run have their receipts, and the load goes on until the answer. These are runs of their
- *          own, on the disk, because a query changes when the jobs work.
+ *   query  the time to count the last minute's events by symbol. The first count comes when the
+ *          events of a run have their receipts. The load then goes on for two bursts' time, and the
+ *          count is repeated half a second after each response. These are runs of their own, on the
+ *          disk, because a query changes when the jobs work.
+ *   cluster    the burst and the sustained rate of three nodes, without queries.
+ *   throttled  the receipts of three nodes at 20,000 single events a second, when each node may
+ *          write only 3,000 times a second (tests/lib/throttle.h). It needs root.
  *   pack   segments are packed a day later, so this is a figure of its own: NEW is started again on
  *          its last log and told to pack at once.
  *
  * SLUICE_BENCH_DIR and SLUICE_BENCH_TMPFS are the two places (/var/tmp and /dev/shm; empty: left
  * out). SLUICE_BENCH_PAIRS, SLUICE_BENCH_EVENTS and SLUICE_BENCH_PACK=0 make it shorter, and so
- * does SLUICE_BENCH_RELEASE_ONLY=rate or query.
+ * does SLUICE_BENCH_RELEASE_ONLY=rate, query, cluster or throttled.
  */
 #include <errno.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "cli/common/admin_client.h"
@@ -33,11 +38,17 @@
 #include "tests/lib/lane.h"
 #include "tests/lib/measure.h"
 #include "tests/lib/median.h"
+#include "tests/lib/throttle.h"
+#include "tests/lib/trio.h"
 
-#define LANES        4u
-#define BATCH_EVENTS 200u
-#define NAMES_MAX    32u
-#define PACK_LOOK_MS 1100
+#define LANES          4u
+#define BATCH_EVENTS   200u
+#define NAMES_MAX      32u
+#define PACK_LOOK_MS   1100
+#define COUNTS_MAX     100u
+#define COUNT_PAUSE_NS (500 * NS_PER_MS)
+#define WRITES_PER_S   3000u
+#define SINGLES_PER_S  20000u
 
 enum build { OLD, NEW, BUILDS };
 
@@ -49,6 +60,7 @@ struct runs {
 };
 
 static struct daemon sluiced;
+static struct trio trio;
 static uint64_t events;
 static unsigned pairs;
 
@@ -63,6 +75,15 @@ static void check(bool ok, const char *what)
 static const char *env_or(const char *name, const char *otherwise)
 {
     return getenv(name) != NULL ? getenv(name) : otherwise;
+}
+
+/* Chooses the build for a turn of a pair. Daemons that start from now on are of that build. */
+static enum build use_build(char *const bin[BUILDS], unsigned pair, unsigned turn)
+{
+    const enum build b = (pair + turn) % BUILDS;
+
+    setenv("SLUICE_BIN", bin[b], 1);
+    return b;
 }
 
 /* Adds the threads' times so far, times sign, to those of the pair. */
@@ -83,12 +104,12 @@ static void threads_add(struct runs *r, unsigned pair, double sign)
 }
 
 /* Opens the lanes, each for its share of a run's events. */
-static void lanes_open(struct lane *lane[LANES])
+static void lanes_open(struct lane *lane[LANES], const struct daemon *to)
 {
     const struct lane_kind kind = { .event_bytes = 128, .batch = BATCH_EVENTS, .window = 64 };
 
     for (unsigned i = 0; i < LANES; i++) {
-        lane[i] = lane_open(&kind, &sluiced, 1, 0);
+        lane[i] = lane_open(&kind, to, 1, 0);
         lane[i]->wanted = events / BATCH_EVENTS / LANES;
     }
 }
@@ -101,7 +122,7 @@ static void run(struct runs *r, unsigned pair)
     uint64_t start, cpu;
 
     (void)measure_rest(&sluiced, 1);
-    lanes_open(lane);
+    lanes_open(lane, &sluiced);
     threads_add(r, pair, -1);
     cpu = daemon_cpu_ns(&sluiced);
     start = clock_monotonic_ns();
@@ -155,9 +176,8 @@ static void compare(const char *place, const char *dir, char *const bin[BUILDS],
     setenv("SLUICE_BENCH_DIR", dir, 1);
     for (unsigned pair = 0; pair < pairs; pair++) {
         for (unsigned i = 0; i < BUILDS; i++) {
-            const enum build b = (pair + i) % BUILDS;
+            const enum build b = use_build(bin, pair, i);
 
-            setenv("SLUICE_BIN", bin[b], 1);
             daemon_open(&sluiced);
             run(&r[b], pair);
             if (with_pack && b == NEW && pair == pairs - 1)
@@ -193,54 +213,162 @@ static bool take_answer(struct admin_client *c)
     return true;
 }
 
-static double query_in_burst_ms(void)
+/* Counts the last minute's events while the lanes go on sending. */
+static double count_ms(struct lane *lane[LANES])
 {
     static struct admin_request request = { .which = ADMIN_QUERY,
                                             .query.what = sluice_v1_QueryRequest_What_BY_SYMBOL };
-    struct lane *lane[LANES];
+    const uint64_t start = clock_monotonic_ns();
     struct admin_client c;
-    uint64_t start, ns;
     char path[320];
 
-    (void)measure_rest(&sluiced, 1);
-    lanes_open(lane);
-    while (lanes_turn(lane, LANES, 1000)) {
-    }
-    for (unsigned i = 0; i < LANES; i++)
-        lane[i]->wanted = UINT64_MAX;
     snprintf(path, sizeof path, "%s/admin.sock", sluiced.data);
     request.query.from_ns = clock_unix_ns() - 60 * NS_PER_S;
-    start = clock_monotonic_ns();
     check(admin_client_open(&c, path) == 0 && admin_client_send(&c, &request) == 0,
           "the query cannot be sent");
     while (!take_answer(&c))
         (void)lanes_turn(lane, LANES, 1);
-    ns = clock_monotonic_ns() - start;
     admin_client_close(&c);
-    for (unsigned i = 0; i < LANES; i++)
-        lane_close(lane[i]);
-    return (double)ns / 1e6;
+    return (double)(clock_monotonic_ns() - start) / 1e6;
 }
 
-static void compare_queries(const char *dir, char *const bin[BUILDS])
+static uint64_t events_answered(struct lane *const lane[LANES])
 {
-    if (dir[0] == '\0')
-        return;
-    setenv("SLUICE_BENCH_DIR", dir, 1);
-    printf("note The query comes after %g million events.\n", (double)events / 1e6);
+    uint64_t batches = 0;
+
+    for (unsigned i = 0; i < LANES; i++)
+        batches += lane[i]->answered;
+    return batches * BATCH_EVENTS;
+}
+
+struct counts {
+    double first_ms;
+    double repeated_ms;  /* the median */
+    double events_per_s; /* of ingest, during the repeated counts */
+};
+
+static struct counts counts_in_burst(void)
+{
+    struct lane *lane[LANES];
+    double ms[COUNTS_MAX], seconds;
+    uint64_t start, before;
+    struct counts c;
+    unsigned n = 0;
+
+    daemon_open(&sluiced);
+    lanes_open(lane, &sluiced);
+    while (lanes_turn(lane, LANES, 1000)) {
+    }
+    for (unsigned i = 0; i < LANES; i++)
+        lane[i]->wanted = UINT64_MAX;
+    c.first_ms = count_ms(lane);
+    start = clock_monotonic_ns();
+    before = events_answered(lane);
+    do {
+        const uint64_t due = clock_monotonic_ns() + COUNT_PAUSE_NS;
+
+        while (clock_monotonic_ns() < due)
+            (void)lanes_turn(lane, LANES, 1);
+        ms[n++] = count_ms(lane);
+        seconds = (double)(clock_monotonic_ns() - start) / 1e9;
+    } while (n < COUNTS_MAX && seconds < 2 * measure_burst_s());
+    c.repeated_ms = median(ms, n);
+    c.events_per_s = (double)(events_answered(lane) - before) / seconds;
+    for (unsigned i = 0; i < LANES; i++)
+        lane_close(lane[i]);
+    daemon_close(&sluiced);
+    return c;
+}
+
+static void compare_queries(char *const bin[BUILDS])
+{
+    printf("note The first count comes after %g million events.\n", (double)events / 1e6);
     for (unsigned pair = 0; pair < pairs; pair++) {
-        double ms[BUILDS] = { 0 };
+        struct counts c[BUILDS] = { 0 };
 
         for (unsigned i = 0; i < BUILDS; i++) {
-            const enum build b = (pair + i) % BUILDS;
+            const enum build b = use_build(bin, pair, i);
 
-            setenv("SLUICE_BIN", bin[b], 1);
-            daemon_open(&sluiced);
-            ms[b] = query_in_burst_ms();
-            daemon_close(&sluiced);
+            c[b] = counts_in_burst();
         }
-        printf("bench query_in_burst_ms %.1f ms\n", ms[NEW]);
-        printf("bench release_query_ratio %.3f ratio\n", ms[NEW] / ms[OLD]);
+        printf("bench query_in_burst_ms %.1f ms\n", c[NEW].first_ms);
+        printf("bench repeated_query_in_burst_ms %.1f ms\n", c[NEW].repeated_ms);
+        printf("bench queried_events_per_s %.0f events/s\n", c[NEW].events_per_s);
+        printf("bench release_query_ratio %.3f ratio\n", c[NEW].first_ms / c[OLD].first_ms);
+        printf("bench release_repeated_query_ratio %.3f ratio\n",
+               c[NEW].repeated_ms / c[OLD].repeated_ms);
+    }
+}
+
+static struct measured_rate cluster_burst(void)
+{
+    struct measured_rate rate;
+    struct lane *lane[LANES];
+    uint64_t sent, ns;
+
+    trio_open(&trio, false);
+    lanes_open(lane, &trio.node[trio_leader(&trio)]);
+    (void)measure_rest(trio.node, TRIO_NODES);
+    sent = lanes_run(lane, LANES, measure_burst_s(), &ns);
+    rate = measure_rate(trio.node, TRIO_NODES, sent, (double)ns / 1e9);
+    for (unsigned i = 0; i < LANES; i++)
+        lane_close(lane[i]);
+    trio_close(&trio);
+    return rate;
+}
+
+static void compare_clusters(char *const bin[BUILDS])
+{
+    for (unsigned pair = 0; pair < pairs; pair++) {
+        struct measured_rate r[BUILDS] = { 0 };
+
+        for (unsigned i = 0; i < BUILDS; i++) {
+            const enum build b = use_build(bin, pair, i);
+
+            r[b] = cluster_burst();
+        }
+        printf("bench release_cluster_burst_ratio %.3f ratio\n", r[NEW].burst / r[OLD].burst);
+        printf("bench release_cluster_sustained_ratio %.3f ratio\n",
+               r[NEW].sustained / r[OLD].sustained);
+    }
+}
+
+static struct measured_latency throttled_receipts(unsigned seconds)
+{
+    struct measured_latency l;
+    uint64_t sent = 0;
+
+    trio_open(&trio, false);
+    (void)measure_rest(trio.node, TRIO_NODES);
+    for (unsigned i = 0; i < TRIO_NODES; i++)
+        throttle_writes(&trio.node[i], WRITES_PER_S);
+    l = measure_paced(&trio.node[trio_leader(&trio)], 1, SINGLES_PER_S, seconds, &sent);
+    trio_close(&trio);
+    throttle_remove_unused();
+    return l;
+}
+
+static void compare_throttled(char *const bin[BUILDS])
+{
+    const unsigned seconds = howmany(measure_latency_s(), pairs);
+
+    if (!throttle_is_possible()) {
+        fputs("# throttled: skipped: it needs root and the blkio or io cgroup\n", stderr);
+        return;
+    }
+    printf("note A run lasts %u s.\n", seconds);
+    for (unsigned pair = 0; pair < pairs; pair++) {
+        struct measured_latency l[BUILDS] = { 0 };
+
+        for (unsigned i = 0; i < BUILDS; i++) {
+            const enum build b = use_build(bin, pair, i);
+
+            l[b] = throttled_receipts(seconds);
+        }
+        measure_print_latency("throttled", l[NEW]);
+        printf("bench release_throttled_p99_ratio %.3f ratio\n",
+               l[NEW].second_p99_us / l[OLD].second_p99_us);
+        printf("bench release_throttled_p50_rise_us %.0f us\n", l[NEW].p50_us - l[OLD].p50_us);
     }
 }
 
@@ -251,6 +379,8 @@ static bool is_wanted(const char *part)
 
 int main(int argc, char **argv)
 {
+    const char *disk = env_or("SLUICE_BENCH_DIR", "/var/tmp");
+
     pairs = measure_pairs();
     events = strtoull(env_or("SLUICE_BENCH_EVENTS", "5000000"), NULL, 10);
     events -= events % (BATCH_EVENTS * LANES);
@@ -261,11 +391,16 @@ int main(int argc, char **argv)
     }
     setvbuf(stdout, NULL, _IOLBF, 0);
     daemon_close_at_exit(&sluiced);
-    if (is_wanted("query"))
-        compare_queries(env_or("SLUICE_BENCH_DIR", "/var/tmp"), argv + 1);
+    setenv("SLUICE_BENCH_DIR", disk, 0);
+    if (disk[0] != '\0' && is_wanted("throttled"))
+        compare_throttled(argv + 1);
+    if (disk[0] != '\0' && is_wanted("cluster"))
+        compare_clusters(argv + 1);
+    if (disk[0] != '\0' && is_wanted("query"))
+        compare_queries(argv + 1);
     if (is_wanted("rate")) {
         printf("note A burst has %g million events.\n", (double)events / 1e6);
-        compare("disk", env_or("SLUICE_BENCH_DIR", "/var/tmp"), argv + 1, false);
+        compare("disk", disk, argv + 1, false);
         compare("tmpfs", env_or("SLUICE_BENCH_TMPFS", "/dev/shm"), argv + 1,
                 atoi(env_or("SLUICE_BENCH_PACK", "1")) != 0);
     }

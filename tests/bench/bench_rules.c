@@ -2,13 +2,15 @@
  * bench_rules.c - rules in a whole daemon: how fast and how soon they deliver, and what they cost
  * its ingest. Producer, daemon and targets share the machine; events are trades of 128 bytes.
  *
- *   deliver   a rule goes through a stored log, to an HTTP server in this program and to NATS
+ *   deliver   a rule goes through a stored log, to an HTTP server in this program
+ *   nats      together with deliver: the same to NATS
  *   latency   single events at LATENCY_PER_S: from the producer's receipt to the HTTP server
- *   ingest    PACE events a second, and as many as go, by turns without rules and with RULES. Their
- *             patterns name all symbols that are sent, so every event is decoded and matched. One
- *             event in 200 is delivered.
+ *   ingest    as many events a second as go, by turns without rules and with RULES. Their patterns
+ *             name all symbols that are sent, so every event is decoded and matched. One event in
+ *             200 is delivered.
+ *   pace      the same at PACE events a second
  *
- * SLUICE_BENCH_RULES_ONLY names one of these parts.
+ * SLUICE_BENCH_RULES_ONLY names some of these parts.
  */
 #include <arpa/inet.h>
 #include <nats/nats.h>
@@ -52,6 +54,11 @@ __attribute__((noreturn)) static void fail(const char *what)
 {
     fprintf(stderr, "bench_rules: %s\n", what);
     exit(1);
+}
+
+static bool is_wanted(const char *part)
+{
+    return strstr(getenv("SLUICE_BENCH_RULES_ONLY") ?: part, part) != NULL;
 }
 
 static void rest(unsigned ms)
@@ -232,8 +239,10 @@ static void measure_deliveries(void)
     snprintf(target, sizeof target, "{webhook: \"%s\", batch: 1000}", hook.url);
     measure_delivery("http", target, "2", hook_events, NULL);
     measure_delivery("http_single", hook.url, "4", hook_events, NULL);
-    measure_nats("nats", "true");
-    measure_nats("nats_unordered", "false");
+    if (is_wanted("nats")) {
+        measure_nats("nats", "true");
+        measure_nats("nats_unordered", "false");
+    }
     daemon_close(&sluiced);
 }
 
@@ -337,18 +346,16 @@ static void measure_ingest(const char *name, bool paced)
 
 int main(void)
 {
-    const char *only = getenv("SLUICE_BENCH_RULES_ONLY");
-
     setvbuf(stdout, NULL, _IOLBF, 0);
     daemon_close_at_exit(&sluiced);
     hook_open();
-    if (only == NULL || strcmp(only, "deliver") == 0)
+    if (is_wanted("deliver"))
         measure_deliveries();
-    if (only == NULL || strcmp(only, "latency") == 0)
+    if (is_wanted("latency"))
         measure_latency();
-    if (only == NULL || strcmp(only, "ingest") == 0) {
+    if (is_wanted("pace"))
         measure_ingest("pace", true);
+    if (is_wanted("ingest"))
         measure_ingest("all", false);
-    }
     return 0;
 }

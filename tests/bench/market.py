@@ -13,7 +13,7 @@
 
 Each other figure comes twice: of segments with indexes, and with _packed of local packs. DuckDB is the one that
 `make test-ecosystem` has installed. The arguments choose among the parts latest, book, with_quote, latest_history
-and book_history.
+and book_history. SLUICE_BENCH_PACK=0 skips the figures with _packed.
 """
 import glob
 import os
@@ -111,6 +111,8 @@ def in_both_tiers(name: str, events: Iterable[bytes], measure: Callable[[Node, s
         send(node, events)
         wait_until(lambda: files("idx") >= files("seg") - 2, "the segments have their indexes")
         measure(node, "")
+    if os.environ.get("SLUICE_BENCH_PACK") == "0":
+        return
     node.configure({**node.keys, "log.pack_after_s": 0, "log.pack_padded_after_s": 0})
     with node:
         node.set("log.packs", "on")

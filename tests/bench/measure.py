@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from sluice_node import BIN, Node
 
 PAIRS = int(os.environ.get("SLUICE_BENCH_PAIRS", 5))
+BURST_S = float(os.environ.get("SLUICE_BENCH_BURST_S", 3))
 LATENCY_S = int(os.environ.get("SLUICE_BENCH_LATENCY_S", 30))
 
 

@@ -10,6 +10,8 @@ how late a receipt for both regions is, what goes over the line, and how long a 
                                                      both regions; p99, second_p99 and max as in tests/lib/measure.h
     bench region_latency_p99_over_round_trip N ratio for each of several equal parts of that time
     bench end_to_end_ms_p99.9 N ms                   of the same receipts
+    bench standby_receipt_round_trips N ratio        the median receipt of 1,000 single events/s sent to a standby
+    bench region_single_events_per_s N events/s      of one client with its default window, and receipts for region
     bench wan_bytes_per_payload_byte N ratio         for one standby: what crosses the line, of market data
     bench switchover_pause_ms N ms                   the longest wait for a receipt
     bench failover_ms N ms                           the active region is killed: from the command to a receipt
@@ -19,8 +21,9 @@ how late a receipt for both regions is, what goes over the line, and how long a 
                                                      RATE Mbit/s: events for each of its nodes, with their starts
     ratio catch_up_HOW_RATE_of_line N                how much of the line's capacity was used in that time
 
-Arguments choose among the parts latency, rate, three (the ratios to three nodes), changes (line, switchovers and
-failovers) and catch-up. Numbers are the RATEs (default 100 and 1000). SLUICE_BENCH_EVENTS: a burst's (a million).
+Arguments choose among the parts latency, standby, single, rate, three (the ratios to three nodes), changes (line,
+switchovers and failovers) and catch-up. Numbers are the RATEs (default 100 and 1000). SLUICE_BENCH_EVENTS: those that
+a lost region misses (a million).
 """
 import glob
 import json
@@ -39,18 +42,19 @@ sys.path[:0] = [os.path.join(here, "..", "netns"), os.path.join(here, "..", "e2e
 
 from cluster_lab import INGEST
 from lab import wait_until, why_impossible
-from measure import LATENCY_S, PAIRS, put, put_bare_rate, put_rate, rest, tool
+from measure import BURST_S, LATENCY_S, PAIRS, put, put_bare_rate, put_rate, rest, tool
 from region_lab import DELAY_US, RegionCluster, RegionProducer
 from sluice_node import Stream, batch_frame, expect_equal, trade, wire
 
-PARTS = ("latency", "rate", "three", "changes", "catch-up")
+PARTS = ("latency", "standby", "single", "rate", "three", "changes", "catch-up")
 SWITCHOVERS, FAILOVERS = 5, 3
-BURST_EVENTS = int(os.environ.get("SLUICE_BENCH_EVENTS", 1000000))
+MISSED_EVENTS = int(os.environ.get("SLUICE_BENCH_EVENTS", 1000000))
 PACED_BATCH, PACED_PER_S = 100, 200
 PADDING = 59  # gives a paced trade about 128 bytes
 THREAD_EVENTS = 500000
 CATCH_UP_EVENTS, CATCH_UP_RATES = 1000000, (100, 1000)
 LOAD = ("--types", "trade:1", "--size", "128", "--batch", "200")
+SINGLES = ("--types", "trade:1", "--size", "128", "--batch", "1")
 SETTINGS = {"log__segment_bytes": "64MiB", "dedupe__memory_bytes_max": "256MiB", "peer__election_ms": 300}
 
 
@@ -61,18 +65,47 @@ def done(process: subprocess.Popen[str]) -> Any:
     return json.loads(out)
 
 
-def burst_s(cluster: RegionCluster) -> float:
-    r = done(cluster.send(cluster.leader(), "--generate", str(BURST_EVENTS), "--in-flight", "256", *LOAD))
-    expect_equal(r["accepted"], BURST_EVENTS, "accepted")
-    return r["seconds"]
+def burst(cluster: RegionCluster) -> tuple[int, float]:
+    """Returns the events and the seconds of a burst at the leader."""
+    leader = cluster.leader()
+    followers = [m.host for m in cluster if m.net is leader.net and m is not leader]
+    before = leader.status().events
+    with leader.net.inside():
+        events, seconds = tool("burst", INGEST, leader.host, *followers).split()
+    wait_until(lambda: leader.status().events == before + int(events), "the log has each event of the burst")
+    return int(events), float(seconds)
+
+
+def burst_rate(cluster: RegionCluster) -> float:
+    events, seconds = burst(cluster)
+    rest(cluster)
+    return events / seconds
 
 
 def bursts(six: RegionCluster) -> None:
-    print(f"note A burst is {BURST_EVENTS:,} events of `sluice send --generate`.")
+    print(f"note A burst lasts {BURST_S:g} s, with batches of 200 and 1,000 symbols.")
     rest(six)
     for _ in range(PAIRS):
-        put_rate("replicated_events_per_s_6", six, BURST_EVENTS, burst_s(six))
+        put_rate("replicated_events_per_s_6", six, *burst(six))
         put_bare_rate(6)
+
+
+def at_standby(six: RegionCluster) -> None:
+    standby = six.region(3 - six.cluster_active())[0]
+    for _ in range(PAIRS):
+        r = done(six.send(standby, "--generate", str(int(1000 * BURST_S)), "--rate", "1000", "--in-flight", "2000",
+                          *SINGLES))
+        put("standby_receipt_round_trips", r["receipt_latency_us"]["p50"] / (2 * DELAY_US), "ratio")
+
+
+def single_events(six: RegionCluster) -> None:
+    for _ in range(PAIRS):
+        rest(six)
+        sender = six.send(six.leader(), "--generate", "0", *SINGLES, durability="region")
+        time.sleep(BURST_S)  # the length of the run
+        sender.terminate()
+        r = done(sender)
+        put("region_single_events_per_s", r["accepted"] / r["seconds"], "events/s")
 
 
 def cluster_thread_ns(node: Any) -> int:
@@ -114,11 +147,10 @@ def threads(six: RegionCluster, three: RegionCluster) -> None:
 def beside_three(six: RegionCluster) -> None:
     three = begin(RegionCluster("three", 3, tls=False, **SETTINGS))
     threads(six, three)
+    rest(three)
+    rest(six)
     for _ in range(PAIRS):
-        rest(three)
-        six_s = burst_s(six)
-        rest(six)
-        print("ratio six_nodes_to_three %.3f" % (burst_s(three) / six_s), flush=True)
+        print("ratio six_nodes_to_three %.3f" % (burst_rate(six) / burst_rate(three)), flush=True)
     three.stop()
 
 
@@ -231,7 +263,7 @@ def failovers(cluster: RegionCluster) -> None:
         left[0].cli("cluster", "failover", "--to", str(3 - active), "--yes")
         done(cluster.send(left[i], "--generate", "1", "--source", "failover-%d" % i))
         put("failover_ms", (time.monotonic() - begun) * 1000, "ms")
-        r = done(cluster.send(cluster.leader(), "--generate", str(BURST_EVENTS), "--in-flight", "256",
+        r = done(cluster.send(cluster.leader(), "--generate", str(MISSED_EVENTS), "--in-flight", "256",
                               "--source", "missed-%d" % i, *LOAD))
         begun, before = time.monotonic(), cluster.wan.stats()[2 - active][0]
         launch(lost)
@@ -290,6 +322,10 @@ def main() -> None:
     six = begin(RegionCluster("six", tls=False, **SETTINGS))
     if "latency" in parts:
         latency(six)
+    if "standby" in parts:
+        at_standby(six)
+    if "single" in parts:
+        single_events(six)
     if "rate" in parts:
         bursts(six)
     if "three" in parts:

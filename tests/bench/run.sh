@@ -7,7 +7,7 @@
 # medians with the targets, goes to stderr. Exit 1 when a bench failed; a target that was missed is
 # said, and is no failure: how fast a machine is depends on the machine.
 # SLUICE_BENCH_DIR: where the log is written (default /tmp). SLUICE_BENCHES: the benches to run, by name.
-# SLUICE_BENCH_ARGUMENTS: words for each of them. SLUICE_BENCH_TARGETS=no leaves out the comparison.
+# SLUICE_BENCH_ARGUMENTS: words for each of them. SLUICE_BENCH_TARGETS=measured omits targets without a figure.
 # SLUICE_TICKS: a CSV file of real ticks, for the benches of packs and the table (tests/lib/ticks.h).
 set -uo pipefail
 cd "$(dirname "$0")/../.." || exit 1
@@ -18,8 +18,8 @@ order=(decode ingest dedupe log node cluster steady xdp netns)
 results=$dir/results one=$dir/one
 : >"$results"
 child=
-stop() { # the running bench ends its daemon
-  [ -z "$child" ] || { kill -TERM "$child" 2>/dev/null; wait "$child"; }
+stop() { # the running bench ends its daemon, and its figures so far are kept
+  [ -z "$child" ] || { kill -TERM "$child" 2>/dev/null; wait "$child"; grep -xE "$figure" "$one"; }
   exit 130
 }
 trap stop INT TERM HUP
@@ -42,6 +42,7 @@ benches() {
     [[ -x $b && $n != *.* && " ${order[*]} " != *" $n "* ]] && echo "$n"
   done
   echo calls
+  echo disk
   echo archive
   echo background
   echo table
@@ -90,7 +91,6 @@ for n in ${SLUICE_BENCHES:-$(benches)}; do
   ran=$((ran + 1))
 done
 [ $ran -gt 0 ] || { echo "# no bench in $build/bench" >&2; exit 1; }
-[ "${SLUICE_BENCH_TARGETS-}" != no ] || exit $rc
 
 # The ratios to peers have targets, too.
 awk '$1 == "ratio" { print "of", "ratio_" $2, $3, "ratio" }
@@ -100,6 +100,7 @@ cat "$one" >>"$results"
 
 # target NAME at-least|at-most VALUE
 target() {
+  [ "${SLUICE_BENCH_TARGETS-}" != measured ] || grep -qF " $1 " "$results" || return
   sort -g -k 3,3 "$results" | awk -v name="$1" -v how="$2" -v want="$3" '
     $1 != "peer" && $1 != "ratio" && $2 == name { run[++n] = $3; unit = $4 }
     END {
@@ -218,4 +219,16 @@ target flood_goodput_ratio_xdp at-least 0.9
 target class_beside_p90_ratio at-most 2
 target class_beside_lost_highest at-most 0
 target class_overload_p50_ratio at-most 2
+target class_overload_lost_highest at-most 0
+target class_overload_stored_ratio at-least 0.4
+target standby_receipt_round_trips at-most 1.3
+target region_single_events_per_s at-least 20000
+for load in 20000 20000_workers; do target disk_iops_$load at-most 1500; done
+for load in 20000 batches; do target disk_read_over_written_$load at-most 0.1; done
+# These are relative to release 0.5.
+target release_throttled_p99_ratio at-most 0.45
+target release_throttled_p50_rise_us at-most 1000
+target release_repeated_query_ratio at-most 0.2
+target release_cluster_sustained_ratio at-least 1.15
+target release_cluster_burst_ratio at-least 0.95
 exit $rc

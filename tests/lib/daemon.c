@@ -400,6 +400,8 @@ int daemon_try_dial(const struct daemon *d)
 
     if (fd < 0)
         die("socket: %s", strerror(errno));
+    if (d->address != 0)
+        a.sin_addr.s_addr = d->address;
     if (connect(fd, (struct sockaddr *)&a, sizeof a) < 0) {
         close(fd);
         return -1;

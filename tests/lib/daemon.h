@@ -20,7 +20,8 @@
 #include "proto/admin.pb.h"
 
 struct daemon {
-    pid_t pid; /* 0: not running */
+    pid_t pid;        /* 0: not running */
+    uint32_t address; /* IPv4 in network order, of a node that a script has started; 0: loopback */
     uint16_t port;
     int netns; /* -1: on the processors of this program */
     const char *ingest;

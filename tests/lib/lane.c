@@ -43,6 +43,7 @@ static size_t frame_make(struct lane *l, uint8_t *buf, size_t room, uint32_t slo
     struct frame_batch head = { .request = REQUEST_FIRST + slot };
     uint8_t *event = malloc(SAMPLE_BYTES_MAX);
     ssize_t n, event_head = frame_put_event_head(buf, room, bytes);
+    struct sample_random random = { slot };
     size_t at;
 
     assert(event != NULL && event_head > 0);
@@ -56,9 +57,14 @@ static size_t frame_make(struct lane *l, uint8_t *buf, size_t room, uint32_t slo
         struct sample s = {
             .type = type, .n = i, .time_ns = clock_unix_ns(), .bytes_exact = bytes
         };
-        char id[32];
+        char id[32], symbol[16];
         uint8_t *found, *time;
 
+        if (l->kind.symbols > 0) {
+            snprintf(symbol, sizeof symbol, "S%03u",
+                     (unsigned)sample_below(&random, l->kind.symbols));
+            s.symbol = symbol;
+        }
         sample_event(event, SAMPLE_BYTES_MAX, &s);
         snprintf(id, sizeof id, "%u-%012u", type, i);
         found = memmem(event, bytes, id, strlen(id));
@@ -93,6 +99,8 @@ static void frames_make(struct lane *l)
     }
     free(frame);
 }
+
+void lanes_set_next_id(uint64_t id) { next_id = id; }
 
 /* Gives new ids and the current time to the next frame without them. */
 static void frame_renew(struct lane *l)

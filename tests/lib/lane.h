@@ -32,6 +32,7 @@ struct lane_kind {
     uint32_t batch;       /* events in a frame */
     uint32_t window;      /* frames in flight at most */
     bool custom;          /* SAMPLE_CUSTOM instead of trades, which have some 128 bytes */
+    uint32_t symbols;     /* so many, at most 10,000, in random order; 0: the seven of sample.h */
 };
 
 struct lane {
@@ -52,6 +53,9 @@ struct lane {
     size_t in_bytes;
     uint8_t in[LANE_IN_BYTES];
 };
+
+/* Ids count up from 1. A process that sends to the log of an earlier one must start higher. */
+void lanes_set_next_id(uint64_t id);
 
 /* Connects to to[at]. If tos > 1, another daemon may take its place. */
 struct lane *lane_open(const struct lane_kind *kind, const struct daemon *to, unsigned tos,

@@ -11,6 +11,8 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
+#include "cli/common/ask.h"
+#include "cli/common/cli.h"
 #include "tests/lib/bare.h"
 #include "tests/lib/lane.h"
 #include "tests/lib/median.h"
@@ -61,7 +63,7 @@ unsigned measure_latency_s(void)
 static uint64_t backlog_cpu_ns(const struct daemon *node, unsigned nodes)
 {
     static const char *const names[] = { "sluice-index", "sluice-tree", "sluice-latest",
-                                         "sluice-store", "sluice-pool" };
+                                         "sluice-store", "sluice-pool", "sluice-burst" };
     static struct daemon_thread t[DAEMON_THREADS_MAX];
     uint64_t ns = 0;
 
@@ -74,23 +76,32 @@ static uint64_t backlog_cpu_ns(const struct daemon *node, unsigned nodes)
     return ns;
 }
 
-/* Does the status of any node show that it is not done with the records up to this index? */
+static bool job_is_behind(const sluice_v1_JobStatus *job, uint64_t index)
+{
+    return job->paused || job->problem[0] != '\0' ||
+           (strcmp(job->name, "tree") == 0 && job->has_index && job->index < index);
+}
+
+/* Does the status of any node show that it is not done with the records up to this index? It reads
+ * the complete list of jobs, because the one in StatusResponse may be truncated. */
 static bool is_behind(const struct daemon *node, unsigned nodes, uint64_t index)
 {
     static sluice_v1_StatusResponse s;
+    bool behind = false;
 
-    for (unsigned i = 0; i < nodes; i++) {
-        daemon_status(&node[i], &s);
-        if (s.applied_index < index || s.segments_without_index > 0)
-            return true;
-        for (const sluice_v1_JobStatus *job = s.jobs; job < s.jobs + s.jobs_count; job++) {
-            if (job->paused)
-                return true;
-            if (strcmp(job->name, "tree") == 0 && job->has_index && job->index < index)
-                return true;
-        }
+    for (unsigned i = 0; i < nodes && !behind; i++) {
+        struct status_list list = { 0 };
+        char socket[320];
+
+        snprintf(socket, sizeof socket, "%s/admin.sock", node[i].data);
+        check(cli_status_and_list(&(struct cli_options){ .socket = socket }, &s, &list) == CLI_OK,
+              "a node gives no status");
+        behind = s.applied_index < index || s.segments_without_index > 0;
+        for (size_t k = 0; k < list.jobs_count; k++)
+            behind |= job_is_behind(&list.jobs[k], index);
+        status_list_fini(&list);
     }
-    return false;
+    return behind;
 }
 
 double measure_rest(const struct daemon *node, unsigned nodes)
@@ -203,7 +214,8 @@ void measure_print_latency(const char *name, struct measured_latency l)
 static uint64_t send_paced(const struct daemon *to, unsigned batch, unsigned per_s, size_t n,
                            uint64_t *ns)
 {
-    const struct lane_kind kind = { MEASURE_EVENT_BYTES, batch, PACED_WINDOW, .custom = false };
+    const unsigned window = batch == 1 ? PACED_WINDOW * PACED_BATCH : PACED_WINDOW;
+    const struct lane_kind kind = { MEASURE_EVENT_BYTES, batch, window, .custom = false };
     const size_t warm = per_s / 4;
     struct lane *l = lane_open(&kind, to, 1, 0);
     uint64_t *all = times_new(warm + n);

@@ -86,7 +86,7 @@ static void event_make(sluice_v1_Event *e, const struct sample *s)
         .source = "feed-nyc-1",
         .timestamp_ns = s->time_ns != 0 ? s->time_ns : SAMPLE_TIME_NS + s->n * 1000,
     };
-    strcpy(e->symbol, symbols[s->n % SYMBOLS]);
+    strcpy(e->symbol, s->symbol ?: symbols[s->n % SYMBOLS]);
     if (!s->without_id)
         e->id.size = (pb_size_t)snprintf((char *)e->id.bytes, sizeof e->id.bytes, "%u-%012llu",
                                          s->type, (unsigned long long)s->n);

@@ -21,6 +21,7 @@ struct sample {
     bool without_id;
     bool attributes;    /* two of them, and a traceparent */
     size_t bytes_exact; /* 0: any size; else padded by longer strings or body */
+    const char *symbol; /* NULL: one of seven, by n */
 };
 
 /* Returns the bytes written to buf, which must have room. */
