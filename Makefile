@@ -348,12 +348,12 @@ bench: ## measure: lines of "bench NAME VALUE UNIT"
 	@$(MAKE) -s -j$$(nproc) BUILD=release all benches build/release/wan
 	@tests/bench/run.sh build/release
 
-bench-page: ## measure for docs/reference/performance.md and the README, and write them (an hour, root; PARTS renews some)
-	@deploy/deps.sh test
-	@$(MAKE) -s -j$$(nproc) BUILD=release all benches peers build/release/wan build/commit-905d33d5/build/release/sluiced
-	@tests/bench/report.py --run $(PARTS)
-
 RELEASE ?= 4a20594d
+bench-page: ## measure for docs/reference/performance.md and the README, and write them (40 minutes, root; PARTS renews some)
+	@deploy/deps.sh test
+	@$(MAKE) -s -j$$(nproc) BUILD=release all benches peers build/release/wan build/commit-$(RELEASE)/build/release/sluiced
+	@SLUICE_BENCH_RELEASE=build/commit-$(RELEASE)/build/release tests/bench/report.py --run $(PARTS)
+
 build/commit-%/build/release/sluiced:
 	@rm -rf build/commit-$* && mkdir -p build/commit-$*
 	@git archive -o build/commit-$*.tar $* && tar -xf build/commit-$*.tar -C build/commit-$* && rm build/commit-$*.tar

@@ -6,8 +6,9 @@
     report.py                   only writes the pages
 
 The pages are made from tests/bench/figures.json, which has the figures of each part with its machine. That file and the
-pages are renewed after every part. A part that fails keeps its earlier figures, the others go on, and the exit code
-is 1. A variable of the environment goes before a part's setting of the same name.
+pages are updated after every part. A part that fails or times out keeps its earlier figures, the others go on, and the
+exit code is 1. An environment variable overrides a part's setting of the same name. Comparisons with the last release,
+whose programs are in SLUICE_BENCH_RELEASE, are only printed.
 """
 import argparse
 import json
@@ -44,6 +45,7 @@ class Part(NamedTuple):
     name: str
     command: str  # the bench, and its settings
     rows: list[Row]
+    comparisons: tuple[str, ...] = ()  # figures relative to the last release, which are printed but not saved
 
 
 class Section(NamedTuple):
@@ -81,33 +83,34 @@ US = Unit("us", 1, "µs")
 NS = Unit("ns", 1, "ns")
 BYTES = Unit("bytes", 1, "bytes")
 RATIO = Unit("ratio", 1, "")
+MB_PER_S = Unit("MB/s", 1, "MB/s")
 PERCENT = Unit("%", 1, "%")
 
 FIGURES_FILE = "tests/bench/figures.json"
 PLOT_FILE = "latency.svg"
-PLOT_WORDS = "The time until a receipt over the rate of events, for one node and for three"
+PLOT_WORDS = "Receipt latency over throughput, for one node and for three"
 CLASS_PAIRS = 5  # bench_class.c prints only the median, the lowest and the highest of them
 NATS = "peers PEERS='nats nats-sync' PEERS_PARTS="
-RELEASE = ("release SLUICE_BENCH_ARGUMENTS='build/commit-905d33d5/build/release build/release' SLUICE_BENCH_TMPFS= "
-           "SLUICE_BENCH_EVENTS=3000000 SLUICE_BENCH_RELEASE_ONLY=")
+OLD_BUILD = os.environ.get("SLUICE_BENCH_RELEASE", "build/commit-4a20594d/build/release")
+RELEASE = (f"release SLUICE_BENCH_ARGUMENTS='{OLD_BUILD} build/release' SLUICE_BENCH_EVENTS=2000000 "
+           "SLUICE_BENCH_RELEASE_ONLY=")
+THREE_RUNS = " SLUICE_BENCH_PAIRS=3"
+FILES = f"files{THREE_RUNS} SLUICE_BENCH_EVENTS=1000000 SLUICE_BENCH_ARGUMENTS="
 
-BEGINNING = """# Performance
-
-The producer and all nodes share the cores and the disk of one machine, which each section names. Compare only figures
-of the same machine. Events are trades of 128 bytes, sent in batches over TCP, unless a section says otherwise.
-
-- A figure has two significant digits. It is the median of its runs, with the lowest and the highest in brackets.
-  Things that are compared take turns, and a ratio is the median of the pairs' ratios.
-- The rate of a **burst** counts until the last receipt. The **sustained** rate counts the same events until index, tree
-  and merges of all nodes have caught up. Plan with that one, and mind its [limits](#known-limits).
+METHOD = """\
+- A figure has two significant digits. It is the median of its runs, with the lowest and the highest in parentheses.
+  The two sides of a comparison run alternately, and a ratio is the median of the pairs' ratios.
+- **Burst** throughput counts until the last receipt. **Sustained** throughput counts the same events until the index,
+  the Merkle tree and the merges of all nodes have caught up. Plan with sustained throughput, and mind its
+  [limits](#known-limits).
 - The **bare writer** shows what the disk allows. It only appends the same number of copies to synced files: 1 MiB at a
-  time for a rate, and 4 KiB for a latency, which ends when a majority of the files has it.
+  time for throughput, and 4 KiB for latency, which ends when a majority of the files has the write.
 - A receipt's latency counts from when its batch was due. One stall of the machine can decide the p99 of a run, but not
   the median of each second's p99.
 
-`make bench-page` measures all parts in about an hour, as root, and lets [report.py](../../tests/bench/report.py) write
-this page. `make bench-page PARTS='rates curve'` renews only those. `SLUICE_BENCH_DIR` says where the logs go (default
-`/tmp`)."""
+`make bench-page` measures all parts in about 40 minutes, as root, and [report.py](../../tests/bench/report.py) writes
+this page. `make bench-page PARTS='rates curve'` measures only those parts. `SLUICE_BENCH_DIR` is the directory for the
+nodes' data (default `/tmp`)."""
 
 
 def rate(name: str, words: str, bare: str = "bare_events_per_s_1", unit: Unit = MILLION) -> list[Row]:
@@ -122,26 +125,32 @@ def latency(name: str, words: str) -> list[Row]:
 
 def beside_nats(name: str, words: str) -> list[Row]:
     return [*rate("sluice " + name, words + ": Sluice", "bare " + name, EVENTS),
-            Row("nats " + name, "NATS as shipped", EVENTS),
             Row("nats-sync " + name, "NATS with sync", EVENTS),
-            Row(name + "_nats", "Sluice's burst over NATS as shipped", RATIO),
-            Row(name + "_nats_sync", "the same over NATS with sync", RATIO),
-            Row(name + "_sustained_nats", "Sluice's sustained rate over NATS as shipped", RATIO),
-            Row(name + "_sustained_nats_sync", "the same over NATS with sync", RATIO)]
+            Row("nats " + name, "NATS without sync", EVENTS),
+            Row(name + "_nats_sync", "Sluice's burst throughput over NATS with sync", RATIO),
+            Row(name + "_nats", "the same over NATS without sync", RATIO),
+            Row(name + "_sustained_nats_sync", "Sluice's sustained throughput over NATS with sync", RATIO),
+            Row(name + "_sustained_nats", "the same over NATS without sync", RATIO)]
+
+
+def disk_load(name: str, words: str) -> list[Row]:
+    return [Row("disk_iops_" + name, words, Unit("IOPS", 1, "IOPS")),
+            Row("disk_mb_per_s_" + name, "the same, bandwidth", MB_PER_S)]
 
 
 def under_flood(name: str, words: str) -> list[Row]:
     return [Row(name + "_sent_pps", words, DATAGRAMS),
-            Row(name + "_alone_stored_percent", "the part of their events that is stored without class 0", PERCENT),
+            Row(name + "_alone_stored_percent", "the share of their events that is stored without class 0", PERCENT),
             Row(name + "_stored_percent", "the same beside class 0", PERCENT),
+            Row(name + "_stored_ratio", "stored beside class 0, over stored alone", RATIO),
             Row(name + "_p50_ratio", "class 0 meanwhile, over quiet: p50", RATIO),
             Row(name + "_p90_ratio", "the same, p90", RATIO)]
 
 
-CURVE = Part("curve", "cluster SLUICE_BENCH_CLUSTER_ONLY=curve", [])
+CURVE = Part("curve", "cluster SLUICE_BENCH_CLUSTER_ONLY=curve SLUICE_BENCH_CLUSTER_S=3", [])
 
 SECTIONS = [
-    Section("Rates of one node and three", """
+    Section("Throughput", """
         An event with a receipt has passed duplicate detection, and is on the disk: in a cluster, on two of three
         nodes.""", [
         Part("rates", "cluster SLUICE_BENCH_CLUSTER_ONLY=rate", [
@@ -152,21 +161,23 @@ SECTIONS = [
             Row("tls_over_plain", "with TLS over without, in a burst", RATIO),
             Row("three_over_bare_bytes", "bytes that three nodes write in a burst, over the bare writer's", RATIO),
         ]),
+        Part("release_cluster", RELEASE + "cluster", [],
+             ("release_cluster_burst_ratio", "release_cluster_sustained_ratio")),
     ]),
     Section("One node", "", [
         Part("node_latency", "node SLUICE_BENCH_NODE_ONLY=latency", [
             *latency("receipt_latency", "receipt"),
             Row("receipt_latency_p99_over_bare", "a turn's p99, over the bare writer's", RATIO),
         ]),
-        Part("writes", "node SLUICE_BENCH_NODE_ONLY=writes", [
+        Part("writes", "node SLUICE_BENCH_NODE_ONLY=writes" + THREE_RUNS, [
             Row("written_over_log_bytes", "bytes that the cluster thread writes at 200,000/s, over the log's", RATIO),
         ]),
         Part("log", "node SLUICE_BENCH_NODE_ONLY=log", [
             Row("log_bytes_per_payload_byte", "bytes of log for a byte of events", RATIO),
             Row("start_s_per_gb", "start after `kill -9`, for each GB of log", Unit("s", 1, "s")),
         ]),
-        Part("restore", "restore", [
-            Row("backup_mb_per_s", "backup of a running node", Unit("MB/s", 1, "MB/s")),
+        Part("restore", "restore SLUICE_BENCH_RESTORE_EVENTS=4000000", [
+            Row("backup_mb_per_s", "backup of a running node", MB_PER_S),
             Row("restore_events_per_s", "restore", MILLION),
         ]),
     ]),
@@ -179,17 +190,42 @@ SECTIONS = [
             Row("leader_kill_gap_ms", "pause when the leader is killed", MS_AS_S),
         ]),
     ]),
-    Section("Latency over rate", """
+    Section("Disk IOPS and bandwidth", """
+        These are the reads and writes of one node, including its background jobs and the journal of ext4. The disk is
+        a loop device in memory, so it never slows the node. A disk with a volatile write cache also gets flush
+        requests, which are not counted here.""", [
+        Part("disk", "disk", [
+            *disk_load("100", "100 single events/s"),
+            *disk_load("1000", "1,000 single events/s"),
+            *disk_load("20000", "20,000 single events/s"),
+            Row("disk_read_over_written_20000", "the same, bytes read over bytes written", RATIO),
+            *disk_load("20000_workers", "20,000 single events/s with four workers and 16 connections"),
+            *disk_load("batches", "100,000 events/s in batches of 200"),
+            Row("disk_read_over_written_batches", "the same, bytes read over bytes written", RATIO),
+        ]),
+    ]),
+    Section("A throttled disk", """
+        Three nodes get 20,000 single events/s. A cgroup (`blkio` or `io`) limits each node to 3,000 writes/s, like a
+        small cloud disk.""", [
+        Part("throttled", RELEASE + "throttled", [
+            Row("throttled_us_p50", "receipt, p50", US_AS_MS),
+            Row("throttled_us_second_p99", "the same, median of each second's p99", US_AS_MS),
+        ], ("release_throttled_p99_ratio", "release_throttled_p50_rise_us")),
+    ]),
+    Section("Latency over throughput", """
         The rate rises until the median is above 100 ms, which means that the nodes do not keep up. Points beyond the
-        sustained rate hold only for a burst. Batches grow with the rate, from 5 events to 200.""", [CURVE]),
-    Section("Beside NATS JetStream", """
+        sustained throughput hold only for a burst. Batches grow with the rate, from 5 events to 200.""", [CURVE]),
+    Section("Comparison with NATS JetStream", """
         Both have three servers on loopback, and get the same trades at their leader. Each of four connections has 64
         batches or 1,024 single events in flight. The stream has three replicas and file storage, and the servers have
-        their defaults. As shipped, NATS acknowledges before it syncs, so a power cut can lose such events. With sync,
-        it has `sync_interval: always`. Sluice always syncs.
+        their defaults. NATS with sync has `sync_interval: always`, and so the same durability as Sluice. NATS without
+        sync is the default configuration, in which a power failure can lose acknowledged events.
 
         For NATS, a batch is one message, and no message has an id. Sluice checks, deduplicates, indexes and hashes each
-        event. The rates of NATS count until its last acknowledgement.""", [
+        event. The throughput of NATS counts until its last acknowledgement.
+
+        The load in batches is the same as that of three nodes under [Throughput](#throughput). Sluice is measured
+        again here, alternating with NATS, so its two results differ by the variation between runs.""", [
         Part("nats_batch", NATS + "batch", beside_nats("events_per_s_batch", "**batches of 200**")),
         Part("nats_single", NATS + "single", beside_nats("events_per_s_single", "**single events**")),
     ]),
@@ -200,25 +236,22 @@ SECTIONS = [
             *latency("region_latency", "receipt for `region`"),
             Row("region_latency_p99_over_round_trip", "p99 over the round trip", RATIO),
         ]),
-        Part("region_changes", "regions SLUICE_BENCH_ARGUMENTS=changes", [
+        Part("standby", "regions SLUICE_BENCH_ARGUMENTS=standby", [
+            Row("standby_receipt_round_trips", "receipt at a standby that gets 1,000 single events/s, p50",
+                Unit("ratio", 1, "round trips")),
+        ]),
+        Part("region_single", "regions SLUICE_BENCH_ARGUMENTS=single", [
+            Row("region_single_events_per_s", "single events with receipts for `region`, from one `sluice send` with "
+                "its default window", EVENTS),
+        ]),
+        Part("region_changes", "regions SLUICE_BENCH_ARGUMENTS=changes SLUICE_BENCH_EVENTS=100000", [
             Row("wan_bytes_per_payload_byte", "bytes to each standby, for a byte of mixed market data", RATIO),
             Row("switchover_pause_ms", "pause during a switchover", MS_AS_S),
             Row("failover_ms", "from a failover's command to the next receipt", MS_AS_S),
         ]),
     ]),
-    Section("Beside release 0.4", "One node of this build takes turns with one of commit `905d33d5`.", [
-        Part("release_rate", RELEASE + "rate", [
-            Row("release_rate_ratio_disk", "the rate of a burst, over that of 0.4", RATIO),
-            Row("release_sustained_ratio_disk", "the same, sustained", RATIO),
-            Row("release_cpu_ratio_disk", "processor time for an event, over that of 0.4", RATIO),
-        ]),
-        Part("release_query", RELEASE + "query", [
-            Row("query_in_burst_ms", "the count of each symbol in the last minute, during a burst", MS_AS_S),
-            Row("release_query_ratio", "the same, over that of 0.4", RATIO),
-        ]),
-    ]),
     Section("HTTP", "Each request has a JSON Web Token, and the node has one worker.", [
-        Part("http", "http SLUICE_BENCH_HTTP_ONLY=durable", [
+        Part("http", "http SLUICE_BENCH_HTTP_ONLY=durable" + THREE_RUNS, [
             *rate("http_events_per_s_durable", "500 JSON lines a request"),
             *rate("http_events_per_s_single", "single events over 64 connections", unit=EVENTS),
         ]),
@@ -229,21 +262,21 @@ SECTIONS = [
     ]),
     Section("Datagrams", """
         Each has one event, and comes over a veth pair. The sender's core also does the kernel's part of receiving, and
-        can limit the rates. Pauses are tried in steps.""", [
-        Part("datagrams", "datagrams", [
+        can limit the throughput. Pauses are tried in steps.""", [
+        Part("datagrams", "datagrams" + THREE_RUNS, [
             *rate("flood_events_per_s_afxdp", "stored of a flood with XDP"),
             *rate("flood_events_per_s_socket", "stored of a flood with sockets"),
         ]),
         Part("netns", "netns SLUICE_BENCH_NETNS_ONLY='loss-free cpu'", [
             Row("ingest_loss_free_pps_afxdp", "fastest burst of 2 s without loss, with XDP", DATAGRAMS),
             Row("ingest_loss_free_pps_socket", "the same with sockets", DATAGRAMS),
-            Row("cpu_us_per_datagram_afxdp", "processor time at 100,000/s, with XDP", US),
+            Row("cpu_us_per_datagram_afxdp", "CPU time at 100,000/s, with XDP", US),
             Row("cpu_us_per_datagram_socket", "the same with sockets", US),
         ]),
         Part("xdp", "xdp", [
             Row("xdp_ns_above_empty_drop", "a drop in the driver, above an empty program", NS),
         ]),
-        Part("pause", "pause", [
+        Part("pause", "pause SLUICE_BENCH_ARGUMENTS=afxdp", [
             Row("pause_ms_worker_afxdp", "pause of the process without loss at 500,000/s, with XDP", MS),
             Row("pause_ms_disk_afxdp", "the same for the disk", MS),
         ]),
@@ -258,48 +291,57 @@ SECTIONS = [
     ]),
     Section("Files", """
         `sluice send` loads generated ticks of an earlier year from a file that zstd has compressed.""", [
-        Part("files", "files SLUICE_BENCH_ARGUMENTS='csv json vendor_csv'", [
+        Part("files", FILES + "'csv json vendor_csv'", [
             *rate("send_csv_events_per_s", "Sluice's CSV"),
             *rate("send_json_events_per_s", "JSON lines"),
             *rate("send_vendor_csv_events_per_s", "Binance's CSV of trades"),
         ]),
-        Part("files_late", "files SLUICE_BENCH_ARGUMENTS=late", [
+        Part("files_late", FILES + "late", [
             *rate("send_late_events_per_s", "Sluice's CSV as [late events](../send/files.md#backfill)"),
         ]),
     ]),
     Section("Live feeds", """
         [`sluice collect`](../collect/collect.md) reads Binance's trades from a WebSocket on loopback. ITCH has a
-        million made-up open orders.""", [
-        Part("feed_rate", "collect SLUICE_BENCH_ARGUMENTS=rate", [
+        million synthetic open orders.""", [
+        Part("feed_rate", "collect SLUICE_BENCH_ARGUMENTS=rate SLUICE_BENCH_EVENTS=500000" + THREE_RUNS, [
             *rate("websocket_rate", "trades"),
             Row("websocket_rate_ratio", "the burst, over that of `sluice send` with these lines", RATIO),
         ]),
-        Part("feed_latency", "collect SLUICE_BENCH_ARGUMENTS=p99", [
+        Part("feed_latency", "collect SLUICE_BENCH_ARGUMENTS=p99 SLUICE_BENCH_LATENCY_S=12" + THREE_RUNS, [
             Row("websocket_p99", "from a message to its receipt at 1,000/s, p99", US_AS_MS),
             Row("websocket_p99_ratio", "the same, relative to a producer's receipt", RATIO),
         ]),
         Part("itch", "itch", [
-            Row("itch_ns_per_message", "processor time to decode a message of ITCH and keep its book", NS),
+            Row("itch_ns_per_message", "CPU time to decode a message of ITCH and keep its book", NS),
         ]),
     ]),
     Section("Queries", """
         The queries use an open connection, and a log in the page cache. It has trades of one day in 200
         symbols, with UUIDs as ids. Times are medians of many queries.""", [
-        Part("query", "query", [
+        Part("query", "query SLUICE_BENCH_EVENTS=3000000", [
             Row("query_id_ms_p50", "an event by its ingestion id", MS),
             Row("query_symbol_1000_ms_p50", "1,000 events of a symbol", MS),
             Row("query_by_symbol_ms_p50", "the count of each symbol", MS),
             Row("query_bars_ms_p50", "one-minute bars of a symbol's day", MS),
-            Row("scan_events_per_s", "read every event, by processor time", MILLION),
-            Row("seal_ns_per_event", "processor time to index an event", NS),
+            Row("scan_events_per_s", "read every event, by CPU time", MILLION),
+            Row("seal_ns_per_event", "CPU time to index an event", NS),
         ]),
         Part("subscribe", "subscribe SLUICE_BENCH_SUBSCRIBE_ONLY=readers", [
             Row("subscribe_events_per_s", "one subscription", MILLION),
         ]),
     ]),
+    Section("Queries during a burst", """
+        One node ingests at full speed, and a client counts the last minute's events by symbol. The client repeats the
+        query half a second after each response.""", [
+        Part("burst_query", RELEASE + "query", [
+            Row("query_in_burst_ms", "the first count", MS_AS_S),
+            Row("repeated_query_in_burst_ms", "a repeated count", MS_AS_S),
+            Row("queried_events_per_s", "ingest during the repeated counts", MILLION),
+        ], ("release_query_ratio", "release_repeated_query_ratio")),
+    ]),
     Section("The market at a moment", """
         A node answers over HTTP. It has 2 million events of 10,000 symbols, or a book with 864,000 changes.""", [
-        Part("market", "market SLUICE_BENCH_ARGUMENTS='latest book'", [
+        Part("market", "market SLUICE_BENCH_ARGUMENTS='latest book' SLUICE_BENCH_PACK=0", [
             Row("latest_first_ms", "the first `/latest`, as Arrow", MS),
             Row("latest_ms_p50", "the next, after 1,000 new events", MS),
             Row("book_first_ms", "the first `/book`", MS),
@@ -307,7 +349,7 @@ SECTIONS = [
         ]),
     ]),
     Section("Packs", """
-        The ticks are generated, with 1,000 symbols. Times are processor times, except for the replay, whose S3 server
+        The ticks are generated, with 1,000 symbols. Times are CPU times, except for the replay, whose S3 server
         is on loopback. A pack also has the bytes that stay on the node. These are a filter of keys, and counts and
         bars, which grow with the minutes in which each symbol trades.""", [
         Part("pack", "pack", [
@@ -327,7 +369,8 @@ SECTIONS = [
         ]),
     ]),
     Section("The table", """
-        Rates are by the processor time of the writer's thread, for the events of `sluice send --generate`.""", [
+        Throughput is calculated from the CPU time of the writer's thread, for the events of
+        `sluice send --generate`.""", [
         Part("table", "table", [
             Row("table_events_per_s_generated", "writing the [table](../read/table.md)", EVENTS),
             Row("table_bytes_generated", "an event in it", BYTES),
@@ -335,13 +378,13 @@ SECTIONS = [
         ]),
     ]),
     Section("Proofs", """
-        A node is offered 500,000 events a second. One without processor time to spare is slowed by the tree.""", [
-        Part("tree", "tree", [
+        A node is offered 500,000 events a second. One without CPU time to spare is slowed by the tree.""", [
+        Part("tree", "tree" + THREE_RUNS, [
             Row("tree_ingest_ratio", "a burst with the [Merkle tree](../operate/audit.md#proofs), relative to without",
                 RATIO),
-            Row("tree_ns_per_event", "processor time of its thread for an event", NS),
+            Row("tree_ns_per_event", "CPU time of its thread for an event", NS),
             Row("tree_proof_ms", "`sluice audit prove` among 2 million events", MS),
-            Row("tree_large_proof_bytes", "a proof among 100 million made-up leaves, with two signatures", BYTES),
+            Row("tree_large_proof_bytes", "a proof among 100 million synthetic leaves, with two signatures", BYTES),
         ]),
     ]),
     Section("Rules", """
@@ -349,13 +392,13 @@ SECTIONS = [
         Part("rule_match", "rule_match", [
             Row("rule_match_ns_1000", "match an event with 1,000 rules", NS),
         ]),
-        Part("rules", "rules", [
+        Part("rules", "rules SLUICE_BENCH_RULES_ONLY='deliver latency ingest'", [
             Row("rules_kept_ratio_all", "full-speed ingest with 100 rules, relative to none", RATIO),
             Row("rule_deliver_events_per_s_http", "deliver to a webhook in batches", EVENTS),
             Row("rule_deliver_events_per_s_http_single", "the same one by one", EVENTS),
             Row("rule_latency_us_p50", "from the receipt to the webhook, p50", US_AS_MS),
         ]),
-        Part("flows", "flows", [
+        Part("flows", "flows SLUICE_BENCH_ARGUMENTS=rate", [
             Row("flow_executions_per_s", "a [flow](../rules/flows.md) with three calls", Unit("executions/s", 1,
                 "executions/s")),
         ]),
@@ -379,43 +422,26 @@ Each file in [tests/bench/](../../tests/bench) describes its figures and setting
 
 ## Known limits
 
-- A sustained rate comes from a short burst into a small log. The open segment, with up to 390,000 events, needs no
-  index yet, and the dedupe index has little to merge. A load of hours [costs more](../operate/sizing.md). On the other
-  hand, a core may be idle while the last job catches up.
-- Each event is hashed with SHA-256 by a worker, and again for the Merkle tree. A processor without SHA instructions
+- Sustained throughput comes from a short burst into a small log. The open segment, with up to 390,000 events, needs
+  no index yet, and the dedupe index has little to merge. A load of hours [costs more](../operate/sizing.md). On the
+  other hand, a core may be idle while the last job catches up.
+- Each event is hashed with SHA-256 by a worker, and again for the Merkle tree. A CPU without SHA instructions
   takes several times as long for that, and ingest is slower.
-- On a virtual machine, steal time lowers all rates, and `make bench` warns above 5 %. A host that throttles it also
+- On a virtual machine, steal time lowers throughput, and `make bench` warns above 5 %. A host that throttles it also
   causes latency spikes at multiples of 100 ms, because disk requests count against its quota for each such period.
-  That hits single events much more than batches. The part `steady` shows whether a machine stalls like this.
-- One thread makes an answer. Packed events come more slowly, although the [pool](../operate/jobs.md#the-pool) helps
+  That hits single events much more than batches. The bench `steady` shows whether a machine stalls like this.
+- One thread runs each query. Packed events come more slowly, although the [pool](../operate/jobs.md#the-pool) helps
   to unpack them. A rare symbol takes longest, because all events between its own are unpacked.
-- Late events cost more processor time as the archive grows: `tests/bench/archive.py growth` shows how much.
+- Late events cost more CPU time as the archive grows: `tests/bench/archive.py growth` shows how much.
 - An event that comes again in another encoding is compared with the stored one, for which a whole block is read. That
   is far slower in random order than in that of the log. When the queue is full, events are refused as OVERLOADED.
 """
 
-# The README's tables: their heads, and for each row its words, its part and its figures.
-HEADLINES = [
-    (["durable events", "in a burst", "sustained", "bare writer"], [
-        (words, "rates", [name, name + "_sustained", bare]) for words, name, bare in (
-            ("one node", "log_events_per_s_durable", "bare_events_per_s_1"),
-            ("three nodes", "replicated_events_per_s_3", "bare_events_per_s_3"))]),
-    (["three nodes over NATS JetStream", "burst, NATS as shipped (no sync)", "sustained", "burst, NATS with sync",
-      "sustained"], [
-        (words, "nats_" + kind, [f"events_per_s_{kind}_{end}"
-                                 for end in ("nats", "sustained_nats", "nats_sync", "sustained_nats_sync")])
-        for words, kind in (("batches of 200", "batch"), ("single events", "single"))]),
-    (["receipt at 20,000 events/s", "p50", "p99", "bare writer's p99"], [
-        (words, part, [name + "_us_p50", name + "_us_p99", name + "_bare_us_p99"]) for words, part, name in (
-            ("one node", "node_latency", "receipt_latency"),
-            ("three nodes", "cluster_latency", "replicated_latency"),
-            ("two regions, 60 ms apart", "region_latency", "region_latency"))]),
-    (["failure", "pause"], [("the leader is killed", "kill", ["leader_kill_gap_ms"])]),
-]
-
-HEADLINES_TEXT = """
-Events have 128 bytes. A burst counts until the last receipt, and the sustained rate until the background jobs have
-caught up. A bare writer only appends to synced files. Brackets have the lowest and the highest of several runs."""
+# The columns of the README's table: a heading, and its figure with {} for `batch` or `single`.
+README_COLUMNS = [("Sluice, sustained", "sluice events_per_s_{}_sustained"),
+                  ("Sluice, burst", "sluice events_per_s_{}"),
+                  ("NATS with sync (equal durability)", "nats-sync events_per_s_{}"),
+                  ("NATS without sync (its default)", "nats events_per_s_{}")]
 
 PARTS = {part.name: part for section in SECTIONS for part in section.parts}
 
@@ -438,7 +464,7 @@ def read(part: Part, output: str) -> Result:
             raise Unusable("%s is in %s, and not in %s" % (name, unit, units[name].printed))
         runs.setdefault(name, []).append(float(value))
     figures = {}
-    for name in list(runs) if part is CURVE else list(units):
+    for name in list(runs) if part is CURVE else [*units, *part.comparisons]:
         if name not in runs:
             raise Unusable(name + " is missing")
         values = runs[name]
@@ -468,6 +494,8 @@ def dumped(results: Results) -> str:
 
 def digits(value: float) -> str:
     """Two significant digits, because a second run changes the rest."""
+    if value == 0:
+        return "0"
     rounded = "%.1e" % value
     return "{:,.{}f}".format(float(rounded), max(0, 1 - int(rounded.split("e")[1])))
 
@@ -493,53 +521,71 @@ def table(head: list[str], rows: list[list[str]]) -> str:
     return "\n".join([lines[0], "|---" * len(used) + "|", *lines[1:]])
 
 
-def by_machine(names: list[str], results: Results) -> dict[str, list[str]]:
-    """Those of these parts that have been measured."""
-    groups: dict[str, list[str]] = {}
-    for name in names:
-        if name in results:
-            groups.setdefault(results[name].machine, []).append(name)
-    return groups
+def machines_of(names: list[str], results: Results) -> list[str]:
+    return list(dict.fromkeys(results[name].machine for name in names))
 
 
 def notes_of(names: list[str], results: Results) -> str:
     return " ".join(dict.fromkeys(note for name in names for note in results[name].notes))
 
 
-def rows_of(part: Part, figures: dict[str, Figure]) -> list[list[str]]:
+def rows_of(part: Part, result: Result, machines: list[str]) -> list[list[str]]:
+    figures, number = result.figures, machines.index(result.machine) + 1
+    source = f"`{part.name}`" + (f", machine {number}" if number > 1 else "")
     return [[row.words, shown(figures[row.name], row.unit), shown(figures.get(row.bare), row.unit),
-             str(figures[row.name].runs), "`%s`" % part.name] for row in part.rows if row.name in figures]
+             str(figures[row.name].runs), source] for row in part.rows if row.name in figures]
+
+
+def introduction(machines: list[str]) -> str:
+    text = f"""The producer and all nodes share the CPUs and the disk of one machine: {machines[0]}. Events are trades
+        of 128 bytes, sent in batches over TCP, unless a section says otherwise.\n\n"""
+    for number, machine in enumerate(machines[1:], 2):
+        text += f'Figures marked "machine {number}" are from {machine}, and are not comparable with the others. '
+    return paragraphs(text)
 
 
 def page(results: Results) -> str:
-    """A section has one table for each machine."""
-    blocks = [BEGINNING]
+    machines = machines_of([name for name in PARTS if name in results], results)
+    blocks = ["# Performance", introduction(machines), METHOD]
     for section in SECTIONS:
-        groups = by_machine([part.name for part in section.parts], results)
-        if groups:
-            blocks += ["## " + section.title, paragraphs(section.text)]
-        for machine, names in groups.items():
-            rows = [row for name in names for row in rows_of(PARTS[name], results[name].figures)]
-            blocks += [paragraphs("Measured on %s. %s" % (machine, notes_of(names, results))),
-                       f"![{PLOT_WORDS}]({PLOT_FILE})" if CURVE.name in names else
-                       table(["figure", "measured", "bare writer", "runs", "part"], rows)]
+        names = [part.name for part in section.parts if part.name in results]
+        if not names:
+            continue
+        blocks += ["## " + section.title, paragraphs(section.text + " " + notes_of(names, results))]
+        if CURVE.name in names:
+            number = machines.index(results[CURVE.name].machine) + 1
+            blocks += [f"![{PLOT_WORDS}]({PLOT_FILE})", f"The plot is from machine {number}." if number > 1 else ""]
+        else:
+            rows = [row for name in names for row in rows_of(PARTS[name], results[name], machines)]
+            blocks.append(table(["figure", "measured", "bare writer", "runs", "part"], rows))
     return "\n\n".join(filter(None, blocks)) + "\n" + END
+
+
+def headlines(results: Results) -> list[str]:
+    """The paragraphs and the table of the README."""
+    def median(part: str, name: str) -> str:
+        return shown(results[part].figures[name]._replace(runs=1), units_of(PARTS[part])[name])
+
+    machines = machines_of(["nats_batch", "nats_single", "cluster_latency", "kill"], results)
+    rows = [[words, *(median("nats_" + kind, name.format(kind)) for _, name in README_COLUMNS)]
+            for words, kind in (("batches of 200", "batch"), ("single events", "single"))]
+    before = f"""At equal durability, three nodes sustain
+        {median("nats_batch", "events_per_s_batch_sustained_nats_sync")} times the throughput of NATS JetStream with
+        batches, and reach {median("nats_batch", "events_per_s_batch_nats_sync")} times in a burst. Sluice always syncs
+        to disk before it acknowledges. By default NATS does not, so a power failure can lose acknowledged events."""
+    after = f"""Sustained throughput includes the background jobs, such as indexing. At 20,000 events/s, a receipt takes
+        {median("cluster_latency", "replicated_latency_us_p50")} at the median and
+        {median("cluster_latency", "replicated_latency_us_p99")} at p99. Killing the leader pauses receipts for
+        {median("kill", "leader_kill_gap_ms")}.
+
+        Events have 128 bytes. The producer and all nodes share {", or for some figures ".join(machines)}.
+        {notes_of(["nats_batch", "nats_single"], results)}"""
+    return [paragraphs(before), table(["three nodes", *(head for head, _ in README_COLUMNS)], rows), paragraphs(after)]
 
 
 def readme(old: str, results: Results) -> str:
     """The README with another section Speed, up to its link to the page."""
-    blocks = [paragraphs(HEADLINES_TEXT)]
-    parts = [part for _, lines in HEADLINES for _, part, _ in lines] + [CURVE.name]
-    for machine, names in by_machine(parts, results).items():
-        on_nats = notes_of([name for name in names if name.startswith("nats")], results)
-        blocks.append(paragraphs("Here, the producer and all nodes share %s. %s" % (machine, on_nats)))
-        for head, lines in HEADLINES:
-            rows = [[words, *(shown(results[part].figures.get(name), units_of(PARTS[part])[name]) for name in figures)]
-                    for words, part, figures in lines if part in names]
-            if rows:
-                blocks.append(table(head, rows))
-        if CURVE.name in names:
-            blocks.append(f"![{PLOT_WORDS}](docs/reference/{PLOT_FILE})")
+    blocks = headlines(results)
     new, count = re.subn(r"^## Speed\n.*?^(?=\[Performance\])", lambda _: "\n\n".join(["## Speed", *blocks, ""]), old,
                          flags=re.M | re.S)
     if count != 1:
@@ -570,32 +616,38 @@ def write(root: Path, results: Results) -> None:
 
 # --- runs ---
 
-def run(root: Path, part: Part, output: Path) -> None:
+def run(root: Path, part: Part, output: Path, timeout_s: float) -> None:
     bench, *words = shlex.split(part.command)
     settings = dict(word.split("=", 1) for word in words)
     output.parent.mkdir(parents=True, exist_ok=True)
     os.sync()  # what the previous part has left to write would slow this one
-    with output.open("wb") as file:
-        done = subprocess.run([root / "tests/bench/run.sh"], stdout=file, check=False,
-                              env={**settings, **os.environ, "SLUICE_BENCHES": bench, "SLUICE_BENCH_TARGETS": "no"})
-    if done.returncode != 0:
+    env = {**settings, **os.environ, "SLUICE_BENCHES": bench, "SLUICE_BENCH_TARGETS": "measured"}
+    with output.open("wb") as file, subprocess.Popen([root / "tests/bench/run.sh"], stdout=file, env=env) as runner:
+        try:
+            runner.wait(timeout_s)
+        except subprocess.TimeoutExpired:
+            runner.terminate()  # run.sh stops the bench, which stops its nodes
+            raise Unusable("the bench has timed out, and its output is in %s" % output) from None
+    if runner.returncode != 0:
         raise Unusable("the bench has failed, and its output is in %s" % output)
 
 
-def renew(root: Path, part: Part, runs_first: bool) -> bool:
+def renew(root: Path, part: Part, runs_first: bool, timeout_s: float) -> bool:
     """Returns whether the pages now have the part's new figures."""
     output, begun = root / "build/bench-page" / (part.name + ".txt"), time.monotonic()
     try:
         if runs_first:
-            run(root, part, output)
+            run(root, part, output, timeout_s)
         result = read(part, output.read_text(encoding="utf-8"))
-        write(root, {**load(root), part.name: result})
-    except (Unusable, OSError) as why:
+        saved = {name: figure for name, figure in result.figures.items() if name not in part.comparisons}
+        if saved:
+            write(root, {**load(root), part.name: result._replace(figures=saved)})
+    except (Unusable, OSError, ValueError) as why:
         print("report.py: %s: %s" % (part.name, why), file=sys.stderr)
         return False
     for name, figure in result.figures.items():
         print("  %-44s %.8g (%.8g to %.8g, runs: %d)" % (name, *figure))
-    print("%s is saved after %.0f s" % (part.name, time.monotonic() - begun), flush=True)
+    print("%s is done after %.0f s" % (part.name, time.monotonic() - begun), flush=True)
     return True
 
 
@@ -605,6 +657,7 @@ def main() -> None:
     source.add_argument("--run", nargs="*", choices=PARTS, metavar="PART", help=", ".join(PARTS))
     source.add_argument("--saved", nargs="+", choices=PARTS, metavar="PART")
     parser.add_argument("--root", type=Path, default=Path(__file__).resolve().parents[2], help="the source tree")
+    parser.add_argument("--timeout", type=float, default=900, metavar="SECONDS", help="for each part (default 900)")
     args = parser.parse_args()
     try:
         write(args.root, load(args.root))
@@ -613,7 +666,7 @@ def main() -> None:
     runs_first = args.run is not None
     failed = []
     for name in (args.run or PARTS) if runs_first else (args.saved or []):
-        if not renew(args.root, PARTS[name], runs_first):
+        if not renew(args.root, PARTS[name], runs_first, args.timeout):
             failed.append(name)
     if failed:
         sys.exit("report.py: some parts keep their earlier figures: make bench-page PARTS='%s'" % " ".join(failed))

@@ -48,11 +48,12 @@ def test_a_renewed_part_has_its_own_machine_and_spread_and_the_others_stay(tree:
     before = texts(tree)
     assert renew(tree, "kill", KILLS).returncode == 0
     page, readme, _ = texts(tree)
-    for old, new in zip(before, (page, readme)):
-        after_machine = " ".join(new.split()).split("2 cores (Some CPU, 3 GHz) with Linux 6.1 and ext4")[1]
-        assert re.match(r"[^#\d]*killed \| 1\.0 s \(0\.45 to 12\) \|", after_machine)
-        assert all(line in new for line in old.splitlines() if re.match(r"\| .*\d", line) and "killed" not in line)
-    assert "| 3 | `kill` |" in page and "Three were killed." in page
+    for text in page, readme:
+        assert " ".join(text.split()).count("2 cores (Some CPU, 3 GHz) with Linux 6.1 and ext4") == 1
+    assert re.search(r"killed \| 1\.0 s \(0\.45 to 12\) \|  \| 3 \| `kill`, machine \d \|", page)
+    rows = [line.split(", machine")[0] for line in before[0].splitlines() if re.match(r"\| .*\d", line)]
+    assert all(row in page for row in rows if "killed" not in row)
+    assert "Three were killed." in " ".join(page.split()) and "receipts for 1.0 s." in " ".join(readme.split())
     assert readme.split("## Speed")[0] == before[1].split("## Speed")[0]
     assert readme.split("\n[Performance]")[1] == before[1].split("\n[Performance]")[1]
 
@@ -73,7 +74,19 @@ ratio NAME_sustained_nats_sync 247
     page, readme, _ = texts(tree)
     assert "in a burst | 1,200,000 events/s | 3,000,000 events/s | 1 |" in page
     assert "sustained | 460,000 events/s |" in page and "| NATS with sync | 1,800 events/s |" in page
-    assert "| batches of 200 | 1.5 | 0.57 | 670 | 250 |" in readme and "version 9.9" in " ".join(readme.split())
+    assert "| batches of 200 | 460,000 events/s | 1,200,000 events/s | 1,800 events/s | 800,000 events/s |" in readme
+    assert re.search("sustain 250 times .* 670 times in a burst.* version 9.9", " ".join(readme.split()))
+
+
+def test_a_comparison_with_the_last_release_is_only_printed(tree: pathlib.Path) -> None:
+    done = renew(tree, "throttled", MACHINE + """bench throttled_us_p50 77000 us
+bench throttled_us_second_p99 88000 us
+bench release_throttled_p99_ratio 0.31 ratio
+bench release_throttled_p50_rise_us -5 us
+""")
+    page, _, figures = texts(tree)
+    assert done.returncode == 0 and re.search("release_throttled_p99_ratio +0.31", done.stdout)
+    assert "| receipt, p50 | 77 ms |" in page and "release_" not in figures
 
 
 def test_the_plot_has_each_point_on_logarithmic_axes(tree: pathlib.Path) -> None:
@@ -82,7 +95,7 @@ def test_the_plot_has_each_point_on_logarithmic_axes(tree: pathlib.Path) -> None
     circles = ElementTree.parse(tree / "docs/reference/latency.svg").findall("{*}circle")
     x, y = ([float(circle.attrib[name]) for circle in circles] for name in ("cx", "cy"))
     assert x[2] - x[1] == x[1] - x[0] > 0 and y[2] - y[1] == y[1] - y[0] < 0
-    assert "(latency.svg)" in texts(tree)[0] and "(docs/reference/latency.svg)" in texts(tree)[1]
+    assert "(latency.svg)" in texts(tree)[0]
 
 
 @pytest.mark.parametrize("output, words", [
@@ -104,7 +117,15 @@ def test_a_part_that_fails_loses_nothing_and_can_be_repeated_alone(tree: pathlib
     (tree / "itch.fails").touch()
     done, page = call(tree, "--run", "itch", "kill"), texts(tree)[0]
     assert done.returncode == 1 and "PARTS='itch'" in done.stderr
-    assert "Three were killed." in page and "`itch`" in page and "77,000 ns" not in page
+    assert "(0.45 to 12)" in page and "`itch`" in page and "77,000 ns" not in page
     (tree / "itch.fails").unlink()
     assert call(tree, "--run", "itch").returncode == 0 and "77,000 ns" in texts(tree)[0]
     assert (tree / "ran").read_text().split() == ["itch", "cluster", "itch"]
+
+
+def test_a_part_that_hangs_is_stopped_and_the_next_one_starts(tree: pathlib.Path) -> None:
+    runner = tree / "tests/bench/run.sh"
+    runner.write_text("#!/bin/sh\nexec tail -f /dev/null")
+    runner.chmod(0o755)
+    done = call(tree, "--timeout", "0", "--run", "itch", "kill")
+    assert done.returncode == 1 and done.stderr.count("timed out") == 2 and "PARTS='itch kill'" in done.stderr
