@@ -241,6 +241,8 @@ struct cluster {
     sluice_v1_Claims claims[CLUSTER_CLAIM_KINDS];
     atomic_bool stop_wanted, drain_wanted;
     atomic_bool ends; /* a stop is near, with other nodes or without */
+
+    struct recent *recent; /* read/recent.h, borrowed; NULL: readers use only the disk */
 };
 
 /* Each returns 0 or a negative errno, with a sentence in c->error. */

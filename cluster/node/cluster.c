@@ -20,6 +20,7 @@
 #include "base/text_fault.h"
 #include "base/thread/thread.h"
 #include "cluster/raft/consensus.h"
+#include "cluster/read/recent.h"
 #include "cluster/repair/repair.h"
 #include "cluster/repair/scrub.h"
 #include "cluster/failover/failover.h"
@@ -516,6 +517,7 @@ int cluster_start(struct cluster **ret, const struct cluster_config *config,
         return text_fail(error, LOG_ERROR_BYTES, -ENOMEM, "start: %s%s", strerror(ENOMEM),
                          cluster_start_advice(-ENOMEM));
     c->background = cluster_background;
+    c->recent = recent_of_process();
     c->wake.fd = -1;
     c->loop = calloc(1, sizeof *c->loop);
     e = c->loop != NULL ? wake_open(&c->wake) : -ENOMEM;

@@ -27,6 +27,7 @@
 #include "cluster/repair/repair.h"
 #include "cluster/failover/failover.h"
 #include "cluster/node/node.h"
+#include "cluster/read/recent.h"
 #include "cluster/write/pack_job.h"
 #include "cluster/write/place.h"
 #include "cluster/disk/tiers.h"
@@ -367,6 +368,7 @@ static void node_shut(struct cluster *c)
     repair_close(c);
     fetch_close(c);
     forget_close(c);
+    recent_clear(c->recent);
     log_reader_close(c->reader);
     c->reader = NULL;
     log_close(c->log);
@@ -441,9 +443,10 @@ static int node_resume(struct cluster *c)
 /* --- the node itself ----------------------------------------------------------------------------
  */
 
-/* Records that were read ahead may be gone. */
+/* Records that were read ahead or cached may be gone. */
 static void on_log_cut(struct cluster *c)
 {
+    recent_clear(c->recent);
     if (repair_is_pending(c)) /* the damage may outlast the cut */
         cluster_want_scrub(c, c->repair->damage.first);
     repair_log_cut(c);

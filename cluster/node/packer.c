@@ -18,6 +18,7 @@
 #include "cluster/disk/tiers.h"
 #include "cluster/node/packer_limits.h"
 #include "cluster/peers/peer.h"
+#include "cluster/read/recent.h"
 #include "cluster/repair/repair.h"
 
 #define LOOK_NS    NS_PER_S
@@ -197,6 +198,8 @@ static void commit_run(void *arg)
     struct packer *p = arg;
 
     p->committed = packer_commit(p->c, &p->job);
+    if (p->committed >= 0)
+        recent_prune(p->c->recent, p->job.request.last);
 }
 
 static bool go_on(void *arg, uint64_t bytes)

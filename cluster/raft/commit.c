@@ -16,7 +16,9 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/job/pause.h"
 #include "cluster/raft/consensus.h"
+#include "cluster/read/recent.h"
 #include "proto/wire.pb.h"
 
 #define APPLY_RETRY_NS (1 * NS_PER_MS)   /* a table is being written */
@@ -165,7 +167,7 @@ static int commit_stored(struct cluster *c)
  * the other nodes hear of this one in between. */
 static int commit_entries_to(struct cluster *c, uint64_t end)
 {
-    const uint64_t until_ns = node_now_ns(c) + PROPOSE_NS_MAX;
+    const uint64_t begun_ns = node_now_ns(c), until_ns = begun_ns + PROPOSE_NS_MAX;
     int done = 0;
 
     while (c->applied_index < end && c->engine->apply_wait == 0 &&
@@ -190,6 +192,7 @@ static int commit_entries_to(struct cluster *c, uint64_t end)
         if (e > 0)
             break;
         c->applied_index = r->index;
+        recent_offer(c->recent, a.write->buf, jobs_are_paused(begun_ns));
         /* Readers see the index first, so whoever gets the answer can read the entry. */
         atomic_store_explicit(&c->commit_public, r->index, memory_order_release);
         entry_cache_add(c, a.write);

@@ -34,6 +34,7 @@
 #include "cluster/write/walk.h"
 #include "cluster/snapshot/checkpoint.h"
 #include "cluster/raft/consensus.h"
+#include "cluster/read/recent.h"
 
 #define FOLD_SEGMENTS_MAX 16u /* before a base is written, so that a crash costs little work */
 #define RETRY_NS          (5 * NS_PER_S)
@@ -379,6 +380,7 @@ int forget_turn(struct cluster *c, uint64_t now_ns)
         return take_folded(c);
     if (log_first_index(c->log) <= c->config.log.base.index) {
         log_reader_begin(c->reader, c->config.log.base.index + 1);
+        recent_prune(c->recent, c->config.log.base.index);
         e = log_prune(c->log, &c->config.log.base);
         return e < 0 ? cluster_fail(c, e, "log: removing a segment: %s", strerror(-e)) : e;
     }

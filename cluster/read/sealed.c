@@ -14,12 +14,14 @@
 
 #include "base/file.h"
 #include "cluster/disk/tiers_private.h"
+#include "cluster/read/recent.h"
 
-#define PACKED_PIECE    LOG_RECORD_BYTES_MAX /* a walk that ends early unpacks little in vain */
-#define PLAIN_PIECE_MIN (64u << 10)
+#define PACKED_PIECE     LOG_RECORD_BYTES_MAX /* a walk that ends early unpacks little in vain */
+#define PLAIN_PIECE_MIN  (64u << 10)
+#define LOADED_BYTES_MAX (SEALED_BUFFER_BYTES - LOG_RECORD_BYTES_MAX) /* of a walk's buffer */
 
 _Static_assert(SEALED_NAME_BYTES == SEGMENT_NAME_BYTES, "both are a segment's name");
-_Static_assert(SEALED_BUFFER_BYTES >= 2 * LOG_RECORD_BYTES_MAX, "a record fits behind another");
+_Static_assert(LOADED_BYTES_MAX >= 2 * LOG_RECORD_BYTES_MAX, "a record fits behind another");
 _Static_assert((int)SEALED_PACKED == SEGMENT_PACKED && (int)SEALED_COLD == SEGMENT_COLD &&
                    (int)SEALED_AWAY == SEGMENT_AWAY,
                "the same tiers");
@@ -34,6 +36,12 @@ static int read_exactly(struct disk *d, int file, void *buf, size_t bytes, uint6
     else if ((n = packed_read(tiers_packed(d, file), buf, bytes, offset)) >= 0)
         n = n == (int64_t)bytes ? 0 : -EILSEQ;
     return n == -EIO ? -EILSEQ : (int)n;
+}
+
+/* Returns the cache of recent records for a segment with a file of its own. Packs have another. */
+static struct recent *cache_for(const struct disk *pack_disk)
+{
+    return pack_disk == NULL ? recent_of_process() : NULL;
 }
 
 /* --- the list --------------------------------------------------------------------------------- */
@@ -421,7 +429,7 @@ static int load(struct sealed_walk *w, size_t bytes, const void **ret)
          * cache when it is checked and used. */
         const size_t piece = w->tail ? missing : MAX(missing + LOG_ALIGN, PLAIN_PIECE_MIN);
 
-        assert(w->loaded + piece <= SEALED_BUFFER_BYTES);
+        assert(w->loaded + piece <= LOADED_BYTES_MAX);
         n = pread(w->file, w->buf + w->loaded, piece, (off_t)(w->at + w->loaded));
         if (n < 0 && errno == EINTR)
             continue;
@@ -433,37 +441,66 @@ static int load(struct sealed_walk *w, size_t bytes, const void **ret)
     return 0;
 }
 
-int sealed_walk_next(struct sealed_walk *w, struct log_record *ret, const void **ret_payload,
-                     uint64_t *ret_offset)
+static bool is_next(const struct sealed_walk *w, const struct record_header *h)
+{
+    return record_check_header(h, w->seed, w->offset) == NULL && h->agreed.index == w->index &&
+           memcmp(h->agreed.before, w->digest, SHA256_BYTES) == 0;
+}
+
+/* Gets the next record from the cache of recent records. Returns 1, or 0 for a miss. The copy goes
+ * to the end of the buffer, so a miss keeps the bytes that were read ahead. */
+static int next_from_cache(struct sealed_walk *w, const struct record_header **ret)
+{
+    struct record_header *h = (void *)(w->buf + LOADED_BYTES_MAX);
+
+    assert(w->loaded <= LOADED_BYTES_MAX);
+    if (!recent_get(cache_for(w->disk), w->index, h) || !is_next(w, h))
+        return 0;
+    w->at = w->offset + record_bytes(h->agreed.payload_bytes);
+    w->loaded = 0;
+    *ret = h;
+    return 1;
+}
+
+/* Returns as sealed_walk_next(). */
+static int next_from_file(struct sealed_walk *w, const struct record_header **ret)
 {
     const struct record_header *h;
     const void *p;
-    uint32_t bytes;
-    int e;
+    int e = load(w, LOG_ALIGN, &p);
 
-    if (w->index >= w->segment.next || (w->tail && w->ended))
-        return 0;
-    e = load(w, LOG_ALIGN, &p);
     if (e < 0)
         return e;
     h = p;
     if (w->tail && record_is_zero(h, LOG_ALIGN))
         return 0;
-    if (record_check_header(h, w->seed, w->offset) != NULL || h->agreed.index != w->index ||
-        memcmp(h->agreed.before, w->digest, SHA256_BYTES) != 0)
+    if (!is_next(w, h))
         return -EILSEQ;
-    bytes = record_bytes(h->agreed.payload_bytes);
-    e = load(w, bytes, &p);
+    e = load(w, record_bytes(h->agreed.payload_bytes), &p);
     if (e < 0)
         return e;
-    h = p;
-    if (record_check_payload(h) != NULL)
+    if (record_check_payload(p) != NULL)
         return -EILSEQ;
+    *ret = p;
+    return 1;
+}
+
+int sealed_walk_next(struct sealed_walk *w, struct log_record *ret, const void **ret_payload,
+                     uint64_t *ret_offset)
+{
+    const struct record_header *h = NULL;
+    int e;
+
+    if (w->index >= w->segment.next || (w->tail && w->ended))
+        return 0;
+    e = next_from_cache(w, &h) ?: next_from_file(w, &h);
+    if (e <= 0)
+        return e;
     record_digest(h, w->digest);
     record_decode(h, ret);
     *ret_payload = h + 1;
     *ret_offset = w->offset;
-    w->offset += bytes;
+    w->offset += record_bytes(h->agreed.payload_bytes);
     w->index++;
     w->ended =
         w->offset <= w->segment_bytes && segment_ends(w->segment_bytes, w->offset, h->agreed.type);
@@ -515,6 +552,15 @@ static int check_header(const struct sealed_file *f, uint64_t offset, uint64_t i
                                                                                        : -EILSEQ;
 }
 
+/* Returns whether the cache of recent records had these bytes of the payload. The header's CRC
+ * proves that the cached record belongs to this offset of this segment. */
+static bool range_from_cache(const struct sealed_file *f, uint64_t offset, uint64_t index,
+                             struct record_header *h, uint64_t at, void *buf, size_t bytes)
+{
+    return recent_get_range(cache_for(f->disk), index, h, at, buf, bytes) &&
+           check_header(f, offset, index, h) == 0;
+}
+
 int sealed_read_header(const struct sealed_file *f, uint64_t offset, uint64_t index,
                        struct log_record *ret, void *payload, size_t payload_bytes)
 {
@@ -522,11 +568,12 @@ int sealed_read_header(const struct sealed_file *f, uint64_t offset, uint64_t in
         struct record_header h;
         uint8_t payload[64];
     } at;
-    int e = read_exactly(f->disk, f->fd, &at, sizeof at.h + payload_bytes, offset);
+    int e = 0;
 
     assert(payload_bytes <= sizeof at.payload);
-    if (e == 0)
-        e = check_header(f, offset, index, &at.h);
+    if (!range_from_cache(f, offset, index, &at.h, 0, at.payload, payload_bytes))
+        e = read_exactly(f->disk, f->fd, &at, sizeof at.h + payload_bytes, offset)
+                ?: check_header(f, offset, index, &at.h);
     if (e < 0)
         return e;
     record_decode(&at.h, ret);
@@ -535,20 +582,28 @@ int sealed_read_header(const struct sealed_file *f, uint64_t offset, uint64_t in
     return 0;
 }
 
-int sealed_read_record(const struct sealed_file *f, uint64_t offset, uint64_t index, void *buf,
-                       struct log_record *ret, const void **ret_payload)
+static int record_from_file(const struct sealed_file *f, uint64_t offset, uint64_t index,
+                            struct record_header *h)
 {
-    struct record_header *h = buf;
     int e = read_exactly(f->disk, f->fd, h, sizeof *h, offset);
 
-    assert(((uintptr_t)buf & 7) == 0);
     if (e == 0)
         e = check_header(f, offset, index, h);
     if (e == 0)
         e = read_exactly(f->disk, f->fd, h + 1, record_bytes(h->agreed.payload_bytes) - sizeof *h,
                          offset + sizeof *h);
-    if (e == 0 && record_check_payload(h) != NULL)
-        e = -EILSEQ;
+    return e == 0 && record_check_payload(h) != NULL ? -EILSEQ : e;
+}
+
+int sealed_read_record(const struct sealed_file *f, uint64_t offset, uint64_t index, void *buf,
+                       struct log_record *ret, const void **ret_payload)
+{
+    struct record_header *h = buf;
+    int e = 0;
+
+    assert(((uintptr_t)buf & 7) == 0);
+    if (!recent_get(cache_for(f->disk), index, h) || check_header(f, offset, index, h) < 0)
+        e = record_from_file(f, offset, index, h);
     if (e < 0)
         return e;
     record_decode(h, ret);
@@ -556,8 +611,13 @@ int sealed_read_record(const struct sealed_file *f, uint64_t offset, uint64_t in
     return 0;
 }
 
-int sealed_read(const struct sealed_file *f, uint64_t offset, uint64_t at, void *buf, size_t bytes)
+int sealed_read(const struct sealed_file *f, uint64_t offset, uint64_t index, uint64_t at,
+                void *buf, size_t bytes)
 {
+    struct record_header h;
+
     assert(at + bytes <= LOG_RECORD_BYTES_MAX - LOG_HEADER_BYTES);
+    if (range_from_cache(f, offset, index, &h, at, buf, bytes))
+        return 0;
     return read_exactly(f->disk, f->fd, buf, bytes, offset + LOG_HEADER_BYTES + at);
 }

@@ -6,6 +6,8 @@
  * segment, it only reads pages of whole records. The owner writes directly, and cached pages at the
  * place of its next write would slow it down.
  *
+ * In a running node, the newest records come from memory instead (recent.h).
+ *
  * A sealed segment may be cut after all, when it held entries that were never committed, or after a
  * forced failover. So all data that are derived from a segment contain its last digest, which is
  * compared with sealed_digest() before they are used.
@@ -146,6 +148,7 @@ int sealed_read_record(const struct sealed_file *f, uint64_t offset, uint64_t in
 int sealed_read_header(const struct sealed_file *f, uint64_t offset, uint64_t index,
                        struct log_record *ret, void *payload, size_t payload_bytes);
 /* Reads bytes of the payload of such a record, unchecked. */
-int sealed_read(const struct sealed_file *f, uint64_t offset, uint64_t at, void *buf, size_t bytes);
+int sealed_read(const struct sealed_file *f, uint64_t offset, uint64_t index, uint64_t at,
+                void *buf, size_t bytes);
 
 #endif

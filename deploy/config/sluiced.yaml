@@ -337,6 +337,9 @@ log:
   # Memory for the summaries, filters and frames that were last read from packs. Allowed: 4MiB
   # to 1024GiB.
   unpacked_bytes_max: 64MiB
+  # Memory for the newest records, which jobs and readers then do not read from the disk. A
+  # node with little memory uses less. Below 2MiB: no cache. Allowed: 0 to 1024GiB.
+  cache_bytes_max: 128MiB
 
 jobs:
   # Threads that share a heavy step of a job or query. 0: one, and another for each core

@@ -14,6 +14,7 @@
 #include "cluster/node/node_call.h"
 #include "proto/wire.pb.h"
 #include "cluster/repair/repair.h"
+#include "cluster/read/recent.h"
 #include "tests/lib/test_disk.h"
 
 unsigned number_of(const struct sim_node *n) { return (unsigned)(n - sim.node); }
@@ -47,6 +48,7 @@ void machine_enter(struct sim_node *n)
 {
     sim.current = n;
     archive_enter(n);
+    recent_set_for_process(n != NULL && n->c != NULL ? n->c->recent : NULL);
 }
 
 void sim_random(void *arg, void *ret, size_t bytes)
@@ -165,6 +167,10 @@ void machine_start(struct sim_node *n)
     app_start(n, &app);
     n->c = node_new(&config, &app, &environment);
     n->c->background = machine_background;
+    /* Every other node has a cache of recent records, so readers still meet the disk's faults. */
+    if ((sim.seed / 2 + number_of(n)) % 2 == 0 && recent_open(&n->c->recent, RECENT_BYTES_MIN) < 0)
+        violation("no memory");
+    recent_set_for_process(n->c->recent);
     n->work = NULL;
     e = entry_cache_init(n->c, LOG_RECORD_BYTES_MAX, is_unconfirmed) ?: node_open(n->c);
     if (e < 0)
@@ -206,6 +212,7 @@ static void end(struct sim_node *n, bool has_crashed)
     node_calls_end(n->c);
     sim.forwarded += n->c->engine->forward.sent;
     sim.resent += n->c->engine->forward.resent;
+    recent_close(n->c->recent);
     node_free(n->c);
     n->c = NULL;
     app_stop(n);

@@ -17,6 +17,7 @@
 #include <string.h>
 
 #include "base/protobuf/wire.h"
+#include "cluster/read/recent.h"
 #include "event/event_view.h"
 
 #define KIND(name)  sluice_v1_PositionChange_Kind_##name
@@ -55,6 +56,11 @@ static int source_get(void *arg, uint64_t index, struct log_record *ret, const v
     if (log_reader == NULL && log_reader_open_on(&log_reader, n->disk) < 0)
         violation("no memory");
     machine_enter(n);
+    if (recent_get(n->c->recent, index, (void *)buf)) {
+        record_decode((const void *)buf, ret);
+        *ret_payload = buf + LOG_HEADER_BYTES;
+        return 0;
+    }
     log_reader_bound(log_reader, source_last(n));
     tiers_set_reach(n->disk, TIERS_ALL);
     e = log_reader_get(log_reader, index, buf, sizeof buf, ret, ret_payload);

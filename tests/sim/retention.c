@@ -253,6 +253,7 @@ static struct committed *open_reader(struct sim_node *n)
 
     if (committed_open(&c, n->c, n->store, n->log_dir) < 0)
         violation("no memory");
+    committed_bypass_cache(c);
     return c;
 }
 

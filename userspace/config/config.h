@@ -305,6 +305,7 @@ struct config_log {
     uint64_t scrub_bytes_per_s;
     uint32_t scrub_pause_s;
     uint64_t unpacked_bytes_max;
+    uint64_t cache_bytes_max;
     uint32_t pack_padded_after_s, pack_after_s;
 };
 

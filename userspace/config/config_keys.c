@@ -342,6 +342,9 @@ const struct config_key config_keys[] = {
       "Any other is packed after this time, or when the disk fills." },
     { "log.unpacked_bytes_max", TYPE_SIZE, AT(log.unpacked_bytes_max), 4 * MiB, 1024 * GiB, "64MiB",
       "Memory for the summaries, filters and frames that were last read from packs." },
+    { "log.cache_bytes_max", TYPE_SIZE, AT(log.cache_bytes_max), 0, 1024 * GiB, "128MiB",
+      "Memory for the newest records, which jobs and readers then do not read from the disk. A "
+      "node with little memory uses less. Below 2MiB: no cache." },
 
     { "jobs.threads", TYPE_NUMBER, AT(jobs.threads), 0, POOL_THREADS_MAX, "0",
       "Threads that share a heavy step of a job or query. 0: one, and another for each core "

@@ -80,6 +80,7 @@
 #include "base/report.h"
 #include "base/text_fault.h"
 #include "client/sluice.h"
+#include "cluster/read/recent.h"
 #include "doctor/memory.h"
 #include "daemon/state/operate.h"
 #include "daemon/state/privileges.h"
@@ -230,8 +231,9 @@ static int start_jobs(struct pipeline *p, const struct cluster_app *app,
     return e;
 }
 
-/* The stacks of its threads also count against the limits of the process. */
-static void start_pool(const struct config *f)
+/* Returns the memory that the node has. Unused mappings, such as the stacks of threads, also count
+ * against the limits of the process. */
+static uint64_t mappable_bytes(void)
 {
     struct rlimit data, all;
     struct memory_limit memory;
@@ -239,7 +241,23 @@ static void start_pool(const struct config *f)
     memory_limit("", &memory);
     if (getrlimit(RLIMIT_DATA, &data) == 0 && getrlimit(RLIMIT_AS, &all) == 0)
         memory.bytes = MIN(memory.bytes, MIN(data.rlim_cur, all.rlim_cur));
-    pool_start(memory_job_threads(f, config_cores(), memory.bytes));
+    return memory.bytes;
+}
+
+static void start_pool(const struct config *f)
+{
+    pool_start(memory_job_threads(f, config_cores(), mappable_bytes()));
+}
+
+static void open_log_cache(const struct config *f)
+{
+    const uint64_t bytes = memory_for_log_cache(f, mappable_bytes());
+    struct recent *cache = NULL;
+    const int e = bytes > 0 ? recent_open(&cache, bytes) : 0;
+
+    if (e < 0)
+        report_warn("memory", "no memory for log.cache_bytes_max: readers will use the disk");
+    recent_set_for_process(cache);
 }
 
 static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR_BYTES])
@@ -303,6 +321,7 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
     if (e < 0)
         return e;
     start_pool(f);
+    open_log_cache(f);
     store_app(p->store, &app);
     app.failed = pipeline_fail;
     e = cluster_start(&p->cluster, &cluster, &app, sentence);
@@ -770,6 +789,7 @@ void pipeline_stop(struct pipeline *p)
     committed_close(p->committed);
     archive_access_close(p->access);
     pool_stop();
+    recent_close(recent_of_process());
     pthread_mutex_destroy(&p->policy_lock);
     pthread_mutex_destroy(&p->snapshot_lock);
     refusal_sample_fini(&p->refused);

@@ -18,6 +18,7 @@
 #include "base/file.h"
 #include "base/job/pool.h"
 #include "cluster/log/block.h"
+#include "cluster/read/recent.h"
 #include "doctor/cgroup.h"
 #include "ingest/core/worker.h"
 
@@ -34,6 +35,8 @@
 #define POOL_THREAD_BYTES  (32 * MIB) /* two slots of each job that uses the pool */
 #define BLOCKS_FEW         8u
 #define QUEUE_PARTS        32u /* queued datagrams may always take one such part of the limit */
+#define CACHE_PARTS        64u /* the log's cache may always take one such part of the limit */
+#define CACHE_SPARE_PARTS  8u  /* or one such part of the memory that the rest leaves free */
 /* Of a segment's bytes, while its index is made (store/index/build.h): events of 100 bytes take 2.3
  * to 2.9 times as much. */
 #define INDEX_TIMES 3u
@@ -125,11 +128,23 @@ uint32_t memory_job_threads(const struct config *c, uint32_t cores, uint64_t lim
     return c->jobs.threads ?: n;
 }
 
+uint64_t memory_for_log_cache(const struct config *c, uint64_t limit)
+{
+    struct memory_need need;
+    uint64_t bytes;
+
+    memory_need(c, limit, &need);
+    bytes = MAX((limit - MIN(need.full, limit)) / CACHE_SPARE_PARTS, limit / CACHE_PARTS);
+    bytes = MIN(bytes, c->log.cache_bytes_max);
+    return bytes >= RECENT_BYTES_MIN ? bytes : 0;
+}
+
 uint64_t memory_for_datagram_queue(const struct config *c, uint64_t limit)
 {
     struct memory_need need;
 
     memory_need(c, limit, &need);
+    need.full += memory_for_log_cache(c, limit);
     return MIN(c->ingest.udp.queue_bytes_max,
                MAX(limit - MIN(need.full, limit), limit / QUEUE_PARTS));
 }

@@ -604,6 +604,7 @@ static void run_verifier(void *arg)
 
     (void)setpriority(PRIO_PROCESS, (id_t)gettid(), NICENESS);
     if (access_open(&a, t, why) == 0) {
+        committed_bypass_cache(a.committed);
         table_verify(&a.site, &t->job.thread.lock, &t->verification);
     } else {
         pthread_mutex_lock(&t->job.thread.lock);

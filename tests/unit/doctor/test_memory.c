@@ -196,6 +196,20 @@ static void a_feed_counts_with_its_window_and_its_held_copies(void **state)
                      least_mib("ingest: {workers: 2}") + 4 + 64);
 }
 
+static void the_log_cache_is_small_on_a_small_node(void **state)
+{
+    struct config c;
+
+    assert_int_equal(config_init_defaults(&c), 0);
+    c.ingest.workers = 1;
+    assert_int_equal(memory_for_log_cache(&c, 100 * MIB), 0);
+    assert_int_equal(memory_for_log_cache(&c, 256 * MIB), 4 * MIB);
+    assert_int_equal(memory_for_log_cache(&c, 2048 * MIB), 128 * MIB);
+    c.log.cache_bytes_max = MIB;
+    assert_int_equal(memory_for_log_cache(&c, 2048 * MIB), 0);
+    config_fini(&c);
+}
+
 static void the_pool_takes_only_spare_cores_and_memory(void **state)
 {
     struct memory_need before, after;
@@ -271,6 +285,7 @@ int main(void)
         TEST(what_does_not_fit_is_refused_with_settings_that_do),
         TEST(rings_that_give_way_count_as_small_ones),
         TEST(a_feed_counts_with_its_window_and_its_held_copies),
+        TEST(the_log_cache_is_small_on_a_small_node),
         TEST(the_pool_takes_only_spare_cores_and_memory),
     };
 

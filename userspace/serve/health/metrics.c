@@ -14,6 +14,7 @@
 #include "base/hex.h"
 #include "base/job/pause.h"
 #include "cluster/log/log.h"
+#include "cluster/read/recent.h"
 #include "net/fault.h"
 #include "serve/health/metrics_writer.h"
 #include "serve/problem.h"
@@ -138,6 +139,18 @@ static void put_log(struct writer *w, const sluice_v1_StatusResponse *s)
     one(w, GAUGE, "index_missing_segments",
         "Sealed segments without an index, which queries have to read as a whole.",
         s->segments_without_index);
+}
+
+static void put_log_cache(struct writer *w)
+{
+    const struct recent_counts c = recent_counts(recent_of_process());
+
+    one(w, GAUGE, "log_cache_limit_bytes", "Memory that the cache of recent records may use.",
+        c.bytes_max);
+    one(w, COUNTER, "log_cache_hits", "Reads that the cache of recent records has served.", c.hits);
+    one(w, COUNTER, "log_cache_misses", "Reads of records that were not in that cache.", c.misses);
+    one(w, COUNTER, "log_cache_copied_bytes", "Bytes of records copied into that cache.",
+        c.copied_bytes);
 }
 
 static void put_archive(struct writer *w, const sluice_v1_ArchiveStatus *s)
@@ -747,6 +760,7 @@ void metrics_write(FILE *out, const struct metrics_of *m, bool open_metrics)
         "Events that a failover has set aside, until they are reconciled.",
         m->status.events_set_aside);
     put_log(&w, &m->status);
+    put_log_cache(&w);
     if (!is_blocked)
         put_archive(&w, &m->status.archive);
     put_table(&w, &m->status.table);

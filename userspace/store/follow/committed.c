@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "cluster/failover/orphan.h"
 #include "cluster/freshness.h"
+#include "cluster/read/recent.h"
 #include "store/index/scores.h"
 #include "store/index/summary.h"
 #include "store/state/positions.h"
@@ -26,12 +27,14 @@ struct place {
     struct log_reader *reader; /* NULL: not opened yet */
     uint64_t index;            /* of that record; 0: none */
     struct log_record record;
-    const void *payload; /* in the reader's memory */
+    const void *payload;        /* in the reader's memory, or in `copy` */
+    struct record_header *copy; /* LOG_RECORD_BYTES_MAX for a cached record; NULL until needed */
 };
 
 struct committed {
     struct cluster *cluster;
     struct store *store;
+    struct recent *recent; /* NULL: all records come from the disk */
     struct place place[PLACES];
     unsigned used;    /* last */
     uint64_t history; /* of the log that they have read of */
@@ -53,6 +56,7 @@ static void close_places(struct committed *c)
 {
     for (unsigned i = 0; i < PLACES; i++) {
         log_reader_close(c->place[i].reader);
+        free(c->place[i].copy);
         c->place[i] = (struct place){ .reader = NULL };
     }
     risk_close(c->scores);
@@ -71,6 +75,7 @@ int committed_open(struct committed **ret, struct cluster *cluster, struct store
     memcpy(c->dir, dir, bytes);
     c->cluster = cluster;
     c->store = store;
+    c->recent = recent_of_process();
     c->history = cluster_history(cluster);
     c->buf = aligned_alloc(LOG_ALIGN, LOG_RECORD_BYTES_MAX);
     if (c->buf != NULL)
@@ -94,6 +99,8 @@ int committed_open_shared(struct committed **ret, struct cluster *cluster, struc
     }
     return e;
 }
+
+void committed_bypass_cache(struct committed *c) { c->recent = NULL; }
 
 void committed_close(struct committed *c)
 {
@@ -184,6 +191,19 @@ static bool is_patient(int *e, uint64_t *until_ns)
     return true;
 }
 
+/* Reads a record into the place, from the cache of recent records if possible. */
+static int read_record(struct committed *c, struct place *p, uint64_t index)
+{
+    if (c->recent != NULL && p->copy == NULL)
+        p->copy = malloc(LOG_RECORD_BYTES_MAX);
+    if (p->copy == NULL || !recent_get(c->recent, index, p->copy))
+        return log_reader_get(p->reader, index, NULL, LOG_RECORD_BYTES_MAX, &p->record,
+                              &p->payload);
+    record_decode(p->copy, &p->record);
+    p->payload = p->copy + 1;
+    return 0;
+}
+
 static int get(struct committed *c, uint64_t index, struct log_record *ret,
                const void **ret_payload)
 {
@@ -198,7 +218,7 @@ static int get(struct committed *c, uint64_t index, struct log_record *ret,
     e = begin(c, history, last, index, &p);
     if (e == 0 && p->index != index) {
         p->index = 0;
-        e = log_reader_get(p->reader, index, NULL, LOG_RECORD_BYTES_MAX, &p->record, &p->payload);
+        e = read_record(c, p, index);
         p->index = e == 0 ? index : 0;
     }
     if (e == 0) {

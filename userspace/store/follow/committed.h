@@ -7,7 +7,7 @@
  *
  * Thread:  one at a time. It waits for the disk, so it is no worker and not the cluster thread.
  * Memory:  for each of two places at which it is asked in order, what is read ahead there
- *          (cluster/log/ahead.h).
+ *          (cluster/log/ahead.h), and the copy of one cached record (cluster/read/recent.h).
  */
 #ifndef SLUICE_STORE_FOLLOW_COMMITTED_H
 #define SLUICE_STORE_FOLLOW_COMMITTED_H
@@ -30,6 +30,8 @@ int committed_open(struct committed **ret, struct cluster *cluster, struct store
 int committed_open_shared(struct committed **ret, struct cluster *cluster, struct store *store,
                           const char *dir);
 void committed_close(struct committed *c); /* safe on NULL */
+/* Makes a new reader ignore the cache of recent records, so that it finds damage on the disk. */
+void committed_bypass_cache(struct committed *c);
 
 /* Closes the files that retention removes. Reading does that, too; a thread that does not read
  * calls this every LOG_READER_REST_MS. */

@@ -140,8 +140,8 @@ static int read_pieces(struct fetch *f, uint32_t at, uint32_t bytes, const uint8
     if (at + (uint64_t)bytes > all)
         return 1;
     end = end < all ? end : all;
-    e = sealed_read(&f->file, f->row.page * (uint64_t)LOG_ALIGN, first, f->buffer->event,
-                    end - first);
+    e = sealed_read(&f->file, f->row.page * (uint64_t)LOG_ALIGN, f->record.index, first,
+                    f->buffer->event, end - first);
     for (uint32_t i = first; e == 0 && i < end; i += INDEX_PIECE_BYTES) {
         uint32_t sum;
 
@@ -166,12 +166,13 @@ static int read_alone_old(struct fetch *f, uint32_t slot, struct event_out *ret)
 
     f->index_is_bad = e == -EILSEQ;
     if (e == 0)
-        e = sealed_read(&f->file, offset, f->header.desc_offset + slot * sizeof desc, &desc,
-                        sizeof desc);
+        e = sealed_read(&f->file, offset, f->record.index,
+                        f->header.desc_offset + slot * sizeof desc, &desc, sizeof desc);
     if (e == 0 && desc.offset + (uint64_t)desc.bytes > f->record.payload_bytes)
         return 1;
     if (e == 0)
-        e = sealed_read(&f->file, offset, desc.offset, f->buffer->event, desc.bytes);
+        e = sealed_read(&f->file, offset, f->record.index, desc.offset, f->buffer->event,
+                        desc.bytes);
     if (e == 0 && crc32c(crc32c(f->sum, &desc, sizeof desc), f->buffer->event, desc.bytes) != sum)
         return 1;
     if (e == 0)
