@@ -584,13 +584,16 @@ bool disk_real_is_named(struct disk *d, int file, const char *name)
            open.st_dev == named.st_dev && open.st_ino == named.st_ino;
 }
 
-void disk_real_cache(struct disk *d, int file, bool is_cached)
+void disk_real_cache(struct disk *d, int file, enum disk_caching caching)
 {
+    const bool is_cached = caching != DISK_DIRECT;
+    const int advice = caching == DISK_STREAMED ? POSIX_FADV_SEQUENTIAL : POSIX_FADV_RANDOM;
+
     if (!is_real(d) || d->buffered)
         return;
     assert(real_of(d)->read_only);
     /* RANDOM: the kernel reads nothing ahead. */
-    if (!is_cached || posix_fadvise(file, 0, 0, POSIX_FADV_RANDOM) == 0)
+    if (!is_cached || posix_fadvise(file, 0, 0, advice) == 0)
         (void)fcntl(file, F_SETFL, is_cached ? 0 : O_DIRECT);
 }
 

@@ -48,9 +48,15 @@ int tiers_hash_key(struct disk *d, const struct segment *s, uint8_t ret[HASH_KEY
 int tiers_archived_section(struct disk *d, const struct segment *s, const char *name, void **ret,
                            size_t *ret_bytes);
 
+enum disk_caching {
+    DISK_DIRECT,   /* past the page cache */
+    DISK_CACHED,   /* only the requested pages enter the page cache */
+    DISK_STREAMED, /* the kernel also reads ahead */
+};
+
 /* Lets the reads of a plain file go through the page cache, or past it again. Only the real disk
  * has one. */
-void disk_real_cache(struct disk *d, int file, bool is_cached);
+void disk_real_cache(struct disk *d, int file, enum disk_caching caching);
 /* Takes back tiers_set_first(). A higher record than before changes nothing. */
 int tiers_lower_first(struct disk *d, uint64_t first);
 

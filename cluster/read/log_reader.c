@@ -16,28 +16,35 @@
  * (reach()). If another program has cached such bytes, the kernel drops them with the owner's
  * direct write. All other records are read directly, and so is one that the cache does not give.
  *
+ * Such a reader skips the headers of records whose sizes the node remembers (recent.h). In a long
+ * read through a committed segment, it lets the kernel read ahead, which uses larger pages. It then
+ * copies about one record at a time, so the record is still in the CPU's cache when it is used.
+ *
  * Thread:  one owner, any thread.  Memory:  allocated on opening, ways grow with the segments.
  */
 #include "base/alloc.h"
 #include "cluster/log/ahead.h"
 #include "cluster/disk/tiers_private.h"
+#include "cluster/read/recent.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
-#define WAYS        8
-#define SINCE_TRIES 3u
-#define SKIP_BYTES  (16u << 10) /* a walk among records of this size reads only their headers */
+#define WAYS         8
+#define SINCE_TRIES  3u
+#define SKIP_BYTES   (16u << 10) /* a walk among records of this size reads only their headers */
+#define STREAM_BYTES (32u << 10) /* copied beyond the wanted bytes while the kernel reads ahead */
 
 struct way {
     int file; /* -1: free */
     struct segment segment;
     uint32_t seed;
-    bool is_cached;
-    uint64_t used;   /* the reader's count of gets at its last use */
-    uint32_t *block; /* where each record begins, in units of LOG_ALIGN */
+    enum disk_caching caching;
+    uint64_t last_index; /* of the segment; UINT64_MAX if no later segment is known */
+    uint64_t used;       /* the reader's count of gets at its last use */
+    uint32_t *block;     /* where each record begins, in units of LOG_ALIGN */
     size_t n, room;
     uint64_t end_offset, end_index; /* how far it was walked: the next record */
 };
@@ -279,22 +286,32 @@ static int way_extend(struct way *w, uint64_t index, uint32_t bytes)
     return 0;
 }
 
+static enum disk_caching caching_for(const struct log_reader *r, const struct way *w,
+                                     uint64_t index)
+{
+    if (!r->disk_is_ours || r->avoids_cache || index > r->bound || tiers_is_packed(w->file))
+        return DISK_DIRECT;
+    return w->last_index < r->bound && r->ahead.piece == AHEAD_PIECE ? DISK_STREAMED : DISK_CACHED;
+}
+
 /* Prepares a read of record index up to the offset `end`. Each later record takes at least a page,
  * so a page for each one up to `last` may be read ahead without leaving them. */
 static void reach(struct log_reader *r, struct way *w, uint64_t index, uint64_t end, uint64_t last)
 {
-    const bool is_cached =
-        r->disk_is_ours && !r->avoids_cache && index <= r->bound && !tiers_is_packed(w->file);
+    const enum disk_caching caching = caching_for(r, w, index);
 
     assert(end <= w->segment.bytes);
-    if (is_cached != w->is_cached) {
-        ahead_drop(&r->ahead);
-        disk_real_cache(r->disk, w->file, is_cached);
-        w->is_cached = is_cached;
+    if (caching != w->caching) {
+        if (caching == DISK_DIRECT || w->caching == DISK_DIRECT)
+            ahead_drop(&r->ahead);
+        disk_real_cache(r->disk, w->file, caching);
+        w->caching = caching;
     }
     r->ahead.file_bytes = w->segment.bytes;
+    if (caching == DISK_STREAMED)
+        r->ahead.file_bytes = MIN(end + STREAM_BYTES, w->segment.bytes);
 #ifndef PLANT_READER_CACHES_TAIL
-    if (is_cached && last - index < (w->segment.bytes - end) / LOG_ALIGN)
+    if (caching == DISK_CACHED && last - index < (w->segment.bytes - end) / LOG_ALIGN)
         r->ahead.file_bytes = end + (last - index) * LOG_ALIGN;
 #endif
 }
@@ -324,6 +341,9 @@ static int get_header(struct log_reader *r, struct way *w, uint64_t offset, uint
 /* Finds the record's offset, and walks there from the last one that is known. */
 static int find_offset(struct log_reader *r, struct way *w, uint64_t index, uint64_t *ret)
 {
+    /* After a wrong hint, log_reader_get() tries again with direct reads, and so without hints. */
+    const struct recent *hints =
+        caching_for(r, w, index) != DISK_DIRECT ? recent_of_process() : NULL;
     const struct record_header *h;
     int e = 0;
 
@@ -337,7 +357,12 @@ static int find_offset(struct log_reader *r, struct way *w, uint64_t index, uint
     while (e == 0 && w->end_index < index) {
         const bool skips =
             w->n == 0 || w->end_offset - (uint64_t)w->block[w->n - 1] * LOG_ALIGN >= SKIP_BYTES;
+        const uint32_t hint = recent_size_hint(hints, w->end_index);
 
+        if (hint > 0) {
+            e = way_extend(w, w->end_index, hint);
+            continue;
+        }
         e = get_header(r, w, w->end_offset, w->end_index,
                        skips ? w->end_index : MIN(index, r->bound), &h);
         if (e == 0)
@@ -392,6 +417,7 @@ static int try_get(struct log_reader *r, uint64_t index, bool next, void *buf, s
     e = get_way(r, s, index, &w);
     there = e == 0;
     if (e == 0) {
+        w->last_index = s != &r->list.at[r->list.n - 1] ? s[1].first - 1 : UINT64_MAX;
         /* Reads the next segment in pieces of the same size, but at the log's end in small ones. */
         if (next && r->ahead.piece > piece && w->file != r->ahead.file)
             piece = r->ahead.piece;

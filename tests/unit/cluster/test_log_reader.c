@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "base/hash.h"
+#include "cluster/read/recent.h"
 #include "tests/lib/log_fixture.h"
 #include "tests/lib/test_disk.h"
 #include "tests/lib/capability.h"
@@ -67,6 +68,7 @@ static int teardown(void **state)
 {
     (void)state;
     log_reader_close(reader);
+    recent_close(recent_of_process());
     log_close(owner);
     disk->ops->fini(disk);
     free(buf);
@@ -280,6 +282,43 @@ static void the_way_to_a_record_reads_only_the_headers_of_large_ones(void **stat
     assert_int_equal(cached_pages(1), 11);
 }
 
+/* Gives the process a cache that knows records 1 to n with this size. */
+static void hint_sizes(uint64_t n, uint32_t payload_bytes)
+{
+    struct record_header *h = (void *)buf;
+    struct recent *cache;
+
+    assert_int_equal(recent_open(&cache, RECENT_BYTES_MIN), 0);
+    recent_set_for_process(cache);
+    *h = (struct record_header){ .magic = RECORD_MAGIC, .agreed.payload_bytes = payload_bytes };
+    for (h->agreed.index = 1; h->agreed.index <= n; h->agreed.index++)
+        recent_offer(cache, h, false);
+}
+
+static void the_headers_of_records_with_known_sizes_are_not_read(void **state)
+{
+    append(10, 60000);
+    append(1, 100);
+    hint_sizes(10, 60000);
+    log_reader_bound(reader, 11);
+    get(11);
+    assert_int_equal(cached_pages(1), 1);
+}
+
+/* The hints lead to another record, into a payload, to zeros, and past the end of the file. */
+static void wrong_size_hints_hide_no_record(void **state)
+{
+    append(40, 9000);
+    hint_sizes(40, 40000);
+    for (uint64_t i = 1; i <= 40; i += 2) {
+        log_reader_close(reader);
+        assert_int_equal(log_reader_open(&reader, dir), 0);
+        log_reader_bound(reader, 40);
+        get(i + 1);
+        get(i);
+    }
+}
+
 /* The first cut is that of a new leader, and the second that of a forced failover. */
 static void what_was_cached_and_cut_is_not_given(void **state)
 {
@@ -316,6 +355,8 @@ int main(void)
         UNIT(a_sector_that_cannot_be_read_is_rot),
         UNIT(the_cache_gets_the_committed_records_and_nothing_behind_them),
         UNIT(the_way_to_a_record_reads_only_the_headers_of_large_ones),
+        UNIT(the_headers_of_records_with_known_sizes_are_not_read),
+        UNIT(wrong_size_hints_hide_no_record),
         UNIT(what_was_cached_and_cut_is_not_given),
     };
 
