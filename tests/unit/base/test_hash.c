@@ -195,6 +195,29 @@ static void digests_of_many_texts_are_those_of_each_with_every_code(void **state
     }
 }
 
+/* Texts that end in the same chunk may be hashed as a group, straight from their pieces. */
+static void digests_of_texts_of_similar_length_are_those_of_each(void **state)
+{
+    uint8_t data[400], got[19][SHA256_BYTES], digest[SHA256_BYTES];
+    struct sha256_text t[19];
+
+    for (size_t i = 0; i < sizeof data; i++)
+        data[i] = (uint8_t)(i * 7 + 1);
+    for (uint32_t b_bytes = 0; b_bytes < 300; b_bytes++) {
+        const enum sha256_code code = sha256_has(SHA256_AVX512) ? SHA256_AVX512 : sha256_best();
+
+        for (uint32_t a_bytes = 0; a_bytes <= 33; a_bytes++) {
+            for (unsigned i = 0; i < 19; i++)
+                t[i] = (struct sha256_text){ data + i, data + 50 + i, a_bytes, b_bytes + i % 3 };
+            sha256_many(code, t, 19, got);
+            for (unsigned i = 0; i < 19; i++) {
+                sha256(digest, t[i].a, t[i].a_bytes, t[i].b, t[i].b_bytes);
+                assert_memory_equal(got[i], digest, sizeof digest);
+            }
+        }
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -206,6 +229,7 @@ int main(void)
         cmocka_unit_test(content_depends_on_every_byte_and_on_the_secret),
         cmocka_unit_test(keys_of_many_events_are_those_of_each_with_every_code),
         cmocka_unit_test(one_pass_gives_the_crc_and_the_digest_of_payloads_of_any_length),
+        cmocka_unit_test(digests_of_texts_of_similar_length_are_those_of_each),
         cmocka_unit_test(digests_of_many_texts_are_those_of_each_with_every_code),
     };
 

@@ -5,11 +5,15 @@
  * texts may differ in length. The step for vectors is written once, with the compiler's vector
  * types. The SHA instructions work on one text, and each waits for the one before, so their step
  * interleaves two lanes.
+ *
+ * With AVX-512, eight texts that have the same number of chunks take a shorter way, hash_group().
+ * That covers all inner nodes of a Merkle tree, and events of similar size.
  */
 #include "base/crypto/sha256_many.h"
 
 #include <assert.h>
 #include <string.h>
+#include <sys/param.h>
 
 #if defined(__x86_64__)
 #include <cpuid.h>
@@ -38,6 +42,9 @@ const uint32_t sha256_round_constant[64] = {
     0x748f82ee, 0x78a5636f, 0x84c87814, 0x8cc70208, 0x90befffa, 0xa4506ceb, 0xbef9a3f7, 0xc67178f2,
 };
 
+static const uint32_t initial[8] = { 0x6a09e667, 0xbb67ae85, 0x3c6ef372, 0xa54ff53a,
+                                     0x510e527f, 0x9b05688c, 0x1f83d9ab, 0x5be0cd19 };
+
 struct lanes {
     _Alignas(CHUNK_BYTES) uint32_t state[LANES][8];
     uint8_t padded[LANES][LANE_BYTES + CHUNK_BYTES];
@@ -50,6 +57,11 @@ _Static_assert(LANES == 8, "the states are transposed as a square");
 _Static_assert(LANE_BYTES % CHUNK_BYTES == 0, "the longest text has room for its padding");
 
 static unsigned codes = 1u << SHA256_PLAIN;
+
+static size_t padded_bytes(const struct sha256_text *t)
+{
+    return roundup((size_t)t->a_bytes + t->b_bytes + PAD_BYTES, CHUNK_BYTES);
+}
 
 #if defined(__x86_64__)
 #define VECTOR   __attribute__((vector_size(LANES * sizeof(uint32_t))))
@@ -64,7 +76,8 @@ __attribute__((constructor)) static void ask_processor(void)
 
     __builtin_cpu_init();
     codes |= __builtin_cpu_supports("avx2") ? 1u << SHA256_AVX2 : 0;
-    codes |= __builtin_cpu_supports("avx512vl") ? 1u << SHA256_AVX512 : 0;
+    if (__builtin_cpu_supports("avx512vl") && __builtin_cpu_supports("avx512bw"))
+        codes |= 1u << SHA256_AVX512;
     if (__get_cpuid_count(7, 0, &a, &b, &c, &d) && (b & bit_SHA) != 0)
         codes |= 1u << SHA256_INSTRUCTIONS;
 }
@@ -162,6 +175,82 @@ __attribute__((target("avx2"))) static void step_avx2(struct lanes *l) { step_ve
 
 /* It rotates, and joins three operands. Wider vectors would lower the clock of some processors. */
 __attribute__((target("avx512vl"))) static void step_avx512(struct lanes *l) { step_vectors(l); }
+
+#define WITH_MASKS __attribute__((target("avx512vl,avx512bw")))
+#define HALF_BYTES (CHUNK_BYTES / 2)
+
+WITH_MASKS INLINE __m256i swap_words(__m256i x)
+{
+    return _mm256_shuffle_epi8(
+        x, _mm256_broadcastsi128_si256(_mm_setr_epi8(SWAP(0), SWAP(4), SWAP(8), SWAP(12))));
+}
+
+/* Returns the eight words at byte `at` of the padded text, without copying the text. A masked load
+ * does not access the bytes outside its mask, so its address may lie outside the text. */
+WITH_MASKS INLINE uint32_t VECTOR load_half(const struct sha256_text *t, size_t at, bool is_last)
+{
+    const size_t bytes = (size_t)t->a_bytes + t->b_bytes;
+    const void *b = (const void *)((uintptr_t)t->b + at - t->a_bytes);
+    __m256i x = _mm256_setzero_si256();
+
+    if (at == 0) {
+        const uint32_t of_a = (1u << t->a_bytes) - 1;
+
+        x = _mm256_mask_loadu_epi8(_mm256_maskz_loadu_epi8(of_a, t->a), ~of_a, b);
+    } else if (at + HALF_BYTES <= bytes) {
+        x = _mm256_loadu_si256(b);
+    } else if (at <= bytes) {
+        const uint32_t end = 1u << (bytes - at);
+
+        x = _mm256_mask_loadu_epi8(_mm256_maskz_set1_epi8(end, (char)0x80), end - 1, b);
+    }
+    if (is_last)
+        x = _mm256_mask_set1_epi64(x, 1u << 3, (long long)__builtin_bswap64(bytes * 8));
+    return (uint32_t VECTOR)swap_words(x);
+}
+
+/* Do the next LANES texts end in the same chunk? load_half() also needs a first half chunk that has
+ * all of piece a, and no padding. */
+static bool is_group(const struct sha256_text *t)
+{
+    for (unsigned i = 0; i < LANES; i++) {
+        if (t[i].a_bytes >= HALF_BYTES || t[i].b_bytes < HALF_BYTES ||
+            padded_bytes(&t[i]) != padded_bytes(t))
+            return false;
+    }
+    return true;
+}
+
+/* All lanes start and end together, so the state stays transposed between the chunks. */
+WITH_MASKS static void hash_group(const struct sha256_text *t, uint8_t *ret)
+{
+    const size_t all = padded_bytes(t);
+    uint32_t VECTOR state[8], v[8], w[16];
+
+    UNROLL
+    for (unsigned i = 0; i < 8; i++)
+        state[i] = (uint32_t VECTOR)_mm256_set1_epi32((int)initial[i]);
+    for (size_t at = 0; at < all; at += CHUNK_BYTES) {
+        UNROLL
+        for (unsigned i = 0; i < LANES; i++) {
+            w[i] = load_half(&t[i], at, false);
+            w[i + 8] = load_half(&t[i], at + HALF_BYTES, at + CHUNK_BYTES == all);
+            v[i] = state[i];
+        }
+        transpose(w);
+        transpose(w + 8);
+        vector_rounds(v, w, 0);
+        for (unsigned first = 16; first < 64; first += 16)
+            vector_rounds(v, w, first);
+        UNROLL
+        for (unsigned i = 0; i < 8; i++)
+            state[i] += v[i];
+    }
+    transpose(state);
+    UNROLL
+    for (unsigned i = 0; i < LANES; i++)
+        _mm256_storeu_si256((void *)(ret + i * SHA256_BYTES), swap_words((__m256i)state[i]));
+}
 
 _Static_assert(SHA256_SCHEDULE_CHUNKS == LANES, "each chunk has a lane");
 
@@ -299,10 +388,8 @@ static void (*const step[])(struct lanes *l) = {
 
 static void lane_begin(struct lanes *l, unsigned i, const struct sha256_text *t, uint8_t *digest)
 {
-    static const uint32_t initial[8] = { 0x6a09e667, 0xbb67ae85, 0x3c6ef372, 0xa54ff53a,
-                                         0x510e527f, 0x9b05688c, 0x1f83d9ab, 0x5be0cd19 };
     const size_t bytes = (size_t)t->a_bytes + t->b_bytes;
-    const size_t all = (bytes + PAD_BYTES + CHUNK_BYTES - 1) / CHUNK_BYTES * CHUNK_BYTES;
+    const size_t all = padded_bytes(t);
     const uint64_t bits = __builtin_bswap64(bytes * 8);
     uint8_t *to = l->padded[i];
 
@@ -330,15 +417,14 @@ static void lane_end(struct lanes *l, unsigned i)
     l->busy &= ~(1u << i);
 }
 
-void sha256_many(enum sha256_code code, const struct sha256_text *text, size_t n, void *ret)
+static void hash_in_lanes(enum sha256_code code, const struct sha256_text *text, size_t n,
+                          void *ret)
 {
     const bool is_plain = code == SHA256_PLAIN || n < LANES_MIN;
     const struct sha256_text *t = text;
     uint8_t *digest = ret;
     struct lanes l;
 
-    assert(sha256_has(code));
-    assert(text != NULL && ret != NULL);
     l.busy = 0;
     memset(l.state, 0, sizeof l.state);
     for (unsigned i = 0; i < LANES; i++)
@@ -360,6 +446,20 @@ void sha256_many(enum sha256_code code, const struct sha256_text *text, size_t n
                 lane_end(&l, i);
         }
     }
+}
+
+void sha256_many(enum sha256_code code, const struct sha256_text *text, size_t n, void *ret)
+{
+    uint8_t *const digests = ret;
+    size_t done = 0;
+
+    assert(sha256_has(code));
+    assert(text != NULL && ret != NULL);
+#if defined(__x86_64__)
+    for (; code == SHA256_AVX512 && n - done >= LANES && is_group(text + done); done += LANES)
+        hash_group(text + done, digests + done * SHA256_BYTES);
+#endif
+    hash_in_lanes(code, text + done, n - done, digests + done * SHA256_BYTES);
 }
 
 bool sha256_has(enum sha256_code code) { return codes >> code & 1; }
