@@ -5,7 +5,7 @@
  * A segment's events are far larger than the processor's cache, so each pass over them does as much
  * as it can, and they are moved only once.
  */
-#include "store/index/build.h"
+#include "store/index/build_private.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -18,19 +18,13 @@
 #include "base/decimal.h"
 #include "base/protobuf/short_text.h"
 #include "proto/event.pb.h"
-#include "store/index/format/copies.h"
 #include "store/index/format/fields.h"
-#include "store/index/format/names.h"
 #include "store/index/format/pack.h"
-#include "store/index/format/pages.h"
-#include "store/index/item.h"
 #include "store/index/minute_bars.h"
-#include "store/index/order.h"
 #include "store/index/risk/risk.h"
 
-#define AHEAD           8u   /* events of a symbol are far from each other in memory */
-#define LOG_BYTES_EVENT 100u /* of log for an event: hardly ever less */
-#define HINTS           4096u
+#define AHEAD           8u    /* events of a symbol are far from each other in memory */
+#define LOG_BYTES_EVENT 100u  /* of log for an event: hardly ever less */
 #define TAG_AMENDS      0x80u /* beside the type, in the tag of a kind */
 /* A symbol gets no copies if it has an event in each so many bytes of the log, on average. Reading
  * whole records is then about as quick. */
@@ -48,36 +42,9 @@ struct listed {
     uint8_t price_scale, size_scale; /* that can hold each of its trades */
 };
 
-/* The numbers that the last event with this type and hash of its symbol had. */
-struct hint {
-    uint32_t symbol, kind;
-};
+static _Atomic uint64_t events_taken;
 
-struct index_build {
-    struct index_header header;
-    uint32_t records, events; /* also those that are left out */
-    const uint32_t *only;
-    unsigned only_n;
-    struct names kinds, symbols;
-    struct copies copies;
-    struct item *item, *scratch; /* [room] */
-    struct order_slice *slice;   /* [room] the order of `item` by time */
-    size_t n, room, slices;
-    uint32_t sums;
-    uint64_t log_bytes;
-    struct hint hint[HINTS];
-    struct risk *risk;                /* only within index_build_add_scoring() */
-    uint8_t scores[BLOCK_EVENTS_MAX]; /* of the last record */
-    bool sorted, has_sequences, is_frame, without_copies, needs_records;
-    struct pages section[SECTION_N];
-    struct index_page header_page;
-    /* Used while lists are written: */
-    struct listed *listed; /* for each symbol */
-    uint32_t *count;       /* events of each kind in the current minute */
-    uint32_t *touched;     /* the kinds whose count is not 0 */
-    uint32_t touched_n, long_symbols;
-    unsigned kind_bits, low_bits; /* of an entry in the list of all */
-};
+uint64_t index_build_events_taken(void) { return events_taken; }
 
 int index_build_open(struct index_build **ret, uint64_t epoch, uint64_t first)
 {
@@ -106,6 +73,25 @@ void index_build_again(struct index_build *b, uint64_t epoch, uint64_t first)
     names_fini(&b->kinds);
     names_fini(&b->symbols);
     copies_clear(&b->copies);
+}
+
+#define SWAP(x, y)                                                                                 \
+    do {                                                                                           \
+        typeof(x) was = (x);                                                                       \
+        (x) = (y);                                                                                 \
+        (y) = was;                                                                                 \
+    } while (0)
+
+void index_build_take_memory(struct index_build *b, struct index_build *ended)
+{
+    if (ended->room <= b->room)
+        return;
+    SWAP(ended->copies, b->copies);
+    SWAP(ended->item, b->item);
+    SWAP(ended->scratch, b->scratch);
+    SWAP(ended->slice, b->slice);
+    SWAP(ended->room, b->room);
+    ended->n = b->n = 0;
 }
 
 void index_build_for_frame(struct index_build *b, const uint32_t *symbol_hash, unsigned n)
@@ -139,7 +125,7 @@ void index_build_close(struct index_build *b)
 /* --- taking events ---------------------------------------------------------------------------- */
 
 /* Memory that is reserved and not used costs nothing. */
-static int make_room(struct index_build *b, size_t events)
+int build_make_room(struct index_build *b, size_t events)
 {
     if (b->n + events > b->room) {
         size_t room = 2 * b->room + events + BLOCK_EVENTS_MAX;
@@ -159,7 +145,7 @@ static int make_room(struct index_build *b, size_t events)
 
 void index_build_expect(struct index_build *b, uint64_t log_bytes)
 {
-    (void)make_room(b, log_bytes / LOG_BYTES_EVENT);
+    (void)build_make_room(b, log_bytes / LOG_BYTES_EVENT);
 }
 
 static void take_trade(struct item *item, unsigned type, const struct index_fields *f)
@@ -180,7 +166,7 @@ static int take_event(struct index_build *b, const struct block_view *view, uint
 {
     const struct block_desc *d = &view->desc[slot];
     struct item *item = &b->item[b->n];
-    struct hint *hint = &b->hint[(d->symbol_hash + d->type) % HINTS];
+    struct hint *hint = &b->hint[(d->symbol_hash + d->type) % BUILD_HINTS];
     struct index_fields f;
     int64_t symbol, kind, copy = 0;
     int score;
@@ -201,21 +187,17 @@ static int take_event(struct index_build *b, const struct block_view *view, uint
     b->scores[slot] = (uint8_t)score;
     b->symbols.at[symbol].uses++;
     b->kinds.at[kind].uses++;
-    b->needs_records |= copy == 0;
     *item = (struct item){ .time_ns = d->timestamp_ns,
                            .place = (uint64_t)b->records << INDEX_SLOT_BITS | slot,
                            .symbol = (uint32_t)symbol,
                            .kind = (uint32_t)kind,
                            .copy = (uint32_t)copy };
     take_trade(item, d->type, &f);
-    b->has_sequences |= item->sequence != 0;
-    if (b->n > 0 && item->time_ns < item[-1].time_ns)
-        b->sorted = false;
     if (item->time_ns < row->time_min)
         row->time_min = item->time_ns;
     if (item->time_ns > row->time_max)
         row->time_max = item->time_ns;
-    b->n++;
+    build_note_item(b);
     return 0;
 }
 
@@ -244,7 +226,8 @@ static int take_sums(struct index_build *b, const struct block_view *view, struc
 static int take_events(struct index_build *b, const struct block_view *view, const uint8_t *scores,
                        struct index_record *row)
 {
-    int e = b->n + view->header->events < UINT32_MAX ? make_room(b, view->header->events) : -EFBIG;
+    int e = b->n + view->header->events < UINT32_MAX ? build_make_room(b, view->header->events)
+                                                     : -EFBIG;
 
     row->time_min = UINT64_MAX;
     for (uint32_t slot = 0; e == 0 && slot < view->header->events; slot++)
@@ -254,10 +237,21 @@ static int take_events(struct index_build *b, const struct block_view *view, con
         e = take_sums(b, view, row);
     row->events = view->header->events;
     b->events += row->events;
+    if (!b->is_frame)
+        events_taken += row->events;
     row->receive_time_ns = view->header->receive_time_ns;
     row->node = view->header->node;
     row->region = view->header->region;
     return e;
+}
+
+int build_add_row(struct index_build *b, const struct index_record *row)
+{
+    b->header.next++;
+    b->header.record_time_ns = row->record_time_ns;
+    b->records++;
+    b->log_bytes += LOG_ALIGN + row->payload_bytes;
+    return pages_row(&b->section[SECTION_RECORDS], row, sizeof *row);
 }
 
 int index_build_add(struct index_build *b, const struct log_record *record, const void *payload,
@@ -279,13 +273,7 @@ int index_build_add(struct index_build *b, const struct log_record *record, cons
     }
     if (e == 0)
         e = pages_bytes(&b->section[SECTION_SCORES], scores, row.events);
-    if (e == 0)
-        e = pages_row(&b->section[SECTION_RECORDS], &row, sizeof row);
-    b->header.next++;
-    b->header.record_time_ns = record->time_ns;
-    b->records++;
-    b->log_bytes += LOG_ALIGN + record->payload_bytes;
-    return e;
+    return e ?: build_add_row(b, &row);
 }
 
 int index_build_add_scoring(struct index_build *b, const struct log_record *record,
@@ -399,22 +387,17 @@ pack_event(const struct index_build *b, uint8_t *to, const struct item *item,
  * records, as with several workers: each jump reads a record again. */
 static bool is_dense(const struct index_build *b, const struct item *item, size_t n)
 {
-    const uint32_t rows = INDEX_ROWS(struct index_record);
     uint64_t bytes = 0;
 
     if (b->is_frame || n * DENSE_BYTES < b->log_bytes)
         return false;
     for (size_t i = 0; !b->sorted && i < n && bytes <= n * DENSE_BYTES; i++) {
         const uint64_t record = item[i].place >> INDEX_SLOT_BITS;
-        struct index_record row;
 
         item_prefetch_later(&item[i]);
         if (i > 0 && record == item[i - 1].place >> INDEX_SLOT_BITS)
             continue;
-        memcpy(&row,
-               b->section[SECTION_RECORDS].at[record / rows].data + record % rows * sizeof row,
-               sizeof row);
-        bytes += LOG_ALIGN + row.payload_bytes;
+        bytes += LOG_ALIGN + build_record(b, record).payload_bytes;
     }
     return n * DENSE_BYTES >= bytes;
 }

@@ -40,6 +40,9 @@ int index_build_open(struct index_build **ret, uint64_t epoch, uint64_t first);
 void index_build_close(struct index_build *b); /* safe on NULL */
 /* Starts another index with the same memory, because new memory takes the system long. */
 void index_build_again(struct index_build *b, uint64_t epoch, uint64_t first);
+/* Before b is begun again: exchanges its memory for events with that of a build that has ended, if
+ * that one has more. The other build's pieces stay valid, so another thread may write them. */
+void index_build_take_memory(struct index_build *b, struct index_build *ended);
 /* Makes this the index of a frame. If n is 0, it has no copies of events (copy.h), because the
  * records stay in memory. Otherwise its lists have only the events with these hashes of symbols,
  * which it borrows. */
@@ -56,6 +59,13 @@ int index_build_add(struct index_build *b, const struct log_record *record, cons
 /* The same, but computes the scores, so `risk` takes the record, too. */
 int index_build_add_scoring(struct index_build *b, const struct log_record *record,
                             const void *payload, uint64_t offset, struct risk *risk);
+/* Adds the next records, up to the one before `next`, from a build that has them. */
+int index_build_slice(struct index_build *b, const struct index_build *from, uint64_t next);
+/* The number of the build's events before a record, which it has or would take next. */
+uint32_t index_build_events_before(const struct index_build *b, uint64_t index);
+/* The events that all builds of this process have decoded, except for those of frames. */
+uint64_t index_build_events_taken(void);
+
 /* Adds the origin of the scores, and the state that risk_save() has after the last record. The
  * state may be left out (0 bytes). */
 int index_build_state(struct index_build *b, uint64_t origin, const uint8_t *state, size_t bytes);

@@ -16,19 +16,22 @@
 #include "base/job/job.h"
 #include "base/job/pool.h"
 #include "base/report.h"
+#include "store/index/handover.h"
 #include "store/index/journal.h"
 #include "store/index/make.h"
 #include "store/index/state.h"
 
-#define LOOK_NS     NS_PER_S
-#define IDLE_NS     (5 * NS_PER_S) /* others may remove an index, without a change of the log */
-#define AGAIN_NS    (60 * NS_PER_S)
-#define JOURNAL_NS  (10 * NS_PER_S) /* after it could not be written */
-#define RENEW_NS    (5 * NS_PER_S)  /* between two looks, so that new segments get their turn */
-#define KEEP_NS     (3 * NS_PER_S)  /* of its memory: under load, the next segment is soon full */
-#define FINISH_NS   (5 * NS_PER_S)  /* that a stop spends on missing indexes, at most */
-#define LOOK_SHARE  50u             /* a look takes at most this part of the time */
-#define SPARE_BYTES (1u << 30)      /* with less on the disk, a pack needs the room more */
+#define LOOK_NS      NS_PER_S
+#define IDLE_NS      (5 * NS_PER_S) /* others may remove an index, without a change of the log */
+#define AGAIN_NS     (60 * NS_PER_S)
+#define JOURNAL_NS   (10 * NS_PER_S) /* after it could not be written */
+#define RENEW_NS     (5 * NS_PER_S)  /* between two looks, so that new segments get their turn */
+#define KEEP_NS      (3 * NS_PER_S)  /* of its memory: under load, the next segment is soon full */
+#define FINISH_NS    (5 * NS_PER_S)  /* that a stop spends on missing indexes, at most */
+#define CLAIM_NS     (10 * NS_PER_S) /* that it waits for a claim which does not move */
+#define LONG_BACKLOG 16u             /* segments */
+#define LOOK_SHARE   50u             /* a look takes at most this part of the time */
+#define SPARE_BYTES  (1u << 30)      /* with less on the disk, a pack needs the room more */
 
 static _Atomic unsigned indexers;
 static pthread_mutex_t writing = PTHREAD_MUTEX_INITIALIZER; /* an index has one temporary name */
@@ -42,15 +45,18 @@ struct seen {
 };
 
 /* Risk scores need the order of the log, so the job reads one segment after the other. Meanwhile
- * the pool sorts the events of the one before, and writes its index. */
+ * the pool writes the index of the one before. In a long backlog, the pool also sorts its events.
+ * That needs memory for the events of a second segment, which takes too long to get for a few. */
 struct backlog {
     struct pool_queue queue;
     int dir;
+    bool is_long;
     struct draft {
         struct index_build **build;
         struct seen *of;
         uint64_t origin;
         uint8_t digest[SHA256_BYTES];
+        struct index_pieces pieces;
         int failed;
     } slot[2];
 };
@@ -62,6 +68,8 @@ struct indexer {
     struct index_maker maker;
     struct index_build *second;         /* for a backlog */
     uint64_t worked_ns;                 /* when a step last had work */
+    uint64_t claim, claim_ns;           /* the last claim that it waited for, and since when */
+    bool awaits_offer;                  /* this step has stopped at a claimed segment */
     struct seen journaled;              /* the last segment when the journal was written */
     int journal_error;                  /* of the last attempt */
     uint64_t journal_ns;                /* the next one is not made before then */
@@ -145,15 +153,20 @@ static int note_index(struct indexer *x, struct seen *s, uint64_t origin, int e)
                     (unsigned long long)s->segment.first, explain(e));
 }
 
+static void sort_draft(struct draft *d)
+{
+    d->failed = d->failed ?: index_build_end_in_place(*d->build, d->digest, &d->pieces);
+}
+
 static void end_draft(void *arg, unsigned slot)
 {
     struct backlog *b = arg;
     struct draft *d = &b->slot[slot];
-    struct index_pieces pieces;
 
-    d->failed = d->failed ?: index_build_end_in_place(*d->build, d->digest, &pieces);
+    if (b->is_long)
+        sort_draft(d);
     pthread_mutex_lock(&writing);
-    d->failed = d->failed ?: index_write(b->dir, &d->of->segment, &pieces);
+    d->failed = d->failed ?: index_write(b->dir, &d->of->segment, &d->pieces);
     pthread_mutex_unlock(&writing);
 }
 
@@ -200,6 +213,64 @@ static bool has_good_index(struct indexer *x, struct seen *s)
     return s->is_good;
 }
 
+static void free_builds(struct indexer *x)
+{
+    index_build_close(x->maker.build);
+    index_build_close(x->second);
+    x->maker.build = x->second = NULL;
+}
+
+/* Saves the borrowed index of s. It is ignored if it is from before a truncation, or if its scores
+ * do not continue those of the previous segment. */
+static int save_offered(struct indexer *x, struct seen *s, const struct index *offered)
+{
+    const struct index_header *h = &offered->header;
+    const struct index_pieces pieces =
+        index_pieces_of(offered->image, h->pages * (size_t)INDEX_PAGE_BYTES);
+    uint8_t digest[SHA256_BYTES];
+    int e;
+
+    if (sealed_digest(x->dir, &s->segment, digest) < 0 ||
+        memcmp(digest, h->digest, sizeof digest) != 0 ||
+        h->risk_origin > (s > x->seen ? s[-1].origin ?: 1 : 1))
+        return 0;
+    pthread_mutex_lock(&writing);
+    e = index_write(x->dir, &s->segment, &pieces);
+    pthread_mutex_unlock(&writing);
+    return note_index(x, s, h->risk_origin, e);
+}
+
+/* Uses the work of the queries. Afterwards s has an index, or the step has to wait for one
+ * (x->awaits_offer), or the job has to build it. */
+static int take_offer(struct indexer *x, struct backlog *b, struct seen *s)
+{
+    const uint64_t claim = handover_claimed(); /* first, since it moves on after an offer */
+    const struct index *offered = handover_borrow(&s->segment);
+    int e = 0;
+
+    if (offered != NULL) {
+        e = take_draft(x, b) ?: save_offered(x, s, offered);
+        handover_return(e == 0);
+        free_builds(x); /* the queries need that memory for the next segment */
+    } else if (claim != 0 && claim <= s->segment.first) {
+        if (claim != x->claim)
+            x->claim_ns = job_now_ns(&x->job);
+        x->claim = claim;
+        x->awaits_offer = job_now_ns(&x->job) < x->claim_ns + CLAIM_NS;
+    }
+    return e;
+}
+
+/* Gives a build the memory for events that the other one no longer needs. */
+static int take_memory(struct index_build **build, struct index_build *other)
+{
+    const int e = *build == NULL ? index_build_open(build, 0, 0) : 0;
+
+    if (e == 0 && other != NULL)
+        index_build_take_memory(*build, other);
+    return e;
+}
+
 /* Leaves a draft in the queue only if the next segment needs one, too. There is one at most, so the
  * files appear in the order of the log. */
 static int look_at(struct indexer *x, struct backlog *b, struct seen *s)
@@ -210,8 +281,14 @@ static int look_at(struct indexer *x, struct backlog *b, struct seen *s)
 
     if (has_good_index(x, s))
         return take_draft(x, b);
+    e = take_offer(x, b, s);
+    if (e < 0 || s->is_good || x->awaits_offer)
+        return e ?: take_draft(x, b);
     d->of = s;
-    d->failed = index_gather(x->dir, &s->segment, &x->maker, d->build, d->digest);
+    d->failed = b->is_long ? 0 : take_memory(d->build, *b->slot[1 - slot].build);
+    d->failed = d->failed ?: index_gather(x->dir, &s->segment, &x->maker, d->build, d->digest);
+    if (!b->is_long)
+        sort_draft(d);
     d->origin = d->failed == 0 ? risk_origin(x->maker.risk) : 0;
     if ((e = take_draft(x, b)) < 0)
         return e;
@@ -323,6 +400,7 @@ static void count(struct indexer *x)
     atomic_store(&x->segments, local);
     atomic_store(&x->without, without);
     x->good_until = good_until;
+    handover_decline(good_until);
     job_reach(&x->job, 0, good_until);
 }
 
@@ -388,15 +466,26 @@ static int list_segments(struct indexer *x)
     return e < 0 ? job_fail(&x->job, e, "the log cannot be listed: %s", strerror(-e)) : 0;
 }
 
+static size_t count_lacking(const struct indexer *x)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < x->seen_n; i++)
+        n += lacks_index(x, &x->seen[i]);
+    return n;
+}
+
 /* Each index needs the state at the end of the one before it. Returns 1 if there was work. */
 static int make_missing(struct indexer *x)
 {
     struct backlog b = { .dir = x->dir,
+                         .is_long = count_lacking(x) >= LONG_BACKLOG,
                          .slot = { { .build = &x->maker.build }, { .build = &x->second } } };
     int e = 0, worked = 0;
 
     pool_queue_init(&b.queue, 2, end_draft, &b);
-    for (struct seen *s = x->seen; e == 0 && s < x->seen + x->seen_n; s++) {
+    x->awaits_offer = false;
+    for (struct seen *s = x->seen; e == 0 && !x->awaits_offer && s < x->seen + x->seen_n; s++) {
         if (s->is_good)
             continue;
         if (job_stops(&x->job))
@@ -435,9 +524,8 @@ static bool keep_scores(struct indexer *x)
 
 static void free_memory(struct indexer *x)
 {
+    free_builds(x);
     index_maker_rest(&x->maker);
-    index_build_close(x->second);
-    x->second = NULL;
 }
 
 static int step(void *arg, struct job *j)
@@ -448,8 +536,11 @@ static int step(void *arg, struct job *j)
     const uint64_t took_ns = job_now_ns(j) - start_ns;
     int e = listed ?: make_missing(x);
 
+    /* More segments may have been sealed during a long step, such as one with a pause. */
+    if (e > 0 && !x->awaits_offer)
+        job_due(j, start_ns + LOOK_NS);
     count(x);
-    if (e >= 0 && x->seen_n > 0)
+    if (e >= 0 && x->seen_n > 0 && !x->awaits_offer)
         e |= keep_scores(x);
     x->worked_ns = e > 0 ? job_now_ns(j) : x->worked_ns;
     if (e < 0 || job_now_ns(j) >= x->worked_ns + KEEP_NS)
@@ -520,14 +611,10 @@ static void finish(void *arg)
 {
     struct indexer *x = arg;
     struct thread *t = &x->job.thread;
-    bool lacks_any = false;
 
     pool_work_alone();
-    if (list_segments(x) == 0) {
-        for (size_t i = 0; i < x->seen_n; i++)
-            lacks_any |= lacks_index(x, &x->seen[i]);
-    }
-    if (lacks_any)
+    handover_claim(0); /* the queries have ended */
+    if (list_segments(x) == 0 && count_lacking(x) > 0)
         (void)make_missing(x);
     pthread_mutex_lock(&t->lock);
     x->has_finished = true;

@@ -4,8 +4,9 @@
  * It looks at the log's directory once a second, and more rarely when idle or if that takes long.
  * It makes missing and damaged indexes, also for segments of earlier releases. It begins with the
  * oldest, because each index has the state that the next one needs. Nothing waits for it: a query
- * makes missing indexes in memory. Then it saves the state of the risk score in the journal, and
- * replaces indexes whose scores are outdated, which stay in use until then.
+ * makes missing indexes in memory, and the job only saves those (handover.h). Then it saves the
+ * state of the risk score in the journal, and replaces indexes whose scores are outdated, which
+ * stay in use until then.
  *
  * Thread:  the job's, with the lowest priority for processor and disk.
  * Memory:  as make.h, for one segment; 100 bytes for each segment on the node.

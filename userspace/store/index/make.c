@@ -47,6 +47,33 @@ static int add_state(struct index_build *b, struct risk *risk, const uint8_t dig
     return e;
 }
 
+int index_gather_begin(int dir, const struct sealed_walk *w, struct risk **risk,
+                       const _Atomic bool *stop)
+{
+    const int e = state_reach(risk, dir, w->index, w->digest, stop);
+
+    /* A state that has followed the open end has not been told that its segment is complete. For
+     * any other state, a second call changes nothing. */
+    if (e == 0 && w->index == w->segment.first)
+        (void)risk_end_segment(*risk, w->digest);
+    return e;
+}
+
+int index_gather_rest(int dir, const struct sealed_segment *s, struct sealed_walk *w,
+                      const struct index_maker *m, struct index_build *build)
+{
+    uint8_t digest[SHA256_BYTES];
+    int e;
+
+    w->segment.next = s->next;
+    e = add_records(build, w, m->risk, m->stop) ?: sealed_digest(dir, s, digest);
+    /* The segment behind it has another digest at its beginning if one of the two is being
+     * replaced. */
+    if (e == 0 && memcmp(digest, w->digest, SHA256_BYTES) != 0)
+        e = -EILSEQ;
+    return e ?: add_state(build, m->risk, digest);
+}
+
 int index_gather(int dir, const struct sealed_segment *s, struct index_maker *m,
                  struct index_build **build, uint8_t digest[SHA256_BYTES])
 {
@@ -57,20 +84,12 @@ int index_gather(int dir, const struct sealed_segment *s, struct index_maker *m,
         index_build_again(*build, s->epoch, s->first);
     else if (e == 0)
         e = index_build_open(build, s->epoch, s->first);
-    if (e == 0)
-        e = state_reach(&m->risk, dir, s->first, w.digest, m->stop);
+    e = e ?: index_gather_begin(dir, &w, &m->risk, m->stop);
     if (e == 0) {
         index_build_expect(*build, w.segment_bytes);
-        e = add_records(*build, &w, m->risk, m->stop);
+        e = index_gather_rest(dir, s, &w, m, *build);
+        memcpy(digest, w.digest, SHA256_BYTES);
     }
-    if (e == 0)
-        e = sealed_digest(dir, s, digest);
-    /* The segment behind it has another digest at its beginning if one of the two is being
-     * replaced. */
-    if (e == 0 && memcmp(digest, w.digest, SHA256_BYTES) != 0)
-        e = -EILSEQ;
-    if (e == 0)
-        e = add_state(*build, m->risk, digest);
     if (e < 0) {
         risk_close(m->risk);
         m->risk = NULL;

@@ -40,6 +40,14 @@ int index_gather(int dir, const struct sealed_segment *s, struct index_maker *m,
                  struct index_build **build, uint8_t digest[SHA256_BYTES]);
 int index_write(int dir, const struct sealed_segment *s, const struct index_pieces *pieces);
 
+/* The steps of index_gather(), for a caller that begins while the segment is open. The first one
+ * brings *risk to the walk's place. The second one adds the remaining records and the state, once
+ * the segment is sealed. After its failure, m->risk can only be closed. */
+int index_gather_begin(int dir, const struct sealed_walk *w, struct risk **risk,
+                       const _Atomic bool *stop);
+int index_gather_rest(int dir, const struct sealed_segment *s, struct sealed_walk *w,
+                      const struct index_maker *m, struct index_build *build);
+
 /* Opens the file if it fits the segment as it is now. Returns 0, -ENOENT, -EILSEQ (damaged, of an
  * unknown version, or of another log), or the system's error. */
 int index_open_valid(struct index **ret, int dir, const struct sealed_segment *s);

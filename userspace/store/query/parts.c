@@ -1,7 +1,7 @@
 /*
- * parts.c - see parts.h.
+ * parts.c - see parts.h and keep_up.h. parts_tail.c indexes the open end.
  */
-#include "store/query/parts.h"
+#include "store/query/parts_private.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -12,34 +12,14 @@
 #include <unistd.h>
 
 #include "base/alloc.h"
+#include "base/job/job.h"
 #include "base/job/pause.h"
 #include "cluster/snapshot/checkpoint.h"
-#include "store/index/build.h"
+#include "store/index/handover.h"
 #include "store/index/make.h"
 #include "store/index/state.h"
 #include "store/query/frames.h"
-
-#define RUNS_MERGE 8u /* so many runs of about the same length become one */
-
-struct parts {
-    int dir;
-    bool owner;
-    pthread_mutex_t lock;
-    struct part **at;
-    size_t n, room;
-    _Atomic bool stale;                /* the directory has to be read again */
-    _Atomic uint64_t first;            /* parts wholly below that record are not there */
-    _Atomic uint64_t history;          /* of the log that they are of */
-    struct sealed_segment before_tail; /* first 0: none */
-    struct sealed_walk tail;           /* file -1: not open */
-    struct risk *risk;     /* the state of the risk score at tail's place; NULL: not known */
-    uint64_t origin_max;   /* the latest origin (risk.h) of scores that were computed here */
-    uint64_t origin_tried; /* the origin of indexes for whose sake those scores were dropped last */
-    bool torn;
-    uint64_t sealed_max;  /* of parts_only_sealed(); 0: it was not called */
-    struct parts *lender; /* of parts_borrow(), or NULL */
-    struct parts_memo memo[PARTS_MEMOS];
-};
+#include "store/query/keep_up.h"
 
 int parts_open(struct parts **ret, const char *dir, bool owner)
 {
@@ -91,7 +71,7 @@ void parts_put_one(struct part *part)
 {
     if (atomic_fetch_sub(&part->users, 1) > 1)
         return;
-    index_close(part->memory);
+    handover_close(part->memory);
     free(part);
 }
 
@@ -102,7 +82,8 @@ void parts_close(struct parts *p)
     for (size_t i = 0; i < p->n; i++)
         parts_put_one(p->at[i]);
     free(p->at);
-    sealed_walk_close(&p->tail);
+    parts_tail_close(p);
+    parts_tail_free(p);
     risk_close(p->risk);
     for (unsigned i = 0; i < PARTS_MEMOS; i++) {
         if (p->memo[i].data != NULL)
@@ -125,9 +106,7 @@ static int push(struct parts *p, struct part *part)
     return 0;
 }
 
-/* Makes a part of the records that x has. memory: the part owns x, also on failure. Otherwise x is
- * only read. */
-static int push_index(struct parts *p, const struct sealed_segment *s, struct index *x, bool memory)
+int parts_push_index(struct parts *p, const struct sealed_segment *s, struct index *x, bool memory)
 {
     const struct index_header *h = &x->header;
     struct part *part = calloc(1, sizeof *part);
@@ -150,7 +129,7 @@ static int push_index(struct parts *p, const struct sealed_segment *s, struct in
     return push(p, part);
 }
 
-static void note_origin(struct parts *p, uint64_t origin)
+void parts_note_origin(struct parts *p, uint64_t origin)
 {
     if (origin <= p->origin_max)
         return;
@@ -164,11 +143,6 @@ struct former {
     struct part **at; /* NULL: the new list has it */
     size_t n, next;
 };
-
-static bool is_of(const struct part *part, const struct sealed_segment *s)
-{
-    return part->segment.epoch == s->epoch && part->segment.first == s->first;
-}
 
 static bool is_in_place(const struct part *part, const struct sealed_segment *s, bool tail)
 {
@@ -186,7 +160,7 @@ static int take_former(struct parts *p, struct former *f, const struct sealed_se
 
     while (f->next < f->n && f->at[f->next]->segment.first < s->first)
         f->next++;
-    for (from = to = f->next; to < f->n && is_of(f->at[to], s); to++) {
+    for (from = to = f->next; to < f->n && part_is_of(f->at[to], s); to++) {
     }
     f->next = to;
     if (from == to || !is_in_place(f->at[from], s, tail))
@@ -204,6 +178,25 @@ static int take_former(struct parts *p, struct former *f, const struct sealed_se
     return whole;
 }
 
+/* Tells the job `index` not to build the segments from this record on; 0 ends that. */
+static void claim(const struct parts *p, uint64_t first)
+{
+    if (p->owner)
+        handover_claim(first);
+}
+
+/* Makes a part of the index that was built here for a whole segment. It takes the index. */
+static int push_built(struct parts *p, const struct sealed_segment *s, struct index *x)
+{
+    int e;
+
+    parts_note_origin(p, x->header.risk_origin);
+    e = parts_push_index(p, s, x, true);
+    if (e == 0 && p->owner)
+        handover_offer(x);
+    return e;
+}
+
 static int read_segment(struct parts *p, const struct sealed_segment *s, struct index_maker *m,
                         uint64_t *without)
 {
@@ -211,10 +204,10 @@ static int read_segment(struct parts *p, const struct sealed_segment *s, struct 
     struct index *x;
     size_t bytes;
     void *image;
-    int e = s->has_index ? index_open_valid(&x, p->dir, s) : -ENOENT;
+    int e = index_open_valid(&x, p->dir, s); /* the file may be newer than the list */
 
     if (e == 0) {
-        e = push_index(p, s, x, false);
+        e = parts_push_index(p, s, x, false);
         index_close(x);
         return e;
     }
@@ -227,13 +220,11 @@ static int read_segment(struct parts *p, const struct sealed_segment *s, struct 
     sealed_close(&file);
     if (*without > PARTS_WITHOUT_BYTES_MAX)
         return -EFBIG;
+    claim(p, s->first);
     e = index_make(p->dir, s, m, &image, &bytes);
     if (e == 0)
         e = index_take(&x, image, bytes);
-    if (e < 0)
-        return e;
-    note_origin(p, x->header.risk_origin);
-    return push_index(p, s, x, true);
+    return e ?: push_built(p, s, x);
 }
 
 /* The log's base tells the latest time of an archived event. So a new node answers queries for
@@ -266,7 +257,7 @@ static int take_lent(struct parts *p, const struct sealed_segment *s)
     struct part *part =
         p->lender != NULL && s->tier != SEALED_PLAIN ? parts_find(p->lender, s->first) : NULL;
 
-    if (part != NULL && is_of(part, s) && is_in_place(part, s, false) &&
+    if (part != NULL && part_is_of(part, s) && is_in_place(part, s, false) &&
         part->segment.next == s->next && part->segment.next_epoch == s->next_epoch)
         return push(p, part) ?: 1;
     if (part != NULL)
@@ -292,15 +283,43 @@ static int open_tail(struct parts *p, const struct sealed_segment *tail)
     if (p->tail.file >= 0 && p->tail.segment.epoch == tail->epoch &&
         p->tail.segment.first == tail->first)
         return 0;
-    sealed_walk_close(&p->tail);
+    parts_tail_close(p);
     return tail->first == 0 ? 0 : sealed_walk_open(&p->tail, p->dir, tail, true);
 }
 
-static int read_segments(struct parts *p)
+/* Lends the maker the state and the memory that the open end does not need now. */
+static void lend(struct parts *p, struct index_maker *m)
+{
+    if (p->gathered.first == 0) {
+        m->build = p->gathered.build;
+        p->gathered.build = NULL;
+    }
+    if (p->tail.file < 0 || p->tail.ended) {
+        m->risk = p->risk;
+        p->risk = NULL;
+    }
+}
+
+static void take_back(struct parts *p, struct index_maker *m, bool has_built)
+{
+    if (p->gathered.build == NULL) {
+        p->gathered.build = m->build;
+        m->build = NULL;
+    }
+    /* If indexes were made without the log's beginning, the journal may have a better state. */
+    if (p->risk == NULL && m->risk != NULL && (!has_built || risk_origin(m->risk) == 1)) {
+        p->risk = m->risk;
+        m->risk = NULL;
+    }
+    index_maker_rest(m);
+}
+
+static int read_segments(struct parts *p, const _Atomic bool *stop)
 {
     struct former former = { p->at, p->n, 0 };
     struct sealed_list list;
-    struct index_maker maker = { 0 };
+    struct index_maker maker = { .stop = stop };
+    struct index *completed;
     uint64_t without = 0;
     int e = sealed_list_read_brief(&list, p->dir);
 
@@ -309,10 +328,8 @@ static int read_segments(struct parts *p)
         sealed_list_fini(&list);
         return e;
     }
-    if (p->tail.file < 0 || p->tail.ended) { /* the open end does not need its state now */
-        maker.risk = p->risk;
-        p->risk = NULL;
-    }
+    completed = parts_tail_complete(p, &list);
+    lend(p, &maker);
     p->stale = false;
     p->at = NULL;
     p->n = p->room = 0;
@@ -323,18 +340,18 @@ static int read_segments(struct parts *p)
             continue;
         s = join_packed(&list, &i);
         e = p->sealed_max == 0 || s.next - 1 <= p->sealed_max ? take_lent(p, &s) : -EAGAIN;
+        if (e == 0 && completed != NULL && completed->header.first == s.first) {
+            e = push_built(p, &s, completed) ?: 1;
+            completed = NULL;
+        }
         if (e == 0)
             e = take_former(p, &former, &s, false);
         if (e == 0)
             e = s.tier == SEALED_PLAIN ? read_segment(p, &s, &maker, &without) : read_packed(p, &s);
     }
     p->before_tail = p->n > 0 ? list.at[list.n - 1] : (struct sealed_segment){ 0 };
-    /* If indexes were made without the log's beginning, the journal may have a better state. */
-    if (p->risk == NULL && maker.risk != NULL && (without == 0 || risk_origin(maker.risk) == 1)) {
-        p->risk = maker.risk;
-        maker.risk = NULL;
-    }
-    index_maker_rest(&maker);
+    index_close(completed);
+    take_back(p, &maker, without > 0);
     if (e >= 0 && p->tail.file >= 0 && p->tail.segment.first == list.tail.first)
         e = take_former(p, &former, &list.tail, true);
     if (e >= 0 && p->sealed_max == 0)
@@ -345,145 +362,10 @@ static int read_segments(struct parts *p)
     free(former.at);
     sealed_list_fini(&list);
     if (e < 0) { /* the runs of the open end may be gone, so it is read again from its beginning */
-        sealed_walk_close(&p->tail);
+        parts_tail_close(p);
         p->stale = true;
     }
     return e < 0 ? e : 0;
-}
-
-/* --- the open end ----------------------------------------------------------------------------- */
-
-static int end_run(struct parts *p, struct index_build *b, const uint8_t *digest)
-{
-    struct index *x;
-    size_t bytes;
-    void *image;
-    int e = index_build_end(b, digest, &image, &bytes);
-
-    if (e == 0)
-        e = index_take(&x, image, bytes);
-    return e == 0 ? push_index(p, &p->tail.segment, x, true) : e;
-}
-
-/* Makes a run of the records that were added since. Returns 1 if there were any. */
-static int read_tail(struct parts *p, uint64_t last)
-{
-    struct log_record record;
-    uint8_t scores[BLOCK_EVENTS_MAX];
-    struct index_build *b;
-    const void *payload;
-    uint64_t offset, from = p->tail.index;
-    int e = state_reach(&p->risk, p->dir, from, p->tail.digest, NULL);
-
-    if (e == 0)
-        e = index_build_open(&b, p->tail.segment.epoch, from);
-    if (e < 0)
-        return e;
-    note_origin(p, risk_origin(p->risk));
-    p->tail.segment.next = last == UINT64_MAX ? UINT64_MAX : last + 1;
-    while ((e = sealed_walk_next(&p->tail, &record, &payload, &offset)) == 1) {
-        e = risk_take(p->risk, &record, payload, scores);
-        if (e == 0)
-            e = index_build_add(b, &record, payload, offset, scores);
-        if (e < 0)
-            break;
-    }
-    risk_set_place(p->risk, p->tail.digest);
-    /* Without a bound, the log ends at its last whole record. */
-    p->torn = e == -EILSEQ && last == UINT64_MAX;
-    if (p->torn)
-        e = 0;
-    if (e == 0 && p->tail.index > from)
-        e = end_run(p, b, p->tail.digest) == 0 ? 1 : -ENOMEM;
-    index_build_close(b);
-    if (e < 0) { /* the records that were read are in no run */
-        sealed_walk_close(&p->tail);
-        risk_close(p->risk);
-        p->risk = NULL;
-    }
-    return e;
-}
-
-static unsigned length_class(const struct part *part)
-{
-    uint64_t records = part->next - part->first;
-
-    return (63u - (unsigned)__builtin_clzll(records)) / 3u; /* log8 */
-}
-
-static int add_run(struct index_build *b, const struct sealed_file *file, const struct part *part,
-                   void *buf)
-{
-    uint8_t scores[BLOCK_EVENTS_MAX];
-    struct index_cache cache; /* not used for one in memory */
-    int e = 0;
-
-    cache.number = 0;
-    for (uint64_t i = part->first; e == 0 && i < part->next; i++) {
-        struct index_record row;
-        struct log_record record;
-        const void *payload;
-        uint64_t offset;
-
-        e = index_get_record(part->memory, (uint32_t)(i - part->first), &row);
-        offset = row.page * (uint64_t)LOG_ALIGN;
-        if (e == 0)
-            e = sealed_read_record(file, offset, i, buf, &record, &payload);
-        if (e == 0)
-            e = index_get_scores(part->memory, &cache, row.first_event, row.events, scores);
-        if (e == 0)
-            e = index_build_add(b, &record, payload, offset, scores);
-    }
-    return e;
-}
-
-/* Joins the runs from `from` on. */
-static int merge_runs(struct parts *p, size_t from)
-{
-    void *buf = aligned_alloc(LOG_ALIGN, LOG_RECORD_BYTES_MAX);
-    struct index_build *b = NULL;
-    struct sealed_file file;
-    uint8_t digest[SHA256_BYTES];
-    size_t n = p->n;
-    int e = sealed_open(&file, p->dir, &p->tail.segment);
-
-    if (e == 0 && buf == NULL)
-        e = -ENOMEM;
-    if (e == 0)
-        e = index_build_open(&b, p->tail.segment.epoch, p->at[from]->first);
-    for (size_t i = from; e == 0 && i < n; i++)
-        e = add_run(b, &file, p->at[i], buf);
-    memcpy(digest, p->at[n - 1]->digest, sizeof digest);
-    if (e == 0)
-        e = end_run(p, b, digest);
-    index_build_close(b);
-    sealed_close(&file);
-    free(buf);
-    if (e < 0)
-        return e;
-    for (size_t i = from; i < n; i++)
-        parts_put_one(p->at[i]);
-    p->at[from] = p->at[n];
-    p->n = from + 1;
-    return 0;
-}
-
-static int merge_tail(struct parts *p)
-{
-    for (;;) {
-        size_t from = p->n;
-        int e;
-
-        while (from > 0 && p->at[from - 1]->memory != NULL &&
-               is_of(p->at[from - 1], &p->tail.segment) &&
-               length_class(p->at[from - 1]) <= length_class(p->at[p->n - 1]))
-            from--;
-        if (p->n - from < RUNS_MERGE)
-            return 0;
-        e = merge_runs(p, from);
-        if (e < 0)
-            return e;
-    }
 }
 
 /* --- for queries ------------------------------------------------------------------------------ */
@@ -500,7 +382,7 @@ static void forget(struct parts *p, bool packed)
         else
             p->at[p->n++] = p->at[i];
     }
-    sealed_walk_close(&p->tail);
+    parts_tail_close(p);
     p->stale = true;
 }
 
@@ -522,7 +404,7 @@ static void check_packed(struct parts *p)
 
     while (i < p->n && p->at[i]->memory == NULL)
         i++;
-    if (i == p->n || is_of(p->at[i], &p->tail.segment))
+    if (i == p->n || part_is_of(p->at[i], &p->tail.segment))
         return;
     if (sealed_pack_open(p->dir, &p->at[i]->segment, false, &pack) != -ENODATA)
         p->stale = true;
@@ -547,26 +429,74 @@ static bool drop_outdated_scores(struct parts *p)
     return true;
 }
 
-static int bring_up(struct parts *p, uint64_t last)
+/* Reads the log up to `last`. The newest records of the open end are in no run yet. */
+static int read_up_to(struct parts *p, uint64_t last, bool lists, const _Atomic bool *stop)
 {
-    int e = 0;
+    for (;; lists = true) {
+        int e = lists || p->tail.file < 0 || p->tail.ended ? read_segments(p, stop) : 0;
 
-    if (p->sealed_max != 0)
-        return p->stale ? read_segments(p) : 0;
-    check_tail(p);
-    check_packed(p);
-    for (;;) {
-        if (p->stale || p->tail.file < 0 || p->tail.ended)
-            e = read_segments(p);
-        /* A segment that has ended, with nothing behind it yet, is the last one for now. */
-        if (e < 0 || p->tail.file < 0 || p->tail.ended)
+        if (e < 0 || p->tail.file < 0)
             return e;
-        e = read_tail(p, last);
-        if (e == 1)
-            e = merge_tail(p);
+        claim(p, p->tail.segment.first);
+        /* A segment that has ended, with nothing behind it yet, is the last one for now. */
+        if (p->tail.ended)
+            return 0;
+        e = parts_tail_read(p, last, stop);
         if (e < 0 || !p->tail.ended)
             return e;
     }
+}
+
+static int bring_up(struct parts *p, uint64_t last)
+{
+    if (p->sealed_max != 0)
+        return p->stale ? read_segments(p, NULL) : 0;
+    check_tail(p);
+    check_packed(p);
+    return read_up_to(p, last, p->stale, NULL) ?: parts_tail_make_runs(p);
+}
+
+/* Leaves the open segment to the job `index`, unless parts_keep_up() is going to continue it. */
+static void release_unless_watched(struct parts *p)
+{
+    if (p->watched_ns != 0 && p->tail.file >= 0)
+        return;
+    (void)parts_tail_make_runs(p);
+    parts_tail_free(p);
+    claim(p, 0);
+}
+
+void parts_watch(struct parts *p)
+{
+    /* The job `burst` ends the watch, so it has to wake even if the log does not grow. */
+    if (atomic_exchange(&p->watched_ns, clock_monotonic_ns()) == 0)
+        jobs_hurry("burst");
+}
+
+uint64_t parts_watched_ns(const struct parts *p) { return p->watched_ns; }
+
+bool parts_keep_up(struct parts *p, uint64_t last, const _Atomic bool *stop)
+{
+    if (p->waiting > 0 || pthread_mutex_trylock(&p->lock) != 0)
+        return false;
+    check_tail(p);
+    if (p->tail.file >= 0 && p->risk != NULL)
+        (void)read_up_to(p, last, false, stop);
+    else
+        claim(p, 0);
+    release_unless_watched(p);
+    pthread_mutex_unlock(&p->lock);
+    return true;
+}
+
+bool parts_unwatch(struct parts *p)
+{
+    if (pthread_mutex_trylock(&p->lock) != 0)
+        return false;
+    p->watched_ns = 0;
+    release_unless_watched(p);
+    pthread_mutex_unlock(&p->lock);
+    return true;
 }
 
 int parts_get(struct parts *p, uint64_t last, struct part_list *ret)
@@ -576,10 +506,13 @@ int parts_get(struct parts *p, uint64_t last, struct part_list *ret)
     *ret = (struct part_list){ 0 };
     if (p->owner)
         jobs_demand();
+    p->waiting++;
     pthread_mutex_lock(&p->lock);
+    p->waiting--;
     e = bring_up(p, last);
     if (e == 0 && drop_outdated_scores(p))
         e = bring_up(p, last);
+    release_unless_watched(p);
     if (e == 0)
         ret->at = malloc((p->n + 1) * sizeof *ret->at);
     if (ret->at != NULL) {
@@ -676,7 +609,7 @@ int parts_mend(struct parts *p, const struct part *part)
     if (i < p->n && e == 0)
         e = index_take(&x, image, bytes);
     if (x != NULL)
-        e = push_index(p, &part->segment, x, true);
+        e = parts_push_index(p, &part->segment, x, true);
     if (x != NULL && e == 0) {
         struct part *old = p->at[i];
 

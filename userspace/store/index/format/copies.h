@@ -25,6 +25,8 @@ void copies_clear(struct copies *c); /* keeps the memory for new copies */
 /* Adds an event. Returns the copy's number, 0 if the event is too long for a copy, or -ENOMEM. */
 int64_t copies_add(struct copies *c, const struct block_desc *desc, const uint8_t *event,
                    const struct index_fields *f, uint32_t kind, uint8_t score);
+/* The same for an event that has a copy elsewhere, or none (NULL). */
+int64_t copies_duplicate(struct copies *c, const struct copy *other, uint32_t kind);
 
 static inline size_t copies_bytes(const struct copies *c)
 {
