@@ -1,6 +1,6 @@
 """test_bursts.py - jobs pause in a burst, the status shows that, and a command that needs them ends the pause.
 
-All bursts but the last are feigned, and the clock of the pause stands still, so the machine's load does not matter.
+Most bursts are feigned, and the clock of the pause stands still, so the machine's load does not matter.
 """
 import contextlib
 import itertools
@@ -16,12 +16,13 @@ import pytest
 import requests
 
 from archive_rig import LARGE, send, send_large
-from job_rig import file_of, holdable, reached
+from job_rig import file_of, held, holdable, reached
 from sluice_cluster import Cluster
 from sluice_node import BIN, WAIT_S, WORK, Node, expect, expect_equal, free_port, sanitizer, wait_until
 
 PAUSING = {"index", "tree", "latest"}
 RECORDS = 20  # more than a segment
+FLOOD = 30000  # events, as fast as the sender can
 NUMBERS = itertools.count()
 
 
@@ -126,3 +127,53 @@ def test_a_real_burst_pauses_the_jobs_until_it_ends() -> None:
     reached(node, "indexed,consumed", hurry=False)
     expect_equal(int(node.cli("query", "--source", "real", "--count").stdout), accepted, "events")
     node.stop()
+
+
+def indexed_events(port: int) -> int:
+    metrics = requests.get("http://127.0.0.1:%d/metrics" % port, timeout=WAIT_S).text
+    return int(re.findall(r"^sluice_index_events_total (\d+)$", metrics, re.MULTILINE)[0])
+
+
+def count(node: Node) -> int:
+    return int(node.cli("query", "--count").stdout)
+
+
+def flood(node: Node, source: str) -> subprocess.Popen[bytes]:
+    return subprocess.Popen([BIN + "/sluice", "send", "--generate", str(FLOOD), "--source", source,
+                             "--address", "127.0.0.1:%d" % node.port, "--quiet"])
+
+
+def test_queried_nodes_index_each_event_of_a_real_burst_once() -> None:
+    """a leader and a follower keep up, also while their job `index` hangs; the third node only rests"""
+    cluster = Cluster("watched", n=0, tls=False, log__pack_padded_after_s=86400)
+    ports = {number: free_port() for number in (1, 2, 3)}
+    for number, port in ports.items():
+        cluster.settings["http__listen"] = "127.0.0.1:%d" % port
+        holdable(cluster.member(number))
+    cluster.start()
+    cluster.init()
+    leader = cluster.leader()
+    follower, rested = (node for node in cluster if node is not leader)
+    watched = (leader, follower)
+    for node in watched:
+        reached(node, "indexed")
+        expect_equal(count(node), 0, "events before the burst")
+    with flood(leader, "queried") as sender:
+        wait_until(lambda: [count(node) for node in watched] == [FLOOD, FLOOD], "the queries find all events")
+    expect_equal(sender.returncode, 0, "the sender's exit code")
+    with held(leader, "index"), held(follower, "index"):
+        expect_equal(flood(leader, "unqueried").wait(WAIT_S), 0, "the sender's exit code")
+        wait_until(lambda: all(indexed_events(ports[node.number]) >= 2 * FLOOD for node in watched),
+                   "no backlog is left for the next query")
+    for node in cluster:
+        reached(node, "indexed")
+    symbol = json.loads(rested.cli("query", "--limit", "1", "--json").stdout)["symbol"]
+    for node in watched:
+        for words in (("--group-by", "symbol"), ("--symbol", symbol, "--json")):
+            answer = node.cli("query", *words).stdout
+            expect(answer and answer == rested.cli("query", *words).stdout, "the same answer as a rested node:", *words)
+        expect_equal(indexed_events(ports[node.number]), 2 * FLOOD, "events that were read for an index")
+        expect(not any(j.problem for j in node.jobs()), "no job has a problem")
+    files = [{f.name: f.read_bytes() for f in pathlib.Path(node.home).rglob("*.idx")} for node in cluster]
+    expect(len(files[0]) > 4 and files[0] == files[1] == files[2], "all nodes have the same index files")
+    cluster.stop()

@@ -137,6 +137,43 @@ static void merges_pause_only_while_nothing_suffers(void **state)
     assert_false(burst_spares_merges(512, 512, 1024, false));
 }
 
+static void an_idle_node_ends_the_pause_at_once_and_may_pause_again(void **state)
+{
+    assert_int_equal(look(5), 5);
+    facts.bytes_per_s = 0;
+    facts.idle_cores = 2;
+    assert_int_equal(look(1), 0);
+    facts.bytes_per_s = 20 * MIB; /* the disk had only stalled */
+    facts.idle_cores = 0;
+    assert_int_equal(look(5), 5);
+}
+
+static void a_watched_node_keeps_up_instead_of_pausing(void **state)
+{
+    facts.is_watched = true;
+    assert_int_equal(look(600), 0);
+    assert_true(burst.keeps_up);
+    facts.is_watched = false;
+    assert_int_equal(look(1), 1);
+    assert_false(burst.keeps_up);
+}
+
+static void keeping_up_yields_to_datagrams_and_to_a_lack_of_memory(void **state)
+{
+    facts.is_watched = facts.loses_datagrams = true;
+    facts.idle_cores = 1; /* so the index is not the cause */
+    assert_int_equal(look(1), 0);
+    assert_true(burst.keeps_up);
+    facts.idle_cores = 0;
+    assert_int_equal(look(1), 1);
+    facts.loses_datagrams = false;
+    assert_int_equal(look(200), BURST_LOSS_NS / NS_PER_S * LOOKS_PER_S - 1);
+    assert_true(burst.keeps_up);
+    facts.memory_is_short = true;
+    (void)look(1);
+    assert_false(burst.keeps_up);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -153,6 +190,11 @@ int main(void)
         cmocka_unit_test_setup(a_short_disk_ends_the_pause, begin_a_burst),
         cmocka_unit_test_setup(a_signer_interrupts_the_pause, begin_a_burst),
         cmocka_unit_test_setup(merges_pause_only_while_nothing_suffers, begin_a_burst),
+        cmocka_unit_test_setup(an_idle_node_ends_the_pause_at_once_and_may_pause_again,
+                               begin_a_burst),
+        cmocka_unit_test_setup(a_watched_node_keeps_up_instead_of_pausing, begin_a_burst),
+        cmocka_unit_test_setup(keeping_up_yields_to_datagrams_and_to_a_lack_of_memory,
+                               begin_a_burst),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

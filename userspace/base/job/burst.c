@@ -24,6 +24,7 @@ bool burst_decide(struct burst *b, const struct burst_facts *f)
 {
     const bool is_heavy = f->bytes_per_s >= BURST_BYTES_PER_S;
     const bool is_burst = is_heavy && lacks_cores(b, f);
+    const bool is_over = f->bytes_per_s == 0 && !lacks_cores(b, f);
     bool is_barred;
 
     assert(!b->pauses || b->state == BURST_OPEN);
@@ -32,16 +33,20 @@ bool burst_decide(struct burst *b, const struct burst_facts *f)
     else if (has_caught_up(b, f))
         b->state = BURST_READY;
 
+    if (f->loses_datagrams && lacks_cores(b, f))
+        b->lossy_until_ns = f->now_ns + BURST_LOSS_NS;
+    b->keeps_up = f->is_watched && !f->memory_is_short && f->now_ns >= b->lossy_until_ns;
+
     /* A demand on a quiet node may be hours old, since there are no looks meanwhile. */
     if (f->is_demanded && (is_heavy || b->pauses))
         b->barred_until_ns = f->now_ns + BURST_DEMAND_NS;
-    is_barred = f->now_ns < b->barred_until_ns || f->disk_is_short ||
+    is_barred = b->keeps_up || f->now_ns < b->barred_until_ns || f->disk_is_short ||
                 f->backlog_bytes >= f->backlog_bytes_max;
     if (b->state == BURST_OPEN && (is_barred || f->now_ns - b->opened_ns >= BURST_PAUSE_NS_MAX))
         b->state = BURST_SPENT;
 
     b->calm_looks = b->pauses && !is_burst ? b->calm_looks + 1 : 0;
-    if (is_barred || f->signer_waits || b->state == BURST_SPENT)
+    if (is_barred || is_over || f->signer_waits || b->state == BURST_SPENT)
         b->pauses = false;
     else
         b->pauses = is_burst || (b->pauses && b->calm_looks < BURST_CALM_LOOKS);

@@ -1,5 +1,6 @@
 /*
- * burst.h - decides whether the jobs pause. docs/design/bursts.md has the states and the reasons.
+ * burst.h - decides whether the jobs pause, and whether the index keeps up with the log.
+ * docs/design/bursts.md has the states and the reasons.
  *
  * Thread:  the caller's. The functions depend on their arguments alone.
  * Memory:  the caller's struct burst, which begins as zeros.
@@ -14,6 +15,8 @@
 #define BURST_BYTES_PER_S     (8u << 20)
 #define BURST_PAUSE_NS_MAX    (30 * NS_PER_S)
 #define BURST_DEMAND_NS       (10 * NS_PER_S) /* no pause begins for so long after a demand */
+#define BURST_WATCH_NS        (60 * NS_PER_S) /* the index keeps up for so long after a query */
+#define BURST_LOSS_NS         (10 * NS_PER_S) /* but not for so long after lost datagrams */
 #define BURST_CAUGHT_UP_BYTES (128u << 20)
 #define BURST_CALM_LOOKS      3u  /* in a row end a pause */
 #define BURST_RUNS_MAX        16u /* of the dedupe index, that a pause leaves unmerged */
@@ -27,13 +30,17 @@ struct burst_facts {
     unsigned cores;
     bool is_demanded; /* somebody has needed the jobs since the last look */
     bool disk_is_short, signer_waits;
+    bool is_watched;      /* a user has queried within BURST_WATCH_NS */
+    bool memory_is_short; /* too many indexes wait in memory to be saved */
+    bool loses_datagrams; /* for lack of room, since the last look */
 };
 
 struct burst {
     enum { BURST_READY, BURST_OPEN, BURST_SPENT } state;
     bool pauses;
+    bool keeps_up; /* new records are indexed at once, at normal priority */
     unsigned calm_looks;
-    uint64_t opened_ns, barred_until_ns;
+    uint64_t opened_ns, barred_until_ns, lossy_until_ns;
     uint64_t owed_bytes; /* given_bytes at the end of the last pause */
 };
 

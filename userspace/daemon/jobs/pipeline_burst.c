@@ -1,6 +1,7 @@
 /*
- * pipeline_burst.c - the job that pauses other jobs in a burst (docs/design/bursts.md). It collects
- * the facts for burst_decide(). While the log grows slowly, a look reads no file.
+ * pipeline_burst.c - the job that pauses other jobs in a burst, or else indexes new records while
+ * somebody is querying (docs/design/bursts.md). It collects the facts for burst_decide(). While the
+ * log grows slowly and nobody queries, a look reads no file.
  */
 #include <stdlib.h>
 #include <sys/param.h>
@@ -9,15 +10,20 @@
 #include "base/job/burst.h"
 #include "base/job/disturb.h"
 #include "base/job/pause.h"
+#include "base/thread/step_back.h"
 #include "daemon/state/operate.h"
 #include "doctor/cores.h"
 #include "doctor/memory.h"
+#include "store/index/handover.h"
+#include "store/query/keep_up.h"
 
 #define LOOK_NS  (100 * NS_PER_MS)
 #define GRANT_NS NS_PER_S /* a pause ends so long after the last look */
 /* Queries must still be answered at the end of a pause. */
 #define BACKLOG_BYTES_MAX (PARTS_WITHOUT_BYTES_MAX / 4 * 3)
 #define SPARE_BYTES       (2ull << 30) /* a pause needs so much above log.disk_free_bytes_min */
+#define UNSAVED_BYTES_MAX (512u << 20) /* of indexes that wait for the job `index` */
+#define NOT_COUNTED       UINT64_MAX
 
 struct burst_watch {
     struct job job;
@@ -27,6 +33,8 @@ struct burst_watch {
     uint64_t looked_ns, given_bytes; /* at the last look */
     uint64_t opened_index;           /* the commit index when the state became BURST_OPEN */
     uint64_t fitting_bytes;          /* the largest backlog that the node's memory allows */
+    uint64_t lost_datagrams;         /* at the last look, or NOT_COUNTED */
+    bool has_stepped_back;
 };
 
 /* The queries after a pause index the backlog in memory, and can take about as many bytes as it
@@ -83,11 +91,25 @@ static bool signer_waits(struct pipeline *p)
     return tree_now(p->tree, &f) < 0 || f.index < awaited || f.index < jobs_signed_index();
 }
 
+/* The datagrams that were dropped because the workers did not take them in time. */
+static uint64_t count_lost_datagrams(struct pipeline *p)
+{
+    struct ledger l;
+    uint64_t n;
+
+    pipeline_ledger(p, &l, NULL);
+    n = l.datagram_drop[DROP_KERNEL] + l.datagram_drop[DROP_FILL_EMPTY];
+    for (unsigned c = 0; c < LEDGER_CLASSES; c++)
+        n += l.datagram_drop[DROP_OVERLOAD_0 + c] + l.datagram_drop[DROP_RING_FULL_0 + c];
+    return n;
+}
+
 static void measure(struct pipeline *p, struct burst_facts *f)
 {
     struct burst_watch *w = p->burst_watch;
     const uint64_t span_ms = (f->now_ns - w->looked_ns) / NS_PER_MS;
     struct cores_sample sample = { 0 };
+    uint64_t lost = NOT_COUNTED;
 
     f->bytes_per_s = (f->given_bytes - w->given_bytes) * 1000 / MAX(span_ms, 1);
     if (f->bytes_per_s >= BURST_BYTES_PER_S || w->burst.pauses) {
@@ -95,10 +117,30 @@ static void measure(struct pipeline *p, struct burst_facts *f)
         f->cores = sample.cores;
         f->idle_cores = cores_idle(&w->sample, &sample);
         f->disk_is_short = disk_is_short(p);
+        if (f->is_watched)
+            lost = count_lost_datagrams(p);
     }
+    f->loses_datagrams = lost != NOT_COUNTED && lost > w->lost_datagrams;
+    w->lost_datagrams = lost;
     w->sample = sample;
     w->looked_ns = f->now_ns;
     w->given_bytes = f->given_bytes;
+}
+
+/* Indexes the new records, or ends the watch. Returns whether that is done. This job does it
+ * because it has the workers' share of the CPU, which the job `index` may be unable to get back. */
+static bool keep_up(struct pipeline *p, struct job *j)
+{
+    struct burst_watch *w = p->burst_watch;
+    const uint64_t last = cluster_commit_index(p->cluster);
+
+    if (!w->burst.keeps_up)
+        return parts_unwatch(p->parts);
+    if (!w->has_stepped_back) /* the same share, but threads with receipts to send go first */
+        step_back_to(getpriority(PRIO_PROCESS, 0));
+    w->has_stepped_back = true;
+    parts_follow(p->parts, cluster_history(p->cluster));
+    return parts_keep_up(p->parts, last, &j->thread.stop);
 }
 
 static int step(void *arg, struct job *j)
@@ -107,6 +149,7 @@ static int step(void *arg, struct job *j)
     struct burst_watch *w = p->burst_watch;
     const bool is_feigned = disturb_feigns_burst();
     const uint64_t index = cluster_commit_index(p->cluster);
+    const uint64_t watched_ns = parts_watched_ns(p->parts);
     struct burst_facts f = { .now_ns = is_feigned ? w->looked_ns : job_now_ns(j),
                              .given_bytes = jobs_given_bytes(),
                              .backlog_bytes = jobs_backlog_bytes(),
@@ -115,6 +158,8 @@ static int step(void *arg, struct job *j)
                              .signer_waits = signer_waits(p) };
     bool pauses;
 
+    f.is_watched = watched_ns != 0 && job_now_ns(j) < watched_ns + BURST_WATCH_NS;
+    f.memory_is_short = handover_bytes() > MIN(w->fitting_bytes, UNSAVED_BYTES_MAX);
     if (is_feigned)
         f.bytes_per_s = BURST_BYTES_PER_S;
     else
@@ -125,6 +170,11 @@ static int step(void *arg, struct job *j)
     jobs_pause_until(!pauses ? 0 : is_feigned ? THREAD_FOREVER : f.now_ns + GRANT_NS);
     if (pauses || is_feigned)
         job_due(j, job_now_ns(j) + LOOK_NS);
+    /* The usual pace counts from the end of a step, so it would add to the backlog. */
+    if (w->burst.keeps_up && f.bytes_per_s >= BURST_BYTES_PER_S)
+        job_due(j, job_now_ns(j) + LOOK_NS);
+    if (watched_ns != 0)
+        job_due(j, keep_up(p, j) ? watched_ns + BURST_WATCH_NS : job_now_ns(j) + LOOK_NS);
     return 0;
 }
 
@@ -145,6 +195,7 @@ int pipeline_burst_start(struct pipeline *p)
         return -ENOMEM;
     cores_init(&w->cores, "");
     w->fitting_bytes = backlog_that_fits(p->config);
+    w->lost_datagrams = NOT_COUNTED;
     p->burst_watch = w;
     return job_start(&w->job, &kind, p);
 }

@@ -18,6 +18,7 @@
 #include "base/job/pool.h"
 #include "base/output/buffer.h"
 #include "base/thread/step_back.h"
+#include "store/query/keep_up.h"
 
 #define SLICE_BYTES     (512u * 1024u)
 #define PROGRESS_MS_MIN 10u
@@ -114,6 +115,8 @@ static void slice_run(struct task *t)
 
     if (q->query.request.log_order)
         step_back_for_replay(q);
+    else if (!q->query.is_get)
+        parts_watch(q->source->parts);
     q->query.gaps = q->source->gaps;
     live_query_slice(&q->query, &q->source->log, q->source->parts, &t->stop, &sink);
     if (!q->query.more)

@@ -19,6 +19,7 @@
 #include "serve/health/metrics_writer.h"
 #include "serve/problem.h"
 #include "store/gaps/streams.h"
+#include "store/index/build.h"
 #include "store/rules/rules.h"
 #include "telemetry/function_counts.h"
 #include "telemetry/latency.h"
@@ -248,6 +249,8 @@ static void put_jobs(struct writer *w, const sluice_v1_JobStatus *all, size_t n)
     one(w, GAUGE, "jobs_backlog_bytes",
         "Events since the slowest job that can pause was up to date; 0 until it first was.",
         backlog_bytes != JOBS_BACKLOG_UNKNOWN ? backlog_bytes : 0);
+    one(w, COUNTER, "index_events", "Events that jobs and queries have read to index them.",
+        index_build_events_taken());
 }
 
 static void put_dedupe(struct writer *w, const sluice_v1_StatusResponse *s)

@@ -23,6 +23,7 @@
 #include "base/output/byte_range.h"
 #include "base/clock.h"
 #include "store/market/market.h"
+#include "store/query/keep_up.h"
 
 #define SLICE_BYTES (256u << 10) /* a slice ends with the row that exceeds it */
 #define PIECE_BYTES (768u << 10)
@@ -178,6 +179,8 @@ static void slice_run(struct task *t)
     e = q->begun ? 0 : export_begin(q->export);
     q->type_name = ask->log.type_names(ask->log.arg);
     q->query.gaps = ask->gaps;
+    if (!q->query.is_get && !q->query.request.log_order)
+        parts_watch(ask->parts);
     if (e == 0)
         live_query_slice(&q->query, &ask->log, ask->parts, &t->stop, &sink);
     pass_hole(q);
