@@ -24,6 +24,7 @@
 #include "base/protobuf/wire.h"
 #include "base/thread/thread.h"
 #include "client/ids.h"
+#include "client/waiting.h"
 #include "net/frame.h"
 #include "proto/event.pb.h"
 #include "proto/wire.pb.h"
@@ -66,18 +67,6 @@ static void list_remove(struct sluice_client *c, struct request *r)
         c->unsent = r->next;
 }
 
-static void waiting_remove(struct sluice_client *c, struct request *r)
-{
-    assert(r->waiting);
-    if (r->prev)
-        r->prev->next = r->next;
-    else
-        c->waiting = r->next;
-    if (r->next)
-        r->next->prev = r->prev;
-    r->waiting = false;
-}
-
 static void request_link(struct sluice_client *c, struct request *r)
 {
     struct request **bucket = bucket_of(c, r->number);
@@ -112,24 +101,17 @@ void client_put_off(struct sluice_client *c, struct request *r, uint64_t due_ns)
     pthread_mutex_lock(&c->mutex);
     assert(!r->waiting && r != c->unsent);
     list_remove(c, r);
-    r->waiting = true;
     r->due_ns = due_ns;
     r->connection = 0; /* no connection owes an answer */
-    r->prev = NULL;
-    r->next = c->waiting;
-    if (c->waiting)
-        c->waiting->prev = r;
-    c->waiting = r;
+    waiting_add(c, r);
+    c->window = (struct window){ 0 }; /* new requests would compete with the refused ones */
     pthread_mutex_unlock(&c->mutex);
 }
 
 void client_resume(struct sluice_client *c, uint64_t now_ns)
 {
     pthread_mutex_lock(&c->mutex);
-    for (struct request *r = c->waiting, *next; r; r = next) {
-        next = r->next;
-        if (r->due_ns > now_ns)
-            continue;
+    for (struct request *r = waiting_first(c); r && r->due_ns <= now_ns; r = waiting_first(c)) {
         waiting_remove(c, r);
         list_append(c, r);
     }
@@ -141,8 +123,8 @@ uint64_t client_due_ns(struct sluice_client *c)
     uint64_t due_ns = UINT64_MAX;
 
     pthread_mutex_lock(&c->mutex);
-    for (const struct request *r = c->waiting; r; r = r->next)
-        due_ns = r->due_ns < due_ns ? r->due_ns : due_ns;
+    if (waiting_first(c))
+        due_ns = waiting_first(c)->due_ns;
     pthread_mutex_unlock(&c->mutex);
     return due_ns;
 }
@@ -175,14 +157,18 @@ static void count_outcomes(struct sluice_stats *stats, const struct sluice_recei
 
 void client_complete(struct sluice_client *c, struct request *r, struct sluice_receipt *receipt)
 {
+    const uint64_t now_ns = clock_monotonic_ns();
+
     receipt->request = r->number;
     receipt->user = r->user;
     receipt->attempts = r->attempts;
-    receipt->latency_ns = r->attempts ? clock_monotonic_ns() - r->first_sent_ns : 0;
+    receipt->latency_ns = r->attempts ? now_ns - r->first_sent_ns : 0;
     /* Makes room first, because the callback may send. sluice_flush() waits for `calling` too. */
     pthread_mutex_lock(&c->mutex);
     request_unlink(c, r);
     count_outcomes(&c->stats, receipt);
+    if (receipt->status == 0)
+        window_count_receipt(&c->window, now_ns);
     c->calling = true;
     pthread_mutex_unlock(&c->mutex);
     c->options.on_receipt(c->options.arg, receipt);
@@ -202,7 +188,7 @@ void client_complete_all(struct sluice_client *c, int status)
         struct sluice_receipt receipt = { .status = status };
 
         pthread_mutex_lock(&c->mutex);
-        struct request *r = c->head ? c->head : c->waiting;
+        struct request *r = c->head ? c->head : waiting_first(c);
 
         pthread_mutex_unlock(&c->mutex);
         if (!r)
@@ -384,9 +370,23 @@ int client_wait(struct sluice_client *c, int timeout_ms, uint64_t deadline)
     return woken ? 0 : -ETIMEDOUT;
 }
 
-/* With the mutex held. Returns 0 as soon as a request with a body of so many bytes may be
- * queued. */
-static int room_get(struct sluice_client *c, uint32_t events, size_t body, int timeout_ms)
+/* With the mutex held. Do the limits in flight allow r, which has no header yet? */
+static bool has_room(struct sluice_client *c, const struct request *r)
+{
+    const struct sluice_options *o = &c->options;
+    const uint64_t bytes = c->bytes + r->bytes + HEAD_BYTES;
+
+    if (c->requests >= o->requests_in_flight_max || bytes > o->bytes_in_flight_max)
+        return false;
+    if (o->requests_in_flight_max != SLUICE_IN_FLIGHT_AUTO || c->requests < WINDOW_MIN)
+        return true;
+    /* A broken connection may duplicate each event in flight that has no id. */
+    return !r->nameless && bytes <= o->bytes_in_flight_max / 4 &&
+           c->requests < window_requests(&c->window, clock_monotonic_ns());
+}
+
+/* With the mutex held. Returns 0 as soon as r may be queued. */
+static int room_get(struct sluice_client *c, const struct request *r, int timeout_ms)
 {
     uint64_t deadline = client_deadline(timeout_ms);
     int rc;
@@ -396,11 +396,10 @@ static int room_get(struct sluice_client *c, uint32_t events, size_t body, int t
             return -ECANCELED;
         if (c->failed)
             return c->failed;
-        if (body + HEAD_BYTES > c->frame_bytes_max || events > c->batch_events_max ||
-            body + HEAD_BYTES > c->options.bytes_in_flight_max) /* with assigned ids */
+        if (r->bytes + HEAD_BYTES > c->frame_bytes_max || r->events > c->batch_events_max ||
+            r->bytes + HEAD_BYTES > c->options.bytes_in_flight_max) /* with assigned ids */
             return -EMSGSIZE;
-        if (c->requests < c->options.requests_in_flight_max &&
-            c->bytes + body + HEAD_BYTES <= c->options.bytes_in_flight_max)
+        if (has_room(c, r))
             return 0;
         rc = client_wait(c, timeout_ms, deadline);
         if (rc < 0)
@@ -424,7 +423,7 @@ static int batch_send(struct sluice_client *c, const void *const *event, const s
     if (thread_is_self(&c->thread))
         timeout_ms = 0;
     pthread_mutex_lock(&c->mutex);
-    rc = room_get(c, r->events, r->bytes, timeout_ms);
+    rc = room_get(c, r, timeout_ms);
     if (rc == 0) {
         request_head(r, ++c->request_last, c->options.durability, fence);
         if (ret_request)
@@ -506,8 +505,8 @@ void sluice_stop_retrying(struct sluice_client *c)
 {
     pthread_mutex_lock(&c->mutex);
     c->no_retries = true;
-    for (struct request *r = c->waiting; r; r = r->next)
-        r->due_ns = 0;
+    for (uint32_t i = 0; i < c->n_waiting; i++)
+        c->waiting[i]->due_ns = 0;
     client_wake(c);
     pthread_mutex_unlock(&c->mutex);
 }
@@ -517,7 +516,7 @@ void sluice_stop_retrying(struct sluice_client *c)
 void sluice_options_init(struct sluice_options *o)
 {
     *o = (struct sluice_options){ .addresses = "127.0.0.1:7400",
-                                  .requests_in_flight_max = 64,
+                                  .requests_in_flight_max = SLUICE_IN_FLIGHT_AUTO,
                                   .bytes_in_flight_max = 16u << 20,
                                   .connect_timeout_ms = 3000,
                                   .receipt_timeout_ms = 10000,
@@ -582,6 +581,7 @@ static void client_free(struct sluice_client *c)
     free(c->connection.input);
     free(c->outcome);
     free(c->bucket);
+    free(c->waiting);
     free(c->mapping);
     free(c->token_file);
     free(c);
@@ -623,9 +623,10 @@ static int client_open(struct sluice_client **ret, const struct sluice_options *
         ;
     rc = -ENOMEM;
     c->bucket = calloc(c->buckets, sizeof(*c->bucket));
+    c->waiting = calloc(c->options.requests_in_flight_max, sizeof(*c->waiting));
     c->connection.input_max = CLIENT_INPUT_BYTES_MIN;
     c->connection.input = malloc(c->connection.input_max);
-    if (!c->bucket || !c->connection.input)
+    if (!c->bucket || !c->waiting || !c->connection.input)
         goto fail;
     c->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     rc = -errno;
@@ -674,6 +675,17 @@ void sluice_retry_on(struct sluice_client *c)
     pthread_mutex_lock(&c->mutex);
     c->options.retry_ms_max = SLUICE_RETRY_FOREVER;
     pthread_mutex_unlock(&c->mutex);
+}
+
+size_t sluice_batch_bytes_max(struct sluice_client *c)
+{
+    const size_t other = HEAD_BYTES + CLIENT_PRODUCER_MAX + 2;
+
+    pthread_mutex_lock(&c->mutex);
+    const size_t frame = c->frame_bytes_max;
+
+    pthread_mutex_unlock(&c->mutex);
+    return frame > other ? frame - other : 0;
 }
 
 uint64_t sluice_welcome_epoch(struct sluice_client *c)

@@ -36,6 +36,8 @@ int sluice_send_fenced(struct sluice_client *c, const void *const *event, const 
 bool sluice_has_untried(const struct sluice_client *c);
 /* The place in options.addresses, from 0, of the server that has sent the last welcome. */
 unsigned sluice_welcome_address(const struct sluice_client *c);
+/* The room for events and their headers in one batch, by the last welcome. */
+size_t sluice_batch_bytes_max(struct sluice_client *c);
 /* Lifts retry_ms_max. */
 void sluice_retry_on(struct sluice_client *c);
 

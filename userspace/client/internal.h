@@ -14,7 +14,7 @@
  * types.c    names of event types
  *
  * A request is in the list, oldest first, from sluice_send() until its answer; or, while it waits
- * to be sent again, in another. Only the client's thread takes requests out, so it may read a
+ * to be sent again, in a heap. Only the client's thread takes requests out, so it may read a
  * request's bytes without the mutex.
  */
 #ifndef SLUICE_CLIENT_INTERNAL_H
@@ -28,6 +28,7 @@
 #include "base/thread/thread.h"
 #include "client/format.h"
 #include "client/sluice.h"
+#include "client/window.h"
 #include "net/frame.h"
 #include "net/tls/tls.h"
 
@@ -74,7 +75,7 @@ struct request {
     bool has_assigned_ids; /* they begin with id_prefix (ids.h) */
     uint8_t id_prefix[CLIENT_ID_PREFIX_BYTES];
     size_t bytes;
-    bool waiting; /* in the list of waiting requests, until due_ns */
+    bool waiting; /* in the heap of waiting requests, until due_ns */
     uint64_t due_ns;
     unsigned retries;
     uint32_t durability;         /* of the events that were decided before; 0: none was */
@@ -130,7 +131,9 @@ struct sluice_client {
     pthread_mutex_t mutex;
     pthread_cond_t room; /* a request was answered, or the client ends */
     struct request *head, *tail, *unsent;
-    struct request *waiting;
+    struct request **waiting; /* waiting.h */
+    uint32_t n_waiting;
+    struct window window;
     struct request **bucket;
     uint32_t buckets; /* a power of two */
     uint32_t requests;

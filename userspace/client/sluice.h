@@ -100,13 +100,18 @@ typedef void (*sluice_state_fn)(void *arg, int connected, const char *sentence);
  * operator has failed over. The limits in flight still bound the client's memory. */
 #define SLUICE_RETRY_FOREVER UINT32_MAX
 
+/* The default of requests_in_flight_max. The limit starts at 64 batches, and grows to this number
+ * while receipts come quickly. Batches beyond 64 need ids, and are taken only within a quarter of
+ * bytes_in_flight_max. Any other number from 1 to 65536 is a fixed limit. */
+#define SLUICE_IN_FLIGHT_AUTO 8191u
+
 struct sluice_options {
     const char *addresses;       /* "host:port[,...]"; IPv6 in brackets; default 127.0.0.1:7400 */
     const char *producer;        /* at most 64 bytes; may be NULL */
     const uint8_t *token;        /* may be NULL */
     size_t token_bytes;          /* at most 8192 */
     const char *ca, *cert, *key; /* PEM files, as `sluice cert` makes them: all three, or no TLS */
-    uint32_t requests_in_flight_max; /* default 64; sluice_send() then waits or says -EAGAIN */
+    uint32_t requests_in_flight_max; /* at the limit, sluice_send() waits or says -EAGAIN */
     uint64_t bytes_in_flight_max;    /* default 16 MiB */
     uint32_t connect_timeout_ms;     /* default 3000 */
     uint32_t receipt_timeout_ms;     /* no answer for so long, not to a ping either, while a receipt

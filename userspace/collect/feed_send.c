@@ -12,6 +12,7 @@
 
 #include "base/protobuf/event_bounds.h"
 #include "client/format.h"
+#include "net/frame.h"
 #include "proto/wire.pb.h"
 #include "store/index/format/fields.h"
 #include "store/market/book_state.h"
@@ -219,9 +220,21 @@ static unsigned receipts_await(struct feed *f, unsigned n)
     return n;
 }
 
+/* A batch beyond the node's limit would be refused, and the rest of its round would then take a
+ * round trip for each batch. */
+static size_t batch_bytes_max(struct feed *f)
+{
+    pthread_mutex_lock(&f->client_lock);
+    const size_t bytes = sluice_batch_bytes_max(f->client);
+
+    pthread_mutex_unlock(&f->client_lock);
+    return MIN(bytes, BATCH_BYTES_MAX);
+}
+
 /* Sends the parcels until one is held up. Returns true if none was. */
 static bool parcels_send(struct feed *f, struct parcel **p, size_t left, bool is_wary)
 {
+    const size_t bytes_max = batch_bytes_max(f);
     bool has_books = false;
 
     assert(f->in_flight == 0);
@@ -238,8 +251,8 @@ static bool parcels_send(struct feed *f, struct parcel **p, size_t left, bool is
         for (n = 0, has_books = false; n < MIN(left, n_max); n++) {
             event[n] = p[n]->event;
             bytes[n] = p[n]->bytes;
-            sum += bytes[n];
-            if (sum > BATCH_BYTES_MAX && n > 0)
+            sum += FRAME_EVENT_HEAD_MAX + bytes[n];
+            if (sum > bytes_max && n > 0)
                 break;
             has_books |= p[n]->type == BOOK;
         }

@@ -136,7 +136,7 @@ static struct target_send *open_any(struct target **ret, const struct replay_opt
                                         .allow_missing_ids = true,
                                         .batch = BATCH_EVENTS,
                                         .datagram_bytes = 1432,
-                                        .requests_in_flight = 64,
+                                        .requests_in_flight = SLUICE_IN_FLIGHT_AUTO,
                                         .connect_timeout_s = 5,
                                         .give_up_s = o->retries_forever ? 0 : 30,
                                         .retry_s = o->retries_forever ? SEND_FOREVER_S : 30 };

@@ -252,7 +252,8 @@ static const struct flag flags[] = {
       "events per batch or datagram, 1 to 1000 (default 100, UDP 1;\n"
       "for FILE... without --rate, as many as fit)" },
     { "in-flight", "N", FLAG_NUMBER(requests_in_flight, 1, 65536),
-      "over TCP: at most N batches without a receipt (default 64)" },
+      "over TCP: at most N batches without a receipt (default: 64, and up\n"
+      "to 8191 or 4 MiB while receipts come quickly)" },
     { "producer", "NAME", FLAG_CALL(producer, take_producer, .takes = "at most 64 bytes"),
       "a name for this program that the server sees (default: sluice send;\n"
       "for groups, each run adds a random number to that)" },
@@ -413,7 +414,7 @@ static void defaults(struct send_options *o)
     *o = (struct send_options){ .address = "127.0.0.1:7400",
                                 .datagram_bytes = 1432,
                                 .ttl = 1,
-                                .requests_in_flight = 64,
+                                .requests_in_flight = SLUICE_IN_FLIGHT_AUTO,
                                 .give_up_s = 30,
                                 .retry_s = 30,
                                 .wait_s = 2 };

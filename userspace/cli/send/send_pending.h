@@ -30,8 +30,9 @@ struct pending {
     struct checked *checked;
     size_t n;
     bool keeps_old_ids;
-    uint8_t source[SEND_BATCH_EVENTS_MAX]; /* as send_load_sources() numbers them */
-    bool scaled[SEND_BATCH_EVENTS_MAX];
+    /* These two have n elements, which are stored after id[]. */
+    uint8_t *source; /* as send_load_sources() numbers them */
+    bool *scaled;
     struct {
         uint8_t bytes;
         uint8_t data[SEND_ID_BYTES_MAX];

@@ -19,10 +19,11 @@
 #include "cli/common/cli.h"
 
 struct send_rows {
-    uint64_t line[SEND_BATCH_EVENTS_MAX];
-    size_t at[SEND_BATCH_EVENTS_MAX + 1]; /* in text, where the file's name comes first */
-    size_t first;                         /* of a copy: the row of its first event */
-    char text[];
+    char *text; /* the file's name, and then the rows; stored after row[] */
+    struct {
+        uint64_t line;
+        size_t at, end; /* in text */
+    } row[];
 };
 
 static bool has_rejects(const char *path)
@@ -98,13 +99,21 @@ void send_reject(FILE *out, const char *file, uint64_t line, const char *reason,
     funlockfile(out);
 }
 
+static struct send_rows *rows_new(size_t n, size_t text_bytes)
+{
+    struct send_rows *rows = cli_alloc(sizeof *rows + n * sizeof *rows->row + text_bytes);
+
+    rows->text = (char *)(rows->row + n);
+    return rows;
+}
+
 void send_rows_add(struct send_batch *batch, const struct send_events *e)
 {
     const struct lines *l = send_events_lines(e);
 
     if (batch->rows == NULL)
-        batch->rows = cli_alloc(sizeof *batch->rows + 4 * CSV_ROW_BYTES_MAX);
-    const size_t i = batch->n - 1, at = i == 0 ? strlen(e->name) + 1 : batch->rows->at[i];
+        batch->rows = rows_new(SEND_BATCH_EVENTS_MAX, 4 * CSV_ROW_BYTES_MAX);
+    const size_t i = batch->n - 1, at = i == 0 ? strlen(e->name) + 1 : batch->rows->row[i - 1].end;
     /* One object may hold thousands of events. */
     const size_t bytes = at + l->record_bytes <= 4 * CSV_ROW_BYTES_MAX ? l->record_bytes : 0;
 
@@ -112,26 +121,27 @@ void send_rows_add(struct send_batch *batch, const struct send_events *e)
         strcpy(batch->rows->text, e->name);
     if (bytes > 0)
         memcpy(batch->rows->text + at, l->record, bytes);
-    batch->rows->line[i] = e->place;
-    batch->rows->at[i] = at;
-    batch->rows->at[i + 1] = at + bytes;
+    batch->rows->row[i].line = e->place;
+    batch->rows->row[i].at = at;
+    batch->rows->row[i].end = at + bytes;
 }
 
 struct send_rows *send_rows_copy(const struct send_batch *batch, size_t from, size_t n)
 {
     struct send_rows *copy;
 
-    if (batch->rows == NULL)
+    if (batch->rows == NULL || n == 0)
         return NULL;
-    copy = cli_alloc(sizeof *copy + batch->rows->at[from + n]);
-    memcpy(copy, batch->rows, sizeof *copy + batch->rows->at[from + n]);
-    copy->first = from;
+    const size_t text_bytes = batch->rows->row[from + n - 1].end;
+
+    copy = rows_new(n, text_bytes);
+    memcpy(copy->row, batch->rows->row + from, n * sizeof *copy->row);
+    memcpy(copy->text, batch->rows->text, text_bytes);
     return copy;
 }
 
 void send_rows_reject(FILE *out, const struct send_rows *rows, size_t i, const char *reason)
 {
-    i += rows->first;
-    send_reject(out, rows->text, rows->line[i], reason, rows->text + rows->at[i],
-                rows->at[i + 1] - rows->at[i]);
+    send_reject(out, rows->text, rows->row[i].line, reason, rows->text + rows->row[i].at,
+                rows->row[i].end - rows->row[i].at);
 }

@@ -444,7 +444,8 @@ static struct pending *pending_make(struct send_tcp *t, const struct send_batch 
                                     size_t n)
 {
     size_t ids = t->receipts ? n : 0;
-    struct pending *p = malloc(sizeof(*p) + ids * sizeof(p->id[0]));
+    struct pending *p =
+        malloc(sizeof(*p) + ids * sizeof(p->id[0]) + n * (sizeof *p->source + sizeof *p->scaled));
     struct checked *c =
         t->is_checked ? calloc(1, sizeof *c + n * sizeof *c->event + batch->bytes) : NULL;
 
@@ -458,6 +459,8 @@ static struct pending *pending_make(struct send_tcp *t, const struct send_batch 
         c->event[i].data =
             memcpy((char *)(c->event + n) + at, batch->event[from + i], c->event[i].bytes);
     }
+    p->source = (uint8_t *)(p->id + ids);
+    p->scaled = (bool *)(p->source + n);
     p->checked = c;
     p->due_ns = batch->due_ns;
     p->place = batch->place;
