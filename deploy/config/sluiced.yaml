@@ -205,7 +205,7 @@ ingest:
     frame_bytes_max: 64KiB
     # How many bytes of answers can wait until the client of a connection reads them. Allowed:
     # 64KiB to 16MiB.
-    output_bytes_max: 256KiB
+    output_bytes_max: 1MiB
     # A connection is closed when nothing happens on it for this long. Allowed: 1 to 86400.
     idle_s_max: 300
     # A client must complete a frame within this time after its first byte. Allowed: 1 to

@@ -226,7 +226,7 @@ const struct config_key config_keys[] = {
     { "ingest.tcp.frame_bytes_max", TYPE_SIZE, AT(ingest.tcp.frame_bytes_max), 4 * KiB, 192 * KiB,
       "64KiB", "A client that sends a larger frame is refused and closed." },
     { "ingest.tcp.output_bytes_max", TYPE_SIZE, AT(ingest.tcp.output_bytes_max), 64 * KiB, 16 * MiB,
-      "256KiB", "How many bytes of answers can wait until the client of a connection reads them." },
+      "1MiB", "How many bytes of answers can wait until the client of a connection reads them." },
     { "ingest.tcp.idle_s_max", TYPE_NUMBER, AT(ingest.tcp.idle_s_max), 1, 86400, "300",
       "A connection is closed when nothing happens on it for this long." },
     { "ingest.tcp.frame_s_max", TYPE_NUMBER, AT(ingest.tcp.frame_s_max), 1, 3600, "10",

@@ -245,6 +245,24 @@ static void after_so_long_alone_nothing_is_taken(void **state)
 /* --- limits and ends ---------------------------------------------------------------------------
  */
 
+/* 64 KiB of output are the worst case of only 18 such batches. */
+static void a_waiting_receipt_reserves_only_its_own_size(void **state)
+{
+    enum { BATCHES = 24, EVENTS = 100 };
+
+    rig_init(&r);
+    r.config.ingest.tcp.output_bytes_max = 64 << 10;
+    begin("wait", "30000");
+    fake_cluster_region(&r.cluster, 0, true);
+    for (unsigned i = 1; i <= BATCHES; i++)
+        send_batch(i, EVENTS, i * EVENTS, REGION);
+    RIG_WAIT(&r, l->committed[1] == BATCHES * EVENTS);
+    fake_cluster_region(&r.cluster, BATCHES, true);
+    for (unsigned i = 1; i <= BATCHES; i++)
+        next_receipt(i, REGION);
+    end();
+}
+
 /* In their order all the same. */
 static void what_finds_no_room_makes_the_oldest_late(void **state)
 {
@@ -373,6 +391,7 @@ int main(void)
         cmocka_unit_test(where_the_settings_degrade_the_receipt_says_so),
         cmocka_unit_test(where_they_fail_it_is_refused_before_it_is_taken),
         cmocka_unit_test(after_so_long_alone_nothing_is_taken),
+        cmocka_unit_test(a_waiting_receipt_reserves_only_its_own_size),
         cmocka_unit_test(what_finds_no_room_makes_the_oldest_late),
         cmocka_unit_test(what_waits_for_nothing_is_never_late),
         cmocka_unit_test(who_has_gone_is_not_answered),

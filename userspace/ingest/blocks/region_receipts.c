@@ -31,6 +31,7 @@
 #include "ingest/blocks/receipt.h"
 #include "ingest/blocks/region_receipts.h"
 #include "ingest/core/core.h"
+#include "ingest/transport/connection.h"
 #include "net/frame.h"
 
 #define DRAIN_NS            (1 * NS_PER_S) /* a worker that ends waits no longer than that */
@@ -273,6 +274,19 @@ static bool hold_takes(const struct worker *w, const struct block_request *q, ui
            (!hold_is_empty(w) || !is_confirmed(w, index, epoch));
 }
 
+/* A request has reserved output for an exception on each event. Its receipt is known now, so the
+ * rest can admit further requests during the round trip. An HTTP response is not encoded yet. */
+static void shrink_reservation(struct worker *w, struct held *e)
+{
+    const uint32_t needed = e->receipt_bytes + LATE_HEAD_BYTES_MAX, reserved = e->request.bytes;
+    struct connection *c = connection_of(w, &e->request);
+
+    if (c == NULL || c->http || needed >= reserved)
+        return;
+    e->request.bytes = needed;
+    connection_unreserve(w, c, reserved - needed);
+}
+
 static void hold_add(struct worker *w, const struct block_request *q, uint64_t index,
                      uint64_t epoch, const uint8_t *receipt, size_t bytes)
 {
@@ -289,6 +303,7 @@ static void hold_add(struct worker *w, const struct block_request *q, uint64_t i
                         .request = *q };
     memcpy(e + 1, receipt, bytes);
     cluster_link_hold(w->link, true);
+    shrink_reservation(w, e);
 }
 
 /* --- deciding -----------------------------------------------------------------------------------

@@ -286,3 +286,10 @@ void connection_output_freed(struct worker *w, struct connection *c)
         c->frames->resume(w, c);
     connection_settle(w, c);
 }
+
+void connection_unreserve(struct worker *w, struct connection *c, uint32_t bytes)
+{
+    assert(c->requests > 0 && c->reserved > bytes);
+    c->reserved -= bytes;
+    connection_output_freed(w, c);
+}

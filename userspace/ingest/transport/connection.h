@@ -143,6 +143,8 @@ void connection_receive(struct worker *w, struct connection *c);
 bool connection_has_room(const struct worker *w, const struct connection *c, size_t bytes);
 /* Keeps room for the receipt of one request. */
 void connection_reserve(struct connection *c, uint32_t bytes);
+/* A receipt needs so many bytes less than were reserved. Waiting requests may continue. */
+void connection_unreserve(struct worker *w, struct connection *c, uint32_t bytes);
 /* Gives the room back. Returns true if the connection can still send a receipt. */
 bool connection_answered(struct connection *c, uint32_t bytes);
 void connection_write(struct worker *w, struct connection *c, const uint8_t *data, size_t bytes);
