@@ -19,6 +19,7 @@
 #include "cluster/node/packer_limits.h"
 #include "cluster/peers/peer.h"
 #include "cluster/read/recent.h"
+#include "cluster/repair/readback.h"
 #include "cluster/repair/repair.h"
 
 #define LOOK_NS    NS_PER_S
@@ -147,6 +148,7 @@ int packer_commit(struct cluster *c, struct pack_job *j)
     /* A removed file keeps its space while it is open. */
     log_reader_begin(c->reader, j->name.last + 1);
     log_reader_begin(c->fetch->reader, j->name.last + 1);
+    readback_invalidate(c);
     repair_replaced(c, j->name.first, j->name.last);
     return 0;
 }

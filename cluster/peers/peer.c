@@ -20,6 +20,7 @@
 #include "cluster/wire/peer_fetch.h"
 #include "cluster/wire/peer_forward.h"
 #include "cluster/peers/peer_internal.h"
+#include "cluster/repair/readback.h"
 #include "cluster/repair/repair.h"
 
 #define ACCEPTS_MAX     16u /* in one turn */
@@ -429,9 +430,12 @@ int peers_open(struct peers **ret, struct cluster *c, uv_loop_t *loop,
              peering->advertise[0] != '\0' ? peering->advertise : peering->listen);
     node_random(c, &p->process, sizeof p->process);
     e = entry_cache_init(c, PEER_CACHE_BYTES, peers_have_unsent) ?: peers_listen(p, error);
+    if (e == 0 && c->config.disk == NULL) /* a caller's disk is for this thread only */
+        e = readback_open(c);
     if (e == 0)
         e = uv_poll_init(p->loop, &p->listen, p->fd);
     if (e < 0) {
+        readback_close(c);
         if (p->fd >= 0)
             close(p->fd);
         free(p);
@@ -471,6 +475,7 @@ void peers_free(struct peers *p)
     close(p->fd);
     peer_compressor_fini(&p->compressor);
     far_free(p->far);
+    readback_close(p->c);
     free(p);
 }
 
@@ -620,6 +625,27 @@ static void peers_tidy(struct peers *p)
     }
 }
 
+static void on_readback_read(uv_work_t *round) { readback_read(round->data); }
+
+/* The turn before the next sleep sends the entries. */
+static void on_readback_done(uv_work_t *round, int status)
+{
+    assert(status == 0);
+    readback_done(round->data);
+}
+
+static void peers_read_readback(struct peers *p, uint64_t now_ns)
+{
+    struct readback *b = readback_turn(p->c, now_ns);
+    int e;
+
+    if (b == NULL)
+        return;
+    p->readback_round.data = b;
+    e = uv_queue_work(p->loop, &p->readback_round, on_readback_read, on_readback_done);
+    assert(e == 0); /* it fails only without a callback */
+}
+
 int peers_turn(struct peers *p, uint64_t now_ns)
 {
     int done = 0, e = peers_configure(p);
@@ -653,6 +679,7 @@ int peers_turn(struct peers *p, uint64_t now_ns)
             return e;
         done += e;
     }
+    peers_read_readback(p, now_ns);
     call_turn(p, now_ns);
     peers_note_upgrade(p);
     peers_tidy(p);

@@ -16,7 +16,7 @@
  *
  * Thread:  the cluster thread's, but for what says otherwise.
  * Memory:  the queue to a node holds heads; of entries it says which. Their bytes are taken from
- *          the log (memory, or for one far behind its files) when the connection takes them;
+ *          the log (memory, or for one far behind readback.h) when the connection takes them;
  *          what it took half of is copied. So a slow or dead node costs PEER_QUEUE_MAX heads,
  *          PEER_QUEUE_BYTES_MAX of posts, and one frame. All slow ones share PEER_CACHE_BYTES.
  * Limits:  below. A connection that breaks a rule is closed, with one sentence in the log; dialling

@@ -3,7 +3,7 @@
  *
  * Standbys get only committed entries (standby.c), which soon leave the leader's memory. So each
  * entry is copied when it is appended, and libuv's pool compresses the copy. If an entry has no
- * copy here, peer_out.c takes it from the cache of entry.c or from the log, and compresses it.
+ * copy here, peer_out.c takes it from the cache of entry.c or the readback, and compresses it.
  *
  * Thread:  the cluster thread. A busy job and its entry belong to the pool.
  * Memory:  up to FAR_KEPT payloads, and a compressor for each job. All when it is first needed.
@@ -17,7 +17,7 @@
 #include "cluster/peers/peer_internal.h"
 
 #define FAR_KEPT   128u  /* twice as many as a leader has uncommitted by default */
-#define FAR_JOBS   3u    /* the pool has another thread, for snapshots and names */
+#define FAR_JOBS   3u    /* the fourth thread is for snapshots, names and readback.c */
 #define POOL_BYTES 4096u /* a shorter payload is compressed sooner than handed over */
 
 enum kept_state { KEPT_READY, KEPT_WAITS, KEPT_BUSY };

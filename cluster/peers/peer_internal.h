@@ -223,7 +223,8 @@ struct peers {
     struct peer_in *in[PEER_IN_MAX];
     struct peer_call call[PEER_CALLS_MAX];
     uint64_t call_id;
-    struct peer_compressor compressor;         /* for the other region */
+    struct peer_compressor compressor; /* for the other region */
+    uv_work_t readback_round;
     struct far *far;                           /* NULL until this node leads one */
     uint64_t seen_committed, seen_uncommitted; /* of the configuration that out[] is of */
     bool seen_closed;

@@ -14,6 +14,7 @@
 
 #include "cluster/failover/failover.h"
 #include "cluster/peers/peer_internal.h"
+#include "cluster/repair/readback.h"
 
 #define FRAMES_MAX   32u        /* in one write */
 #define TURN_BYTES   (4u << 20) /* written to one node before the next one's turn */
@@ -527,9 +528,9 @@ static bool is_of_another_term(const struct cluster *c, const struct log_record 
 }
 
 /* Collects the entries of the first item that go into one frame: as many as fit if they are in
- * memory, but only one from the log's files, because the next reading overwrites it. Returns how
- * many, 0 while the first is being compressed, -EILSEQ if an entry is damaged, or another error,
- * which is final. */
+ * memory or in the readback, but only one that this thread reads, because the next read overwrites
+ * it. Returns how many, 0 while the first is being read or compressed, -EILSEQ if the first is
+ * damaged, or another error, which is final. */
 static int out_gather(struct peer_out *o, struct peer_entry entry[PEER_ENTRIES_MAX])
 {
     struct cluster *c = o->p->c;
@@ -553,15 +554,17 @@ static int out_gather(struct peer_out *o, struct peer_entry entry[PEER_ENTRIES_M
             continue;
         }
         e = entry_cache_get(c, index, &entry[n]);
+        if (e < 0 && !entry_in_memory(c, index))
+            e = readback_get(c, index, &entry[n]);
         kept = e == 0 || entry_in_memory(c, index);
-        if (!kept && n > 0)
+        if (e == -EINPROGRESS || (!kept && n > 0))
             break;
         if (e < 0)
             e = entry_get(c, index, &entry[n]);
-        if (e == 0 && !kept && is_of_another_term(c, entry[n].record))
+        if (e == 0 && is_of_another_term(c, entry[n].record))
             e = -EILSEQ;
         if (e == -EILSEQ)
-            return e;
+            return n > 0 ? (int)n : e;
         if (e < 0)
             return cluster_fail(c, e, "log: index %" PRIu64 " cannot be read for node %u: %s",
                                 index, o->known.node, strerror(-e));

@@ -31,6 +31,7 @@
 #include "base/clock.h"
 #include "base/report.h"
 #include "cluster/raft/consensus.h"
+#include "cluster/repair/readback.h"
 #include "cluster/repair/repair.h"
 #include "cluster/wire/peer_fetch.h"
 #include "cluster/log/record.h"
@@ -51,62 +52,6 @@ struct fetched {
     size_t bytes;
     _Alignas(8) uint8_t copy[];
 };
-
-/* --- the leader's offer -------------------------------------------------------------------------
- */
-
-/* The entry with the members was removed. */
-static int offer_configuration(struct cluster *c, struct raft_install_snapshot *m)
-{
-    const struct forget *f = &c->engine->forget;
-    struct raft_buffer b = { (void *)(uintptr_t)f->configuration, f->configuration_bytes };
-
-    assert(f->configuration_index == m->conf_index);
-    if (raft_configuration_decode(&b, &m->conf) != 0)
-        return cluster_fail(c, -EBADMSG, "the log's base: its configuration cannot be read");
-    return 0;
-}
-
-int fetch_offer(struct cluster *c, struct raft_install_snapshot *m)
-{
-    struct raft_buffer b;
-    struct peer_entry entry;
-    uint64_t index = m->last_index;
-    /* The base reaches the last checkpoint if all sealed segments were archived and freed. */
-    const bool is_base = index == c->config.log.base.index;
-    int e = is_base ? 0 : entry_get(c, index, &entry);
-
-    raft_configuration_init(&m->conf);
-    assert(m->last_index <= c->applied_index && m->conf_index <= m->last_index);
-    if (e == 0) {
-        if (is_base)
-            memcpy(c->fetch->offer, c->config.log.base.digest, SHA256_BYTES);
-        else
-            record_digest((const void *)((const uint8_t *)entry.payload - LOG_HEADER_BYTES),
-                          c->fetch->offer);
-        m->data = (struct raft_buffer){ c->fetch->offer, sizeof c->fetch->offer };
-        index = m->conf_index;
-        if (index <= c->config.log.base.index)
-            return offer_configuration(c, m);
-        e = entry_get(c, index, &entry);
-    }
-    if (e == 0 && entry.record->type != LOG_CHANGE)
-        e = -EILSEQ;
-    if (e == -EILSEQ || e == -ENOENT) { /* or its file is gone */
-        cluster_want_scrub(c, index);
-        report_warn("offer", "entry %" PRIu64 " is damaged here: no snapshot is offered", index);
-        return -EAGAIN;
-    }
-    if (e < 0)
-        return cluster_fail(c, e, "log: index %" PRIu64 " cannot be read: %s", index, strerror(-e));
-    b = (struct raft_buffer){ (void *)(uintptr_t)entry.payload, entry.record->payload_bytes };
-    if (raft_configuration_decode(&b, &m->conf) != 0)
-        return cluster_fail(c, -EBADMSG,
-                            "log: the configuration at index %" PRIu64 " cannot be read", index);
-    return 0;
-}
-
-void fetch_offer_end(struct raft_install_snapshot *m) { raft_configuration_close(&m->conf); }
 
 /* --- the node that is behind --------------------------------------------------------------------
  */
@@ -593,12 +538,12 @@ static uint64_t fetch_limit(const struct cluster *c, const struct fetch_request 
 }
 
 /* When something can be sent. UINT64_MAX if the request waits for credit, or for entries that are
- * not applied yet. */
+ * not applied or not read yet. */
 static uint64_t request_due_ns(const struct cluster *c, const struct fetch_request *r)
 {
     if (r->node == 0 || r->credit <= 0 || r->next > r->to || r->next > fetch_limit(c, r))
         return UINT64_MAX;
-    return r->retry_ns;
+    return readback_rounds(c) < r->round ? UINT64_MAX : r->retry_ns;
 }
 
 static int fetch_prepare(struct cluster *c)
@@ -613,13 +558,29 @@ static int fetch_prepare(struct cluster *c)
     return f->reader == NULL ? log_reader_open_on(&f->reader, c->disk) : 0;
 }
 
+/* Borrows an entry, with its header in front of its payload, until the next call. A repair or a
+ * failover gets what is on the disk now. Other requests may have to wait: -EINPROGRESS. */
+static int fetch_read(struct cluster *c, const struct fetch_request *r, uint64_t index,
+                      struct peer_entry *ret)
+{
+    int e = r->proves || r->recovers ? -ENOENT : readback_get(c, index, ret);
+
+    if (e != -ENOENT)
+        return e;
+    *ret = (struct peer_entry){ .record = &c->read_record };
+    e = log_reader_get(c->fetch->reader, index, c->read_buf, LOG_RECORD_BYTES_MAX, &c->read_record,
+                       &ret->payload);
+    if (e == 0)
+        ret->payload_crc = log_reader_crc(c->read_buf);
+    return e;
+}
+
 /* Fills the body of a post from the disk. Returns its size or an error. *ret_plain is its size when
  * it is decompressed. */
 static int64_t fetch_fill(struct cluster *c, const struct fetch_request *r, uint64_t *ret_next,
                           int64_t *ret_plain)
 {
     struct fetch *f = c->fetch;
-    const struct record_header *h = c->read_buf;
     uint64_t last = r->to < fetch_limit(c, r) ? r->to : fetch_limit(c, r), i;
     int64_t want = r->credit < FETCH_POST ? r->credit : FETCH_POST;
     size_t used = 0, before;
@@ -632,21 +593,23 @@ static int64_t fetch_fill(struct cluster *c, const struct fetch_request *r, uint
     if (e == 0)
         log_reader_bound(f->reader, c->fenced ? 0 : c->applied_index);
     for (i = r->next; e == 0 && i <= last && (used == 0 || plain < want); i++) {
-        struct peer_entry entry = { .record = &c->read_record };
+        const struct record_header *h;
+        struct peer_entry entry;
 
-        e = log_reader_get(f->reader, i, c->read_buf, LOG_RECORD_BYTES_MAX, &c->read_record,
-                           &entry.payload);
+        e = fetch_read(c, r, i, &entry);
         if (e < 0)
             break;
-        entry.payload_crc = h->payload_crc;
+        h = (const void *)((const uint8_t *)entry.payload - LOG_HEADER_BYTES);
         if (used == 0)
             used = peer_fetched_begin(f->buf, i, h->agreed.before);
         peer_compress(&f->compressor, &entry, r->coding == FETCH_LEAN);
         before = used;
         used = peer_fetched_add(f->buf, used, &entry);
-        plain += PEER_ENTRY_BYTES + (int64_t)c->read_record.payload_bytes;
+        plain += PEER_ENTRY_BYTES + (int64_t)entry.record->payload_bytes;
         assert(used > before && plain <= (int64_t)PEER_POST_MAX);
     }
+    if (e == -EINPROGRESS && used > 0)
+        e = 0;
     if (e < 0 && r->proves && used > 0)
         e = 0; /* what is behind that, another may have */
     if (e == 0 && r->proves && i - 1 > known_committed(c))
@@ -666,6 +629,10 @@ static int fetch_serve(struct cluster *c, struct fetch_request *r, uint64_t now_
     struct node_post post = { .to = r->node, .type = PEER_FETCHED, .iov = &iov, .iovs = 1 };
     int e;
 
+    if (bytes == -EINPROGRESS) {
+        r->round = readback_rounds(c) + 1;
+        return 0;
+    }
     if (bytes < 0) {
         if (bytes == -EILSEQ)
             cluster_want_scrub(c, next);
@@ -773,6 +740,7 @@ uint64_t fetch_deadline_ns(const struct cluster *c, uint64_t now_ns)
 
 void fetch_log_cut(struct cluster *c)
 {
+    readback_invalidate(c);
     log_reader_close(c->fetch->reader);
     c->fetch->reader = NULL;
 }
@@ -787,8 +755,7 @@ void fetch_close(struct cluster *c)
     if (c->fetching)
         raft_configuration_close(&f->to.configuration);
     c->fetching = false;
-    log_reader_close(f->reader);
-    f->reader = NULL;
+    fetch_log_cut(c);
     free(f->buf);
     free(f->decompressed);
     f->buf = f->decompressed = NULL;

@@ -3,6 +3,8 @@
  *
  *   fetch.c   entries that a node never had, since it is far behind or new; and serves what others
  *             fetch
+ *   offer.c   the leader's offer, with which a fetch begins
+ *   readback.c  reads entries for nodes that lag, on another thread (readback.h)
  *   adopt.c   the state at the beginning of the others' log, for entries that they have removed
  *   repair.c  entries that have rotted: write/rebuild.c makes their segment anew from them
  *   scrub.c   looks for such rot (scrub.h)
@@ -23,6 +25,7 @@ struct fetch_request {
     int64_t credit;    /* bytes that may be sent */
     uint64_t retry_ns; /* not before; the post did not go */
     uint64_t since_ns; /* the last time that something went */
+    uint64_t round;    /* the request waits until readback_rounds() has reached this */
 };
 
 struct fetched;
@@ -65,7 +68,8 @@ struct fetch {
     unsigned turn;
     uint8_t *buf; /* PEER_POST_MAX */
     struct peer_compressor compressor;
-    struct log_reader *reader;
+    struct readback *readback;   /* readback.h; NULL: the node's driver runs none */
+    struct log_reader *reader;   /* for entries that the readback does not give */
     uint8_t offer[SHA256_BYTES]; /* of the message that is being sent */
 };
 

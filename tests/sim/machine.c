@@ -15,6 +15,7 @@
 #include "proto/wire.pb.h"
 #include "cluster/repair/repair.h"
 #include "cluster/read/recent.h"
+#include "tests/sim/readback.h"
 #include "tests/lib/test_disk.h"
 
 unsigned number_of(const struct sim_node *n) { return (unsigned)(n - sim.node); }
@@ -172,7 +173,8 @@ void machine_start(struct sim_node *n)
         violation("no memory");
     recent_set_for_process(n->c->recent);
     n->work = NULL;
-    e = entry_cache_init(n->c, LOG_RECORD_BYTES_MAX, is_unconfirmed) ?: node_open(n->c);
+    e = entry_cache_init(n->c, LOG_RECORD_BYTES_MAX, is_unconfirmed);
+    e = e ?: rounds_open(n) ?: node_open(n->c);
     if (e < 0)
         violation("node %u does not start: %s", number_of(n), n->c->error);
     check_opened(n);
@@ -213,6 +215,7 @@ static void end(struct sim_node *n, bool has_crashed)
     sim.forwarded += n->c->engine->forward.sent;
     sim.resent += n->c->engine->forward.resent;
     recent_close(n->c->recent);
+    readback_close(n->c);
     node_free(n->c);
     n->c = NULL;
     app_stop(n);
@@ -427,7 +430,7 @@ void machine_tell_jobs(struct sim_node *n)
 
 void machine_run(struct sim_node *n)
 {
-    uint64_t applied = n->c->applied_index;
+    uint64_t applied = n->c->applied_index, round_ns;
     int e;
 
     machine_enter(n);
@@ -435,6 +438,7 @@ void machine_run(struct sim_node *n)
         restore_turn();
         return;
     }
+    rounds_step(n);
     retention_fault(n);
     do {
         if (n->opened)
@@ -465,7 +469,11 @@ void machine_run(struct sim_node *n)
         take_answers(n);
     }
     machine_tell_jobs(n);
+    links_flush(n);
+    round_ns = rounds_start(n);
     n->turn_ns = machine_true_ns(n, node_deadline_ns(n->c, machine_monotonic_ns(n)));
+    if (round_ns < n->turn_ns)
+        n->turn_ns = round_ns;
     n->spins = n->turn_ns <= sim.now_ns ? n->spins + 1 : 0;
     if (n->spins > 10000)
         violation("node %u has nothing to do, and has not slept for 10 ms", number_of(n));

@@ -13,9 +13,14 @@
 #include "cluster/peers/peer.h"
 #include "cluster/repair/repair.h"
 #include "cluster/wire/peer_decoder.h"
+#include "tests/sim/readback.h"
 
 #define POST_IOVS 256u
 #define PING_NS   (PEER_PING_MS * NS_PER_MS)
+
+/* The messages that wait at their sender, because the first one needs entries from the readback. A
+ * message without bytes stands for the entries of its raft.append_entries. */
+static struct message *queued[NODES + 1][NODES + 1];
 
 static void message_free(struct message *m)
 {
@@ -29,10 +34,32 @@ static void message_free(struct message *m)
     free(m);
 }
 
+static void queue_add(unsigned from, unsigned to, struct message *m)
+{
+    struct message **end = &queued[from][to];
+
+    while (*end != NULL)
+        end = &(*end)->next;
+    *end = m;
+    sim.link[from][to].n++;
+}
+
+static struct message *queue_take(unsigned from, unsigned to)
+{
+    struct message *m = queued[from][to];
+
+    queued[from][to] = m->next;
+    m->next = NULL;
+    sim.link[from][to].n--;
+    return m;
+}
+
 void link_break(unsigned from, unsigned to)
 {
     struct link *l = &sim.link[from][to];
 
+    while (queued[from][to] != NULL)
+        message_free(queue_take(from, to));
     while (l->head != NULL) {
         struct message *m = l->head;
 
@@ -44,13 +71,10 @@ void link_break(unsigned from, unsigned to)
     l->waits = false;
 }
 
-/* Delivers it after all messages that are under way on that link. */
-static void post(unsigned from, unsigned to, const void *head, size_t bytes,
-                 const struct iovec *iov, int iovs)
+static struct message *message_new(const void *head, size_t bytes, const struct iovec *iov,
+                                   int iovs)
 {
-    struct link *l = &sim.link[from][to];
     struct message *m = calloc(1, sizeof *m);
-    uint64_t last_ns = 0;
 
     for (int i = 1; i < iovs; i++)
         bytes += iov[i].iov_len;
@@ -61,6 +85,15 @@ static void post(unsigned from, unsigned to, const void *head, size_t bytes,
         memcpy(m->bytes + m->n, iov[i].iov_base, iov[i].iov_len);
         m->n += iov[i].iov_len;
     }
+    return m;
+}
+
+/* Delivers it after all messages that are under way on that link. */
+static void transmit(unsigned from, unsigned to, struct message *m)
+{
+    struct link *l = &sim.link[from][to];
+    uint64_t last_ns = 0;
+
     for (struct message *x = l->head; x != NULL; x = x->next)
         last_ns = x->due_ns;
     m->due_ns = sim.now_ns + between(50000, chance(3) ? 60 * NS_PER_MS : 2 * NS_PER_MS);
@@ -72,6 +105,17 @@ static void post(unsigned from, unsigned to, const void *head, size_t bytes,
     l->tail = &m->next;
     l->n++;
     sim.messages++;
+}
+
+static void post(unsigned from, unsigned to, const void *head, size_t bytes,
+                 const struct iovec *iov, int iovs)
+{
+    struct message *m = message_new(head, bytes, iov, iovs);
+
+    if (queued[from][to] != NULL)
+        queue_add(from, to, m);
+    else
+        transmit(from, to, m);
 }
 
 /* Replaces an entry from the disk by its copy in the leader's cache, which must be the same,
@@ -90,9 +134,19 @@ static void prefer_cached(struct sim_node *n, struct peer_entry *e)
     *e = copy;
 }
 
-/* Sends as many messages as the entries need. Each entry is copied, because reading the next one
- * invalidates it. */
-static int send_entries(struct sim_node *n, unsigned to, struct raft_append_entries a)
+/* Takes an entry from the same places as peer_out.c. */
+static int entry_find(struct sim_node *n, uint64_t index, struct peer_entry *ret)
+{
+    int e = -ENOENT;
+
+    if (!entry_in_memory(n->c, index) && entry_cache_get(n->c, index, ret) < 0)
+        e = readback_get(n->c, index, ret);
+    return e == -ENOENT ? entry_get(n->c, index, ret) : e;
+}
+
+/* Sends as many messages as the entries need, and leaves the unsent ones in *rest. Each entry is
+ * copied, because reading the next one invalidates it. Returns 0, -EINPROGRESS or -EILSEQ. */
+static int send_entries(struct sim_node *n, unsigned to, struct raft_append_entries *rest)
 {
     static _Alignas(8) uint8_t buf[PEER_APPEND_BUF(PEER_ENTRIES_MAX)];
     static uint8_t payload[PEER_ENTRIES_MAX][LOG_RECORD_BYTES_MAX];
@@ -100,20 +154,22 @@ static int send_entries(struct sim_node *n, unsigned to, struct raft_append_entr
     static struct peer_compressor compressor = { .level = 1 };
     struct peer_entry entry[PEER_ENTRIES_MAX];
     struct iovec iov[PEER_ENTRIES_MAX + 1];
-    unsigned left = a.n_entries;
 
     do {
-        unsigned many = left < PEER_ENTRIES_MAX ? left : PEER_ENTRIES_MAX;
+        struct raft_append_entries a = *rest;
+        unsigned many = a.n_entries < PEER_ENTRIES_MAX ? a.n_entries : PEER_ENTRIES_MAX;
         int iovs;
 
         for (unsigned i = 0; i < many; i++) {
             struct peer_entry e;
-            int rc = entry_get(n->c, a.prev_log_index + 1 + i, &e);
+            int rc = entry_find(n, a.prev_log_index + 1 + i, &e);
 
-            if (rc == -EILSEQ) { /* damaged, so the connection ends (peer_out.c) */
-                link_break(number_of(n), to);
-                return 0;
+            if (rc == -EINPROGRESS && i > 0) {
+                many = i;
+                break;
             }
+            if (rc == -EINPROGRESS || rc == -EILSEQ)
+                return rc;
             if (rc < 0)
                 violation("node %u has no entry %llu to send: %s", number_of(n),
                           a.prev_log_index + 1 + i, strerror(-rc));
@@ -129,13 +185,43 @@ static int send_entries(struct sim_node *n, unsigned to, struct raft_append_entr
                                           &a, entry, iov, PEER_ENTRIES_MAX + 1);
         if (iovs < 0)
             violation("a message cannot be encoded: %s", strerror(-iovs));
-        post(number_of(n), to, buf, iov[0].iov_len, iov, iovs);
+        transmit(number_of(n), to, message_new(buf, iov[0].iov_len, iov, iovs));
         if (a.n_entries > 0)
-            a.prev_log_term = record[a.n_entries - 1].term;
-        a.prev_log_index += a.n_entries;
-        left -= a.n_entries;
-    } while (left > 0);
+            rest->prev_log_term = record[a.n_entries - 1].term;
+        rest->prev_log_index += a.n_entries;
+        rest->n_entries -= a.n_entries;
+    } while (rest->n_entries > 0);
     return 0;
+}
+
+static void link_flush(struct sim_node *n, unsigned to)
+{
+    const unsigned from = number_of(n);
+    int e = 0;
+
+    while (e == 0 && queued[from][to] != NULL) {
+        struct raft_append_entries *a = &queued[from][to]->raft.append_entries;
+
+        if (queued[from][to]->bytes != NULL) {
+            transmit(from, to, queue_take(from, to));
+            continue;
+        }
+        /* As in peer_out.c, a message is lost if its entries may have left the log. */
+        if (a->term == n->c->state.term &&
+            (a->n_entries == 0 ||
+             (consensus_leads(n->c) && a->prev_log_index >= n->c->config.log.base.index)))
+            e = send_entries(n, to, a);
+        if (e == 0)
+            message_free(queue_take(from, to));
+    }
+    if (e == -EILSEQ) /* damaged, so the connection ends */
+        link_break(from, to);
+}
+
+void links_flush(struct sim_node *n)
+{
+    for (unsigned to = 1; to <= NODES; to++)
+        link_flush(n, to);
 }
 
 int sim_send(void *arg, const struct raft_message *raft)
@@ -163,8 +249,14 @@ int sim_send(void *arg, const struct raft_message *raft)
         link_break(from, to);
     if (sim.now_ns < l->blocked_ns || sim.node[to].c == NULL)
         return 0;
-    if (raft->type == RAFT_APPEND_ENTRIES)
-        return send_entries(n, to, raft->append_entries);
+    if (raft->type == RAFT_APPEND_ENTRIES) {
+        struct message *m = calloc(1, sizeof *m);
+
+        m->raft = *raft;
+        queue_add(from, to, m);
+        link_flush(n, to);
+        return 0;
+    }
     bytes = peer_encode(buf, sizeof buf, n->c->state.term >> CLUSTER_EPOCH_SHIFT, raft);
     if (bytes < 0)
         violation("a message of type %d cannot be encoded: %s", raft->type, strerror((int)-bytes));
