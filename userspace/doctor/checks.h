@@ -57,6 +57,8 @@ void doctor_judge_encryption(struct doctor *d, const char *sys, const struct doc
 
 void doctor_network(struct doctor *d);
 void doctor_judge_buffers(struct doctor *d, uint64_t rmem_max);
+/* name: tcp_rmem or tcp_wmem; values: the three numbers of that sysctl. */
+void doctor_judge_tcp_buffer(struct doctor *d, const char *name, const char *values);
 
 void doctor_multicast(struct doctor *d);
 

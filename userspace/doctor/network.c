@@ -74,10 +74,32 @@ void doctor_judge_buffers(struct doctor *d, uint64_t rmem_max)
     doctor_mend(d, "sysctl -w net.core.rmem_max=%ju", (uintmax_t)wanted);
 }
 
+/* Only the configuration of a node in region 2 shows that the cluster has two regions. */
+void doctor_judge_tcp_buffer(struct doctor *d, const char *name, const char *values)
+{
+    const uintmax_t wanted = 16u << 20;
+    uintmax_t least, initial, most;
+
+    if (d->config->node.region != 2 ||
+        sscanf(values, "%ju %ju %ju", &least, &initial, &most) != 3 || most >= wanted)
+        return;
+    doctor_say(d, DOCTOR_NOTE, "network", "net.ipv4.%s limits a TCP buffer to %ju bytes", name,
+               most);
+    /* The kernel uses up to half of a buffer for its own data. */
+    doctor_cost(d, "a connection to a region that is 60 ms away may be limited to %ju Mbit/s",
+                most / 2 * 8 / 60000);
+    doctor_mend(d, "sysctl -w net.ipv4.%s='%ju %ju %ju', in both regions", name, least, initial,
+                wanted);
+}
+
 static void check_buffers(struct doctor *d)
 {
-    char text[32];
+    char text[64];
 
+    if (file_read_line("/proc/sys/net/ipv4/tcp_rmem", text, sizeof text))
+        doctor_judge_tcp_buffer(d, "tcp_rmem", text);
+    if (file_read_line("/proc/sys/net/ipv4/tcp_wmem", text, sizeof text))
+        doctor_judge_tcp_buffer(d, "tcp_wmem", text);
     if (file_read_line("/proc/sys/net/core/rmem_max", text, sizeof text))
         doctor_judge_buffers(d, strtoull(text, NULL, 10));
 }

@@ -91,7 +91,12 @@ static void limits_of_the_host_are_found(void **state)
     doctor_judge_buffers(&d, 212992);
     only(DOCTOR_NOTE, "rmem_max is 212992");
     doctor_judge_buffers(&d, config.ingest.udp.receive_buffer_bytes);
+    doctor_judge_tcp_buffer(&d, "tcp_wmem", "4096\t16384\t4194304");
+    config.node.region = 2;
+    doctor_judge_tcp_buffer(&d, "tcp_wmem", "4096\t16384\t16777216");
     assert_int_equal(d.n, 0);
+    doctor_judge_tcp_buffer(&d, "tcp_wmem", "4096\t16384\t4194304");
+    only(DOCTOR_NOTE, "tcp_wmem limits a TCP buffer to 4194304");
 }
 
 static void a_clock_that_nobody_sets_is_found(void **state)
