@@ -619,6 +619,7 @@ static int client_open(struct sluice_client **ret, const struct sluice_options *
     rc = options_copy(c, options);
     if (rc < 0)
         goto fail;
+    c->assigns_ids = c->options.retry_ms_max == SLUICE_RETRY_FOREVER;
     for (c->buckets = 2; c->buckets < 2 * c->options.requests_in_flight_max; c->buckets *= 2)
         ;
     rc = -ENOMEM;

@@ -74,15 +74,6 @@ static void copy_with_ids(struct request *to, const struct request *from)
     to->bytes = (size_t)(at - to->frame);
 }
 
-static bool waits_forever(struct sluice_client *c)
-{
-    pthread_mutex_lock(&c->mutex);
-    const bool is_forever = c->options.retry_ms_max == SLUICE_RETRY_FOREVER;
-
-    pthread_mutex_unlock(&c->mutex);
-    return is_forever;
-}
-
 int ids_assign(struct request **ret, struct sluice_client *c, struct request *r)
 {
     /* The length in front of an event may need one more byte. */
@@ -91,7 +82,7 @@ int ids_assign(struct request **ret, struct sluice_client *c, struct request *r)
     ssize_t got;
     int e;
 
-    if (!r->nameless || !waits_forever(c)) {
+    if (!r->nameless || !c->assigns_ids) {
         *ret = r;
         return 0;
     }

@@ -1,5 +1,5 @@
 /*
- * ids.h - gives ids to events that have none, if the client waits without a limit.
+ * ids.h - gives ids to events that have none, if the client was opened to wait without a limit.
  *
  * After NOT_LEADER or a broken connection, nobody knows whether a batch is stored. With ids from
  * the client, the batch can be sent again, because the cluster recognises every repeat. An id is a

@@ -117,6 +117,7 @@ struct sluice_client {
     struct reading *reading; /* NULL: it sends events */
 
     /* Does not change after sluice_open(). */
+    bool assigns_ids; /* ids.h; sluice_retry_on() does not set it, so a feed keeps `idAssigned` */
     struct sluice_options options;
     struct address address[CLIENT_ADDRESSES_MAX];
     unsigned addresses;

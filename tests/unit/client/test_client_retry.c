@@ -417,6 +417,26 @@ static void a_client_that_waits_forever_assigns_missing_ids(void **state)
     sluice_close(c);
 }
 
+static void a_feed_that_lifts_its_limit_leaves_ids_to_the_server(void **state)
+{
+    struct sluice_options o = options_make();
+    const uint8_t nameless[] = { 0x08, 1, 0x12, 1, 's' }; /* type and source */
+    struct frame f;
+
+    o.allow_missing_ids = 1;
+    struct sluice_client *c = client_open(&o);
+
+    sluice_retry_on(c);
+    assert_int_equal(sluice_send(c, (const void *[]){ nameless }, &(size_t){ sizeof nameless }, 1,
+                                 (void *)1, -1, NULL),
+                     0);
+    server_welcome(&server);
+    server_receipt(&server, server_read_batch(&server, &f), 1);
+    assert_int_equal(sluice_flush(c, -1), 0);
+    assert_int_equal(reports.result[1].outcome[0].id_bytes, 0);
+    sluice_close(c);
+}
+
 /* The first answer was lost with its region: all of the batch has another place now. */
 static void after_a_failover_the_last_place_is_told(void **state)
 {
@@ -595,6 +615,7 @@ int main(void)
         TEST(a_batch_with_an_assigned_id_is_not_sent_again),
         TEST(a_batch_without_ids_that_may_be_taken_is_not_sent_again),
         TEST(a_client_that_waits_forever_assigns_missing_ids),
+        TEST(a_feed_that_lifts_its_limit_leaves_ids_to_the_server),
         TEST(after_a_failover_the_last_place_is_told),
         TEST(others_go_on_while_one_waits),
         TEST(what_waits_outlives_a_break_and_not_a_close),
