@@ -16,8 +16,10 @@
 #include "cluster/peers/peer_internal.h"
 #include "cluster/repair/readback.h"
 
-#define FRAMES_MAX   32u        /* in one write */
-#define TURN_BYTES   (4u << 20) /* written to one node before the next one's turn */
+#define FRAMES_MAX 32u        /* in one write */
+#define TURN_BYTES (4u << 20) /* written to one node before the next one's turn */
+/* The same limit in time, so that compressing a standby's backlog does not delay heartbeats. */
+#define TURN_NS      (5 * NS_PER_MS)
 #define COMPLAIN_NS  (10 * NS_PER_S)
 #define ANSWER_BYTES (16u << 10) /* read at once of what comes back */
 
@@ -627,6 +629,7 @@ static ssize_t out_write_entries(struct peer_out *o)
 
 static int out_flush(struct peer_out *o, uint64_t now_ns)
 {
+    uint64_t until_ns = 0;
     size_t done = 0;
     ssize_t n = 0;
     int work = 0;
@@ -642,6 +645,9 @@ static int out_flush(struct peer_out *o, uint64_t now_ns)
             break;
         done += (size_t)n;
         work = 1;
+        until_ns = until_ns ?: node_now_ns(o->p->c) + TURN_NS;
+        if (o->items > 0 && node_now_ns(o->p->c) >= until_ns)
+            break;
     }
     if (o->state != OUT_UP)
         return work;
