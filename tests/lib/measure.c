@@ -114,7 +114,7 @@ double measure_rest(const struct daemon *node, unsigned nodes)
         daemon_status(&node[i], &s);
         index = MAX(index, s.commit_index);
     }
-    while (clock_monotonic_ns() - busy_ns < REST_NS) {
+    do {
         const uint64_t before_ns = cpu_ns;
 
         check(busy_ns - start_ns < CATCH_UP_NS_MAX, "the jobs do not catch up");
@@ -122,7 +122,7 @@ double measure_rest(const struct daemon *node, unsigned nodes)
         cpu_ns = backlog_cpu_ns(node, nodes);
         if (cpu_ns > before_ns + BUSY_NS || is_behind(node, nodes, index))
             busy_ns = clock_monotonic_ns();
-    }
+    } while (clock_monotonic_ns() - busy_ns < REST_NS);
     return (double)(busy_ns - start_ns) / 1e9;
 }
 

@@ -113,8 +113,8 @@ struct program {
 
 static void ask(struct program *p, const sluice_v1_Subscribe *q)
 {
-    const uint64_t now_ns =
-        clock_monotonic_ns(); /* stands still, so that no heartbeat comes first */
+    /* The reader's clock stands still, so that no heartbeat comes first. */
+    const uint64_t now_ns = clock_monotonic_ns();
     int fd[2], e = -EAGAIN;
     struct frame f;
     ssize_t n;
