@@ -32,18 +32,18 @@ static uint32_t next_event(struct wire *body, const uint8_t **ret)
     return bytes;
 }
 
-/* Returns the length of the event's id, or -1 if the event lacks that field. */
-static int64_t id_length(const uint8_t *event, uint32_t bytes)
+/* An empty id counts as none. The server accepts another id field after it. */
+static bool has_id(const uint8_t *event, uint32_t bytes)
 {
     struct wire w = wire_init(event, bytes);
     const uint8_t *data;
     uint32_t field, length;
 
     while (wire_next_bytes(&w, &field, &data, &length)) {
-        if (field == sluice_v1_Event_id_tag)
-            return length;
+        if (field == sluice_v1_Event_id_tag && length > 0)
+            return true;
     }
-    return -1;
+    return false;
 }
 
 static void copy_with_ids(struct request *to, const struct request *from)
@@ -57,13 +57,12 @@ static void copy_with_ids(struct request *to, const struct request *from)
     for (uint32_t i = 0; i < from->events; i++) {
         const uint8_t *event;
         const uint32_t bytes = next_event(&body, &event);
-        const int64_t length = id_length(event, bytes);
+        const bool needs_id = !has_id(event, bytes);
 
-        at += frame_put_event_head(at, FRAME_EVENT_HEAD_MAX,
-                                   bytes + (length < 0 ? ID_FIELD_BYTES : 0));
+        at +=
+            frame_put_event_head(at, FRAME_EVENT_HEAD_MAX, bytes + (needs_id ? ID_FIELD_BYTES : 0));
         at = mempcpy(at, event, bytes);
-        to->nameless |= length == 0; /* the server would refuse a second id field */
-        if (length >= 0)
+        if (!needs_id)
             continue;
         *at++ = sluice_v1_Event_id_tag << 3 | WIRE_LENGTH;
         *at++ = ID_BYTES;

@@ -392,7 +392,7 @@ static void a_client_that_waits_forever_assigns_missing_ids(void **state)
 {
     struct sluice_options o = options_make();
     const struct result *got = &reports.result[1];
-    const uint8_t nameless[] = { 0x08, 1, 0x12, 1, 's' }; /* type and source */
+    const uint8_t nameless[] = { 0x08, 1, 0x12, 1, 's', 0x1a, 0 }; /* type, source, empty id */
     uint8_t named[EVENT_MAX], sent[512];
     const void *events[] = { nameless, named };
     const size_t bytes[] = { sizeof nameless, event_make(named, "a") };
