@@ -31,7 +31,7 @@ struct burst_facts {
     bool is_demanded; /* somebody has needed the jobs since the last look */
     bool disk_is_short, signer_waits;
     bool is_watched;      /* a user has queried within BURST_WATCH_NS */
-    bool memory_is_short; /* too many indexes wait in memory to be saved */
+    bool memory_is_short; /* the indexes in memory leave no room for the next one */
     bool loses_datagrams; /* for lack of room, since the last look */
 };
 

@@ -239,6 +239,11 @@ void jobs_demand(void) { is_demanded = true; }
 bool jobs_take_demand(void) { return atomic_exchange(&is_demanded, false); }
 bool jobs_are_paused(uint64_t now_ns) { return now_ns < pause_until_ns; }
 
+static _Atomic uint64_t index_pass_ns;
+
+void jobs_set_index_pass_ns(uint64_t begun_ns) { index_pass_ns = begun_ns; }
+uint64_t jobs_index_pass_ns(void) { return index_pass_ns; }
+
 static uint64_t backlog_of(const struct job *j)
 {
     const uint64_t done = j->done_bytes, given = given_bytes;

@@ -32,6 +32,11 @@ void jobs_demand(void);
 /* Returns whether there was such a demand since the last call. */
 bool jobs_take_demand(void);
 
+/* When a watched node began to index the records that are new, or 0 between two such passes. The
+ * workers slow saturating connections during a long pass. */
+void jobs_set_index_pass_ns(uint64_t begun_ns);
+uint64_t jobs_index_pass_ns(void);
+
 /* Sleeps through a pause if the calling thread is that of a job which can pause. It is for loops in
  * long steps. The caller must hold no lock that another thread may wait for. */
 void job_pause_point(void);

@@ -46,6 +46,7 @@ static uint64_t backlog_that_fits(const struct config *config)
 
     memory_limit("", &limit);
     memory_need(config, limit.bytes, &need);
+    need.full += memory_for_log_cache(config, limit.bytes);
     return (limit.bytes - MIN(need.full, limit.bytes)) / 2;
 }
 
@@ -132,7 +133,6 @@ static void measure(struct pipeline *p, struct burst_facts *f)
 static bool keep_up(struct pipeline *p, struct job *j)
 {
     struct burst_watch *w = p->burst_watch;
-    const uint64_t last = cluster_commit_index(p->cluster);
 
     if (!w->burst.keeps_up)
         return parts_unwatch(p->parts);
@@ -140,7 +140,7 @@ static bool keep_up(struct pipeline *p, struct job *j)
         step_back_to(getpriority(PRIO_PROCESS, 0));
     w->has_stepped_back = true;
     parts_follow(p->parts, cluster_history(p->cluster));
-    return parts_keep_up(p->parts, last, &j->thread.stop);
+    return parts_keep_up(p->parts, cluster_commit_index(p->cluster), &j->thread.stop);
 }
 
 static int step(void *arg, struct job *j)
@@ -159,7 +159,9 @@ static int step(void *arg, struct job *j)
     bool pauses;
 
     f.is_watched = watched_ns != 0 && job_now_ns(j) < watched_ns + BURST_WATCH_NS;
-    f.memory_is_short = handover_bytes() > MIN(w->fitting_bytes, UNSAVED_BYTES_MAX);
+    /* Keeping up holds the runs and the finished index of a segment beside its build. */
+    f.memory_is_short = handover_bytes() > UNSAVED_BYTES_MAX ||
+                        handover_bytes() + p->config->log.segment_bytes / 2 > w->fitting_bytes;
     if (is_feigned)
         f.bytes_per_s = BURST_BYTES_PER_S;
     else

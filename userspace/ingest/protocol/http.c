@@ -53,7 +53,7 @@ int http_open(struct worker *w, char error[256])
 {
     struct http *h = w->http;
 
-    h->reply_bytes = w->config->ingest.tcp.output_bytes_max;
+    h->reply_bytes = connection_output_bytes_max(w->config);
     h->reply = malloc(h->reply_bytes);
     h->exchange = calloc(w->tcp->connections_max, sizeof *h->exchange);
     h->put_events_room = malloc(PUT_EVENTS_ROOM_BYTES);
@@ -338,6 +338,8 @@ static bool events_admit(struct worker *w, struct connection *c, struct http_exc
         connection_pause(w, c, PAUSE_BLOCK);
         return false;
     }
+    if (tcp_pace(w, c))
+        return false;
     /* The head was authorised before the body came. A signature is checked below. */
     if ((x->is_put_events ? sender_certificate_lapsed(w, c) : sender_lapsed(w, c)) != 0) {
         http_respond_error(w, c, x, 401, AUTH_ENDED);

@@ -47,7 +47,7 @@ static int memory_open(struct worker *w, char error[256])
         pages(w->config->ingest.tcp.frame_bytes_max + FRAME_LENGTH_BYTES_MAX + TCP_BUFFER_BYTES);
     if (t->http != NONE32 && t->in_bytes < http_region_bytes(w->config))
         t->in_bytes = pages(http_region_bytes(w->config));
-    t->out_bytes = pages(w->config->ingest.tcp.output_bytes_max);
+    t->out_bytes = pages(t->output_bytes_max);
     t->cipher_at = t->out_bytes;
     if (w->wc.tls != NULL || w->wc.http_tls != NULL) {
         /* TLS may have kept bytes of an earlier buffer, which are added to this one. */
@@ -165,13 +165,13 @@ int listen_open(struct worker *w, char error[256])
     int rc;
 
     t->http = NONE32;
-    t->paused = t->paused_late = (struct paused){ NONE32, NONE32 };
+    t->paused = t->paused_late = t->paced = (struct paused){ NONE32, NONE32 };
     if (listeners_wanted(w->config) == 0)
         return 0;
     limits_init(w);
+    t->output_bytes_max = connection_output_bytes_max(w->config);
     /* There must always be room for one receipt. */
-    events = (w->config->ingest.tcp.output_bytes_max - 2 * ERROR_BYTES_MAX - RECEIPT_BYTES_BASE) /
-             RECEIPT_BYTES_EVENT;
+    events = (t->output_bytes_max - 2 * ERROR_BYTES_MAX - RECEIPT_BYTES_BASE) / RECEIPT_BYTES_EVENT;
     t->batch_events_max = events < BATCH_EVENTS_MAX ? (uint32_t)events : BATCH_EVENTS_MAX;
     rc = listeners_open(w, error);
     return rc < 0 ? rc : memory_open(w, error);
@@ -409,6 +409,8 @@ uint64_t listen_due_ns(const struct worker *w)
     const struct tcp *t = w->tcp;
     bool accept = t->n > 0 && w->now_ns < t->accept_ns && !t->stopped;
 
+    if (t->paced.head != NONE32 && t->pacing.end_ns < t->sweep_ns)
+        return t->pacing.end_ns;
     return t->connections > 0 || accept ? t->sweep_ns : UINT64_MAX;
 }
 

@@ -9,6 +9,7 @@
 #include <assert.h>
 #include <errno.h>
 
+#include "base/job/pause.h"
 #include "base/protobuf/wire.h"
 #include "ingest/blocks/blocks.h"
 #include "ingest/blocks/fill.h"
@@ -63,10 +64,21 @@ void tcp_on_send(struct worker *w, uint32_t slot, const struct netio_completion 
         connection_output_freed(w, c);
 }
 
+static bool pacing_allows(const struct worker *w) { return !pacing_is_spent(&w->tcp->pacing); }
+
+bool tcp_pace(struct worker *w, struct connection *c)
+{
+    if (!pacing_holds(&w->tcp->pacing, &c->pacing))
+        return false;
+    connection_pause(w, c, PAUSE_PACED);
+    return true;
+}
+
 bool tcp_waiting(const struct worker *w)
 {
     return (w->tcp->paused.head != NONE32 && blocks_allow_streams(w)) ||
-           (w->tcp->paused_late.head != NONE32 && late_ready(w));
+           (w->tcp->paused_late.head != NONE32 && late_ready(w)) ||
+           (w->tcp->paced.head != NONE32 && pacing_allows(w));
 }
 
 static void resume_all(struct worker *w, const struct paused *p,
@@ -87,6 +99,8 @@ static void resume_all(struct worker *w, const struct paused *p,
 void tcp_resume(struct worker *w)
 {
     w->tcp->turn_events = 0;
+    pacing_turn(&w->tcp->pacing, jobs_index_pass_ns(), w->now_ns);
+    resume_all(w, &w->tcp->paced, pacing_allows);
     resume_all(w, &w->tcp->paused, blocks_allow_streams);
     resume_all(w, &w->tcp->paused_late, late_ready);
 }
@@ -174,6 +188,8 @@ bool tcp_admit(struct worker *w, struct connection *c, const struct tcp_request 
         connection_pause(w, c, PAUSE_OUTPUT);
         return false;
     }
+    if (tcp_pace(w, c))
+        return false;
     w->blocks->fence = r->fence;
     a = too_large ? ADMIT_TOO_LARGE
                   : find_block(w, r->events, r->event_bytes + sequence_bytes(&r->batch), late);
@@ -189,6 +205,7 @@ bool tcp_admit(struct worker *w, struct connection *c, const struct tcp_request 
     request.bytes = r->answer_bytes;
     connection_reserve(c, request.bytes);
     w->tcp->turn_events += r->events;
+    pacing_count(&w->tcp->pacing, &c->pacing, r->events);
     if (late)
         admit_late_begin(w);
     if (too_large) {

@@ -119,6 +119,8 @@ void connection_start(struct worker *w, int fd, struct tls *tls,
 /* The connection waits for a block; NULL: it does not wait any more. */
 static struct paused *paused_with(struct tcp *t, unsigned why)
 {
+    if (why == PAUSE_PACED)
+        return &t->paced;
     return why == PAUSE_BLOCK ? &t->paused : why == PAUSE_LATE ? &t->paused_late : NULL;
 }
 

@@ -12,6 +12,7 @@
 #include "ingest/core/core.h"
 #include "ingest/transport/endpoint.h"
 #include "ingest/transport/error_frame.h"
+#include "ingest/transport/pacing.h"
 #include "ingest/transport/reserve.h"
 #include "net/auth/identity.h"
 #include "net/tls/tls.h"
@@ -34,6 +35,7 @@ enum connection_pause {
     PAUSE_NONE,
     PAUSE_BLOCK,
     PAUSE_LATE,
+    PAUSE_PACED,
     PAUSE_OUTPUT,
     PAUSE_TIME,
     PAUSE_DISMISSAL, /* the next sweep calls connection_dismiss() */
@@ -71,6 +73,7 @@ struct connection {
     struct in6_addr ip;                  /* sender.c: the client's address, and who it is ... */
     struct identity who;
     uint32_t entry, entry_version; /* ... and its entry in auth.identities_file, in that version */
+    struct pacing pacing;
 };
 
 /* The protocol of a connection: stream.c or http.c. */
@@ -107,10 +110,12 @@ struct tcp {
     uint32_t http_connections; /* of those */
     uint32_t free_head;
     struct paused paused, paused_late; /* PAUSE_BLOCK, PAUSE_LATE */
+    struct paused paced;               /* PAUSE_PACED */
     struct reserve in, out;            /* regions */
     size_t in_bytes, out_bytes;        /* of one connection */
     size_t cipher_at;                  /* in the output's region, over TLS */
     uint8_t *plain;                    /* over TLS: TCP_BUFFER_BYTES, for all connections in turn */
+    uint32_t output_bytes_max;         /* connection_output_bytes_max() */
     uint32_t batch_events_max;
     uint32_t sweep_at;
     uint64_t sweep_ns;
@@ -118,6 +123,7 @@ struct tcp {
     bool dismisses;     /* pulse_dismisses(), at the last sweep */
     uint64_t accept_ns; /* no new connections before this time, after descriptors ran out */
     uint32_t turn_events;
+    struct pacing pacing;
     struct connection *quick; /* has a send of quick_bytes that does not block; or NULL */
     uint32_t quick_bytes;
 };
@@ -141,6 +147,8 @@ void connection_keep(struct worker *w, struct connection *c, const uint8_t *data
 /* Starts the next receive, if this connection may read now. */
 void connection_receive(struct worker *w, struct connection *c);
 bool connection_has_room(const struct worker *w, const struct connection *c, size_t bytes);
+/* Returns the size of each connection's output. */
+uint32_t connection_output_bytes_max(const struct config *config);
 /* Keeps room for the receipt of one request. */
 void connection_reserve(struct connection *c, uint32_t bytes);
 /* A receipt needs so many bytes less than were reserved. Waiting requests may continue. */

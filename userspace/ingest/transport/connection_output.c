@@ -10,6 +10,7 @@
  */
 #include <assert.h>
 #include <string.h>
+#include <sys/resource.h>
 
 #include "ingest/core/core.h"
 #include "ingest/transport/connection.h"
@@ -29,10 +30,19 @@ uint8_t *connection_out(const struct worker *w, const struct connection *c)
     return w->tcp->out.at + connection_slot(w, c) * w->tcp->out_bytes;
 }
 
-static uint32_t out_cap(const struct worker *w)
+/* Each possible connection reserves address space for its output. The default would take 4 GiB for
+ * each worker, so under `ulimit -v` it stays as small as in release 0.5. */
+uint32_t connection_output_bytes_max(const struct config *config)
 {
-    return (uint32_t)w->config->ingest.tcp.output_bytes_max;
+    const uint32_t bytes = (uint32_t)config->ingest.tcp.output_bytes_max;
+    struct rlimit space;
+
+    if (bytes == 1u << 20 && getrlimit(RLIMIT_AS, &space) == 0 && space.rlim_cur != RLIM_INFINITY)
+        return 256u << 10;
+    return bytes;
 }
+
+static uint32_t out_cap(const struct worker *w) { return w->tcp->output_bytes_max; }
 
 bool connection_has_room(const struct worker *w, const struct connection *c, size_t bytes)
 {

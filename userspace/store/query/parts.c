@@ -447,13 +447,27 @@ static int read_up_to(struct parts *p, uint64_t last, bool lists, const _Atomic 
     }
 }
 
+/* The same, and tells the workers meanwhile if users' queries depend on it. */
+static int run_pass(struct parts *p, uint64_t last, bool lists, const _Atomic bool *stop)
+{
+    const bool is_watched = p->watched_ns != 0;
+    int e;
+
+    if (is_watched)
+        jobs_set_index_pass_ns(clock_monotonic_ns());
+    e = read_up_to(p, last, lists, stop);
+    if (is_watched)
+        jobs_set_index_pass_ns(0);
+    return e;
+}
+
 static int bring_up(struct parts *p, uint64_t last)
 {
     if (p->sealed_max != 0)
         return p->stale ? read_segments(p, NULL) : 0;
     check_tail(p);
     check_packed(p);
-    return read_up_to(p, last, p->stale, NULL) ?: parts_tail_make_runs(p);
+    return run_pass(p, last, p->stale, NULL) ?: parts_tail_make_runs(p);
 }
 
 /* Leaves the open segment to the job `index`, unless parts_keep_up() is going to continue it. */
@@ -481,7 +495,7 @@ bool parts_keep_up(struct parts *p, uint64_t last, const _Atomic bool *stop)
         return false;
     check_tail(p);
     if (p->tail.file >= 0 && p->risk != NULL)
-        (void)read_up_to(p, last, false, stop);
+        (void)run_pass(p, last, false, stop);
     else
         claim(p, 0);
     release_unless_watched(p);

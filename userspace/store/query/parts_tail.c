@@ -224,8 +224,13 @@ int parts_tail_read(struct parts *p, uint64_t last, const _Atomic bool *stop)
     p->torn = e == -EILSEQ && last == UINT64_MAX;
     if (e < 0 && !p->torn)
         return close_on_failure(p, e);
-    /* A segment that cannot be completed here is served by its runs until it has an index file. */
-    return p->tail.ended && !is_gathered_from_start(p) ? parts_tail_make_runs(p) : 0;
+    if (!p->tail.ended || is_gathered_from_start(p))
+        return 0;
+    /* A segment that cannot be completed here is served by its runs until it has an index file.
+     * The job `index` needs the memory to build that file. */
+    e = parts_tail_make_runs(p);
+    parts_tail_free(p);
+    return e;
 }
 
 struct index *parts_tail_complete(struct parts *p, const struct sealed_list *list)
