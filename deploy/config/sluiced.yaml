@@ -296,7 +296,7 @@ pipeline:
   group_commit_us: 850
   # While class 3 sends more datagrams than the node can store and class 0 waits for receipts,
   # class 3 gets at least this share of what the node could store, and more while it has less
-  # than 32 KiB in progress. 100: it is never held back. Allowed: 1 to 100.
+  # than 24 KiB in progress. 100: it is never held back. Allowed: 1 to 100.
   flood_percent: 5
   # Memory of each worker for receipts that wait for the other region, or until events are
   # compared. Allowed: 1MiB to 1GiB.

@@ -308,7 +308,7 @@ const struct config_key config_keys[] = {
     { "pipeline.flood_percent", TYPE_NUMBER, AT(pipeline.flood_percent), 1, 100, "5",
       "While class 3 sends more datagrams than the node can store and class 0 waits for receipts, "
       "class 3 gets at least this share of what the node could store, and more while it has less "
-      "than 32 KiB in progress. 100: it is never held back." },
+      "than 24 KiB in progress. 100: it is never held back." },
     { "pipeline.held_bytes_max", TYPE_SIZE, AT(pipeline.held_bytes_max), MiB, GiB, "16MiB",
       "Memory of each worker for receipts that wait for the other region, or until events are "
       "compared." },

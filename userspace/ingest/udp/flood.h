@@ -19,7 +19,7 @@
 #define FLOOD_QUEUE_PARTS 8u
 
 /* A class that is held back may exceed its rate while it has fewer bytes in blocks than this. */
-#define FLOOD_WINDOW_BYTES (32u << 10)
+#define FLOOD_WINDOW_BYTES (24u << 10)
 
 /* Totals of a worker. */
 struct flood_counts {
