@@ -18,12 +18,13 @@
  *   cluster    the burst and the sustained rate of three nodes, without queries.
  *   throttled  the receipts of three nodes at 20,000 single events a second, when each node may
  *          write only 3,000 times a second (tests/lib/throttle.h). It needs root.
+ *   throttled_batches  the same in batches of 10.
  *   pack   segments are packed a day later, so this is a figure of its own: NEW is started again on
  *          its last log and told to pack at once.
  *
  * SLUICE_BENCH_DIR and SLUICE_BENCH_TMPFS are the two places (/var/tmp and /dev/shm; empty: left
  * out). SLUICE_BENCH_PAIRS, SLUICE_BENCH_EVENTS and SLUICE_BENCH_PACK=0 make it shorter, and so
- * does SLUICE_BENCH_RELEASE_ONLY=rate, query, cluster or throttled.
+ * does SLUICE_BENCH_RELEASE_ONLY, which names one part.
  */
 #include <errno.h>
 #include <poll.h>
@@ -48,7 +49,7 @@
 #define COUNTS_MAX     100u
 #define COUNT_PAUSE_NS (500 * NS_PER_MS)
 #define WRITES_PER_S   3000u
-#define SINGLES_PER_S  20000u
+#define EVENTS_PER_S   20000u
 
 enum build { OLD, NEW, BUILDS };
 
@@ -333,7 +334,7 @@ static void compare_clusters(char *const bin[BUILDS])
     }
 }
 
-static struct measured_latency throttled_receipts(unsigned seconds)
+static struct measured_latency throttled_receipts(unsigned batch, unsigned seconds)
 {
     struct measured_latency l;
     uint64_t sent = 0;
@@ -342,13 +343,13 @@ static struct measured_latency throttled_receipts(unsigned seconds)
     (void)measure_rest(trio.node, TRIO_NODES);
     for (unsigned i = 0; i < TRIO_NODES; i++)
         throttle_writes(&trio.node[i], WRITES_PER_S);
-    l = measure_paced(&trio.node[trio_leader(&trio)], 1, SINGLES_PER_S, seconds, &sent);
+    l = measure_paced(&trio.node[trio_leader(&trio)], batch, EVENTS_PER_S / batch, seconds, &sent);
     trio_close(&trio);
     throttle_remove_unused();
     return l;
 }
 
-static void compare_throttled(char *const bin[BUILDS])
+static void compare_throttled(char *const bin[BUILDS], const char *name, unsigned batch)
 {
     const unsigned seconds = howmany(measure_latency_s(), pairs);
 
@@ -363,12 +364,12 @@ static void compare_throttled(char *const bin[BUILDS])
         for (unsigned i = 0; i < BUILDS; i++) {
             const enum build b = use_build(bin, pair, i);
 
-            l[b] = throttled_receipts(seconds);
+            l[b] = throttled_receipts(batch, seconds);
         }
-        measure_print_latency("throttled", l[NEW]);
-        printf("bench release_throttled_p99_ratio %.3f ratio\n",
+        measure_print_latency(name, l[NEW]);
+        printf("bench release_%s_p99_ratio %.3f ratio\n", name,
                l[NEW].second_p99_us / l[OLD].second_p99_us);
-        printf("bench release_throttled_p50_rise_us %.0f us\n", l[NEW].p50_us - l[OLD].p50_us);
+        printf("bench release_%s_p50_rise_us %.0f us\n", name, l[NEW].p50_us - l[OLD].p50_us);
     }
 }
 
@@ -393,7 +394,9 @@ int main(int argc, char **argv)
     daemon_close_at_exit(&sluiced);
     setenv("SLUICE_BENCH_DIR", disk, 0);
     if (disk[0] != '\0' && is_wanted("throttled"))
-        compare_throttled(argv + 1);
+        compare_throttled(argv + 1, "throttled", 1);
+    if (disk[0] != '\0' && is_wanted("throttled_batches"))
+        compare_throttled(argv + 1, "throttled_batches", 10);
     if (disk[0] != '\0' && is_wanted("cluster"))
         compare_clusters(argv + 1);
     if (disk[0] != '\0' && is_wanted("query"))

@@ -200,15 +200,19 @@ SECTIONS = [
             *disk_load("20000", "20,000 single events/s"),
             Row("disk_read_over_written_20000", "the same, bytes read over bytes written", RATIO),
             *disk_load("20000_workers", "20,000 single events/s with four workers and 16 connections"),
-            *disk_load("batches", "100,000 events/s in batches of 200"),
+            *disk_load("batches", "100,000 events/s in batches of 170"),
             Row("disk_read_over_written_batches", "the same, bytes read over bytes written", RATIO),
         ]),
     ]),
     Section("A throttled disk", """
-        Three nodes get 20,000 single events/s. A cgroup (`blkio` or `io`) limits each node to 3,000 writes/s, like a
+        Three nodes get 20,000 events/s. A cgroup (`blkio` or `io`) limits each node to 3,000 writes/s, like a
         small cloud disk.""", [
+        Part("throttled_batches", RELEASE + "throttled_batches", [
+            Row("throttled_batches_us_p50", "receipt for batches of 10, p50", US_AS_MS),
+            Row("throttled_batches_us_second_p99", "the same, median of each second's p99", US_AS_MS),
+        ], ("release_throttled_batches_p99_ratio", "release_throttled_batches_p50_rise_us")),
         Part("throttled", RELEASE + "throttled", [
-            Row("throttled_us_p50", "receipt, p50", US_AS_MS),
+            Row("throttled_us_p50", "receipt for single events, p50", US_AS_MS),
             Row("throttled_us_second_p99", "the same, median of each second's p99", US_AS_MS),
         ], ("release_throttled_p99_ratio", "release_throttled_p50_rise_us")),
     ]),

@@ -226,8 +226,10 @@ target region_single_events_per_s at-least 20000
 for load in 20000 20000_workers; do target disk_iops_$load at-most 1500; done
 for load in 20000 batches; do target disk_read_over_written_$load at-most 0.1; done
 # These are relative to release 0.5.
-target release_throttled_p99_ratio at-most 0.45
-target release_throttled_p50_rise_us at-most 1000
+for load in throttled throttled_batches; do
+  target release_${load}_p99_ratio at-most 0.45
+  target release_${load}_p50_rise_us at-most 1000
+done
 target release_repeated_query_ratio at-most 0.2
 target release_cluster_sustained_ratio at-least 1.15
 target release_cluster_burst_ratio at-least 0.95

@@ -86,7 +86,7 @@ bench release_throttled_p50_rise_us -5 us
 """)
     page, _, figures = texts(tree)
     assert done.returncode == 0 and re.search("release_throttled_p99_ratio +0.31", done.stdout)
-    assert "| receipt, p50 | 77 ms |" in page and "release_" not in figures
+    assert "single events, p50 | 77 ms |" in page and "release_" not in figures
 
 
 def test_the_plot_has_each_point_on_logarithmic_axes(tree: pathlib.Path) -> None:
