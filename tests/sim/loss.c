@@ -292,6 +292,9 @@ bool loss_holds_beginning(void)
 
     if (sim.healing && sim.declared.survivor == 0) /* the others were not lost after all */
         return holds;
+    /* The lost nodes were replaced without a failover, so nothing will be cut. */
+    if (sim.healing && !loss_is_declared() && loss_cuts(sim.node[sim.declared.survivor].epoch))
+        return holds;
     for (unsigned i = 1; i <= 2 * FOUNDERS; i++)
         holds |= !sim.node[i].gone && loss_cuts(sim.node[i].epoch);
     return holds;
