@@ -419,7 +419,7 @@ def test_homes(commit):
         node.cli("archive", "take-over", "--yes")
         stored(node.port, [trade("later", b"1")], host=node.host)
         reached(node, "archived,table")
-        expect_equal(node.status().table.rows, expected["events"] + 1, "the table's rows")
+        wait_until(lambda: node.status().table.rows == expected["events"] + 1, "the status has the table's rows")
 
 
 @released("grants.tar.xz")
