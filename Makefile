@@ -97,7 +97,7 @@ UNIT      := $(addprefix $(OUT)/unit/,$(basename $(notdir $(UNIT_SRC))))
 FUZZ      := $(patsubst tests/fuzz/%.c,$(OUT)/fuzz/%,$(wildcard tests/fuzz/fuzz_*.c))
 BENCH     := $(patsubst tests/bench/%.c,$(OUT)/bench/%,$(wildcard tests/bench/bench_*.c))
 
-.PHONY: all help deps test demo fuzz test-web test-ecosystem sim sim-mutants instructions instructions-update bench bench-page bench-release bench-peers check-full check-netns install deb wheel cross tidy lint clean
+.PHONY: all help deps test demo fuzz test-web test-ecosystem sim sim-mutants instructions instructions-update bench bench-page bench-release bench-peers check-full check-netns install deb wheel cross docs tidy lint clean
 .DELETE_ON_ERROR:
 .SECONDARY:
 
@@ -435,6 +435,9 @@ wheel: ## build the Python package into build/wheel
 
 cross: ## build for arm64, and run that in an emulator
 	@deploy/cross.sh
+
+docs: $(OUT)/sluice $(OUT)/sluiced ## update the generated reference in docs/
+	@deploy/docs/reference.py $(OUT)
 
 tidy: ## check style, layout and dependency direction
 	@tests/tidy.sh
