@@ -32,7 +32,7 @@ class Load(NamedTuple):
     connections: int = 1
 
 
-# A batch every 2 ms would stay in phase with the kernel's tick. /proc/stat can then show a busy CPU, and the jobs pause.
+# A batch every 2 ms stays in phase with the kernel's tick. /proc/stat can then show a busy CPU, and the jobs pause.
 LOADS = {"100": Load(100), "1000": Load(1000), "20000": Load(20000),
          "20000_workers": Load(20000, workers=4, connections=16), "batches": Load(100000, batch=170)}
 SECONDS = max(1, LATENCY_S // 3)

@@ -343,10 +343,11 @@ static void a_new_history_is_called_a_failover_only_in_a_new_epoch(void **state)
     for (int is_failover = 0; is_failover <= 1; is_failover++) {
         struct record_source log = source;
         struct subscription *s;
+        const sluice_v1_Subscribe request = { 0 };
         sluice_v1_Error error;
         size_t bytes;
 
-        assert_int_equal(subscription_open(&s, &log, &(sluice_v1_Subscribe){ 0 }, &error), 0);
+        assert_int_equal(subscription_open(&s, &log, &request, &error), 0);
         log.history = next_history;
         log.last = nothing_committed;
         if (is_failover)
