@@ -2,12 +2,13 @@
 import pathlib
 import re
 
+import pytest
 import requests
 
 from archive_rig import LARGE, send, send_large
 from job_rig import reached
 from sluice_cluster import Cluster
-from sluice_node import WAIT_S, Node, expect, expect_equal, free_port, wait_until
+from sluice_node import WAIT_S, Node, expect, expect_equal, free_port, sanitizer, wait_until
 
 SMALL = {"log__segment_bytes": "1MiB", "log__pack_padded_after_s": 86400}
 RECORDS = 20  # more than a segment
@@ -63,3 +64,20 @@ def test_the_cache_can_be_switched_off() -> None:
         send(node, "few", 3)
         expect_events(node, 3)
         expect_equal(set(cache(node).values()), {0}, "the metrics")
+
+
+def test_a_node_under_ulimit_v_takes_no_address_space_for_the_cache_or_wide_outputs() -> None:
+    def size_and_cache(*wrap: str) -> tuple[int, int]:
+        node.start(("env", "MALLOC_ARENA_MAX=1", *wrap))
+        status = pathlib.Path("/proc/%d/status" % node.process.pid).read_text(encoding="utf-8")
+        result = int(re.findall(r"VmSize:\s+(\d+)", status)[0]) << 10, cache(node)["limit_bytes"]
+        node.stop()
+        return result
+
+    if sanitizer():
+        pytest.skip("a sanitizer takes more memory than the node")
+    node = with_metrics(Node("limited", ingest__workers=1, ingest__tcp__connections_max=512))
+    free_size, free_cache = size_and_cache()
+    size, cached = size_and_cache("prlimit", "--as=%d" % (1 << 60))
+    expect(cached == 0 < free_cache, "the caches:", cached, free_cache)
+    expect(size < free_size - free_cache - (256 << 20), "the address spaces:", size, free_size)

@@ -231,31 +231,21 @@ static int start_jobs(struct pipeline *p, const struct cluster_app *app,
     return e;
 }
 
-/* Returns the memory that the node has. Unused mappings, such as the stacks of threads, also count
- * against the limits of the process. */
-static uint64_t mappable_bytes(void)
-{
-    struct rlimit data, all;
-    struct memory_limit memory;
-
-    memory_limit("", &memory);
-    if (getrlimit(RLIMIT_DATA, &data) == 0 && getrlimit(RLIMIT_AS, &all) == 0)
-        memory.bytes = MIN(memory.bytes, MIN(data.rlim_cur, all.rlim_cur));
-    return memory.bytes;
-}
-
 static void start_pool(const struct config *f)
 {
-    pool_start(memory_job_threads(f, config_cores(), mappable_bytes()));
+    pool_start(memory_job_threads(f, config_cores(), memory_mappable_bytes()));
 }
 
+/* Under `ulimit -v`, the cache could take the address space that threads and queries need later. */
 static void open_log_cache(const struct config *f)
 {
-    const uint64_t bytes = memory_for_log_cache(f, mappable_bytes());
+    const uint64_t bytes = memory_for_log_cache(f, memory_mappable_bytes());
     struct recent *cache = NULL;
-    const int e = bytes > 0 ? recent_open(&cache, bytes) : 0;
+    struct rlimit space;
 
-    if (e < 0)
+    if (bytes == 0 || (getrlimit(RLIMIT_AS, &space) == 0 && space.rlim_cur != RLIM_INFINITY))
+        return;
+    if (recent_open(&cache, bytes) < 0)
         report_warn("memory", "no memory for log.cache_bytes_max: readers will use the disk");
     recent_set_for_process(cache);
 }

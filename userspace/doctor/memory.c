@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/resource.h>
 #include <sys/sysinfo.h>
 
 #include "base/file.h"
@@ -126,6 +127,17 @@ uint32_t memory_job_threads(const struct config *c, uint32_t cores, uint64_t lim
     while (n > 1 && need.full + pool_bytes(c, n, c->log.segment_bytes) > limit / 2)
         n--;
     return c->jobs.threads ?: n;
+}
+
+uint64_t memory_mappable_bytes(void)
+{
+    struct rlimit data, all;
+    struct memory_limit memory;
+
+    memory_limit("", &memory);
+    if (getrlimit(RLIMIT_DATA, &data) == 0 && getrlimit(RLIMIT_AS, &all) == 0)
+        memory.bytes = MIN(memory.bytes, MIN(data.rlim_cur, all.rlim_cur));
+    return memory.bytes;
 }
 
 uint64_t memory_for_log_cache(const struct config *c, uint64_t limit)

@@ -34,6 +34,9 @@ uint32_t memory_job_threads(const struct config *c, uint32_t cores, uint64_t lim
 /* Returns ingest.udp.queue_bytes_max, or less if the rest of the node leaves less of the limit. A
  * queue that makes the kernel kill the node would lose all of its events. */
 uint64_t memory_for_datagram_queue(const struct config *c, uint64_t limit);
+/* Returns the memory that this process has. Unused mappings, such as the stacks of threads, also
+ * count against its resource limits. */
+uint64_t memory_mappable_bytes(void);
 /* Returns log.cache_bytes_max, or less on a node with little memory to spare. 0: no cache. */
 uint64_t memory_for_log_cache(const struct config *c, uint64_t limit);
 /* Of one receive queue with frames that are copied, as docs/operate/xdp.md has it. */
