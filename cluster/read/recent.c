@@ -23,7 +23,7 @@
 #define BYTES_PER_SLOT      1024u /* the smallest record takes four times as much on the disk */
 #define NOT_COPIED          UINT64_C(1) /* a flag in a slot's position */
 #define CREDIT_PER_BYTE     2u /* one reader that keeps up earns more than the writer spends */
-#define PAUSED_CREDIT_BYTES (32u << 20) /* bridges a short pause at a moderate rate */
+#define PAUSED_CREDIT_BYTES (4u << 20)
 
 /* The newest offered record with this index % slots. A reader may see fields of two records, so
  * only the header in the ring decides whether a read is a hit. */

@@ -154,10 +154,10 @@ static void a_reader_of_whole_segments_keeps_the_cache_filled(void **state)
 
 static void during_a_pause_records_are_copied_only_for_readers_that_go_on(void **state)
 {
-    open_cache(64 * MIB);
+    open_cache(32 * MIB);
     jobs_paused = true;
-    offer(640, LARGE);
-    assert_int_equal(recent_counts(cache).copied_bytes, 32 * MIB);
+    offer(128, LARGE);
+    assert_int_equal(recent_counts(cache).copied_bytes, 4 * MIB);
     assert_int_equal(follow(128, LARGE), 127);
 }
 
