@@ -12,7 +12,8 @@ import subprocess
 import pytest
 
 from multicast_rig import blocks, itch, mold, opening, pcap, stock
-from sluice_node import BIN, WAIT_S, WORK, Node
+from sluice_cluster import Cluster
+from sluice_node import BIN, WAIT_S, WORK, Node, at_end
 
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 AT, MS = "2024-01-02T14:30:00Z", "1704205800000"
@@ -230,8 +231,27 @@ def advice_in_the_source():
                             if re.search("--[a-z]", piece))
 
 
+def advice_without_a_leader():
+    """Returns the message for events without ids, after following it."""
+    cluster = Cluster("leaderless", tls=False)
+    cluster.start()
+    cluster.init()
+    cluster.healthy()
+    cluster[2].kill()
+    cluster[3].kill()
+    words = ["send", "--generate", "3", "--no-ids", "--address", "127.0.0.1:%d" % cluster[1].port]
+    message = cluster[1].cli(*words, code=1).stderr.decode()
+    patient = subprocess.Popen([os.path.join(BIN, "sluice"), *words, "--retry", "forever", "--source", "patient"])
+    at_end(patient.kill)
+    cluster[2].start()
+    cluster[3].start()
+    assert patient.wait(WAIT_S) == 0 and int(cluster[1].cli("query", "--count", "--source", "patient").stdout) == 3
+    cluster.stop()
+    return message
+
+
 def test_each_piece_of_advice_is_complete_and_works():
-    said, faults = "", []
+    said, faults = advice_without_a_leader(), []
     for text, first, advice, *more in CASES:
         wanted, code = more + [None, 0][len(more):]
         first_code, message, _ = start(text, first)
