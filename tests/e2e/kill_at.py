@@ -24,6 +24,8 @@ def main():
     if pid == 0:
         if libc.ptrace(TRACEME, 0, None, None) != 0:
             os._exit(77)
+        # LeakSanitizer uses ptrace itself, so it makes a traced program fail at its exit.
+        os.environ["ASAN_OPTIONS"] = os.environ.get("ASAN_OPTIONS", "") + ":detect_leaks=0"
         os.execv(command[0], command)
     _, status = os.waitpid(pid, 0)
     if os.WIFEXITED(status):

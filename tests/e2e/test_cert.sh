@@ -372,7 +372,7 @@ done_with "killed at random moments: $(sort states | uniq -c | tr -s ' \n' ' ')"
 
 # Before and after every system call from the lock on: some 85 of them, half of them the sanitizer's. In quick mode
 # at every fourth of these moments.
-at() { ASAN_OPTIONS=detect_leaks=0 "$python" "$root/tests/e2e/kill_at.py" "$@"; }
+at() { "$python" "$root/tests/e2e/kill_at.py" "$@"; }
 rc=0
 at 0 "$bin/sluice" cert create-node --dir pki --id 1 --host a --out stops >out || rc=$?
 if [ $rc = 77 ]; then
