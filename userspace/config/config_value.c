@@ -52,20 +52,19 @@ void config_number_text(const struct config_key *key, uint64_t number, char *ret
         snprintf(ret_text, ret_bytes, "%ju", (uintmax_t)number);
 }
 
-/* A number within the key's range. */
+/* A number within the key's range. Quotes do not matter, since JSON and templates add them. */
 static int parse_number(const struct value *v, bool size, uint64_t min, uint64_t max, uint64_t *ret)
 {
-    const int e = v->node->plain ? quantity_read(v->key->path, v->node->text, ret) : -EINVAL;
+    const int e = quantity_read(v->key->path, v->node->text, ret);
     char low[32], high[32];
 
     assert(min <= max);
     config_number_text(v->key, min, low, sizeof low);
     config_number_text(v->key, max, high, sizeof high);
     if (e == -EINVAL)
-        return REFUSE(v, "%s must be %s from %s to %s%s, not \"%.60s\"%s", v->key->path,
+        return REFUSE(v, "%s must be %s from %s to %s%s, not \"%.60s\"", v->key->path,
                       size ? "a number of bytes" : "a whole number", low, high,
-                      size ? " (KiB, MiB and GiB may follow)" : "", v->node->text,
-                      v->node->plain ? "" : " in quotes");
+                      size ? " (KiB, MiB and GiB may follow)" : "", v->node->text);
     if (e == -ERANGE || *ret < min || *ret > max)
         return REFUSE(v, "%s is %.60s; allowed is %s to %s", v->key->path, v->node->text, low,
                       high);
@@ -76,9 +75,8 @@ static int set_bool(const struct value *v, bool *to)
 {
     const char *s = v->node->text;
 
-    if (!v->node->plain || !quantity_switch(s, to))
-        return REFUSE(v, "%s must be true or false, not \"%.60s\"%s", v->key->path, s,
-                      v->node->plain ? "" : " in quotes");
+    if (!quantity_switch(s, to))
+        return REFUSE(v, "%s must be true or false, not \"%.60s\"", v->key->path, s);
     return 0;
 }
 

@@ -235,7 +235,7 @@ static void numbers_outside_their_range_name_the_range(void **state)
 static void wrong_types_are_refused(void **state)
 {
     refuses("node: {id: one}\n", "f.yaml:1:12: ", "whole number");
-    refuses("node: {id: \"1\"}\n", "f.yaml:1:12: ", "in quotes");
+    refuses("node: {id: \"\"}\n", "f.yaml:1:12: ", "whole number");
     refuses("node: {id: 1.5}\n", "f.yaml:1:12: ", "whole number");
     refuses("node: {id: -1}\n", "f.yaml:1:12: ", "whole number");
     refuses("node: {id: 0x10}\n", "f.yaml:1:12: ", "whole number");
@@ -254,7 +254,10 @@ static void wrong_types_are_refused(void **state)
     assert_true(config.ingest.insecure && !config.ingest.udp.enabled);
     config_fini(&config);
     refuses("ingest: {insecure: y}\n", "f.yaml:1:20: ", "true or false");
-    refuses("ingest: {insecure: \"true\"}\n", "f.yaml:1:20: ", "true or false");
+    takes("{node: {id: '2'}, ingest: {insecure: 'true'}, log: {segment_bytes: \"16MiB\"}}\n");
+    assert_true(config.node.id == 2 && config.ingest.insecure &&
+                config.log.segment_bytes == 16 << 20);
+    config_fini(&config);
     refuses("ingest: {address: 127.0.0.1}\n", "f.yaml:1:19: ", "must be a list");
     refuses("ingest: {address: [localhost]}\n", "f.yaml:1:20: ", "not an IPv4 or IPv6 address");
     refuses("ingest: {address: [[127.0.0.1]]}\n", "f.yaml:1:20: ", "not a list");
