@@ -31,6 +31,9 @@ UTC, DAY = "--time-zone UTC", "--date 2024-01-02"
 # then has unless it is a trade of A for 2 at AT. A word ~X takes X away again.
 CASES = [
     # Plain tables.
+    (HEAD + "24/01/02 14:30,A,2,5", "FILE", f"--date-order ymd {UTC}"),
+    (f"Date,Ticker,{OHLC}" + "".join(f"\n2024-01-{day:02},A,{BAR}" for day in (3, 8, 15, 22)), "FILE",
+     "--bar-length 1w", {"lengthNs": 7 * 86400 * 10**9}),
     (f"Time,Ticker,Last,Px\n{MS},A,1,2", "FILE", "--map Px=price"),
     (f"Time,Ticker,Last,Last\n{MS},A,1,2", "FILE", "--columns time,symbol,other,price"),
     (f"Time,Ticker,Last,Cancelled\n{MS},A,2,Y", "FILE", "--other-columns keep"),
@@ -96,6 +99,7 @@ CASES = [
     (pcap([mold(1, ITCH)]), "FILE --group 239.1.1.2:5000", "~--group", {"price": 2}),
     (blocks(ITCH), f"FILE {DAY} --group 239.1.1.1:5000", "~--group", {"price": 2}),
     # JSON.
+    (TICK.replace(":2}", ":2.0000000000000000000001}"), "FILE", "--round 8"),
     (f'[[{MS},"A",2]]', "FILE", "--columns time,symbol,price"),
     (f'[[{MS},"A",2]]', "FILE --columns time,price", "--columns time,symbol,price"),
     ('{"x":[{"y":1}],"z":[%s]}' % TICK, "FILE", "--list z"),

@@ -256,6 +256,40 @@ def test_no_row_of_a_file_in_another_unit_is_stored(name, text, form, sentence):
     assert sentence in said and events == [], said
 
 
+@pytest.mark.parametrize("prices, whole_rows, fits", [("21.5,300000,20,250000", 9, False),
+                                                      ("251200.5,300000,200000,250000", 0, True),
+                                                      ("251200.25,300000,200000,250000", 3, True),
+                                                      ("251200.5,300000.5,200000.5,250000", 1, False)])
+def test_rare_fractions_of_a_small_unit_only_warn(prices, whole_rows, fits):
+    rows = [prices] + ["250000,300000,200000,250000"] * whole_rows
+    text = "".join(f"{34200000 + 60000 * n},{row},1\n" for n, row in enumerate(rows))
+    said, events = send("20240102_a_minute_trade.csv", text.encode(), "--format", "quantconnect-bars",
+                        is_refused=not fits)
+    assert [e["close"] for e in events] == [25] * len(rows) * fits
+    assert ("warning: this price has decimals" in said) == fits, said
+
+
+@pytest.mark.parametrize("written, order, day", [
+    ("06/23/26", None, "2026-06-23"), ("6/23/99 9:30", None, "1999-06-23"), ("13-Mar-24", None, "2024-03-13"),
+    ("13.03.24", "dmy", "2024-03-13"), ("24/03/13", "ymd", "2024-03-13"), ("24-Mar-13", "ymd", "2024-03-13"),
+    ("3/4/24", "mdy", "2024-03-04"), ("13/03/24", None, None), ("09.30.15", None, None), ("Mar 13 10:00", None, None),
+    ("13/03/2024", "ymd", None), ("06/23/62", None, None)])
+def test_a_year_of_two_digits_is_read_unless_it_is_ambiguous(written, order, day):
+    events = send("y.csv", f"Date,Symbol,Price,Size\n{written},A,2,1\n".encode(), "--time-zone", "UTC",
+                  *["--date-order", order] * bool(order), is_refused=day is None)[1]
+    assert [e["timestamp"][:10] for e in events] == [day] * bool(day)
+
+
+@pytest.mark.parametrize("last_column", ["Adj Close", "Note"])  # a built-in format, and a plain table
+@pytest.mark.parametrize("days, options, warns", [((1, 8, 15, 22, 24), [], True), ((1, 8, 15, 22), [], False),
+                                                  ((4, 5, 8, 9, 22), [], False),
+                                                  ((1, 8, 15, 22, 24), ["--bar-length", "1d"], False)])
+def test_a_doubtful_guess_of_the_bar_length_warns(last_column, days, options, warns):
+    text = f"Date,Open,High,Low,Close,{last_column},Volume\n" + "".join(f"2024-01-{d:02},2,3,1,2,2,5\n" for d in days)
+    said, events = send("w.csv", text.encode(), "--symbol", "A", *options)
+    assert len(events) == len(days) and said.count("further apart") == warns, said
+
+
 @pytest.mark.parametrize("form, head, row, empty", [
     (None, "time,symbol,bid,bid_size,ask,ask_size\n", "170420580T,AAA,%s,%s,%s,%s", ("", "", "", "")),
     (None, "time,symbol,bid,bid_size,ask,ask_size\n", "170420580T,AAA,%s,%s,%s,%s", ("NaN", 0, "NaN", 0)),

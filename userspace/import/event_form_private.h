@@ -89,4 +89,6 @@ bool form_time_number(const char *text, size_t bytes, struct text_decimal *ret);
 /* Finds the unit in which the number is a time from 1980 on and before until_ns. */
 bool form_time_unit_find(const struct text_decimal *d, uint64_t until_ns, enum form_time_unit *ret);
 
+#define FORM_ROUND_ADVICE "; --round N rounds prices and sizes to N decimals"
+
 #endif

@@ -21,8 +21,7 @@
 #include "import/event_form_private.h"
 #include "import/undefined.h"
 
-#define SCALE_MAX    18
-#define ROUND_ADVICE "; --round N rounds prices and sizes to N decimals"
+#define SCALE_MAX 18
 
 bool form_numbers(const char *name, enum form_numbers *ret)
 {
@@ -52,7 +51,7 @@ static int decimal_read(struct form *f, struct form_decimal *d, const char *text
 
         form_fail_value(f, d->name,
                         "\"%.*s\" is not a number of at most 18 decimals and 19 digits%s",
-                        SHOWN(text, bytes), rounding_helps ? ROUND_ADVICE : "");
+                        SHOWN(text, bytes), rounding_helps ? FORM_ROUND_ADVICE : "");
         f->fault.names_option = rounding_helps;
         return -EINVAL;
     }
@@ -205,8 +204,9 @@ static int number_apply(struct form *f, const struct form_decimal *d, int shift)
 
     for (; shift > 0; shift--)
         if (__builtin_mul_overflow(v, 10ull, &v)) {
-            form_fail_value(f, d->name,
-                            "too large for the decimals of the numbers beside it" ROUND_ADVICE);
+            form_fail_value(
+                f, d->name,
+                "too large for the decimals of the numbers beside it" FORM_ROUND_ADVICE);
             f->fault.names_option = true;
             return -EINVAL;
         }
@@ -217,7 +217,7 @@ static int number_apply(struct form *f, const struct form_decimal *d, int shift)
         const bool rounding_helps = v != d->digits || d->scale > 0;
 
         form_fail_value(f, d->name, "too large%s",
-                        rounding_helps ? " for so many decimals" ROUND_ADVICE : "");
+                        rounding_helps ? " for so many decimals" FORM_ROUND_ADVICE : "");
         f->fault.names_option = rounding_helps;
         return -EINVAL;
     }

@@ -124,6 +124,7 @@ struct mapping_context send_format_context(struct send_events *e)
         .date_order = o->table.date_order,
         .may_change_unit = e->is_planned && !o->table.has_time_unit,
         .numbers = e->numbers.on ? &e->numbers : NULL,
+        .is_planned = e->is_planned,
     };
 }
 
@@ -194,7 +195,8 @@ static unsigned needs_find(struct send_events *e)
 
 struct trial {
     uint64_t events, lines;
-    uint64_t refused_line; /* the first one, or 0 */
+    uint64_t refused_line;    /* the first one, or 0 */
+    uint32_t fraction_credit; /* as in struct mapping_context */
 };
 
 static int trial_take(void *trial, const struct mapped *r)
@@ -208,14 +210,16 @@ static int trial_take(void *trial, const struct mapped *r)
 }
 
 /* Maps the rows at the table's beginning, up to one that shows a mismatch, and sends nothing. */
-static struct trial rows_try(struct send_events *e, const struct mapping *m)
+static struct trial rows_map(struct send_events *e, const struct mapping *m,
+                             uint32_t fraction_credit)
 {
     struct mapping_context c = send_format_context(e);
     struct number_style numbers = e->numbers; /* reading changes it */
     struct csv_row *row = layout_rows(&e->layout);
     struct mapping_fault fault;
-    struct trial t = { 0 };
+    struct trial t = { .fraction_credit = fraction_credit };
 
+    c.fraction_credit = fraction_credit;
     c.symbol = c.symbol ?: "A";
     c.date = c.date ?: "2000-01-03";
     c.zone = c.zone ?: "UTC";
@@ -239,6 +243,13 @@ static struct trial rows_try(struct send_events *e, const struct mapping *m)
     return t;
 }
 
+/* As rows_map(). A first pass finds out whether prices with fractions are rare. */
+static struct trial rows_try(struct send_events *e, const struct mapping *m)
+{
+    rows_map(e, m, UINT32_MAX);
+    return rows_map(e, m, mapper_fraction_credit(e->mapper));
+}
+
 bool send_format_fits(struct send_events *e, const struct mapping *m)
 {
     if (e->is_json || !mapping_is_for_csv(m))
@@ -255,6 +266,7 @@ bool send_format_fits(struct send_events *e, const struct mapping *m)
 int send_format_open(struct send_events *e)
 {
     const struct send_options *o = e->options;
+    uint32_t fraction_credit = 0;
 
     /* The rows before a mismatch would be misread, so none is sent. */
     if (o->recognises && !e->is_json && mapping_can_refuse_input(e->mapping)) {
@@ -263,6 +275,7 @@ int send_format_open(struct send_events *e)
         if (mapper_mismatch(e->mapper) != NULL)
             return text_refuse(e->error, sizeof e->error, "line %ju: %s", (uintmax_t)t.lines,
                                mapper_mismatch(e->mapper));
+        fraction_credit = t.fraction_credit;
     }
     if (o->recognises && needs_find(e) > 1)
         return -EINVAL;
@@ -273,6 +286,7 @@ int send_format_open(struct send_events *e)
     e->mapped = cli_alloc(sizeof *e->mapped);
     e->mapped->is_live = !e->unpack.is_file;
     e->mapped->context = send_format_context(e);
+    e->mapped->context.fraction_credit = fraction_credit;
     if (mapped_file_open(e->mapped, e->mapping, &e->input, !e->is_json) < 0)
         return text_refuse(e->error, sizeof e->error, "%s", e->mapped->error);
     e->mapped->rows.row.unended_last |= o->table.unended_last;

@@ -16,7 +16,9 @@
 #include "import/event_form_private.h"
 #include "import/mapping/mapping_set.h"
 
-#define RECORDS_TRIED 8u /* a stream may begin with greetings */
+#define RECORDS_TRIED    8u                          /* a stream may begin with greetings */
+#define CLOSED_DAYS_MAX  4                           /* a weekend with holidays */
+#define DAILY_BY_DEFAULT "$file.length, default: 1d" /* in the text of a mapping */
 
 #define refuse(e, ...) text_refuse((e)->error, sizeof((e)->error), __VA_ARGS__)
 
@@ -264,6 +266,33 @@ static const char *days_length_find(struct layout *l)
     return gap >= 5 && gap <= 7 ? "1w" : gap >= 28 && gap <= 31 ? "1mo" : NULL;
 }
 
+/* Warns if the length of the bars is a guess, and most dates in the column lie further apart. The
+ * guess itself stays, because it is part of the ids of rows that are loaded already. */
+static void guessed_length_check(struct send_events *e, unsigned column)
+{
+    const struct table_options *o = &e->plan->options;
+    const char *length = o->bar_length ?: "1d";
+    const int32_t days = strcmp(length, "1d") == 0 ? 1 : strcmp(length, "1mo") == 0 ? 31 : 7;
+    struct csv_row *row = e->options->table.bar_length == NULL ? layout_rows(&e->layout) : NULL;
+    unsigned gaps = 0, long_gaps = 0;
+    int32_t day, last = 0;
+    bool unsaid;
+
+    while (row != NULL && csv_row_read(row) > 0) {
+        if (column >= row->cells || local_day_read(o->date_order, row->text + row->cell[column].at,
+                                                   row->cell[column].bytes, &day, &unsaid) == 0)
+            continue;
+        gaps += last != 0 && day != last;
+        long_gaps += last != 0 && abs(day - last) > days + CLOSED_DAYS_MAX;
+        last = day;
+    }
+    if (2 * long_gaps > gaps)
+        send_error(0,
+                   "%s: warning: the bars are taken to have the length %s, but most dates lie "
+                   "further apart; --bar-length gives the length (1d, 1w, 1mo)%s",
+                   e->name, length, send_advice_end(e));
+}
+
 /* A holiday's file has only its header. */
 static bool has_no_rows(struct send_events *e)
 {
@@ -277,7 +306,7 @@ static bool is_intraday(struct send_events *e)
 {
     struct csv_row *row;
 
-    if (strstr(e->mapping_text, "$file.length, default: 1d") == NULL)
+    if (strstr(e->mapping_text, DAILY_BY_DEFAULT) == NULL)
         return false;
     row = layout_rows(&e->layout);
     for (unsigned i = 0; row != NULL && i < RECORDS_TRIED && csv_row_read(row) > 0; i++) {
@@ -330,6 +359,8 @@ static int table_recognise(struct send_events *e)
     }
     if (rc > 0 && p->options.bar_length == NULL && strstr(e->mapping_text, "$file.length") != NULL)
         p->options.bar_length = days_length_find(l);
+    if (rc > 0 && strstr(e->mapping_text, DAILY_BY_DEFAULT) != NULL)
+        guessed_length_check(e, 0);
     layout_say(e);
     if (rc > 0) {
         plan_numbers_for_mapping(p, l, mapping_separator(e->mapping));
@@ -353,6 +384,8 @@ static int table_recognise(struct send_events *e)
                    ? 0
                    : refuse(e, "%s", p->error);
     e->form.time_unit = p->unit;
+    if (p->options.day_is_time && p->options.bar_length != NULL)
+        guessed_length_check(e, (unsigned)(plan_column(p, "day") - p->survey.column));
     plan_say(e);
     return 1;
 }

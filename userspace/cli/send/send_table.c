@@ -47,8 +47,8 @@ const struct flag send_table_flags[] = {
     { "date", "YYYY-MM-DD", FLAG_CALL_ALL(take),
       "the day of times of day: HH:MM:SS or HHMMSS, with decimals, or with\n"
       "--time-unit a count since midnight" },
-    { "date-order", "dmy|mdy|serial", FLAG_CALL_ALL(take),
-      "the order in dates that begin with the day or the month; serial: dates are\n"
+    { "date-order", "dmy|mdy|ymd|serial", FLAG_CALL_ALL(take),
+      "the order of day, month and year in 03/04/24; serial: dates are\n"
       "a spreadsheet's counts of days, such as 45293.5" },
     { "separator", "CHAR", FLAG_CALL_ALL(take),
       "\",\", \";\", \"|\" or tab; default: as in the header" },

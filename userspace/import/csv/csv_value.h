@@ -34,6 +34,7 @@ enum csv_notice {
     CSV_NOTICE_BOOK_BROKEN = 4096,
     CSV_NOTICE_BOOK_CUT = 8192,
     CSV_NOTICE_CONSOLIDATED = 16384, /* the table has Databento's schema cmbp-1 or tcbbo */
+    CSV_NOTICE_FRACTION = 32768,     /* a count of small units has decimals */
 };
 
 struct csv_values {

@@ -80,12 +80,20 @@ static size_t month_read(const char *at, const char *end, unsigned *ret)
     return 0;
 }
 
-/* 17 Jan 2024, 17-Jan-2024 or January 17, 2024. Returns how long that is, or 0. */
-static size_t named_read(const char *text, size_t bytes, unsigned *ret_year, unsigned *ret_month,
-                         unsigned *ret_day)
+/* Timestamps begin in 1970, so 70 to 99 are years of that century. */
+static unsigned year_of(unsigned number, size_t digits)
+{
+    return digits == 4 ? number : number + (number >= 70 ? 1900 : 2000);
+}
+
+/* 17 Jan 2024, 17-Jan-24 or January 17, 2024. Returns how long that is, or 0. */
+static size_t named_read(enum date_order order, const char *text, size_t bytes, unsigned *ret_year,
+                         unsigned *ret_month, unsigned *ret_day)
 {
     const char *at = text, *const end = text + bytes;
     const bool is_day_first = bytes > 0 && isdigit((unsigned char)*text);
+    unsigned last;
+    size_t digits;
 
     for (unsigned i = 0; i < 2; i++) {
         const size_t n = (i == 0) == is_day_first ? digits_read(at, end, 2, ret_day)
@@ -96,7 +104,16 @@ static size_t named_read(const char *text, size_t bytes, unsigned *ret_year, uns
         for (at += n; at < end && (*at == ' ' || *at == ',' || *at == '-' || *at == '.');)
             at++;
     }
-    return digits_read(at, end, 4, ret_year) == 4 ? (size_t)(at + 4 - text) : 0;
+    digits = digits_read(at, end, 4, &last);
+    at += digits;
+    if (digits != 4 && (digits != 2 || (at < end && *at == ':'))) /* Jan 17 10:00 has no year */
+        return 0;
+    *ret_year = year_of(last, digits);
+    if (digits == 2 && is_day_first && order == DATE_ORDER_YEAR_FIRST) {
+        *ret_year = year_of(*ret_day, digits);
+        *ret_day = last;
+    }
+    return (size_t)(at - text);
 }
 
 size_t local_day_read(enum date_order order, const char *text, size_t bytes, int32_t *ret_day,
@@ -110,17 +127,18 @@ size_t local_day_read(enum date_order order, const char *text, size_t bytes, int
         *ret_day = (int32_t)day - LOCAL_SERIAL_1970;
         return *ret_day >= 0 ? 5 : 0;
     }
-    if (used && digits[0] == 4 && digits[1] <= 2 && digits[2] <= 2) {
-        year = n[0], month = n[1], day = n[2];
-    } else if (used && digits[2] == 4 && digits[0] <= 2 && digits[1] <= 2) {
+    if (used && (digits[0] == 4 || (digits[0] == 2 && order == DATE_ORDER_YEAR_FIRST)) &&
+        digits[1] <= 2 && digits[2] <= 2) {
+        year = year_of(n[0], digits[0]), month = n[1], day = n[2];
+    } else if (used && (digits[2] == 4 || digits[2] == 2) && digits[0] <= 2 && digits[1] <= 2) {
         bool day_first = order == DATE_ORDER_DAY_FIRST;
 
         *ret_unsaid = !day_first && order != DATE_ORDER_MONTH_FIRST;
-        year = n[2], month = n[day_first], day = n[!day_first];
+        year = year_of(n[2], digits[2]), month = n[day_first], day = n[!day_first];
     } else if (digits_read(text, text + bytes, 8, &n[0]) == 8) {
         used = 8;
         year = n[0] / 10000, month = n[0] / 100 % 100, day = n[0] % 100;
-    } else if ((used = named_read(text, bytes, &year, &month, &day)) == 0) {
+    } else if ((used = named_read(order, text, bytes, &year, &month, &day)) == 0) {
         return 0;
     }
     if (*ret_unsaid || month < 1 || month > 12 || day < 1 ||
@@ -390,8 +408,10 @@ int local_time_ns(const struct local_time *l, const char *text, size_t bytes, ui
         return memchr("T D-", text[used], 4) != NULL
                    ? local_clock_read(l, day, text + used + 1, bytes - used - 1, ret_ns)
                    : 0;
-    /* Beside a date, eight digits are milliseconds. Some days begin at one o'clock. */
-    if (l->zone == NULL || (l->date != NULL && memchr("-/.", text[4], 3) == NULL && used == 8))
+    /* Beside a date, eight digits are milliseconds, and 9.05.15 may be a time of day. Some days begin
+     * at one o'clock. */
+    if (l->zone == NULL || (l->date != NULL && ((used < 8 && used != 5) ||
+                                                (memchr("-/.", text[4], 3) == NULL && used == 8))))
         return 0;
     unix_s = zone_reached_s(l->zone, (int64_t)day * DAY_S);
     *ret_ns = (uint64_t)unix_s * NS_PER_S;

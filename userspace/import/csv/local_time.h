@@ -26,13 +26,14 @@
 
 #define LOCAL_DATE_BYTES 10u /* YYYY-MM-DD */
 
-/* Where the year comes last: what the first number is. A serial date is a spreadsheet's count of
+/* What the first number of an ambiguous date is. A serial date is a spreadsheet's count of
  * days, with the time of day as its fraction: 45293.5 is noon on 2024-01-02. */
 enum date_order {
     DATE_ORDER_UNSAID,
     DATE_ORDER_DAY_FIRST,
     DATE_ORDER_MONTH_FIRST,
-    DATE_ORDER_SERIAL
+    DATE_ORDER_SERIAL,
+    DATE_ORDER_YEAR_FIRST /* for years of two digits */
 };
 
 #define LOCAL_SERIAL_1970 25569 /* the serial date of 1970-01-01 */

@@ -63,10 +63,12 @@ static const char *order_set(struct table_options *o, const char *text)
         o->date_order = DATE_ORDER_DAY_FIRST;
     else if (strcmp(text, "mdy") == 0)
         o->date_order = DATE_ORDER_MONTH_FIRST;
+    else if (strcmp(text, "ymd") == 0)
+        o->date_order = DATE_ORDER_YEAR_FIRST;
     else if (strcmp(text, "serial") == 0)
         o->date_order = DATE_ORDER_SERIAL;
     else
-        return "is neither dmy nor mdy, nor serial";
+        return "is neither dmy nor mdy, nor ymd or serial";
     return NULL;
 }
 

@@ -329,6 +329,11 @@ static void order_find(struct plan *p, const struct survey_column *c)
     if (order == SURVEY_DAY_FIRST || order == SURVEY_MONTH_FIRST)
         p->options.date_order =
             order == SURVEY_DAY_FIRST ? DATE_ORDER_DAY_FIRST : DATE_ORDER_MONTH_FIRST;
+    else if ((c->kinds & SURVEY_SHORT_YEAR) != 0)
+        need(p,
+             "\"%s\" may begin with the day, the month or the year: --date-order dmy, mdy or ymd "
+             "says which",
+             c->first);
     else
         need(p, "\"%s\" may begin with the day or the month: --date-order dmy or mdy says which",
              c->first);

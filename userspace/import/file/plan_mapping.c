@@ -45,9 +45,10 @@ static void clock_print(FILE *out, const struct plan *p, const struct survey_col
     key_print(out, ", zone: ", o->time_zone, "");
     if (o->date_order != DATE_ORDER_UNSAID)
         fprintf(out, ", date_order: %s",
-                o->date_order == DATE_ORDER_SERIAL      ? "serial"
-                : o->date_order == DATE_ORDER_DAY_FIRST ? "dmy"
-                                                        : "mdy");
+                o->date_order == DATE_ORDER_SERIAL       ? "serial"
+                : o->date_order == DATE_ORDER_DAY_FIRST  ? "dmy"
+                : o->date_order == DATE_ORDER_YEAR_FIRST ? "ymd"
+                                                         : "mdy");
 }
 
 static void time_print(FILE *out, const struct plan *p)

@@ -25,6 +25,10 @@ static unsigned order_of(const char *text)
 
     if (b == 0 || b > 2 || text[a + 1 + b] != text[a])
         return 0;
+    /* 24/03/13 may begin with its year, and 09.30.15 may be a time of day. */
+    if (strspn(text + a + b + 2, DIGITS) <= 2)
+        return SURVEY_NEEDS_ORDER | SURVEY_SHORT_YEAR |
+               (atoi(text + a + 1) > 12 && text[a] != '.' ? SURVEY_MONTH_FIRST : 0);
     return SURVEY_NEEDS_ORDER | (atoi(text) > 12 ? SURVEY_DAY_FIRST : 0) |
            (atoi(text + a + 1) > 12 ? SURVEY_MONTH_FIRST : 0);
 }

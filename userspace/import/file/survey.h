@@ -23,14 +23,15 @@ enum survey_kind {
     SURVEY_NEEDS_ORDER = 32, /* a date that ends with its year, */
     SURVEY_DAY_FIRST = 64,   /* and can only begin with its day */
     SURVEY_MONTH_FIRST = 128,
-    SURVEY_TYPE = 256,       /* the name or number of an event's type */
-    SURVEY_BOOK_SIDE = 512,  /* bid or ask */
-    SURVEY_SIDE = 1024,      /* a word for the buyer, the seller or neither */
-    SURVEY_NESTED = 2048,    /* an object or a list */
-    SURVEY_SET = 4096,       /* neither 0 nor false */
-    SURVEY_ADORNED = 8192,   /* a number with separators or a currency */
-    SURVEY_SERIAL = 16384,   /* a number that is a spreadsheet's date since 1980, */
-    SURVEY_FRACTION = 32768, /* with a time of day */
+    SURVEY_TYPE = 256,         /* the name or number of an event's type */
+    SURVEY_BOOK_SIDE = 512,    /* bid or ask */
+    SURVEY_SIDE = 1024,        /* a word for the buyer, the seller or neither */
+    SURVEY_NESTED = 2048,      /* an object or a list */
+    SURVEY_SET = 4096,         /* neither 0 nor false */
+    SURVEY_ADORNED = 8192,     /* a number with separators or a currency */
+    SURVEY_SERIAL = 16384,     /* a number that is a spreadsheet's date since 1980, */
+    SURVEY_FRACTION = 32768,   /* with a time of day */
+    SURVEY_SHORT_YEAR = 65536, /* a date of numbers whose year has two digits */
 };
 
 struct survey_column {

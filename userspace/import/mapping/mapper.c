@@ -215,6 +215,7 @@ static unsigned input_begin(struct mapper *x, const struct mapping *m,
     x->recent.zone = NULL;
     x->has_lost_row = false;
     x->wholes_seen = 0;
+    x->counts_seen = x->fraction_debt = 0;
     x->mismatch.sentence[0] = '\0';
     x->cases_off_path = m->has_path_cases ? cases_off_path_find(m, c->file) : 0;
     if (x->orders != NULL)
@@ -502,6 +503,7 @@ static void search_forget(struct mapper *x)
     x->input++;
     x->symbols = x->lost_snapshots = x->events = 0;
     x->wholes_seen = 0;
+    x->counts_seen = x->fraction_debt = 0;
     x->mismatch.sentence[0] = '\0';
     x->holds = false;
     if (x->mapping->has_content_ids)

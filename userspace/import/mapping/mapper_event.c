@@ -84,7 +84,7 @@ int mapper_detail_finish(struct mapper *x, struct draft *d)
         !quick_json_scale(q))
         return mapper_refuse(
             x, "", "a price or size is too large for the decimals of the numbers beside it%s",
-            x->mapping->rounds ? "" : "; a mapping with precision: round takes decimals away");
+            mapper_round_advice(x));
     fault = q->detail == sluice_v1_Event_bar_tag ? quick_json_bar(q) : NULL;
     return fault != NULL ? mapper_refuse(x, "", "%s", fault) : 0;
 }

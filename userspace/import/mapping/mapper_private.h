@@ -75,7 +75,8 @@ struct mapper {
     int stopped;        /* by `take` */
     bool has_one_event; /* a book cannot be split */
     bool is_table;
-    bool pointed_seen;    /* in a field with whole_unit */
+    bool pointed_seen;                   /* in a field with whole_unit */
+    uint64_t counts_seen, fraction_debt; /* numbers with `whole_below`; see fraction_check() */
     unsigned wholes_seen; /* the kinds of prices without a point: bits of mapper_value.c */
     bool has_lost_row;
     uint64_t cases_off_path;    /* those whose `path` the file does not fit, as bits */
@@ -301,5 +302,8 @@ int mapper_bus_take(struct mapper *x, struct draft *d);
 
 /* mapper_dynamodb.c: writes x->tree to x->plain without DynamoDB's types. Returns its bytes. */
 ssize_t mapper_dynamodb_unwrap(struct mapper *x);
+
+/* The end of a sentence that tells the user how to round numbers, or "". */
+const char *mapper_round_advice(const struct mapper *x);
 
 #endif

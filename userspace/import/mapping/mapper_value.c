@@ -137,32 +137,66 @@ static int wholes_check(const struct field_value *r, const struct text_decimal *
                                 "file whose prices have a point, or whose times are numbers");
 }
 
-/* Refuses a number that fails `whole_below`. Names the folders, if there are any, in which the
- * mapping has a lower limit for the field. */
-static int decimals_refuse(const struct field_value *r)
+/* Decides about a number that fails `whole_below`. If the mapping takes it in its vendor's folders,
+ * and such numbers are rare, it passes with a warning. Rare is one in 4, or one in 16 for several
+ * decimals, which look like cents. Otherwise the refusal names those folders. */
+static int fraction_check(const struct field_value *r, const struct text_decimal *d)
 {
     const struct mapping *m = r->x->mapping;
     char why[300] = "has decimals, and this format would rescale it as a count of small units. If "
                     "it is a plain number, send the file as a plain table";
     const size_t used = strlen(why);
+    bool is_possible = false;
 
     for (const struct mapping_case *k = m->kase; k < &m->kase[m->cases]; k++) {
         for (uint32_t i = 1; k->path.at != k->path.end && i < k->fields; i++) {
-            if (k->field[i]->member == r->f->member && k->field[i]->whole_below < r->f->whole_below)
-                snprintf(why + used, sizeof why - used,
-                         "; if it is such a count, send it from its vendor's folders, %.60s",
-                         k->path.at->written.at);
+            if (k->field[i]->member != r->f->member ||
+                k->field[i]->whole_below >= r->f->whole_below)
+                continue;
+            is_possible |= !has_decimals_below(d, k->field[i]->whole_below);
+            snprintf(why + used, sizeof why - used,
+                     "; if it is such a count, send it from its vendor's folders, %.60s",
+                     k->path.at->written.at);
         }
     }
-    return unit_refuse(r, why);
+    r->x->fraction_debt += d->scale == 1 ? 4 : 16;
+    if (!is_possible || r->x->fraction_debt > r->x->counts_seen + r->x->context->fraction_credit)
+        return unit_refuse(r, why);
+    r->x->draft->notices |= CSV_NOTICE_FRACTION;
+    return 0;
+}
+
+uint32_t mapper_fraction_credit(const struct mapper *x)
+{
+    return x->fraction_debt <= x->counts_seen ? (uint32_t)x->counts_seen : 0;
 }
 
 /* The checks of a mapping that can find an input to be of another format. */
 static int unit_check(const struct field_value *r, const struct text_decimal *d, bool is_price)
 {
+    r->x->counts_seen += r->f->whole_below != 0 && d->digits != 0;
     if (r->f->whole_below != 0 && has_decimals_below(d, r->f->whole_below))
-        return decimals_refuse(r);
+        return fraction_check(r, d);
     return is_price && d->digits != 0 && r->x->mapping->recognise != NULL ? wholes_check(r, d) : 0;
+}
+
+const char *mapper_round_advice(const struct mapper *x)
+{
+    if (x->mapping == NULL || x->mapping->rounds)
+        return "";
+    return x->context->is_planned ? FORM_ROUND_ADVICE
+                                  : "; a mapping with precision: round takes decimals away";
+}
+
+static int digits_refuse(const struct field_value *r)
+{
+    struct text_decimal whole;
+    const bool rounding_helps = text_decimal_round(r->v.at, r->v.bytes, 0, &whole) == 0;
+    char why[128];
+
+    snprintf(why, sizeof why, "is not a number of at most 18 decimals and 19 digits%s",
+             rounding_helps ? mapper_round_advice(r->x) : "");
+    return mapper_misfit(r, why);
 }
 
 static int decimal_read(const struct field_value *r, struct decimal *ret)
@@ -176,7 +210,7 @@ static int decimal_read(const struct field_value *r, struct decimal *ret)
     if ((!is_plain || d.digits > 99999) && is_undefined(r->v.at, r->v.bytes))
         return undefined_read(r);
     if (!is_plain && written_read(r, &d, &rounded) < 0)
-        return mapper_misfit(r, "is not a number of at most 18 decimals and 19 digits");
+        return digits_refuse(r);
     if (is_price && d.digits == 0 && rounded &&
         (text_decimal_round(r->v.at, r->v.bytes, TEXT_EXACT, &exact) < 0 || exact.digits != 0))
         return mapper_misfit(r, "would be rounded to 0");

@@ -209,7 +209,8 @@ static int key_read(struct compiler *c, struct mapping_field *f, enum key key,
 {
     static const char *const orders[] = { [DATE_ORDER_DAY_FIRST] = "dmy",
                                           [DATE_ORDER_MONTH_FIRST] = "mdy",
-                                          [DATE_ORDER_SERIAL] = "serial" };
+                                          [DATE_ORDER_SERIAL] = "serial",
+                                          [DATE_ORDER_YEAR_FIRST] = "ymd" };
     char why[ZONE_ERROR_BYTES];
     struct form_round round;
     int i;
