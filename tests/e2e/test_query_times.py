@@ -59,7 +59,9 @@ def refusal(node, target):
 def ask(node, query, cut=None, warning=None):
     """The rows for the parameters of a URL. The command must give the same ones, from the node and with --dir."""
     answer = json.loads(get(node, ("/bars?" if "length=" in query else "/events?") + query))
-    assert (answer.get("cut"), answer.get("warning")) == (cut, warning)
+    of_dates = [code for code in answer.get("warnings", []) if code != "utc-days"]  # test_bar_warnings.py has that one
+    assert (answer.get("cut"), of_dates) == (cut, [warning] if warning else [])
+    assert warning is None or answer["warning"] == warning
     rows = next(iter(answer.values()))
     words = [word for name, value in urllib.parse.parse_qsl(query)
              for word in ("--bars" if name == "length" else "--" + name, value) if word != "true"]

@@ -130,6 +130,16 @@ const tests = {
     await press('Whole range')
     await sees('#bars', 'bars of 2m')
   },
+  async 'the chart warns when trades displace stored bars, and when it adds up sources'() {
+    const timestamp = new Date(Math.floor(Date.now() / 60000 - 5) * 60000).toISOString(), symbol = 'MIX'
+    await node.post([{ type: 'trade', source: 'a', id: 'M-0', symbol, timestamp, price: 2, size: 1 }, ...['a', 'b'].map(source => (
+      { type: 'bar', source, id: 'M-1', symbol, timestamp, length: '1m', open: 2, high: 2, low: 2, close: 2, volume: 7 }))])
+    await open('events', { symbol })
+    await sees('#bars', 'Stored bars are left out')
+    await open('events', { symbol, type: 'bar', length: '5m' })
+    await sees('#bars', 'several sources are added up')
+  },
+
   async 'a symbol that has only stored bars gets a chart of them'() {
     const begin = Math.floor(Date.now() / 300000) * 5 - 10
     await node.post(Array.from({ length: 9 }, (_, i) => ({

@@ -96,6 +96,8 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
     ROW(BARS, "vwap", NULL, FLAG_BOOL(request.bar_vwap), "add the volume-weighted average price") \
     ROW(BARS, "fill", NULL, FLAG_BOOL(request.bar_fill), \
         "fill empty periods with the close before them") \
+    ROW(BARS, "with-stored", NULL, FLAG_BOOL(request.bar_with_stored), \
+        "use stored bars where they exist, and trades at all other times") \
     HEADING("\nLimits:") \
     ROW(ANY_QUERY, "timeout", "S", FLAG_NUMBER(timeout_s, 1, 86400, .unit = "seconds"), \
         "end after S seconds (default: 60; a day for Parquet and Arrow)") \

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "cli/query/query_chart.h"
+#include "store/bars/warnings.h"
 #include "store/market/market.h"
 
 static const char about[] = "sluice query [options]\n"
@@ -80,6 +81,9 @@ int query_ended(const struct query_options *o, const sluice_v1_QueryEnd *end)
         fputs("sluice: --from cuts the first bar's period, so that bar may lack events\n", stderr);
     if (end->to_cuts_bar)
         fputs("sluice: --to cuts the last bar's period, so that bar may lack events\n", stderr);
+    for (unsigned i = 0; i < BAR_WARNINGS; i++)
+        if ((end->bar_warnings & 1u << i) != 0)
+            fprintf(stderr, "sluice: warning: %s\n", bar_warning_texts[i].sentence);
     if (end->gaps > 0)
         fprintf(stderr,
                 "sluice: events may be missing: this time has %" PRIu32

@@ -54,6 +54,6 @@ int query_bars_end(struct query_options *o)
     else
         wrong = !bars_have_options(r) ? NULL
                                       : "--session, --calendar, --conditions, --listing-venue, "
-                                        "--price, --vwap and --fill are for --bars";
+                                        "--price, --vwap, --fill and --with-stored are for --bars";
     return wrong != NULL ? cli_usage("%s", wrong) : CLI_OK;
 }

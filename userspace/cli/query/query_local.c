@@ -138,6 +138,7 @@ int query_local(struct query_options *o)
                                 .full = result.full,
                                 .from_cuts_bar = result.from_cuts_bar,
                                 .to_cuts_bar = result.to_cuts_bar,
+                                .bar_warnings = result.bar_warnings,
                                 .gaps = result.gaps };
     return query_ended(o, &end);
 }

@@ -12,16 +12,16 @@ import pkgutil
 
 from ._answer import Answer
 from ._client import Client
-from ._errors import (AccessError, CutWarning, DataError, DateWarning, Error, GapWarning, HiddenRowsWarning,
+from ._errors import (AccessError, BarWarning, CutWarning, DataError, DateWarning, Error, GapWarning, HiddenRowsWarning,
                       IncompleteError, InUseError, LoadRange, PrecisionWarning, Refusal, RefusedError, RequestError,
                       RetentionError, RollbackError, SendResult, StaleWarning, TLSError, UnavailableError, UpgradeError)
 from ._event import Event, Level
 from ._subscription import Subscription
 
 __version__ = "0.6.0"
-__all__ = ["AccessError", "Answer", "Client", "CutWarning", "DataError", "DateWarning", "Error", "Event", "GapWarning",
-           "HiddenRowsWarning", "IncompleteError", "InUseError", "Level", "LoadRange", "PrecisionWarning", "Refusal",
-           "RefusedError", "RequestError", "RetentionError", "RollbackError", "SendResult", "StaleWarning",
+__all__ = ["AccessError", "Answer", "BarWarning", "Client", "CutWarning", "DataError", "DateWarning", "Error", "Event",
+           "GapWarning", "HiddenRowsWarning", "IncompleteError", "InUseError", "Level", "LoadRange", "PrecisionWarning",
+           "Refusal", "RefusedError", "RequestError", "RetentionError", "RollbackError", "SendResult", "StaleWarning",
            "Subscription", "TLSError", "UnavailableError", "UpgradeError"]
 
 # protoc writes a program's own classes to sluice.v1, which this package must not hide.

@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlencode
 
-from ._errors import (AccessError, CutWarning, DateWarning, Error, GapWarning, IncompleteError, RequestError,
-                      StaleWarning, UnavailableError, UpgradeError, require)
+from ._errors import (AccessError, BarWarning, CutWarning, DateWarning, Error, GapWarning, IncompleteError,
+                      RequestError, StaleWarning, UnavailableError, UpgradeError, require)
 from ._network import Address, Cluster, Patience
 from ._older import fault_of_sentence
 from ._progress import Progress
@@ -24,6 +24,13 @@ QUERY_S, EXPORT_S = 60, 86_400  # the node's default timeouts; the second is for
 DATE_DOUBTS = {
     "ambiguous-date": "a daily bar was chosen by its timestamp, which may be the next day's midnight further east",
     "unread-date": "archived bars of the hours before a date were not read, and may include daily bars",
+}
+BAR_WARNINGS = {
+    "stored-bars-left-out": "stored bars were left out, because the range also has trades; with_stored=True uses both, "
+                            "and type='bar' or 'trade' chooses one",
+    "sources-added": "stored bars of several sources were added up, so a volume may count twice; source= chooses one",
+    "utc-days": "these bars have the days of UTC, while other queries read a date in New York; give time_zone or "
+                "session",
 }
 LAG_TOLD_MS = 1000
 TARGET_BYTES_MAX = 15_000  # a node takes 16 KiB with all headers
@@ -107,8 +114,11 @@ class Answer:
                 advice = f"drop the events after {back}, and continue there" if back else "begin again"
                 warnings.warn(f"a forced failover may have replaced events: if you began to read before it, {advice}; "
                               "if you began after it, nothing is missing", GapWarning, 4)
-            if doubt := DATE_DOUBTS.get(response.getheader("Sluice-Warning", "")):
-                warnings.warn(f"{doubt}; give the daily bars' time_zone, or add 00:00 to the dates", DateWarning, 4)
+            for code in (response.getheader("Sluice-Warnings") or response.getheader("Sluice-Warning", "")).split(", "):
+                if doubt := DATE_DOUBTS.get(code):
+                    warnings.warn(f"{doubt}; give the daily bars' time_zone, or add 00:00 to the dates", DateWarning, 4)
+                if code in BAR_WARNINGS:
+                    warnings.warn(BAR_WARNINGS[code], BarWarning, 4)
             lag = response.getheader("Sluice-Lag-Ms", "0")
             if self._warns_of_lag and (not lag.isdigit() or int(lag) > LAG_TOLD_MS):
                 behind = f"may be {int(lag) / 1000:.1f} s behind" if lag.isdigit() else "has not heard from a leader"

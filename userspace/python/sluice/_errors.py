@@ -93,6 +93,10 @@ class GapWarning(UserWarning):
     """Events may be missing from an answer, because the feed had a gap, or a failover may have replaced them."""
 
 
+class BarWarning(UserWarning):
+    """Bars may not be what you meant: stored bars were left out, sources were added up, or the days are UTC's."""
+
+
 class CutWarning(UserWarning):
     """A bar may lack events, because the range begins or ends within its period."""
 

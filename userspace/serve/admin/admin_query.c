@@ -154,7 +154,8 @@ void query_begin(struct admin_answerer *a, struct admin_connection *c,
     q->query.request = *request;
     if (request->what == ADMIN_QUERY_WHAT_MARKET)
         q->query.request.what = sluice_v1_QueryRequest_What_EVENTS;
-    if (request->what == sluice_v1_QueryRequest_What_BARS_OF_MONTHS)
+    if (request->what == sluice_v1_QueryRequest_What_BARS_OF_MONTHS ||
+        request->what == sluice_v1_QueryRequest_What_BARS_WITH_STORED)
         q->query.request.what = sluice_v1_QueryRequest_What_BARS;
     if (request->market == sluice_v1_QueryRequest_Market_WITH_RECENT_QUOTE)
         q->query.request.market = sluice_v1_QueryRequest_Market_WITH_QUOTE;

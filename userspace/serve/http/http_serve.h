@@ -39,7 +39,7 @@ struct http_serve;
 struct http_access {
     unsigned status;   /* 0: it may; else 401 or 403 */
     char error[160];   /* why it may not */
-    char headers[512]; /* whole lines, which end with CR LF, for any answer; may be "" */
+    char headers[768]; /* whole lines, which end with CR LF, for any answer; may be "" */
     uint64_t until_s;  /* Unix time when its permission ends; 0: it does not */
     char name[72];     /* of the client; may be "" */
     struct in6_addr ip;

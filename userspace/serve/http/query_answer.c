@@ -14,6 +14,7 @@
  */
 #include "serve/http/query_answer.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -22,6 +23,7 @@
 
 #include "base/output/byte_range.h"
 #include "base/clock.h"
+#include "store/bars/warnings.h"
 #include "store/market/market.h"
 #include "store/query/keep_up.h"
 
@@ -265,11 +267,43 @@ static const char *cutting_bounds(const struct query_stream *q)
     return end->to_cuts_bar ? "to" : "";
 }
 
-static const char *const date_warnings[] = {
-    [DATE_IS_SURE] = "",
-    [DATE_IS_AMBIGUOUS] = "ambiguous-date",
-    [DATE_IS_UNREAD] = "unread-date",
-};
+#define WARNINGS_BYTES 96u /* of all codes with their separators */
+
+/* Lists the codes of the response's warnings, the most serious one first. Returns that first code,
+ * or "". Released clients expect a single code, so it also has a header and a field of its own. */
+static const char *list_warnings(const struct live_query *q, const char *separator,
+                                 char ret[WARNINGS_BYTES])
+{
+    const char *codes[2 + BAR_WARNINGS] = { "" };
+    size_t n = 0, used = 0;
+
+    if (q->end.warning[0] != '\0')
+        codes[n++] = "failover";
+    if (q->date_doubt != DATE_IS_SURE)
+        codes[n++] = q->date_doubt == DATE_IS_AMBIGUOUS ? "ambiguous-date" : "unread-date";
+    for (unsigned i = 0; i < BAR_WARNINGS; i++)
+        if ((q->end.bar_warnings & 1u << i) != 0)
+            codes[n++] = bar_warning_texts[i].code;
+    ret[0] = '\0';
+    for (size_t i = 0; i < n; i++) {
+        used += (size_t)snprintf(ret + used, WARNINGS_BYTES - used, "%s%s", i > 0 ? separator : "",
+                                 codes[i]);
+        assert(used < WARNINGS_BYTES);
+    }
+    return codes[0];
+}
+
+static void add_warning_headers(const struct live_query *q, struct http_connection *c)
+{
+    char all[WARNINGS_BYTES];
+    const char *first = list_warnings(q, ", ", all);
+
+    if (q->end.warning[0] != '\0')
+        http_warn_of_doubt(c, &q->resume);
+    else
+        http_add_header(c, "Sluice-Warning", first);
+    http_add_header(c, "Sluice-Warnings", all);
+}
 
 /* Returns false if no rows follow: the answer is an error, or HEAD asked for it. */
 static bool begin(struct query_stream *q, struct http_connection *c)
@@ -303,10 +337,7 @@ static bool begin(struct query_stream *q, struct http_connection *c)
                  hole->first, hole->last);
     http_add_header(c, "Sluice-Cut", cutting_bounds(q));
     live_query_check_after(&q->query, &q->source->log);
-    if (q->query.end.warning[0] != '\0')
-        http_warn_of_doubt(c, &q->query.resume);
-    else
-        http_add_header(c, "Sluice-Warning", date_warnings[q->query.date_doubt]);
+    add_warning_headers(&q->query, c);
     http_put_head(c, media_type(q->query.is_get ? FORMAT_JSON : q->output.format), q->gaps);
     if (q->output.format == FORMAT_JSON)
         http_put(c, head, (size_t)snprintf(head, sizeof head, "{\"%s\":[\n", rows_name(q)));
@@ -334,7 +365,8 @@ static void finish(struct query_stream *q, struct http_connection *c)
     const sluice_v1_QueryRequest *r = &q->query.request;
     bool goes_on = q->sent > 0 && market_can_continue(r) && (q->query.limited || ends_early(q));
     char next[104] = "null", lag[32] = "null", gaps[32] = "", lost[128] = "", cut[16] = "",
-         warning[32] = "", tail[472];
+         codes[WARNINGS_BYTES], warning[64 + WARNINGS_BYTES] = "", tail[600];
+    const char *first_code = list_warnings(&q->query, "\",\"", codes);
     const struct tiers_hole *hole = q->query.hole;
 
     if (q->output.format != FORMAT_JSON) {
@@ -350,11 +382,9 @@ static void finish(struct query_stream *q, struct http_connection *c)
         snprintf(lag, sizeof lag, "%" PRIu64, (uint64_t)(q->lag_ns / NS_PER_MS));
     if (cutting_bounds(q)[0] != '\0')
         snprintf(cut, sizeof cut, ",\"cut\":\"%s\"", cutting_bounds(q));
-    if (q->query.end.warning[0] != '\0')
-        strcpy(warning, ",\"warning\":\"failover\"");
-    else if (q->query.date_doubt != DATE_IS_SURE)
-        snprintf(warning, sizeof warning, ",\"warning\":\"%s\"",
-                 date_warnings[q->query.date_doubt]);
+    if (codes[0] != '\0')
+        snprintf(warning, sizeof warning, ",\"warning\":\"%s\",\"warnings\":[\"%s\"]", first_code,
+                 codes);
     if (q->gaps > 0)
         snprintf(gaps, sizeof gaps, ",\"gaps\":%" PRIu32, q->gaps);
     if (hole != NULL)

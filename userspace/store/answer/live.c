@@ -85,6 +85,7 @@ static void account(struct live_query *q, const struct query_result *done, uint6
     q->end.full = done->full;
     q->end.from_cuts_bar = done->from_cuts_bar;
     q->end.to_cuts_bar = done->to_cuts_bar;
+    q->end.bar_warnings = done->bar_warnings;
     q->end.knows_dates = r->from_date != 0 || r->to_date != 0;
     q->date_doubt = done->date_doubt;
     query_take_range(r, done);

@@ -140,9 +140,12 @@ static int make(struct making *m)
     if (m->from_ns >= m->query.to_ns) /* as for a holiday, whose trades have a later date */
         return 0;
     e = of_trades ? amendments_find(m) : 0;
+    if (e == 0 && r->bar_with_stored)
+        e = stored_cover(m);
     if (e == 0 && !of_stored)
         e = ticks_add(m);
-    if (e == 0 && (of_stored || (of_trades && r->types_count == 0 && r->bar_conditions[0] == '\0')))
+    if (e == 0 && (of_stored || r->bar_with_stored ||
+                   (of_trades && r->types_count == 0 && r->bar_conditions[0] == '\0')))
         e = stored_add(m);
     return e ?: bar_set_end(&m->set, &m->symbols);
 }
@@ -289,11 +292,21 @@ static uint64_t period_time_ns(const struct making *m, const struct bar *b)
 {
     const uint32_t date = b->is_of_dates ? making_date(m, b->open.ns, DAY_NS) : 0;
 
-    if (m->periods.sessions != 0)
+    if (m->periods.sessions != 0 || m->request->bar_with_stored)
         return b->time_ns;
     return periods_find(&m->periods, NULL,
                         date != 0 ? periods_date_ns(&m->periods, NULL, date) : b->time_ns)
         .time_ns;
+}
+
+/* Was this bar made of the days of UTC, where the user may have other days in mind? A stored bar of
+ * whole days brings its own day. */
+static bool has_assumed_utc(const struct making *m, const struct bar *b)
+{
+    const bool has_dates = m->asked.from_date != 0 || m->asked.to_date != 0;
+
+    return periods_are_days(&m->periods) && m->periods.zone == NULL && m->periods.sessions == 0 &&
+           !b->is_of_dates && !b->is_whole && (has_dates || m->has_other_midnights);
 }
 
 static int give_all(const struct making *m, const struct bars_wanted *wanted, uint64_t now_ns)
@@ -315,6 +328,8 @@ static int give_all(const struct making *m, const struct bars_wanted *wanted, ui
             g.has_close = false;
         }
         g.last = b;
+        if (has_assumed_utc(m, b))
+            making_warn(m, BARS_UTC_DAYS);
         e = fill(&g, b, period_ns, UINT64_MAX) ?: give(&g, *b);
         g.next_ns = MAX(g.next_ns, period_ns + 1);
         if (e == 0 && (i + 1 == m->set.n || m->set.at[m->set.order[i + 1]].symbol != b->symbol))

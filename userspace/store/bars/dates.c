@@ -208,22 +208,6 @@ static bool skips_segment(void *arg, struct run *r, struct part *part)
     return false;
 }
 
-/* May the query's time have stored bars? The parts remember that, so this rarely opens a file. */
-static bool may_have_bars(struct parts *p, const struct query *q)
-{
-    struct query_result result = { 0 };
-    struct run run;
-    int e;
-
-    do {
-        e = run_begin(&run, p, q, &result);
-        for (size_t i = 0; e == 0 && i < run.list.n; i++)
-            e = making_part_has(&run, run.list.at[i], PART_HAS_BARS);
-        run_end(&run);
-    } while (run_again(&run, e));
-    return e != 0;
-}
-
 static int on_moved(void *arg, const struct event_out *event)
 {
     struct dates_span *span = arg;
@@ -255,7 +239,7 @@ static int find_moved(struct dates *d, struct parts *p, struct query q, struct d
     q.match = NULL;
     q.skips = skips_segment;
     q.skips_arg = d;
-    if (!may_have_bars(p, &q))
+    if (!making_may_have_bars(p, &q))
         return 0;
     e = query_counts(p, &q, GROUP_MINUTE, &minutes, &n, &result);
     q.match = is_moved;

@@ -19,6 +19,7 @@ void making_fini(struct making *m)
     amenders_fini(&m->amenders);
     free(m->changes.at);
     free(m->stale);
+    free(m->cover.at);
 }
 
 /* --- an event --------------------------------------------------------------------------------- */
@@ -259,4 +260,19 @@ int making_part_has(struct run *r, struct part *part, enum part_contents what)
     const int contents = run_wants(r, part) ? contents_of(r, part) : 0;
 
     return contents < 0 ? contents : (contents & what) != 0;
+}
+
+bool making_may_have_bars(struct parts *p, const struct query *q)
+{
+    struct query_result result = { 0 };
+    struct run run;
+    int e;
+
+    do {
+        e = run_begin(&run, p, q, &result);
+        for (size_t i = 0; e == 0 && i < run.list.n; i++)
+            e = making_part_has(&run, run.list.at[i], PART_HAS_BARS);
+        run_end(&run);
+    } while (run_again(&run, e));
+    return e != 0;
 }

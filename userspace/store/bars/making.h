@@ -14,7 +14,9 @@
 #include "store/bars/amendments.h"
 #include "store/bars/bar_set.h"
 #include "store/bars/conditions.h"
+#include "store/bars/cover.h"
 #include "store/bars/dates.h"
+#include "store/bars/warnings.h"
 #include "store/query/selection.h"
 
 /* The fields of a trade, quote or stored bar, by their numbers. */
@@ -62,11 +64,18 @@ struct making {
     bool has_hidden_trades; /* in the indexes' kinds of amendments */
     struct stale_minute *stale;
     uint32_t stales, stales_room;
+    struct bar_cover cover;
+    bool has_other_midnights; /* a daily bar in the cover is stored in another time zone */
     struct bar_set set;
 
     struct run run;
     struct selection selection;
 };
+
+static inline void making_warn(const struct making *m, enum bar_warning warning)
+{
+    m->result->bar_warnings |= 1u << warning;
+}
 
 /* --- making.c --- */
 
@@ -105,15 +114,20 @@ int making_events(struct making *m, struct query *q,
                   int (*each)(void *arg, const struct event_out *event), void *arg);
 /* Could the part of this run have such events? Returns 1, 0 or an error. */
 int making_part_has(struct run *r, struct part *part, enum part_contents what);
+/* May the query's time have stored bars? The parts remember that, so this rarely opens a file. */
+bool making_may_have_bars(struct parts *p, const struct query *q);
 
 /* --- the steps --- */
 
 /* amendments.c: finds the changes, and their stale minutes. */
 int amendments_find(struct making *m);
+/* stored.c: finds m->cover. */
+int stored_cover(struct making *m);
 /* ticks.c: makes the bars of trades or quotes. */
 int ticks_add(struct making *m);
 /* stored.c: joins the stored bars of the named symbols that have no bars yet, or of all symbols if
- * the query names none and has no bars. */
+ * the query names none and has no bars. It warns if that leaves stored bars out. With the option
+ * with-stored, it joins all stored bars. */
 int stored_add(struct making *m);
 
 #endif

@@ -111,6 +111,8 @@ const char *bars_options_end(sluice_v1_QueryRequest *r)
         return "a calendar needs a session or conditions";
     if (r->bar_listing_venue[0] != '\0' && r->bar_conditions[0] == '\0')
         return "a listing venue needs conditions, like cta or utp";
+    if (r->bar_with_stored && (r->types_count > 0 || r->bar_price != 0))
+        return "with-stored combines stored bars and trades, so it takes no type or price";
     return check_type(r);
 }
 
@@ -118,5 +120,6 @@ bool bars_have_options(const sluice_v1_QueryRequest *r)
 {
     return r->bar_seconds != 0 || r->bar_from_monday || r->bar_session != 0 ||
            r->bar_calendar[0] != '\0' || r->bar_conditions[0] != '\0' ||
-           r->bar_listing_venue[0] != '\0' || r->bar_price != 0 || r->bar_vwap || r->bar_fill;
+           r->bar_listing_venue[0] != '\0' || r->bar_price != 0 || r->bar_vwap || r->bar_fill ||
+           r->bar_with_stored;
 }

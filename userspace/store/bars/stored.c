@@ -4,8 +4,10 @@
  * They are read in the order of their times. A feed may send a bar again while its period lasts, so
  * the last one of each series waits until one with another time follows.
  */
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "base/alloc.h"
 #include "base/clock.h"
@@ -32,6 +34,7 @@ struct joining {
     struct making *making;
     struct query query;
     struct dates dates;
+    bool finds_cover;    /* the bars go into the cover, and are not joined */
     uint64_t *length_ns; /* of each symbol's stored bars; 0: it has none yet; or HAS_TRADES */
     uint32_t lengths, lengths_room;
     struct names series; /* symbol, source and venue */
@@ -115,7 +118,7 @@ static int place(struct making *m, const struct stored *s, uint64_t *ret_ns)
         return refuse(m, s, "does not divide that length");
     *ret_ns = s->ns;
     if (length_ns == wanted_ns && m->periods.months == 0 && m->periods.sessions == 0 &&
-        (short_day_ns == 0 || m->periods.zone == NULL))
+        !m->request->bar_with_stored && (short_day_ns == 0 || m->periods.zone == NULL))
         return 1;
     if (s->date != 0)
         return place_by_date(m, s, ret_ns);
@@ -141,11 +144,39 @@ static __int128 price_of(const struct stored *s, uint32_t field)
                       (unsigned)s->number[sluice_v1_Bar_price_scale_tag]);
 }
 
+/* The time in which a stored bar takes the place of trades. For a bar with a date, those are the
+ * query's own days, so that each date has one bar. */
+static struct bar_span span_of(const struct making *m, const struct stored *s)
+{
+    const uint64_t length_ns = s->number[sluice_v1_Bar_length_ns_tag];
+    const uint64_t until_ns = s->ns + MIN(length_ns, UINT64_MAX - s->ns);
+    int32_t year, month, day = 1;
+    int64_t first;
+
+    if (s->date == 0 || !periods_are_days(&m->periods))
+        return (struct bar_span){ s->ns, until_ns, s->symbol };
+    if (months_of(s) > 0)
+        date_from_days((int32_t)s->date, &year, &month, &day);
+    first = (int64_t)s->date - (day - 1);
+    return (struct bar_span){
+        periods_date_ns(&m->periods, NULL, first),
+        periods_date_ns(&m->periods, NULL, first + (int64_t)(length_ns / DAY_NS)), s->symbol
+    };
+}
+
+static int cover(struct making *m, const struct stored *s)
+{
+    const struct bar_span span = span_of(m, s);
+
+    m->has_other_midnights |= span.from_ns % DAY_NS != s->ns % DAY_NS;
+    return bar_cover_add(&m->cover, span);
+}
+
 static int join(struct making *m, const struct stored *s)
 {
     const uint64_t volume = s->number[sluice_v1_Bar_volume_tag];
     const unsigned scale = (unsigned)s->number[sluice_v1_Bar_size_scale_tag];
-    uint64_t time_ns = 0;
+    uint64_t time_ns = 0, ns;
     struct bar *b;
     int e = place(m, s, &time_ns);
 
@@ -154,25 +185,29 @@ static int join(struct making *m, const struct stored *s)
     m->result->events++;
     b->calendar = s->calendar;
     b->is_whole = has_wanted_length(m, s);
-    b->is_of_dates = s->date != 0;
+    b->is_of_dates = s->date != 0 && !b->has_ticks;
+    if (b->stored_source != 0 && b->stored_source != s->source + 1)
+        making_warn(m, BARS_SOURCES_ADDED);
+    b->stored_source = s->source + 1;
     b->trades += s->number[sluice_v1_Bar_trades_tag];
     b->lacks_trades |= volume > 0 && s->number[sluice_v1_Bar_trades_tag] == 0;
     b->lacks_turnover |= volume > 0 && s->number[sluice_v1_Bar_vwap_tag] == 0;
     decimal_add(&b->volume, volume, scale);
     turnover_add(&b->turnover, price_of(s, sluice_v1_Bar_vwap_tag), volume, scale);
     bar_add_high_low(b, price_of(s, sluice_v1_Bar_high_tag), price_of(s, sluice_v1_Bar_low_tag));
+    ns = b->has_ticks ? span_of(m, s).from_ns : s->ns; /* its place among the trades */
     return bar_add_open_close(
         &m->set, b,
-        (struct bar_price){ price_of(s, sluice_v1_Bar_open_tag), s->ns, .source = s->source },
-        (struct bar_price){ price_of(s, sluice_v1_Bar_close_tag), s->ns, .source = s->source });
+        (struct bar_price){ price_of(s, sluice_v1_Bar_open_tag), ns, .source = s->source },
+        (struct bar_price){ price_of(s, sluice_v1_Bar_close_tag), ns, .source = s->source });
 }
 
 /* Would two bars of one series and date be added up? Without a zone, bars of the wanted length are
  * given as they are stored, so the answer shows both. */
 static bool is_date_twice(const struct making *m, const struct stored *a, const struct stored *b)
 {
-    const bool are_joined =
-        m->periods.zone != NULL || m->periods.months > 0 || !has_wanted_length(m, b);
+    const bool are_joined = m->periods.zone != NULL || m->periods.months > 0 ||
+                            m->request->bar_with_stored || !has_wanted_length(m, b);
 
     return a->date != 0 && a->date == b->date && a->ns != b->ns && are_joined;
 }
@@ -240,7 +275,7 @@ static int on_bar(void *arg, const struct event_out *event)
                       "follows bars of another length; choose one by its source, or with a "
                       "pattern like {\"lengthNs\": [60000000000]}");
     *length_ns = nominal_length_ns(&s);
-    return keep(j, &d, &s);
+    return j->finds_cover ? cover(j->making, &s) : keep(j, &d, &s);
 }
 
 /* Narrows the query to the times of the parts that have stored bars. */
@@ -280,6 +315,58 @@ static int read_bars(struct joining *j)
     return e;
 }
 
+int stored_cover(struct making *m)
+{
+    const uint64_t from_ns = m->query.from_ns, to_ns = m->query.to_ns;
+    struct joining j = { .making = m, .query = m->query, .finds_cover = true };
+    const int e = read_bars(&j);
+
+    m->query.from_ns = from_ns; /* read_bars() has widened the range */
+    m->query.to_ns = to_ns;
+    bar_cover_merge(&m->cover);
+    free(j.length_ns);
+    return e;
+}
+
+/* Warns if the range has stored bars of the named symbols that have trades, or of any symbol if
+ * none is named. It counts whole minutes and ignores the pattern, so that summaries can answer. */
+static int warn_if_left_out(const struct joining *j)
+{
+    struct making *m = j->making;
+    struct query q = m->query;
+    struct query_result result = { 0 };
+    struct query_count *counts = NULL;
+    struct dates dates = { 0 };
+    size_t n = 0;
+    int e;
+
+    q.symbols = 0;
+    for (uint32_t i = 0; m->query.symbols > 0 && i < j->lengths; i++) {
+        if (j->length_ns[i] == HAS_TRADES) {
+            assert(q.symbols < m->query.symbols);
+            snprintf(q.symbol[q.symbols++].text, sizeof q.symbol[0].text, "%.*s",
+                     m->symbols.at[i].bytes, m->symbols.at[i].text);
+        }
+    }
+    q.type[0] = sluice_v1_EventType_BAR;
+    q.from_ns -= q.from_ns % INDEX_MINUTE_NS;
+    if (q.to_ns < UINT64_MAX - INDEX_MINUTE_NS)
+        q.to_ns = roundup(q.to_ns, INDEX_MINUTE_NS);
+    q.match = NULL;
+    q.hole = NULL;
+    q.events_read_max = 0;
+    e = dates_find(&dates, m->parts, &q, m->asked.from_date, m->asked.to_date, &result);
+    if (e == 0 && !result.late && (dates.added.to_ns != 0 || making_may_have_bars(m->parts, &q)))
+        e = dates_count(&dates, m->parts, &q, GROUP_NONE, &counts, &n, &result);
+    free(counts);
+    const bool is_out_of_reach = e == -EREMOTEIO || e == -ENOKEY; /* a pack that has such bars */
+
+    if (result.events > 0 || is_out_of_reach)
+        making_warn(m, BARS_STORED_LEFT_OUT);
+    m->result->late = result.late;
+    return is_out_of_reach ? 0 : e ?: result.late;
+}
+
 int stored_add(struct making *m)
 {
     struct joining j = { .making = m, .query = m->query };
@@ -287,11 +374,14 @@ int stored_add(struct making *m)
     int e = know_symbols(&j);
 
     for (uint32_t i = 0; e == 0 && i < m->set.n; i++) {
-        if (m->set.at[i].is_before)
+        m->set.at[i].has_ticks = true;
+        if (m->set.at[i].is_before || m->request->bar_with_stored)
             continue;
         traded += j.length_ns[m->set.at[i].symbol] != HAS_TRADES;
         j.length_ns[m->set.at[i].symbol] = HAS_TRADES;
     }
+    if (e == 0 && traded > 0)
+        e = warn_if_left_out(&j);
     if (e == 0 && traded < MAX(j.query.symbols, 1))
         e = read_bars(&j);
     for (uint32_t i = 0; e == 0 && i < j.series.n; i++)

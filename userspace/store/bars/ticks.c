@@ -30,7 +30,8 @@ static int find_bar(struct making *m, uint32_t symbol, const struct calendar *c,
     int e;
 
     making_period(m, c, counts_ns);
-    if (!m->period.is_open || ns >= m->range.to_ns)
+    if (!m->period.is_open || ns >= m->range.to_ns ||
+        (m->cover.n > 0 && bar_cover_has(&m->cover, symbol, ns)))
         return 0;
     is_before = ns < m->range.from_ns;
     e = bar_set_get(&m->set, symbol, is_before ? 0 : m->period.time_ns, is_before, ret);
@@ -307,7 +308,7 @@ int ticks_add(struct making *m)
         .making = m,
         .minutes_suffice = m->query.type[0] == sluice_v1_EventType_TRADE &&
                            m->periods.length_s % 60 == 0 && !m->request->bar_vwap &&
-                           m->request->bar_conditions[0] == '\0' &&
+                           !m->cover.divides_minutes && m->request->bar_conditions[0] == '\0' &&
                            (m->calendars == NULL || m->calendar != NULL),
     };
     int e = making_run(m, &m->query, add_all, &a);

@@ -112,6 +112,7 @@ struct query_result {
     /* For bars: does a bound lie within one of them? And the range, which dates may have moved. */
     bool from_cuts_bar, to_cuts_bar;
     uint64_t bars_from_ns, bars_to_ns; /* bars_to_ns 0: the answer has no such range */
+    uint32_t bar_warnings;             /* a bit for each enum bar_warning */
     enum date_doubt date_doubt;
     /* In the order of the log: the wanted events that have expired, and the reason for an error. */
     uint64_t expired;

@@ -1,5 +1,5 @@
 // candles.js - the chart of one symbol over the whole range of a query. The range decides the length of the bars.
-import { button, make, note } from './elements.js'
+import { bad, button, make, note } from './elements.js'
 import { count, iso, seconds, short, unix } from './format.js'
 import { colour, plot, valueAxis, zoomOf, zoomText } from './plot.js'
 import { Refusal } from './requests.js'
@@ -14,12 +14,24 @@ const BARS_MAX = 20000
 const BAR_PIXELS = 5
 const PARTS = /** @type {const} */ (['open', 'high', 'low', 'close', 'volume'])
 const TYPES = [['trade', 'trades'], ['_bar', 'stored bars'], ['quote', 'the mid prices of quotes']]
+/** By the codes of a response's warnings. @type {Record<string, string>} */
+const WARNINGS = {
+  'ambiguous-date': 'A daily bar at an end of the range may be that of another date: give its zone.',
+  'unread-date': 'Archived daily bars at an end of the range may be missing: give their zone.',
+  'stored-bars-left-out': 'Stored bars are left out, because the range also has trades: choose the type bar to see them.',
+  'sources-added': 'Stored bars of several sources are added up, so a volume may count twice: choose a source.',
+  'utc-days': 'These bars have the days of UTC, while the list of events has those of New York: give a zone.'
+}
+
+/** @param {string[]} [codes] */
+export const warningsOf = (codes = []) => codes.filter(code => code in WARNINGS).map(code => bad(' ' + WARNINGS[code]))
+
 const prices = new Intl.NumberFormat('en', { maximumSignificantDigits: 10 })
 
 /**
  * The bars of the first type that has events.
  * @param {View} view @param {Query} filter @param {number} room for so many bars
- * @returns {Promise<{ bars: Bar[], length: number, text: string } | undefined>}
+ * @returns {Promise<{ bars: Bar[], length: number, text: string, warnings?: string[] } | undefined>}
  */
 async function load(view, filter, room) {
   for (const [type, origin] of TYPES.filter(([name]) => !filter.type || String(filter.type).replace(/^bar$/, '_bar') === name)) {
@@ -33,9 +45,10 @@ async function load(view, filter, room) {
     // Stored bars are joined only if the node can do it: they must divide the period, and lie within it.
     if (!stored || stored < least) {
       try {
-        const { bars, cut } = await view.json('/bars', { ...query, length: name, price: type === 'quote' ? 'mid' : '' })
+        // Without a type, the node takes the trades, too, and warns if that leaves stored bars out.
+        const { bars, cut, warnings } = await view.json('/bars', { ...(type === 'trade' ? filter : query), length: name, price: type === 'quote' ? 'mid' : '' })
         const cuts = cut ? ` The range cuts the ${cut === 'from' ? 'first' : cut === 'to' ? 'last' : 'first and the last'} bar's period.` : ''
-        return { bars, length, text: `${count(bars.length, 'bar')} of ${name}, from ${origin}.` + (length > wanted ? ' Zoom in for shorter ones.' : '') + cuts }
+        return { bars, length, warnings, text: `${count(bars.length, 'bar')} of ${name}, from ${origin}.` + (length > wanted ? ' Zoom in for shorter ones.' : '') + cuts }
       } catch (error) {
         if (!stored || !(error instanceof Refusal)) throw error
       }
@@ -44,7 +57,8 @@ async function load(view, filter, room) {
     const all = await view.events('/events', { ...query, limit: BARS_MAX, order: 'newest' })
     const bars = [...new Map(all.filter(e => Math.abs((e.lengthNs ?? 0) / 1e9 / stored - 1) < 0.11).toReversed()
       .map(e => [e.timestamp, { ...e, time: e.timestamp }])).values()]
-    return { bars, length: stored, text: `${count(bars.length, 'stored bar')} of ${seconds(stored)}.` + (all.length === BARS_MAX ? ' The range has older ones, too.' : '') }
+    const mixed = all.some(e => e.source !== last.source) ? ' Several sources have bars, and each time shows only one of them: choose a source.' : ''
+    return { bars, length: stored, text: `${count(bars.length, 'stored bar')} of ${seconds(stored)}.` + (all.length === BARS_MAX ? ' The range has older ones, too.' : '') + mixed }
   }
 }
 
@@ -125,6 +139,6 @@ export function candles(view, filter, isPaused) {
     range = zoomOf(view.query.zoom) ?? [times[0], times[times.length - 1] + length]
     u.setData([times, ...PARTS.map(part => bars.map(b => (b[part] == null ? null : Number(b[part]))))])
     u.setLegend({ idx: u.cursor.idx ?? undefined })
-    return [note(found.text, volume > 0 && ` The volume is ${short(volume)}.`)]
+    return [note(found.text, volume > 0 && ` The volume is ${short(volume)}.`, ...warningsOf(found.warnings))]
   }, 3000, 30)
 }

@@ -1,5 +1,5 @@
 // events.js - finds events, draws the chart of a symbol, and downloads what was found.
-import { LENGTHS, candles } from '../candles.js'
+import { LENGTHS, candles, warningsOf } from '../candles.js'
 import { bad, button, link, make, mono, note, show, table, url, why } from '../elements.js'
 import { bytes, iso, moment } from '../format.js'
 import { follow, past, perSecond } from '../metrics.js'
@@ -88,7 +88,7 @@ export function events(view) {
     // The second metrics say whether the node is busy.
     if (isAll && past.length < 2) await new Promise(resolve => { follow(view.signal, () => past.length > 1 && resolve(0)); setTimeout(resolve, 3000) })
     const sampled = isAll && (perSecond('log_events') ?? 0) > BUSY_PER_S ? await sample(view) : []
-    /** @type {{ events: LogEvent[], gaps?: number, next?: string, nextEpoch?: number, warning?: string }} */
+    /** @type {{ events: LogEvent[], gaps?: number, next?: string, nextEpoch?: number, warning?: string, warnings?: string[] }} */
     const found = sampled.length > 0 ? { events: sampled } : await view.json('/events', { ...filter, limit: ROWS, order: 'newest', after: query.after })
     isLoaded = true
     show(body, table(found.events, isAll ? 'The log has no events yet.' : 'There is no such event.', [
@@ -100,6 +100,7 @@ export function events(view) {
       found.events.length > 0 && !filter.symbol && ' Choose a symbol for a chart.', Boolean(found.gaps) && bad(' Events may be missing: this time has open gaps.'),
       isStale() && bad(' This node is behind its cluster, so newer events may be missing. Open the console of another node.'),
       isRegionSilent() && bad(' The other region is unreachable. If it has taken over, only its nodes have the newer events.'),
+      ...warningsOf(found.warnings),
       found.warning === 'failover' && bad(' A forced failover may have replaced events of the pages before this one. Choose Newest to begin again.'))]
   }, 2000, 20)
 }

@@ -1,0 +1,104 @@
+"""test_bar_warnings.py - bars say what they leave out or add up, and --with-stored combines stored bars with trades."""
+import json
+import urllib.parse
+import urllib.request
+from datetime import datetime
+from zoneinfo import ZoneInfo
+
+import pytest
+
+from sluice_node import Node, free_port
+
+SENTENCES = {"stored-bars-left-out": b"were left out", "sources-added": b"several sources", "utc-days": b"days of UTC"}
+
+
+@pytest.fixture(scope="module", autouse=True)
+def shared():
+    global node, http
+    http = f"127.0.0.1:{free_port()}"
+    with Node("warnings", http__listen=http, log__segment_bytes="4MiB", dedupe__memory_bytes_max="16MiB") as node:
+        yield
+
+
+def send(symbol, *events, zone="UTC", source="s"):
+    lines = []
+    for time, event in events:
+        moment = datetime.fromisoformat("2024-" + time).replace(tzinfo=ZoneInfo(zone)).isoformat()
+        lines.append(json.dumps({"source": source, "symbol": symbol, "id": symbol + event["type"] + time,
+                                 "timestamp": moment, **event}))
+    node.cli("send", "--address", f"127.0.0.1:{node.port}", "--history", "--json", "-", text="\n".join(lines).encode())
+
+
+def bar(time, price, length="1d"):
+    return time, {"type": "bar", "length": length, "volume": 100,
+                  **dict.fromkeys(("open", "high", "low", "close"), price)}
+
+
+def trade(time, price):
+    return time, {"type": "trade", "price": price, "size": 1}
+
+
+def bars(query, *warnings):
+    """Returns open, close and volume of each bar. HTTP, the command and --dir must have exactly these warnings."""
+    with urllib.request.urlopen(f"http://{http}/bars?{query}") as response:
+        answer = json.load(response)
+    assert answer.get("warnings", []) == list(warnings)
+    assert response.headers.get("Sluice-Warnings", "") == ", ".join(warnings)
+    assert answer.get("warning") == response.headers["Sluice-Warning"] == next(iter(warnings), None)
+    words = [word for name, value in urllib.parse.parse_qsl(query)
+             for word in ("--bars" if name == "length" else "--" + name, value) if word != "true"]
+    for where in [], ["--dir", node.data]:
+        done = node.cli("query", "--json", *words, *where)
+        assert [json.loads(line) for line in done.stdout.splitlines()] == answer["bars"]
+        assert tuple(code for code, sentence in SENTENCES.items() if sentence in done.stderr) == warnings
+    return [(row["open"], row["close"], row["volume"]) for row in answer["bars"]]
+
+
+def test_trades_displace_stored_bars_with_a_warning():
+    send("BOTH", bar("03-04", 4), trade("03-06 10:00", 6), zone="Asia/Tokyo")
+    send("STORED", bar("03-04", 2), source="t")
+    send("LIVE", trade("03-06 10:00", 3), source="t")
+    assert bars("length=1d&symbol=BOTH", "stored-bars-left-out") == [(6, 6, 1)]
+    assert bars("length=1d&symbol=BOTH&from=2024-03-04", "stored-bars-left-out", "utc-days") == [(6, 6, 1)]
+    assert bars("length=1d&source=t", "stored-bars-left-out") == [(3, 3, 1)]
+    for choice in "type=trade", "from=2024-03-05&time-zone=UTC":
+        assert bars("length=1d&symbol=BOTH&" + choice) == [(6, 6, 1)]
+    assert bars("length=1d&symbol=BOTH&to=2024-03-06") == [(4, 4, 100)]
+    for both in "symbol=LIVE&symbol=STORED", "source=t&with-stored=true":
+        assert bars("length=1d&" + both) == [(3, 3, 1), (2, 2, 100)]
+
+
+@pytest.mark.parametrize("stored_in", ["UTC", "Asia/Tokyo", "America/New_York"])
+def test_trades_count_only_on_days_without_a_stored_bar(stored_in):
+    send(stored_in, bar("03-05", 5), bar("03-07", 7), zone=stored_in)
+    send(stored_in, *[trade(f"03-0{day} 23:00", 10 * day) for day in range(4, 9)], zone="America/New_York")
+    query = f"symbol={stored_in}&with-stored=true&time-zone=America/New_York&length="
+    for more in "", "&vwap=true", "&fill=true":
+        assert bars(query + "1d" + more) == [(40, 40, 1), (5, 5, 100), (60, 60, 1), (7, 7, 100), (80, 80, 1)]
+    assert bars(query + "1w") == [(40, 80, 203)]
+    assert bars(query + "1mo&from=2024-03-05&to=2024-03-08") == [(5, 7, 201)]
+    bars(f"symbol={stored_in}&with-stored=true&length=1d", *["utc-days"] * (stored_in != "UTC"))
+
+
+def test_trades_continue_a_stored_bar_within_a_minute_or_after_a_month():
+    send("SHORT", bar("03-05 10:00", 1, "30s"), trade("03-05 10:00:29.999", 2), trade("03-05 10:00:30", 3))
+    assert bars("symbol=SHORT&length=1m&with-stored=true") == [(1, 3, 101)]
+    send("LONG", bar("01-02", 1, "1mo"), trade("01-31 23:59", 2), trade("02-01 00:00", 3))
+    assert bars("symbol=LONG&length=1mo&with-stored=true") == [(1, 1, 100), (3, 3, 1)]
+    assert b"takes no type" in node.cli("query", "--bars", "1d", "--with-stored", "--type", "bar", code=2).stderr
+
+
+def test_sources_are_added_up_with_a_warning():
+    send("TWO", bar("03-04", 4), bar("03-05", 5), source="a")
+    send("TWO", bar("03-05", 5), bar("03-06", 6), source="b")
+    assert bars("symbol=TWO&length=1d", "sources-added") == [(4, 4, 100), (5, 5, 200), (6, 6, 100)]
+    assert bars("symbol=TWO&length=1w&source=a") == [(4, 5, 200)]
+
+
+def test_dates_mean_days_of_utc_with_a_warning():
+    send("NY", trade("01-09 19:30", 9), trade("01-10 10:00", 10), zone="America/New_York")
+    send("HOURS", bar("01-10 10:00", 1, "1h"))
+    day = "&from=2024-01-10&to=2024-01-11&length="
+    assert bars(f"symbol=NY{day}1d", "utc-days") == bars(f"symbol=NY{day}1d&time-zone=UTC") == [(9, 10, 2)]
+    assert bars(f"symbol=NY{day}1h") == bars(f"symbol=NY{day}1d&session=regular") == [(10, 10, 1)]
+    assert bars(f"symbol=HOURS{day}1d", "utc-days") == [(1, 1, 100)]

@@ -1,0 +1,33 @@
+/*
+ * cover.h - the times that each symbol's stored bars cover. With the option with-stored, trades
+ * count only outside these times.
+ *
+ * Thread:  one owner.
+ * Memory:  24 bytes for each run of adjacent bars; at most QUERY_GROUPS_MAX runs.
+ * Errors:  -E2BIG; -ENOMEM.
+ */
+#ifndef SLUICE_STORE_BARS_COVER_H
+#define SLUICE_STORE_BARS_COVER_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct bar_span {
+    uint64_t from_ns, until_ns; /* until_ns is not included */
+    uint32_t symbol;
+};
+
+/* A zeroed cover is empty. Its owner frees `at`. */
+struct bar_cover {
+    struct bar_span *at;
+    uint32_t n, room;
+    uint32_t merged;      /* the number of spans after the last merge */
+    bool divides_minutes; /* a span begins or ends within a minute */
+};
+
+int bar_cover_add(struct bar_cover *c, struct bar_span span);
+/* Sorts and joins the spans. Call it between the last bar_cover_add() and bar_cover_has(). */
+void bar_cover_merge(struct bar_cover *c);
+bool bar_cover_has(const struct bar_cover *c, uint32_t symbol, uint64_t ns);
+
+#endif
