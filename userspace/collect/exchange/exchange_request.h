@@ -40,6 +40,7 @@ struct exchange_request {
     struct transfer transfer;
     struct transfer_request http;
     uint64_t started_ns;
+    bool is_retry;              /* the last request for its question has failed */
     char why[YAML_ERROR_BYTES]; /* unless it was answered */
 };
 

@@ -1,13 +1,13 @@
 /*
  * exchange_rest.c - see exchange_rest.h. The channels take turns, and so do the symbols of each. A
- * question that fails waits by itself, and a slow request lets the next one begin, so one symbol
+ * question that fails waits by itself, and no request waits for another's response, so one symbol
  * never holds up the others. Only the shared rate limit does.
  */
 #include "collect/exchange/exchange.h"
 
 #define REQUEST_NS        (20 * NS_PER_S)
 #define LIST_REQUEST_NS   (120 * NS_PER_S)
-#define PATIENCE_NS       (250 * NS_PER_MS) /* until another request may begin beside one */
+#define RETRIES_MAX       4u     /* requests at a time whose questions have failed before */
 #define FILL_FAILURES_MAX 4u     /* after these, the symbol's other gaps get their turn */
 #define LOOKUP_MS         10000u /* until a symbol without events is looked up in the list */
 #define UNDER_WAY         UINT64_MAX
@@ -47,6 +47,15 @@ static size_t busy_count(const struct exchange_rest *r)
     return n;
 }
 
+static size_t retry_count(const struct exchange_rest *r)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < REST_REQUESTS_MAX; i++)
+        n += r->request[i].is_retry;
+    return n;
+}
+
 int exchange_rest_fd(const struct exchange *x)
 {
     return busy_count(&x->rest) > 0 ? x->rest.pool.epoll_fd : -1;
@@ -65,11 +74,10 @@ static struct rest_timer *timer_of(struct exchange *x, const struct rest_questio
 
 /* --- choosing a question ---------------------------------------------------------------------- */
 
-/* A question that has failed may hang again, so it leaves half of the requests to the others. */
+/* A question that has failed may hang again, so it leaves most of the requests to the others. */
 static bool is_due(const struct exchange *x, const struct rest_timer *t)
 {
-    return x->now_ns >= t->next_ns &&
-           (t->failures == 0 || busy_count(&x->rest) < REST_REQUESTS_MAX / 2);
+    return x->now_ns >= t->next_ns && (t->failures == 0 || retry_count(&x->rest) < RETRIES_MAX);
 }
 
 static enum rest_task channel_task(const struct exchange_channel *c)
@@ -419,7 +427,8 @@ static void request_begin(struct exchange *x)
     while (q->question.task != REST_IDLE)
         q++;
     timer_of(x, &question)->next_ns = UNDER_WAY;
-    r->next_ns = x->now_ns + PATIENCE_NS;
+    q->is_retry = timer_of(x, &question)->failures > 0;
+    r->next_ns = MIN(r->next_ns, x->now_ns + exchange_request_cost_ms(x, &question) * NS_PER_MS);
     const int e = exchange_request_start(x, q, &question,
                                          question.task == REST_LIST ? LIST_REQUEST_NS : REQUEST_NS);
 
@@ -457,6 +466,9 @@ uint64_t exchange_rest_do_work(struct exchange *x)
     }
     if (x->keys.rest_url == NULL)
         return UINT64_MAX;
+    /* Responses come first, so that no request follows a ban that has already arrived. */
+    if (busy_count(r) > 0)
+        answers_take(x);
     if (x->now_ns >= r->next_ns) {
         for (const struct exchange_channel *c = x->channel; c < x->channel + CHANNELS; c++)
             polls_watch(x, c);
@@ -464,6 +476,5 @@ uint64_t exchange_rest_do_work(struct exchange *x)
     }
     if (busy_count(r) == 0)
         return r->next_ns;
-    answers_take(x);
     return MIN(r->next_ns, r->pool.timer_ns ?: UINT64_MAX);
 }

@@ -11,7 +11,7 @@
 #include "collect/exchange/exchange_list.h"
 #include "collect/exchange/exchange_request.h"
 
-#define REST_REQUESTS_MAX 8u /* of one feed at a time */
+#define REST_REQUESTS_MAX 16u /* of one feed at a time */
 
 struct exchange_stream;
 
