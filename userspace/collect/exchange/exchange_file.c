@@ -71,6 +71,7 @@ static const struct key {
     KEY(sparse, OF_CHANNELS),            KEY(fill_number, OF_TRADES),
     KEY(omits_empty, OF_BOOKS),          KEY(latest, OF_TRADES),
     KEY(with_trades, 1 << CHANNEL_QUOTES),
+    KEY(depths, OF_BOOKS),
     { NULL, 0, 0, 0 },
 };
 
@@ -273,6 +274,21 @@ static uint64_t snapshot_levels_of(const struct exchange_keys *k)
     return 0;
 }
 
+/* Refuses a depth that the key `depths` lacks, and lists the depths that it has. */
+static int depth_refuse(const struct exchange_channel *c, const struct origin *o,
+                        const struct yaml_node *n)
+{
+    struct buffer *offered = &c->exchange->text;
+
+    buffer_reset(offered);
+    for (const char *word = c->keys.depths; *word != '\0'; word += strspn(word, " ")) {
+        buffer_print(offered, "%s%.*s", offered->bytes > 0 ? " or " : "", (int)strcspn(word, "= "),
+                     word);
+        word += strcspn(word, " ");
+    }
+    return REFUSE(o, n, "depth takes %s for this exchange", buffer_text(offered));
+}
+
 static int channel_read(struct exchange_channel *c, const struct origin *feed,
                         const struct origin *file)
 {
@@ -306,6 +322,8 @@ static int channel_read(struct exchange_channel *c, const struct origin *feed,
         mapping_read(&c->own_mapping, file, "mapping", k->mapping) < 0 ||
         mapping_read(&c->fill_mapping, file, "fill_mapping", k->fill_mapping) < 0)
         return -EINVAL;
+    if (k->depths != NULL && k->depth != 0 && exchange_depth_text(k) == NULL)
+        return depth != NULL ? depth_refuse(c, feed, depth) : depth_refuse(c, file, n);
     k->snapshot_levels = k->snapshot_levels ?: snapshot_levels_of(k);
     k->notice_on = k->notice_on ?: k->renew_on;
     if (k->omits_empty && c->own_mapping == NULL)

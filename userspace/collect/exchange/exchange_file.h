@@ -61,6 +61,7 @@ struct exchange_keys {
 
     /* Books. */
     const char *previous, *first, *checksum, *checksum_of;
+    const char *depths; /* words of the form DEPTH=TEXT, whose text replaces {depth} */
     uint64_t depth, hold_ms;
     uint64_t snapshot_levels; /* a side of a snapshot that has so many may lack the deeper ones */
     bool timed;
@@ -81,6 +82,8 @@ void exchange_expand_names(struct buffer *to, const struct exchange_channel *c,
 /* Appends the template of a path and query, and encodes the symbol for it. `symbol` may be NULL. */
 void exchange_expand_address(struct buffer *to, const struct exchange_channel *c,
                              const char *template, const struct exchange_symbol *symbol);
+/* Returns the text that k->depths has for k->depth, which ends at a space, or NULL. */
+const char *exchange_depth_text(const struct exchange_keys *k);
 /* Has the message one of the lines of `wanted`, which may be NULL? */
 bool exchange_text_has(const char *message, size_t bytes, const char *wanted);
 

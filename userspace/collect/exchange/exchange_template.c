@@ -63,6 +63,19 @@ static bool number_put(const struct expansion *e, const char *text)
     return false;
 }
 
+const char *exchange_depth_text(const struct exchange_keys *k)
+{
+    char head[24];
+
+    snprintf(head, sizeof head, "%" PRIu64 "=", k->depth);
+    for (const char *word = k->depths; *word != '\0'; word += strspn(word, " ")) {
+        if (begins_with(word, head))
+            return word + strlen(head);
+        word += strcspn(word, " ");
+    }
+    return NULL;
+}
+
 static void expand(const struct expansion *e, const char *template, enum nesting level,
                    const char *name)
 {
@@ -82,6 +95,10 @@ static void expand(const struct expansion *e, const char *template, enum nesting
             expand(e, k->channel, LEVEL_CHANNEL, name);
         } else if (begins_with(at, "{symbol}") || begins_with(at, "{lower}")) {
             symbol_put(e, name, begins_with(at, "{lower}"));
+        } else if (k->depths != NULL && begins_with(at, "{depth}")) {
+            const char *text = exchange_depth_text(k) ?: "";
+
+            buffer_put(e->to, text, strcspn(text, " "));
         } else {
             is_placeholder = number_put(e, at);
         }

@@ -68,6 +68,10 @@ quotes:
 # Each message is a snapshot, and its time serves as its number.
 books:
   channel: l2Book
+  # Since July 2026, it sends 20 levels every 5 s, or with `fast` 5 levels every 0.5 s.
+  depths: '5=,"fast":true 20='
+  subscribe: '{"method":"subscribe","subscription":{"type":"{channel}","coin":"{symbol}"{depth}}}'
+  unsubscribe: '{"method":"unsubscribe","subscription":{"type":"{channel}","coin":"{symbol}"{depth}}}'
   numbered: true
   mapping: |
     ids: content
