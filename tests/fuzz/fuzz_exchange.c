@@ -24,6 +24,7 @@ const char *feed_name(const struct feed *f) { return "fuzz"; }
 int feed_folder_fd(const struct feed *f) { return -1; }
 bool feed_gaps_take(struct feed *f, struct feed_gaps *ret) { return false; }
 bool feed_is_behind(struct feed *f) { return false; }
+void feed_hurry(struct feed *f) {}
 bool feed_loss_take(struct feed *f) { return false; }
 int feed_wait(struct feed *f, struct pollfd *fd, unsigned n, uint64_t until_ns) { abort(); }
 void feed_connected(struct feed *f, bool is_connected) {}

@@ -178,6 +178,7 @@ uint64_t feed_silence_ms(const struct feed *f) { return rig.silence_ms; }
 void feed_event(struct feed *f, const uint8_t *event, size_t bytes) {}
 bool feed_gaps_take(struct feed *f, struct feed_gaps *ret) { return false; }
 bool feed_is_behind(struct feed *f) { return false; }
+void feed_hurry(struct feed *f) {}
 bool feed_loss_take(struct feed *f) { return false; }
 bool feed_stream_has_loss(struct feed *f, const char *stream) { return false; }
 int feed_wait(struct feed *f, struct pollfd *fd, unsigned n, uint64_t until_ns) { return 0; }

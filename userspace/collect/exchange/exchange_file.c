@@ -71,7 +71,7 @@ static const struct key {
     KEY(sparse, OF_CHANNELS),            KEY(fill_number, OF_TRADES),
     KEY(omits_empty, OF_BOOKS),          KEY(latest, OF_TRADES),
     KEY(with_trades, 1 << CHANNEL_QUOTES),
-    KEY(depths, OF_BOOKS),
+    KEY(depths, OF_BOOKS),               KEY(fill_recent, OF_TRADES),
     { NULL, 0, 0, 0 },
 };
 

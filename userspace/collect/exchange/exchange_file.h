@@ -55,6 +55,7 @@ struct exchange_keys {
     /* The REST API. A request costs a pause of rest_ms, unless its kind has a pause above 0. */
     const char *rest_url, *rest_header, *probe, *snapshot, *fill, *fill_mapping, *poll;
     uint64_t rest_ms, snapshot_ms, poll_pause_ms, poll_ms, fill_max;
+    uint64_t fill_recent;    /* `fill` returns only so many of the newest trades; 0: any trades */
     const char *latest;      /* the path of a symbol's last trade */
     const char *fill_number; /* the member with the number of a record that the mapping skips */
     bool fill_skips;         /* an answer leaves out numbers that are no trades */

@@ -13,6 +13,10 @@
 #define SKIPPED_MAX 1000u /* numbers in a row; a wider hole is more likely a fault of the answer */
 #define SKEW_NS     NS_PER_S /* between our clock and the exchange's */
 
+#define EXPIRING_NS (120 * NS_PER_S) /* trades that expire within this time are fetched first */
+#define HURRIES_MAX 100u
+#define HURRY_MS    200u
+
 struct asked {
     uint64_t first, last;
 };
@@ -64,26 +68,130 @@ static void asked_add(const struct exchange_stream *s, uint64_t first, uint64_t 
 
 /* Returns the gap's first run of numbers that were not asked for. It begins at UINT64_MAX if there
  * is none. */
-static struct fill_range gap_rest(const struct rest_symbol *r, const struct feed_range *gap)
+static struct fill_range gap_rest(const struct rest_symbol *r, uint64_t first, uint64_t last)
 {
-    for (uint64_t first = gap->first;;) {
+    for (;;) {
         const struct asked *a = asked_from(r, first);
 
         if (a == NULL)
-            return (struct fill_range){ first, .gap_last = gap->last };
+            return (struct fill_range){ first, .gap_last = last };
         if (a->first > first)
-            return (struct fill_range){ first, .gap_last = MIN(gap->last, a->first - 1) };
-        if (a->last >= gap->last)
+            return (struct fill_range){ first, .gap_last = MIN(last, a->first - 1) };
+        if (a->last >= last)
             return (struct fill_range){ .first = UINT64_MAX };
         first = a->last + 1;
     }
+}
+
+/* Returns how many missing trades one request can fetch. */
+static uint64_t request_trades_max(const struct exchange_keys *k)
+{
+    return k->fill_max - 2 * exchange_fill_margin(k);
+}
+
+/* Finds the gap's trades that the exchange still returns and that were not requested. Returns how
+ * long the first one stays available at the symbol's pace since the gap began, or UINT64_MAX. */
+static uint64_t time_left_ns(const struct exchange_stream *s, const struct expiring_gap *gap,
+                             struct fill_range *ret)
+{
+    const struct exchange_keys *k = &s->line->channel->keys;
+    const struct rest_symbol *r = &s->symbol->rest;
+    const uint64_t expired = r->newest - MIN(r->newest, k->fill_recent);
+    uint64_t left_ns;
+
+    if (gap->first > gap->last || gap->last <= expired || gap->last >= r->newest)
+        return UINT64_MAX;
+    struct fill_range rest = gap_rest(r, MAX(gap->first, expired + 1), gap->last);
+    const uint64_t trade_ns =
+        (r->newest_ns - MIN(gap->from_ns, r->newest_ns)) / (r->newest - gap->first);
+
+    if (rest.first == UINT64_MAX ||
+        __builtin_mul_overflow(k->fill_recent - (r->newest - rest.first), trade_ns, &left_ns))
+        return UINT64_MAX;
+    rest.last = rest.first + MIN(rest.gap_last - rest.first, request_trades_max(k) - 1);
+    rest.is_expiring = true;
+    *ret = rest;
+    return left_ns;
+}
+
+/* Remembers a gap that expires soon, unless an earlier gap of the symbol is still waiting. */
+static void expiring_offer(const struct exchange_stream *s, struct expiring_gap gap)
+{
+    struct expiring_gap *kept = &s->symbol->rest.expiring;
+    struct fill_range unused;
+
+    if (time_left_ns(s, &gap, &unused) < EXPIRING_NS &&
+        (gap.first < kept->first || time_left_ns(s, kept, &unused) == UINT64_MAX))
+        *kept = gap;
+}
+
+uint64_t exchange_fill_expiring(const struct exchange_stream *s, struct fill_range *ret)
+{
+    struct expiring_gap *gap = &s->symbol->rest.expiring;
+    const uint64_t left_ns = time_left_ns(s, gap, ret);
+
+    if (left_ns == UINT64_MAX)
+        *gap = (struct expiring_gap){ 0 };
+    return left_ns;
+}
+
+/* The first trade after a reconnect shows the gap several seconds before the cluster reports it.
+ * During a renewal, the old connection may still deliver the trades in between. */
+void exchange_fill_note(const struct exchange_stream *s, uint64_t number, uint64_t time_ns)
+{
+    struct rest_symbol *r = &s->symbol->rest;
+
+    if (s->line->channel->keys.fill_recent == 0)
+        return;
+    const struct expiring_gap gap = { r->newest + 1, number - 1, r->newest_ns };
+    const bool has_reconnected = r->newest != 0 && s->range.last == 0 && s->line->link->old == NULL;
+
+    r->newest = number;
+    r->newest_ns = time_ns;
+    if (has_reconnected)
+        expiring_offer(s, gap);
+}
+
+/* The response to a report has one random page of gaps. After a restart only the cluster knows the
+ * gaps, so the feed reports more often for a while if they fill a page. */
+static void pages_hurry(struct exchange *x)
+{
+    struct exchange_rest *r = &x->rest;
+
+    if ((r->hurries == 0 && r->gaps.n < FEED_REPORT_GAPS) || r->hurries == HURRIES_MAX ||
+        !exchange_has_passed(x, r->hurried_ns, HURRY_MS))
+        return;
+    r->hurries++;
+    r->hurried_ns = x->now_ns;
+    feed_hurry(x->feed);
+}
+
+void exchange_fill_follow(struct exchange *x)
+{
+    const struct exchange_channel *c = &x->channel[CHANNEL_TRADES];
+    const bool can_expire = c->keys.fill_recent != 0 && c->has_events;
+    struct feed_gaps *gaps = &x->rest.gaps;
+    const bool has_page = feed_gaps_take(x->feed, gaps);
+
+    for (size_t i = 0; has_page && i < x->symbols; i++) {
+        const struct exchange_stream *s = exchange_stream_of(x->symbol[i], CHANNEL_TRADES);
+
+        x->symbol[i]->rest.may_have_gap = true;
+        if (!can_expire || s == NULL)
+            continue;
+        for (const struct feed_range *g = gaps->gap; g < gaps->gap + gaps->n; g++)
+            if (strcmp(g->stream, s->range.stream) == 0)
+                expiring_offer(s, (struct expiring_gap){ g->first, g->last, g->from_ns });
+    }
+    if (can_expire)
+        pages_hurry(x);
 }
 
 bool exchange_fill_choose(const struct exchange_stream *s, struct fill_range *ret)
 {
     const struct exchange_channel *c = s->line->channel;
     const struct feed_gaps *gaps = &c->exchange->rest.gaps;
-    const uint64_t most = c->keys.fill_max - 2 * exchange_fill_margin(&c->keys);
+    const uint64_t most = request_trades_max(&c->keys);
     struct rest_symbol *r = &s->symbol->rest;
     struct fill_range lowest = { .first = UINT64_MAX };
     const struct stream_debt *d = &s->symbol->debt[c->kind];
@@ -99,7 +207,7 @@ bool exchange_fill_choose(const struct exchange_stream *s, struct fill_range *re
     for (const struct feed_range *g = gaps->gap; g < gaps->gap + gaps->n; g++) {
         if (g->first > g->last || strcmp(g->stream, s->range.stream) != 0)
             continue;
-        const struct fill_range rest = gap_rest(r, g);
+        const struct fill_range rest = gap_rest(r, g->first, g->last);
 
         if (rest.first < lowest.first)
             lowest = rest;

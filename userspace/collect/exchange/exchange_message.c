@@ -143,6 +143,8 @@ static void number_cover(const struct reading *r, struct exchange_stream *s, uin
         feed_cover(r->exchange->feed, &s->range);
     }
 #endif
+    if (!r->is_answer)
+        exchange_fill_note(s, number, time_ns);
     s->range.only_closes = r->is_answer;
     s->range.first = s->range.last = number;
     s->range.from_ns = s->range.to_ns = time_ns;

@@ -24,7 +24,8 @@ enum rest_task {
 /* The numbers of missing trades that one request is for, and the end of their gap. */
 struct fill_range {
     uint64_t first, last, gap_last;
-    bool is_search; /* they precede the stream's first trade, and may not be missing at all */
+    bool is_search;   /* they precede the stream's first trade, and may not be missing at all */
+    bool is_expiring; /* the exchange will soon stop returning them */
 };
 
 struct rest_question {

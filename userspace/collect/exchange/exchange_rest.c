@@ -10,6 +10,7 @@
 #define RETRIES_MAX       4u     /* requests at a time whose questions have failed before */
 #define FILL_FAILURES_MAX 4u     /* after these, the symbol's other gaps get their turn */
 #define LOOKUP_MS         10000u /* until a symbol without events is looked up in the list */
+#define EXPIRING_TURNS    8u     /* that expiring trades get for one turn of each other channel */
 #define UNDER_WAY         UINT64_MAX
 
 int exchange_rest_open(struct exchange *x)
@@ -141,17 +142,37 @@ static struct rest_question symbols_search(struct exchange *x, enum channel_kind
     return (struct rest_question){ .task = REST_IDLE };
 }
 
+/* Finds the missing trades that the exchange will stop returning first. */
+static struct rest_question expiring_search(struct exchange *x)
+{
+    struct rest_question question = { .task = REST_IDLE };
+    uint64_t least_ns = UINT64_MAX;
+
+    for (size_t i = 0; i < x->symbols; i++) {
+        const struct exchange_stream *s = exchange_stream_of(x->symbol[i], CHANNEL_TRADES);
+        struct fill_range range = { 0 };
+        const uint64_t left_ns = s != NULL ? exchange_fill_expiring(s, &range) : UINT64_MAX;
+
+        if (left_ns < least_ns && is_due(x, &x->symbol[i]->rest.timer[CHANNEL_TRADES])) {
+            least_ns = left_ns;
+            question = (struct rest_question){ REST_FILL, CHANNEL_TRADES, x->symbol[i], range };
+        }
+    }
+    return question;
+}
+
 /* Urgent books get every second snapshot, so they neither wait for hundreds of first snapshots nor
  * keep those from their turn. */
 static struct rest_question channel_question(struct exchange *x, enum channel_kind kind)
 {
-    if (kind == CHANNEL_BOOKS && !x->rest.was_urgent) {
-        const struct rest_question question = symbols_search(x, kind, true);
+    const struct exchange_channel *c = &x->channel[kind];
+    struct rest_question question = { .task = REST_IDLE };
 
-        if (question.task != REST_IDLE)
-            return question;
-    }
-    return symbols_search(x, kind, false);
+    if (kind == CHANNEL_BOOKS && !x->rest.was_urgent)
+        question = symbols_search(x, kind, true);
+    else if (c->keys.fill_recent != 0 && channel_task(c) == REST_FILL)
+        question = expiring_search(x);
+    return question.task != REST_IDLE ? question : symbols_search(x, kind, false);
 }
 
 /* Some exchanges accept a subscription to anything, so a symbol without any event is looked up.
@@ -191,10 +212,8 @@ static bool needs_list(const struct exchange *x)
 static struct rest_question question_choose(struct exchange *x)
 {
     struct exchange_rest *r = &x->rest;
-    const bool has_gaps = feed_gaps_take(x->feed, &r->gaps);
 
-    for (size_t i = 0; has_gaps && i < x->symbols; i++)
-        x->symbol[i]->rest.may_have_gap = true;
+    exchange_fill_follow(x);
     if (needs_list(x))
         return (struct rest_question){ .task = REST_LIST };
     for (unsigned n = 0; n < CHANNELS; n++) {
@@ -380,10 +399,11 @@ static void turn_advance(struct exchange *x, const struct rest_question *questio
 
     if (question->task == REST_SNAPSHOT)
         r->was_urgent = is_urgent(question->symbol);
-    r->symbol_turn[question->kind]++;
+    if (!question->fill.is_expiring)
+        r->symbol_turn[question->kind]++;
     r->channel_turn = question->kind;
     r->spent_ms += exchange_request_cost_ms(x, question);
-    if (r->spent_ms >= x->keys.rest_ms) {
+    if (r->spent_ms >= x->keys.rest_ms * (question->fill.is_expiring ? EXPIRING_TURNS : 1)) {
         r->spent_ms = 0;
         r->channel_turn++;
     }

@@ -21,13 +21,21 @@ struct rest_timer {
     unsigned failures; /* in a row */
 };
 
+/* Missing trades that the exchange will soon stop returning. */
+struct expiring_gap {
+    uint64_t first, last; /* 0: there are none */
+    uint64_t from_ns;     /* the time of the trade before them */
+};
+
 /* The requests of one symbol. It begins zeroed. */
 struct rest_symbol {
     struct rest_timer timer[CHANNELS]; /* a channel has one of fill, snapshot and poll at most */
     struct rest_timer check, latest;
-    bool may_have_gap;   /* false: the cluster's last gaps have nothing more to ask for */
-    struct buffer asked; /* the ranges of trades that have had their turn */
-    uint64_t forget_ns;  /* when those may get another turn */
+    bool may_have_gap;          /* false: the cluster's last gaps have nothing more to ask for */
+    struct buffer asked;        /* the ranges of trades that have had their turn */
+    uint64_t forget_ns;         /* when those may get another turn */
+    uint64_t newest, newest_ns; /* the number and the exchange's time of its newest live trade */
+    struct expiring_gap expiring;
 };
 
 struct exchange_rest {
@@ -39,6 +47,8 @@ struct exchange_rest {
     uint64_t spent_ms;            /* by that channel in its turn */
     bool was_urgent;              /* the last snapshot that was asked for */
     struct feed_gaps gaps;
+    unsigned hurries; /* early reports, which fetch further pages of gaps after the start */
+    uint64_t hurried_ns;
     uint64_t first, last;      /* the trades of the address or the answer that is at hand */
     struct exchange_list list; /* its pages so far */
     struct rest_timer list_timer;
@@ -61,6 +71,13 @@ void exchange_rest_forget(struct exchange *x, struct exchange_symbol *symbol);
 uint64_t exchange_fill_margin(const struct exchange_keys *k);
 /* Finds the stream's lowest missing trades that have not had their turn, or returns false. */
 bool exchange_fill_choose(const struct exchange_stream *s, struct fill_range *ret);
+/* Takes the number of a live trade, before s->range gets it. */
+void exchange_fill_note(const struct exchange_stream *s, uint64_t number, uint64_t time_ns);
+/* Takes the cluster's latest page of gaps, if a new one has arrived. */
+void exchange_fill_follow(struct exchange *x);
+/* Finds the stream's missing trades that expire soon. Returns the estimated nanoseconds until the
+ * first one expires, or UINT64_MAX if there are none. */
+uint64_t exchange_fill_expiring(const struct exchange_stream *s, struct fill_range *ret);
 /* Stores the trades of an answer. Returns false if the same request should be repeated. */
 bool exchange_fill_take(struct exchange_stream *s, const struct fill_range *range, const char *text,
                         size_t bytes);

@@ -29,6 +29,7 @@ trades:
   number: t
   fill: /fapi/v1/trades?symbol={symbol}&limit=1000
   fill_max: 5000000 # one request for a gap of any size
+  fill_recent: 1000
   fill_skips: true # transfers to the insurance fund have numbers, too
   fill_number: id
   fill_mapping: |
