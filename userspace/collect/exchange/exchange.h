@@ -209,6 +209,7 @@ struct exchange {
     struct exchange_choice *choice;
     _Atomic(struct exchange_choice *) next_choice; /* from a reload, or NULL */
     struct exchange_rest rest;
+    struct exchange_quota quota;
     struct debt_file debts;
     struct mapper *mapper;
     uint64_t now_ns, unix_ns; /* the times that exchange_do_work() was last given */
@@ -304,7 +305,8 @@ bool exchange_choice_renew(struct exchange *x);
 struct exchange_symbol *exchange_symbol_find(const struct exchange *x, const char *name,
                                              size_t bytes);
 /* Adds a symbol, in capitals if the description says so. Returns 0, -EEXIST, -ENOMEM, -EINVAL if
- * the name is no symbol, -ENAMETOOLONG, or -E2BIG if all groups are full. */
+ * the name is no symbol, -ENAMETOOLONG, -E2BIG if all groups are full, or -EDQUOT if it would
+ * exceed the exchange's quota. */
 int exchange_symbol_add(struct exchange *x, const char *name);
 /* Ends the symbol's streams, and frees it. Neither function may be called during a message. */
 void exchange_symbol_remove(struct exchange *x, struct exchange_symbol *symbol);

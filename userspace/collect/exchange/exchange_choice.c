@@ -21,8 +21,24 @@ struct change {
     struct buffer names;
 };
 
+/* Returns a sentence in x->text. */
+static const char *quota_refusal(struct exchange *x)
+{
+    const struct exchange_keys *k = &x->keys;
+
+    buffer_reset(&x->text);
+    buffer_put_text(&x->text, "exceeds the limit of");
+    if (k->connections_max != 0)
+        buffer_print(&x->text, " %" PRIu64 " connections%s", k->connections_max,
+                     k->subscriptions_max != 0 ? " or" : "");
+    if (k->subscriptions_max != 0)
+        buffer_print(&x->text, " %" PRIu64 " subscriptions", k->subscriptions_max);
+    buffer_put_text(&x->text, " per IP address; use fewer symbols, channels or feeds");
+    return buffer_text(&x->text);
+}
+
 /* Explains an error of exchange_symbol_add(), after the symbol's name. */
-static const char *refusal_of(int error)
+static const char *refusal_of(struct exchange *x, int error)
 {
     switch (error) {
     case -EEXIST:
@@ -33,6 +49,8 @@ static const char *refusal_of(int error)
         return "and the source are too long for a stream's name";
     case -E2BIG:
         return "is more than one feed takes; give the others a feed with another name";
+    case -EDQUOT:
+        return quota_refusal(x);
     default:
         return "finds no memory";
     }
@@ -44,7 +62,7 @@ static int word_read(struct exchange *x, const char *file, const struct yaml_nod
     struct choice_word *w = &x->choice->word[x->choice->words++];
 
     if (strlen(n->text) >= sizeof w->text)
-        return REFUSE(n, "\"%s\" %s", n->text, refusal_of(-ENAMETOOLONG));
+        return REFUSE(n, "\"%s\" %s", n->text, refusal_of(x, -ENAMETOOLONG));
     strcpy(w->text, n->text);
     w->is_pattern = strpbrk(w->text, x->keys.list != NULL ? "*?[" : "*?") != NULL;
     if (w->is_pattern && x->keys.list == NULL)
@@ -60,7 +78,7 @@ static int word_read(struct exchange *x, const char *file, const struct yaml_nod
         *at = (char)toupper((uint8_t)*at);
     const int e = exchange_symbol_add(x, w->text);
 
-    return e < 0 ? REFUSE(n, "\"%s\" %s", n->text, refusal_of(e)) : 0;
+    return e < 0 ? REFUSE(n, "\"%s\" %s", n->text, refusal_of(x, e)) : 0;
 }
 
 int exchange_choice_read(struct exchange *x, const char *file, const struct yaml_node *keys,
@@ -160,7 +178,7 @@ static void symbol_add(struct exchange *x, const char *name, struct change *adde
     if (e == 0)
         change_note(added, name);
     else
-        snprintf(why, FEED_ERROR_BYTES, "not collected: \"%s\" %s", name, refusal_of(e));
+        snprintf(why, FEED_ERROR_BYTES, "not collected: \"%s\" %s", name, refusal_of(x, e));
 }
 
 static void pattern_add(struct exchange *x, const struct choice_word *w,

@@ -72,6 +72,9 @@ static const struct key {
     KEY(omits_empty, OF_BOOKS),          KEY(latest, OF_TRADES),
     KEY(with_trades, 1 << CHANNEL_QUOTES),
     KEY(depths, OF_BOOKS),               KEY(fill_recent, OF_TRADES),
+    KEY(connections_max, OF_FILE),       KEY(subscriptions_max, OF_FILE),
+    KEY(subscribe_ms, OF_FILE),          KEY(subscribe_burst, OF_FILE),
+    KEY(counts_rest, OF_FILE),
     { NULL, 0, 0, 0 },
 };
 
@@ -80,7 +83,7 @@ static const struct exchange_keys defaults = {
     .symbols_max = 200, .topics_max = 1, .fill_max = 100, .send_ms = 250, .rest_ms = 1000,
     .ping_ms = 10000, .stall_ms = 30000, .quiet_ms = 300000, .renew_ms = 23 * 3600000,
     .overlap_ms = 3000, .hold_ms = 1000, .poll_ms = 10000, .list_ms = 600000,
-    .connect_ms = 1000, .connect_burst = 30,
+    .connect_ms = 1000, .connect_burst = 30, .subscribe_burst = 1,
 };
 // clang-format on
 
@@ -403,5 +406,11 @@ int exchange_configure(struct exchange *x, const char *file, const struct yaml_n
         return REFUSE(&feed, keys, "cannot read %s: %s", x->ca, strerror(errno));
     if (x->keys.rest_url != NULL && url_check(&feed, x->keys.rest_url, "http") < 0)
         return -EINVAL;
-    return channels_read(x, &feed, &data) ?: exchange_choice_read(x, file, keys, error);
+    const int e = channels_read(x, &feed, &data) ?: exchange_quota_join(x);
+
+    if (e == -EDQUOT)
+        return REFUSE(&feed, keys,
+                      "the other feeds use all %" PRIu64 " connections that an IP address may have",
+                      x->keys.connections_max);
+    return e ?: exchange_choice_read(x, file, keys, error);
 }

@@ -35,6 +35,10 @@ struct exchange_keys {
     uint64_t send_ms, ping_ms, stall_ms, quiet_ms, renew_ms, overlap_ms;
     uint64_t connect_ms, connect_burst;
 
+    /* The limits for all connections of an IP address. 0 means no limit. */
+    uint64_t connections_max, subscriptions_max, subscribe_ms, subscribe_burst;
+    bool counts_rest; /* REST connections count towards connections_max */
+
     /* Subscriptions. */
     const char *subscribe, *unsubscribe, *topic, *channel;
     uint64_t topics_max; /* the symbols that one message covers */

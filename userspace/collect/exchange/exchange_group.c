@@ -119,6 +119,10 @@ int exchange_symbol_add(struct exchange *x, const char *name)
 
     if (g == NULL)
         return -E2BIG;
+    const bool has_quota = exchange_quota_reserve(x, g);
+
+    if (!has_quota)
+        return -EDQUOT;
     const size_t lines = group_lines(g, line);
     bool has_room = ALLOC_GROW(x->symbol, x->symbol_room, x->symbols + 1);
 

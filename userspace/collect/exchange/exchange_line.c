@@ -82,7 +82,12 @@ int exchange_line_open(struct exchange_link *k)
 
     if (x->now_ns < MAX(k->connect_ns, x->connect_ns))
         return 0;
-    const bool is_admitted = exchange_limit_connect(c);
+    const bool has_quota = exchange_quota_connect(k);
+
+    /* A faulty connection loses events while it waits, so it is replaced without an overlap. */
+    if (!has_quota && k->line != NULL && k->line->is_faulty)
+        exchange_line_close(&k->line);
+    const bool is_admitted = has_quota && exchange_limit_connect(c);
     struct exchange_line *l = is_admitted ? exchange_line_make(k) : NULL;
 
     if (l == NULL)
@@ -111,11 +116,13 @@ static int line_send(struct exchange_line *l)
     const struct exchange_keys *k = &l->channel->keys;
     const struct exchange *x = l->channel->exchange;
     const bool has_work = x->now_ns >= l->due_ns && l != l->link->old;
+    /* A subscription may wait long at its gate, and the connection must not stall meanwhile. */
+    const bool is_held_up = exchange_has_passed(x, l->pinged_ns, k->send_ms + k->stall_ms / 2);
 
     if (!exchange_has_passed(x, l->sent_ns, k->send_ms))
         return 0;
     if ((l->pinged_ns == 0 || exchange_has_passed(x, l->pinged_ns, k->ping_ms)) &&
-        (!has_work || l->pinged_ns < l->sent_ns)) {
+        (!has_work || l->pinged_ns < l->sent_ns || is_held_up)) {
         l->sent_ns = l->pinged_ns = x->now_ns;
         l->requests += k->ping != NULL;
         /* Only the answer to a frame says which ping it is for. */

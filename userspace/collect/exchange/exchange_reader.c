@@ -161,6 +161,7 @@ static int links_tend(struct exchange *x)
             }
         }
     }
+    exchange_quota_tend(x);
     feed_connected(x->feed, is_connected);
     exchange_debts_save(x, false);
     return e;
@@ -247,6 +248,7 @@ static void reader_close(void *reader)
         mapping_free(x->channel[i].own_mapping);
         mapping_free(x->channel[i].fill_mapping);
     }
+    exchange_quota_leave(x);
     exchange_rest_close(x);
     free(x->choice);
     free(x->next_choice);

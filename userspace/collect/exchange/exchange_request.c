@@ -101,6 +101,8 @@ int exchange_request_start(struct exchange *x, struct exchange_request *q,
         transfer_add_line(t, "Content-Type: application/json");
     if (x->keys.rest_header != NULL)
         transfer_add_line(t, x->keys.rest_header);
+    /* The quota reserves one REST connection, so no other may stay open while it is idle. */
+    x->rest.pool.connections_max = x->keys.counts_rest ? 1 : REST_REQUESTS_MAX;
     return transfer_start(&x->rest.pool, t, &q->http);
 }
 

@@ -13,13 +13,7 @@
 #define EXPIRING_TURNS    8u     /* that expiring trades get for one turn of each other channel */
 #define UNDER_WAY         UINT64_MAX
 
-int exchange_rest_open(struct exchange *x)
-{
-    const int e = transfer_pool_open(&x->rest.pool, -1);
-
-    x->rest.pool.connections_max = REST_REQUESTS_MAX;
-    return e;
-}
+int exchange_rest_open(struct exchange *x) { return transfer_pool_open(&x->rest.pool, -1); }
 
 void exchange_rest_forget(struct exchange *x, struct exchange_symbol *symbol)
 {
@@ -39,7 +33,7 @@ void exchange_rest_close(struct exchange *x)
     exchange_list_fini(&x->rest.list);
 }
 
-static size_t busy_count(const struct exchange_rest *r)
+size_t exchange_rest_busy(const struct exchange_rest *r)
 {
     size_t n = 0;
 
@@ -59,7 +53,7 @@ static size_t retry_count(const struct exchange_rest *r)
 
 int exchange_rest_fd(const struct exchange *x)
 {
-    return busy_count(&x->rest) > 0 ? x->rest.pool.epoll_fd : -1;
+    return exchange_rest_busy(&x->rest) > 0 ? x->rest.pool.epoll_fd : -1;
 }
 
 static struct rest_timer *timer_of(struct exchange *x, const struct rest_question *question)
@@ -434,9 +428,10 @@ static void request_begin(struct exchange *x)
     struct exchange_request *q = r->request;
 
     r->next_ns = x->now_ns + EXCHANGE_TURN_NS;
-    if (question.task == REST_IDLE || busy_count(r) == REST_REQUESTS_MAX)
+    if (question.task == REST_IDLE || exchange_rest_busy(r) == REST_REQUESTS_MAX)
         return;
-    const uint64_t open_ns = exchange_request_admit(x, &question);
+    const bool has_quota = exchange_quota_request(x);
+    const uint64_t open_ns = has_quota ? exchange_request_admit(x, &question) : UINT64_MAX;
 
     if (open_ns != 0) {
         r->next_ns = MIN(r->next_ns, open_ns);
@@ -487,14 +482,14 @@ uint64_t exchange_rest_do_work(struct exchange *x)
     if (x->keys.rest_url == NULL)
         return UINT64_MAX;
     /* Responses come first, so that no request follows a ban that has already arrived. */
-    if (busy_count(r) > 0)
+    if (exchange_rest_busy(r) > 0)
         answers_take(x);
     if (x->now_ns >= r->next_ns) {
         for (const struct exchange_channel *c = x->channel; c < x->channel + CHANNELS; c++)
             polls_watch(x, c);
         request_begin(x);
     }
-    if (busy_count(r) == 0)
+    if (exchange_rest_busy(r) == 0)
         return r->next_ns;
     return MIN(r->next_ns, r->pool.timer_ns ?: UINT64_MAX);
 }

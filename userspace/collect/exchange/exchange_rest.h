@@ -60,6 +60,8 @@ int exchange_rest_open(struct exchange *x);
 void exchange_rest_close(struct exchange *x);
 /* Never waits. It may add and remove symbols. Returns the monotonic time of its next turn. */
 uint64_t exchange_rest_do_work(struct exchange *x);
+/* Returns the number of requests in flight. */
+size_t exchange_rest_busy(const struct exchange_rest *r);
 /* The descriptor to wait for, or -1. */
 int exchange_rest_fd(const struct exchange *x);
 /* Ends the requests of a symbol that is about to be removed. */

@@ -113,6 +113,17 @@ static void joiners_gather(struct exchange_line *l, struct batch *b)
         last->is_alone = true;
 }
 
+/* Would exchange_subscriptions_send() gather a message now? */
+static bool has_message(const struct exchange_line *l)
+{
+    if (l->farewells.bytes > 0)
+        return is_drained(l);
+    EACH_STREAM (s, l)
+        if (may_subscribe(s) || (s->state == STREAM_LEAVING && is_due(s) && is_drained(l)))
+            return true;
+    return false;
+}
+
 static void due_update(struct exchange_line *l)
 {
     l->due_ns = l->farewells.bytes > 0 ? 0 : UINT64_MAX;
@@ -133,6 +144,12 @@ int exchange_subscriptions_send(struct exchange_line *l)
     int e = 0;
 
     assert(l->is_open && l == l->link->line); /* S6 */
+    const bool must_wait = has_message(l) && !exchange_limit_subscribe(l);
+
+    if (must_wait) {
+        l->due_ns = now_ns + EXCHANGE_TURN_NS;
+        return 0;
+    }
     b.names = 0;
     /* A symbol that was removed and added again has to be unsubscribed first. */
     if (l->farewells.bytes == 0)

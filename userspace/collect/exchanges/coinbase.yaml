@@ -9,6 +9,7 @@ unsubscribe: '{"type":"unsubscribe","product_ids":[{topics}],"channels":["{chann
 topic: '"{symbol}"'
 topics_max: 50
 send_ms: 500
+connect_burst: 18 # it allows a burst of 20 requests
 rest_url: https://api.exchange.coinbase.com
 
 example: BTC-USD

@@ -4,11 +4,19 @@ url: wss://www.deribit.com/ws/api/v2
 format: deribit
 subscribe: '{"jsonrpc":"2.0","id":1,"method":"public/subscribe","params":{"channels":[{topics}]}}'
 unsubscribe: '{"jsonrpc":"2.0","id":1,"method":"public/unsubscribe","params":{"channels":[{topics}]}}'
-topics_max: 50
+topics_max: 250
 send_ms: 1000
 ping: '{"jsonrpc":"2.0","id":2,"method":"public/test","params":{}}'
 rest_url: https://www.deribit.com
 probe: /api/v2/public/get_order_book?instrument_name={symbol}&depth=1
+
+# An IP address may hold 32 connections, including those of the REST API. It may send 10 subscription requests at once,
+# and then 3.3 a second. The margins allow for delays in the network.
+connections_max: 31
+counts_rest: true
+symbols_max: 1000
+subscribe_burst: 7
+subscribe_ms: 350
 
 example: BTC-PERPETUAL
 list: /api/v2/public/get_instruments?currency=any

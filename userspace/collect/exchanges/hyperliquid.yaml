@@ -13,6 +13,10 @@ send_ms: 35
 symbols_max: 1000
 connect_ms: 3000
 connect_burst: 9
+connections_max: 10
+subscriptions_max: 1000
+subscribe_burst: 1000
+subscribe_ms: 70
 
 rest_url: https://api.hyperliquid.xyz
 rest_ms: 2000
