@@ -113,6 +113,9 @@ static void list_play(struct exchange *x, const char *at, const char *end)
             exchange_list_read(list, &x->keys, at, (size_t)(next - at), why);
 
         assert(step != LIST_COMPLETE || exchange_list_has(list, list->name[0]));
+        if (step != LIST_FAILED)
+            exchange_contracts_read(&x->rest.contracts, &x->channel[CHANNEL_LIQUIDATIONS].keys, at,
+                                    (size_t)(next - at));
         if (step != LIST_HAS_MORE)
             exchange_list_fini(list);
     }
@@ -150,11 +153,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
     if (exchange_reader.open(&reader, NULL, "fuzz", &keys, error) == 0) {
         struct exchange *x = reader;
 
+        if (x->keys.list != NULL)
+            list_play(x, divider + strlen(DIVIDER), text + bytes);
         for (struct exchange_channel *c = x->channel; c < x->channel + CHANNELS; c++)
             if (c->mapping != NULL)
                 channel_play(c, divider + strlen(DIVIDER), text + bytes);
-        if (x->keys.list != NULL)
-            list_play(x, divider + strlen(DIVIDER), text + bytes);
         exchange_reader.close(reader);
     }
     close(fd);

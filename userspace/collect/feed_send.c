@@ -11,6 +11,7 @@
 #include <sys/param.h>
 
 #include "base/protobuf/event_bounds.h"
+#include "base/protobuf/event_extra.h"
 #include "client/format.h"
 #include "net/frame.h"
 #include "proto/wire.pb.h"
@@ -406,6 +407,23 @@ static bool parcel_is_stored(const struct parcel *p)
     return p->reason == REASON(REASON_NONE) || p->reason == REASON(DUPLICATE);
 }
 
+/* Has another collector stored the same liquidation with another base_size? That field comes from
+ * the exchange's list, which the other collector may lack, and which release 0.5 does not read. */
+static bool is_stored_liquidation(const struct feed *f, const struct parcel *p)
+{
+    static const char type[] = "liquidation", unit[] = "\"unit\":\"contracts\"";
+    struct event_extra extra = { 0 };
+
+    if (p->reason != REASON(ID_CONFLICT) || !f->has_symbol_streams)
+        return false;
+    const bool has_json = event_extra_of(&extra, p->event, p->bytes) && extra.json.at != NULL;
+
+    return has_json && extra.type_bytes == strlen(type) &&
+           memcmp(extra.type, type, strlen(type)) == 0 &&
+           memmem(extra.json.at, (size_t)(extra.json.end - extra.json.at), unit, strlen(unit)) !=
+               NULL;
+}
+
 /* Counts a refused event. Returns true if it leaves no gap. */
 static bool refusal_count(struct feed *f, const struct parcel *p)
 {
@@ -430,6 +448,10 @@ static void parcel_settle(struct feed *f, struct parcel *p, struct wire rest, ui
     const bool is_old = p->reason == REASON(TIMESTAMP_PAST);
     const bool is_early = has_overtaken((const void *)f->parcels.at, p);
 
+    if (is_stored_liquidation(f, p)) {
+        f->duplicates++;
+        return;
+    }
     if (parcel_is_stored(p)) {
         ++*(p->reason == REASON(DUPLICATE) ? &f->duplicates : &f->stored);
         f->lag_ms = (now_ns - MIN(p->time_ns, now_ns)) / NS_PER_MS;

@@ -1,6 +1,7 @@
 /*
  * exchange_derivative.c - checks the attributes of a draft, and writes the event that is stored.
- * Collectors of different releases run side by side, so its id and its bytes never change.
+ * Collectors of different releases run side by side, so its id and its bytes never change. The
+ * exception is a base_size from the exchange's list, which is no part of the id.
  */
 #include "collect/exchange/exchange_derivative.h"
 
@@ -36,6 +37,7 @@ struct writer {
     struct wire draft;
     struct buffer *json;
     const char *fault;
+    const struct exchange_contract *contract; /* NULL: its size is unknown */
 };
 
 int exchange_derivative_type_of(void *unused, const char *name)
@@ -143,6 +145,20 @@ static struct text_decimal size_halved(struct text_decimal size)
     return (struct text_decimal){ .digits = size.digits * 5, .scale = size.scale + 1 };
 }
 
+/* Writes the base_size of so many contracts. If that cannot be computed, the event is still stored. */
+static void contracts_put(struct writer *w, struct text_decimal size)
+{
+    const bool is_known = w->contract != NULL && exchange_size_multiply(&size, w->contract->size);
+    struct writer attempt = *w;
+
+    if (is_known && w->contract->is_inverse)
+        size = size_at_price(&attempt, size);
+    if (is_known && attempt.fault == NULL)
+        number_put(w, "base_size", size);
+    else
+        buffer_put_text(w->json, "\"base_size\":null");
+}
+
 static void sizes_put(struct writer *w)
 {
     const struct attribute unit = attribute_find(w, "unit"), base = attribute_find(w, "base_size");
@@ -164,7 +180,7 @@ static void sizes_put(struct writer *w)
     else if (attribute_is(unit, "both_sides"))
         number_put(w, "base_size", size_halved(size));
     else
-        buffer_put_text(w->json, "\"base_size\":null");
+        contracts_put(w, size);
 }
 
 static void funding_put(struct writer *w)
@@ -233,10 +249,11 @@ static void head_put(struct buffer *to, const struct index_fields *f, const char
 }
 
 const char *exchange_derivative_write(struct buffer *to, const uint8_t *draft, size_t bytes,
-                                      const char *suffix, uint64_t seed)
+                                      const char *suffix, uint64_t seed,
+                                      const struct exchange_contract *contract)
 {
     const enum channel_kind kind = draft[1] - DERIVATIVE_DRAFT_TYPE;
-    struct writer w = { wire_init(draft, bytes), to, NULL };
+    struct writer w = { wire_init(draft, bytes), to, NULL, contract };
     struct index_fields f;
     char json[256];
 

@@ -75,6 +75,7 @@ static const struct key {
     KEY(connections_max, OF_FILE),       KEY(subscriptions_max, OF_FILE),
     KEY(subscribe_ms, OF_FILE),          KEY(subscribe_burst, OF_FILE),
     KEY(counts_rest, OF_FILE),
+    KEY(contract_size, 1 << CHANNEL_LIQUIDATIONS), KEY(contract_inverse, 1 << CHANNEL_LIQUIDATIONS),
     { NULL, 0, 0, 0 },
 };
 
@@ -309,6 +310,8 @@ static int channel_read(struct exchange_channel *c, const struct origin *feed,
         return REFUSE(file, n, "%s need url, subscribe, and format or mapping", name);
     if (!k->numbered && (k->fill || k->snapshot || k->number || k->previous || k->first))
         return REFUSE(file, n, "fill, snapshot, number, previous and first need numbered: true");
+    if (k->contract_size != NULL && k->list == NULL)
+        return REFUSE(file, n, "contract_size needs list");
     if (k->checksum != NULL && k->depth == 0)
         return REFUSE(file, n, "checksum needs depth");
     if (strcmp(k->checksum_of, "digits") != 0 && strcmp(k->checksum_of, "pairs") != 0)

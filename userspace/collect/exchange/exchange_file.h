@@ -64,6 +64,9 @@ struct exchange_keys {
     const char *fill_number; /* the member with the number of a record that the mapping skips */
     bool fill_skips;         /* an answer leaves out numbers that are no trades */
 
+    /* Liquidations: the fields of the list's entries that describe a contract. */
+    const char *contract_size, *contract_inverse;
+
     /* Books. */
     const char *previous, *first, *checksum, *checksum_of;
     const char *depths; /* words of the form DEPTH=TEXT, whose text replaces {depth} */

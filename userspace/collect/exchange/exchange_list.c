@@ -5,10 +5,12 @@
 
 #include <assert.h>
 #include <ctype.h>
+#include <search.h>
 #include <stdio.h>
 #include <sys/param.h>
 
 #include "base/alloc.h"
+#include "base/decimal.h"
 #include "base/json/json_scan.h"
 #include "base/json/json_span.h"
 #include "base/json/json_tree.h"
@@ -225,4 +227,98 @@ void exchange_list_fini(struct exchange_list *l)
 {
     free(l->name);
     *l = (struct exchange_list){ 0 };
+}
+
+/* --- contracts -------------------------------------------------------------------------------- */
+
+bool exchange_size_multiply(struct text_decimal *size, struct text_decimal factor)
+{
+    __uint128_t digits = (__uint128_t)size->digits * factor.digits;
+    int scale = size->scale + factor.scale;
+
+    for (; scale > 0 && (digits > UINT64_MAX || scale > (int)DECIMAL_SCALE_MAX); scale--)
+        digits /= 10;
+    if (digits > UINT64_MAX)
+        return false;
+    *size = (struct text_decimal){ .digits = (uint64_t)digits, .scale = scale };
+    return true;
+}
+
+/* Returns false if the entry has no valid size, like a symbol of a spot market. */
+static bool contract_read(struct exchange_contract *c, const struct exchange_keys *k,
+                          struct json_slice entry)
+{
+    char text[LIST_TEXT_BYTES];
+
+    c->size = (struct text_decimal){ .digits = 1 };
+    c->is_inverse = k->contract_inverse != NULL && condition_holds(entry, k->contract_inverse);
+    for (const char *word = k->contract_size; *word != '\0'; word = word_next(word)) {
+        const bool is_scalar = scalar_read(text, json_at_path(entry, word, strcspn(word, " ")));
+        struct text_decimal factor;
+
+        if (is_scalar && *text == '\0' && word != k->contract_size)
+            continue;
+        const bool is_valid = text_decimal_round(text, strlen(text), TEXT_EXACT, &factor) == 0 &&
+                              !factor.negative && exchange_size_multiply(&c->size, factor);
+
+        if (!is_valid)
+            return false;
+    }
+    (void)scalar_read(text, member_at(entry, k->list_symbol));
+    return c->size.digits != 0 && name_make(c->name, text, k);
+}
+
+static void contract_keep(struct exchange_contracts *c, const struct exchange_contract *contract)
+{
+    struct exchange_contract **node = tfind(contract->name, &c->tree, by_name);
+
+    if (node != NULL) {
+        **node = *contract;
+        return;
+    }
+    struct exchange_contract *copy = c->count < NAMES_MAX ? malloc(sizeof *copy) : NULL;
+
+    if (copy == NULL)
+        return;
+    *copy = *contract;
+    node = tsearch(copy, &c->tree, by_name);
+    if (node != NULL)
+        c->count++;
+    else
+        free(copy);
+}
+
+void exchange_contracts_read(struct exchange_contracts *c, const struct exchange_keys *k,
+                             const char *text, size_t bytes)
+{
+    const struct json_slice page = { json_blanks_skip(text, text + bytes), text + bytes };
+
+    if (k->contract_size == NULL)
+        return;
+    struct json_slice entries = member_at(page, k->list_each), key, entry;
+
+    assert(entries.at != NULL);
+    const bool has_keys = *entries.at == '{';
+
+    while (json_next(&entries, has_keys ? &key : NULL, &entry)) {
+        struct exchange_contract contract = { 0 };
+        const bool is_contract = contract_read(&contract, k, entry);
+
+        if (is_contract)
+            contract_keep(c, &contract);
+    }
+}
+
+const struct exchange_contract *exchange_contracts_find(const struct exchange_contracts *c,
+                                                        const char *name)
+{
+    struct exchange_contract *const *node = tfind(name, &c->tree, by_name);
+
+    return node != NULL ? *node : NULL;
+}
+
+void exchange_contracts_fini(struct exchange_contracts *c)
+{
+    tdestroy(c->tree, free);
+    *c = (struct exchange_contracts){ 0 };
 }

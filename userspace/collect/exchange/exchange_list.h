@@ -8,6 +8,7 @@
 #ifndef SLUICE_COLLECT_EXCHANGE_EXCHANGE_LIST_H
 #define SLUICE_COLLECT_EXCHANGE_EXCHANGE_LIST_H
 
+#include "base/text.h"
 #include "client/feed_report.h"
 #include "collect/exchange/exchange_file.h"
 
@@ -37,5 +38,29 @@ void exchange_list_path(struct buffer *to, const struct exchange_list *l,
 bool exchange_list_has(const struct exchange_list *l, const char *name);
 /* Leaves it zeroed. */
 void exchange_list_fini(struct exchange_list *l);
+
+/* --- contracts -------------------------------------------------------------------------------- */
+
+struct exchange_contract {
+    char name[FEED_NAME_BYTES];
+    struct text_decimal size;
+    bool is_inverse; /* the size is in the quote currency, not in the base currency */
+};
+
+/* The contracts of all lists so far, so an incomplete list removes none. It begins zeroed. */
+struct exchange_contracts {
+    void *tree;
+    size_t count;
+};
+
+/* Adds or updates the contracts of a page that exchange_list_read() has accepted. */
+void exchange_contracts_read(struct exchange_contracts *c, const struct exchange_keys *k,
+                             const char *text, size_t bytes);
+/* Returns NULL if no list has given the symbol a size. */
+const struct exchange_contract *exchange_contracts_find(const struct exchange_contracts *c,
+                                                        const char *name);
+void exchange_contracts_fini(struct exchange_contracts *c);
+/* Multiplies *size, and truncates decimals that do not fit. Returns false if it is too large. */
+bool exchange_size_multiply(struct text_decimal *size, struct text_decimal factor);
 
 #endif

@@ -249,8 +249,8 @@ static const char *tick_store(struct exchange_stream *s, const struct mapped *m,
         exchange_store(s, m->event, m->bytes, edit);
         return NULL;
     }
-    const char *why =
-        exchange_derivative_write(&x->event, m->event, m->bytes, s->symbol->suffix, edit->seed);
+    const char *why = exchange_derivative_write(&x->event, m->event, m->bytes, s->symbol->suffix,
+                                                edit->seed, exchange_rest_contract(s));
 
     if (why == NULL)
         feed_event(x->feed, x->event.data, x->event.bytes);

@@ -91,7 +91,7 @@ static const char *event_check(const struct exchange_channel *c, const struct ma
     if (fields->time == NULL)
         return "it has no time";
     if (channel_is_derivative(c->kind))
-        return exchange_derivative_write(&c->exchange->event, m->event, m->bytes, "", 0);
+        return exchange_derivative_write(&c->exchange->event, m->event, m->bytes, "", 0, NULL);
     if (c->kind == CHANNEL_TRADES && c->keys.numbered &&
         fields->number[sluice_v1_Trade_sequence_tag] == 0)
         return "a trade has no sequence";

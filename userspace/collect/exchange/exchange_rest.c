@@ -11,6 +11,7 @@
 #define FILL_FAILURES_MAX 4u     /* after these, the symbol's other gaps get their turn */
 #define LOOKUP_MS         10000u /* until a symbol without events is looked up in the list */
 #define EXPIRING_TURNS    8u     /* that expiring trades get for one turn of each other channel */
+#define CONTRACTS_MS      10000u /* that the first subscription waits for the sizes of contracts */
 #define UNDER_WAY         UINT64_MAX
 
 int exchange_rest_open(struct exchange *x) { return transfer_pool_open(&x->rest.pool, -1); }
@@ -31,6 +32,7 @@ void exchange_rest_close(struct exchange *x)
         exchange_rest_forget(x, x->symbol[i]);
     transfer_pool_close(&x->rest.pool);
     exchange_list_fini(&x->rest.list);
+    exchange_contracts_fini(&x->rest.contracts);
 }
 
 size_t exchange_rest_busy(const struct exchange_rest *r)
@@ -54,6 +56,31 @@ static size_t retry_count(const struct exchange_rest *r)
 int exchange_rest_fd(const struct exchange *x)
 {
     return exchange_rest_busy(&x->rest) > 0 ? x->rest.pool.epoll_fd : -1;
+}
+
+bool exchange_rest_awaits_contracts(const struct exchange_line *l)
+{
+    const struct exchange *x = l->channel->exchange;
+
+    return l->channel->keys.contract_size != NULL && x->keys.rest_url != NULL &&
+           !x->rest.has_tried_list && !exchange_has_passed(x, l->opened_ns, CONTRACTS_MS);
+}
+
+const struct exchange_contract *exchange_rest_contract(const struct exchange_stream *s)
+{
+    const struct exchange *x = s->line->channel->exchange;
+
+    if (s->line->channel->keys.contract_size == NULL)
+        return NULL;
+    const struct exchange_contract *c =
+        exchange_contracts_find(&x->rest.contracts, s->symbol->name);
+
+    if (c == NULL)
+        feed_error(x->feed, "a liquidation of %s is stored without base_size: %s", s->symbol->name,
+                   x->keys.rest_url == NULL
+                       ? "give rest_url beside url"
+                       : "the exchange's list has not given the contract's size");
+    return c;
 }
 
 static struct rest_timer *timer_of(struct exchange *x, const struct rest_question *question)
@@ -194,13 +221,15 @@ static bool needs_check(const struct exchange *x, const struct exchange_symbol *
 static bool needs_list(const struct exchange *x)
 {
     const struct exchange_rest *r = &x->rest;
+    const bool needs_contracts = x->channel[CHANNEL_LIQUIDATIONS].keys.contract_size != NULL;
 
     if (x->keys.list == NULL || r->list_timer.next_ns == UNDER_WAY)
         return false;
     for (size_t i = 0; x->keys.probe == NULL && i < x->symbols; i++)
         if (needs_check(x, x->symbol[i]))
             return true;
-    return (x->choice->patterns > 0 || r->list.pages > 0) && is_due(x, &r->list_timer);
+    return (x->choice->patterns > 0 || needs_contracts || r->list.pages > 0) &&
+           is_due(x, &r->list_timer);
 }
 
 static struct rest_question question_choose(struct exchange *x)
@@ -263,8 +292,12 @@ static uint64_t list_end(struct exchange *x, struct exchange_request *q,
         step = exchange_list_read(list, &x->keys, q->http.answer, q->http.answer_bytes, why);
         snprintf(q->why, sizeof q->why, "the list of symbols is not used, because %s", why);
     }
+    if (step != LIST_FAILED)
+        exchange_contracts_read(&x->rest.contracts, &x->channel[CHANNEL_LIQUIDATIONS].keys,
+                                q->http.answer, q->http.answer_bytes);
     if (step == LIST_HAS_MORE)
         return x->now_ns;
+    x->rest.has_tried_list = true;
     if (step != LIST_COMPLETE)
         exchange_choice_fail(x, q->why);
     else if (x->choice->patterns > 0)

@@ -52,6 +52,8 @@ struct exchange_rest {
     uint64_t first, last;      /* the trades of the address or the answer that is at hand */
     struct exchange_list list; /* its pages so far */
     struct rest_timer list_timer;
+    bool has_tried_list; /* the first attempt to read the list has ended */
+    struct exchange_contracts contracts;
 };
 
 /* Returns 0 or a negative errno. exchange_rest_close() is due in both cases, while the symbols are
@@ -64,6 +66,10 @@ uint64_t exchange_rest_do_work(struct exchange *x);
 size_t exchange_rest_busy(const struct exchange_rest *r);
 /* The descriptor to wait for, or -1. */
 int exchange_rest_fd(const struct exchange *x);
+/* Should the connection delay its subscriptions, because the contracts' sizes are about to arrive? */
+bool exchange_rest_awaits_contracts(const struct exchange_line *l);
+/* Returns the contract for an event of the stream, or NULL. Warns if a needed one is unknown. */
+const struct exchange_contract *exchange_rest_contract(const struct exchange_stream *s);
 /* Ends the requests of a symbol that is about to be removed. */
 void exchange_rest_forget(struct exchange *x, struct exchange_symbol *symbol);
 

@@ -144,7 +144,8 @@ int exchange_subscriptions_send(struct exchange_line *l)
     int e = 0;
 
     assert(l->is_open && l == l->link->line); /* S6 */
-    const bool must_wait = has_message(l) && !exchange_limit_subscribe(l);
+    const bool must_wait =
+        exchange_rest_awaits_contracts(l) || (has_message(l) && !exchange_limit_subscribe(l));
 
     if (must_wait) {
         l->due_ns = now_ns + EXCHANGE_TURN_NS;

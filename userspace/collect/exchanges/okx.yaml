@@ -103,6 +103,8 @@ open_interest:
 liquidations:
   channel: liquidation-orders
   subscribe: '{"op":"subscribe","args":[{"channel":"{channel}","instType":"SWAP"},{"channel":"{channel}","instType":"FUTURES"}]}'
+  contract_size: ctVal ctMult
+  contract_inverse: ctType=inverse
   whole_market: true
   sparse: true
   mapping: |
