@@ -61,7 +61,7 @@ def test_refusals(words: list[str], refusal: str) -> None:
 
 
 @pytest.mark.parametrize("words, more", [([], {}), (["--depth", "20"], {}), (["--depth", "5"], {"fast": True})])
-def test_fast_books(node: Node, words: list[str], more: dict[str, bool]) -> None:
+def test_fast_books(node: Node, words: list[str], more: dict[str, Any]) -> None:
     """only a depth of 5 subscribes to Hyperliquid's fast books"""
     with Exchange("hyperliquid") as x, collecting(node, *x.words("books"), *words):
         x.wait_subscribed("books")

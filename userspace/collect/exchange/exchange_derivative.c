@@ -145,7 +145,7 @@ static struct text_decimal size_halved(struct text_decimal size)
     return (struct text_decimal){ .digits = size.digits * 5, .scale = size.scale + 1 };
 }
 
-/* Writes the base_size of so many contracts. If that cannot be computed, the event is still stored. */
+/* Writes the base_size of so many contracts. It is null if it cannot be computed. */
 static void contracts_put(struct writer *w, struct text_decimal size)
 {
     const bool is_known = w->contract != NULL && exchange_size_multiply(&size, w->contract->size);

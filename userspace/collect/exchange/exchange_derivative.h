@@ -27,7 +27,8 @@ static inline bool exchange_derivative_is_draft(enum channel_kind kind, const ui
 /* The mapping_context.type_of of these channels. */
 int exchange_derivative_type_of(void *unused, const char *name);
 /* Replaces the contents of `to` with the event for a draft, which needs a time. `suffix` ends its
- * symbol, and `seed` tells equal events apart. `contract` may be NULL. Returns NULL, or why the draft is unreadable. */
+ * symbol, and `seed` tells equal events apart. `contract` may be NULL. Returns NULL,
+ * or why the draft is unreadable. */
 const char *exchange_derivative_write(struct buffer *to, const uint8_t *draft, size_t bytes,
                                       const char *suffix, uint64_t seed,
                                       const struct exchange_contract *contract);

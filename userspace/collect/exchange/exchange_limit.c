@@ -46,7 +46,7 @@ uint64_t exchange_pause_ns(unsigned failures, long status, uint64_t retry_after_
            ban_s(status, retry_after_s) * NS_PER_S;
 }
 
-/* Finds or makes the gate. `purpose` separates the gates of one URL. Returns NULL without memory. */
+/* Finds or makes the gate. One URL has a gate for each purpose. Returns NULL without memory. */
 static struct gate *gate_get(const struct limit_claim *claim, const char *purpose)
 {
     const char *slashes = strstr(claim->url, "://");
@@ -352,7 +352,7 @@ void exchange_quota_tend(struct exchange *x)
     if (q->gate == NULL)
         return;
     pthread_mutex_lock(&gates_lock);
-    /* The first feed to run marks all, so its patterns cannot take what the others have reserved. */
+    /* The first feed to run marks all, so its patterns cannot take the others' reservations. */
     if (!q->is_running)
         for (struct exchange_quota *other = q->gate->quotas; other != NULL; other = other->next)
             other->is_running = true;

@@ -66,7 +66,7 @@ uint64_t exchange_rest_do_work(struct exchange *x);
 size_t exchange_rest_busy(const struct exchange_rest *r);
 /* The descriptor to wait for, or -1. */
 int exchange_rest_fd(const struct exchange *x);
-/* Should the connection delay its subscriptions, because the contracts' sizes are about to arrive? */
+/* Should the connection delay its subscriptions until the contracts' sizes have arrived? */
 bool exchange_rest_awaits_contracts(const struct exchange_line *l);
 /* Returns the contract for an event of the stream, or NULL. Warns if a needed one is unknown. */
 const struct exchange_contract *exchange_rest_contract(const struct exchange_stream *s);
