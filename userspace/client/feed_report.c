@@ -85,6 +85,7 @@ static void fill(struct sluice_client *c, const struct feed_report *report, uint
 
     m->request++;
     m->epoch = report->epoch;
+    m->has_final_gaps = report->has_final_gaps;
     m->has_state = s->name[0] != '\0' && *at == 0;
     m->state = (sluice_v1_FeedState){ .is_connected = s->is_connected,
                                       .has_ended = s->has_ended,

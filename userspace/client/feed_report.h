@@ -49,7 +49,8 @@ struct feed_state {
 struct feed_report {
     char source[FEED_NAME_BYTES];
     struct feed_state state;
-    uint64_t epoch; /* of the receipts for the events of the ranges; 0: they had no events */
+    uint64_t epoch;      /* of the receipts for the events of the ranges; 0: they had no events */
+    bool has_final_gaps; /* the feed cannot fetch missing numbers */
     uint32_t ranges;
     struct feed_range range[FEED_REPORT_RANGES];
 };

@@ -41,6 +41,9 @@ struct feed_reader {
     /* Optional. Tries each part of the other side once, in place of run() and without a spool or a
      * cluster, and prints the results. */
     enum feed_probed (*probe)(void *reader, FILE *out);
+    /* Optional. Returns true if missing numbers cannot be fetched, so their gaps become permanent.
+     * The reporting thread calls it, so it may read only what open() has set. */
+    bool (*has_final_gaps)(const void *reader);
 };
 
 extern const struct feed_reader exchange_reader, multicast_reader, kafka_reader, nats_reader;

@@ -126,6 +126,7 @@ static int report_send(struct feed *f, struct reporter *r)
     q->state = feed_state_now(f);
     q->state.spool_bytes = f->spool.end - MAX(r->progress.position, f->spool.released);
     q->epoch = f->spool.log.epoch;
+    q->has_final_gaps = f->kind->has_final_gaps != NULL && f->kind->has_final_gaps(f->reader);
     for (q->ranges = 0; at < r->ranges.bytes && q->ranges < FEED_REPORT_RANGES;) {
         const struct feed_range *range = (const void *)(r->ranges.at + at);
 

@@ -366,6 +366,20 @@ static void a_gap_of_times_becomes_permanent_when_it_stops_growing(void **state)
     assert_int_equal(permanent_after(0), 0);
 }
 
+static void a_gap_of_numbers_becomes_permanent_if_it_cannot_be_fetched(void **state)
+{
+    COVER("x/A/trades", 1, 2, .is_missing = true);
+    COVER("x/B/trades", 1, 2, .is_missing = true);
+    report.has_final_gaps = true;
+    COVER("x/B/trades", 3, 3);
+    COVER("x/B/trades", 9, 9);
+    assert_int_equal(permanent_after(29), 0);
+    assert_int_equal(permanent_after(1), 2);
+    assert_int_equal(WARNS(ONLY(symbols, "B")), 2);
+    COVER("x/B/trades", 1, 9);
+    assert_int_equal(permanent_after(0), 0);
+}
+
 static void failures_and_notices_are_news(void **state)
 {
     strcpy(report.state.name, "x");
@@ -387,6 +401,7 @@ int main(void)
         cmocka_unit_test_setup(a_producer_of_the_same_name_stays_apart, set_up),
         cmocka_unit_test_setup(a_gap_warns_only_the_queries_that_may_read_its_stream, set_up),
         cmocka_unit_test_setup(a_gap_of_times_becomes_permanent_when_it_stops_growing, set_up),
+        cmocka_unit_test_setup(a_gap_of_numbers_becomes_permanent_if_it_cannot_be_fetched, set_up),
         cmocka_unit_test_setup(failures_and_notices_are_news, set_up),
         cmocka_unit_test_setup(answers_take_turns, set_up),
         cmocka_unit_test_setup(no_accepted_gap_of_a_book_is_forgotten, set_up),

@@ -282,6 +282,13 @@ static int reader_open(void **ret, struct feed *f, const char *file, const struc
     return 0;
 }
 
+static bool reader_has_final_gaps(const void *reader)
+{
+    const struct exchange *x = reader;
+
+    return x->channel[CHANNEL_TRADES].keys.fill == NULL || x->keys.rest_url == NULL;
+}
+
 static const char *const reader_keys[] = { "symbols",     "channels", "depth",     "url",
                                            "rest_url",    "proxy",    "server_ca", "insecure",
                                            "channel_url", "list_ms",  NULL };
@@ -294,4 +301,5 @@ const struct feed_reader exchange_reader = {
     .close = reader_close,
     .reload = exchange_choice_reload,
     .probe = exchange_probe,
+    .has_final_gaps = reader_has_final_gaps,
 };

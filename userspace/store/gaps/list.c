@@ -22,9 +22,9 @@ _Static_assert(PAGE == sizeof((sluice_v1_GapsResponse *)0)->runs / sizeof(sluice
  * future comes from a wrong clock, and is no reason to wait. */
 bool gaps_is_permanent(const char *producer, const sluice_v1_Gap *gap, uint64_t now_ns)
 {
-    if (!gap->is_open || gap->unit != sluice_v1_GapUnit_MILLISECONDS)
+    if (!gap->is_open || (gap->unit != sluice_v1_GapUnit_MILLISECONDS && !gap->is_final))
         return false;
-    const uint64_t end_ns = gap->last * NS_PER_MS;
+    const uint64_t end_ns = gap->is_final ? gap->to_ns : gap->last * NS_PER_MS;
     const bool may_grow = now_ns < end_ns + PERMANENT_NS && end_ns < now_ns + PERMANENT_NS;
 
     return !may_grow && gap->found_ns + PERMANENT_NS <= now_ns && stream_name_is_channel(producer);

@@ -120,6 +120,19 @@ static bool cover(struct cluster_gaps *g, const sluice_v1_FeedRange *r, uint64_t
     return true;
 }
 
+/* Marks all gaps of a stream of numbers as ones that its collector cannot fetch. */
+static void mark_final(struct cluster_gaps *g, const char *stream)
+{
+    const uint32_t at = runs_find(g, stream);
+
+    if (!runs_is_stream(g, at, stream) || g->run[at].unit != sluice_v1_GapUnit_NUMBERS)
+        return;
+    const uint64_t id = g->run[at].id;
+
+    for (uint32_t i = missing_find(g, id, 0); missing_is_at(g, i, id, UINT64_MAX); i++)
+        g->gap[i].is_final = true;
+}
+
 /* follows_news: an earlier range of the report may open the gap that this one closes. */
 static bool is_news(const struct cluster_gaps *g, const sluice_v1_FeedRange *r, bool follows_news,
                     uint64_t now_ns)
@@ -302,6 +315,8 @@ void streams_apply(struct cluster_gaps *g, const struct gaps_head *head, size_t 
         for (pb_size_t i = 0; i < report.ranges_count; i++) {
             if (!cover(g, &report.ranges[i], now_ns, &is_full))
                 note_untracked(g, report.ranges[i].stream, now_ns);
+            else if (report.has_final_gaps && !report.ranges[i].is_time)
+                mark_final(g, report.ranges[i].stream);
         }
         if (head->kind == GAPS_REPORT && report.state.name[0] != '\0')
             note_feed(g, &report, now_ns);
