@@ -380,6 +380,23 @@ static void a_gap_of_numbers_becomes_permanent_if_it_cannot_be_fetched(void **st
     assert_int_equal(permanent_after(0), 0);
 }
 
+/* A consumer has acknowledged message 9 at an unknown time, and another one reads from 1 on. */
+static void a_gap_below_a_missing_number_has_the_times_of_its_events(void **state)
+{
+    for (unsigned variant = 0; variant < 4; variant++) {
+        const bool is_filled = variant & 1, is_missing = variant & 2;
+
+        set_up(state);
+        COVER("x/T@1", 9, 9, .is_missing = true, .from_ns = 1, .to_ns = 900);
+        if (is_filled)
+            COVER("x/T@1", 9, 9, .from_ns = 800, .to_ns = 800);
+        COVER("x/T@1", 1, 1, .is_missing = is_missing, .from_ns = 100, .to_ns = 100);
+        assert_int_equal(g.gap[0].last, 8);
+        assert_int_equal(g.gap[0].from_ns, 100);
+        assert_int_equal(g.gap[0].to_ns, 900);
+    }
+}
+
 static void failures_and_notices_are_news(void **state)
 {
     strcpy(report.state.name, "x");
@@ -402,6 +419,7 @@ int main(void)
         cmocka_unit_test_setup(a_gap_warns_only_the_queries_that_may_read_its_stream, set_up),
         cmocka_unit_test_setup(a_gap_of_times_becomes_permanent_when_it_stops_growing, set_up),
         cmocka_unit_test_setup(a_gap_of_numbers_becomes_permanent_if_it_cannot_be_fetched, set_up),
+        cmocka_unit_test_setup(a_gap_below_a_missing_number_has_the_times_of_its_events, set_up),
         cmocka_unit_test_setup(failures_and_notices_are_news, set_up),
         cmocka_unit_test_setup(answers_take_turns, set_up),
         cmocka_unit_test_setup(no_accepted_gap_of_a_book_is_forgotten, set_up),

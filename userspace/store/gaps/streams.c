@@ -79,6 +79,20 @@ static void stretch(struct cluster_gaps *g, sluice_v1_ProducerRun *run, const st
     run->heard_ns = now_ns;
 }
 
+/* Corrects the time of a stream's lowest number before a lower range opens a gap up to that time. A
+ * stream that began with a missing range has only a lower bound there, which is 1 if unknown. The
+ * gap would then end before its own events, and those would look like a broker's rollback. */
+static void correct_earliest(const struct cluster_gaps *g, sluice_v1_ProducerRun *run,
+                             const struct block_range *r)
+{
+    const uint32_t at = missing_find(g, run->id, run->lowest);
+
+    if (missing_is_at(g, at, run->id, run->lowest))
+        run->earliest_ns = g->gap[at].to_ns;
+    else if (run->earliest_ns == 1 || run->earliest_ns < r->earliest_ns)
+        run->earliest_ns = run->latest_ns;
+}
+
 /* Returns false if the range cannot be tracked. *is_full saves a second search for room. */
 static bool cover(struct cluster_gaps *g, const sluice_v1_FeedRange *r, uint64_t now_ns,
                   bool *is_full)
@@ -100,6 +114,8 @@ static bool cover(struct cluster_gaps *g, const sluice_v1_FeedRange *r, uint64_t
     if (runs_is_stream(g, at, r->stream)) {
         if (g->run[at].unit != run.unit)
             return false;
+        if (!r->is_time && !r->only_closes && r->first < g->run[at].lowest)
+            correct_earliest(g, &g->run[at], &range);
         if (r->is_missing)
             stretch(g, &g->run[at], &range, now_ns);
         else if (r->only_closes)
