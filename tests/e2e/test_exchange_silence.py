@@ -59,9 +59,9 @@ def test_before_the_first_event(node: Node, name: str, fault: str) -> None:
                 x.send_to(old, {"op": "goodbye"})
                 wait_until(lambda: not old.open, "the end of the renewal")
             trade(x)
-            wait_until(lambda: stored(node, source), "the trade")
+            wait_until(lambda: stored(node, source) and run(node, f"{source}/{x.symbol}/trades"), "the trade")
+            assert bool(run(node, f"{source}/{quiet.symbol}/trades")) == (source == "bybit-spot-outage")
     assert (uncovered(node, f"{source}/{x.symbol}/trades") > 0) == (fault in ("outage", "dead"))
-    assert bool(run(node, f"{source}/{quiet.symbol}/trades")) == (source == "bybit-spot-outage")
 
 
 @pytest.mark.parametrize("name", ["bybit-spot", "binance"])

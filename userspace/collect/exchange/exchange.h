@@ -51,13 +51,16 @@ enum stream_health {
 };
 
 /* The facts about a stream that outlast its connections. Times are monotonic. A sample is an event
- * that comes at least a turn after the last sample, so a burst counts once. */
+ * that comes at least a turn after the last sample, so a burst counts once. A link has one, too, for
+ * the health and the pace of all its streams together. */
 struct stream_watch {
     enum stream_health health;
     unsigned attempts; /* to subscribe again, since it was last sound */
     uint64_t retry_ns; /* the next one is not made before then */
 
     uint64_t samples;
+    uint64_t first_ns;       /* the first sample */
+    uint64_t resumed_ns;     /* the end of its last failure; for a link, also of its last outage */
     uint64_t since_ns;       /* the last sample, or the subscription after an outage */
     uint64_t longest_ns;     /* between two samples, of late */
     uint64_t symbol_samples; /* of all channels of its symbol, at since_ns */
@@ -66,6 +69,14 @@ struct stream_watch {
 
     unsigned hints;  /* samples of another channel that imply one of this, since since_ns */
     uint64_t due_ns; /* when hints or the REST API showed that it lacks an event, or 0 */
+};
+
+/* The time from a subscription to its first event, which is covered if the stream proves thin. */
+struct stream_wait {
+    uint64_t from_ns, due_ns; /* monotonic: its start, and the decision; 0: none is pending */
+    uint64_t end_ms;          /* Unix: the first event */
+    uint64_t samples;         /* among the events after the first */
+    uint64_t sample_ns;       /* monotonic: the last of them, or the first event */
 };
 
 enum debt_state {
@@ -105,6 +116,7 @@ struct exchange_symbol {
     unsigned failures;           /* of its book, since the last good change */
     struct stream_watch watch[CHANNELS];
     struct stream_debt debt[CHANNELS];
+    struct stream_wait wait[CHANNELS];
     uint64_t samples; /* of all its channels */
     struct rest_symbol rest;
 };
@@ -132,6 +144,8 @@ struct exchange_stream {
     uint64_t answered_ns, event_ns, news_ns;
     uint64_t
         ticker_ns; /* monotonic: its last ticker that had no value for a derivative's channel */
+    uint64_t proven_ns;    /* monotonic: the last ping whose pong such a ticker has followed */
+    uint64_t inherited_ns; /* monotonic: the subscription of a predecessor without events, or 0 */
     uint64_t moment_ns;
     struct buffer moment; /* hashes of the events of that time */
     struct exchange_book book;
@@ -169,6 +183,9 @@ struct exchange_line {
     uint64_t events;
     uint64_t newest_unix_ns; /* of all changes of books */
     uint64_t pong_unix_ms;   /* when the last ping was sent that has been answered */
+    uint64_t proven_ns; /* the last ping whose pong an event of the whole market has followed */
+    uint64_t offset_ns; /* the largest difference between an event's time and its arrival, or 0 */
+    uint64_t stop_ns;   /* when it sent the last ping before the feed stops, or 0 */
 };
 
 /* The connection of one channel for one group, and its predecessor during a renewal. */
@@ -178,6 +195,7 @@ struct exchange_link {
     struct exchange_line *line, *old;
     unsigned failures;
     uint64_t connect_ns; /* not before then */
+    struct stream_watch watch;
 };
 
 /* At most symbols_max symbols that share their connections. */
@@ -262,6 +280,12 @@ static inline bool exchange_book_is_unchecked(const struct exchange_stream *s)
     return exchange_book_has_snapshot(&s->book) && !k->numbered && k->checksum == NULL;
 }
 
+/* Returns when the connection's last answered ping frame was sent, or 0. */
+static inline uint64_t exchange_line_answered_ns(const struct exchange_line *l)
+{
+    return l->socket != NULL ? websocket_answered_ns(l->socket) : 0;
+}
+
 static inline struct stream_watch *exchange_watch_of(const struct exchange_stream *s)
 {
     return &s->symbol->watch[s->line->channel->kind];
@@ -273,6 +297,9 @@ static inline struct stream_watch *exchange_watch_of(const struct exchange_strea
  * feed_wait(). All decisions on silence and renewal use the given monotonic and Unix time. Returns
  * 0, -ECANCELED when the feed stops, or another errno if no attempt to connect can succeed. */
 int exchange_do_work(struct exchange *x, uint64_t now_ns, uint64_t unix_ns);
+/* Runs one round of an orderly stop: pings the connections that have quiet streams, and covers
+ * those streams up to the ping. Returns false while a pong is awaited. */
+bool exchange_stop_do_work(struct exchange *x, uint64_t now_ns, uint64_t unix_ns);
 
 /* --- exchange_choice.c ------------------------------------------------------------------------ */
 
@@ -386,6 +413,18 @@ void exchange_watch_start(const struct exchange_stream *s);
 void exchange_watch_note(const struct exchange_stream *s);
 /* Reports and restarts a stream that is silent for too long, and ends reports that are over. */
 void exchange_watch_tend(struct exchange_stream *s);
+/* Takes a sign of life of any symbol on the line, and learns the pace of the line's link. */
+void exchange_link_note(struct exchange_line *l);
+/* Reports and renews a busy link of a sparse channel whose streams have all stopped. */
+void exchange_link_tend(struct exchange_link *k);
+/* A symbol has left the link, so its pace is no longer known. A failure ends with the last one. */
+void exchange_link_shrink(struct exchange_link *k);
+/* Returns true if the stream has an accepted subscription, and neither it nor its link fails. */
+bool exchange_watch_is_sound(const struct exchange_stream *s);
+/* Returns true if a sound stream's present silence fits its pace, and nothing hints at a loss. */
+bool exchange_watch_is_quiet(const struct exchange_stream *s);
+/* Returns from when on a subscription that was accepted at from_ns can be assumed to work. */
+uint64_t exchange_watch_sound_ns(const struct exchange_stream *s, uint64_t from_ns);
 /* The exchange does not know the symbol. Its streams fail until they have an event. */
 void exchange_symbol_refuse(struct exchange *x, struct exchange_symbol *symbol, const char *why);
 /* A poll has brought no value. The stream fails and has a gap until the next one does. */
@@ -408,6 +447,8 @@ void exchange_debt_interrupt(const struct exchange_stream *s);
 void exchange_debt_lose(const struct exchange_stream *s, bool is_own);
 /* Takes an event that was stored and covered. Only the stream's first one counts. */
 void exchange_debt_end(const struct exchange_stream *s, uint64_t number, uint64_t time_ns);
+/* The stream is covered up to a Unix time, so an open debt begins after that time. */
+void exchange_debt_advance(const struct exchange_stream *s, uint64_t covered_ms);
 /* Ends a renewal. If only the new connection has had the first events, the old one was dead. */
 void exchange_debt_compare(const struct exchange_stream *s, const struct exchange_stream *old);
 /* Reports numbers or milliseconds before the first event as missing. from_ns is the time of
@@ -441,6 +482,12 @@ void exchange_clock_tend(struct exchange_line *l);
 void exchange_pause_note(const struct exchange_stream *s);
 /* Goes on to cover a time without events. */
 void exchange_cover_time(struct exchange_stream *s, uint64_t until_ms);
+/* Covers the quiet time for which there is evidence while the feed runs. */
+void exchange_quiet_tend(struct exchange_stream *s);
+/* Returns true if an orderly stop should cover the stream's present silence. */
+bool exchange_quiet_is_coverable(const struct exchange_stream *s);
+/* Covers such a silence up to the sending of a ping that has been answered. */
+void exchange_quiet_cover(struct exchange_stream *s, uint64_t pinged_ns);
 /* Reports the time since the symbol's last event as missing. */
 void exchange_cover_miss(const struct exchange_stream *s);
 /* Leaves a hole in the time that is covered. */

@@ -282,6 +282,16 @@ void exchange_debt_end(const struct exchange_stream *s, uint64_t number, uint64_
         d->suspect_ns = d->ended_ns + (d->ended_ns - d->asked_ns);
 }
 
+void exchange_debt_advance(const struct exchange_stream *s, uint64_t covered_ms)
+{
+    struct stream_debt *d = debt_of(s);
+
+    if (d->state != DEBT_OPEN)
+        return;
+    d->since_ms = MAX(d->since_ms, covered_ms + 1);
+    s->line->channel->exchange->debts.has_changed = true;
+}
+
 void exchange_debt_compare(const struct exchange_stream *s, const struct exchange_stream *old)
 {
     struct stream_debt *d = debt_of(s);

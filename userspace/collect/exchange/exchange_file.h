@@ -43,7 +43,7 @@ struct exchange_keys {
     const char *subscribe, *unsubscribe, *topic, *channel;
     uint64_t topics_max; /* the symbols that one message covers */
     bool whole_market;   /* one subscription brings all symbols, also those of no feed */
-    bool sparse;         /* events are rare, so a silence says nothing about the subscription */
+    bool sparse;         /* events may be rare, so a silence counts only after a busy time */
     bool with_trades;    /* a quote comes only with a trade, or at the start of a subscription */
 
     /* Symbols, and the exchange's list of them. */

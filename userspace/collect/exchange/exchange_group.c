@@ -189,6 +189,7 @@ void exchange_symbol_remove(struct exchange *x, struct exchange_symbol *symbol)
         (void)exchange_stream_name(stream, c, symbol);
         if (c->mapping != NULL)
             feed_stream_recover(x->feed, stream);
+        exchange_link_shrink(&g->link[c->kind]);
     }
     x->debts.has_changed = true;
     x->symbols--;

@@ -126,7 +126,8 @@ static int line_send(struct exchange_line *l)
         l->sent_ns = l->pinged_ns = x->now_ns;
         l->requests += k->ping != NULL;
         /* Only the answer to a frame says which ping it is for. */
-        if (k->ping != NULL && (l->link->old != NULL || k->snapshot != NULL || is_timeless(l)))
+        if (k->ping != NULL &&
+            (l->link->old != NULL || k->snapshot != NULL || k->sparse || is_timeless(l)))
             (void)websocket_send(l->socket, NULL, 0);
         return websocket_send(l->socket, k->ping, strlen(k->ping ?: ""));
     }

@@ -174,12 +174,17 @@ static void skipped_take(struct reading *r, const struct mapped *m)
     } else if (number != 0) {
         number_cover(r, s, number, s->range.to_ns ?: clock_unix_ns());
         r->has_data = true;
-    } else if (s != NULL && s->is_confirmed && !r->is_answer && is_state(l->channel->kind)) {
-        /* A ticker without a new value for this channel shows that the subscription lives. */
+    } else if (s != NULL && s->is_confirmed && !r->is_answer &&
+               l->channel->kind != CHANNEL_TRADES) {
+        /* A ticker without a new value for this channel shows that the subscription lives. So does
+         * an ordinary trade, where liquidations come among the trades. */
         exchange_watch_note(s);
         r->has_data |= !text_has(r, k->notice_on);
-        if (r->has_data && channel_is_derivative(l->channel->kind) && !exchange_stream_is_ending(s))
+        if (r->has_data && channel_is_derivative(l->channel->kind) &&
+            !exchange_stream_is_ending(s)) {
             s->ticker_ns = x->now_ns;
+            s->proven_ns = exchange_line_answered_ns(l);
+        }
     }
 }
 
@@ -334,9 +339,12 @@ static void event_take(struct reading *r, const struct mapped *m)
                                        : f.which != sluice_v1_Event_trade_tag + c->kind)
         return; /* another channel collects it, if any */
     s = stream_find(r, (struct value){ VALUE_TEXT, f.symbol_bytes, (const char *)f.symbol });
+    if (c->keys.whole_market && !r->is_answer) {
+        r->line->event_ns = r->exchange->now_ns;
+        r->line->proven_ns = exchange_line_answered_ns(r->line);
+        exchange_link_note(r->line);
+    }
     if (s == NULL) {
-        if (c->keys.whole_market && !r->is_answer)
-            r->line->event_ns = r->exchange->now_ns;
         if (!has_strangers(r->line))
             feed_lose(r->exchange->feed,
                       "the exchange sends \"%.*s\", which is none of the symbols",

@@ -4,10 +4,12 @@
  */
 #include "collect/exchange/exchange.h"
 
-#define BEAT_MS     500u            /* so that each report has one */
-#define STABLE_NS   (60 * NS_PER_S) /* a connection of this age ends the backoff */
-#define REPEATS_MAX 400u /* messages about subscriptions, beyond those that a line begins with */
-#define LINES_MAX   (2 * CHANNELS * EXCHANGE_GROUPS_MAX)
+#define BEAT_MS      500u            /* so that each report has one */
+#define STABLE_NS    (60 * NS_PER_S) /* a connection of this age ends the backoff */
+#define REPEATS_MAX  400u /* messages about subscriptions, beyond those that a line begins with */
+#define STOP_NS      NS_PER_S /* for the last pongs */
+#define STOP_STEP_MS 5
+#define LINES_MAX    (2 * CHANNELS * EXCHANGE_GROUPS_MAX)
 
 /* The descriptors that the loop waits for: one of each line, and then that of the REST API. */
 struct waits {
@@ -64,6 +66,7 @@ static void streams_tend(struct exchange_line *l, bool has_loss)
             exchange_stream_begin(s);
             exchange_cover_miss(s);
         }
+        exchange_quiet_tend(s);
         /* A book repeats its last millisecond, or a node doubts it. An odd silence ends that. */
         if ((beats && !s->book.is_stale &&
              !exchange_has_passed(x, s->symbol->event_ns[c->kind], doubt_ms(s))) ||
@@ -128,6 +131,7 @@ static int link_tend(struct exchange_link *k, bool has_loss)
         exchange_watch_tend(s);
         exchange_debt_tend(s);
     }
+    exchange_link_tend(k);
     exchange_clock_tend(l);
     if (k->old != NULL)
         exchange_renewal_tend(k);
@@ -220,6 +224,60 @@ int exchange_do_work(struct exchange *x, uint64_t now_ns, uint64_t unix_ns)
     return e == 0 && !goes_on ? -ECANCELED : e;
 }
 
+static bool has_quiet_stream(const struct exchange_line *l)
+{
+    EACH_STREAM (s, l)
+        if (exchange_quiet_is_coverable(s))
+            return true;
+    return false;
+}
+
+/* Returns false while the line, which may be NULL, awaits its last pong. */
+static bool line_stop(struct exchange_line *l)
+{
+    if (l == NULL || !l->is_open || !has_quiet_stream(l))
+        return true;
+    if (l->stop_ns == 0) {
+        l->stop_ns = l->channel->exchange->now_ns;
+        (void)websocket_send(l->socket, NULL, 0);
+    }
+    if (exchange_line_answered_ns(l) < l->stop_ns)
+        return false;
+    EACH_STREAM (s, l)
+        if (exchange_quiet_is_coverable(s))
+            exchange_quiet_cover(s, l->stop_ns);
+    return true;
+}
+
+bool exchange_stop_do_work(struct exchange *x, uint64_t now_ns, uint64_t unix_ns)
+{
+    bool is_done = true;
+
+    x->now_ns = now_ns;
+    x->unix_ns = unix_ns;
+    for (struct exchange_group *g = x->group; g < x->group + x->groups; g++) {
+        for (struct exchange_link *k = g->link; k < g->link + CHANNELS; k++) {
+            is_done &= line_stop(k->old);
+            is_done &= line_stop(k->line);
+        }
+    }
+    if (!is_done)
+        (void)lines_serve(x, true, 0);
+    return is_done;
+}
+
+static void reader_stop(struct exchange *x)
+{
+    for (const uint64_t end_ns = clock_monotonic_ns() + STOP_NS; x->now_ns < end_ns;) {
+        const uint64_t unix_ns = clock_unix_ns();
+        const bool is_done = exchange_stop_do_work(x, clock_monotonic_ns(), unix_ns);
+
+        if (is_done)
+            return;
+        (void)poll(NULL, 0, STOP_STEP_MS); /* feed_wait() no longer waits */
+    }
+}
+
 static int reader_run(void *reader)
 {
     struct exchange *x = reader;
@@ -233,6 +291,7 @@ static int reader_run(void *reader)
 
         e = exchange_do_work(x, clock_monotonic_ns(), unix_ns);
     }
+    reader_stop(x);
     for (struct exchange_group *g = x->group; g < x->group + x->groups; g++)
         for (struct exchange_link *k = g->link; k < g->link + CHANNELS; k++)
             link_close(k);

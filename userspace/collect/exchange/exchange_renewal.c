@@ -111,6 +111,9 @@ static void stream_join(struct exchange_stream *s)
     assert(old->symbol == s->symbol); /* S1 */
     old->book.is_behind = old_has_missed(s);
     exchange_debt_compare(s, old);
+    s->line->offset_ns = s->line->offset_ns ?: old->line->offset_ns;
+    if (old->range.last == 0 && s->event_ns == 0 && exchange_quiet_is_coverable(old))
+        s->inherited_ns = old->inherited_ns ?: old->answered_ns;
     if (s->has_lost || !old_is_whole(s))
         return;
     if (exchange_stream_is_live(s)) {

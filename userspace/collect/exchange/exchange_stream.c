@@ -4,7 +4,8 @@
  * A connection may be any time behind, and our clock may be wrong. So a stream without numbers is
  * covered by the exchange's times. If it has none, it is covered from the arrival of its first
  * event to the sending of the last ping whose answer an event has followed. Neither the answer
- * nor another symbol's event shows that the subscription is alive.
+ * nor another symbol's event shows that the subscription is alive, so quiet time is covered
+ * only in the cases that docs/design/collect.md lists under "Quiet time".
  */
 #include "collect/exchange/exchange.h"
 
@@ -19,6 +20,11 @@
 #define ABSURD_MS        (30 * 86400000ull) /* a time so far from our clock proves nothing */
 #define PAUSE_EVENTS     1024u              /* after about so many, a long pause is forgotten */
 #define PAUSE_QUIETS_MAX 6u
+
+#define QUIET_MS_MIN     5000u /* a shorter silence beside a gap stays a part of the gap */
+#define MARGIN_MS        2000u /* an exchange may send an event so long after its time */
+#define WAIT_PARTS       4u /* a stream is watched for this part of the wait for its first event, */
+#define THIN_SAMPLES_MAX 2u /* and is thin if it has at most so many further samples */
 
 int exchange_stream_name(char ret[FEED_NAME_BYTES], const struct exchange_channel *c,
                          const struct exchange_symbol *symbol)
@@ -125,6 +131,12 @@ void exchange_pause_note(const struct exchange_stream *s)
                     MIN(silent_ns, PAUSE_QUIETS_MAX * c->keys.quiet_ms * NS_PER_MS));
 }
 
+/* Is the old connection of a renewal still responsible for the stream's coverage? */
+static bool is_quiet_successor(const struct exchange_stream *s)
+{
+    return s->line->link->old != NULL && !exchange_stream_is_old(s) && s->news_ns == 0;
+}
+
 void exchange_cover_time(struct exchange_stream *s, uint64_t until_ms)
 {
     const struct exchange_channel *c = s->line->channel;
@@ -138,7 +150,7 @@ void exchange_cover_time(struct exchange_stream *s, uint64_t until_ms)
     if (!r->only_closes || r->to_ns == 0)
         r->from_ns = r->to_ns ?: s->book.time_ns;
     /* A quiet successor opens no gap, as the old connection may yet show that there is none. */
-    r->only_closes = s->line->link->old != NULL && !exchange_stream_is_old(s) && s->news_ns == 0;
+    r->only_closes = is_quiet_successor(s);
     /* The last millisecond may get further events, so the next range has it again. */
     assert(s->next_ms >= r->last); /* S5 */
     r->first = s->next_ms;
@@ -165,6 +177,38 @@ void exchange_clock_tend(struct exchange_line *l)
     l->odd_time_ns = 0;
 }
 
+/* May the stream's subscription work without bringing an event? */
+static bool may_be_quiet(const struct exchange_stream *s)
+{
+    const struct exchange_channel *c = s->line->channel;
+
+    return s->range.is_time && c->kind != CHANNEL_BOOKS &&
+           (c->keys.sparse || c->kind == CHANNEL_TRADES || c->kind == CHANNEL_QUOTES);
+}
+
+/* Takes the first event of a subscription. The stream's pace then decides on the time before it. */
+static void wait_end(const struct exchange_stream *s)
+{
+    const struct exchange_channel *c = s->line->channel;
+    struct stream_wait *w = &s->symbol->wait[c->kind];
+    const uint64_t from_ns = s->inherited_ns ?: s->answered_ns, now_ns = c->exchange->now_ns;
+
+    if (may_be_quiet(s) && !s->has_lost && from_ns != 0 && w->due_ns == 0 &&
+        exchange_has_passed(c->exchange, from_ns, QUIET_MS_MIN))
+        *w = (struct stream_wait){ .from_ns = from_ns,
+                                   .due_ns = now_ns + (now_ns - from_ns) / WAIT_PARTS,
+                                   .end_ms = s->next_ms,
+                                   .sample_ns = now_ns };
+}
+
+static void wait_count(struct stream_wait *w, uint64_t now_ns)
+{
+    if (w->due_ns == 0 || now_ns < w->sample_ns + EXCHANGE_TURN_NS)
+        return;
+    w->samples++;
+    w->sample_ns = now_ns;
+}
+
 void exchange_cover_event(struct exchange_stream *s, uint64_t time_ns, bool has_time)
 {
     struct exchange_line *l = s->line;
@@ -182,10 +226,15 @@ void exchange_cover_event(struct exchange_stream *s, uint64_t time_ns, bool has_
     if (has_time && is_sane) {
         until_ms = ms <= clock_ms + AHEAD_MS ? ms : MIN(ms, s->event_ms);
         l->has_times = true;
+        l->offset_ns = MAX(l->offset_ns, time_ns - l->channel->exchange->now_ns);
         s->event_ms = ms;
     }
-    if (s->next_ms == 0 && is_sane)
+    if (s->next_ms == 0 && is_sane) {
         s->next_ms = MAX(s->range.last + 2, ms);
+        if (s->range.last == 0)
+            wait_end(s);
+    }
+    wait_count(&s->symbol->wait[l->channel->kind], l->channel->exchange->now_ns);
     s->first_ms = s->first_ms != 0 ? s->first_ms : s->next_ms;
     exchange_cover_time(s, until_ms);
     s->symbol->covered_ms[l->channel->kind] = s->next_ms;
@@ -209,4 +258,78 @@ void exchange_cover_skip(struct exchange_stream *s)
 {
     s->next_ms = 0;
     s->range.to_ns = 0;
+}
+
+/* --- quiet time ------------------------------------------------------------------------------- */
+
+/* Converts the monotonic start of a quiet time to Unix milliseconds. Of our clock and the clock that
+ * the line's events show, the later one counts, so a wrong clock only widens a gap. */
+static uint64_t quiet_first_ms(const struct exchange_line *l, uint64_t ns)
+{
+    const uint64_t own_ns = exchange_to_unix_ns(l->channel->exchange, ns);
+
+    return MAX(own_ns, ns + l->offset_ns) / NS_PER_MS + MARGIN_MS;
+}
+
+/* Converts the monotonic end of a quiet time to Unix milliseconds, by the earlier clock. */
+static uint64_t quiet_last_ms(const struct exchange_line *l, uint64_t ns)
+{
+    const uint64_t own_ns = exchange_to_unix_ns(l->channel->exchange, ns);
+    const uint64_t ms = (l->offset_ns != 0 ? MIN(own_ns, ns + l->offset_ns) : own_ns) / NS_PER_MS;
+
+    return ms - MIN(ms, MARGIN_MS);
+}
+
+/* Shortens the gap before a subscription's first event, if the stream has proved to be thin. */
+static void wait_judge(const struct exchange_stream *s, struct stream_wait *w)
+{
+    struct feed_range r = { .is_time = true,
+                            .only_closes = true,
+                            .first =
+                                quiet_first_ms(s->line, exchange_watch_sound_ns(s, w->from_ns)),
+                            .last = w->end_ms - 1 };
+
+    w->due_ns = 0;
+    strcpy(r.stream, s->range.stream);
+    if (r.first <= r.last && w->samples <= THIN_SAMPLES_MAX)
+        feed_cover(s->line->channel->exchange->feed, &r);
+}
+
+void exchange_quiet_tend(struct exchange_stream *s)
+{
+    const struct exchange_line *l = s->line;
+    struct stream_wait *w = &s->symbol->wait[l->channel->kind];
+    const uint64_t proven_ns = MAX(s->proven_ns, l->proven_ns);
+
+    if (!may_be_quiet(s) || !exchange_watch_is_sound(s))
+        return;
+    if (w->due_ns != 0 && l->emptied_ns >= w->due_ns)
+        wait_judge(s, w);
+    if (proven_ns != 0 && !is_quiet_successor(s) &&
+        quiet_last_ms(l, proven_ns) >= s->next_ms + QUIET_MS_MIN)
+        exchange_cover_time(s, quiet_last_ms(l, proven_ns));
+}
+
+bool exchange_quiet_is_coverable(const struct exchange_stream *s)
+{
+    return may_be_quiet(s) && !is_quiet_successor(s) &&
+           (s->next_ms != 0 || (!s->has_lost && s->range.last == 0 && s->event_ns == 0)) &&
+           exchange_has_passed(s->line->channel->exchange, MAX(s->event_ns, s->answered_ns),
+                               QUIET_MS_MIN) &&
+           exchange_watch_is_quiet(s);
+}
+
+void exchange_quiet_cover(struct exchange_stream *s, uint64_t pinged_ns)
+{
+    const uint64_t from_ns = exchange_watch_sound_ns(s, s->inherited_ns ?: s->answered_ns);
+    const uint64_t first_ms = s->next_ms ?: quiet_first_ms(s->line, from_ns);
+    const uint64_t last_ms = quiet_last_ms(s->line, pinged_ns);
+
+    assert(exchange_line_answered_ns(s->line) >= pinged_ns); /* S8 */
+    if (first_ms >= last_ms)
+        return;
+    exchange_stream_begin(s);
+    s->next_ms = first_ms;
+    exchange_cover_time(s, last_ms);
+    exchange_debt_advance(s, last_ms);
 }

@@ -19,6 +19,16 @@
 #define ACCEPTED_MS    5000u  /* a subscription that is not refused for so long is accepted */
 #define BUSY_MS        10000u /* a `silence` up to this says that the feed is busy */
 
+/* A sparse stream is busy after so many samples, over so many times `silence`: */
+#define SPARSE_SAMPLES  50u
+#define SPARSE_SILENCES 2u
+
+/* A silence is usual up to: */
+#define USUAL_PAUSES 4u  /* so many times the longest pause */
+#define USUAL_QUIETS 12u /* so many times quiet_ms, for a link of unknown pace */
+
+#define LINK_NAME_BYTES (2 * FEED_NAME_BYTES)
+
 /* So many samples of a symbol's other channels show that a stream of unknown pace is dead: */
 #define WITNESSES_BOOK    20u   /* a book, which trades and quotes change */
 #define WITNESSES_CHANNEL 100u  /* busy trades' quotes, or a channel that never began */
@@ -37,6 +47,7 @@ static void recover(const struct exchange_stream *s)
     w->attempts = 0;
     w->retry_ns = w->batch_max = 0;
     w->closes_line = false;
+    w->resumed_ns = s->line->channel->exchange->now_ns;
     feed_stream_recover(s->line->channel->exchange->feed, s->range.stream);
 }
 
@@ -91,6 +102,8 @@ void exchange_watch_note(const struct exchange_stream *s)
 
     if (w->health == HEALTH_SOUND && w->samples > 0 && pause_ns < EXCHANGE_TURN_NS)
         return;
+    exchange_link_note(s->line);
+    w->first_ns = w->first_ns ?: c->exchange->now_ns;
     if (w->health == HEALTH_SOUND)
         w->longest_ns = MAX(w->longest_ns - w->longest_ns / MEMORY_SAMPLES, pause_ns);
     else if (w->health != HEALTH_BROKEN)
@@ -149,6 +162,20 @@ static bool may_be_halted(const struct exchange_stream *s, uint64_t silent_ns)
     return false;
 }
 
+/* Judges a stream or link of a sparse channel. Its events come in bursts, so only a pace that has
+ * lasted, with no pause beyond `silence`, shows that it is dead. Funding rates come on a timer,
+ * which may be slower. */
+static bool sparse_is_dead(const struct exchange_channel *c, const struct stream_watch *w,
+                           uint64_t silent_ns)
+{
+    const uint64_t allowed_ns = feed_silence_ms(c->exchange->feed) * NS_PER_MS;
+
+    return allowed_ns != 0 && w->samples >= SPARSE_SAMPLES &&
+           w->since_ns >= w->first_ns + SPARSE_SILENCES * allowed_ns &&
+           (w->longest_ns <= allowed_ns || c->kind == CHANNEL_FUNDING) &&
+           silent_ns >= MAX(PATIENCE * allowed_ns, PAUSES_MAX * w->longest_ns);
+}
+
 /* Returns why the stream cannot be merely quiet, or NULL if it can. */
 static const char *silence_judge(const struct exchange_stream *s, uint64_t silent_ns)
 {
@@ -158,8 +185,11 @@ static const char *silence_judge(const struct exchange_stream *s, uint64_t silen
     const uint64_t limit_ns = MAX(allowed_ns, PAUSES_MAX * w->longest_ns);
     const uint64_t witnesses = s->symbol->samples - w->symbol_samples;
 
-    if (allowed_ns == 0 || c->keys.sparse || silent_ns < allowed_ns)
+    if (allowed_ns == 0 || silent_ns < allowed_ns)
         return NULL;
+    if (c->keys.sparse) /* one subscription for the whole market is judged as a link */
+        return !c->keys.whole_market && sparse_is_dead(c, w, silent_ns) ? "it was busy before"
+                                                                        : NULL;
     /* A trade may leave the quote as it is, so quotes keep their limit. */
     if (w->due_ns != 0 && (c->kind == CHANNEL_TRADES || silent_ns >= limit_ns) &&
         s->line->emptied_ns >= w->due_ns + lag_ms(c->exchange) * NS_PER_MS)
@@ -328,4 +358,140 @@ void exchange_poll_fail(struct exchange_stream *s, const char *why)
     exchange_watch_of(s)->health = HEALTH_SILENT;
     exchange_cover_miss(s);
     exchange_cover_skip(s);
+}
+
+/* --- all streams of a link -------------------------------------------------------------------- */
+
+static const char *link_name(char ret[LINK_NAME_BYTES], const struct exchange_link *k)
+{
+    const struct exchange *x = k->channel->exchange;
+
+    snprintf(ret, LINK_NAME_BYTES, "%s/connection-%td/%s", feed_source(x->feed),
+             k->group - x->group + 1, exchange_channel_names[k->channel->kind]);
+    return ret;
+}
+
+static void link_recover(struct exchange_link *k)
+{
+    char name[LINK_NAME_BYTES];
+
+    assert(k->watch.health == HEALTH_SILENT); /* S7 */
+    feed_stream_recover(k->channel->exchange->feed, link_name(name, k));
+    k->watch.health = HEALTH_SOUND;
+    k->watch.attempts = 0;
+    k->watch.retry_ns = 0;
+}
+
+void exchange_link_shrink(struct exchange_link *k)
+{
+    if (k->watch.health != HEALTH_SOUND && k->group->symbols == 0)
+        link_recover(k);
+    if (k->watch.health == HEALTH_SOUND && !k->channel->keys.whole_market)
+        k->watch = (struct stream_watch){ 0 };
+}
+
+/* Returns when the silence of the line's link has begun. An outage is no part of it. */
+static uint64_t link_since_ns(const struct exchange_line *l)
+{
+    return MAX(l->link->watch.since_ns, (l->link->old ?: l)->opened_ns);
+}
+
+void exchange_link_note(struct exchange_line *l)
+{
+    struct stream_watch *w = &l->link->watch;
+    const uint64_t now_ns = l->channel->exchange->now_ns, since_ns = link_since_ns(l);
+
+    if (now_ns < w->since_ns + EXCHANGE_TURN_NS)
+        return;
+    if (w->health != HEALTH_SOUND || since_ns > w->since_ns)
+        w->resumed_ns = now_ns;
+    if (w->health != HEALTH_SOUND)
+        link_recover(l->link);
+    else
+        w->longest_ns = MAX(w->longest_ns - w->longest_ns / MEMORY_SAMPLES, now_ns - since_ns);
+    w->samples++;
+    w->first_ns = w->first_ns ?: now_ns;
+    w->since_ns = now_ns;
+}
+
+/* Gives each stream of the line a gap that its next event does not close. */
+static void streams_miss(struct exchange_line *l)
+{
+    EACH_STREAM (s, l) {
+        exchange_cover_miss(s);
+        exchange_debt_interrupt(s);
+        exchange_cover_skip(s);
+        s->has_lost = true;
+    }
+}
+
+void exchange_link_tend(struct exchange_link *k)
+{
+    const struct exchange_channel *c = k->channel;
+    struct exchange_line *l = k->line;
+    struct stream_watch *w = &k->watch;
+    const uint64_t silent_ns = l->emptied_ns - MIN(link_since_ns(l), l->emptied_ns);
+    char name[LINK_NAME_BYTES];
+
+    if (w->health == HEALTH_SOUND) {
+        const bool has_several = l->streams > 1 || c->keys.whole_market;
+
+        /* The link waits a third longer than a stream, whose new subscription may end the silence
+         * without a gap for the others. */
+        if (!c->keys.sparse || !has_several || !sparse_is_dead(c, w, silent_ns / 4 * 3))
+            return;
+        feed_stream_fail(c->exchange->feed, link_name(name, k),
+                         "all its symbols have been silent for over %" PRIu64
+                         " s, although it was busy before",
+                         (uint64_t)(silent_ns / NS_PER_S));
+        w->health = HEALTH_SILENT;
+        w->longest_ns = MAX(w->longest_ns, 2 * silent_ns / PAUSES_MAX);
+    }
+    if (c->exchange->now_ns < w->retry_ns)
+        return;
+    w->attempts++;
+    w->retry_ns = c->exchange->now_ns + exchange_backoff_ns(RETRY_MS, 3 * w->attempts);
+    streams_miss(l);
+    if (k->old != NULL)
+        streams_miss(k->old);
+    l->is_faulty = true;
+}
+
+/* --- quiet streams ---------------------------------------------------------------------------- */
+
+bool exchange_watch_is_sound(const struct exchange_stream *s)
+{
+    const struct exchange_line *l = s->line;
+
+    return (s->state == STREAM_ASKED || s->state == STREAM_LIVE) && s->answered_ns != 0 &&
+           (s->is_confirmed || (!l->has_error && l->replies >= s->request)) &&
+           exchange_watch_of(s)->health == HEALTH_SOUND && l->link->watch.health == HEALTH_SOUND;
+}
+
+bool exchange_watch_is_quiet(const struct exchange_stream *s)
+{
+    const struct exchange_channel *c = s->line->channel;
+    const struct stream_watch *w = exchange_watch_of(s), *all = &s->line->link->watch;
+    const uint64_t now_ns = c->exchange->now_ns;
+    const uint64_t own_ns = MAX(MAX(s->event_ns, s->ticker_ns), s->answered_ns);
+    const uint64_t link_silent_ns = now_ns - (all->since_ns ?: w->since_ns);
+    const uint64_t grace_ms = all->samples < PACE_SAMPLES ? USUAL_QUIETS * c->keys.quiet_ms : 0;
+
+    if (!exchange_watch_is_sound(s) || w->due_ns != 0)
+        return false;
+    if (w->since_ns > own_ns + NS_PER_S) /* only another connection has had its last event */
+        return false;
+    if (w->samples >= PACE_SAMPLES && now_ns - w->since_ns > USUAL_PAUSES * w->longest_ns)
+        return false;
+    return link_silent_ns <= MAX(USUAL_PAUSES * all->longest_ns, grace_ms * NS_PER_MS);
+}
+
+uint64_t exchange_watch_sound_ns(const struct exchange_stream *s, uint64_t from_ns)
+{
+    const struct stream_watch *all = &s->line->link->watch;
+
+    /* A link that has many events may have been dead until its first one. */
+    if (all->samples >= PACE_SAMPLES)
+        from_ns = MAX(from_ns, all->resumed_ns);
+    return MAX(from_ns, exchange_watch_of(s)->resumed_ns);
 }
