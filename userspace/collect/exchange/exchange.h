@@ -128,14 +128,15 @@ struct exchange_stream {
     struct feed_range range;
     enum stream_state state;
 
-    uint64_t request;  /* the number of the message that has subscribed it; 0: none has */
-    uint64_t due_ns;   /* monotonic: its next message is not sent before then */
-    uint64_t asked_ns; /* monotonic: when it was last subscribed */
-    uint64_t live_ns;  /* monotonic: when it last became live */
-    unsigned restarts; /* that have followed each other quickly */
-    bool is_alone;     /* its request had no other symbol */
-    bool is_confirmed; /* an event, or a reply with its name, has followed its request */
-    bool has_lost;     /* it has a hole, so it cannot take over the old connection's coverage */
+    uint64_t request;   /* the number of the message that has subscribed it; 0: none has */
+    uint64_t due_ns;    /* monotonic: its next message is not sent before then */
+    uint64_t asked_ns;  /* monotonic: when it was last subscribed */
+    uint64_t live_ns;   /* monotonic: when it last became live */
+    unsigned restarts;  /* that have followed each other quickly */
+    bool is_alone;      /* its request had no other symbol */
+    bool is_confirmed;  /* an event, or a reply with its name, has followed its request */
+    bool has_odd_price; /* a price that converts no size has been reported */
+    bool has_lost;      /* it has a hole, so it cannot take over the old connection's coverage */
 
     uint64_t first_ms, next_ms; /* Unix: where its first and its next range begin; 0: unknown */
     uint64_t event_ms;          /* the exchange's time of the last event */
@@ -148,6 +149,7 @@ struct exchange_stream {
     uint64_t inherited_ns; /* monotonic: the subscription of a predecessor without events, or 0 */
     uint64_t moment_ns;
     struct buffer moment; /* hashes of the events of that time */
+    struct buffer rate;   /* the last funding rate, as an attribute; empty if one may be lost */
     struct exchange_book book;
 };
 
@@ -237,7 +239,7 @@ struct exchange {
     uint64_t sample_ns;    /* of the last sample of any stream */
     uint64_t reopening_ns; /* until then, streams may follow the first one after a common pause */
     struct book_update update; /* that is being read */
-    struct buffer text, event;
+    struct buffer text, event, draft;
     sluice_v1_Event scratch;
 };
 

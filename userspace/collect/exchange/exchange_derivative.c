@@ -120,6 +120,22 @@ static double number_roughly(struct text_decimal d)
     return (double)d.digits / (double)decimal_power((unsigned)d.scale);
 }
 
+/* A spread's price may be zero or negative, and then gives no size in the base currency. */
+static bool has_positive_price(struct writer *w)
+{
+    const struct text_decimal price = number_of(w, "price");
+
+    return price.digits != 0 && !price.negative;
+}
+
+bool exchange_derivative_lacks_price(const uint8_t *draft, size_t bytes)
+{
+    struct writer w = { .draft = wire_init(draft, bytes) };
+
+    return attribute_is(attribute_find(&w, "unit"), "quote") &&
+           attribute_find(&w, "base_size").bytes == 0 && !has_positive_price(&w);
+}
+
 /* Converts a size in the quote currency to the base currency. */
 static struct text_decimal size_at_price(struct writer *w, struct text_decimal size)
 {
@@ -175,7 +191,7 @@ static void sizes_put(struct writer *w)
         number_put(w, "base_size", number_read(w, base));
     else if (attribute_is(unit, "base"))
         number_put(w, "base_size", size);
-    else if (attribute_is(unit, "quote"))
+    else if (attribute_is(unit, "quote") && has_positive_price(w))
         number_put(w, "base_size", size_at_price(w, size));
     else if (attribute_is(unit, "both_sides"))
         number_put(w, "base_size", size_halved(size));
@@ -199,6 +215,24 @@ static void funding_put(struct writer *w)
         text_time_put(time, ms * NS_PER_MS);
         buffer_print(w->json, ",\"next_time\":\"%s\"", time);
     }
+}
+
+bool exchange_funding_complete(struct buffer *to, struct buffer *rate, const uint8_t *draft,
+                               size_t bytes)
+{
+    const struct writer w = { .draft = wire_init(draft, bytes) };
+    const struct attribute own = attribute_find(&w, "rate");
+
+    if (attribute_find(&w, "same_rate").bytes == 0) {
+        buffer_reset(rate);
+        buffer_put_field(rate, sluice_v1_Event_AttributesEntry_key_tag, "rate", strlen("rate"));
+        buffer_put_field(rate, sluice_v1_Event_AttributesEntry_value_tag, own.text, own.bytes);
+        return false;
+    }
+    buffer_reset(to);
+    buffer_put(to, draft, bytes);
+    buffer_put_field(to, sluice_v1_Event_attributes_tag, rate->at, rate->bytes);
+    return !to->failed && !rate->failed;
 }
 
 static void liquidation_put(struct writer *w)

@@ -24,6 +24,13 @@ static inline bool exchange_derivative_is_draft(enum channel_kind kind, const ui
     return event[1] == DERIVATIVE_DRAFT_TYPE + kind;
 }
 
+/* Returns true if a draft has a size in the quote currency, and a price that cannot convert it. */
+bool exchange_derivative_lacks_price(const uint8_t *draft, size_t bytes);
+/* Remembers the rate of a draft of funding in `rate`. If the draft has `same_rate` instead, this
+ * writes it to `to` with the remembered rate, which may be empty, and returns true. */
+bool exchange_funding_complete(struct buffer *to, struct buffer *rate, const uint8_t *draft,
+                               size_t bytes);
+
 /* The mapping_context.type_of of these channels. */
 int exchange_derivative_type_of(void *unused, const char *name);
 /* Replaces the contents of `to` with the event for a draft, which needs a time. `suffix` ends its

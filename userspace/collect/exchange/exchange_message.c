@@ -94,8 +94,9 @@ static void message_lose(struct reading *r, struct exchange_stream *only, const 
 {
     const struct exchange_channel *c = r->line->channel;
 
-    feed_lose(r->exchange->feed, "a message of the %s is unreadable: %s",
-              exchange_channel_names[c->kind], why);
+    feed_lose(r->exchange->feed, "a message of the %s%s%s is unreadable: %s",
+              exchange_channel_names[c->kind], only != NULL ? " of " : "",
+              only != NULL ? only->symbol->name : "", why);
     r->has_failed = r->has_data = true;
     buffer_reset(&r->exchange->update.parts);
     if (r->is_answer)
@@ -289,6 +290,12 @@ static void tick_take(struct reading *r, struct exchange_stream *s, const struct
         message_lose(r, s, why);
         return;
     }
+    if (channel_is_derivative(r->line->channel->kind) && !s->has_odd_price &&
+        exchange_derivative_lacks_price(m->event, m->bytes)) {
+        feed_error(r->exchange->feed, "%s has a price of 0 or less, so its base_size is null",
+                   s->range.stream);
+        s->has_odd_price = true;
+    }
     if (!is_fill && !exchange_stream_is_ending(s)) {
         exchange_stream_begin(s);
         s->symbol->event_ns[r->line->channel->kind] = r->exchange->now_ns;
@@ -305,6 +312,24 @@ static void tick_take(struct reading *r, struct exchange_stream *s, const struct
 
     if (!is_fill && has_range && s->symbol->debt[r->line->channel->kind].state != DEBT_SETTLED)
         exchange_debt_end(s, number, time_ns);
+}
+
+/* Takes a funding rate, or a new period for which the exchange does not repeat the rate. */
+static void funding_take(struct reading *r, struct exchange_stream *s, struct mapped m,
+                         const struct index_fields *f, uint64_t time_ns)
+{
+    struct buffer *draft = &r->exchange->draft;
+    const bool has_same_rate = exchange_funding_complete(draft, &s->rate, m.event, m.bytes);
+    const bool lacks_rate = s->rate.bytes == 0;
+
+    if (has_same_rate) {
+        m.event = draft->data;
+        m.bytes = draft->bytes;
+    }
+    tick_take(r, s, &m, f, time_ns);
+    if (lacks_rate &&
+        s->line->socket != NULL) /* a new subscription begins with the rate and the period */
+        exchange_stream_resubscribe(s);
 }
 
 /* Notes an event's arrival. The first one may only repeat the symbol's state, unless it is a
@@ -361,7 +386,9 @@ static void event_take(struct reading *r, const struct mapped *m)
     if (m->is_rounded)
         feed_error(r->exchange->feed, "a price or size in %s is rounded to fit 18 digits",
                    s->range.stream);
-    if (c->kind != CHANNEL_BOOKS)
+    if (c->kind == CHANNEL_FUNDING)
+        funding_take(r, s, *m, &f, time_ns);
+    else if (c->kind != CHANNEL_BOOKS)
         tick_take(r, s, m, &f, time_ns);
     else if (!exchange_stream_is_ending(s))
         book_part_take(r, s, m, time_ns);

@@ -317,6 +317,7 @@ static void reader_close(void *reader)
     buffer_fini(&x->text);
     buffer_fini(&x->debts.inherited);
     buffer_fini(&x->event);
+    buffer_fini(&x->draft);
     exchange_groups_fini(x);
     free(x);
 }

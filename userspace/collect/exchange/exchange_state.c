@@ -66,6 +66,7 @@ void exchange_stream_fini(struct exchange_stream *s)
         exchange_book_restart(s, NULL);
     exchange_book_fini(&s->book);
     buffer_fini(&s->moment);
+    buffer_fini(&s->rate);
 }
 
 void exchange_stream_begin(struct exchange_stream *s)

@@ -258,6 +258,7 @@ void exchange_cover_skip(struct exchange_stream *s)
 {
     s->next_ms = 0;
     s->range.to_ns = 0;
+    buffer_reset(&s->rate);
 }
 
 /* --- quiet time ------------------------------------------------------------------------------- */

@@ -71,6 +71,13 @@ funding:
           symbol: data.symbol
           attributes.rate: data.fundingRate
           attributes.next_time: data.nextFundingTime
+      - when: { type: { not: snapshot }, data.nextFundingTime: { not: [0, ""] } }
+        fields:
+          type: { value: funding }
+          timestamp: { from: ts, unit: ms }
+          symbol: data.symbol
+          attributes.same_rate: { value: "yes" }
+          attributes.next_time: data.nextFundingTime
       - skip: a message without a funding rate
 mark_prices:
   channel: tickers
