@@ -1,10 +1,14 @@
 """test_exchange_odd.py - an exchange's unchanged rates, negative prices and mistyped symbols."""
+import json
 from typing import Any
 
 import pytest
+from websockets.legacy.protocol import broadcast
 
 from sluice_node import Node, wait_until
 from test_descriptions import NEXT_MS, Replay, collecting, events
+from test_exchange_rest import Venue, collector, feed
+from test_exchange_watch import edited
 
 
 @pytest.fixture(scope="module")
@@ -39,3 +43,30 @@ def test_negative_price(node: Node) -> None:
             wait_until(lambda: len(events(node, "deribit")) == 3, "all values")
     assert [e["extra"]["base_size"] for e in events(node, "deribit")] == [None, None, 5]
     assert f"{x.symbol}/open_interest has a price of 0 or less" in log() and "unreadable" not in log()
+
+
+class Closing(Venue):
+    """Greets, names the symbols that it accepts, and closes the connection for any other, as Hyperliquid does."""
+
+    async def _serve(self, ws: Any) -> None:
+        await ws.send("Websocket connection established.")
+        await super()._serve(ws)
+
+    def _subscription(self, ws: Any, channel: str, text: str) -> None:
+        if "TYPO" in text:
+            ws.transport.close()
+        elif not ws.transport.is_closing():
+            broadcast([ws], json.dumps(dict(channel="subscriptionResponse", data=json.loads(text))))
+            self.subscribers[channel].add(ws)
+
+
+@pytest.mark.parametrize("source", ["listed", "listless"])
+def test_symbol_that_closes_the_connection(node: Node, source: str) -> None:
+    """the list keeps it from being subscribed; without a list it is found, even as the first symbol"""
+    with Closing("hyperliquid") as x:
+        x.answers["info"] = lambda _: dict(universe=[dict(name=x.symbol)]) if source == "listed" else 404
+        with collector(node, edited(feed(x, source, "trades", "TYPO", x.symbol), "list_body:", "#")) as c:
+            c.says("TYPO/trades: the exchange")
+            wait_until(lambda: x.trade() and events(node, source), "a trade of the other symbol")
+    assert any("TYPO" in text for text in x.received) == (source == "listless")
+    assert f"{x.symbol}/trades" not in c.log.read_text()

@@ -108,8 +108,10 @@ struct exchange_symbol {
     char name[FEED_NAME_BYTES]; /* as the exchange has it */
     const char *suffix;         /* that it is stored with */
     struct exchange_group *group;
-    size_t slot;   /* its index in the group, and in each connection of the group */
-    bool is_known; /* the exchange has shown that it has this symbol */
+    size_t slot;       /* its index in the group, and in each connection of the group */
+    bool is_known;     /* the exchange has shown that it has this symbol */
+    bool is_rejected;  /* its list or its REST API has shown the opposite */
+    uint64_t added_ns; /* monotonic: when it got its first connection */
     /* On any connection: the Unix time that its last event has covered, and when that came. */
     uint64_t covered_ms[CHANNELS], event_ns[CHANNELS];
     uint64_t pause_ns[CHANNELS]; /* its longest silence of late, which spaces renewals */
@@ -429,6 +431,10 @@ bool exchange_watch_is_quiet(const struct exchange_stream *s);
 uint64_t exchange_watch_sound_ns(const struct exchange_stream *s, uint64_t from_ns);
 /* The exchange does not know the symbol. Its streams fail until they have an event. */
 void exchange_symbol_refuse(struct exchange *x, struct exchange_symbol *symbol, const char *why);
+/* Returns true if the symbol has to be found in the exchange's list before it is subscribed. */
+bool exchange_symbol_needs_listing(const struct exchange *x, const struct exchange_symbol *symbol);
+/* Returns true while that holds its subscription back. A list that fails or is slow does not. */
+bool exchange_stream_is_held(const struct exchange_stream *s);
 /* A poll has brought no value. The stream fails and has a gap until the next one does. */
 void exchange_poll_fail(struct exchange_stream *s, const char *why);
 

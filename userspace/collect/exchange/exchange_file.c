@@ -64,6 +64,7 @@ static const struct key {
     KEY(list, OF_FILE),        KEY(list_body, OF_FILE),    KEY(list_each, OF_FILE),
     KEY(list_symbol, OF_FILE), KEY(list_when, OF_FILE),    KEY(list_next, OF_FILE),
     KEY(list_rename, OF_FILE), KEY(list_ms, OF_FILE),      KEY(fill_skips, OF_TRADES),
+    KEY(unlisted, OF_FILE),
     KEY(connect_ms, OF_FILE),            KEY(connect_burst, OF_FILE),
     KEY(snapshot_ms, OF_BOOKS),          KEY(snapshot_levels, OF_BOOKS),
     KEY(poll, OF_DERIVATIVES),           KEY(poll_ms, OF_DERIVATIVES),

@@ -47,6 +47,7 @@ struct exchange_keys {
     bool with_trades;    /* a quote comes only with a trade, or at the start of a subscription */
 
     /* Symbols, and the exchange's list of them. */
+    const char *unlisted; /* a pattern; other symbols are subscribed only if the list has them */
     const char *suffix, *suffix_for, *example;
     const char *list, *list_body, *list_each, *list_symbol, *list_when, *list_next, *list_rename;
     uint64_t symbols_max, list_ms;

@@ -91,6 +91,10 @@ static bool is_overdue(const struct exchange_line *l)
     EACH_STREAM (s, l) {
         const uint64_t pause_ms = s->symbol->pause_ns[c->kind] / NS_PER_MS;
 
+        /* A mistyped symbol is silent on any connection. */
+        if (!s->symbol->is_known && exchange_watch_of(s)->health != HEALTH_SOUND &&
+            c->keys.unsubscribe != NULL)
+            continue;
         if (s->book.is_stale)
             return true;
         if ((s->state == STREAM_ASKED || s->state == STREAM_LIVE) &&

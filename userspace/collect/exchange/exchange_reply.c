@@ -178,10 +178,11 @@ static bool error_take(struct exchange_line *l, struct names *n, const char *err
     /* Some exchanges call it an error if a subscription is repeated. */
     const bool is_repeat = strcasestr(error, "already subscribed") != NULL;
     struct exchange_stream *named = NULL;
-    bool has_names = false, has_several = false;
+    bool has_names = false, has_several = false, names_sound = false;
 
     for (struct exchange_stream *s = names_next(n); s != NULL; s = names_next(n)) {
         has_names = true;
+        names_sound |= s->symbol->is_known || exchange_watch_of(s)->health == HEALTH_SOUND;
         if (is_pending(s) || (is_repeat && s->request != 0)) {
             has_several |= named != NULL && named != s;
             named = s;
@@ -189,8 +190,9 @@ static bool error_take(struct exchange_line *l, struct names *n, const char *err
     }
     if (!is_repeat)
         feed_error(x->feed, "the exchange says: %s", error);
+    /* An error about unknown symbols that already fail casts no doubt on the other streams. */
     if (named == NULL && (has_names || is_repeat))
-        return false;
+        return has_names && !names_sound;
     l->refused_ns = x->now_ns;
     l->refused_request = named != NULL ? named->request : request_guess(l);
     if (named == NULL || has_several)
@@ -238,6 +240,9 @@ void exchange_reply_close(struct exchange_line *l)
     if (exchange_has_passed(x, l->subscription_ns, CLOSE_MS) || l->channel->keys.whole_market)
         return;
     if (exchange_has_passed(x, l->refused_ns, CLOSE_MS)) {
+        /* The only message so far may have been a greeting, which answers no request. */
+        if (x->keys.unlisted != NULL && l->replies == 1 && !l->names_symbols && l->events == 0)
+            l->replies = 0;
         if (!l->names_symbols && l->replies == l->requests)
             return;
         request = request_guess(l);

@@ -204,7 +204,7 @@ static bool needs_check(const struct exchange *x, const struct exchange_symbol *
     const bool takes_list = x->keys.probe == NULL;
     const uint64_t wait_ms =
         takes_list ? MIN(feed_silence_ms(x->feed) ?: LOOKUP_MS, LOOKUP_MS) : x->keys.rest_ms;
-    bool has_waited = false;
+    bool has_waited = exchange_symbol_needs_listing(x, symbol);
 
     if (symbol->is_known || !is_due(x, &symbol->rest.check))
         return false;

@@ -47,6 +47,7 @@ void exchange_stream_init(struct exchange_line *l, struct exchange_symbol *symbo
     struct exchange_stream *s = &l->stream[symbol->slot];
 
     assert(symbol->slot == l->streams && l->streams < l->stream_room); /* S1 */
+    symbol->added_ns = symbol->added_ns ?: c->exchange->now_ns;
     l->streams++;
     l->due_ns = 0;
     *s = (struct exchange_stream){ .line = l, .symbol = symbol, .state = STREAM_WAITING };

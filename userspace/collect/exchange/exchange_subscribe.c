@@ -17,7 +17,7 @@ struct batch {
 
 static size_t batch_max(const struct exchange_stream *s)
 {
-    return MIN(exchange_watch_of(s)->batch_max ?: BATCH_MAX, s->line->channel->keys.topics_max);
+    return exchange_watch_of(s)->batch_max ?: BATCH_MAX;
 }
 
 static int batch_send(struct exchange_line *l, const char *template, const struct batch *b)
@@ -47,7 +47,7 @@ static uint64_t stream_due_ns(const struct exchange_stream *s)
     const struct stream_watch *w = exchange_watch_of(s);
     const struct exchange_line *l = s->line;
 
-    if (s->state == STREAM_ASKED || s->state == STREAM_LIVE)
+    if (s->state == STREAM_ASKED || s->state == STREAM_LIVE || exchange_stream_is_held(s))
         return UINT64_MAX;
     if (w->closes_line && l->streams > 1)
         return l->link->old != NULL && !l->is_subscribed ? w->retry_ns : UINT64_MAX;
@@ -95,7 +95,8 @@ static void joiners_gather(struct exchange_line *l, struct batch *b)
         if (may_subscribe(s))
             most = MAX(most, batch_max(s));
     EACH_STREAM (s, l) {
-        if (b->names == most || batch_max(s) != most || !may_subscribe(s))
+        if (b->names == MIN(most, l->channel->keys.topics_max) || batch_max(s) != most ||
+            !may_subscribe(s))
             continue;
         /* A time without a subscription is no silence, and a renewal has no such time. */
         if (exchange_watch_of(s)->since_ns == 0 || l->link->old == NULL)

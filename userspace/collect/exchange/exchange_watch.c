@@ -8,6 +8,8 @@
  */
 #include "collect/exchange/exchange.h"
 
+#include <fnmatch.h>
+
 #define PACE_SAMPLES   10u    /* so many show a stream's pace */
 #define STEADY_SAMPLES 100u   /* so many show that the pace is no single burst */
 #define MEMORY_SAMPLES 1024u  /* after about so many, a long pause is forgotten */
@@ -17,6 +19,7 @@
 #define RETRY_MS       2000u  /* between the first two attempts */
 #define RENEW_ATTEMPT  2u     /* this one also replaces a connection without events */
 #define ACCEPTED_MS    5000u  /* a subscription that is not refused for so long is accepted */
+#define LISTING_MS     5000u  /* a subscription waits so long for the list of symbols */
 #define BUSY_MS        10000u /* a `silence` up to this says that the feed is busy */
 
 /* A sparse stream is busy after so many samples, over so many times `silence`: */
@@ -308,6 +311,10 @@ void exchange_watch_tend(struct exchange_stream *s)
 
     assert(!exchange_stream_is_old(s));
     exchange_stream_forgive(s);
+    if (exchange_stream_is_held(s))
+        return;
+    if (x->keys.unlisted != NULL && s->state == STREAM_WAITING && !w->closes_line)
+        exchange_stream_queue(s, STREAM_WAITING, s->due_ns); /* it may have been held until now */
     switch (w->health) {
     case HEALTH_SOUND:
         sound_tend(s);
@@ -339,6 +346,7 @@ void exchange_symbol_refuse(struct exchange *x, struct exchange_symbol *symbol, 
 {
     char stream[FEED_NAME_BYTES];
 
+    symbol->is_rejected = true;
     for (const struct exchange_channel *c = x->channel; c < x->channel + CHANNELS; c++) {
         struct stream_watch *w = &symbol->watch[c->kind];
 
@@ -349,6 +357,23 @@ void exchange_symbol_refuse(struct exchange *x, struct exchange_symbol *symbol, 
         w->health = HEALTH_SILENT;
         w->retry_ns = x->now_ns + EXCHANGE_RETRY_NS;
     }
+}
+
+bool exchange_symbol_needs_listing(const struct exchange *x, const struct exchange_symbol *symbol)
+{
+    return x->keys.unlisted != NULL && x->keys.rest_url != NULL && !symbol->is_known &&
+           fnmatch(x->keys.unlisted, symbol->name, 0) != 0;
+}
+
+bool exchange_stream_is_held(const struct exchange_stream *s)
+{
+    const struct exchange *x = s->line->channel->exchange;
+    const struct exchange_symbol *symbol = s->symbol;
+    const bool awaits_list =
+        symbol->rest.check.next_ns == 0 && !exchange_has_passed(x, symbol->added_ns, LISTING_MS);
+
+    return s->state == STREAM_WAITING && (symbol->is_rejected || awaits_list) &&
+           exchange_symbol_needs_listing(x, symbol);
 }
 
 void exchange_poll_fail(struct exchange_stream *s, const char *why)

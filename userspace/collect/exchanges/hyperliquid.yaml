@@ -26,6 +26,8 @@ list_body: '{"type":"meta"}'
 list_each: universe
 list_symbol: name
 list_when: isDelisted!=true
+# It closes the connection for an unknown symbol. The list lacks spot pairs and the markets of other builders.
+unlisted: "*[@/:#]*"
 
 trades:
   channel: trades
