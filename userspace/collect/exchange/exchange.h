@@ -51,7 +51,7 @@ enum stream_health {
 };
 
 /* The facts about a stream that outlast its connections. Times are monotonic. A sample is an event
- * that comes at least a turn after the last sample, so a burst counts once. A link has one, too, for
+ * that comes at least a turn after the last sample, so a burst counts once. A link has one for
  * the health and the pace of all its streams together. */
 struct stream_watch {
     enum stream_health health;

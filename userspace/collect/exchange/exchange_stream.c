@@ -263,7 +263,7 @@ void exchange_cover_skip(struct exchange_stream *s)
 
 /* --- quiet time ------------------------------------------------------------------------------- */
 
-/* Converts the monotonic start of a quiet time to Unix milliseconds. Of our clock and the clock that
+/* Converts the monotonic start of a quiet time to Unix milliseconds. Of our clock and the one that
  * the line's events show, the later one counts, so a wrong clock only widens a gap. */
 static uint64_t quiet_first_ms(const struct exchange_line *l, uint64_t ns)
 {
