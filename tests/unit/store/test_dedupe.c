@@ -414,7 +414,7 @@ when_the_disk_is_full_admission_goes_on_until_the_table_is_and_then_recovers(voi
     dedupe_rig_fini(&g);
 }
 
-/* However much is stored, an event is written a few times, and no run grows beyond its limit. */
+/* While there are few runs, an event is written a few times, and no run grows beyond its limit. */
 static void runs_are_merged_up_to_their_limit(void **state)
 {
     struct rig g;
@@ -433,6 +433,26 @@ static void runs_are_merged_up_to_their_limit(void **state)
     assert_true(s.runs > g.count / 3000 && s.runs < 24 + g.count / 750);
     assert_true(s.written_bytes > s.written_first_bytes);
     assert_true(s.written_bytes < 5 * s.written_first_bytes);
+    dedupe_rig_restart(&g);
+    dedupe_rig_check_all(&g);
+    dedupe_rig_fini(&g);
+}
+
+/* Runs of at most run_keys_max keys would be more than 130 here, each with a descriptor. */
+static void the_number_of_runs_stops_growing(void **state)
+{
+    struct rig g;
+
+    dedupe_rig_make(&g);
+    g.config.table_keys_max = 400;
+    g.config.run_keys_max = 200;
+    dedupe_rig_open(&g);
+    while (g.count < 30000) {
+        dedupe_rig_admit_random(&g, 100);
+        dedupe_rig_commit(&g, g.index);
+        dedupe_rig_settle(&g);
+        assert_in_range(dedupe_rig_stats(&g).runs, 0, 100);
+    }
     dedupe_rig_restart(&g);
     dedupe_rig_check_all(&g);
     dedupe_rig_fini(&g);
@@ -459,6 +479,7 @@ int main(void)
         cmocka_unit_test(
             when_the_disk_is_full_admission_goes_on_until_the_table_is_and_then_recovers),
         cmocka_unit_test(runs_are_merged_up_to_their_limit),
+        cmocka_unit_test(the_number_of_runs_stops_growing),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -3,10 +3,13 @@
  *
  * A run has a level, the logarithm to base 4 of its size in tables. Four neighbours of one level,
  * with what lies between them, are merged, if the result has no more than run_keys_max events. So
- * an event is written four or five times in all, however many there are, and a large run stays as
+ * an event is written four or five times, and a large run stays as
  * it is. Small merges go before large ones, so a large one does not hold up the small. The newest
- * runs, which fill a table, stay apart: a start reads them. Near MANIFEST_RUNS_MAX the cheapest
- * neighbours are merged, whatever their levels.
+ * runs, which fill a table, stay apart: a start reads them.
+ *
+ * Each run keeps a descriptor open, so beyond RUNS_WANTED runs, one merge at a time may exceed
+ * run_keys_max. An event is then written once more whenever the index has grown fourfold. If merges
+ * still fall behind, the cheapest neighbours are merged near MANIFEST_RUNS_MAX, of any level.
  *
  * A run of format 1 is written anew as soon as the times of its events are known.
  *
@@ -22,6 +25,9 @@
 #define STEP_ENTRIES     32768u /* of one call: 1.3 MiB */
 #define MERGE_INPUTS_MIN 4u
 #define RUNS_MANY        (MANIFEST_RUNS_MAX - 8u)
+#define RUNS_WANTED      96u
+#define LARGE_SHARE      16u /* a larger merge has at most 1 / LARGE_SHARE of all keys */
+_Static_assert(RUNS_WANTED > LARGE_SHARE * MERGE_INPUTS_MIN, "runs of average size can be merged");
 
 /* --- which --------------------------------------------------------------------------------------
  */
@@ -45,7 +51,7 @@ bool run_is_free(struct run *r) { return !r->busy && atomic_load(&r->timed); }
 /* Finds neighbours from `at` on that are free and not above level. Returns how many there are up to
  * the last one of exactly that level. */
 static uint32_t merge_window(const struct dedupe *d, const struct run_set *s, uint32_t at,
-                             uint32_t level)
+                             uint32_t level, uint64_t keys_max)
 {
     const uint32_t newest = runs_newest(d, s);
     uint32_t same = 0, end = at;
@@ -55,7 +61,7 @@ static uint32_t merge_window(const struct dedupe *d, const struct run_set *s, ui
         uint32_t l = level_of(d, s->run[i]);
 
         keys += s->run[i]->info.count;
-        if (!run_is_free(s->run[i]) || l > level || keys > d->run_keys_max)
+        if (!run_is_free(s->run[i]) || l > level || keys > keys_max)
             break;
         if (s->run[i]->joined != s->run[at]->joined) /* a pass would count some pairs again */
             break;
@@ -100,27 +106,44 @@ static bool is_much_archived(const struct dedupe *d, struct run *r)
     return run_is_free(r) && archived > 0 && archived >= (r->info.to - r->info.from) / 4;
 }
 
-static uint32_t merge_pick(const struct dedupe *d, const struct run_set *s, bool idle,
-                           uint32_t *ret_at)
+/* The oldest window of the lowest level. */
+static uint32_t merge_lowest(const struct dedupe *d, const struct run_set *s, uint64_t keys_max,
+                             uint32_t *ret_at)
 {
     const uint32_t from = join_runs(d);
 
     for (uint32_t level = 0; level < 20; level++) {
         for (uint32_t at = from; at < s->count; at++) {
-            uint32_t n = level_of(d, s->run[at]) == level ? merge_window(d, s, at, level) : 0;
+            uint32_t n =
+                level_of(d, s->run[at]) == level ? merge_window(d, s, at, level, keys_max) : 0;
 
             *ret_at = at;
             if (n > 0)
                 return n;
         }
     }
+    return 0;
+}
+
+static uint32_t merge_pick(const struct dedupe *d, const struct run_set *s, bool idle,
+                           uint32_t *ret_at)
+{
+    const uint32_t from = join_runs(d), n = merge_lowest(d, s, d->run_keys_max, ret_at);
+
+    if (n > 0)
+        return n;
     for (uint32_t at = from; at < s->count; at++) {
         *ret_at = at;
         if ((s->run[at]->version == 1 && run_is_free(s->run[at])) ||
             (at == 0 && is_much_archived(d, s->run[0])))
             return 1;
     }
-    return idle && s->count >= RUNS_MANY ? merge_pair(s, from, ret_at) : 0;
+    /* A large merge starts only alone, so that the other jobs stay free for new runs. */
+    if (!idle || s->count <= RUNS_WANTED)
+        return 0;
+    if (s->count >= RUNS_MANY)
+        return merge_pair(s, from, ret_at);
+    return merge_lowest(d, s, atomic_load(&d->runs_keys) / LARGE_SHARE, ret_at);
 }
 
 /* --- one merge ----------------------------------------------------------------------------------
