@@ -7,21 +7,29 @@
 #ifndef SLUICE_CLUSTER_GAPS_H
 #define SLUICE_CLUSTER_GAPS_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "proto/entry.pb.h"
 
-#define CLUSTER_RUNS_MAX        1024u /* of producers */
-#define CLUSTER_STREAMS_MAX     4096u /* further runs, of collectors */
+#define CLUSTER_RUNS_MAX        1024u  /* of producers */
+#define CLUSTER_STREAMS_MAX     16384u /* further runs, of collectors */
+#define CLUSTER_MARKERS_MAX     256u   /* further streams, which stand for untracked ones */
 #define CLUSTER_FEEDS_MAX       64u
-#define CLUSTER_GAPS_MAX        8192u
+#define CLUSTER_GAPS_MAX        32768u
 #define CLUSTER_CLOSED_GAPS_MAX 512u
+#define CLUSTER_ALL_RUNS_MAX    (CLUSTER_RUNS_MAX + CLUSTER_STREAMS_MAX + CLUSTER_MARKERS_MAX)
+/* The limits of releases before 0.6, which apply until the log has a GAPS_WIDEN. */
+#define CLUSTER_NARROW_STREAMS_MAX 4096u
+#define CLUSTER_NARROW_GAPS_MAX    8192u
 
-/* Less than 2 MiB, of which only the used parts are ever touched. */
+/* Less than 6 MiB, of which only the used parts are ever touched. */
 struct cluster_gaps {
     sluice_v1_GapCounts counts;
     uint32_t runs, n, closed_n, feeds;
-    sluice_v1_ProducerRun run[CLUSTER_RUNS_MAX + CLUSTER_STREAMS_MAX]; /* by name and number */
+    bool is_wide;        /* the log has a GAPS_WIDEN */
+    uint64_t removed_ns; /* of the last GAPS_EXPIRE: all earlier records are removed */
+    sluice_v1_ProducerRun run[CLUSTER_ALL_RUNS_MAX];    /* by name and number */
     sluice_v1_Gap gap[CLUSTER_GAPS_MAX];                /* by run_id, then by first */
     sluice_v1_GapEntry closed[CLUSTER_CLOSED_GAPS_MAX]; /* the latest ones, oldest first */
     sluice_v1_CollectedFeed feed[CLUSTER_FEEDS_MAX];
@@ -31,6 +39,18 @@ static inline void cluster_gaps_clear(struct cluster_gaps *g)
 {
     g->counts = (sluice_v1_GapCounts)sluice_v1_GapCounts_init_zero;
     g->runs = g->n = g->closed_n = g->feeds = 0;
+    g->is_wide = false;
+    g->removed_ns = 0;
+}
+
+static inline uint32_t cluster_streams_limit(const struct cluster_gaps *g)
+{
+    return g->is_wide ? CLUSTER_STREAMS_MAX : CLUSTER_NARROW_STREAMS_MAX;
+}
+
+static inline uint32_t cluster_gaps_limit(const struct cluster_gaps *g)
+{
+    return g->is_wide ? CLUSTER_GAPS_MAX : CLUSTER_NARROW_GAPS_MAX;
 }
 
 #endif

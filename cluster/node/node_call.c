@@ -476,7 +476,8 @@ static void do_gaps(const struct node_caller *to, const uint8_t *bytes, size_t n
     memcpy(&head, bytes, n < sizeof head ? n : sizeof head);
     if (n == 0)
         node_refuse(to, -EBADMSG, "the entry for the gaps is empty");
-    else if (head.kind >= GAPS_FORGET && !cluster_writes(to->c, PEER_VERSION_STREAMS))
+    else if ((head.kind >= GAPS_FORGET && !cluster_writes(to->c, PEER_VERSION_STREAMS)) ||
+             (head.kind >= GAPS_WIDEN && !cluster_writes(to->c, PEER_VERSION_GAP_ROOM)))
         node_refuse(to, -EOPNOTSUPP, "%s", cluster_lack(CLUSTER_UNFINISHED).text);
     else if (peers_met_older(to->c->peers, PEER_VERSION_GAPS))
         node_refuse(to, -EOPNOTSUPP, "node %u has an earlier release, which does not know gaps",

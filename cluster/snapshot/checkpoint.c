@@ -29,7 +29,7 @@ _Static_assert(sizeof(struct checkpoint_header) + 2 * sizeof(sluice_v1_Checkpoin
                        CLUSTER_FORMATS_BYTES +
                        CLUSTER_LETTER_ROWS_MAX * (3 + sluice_v1_RuleLetterRow_size) +
                        CLUSTER_FEEDS_MAX * (4 + sluice_v1_CollectedFeed_size) +
-                       (CLUSTER_RUNS_MAX + CLUSTER_STREAMS_MAX) * (4 + sluice_v1_ProducerRun_size) +
+                       CLUSTER_ALL_RUNS_MAX * (4 + sluice_v1_ProducerRun_size) +
                        CLUSTER_GAPS_MAX * (3 + sluice_v1_Gap_size) +
                        CLUSTER_CLOSED_GAPS_MAX * (4 + sluice_v1_GapEntry_size) <=
                    CHECKPOINT_BYTES_MAX,
@@ -131,6 +131,8 @@ int checkpoint_encode(struct cluster_checkpoint *k, uint8_t *buf, size_t *ret_by
     k->message.rule_table = k->rules.table;
     k->message.has_gap_counts = k->gaps.counts.runs != 0 || k->gaps.counts.streams_untracked != 0;
     k->message.gap_counts = k->gaps.counts;
+    k->message.gaps_are_wide = k->gaps.is_wide;
+    k->message.gaps_removed_ns = k->gaps.removed_ns;
     if (!pb_encode(&s, sluice_v1_Checkpoint_fields, &k->message))
         return -EMSGSIZE;
     h.bytes = (uint32_t)s.bytes_written;
@@ -204,6 +206,8 @@ int checkpoint_decode(const void *bytes, size_t n, struct cluster_checkpoint *k)
         return -EILSEQ;
     k->rules.table = m->rule_table;
     k->gaps.counts = m->gap_counts;
+    k->gaps.is_wide = m->gaps_are_wide;
+    k->gaps.removed_ns = m->gaps_removed_ns;
     return m->has_genesis && definitions_are_whole(&k->rules) && formats_are_whole(&k->rules) &&
                    checkpoint_trail_is_whole(m) && m->events_by_type_count == BLOCK_TYPES &&
                    m->configuration.size > 0

@@ -53,6 +53,7 @@
 #define PEER_VERSION_STREAMS   11u /* knows the reports of collectors in a LOG_GAPS */
 #define PEER_VERSION_FENCE     11u /* knows the fence of a FORWARD */
 #define PEER_VERSION_WITHDRAW  12u /* knows the settings withdrawn.*, and the reason WITHDRAWN */
+#define PEER_VERSION_GAP_ROOM  13u /* knows GAPS_WIDEN and GAPS_EXPIRE */
 /* Formats up to this version, that of release 0.2, need no finished upgrade. */
 #define PEER_VERSION_UNASKED 5u
 

@@ -15,7 +15,7 @@ static inline void gaps_check(const struct cluster_gaps *g)
 {
     uint32_t gaps = 0, streams = 0;
 
-    assert(g->runs - g->counts.streams <= CLUSTER_RUNS_MAX && g->n <= CLUSTER_GAPS_MAX);
+    assert(g->runs - g->counts.streams <= CLUSTER_RUNS_MAX && g->n <= cluster_gaps_limit(g));
     assert(g->closed_n <= CLUSTER_CLOSED_GAPS_MAX);
     for (const sluice_v1_ProducerRun *run = g->run; run < g->run + g->runs; run++) {
         const int order = run > g->run ? strcmp(run[-1].producer, run->producer) : -1;
@@ -36,7 +36,8 @@ static inline void gaps_check(const struct cluster_gaps *g)
         streams += is_stream;
         assert((is_stream && batches == 0) || batches - 1 <= run->highest - run->lowest);
     }
-    assert(gaps == g->n && streams == g->counts.streams && streams <= CLUSTER_STREAMS_MAX);
+    assert(gaps == g->n && streams == g->counts.streams);
+    assert(streams <= cluster_streams_limit(g) + (g->is_wide ? CLUSTER_MARKERS_MAX : 0));
 }
 
 #endif

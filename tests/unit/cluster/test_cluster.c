@@ -626,6 +626,11 @@ static void entries_about_streams_wait_for_the_upgrade(void **state)
         assert_int_equal(cluster_ask(t.cluster, &r, 10 * NS_PER_S, &reply),
                          h.kind == GAPS_ACCEPT ? 0 : -EOPNOTSUPP);
     }
+    atomic_store(&t.cluster->writes, PEER_VERSION_GAP_ROOM - 1);
+    for (struct gaps_head h = { .kind = GAPS_WIDEN }; h.kind <= GAPS_EXPIRE; h.kind++) {
+        memcpy(r.body.gaps.bytes, &h, sizeof h);
+        assert_int_equal(cluster_ask(t.cluster, &r, 10 * NS_PER_S, &reply), -EOPNOTSUPP);
+    }
 }
 
 int main(void)

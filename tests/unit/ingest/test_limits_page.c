@@ -132,7 +132,7 @@ static void page_check(struct limit *l, size_t n)
     { "events of a batch", BATCH_EVENTS_MAX, "", 0, false },                                       \
     { "events of a batch of `sluice send`", SEND_BATCH_EVENTS_MAX, "", 0, false },                 \
     { "`ingest.feeds`", CONFIG_LINES_MAX, "lines", 0, false },                                     \
-    { "gaps", CLUSTER_GAPS_MAX, "", 0, false },                                                    \
+    { "gaps", CLUSTER_NARROW_GAPS_MAX, "", 0, false },                                             \
     { "withdrawals", WITHDRAWN_MAX, "", 0, false },                                                \
     { "runs of tracked producers", CLUSTER_RUNS_MAX, "", 0, false },                               \
     { "streams of collectors", CLUSTER_STREAMS_MAX, "", 0, false }

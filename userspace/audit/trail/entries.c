@@ -122,6 +122,8 @@ static void give_gaps(const struct log_record *r, const void *payload, const str
                  kind == GAPS_OPEN ? "gaps" : ((const struct gaps_head *)payload)->actor);
         if (kind == GAPS_FORGET)
             snprintf(l.what, sizeof l.what, "gaps forget %s", name);
+        else if (kind == GAPS_EXPIRE)
+            snprintf(l.what, sizeof l.what, "the gaps among removed events are dropped");
         else if (kind == GAPS_OPEN && (range->flags & RANGE_STREAM))
             snprintf(l.what, sizeof l.what, "the %s %" PRIu64 " to %" PRIu64 " of %s are missing",
                      range->flags & RANGE_TIME ? "milliseconds" : "numbers", range->first,

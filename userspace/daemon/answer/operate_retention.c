@@ -99,8 +99,7 @@ uint64_t retention_ask_unpruned(struct pipeline *p, uint64_t epoch)
     return first;
 }
 
-/* Leaves *ret_ns as it is if the record cannot be read at once. */
-static void find_time(const struct pipeline *p, uint64_t index, uint64_t *ret_ns)
+void retention_find_time(const struct pipeline *p, uint64_t index, uint64_t *ret_ns)
 {
     void *buf = aligned_alloc(LOG_ALIGN, LOG_RECORD_BYTES_MAX);
     struct log_reader *r = NULL;
@@ -178,7 +177,7 @@ static int plan_segments(struct pipeline *p, const struct cluster_status *c, uin
 
     f.hold = log_holds_allow(&p->consumers, UINT64_MAX, names, sizeof names) ?: 1;
     if (clock_ns == 0 && f.begun_ns == 0 && f.first > store_base_index(p->store))
-        find_time(p, f.first, &f.begun_ns);
+        retention_find_time(p, f.first, &f.begun_ns);
     if (asks_disks && f.settings->retention_disk_percent > 0)
         (void)retention_ask_disks(p, &f);
     e = segments_open(segments, parts_dir(p->parts), f.first);
@@ -213,7 +212,7 @@ static int make_plan(struct pipeline *p, const sluice_v1_Begins *now, struct ret
         t->packing.unpacked_bytes = c->log_bytes - c->pack_bytes;
     /* The plan knows only segments with an index, and the log may begin in the middle of one. */
     if (e == 0 && (plan->held_ns == 0 || plan->next.first != plan->first))
-        find_time(p, plan->first, &plan->held_ns);
+        retention_find_time(p, plan->first, &plan->held_ns);
     segments_close(&segments);
     free(settings);
     return e;
@@ -242,7 +241,7 @@ int retention_plan(struct pipeline *p, struct retention_turn *t)
         return -EAGAIN;
     shown = t->plan;
     if (e == 0 && (shown.unheld_first < shown.first || t->packing.unpacked_bytes > 0))
-        find_time(p, t->first, &shown.held_ns);
+        retention_find_time(p, t->first, &shown.held_ns);
     pthread_mutex_lock(&p->retention_lock);
     p->retention_known = e == 0;
     p->retention = shown;

@@ -31,6 +31,7 @@ struct reporter {
     bool has_looked, has_unopened; /* gaps, due or not */
     char error[ADMIN_ERROR_BYTES];
     sluice_v1_GapCounts counts;
+    uint64_t first;                              /* where the log began in the last step */
     struct worker_report *report[ROUND_REPORTS]; /* that are being answered */
     uint32_t reports_n, packed_n, answered_n;
     size_t packed_bytes; /* in `received` */
@@ -126,9 +127,8 @@ static void tell_limits(const sluice_v1_GapCounts *before, const sluice_v1_GapCo
                      "no gap: see `sluice gaps --runs`");
     if (now->joined > before->joined)
         report_every(&gaps, MESSAGE_NS, REPORT_WARN, "gaps_joined",
-                     "there are more than %u gaps, so neighbours are joined: send the batches "
-                     "again, or use `sluice gaps accept`",
-                     CLUSTER_GAPS_MAX);
+                     "the table of gaps is full, so neighbours are joined: send the batches "
+                     "again, or use `sluice gaps accept`");
     if (now->evicted + now->untracked > before->evicted + before->untracked)
         report_every(&runs, MESSAGE_NS, REPORT_WARN, "too_many_producers",
                      "there are more than %u runs of producers, so not all are tracked: name fewer "
@@ -165,11 +165,18 @@ static int turn(struct reporter *r, bool is_last)
     return e ?: more;
 }
 
-/* These two run on the cluster thread. This one fills an entry with the next reports' news. */
+/* These two run on the cluster thread. This one fills an entry with the next reports' news, or
+ * first with a GAPS_WIDEN if the streams need more room. */
 static void pack_news(void *arg)
 {
     struct reporter *r = arg;
 
+    if (streams_need_widening(store_gaps(r->p->store)) &&
+        cluster_writes(r->p->cluster, PEER_VERSION_GAP_ROOM)) {
+        r->received.head = (struct gaps_head){ .kind = GAPS_WIDEN };
+        r->packed_bytes = gaps_entry_bytes(0);
+        return;
+    }
     for (r->packed_bytes = 0; r->packed_n < r->reports_n; r->packed_n++) {
         struct worker_report *w = r->report[r->packed_n];
 
@@ -260,7 +267,11 @@ static int step(void *arg, struct job *j)
     struct reporter *r = arg;
     const int e = turn(r, false);
     const bool has_answered = answer_reports(r);
+    const uint64_t first = cluster_first_index(r->p->cluster);
 
+    if (first != r->first)
+        job_wake(&r->p->retain); /* for pipeline_gaps_expire() */
+    r->first = first;
     if (r->waiting_n > 0 || r->has_unopened)
         job_due(j, job_now_ns(j) + TURN_NS);
     return e < 0 ? job_fail(j, -EAGAIN, "the log takes no entry about gaps: %s", r->error)

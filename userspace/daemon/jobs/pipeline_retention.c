@@ -160,6 +160,8 @@ static int retention_step(void *arg, struct job *j)
         job_due(j, job_now_ns(j) + NS_PER_S);
         return 0;
     }
+    if (c.state == CLUSTER_LEADER)
+        pipeline_gaps_expire(p, c.epoch, job_now_ns(j));
     if (job_now_ns(j) >= p->retain_ns || settings != p->retained_settings) {
         p->retain_ns = 0;
         if ((e = take_turn(p, j)) != 0)

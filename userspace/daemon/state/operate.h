@@ -88,6 +88,8 @@ struct retention_turn {
 
 /* Also for the status. -EAGAIN: the log is not open, or its segments have changed meanwhile. */
 int retention_plan(struct pipeline *p, struct retention_turn *ret);
+/* The time of a record. Leaves *ret_ns as it is if the record cannot be read at once. */
+void retention_find_time(const struct pipeline *p, uint64_t index, uint64_t *ret_ns);
 /* Does the log need a record, so that its time goes on and events expire? */
 bool retention_wants_record(struct pipeline *p, const struct retention_turn *t);
 /* Adds the members' disks to the facts, and returns whether one is full. */
@@ -148,5 +150,8 @@ static inline bool pipeline_await_receipts(struct pipeline *p, uint64_t index)
 }
 /* Waits until this node has applied all that the leader has committed. */
 int pipeline_barrier(struct pipeline *p, char error[ADMIN_ERROR_BYTES]);
+
+/* operate_caps.c: as `caps` of struct admin_source. */
+void pipeline_caps(void *arg, struct caps *ret);
 
 #endif

@@ -158,6 +158,11 @@ struct pipeline {
     struct job retain;          /* pipeline_retention.c */
     _Atomic uint64_t retain_ns; /* when the next plan is due */
     uint64_t retained_settings;
+    struct gaps_expiry {       /* pipeline_gaps_expire.c */
+        uint64_t epoch, first; /* where the log began at the last attempt */
+        uint64_t first_ns;     /* the time of that record; 0: not known */
+        uint64_t next_ns;      /* of the next attempt for the same beginning */
+    } gaps_expiry;
     struct retention_waits waits;
     pthread_mutex_t retention_lock; /* operate_retention.c */
     struct plan retention;          /* the last one */
@@ -276,6 +281,8 @@ int pipeline_gaps_start(struct pipeline *p);
 void pipeline_gaps_on_report(void *arg);
 /* While the cluster still answers. */
 void pipeline_gaps_stop(struct pipeline *p);
+/* pipeline_gaps_expire.c. now_ns is monotonic. */
+void pipeline_gaps_expire(struct pipeline *p, uint64_t epoch, uint64_t now_ns);
 
 /* pipeline_tree.c */
 int pipeline_tree_start(struct pipeline *p);

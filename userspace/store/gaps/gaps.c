@@ -8,6 +8,7 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
+#include "store/gaps/expire.h"
 #include "store/gaps/missing.h"
 #include "store/gaps/runs.h"
 #include "store/gaps/streams.h"
@@ -322,7 +323,8 @@ uint32_t gaps_ranges_of(const struct log_record *r, const void *payload, enum ga
         *ret = block_ranges(payload);
         return ((const struct block_header *)payload)->ranges;
     }
-    if (!gaps_has_head(r, head) || head->kind < GAPS_RECEIVED || head->kind > GAPS_FORGET)
+    if (!gaps_has_head(r, head) || head->kind < GAPS_RECEIVED ||
+        (head->kind > GAPS_FORGET && head->kind != GAPS_EXPIRE))
         return 0;
     *ret_kind = head->kind;
     *ret = (const struct block_range *)(head + 1);
@@ -378,6 +380,8 @@ void gaps_apply(struct cluster_gaps *g, struct feed_producers *feeds, const stru
     const uint32_t n = gaps_ranges_of(r, payload, &kind, &range);
     struct applying applying = { .time_ns = r->time_ns };
 
+    if (gaps_has_head(r, payload) && ((const struct gaps_head *)payload)->kind == GAPS_WIDEN)
+        streams_widen(g, r->time_ns);
     if (gaps_has_reports(r, payload)) {
         tell_feeds(feeds, "", false);
         streams_apply(g, payload, r->payload_bytes, r->time_ns);
@@ -390,6 +394,8 @@ void gaps_apply(struct cluster_gaps *g, struct feed_producers *feeds, const stru
             receive(g, &range[i], &applying);
         else if (kind == GAPS_FORGET)
             streams_forget(g, range[i].producer);
+        else if (kind == GAPS_EXPIRE)
+            gaps_expire(g, MIN(range[i].latest_ns, r->time_ns));
         else
             decide(g, payload, &range[i], r->time_ns);
     }
@@ -431,6 +437,8 @@ void gaps_copy(struct cluster_gaps *to, const struct cluster_gaps *from)
     to->n = from->n;
     to->closed_n = from->closed_n;
     to->feeds = from->feeds;
+    to->is_wide = from->is_wide;
+    to->removed_ns = from->removed_ns;
     memcpy(to->feed, from->feed, from->feeds * sizeof from->feed[0]);
     memcpy(to->run, from->run, from->runs * sizeof from->run[0]);
     memcpy(to->gap, from->gap, from->n * sizeof from->gap[0]);

@@ -11,6 +11,7 @@
 #include "store/gaps/runs.h"
 #include "store/gaps/stream_name.h"
 #include "store/gaps/streams.h"
+#include "store/gaps/untracked.h"
 
 #define PERMANENT_NS (30 * NS_PER_S) /* less than the minute for which the alert SluiceGap waits */
 #define PAGE         (sizeof((sluice_v1_GapsResponse *)0)->gaps / sizeof(sluice_v1_GapEntry))
@@ -76,6 +77,12 @@ struct gaps_question gaps_question_of(const sluice_v1_QueryRequest *query)
     return q;
 }
 
+static bool stream_concerns(const char *stream, const sluice_v1_QueryRequest *query)
+{
+    return untracked_is_marker(stream) ? untracked_concerns(stream, query)
+                                       : stream_name_concerns(stream, query);
+}
+
 /* Counts the open gaps that may lack events of a query. A producer's batch may have any event. */
 static uint32_t count_for_query(const struct cluster_gaps *g, const struct gaps_question *q)
 {
@@ -90,8 +97,7 @@ static uint32_t count_for_query(const struct cluster_gaps *g, const struct gaps_
         for (uint32_t i = missing_find(g, run->id, 0); missing_is_at(g, i, run->id, UINT64_MAX);
              i++)
             during += g->gap[i].is_open && is_during(&g->gap[i], q->from_ns, q->to_ns);
-        if (during > 0 &&
-            (run->unit == GAPS_BATCHES || stream_name_concerns(run->producer, q->query)))
+        if (during > 0 && (run->unit == GAPS_BATCHES || stream_concerns(run->producer, q->query)))
             n += during;
     }
     return n;
@@ -109,7 +115,7 @@ static bool has_any_book(const char *stream, const char *source)
 
     return strncmp(stream, source, n) == 0 && stream[n] == '/' &&
            (strncmp(stream + n, "/tops", 5) != 0 || stream_name_is_topic(stream + n + 1)) &&
-           !stream_name_is_channel(stream);
+           !stream_name_is_channel(stream) && !untracked_is_marker(stream);
 }
 
 /* Has the source a collector that has not said that it ends, and none that is heard? */
@@ -171,9 +177,15 @@ uint32_t gaps_count(const struct cluster_gaps *g, const struct gaps_question *q)
     uint32_t n = 0;
 
     if (q->symbol == NULL)
-        return count_for_query(g, q);
+        return count_for_query(g, q) + untracked_may_hide_gap(g, q);
     if (q->source != NULL)
         snprintf(own, sizeof own, "%s/%s/books", q->source, q->symbol);
+    if (q->source != NULL && q->is_untracked != NULL) {
+        const uint32_t at = runs_find(g, own);
+
+        *q->is_untracked |=
+            untracked_has_book(g, q, runs_is_stream(g, at, own) ? &g->run[at] : NULL);
+    }
     for (const sluice_v1_ProducerRun *run = g->run; run < g->run + g->runs; run++) {
         const bool is_own = strcmp(run->producer, own) == 0;
 

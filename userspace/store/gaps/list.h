@@ -40,6 +40,7 @@ struct gaps_question {
     uint64_t *heard_ns; /* if set, it gets the time of the last report of the book's own stream */
     uint32_t *feeds;    /* if set, it gets the number of the source's feeds heard since feeds_ns */
     uint64_t feeds_ns;
+    bool *is_untracked; /* if set, it becomes true if the book may have had an untracked stream */
 };
 
 /* The question for the open gaps that may concern a query, other than of a book. Borrows it. */

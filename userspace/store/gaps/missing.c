@@ -10,7 +10,10 @@
 #include "base/clock.h"
 #include "store/gaps/runs.h"
 
-_Static_assert(CLUSTER_GAPS_MAX > CLUSTER_RUNS_MAX + CLUSTER_STREAMS_MAX,
+#define WIDE_JOINS 128u /* at once, because each search for gaps to join reads the whole table */
+
+_Static_assert(CLUSTER_GAPS_MAX > CLUSTER_ALL_RUNS_MAX &&
+                   CLUSTER_NARROW_GAPS_MAX > CLUSTER_RUNS_MAX + CLUSTER_NARROW_STREAMS_MAX,
                "a full table has gaps to join");
 
 uint32_t missing_find(const struct cluster_gaps *g, uint64_t run_id, uint64_t number)
@@ -48,32 +51,48 @@ static sluice_v1_Gap join(sluice_v1_Gap a, const sluice_v1_Gap *b)
     return a;
 }
 
+/* The number of gaps of the run whose first gap is at this place. */
+static uint32_t count_of_run(const struct cluster_gaps *g, uint32_t at)
+{
+    uint32_t end = at;
+
+    while (end < g->n && g->gap[end].run_id == g->gap[at].run_id)
+        end++;
+    return end - at;
+}
+
 /* Makes room in a full table: the run with the most gaps joins those of its lower half in pairs. So
- * no missing number is forgotten, and the producer that fills the table pays for it. */
+ * no missing number is forgotten, and the producer that fills the table pays for it. In a wide
+ * table, further runs with as many gaps do the same. */
 static void make_room(struct cluster_gaps *g)
 {
-    uint32_t first = 0, most = 0, pairs;
+    const uint32_t wanted = g->is_wide ? WIDE_JOINS : 1;
+    uint32_t most = 0, joined = 0, at = 0;
 
-    if (g->n < CLUSTER_GAPS_MAX)
+    if (g->n < cluster_gaps_limit(g))
         return;
-    for (uint32_t at = 0, end = 0; at < g->n; at = end) {
-        while (end < g->n && g->gap[end].run_id == g->gap[at].run_id)
-            end++;
-        if (end - at > most) {
-            first = at;
-            most = end - at;
-        }
+    for (uint32_t i = 0, n; i < g->n; i += n) {
+        n = count_of_run(g, i);
+        most = MAX(most, n);
     }
-    pairs = MAX(most / 4, 1);
-    for (uint32_t i = 0; i < pairs; i++)
-        g->gap[first + i] = join(g->gap[first + 2 * i], &g->gap[first + 2 * i + 1]);
-    remove_gaps(g, first + pairs, first + 2 * pairs);
-    g->counts.joined += pairs;
+    assert(most >= 2);
+    while (at < g->n && joined < wanted) {
+        const uint32_t n = count_of_run(g, at), pairs = n == most ? MAX(most / 4, 1) : 0;
+        sluice_v1_Gap *from = &g->gap[at], *to = from - joined;
+
+        for (uint32_t i = 0; i < pairs; i++)
+            to[i] = join(from[2 * i], &from[2 * i + 1]);
+        memmove(to + pairs, from + 2 * pairs, (n - 2 * pairs) * sizeof *to);
+        joined += pairs;
+        at += n;
+    }
+    remove_gaps(g, at - joined, at);
+    g->counts.joined += joined;
 }
 
 static void insert(struct cluster_gaps *g, uint32_t at, const sluice_v1_Gap *gap)
 {
-    assert(g->n < CLUSTER_GAPS_MAX && at <= g->n);
+    assert(g->n < cluster_gaps_limit(g) && at <= g->n);
     memmove(&g->gap[at + 1], &g->gap[at], (g->n++ - at) * sizeof *gap);
     g->gap[at] = *gap;
 }

@@ -38,7 +38,7 @@ static inline bool runs_is_channel(const char *stream, const char *ending)
 static inline void runs_insert(struct cluster_gaps *g, uint32_t at,
                                const sluice_v1_ProducerRun *run)
 {
-    assert(g->runs < CLUSTER_RUNS_MAX + CLUSTER_STREAMS_MAX);
+    assert(g->runs < CLUSTER_ALL_RUNS_MAX);
     memmove(&g->run[at + 1], &g->run[at], (g->runs++ - at) * sizeof *run);
     g->run[at] = *run;
     g->counts.streams += run->unit != GAPS_BATCHES;

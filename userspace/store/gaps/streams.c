@@ -5,14 +5,19 @@
 
 #include <pb_decode.h>
 #include <pb_encode.h>
+#include <stdio.h>
 #include <sys/param.h>
 
 #include "store/gaps/missing.h"
 #include "store/gaps/runs.h"
+#include "store/gaps/stream_name.h"
+#include "store/gaps/untracked.h"
 
-#define REFRESH_NS    (10 * NS_PER_S) /* of a state in which only figures change */
-#define BEAT_NS       NS_PER_S        /* of a book, and of a feed that repeats ranges */
-#define CONNECTING_NS (10 * NS_PER_S)
+#define REFRESH_NS     (10 * NS_PER_S) /* of a state in which only figures change */
+#define BEAT_NS        NS_PER_S        /* of a book, and of a feed that repeats ranges */
+#define CONNECTING_NS  (10 * NS_PER_S)
+#define MARKER_STEP_MS 60000u /* a marker grows in such steps, so that it needs few entries */
+#define GLOBAL_MARKERS 2u     /* stand for every source, and always have room */
 
 static void note_untracked(struct cluster_gaps *g, const char *name, uint64_t now_ns)
 {
@@ -41,23 +46,6 @@ static struct block_range range_of(const sluice_v1_FeedRange *r, uint64_t now_ns
 
     return (struct block_range){ r->first, r->last, MIN(from_ns ?: to_ns, to_ns ?: from_ns),
                                  MAX(from_ns, to_ns), .received_ns = now_ns };
-}
-
-static bool make_room(struct cluster_gaps *g, uint64_t now_ns)
-{
-    if (g->counts.streams < CLUSTER_STREAMS_MAX)
-        return true;
-    for (uint32_t at = 0; at < g->runs; at++) {
-        const sluice_v1_ProducerRun *run = &g->run[at];
-
-        if (run->unit != GAPS_BATCHES && run->heard_ns + STREAMS_IDLE_NS < now_ns &&
-            !missing_has(g, run->id, 0, UINT64_MAX)) {
-            note_untracked(g, run->producer, now_ns);
-            runs_remove(g, at);
-            return true;
-        }
-    }
-    return false;
 }
 
 /* Makes the stream reach over a range that was lost. */
@@ -93,9 +81,8 @@ static void correct_earliest(const struct cluster_gaps *g, sluice_v1_ProducerRun
         run->earliest_ns = run->latest_ns;
 }
 
-/* Returns false if the range cannot be tracked. *is_full saves a second search for room. */
-static bool cover(struct cluster_gaps *g, const sluice_v1_FeedRange *r, uint64_t now_ns,
-                  bool *is_full)
+/* Adds the range to its stream. If that is new, the caller has made room. */
+static void add_range(struct cluster_gaps *g, const sluice_v1_FeedRange *r, uint64_t now_ns)
 {
     const struct block_range range = range_of(r, now_ns);
     const uint32_t at = runs_find(g, r->stream);
@@ -108,32 +95,175 @@ static bool cover(struct cluster_gaps *g, const sluice_v1_FeedRange *r, uint64_t
                                   .began_ns = now_ns,
                                   .heard_ns = now_ns };
 
-    if (r->stream[0] == '\0' || r->first > r->last || r->last == UINT64_MAX ||
-        (r->is_time && r->last >= INT64_MAX / NS_PER_MS))
-        return false;
-    if (runs_is_stream(g, at, r->stream)) {
-        if (g->run[at].unit != run.unit)
-            return false;
-        if (!r->is_time && !r->only_closes && r->first < g->run[at].lowest)
-            correct_earliest(g, &g->run[at], &range);
-        if (r->is_missing)
-            stretch(g, &g->run[at], &range, now_ns);
-        else if (r->only_closes)
-            g->run[at].received += missing_fill(g, &g->run[at], &range, now_ns);
-        else
-            (void)runs_extend(g, &g->run[at], &range, now_ns);
-    } else if (r->is_missing || !r->only_closes) {
-        *is_full = *is_full || !make_room(g, now_ns);
-        if (*is_full)
-            return false;
+    if (runs_is_stream(g, at, r->stream) && !r->is_time && !r->only_closes &&
+        r->first < g->run[at].lowest)
+        correct_earliest(g, &g->run[at], &range);
+    if (!runs_is_stream(g, at, r->stream)) {
         strcpy(run.producer, r->stream);
         run.id = ++g->counts.runs;
-        runs_insert(g, runs_find(g, r->stream), &run);
+        runs_insert(g, at, &run);
         if (r->is_missing)
             runs_add_gap(g, &run, r->first - 1, r->last + 1, range.earliest_ns ?: now_ns,
                          range.latest_ns ?: now_ns, now_ns);
+    } else if (r->is_missing) {
+        stretch(g, &g->run[at], &range, now_ns);
+    } else if (r->only_closes) {
+        g->run[at].received += missing_fill(g, &g->run[at], &range, now_ns);
+    } else {
+        (void)runs_extend(g, &g->run[at], &range, now_ns);
     }
+}
+
+static const sluice_v1_ProducerRun *find_stream(const struct cluster_gaps *g, const char *name)
+{
+    const uint32_t at = runs_find(g, name);
+
+    return runs_is_stream(g, at, name) ? &g->run[at] : NULL;
+}
+
+/* --- a full table ----------------------------------------------------------------------------- */
+
+/* A range for the marker of a stream or a source. It is for the marker of all sources if the name
+ * is empty, or if the source's own marker has no room. */
+static sluice_v1_FeedRange marker_range(const struct cluster_gaps *g, const char *name,
+                                        const char *ending, uint64_t from_ns, uint64_t to_ns)
+{
+    sluice_v1_FeedRange r = {
+        .is_time = true,
+        .first = MIN(from_ns, to_ns) / NS_PER_MS / MARKER_STEP_MS * MARKER_STEP_MS,
+        .last = (to_ns / NS_PER_MS / MARKER_STEP_MS + 1) * MARKER_STEP_MS - 1,
+    };
+    const int bytes =
+        snprintf(r.stream, sizeof r.stream, "%.*s/%s", (int)strcspn(name, "/"), name, ending);
+
+    assert(g->is_wide);
+    if (name[0] == '\0' || bytes >= (int)sizeof r.stream ||
+        (find_stream(g, r.stream) == NULL &&
+         g->counts.streams >= CLUSTER_STREAMS_MAX + CLUSTER_MARKERS_MAX - GLOBAL_MARKERS))
+        strcpy(r.stream, ending);
+    return r;
+}
+
+/* Records a gap for a time in which reports have found no room. The gap continues the marker's
+ * previous one, unless a day has passed since. */
+static void mark_refused(struct cluster_gaps *g, const char *name, uint64_t from_ns, uint64_t to_ns,
+                         uint64_t now_ns)
+{
+    sluice_v1_FeedRange r = marker_range(g, name, MARKER_REFUSED, from_ns, to_ns);
+    const sluice_v1_ProducerRun *marker = find_stream(g, r.stream);
+
+    if (marker != NULL && marker->heard_ns + STREAMS_IDLE_NS < now_ns &&
+        marker->highest + 1 < r.first) {
+        sluice_v1_FeedRange pause = r;
+
+        pause.first = marker->highest + 1;
+        pause.last = r.first - 1;
+        add_range(g, &pause, now_ns);
+    }
+    r.is_missing = true;
+    add_range(g, &r, now_ns);
+}
+
+/* Keeps the books of a displaced stream doubtful from the time at which the stream has stopped. */
+static void mark_displaced(struct cluster_gaps *g, const sluice_v1_ProducerRun *stream,
+                           uint64_t now_ns)
+{
+    sluice_v1_FeedRange r =
+        marker_range(g, stream->producer, MARKER_DISPLACED, stream->latest_ns, stream->heard_ns);
+    const sluice_v1_ProducerRun *marker = find_stream(g, r.stream);
+
+    if (marker != NULL) {
+        r.first = MIN(r.first, marker->lowest);
+        r.last = MAX(r.last, marker->highest);
+    }
+    add_range(g, &r, now_ns);
+}
+
+bool streams_is_spare(const struct cluster_gaps *g, const sluice_v1_ProducerRun *run,
+                      uint64_t now_ns)
+{
+    const bool is_removed = run->heard_ns < g->removed_ns;
+    const bool is_idle = run->heard_ns + STREAMS_IDLE_NS < now_ns &&
+                         !(g->is_wide && untracked_is_marker(run->producer));
+
+    return run->unit != GAPS_BATCHES && (is_removed || is_idle) &&
+           !missing_has(g, run->id, 0, UINT64_MAX);
+}
+
+/* Returns the place of the spare stream that was heard longest ago, or g->runs. A narrow table
+ * takes the first spare stream, as release 0.5 does. The markers of all sources stay. */
+static uint32_t find_spare(const struct cluster_gaps *g, uint64_t now_ns)
+{
+    uint32_t found = g->runs;
+
+    for (uint32_t at = 0; at < g->runs && (g->is_wide || found == g->runs); at++) {
+        if ((found == g->runs || g->run[at].heard_ns < g->run[found].heard_ns) &&
+            streams_is_spare(g, &g->run[at], now_ns) &&
+            !(g->is_wide && g->run[at].producer[0] == '*'))
+            found = at;
+    }
+    return found;
+}
+
+/* Tracks a new stream in the place of a spare one. Returns false if there is none. */
+static bool displace(struct cluster_gaps *g, const sluice_v1_FeedRange *r, uint64_t now_ns)
+{
+    const uint32_t at = find_spare(g, now_ns);
+
+    if (at == g->runs)
+        return false;
+    const sluice_v1_ProducerRun old = g->run[at];
+    const bool has_books =
+        runs_is_channel(old.producer, "/books") || runs_is_channel(old.producer, "/sessions");
+
+    runs_remove(g, at);
+    add_range(g, r, now_ns);
+    if (old.heard_ns >= g->removed_ns)
+        note_untracked(g, old.producer, now_ns);
+    if (g->is_wide && has_books)
+        mark_displaced(g, &old, now_ns);
     return true;
+}
+
+/* A narrow table has not recorded which streams found no room, nor since when. */
+void streams_widen(struct cluster_gaps *g, uint64_t now_ns)
+{
+    const bool was_unmarked = untracked_is_unmarked(g);
+    uint64_t from_ns = now_ns;
+
+    g->is_wide = true;
+    if (!was_unmarked)
+        return;
+    for (uint32_t at = 0; at < g->runs; at++)
+        from_ns = MIN(from_ns, g->run[at].began_ns);
+    for (uint32_t i = 0; i < g->feeds; i++)
+        mark_refused(g, g->feeds < CLUSTER_FEEDS_MAX ? g->feed[i].source : "", from_ns,
+                     g->counts.untracked_ns, now_ns);
+}
+
+/* --- ranges ----------------------------------------------------------------------------------- */
+
+/* Returns false if the range cannot be tracked. *is_full saves a second search for room. */
+static bool cover(struct cluster_gaps *g, const sluice_v1_FeedRange *r, uint64_t now_ns,
+                  bool *is_full)
+{
+    const sluice_v1_ProducerRun *run = find_stream(g, r->stream);
+
+    if (r->stream[0] == '\0' || r->first > r->last || r->last == UINT64_MAX ||
+        (r->is_time && r->last >= INT64_MAX / NS_PER_MS) ||
+        (run != NULL && run->unit != unit_of(r)) || (g->is_wide && untracked_is_marker(r->stream)))
+        return false;
+    if (run == NULL && r->only_closes && !r->is_missing)
+        return true;
+    if (run != NULL || g->counts.streams < cluster_streams_limit(g)) {
+        add_range(g, r, now_ns);
+        return true;
+    }
+    *is_full = *is_full || !displace(g, r, now_ns);
+    if (*is_full && g->is_wide)
+        mark_refused(g, stream_name_has_any_source(r->stream) ? "" : r->stream,
+                     range_of(r, now_ns).earliest_ns ?: now_ns, now_ns, now_ns);
+    return !*is_full;
 }
 
 /* Marks all gaps of a stream of numbers as ones that its collector cannot fetch. */
@@ -215,13 +345,17 @@ static uint32_t find_feed(const struct cluster_gaps *g, const sluice_v1_FeedRepo
     return (uint32_t)(f - g->feed);
 }
 
+bool streams_feed_is_spare(const sluice_v1_CollectedFeed *f, uint64_t now_ns)
+{
+    return f->state.has_ended || f->heard_ns + STREAMS_IDLE_NS < now_ns;
+}
+
 /* In a full table. Returns CLUSTER_FEEDS_MAX if every row is needed. */
 static uint32_t find_spare_feed(const struct cluster_gaps *g, uint64_t now_ns)
 {
     uint32_t at = 0;
 
-    while (at < CLUSTER_FEEDS_MAX && !g->feed[at].state.has_ended &&
-           g->feed[at].heard_ns + STREAMS_IDLE_NS >= now_ns)
+    while (at < CLUSTER_FEEDS_MAX && !streams_feed_is_spare(&g->feed[at], now_ns))
         at++;
     return at;
 }

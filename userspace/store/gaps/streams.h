@@ -4,7 +4,7 @@
  * A stream is a single run whose numbers are taken as they are, in any order.
  *
  * Thread:  one at a time.
- * Limits:  CLUSTER_STREAMS_MAX and CLUSTER_FEEDS_MAX. GapCounts names what finds no room.
+ * Limits:  those of cluster/gaps.h. GapCounts and untracked.h record what finds no room.
  */
 #ifndef SLUICE_STORE_GAPS_STREAMS_H
 #define SLUICE_STORE_GAPS_STREAMS_H
@@ -25,6 +25,19 @@ void streams_apply(struct cluster_gaps *g, const struct gaps_head *head, size_t 
                    uint64_t now_ns);
 /* GAPS_FORGET: the feeds of the collector with this name, and the stream unless it has gaps. */
 void streams_forget(struct cluster_gaps *g, const char *name);
+
+/* Is a GAPS_WIDEN worth writing? A cluster with few streams never gets one. */
+static inline bool streams_need_widening(const struct cluster_gaps *g)
+{
+    return !g->is_wide && g->counts.streams >= CLUSTER_NARROW_STREAMS_MAX / 2;
+}
+
+/* Applies a GAPS_WIDEN. */
+void streams_widen(struct cluster_gaps *g, uint64_t now_ns);
+/* Would this stream, or this feed, give its place in a full table to a new one? */
+bool streams_is_spare(const struct cluster_gaps *g, const sluice_v1_ProducerRun *run,
+                      uint64_t now_ns);
+bool streams_feed_is_spare(const sluice_v1_CollectedFeed *f, uint64_t now_ns);
 
 /* Removes what would change nothing. Returns whether the rest is worth an entry. */
 bool streams_keep_news(const struct cluster_gaps *g, sluice_v1_FeedReport *report, uint64_t now_ns);

@@ -504,8 +504,13 @@ static int check_gaps(struct rebuilding *r, uint64_t began_ns)
     struct book_facts *f = &r->state.facts;
     const bool is_as_of = asked->as_of_ns != 0 || asked->as_of_index != 0;
     uint64_t covered_ns = UINT64_MAX;
-    struct gaps_question since = { r->known_ns, q->to_ns, .symbol = q->symbol[0].text,
-                                   .covered_ns = &covered_ns, .newest_ns = r->newest.out.time_ns };
+    bool is_untracked = false;
+    struct gaps_question since = { r->known_ns,
+                                   q->to_ns,
+                                   .symbol = q->symbol[0].text,
+                                   .covered_ns = &covered_ns,
+                                   .newest_ns = r->newest.out.time_ns,
+                                   .is_untracked = &is_untracked };
     struct query_name chosen = { 0 };
 
     if (is_as_of)
@@ -528,6 +533,8 @@ static int check_gaps(struct rebuilding *r, uint64_t began_ns)
         since.now_ns = 0;
         f->outdated = q->gaps.count(q->gaps.arg, &since) > 0 ? BOOK_IN_GAP : BOOK_UNHEARD;
     }
+    if (is_untracked && f->outdated == 0)
+        f->outdated = BOOK_UNTRACKED;
     if (covered_ns != UINT64_MAX && f->gaps == 0 &&
         (f->outdated == 0 || f->outdated == BOOK_UNHEARD))
         r->complete_ns = MIN(covered_ns, is_as_of ? since.newest_ns : since.to_ns - 1);

@@ -51,6 +51,7 @@ bool book_event_follows(const struct book_event *e, uint64_t sequence);
 #define BOOK_UNORDERED   (UINT64_MAX - 1) /* times do not tell the order of its events */
 #define BOOK_IN_GAP      (UINT64_MAX - 2) /* never remembered, because gaps close */
 #define BOOK_UNHEARD     (UINT64_MAX - 3) /* nor is this */
+#define BOOK_UNTRACKED   (UINT64_MAX - 4) /* its stream has no place in the table; not remembered */
 
 /* How far one side of a book is known to have all levels. */
 struct book_bound {

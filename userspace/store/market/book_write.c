@@ -161,6 +161,8 @@ static uint8_t *put_doubt(uint8_t *to, const struct writing *w, const struct boo
         return put_attribute(to, "doubtful", "its feed has a gap after the snapshot");
     if (f->outdated == BOOK_UNHEARD)
         return put_attribute(to, "doubtful", "its feed is no longer heard");
+    if (f->outdated == BOOK_UNTRACKED)
+        return put_attribute(to, "doubtful", "the cluster had no room to track its stream");
     if (f->outdated != 0)
         return put_attribute(to, "doubtful",
                              "the last change was left out: its sequence %" PRIu64
