@@ -6,7 +6,8 @@ from collections.abc import Iterator
 from typing import Any
 
 from exchange_rig import Exchange
-from sluice_node import BIN, Node, client_frame, expect, expect_equal, wait_until, wire
+from sluice_node import (BIN, Node, batch_bytes, client_frame, expect, expect_equal, field, number_field, trade,
+                         wait_until, wire)
 
 ANSWER = wire.FeedAnswer
 
@@ -56,3 +57,29 @@ def covered(node: Node) -> dict[str, int]:
 def gaps(node: Node, *options: str) -> list[tuple[str, int, int]]:
     listed = json.loads(node.cli("gaps", "--json", *options, code=None).stdout)
     return [(g["unit"], int(g["first"]), int(g["last"])) for g in listed["gaps"]]
+
+
+def commit_streams(node: Node, count: int) -> None:
+    """Reports so many streams, which is a multiple of 128."""
+    for first in range(0, count, 128):
+        commit(node, *(part(f"x/{n:05}/trades", 1, 1) for n in range(first, first + 128)))
+
+
+def lose_batches(node: Node, producers: int, name: str = "feed") -> None:
+    """Each producer loses its batch 2. The node must have no other gaps."""
+    node.cli("config", "set", "gaps.wait_ms", "10")
+    node.cli("config", "set", "gaps.producers", name + "*")
+    with node.stream() as s:
+        for first in range(0, producers, 32):
+            batches = [batch_bytes([trade(name, b"%d %d" % (n, seq))], seq=seq, producer=f"{name}{n}")
+                       for n in range(first, min(first + 32, producers)) for seq in (1, 3)]
+            s.send(b"".join(client_frame(2, number_field(1, 1) + field(2, b)) for b in batches))
+            expect_equal(sum(s.receipt().accepted for _ in batches), len(batches), "accepted events")
+    wait_until(lambda: node.status().gaps.gaps == producers, "the gaps are open")
+
+
+def prune_all(node: Node) -> None:
+    """Removes all present records from a log with segments of 1 MiB."""
+    with node.stream() as s:
+        last = max(s.batch([trade("filler", b"%d" % n)]).index for n in range(300))
+    node.insist("log", "prune", "--before", str(last), "--yes")

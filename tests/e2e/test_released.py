@@ -23,7 +23,7 @@ from flow_rig import execution
 from job_rig import reached
 from kept_node import (KeptCluster, answers_of, dedupe_versions, events_of, gaps_of, kept_node, market_of,
                        read_to_end, saved_answers_of, send_numbered, subscribed, with_bucket)
-from report_rig import collected, covered
+from report_rig import collected, commit_streams, covered
 from rule_rig import ids, in_file, lines, put, reaches
 from sluice_node import (BIN, ROOT, WAIT_S, WORK, Stream, client_frame, ev, expect, expect_equal, frames, free_port,
                          nodes, places, stored, trade, varint, wait_until, wire)
@@ -291,6 +291,17 @@ def test_gaps(commit):
         wait_until(lambda: gaps_of(node)["open"] == expected["gaps"]["open"] + [[13, 13]], "one more gap")
         node.stop()
         node.verify()
+
+
+@released("wide.tar.xz")
+def test_wide(commit: str) -> None:
+    """the higher limit of streams and the dropped gaps come from the base and the log"""
+    home, expected = unpacked(commit, "wide")
+    shutil.rmtree(home + "/data/checkpoint")
+    with kept_node(home, 1) as node:
+        commit_streams(node, streams := expected["streams"] + 128)
+        s = node.status().gaps
+        expect_equal((s.counts.streams, s.counts.accepted, s.gaps), (streams, expected["accepted"], 0), "the tables")
 
 
 @released("streams.tar.xz")

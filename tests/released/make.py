@@ -17,6 +17,7 @@ No event in them expires, and they have no certificates, so they do not age.
     flows          a mapping, events with further members, and a flow with an output, a dead letter and their traces
     gaps           open, recovered and accepted gaps, some of them in a checkpoint and a pack, and others after both
     streams        gaps of streams and rows of feeds, before and after a checkpoint, and a collector's spool
+    wide           4,224 streams in a base, and the entry that drops the gaps of removed events after it
     archived       a pruned node with encrypted packs and stubs, its bucket (a directory), its backup, and their key
     lost           a node that has accepted the loss of a pack, and its bucket
     table          bars, cancels, a long symbol and a deep book, some of them in a pack, and their Iceberg table
@@ -337,6 +338,18 @@ def streams(target: str) -> None:
         expected["spooled"] = [x.trade().number]
         wait_until(lambda: any(b"/trades" in p.read_bytes() for p in pathlib.Path(home).glob("**/*.v1")), "a spool")
     pack("streams", home, expected, target)
+
+
+def wide(target: str) -> None:
+    home = os.path.join(WORK, "wide")
+    with kept_node(home, 1, {"node.id": 1}) as node:
+        keep_events(node)
+        report_rig.commit_streams(node, 4224)
+        report_rig.lose_batches(node, 512)
+        report_rig.prune_all(node)
+        wait_until(lambda: node.status().gaps.gaps == 0, "the gaps are dropped")
+        wait_until(lambda: os.path.exists(node.data + "/log/base"), "the log has a base")
+    pack("wide", home, {"streams": 4224, "accepted": 512}, target)
 
 
 def write_keys(*homes: str) -> None:
@@ -685,7 +698,7 @@ def make(target: str, *parts: str) -> None:
     os.makedirs(target, exist_ok=True)
     for write in (one, upgraded, pruned, restored, rules, subscriptions, flows, gaps, archived, lost, table, audit,
                   editions, saved, claims, three, regions, packed_regions, secret_regions, commands, cluster_commands,
-                  requests, streams, homes, grants, unfinished, withdrawn, protocol, configuration):
+                  requests, streams, wide, homes, grants, unfinished, withdrawn, protocol, configuration):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions)):
             write(target)
 

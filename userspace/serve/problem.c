@@ -60,6 +60,7 @@ static const struct kind {
     [PROBLEM_FEED_SILENT] = { WARNING, "feed_silent", "overview", "sluice status" },
     [PROBLEM_STREAM_FAILING] = { WARNING, "stream_failing", "overview", "sluice status" },
     [PROBLEM_STREAM_UNTRACKED] = { WARNING, "stream_untracked", "gaps", "sluice gaps --runs" },
+    [PROBLEM_CAP_NEAR] = { WARNING, "cap_near", "overview", "sluice status" },
     [PROBLEM_REGION_BEHIND] = { WARNING, "region_behind", "cluster", "sluice cluster status" },
     [PROBLEM_NODE_BEHIND] = { WARNING, "node_behind", "cluster", "sluice cluster status" },
     [PROBLEM_DEAD_LETTERS] = { WARNING, "dead_letters", "deadletters",
@@ -115,7 +116,7 @@ static const bool is_healthy_with[PROBLEM_KINDS] = {
     [PROBLEM_CANNOT_START] = true,      [PROBLEM_IDENTITIES_DIFFER] = true,
     [PROBLEM_ISSUER_FAILING] = true,    [PROBLEM_CLIENT_CERTIFICATE] = true,
     [PROBLEM_STREAM_FAILING] = true,    [PROBLEM_DISK_SLOW] = true,
-    [PROBLEM_LINK_SLOW] = true,
+    [PROBLEM_LINK_SLOW] = true,         [PROBLEM_CAP_NEAR] = true,
 };
 
 /* A later release may list a code that this one does not know. */

@@ -16,6 +16,7 @@
 #include "net/fault.h"
 #include "store/gaps/gaps.h"
 #include "store/gaps/runs.h"
+#include "store/gaps/untracked.h"
 #include "store/state/apply.h"
 
 #define PASSED_MAX  2000u    /* after so many unrelated events, a new query skips ahead */
@@ -247,10 +248,10 @@ static void collector_find(void *search)
         const size_t n = strlen(source);
 
         for (const sluice_v1_ProducerRun *r = g->run; r < g->run + g->runs; r++)
-            s->known.is_collected |=
-                r->unit != GAPS_BATCHES &&
-                (s->is_for_client || runs_is_channel(r->producer, "/trades")) &&
-                strncmp(r->producer, source, n) == 0 && r->producer[n] == '/';
+            s->known.is_collected |= r->unit != GAPS_BATCHES &&
+                                     (s->is_for_client || runs_is_channel(r->producer, "/trades") ||
+                                      untracked_is_marker(r->producer)) &&
+                                     strncmp(r->producer, source, n) == 0 && r->producer[n] == '/';
     }
 }
 

@@ -178,7 +178,7 @@ static void what_is_not_tracked_is_named(void **state)
 {
     char name[16];
 
-    for (unsigned i = 0; i <= CLUSTER_STREAMS_MAX; i++) {
+    for (unsigned i = 0; i <= CLUSTER_NARROW_STREAMS_MAX; i++) {
         snprintf(name, sizeof name, "x/%04u", i);
         COVER(name, 1, 1);
     }
@@ -187,7 +187,7 @@ static void what_is_not_tracked_is_named(void **state)
         snprintf(name, sizeof name, "y%04u", i);
         batch(name, 1);
     }
-    assert_true(g.counts.streams == CLUSTER_STREAMS_MAX && g.counts.evicted == 1);
+    assert_true(g.counts.streams == CLUSTER_NARROW_STREAMS_MAX && g.counts.evicted == 1);
     for (uint64_t n = 1; n < NUMBERS; n += 2)
         COVER("x/0000", n, n);
     for (unsigned i = 0; i < CLUSTER_RUNS_MAX; i++)
@@ -203,7 +203,7 @@ static void what_is_not_tracked_is_named(void **state)
     assert_int_equal(g.counts.streams_untracked, 4);
     streams_forget(&g, "x/0000");
     streams_forget(&g, "x/new");
-    assert_true(pass(1) == 1 && g.counts.streams == CLUSTER_STREAMS_MAX - 1);
+    assert_true(pass(1) == 1 && g.counts.streams == CLUSTER_NARROW_STREAMS_MAX - 1);
 }
 
 static void feeds_are_limited_and_survive_a_checkpoint(void **state)
@@ -224,10 +224,13 @@ static void feeds_are_limited_and_survive_a_checkpoint(void **state)
     k.message = (sluice_v1_Checkpoint){ .has_genesis = true,
                                         .events_by_type_count = BLOCK_TYPES,
                                         .configuration.size = 1 };
+    g.is_wide = true;
+    g.removed_ns = 7;
     gaps_copy(&k.gaps, &g);
     assert_int_equal(checkpoint_encode(&k, bytes, &n), 0);
     assert_int_equal(checkpoint_decode(bytes, n, &again), 0);
     gaps_check(&again.gaps);
+    assert_true(again.gaps.is_wide && again.gaps.removed_ns == 7);
     assert_string_equal(again.gaps.feed[5].state.name, "64");
     assert_string_equal(again.gaps.counts.untracked_name, "65");
     assert_int_equal(again.gaps.gap[0].unit, sluice_v1_GapUnit_MILLISECONDS);
@@ -410,6 +413,142 @@ static void failures_and_notices_are_news(void **state)
     assert_false(commit());
 }
 
+/* --- full tables ------------------------------------------------------------------------------ */
+
+static void make_room_by(enum gaps_kind kind, uint64_t removed_ns)
+{
+    entry.head = (struct gaps_head){ GAPS_VERSION, kind, 0, "" };
+    entry.range[0] = (struct block_range){ .latest_ns = removed_ns };
+    apply(gaps_entry_bytes(kind == GAPS_EXPIRE));
+    gaps_check(&g);
+}
+
+static void cover_now(const char *stream)
+{
+    COVER(stream, now_ns / NS_PER_MS, now_ns / NS_PER_MS, .is_time = true);
+}
+
+static void cover_books(unsigned n)
+{
+    char name[32];
+
+    for (unsigned i = 0; i < n; i++) {
+        snprintf(name, sizeof name, "x/%05u/books", i);
+        cover_now(name);
+    }
+}
+
+static bool is_untracked(const char *source, const char *symbol, uint64_t snapshot_ns)
+{
+    bool is = false;
+
+    (void)gaps_count(&g, &(struct gaps_question){ snapshot_ns, UINT64_MAX, symbol, source,
+                                                  .is_untracked = &is });
+    return is;
+}
+
+static void expect_only_x_a_untracked(uint64_t snapshot_ns)
+{
+    pass(STREAMS_WAIT_NS);
+    assert_true(is_untracked("x", "A", snapshot_ns));
+    assert_false(is_untracked("x", "00001", snapshot_ns));
+    assert_int_equal(book_gaps("x", "00001", 0, 0), 0);
+    assert_false(is_untracked("file", "A", snapshot_ns));
+    assert_true(WARNS(ONLY(sources, "x")));
+    assert_false(WARNS(ONLY(sources, "file")));
+}
+
+static void a_stream_without_room_is_never_complete(void **state)
+{
+    for (unsigned is_wide = 0; is_wide < 2; is_wide++) {
+        set_up(state);
+        const uint64_t snapshot_ns = now_ns;
+
+        strcpy(report.state.name, "x");
+        if (is_wide)
+            make_room_by(GAPS_WIDEN, 0);
+        cover_books(cluster_streams_limit(&g));
+        assert_false(is_untracked("x", "A", snapshot_ns));
+        cover_now("x/A/books");
+        expect_only_x_a_untracked(snapshot_ns);
+        make_room_by(GAPS_WIDEN, 0);
+        expect_only_x_a_untracked(snapshot_ns);
+        /* Once the stream has room, its next snapshot ends the doubt. */
+        pass(STREAMS_IDLE_NS);
+        cover_now("x/A/books");
+        assert_false(is_untracked("x", "A", now_ns));
+        assert_false(WARNS(.from_ns = now_ns));
+        expect_only_x_a_untracked(snapshot_ns);
+    }
+}
+
+static void a_displaced_book_stays_doubtful(void **state)
+{
+    const uint64_t snapshot_ns = now_ns;
+
+    make_room_by(GAPS_WIDEN, 0);
+    cover_now("y/z/OLD/books");
+    pass(1);
+    cover_books(CLUSTER_STREAMS_MAX - 1);
+    pass(STREAMS_IDLE_NS + 1);
+    cover_now("x/A/books");
+    assert_true(is_untracked("y/z", "OLD", snapshot_ns));
+    assert_false(is_untracked("y/z", "LOADED", now_ns));
+    assert_int_equal(pass(STREAMS_WAIT_NS), 0);
+}
+
+static void markers_never_run_out(void **state)
+{
+    char name[32];
+
+    make_room_by(GAPS_WIDEN, 0);
+    cover_books(CLUSTER_STREAMS_MAX);
+    for (unsigned i = 0; i <= 300; i++) {
+        snprintf(name, sizeof name, "y%u/A/books", i);
+        cover_now(name);
+    }
+    pass(STREAMS_WAIT_NS);
+    assert_true(is_untracked("y300", "A", now_ns));
+    assert_true(WARNS(ONLY(sources, "y300")));
+}
+
+static void streams_and_gaps_of_removed_events_give_way(void **state)
+{
+    const uint64_t ms = now_ns / NS_PER_MS;
+
+    make_room_by(GAPS_WIDEN, 0);
+    for (unsigned round = 0; round < 4; round++) {
+        cover_books(round < 3 ? CLUSTER_STREAMS_MAX : 300);
+        now_ns += 2 * NS_PER_MS;
+    }
+    assert_true(g.counts.joined >= 300 && g.n + g.counts.joined == CLUSTER_GAPS_MAX + 300);
+    for (uint64_t id = 1; id <= CLUSTER_STREAMS_MAX; id++)
+        assert_true(missing_has(&g, id, ms + 1, ms + 1) && missing_has(&g, id, ms + 3, ms + 3));
+    for (uint32_t i = 0; i < g.n; i++)
+        g.gap[i].is_open = true;
+    make_room_by(GAPS_EXPIRE, now_ns);
+    cover_now("x/A/books");
+    assert_true(g.n == 0 && g.counts.streams_untracked == 0);
+    cover_now("x/00001/books"); /* it has kept its place, so its outage is a gap */
+    assert_int_equal(pass(STREAMS_WAIT_NS), 1);
+}
+
+static void gaps_among_kept_events_stay(void **state)
+{
+    const uint64_t ms = now_ns / NS_PER_MS, removed_ns = now_ns + 5 * NS_PER_S;
+
+    batch("old", 1);
+    batch("old", 3);
+    COVER("x/growing", ms, ms, .is_time = true, .is_missing = true);
+    pass(10 * NS_PER_S);
+    batch("old", 5);
+    COVER("x/growing", ms, ms + 10000, .is_time = true, .is_missing = true);
+    COVER("x/replayed", 1, 2, .is_time = true, .is_missing = true);
+    assert_int_equal(pass(STREAMS_WAIT_NS), 4);
+    make_room_by(GAPS_EXPIRE, removed_ns);
+    assert_true(g.n == 3 && g.gap[0].first == 4 && g.counts.accepted == 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -426,6 +565,11 @@ int main(void)
         cmocka_unit_test_setup(a_quiet_book_is_doubted_only_after_a_kill, set_up),
         cmocka_unit_test_setup(what_is_not_tracked_is_named, set_up),
         cmocka_unit_test_setup(feeds_are_limited_and_survive_a_checkpoint, set_up),
+        cmocka_unit_test_setup(a_stream_without_room_is_never_complete, set_up),
+        cmocka_unit_test_setup(a_displaced_book_stays_doubtful, set_up),
+        cmocka_unit_test_setup(markers_never_run_out, set_up),
+        cmocka_unit_test_setup(streams_and_gaps_of_removed_events_give_way, set_up),
+        cmocka_unit_test_setup(gaps_among_kept_events_stay, set_up),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

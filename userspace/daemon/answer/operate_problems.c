@@ -9,6 +9,7 @@
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "daemon/state/operate.h"
+#include "serve/health/caps.h"
 #include "serve/problem.h"
 #include "store/rules/rules.h"
 
@@ -16,6 +17,7 @@ struct gathered {
     sluice_v1_StatusResponse status;
     struct status_list list;
     struct cluster_rules rules;
+    struct caps caps;
 };
 
 struct checking {
@@ -70,6 +72,8 @@ int pipeline_problems(struct pipeline *p, sluice_v1_ClusterStatusResponse *clust
         e = refuse(error, g->list.error, "no memory");
     problems_check_node(&c.to, &g->status, &g->list, cluster, &limits, c.now_ns);
     check_refusals(&p->timeline, &c.to);
+    pipeline_caps(p, &g->caps);
+    caps_check(&c.to, &g->caps);
     if (g->status.has_rules && bus_copy_rules(p->cluster, p->store, &g->rules) < 0)
         e = refuse(error, -ESHUTDOWN, "this node is being stopped");
     for (uint32_t i = 0; e == 0 && i < g->rules.n; i++) {

@@ -111,6 +111,8 @@ union admin_operation_answer {
     ADMIN_REQUESTS(ADMIN_SKIP, ADMIN_ANSWER)
 };
 
+struct caps;
+
 /* The questions that the server asks the daemon, on the server's thread except for operate(). All
  * functions must be set. */
 struct admin_source {
@@ -124,6 +126,8 @@ struct admin_source {
     /* Fill in a zeroed message. The jobs and notes are added only to `list`, which may be NULL. */
     void (*status)(void *arg, sluice_v1_StatusResponse *ret, struct status_list *list);
     void (*ledger)(void *arg, sluice_v1_LedgerResponse *ret);
+    /* Fills in a zeroed struct of serve/health/caps.h. May be NULL. */
+    void (*caps)(void *arg, struct caps *ret);
 
     /* May the name of an unknown type be meant? May be NULL. */
     bool (*expects_other_types)(void *arg);

@@ -770,6 +770,7 @@ void metrics_write(FILE *out, const struct metrics_of *m, bool open_metrics)
     put_signed(&w, &m->status.signed_status);
     put_jobs(&w, m->list.jobs, m->list.jobs_count);
     put_dedupe(&w, &m->status);
+    caps_put_metrics(&w, &m->caps);
     put_workers(&w, m);
     put_subscriptions(&w, m);
     if (!is_blocked) {

@@ -17,6 +17,7 @@
 #include <stdio.h>
 
 #include "net/status_list.h"
+#include "serve/health/caps.h"
 #include "store/follow/position.h"
 
 /* The number of answers by status. */
@@ -31,6 +32,7 @@ struct http_answers {
 struct metrics_of {
     sluice_v1_StatusResponse status;
     struct status_list list;
+    struct caps caps;
     const sluice_v1_ProblemList *problems; /* NULL: not known */
     sluice_v1_LedgerResponse ledger;
     sluice_v1_XdpStatusResponse xdp;

@@ -64,6 +64,8 @@ static void finish_metrics(struct task_answer *t, struct http_connection *c)
     if (out != NULL) {
         ask->status(ask->arg, &m->status, &m->list);
         ask->ledger(ask->arg, &m->ledger);
+        if (ask->caps != NULL)
+            ask->caps(ask->arg, &m->caps);
         ask->xdp_status(ask->arg, false, &m->xdp);
         take_subscriptions(ask, &m->subscriptions);
         if (m->subscriptions.subscriptions_count > 0)

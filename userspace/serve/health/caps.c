@@ -1,0 +1,90 @@
+/*
+ * caps.c - the table of caps, with their names and remedies.
+ */
+#include "serve/health/caps.h"
+
+#include <sys/param.h>
+
+#include "cluster/wire/member.h"
+#include "serve/health/metrics_writer.h"
+#include "serve/problem.h"
+
+#define NEAR_PERCENT 80u
+
+#define ACCEPT_GAPS    "close gaps, or give them up with `sluice gaps accept`"
+#define DELETE_RULES   "remove unused rules with `sluice rule delete`"
+#define CLOSE_LETTERS  "use `sluice deadletter redrive` or `sluice deadletter drop`"
+#define DELETE_FORMATS "remove unused mappings with `sluice format delete`"
+
+static const struct cap_kind {
+    const char *name, *unit, *when_full, *remedy;
+    uint32_t near; /* the problem begins at this use; 0: at NEAR_PERCENT */
+} kinds[CAPS] = {
+    [CAP_PRODUCER_RUNS] = { "producer_runs", "producer runs with gaps",
+                            "new producers are not tracked", ACCEPT_GAPS },
+    [CAP_STREAMS] = { "streams", "streams that are active or have gaps",
+                      "new streams are not tracked",
+                      "collect fewer symbols or channels, or give up the gaps of delisted symbols "
+                      "with `sluice gaps accept`" },
+    [CAP_GAPS] = { "gaps", "gaps", "neighbouring gaps are joined", ACCEPT_GAPS },
+    [CAP_FEEDS] = { "feeds", "active feeds of collectors", "new feeds are not monitored",
+                    "combine feeds, or remove dead collectors with `sluice gaps forget`" },
+    [CAP_SUBSCRIPTIONS] = { "subscriptions", "named subscriptions and shares",
+                            "new names are refused",
+                            "remove unused names with `sluice subscription delete`" },
+    [CAP_WITHDRAWALS] = { "withdrawals", "withdrawals", "no load can be withdrawn or replaced",
+                          "undo those whose records `sluice withdraw list` shows as removed",
+                          .near = 200 },
+    [CAP_RULES] = { "rules", "rules and alarms", "new rules are refused", DELETE_RULES },
+    [CAP_RULE_BYTES] = { "rule_bytes", "bytes of rules", "new rules are refused", DELETE_RULES },
+    [CAP_LETTER_GROUPS] = { "dead_letter_groups", "groups of dead letters", "rules pause",
+                            CLOSE_LETTERS },
+    [CAP_RULE_LETTER_GROUPS] = { "rule_dead_letter_groups", "groups of dead letters of one rule",
+                                 "that rule pauses", CLOSE_LETTERS },
+    [CAP_MAPPINGS] = { "mappings", "mappings", "new mappings are refused", DELETE_FORMATS },
+    [CAP_MAPPING_BYTES] = { "mapping_bytes", "bytes of mappings", "new mappings are refused",
+                            DELETE_FORMATS },
+    [CAP_TYPES] = { "types", "custom types", "no further type can be named",
+                    "reset the settings type.NAME of unused types" },
+    [CAP_NETWORKS] = { "networks", "networks in the policy", "new networks are refused",
+                       "reset or combine the settings source.NETWORK" },
+    /* Two regions of three nodes have a seventh member during every replacement. */
+    [CAP_MEMBERS] = { "members", "members", "no node can be added",
+                      "take out unused nodes with `sluice cluster remove`",
+                      .near = CLUSTER_MEMBERS_MAX },
+    [CAP_SIGNING_KEYS] = { "signing_keys", "signing keys", "the oldest keys are no longer listed",
+                           "save the output of `sluice audit keys`, which old proofs need" },
+    [CAP_ORPHAN_FILES] = { "orphan_files", "files in orphans/", "further files are not listed",
+                           "run `sluice cluster reconcile`, and move the oldest reconciled files "
+                           "elsewhere" },
+    [CAP_BUCKETS] = { "buckets", "buckets with parts of the archive",
+                      "archiving to another bucket fails",
+                      "let the copy finish before you change archive.url again" },
+    [CAP_DEDUPE_FILES] = { "dedupe_files", "files of the dedupe index", "ingest waits for merges",
+                           "give the disk free space for merges, or keep fewer days on it" },
+};
+
+void caps_check(const struct problem_sink *to, const struct caps *caps)
+{
+    for (enum cap cap = 0; cap < CAPS; cap++) {
+        const struct cap_kind *k = &kinds[cap];
+        const struct cap_use *u = &caps->of[cap];
+
+        if (u->limit > 0 && u->used >= (k->near ?: howmany(u->limit * NEAR_PERCENT, 100)))
+            problem_say(to, PROBLEM_CAP_NEAR, k->name,
+                        "there are %" PRIu32 " %s, and at the limit of %" PRIu32 " %s: %s", u->used,
+                        k->unit, u->limit, k->when_full, k->remedy);
+    }
+}
+
+void caps_put_metrics(struct writer *w, const struct caps *caps)
+{
+    family(w, GAUGE, "cap_used", "Use of a table of fixed size, without rows that can give way.");
+    for (enum cap cap = 0; cap < CAPS; cap++)
+        if (caps->of[cap].limit > 0)
+            sample(w, "cap", kinds[cap].name, caps->of[cap].used);
+    family(w, GAUGE, "cap_limit", "The limit of a table of fixed size.");
+    for (enum cap cap = 0; cap < CAPS; cap++)
+        if (caps->of[cap].limit > 0)
+            sample(w, "cap", kinds[cap].name, caps->of[cap].limit);
+}
