@@ -28,6 +28,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "archive/access.h"
 #include "cli/restore/from_bucket.h"
 #include "cluster/copy/copy.h"
 #include "cluster/node/node_call.h"
@@ -100,8 +101,13 @@ static void check_without(const struct pack_chain *whole, size_t link, uint64_t 
 
 /* --- the directory ---------------------------------------------------------------------------- */
 
-/* As fill() of cli/files/bucket_dir.c, and copy() of cli/restore/restore.c. */
-static void restore(struct bucket_dir *b, struct disk *to, const char *dir)
+static void on_bad_object(void *arg, int error, const char *why)
+{
+    violation("a restore from the bucket finds a bad object: %s", why);
+}
+
+/* As bucket_log_write(), and copy() of cli/restore/restore.c. */
+static void restore(struct bucket_log *b, struct disk *to, const char *dir)
 {
     struct pack_chain *c = &b->chain;
     struct log_copy copy = { test_disk_make(draw(UINT64_MAX)), to, c->at[c->n - 1].range.last,
@@ -110,22 +116,22 @@ static void restore(struct bucket_dir *b, struct disk *to, const char *dir)
     uint8_t id[COPY_LOG_ID_BYTES];
     json_t *counts = json_object();
     struct log_copied copied;
-    uint64_t genesis, unread = 0;
+    struct from_bucket_result stubs;
+    uint64_t genesis;
     bool has_objects;
 
     restored_last = copy.last;
-    b->told_ns = UINT64_MAX / 2;
     b->last = c->n - 1;
     b->first = pack_chain_first_local(c, b->last);
     if (pack_chain_write_log(c, copy.from, b->first, b->last) < 0)
         violation("a restore from the bucket fails: %s", c->call.why);
     tiers_set_reach(copy.from, TIERS_WHOLE);
     if (log_copy_id(copy.from, id, &genesis) < 0 ||
-        from_bucket_stubs(b, &(struct copy_dir){ dir, .disk = to }, UINT64_MAX, &unread) != 0 ||
-        log_copy(&copy, &copied, error) < 0 ||
+        from_bucket_stubs(b, to, UINT64_MAX, &stubs) != 0 || log_copy(&copy, &copied, error) < 0 ||
         from_bucket_place(b, dir, (struct holding_point){ copied.index, copied.time_ns / NS_PER_S },
                           &has_objects) != 0 ||
-        log_copy_finish(to, id, copied.term) < 0 || from_bucket_check(b, NULL, counts) != 0)
+        log_copy_finish(to, id, copied.term) < 0 ||
+        from_bucket_check(b, NULL, counts, on_bad_object, NULL) != 0)
         violation("a restore from the bucket fails: %s%s", error, c->call.why);
     json_decref(counts);
     test_disk_free(copy.from);
@@ -393,7 +399,7 @@ static void lose_pack(const struct pack_chain_link *link, bool is_newest, uint64
 
 void restore_check(const struct member *m, int members)
 {
-    static struct bucket_dir b = { .name = "the bucket" };
+    static struct bucket_log b;
     struct pack_chain *c = &b.chain;
     const bool wants_table = sim.has_table && draw_aside(3) > 0; /* few runs have both */
     const struct pack_chain_link *link;

@@ -90,21 +90,21 @@ void bucket_dir_progress(void *arg, uint64_t done, uint64_t all)
     if (done >= all || now_ns < b->told_ns + (is_terminal ? NS_PER_S / 10 : 10 * NS_PER_S))
         return;
     b->told_ns = now_ns;
-    fprintf(stderr, "%s%s: %" PRIu64 " of %" PRIu64 " packs%s", is_terminal ? "\r" : "", b->work,
-            done, all, is_terminal ? "\033[K" : "\n");
+    fprintf(stderr, "%s%s: %" PRIu64 " of %" PRIu64 " packs%s", is_terminal ? "\r" : "",
+            b->log.work, done, all, is_terminal ? "\033[K" : "\n");
 }
 
 int bucket_dir_refuse(const struct bucket_dir *b, int e)
 {
     if (isatty(STDERR_FILENO))
         fputs("\r\033[K", stderr);
-    cli_error(CLI_REFUSED, "%s: %s", b->name, b->chain.call.why);
+    cli_error(CLI_REFUSED, "%s: %s", b->name, b->log.chain.call.why);
     return e == -EILSEQ || e == -EXDEV || e == -ENODATA ? incomplete_note("damaged") : CLI_REFUSED;
 }
 
 static int refuse_broken(const struct bucket_dir *b)
 {
-    const struct pack_chain *c = &b->chain;
+    const struct pack_chain *c = &b->log.chain;
     char before[96] = "", after[96] = "";
 
     if (c->n > 0)
@@ -124,13 +124,13 @@ static int refuse_broken(const struct bucket_dir *b)
 
 static int refuse_lost(const struct bucket_dir *b)
 {
-    const uint64_t first = b->chain.at[0].range.first;
+    const uint64_t first = b->log.chain.at[0].range.first;
 
     cli_error(CLI_NEGATIVE,
               "%s lacks its beginning: no pack has the records %" PRIu64 " to %" PRIu64
               ", and retention has not removed them; `sluice restore --since %" PRIu64
               "` takes those after them",
-              b->name, b->chain.lost, first - 1, first);
+              b->name, b->log.chain.lost, first - 1, first);
     return incomplete_note("beginning");
 }
 
@@ -138,11 +138,11 @@ json_t *bucket_dir_holes(const struct bucket_dir *b, FILE *out)
 {
     json_t *holes = json_array();
 
-    for (size_t i = 0; i < b->chain.n && (i <= b->last || b->point == NULL); i++) {
-        const struct pack_range *r = &b->chain.at[i].range;
+    for (size_t i = 0; i < b->log.chain.n && (i <= b->log.last || b->point == NULL); i++) {
+        const struct pack_range *r = &b->log.chain.at[i].range;
         char amount[CONFIRM_TEXT_BYTES];
 
-        if (!b->chain.at[i].object.has[CATALOG_LOST])
+        if (!b->log.chain.at[i].object.has[CATALOG_LOST])
             continue;
         fprintf(
             out, "the records %" PRIu64 " to %" PRIu64 " are lost, with %s\n", r->first, r->last,
@@ -156,46 +156,6 @@ json_t *bucket_dir_holes(const struct bucket_dir *b, FILE *out)
 
 /* --- the chain -------------------------------------------------------------------------------- */
 
-/* Returns whether the chain certainly has all records up to the point. */
-static bool find_last(struct bucket_dir *b)
-{
-    const struct pack_chain *c = &b->chain;
-    const struct as_of *p = b->point;
-
-    b->last = c->n - 1;
-    while (p == NULL && b->last > 0 && c->at[b->last].object.has[CATALOG_LOST])
-        b->last--; /* a log cannot end in a hole */
-    if (p == NULL)
-        return !c->is_broken;
-    while (b->last > 0 && (p->index > 0 ? c->at[b->last].new_first > p->index
-                                        : c->at[b->last].new_time_ns > p->ns))
-        b->last--;
-    return !c->is_broken || pack_chain_has_point(c);
-}
-
-/* Returns 0, 1 if the chain is too short, or an error. */
-static int fill(struct bucket_dir *b, struct disk *d)
-{
-    struct pack_chain *c = &b->chain;
-    int e;
-
-    b->work = "following the chain";
-    c->point_index = b->point != NULL ? b->point->index : 0;
-    c->point_ns = b->point != NULL ? b->point->ns ?: 1 : 0;
-    e = pack_chain_read(c, b->since, b->for_queries ? d : NULL);
-    if (e < 0 || c->n == 0 || c->lost > 0 || !find_last(b))
-        return e < 0 ? e : 1;
-    b->first = pack_chain_first_local(c, b->last);
-    b->work = "fetching the last records";
-    e = pack_chain_write_log(c, d, b->first, b->last);
-    for (size_t i = 0; e == 0 && b->for_queries && i < b->first; i++)
-        e = c->at[i].object.is_recent ? pack_chain_write_stub(c, d, i, false, false) : 0;
-    if (e == 0 && b->for_queries && b->first > 0 &&
-        (e = tiers_set_first(d, c->at[0].range.first)) < 0)
-        snprintf(c->call.why, sizeof c->call.why, "%.400s: %s", b->path, strerror(-e));
-    return e;
-}
-
 static int attempt(struct bucket_dir *b, const char *temporary, unsigned number)
 {
     struct disk *d = NULL;
@@ -204,10 +164,10 @@ static int attempt(struct bucket_dir *b, const char *temporary, unsigned number)
     snprintf(b->path, sizeof b->path, "%.4050s/%u", temporary, number);
     e = mkdir(b->path, 0700) < 0 ? -errno : disk_real_open_beside(&d, b->path);
     if (e < 0) {
-        snprintf(b->chain.call.why, BUCKET_WHY_BYTES, "%.400s: %s", b->path, strerror(-e));
+        snprintf(b->log.chain.call.why, BUCKET_WHY_BYTES, "%.400s: %s", b->path, strerror(-e));
         return e;
     }
-    e = fill(b, d);
+    e = bucket_log_write(&b->log, d);
     d->ops->fini(d);
     return e;
 }
@@ -215,7 +175,7 @@ static int attempt(struct bucket_dir *b, const char *temporary, unsigned number)
 int bucket_dir_make(struct bucket_dir *b, const struct archive_access *access)
 {
     char temporary[PATH_MAX], before[BUCKET_WHY_BYTES] = "";
-    struct pack_chain *c = &b->chain;
+    struct pack_chain *c = &b->log.chain;
     int e = make_temporary(temporary);
 
     if (e != CLI_OK)
@@ -227,6 +187,8 @@ int bucket_dir_make(struct bucket_dir *b, const struct archive_access *access)
                               .visitor = b->visitor,
                               .is_selection =
                                   has(b->name, CATALOG_PACKS) && !has(b->name, "catalog") };
+    c->point_index = b->point != NULL ? b->point->index : 0;
+    c->point_ns = b->point != NULL ? b->point->ns ?: 1 : 0;
     c->call.has_no_node = true;
     b->told_ns = clock_monotonic_ns();
     for (unsigned i = 0; i < TRIES_MAX; i++) {
@@ -244,18 +206,18 @@ int bucket_dir_make(struct bucket_dir *b, const struct archive_access *access)
         return refuse_lost(b);
     if (e > 0 && !c->is_broken)
         return cli_error(CLI_REFUSED, "%s has no packs%s: is that the cluster's archive.url?",
-                         b->name, b->since > 0 ? " from that record on" : "");
+                         b->name, b->log.since > 0 ? " from that record on" : "");
     if (e > 0)
         return refuse_broken(b);
-    if (b->for_queries && b->point == NULL && b->last + 1 < c->n) {
+    if (b->log.for_queries && b->point == NULL && b->log.last + 1 < c->n) {
         cli_error(CLI_NEGATIVE, "%s: the records after %" PRIu64 " are lost", b->name,
-                  c->at[b->last].range.last);
+                  c->at[b->log.last].range.last);
         incomplete_note("lost");
     }
-    if (b->for_queries && c->at[0].range.first > 1)
+    if (b->log.for_queries && c->at[0].range.first > 1)
         fprintf(stderr, "%s begins with record %" PRIu64 ": it has no older ones\n", b->name,
                 c->at[0].range.first);
-    if (c->problem[0] != '\0' && !c->is_broken && b->last + 1 == c->n)
+    if (c->problem[0] != '\0' && !c->is_broken && b->log.last + 1 == c->n)
         fprintf(stderr, "an upload that no node had verified is left out: %s\n", c->problem);
     return CLI_OK;
 }

@@ -11,21 +11,17 @@
 #include <limits.h>
 
 #include "archive/access.h"
-#include "archive/pack_chain.h"
 #include "cli/common/times.h"
+#include "cli/files/bucket_log.h"
 
 struct bucket_dir {
     /* The caller's. */
     const char *name;
-    uint64_t since;            /* see pack_chain_read() */
     const struct as_of *point; /* the directory ends with the pack that has it; NULL: the last */
-    bool for_queries;          /* it also has stubs of the earlier packs */
     const struct pack_visitor *visitor; /* see struct pack_chain */
 
-    struct pack_chain chain;
-    size_t first, last; /* the links that it has whole */
+    struct bucket_log log; /* the caller sets `since` and `for_queries` */
     char path[PATH_MAX];
-    const char *work; /* for the progress */
     uint64_t told_ns;
 };
 
@@ -38,9 +34,9 @@ int bucket_dir_make(struct bucket_dir *b, const struct archive_access *access);
 /* The lost packs up to the point, as objects for --json. Each one is also printed to `out`. */
 json_t *bucket_dir_holes(const struct bucket_dir *b, FILE *out);
 
-/* Shows b->work and its progress now and then; with `done` equal to `all`, it clears the line. */
+/* Shows b->log.work and its progress now and then; with `done` equal to `all`, it clears the line. */
 void bucket_dir_progress(void *b, uint64_t done, uint64_t all);
-/* Reports an error of b->chain. */
+/* Reports an error of b->log.chain. */
 int bucket_dir_refuse(const struct bucket_dir *b, int e);
 
 #endif

@@ -139,7 +139,7 @@ int log_dir_or_bucket(const char *dir, const char *file, char ret[PATH_MAX])
         return rc;
     }
     if (view.name == NULL) {
-        view = (struct bucket_dir){ .name = dir, .for_queries = true };
+        view = (struct bucket_dir){ .name = dir, .log.for_queries = true };
         rc = log_dir_access(file, dir, NULL) ?: bucket_dir_make(&view, given);
     }
     memcpy(ret, view.path, PATH_MAX);

@@ -55,17 +55,18 @@ static int count_object(void *arg, const struct bucket_object *o)
 
 static int count_bucket(struct keys *k, const char *name)
 {
-    struct bucket_dir b = { name, .work = "reading", .told_ns = clock_monotonic_ns() };
+    struct bucket_dir b = { name, .log = { .work = "reading", .unit = "packs" },
+                            .told_ns = clock_monotonic_ns() };
     struct bucket *bucket = k->access->bucket;
     struct catalog catalog;
-    int e = catalog_list(&catalog, bucket, &b.chain.call, 0);
+    int e = catalog_list(&catalog, bucket, &b.log.chain.call, 0);
 
     for (size_t i = 0; e == 0 && i < catalog.n; i++) {
         const struct catalog_object *o = &catalog.at[i];
         struct cipher_key key;
 
         e = o->has[CATALOG_PACK] || o->has[CATALOG_LOST]
-                ? object_read_key(bucket, &b.chain.call, o, &key)
+                ? object_read_key(bucket, &b.log.chain.call, o, &key)
                 : -ENOENT;
         if (e == 0)
             e = count(k, &key, name, o->last);
@@ -73,7 +74,7 @@ static int count_bucket(struct keys *k, const char *name)
             e = 0;
         bucket_dir_progress(&b, i + 1, catalog.n);
     }
-    k->holdings = (struct holdings){ bucket, .call = &b.chain.call };
+    k->holdings = (struct holdings){ bucket, .call = &b.log.chain.call };
     HOLDINGS_EACH (kind) {
         if (e == 0 && kind->is_encrypted)
             e = holding_each(&k->holdings, kind, count_object, k);

@@ -8,13 +8,12 @@
 #include <string.h>
 
 #include "archiver/holdings/places.h"
-#include "cli/common/cli.h"
-#include "cli/common/incomplete.h"
+#include "cluster/copy/copy.h"
 #include "cluster/log/segment.h"
 #include "cluster/disk/tiers.h"
 
 struct stubs {
-    struct bucket_dir *bucket;
+    struct bucket_log *bucket;
     struct disk *disk;
     bool *is_there; /* for each link */
     bool has_archived;
@@ -51,7 +50,7 @@ static int clear(struct stubs *s)
 
 static int write_all(const struct stubs *s, uint64_t check_bytes, uint64_t *ret_unread)
 {
-    struct bucket_dir *b = s->bucket;
+    struct bucket_log *b = s->bucket;
     const bool checks_all = check_bytes == UINT64_MAX;
     uint64_t bytes = 0;
     int e = 0;
@@ -67,28 +66,27 @@ static int write_all(const struct stubs *s, uint64_t check_bytes, uint64_t *ret_
             e = pack_chain_write_stub(&b->chain, s->disk, i, check, s->is_there[i]);
         if (!check && !is_lost && *ret_unread == 0)
             *ret_unread = l->range.last;
-        bucket_dir_progress(b, b->first - i, b->first);
+        if (b->chain.progress != NULL)
+            b->chain.progress(b->chain.arg, b->first - i, b->first);
     }
     return e;
 }
 
-int from_bucket_stubs(struct bucket_dir *b, const struct copy_dir *target, uint64_t check_bytes,
-                      uint64_t *ret_unread)
+int from_bucket_stubs(struct bucket_log *b, struct disk *target, uint64_t check_bytes,
+                      struct from_bucket_result *result)
 {
-    struct stubs s = { b, target->disk, cli_alloc(b->first + 1), .others = json_array() };
-    const int cleared = clear(&s), e = cleared ?: write_all(&s, check_bytes, ret_unread);
+    struct stubs s = { b, target, calloc(b->first + 1, sizeof *s.is_there),
+                       .others = json_array() };
+    int e = s.is_there != NULL && s.others != NULL ? clear(&s) : -ENOMEM;
 
+    *result = (struct from_bucket_result){ .is_cleared = e == 0 };
+    e = e ?: write_all(&s, check_bytes, &result->unread);
     json_decref(s.others);
     free(s.is_there);
-    if (e == -ENOSPC || e == -EDQUOT)
-        return copy_dir_refuse_full(target);
-    if (cleared < 0)
-        return cli_error(CLI_REFUSED, "%s: %s", target->path,
-                         e == -EEXIST ? "a node has been started there" : strerror(-e));
-    return e < 0 ? bucket_dir_refuse(b, e) : CLI_OK;
+    return e;
 }
 
-int from_bucket_place(struct bucket_dir *b, const char *target, struct holding_point point,
+int from_bucket_place(struct bucket_log *b, const char *target, struct holding_point point,
                       bool *ret_has)
 {
     struct holdings h = { b->chain.bucket, .call = &b->chain.call, .point = &point };
@@ -98,15 +96,15 @@ int from_bucket_place(struct bucket_dir *b, const char *target, struct holding_p
     *ret_has = e != 0; /* if they cannot be listed now, the node tries again */
     if (*ret_has)
         place = places_of(h.bucket, point);
-    e = places_save(&place, *ret_has, target);
-    return e < 0 ? cli_error(CLI_REFUSED, "%s/" PLACES_FILE ": %s", target, strerror(-e)) : CLI_OK;
+    return places_save(&place, *ret_has, target);
 }
 
 struct check {
     struct holdings holdings;
     const struct holding *kind;
     json_int_t count;
-    int rc;
+    from_bucket_fault_fn on_fault;
+    void *arg;
 };
 
 static int check_object(void *arg, const struct bucket_object *o)
@@ -117,17 +115,17 @@ static int check_object(void *arg, const struct bucket_object *o)
     c->count++;
     if (!holding_fails_alone(e))
         return e;
-    cli_error(CLI_REFUSED, "%s", c->holdings.call->why);
-    if (e == -EILSEQ || e == -ENOENT)
-        c->rc = incomplete_note("damaged");
-    c->rc = c->rc ?: CLI_REFUSED;
+    c->on_fault(c->arg, e, c->holdings.call->why);
     return 0;
 }
 
-int from_bucket_check(struct bucket_dir *b, const struct holding_point *point, json_t *counts)
+int from_bucket_check(struct bucket_log *b, const struct holding_point *point, json_t *counts,
+                      from_bucket_fault_fn on_fault, void *arg)
 {
     struct check c = { .holdings = { b->chain.bucket, b->chain.ring, .call = &b->chain.call,
-                                     .point = point } };
+                                     .point = point },
+                       .on_fault = on_fault,
+                       .arg = arg };
     int e = 0;
 
     HOLDINGS_EACH (k) {
@@ -138,5 +136,5 @@ int from_bucket_check(struct bucket_dir *b, const struct holding_point *point, j
         json_object_set_new(counts, k->name, json_integer(c.count));
     }
     free(c.holdings.keys);
-    return e < 0 ? bucket_dir_refuse(b, e) : c.rc;
+    return e;
 }

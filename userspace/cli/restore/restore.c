@@ -8,14 +8,17 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "archiver/holdings/places.h"
 #include "base/clock.h"
 #include "base/hex.h"
 #include "cli/common/cli.h"
 #include "cli/common/incomplete.h"
+#include "cli/files/bucket_dir.h"
 #include "cli/files/log_dir.h"
 #include "cli/files/state_dir.h"
 #include "cli/common/times.h"
 #include "cli/restore/backup_note.h"
+#include "cli/restore/copy_dir.h"
 #include "cli/restore/restore.h"
 #include "cli/restore/from_bucket.h"
 #include "cli/restore/time_back.h"
@@ -90,7 +93,7 @@ static const struct flag flags[] = {
     { .help = "For a bucket:" },
     { "check-mb", "N", FLAG_NUMBER(check_mb, 0, UINT32_MAX),
       "read and check N MB of the newest packs that stay there (default: 256)" },
-    { "since", "INDEX", FLAG_NUMBER(bucket.since, 1, INT64_MAX),
+    { "since", "INDEX", FLAG_NUMBER(bucket.log.since, 1, INT64_MAX),
       "leave out the packs that end before this record" },
     { .name = NULL },
 };
@@ -117,7 +120,7 @@ static bool has_event(const struct log_record *r, const void *payload,
 /* The records of the last minutes never reached the bucket. */
 static int refuse_beyond_bucket(const struct restore *o)
 {
-    const struct pack_range *end = &o->bucket.chain.at[o->bucket.last].range;
+    const struct pack_range *end = &o->bucket.log.chain.at[o->bucket.log.last].range;
     char time[CLI_TIME_BYTES];
 
     return cli_error(CLI_REFUSED,
@@ -160,7 +163,7 @@ static int find_point(struct restore *o, struct log_reader *r, void *buf)
         o->last = o->point.index;
         if (e == 0 && o->point.event.index > 0 && !has_event(&record, payload, &o->point.event))
             return cli_error(CLI_REFUSED, "%s: there is no event %s", o->from, o->at);
-        if (e == -ENOENT && o->bucket.chain.n > 0)
+        if (e == -ENOENT && o->bucket.log.chain.n > 0)
             return refuse_beyond_bucket(o);
         return e == -ENOENT ? cli_error(CLI_REFUSED, "%s: the log has no record %" PRIu64 " yet",
                                         o->from, o->point.index)
@@ -183,13 +186,13 @@ static int find_point(struct restore *o, struct log_reader *r, void *buf)
                          "%s: the log ends before %s, or is damaged there: see sluice log verify",
                          o->from, cli_time(asked, o->point.ns));
     if (o->note.index > 0 && o->point.ns <= o->note.time_ns)
-        return o->bucket.chain.n > 0 ? check_next(o, o->note.index + 1, o->note.time_ns)
-                                     : CLI_OK; /* then the log had no later records */
+        return o->bucket.log.chain.n > 0 ? check_next(o, o->note.index + 1, o->note.time_ns)
+                                         : CLI_OK; /* then the log had no later records */
     /* Only now, because the log's time may be ahead of this machine's. */
     if (o->point.ns > clock_unix_ns())
         return cli_usage("--at: %s is in the future; a time without a zone was read in %s",
                          cli_time(asked, o->point.ns), o->zone ? o->zone : TIMES_ZONE);
-    if (o->bucket.chain.n > 0)
+    if (o->bucket.log.chain.n > 0)
         return refuse_beyond_bucket(o);
     return cli_error(CLI_REFUSED,
                      "%s ends before %s: it lacks the last events until then. Without --at, "
@@ -212,11 +215,12 @@ static int fetch_bucket(struct restore *o)
     rc = rc ?: bucket_dir_make(b, access);
     if (rc != CLI_OK)
         return rc;
-    last = &b->chain.at[b->last];
+    last = &b->log.chain.at[b->log.last];
     memcpy(o->log, b->path, sizeof o->log);
     memcpy(o->note.digest, last->range.after, SHA256_BYTES);
     o->note.index = last->range.last;
-    o->note.time_ns = b->last + 1 < b->chain.n ? last[1].new_time_ns - 1 : last->range.last_time_ns;
+    o->note.time_ns =
+        b->log.last + 1 < b->log.chain.n ? last[1].new_time_ns - 1 : last->range.last_time_ns;
     return CLI_OK;
 }
 
@@ -228,14 +232,14 @@ static int find_source(struct restore *o)
         return cli_usage("--set-time-back takes a backup or a data directory, and no bucket");
     if (o->is_drill || bucket_dir_is(o->from))
         return fetch_bucket(o);
-    return o->bucket.since > 0 ? cli_usage("--since is for a bucket")
-                               : log_dir_find(o->from, o->common.config, o->log, &in_data);
+    return o->bucket.log.since > 0 ? cli_usage("--since is for a bucket")
+                                   : log_dir_find(o->from, o->common.config, o->log, &in_data);
 }
 
 /* A copy of a directory cannot go past a hole. */
 static int check_holes(const struct restore *o, uint64_t last)
 {
-    const struct tiers_hole *hole = o->bucket.chain.n == 0 ? log_dir_hole(o->log, 0) : NULL;
+    const struct tiers_hole *hole = o->bucket.log.chain.n == 0 ? log_dir_hole(o->log, 0) : NULL;
 
     if (hole == NULL || hole->first > last)
         return CLI_OK;
@@ -326,11 +330,11 @@ static int verify(const struct restore *o, const struct log_copied *copied)
 
 static void print_bucket(const struct restore *o, const struct log_copied *r)
 {
-    const struct pack_chain *c = &o->bucket.chain;
+    const struct pack_chain *c = &o->bucket.log.chain;
 
     if (r->index == c->at[c->n - 1].range.last && !c->is_broken)
         printf("the bucket ends there: it lacks whatever the cluster took after its last upload\n");
-    if (o->bucket.first > 0)
+    if (o->bucket.log.first > 0)
         printf("the records before %" PRIu64 " stay in %s: keep it until the new cluster has "
                "copied them to an archive.url of its own\n",
                r->first, o->from);
@@ -346,7 +350,7 @@ static void print_bucket(const struct restore *o, const struct log_copied *r)
 
 static json_t *bucket_json(const struct restore *o, const struct log_copied *r)
 {
-    const struct pack_chain *c = &o->bucket.chain;
+    const struct pack_chain *c = &o->bucket.log.chain;
 
     return c->n == 0 ? NULL
                      : json_pack("{s:I, s:I, s:I, s:I, s:O*}", "lastIndex",
@@ -358,7 +362,8 @@ static json_t *bucket_json(const struct restore *o, const struct log_copied *r)
 
 static int print(const struct restore *o, const struct log_copied *r)
 {
-    const uint64_t first = o->bucket.chain.n > 0 ? o->bucket.chain.at[0].range.first : r->first;
+    const uint64_t first =
+        o->bucket.log.chain.n > 0 ? o->bucket.log.chain.at[0].range.first : r->first;
     json_t *holes = bucket_dir_holes(&o->bucket, stderr);
     const bool is_whole = json_array_size(holes) == 0;
     char digest[2 * SHA256_BYTES + 1], time[CLI_TIME_BYTES];
@@ -384,8 +389,8 @@ static int print(const struct restore *o, const struct log_copied *r)
                o->dated);
     if (first > 1)
         printf("it begins with record %" PRIu64 ": %s %s\n", first, o->from,
-               o->bucket.since > 1 ? "was not asked for older ones" : "has no older ones");
-    if (o->bucket.chain.n > 0)
+               o->bucket.log.since > 1 ? "was not asked for older ones" : "has no older ones");
+    if (o->bucket.log.chain.n > 0)
         print_bucket(o, r);
     printf("digest %s%s\n", digest, o->verify ? ", verified" : "");
     return cli_finish(CLI_OK);
@@ -408,13 +413,58 @@ static int check_digest(const struct restore *o, const struct log_copied *copied
                      o->from, copied->index);
 }
 
+static int write_stubs(struct restore *o)
+{
+    const uint64_t check_bytes = o->verify ? UINT64_MAX - o->is_drill : o->check_mb * 1000000;
+    struct from_bucket_result result;
+    const int e = from_bucket_stubs(&o->bucket.log, o->target.disk, check_bytes, &result);
+
+    o->unread = result.unread;
+    if (e == -ENOSPC || e == -EDQUOT)
+        return copy_dir_refuse_full(&o->target);
+    if (!result.is_cleared)
+        return cli_error(CLI_REFUSED, "%s: %s", o->to,
+                         e == -EEXIST ? "a node has been started there" : strerror(-e));
+    return e < 0 ? bucket_dir_refuse(&o->bucket, e) : CLI_OK;
+}
+
+static int set_time_back(struct restore *o)
+{
+    char error[LOG_ERROR_BYTES];
+    const int e = time_back(o->disk, o->target.disk, o->log_id, &o->copied, &o->dated, error);
+
+    return e < 0 ? cli_error(e == -EILSEQ ? CLI_NEGATIVE : CLI_REFUSED,
+                             "the time cannot be set back: %s", error)
+                 : CLI_OK;
+}
+
+static int note_place(struct restore *o, struct holding_point point)
+{
+    const int e = from_bucket_place(&o->bucket.log, o->to, point, &o->has_objects);
+
+    return e < 0 ? cli_error(CLI_REFUSED, "%s/" PLACES_FILE ": %s", o->to, strerror(-e)) : CLI_OK;
+}
+
+static void on_bad_object(void *arg, int error, const char *why)
+{
+    int *rc = arg;
+
+    cli_error(CLI_REFUSED, "%s", why);
+    if (error == -EILSEQ || error == -ENOENT)
+        *rc = incomplete_note("damaged");
+    *rc = *rc ?: CLI_REFUSED;
+}
+
 /* Also after a failure, the directory is complete: it does not depend on these. */
 static int verify_holdings(struct restore *o, const struct holding_point *point)
 {
-    int rc;
+    int rc = CLI_OK, e;
 
     o->counts = json_object();
-    rc = from_bucket_check(&o->bucket, o->at != NULL ? point : NULL, o->counts);
+    e = from_bucket_check(&o->bucket.log, o->at != NULL ? point : NULL, o->counts, on_bad_object,
+                          &rc);
+    if (e < 0)
+        rc = bucket_dir_refuse(&o->bucket, e);
     if (rc != CLI_OK && !o->is_drill)
         fprintf(stderr, "%s has the whole log all the same, and a node can start on it\n", o->to);
     return rc;
@@ -426,14 +476,13 @@ static void note_withdrawals(const struct restore *o)
 {
     const char *log = o->at == NULL ? o->log : o->target.log;
 
-    if (o->bucket.chain.n == 0 && state_dir_has_none_withdrawn(log, o->copied.index))
+    if (o->bucket.log.chain.n == 0 && state_dir_has_none_withdrawn(log, o->copied.index))
         state_dir_note_restored(o->target.lock, o->copied.index, o->copied.digest);
 }
 
 static int copy(struct restore *o)
 {
     const struct log_copy c = { .from = o->disk, .last = o->last, .unfinished = true };
-    const uint64_t check_bytes = o->verify ? UINT64_MAX - o->is_drill : o->check_mb * 1000000;
     struct log_copied *copied = &o->copied;
     struct holding_point point;
     int rc = copy_dir_lock(&o->target);
@@ -444,16 +493,16 @@ static int copy(struct restore *o)
     if (rc == CLI_OK)
         rc = copy_dir_open(&o->target);
     if (rc == CLI_OK)
-        rc = from_bucket_stubs(&o->bucket, &o->target, check_bytes, &o->unread);
+        rc = write_stubs(o);
     if (rc == CLI_OK)
         rc = copy_dir_fill(&o->target, &c, copy_dir_bytes(o->log), copied);
     if (rc == CLI_OK)
         rc = check_digest(o, copied);
     if (rc == CLI_OK && o->set_time_back)
-        rc = time_back(o->disk, o->target.disk, o->log_id, copied, &o->dated);
+        rc = set_time_back(o);
     point = (struct holding_point){ copied->index, copied->time_ns / NS_PER_S };
     if (rc == CLI_OK)
-        rc = from_bucket_place(&o->bucket, o->to, point, &o->has_objects);
+        rc = note_place(o, point);
     if (rc == CLI_OK)
         rc = copy_dir_finish(&o->target, o->log_id, copied->term);
     if (rc == CLI_OK) {
@@ -464,14 +513,14 @@ static int copy(struct restore *o)
     if (rc == CLI_OK && o->verify)
         rc = verify(o, copied);
     copy_dir_close(&o->target);
-    return rc == CLI_OK && o->verify && o->bucket.chain.n > 0 ? verify_holdings(o, &point) : rc;
+    return rc == CLI_OK && o->verify && o->bucket.log.chain.n > 0 ? verify_holdings(o, &point) : rc;
 }
 
 static void restore_fini(struct restore *o)
 {
     if (o->disk != NULL)
         o->disk->ops->fini(o->disk);
-    pack_chain_fini(&o->bucket.chain);
+    pack_chain_fini(&o->bucket.log.chain);
     json_decref(o->counts);
 }
 
@@ -490,11 +539,11 @@ int restore_rehearse(const char *url, const char *config, const struct pack_visi
     snprintf(to, sizeof to, "%.4080s-restored", o.bucket.path);
     rc = rc ?: copy_dir_look(&o.target, to) ?: copy(&o);
     *ret = (struct rehearsal){ .copied = o.copied, .counts = json_incref(o.counts) };
-    ret->copied.first = o.bucket.chain.n > 0 ? o.bucket.chain.at[0].range.first : 0;
+    ret->copied.first = o.bucket.log.chain.n > 0 ? o.bucket.log.chain.at[0].range.first : 0;
     ret->holes = bucket_dir_holes(&o.bucket, stderr);
-    for (size_t i = 0; i < o.bucket.chain.n; i++) {
-        ret->frozen += o.bucket.chain.at[i].is_frozen;
-        ret->end = o.bucket.chain.at[i].range.last;
+    for (size_t i = 0; i < o.bucket.log.chain.n; i++) {
+        ret->frozen += o.bucket.log.chain.at[i].is_frozen;
+        ret->end = o.bucket.log.chain.at[i].range.last;
     }
     restore_fini(&o);
     return rc;

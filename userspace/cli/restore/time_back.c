@@ -11,7 +11,7 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
-#include "cli/common/cli.h"
+#include "base/text_fault.h"
 #include "cluster/disk/base.h"
 #include "cluster/read/scan.h"
 #include "cluster/snapshot/checkpoint.h"
@@ -53,10 +53,13 @@ static int scout(struct dating *d, uint64_t index)
 /* The state in front of the log's first record has times, too. */
 static int date_base(struct dating *d, struct log_base *b)
 {
-    struct cluster_checkpoint *k = cli_alloc(sizeof *k);
+    struct cluster_checkpoint *k = calloc(1, sizeof *k);
     struct log_base dated = { .state = NULL };
-    int e = checkpoint_decode(b->state, b->bytes, k);
+    int e;
 
+    if (k == NULL)
+        return -ENOMEM;
+    e = checkpoint_decode(b->state, b->bytes, k);
     k->message.record_time_ns = d->config.base.time_ns = d->time_ns;
     k->message.begins.clock_ns = MIN(k->message.begins.clock_ns, d->time_ns);
     k->rules.table.record_ns = MIN(k->rules.table.record_ns, d->time_ns);
@@ -186,7 +189,7 @@ static int date(struct dating *d, const uint8_t log_id[COPY_LOG_ID_BYTES], uint6
 }
 
 int time_back(struct disk *from, struct disk *to, const uint8_t log_id[COPY_LOG_ID_BYTES],
-              struct log_copied *copied, uint64_t *ret_first)
+              struct log_copied *copied, uint64_t *ret_first, char error[LOG_ERROR_BYTES])
 {
     struct dating d = { .from = from,
                         .to = to,
@@ -197,7 +200,7 @@ int time_back(struct disk *from, struct disk *to, const uint8_t log_id[COPY_LOG_
 
     *ret_first = 0;
     if (copied->time_ns <= d.now_ns)
-        return CLI_OK;
+        return 0;
     e = date(&d, log_id, ret_first);
     if (e == 0) {
         copied->time_ns = log_last_time_ns(d.log);
@@ -208,7 +211,6 @@ int time_back(struct disk *from, struct disk *to, const uint8_t log_id[COPY_LOG_
     log_reader_close(d.scout);
     for (unsigned i = 0; i < WRITES; i++)
         free(d.write[i].buf);
-    return e < 0 ? cli_error(e == -EILSEQ ? CLI_NEGATIVE : CLI_REFUSED,
-                             "the time cannot be set back: %s", d.error[0] ? d.error : strerror(-e))
-                 : CLI_OK;
+    return e < 0 ? text_fail(error, LOG_ERROR_BYTES, e, "%s", d.error[0] ? d.error : strerror(-e))
+                 : 0;
 }

@@ -7,15 +7,15 @@
  * is right, or the present: so no event becomes older than it is. Indexes, terms and events stay,
  * and with them the ids and the Merkle tree. The chain of digests is another from there on.
  */
-#ifndef SLUICE_CLI_RESTORE_TIME_BACK_H
-#define SLUICE_CLI_RESTORE_TIME_BACK_H
+#ifndef SLUICE_RESTORE_TIME_BACK_H
+#define SLUICE_RESTORE_TIME_BACK_H
 
 #include "cluster/copy/copy.h"
 
 /* `copied` describes the copy that has just been made on `to`, and is brought up to date.
- * *ret_first: the first record with a new time; 0: none was ahead. Returns CLI_OK, or an exit code
- * after an error message. */
+ * *ret_first: the first record with a new time; 0: none was ahead. Returns 0, or a negative errno
+ * with a sentence. */
 int time_back(struct disk *from, struct disk *to, const uint8_t log_id[COPY_LOG_ID_BYTES],
-              struct log_copied *copied, uint64_t *ret_first);
+              struct log_copied *copied, uint64_t *ret_first, char error[LOG_ERROR_BYTES]);
 
 #endif
