@@ -22,7 +22,7 @@ ROOMS = '''
     event/ import/ import/json/ import/csv/ import/mapping/ import/file/ import/multicast/ pattern/ client/
     store/ store/dedupe/ store/gaps/ store/rules/ store/state/ store/index/ store/retention/ store/follow/ store/query/
     store/bars/ store/market/ store/answer/ trades/
-    archive/bucket/ archive/ audit/tree/ audit/sign/ audit/trail/ archiver/
+    archive/bucket/ archive/ audit/tree/ audit/sign/ audit/trail/ archiver/ restore/
     table/columns/ table/parquet/ table/arrow/ table/export/ table/iceberg/ table/
     ingest/stages/ ingest/xdp/ ingest/netio/ ingest/core/ ingest/transport/ ingest/udp/ ingest/feed/ ingest/blocks/
     ingest/protocol/ ingest/

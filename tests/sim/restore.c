@@ -29,7 +29,7 @@
 #include <sys/param.h>
 
 #include "archive/access.h"
-#include "cli/restore/from_bucket.h"
+#include "restore/from_bucket.h"
 #include "cluster/copy/copy.h"
 #include "cluster/node/node_call.h"
 #include "cluster/snapshot/checkpoint.h"

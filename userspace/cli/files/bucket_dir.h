@@ -12,7 +12,7 @@
 
 #include "archive/access.h"
 #include "cli/common/times.h"
-#include "cli/files/bucket_log.h"
+#include "restore/bucket_log.h"
 
 struct bucket_dir {
     /* The caller's. */

@@ -20,8 +20,8 @@
 #include "cli/restore/backup_note.h"
 #include "cli/restore/copy_dir.h"
 #include "cli/restore/restore.h"
-#include "cli/restore/from_bucket.h"
-#include "cli/restore/time_back.h"
+#include "restore/from_bucket.h"
+#include "restore/time_back.h"
 #include "cluster/disk/tiers.h"
 
 static const char about[] =

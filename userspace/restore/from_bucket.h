@@ -14,7 +14,7 @@
 #include <jansson.h>
 
 #include "archiver/holdings/holdings.h"
-#include "cli/files/bucket_log.h"
+#include "restore/bucket_log.h"
 
 struct from_bucket_result {
     bool is_cleared; /* false: the error is the target's, and has no sentence */

@@ -1,7 +1,7 @@
 /*
  * time_back.c - see time_back.h.
  */
-#include "cli/restore/time_back.h"
+#include "restore/time_back.h"
 
 #include <errno.h>
 #include <pb_decode.h>

@@ -1,7 +1,7 @@
 /*
  * bucket_log.c - finds the pack that has the point, and writes the log that ends with that pack.
  */
-#include "cli/files/bucket_log.h"
+#include "restore/bucket_log.h"
 
 #include <string.h>
 

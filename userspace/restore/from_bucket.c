@@ -2,7 +2,7 @@
  * from_bucket.c - writes the stubs of a restored directory, newest first, and keeps those that an
  * interrupted run has written. It also sees to the bucket's other holdings.
  */
-#include "cli/restore/from_bucket.h"
+#include "restore/from_bucket.h"
 
 #include <stdlib.h>
 #include <string.h>
