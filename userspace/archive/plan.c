@@ -3,6 +3,8 @@
  */
 #include "archive/plan.h"
 
+#include <assert.h>
+
 #include "base/clock.h"
 #include "base/date.h"
 
@@ -411,6 +413,48 @@ static struct archive_action bring_back(const struct archive_facts *f)
     return (struct archive_action){ 0 };
 }
 
+/* --- the invariants of docs/design/archive.md ------------------------------------------------- */
+
+/* A2: every record that the node newly frees is in a good final pack, which the node has just read
+ * and has a stub of. */
+static bool may_free(const struct archive_facts *f, uint64_t last)
+{
+    uint64_t end = max(max(f->base, f->first - 1), f->freed);
+
+    CATALOG_EACH (o, f->catalog) {
+        if (end >= last || o->first > end + 1)
+            break;
+        if (counts(f, o, FINAL_GOOD) && is_checked(f, o) &&
+            (o->notes.has_stub || o->notes.stub_lacks_room))
+            end = max(end, o->last);
+    }
+    return end >= last;
+}
+
+/* A4: good final packs other than this one have all its records that the log still keeps. */
+static bool may_remove(const struct archive_facts *f, const struct catalog_object *o)
+{
+    if (o->last < f->first)
+        return o->last < f->first_kept;
+    return !counts(f, o, FINAL_GOOD) && !o->has[CATALOG_CUT] &&
+           chain_end(f, max(o->first, f->first) - 1, FINAL_GOOD) >= o->last;
+}
+
+/* These hold for any catalog, so nothing in a bucket can make them fail. */
+static void assert_invariants(const struct archive_facts *f, const struct archive_action *a)
+{
+    if (a->step == ARCHIVE_RECORD) { /* A1 */
+        assert(f->leads && a->last <= f->settled);
+        assert(a->last <= chain_end(f, frontier(f), FINAL_GOOD));
+    } else if (a->step == ARCHIVE_FREE) { /* A2 */
+        assert(a->last <= f->archived && may_free(f, a->last));
+    } else if (a->step == ARCHIVE_STUB && a->object->notes.has_stub) { /* A3 */
+        assert(catalog_is_good(a->object) && is_checked(f, a->object));
+    } else if (a->step == ARCHIVE_REMOVE) { /* A4 */
+        assert(f->leads && may_remove(f, a->object));
+    }
+}
+
 struct archive_action archive_plan(const struct archive_facts *facts)
 {
     static struct archive_action (*const rules[])(const struct archive_facts *) = {
@@ -426,5 +470,6 @@ struct archive_action archive_plan(const struct archive_facts *facts)
         f.retries = i >= n;
         a = rules[i % n](&f);
     }
+    assert_invariants(&f, &a);
     return a;
 }

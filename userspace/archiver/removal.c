@@ -98,8 +98,8 @@ int64_t archiver_remove(struct archiver *a, struct catalog_object *o)
 {
     int64_t e;
 
-    assert(a->facts.leads && archiver_head_covers(a) && !bucket_is_fenced(a->bucket));
-    assert(archive_plan_is_needless(&a->facts, o));
+    assert(a->facts.leads && archiver_head_covers(a) && !bucket_is_fenced(a->bucket)); /* A5 */
+    assert(archive_plan_is_needless(&a->facts, o));                                    /* A4 */
     assert(o->last <= a->facts.archived || o->last < a->fence.head.first);
     e = mark(a, o);
     if (e != 0)
@@ -107,7 +107,7 @@ int64_t archiver_remove(struct archiver *a, struct catalog_object *o)
     notice_versions(a);
     _Static_assert(CATALOG_PACK == 0 && CATALOG_GONE == CATALOG_FILES - 1, "the order of removal");
     for (enum catalog_file file = 0; e == 0 && file < CATALOG_FILES; file++) {
-        assert(o->has[CATALOG_GONE]);
+        assert(o->has[CATALOG_GONE]); /* A5 */
         /* Another node may have written its entry since the list. */
         if (o->has[file] || file == CATALOG_ENTRY)
             e = catalog_remove(a->bucket, &a->call, o, file, a->features.versions);
@@ -198,7 +198,7 @@ static int sweep_folder(struct archiver *a, const char *folder, struct swept *re
     int e = bucket_list(a->bucket, call, &l);
     bool has_removed = false;
 
-    assert(a->facts.leads && a->fence.is_ours && !bucket_is_fenced(a->bucket));
+    assert(a->facts.leads && a->fence.is_ours && !bucket_is_fenced(a->bucket)); /* A5 */
     if (e == -EACCES && a->features.versions && a->facts.first > 1)
         snprintf(result->text, sizeof result->text,
                  "pruned events may remain as old versions, so allow s3:ListBucketVersions: %.400s",
