@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/text_fault.h"
 
@@ -138,6 +139,31 @@ int object_open(struct object_reader *r, struct bucket *b, struct bucket_call *c
     return locate(r, b, call, o) ?: (r->tail[0] != '\0' ? open_tail : open_pack)(r, ring, o);
 }
 
+int object_load_from(struct object_reader *r, uint64_t offset)
+{
+    if (r->window != NULL && r->window_at <= offset && r->window_end == r->object.bytes)
+        return 0;
+    return window_fill(r, &r->object, offset, r->object.bytes - offset, offset);
+}
+
+int object_open_with_end(struct object_reader *r, struct bucket *b, struct bucket_call *call,
+                         struct keyring *ring, const struct catalog_object *o,
+                         const struct bucket_object *known, uint64_t end_bytes)
+{
+    int e = 0;
+
+    if (known != NULL) {
+        *r = (struct object_reader){ .bucket = b, .call = call, .object = *known };
+        r->source = (struct byte_source){ source_read, r, r->object.bytes, r->object.name };
+    } else {
+        e = locate(r, b, call, o);
+    }
+    if (e < 0 || r->tail[0] != '\0')
+        return e ?: open_tail(r, ring, o);
+    return object_load_from(r, r->object.bytes - MIN(end_bytes, r->object.bytes))
+               ?: open_pack(r, ring, o);
+}
+
 int object_open_by_tail(struct object_reader *r, struct keyring *ring,
                         const struct catalog_object *o, void *tail, uint64_t bytes)
 {
@@ -230,9 +256,8 @@ int object_keep_tail(struct object_reader *r, struct keyring *ring, const struct
                      bool replaces)
 {
     const uint64_t at = r->pack->sections_offset, bytes = r->object.bytes - at;
-    const bool has_it = r->window != NULL && r->window_at <= at && r->window_end == at + bytes;
     struct bucket_object tail = { .bytes = bytes, .is_locked = true };
-    int e = (has_it ? 0 : window_fill(r, &r->object, at, bytes, at)) ?: open_pack(r, ring, o);
+    int e = object_load_from(r, at) ?: open_pack(r, ring, o);
 
     e = e ?: check_sections(r);
     if (e == 0 && (r->window_at > at || r->window_end != at + bytes))

@@ -31,6 +31,11 @@ struct object_reader {
  * pack come from the catalog, if it has them. object_close() is due in every case. */
 int object_open(struct object_reader *r, struct bucket *b, struct bucket_call *call,
                 struct keyring *ring, const struct catalog_object *o);
+/* The same, but fetches the pack's last end_bytes with one request. `known` may be NULL; otherwise
+ * it is the readable r->object of an earlier reader, and saves the requests that locate the pack. */
+int object_open_with_end(struct object_reader *r, struct bucket *b, struct bucket_call *call,
+                         struct keyring *ring, const struct catalog_object *o,
+                         const struct bucket_object *known, uint64_t end_bytes);
 /* For a reader with its bucket, call and object: opens that with a copy of its last bytes, and
  * takes that. */
 int object_open_by_tail(struct object_reader *r, struct keyring *ring,
@@ -57,5 +62,7 @@ int object_check_tail(struct bucket *b, struct bucket_call *call, struct keyring
 int object_refuse_tail(struct object_reader *r);
 /* Puts the whole pack into memory, so that the source no longer needs the bucket. */
 int object_load(struct object_reader *r);
+/* The same for its bytes from `offset` on, unless they are in memory already. */
+int object_load_from(struct object_reader *r, uint64_t offset);
 
 #endif

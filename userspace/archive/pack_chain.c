@@ -3,14 +3,20 @@
  */
 #include "archive/pack_chain.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
+#include "archive/prefetch.h"
 #include "base/alloc.h"
 #include "base/text_fault.h"
 #include "cluster/disk/stub.h"
+
+/* A guess at the size of a pack's directory. A larger directory costs more requests. */
+#define END_BYTES_MIN (16u << 10)
+#define END_SHARE     256u /* of the pack */
 
 #define FAIL(c, code, ...) text_fail((c)->call.why, BUCKET_WHY_BYTES, code, __VA_ARGS__)
 
@@ -21,6 +27,10 @@ struct walk {
     uint64_t end;     /* the chain's last record so far */
     uint64_t segment; /* the first record of its last segment */
     size_t from;      /* no object before this one has a later record */
+
+    struct prefetch *ahead; /* opens the catalog's objects from ahead_from on */
+    size_t ahead_from;
+    size_t ahead_next; /* the objects before this one are no longer in `ahead` */
 };
 
 #define EACH_UP_TO(o, w, index)                                                                    \
@@ -121,6 +131,8 @@ static int add_link(struct walk *w, const struct catalog_object *o, struct objec
     const struct pack_segment *s = pack_segment_of(p, w->end + 1);
     struct pack_chain *c = w->chain;
 
+    assert(p->range.first <= w->end + 1 && w->end < p->range.last); /* A6 */
+    assert(c->n == 0 || c->at[c->n - 1].range.last == w->end);
     if (!ALLOC_GROW(c->at, c->room, c->n + 1))
         return FAIL(c, -ENOMEM, "there is no memory");
     c->at[c->n++] = (struct pack_chain_link){
@@ -131,7 +143,11 @@ static int add_link(struct walk *w, const struct catalog_object *o, struct objec
         .cuts_segment = s->range.first <= w->end || (s->previous_first ?: w->segment) != w->segment,
         .has_base = o->first == 1 || pack_section_of(p, o->first, CATALOG_BASE_SECTION) != NULL,
         .is_frozen = r->object.thaw != BUCKET_READABLE && !o->has[CATALOG_LOST],
+        .bytes = p->bytes,
+        .sections_offset = p->sections_offset,
+        .directory_offset = p->directory_offset,
     };
+    memcpy(c->at[c->n - 1].version, r->object.version, BUCKET_VERSION_BYTES);
     w->end = o->last;
     w->segment = p->segment[p->segments - 1].range.first;
     return w->stubs != NULL && !o->is_recent
@@ -139,22 +155,70 @@ static int add_link(struct walk *w, const struct catalog_object *o, struct objec
                : 0;
 }
 
+/* How much of a pack to fetch at once. A pack that no node has verified will be read whole. */
+static uint64_t end_bytes(const struct catalog_object *o)
+{
+    if (!catalog_is_good(o) && o->bytes <= OBJECT_WINDOW_BYTES)
+        return o->bytes;
+    return END_BYTES_MIN + MIN(o->bytes / END_SHARE, OBJECT_WINDOW_BYTES);
+}
+
+/* Runs on any thread. */
+static int open_object(const struct walk *w, const struct catalog_object *o,
+                       struct bucket_call *call, struct object_reader *r)
+{
+    const struct pack_chain *c = w->chain;
+    const int e = object_open_with_end(r, c->bucket, call, c->ring, o, NULL, end_bytes(o));
+
+    return e == 0 && w->stubs != NULL ? object_load_from(r, r->pack->directory_offset) : e;
+}
+
+/* The directory is also kept decompressed. A pack that may be frozen is opened by its whole tail,
+ * whose size is not known yet, but is seldom more than a quarter of the pack. */
+static uint64_t weigh_ahead(void *arg, size_t item)
+{
+    const struct walk *w = arg;
+    const struct catalog_object *o = &w->catalog.at[w->ahead_from + item];
+    const bool may_be_frozen = o->has[CATALOG_TAIL] && o->storage_class[0] != '\0' &&
+                               strncmp(o->storage_class, "STANDARD", 8) != 0;
+
+    return 4 * end_bytes(o) + (may_be_frozen ? o->bytes / 4 : 0);
+}
+
+static int open_ahead(void *arg, size_t item, struct bucket_call *call, void *reader)
+{
+    const struct walk *w = arg;
+    const struct catalog_object *o = &w->catalog.at[w->ahead_from + item];
+
+    return catalog_is_usable(o) ? open_object(w, o, call, reader) : 0;
+}
+
+/* The chain mostly takes usable objects in the catalog's order, and those were opened ahead. */
 static int try_object(struct walk *w, const struct catalog_object *o)
 {
+    const size_t at = (size_t)(o - w->catalog.at);
     struct pack_chain *c = w->chain;
     char name[BUCKET_NAME_BYTES];
     struct log_origin begin = { 0 };
-    struct object_reader r;
-    int e = object_open(&r, c->bucket, &c->call, c->ring, o);
+    struct object_reader own, *r = &own;
+    int e;
 
+    if (at >= w->ahead_next && catalog_is_usable(o)) {
+        e = prefetch_take(w->ahead, at - w->ahead_from);
+        w->ahead_next = at + 1;
+        r = prefetch_result(w->ahead);
+        r->call = &c->call;
+    } else {
+        e = open_object(w, o, &c->call, r);
+    }
     catalog_name(o, o->has[CATALOG_LOST] ? CATALOG_TAIL : CATALOG_PACK, name);
     if (e == -ENOENT)
         FAIL(c, e, "%s is missing", name);
-    e = e ?: check_link(w, &r, &begin);
+    e = e ?: check_link(w, r, &begin);
     if (e == 0 && !catalog_is_good(o))
-        e = object_verify(&r, UINT64_MAX);
-    e = e ?: add_link(w, o, &r, begin.time_ns);
-    object_close(&r);
+        e = object_verify(r, UINT64_MAX);
+    e = e ?: add_link(w, o, r, begin.time_ns);
+    object_close(r);
     return e;
 }
 
@@ -220,7 +284,7 @@ static int note_lost(const struct walk *w, uint64_t since)
     return e;
 }
 
-static int follow(struct walk *w)
+static int add_links(struct walk *w)
 {
     struct pack_chain *c = w->chain;
     struct catalog_object *o;
@@ -240,6 +304,21 @@ static int follow(struct walk *w)
     }
     note_end(w);
     return 0;
+}
+
+static int follow(struct walk *w)
+{
+    const struct prefetch_list list = {
+        w->catalog.n - w->from, sizeof(struct object_reader), w, weigh_ahead, open_ahead,
+        pack_chain_release
+    };
+    int e;
+
+    w->ahead_from = w->ahead_next = w->from;
+    e = prefetch_start(&w->ahead, &list, w->chain->threads, &w->chain->call) ?: add_links(w);
+    prefetch_stop(w->ahead);
+    w->ahead = NULL;
+    return e;
 }
 
 static int walk_from(struct walk *w, uint64_t since)

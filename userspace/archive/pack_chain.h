@@ -10,8 +10,8 @@
  *   pack_chain_first.c  finds out where the log begins
  *   pack_chain_files.c  writes them into a directory
  *
- * Thread:  one, which may wait.
- * Memory:  the catalog, and one pack.
+ * Thread:  one, which may wait and does all writing. `threads` more fetch and check packs.
+ * Memory:  the catalog, the links, and what prefetch.h allows.
  * Errors:  those of object.h, with the sentence in the call. -EXDEV: the bucket has the packs of
  *          two logs.
  */
@@ -23,6 +23,7 @@
 #include <sys/types.h>
 
 #include "archive/object.h"
+#include "cluster/disk/pack_file.h"
 
 struct pack_chain_link {
     struct catalog_object object;
@@ -31,6 +32,9 @@ struct pack_chain_link {
     bool has_base;                   /* it has the state before it, or needs none */
     bool cuts_segment;               /* its segments do not continue those of the link before it */
     bool is_frozen;
+    /* What the chain has learnt of the object, so that one request can open it again. */
+    char version[BUCKET_VERSION_BYTES];
+    uint64_t bytes, sections_offset, directory_offset;
 };
 
 struct pack_chain {
@@ -41,8 +45,10 @@ struct pack_chain {
     void *arg;
     size_t links_max;  /* it stops after so many, as if the next were damaged; 0: no limit */
     bool is_selection; /* the packs were picked by hand, so they may begin anywhere */
-    uint64_t point_index, point_ns;     /* no later record is needed; both 0: all are */
-    const struct pack_visitor *visitor; /* sees the packs that are checked whole; may be NULL */
+    uint64_t point_index, point_ns; /* no later record is needed; both 0: all are */
+    unsigned threads;               /* see prefetch.h; 0: one request at a time */
+    /* Sees the packs that are checked whole, on several threads at once. May be NULL. */
+    const struct pack_visitor *visitor;
 
     struct pack_chain_link *at;
     size_t n, room;
@@ -70,11 +76,16 @@ size_t pack_chain_state_link(const struct pack_chain *c, size_t link);
 /* Makes a log of the links first..last, as local packs after a base. The base says that the links
  * before them are archived. */
 int pack_chain_write_log(struct pack_chain *c, struct disk *d, size_t first, size_t last);
-/* Writes the stub that a node needs. With `check`, it first reads and checks the whole pack.
- * replaces: the link has a stub already, which is removed. The stub of a recent pack has all its
- * frames, because a cluster that still runs removes that pack soon. */
-int pack_chain_write_stub(struct pack_chain *c, struct disk *d, size_t link, bool check,
-                          bool replaces);
+
+struct pack_chain_stub {
+    size_t link;
+    bool check;                       /* the whole pack is read and checked first */
+    const struct pack_name *replaces; /* the link's existing stub, which is removed; or NULL */
+};
+/* Writes the stubs that a node needs, in this order, each durably before the next. The stub of a
+ * recent pack has all its frames, because a cluster that still runs removes that pack soon. */
+int pack_chain_write_stubs(struct pack_chain *c, struct disk *d,
+                           const struct pack_chain_stub *stubs, size_t n);
 /* The link below `end` for which this stub was written, or -1. */
 ssize_t pack_chain_find_stub(const struct pack_chain *c, struct disk *d, const char *file,
                              size_t end);
@@ -83,6 +94,8 @@ ssize_t pack_chain_find_stub(const struct pack_chain *c, struct disk *d, const c
  * that is `enough`. */
 int pack_chain_find_first(struct pack_chain *c, const struct catalog *catalog, uint64_t enough,
                           uint64_t *ret);
+/* For pack_chain.c: closes a struct object_reader, as the release() of a prefetch_list. */
+void pack_chain_release(void *reader);
 /* For pack_chain.c: writes the bytes of an open pack from held_from on. */
 int pack_chain_write_file(struct pack_chain *c, struct disk *d, struct object_reader *r,
                           uint64_t held_from);

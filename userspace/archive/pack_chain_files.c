@@ -3,17 +3,21 @@
  */
 #include "archive/pack_chain.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "archive/locator.h"
+#include "archive/prefetch.h"
 #include "base/text_fault.h"
 #include "cluster/disk/base.h"
 #include "cluster/copy/copy.h"
 #include "cluster/disk/stub.h"
 #include "cluster/snapshot/checkpoint.h"
 #include "store/state/saved.h"
+
+#define UNPACKER_BYTES (2u << 20) /* about what the check of a pack needs beside its window */
 
 #define FAIL(c, code, ...) text_fail((c)->call.why, BUCKET_WHY_BYTES, code, __VA_ARGS__)
 
@@ -60,15 +64,49 @@ int pack_chain_write_file(struct pack_chain *c, struct disk *d, struct object_re
     return written(c, r, e);
 }
 
-/* The store may answer otherwise than when the chain was read. */
-static int open_link(struct pack_chain *c, struct object_reader *r, const struct pack_chain_link *l)
-{
-    const int e = object_open(r, c->bucket, &c->call, c->ring, &l->object);
+void pack_chain_release(void *reader) { object_close(reader); }
 
+/* Opens a link again, with its bytes from `offset` on in memory. The store may have frozen, replaced
+ * or altered the pack since the chain was read. Runs on any thread. */
+static int open_link(const struct pack_chain *c, struct bucket_call *call, struct object_reader *r,
+                     const struct pack_chain_link *l, uint64_t offset)
+{
+    const bool is_known = !l->is_frozen && !l->object.has[CATALOG_LOST];
+    struct bucket_object known = { .bytes = l->bytes };
+    int e;
+
+    assert(offset < l->bytes);
+    catalog_name(&l->object, CATALOG_PACK, known.name);
+    memcpy(known.version, l->version, sizeof known.version);
+    e = object_open_with_end(r, c->bucket, call, c->ring, &l->object, is_known ? &known : NULL,
+                             l->bytes - offset);
+    if (is_known && (e == -ENOMEDIUM || e == -ENOENT)) {
+        object_close(r);
+        e = object_open(r, c->bucket, call, c->ring, &l->object);
+    }
     r->visitor = c->visitor;
-    return e == 0 && memcmp(&r->pack->range, &l->range, sizeof l->range) != 0
-               ? FAIL(c, -EILSEQ, "%s was altered while it was read", r->object.name)
-               : e;
+    if (e == 0 && memcmp(&r->pack->range, &l->range, sizeof l->range) != 0)
+        return text_fail(call->why, sizeof call->why, -EILSEQ, "%s was altered while it was read",
+                         r->object.name);
+    return e;
+}
+
+/* The links that are fetched ahead: those of `stubs`, or else all from `first` on. */
+struct fetching {
+    const struct pack_chain *chain;
+    const struct pack_chain_stub *stubs;
+    size_t first;
+};
+
+/* Takes over a reader that another thread may have opened. */
+static struct object_reader *adopt_reader(struct pack_chain *c, const struct prefetch *ahead,
+                                          size_t link)
+{
+    struct object_reader *r = prefetch_result(ahead);
+
+    assert(memcmp(&r->pack->range, &c->at[link].range, sizeof r->pack->range) == 0); /* A7 */
+    r->call = &c->call;
+    return r;
 }
 
 /* The recent packs are local ones if possible. But local segments must not overlap, and no lost or
@@ -147,7 +185,7 @@ static int write_base(struct pack_chain *c, struct disk *d, struct object_reader
     for (size_t i = from; e == 0 && i < link; i++) {
         struct object_reader earlier;
 
-        e = open_link(c, &earlier, &c->at[i]);
+        e = open_link(c, &c->call, &earlier, &c->at[i], c->at[i].directory_offset);
         if (e == 0 && i == from && c->at[i].range.first > 1)
             e = read_state(c, &earlier, k);
         earlier.visitor = &folder;
@@ -166,46 +204,131 @@ static int write_base(struct pack_chain *c, struct disk *d, struct object_reader
     return e;
 }
 
+static uint64_t weigh_local(void *arg, size_t item)
+{
+    const struct fetching *f = arg;
+
+    return f->chain->at[f->first + item].bytes + UNPACKER_BYTES;
+}
+
+static int fetch_local(void *arg, size_t item, struct bucket_call *call, void *reader)
+{
+    const struct fetching *f = arg;
+    const int e = open_link(f->chain, call, reader, &f->chain->at[f->first + item], 0);
+
+    return e ?: object_load_from(reader, 0) ?: object_verify(reader, UINT64_MAX);
+}
+
 int pack_chain_write_log(struct pack_chain *c, struct disk *d, size_t first, size_t last)
 {
-    int e = 0;
+    struct fetching f = { c, .first = first };
+    const struct prefetch_list list = {
+        last + 1 - first,  sizeof(struct object_reader), &f, weigh_local, fetch_local,
+        pack_chain_release
+    };
+    struct prefetch *ahead = NULL;
+    int e;
 
+    assert(first <= last && last < c->n);
+    e = prefetch_start(&ahead, &list, c->threads, &c->call);
     for (size_t i = first; e == 0 && i <= last; i++) {
-        struct object_reader r;
+        struct object_reader *r;
 
-        e = open_link(c, &r, &c->at[i]) ?: object_load(&r) ?: object_verify(&r, UINT64_MAX);
-        if (e == 0 && i == first && r.pack->range.first > 1)
-            e = write_base(c, d, &r, i);
-        e = e ?: pack_chain_write_file(c, d, &r, 0);
+        e = prefetch_take(ahead, i - first);
+        if (e < 0)
+            break;
+        r = adopt_reader(c, ahead, i);
+        assert(i == first || !c->at[i].cuts_segment); /* A8 */
+        if (i == first && r->pack->range.first > 1)
+            e = write_base(c, d, r, i);
+        e = e ?: pack_chain_write_file(c, d, r, 0);
         if (e == 0 && i == last)
-            e = written(c, &r, log_copy_mark(d, r.pack->range.last));
-        object_close(&r);
+            e = written(c, r, log_copy_mark(d, r->pack->range.last));
         if (c->progress != NULL)
             c->progress(c->arg, i + 1 - first, last + 1 - first);
     }
+    prefetch_stop(ahead);
     return e;
 }
 
-int pack_chain_write_stub(struct pack_chain *c, struct disk *d, size_t link, bool check,
-                          bool replaces)
+static bool has_whole_stub(const struct pack_chain_link *l)
 {
-    const bool is_whole = c->at[link].object.is_recent && !c->at[link].is_frozen;
-    char locator[STUB_LOCATOR_BYTES] = "";
-    struct object_reader r;
-    int e = open_link(c, &r, &c->at[link]);
+    return l->object.is_recent && !l->is_frozen;
+}
 
-    if (e == 0 && (check || is_whole))
-        e = object_verify(&r, UINT64_MAX);
-    e = e ?: locator_write(locator, sizeof locator, c->bucket, &c->call, &r.object, 0);
-    if (e == 0 && is_whole)
-        e = written(c, &r, stub_write_whole(d, r.pack, &r.source, locator));
-    else if (e == 0 &&
-             (e = (replaces ? stub_write : stub_add)(d, r.pack, &r.source, locator)) == -EILSEQ &&
-             r.error == 0)
-        object_refuse_tail(&r);
-    else if (e < 0 && locator[0] != '\0')
-        written(c, &r, e);
-    object_close(&r);
+/* The offset from which a stub's pack is fetched ahead. A very large stub is instead fetched piece
+ * by piece while it is written. */
+static uint64_t ahead_offset(const struct pack_chain_link *l, bool check)
+{
+    const bool needs_all = has_whole_stub(l) || (check && l->bytes <= OBJECT_WINDOW_BYTES);
+    const uint64_t offset = needs_all ? 0 : l->sections_offset;
+
+    return l->bytes - offset <= PREFETCH_BYTES_MAX || l->is_frozen ? offset : l->directory_offset;
+}
+
+static uint64_t weigh_stub(void *arg, size_t item)
+{
+    const struct fetching *f = arg;
+    const struct pack_chain_stub *s = &f->stubs[item];
+    const struct pack_chain_link *l = &f->chain->at[s->link];
+    const uint64_t bytes = l->bytes - ahead_offset(l, s->check);
+
+    if (!s->check && !has_whole_stub(l))
+        return bytes;
+    return MAX(bytes, MIN(l->bytes, OBJECT_WINDOW_BYTES)) + UNPACKER_BYTES;
+}
+
+/* The check of a large pack moves the reader's window, so the stub's bytes are fetched after it. */
+static int fetch_stub(void *arg, size_t item, struct bucket_call *call, void *reader)
+{
+    const struct fetching *f = arg;
+    const struct pack_chain_stub *s = &f->stubs[item];
+    const struct pack_chain_link *l = &f->chain->at[s->link];
+    const uint64_t offset = ahead_offset(l, s->check);
+    struct object_reader *r = reader;
+    int e;
+
+    if (!s->check && !has_whole_stub(l))
+        return open_link(f->chain, call, r, l, offset);
+    e = open_link(f->chain, call, r, l, offset == 0 ? 0 : l->directory_offset);
+    return e ?: object_verify(r, UINT64_MAX) ?: object_load_from(r, MIN(offset, r->object.bytes));
+}
+
+static int write_stub(struct pack_chain *c, struct disk *d, const struct pack_chain_stub *s,
+                      struct object_reader *r)
+{
+    char locator[STUB_LOCATOR_BYTES];
+    int e = locator_write(locator, sizeof locator, c->bucket, &c->call, &r->object, 0);
+
+    assert(s->replaces == NULL || s->replaces->last == r->pack->range.last); /* A9 */
+    if (e < 0)
+        return e;
+    e = s->replaces != NULL ? stub_remove(d, s->replaces) : 0;
+    if (e < 0 && e != -ENOENT) /* the whole stub of a later link may have replaced it */
+        return written(c, r, e);
+    if (has_whole_stub(&c->at[s->link]))
+        return written(c, r, stub_write_whole(d, r->pack, &r->source, locator));
+    e = stub_add(d, r->pack, &r->source, locator);
+    return e == -EILSEQ && r->error == 0 ? object_refuse_tail(r) : written(c, r, e);
+}
+
+int pack_chain_write_stubs(struct pack_chain *c, struct disk *d,
+                           const struct pack_chain_stub *stubs, size_t n)
+{
+    struct fetching f = { c, .stubs = stubs };
+    const struct prefetch_list list = { n,          sizeof(struct object_reader),
+                                        &f,         weigh_stub,
+                                        fetch_stub, pack_chain_release };
+    struct prefetch *ahead = NULL;
+    int e = prefetch_start(&ahead, &list, c->threads, &c->call);
+
+    for (size_t i = 0; e == 0 && i < n; i++) {
+        e = prefetch_take(ahead, i);
+        e = e ?: write_stub(c, d, &stubs[i], adopt_reader(c, ahead, stubs[i].link));
+        if (c->progress != NULL)
+            c->progress(c->arg, i + 1, n);
+    }
+    prefetch_stop(ahead);
     return e;
 }
 

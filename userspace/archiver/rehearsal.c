@@ -11,7 +11,7 @@
 #include "archiver/archiver_private.h"
 #include "archive/pack_chain.h"
 
-#define LINKS_MAX 256u /* in one round; each takes about five requests */
+#define LINKS_MAX 256u /* in one round; each takes about four requests */
 #define FIRST_NS  (60 * NS_PER_S)
 #define RETRY_NS  (10 * NS_PER_S)
 

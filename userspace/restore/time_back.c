@@ -3,6 +3,7 @@
  */
 #include "restore/time_back.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <pb_decode.h>
 #include <pb_encode.h>
@@ -203,6 +204,7 @@ int time_back(struct disk *from, struct disk *to, const uint8_t log_id[COPY_LOG_
         return 0;
     e = date(&d, log_id, ret_first);
     if (e == 0) {
+        assert(log_persisted_index(d.log) == copied->index); /* A10 */
         copied->time_ns = log_last_time_ns(d.log);
         log_digest(d.log, copied->digest);
     }

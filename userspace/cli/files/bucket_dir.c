@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <sys/wait.h>
 
+#include "archive/prefetch.h"
 #include "base/clock.h"
 #include "base/file.h"
 #include "cli/common/cli.h"
@@ -84,14 +85,20 @@ void bucket_dir_progress(void *arg, uint64_t done, uint64_t all)
     struct bucket_dir *b = arg;
     const bool is_terminal = isatty(STDERR_FILENO);
     const uint64_t now_ns = clock_monotonic_ns();
+    char left[TIME_LEFT_TEXT_BYTES];
 
+    if (done >= all || all - done > b->left.newest.remaining) /* a step ends, or another begins */
+        b->left = (struct time_left){ 0 };
+    if (done < all)
+        time_left_note(&b->left, now_ns, all - done);
     if (done >= all && is_terminal)
         fputs("\r\033[K", stderr);
     if (done >= all || now_ns < b->told_ns + (is_terminal ? NS_PER_S / 10 : 10 * NS_PER_S))
         return;
     b->told_ns = now_ns;
-    fprintf(stderr, "%s%s: %" PRIu64 " of %" PRIu64 " packs%s", is_terminal ? "\r" : "",
-            b->log.work, done, all, is_terminal ? "\033[K" : "\n");
+    fprintf(stderr, "%s%s: %" PRIu64 " of %" PRIu64 " %s, %s%s", is_terminal ? "\r" : "",
+            b->log.work, done, all, b->log.unit, time_left_text(&b->left, left),
+            is_terminal ? "\033[K" : "\n");
 }
 
 int bucket_dir_refuse(const struct bucket_dir *b, int e)
@@ -184,6 +191,7 @@ int bucket_dir_make(struct bucket_dir *b, const struct archive_access *access)
                               access->ring,
                               .progress = bucket_dir_progress,
                               .arg = b,
+                              .threads = (unsigned)b->parallel ?: PREFETCH_THREADS_MAX,
                               .visitor = b->visitor,
                               .is_selection =
                                   has(b->name, CATALOG_PACKS) && !has(b->name, "catalog") };

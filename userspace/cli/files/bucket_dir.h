@@ -11,6 +11,7 @@
 #include <limits.h>
 
 #include "archive/access.h"
+#include "base/time/time_left.h"
 #include "cli/common/times.h"
 #include "restore/bucket_log.h"
 
@@ -19,10 +20,12 @@ struct bucket_dir {
     const char *name;
     const struct as_of *point; /* the directory ends with the pack that has it; NULL: the last */
     const struct pack_visitor *visitor; /* see struct pack_chain */
+    uint64_t parallel;                  /* requests at a time; 0: the default */
 
     struct bucket_log log; /* the caller sets `since` and `for_queries` */
     char path[PATH_MAX];
     uint64_t told_ns;
+    struct time_left left; /* of the current step */
 };
 
 /* Is it a URL, or a directory with an archive? */
@@ -34,7 +37,8 @@ int bucket_dir_make(struct bucket_dir *b, const struct archive_access *access);
 /* The lost packs up to the point, as objects for --json. Each one is also printed to `out`. */
 json_t *bucket_dir_holes(const struct bucket_dir *b, FILE *out);
 
-/* Shows b->log.work and its progress now and then; with `done` equal to `all`, it clears the line. */
+/* Shows b->log.work, its progress and its time left now and then. With `done` equal to `all`, it
+ * ends the step, and clears the line. */
 void bucket_dir_progress(void *b, uint64_t done, uint64_t all);
 /* Reports an error of b->log.chain. */
 int bucket_dir_refuse(const struct bucket_dir *b, int e);

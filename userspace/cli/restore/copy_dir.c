@@ -15,6 +15,7 @@
 
 #include "base/clock.h"
 #include "base/file.h"
+#include "base/time/time_left.h"
 #include "cli/common/cli.h"
 #include "cli/common/incomplete.h"
 #include "cli/files/log_dir.h"
@@ -138,6 +139,7 @@ struct progress {
     unsigned told;  /* per cent */
     uint64_t told_ns, begun_ns;
     uint64_t mb_per_s; /* 0: no limit */
+    struct time_left left;
     bool terminal;
 };
 
@@ -147,8 +149,9 @@ static bool on_progress(void *arg, const struct log_copied *now)
     uint64_t done = now->read < p->bytes ? now->read : p->bytes;
     unsigned percent = p->bytes > 0 ? (unsigned)(done * 100 / p->bytes) : 0;
     uint64_t now_ns = clock_monotonic_ns(), due_ns = p->begun_ns;
-    char time[CLI_TIME_BYTES], bytes[CLI_BYTES_BYTES];
+    char time[CLI_TIME_BYTES], bytes[CLI_BYTES_BYTES], left[TIME_LEFT_TEXT_BYTES];
 
+    time_left_note(&p->left, now_ns, p->bytes - done);
     if (p->mb_per_s > 0)
         due_ns += now->read * 1000 / p->mb_per_s;
     if (due_ns > now_ns) {
@@ -161,8 +164,9 @@ static bool on_progress(void *arg, const struct log_copied *now)
         return true;
     p->told = percent;
     p->told_ns = now_ns;
-    fprintf(stderr, "%s%u %%: %s, up to %s%s", p->terminal ? "\r" : "", percent,
-            cli_bytes(bytes, now->bytes), cli_time(time, now->time_ns), p->terminal ? "   " : "\n");
+    fprintf(stderr, "%s%u %%: %s, up to %s, %s%s", p->terminal ? "\r" : "", percent,
+            cli_bytes(bytes, now->bytes), cli_time(time, now->time_ns),
+            time_left_text(&p->left, left), p->terminal ? "\033[K" : "\n");
     return true;
 }
 

@@ -7,6 +7,7 @@
 #include "cli/restore/drill.h"
 
 #include <inttypes.h>
+#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -14,6 +15,7 @@
 #include "archive/access.h"
 #include "archiver/holdings/holdings.h"
 #include "archive/object.h"
+#include "archive/prefetch.h"
 #include "audit/trail/days.h"
 #include "base/alloc.h"
 #include "base/clock.h"
@@ -110,7 +112,8 @@ static int check_beginning(const struct cli_options *o, const char *url,
 
 /* Facts from the packs' records. Packs are read in any order, some twice, and some not at all. */
 struct told {
-    json_t *expected; /* the names of objects, each with the time from which it must exist */
+    pthread_mutex_t lock; /* several packs are read at once, each by one thread */
+    json_t *expected;     /* the names of objects, each with the time from which it must exist */
     size_t n, room;
     bool lacks_memory;
     /* Consecutive records that were read. Only the first of them may have a signed checkpoint. */
@@ -123,11 +126,13 @@ struct told {
 
 static void note_record(void *arg, const struct pack_record *p)
 {
+    static _Thread_local size_t own; /* the stretch that this thread has added last */
     struct told *t = arg;
     const struct log_record *r = &p->record;
     struct stretch s = { r->index, r->index, .time_ns = r->time_ns };
     struct frontier f;
 
+    pthread_mutex_lock(&t->lock);
     if (lines_are_in(r, p->payload)) {
         const uint64_t day = r->time_ns / TRAIL_DAY_NS;
         char name[NAME_BYTES] = DAYS_IN_BUCKET;
@@ -139,12 +144,15 @@ static void note_record(void *arg, const struct pack_record *p)
         s.signed_index = f.index;
         s.tree_first = f.first;
     }
-    if (s.signed_index == 0 && t->n > 0 && t->at[t->n - 1].last + 1 == r->index)
-        t->at[t->n - 1].last++;
-    else if (ALLOC_GROW(t->at, t->room, t->n + 1))
-        t->at[t->n++] = s;
-    else
+    if (s.signed_index == 0 && own < t->n && t->at[own].last + 1 == r->index) {
+        t->at[own].last++;
+    } else if (ALLOC_GROW(t->at, t->room, t->n + 1)) {
+        own = t->n++;
+        t->at[own] = s;
+    } else {
         t->lacks_memory = true;
+    }
+    pthread_mutex_unlock(&t->lock);
 }
 
 static int by_first(const void *left, const void *right)
@@ -228,18 +236,45 @@ static int check_expected(struct bucket *b, const char *folder, json_t *expected
 
 /* --- the table -------------------------------------------------------------------------------- */
 
-static int check_file(struct bucket *b, struct bucket_call *call, const struct data_file *f)
+struct table_files {
+    struct bucket *bucket;
+    const struct data_file *at;
+};
+
+static uint64_t weigh_file(void *arg, size_t item)
 {
+    const struct table_files *t = arg;
+
+    return t->at[item].stored->bytes;
+}
+
+static int check_file(void *arg, size_t item, struct bucket_call *call, void *unused)
+{
+    const struct table_files *t = arg;
+    const struct data_file *f = &t->at[item];
     struct bucket_object o = { 0 };
     void *data = malloc(f->stored->bytes + 1);
     int e;
 
     strcpy(o.name, f->stored->name);
-    e = data != NULL ? bucket_read(b, call, &o, data, f->stored->bytes, 0)
+    e = data != NULL ? bucket_read(t->bucket, call, &o, data, f->stored->bytes, 0)
                      : text_fail(call->why, sizeof call->why, -ENOMEM, "there is no memory");
     if (e == 0 && crc32c(0, data, f->stored->bytes) != f->checksum)
         e = text_fail(call->why, sizeof call->why, -EILSEQ, "%s is damaged", o.name);
     free(data);
+    return e;
+}
+
+static int check_files(struct bucket *b, struct bucket_call *call, const struct data_files *files)
+{
+    struct table_files t = { b, files->at };
+    const struct prefetch_list list = { files->n, 0, &t, weigh_file, check_file, NULL };
+    struct prefetch *ahead = NULL;
+    int e = prefetch_start(&ahead, &list, PREFETCH_THREADS_MAX, call);
+
+    for (size_t i = 0; e == 0 && i < files->n; i++)
+        e = prefetch_take(ahead, i);
+    prefetch_stop(ahead);
     return e;
 }
 
@@ -266,8 +301,7 @@ static int check_table(const struct archive_access *access, json_t *counts)
     e = e ?: progress_load(t, &call, &progress, &files);
     if (e == 0 && iceberg_state(t).version == 0)
         e = text_fail(call.why, sizeof call.why, -ENOENT, "%.400s has none", config.url);
-    for (size_t i = 0; e == 0 && i < files.n; i++)
-        e = check_file(table.bucket, &call, &files.at[i]);
+    e = e ?: check_files(table.bucket, &call, &files);
     json_object_set_new(counts, "tableFiles", json_integer((json_int_t)files.n));
     data_files_fini(&files);
     iceberg_close(t);

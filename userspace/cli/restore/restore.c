@@ -4,10 +4,12 @@
  */
 #include <errno.h>
 #include <inttypes.h>
+#include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "archive/prefetch.h"
 #include "archiver/holdings/places.h"
 #include "base/clock.h"
 #include "base/hex.h"
@@ -95,6 +97,8 @@ static const struct flag flags[] = {
       "read and check N MB of the newest packs that stay there (default: 256)" },
     { "since", "INDEX", FLAG_NUMBER(bucket.log.since, 1, INT64_MAX),
       "leave out the packs that end before this record" },
+    { "parallel", "N", FLAG_NUMBER(bucket.parallel, 1, PREFETCH_THREADS_MAX),
+      "send up to N requests at a time (default: 32)" },
     { .name = NULL },
 };
 
@@ -210,6 +214,8 @@ static int fetch_bucket(struct restore *o)
     const struct pack_chain_link *last;
     int rc = log_dir_access(o->common.config, o->from, &access);
 
+    /* Otherwise the arena of each thread that fetches would keep the large buffers it has freed. */
+    (void)mallopt(M_MMAP_THRESHOLD, 1 << 20);
     b->name = o->from;
     b->point = o->at != NULL ? &o->point : NULL;
     rc = rc ?: bucket_dir_make(b, access);

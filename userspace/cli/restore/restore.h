@@ -19,8 +19,8 @@ struct rehearsal {
     json_t *holes;            /* of bucket_dir_holes(). The caller releases it */
 };
 
-/* config may be NULL. The visitor sees all records that are read. Returns CLI_OK, or an exit code
- * after an error message. Sets *ret in every case. */
+/* config may be NULL. The visitor sees all records that are read, on several threads at once.
+ * Returns CLI_OK, or an exit code after an error message. Sets *ret in every case. */
 int restore_rehearse(const char *url, const char *config, const struct pack_visitor *visitor,
                      struct rehearsal *ret);
 
