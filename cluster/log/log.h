@@ -236,6 +236,9 @@ bool log_has_room(const struct log *l);
 bool log_is_cramped(const struct log *l);
 /* Has the log recently taken more than 16 MiB a second? */
 bool log_is_under_load(const struct log *l);
+/* The records up to `index` are committed elsewhere, and will come as fast as the log takes them.
+ * No receipt waits for them, so their segments get almost no zeros. */
+void log_expect_backlog(struct log *l, uint64_t index);
 /* Nonzero while no record can be appended before a write to the next segment has finished. The
  * number changes as that segment is filled. */
 uint64_t log_awaited_preparation(const struct log *l);

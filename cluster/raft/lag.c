@@ -15,7 +15,8 @@
 #include "base/clock.h"
 #include "cluster/raft/consensus.h"
 
-#define PUBLISH_NS (50 * NS_PER_MS) /* the precision of cluster_common.current_ns */
+#define PUBLISH_NS          (50 * NS_PER_MS) /* the precision of cluster_common.current_ns */
+#define BACKLOG_ENTRIES_MIN 1024u            /* fewer are not worth a segment with slower appends */
 
 static bool is_kept(const struct cluster *c, const struct promise *p)
 {
@@ -37,6 +38,10 @@ static void follow(struct cluster *c, const struct raft_append_entries *a)
     else if (f->still_ms == 0 || f->last != last)
         f->still_ms = c->heard_ms;
     f->last = last;
+    /* A node that has caught up once keeps its zeros, because receipts may be waiting for it. */
+    if (c->engine->current_ms == 0 && c->engine->led_ms == 0 &&
+        a->leader_commit > last + BACKLOG_ENTRIES_MIN)
+        log_expect_backlog(c->log, a->leader_commit);
 }
 
 /* One at a time: a node that is behind keeps the one that it is about to reach. */

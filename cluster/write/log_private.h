@@ -41,9 +41,10 @@ struct tail {
     int file; /* -1: none; the next append begins a segment */
     uint32_t seed;
     uint64_t offset, bytes;
-    uint64_t filled;    /* up to here the file has disk space; below bytes: it is sparse */
-    bool ended, sealed; /* sealed: by a LOG_SEAL */
-    bool sparse;        /* it was sealed before this start, and may have given back its space */
+    uint64_t filled;        /* up to here the file has disk space; below bytes: it is sparse */
+    uint64_t backlog_bytes; /* up to here, its records came as a backlog */
+    bool ended, sealed;     /* sealed: by a LOG_SEAL */
+    bool sparse;            /* it was sealed before this start, and may have given back its space */
 };
 
 struct log {
@@ -80,6 +81,7 @@ struct log {
     uint64_t free_bytes, free_checked_ns;
     uint64_t load_drained_ns;    /* when the leaky bucket of prepare.c is empty */
     uint64_t payload_drained_ns; /* the same for the bucket that counts no padding */
+    uint64_t backlog_last;       /* see log_expect_backlog(); 0: there was none */
     unsigned names_left;         /* segments whose names have room in the directory */
 
     void *zeros;         /* PREPARE_BYTES */

@@ -8,9 +8,9 @@
  * file is removed again, and the next try comes when the disk has room.
  *
  * Where the disk can, the file gets all its space at once, and zeros only for as much as the tail
- * has used, and some more. Under load, or while records are large, it gets only the first few. An
- * append behind the zeros is as safe, but slower. No zeros are ever in flight to a file that takes
- * records.
+ * has used, and some more. Under load, during a backlog, or while records are large, it gets only
+ * the first few. An append behind the zeros is as safe, but slower. No zeros are ever in flight to
+ * a file that takes records.
  *
  * A full disk must still take the entries that free it. So if the tail has ended and there is no
  * room for a whole segment, the next one begins as a sparse file, and gets its zeros piece by piece
@@ -113,7 +113,13 @@ void prepare_note_append(struct log *l, uint32_t payload_bytes)
     l->load_drained_ns =
         bucket_add(l, l->load_drained_ns, roundup(LOG_HEADER_BYTES + payload_bytes, LOG_ALIGN));
     l->payload_drained_ns = bucket_add(l, l->payload_drained_ns, payload_bytes);
+    if (l->last_index <= l->backlog_last)
+        l->tail.backlog_bytes = l->tail.offset;
 }
+
+void log_expect_backlog(struct log *l, uint64_t index) { l->backlog_last = index; }
+
+static bool has_backlog(const struct log *l) { return l->last_index < l->backlog_last; }
 
 bool log_is_under_load(const struct log *l) { return l->load_drained_ns > l->now_ns + LOAD_NS_MIN; }
 
@@ -142,15 +148,26 @@ static uint64_t paced_bytes(const struct log *l)
     return bytes - l->next_offset % bytes;
 }
 
-/* At a low and steady rate, the zeros are complete when the tail is four fifths full. */
+/* At a low and steady rate, the zeros are complete when the tail is four fifths full. After a
+ * backlog, they are spread in the same way over the rest of the tail. */
+static uint64_t due_bytes(const struct tail *t)
+{
+    const double stretch = (double)t->bytes / (double)(t->bytes - t->backlog_bytes);
+
+    assert(t->backlog_bytes <= t->offset && t->offset < t->bytes);
+    return (uint64_t)((double)(t->offset - t->backlog_bytes) * stretch) / 4 * 5;
+}
+
 static bool wants_zeros(const struct log *l)
 {
     const uint64_t all = l->config.segment_bytes, ahead = MIN(all / AHEAD_PARTS, AHEAD_BYTES_MAX);
 
     if (l->next_writing || !l->next_allocated)
         return !l->next_writing && l->prepare == PREPARE_FILLING;
+    if (has_backlog(l)) /* one write, without which write_header() does not work ahead */
+        return !l->tail.ended && l->next_offset == 0;
     return !l->tail.ended &&
-           l->next_offset < MIN(all, (takes_bulk(l) ? 0 : l->tail.offset / 4 * 5) + ahead);
+           l->next_offset < MIN(all, (takes_bulk(l) ? 0 : due_bytes(&l->tail)) + ahead);
 }
 
 static void fill(struct log *l)
@@ -195,8 +212,9 @@ static int begin(struct log *l)
     l->next_file = e;
     l->next_offset = 0;
     /* A start knows nothing of the load, and expects the highest. */
-    e = l->has_taken && !l->cramped ? l->disk->ops->allocate(l->disk, e, l->config.segment_bytes)
-                                    : -EOPNOTSUPP;
+    e = (l->has_taken || has_backlog(l)) && !l->cramped
+            ? l->disk->ops->allocate(l->disk, e, l->config.segment_bytes)
+            : -EOPNOTSUPP;
     if (e == -ENOSPC || e == -EDQUOT)
         return give_up(l);
     if (e < 0 && e != -EOPNOTSUPP)

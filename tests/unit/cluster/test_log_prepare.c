@@ -193,6 +193,28 @@ static void a_log_under_load_writes_few_zeros_until_it_is_quiet_again(void **sta
     assert_in_range(zeros_percent(100, 4), 100, 150);
 }
 
+static void a_backlog_gets_few_zeros_and_later_records_all_again(void **state)
+{
+    log_expect_backlog(l, log_last_index(l) + 1000);
+    assert_in_range(zeros_percent_of(1000, 200, 50 * NS_PER_US), 1, 9);
+    assert_in_range(zeros_percent_of(1000, 200, 50 * NS_PER_US), 100, 150);
+}
+
+static void a_backlog_spares_the_first_segment_its_zeros(void **state)
+{
+    struct log_config config = fixture_config();
+    char error[LOG_ERROR_BYTES];
+
+    log_close(l);
+    config.segment_bytes = 8 * PREPARE_BYTES;
+    assert_int_equal(log_open(&l, disk, &config, &fixture_origin, NULL, NULL, error), 0);
+    watch.zeros = l->zeros;
+    log_expect_backlog(l, 1000);
+    fill_segment();
+    append(LOG_EVENTS, 100);
+    assert_in_range(watch.zero_bytes, 1, PREPARE_BYTES);
+}
+
 static void marks_and_new_segments_do_not_block(void **state)
 {
     for (int i = 0; i < 4; i++)
@@ -238,6 +260,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_log_under_load_writes_few_zeros_until_it_is_quiet_again,
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(many_small_records_keep_their_zeros, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_backlog_gets_few_zeros_and_later_records_all_again, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(a_backlog_spares_the_first_segment_its_zeros, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(marks_and_new_segments_do_not_block, setup, teardown),
         cmocka_unit_test_setup_teardown(no_record_is_reported_before_its_segments_name_is_durable,
                                         setup, teardown),
