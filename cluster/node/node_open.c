@@ -225,7 +225,10 @@ static int node_open_log(struct cluster *c, const char *log_dir)
                             "%s/checkpoint; is a file system not mounted? To begin a new log, "
                             "move that directory away",
                             log_dir, c->config.dir);
-    return c->config.join_cluster_id != NULL ? 0 : consensus_bootstrap(c);
+    if (c->config.join_cluster_id == NULL)
+        return consensus_bootstrap(c);
+    log_expect_backlog(c->log, 1); /* the leader will say how long it is */
+    return 0;
 }
 
 /* Nobody has checked the records below the checkpoint that have to be applied again. An old copy of

@@ -274,7 +274,7 @@ static void row_gaps(struct columns *t, const sluice_v1_GapsStatus *g)
                     g->unreported);
 }
 
-static void row_paused_jobs(struct columns *t, const struct status_list *list)
+static void row_jobs(struct columns *t, const struct status_list *list)
 {
     char text[48];
 
@@ -284,6 +284,9 @@ static void row_paused_jobs(struct columns *t, const struct status_list *list)
         if (j->paused)
             columns_row(t, "job", "%s has paused for %s: %s", j->name,
                         duration_text(text, j->for_ns), j->text);
+        else if (j->text[0] != '\0' &&
+                 (strcmp(j->state, "working") == 0 || strcmp(j->state, "resting") == 0))
+            columns_row(t, "job", "%s is %s", j->name, j->text);
     }
 }
 
@@ -339,7 +342,7 @@ static void print_text(const sluice_v1_StatusResponse *s, const struct status_li
     columns_pair(t, "started in", duration_text(text, s->start_ns));
     row_log(t, s);
     row_retention(t, s);
-    row_paused_jobs(t, list);
+    row_jobs(t, list);
     if (s->has_archive)
         archive_status_rows(t, &s->archive, false);
     if (s->has_table)

@@ -12,8 +12,10 @@
 #include <jansson.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <time.h>
 
+#include "base/thread/thread.h"
 #include "tests/lib/cli_rig.h"
 
 #define DAY_S 86400
@@ -148,6 +150,37 @@ static void changes_are_asked_for_as_they_are_written(void **state)
     assert_int_equal(sluice(x, "cluster transfer 2 --json"), 0);
     assert_int_equal(m->node, 2);
     has("{\"result\":\"it is done\"}");
+}
+
+static struct thread releaser;
+
+/* Lets the fake's change end once the command has written to its stderr, the file `said`. */
+static void release_change(void *arg)
+{
+    struct fixture *x = arg;
+    char path[PATH_MAX];
+    struct stat st;
+
+    snprintf(path, sizeof path, "%s/said", x->dir);
+    while (!thread_stops(&releaser) && (stat(path, &st) < 0 || st.st_size == 0))
+        (void)thread_sleep_until(&releaser, clock_monotonic_ns() + 10 * NS_PER_MS);
+    x->fake.cluster.hold = false;
+}
+
+static void a_change_shows_how_much_of_the_log_a_node_has(void **state)
+{
+    struct fixture *x = *state;
+
+    healthy(x);
+    node(x, 0)->first_index = 101;
+    node(x, 2)->last_index = 400;
+    node(x, 2)->behind_ms = UINT64_MAX;
+    x->fake.cluster.hold = true;
+    serve(x, true);
+    assert_int_equal(thread_start(&releaser, "releaser", release_change, x), 0);
+    (void)sluice(x, "cluster add 3=c:3 2>said; cat said; rm said");
+    thread_stop(&releaser, NULL);
+    has("node 3 has 300 of 900 records, time left unknown");
 }
 
 static void what_loses_something_is_not_done_unasked(void **state)
@@ -520,6 +553,7 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         TEST(what_is_wrong_with_the_arguments_is_said),
         TEST(changes_are_asked_for_as_they_are_written),
+        TEST(a_change_shows_how_much_of_the_log_a_node_has),
         TEST(what_loses_something_is_not_done_unasked),
         TEST(a_refusal_is_one_sentence),
         TEST(a_healthy_cluster_ends_with_0),

@@ -18,6 +18,7 @@
 #define STEP_BYTES  (4u << 20)
 #define SAVE_BYTES  (64u << 20)
 #define DELAY_NS    (3 * NS_PER_S) /* what the node needs in order to serve comes first */
+#define REPORT_NS   (600 * NS_PER_S)
 #define LOOK_NS_MAX (3600 * NS_PER_S)
 
 static uint64_t crc_of(const struct unchecked *u)
@@ -283,6 +284,8 @@ static bool look(struct recheck *r)
     if (begins || r->wishes != r->wishes_seen) {
         r->left = r->wanted;
         r->wishes_seen = r->wishes;
+        r->time_left = (struct time_left){ 0 };
+        r->reported_ns = now_ns;
         r->hole = 0;
         r->hole_last = 0;
         r->wait_ns = DELAY_NS;
@@ -294,6 +297,22 @@ static bool look(struct recheck *r)
     if (r->left.last != 0 || r->hole != 0)
         job_due(&r->job, r->look_ns);
     return false;
+}
+
+/* Puts the progress into the job's status, and now and then into the node's log. */
+static void show_progress(struct recheck *r)
+{
+    const uint64_t now_ns = job_now_ns(&r->job);
+    char text[JOB_TEXT_BYTES], left[TIME_LEFT_TEXT_BYTES];
+
+    time_left_note(&r->time_left, now_ns, r->left.last + 1 - r->left.next);
+    snprintf(text, sizeof text, "checking the archive: at record %" PRIu64 " of %" PRIu64 ", %s",
+             r->left.next, r->left.last, time_left_text(&r->time_left, left));
+    job_describe(&r->job, text);
+    if (now_ns < r->reported_ns + REPORT_NS)
+        return;
+    r->reported_ns = now_ns;
+    report_info("recheck_progress", "%s", text);
 }
 
 static int step(void *arg, struct job *j)
@@ -323,6 +342,8 @@ static int step(void *arg, struct job *j)
         jobs_tell(JOB_ON_CONSUMER);
         return 1;
     }
+    if (e == 0 && r->left.next <= r->left.last)
+        show_progress(r);
     if (e < 0 || r->left.next <= r->left.last)
         return e ?: (r->unsaved_bytes >= SAVE_BYTES ? note_progress(r) : 0) ?: 1;
     /* The signer looks only at the newest checkpoint, so these would hide those that were cut. */

@@ -11,6 +11,7 @@
 #define SLUICE_AUDIT_SIGN_RECHECK_H
 
 #include "audit/sign/signer.h"
+#include "base/time/time_left.h"
 
 struct unchecked {
     uint64_t next, last, crc; /* last 0: none */
@@ -35,6 +36,8 @@ struct recheck {
     uint64_t history, hole, unsaved_bytes;
     bool has_history; /* the collected checkpoints are known to be of `history` */
     uint64_t look_ns, wait_ns;
+    struct time_left time_left;
+    uint64_t reported_ns; /* when the progress was last logged */
     struct frontier made; /* first 0: there is none */
 };
 

@@ -125,6 +125,14 @@ void job_reach(struct job *j, uint64_t history, uint64_t index)
     pthread_mutex_unlock(&list_lock);
 }
 
+void job_describe(struct job *j, const char *text)
+{
+    pthread_mutex_lock(&list_lock);
+    if (j->status.state == JOB_RESTS) /* otherwise the text is the reason for that state */
+        snprintf(j->status.text, sizeof j->status.text, "%s", text);
+    pthread_mutex_unlock(&list_lock);
+}
+
 void jobs_hurry(const char *name)
 {
     pthread_mutex_lock(&list_lock);
@@ -323,6 +331,8 @@ static void note_result(struct job *j, int e, uint64_t now_ns)
     const char *what = fails ? k->failure : NULL;
 
     pthread_mutex_lock(&list_lock);
+    if (e == 0 || (e > 0 && s->state != JOB_RESTS))
+        s->text[0] = '\0';
     s->steps++;
     s->failures += fails && !(j->fails_in_part && has_failed);
     if (!has_failed && (fails || s->state != JOB_WAITS))
@@ -331,9 +341,7 @@ static void note_result(struct job *j, int e, uint64_t now_ns)
     s->state = e >= 0                                      ? JOB_RESTS
                : j->failures_in_row + j->fails_in_part > 1 ? JOB_FAILS
                                                            : JOB_WAITS;
-    if (e >= 0)
-        s->text[0] = '\0';
-    else if (fails || !has_failed)
+    if (e < 0 && (fails || !has_failed))
         snprintf(s->text, sizeof s->text, "%s%s%.*s", what ?: "", what != NULL ? ": " : "",
                  (int)(sizeof s->text - 3 - strlen(what ?: "")),
                  j->why[0] != '\0' || !fails ? j->why : strerror(-e));

@@ -68,7 +68,7 @@ struct job_status {
     uint64_t steps, failures;
     uint64_t backlog_bytes; /* while it pauses */
     struct job_position position;
-    char text[JOB_TEXT_BYTES]; /* why it waits, pauses, fails or stalls */
+    char text[JOB_TEXT_BYTES]; /* why it waits, pauses, fails or stalls; or see job_describe() */
 };
 
 struct job {
@@ -131,6 +131,8 @@ void job_due(struct job *j, uint64_t at_ns);
 int job_fail(struct job *j, int e, const char *format, ...) __attribute__((format(printf, 3, 4)));
 /* A part of the work fails, and the rest goes on without backoff. Each step has to say it again. */
 void job_fail_in_part(struct job *j, const char *why);
+/* Says how far a long task has come. The status shows the text while the steps return 1. */
+void job_describe(struct job *j, const char *text);
 /* Sets the position in the job's status. */
 void job_reach(struct job *j, uint64_t history, uint64_t index);
 /* Has jobs_hurry() named it within the last JOB_HURRY_NS? */

@@ -9,15 +9,19 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/clock.h"
+#include "base/time/time_left.h"
 #include "cli/cluster/cluster.h"
 #include "cli/common/confirm.h"
 #include "cluster/copy/copy.h"
 
 #define LOOK_MS        1000 /* between two questions what the change waits for */
 #define LOOK_ANSWER_MS 500u
+#define CATCH_UP_NS    (10 * NS_PER_S) /* between two lines about a node that fetches the log */
 
 /* --- arguments ----------------------------------------------------------------------------------
  */
@@ -73,9 +77,38 @@ static void show_news(const char *what, char *shown, size_t bytes)
     snprintf(shown, bytes, "%s", what);
 }
 
-/* Prints what the leader waits for if that has changed, or that there is no leader. */
+/* The progress of a member that fetches the log. */
+struct catch_up {
+    uint32_t node;
+    uint64_t due_ns; /* of the next line */
+    struct time_left left;
+};
+
+/* Records that have left the leader's disk are not sent, so they do not count. */
+static void show_catch_up(struct catch_up *c, const sluice_v1_NodeStatus *n,
+                          const sluice_v1_NodeStatus *leader)
+{
+    const uint64_t before = MAX(leader->first_index, 1) - 1, has = MAX(n->last_index, before);
+    const uint64_t now_ns = clock_monotonic_ns();
+    char left[TIME_LEFT_TEXT_BYTES];
+
+    if (n->behind_ms == 0 || has >= leader->commit_index)
+        return;
+    if (c->node != n->node)
+        *c =
+            (struct catch_up){ .node = n->node, .due_ns = now_ns + 1 }; /* a rate takes two looks */
+    time_left_note(&c->left, now_ns, leader->commit_index - has);
+    if (now_ns < c->due_ns)
+        return;
+    c->due_ns = now_ns + CATCH_UP_NS;
+    fprintf(stderr, "node %" PRIu32 " has %" PRIu64 " of %" PRIu64 " records, %s\n", n->node,
+            has - before, leader->commit_index - before, time_left_text(&c->left, left));
+}
+
+/* Prints what the leader waits for if that has changed, or that there is no leader. Also prints
+ * the progress of members that are behind; catch_up has an element for each member. */
 static void show_progress(const struct cluster_options *o, bool needs_leader, char *shown,
-                          size_t bytes)
+                          size_t bytes, struct catch_up *catch_up)
 {
     const struct admin_request r = { .which = ADMIN_CLUSTER_STATUS,
                                      .cluster_status.timeout_ms = LOOK_ANSWER_MS };
@@ -90,6 +123,10 @@ static void show_progress(const struct cluster_options *o, bool needs_leader, ch
         show_news(s->members[i].status.change, shown, bytes);
     if (needs_leader && s->members_count > 0 && cluster_leader(s) == NULL)
         show_news("no node leads: the change waits for a leader", shown, bytes);
+    for (pb_size_t i = 0; i < s->members_count && cluster_leader(s) != NULL; i++) {
+        if (s->members[i].has_status)
+            show_catch_up(&catch_up[i], &s->members[i].status, cluster_leader(s));
+    }
     free(s);
 }
 
@@ -100,6 +137,7 @@ int cluster_ask_long(const struct cluster_options *o, const struct admin_request
         r->which != ADMIN_CLUSTER_INIT &&
         (r->which != ADMIN_RECOVERY || r->recovery.kind != sluice_v1_RecoveryRequest_Kind_FAILOVER);
     char shown[sizeof((sluice_v1_NodeStatus *)0)->change] = "";
+    struct catch_up catch_up[pb_arraysize(sluice_v1_ClusterStatusResponse, members)] = { 0 };
     struct admin_response response;
     struct admin_client c;
     int rc = cli_ask(&c, &o->common, r);
@@ -107,7 +145,7 @@ int cluster_ask_long(const struct cluster_options *o, const struct admin_request
     *ret = (sluice_v1_ClusterDone)sluice_v1_ClusterDone_init_zero;
     if (rc == CLI_OK) {
         while ((rc = cli_response_in(&c, LOOK_MS, &response)) == -1)
-            show_progress(o, needs_leader, shown, sizeof shown);
+            show_progress(o, needs_leader, shown, sizeof shown, catch_up);
     }
     if (rc == CLI_OK)
         rc = cli_decode(&response, ADMIN_BODY_CLUSTER_DONE, sluice_v1_ClusterDone_fields, ret);
