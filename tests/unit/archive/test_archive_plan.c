@@ -1,6 +1,5 @@
 /*
- * test_archive_plan.c - the next step of a node for the archive, the names of its objects, and
- * the forecast for its disk.
+ * test_archive_plan.c - the next step of a node for the archive, and the names of its objects.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -11,7 +10,6 @@
 #include <errno.h>
 #include <string.h>
 
-#include "archive/forecast.h"
 #include "archive/plan.h"
 #include "base/clock.h"
 #include "base/date.h"
@@ -279,19 +277,6 @@ static void test_a_full_disk_is_freed_also_if_it_has_no_room_for_the_stub(void *
     EXPECT(FREE, 0, 10);
 }
 
-static void test_the_forecast_follows_the_last_day_through_steps(void **state)
-{
-    static struct forecast forecast;
-    uint64_t full_s = 0, s;
-
-    for (s = 0; s < DAY_S; s += 60)
-        assert_int_equal(forecast_full_s(&forecast, s, 1000000000), 0);
-    /* 1,100 bytes a second come, and packing frees 100 of them once an hour. */
-    for (uint64_t t = 0; t <= 2 * DAY_S; t += 60)
-        full_s = forecast_full_s(&forecast, s + t, 1000000000 - 1100 * t + t / 3600 * 360000);
-    assert_in_range(full_s, 820000, 835000);
-}
-
 static void test_retention_removes_a_pack_only_when_no_failover_can_undo_it(void **state)
 {
     add(1, 10, 1, "v");
@@ -355,7 +340,6 @@ int main(void)
         TEST(test_the_packs_of_two_leaders_both_stay),
         TEST(test_records_are_freed_by_age_and_by_size_but_never_past_a_gap),
         TEST(test_a_full_disk_is_freed_also_if_it_has_no_room_for_the_stub),
-        TEST(test_the_forecast_follows_the_last_day_through_steps),
         TEST(test_each_pack_is_read_again_before_its_records_are_freed),
         TEST(test_a_log_that_is_ahead_is_uploaded_in_time),
         TEST(test_a_node_that_has_missed_a_prune_does_not_upload_its_records),

@@ -4,17 +4,63 @@
  * Thread:  any but workers and the cluster thread.
  */
 #include <string.h>
+#include <sys/param.h>
+#include <sys/statvfs.h>
 
 #include "archive/home.h"
 #include "audit/tree/span.h"
+#include "base/date.h"
 #include "daemon/state/operate.h"
+#include "store/retention/segments.h"
 
-uint64_t pipeline_disk_full_s(struct pipeline *p, uint64_t free_bytes)
+#define PAUSE_DAYS_MAX 4u /* without events, as over a long weekend */
+
+/* See forecast_facts.expiry_s. In a log that has lost its beginning, an oldest event that will
+ * expire within a few days means that events already expire. */
+static uint64_t find_expiry_s(const struct settings *s, const struct retention_turn *t)
 {
-    const uint64_t reserve = p->config->log.disk_free_bytes_min;
+    const uint64_t now_s = t->cluster.time_ns / NS_PER_S;
+    uint64_t days = 0, at_s;
 
-    return forecast_full_s(&p->forecast, clock_monotonic_ns() / NS_PER_S,
-                           free_bytes > reserve ? free_bytes - reserve : 0);
+    for (uint32_t type = 0; type < SETTINGS_TYPES; type++) {
+        if (settings_days(s, type) == 0)
+            return 0;
+        days = MAX(days, settings_days(s, type));
+    }
+    at_s = t->plan.held_ns / NS_PER_S + days * DAY_S;
+    if (t->plan.held_ns == 0 || t->plan.clock_leaps ||
+        at_s <= now_s + (t->plan.first > 1 ? PAUSE_DAYS_MAX * DAY_S : 0))
+        return 0;
+    return at_s - now_s;
+}
+
+void pipeline_note_disk(struct pipeline *p, const struct retention_turn *t,
+                        const struct settings *s, const struct segments *segments, bool packs)
+{
+    const struct cluster_status *c = &t->cluster;
+    const uint64_t reserve = p->config->log.disk_free_bytes_min;
+    struct forecast_facts f = {
+        .free_bytes = c->disk_free_bytes - MIN(reserve, c->disk_free_bytes),
+        .segment_bytes = c->log_bytes - c->pack_bytes,
+        .pack_bytes = c->pack_bytes,
+        .unused_bytes = c->log_bytes - c->content_bytes,
+        .packs = packs,
+        .is_catching_up = c->behind_ms == UINT64_MAX,
+        .log_bytes_max = s->retention_bytes,
+        .expiry_s = find_expiry_s(s, t),
+    };
+    struct dedupe_stats dedupe;
+    struct statvfs disk;
+
+    store_stats(p->store, &dedupe);
+    f.derived_bytes = dedupe.disk_bytes;
+    /* Each index takes a system call, and its size matters only in these cases. */
+    if (p->archiver != NULL || s->retention_bytes > 0 || s->retention_disk_percent > 0)
+        f.derived_bytes += segments_index_bytes(segments);
+    if (s->retention_disk_percent > 0 && statvfs(p->log_dir, &disk) == 0)
+        f.keeps_disk_free =
+            disk.f_blocks * disk.f_frsize / 100 * (100 - s->retention_disk_percent) > reserve;
+    forecast_note(&p->forecast, clock_monotonic_ns() / NS_PER_S, &f);
 }
 
 void pipeline_archive_status(struct pipeline *p, sluice_v1_StatusResponse *r)
@@ -29,7 +75,6 @@ void pipeline_archive_status(struct pipeline *p, sluice_v1_StatusResponse *r)
         .first_local_index = t.base + 1,
         .archived_index = t.archived,
         .cache_bytes = cache_bytes(p->access->cache),
-        .disk_full_s = t.open ? pipeline_disk_full_s(p, r->disk_free_bytes) : 0,
         .encrypts = p->access->ring != NULL,
     };
     if (p->archiver != NULL)
@@ -45,6 +90,9 @@ void pipeline_archive_status(struct pipeline *p, sluice_v1_StatusResponse *r)
         snprintf(r->archive.problem, sizeof r->archive.problem,
                  "the cluster has a bucket, but this node has no archive.url: configure it as on "
                  "the other nodes");
+    if (t.open)
+        r->archive.disk_full_s =
+            forecast_full_s(&p->forecast, p->archiver != NULL && r->archive.problem[0] == '\0');
 }
 
 int pipeline_archive(struct pipeline *p, const sluice_v1_ArchiveRequest *request,

@@ -213,6 +213,8 @@ static int make_plan(struct pipeline *p, const sluice_v1_Begins *now, struct ret
     /* The plan knows only segments with an index, and the log may begin in the middle of one. */
     if (e == 0 && (plan->held_ns == 0 || plan->next.first != plan->first))
         retention_find_time(p, plan->first, &plan->held_ns);
+    if (e == 0)
+        pipeline_note_disk(p, t, settings, &segments, packs);
     segments_close(&segments);
     free(settings);
     return e;
@@ -231,7 +233,6 @@ int retention_plan(struct pipeline *p, struct retention_turn *t)
     if (c->first_index == 0 || cluster_commit_index(p->cluster) == 0 ||
         cluster_beginning(p->cluster, &now) < 0)
         return -EAGAIN;
-    (void)pipeline_disk_full_s(p, c->disk_free_bytes);
     e = make_plan(p, &now, t);
     /* A segment that went or was packed meanwhile is in c->log_bytes, but may be missing from
      * the plan's list. Then the plan would remove as much again. */

@@ -102,9 +102,12 @@ int64_t retention_propose(struct pipeline *p, uint64_t epoch, sluice_v1_Begins *
                           char sentence[LOG_ERROR_BYTES]);
 void retention_status(struct pipeline *p, sluice_v1_StatusResponse *r);
 
-/* operate_archive.c: its parts of status. The first one takes a sample, and is due about once
- * a minute. */
-uint64_t pipeline_disk_full_s(struct pipeline *p, uint64_t free_bytes);
+struct segments;
+
+/* operate_archive.c: its parts of status. The first one gives the disk's forecast a sample, from a
+ * turn of retention with its plan and the limits that it keeps. packs: this node packs. */
+void pipeline_note_disk(struct pipeline *p, const struct retention_turn *t,
+                        const struct settings *s, const struct segments *segments, bool packs);
 void pipeline_archive_status(struct pipeline *p, sluice_v1_StatusResponse *r);
 
 /* operate_proof.c: adds the tree's frontier to a new beginning, if known. Returns false if the
