@@ -180,6 +180,9 @@ SECTIONS = [
             Row("backup_mb_per_s", "backup of a running node", MB_PER_S),
             Row("restore_events_per_s", "restore", MILLION),
         ]),
+        Part("recovery", f"recovery SLUICE_BENCH_RELEASE={OLD_BUILD}", [],
+             (*(f"release_restore_{mode}_speed_ratio" for mode in ("default", "unchecked", "verify", "at", "drill")),
+              "release_new_voter_bytes_ratio", "release_new_voter_time_ratio")),
     ]),
     Section("Three nodes", "", [
         Part("cluster_latency", "cluster SLUICE_BENCH_CLUSTER_ONLY=latency", [

@@ -44,6 +44,7 @@ benches() {
   echo calls
   echo disk
   echo archive
+  echo recovery
   echo background
   echo table
   echo files
@@ -230,6 +231,8 @@ for load in throttled throttled_batches; do
   target release_${load}_p99_ratio at-most 0.45
   target release_${load}_p50_rise_us at-most 1000
 done
+for mode in default unchecked verify at drill; do target release_restore_${mode}_speed_ratio at-least 8; done
+target release_new_voter_bytes_ratio at-most 0.6
 target release_repeated_query_ratio at-most 0.2
 target release_cluster_sustained_ratio at-least 1.15
 target release_cluster_burst_ratio at-least 0.95

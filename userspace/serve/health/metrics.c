@@ -163,10 +163,9 @@ static void put_archive(struct writer *w, const sluice_v1_ArchiveStatus *s)
     sample(w, "tier", "packs", s->pack_bytes);
     if (s->is_listed)
         sample(w, "tier", "bucket", s->bucket_bytes);
-    one_seconds(
-        w, GAUGE, "disk_time_to_full_seconds",
-        "Time until the disk is full, at the pace of the last day; +Inf: it is not filling.",
-        s->disk_full_s != 0 ? s->disk_full_s * NS_PER_S : UINT64_MAX);
+    one_seconds(w, GAUGE, "disk_time_to_full_seconds",
+                "Time until the disk is full, by the forecast; +Inf: it is not filling.",
+                s->disk_full_s != 0 ? s->disk_full_s * NS_PER_S : UINT64_MAX);
     family(w, GAUGE, "archive_newest_age_seconds",
            "Age of the newest record that is verified in the bucket; none without one.");
     if (s->safe_ns != 0)

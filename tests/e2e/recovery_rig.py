@@ -1,0 +1,74 @@
+"""recovery_rig.py - what the tests and the benchmark of recovery share: a bucket of many packs, and a new voter."""
+import os
+import pathlib
+import time
+from typing import Any, NamedTuple
+
+from archive_rig import EAGER
+from s3_server import KEY, REGION, SECRET, S3Server
+from sluice_cluster import Cluster
+from sluice_node import BIN, WORK, Node, expect_equal, stored, trade, wait_until
+
+URL = "s3://ticks/old"
+MODES = ["default", "unchecked", "verify", "at", "drill"]
+
+
+def fill_bucket(s3: S3Server, packs: int, binaries: str = BIN) -> None:
+    """Archives at least so many small packs under URL."""
+    bucket = pathlib.Path(WORK, "many-packs")
+    node = Node("lost", **EAGER, archive__url=str(bucket), archive__pack_bytes="64KiB", audit__sign_interval_s=1)
+    node.binaries = binaries
+    with node:
+        # At most 14 of these batches end a segment, and each segment fills a pack.
+        for _ in range(14 * packs + 14):
+            stored(node.port, [trade("old", os.urandom(64), i, padding=500) for i in range(90)])
+        last = node.status().last_index
+        wait_until(lambda: node.status().archive.archived_index >= last, "the events are archived")
+    for file in bucket.rglob("*"):
+        if file.is_file():
+            s3.add("old/%s" % file.relative_to(bucket), file.read_bytes(), {})
+    s3.page = 1000
+
+
+def command(s3: S3Server, mode: str, to: str, *more: str, binaries: str = BIN) -> dict[str, Any]:
+    """The arguments for subprocess that run a restore in one of the MODES."""
+    late_index = str(int(list(s3.newest("old/packs/"))[-3].split("-")[1]))
+    flags = {"unchecked": ["--check-mb", "0"], "verify": ["--verify"], "at": ["--at", late_index]}.get(mode, [])
+    words = ["archive", "drill", URL] if mode == "drill" else ["restore", "--from", URL, "--to", to, *flags]
+    return {"args": [os.path.join(binaries, "sluice"), *words, *more, "--json"],
+            "env": {**os.environ, "AWS_ACCESS_KEY_ID": KEY, "AWS_SECRET_ACCESS_KEY": SECRET, "AWS_REGION": REGION,
+                    "AWS_ENDPOINT_URL": s3.endpoint, "AWS_EC2_METADATA_DISABLED": "true", "HOME": WORK}}
+
+
+def cluster_of_single_events(records: int, segment_bytes: str, binaries: str = BIN) -> Cluster:
+    """Starts three nodes whose events each have a record. The first node takes them alone, which is faster."""
+    cluster = Cluster("voters", tls=False, log__segment_bytes=segment_bytes)
+    for node in cluster:
+        node.binaries = binaries
+    keys = cluster[1].keys
+    cluster[1].configure({key: value for key, value in keys.items() if not key.startswith("peer.")})
+    with cluster[1], cluster[1].stream() as stream:
+        for i in range(records):
+            expect_equal(stream.batch([trade("single", b"%d" % i, i)]).accepted, 1, "stored events")
+    cluster[1].configure(keys)
+    cluster.start()
+    cluster.leader().insist("cluster", "add", cluster[2].place, cluster[3].place)
+    return cluster
+
+
+class Joined(NamedTuple):
+    written_bytes: int
+    seconds: float
+
+
+def add_voter(cluster: Cluster, number: int, binaries: str = BIN) -> Joined:
+    """Adds an empty node, and measures it until it votes and has applied the log."""
+    node = cluster.member(number)
+    node.binaries = binaries
+    node.start()
+    begun = time.monotonic()
+    cluster.leader().insist("cluster", "add", node.place)
+    seconds = time.monotonic() - begun
+    wait_until(lambda: node.status().applied_index >= cluster[1].status().commit_index, "the node has applied the log")
+    words = pathlib.Path("/proc/%d/io" % node.process.pid).read_text().split()
+    return Joined(int(words[words.index("write_bytes:") + 1]), seconds)
