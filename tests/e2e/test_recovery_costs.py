@@ -27,21 +27,28 @@ class HoldingStore(S3Server):
         super().__init__()
 
     def fault_for(self, method: str, path: str) -> None:
-        if self.pattern and re.search(self.pattern, method + " " + path) and (
-                self.requests.count((method, path)) > self.passes):
+        with self.lock:
+            if not (self.pattern and re.search(self.pattern, method + " " + path)) or (
+                    self.requests.count((method, path)) <= self.passes):
+                return
             self.held.add(path)
-            self.released.wait()
+            released = self.released
+        released.wait()
+
+    def hold(self, pattern: str, passes: int = 0) -> None:
+        """Releases the requests that were held so far. So many requests for each address pass first."""
+        with self.lock:
+            self.released.set()
+            self.pattern, self.passes, self.held, self.released = pattern, passes, set(), threading.Event()
 
     @contextlib.contextmanager
     def holding(self, pattern: str, passes: int = 0) -> Iterator[None]:
-        """So many requests for each address pass first."""
-        self.requests, self.held, self.released = [], set(), threading.Event()
-        self.pattern, self.passes = pattern, passes
+        self.requests = []
+        self.hold(pattern, passes)
         try:
             yield
         finally:
-            self.pattern = ""
-            self.released.set()
+            self.hold("")
 
     def packs(self) -> list[str]:
         return list(self.newest("old/packs/"))
@@ -60,9 +67,7 @@ def test_requests(s3: HoldingStore, mode: str, tmp_path: pathlib.Path) -> None:
     with s3.holding("GET /ticks/old/packs/"):
         restore = subprocess.Popen(**command(s3, mode, str(tmp_path)))
         wait_until(lambda: len(s3.held) >= PACKS, "the chain's packs are requested")
-        first_pass, s3.released, s3.held = s3.released, threading.Event(), set()
-        s3.pattern, s3.passes = "GET /ticks/(%s)" % "|".join(s3.packs()[:12]), 1
-        first_pass.set()
+        s3.hold("GET /ticks/(%s)" % "|".join(s3.packs()[:12]), passes=1)
         wait_until(lambda: len(s3.held) == 12, "the stubs' packs are requested")
     expect_equal(restore.wait(), 0, "the exit code")
     requests = [path for _, path in s3.requests if re.match("/ticks/old/(packs|catalog)/", path)]
@@ -96,7 +101,8 @@ def test_progress(s3: HoldingStore) -> None:
     os.close(screen)
     os.close(terminal)
     expect(re.search(r"following the chain: \d+ of \d+ packs, about \d+ \w+ left", shown), shown)
-    with s3.holding("GET /ticks/" + s3.packs()[14]):
+    late_pack = next(name for name in s3.packs() if int(name.split("-")[1]) > 220)  # after two steps of the job
+    with s3.holding("GET /ticks/" + late_pack):
         node.start()
         wait_until(lambda: re.search(rb"recheck is checking the archive: at record \d+ of \d+, about \d+ \w+ left",
                                      node.cli("status", code=None).stdout), "the status shows the check")

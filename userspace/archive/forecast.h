@@ -49,8 +49,8 @@ struct forecast {
 
 /* Due about once a minute. now_s is monotonic. */
 void forecast_note(struct forecast *f, uint64_t now_s, const struct forecast_facts *facts);
-/* Returns the seconds from the last note until the disk is full, at least 1; or 0 if the disk is not
- * filling, or would last a century. archives: the node can move its records to a bucket now. */
+/* Returns the seconds from the last note until the disk is full, at least 1; or 0 if the disk is
+ * not filling, or would last a century. archives: the node can move records to a bucket now. */
 uint64_t forecast_full_s(struct forecast *f, bool archives);
 
 #endif

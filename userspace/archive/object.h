@@ -32,7 +32,7 @@ struct object_reader {
 int object_open(struct object_reader *r, struct bucket *b, struct bucket_call *call,
                 struct keyring *ring, const struct catalog_object *o);
 /* The same, but fetches the pack's last end_bytes with one request. `known` may be NULL; otherwise
- * it is the readable r->object of an earlier reader, and saves the requests that locate the pack. */
+ * it is the readable r->object of an earlier reader, and saves the requests to locate it. */
 int object_open_with_end(struct object_reader *r, struct bucket *b, struct bucket_call *call,
                          struct keyring *ring, const struct catalog_object *o,
                          const struct bucket_object *known, uint64_t end_bytes);

@@ -66,8 +66,8 @@ int pack_chain_write_file(struct pack_chain *c, struct disk *d, struct object_re
 
 void pack_chain_release(void *reader) { object_close(reader); }
 
-/* Opens a link again, with its bytes from `offset` on in memory. The store may have frozen, replaced
- * or altered the pack since the chain was read. Runs on any thread. */
+/* Opens a link again, with its bytes from `offset` on in memory. The store may have frozen,
+ * replaced or altered the pack since the chain was read. Runs on any thread. */
 static int open_link(const struct pack_chain *c, struct bucket_call *call, struct object_reader *r,
                      const struct pack_chain_link *l, uint64_t offset)
 {

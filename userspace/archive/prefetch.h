@@ -1,5 +1,5 @@
 /*
- * prefetch.h - hides a bucket's latency: threads fetch the next items of a list, and the owner takes
+ * prefetch.h - hides a bucket's latency: threads fetch a list's next items, and the owner takes
  * them in order. The owner sees an item's error only when it takes that item, so results do not
  * depend on the number of threads. The pool (base/job/pool.h) is for CPU work, and must not wait.
  *
