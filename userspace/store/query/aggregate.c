@@ -29,8 +29,8 @@ static int add_list(struct run *r, const struct aggregate *a, const struct part_
     for (size_t i = 0; e == 0 && i < list->n; i++) {
         struct part *part = list->at[i];
 
-        if (part->first <= r->query->last && part_overlaps(part, from_ns, to_ns) &&
-            !run_leaves_out(r, part))
+        if (part->first <= r->query->last && part->next > r->query->first &&
+            part_overlaps(part, from_ns, to_ns) && !run_leaves_out(r, part))
             e = (part_has_frames(part) ? add_packed : add_part)(r, a, part, from_ns, to_ns);
     }
     return e;
