@@ -3,18 +3,17 @@
  * packs, and for readers those in the bucket.
  *
  * A directory is not read in one step. A new pack may be missed together with the segments that it
- * replaces, so the directory is read until two readings have the same packs.
+ * replaces, so the directory is read until two readings have the same packs. The readers of a
+ * running node take the names from its shared list instead (file_list.h).
  */
 #include "cluster/disk/tiers_private.h"
 
 #include <errno.h>
-#include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/alloc.h"
 #include "cluster/disk/base.h"
+#include "cluster/disk/file_list.h"
 
 static int take_pack(struct segment_list *list, const struct pack_name *name)
 {
@@ -22,64 +21,6 @@ static int take_pack(struct segment_list *list, const struct pack_name *name)
         return -ENOMEM;
     list->pack[list->packs++] = *name;
     return 0;
-}
-
-static int take_name(void *arg, const char *name)
-{
-    struct segment_list *list = arg;
-    struct segment s = { 0 };
-    struct pack_name pack;
-    uint64_t first;
-    int e = segment_parse_name(name, &s), end = 0;
-
-    if (e == 1)
-        return strcmp(name, PACK_MARKER_FOR_READERS) != 0 ? segment_list_add(list, s) : 0;
-    if (pack_name_parse(name, &pack))
-        return take_pack(list, &pack);
-    if (e < 0 && strcmp(name, PACK_MARKER) != 0)
-        snprintf(list->wrong, sizeof list->wrong, "%s", name);
-    if (strlen(name) == 25 && sscanf(name, "%16" SCNx64 ".archived%n", &first, &end) == 1 &&
-        end == 25 && first > list->archived_first)
-        list->archived_first = first;
-    list->has_mark |= strcmp(name, SEGMENT_MARK) == 0;
-    list->has_next |= strcmp(name, SEGMENT_NEXT) == 0;
-    list->has_repair |= strcmp(name, SEGMENT_REPAIR) == 0;
-    list->has_base |= strcmp(name, BASE_NAME) == 0;
-    return 0;
-}
-
-/* The index of a segment has the same name with another ending. */
-static int take_name_or_index(void *arg, const char *name)
-{
-    struct segment_list *list = arg;
-    char segment[SEGMENT_NAME_BYTES];
-    const size_t length = strlen(name);
-    struct segment s = { 0 };
-
-    if (length + 1 != sizeof segment - 2 || strcmp(name + length - 4, ".idx") != 0)
-        return take_name(list, name);
-    snprintf(segment, sizeof segment, "%.33s.seg", name);
-    if (segment_parse_name(segment, &s) != 1)
-        return 0;
-    if (!ALLOC_GROW(list->index, list->indexes_room, list->indexes + 1))
-        return -ENOMEM;
-    list->index[list->indexes++] = s;
-    return 0;
-}
-
-static int read_once(struct segment_list *list, struct disk *d)
-{
-    int e;
-
-    *list = (struct segment_list){ 0 };
-    e = d->ops->list(d, d->tiers->lists_indexes ? take_name_or_index : take_name, list);
-    if (list->indexes > 0)
-        qsort(list->index, list->indexes, sizeof *list->index, segment_compare);
-    if (list->n > 0)
-        qsort(list->at, list->n, sizeof *list->at, segment_compare);
-    if (list->packs > 0)
-        qsort(list->pack, list->packs, sizeof *list->pack, pack_name_compare);
-    return e;
 }
 
 /* Stubs are left out, because a new node writes many, and none of them replaces a local file. */
@@ -98,15 +39,15 @@ static bool have_same_packs(const struct segment_list *a, const struct segment_l
     }
 }
 
-int tiers_read_names(struct segment_list *list, struct disk *d)
+static int read_directory(struct segment_list *list, struct disk *d, unsigned with)
 {
-    int e = read_once(list, d);
+    int e = file_list_read(list, d, with);
     bool settled = !d->tiers->beside || !pack_marker_exists(d);
 
     for (unsigned i = 0; e == 0 && !settled; i++) {
         struct segment_list again;
 
-        e = read_once(&again, d);
+        e = file_list_read(&again, d, with);
         settled = have_same_packs(list, &again);
         segment_list_fini(settled ? &again : list);
         if (!settled)
@@ -114,6 +55,17 @@ int tiers_read_names(struct segment_list *list, struct disk *d)
         if (e == 0 && !settled && i == 4 * TIERS_TRIES)
             e = -EAGAIN;
     }
+    return e;
+}
+
+static int read_names(struct segment_list *list, struct disk *d, bool needs_stubs)
+{
+    const unsigned with =
+        (needs_stubs ? FILE_LIST_STUBS : 0) | (d->tiers->lists_indexes ? FILE_LIST_INDEXES : 0);
+    int e = d->tiers->beside ? file_list_copy(list, d, with) : -ENODATA;
+
+    if (e == -ENODATA)
+        e = read_directory(list, d, with | FILE_LIST_STUBS);
     if (e == 0) {
         d->tiers->archived_first = list->archived_first;
         e = tiers_expect(d, list->pack, list->packs);
@@ -122,6 +74,11 @@ int tiers_read_names(struct segment_list *list, struct disk *d)
     if (e < 0)
         segment_list_fini(list);
     return e;
+}
+
+int tiers_read_names(struct segment_list *list, struct disk *d)
+{
+    return read_names(list, d, true);
 }
 
 int tiers_local_packs(struct segment_list *list, struct disk *d)
@@ -379,6 +336,25 @@ static int add_tiers(struct segment_list *list, struct disk *d, struct detail de
     return e;
 }
 
+static int read_list(struct segment_list *list, struct disk *d, struct detail detail,
+                     bool needs_stubs)
+{
+    int e = -ENOENT;
+
+    assert(detail.first <= detail.last && (needs_stubs || d->tiers->reach < TIERS_ALL));
+    for (unsigned i = 0; e == -ENOENT && i < TIERS_TRIES; i++) {
+        e = read_names(list, d, needs_stubs);
+        if (e < 0 || (list->packs == 0 && list->archived_first == 0 &&
+                      (d->tiers->reach == TIERS_LOCAL || !pack_marker_exists(d))))
+            return e;
+        pack_cache_keep_lists(d->tiers->cache, list->pack, list->packs);
+        e = add_tiers(list, d, detail);
+        if (e < 0)
+            segment_list_fini(list);
+    }
+    return e == -ENOENT ? -EAGAIN : e;
+}
+
 int segment_list_read(struct segment_list *list, struct disk *d)
 {
     return segment_list_read_brief(list, d, 1, UINT64_MAX);
@@ -387,18 +363,10 @@ int segment_list_read(struct segment_list *list, struct disk *d)
 int segment_list_read_brief(struct segment_list *list, struct disk *d, uint64_t first,
                             uint64_t last)
 {
-    int e = -ENOENT;
+    return read_list(list, d, (struct detail){ first, last }, true);
+}
 
-    assert(first <= last);
-    for (unsigned i = 0; e == -ENOENT && i < TIERS_TRIES; i++) {
-        e = tiers_read_names(list, d);
-        if (e < 0 || (list->packs == 0 && list->archived_first == 0 &&
-                      (d->tiers->reach == TIERS_LOCAL || !pack_marker_exists(d))))
-            return e;
-        pack_cache_keep_lists(d->tiers->cache, list->pack, list->packs);
-        e = add_tiers(list, d, (struct detail){ first, last });
-        if (e < 0)
-            segment_list_fini(list);
-    }
-    return e == -ENOENT ? -EAGAIN : e;
+int tiers_list_reached(struct segment_list *list, struct disk *d)
+{
+    return read_list(list, d, (struct detail){ 0, 0 }, d->tiers->reach >= TIERS_ALL);
 }

@@ -35,6 +35,9 @@ struct tiers {
 int tiers_read_names(struct segment_list *list, struct disk *d);
 /* The same with only the local packs. The owner knows them without reading the directory. */
 int tiers_local_packs(struct segment_list *list, struct disk *d);
+/* A brief list for a caller that opens only the listed segments. Unless the disk reaches the
+ * archive, the names of the stubs may be left out. */
+int tiers_list_reached(struct segment_list *list, struct disk *d);
 /* The next segment that is opened is first looked for in this pack. */
 int tiers_expect(struct disk *d, const struct pack_name *name, size_t n);
 struct packed *tiers_packed(struct disk *d, int file);

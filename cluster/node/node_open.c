@@ -23,6 +23,7 @@
 #include "base/io_engine.h"
 #include "base/report.h"
 #include "cluster/disk/base.h"
+#include "cluster/disk/file_list.h"
 #include "cluster/raft/consensus.h"
 #include "cluster/repair/repair.h"
 #include "cluster/failover/failover.h"
@@ -63,6 +64,18 @@ static int node_make_dirs(struct cluster *c, char log_dir[PATH_MAX])
     return e < 0 ? cluster_fail(c, e, "%s: %s", c->config.dir, strerror(-e)) : 0;
 }
 
+/* Without the watch, the node works all the same, but its readers list the directory. */
+static void watch_files(const struct disk *d, const char *log_dir)
+{
+    const int e = file_list_watch(d);
+
+    if (e < 0 && e != -EBUSY && e != -EOPNOTSUPP)
+        report_warn("log_not_watched",
+                    "%s: inotify: %s; a log with many files will take more CPU time (see "
+                    "fs.inotify.max_user_instances and max_user_watches)",
+                    log_dir, strerror(-e));
+}
+
 static int node_open_disk(struct cluster *c, const char *log_dir)
 {
     char sentence[LOG_ERROR_BYTES] = "";
@@ -94,6 +107,8 @@ static int node_open_disk(struct cluster *c, const char *log_dir)
         return cluster_fail(c, e, "%s", sentence[0] != '\0' ? sentence : strerror(-e));
     if (e > 0)
         report_warn("data_dir", "%s", sentence);
+    if (c->config.disk == NULL)
+        watch_files(c->disk, log_dir);
     return state_open(c);
 }
 
@@ -528,6 +543,7 @@ void node_free(struct cluster *c)
     reconcile_close(c);
     consensus_close(c);
     twoslot_close(&c->state_file);
+    file_list_unwatch(c->disk);
     if (c->disk != NULL && c->config.disk == NULL)
         c->disk->ops->fini(c->disk);
     propose_fini(c);

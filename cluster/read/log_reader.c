@@ -150,7 +150,8 @@ static int read_list_with(struct log_reader *r, enum tiers_reach reach)
     segment_list_fini(l);
     if (r->disk_is_ours)
         tiers_set_reach(r->disk, reach);
-    e = segment_list_read_brief(l, r->disk, 0, 0);
+    e = r->disk_is_ours ? tiers_list_reached(l, r->disk)
+                        : segment_list_read_brief(l, r->disk, 0, 0);
     if (e == 0 && r->disk_is_ours && reach == TIERS_READER) {
         for (size_t i = 0; i < l->packs; i++)
             if (!l->pack[i].stub)

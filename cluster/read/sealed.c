@@ -5,6 +5,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,6 +14,7 @@
 #include <unistd.h>
 
 #include "base/file.h"
+#include "cluster/disk/file_list.h"
 #include "cluster/disk/tiers_private.h"
 #include "cluster/read/recent.h"
 
@@ -46,6 +48,83 @@ static struct recent *cache_for(const struct disk *pack_disk)
 
 /* --- the list --------------------------------------------------------------------------------- */
 
+/* The memory behind sealed_list.at. Only its sole user may change it. */
+struct entries {
+    _Atomic unsigned users;
+    struct sealed_segment at[];
+};
+
+/* The brief list that a node's threads share while the names of the files stay the same. */
+static struct {
+    pthread_mutex_t lock;
+    uint64_t version; /* file_list_version() */
+    struct sealed_list list;
+} shared = { .lock = PTHREAD_MUTEX_INITIALIZER };
+
+static struct entries *entries_of(const struct sealed_list *list)
+{
+    return list->at != NULL ? (void *)((char *)list->at - offsetof(struct entries, at)) : NULL;
+}
+
+/* Gives the list entries of its own, with room for so many more. */
+static int make_writable(struct sealed_list *list, size_t more)
+{
+    struct sealed_list old = *list;
+    const bool is_shared = old.at != NULL && entries_of(&old)->users > 1;
+    struct entries *own =
+        realloc(is_shared ? NULL : entries_of(&old), sizeof *own + (old.n + more) * sizeof *old.at);
+
+    if (own == NULL)
+        return -ENOMEM;
+    own->users = 1;
+    list->at = own->at;
+    if (is_shared) {
+        memcpy(own->at, old.at, old.n * sizeof *old.at);
+        sealed_list_fini(&old);
+    }
+    return 0;
+}
+
+static bool get_shared(struct sealed_list *ret, uint64_t version)
+{
+    bool is_current;
+
+    assert(version != 0);
+    pthread_mutex_lock(&shared.lock);
+    is_current = shared.version == version;
+    if (is_current) {
+        *ret = shared.list;
+        entries_of(ret)->users++;
+    }
+    pthread_mutex_unlock(&shared.lock);
+    return is_current;
+}
+
+static void share(const struct sealed_list *list, uint64_t version)
+{
+    struct sealed_list old = { 0 };
+
+    assert(list->at != NULL);
+    pthread_mutex_lock(&shared.lock);
+    if (version > shared.version) {
+        old = shared.list;
+        shared.list = *list;
+        shared.version = version;
+        entries_of(list)->users++;
+    }
+    pthread_mutex_unlock(&shared.lock);
+    sealed_list_fini(&old);
+}
+
+/* Was every pack readable? Otherwise the list may improve while the names stay the same. */
+static bool is_complete(const struct segment_list *list)
+{
+    for (size_t i = 0; i < list->n; i++)
+        if (list->at[i].epoch == TIERS_AWAY_EPOCH || list->at[i].epoch == TIERS_LOST_EPOCH)
+            return false;
+    return list->damaged[0] == '\0' && list->n > 0 && list->at[list->n - 1].tier == SEGMENT_PLAIN;
+}
+
 static struct sealed_segment sealed_of(const struct segment_list *list, const struct segment *s)
 {
     struct sealed_segment ret = {
@@ -61,8 +140,7 @@ static int join(struct sealed_list *ret, const struct segment_list *list)
 {
     size_t k = 0;
 
-    ret->at = calloc(list->n, sizeof *ret->at);
-    if (ret->at == NULL)
+    if (make_writable(ret, list->n) < 0)
         return -ENOMEM;
     for (size_t i = 0; i + 1 < list->n; i++) {
         const struct segment *s = &list->at[i], *next = &list->at[i + 1];
@@ -84,7 +162,9 @@ static int join(struct sealed_list *ret, const struct segment_list *list)
 
 static int read_list(struct sealed_list *ret, int dir, enum tiers_reach reach, uint64_t detail_last)
 {
-    struct segment_list list;
+    struct segment_list list = { 0 };
+    uint64_t version;
+    bool is_shared;
     struct disk *d;
     int e = disk_real_open_at(&d, dir);
 
@@ -93,9 +173,16 @@ static int read_list(struct sealed_list *ret, int dir, enum tiers_reach reach, u
         return e;
     tiers_set_reach(d, reach);
     d->tiers->lists_indexes = true;
-    e = segment_list_read_brief(&list, d, 0, detail_last);
+    /* The version is taken first, so a list is never older than the version that it is shared as. */
+    version = reach == TIERS_ALL && detail_last == 0 ? file_list_version(d) : 0;
+    is_shared = version != 0 && get_shared(ret, version);
+    if (!is_shared)
+        e = detail_last == 0 ? tiers_list_reached(&list, d)
+                             : segment_list_read_brief(&list, d, 0, detail_last);
     if (e == 0 && list.n > 0)
         e = join(ret, &list);
+    if (e == 0 && version != 0 && is_complete(&list))
+        share(ret, version);
     segment_list_fini(&list);
     d->ops->fini(d);
     return e;
@@ -136,33 +223,33 @@ struct sealed_segment sealed_segment_in(const struct sealed_segment *all,
 int sealed_list_expand(struct sealed_list *list, int dir, size_t i)
 {
     const struct sealed_segment all = list->at[i];
-    struct sealed_segment *at = list->at;
     struct sealed_pack p;
-    size_t n;
+    bool is_readable;
+    size_t n = 1;
     int e;
 
     assert(i < list->n);
     if (!sealed_is_stub(&all))
         return 0;
     e = sealed_pack_open(dir, &all, false, &p);
-    if (e == 0 && p.pack->range.last + 1 >= all.next) {
+    is_readable = e == 0 && p.pack->range.last + 1 >= all.next;
+    if (is_readable) {
         n = (size_t)(pack_segment_of(p.pack, all.next - 1) - p.segment) + 1;
         assert(p.segment->range.first == all.first && n <= p.pack->segments);
-        at = reallocarray(at, list->n + n, sizeof *at);
-        if (at != NULL) {
-            memmove(at + i + n, at + i + 1, (list->n - i - 1) * sizeof *at);
-            for (size_t k = 0; k < n; k++)
-                at[i + k] = sealed_segment_in(&all, p.segment + k);
-            list->at = at;
-            list->n += n - 1;
-        }
-    } else {
-        at[i].epoch = TIERS_AWAY_EPOCH;
-        at[i].tier = SEALED_AWAY;
-        at[i].pack = (struct pack_name){ 0 };
+    }
+    e = e == -ENOMEM ? e : make_writable(list, n - 1);
+    if (e == 0 && is_readable) {
+        memmove(list->at + i + n, list->at + i + 1, (list->n - i - 1) * sizeof all);
+        for (size_t k = 0; k < n; k++)
+            list->at[i + k] = sealed_segment_in(&all, p.segment + k);
+        list->n += n - 1;
+    } else if (e == 0) {
+        list->at[i].epoch = TIERS_AWAY_EPOCH;
+        list->at[i].tier = SEALED_AWAY;
+        list->at[i].pack = (struct pack_name){ 0 };
     }
     sealed_pack_close(&p);
-    return at == NULL || e == -ENOMEM ? -ENOMEM : 0;
+    return e;
 }
 
 int sealed_list_expand_at(struct sealed_list *list, int dir, uint64_t index)
@@ -176,7 +263,8 @@ int sealed_list_expand_at(struct sealed_list *list, int dir, uint64_t index)
 
 void sealed_list_fini(struct sealed_list *list)
 {
-    free(list->at);
+    if (list->at != NULL && atomic_fetch_sub(&entries_of(list)->users, 1) == 1)
+        free(entries_of(list));
     *list = (struct sealed_list){ 0 };
 }
 

@@ -43,7 +43,7 @@ struct sealed_segment {
     struct pack_name pack; /* first 0: none */
 };
 
-/* In the order of the log. */
+/* In the order of the log. Threads may share the entries, so only this module changes them. */
 struct sealed_list {
     struct sealed_segment *at;
     size_t n;

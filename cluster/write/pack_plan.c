@@ -247,7 +247,7 @@ static void make_job(struct pack_job *ret, const struct look *l, const struct sp
 int pack_job_plan(struct pack_job *ret, struct disk *d, struct pack_policy *policy)
 {
     struct look l = { .disk = d, .policy = policy, .page = aligned_alloc(LOG_ALIGN, LOG_ALIGN) };
-    int e = l.page != NULL ? segment_list_read(&l.list, d) : -ENOMEM;
+    int e = l.page != NULL ? tiers_list_reached(&l.list, d) : -ENOMEM;
     size_t due;
 
     while (l.end + 1 < l.list.n && l.list.at[l.end + 1].first - 1 <= policy->last)
