@@ -183,7 +183,7 @@ static int plan_segments(struct pipeline *p, const struct cluster_status *c, uin
     e = segments_open(segments, parts_dir(p->parts), f.first);
     if (e == 0 && clock_ns == 0 && f.begun_ns == 0) /* the first record is archived */
         e = segments_first_ns(segments, &f.begun_ns);
-    if (e == 0 && f.disks > 0)
+    if (e == 0 && plan_needs_index_bytes(&f))
         f.index_bytes = segments_index_bytes(segments);
     return e ?: plan_make(ret, &f);
 }

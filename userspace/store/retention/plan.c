@@ -50,6 +50,19 @@ struct sizes {
     struct size leaving, live;
 };
 
+static uint64_t free_bytes_min(const struct plan_disk *d, uint64_t percent)
+{
+    return d->bytes / 100 * (100 - percent);
+}
+
+bool plan_needs_index_bytes(const struct plan_facts *f)
+{
+    for (const struct plan_disk *d = f->disk; d < f->disk + f->disks; d++)
+        if (d->free_bytes < free_bytes_min(d, f->settings->retention_disk_percent))
+            return true;
+    return false;
+}
+
 /* How many bytes have to go until this disk is no fuller than allowed. A member may still have
  * segments below the log's beginning. It only tells the size of its segments, so their indexes are
  * taken to be as large, in proportion, as the ones here. */
@@ -57,7 +70,7 @@ static uint64_t disk_excess(const struct plan_disk *d, uint64_t percent, const s
 {
     const struct size *like = z->leaving.segments > 0 ? &z->leaving : &z->live;
     uint64_t leaving = d->log_bytes > z->live.segments ? d->log_bytes - z->live.segments : 0;
-    uint64_t free_min = d->bytes / 100 * (100 - percent);
+    uint64_t free_min = free_bytes_min(d, percent);
 
     if (d->log_bytes == 0)
         return 0;

@@ -79,5 +79,8 @@ int plan_make(struct plan *ret, const struct plan_facts *facts);
 
 /* "retention.days" and so on; "" for PLAN_NOTHING. */
 const char *plan_reason_name(enum plan_reason reason);
+/* Does the plan depend on f->index_bytes? That takes a stat() of each index, and matters only while
+ * a disk is too full. */
+bool plan_needs_index_bytes(const struct plan_facts *f);
 
 #endif
