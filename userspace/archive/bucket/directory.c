@@ -161,9 +161,30 @@ static int directory_read(struct bucket *b, struct bucket_call *c, const struct 
     return e < 0 ? fail(c, e, "read", path) : 0;
 }
 
-static int by_name(const struct dirent **a, const struct dirent **b)
+static int by_name(const void *a, const void *b)
 {
-    return strcmp((*a)->d_name, (*b)->d_name);
+    return strcmp((*(struct dirent *const *)a)->d_name, (*(struct dirent *const *)b)->d_name);
+}
+
+/* Frees the entries that the listing leaves out, sorts the others, and returns their number. Most
+ * listings ask only for the newest few objects of a large folder. */
+static int keep_listed(struct dirent **entry, int n, const char *folder,
+                       const struct bucket_listing *l)
+{
+    char name[BUCKET_NAME_BYTES];
+    int kept = 0;
+
+    for (int i = 0; i < n; i++) {
+        if (snprintf(name, sizeof name, "%s%s", folder, entry[i]->d_name) < (int)sizeof name &&
+            strncmp(name, l->prefix, strlen(l->prefix)) == 0 &&
+            (l->after == NULL || strcmp(name, l->after) > 0))
+            entry[kept++] = entry[i];
+        else
+            free(entry[i]);
+    }
+    if (kept > 0)
+        qsort(entry, (size_t)kept, sizeof *entry, by_name);
+    return kept;
 }
 
 static int directory_list(struct bucket *b, struct bucket_call *c, const struct bucket_listing *l)
@@ -174,19 +195,18 @@ static int directory_list(struct bucket *b, struct bucket_call *c, const struct 
 
     snprintf(folder, sizeof folder, "%.*s", (int)(strrchr(l->prefix, '/') + 1 - l->prefix),
              l->prefix);
-    n = scandir(path_of(b, folder, path), &entry, NULL, by_name);
+    n = scandir(path_of(b, folder, path), &entry, NULL, NULL);
     if (n < 0)
         return errno == ENOENT && access(b->config.url, F_OK) == 0
                    ? 0
                    : fail(c, -errno, "list", b->config.url);
+    n = keep_listed(entry, n, folder, l);
     for (int i = 0; i < n; free(entry[i++])) {
         struct bucket_object o = { 0 };
         const char *name = entry[i]->d_name;
         struct stat st;
 
-        if (e != 0 || snprintf(o.name, sizeof o.name, "%s%s", folder, name) >= (int)sizeof o.name ||
-            strncmp(o.name, l->prefix, strlen(l->prefix)) != 0 ||
-            (l->after != NULL && strcmp(o.name, l->after) <= 0))
+        if (e != 0 || snprintf(o.name, sizeof o.name, "%s%s", folder, name) >= (int)sizeof o.name)
             continue;
         if (stat(path_of(b, o.name, path), &st) < 0) {
             e = errno == ENOENT ? 0 : fail(c, -errno, "read", path);
