@@ -173,7 +173,7 @@ static int read_list(struct sealed_list *ret, int dir, enum tiers_reach reach, u
         return e;
     tiers_set_reach(d, reach);
     d->tiers->lists_indexes = true;
-    /* The version is taken first, so a list is never older than the version that it is shared as. */
+    /* The version is taken first, so a shared list is never older than its version. */
     version = reach == TIERS_ALL && detail_last == 0 ? file_list_version(d) : 0;
     is_shared = version != 0 && get_shared(ret, version);
     if (!is_shared)
