@@ -375,6 +375,21 @@ SECTIONS = [
             Row("archive_replay_events_per_s", "replay from the bucket, uncached", MILLION),
         ]),
     ]),
+    Section("An old cluster", """
+        Three nodes with an archive, a table, a rule and a subscriber age by 400 days on shifted clocks. Each day has
+        50 events, which expire after 365 days. The bucket is a directory, and gets a pack at least every second day.
+        The last two figures are from single nodes.""", [
+        Part("age", "age", [
+            Row("age_cpu_ratio", "CPU time for the same work, on day 400 over day 40", RATIO),
+            Row("age_opened_ratio", "the same for the files of the log that are opened", RATIO),
+            Row("age_memory_ratio", "the same for the nodes' memory", RATIO),
+            Row("age_replace_ms", "replacing a node on day 400, until it counts all events", MS_AS_S),
+            Row("age_drill_ms", "`sluice archive drill` on day 400", MS_AS_S),
+            Row("age_opened_ten_times_ratio", "files opened for a new segment, with 100 old ones over 10", RATIO),
+            Row("age_names_cpu_ratio", "CPU time of a light load, with 68,000 more names in the log's directory over "
+                "without", RATIO),
+        ]),
+    ]),
     Section("The table", """
         Throughput is calculated from the CPU time of the writer's thread, for the events of
         `sluice send --generate`.""", [

@@ -52,6 +52,7 @@ benches() {
   echo dataframes
   echo market
   echo withdraw
+  echo age
   echo collect
   [ ! -x "$build/wan" ] || echo regions
 }
@@ -147,6 +148,8 @@ target archive_receipt_p99_ratio at-most 1.2
 for ticks in real real_20000; do target table_bytes_$ticks at-most 22; done
 for ticks in real generated; do target table_events_per_s_$ticks at-least 500000; done
 for job in index tree pack table; do target backlog_${job}_two_threads_ratio at-most 0.6; done
+target age_opened_ten_times_ratio at-most 1.1
+target age_names_cpu_ratio at-most 1.5
 target table_ingest_ratio at-least 0.95
 target withdraw_large_ratio at-most 2
 target withdraw_bars_ratio at-most 1.2
