@@ -9,6 +9,7 @@
 #include <string.h>
 
 #define WITHDRAWN_KEY "withdrawn."
+#define WITHDRAWN_MAX 256u /* in force at one time */
 
 static inline bool withdrawn_is_key(const char *key)
 {

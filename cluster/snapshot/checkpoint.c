@@ -10,9 +10,12 @@
 #include <string.h>
 
 #include "base/hash.h"
+#include "cluster/log/withdrawn_key.h"
 
 #define CHECKPOINT_MAGIC   0x50434c53u /* "SLCP" */
 #define CHECKPOINT_VERSION 1
+/* A saved setting that is no withdrawal has only a key and a value of up to 127 bytes. */
+#define PLAIN_SETTING_BYTES (2 + 63 + 2 + 127)
 
 struct checkpoint_header {
     uint32_t magic, version, bytes, crc;
@@ -21,7 +24,8 @@ _Static_assert(sizeof(struct checkpoint_header) == 16, "stored");
 /* Encoded, a field takes at most twice its place in the struct: a number of 8 bytes, with its tag,
  * up to 11; and a setting has a tag and a length of two bytes before it. */
 _Static_assert(sizeof(struct checkpoint_header) + 2 * sizeof(sluice_v1_Checkpoint) +
-                       CLUSTER_SETTINGS_MAX * (3 + sluice_v1_Setting_size) +
+                       WITHDRAWN_MAX * (3 + sluice_v1_Setting_size) +
+                       (CLUSTER_SETTINGS_MAX - WITHDRAWN_MAX) * (3 + PLAIN_SETTING_BYTES) +
                        CLUSTER_POSITIONS_MAX * (3 + sluice_v1_NamedPosition_size) +
                        CLUSTER_RULES_MAX *
                            (4 + sluice_v1_RuleState_size - CLUSTER_UNFINISHED_BYTES) +

@@ -86,9 +86,8 @@
           .class = ADMIN_LOOK, .reads = "why")                                                     \
     WAITS(WAIT, 34, wait, WaitRequest, pipeline_wait, WAIT, sluice_v1_WaitResponse,                \
           .role = ADMIN_READERS, .class = ADMIN_LOOK)                                              \
-    WAITS(WITHDRAW, 35, withdraw, WithdrawRequest, pipeline_withdraw, WITHDRAW,                    \
-          sluice_v1_WithdrawResponse, .role = ADMIN_ADMINS, .class = ADMIN_WORK,                   \
-          .changes = describe_change)                                                              \
+    WAITS(WITHDRAW, 35, withdraw, WithdrawRequest, pipeline_withdraw, WITHDRAW, ADMIN_ENCODED,     \
+          .role = ADMIN_ADMINS, .class = ADMIN_WORK, .changes = describe_change)                   \
     SERVED(STATUS_PAGE, 36, status_page, StatusPageRequest, status_page_answer,                    \
            .role = ADMIN_READERS, .class = ADMIN_INLINE)                                           \
     WAITS(SUBSCRIPTION_RELEASE, 40, subscription_release, SubscriptionReleaseRequest,              \

@@ -22,7 +22,9 @@ enum unpacked_kind {
     UNPACKED_FRAME,
     UNPACKED_FILTER,
     UNPACKED_FRAME_KEYS,
-    UNPACKED_SPANS
+    UNPACKED_SPANS,
+    UNPACKED_VISIBLE_COUNTS, /* these two: store/query/visible.h */
+    UNPACKED_VISIBLE_BARS
 };
 
 struct unpacked_key {

@@ -10,8 +10,15 @@
 #include <stdlib.h>
 #include <xxhash.h>
 
+#include "base/protobuf/event_extra.h"
+#include "base/protobuf/wire.h"
 #include "base/text.h"
-#include "store/event_out.h"
+#include "proto/event.pb.h"
+
+#define WIDE_BYTES_MAX 127u /* the longest value that release 0.5 decodes */
+#define SCOPE_BYTES    256u /* for the longest result of write_scope() */
+
+/* --- the setting ------------------------------------------------------------------------------ */
 
 /* Reads a number and the character after it. Returns the rest, or NULL, which it also accepts. */
 static const char *take_number(const char *text, uint64_t *ret, char after)
@@ -20,24 +27,119 @@ static const char *take_number(const char *text, uint64_t *ret, char after)
     return text != NULL && *text == after ? text + 1 : NULL;
 }
 
-static bool read_value(const char *text, struct withdrawal *w)
+/* Skips these words. As take_number(). */
+static const char *take_words(const char *text, const char *words)
+{
+    return text != NULL && strncmp(text, words, strlen(words)) == 0 ? text + strlen(words) : NULL;
+}
+
+/* Reads "N)=NAME". As take_number(). */
+static const char *take_name(const char *text, char *ret, size_t bytes_max)
+{
+    uint64_t bytes = 0;
+
+    text = take_words(take_number(text, &bytes, ')'), "=");
+    if (text == NULL || bytes > bytes_max || bytes > strlen(text))
+        return NULL;
+    memcpy(ret, text, bytes);
+    ret[bytes] = '\0';
+    return text + bytes;
+}
+
+static const char *take_types(const char *text, struct withdrawal_scope *s)
+{
+    while (text != NULL && *text != ' ') {
+        uint64_t type = 0;
+
+        text = take_words(text, s->types > 0 ? "," : "");
+        text = text != NULL ? text_number(text, &type) : NULL;
+        if (type > WITHDRAWN_TYPE_LAST || s->types == WITHDRAWN_TYPES_MAX)
+            return NULL;
+        s->type[s->types++] = (uint8_t)type;
+    }
+    return text;
+}
+
+static const char *take_range(const char *text, struct withdrawal *w)
 {
     text = take_number(take_number(text, &w->first_epoch, '-'), &w->first, ' ');
     text = take_number(take_number(text, &w->last_epoch, '-'), &w->last, ' ');
-    if (text == NULL || *text == '\0' || strlen(text) > WITHDRAWN_SOURCE_BYTES)
+    return w->first > 0 && w->first <= w->last ? text : NULL;
+}
+
+static bool read_wide(const char *text, struct withdrawal *w)
+{
+    text = take_range(text, w);
+    if (text == NULL || strlen(text) > WITHDRAWN_SOURCE_BYTES)
         return false;
-    w->source_bytes = (uint8_t)strlen(text);
-    memcpy(w->source, text, w->source_bytes + 1u);
-    return w->first > 0 && w->first <= w->last;
+    strcpy(w->source, text);
+    return true;
+}
+
+static bool read_narrow(const char *text, struct withdrawal *w)
+{
+    struct withdrawal_scope *s = &w->scope;
+
+    text = take_range(take_words(text, "narrow "), w);
+    text = take_name(take_words(text, "source("), w->source, WITHDRAWN_SOURCE_BYTES);
+    s->by_symbol = take_words(text, " symbol(") != NULL;
+    if (s->by_symbol)
+        text = take_name(take_words(text, " symbol("), s->symbol, WITHDRAWN_SYMBOL_BYTES);
+    text = take_types(take_words(text, " types="), s);
+    text = take_words(take_number(take_words(text, " from="), &s->from_ns, ' '), "to=");
+    text = text != NULL ? text_number(text, &s->to_ns) : NULL;
+    return text != NULL && text[strspn(text, " ")] == '\0' && withdrawal_is_narrow(w) &&
+           s->from_ns <= withdrawal_last_ns(w);
+}
+
+static bool read_setting(const sluice_v1_Setting *s, struct withdrawal *w)
+{
+    const bool is_valid =
+        strlen(s->value) > WIDE_BYTES_MAX ? read_narrow(s->value, w) : read_wide(s->value, w);
+
+    w->source_bytes = (uint8_t)strlen(w->source);
+    w->time_ns = s->time_ns;
+    w->uid = s->uid;
+    memcpy(w->by, s->by, sizeof w->by);
+    return is_valid && w->source_bytes > 0;
+}
+
+/* Returns the length of the text. */
+static size_t write_scope(char ret[SCOPE_BYTES], const struct withdrawal_scope *s)
+{
+    char *to = ret;
+
+    if (s->by_symbol)
+        to += sprintf(to, "symbol(%zu)=%s ", strlen(s->symbol), s->symbol);
+    to = stpcpy(to, "types=");
+    for (unsigned i = 0; i < s->types; i++)
+        to += sprintf(to, "%s%u", i > 0 ? "," : "", s->type[i]);
+    to += sprintf(to, " from=%" PRIu64 " to=%" PRIu64, s->from_ns, s->to_ns);
+    return (size_t)(to - ret);
 }
 
 bool withdrawal_to_setting(const struct withdrawal *w, sluice_v1_Setting *ret)
 {
+    char range[4 * 21], scope[SCOPE_BYTES];
+    size_t bytes;
+
+    *ret = (sluice_v1_Setting){ .uid = w->uid, .time_ns = w->time_ns };
+    memcpy(ret->by, w->by, sizeof ret->by);
     snprintf(ret->key, sizeof ret->key, WITHDRAWN_KEY "%" PRIu32, w->number);
-    return snprintf(ret->value, sizeof ret->value,
-                    "%" PRIu64 "-%" PRIu64 " %" PRIu64 "-%" PRIu64 " %s", w->first_epoch, w->first,
-                    w->last_epoch, w->last, w->source) < (int)sizeof ret->value;
+    snprintf(range, sizeof range, "%" PRIu64 "-%" PRIu64 " %" PRIu64 "-%" PRIu64, w->first_epoch,
+             w->first, w->last_epoch, w->last);
+    if (!withdrawal_is_narrow(w))
+        return snprintf(ret->value, sizeof ret->value, "%s %s", range, w->source) <=
+               (int)WIDE_BYTES_MAX;
+    write_scope(scope, &w->scope);
+    bytes = (size_t)snprintf(ret->value, sizeof ret->value, "narrow %s source(%zu)=%s %s", range,
+                             strlen(w->source), w->source, scope);
+    if (bytes <= WIDE_BYTES_MAX)
+        memset(ret->value + bytes, ' ', WIDE_BYTES_MAX + 1 - bytes);
+    return bytes < sizeof ret->value;
 }
+
+/* --- the list --------------------------------------------------------------------------------- */
 
 /* Tables and the market's files store the digest, so its formula has to stay. */
 static void append(struct withdrawn *list, struct withdrawal w)
@@ -46,6 +148,12 @@ static void append(struct withdrawn *list, struct withdrawal w)
 
     assert(list->n < WITHDRAWN_MAX);
     w.digest = XXH3_64bits_withSeed(w.source, w.source_bytes, XXH3_64bits(facts, sizeof facts));
+    if (withdrawal_is_narrow(&w)) {
+        char scope[SCOPE_BYTES];
+        const size_t bytes = write_scope(scope, &w.scope);
+
+        w.digest = XXH3_64bits_withSeed(scope, bytes, w.digest);
+    }
     list->at[list->n++] = w;
 }
 
@@ -62,7 +170,7 @@ int withdrawn_change(const struct withdrawn *list, const sluice_v1_Setting *sett
         take_number(setting->key + strlen(WITHDRAWN_KEY), &number, '\0') == NULL || number == 0 ||
         number > UINT32_MAX || adds == (withdrawn_by_number(list, number) != NULL))
         return -EINVAL;
-    if (adds && (n == WITHDRAWN_MAX || !read_value(setting->value, &added) || added.last >= index))
+    if (adds && (n == WITHDRAWN_MAX || !read_setting(setting, &added) || added.last >= index))
         return -EINVAL;
     added.number = (uint32_t)number;
     next = calloc(1, sizeof *next + (n + 1) * sizeof *next->at);
@@ -106,33 +214,121 @@ const struct withdrawal *withdrawn_by_number(const struct withdrawn *list, uint6
     return NULL;
 }
 
+/* --- which events are hidden ------------------------------------------------------------------ */
+
+static bool is_text(const char *text, const void *other, size_t bytes)
+{
+    return strlen(text) == bytes && (bytes == 0 || memcmp(text, other, bytes) == 0);
+}
+
+bool withdrawal_has_source(const struct withdrawal *w, const void *source, size_t bytes)
+{
+#ifdef PLANT_WITHDRAWS_ALL_SOURCES
+    return w->source_bytes == bytes;
+#endif
+    return is_text(w->source, source, bytes);
+}
+
+bool withdrawal_has_type(const struct withdrawal *w, uint32_t type)
+{
+    return w->scope.types == 0 || (type <= WITHDRAWN_TYPE_LAST &&
+                                   memchr(w->scope.type, (int)type, w->scope.types) != NULL);
+}
+
+bool withdrawal_covers(const struct withdrawal *w, const struct withdrawal *other)
+{
+    const struct withdrawal_scope *a = &w->scope, *b = &other->scope;
+
+    for (uint32_t type = 0; type <= WITHDRAWN_TYPE_LAST; type++) {
+        if (withdrawal_has_type(other, type) && !withdrawal_has_type(w, type))
+            return false;
+    }
+    return strcmp(w->source, other->source) == 0 && w->first <= other->first &&
+           w->last >= other->last && a->from_ns <= b->from_ns &&
+           withdrawal_last_ns(w) >= withdrawal_last_ns(other) &&
+           (!a->by_symbol || (b->by_symbol && strcmp(a->symbol, b->symbol) == 0));
+}
+
 const struct withdrawal *withdrawn_find(const struct withdrawn *list, uint64_t first, uint64_t last,
                                         const void *source, size_t source_bytes)
 {
-    const struct withdrawal *found = NULL;
-
     for (uint32_t i = 0; i < withdrawn_count(list); i++) {
         const struct withdrawal *w = &list->at[i];
 
-        if (!withdrawal_meets(w, first, last) || w->source_bytes != source_bytes)
-            continue;
-#ifndef PLANT_WITHDRAWS_ALL_SOURCES
-        if (memcmp(w->source, source, source_bytes) != 0)
-            continue;
-#endif
-        if (w->first <= first && w->last >= last)
+        if (withdrawal_meets(w, first, last) && withdrawal_has_source(w, source, source_bytes))
             return w;
-        found = w;
     }
-    return found;
+    return NULL;
+}
+
+/* The fields of an event that a withdrawal tests. */
+struct tested {
+    const uint8_t *source, *symbol;
+    uint32_t source_bytes, symbol_bytes;
+    uint64_t type, time_ns;
+};
+
+/* If a field is repeated, the last one counts. */
+static bool read_event(struct tested *ret, const uint8_t *event, size_t bytes)
+{
+    struct wire w = wire_init(event, bytes);
+    bool is_good = true;
+
+    *ret = (struct tested){ 0 };
+    while (is_good && wire_left(&w) > 0) {
+        uint32_t field;
+        unsigned type;
+
+        if (!wire_tag(&w, &field, &type))
+            return false;
+        if (field == sluice_v1_Event_type_tag && type == WIRE_VARINT)
+            is_good = wire_varint(&w, &ret->type);
+        else if (field == sluice_v1_Event_timestamp_ns_tag && type == WIRE_FIXED64)
+            is_good = wire_fixed64(&w, &ret->time_ns);
+        else if (field == sluice_v1_Event_source_tag && type == WIRE_LENGTH)
+            is_good = wire_bytes(&w, &ret->source, &ret->source_bytes);
+        else if (field == sluice_v1_Event_symbol_tag && type == WIRE_LENGTH)
+            is_good = wire_bytes(&w, &ret->symbol, &ret->symbol_bytes);
+        else
+            is_good = wire_skip(&w, type);
+    }
+    return is_good;
+}
+
+static const struct withdrawal *find_event(const struct withdrawn *list, uint64_t first,
+                                           uint64_t last, const uint8_t *event, size_t bytes,
+                                           bool at_any_time)
+{
+    struct tested t;
+
+    if (!withdrawn_meets(list, first, last) || !read_event(&t, event, bytes))
+        return NULL;
+    for (const struct withdrawal *w = list->at; w < list->at + list->n; w++) {
+        if (withdrawal_meets(w, first, last) &&
+            (at_any_time ||
+             (t.time_ns >= w->scope.from_ns && t.time_ns <= withdrawal_last_ns(w))) &&
+            (!w->scope.by_symbol || is_text(w->scope.symbol, t.symbol, t.symbol_bytes)) &&
+            withdrawal_has_source(w, t.source, t.source_bytes) &&
+            withdrawal_has_type(w, (uint32_t)t.type))
+            return w;
+    }
+    return NULL;
 }
 
 const struct withdrawal *withdrawn_find_event(const struct withdrawn *list, uint64_t first,
                                               uint64_t last, const uint8_t *event, size_t bytes)
 {
-    struct event_names names;
+    return find_event(list, first, last, event, bytes, false);
+}
 
-    if (!withdrawn_meets(list, first, last) || event_names_find(&names, event, bytes) < 0)
-        return NULL;
-    return withdrawn_find(list, first, last, names.source, names.source_bytes);
+bool withdrawn_has_equivalent(const struct withdrawn *list, uint64_t index, const uint8_t *event,
+                              size_t bytes)
+{
+    struct event_extra extra;
+    bool is_assigned;
+
+    if (!withdrawn_meets(list, index, index))
+        return false;
+    is_assigned = event_extra_of(&extra, event, bytes) && extra.timestamp_assigned;
+    return find_event(list, index, index, event, bytes, is_assigned) != NULL;
 }

@@ -6,8 +6,16 @@
  *
  *   withdrawn.NUMBER = EPOCH-FIRST EPOCH-LAST SOURCE
  *
+ * A narrow withdrawal has a scope. N is the length of a name, and the symbol is optional:
+ *
+ *   withdrawn.NUMBER = narrow EPOCH-FIRST EPOCH-LAST source(N)=SOURCE symbol(N)=SYMBOL
+ *                      types=1,2 from=NS to=NS
+ *
+ * Spaces pad that value to at least 128 bytes. Release 0.5 cannot decode such a long value, and
+ * reports an error. It would silently skip a shorter one, and show the events.
+ *
  * Thread:  any, because a list never changes. NULL is an empty list.
- * Memory:  about 120 bytes for each withdrawal.
+ * Memory:  about 300 bytes for each withdrawal.
  */
 #ifndef SLUICE_STORE_WITHDRAWN_H
 #define SLUICE_STORE_WITHDRAWN_H
@@ -17,8 +25,19 @@
 #include "cluster/log/withdrawn_key.h"
 #include "proto/entry.pb.h"
 
-#define WITHDRAWN_MAX          256u
 #define WITHDRAWN_SOURCE_BYTES 64u
+#define WITHDRAWN_SYMBOL_BYTES 80u
+#define WITHDRAWN_TYPES_MAX    16u
+#define WITHDRAWN_TYPE_LAST    127u
+#define PEER_VERSION_NARROW    13u /* knows withdrawals with a scope */
+
+/* Which events of the source a withdrawal hides. A scope of zeros has all events. */
+struct withdrawal_scope {
+    uint64_t from_ns, to_ns;                  /* to_ns is not included; 0: no end */
+    uint8_t types, type[WITHDRAWN_TYPES_MAX]; /* no types: all */
+    bool by_symbol;
+    char symbol[WITHDRAWN_SYMBOL_BYTES + 1];
+};
 
 struct withdrawal {
     uint64_t first, last; /* the indexes of its first and its last record */
@@ -27,6 +46,11 @@ struct withdrawal {
     uint32_t number;
     uint8_t source_bytes;
     char source[WITHDRAWN_SOURCE_BYTES + 1];
+    struct withdrawal_scope scope;
+    /* When and by whom it was added, as in its setting. time_ns 0: that is not known. */
+    uint64_t time_ns;
+    uint32_t uid;
+    char by[pb_membersize(sluice_v1_Setting, by)];
 };
 
 struct withdrawn {
@@ -51,6 +75,22 @@ static inline bool withdrawal_meets(const struct withdrawal *w, uint64_t first, 
     return w->first <= last && w->last >= first;
 }
 
+static inline bool withdrawal_is_narrow(const struct withdrawal *w)
+{
+    return w->scope.types > 0 || w->scope.from_ns > 0 || w->scope.to_ns > 0 || w->scope.by_symbol;
+}
+
+/* The latest timestamp in the scope. */
+static inline uint64_t withdrawal_last_ns(const struct withdrawal *w)
+{
+    return w->scope.to_ns != 0 ? w->scope.to_ns - 1 : UINT64_MAX;
+}
+
+bool withdrawal_has_source(const struct withdrawal *w, const void *source, size_t bytes);
+bool withdrawal_has_type(const struct withdrawal *w, uint32_t type);
+/* Does `w` hide every event that `other` hides, whatever the log contains? */
+bool withdrawal_covers(const struct withdrawal *w, const struct withdrawal *other);
+
 /* Makes the list that follows from a setting in the record at `index`. The caller frees it. Returns
  * 0, -ENOMEM, or -EINVAL if the setting changes nothing: it is malformed, its number is taken or
  * unknown, the list is full, or the range reaches the record itself. */
@@ -58,7 +98,7 @@ int withdrawn_change(const struct withdrawn *list, const sluice_v1_Setting *sett
                      struct withdrawn **ret);
 /* The same for a list that nobody else uses, which it replaces. */
 int withdrawn_replace(struct withdrawn **list, const sluice_v1_Setting *setting, uint64_t index);
-/* Writes the key and the value. Returns false if the value is too long for a setting. */
+/* Writes the whole setting. Returns false if the value is too long. */
 bool withdrawal_to_setting(const struct withdrawal *w, sluice_v1_Setting *ret);
 
 /* Does a withdrawal of any source have one of these records? */
@@ -66,12 +106,16 @@ bool withdrawn_meets(const struct withdrawn *list, uint64_t first, uint64_t last
 
 /* The following functions return NULL if there is no such withdrawal. */
 const struct withdrawal *withdrawn_by_number(const struct withdrawn *list, uint64_t number);
-/* Finds a withdrawal of the source that has one of these records, and prefers one that has all. */
+/* Finds a withdrawal of the source that has one of these records, whatever its scope. */
 const struct withdrawal *withdrawn_find(const struct withdrawn *list, uint64_t first, uint64_t last,
                                         const void *source, size_t source_bytes);
-/* The same for the source of a serialized event. It is parsed only if a range has such a record. */
+/* Finds a withdrawal that would hide a serialized event in one of these records. The event is parsed only if a range has such a record. */
 const struct withdrawal *withdrawn_find_event(const struct withdrawn *list, uint64_t first,
                                               uint64_t last, const uint8_t *event, size_t bytes);
+
+/* Would an event with the meaning of this one be hidden in the record at `index`? Timestamps that Sluice has assigned do not count for the meaning, so such an event may have any time. */
+bool withdrawn_has_equivalent(const struct withdrawn *list, uint64_t index, const uint8_t *event,
+                              size_t bytes);
 
 /* Is this event of the record at `index` hidden? */
 static inline bool withdrawn_has(const struct withdrawn *list, uint64_t index, const uint8_t *event,

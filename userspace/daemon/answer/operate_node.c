@@ -513,12 +513,28 @@ static void settings_line(void *arg, const struct setting_line *line)
     e->result = e->each(e->arg, &entry);
 }
 
+/* Fits the value of a narrow withdrawal into an entry. `sluice withdraw list` shows all of it. */
+static void abridge(char ret[SETTINGS_VALUE_BYTES], const char *value)
+{
+    const size_t room = SETTINGS_VALUE_BYTES - sizeof "...";
+    size_t bytes = strlen(value);
+
+    while (bytes > 0 && value[bytes - 1] == ' ')
+        bytes--;
+    *(char *)mempcpy(ret, value, bytes < room ? bytes : room) = '\0';
+    utf8_end_whole(ret);
+    if (bytes > room)
+        strcat(ret, "...");
+}
+
 static int give_change(const sluice_v1_Setting *h, admin_setting_fn each, void *each_arg)
 {
     sluice_v1_SettingEntry entry = sluice_v1_SettingEntry_init_zero;
 
     snprintf(entry.key, sizeof entry.key, "%s", h->key);
-    snprintf(entry.value, sizeof entry.value, "%s", h->value);
+    snprintf(entry.value, sizeof entry.value, "%.*s", (int)sizeof entry.value - 1, h->value);
+    if (strlen(h->value) >= sizeof entry.value)
+        abridge(entry.value, h->value);
     entry.index = h->index;
     entry.uid = h->uid;
     memcpy(entry.by, h->by, sizeof entry.by);
@@ -688,7 +704,7 @@ int pipeline_set(struct pipeline *p, const sluice_v1_SettingSetRequest *r,
         return -ENOMEM;
     call->p = p;
     memcpy(change.key, r->key, sizeof change.key);
-    memcpy(change.value, r->value, sizeof change.value);
+    memcpy(change.value, r->value, sizeof r->value);
     index = set(call, &change, asker, sentence);
     free(call);
     if (index < 0) {

@@ -6,27 +6,40 @@
  * Thread:  each request has one of its own.
  */
 #include <inttypes.h>
+#include <pb_encode.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "base/utf8.h"
 #include "cluster/wire/peer_frame.h"
 #include "daemon/state/operate.h"
 #include "store/answer/answer.h"
+#include "store/withdrawal_message.h"
 
 #define SEARCH_NS (60 * NS_PER_S) /* for all checks together */
 #define RECENT_NS (5 * NS_PER_S)  /* a source with such young events may still be sending */
 #define WATCH_NS  (2 * NS_PER_S)  /* it has finished if it is silent for so long */
 #define REPORT_NS (60 * NS_PER_S) /* a sender closes gaps so soon after its last event */
 
-_Static_assert(pb_arraysize(sluice_v1_WithdrawResponse, withdrawals) == WITHDRAWN_MAX &&
-                   pb_membersize(sluice_v1_Withdrawal, source) == WITHDRAWN_SOURCE_BYTES + 1,
-               "admin.options");
+_Static_assert((WITHDRAWN_MAX + 1) * (sluice_v1_Withdrawal_size + 3) <=
+                   pb_membersize(struct admin_rule_answer, data),
+               "the list is one response");
+_Static_assert(WITHDRAWN_TYPES_MAX <= QUERY_NAMES_MAX &&
+                   WITHDRAWN_SYMBOL_BYTES == INDEX_SYMBOL_BYTES,
+               "a scope is a query");
+
+/* A response that is being written. The head is encoded last, after the withdrawals. */
+struct response {
+    sluice_v1_WithdrawResponse head;
+    pb_ostream_t out;
+    bool knows_scopes;
+};
 
 /* A withdrawal that is being checked. */
 struct check {
     struct pipeline *p;
     const struct withdrawal *w;
-    struct query all; /* for the source's events in the whole log, withdrawn ones included */
+    struct query all; /* for the scope's events in the whole log, withdrawn ones included */
     char *error;
 };
 
@@ -90,7 +103,8 @@ static int check_source(const struct check *c)
 
     if (found == 0)
         return refuse(c->error, -ENOENT,
-                      "the log has no events of the source \"%s\" in these records", c->w->source);
+                      "the log has no events of the source \"%s\" in these records%s", c->w->source,
+                      withdrawal_is_narrow(c->w) ? " with that symbol, type and time" : "");
     return MIN(found, 0);
 }
 
@@ -150,8 +164,9 @@ static int may_have_closed(const struct check *c, const sluice_v1_GapEntry *g)
     /* An old gap's records may be frozen, and that must not keep a newer load from being hidden. */
     if (e == 0 && (until < w->first || since > w->last))
         return 0;
-    q.from_ns = g->gap.from_ns;
-    q.to_ns = g->gap.to_ns != 0 && g->gap.to_ns != UINT64_MAX ? g->gap.to_ns + 1 : UINT64_MAX;
+    q.from_ns = MAX(q.from_ns, g->gap.from_ns);
+    if (g->gap.to_ns != 0 && g->gap.to_ns < q.to_ns)
+        q.to_ns = g->gap.to_ns + 1;
     return has_event(c, q, w->first, w->last);
 }
 
@@ -183,12 +198,17 @@ static int check_log(struct pipeline *p, const sluice_v1_WithdrawRequest *r,
     int e;
 
     c.all = (struct query){ .sources = 1,
-                            .to_ns = UINT64_MAX,
+                            .symbols = w->scope.by_symbol,
+                            .types = w->scope.types,
+                            .from_ns = w->scope.from_ns,
+                            .to_ns = w->scope.to_ns ?: UINT64_MAX,
                             .last = cluster_commit_index(p->cluster),
                             .history = cluster_history(p->cluster),
                             .expiry = &expiry,
                             .deadline_ns = clock_monotonic_ns() + SEARCH_NS };
     strcpy(c.all.source[0].text, w->source);
+    strcpy(c.all.symbol[0].text, w->scope.symbol);
+    memcpy(c.all.type, w->scope.type, w->scope.types);
     store_expiry(p->store, &expiry);
     expiry.withdrawn = NULL;
     parts_follow(p->parts, c.all.history);
@@ -206,24 +226,22 @@ static int check_log(struct pipeline *p, const sluice_v1_WithdrawRequest *r,
 static int make_next(const struct withdrawn *list, const sluice_v1_Withdrawal *asked,
                      struct withdrawal *w, char error[ADMIN_ERROR_BYTES])
 {
-    const struct withdrawal *known;
-
-    *w = (struct withdrawal){ .first = asked->first,
-                              .last = asked->last,
-                              .first_epoch = asked->first_epoch,
-                              .last_epoch = asked->last_epoch,
-                              .number = 1,
-                              .source_bytes = (uint8_t)strlen(asked->source) };
-    strcpy(w->source, asked->source);
+    if (!withdrawal_from_message(w, asked))
+        return refuse(error, -EINVAL,
+                      "a scope has types up to %u, times that do not end before they begin, and a "
+                      "symbol only with by_symbol",
+                      WITHDRAWN_TYPE_LAST);
+    w->number = 1;
     for (uint32_t i = 0; i < withdrawn_count(list); i++)
         w->number = MAX(w->number, list->at[i].number + 1);
     if (w->first == 0 || w->first > w->last)
         return refuse(error, -EINVAL,
                       "the range must begin at index 1 or later, and not end before it begins");
-    known = withdrawn_find(list, w->first, w->last, w->source, w->source_bytes);
-    if (known != NULL && known->first <= w->first && known->last >= w->last)
-        return refuse(error, -EEXIST, "withdrawal %" PRIu32 " hides these events already",
-                      known->number);
+    for (uint32_t i = 0; i < withdrawn_count(list); i++) {
+        if (withdrawal_covers(&list->at[i], w))
+            return refuse(error, -EEXIST, "withdrawal %" PRIu32 " hides these events already",
+                          list->at[i].number);
+    }
     if (withdrawn_count(list) == WITHDRAWN_MAX)
         return refuse(
             error, -E2BIG,
@@ -233,24 +251,27 @@ static int make_next(const struct withdrawn *list, const sluice_v1_Withdrawal *a
     return 0;
 }
 
-static void put_withdrawal(sluice_v1_WithdrawResponse *to, const struct withdrawal *w)
+/* A client that ignores scopes must not conclude that the whole source is hidden, so it gets a narrow withdrawal under another name. */
+static void put_withdrawal(struct response *to, const struct withdrawal *w)
 {
-    sluice_v1_Withdrawal *m = &to->withdrawals[to->withdrawals_count++];
+    sluice_v1_Withdrawal m = withdrawal_to_message(w);
 
-    *m = (sluice_v1_Withdrawal){ .number = w->number,
-                                 .first_epoch = w->first_epoch,
-                                 .first = w->first,
-                                 .last_epoch = w->last_epoch,
-                                 .last = w->last };
-    strcpy(m->source, w->source);
+    if (m.has_scope && !to->knows_scopes) {
+        snprintf(m.source, sizeof m.source, "part of %.56s", w->source);
+        utf8_end_whole(m.source);
+    }
+    (void)pb_encode_tag(&to->out, PB_WT_STRING, sluice_v1_WithdrawResponse_withdrawals_tag);
+    (void)pb_encode_submessage(&to->out, sluice_v1_Withdrawal_fields, &m);
 }
 
 /* Checks an addition or an undo, and writes its setting and the answer. */
 static int prepare(struct pipeline *p, const sluice_v1_WithdrawRequest *r,
-                   sluice_v1_Setting *change, sluice_v1_WithdrawResponse *answer,
+                   sluice_v1_Setting *change, struct response *answer,
                    char error[ADMIN_ERROR_BYTES])
 {
-    const int lacking = cluster_lacking(p->cluster, PEER_VERSION_WITHDRAW);
+    const bool is_narrow = r->withdrawal.has_scope;
+    const int lacking =
+        cluster_lacking(p->cluster, is_narrow ? PEER_VERSION_NARROW : PEER_VERSION_WITHDRAW);
     struct withdrawal added;
     struct expiry x;
     int e;
@@ -258,10 +279,11 @@ static int prepare(struct pipeline *p, const sluice_v1_WithdrawRequest *r,
     if (lacking != 0)
         return lacking < 0
                    ? lacking
-                   : refuse(error, -EOPNOTSUPP, "%s: earlier releases do not know withdrawals",
-                            cluster_lack((uint32_t)lacking).text);
+                   : refuse(error, -EOPNOTSUPP, "%s: earlier releases do not know withdrawals%s",
+                            cluster_lack((uint32_t)lacking).text,
+                            is_narrow ? " by symbol, type or time" : "");
     store_expiry(p->store, &x);
-    answer->first_index = x.first;
+    answer->head.first_index = x.first;
     if (r->kind == sluice_v1_WithdrawRequest_Kind_UNDO) {
         const struct withdrawal *undone = withdrawn_by_number(x.withdrawn, r->withdrawal.number);
 
@@ -272,7 +294,7 @@ static int prepare(struct pipeline *p, const sluice_v1_WithdrawRequest *r,
         return 0;
     }
     e = make_next(x.withdrawn, &r->withdrawal, &added, error)
-            ?: check_log(p, r, &added, &answer->closed_gaps, error);
+            ?: check_log(p, r, &added, &answer->head.closed_gaps, error);
     if (e < 0)
         return e;
     put_withdrawal(answer, &added);
@@ -282,7 +304,7 @@ static int prepare(struct pipeline *p, const sluice_v1_WithdrawRequest *r,
 }
 
 static int change_list(struct pipeline *p, const sluice_v1_WithdrawRequest *r,
-                       const struct admin_asker *asker, sluice_v1_WithdrawResponse *answer,
+                       const struct admin_asker *asker, struct response *answer,
                        char error[ADMIN_ERROR_BYTES])
 {
     const uint64_t epoch = cluster_epoch(p->cluster, UINT64_MAX);
@@ -297,28 +319,39 @@ static int change_list(struct pipeline *p, const sluice_v1_WithdrawRequest *r,
     if (index < 0)
         return refuse(error, (int)index, "%s",
                       sentence[0] != '\0' ? sentence : strerror((int)-index));
-    answer->index = (uint64_t)index;
+    answer->head.index = (uint64_t)index;
     return 0;
 }
 
-int pipeline_withdraw(struct pipeline *p, const sluice_v1_WithdrawRequest *r,
-                      const struct admin_asker *asker, sluice_v1_WithdrawResponse *ret,
-                      char error[ADMIN_ERROR_BYTES])
+static int put_list(struct pipeline *p, struct response *answer, char error[ADMIN_ERROR_BYTES])
 {
     struct expiry x;
 
-    memset(ret, 0, sizeof *ret);
-    if (r->kind == sluice_v1_WithdrawRequest_Kind_ADD ||
-        r->kind == sluice_v1_WithdrawRequest_Kind_UNDO)
-        return change_list(p, r, asker, ret, error);
-    if (r->kind != sluice_v1_WithdrawRequest_Kind_LIST)
-        return refuse(error, -EOPNOTSUPP, "this release does not know that request");
     if (cluster_commit_index(p->cluster) == 0)
         return refuse(error, -EAGAIN,
                       "this node has no log open that is known as committed (see sluice status)");
     store_expiry(p->store, &x);
-    ret->first_index = x.first;
+    answer->head.first_index = x.first;
     for (uint32_t i = 0; i < withdrawn_count(x.withdrawn); i++)
-        put_withdrawal(ret, &x.withdrawn->at[i]);
+        put_withdrawal(answer, &x.withdrawn->at[i]);
     return 0;
+}
+
+int pipeline_withdraw(struct pipeline *p, const sluice_v1_WithdrawRequest *r,
+                      const struct admin_asker *asker, struct admin_rule_answer *ret,
+                      char error[ADMIN_ERROR_BYTES])
+{
+    struct response answer = { .out = pb_ostream_from_buffer(ret->data, sizeof ret->data),
+                               .knows_scopes = r->knows_scopes };
+    int e;
+
+    if ((unsigned)r->kind > _sluice_v1_WithdrawRequest_Kind_MAX)
+        return refuse(error, -EOPNOTSUPP, "this release does not know that request");
+    if (r->withdrawal.has_scope != (r->kind == sluice_v1_WithdrawRequest_Kind_ADD_NARROW))
+        return refuse(error, -EINVAL, "ADD_NARROW needs a scope, and no other request takes one");
+    e = r->kind == sluice_v1_WithdrawRequest_Kind_LIST ? put_list(p, &answer, error)
+                                                       : change_list(p, r, asker, &answer, error);
+    (void)pb_encode(&answer.out, sluice_v1_WithdrawResponse_fields, &answer.head);
+    ret->bytes = answer.out.bytes_written;
+    return e;
 }

@@ -205,9 +205,10 @@ static void tell_withdrawn(struct why *w)
     conclude(w, "withdrawn", "The event %s of %s is stored at %s, but it is withdrawn.",
              TEXT(w->all, "id"), TEXT(w->all, "source"), w->place);
     why_say(w, "withdrawn",
-            "withdrawal %" PRIu32 " hides its source in the records %" PRIu64 "-%" PRIu64
+            "withdrawal %" PRIu32 " hides %sits source in the records %" PRIu64 "-%" PRIu64
             " to %" PRIu64 "-%" PRIu64 "; `sluice withdraw undo %" PRIu32 "` takes that back",
-            by->number, by->first_epoch, by->first, by->last_epoch, by->last, by->number);
+            by->number, withdrawal_is_narrow(by) ? "a part of " : "", by->first_epoch, by->first,
+            by->last_epoch, by->last, by->number);
     why_set(w, "withdrawal", json_integer(by->number));
 }
 
@@ -219,8 +220,8 @@ static void tell_stored(struct why *w, const struct withdrawn *list,
 
     (void)event_names_find(&names, w->block.payload + d->offset, d->bytes);
     set_names(w, names.source, names.source_bytes, names.id, names.id_bytes);
-    w->withdrawal =
-        withdrawn_find(list, w->at.index, w->at.index, names.source, names.source_bytes);
+    w->withdrawal = withdrawn_find_event(list, w->at.index, w->at.index,
+                                         w->block.payload + d->offset, d->bytes);
     if (w->withdrawal != NULL)
         tell_withdrawn(w);
     else

@@ -12,6 +12,7 @@
 
 #include "base/text.h"
 #include "serve/admin/admin_connection.h"
+#include "store/withdrawal_message.h"
 
 #define ADD(n, ...)                                                                                \
     ((void)!snprintf((n)->detail + strlen((n)->detail), sizeof(n)->detail - strlen((n)->detail),   \
@@ -91,6 +92,7 @@ static void describe_prune(struct audit_note *n, const sluice_v1_PruneRequest *r
 static void describe_withdraw(struct audit_note *n, const sluice_v1_WithdrawRequest *r)
 {
     const sluice_v1_Withdrawal *w = &r->withdrawal;
+    char scope[WITHDRAWAL_SCOPE_TEXT_BYTES];
 
     if (r->kind == sluice_v1_WithdrawRequest_Kind_UNDO) {
         name(n, "withdraw undo", LOG_SETTING, "");
@@ -100,6 +102,8 @@ static void describe_withdraw(struct audit_note *n, const sluice_v1_WithdrawRequ
     name(n, "withdraw add", LOG_SETTING, w->source);
     ADD(n, " %" PRIu64 "-%" PRIu64 " %" PRIu64 "-%" PRIu64, w->first_epoch, w->first, w->last_epoch,
         w->last);
+    if (w->has_scope)
+        ADD(n, ", %s", withdrawal_scope_text(scope, &w->scope));
 }
 
 static void describe_change(struct audit_note *n, const struct admin_request *r)

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
 #include "base/clock.h"
 #include "base/job/pause.h"
 #include "store/index/risk/risk.h"
@@ -298,31 +299,67 @@ static int mark_read_kinds(const struct opened *o, const struct run *r, bool *is
     return e;
 }
 
-/* Hides a kind whose source is withdrawn in the whole part. If it is withdrawn only in some
- * records, is_selected() has to decide for each event. */
-static int hide_withdrawn_kind(struct opened *o, const struct query *q, uint32_t number)
+/* May the withdrawal hide events of this kind that the run reads in the part? */
+static bool may_hide(const struct withdrawal *w, const struct part *part, const struct run *r,
+                     const struct index_kind *kind)
 {
-    const uint64_t first = o->part->first, last = o->part->next - 1;
-    const struct withdrawal *w = NULL;
+    const struct query *q = r->query;
+    bool has_symbol = !w->scope.by_symbol || q->symbols == 0;
+
+    if (!withdrawal_meets(w, part->first, part->next - 1) || !withdrawal_has_type(w, kind->type) ||
+        !withdrawal_has_source(w, kind->source, kind->source_bytes) ||
+        w->scope.from_ns > part->time_max || withdrawal_last_ns(w) < part->time_min)
+        return false;
+    for (unsigned i = 0; !has_symbol && i < q->symbols; i++)
+        has_symbol = strcmp(q->symbol[i].text, w->scope.symbol) == 0;
+    return !r->aggregates ||
+           (has_symbol && w->scope.from_ns < q->to_ns && withdrawal_last_ns(w) >= q->from_ns);
+}
+
+static bool spans(const struct withdrawal *w, const struct part *part)
+{
+    return w->first <= part->first && w->last >= part->next - 1 && !w->scope.by_symbol &&
+           w->scope.from_ns <= part->time_min && withdrawal_last_ns(w) >= part->time_max;
+}
+
+static int add_division(struct opened *o, uint32_t kind, const struct withdrawal *w)
+{
+    const char *symbol = w->scope.symbol;
+    uint32_t row = INDEX_ALL;
+    const int found =
+        w->scope.by_symbol ? index_find_symbol(o->index, symbol, strlen(symbol), &row) : 1;
+
+    if (found <= 0)
+        return found;
+    if (o->divided == NULL)
+        o->divided = calloc(o->index->header.kinds, sizeof *o->divided);
+    if (o->divided == NULL || !ALLOC_GROW(o->division, o->divisions_room, o->divisions + 1))
+        return -ENOMEM;
+    o->division[o->divisions++] = (struct division){ w, row, o->divided[kind] };
+    o->divided[kind] = o->divisions;
+    return 0;
+}
+
+/* Masks a kind that is withdrawn in the whole part. Otherwise each withdrawal of the kind becomes a division, and is_selected() decides for each event. */
+static int hide_withdrawn_kind(struct opened *o, const struct run *r, uint32_t number)
+{
+    const struct withdrawn *list = query_withdrawn(r->query);
     struct index_kind kind;
     int e = index_get_kind(o->index, number, &kind);
 
-    if (e == 0)
-        w = withdrawn_find(query_withdrawn(q), first, last, kind.source, kind.source_bytes);
-    if (w == NULL)
-        return e;
-    if (w->first <= first && w->last >= last) {
-        e = o->kinds == NULL ? choose_kinds(o, q) : 0;
+    for (uint32_t i = 0; e == 0 && i < list->n; i++) {
+        if (!spans(&list->at[i], o->part) || !may_hide(&list->at[i], o->part, r, &kind))
+            continue;
+        e = o->kinds == NULL ? choose_kinds(o, r->query) : 0;
         if (e == 0)
             o->kinds[number] = 0;
         return e;
     }
-    if (o->divided == NULL)
-        o->divided = calloc(o->index->header.kinds, sizeof(const struct withdrawal *));
-    if (o->divided == NULL)
-        return -ENOMEM;
-    o->divided[number] = w;
-    return 0;
+    for (uint32_t i = 0; e == 0 && i < list->n; i++) {
+        if (may_hide(&list->at[i], o->part, r, &kind))
+            e = add_division(o, number, &list->at[i]);
+    }
+    return e;
 }
 
 static int hide_withdrawn(struct opened *o, const struct run *r)
@@ -332,7 +369,7 @@ static int hide_withdrawn(struct opened *o, const struct run *r)
 
     for (uint32_t i = 0; e == 0 && i < o->index->header.kinds; i++) {
         if (is_read[i] && opened_wants(o, i))
-            e = hide_withdrawn_kind(o, r->query, i);
+            e = hide_withdrawn_kind(o, r, i);
     }
     free(is_read);
     return e;
@@ -383,6 +420,7 @@ void opened_fini(struct opened *o)
     free(o->kinds);
     free(o->since);
     free(o->divided);
+    free(o->division);
     *o = (struct opened){ 0 };
 }
 
@@ -612,14 +650,19 @@ void selection_close(struct selection *s)
     opened_fini(&s->own);
 }
 
-/* A source may have several withdrawals in one part, so the whole list is asked. */
-static bool is_withdrawn(const struct opened *o, const struct query *q, uint32_t kind,
-                         uint64_t index)
+bool opened_hides(const struct opened *o, const struct index_event *event)
 {
-    const struct withdrawal *w = o->divided[kind];
+    const uint64_t index = o->part->first + event->record;
 
-    return w != NULL &&
-           withdrawn_find(query_withdrawn(q), index, index, w->source, w->source_bytes) != NULL;
+    for (uint32_t at = o->divided[event->kind]; at != 0; at = o->division[at - 1].next) {
+        const struct division *d = &o->division[at - 1];
+
+        if ((d->row == INDEX_ALL || d->row == event->symbol) &&
+            withdrawal_meets(d->by, index, index) && event->time_ns >= d->by->scope.from_ns &&
+            event->time_ns <= withdrawal_last_ns(d->by))
+            return true;
+    }
+    return false;
 }
 
 static inline bool is_selected(const struct selection *s, const struct run *r,
@@ -630,7 +673,7 @@ static inline bool is_selected(const struct selection *s, const struct run *r,
     return opened_wants(s->in, event->kind) &&
            (s->in->since == NULL || event->record >= s->in->since[event->kind]) &&
            index >= r->query->first && index <= r->query->last &&
-           (s->in->divided == NULL || !is_withdrawn(s->in, r->query, event->kind, index));
+           (s->in->divided == NULL || !opened_hides(s->in, event));
 }
 
 bool selection_skip(struct selection *s, const struct run *r, uint64_t until_ns)

@@ -45,6 +45,13 @@ bool run_excludes(struct run *r, struct part *part);
 /* Is this wanted part left out? See query.hole and query.skips. */
 bool run_leaves_out(struct run *r, struct part *part);
 
+/* The events of one kind that a withdrawal hides in a part, if it may leave others. */
+struct division {
+    const struct withdrawal *by;
+    uint32_t row;  /* of its symbol, or INDEX_ALL */
+    uint32_t next; /* the number + 1 of the kind's next division, or 0 */
+};
+
 struct opened {
     struct part *part;
     struct part_index of;
@@ -53,9 +60,10 @@ struct opened {
     /* For each kind's number: the first record whose events have not expired. NULL: there are no
      * wanted kinds of which only some have. */
     uint32_t *since;
-    /* For each kind's number: a withdrawal of its source that has only some of the part's records,
-     * or NULL. The array is NULL if no wanted kind has one. */
-    const struct withdrawal **divided;
+    /* For each kind's number: the number + 1 of its first division, or 0. The array is NULL if no wanted kind has one. */
+    uint32_t *divided;
+    struct division *division;
+    uint32_t divisions, divisions_room;
 };
 
 /* For a packed segment, this opens its summary. -ETIME: the query is late. */
@@ -68,6 +76,9 @@ static inline bool opened_wants(const struct opened *o, uint32_t kind)
 {
     return o->kinds == NULL || o->kinds[kind] != 0;
 }
+
+/* Does a division hide this event of the part's index? o->divided must not be NULL. */
+bool opened_hides(const struct opened *o, const struct index_event *event);
 
 /* Work that adds up events: counts or bars. */
 struct aggregate {

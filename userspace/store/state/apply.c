@@ -28,7 +28,7 @@ _Static_assert((int)DEDUPE_CONFLICT == (int)VERDICT_CONFLICT, "verdicts are stor
 _Static_assert(BLOCK_EVENTS_MAX <= DEDUPE_EVENTS_MAX, "a block is admitted by one call");
 _Static_assert(CLUSTER_LOOKUPS_MAX <= DEDUPE_LOOKUPS_MAX, "as many can wait as are given");
 _Static_assert(sizeof((sluice_v1_Setting *)0)->key == SETTINGS_KEY_BYTES &&
-                   sizeof((sluice_v1_Setting *)0)->value == SETTINGS_VALUE_BYTES,
+                   sizeof((sluice_v1_Setting *)0)->value >= SETTINGS_VALUE_BYTES,
                "entry.options");
 _Static_assert(SETTINGS_LINES_MAX + WITHDRAWN_MAX <= CLUSTER_SETTINGS_MAX,
                "a checkpoint holds every setting");
@@ -291,8 +291,7 @@ static void admit_exception(struct block *b, uint32_t i, const struct dedupe_pla
     };
 }
 
-/* Refuses the events whose id is that of a hidden one. Both have the same source, which is a part
- * of the key, so the stored event need not be read. */
+/* Refuses the events that repeat a hidden one. The stored event need not be read: a duplicate has the same bytes, and a conflict counts as a duplicate later only if it has the same meaning. */
 static void refuse_repeats_of_withdrawn(const struct store *s, struct block *b)
 {
     const struct withdrawn *list = s->expiry.withdrawn;
@@ -301,9 +300,12 @@ static void refuse_repeats_of_withdrawn(const struct store *s, struct block *b)
     list = NULL;
 #endif
     for (uint32_t i = 0; list != NULL && i < b->events; i++) {
-        if ((b->verdict[i] == VERDICT_DUPLICATE || b->verdict[i] == VERDICT_CONFLICT) &&
-            withdrawn_has(list, s->first[i].index, block_payload(b) + b->desc[i].offset,
-                          b->desc[i].bytes))
+        const uint8_t *event = block_payload(b) + b->desc[i].offset;
+
+        if ((b->verdict[i] == VERDICT_DUPLICATE &&
+             withdrawn_has(list, s->first[i].index, event, b->desc[i].bytes)) ||
+            (b->verdict[i] == VERDICT_CONFLICT &&
+             withdrawn_has_equivalent(list, s->first[i].index, event, b->desc[i].bytes)))
             b->verdict[i] = VERDICT_WITHDRAWN;
     }
 }

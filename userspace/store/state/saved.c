@@ -51,6 +51,19 @@ int saved_get_settings(const struct cluster_checkpoint *c, struct settings *s)
     return 0;
 }
 
+/* Release 0.5 saved a withdrawal without its author and time. The history has both if the change is a recent one. */
+static const sluice_v1_Setting *with_author(const sluice_v1_Checkpoint *m,
+                                            const sluice_v1_Setting *saved)
+{
+    for (pb_size_t i = m->history_count; saved->time_ns == 0 && i > 0; i--) {
+        const sluice_v1_Setting *change = &m->history[i - 1];
+
+        if (strcmp(change->key, saved->key) == 0 && strcmp(change->value, saved->value) == 0)
+            return change;
+    }
+    return saved;
+}
+
 int saved_get_withdrawn(const struct cluster_checkpoint *c, struct withdrawn **ret)
 {
     struct withdrawn *list = NULL;
@@ -58,7 +71,7 @@ int saved_get_withdrawn(const struct cluster_checkpoint *c, struct withdrawn **r
 
     for (uint32_t i = 0; e == 0 && i < c->settings; i++) {
         if (withdrawn_is_key(c->setting[i].key))
-            e = withdrawn_replace(&list, &c->setting[i], UINT64_MAX);
+            e = withdrawn_replace(&list, with_author(&c->message, &c->setting[i]), UINT64_MAX);
     }
     if (e < 0) {
         free(list);

@@ -7,26 +7,30 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/json/json_make.h"
 #include "base/text.h"
 #include "base/utf8.h"
 #include "cli/common/confirm.h"
 #include "cli/common/read_point.h"
 #include "cli/common/subcommand.h"
+#include "cli/common/times.h"
+#include "cli/common/type_names.h"
 #include "cli/print/columns.h"
+#include "cli/withdraw/ask.h"
 #include "store/event_out.h"
 
 #define SYMBOLS_SHOWN 20u
-#define RANGE_BYTES   200u
+#define RANGE_BYTES   (200u + WITHDRAWAL_SCOPE_TEXT_BYTES)
 
 static const char about[] =
     "sluice withdraw add SOURCE FIRST LAST  hides the source's events in these records\n"
-    "sluice withdraw list                   lists the withdrawals\n"
+    "sluice withdraw list                   lists who withdrew what, and when\n"
     "sluice withdraw undo NUMBER            shows the events of one again\n"
     "\n"
     "A withdrawal hides a wrong load from queries, subscriptions, rules and the table. Nothing is\n"
     "erased. FIRST and LAST name records as EPOCH-INDEX, as `sluice send` prints them; an event's\n"
-    "ingestion id stands for its record. Send the corrected file with a new --generation.\n";
+    "ingestion id stands for its record. To correct a file, use `sluice send FILE --replace`.\n";
 
 static const char examples[] = "Examples:\n"
                                "  sluice withdraw add file 1-4 1-977 --dry-run\n"
@@ -36,7 +40,19 @@ static const char examples[] = "Examples:\n"
 struct withdraw_options {
     struct cli_options common;
     bool dry_run, yes, while_running, if_needed;
+    const char *symbol, *types, *from, *to, *zone;
 };
+
+/* Refuses a second value, since the events of the first one would silently stay visible. */
+static int take_once(void *member, const char *name, const char *value)
+{
+    const char **text = member;
+
+    if (*text != NULL)
+        return cli_usage("--%s can be given only once for a withdrawal", name);
+    *text = value;
+    return CLI_OK;
+}
 
 #define FLAG_STRUCT struct withdraw_options
 static const struct flag flags[] = {
@@ -48,6 +64,13 @@ static const struct flag flags[] = {
       "with add: also if the source is still sending" },
     { "if-needed", NULL, FLAG_BOOL(if_needed),
       "with add: succeeds also if the range is withdrawn or removed already" },
+    { "symbol", "SYMBOL", FLAG_CALL(symbol, take_once),
+      "with add: only the events of this symbol" },
+    { "type", "TYPE,...", FLAG_CALL(types, take_once), "with add: only the events of these types" },
+    { "from", "TIME", FLAG_TEXT(from), "with add: only events with this timestamp or a later one" },
+    { "to", "TIME", FLAG_TEXT(to), "with add: only events with an earlier timestamp" },
+    { "time-zone", "ZONE", FLAG_TEXT(zone),
+      "the zone of these times (default: " TIMES_ZONE "); a date needs it" },
     { .name = NULL },
 };
 
@@ -59,45 +82,62 @@ static const struct command_line command = {
     .arguments = true,
 };
 
-static int take_answer(void *answer, const struct admin_response *r)
-{
-    return cli_decode(r, ADMIN_BODY_WITHDRAW, sluice_v1_WithdrawResponse_fields, answer);
-}
-
 static int ask(const struct withdraw_options *o, const sluice_v1_WithdrawRequest *request,
-               bool dry_run, sluice_v1_WithdrawResponse *answer)
+               bool dry_run, struct withdraw_answer *answer)
 {
-    struct admin_request r = { .which = ADMIN_WITHDRAW, .withdraw = *request };
+    sluice_v1_WithdrawRequest r = *request;
 
-    r.withdraw.has_withdrawal = true;
-    r.withdraw.dry_run = dry_run;
-    return cli_answers(&o->common, &r, take_answer, answer);
+    r.dry_run = dry_run;
+    return withdraw_ask(&o->common, &r, answer);
 }
 
 /* --- what is printed -------------------------------------------------------------------------- */
 
 static const char *range_text(char ret[RANGE_BYTES], const sluice_v1_Withdrawal *w)
 {
+    char scope[WITHDRAWAL_SCOPE_TEXT_BYTES];
+
     snprintf(ret, RANGE_BYTES,
-             "the source \"%s\" in the records %" PRIu64 "-%" PRIu64 " to %" PRIu64 "-%" PRIu64,
-             w->source, w->first_epoch, w->first, w->last_epoch, w->last);
+             "the source \"%s\" in the records %" PRIu64 "-%" PRIu64 " to %" PRIu64 "-%" PRIu64
+             "%s%s%s",
+             w->source, w->first_epoch, w->first, w->last_epoch, w->last, w->has_scope ? " (" : "",
+             withdrawal_scope_text(scope, &w->scope), w->has_scope ? ")" : "");
     utf8_make_plain(ret);
     return ret;
 }
 
-static json_t *withdrawal_json(const sluice_v1_Withdrawal *w, uint64_t first_index)
+static void set_time(json_t *object, const char *key, uint64_t ns)
 {
-    return json_pack("{s:I, s:s, s:o, s:o, s:b}", "number", (json_int_t)w->number, "source",
-                     w->source, "first",
-                     json_sprintf("%" PRIu64 "-%" PRIu64, w->first_epoch, w->first), "last",
-                     json_sprintf("%" PRIu64 "-%" PRIu64, w->last_epoch, w->last), "removed",
-                     w->last < first_index);
+    char text[TEXT_TIME_BYTES_MAX];
+
+    text_time_put(text, ns);
+    if (ns != 0)
+        json_object_set_new(object, key, json_string(text));
 }
 
-static json_t *change_json(const struct withdraw_options *o,
-                           const sluice_v1_WithdrawResponse *answer)
+static json_t *withdrawal_json(const sluice_v1_Withdrawal *w, uint64_t first_index)
 {
-    json_t *all = withdrawal_json(&answer->withdrawals[0], answer->first_index);
+    json_t *all =
+        json_pack("{s:I, s:s, s:o, s:o, s:b}", "number", (json_int_t)w->number, "source", w->source,
+                  "first", json_sprintf("%" PRIu64 "-%" PRIu64, w->first_epoch, w->first), "last",
+                  json_sprintf("%" PRIu64 "-%" PRIu64, w->last_epoch, w->last), "removed",
+                  w->last < first_index);
+
+    if (w->scope.by_symbol)
+        json_object_set_new(all, "symbol", json_string(w->scope.symbol));
+    if (w->scope.types_count > 0)
+        json_object_set_new(all, "types", JSON_LIST(type, w->scope.types, *type));
+    set_time(all, "from", w->scope.from_ns);
+    set_time(all, "to", w->scope.to_ns);
+    if (w->by[0] != '\0')
+        json_object_set_new(all, "by", json_string(w->by));
+    set_time(all, "time", w->time_ns);
+    return all;
+}
+
+static json_t *change_json(const struct withdraw_options *o, const struct withdraw_answer *answer)
+{
+    json_t *all = withdrawal_json(&answer->withdrawals[0], answer->head.first_index);
 
     json_object_set_new(all, "dryRun", json_boolean(o->dry_run));
     return all;
@@ -137,17 +177,24 @@ static int take_count(void *arg, const struct admin_response *r)
     return rc;
 }
 
-/* Counts the source's events up to the last record, less those before the first one. */
+/* Counts the scope's events up to the last record, less those before the first one. */
 static int count_load(const struct withdraw_options *o, const sluice_v1_Withdrawal *w,
                       struct counting *c)
 {
     struct admin_request r = { .which = ADMIN_QUERY,
                                .query = { .what = sluice_v1_QueryRequest_What_BY_SYMBOL,
                                           .sources_count = 1,
+                                          .symbols_count = w->scope.by_symbol,
+                                          .types_count = w->scope.types_count,
+                                          .from_ns = w->scope.from_ns,
+                                          .to_ns = w->scope.to_ns,
                                           .as_of_index = w->last } };
     int rc;
 
     strcpy(r.query.sources[0], w->source);
+    strcpy(r.query.symbols[0], w->scope.symbol);
+    for (pb_size_t i = 0; i < w->scope.types_count; i++)
+        r.query.types[i] = w->scope.types[i];
     c->sign = 1;
     rc = cli_answers(&o->common, &r, take_count, c);
     if (rc != CLI_OK || w->first == 1)
@@ -182,9 +229,17 @@ static void print_load(FILE *out, const sluice_v1_Withdrawal *w, const struct co
                 json_object_size(c->symbols) - shown);
 }
 
+/* A duplicate leaves no trace in the log, so the node cannot tell whether such files exist. */
+static void warn_of_overlaps(void)
+{
+    fputs("sluice: warning: files that overlap this load lose their shared rows; send them again "
+          "with `sluice send FILE --replace`\n",
+          stderr);
+}
+
 /* Says what the withdrawal would hide: as the output of a dry run, or else before the question. */
 static int preview(const struct withdraw_options *o, const sluice_v1_WithdrawRequest *r,
-                   sluice_v1_WithdrawResponse *answer)
+                   struct withdraw_answer *answer)
 {
     struct counting c = { .symbols = json_object() };
     int rc = ask(o, r, true, answer) ?: count_load(o, &r->withdrawal, &c);
@@ -192,20 +247,22 @@ static int preview(const struct withdraw_options *o, const sluice_v1_WithdrawReq
     if (rc == CLI_OK && o->dry_run && o->common.json) {
         json_t *all = change_json(o, answer);
 
-        json_object_update_new(all,
-                               json_pack("{s:I, s:O, s:I}", "events", c.events, "symbols",
-                                         c.symbols, "closedGaps", (json_int_t)answer->closed_gaps));
+        json_object_update_new(all, json_pack("{s:I, s:O, s:I}", "events", c.events, "symbols",
+                                              c.symbols, "closedGaps",
+                                              (json_int_t)answer->head.closed_gaps));
         rc = cli_print_json(all, CLI_OK);
     } else if (rc == CLI_OK) {
         print_load(o->dry_run ? stdout : stderr, &r->withdrawal, &c);
         rc = cli_finish(CLI_OK);
     }
-    if (rc == CLI_OK && answer->closed_gaps > 0)
+    if (rc == CLI_OK && answer->head.closed_gaps > 0)
         fprintf(stderr,
                 "sluice: this load seems to have closed %" PRIu32
                 " gap%s (see `sluice gaps --closed`). A closed gap stays closed, so nothing will "
                 "report these events as missing until you send them again\n",
-                answer->closed_gaps, answer->closed_gaps == 1 ? "" : "s");
+                answer->head.closed_gaps, answer->head.closed_gaps == 1 ? "" : "s");
+    if (rc == CLI_OK)
+        warn_of_overlaps();
     json_decref(c.symbols);
     return rc;
 }
@@ -226,9 +283,88 @@ static int read_record(const char *text, uint64_t *ret_epoch, uint64_t *ret_inde
     return CLI_OK;
 }
 
+static int read_name(const char *what, const char *text, char *ret, size_t room)
+{
+    if (text[0] == '\0' || strlen(text) >= room || !utf8_valid(text, strlen(text)))
+        return cli_usage("a %s has 1 to %zu bytes of UTF-8", what, room - 1);
+    strcpy(ret, text);
+    return CLI_OK;
+}
+
+static int add_type(sluice_v1_WithdrawalScope *s, const struct settings *names, const char *name)
+{
+    uint64_t number;
+    const int type =
+        cli_number(name, WITHDRAWN_TYPE_LAST, &number) ? (int)number : settings_type(names, name);
+
+    if (type <= 0)
+        return cli_usage("--type takes trade, quote, orderbook, bar, _other, or a name or number "
+                         "of your own, not \"%.40s\"",
+                         name);
+    if (s->types_count == WITHDRAWN_TYPES_MAX)
+        return cli_usage("--type takes at most %u types", WITHDRAWN_TYPES_MAX);
+    s->types[s->types_count++] = (uint32_t)type;
+    return CLI_OK;
+}
+
+static int read_types(const struct withdraw_options *o, sluice_v1_WithdrawalScope *s)
+{
+    struct settings *names = cli_alloc(sizeof *names);
+    char *list = strcpy(cli_alloc(strlen(o->types) + 1), o->types), *rest = list;
+    int rc = type_names_fetch(&o->common, names);
+
+    while (rc == CLI_OK && rest != NULL)
+        rc = add_type(s, names, strsep(&rest, ","));
+    free(list);
+    free(names);
+    return rc;
+}
+
+static bool is_date(const char *text)
+{
+    return text != NULL && strlen(text) == strlen("2026-06-23") && text[4] == '-';
+}
+
+/* A query finds a daily bar by its date in any zone, but a scope compares timestamps. In the wrong zone, a date would hide the bar of another day, so a date has no default zone. */
+static int read_times(const struct withdraw_options *o, sluice_v1_WithdrawalScope *s)
+{
+    const uint64_t now_ns = clock_unix_ns();
+    struct zone *z = NULL;
+    int rc;
+
+    if (o->zone == NULL && (is_date(o->from) || is_date(o->to)))
+        return cli_usage("a date needs --time-zone: give the zone in which the events were loaded");
+    rc = times_zone_open(&z, o->zone) ?: times_read("from", o->from, z, now_ns, &s->from_ns) ?: times_read("to", o->to, z, now_ns, &s->to_ns);
+    zone_close(z);
+    if (rc == CLI_OK && o->to != NULL && s->from_ns >= s->to_ns)
+        return cli_usage("--to must be later than --from");
+    return rc;
+}
+
+static int read_scope(const struct withdraw_options *o, sluice_v1_Withdrawal *w)
+{
+    const bool has_times = o->from != NULL || o->to != NULL;
+    int rc = has_times ? read_times(o, &w->scope) : CLI_OK;
+
+    w->scope.by_symbol = o->symbol != NULL;
+    w->has_scope = has_times || o->symbol != NULL || o->types != NULL;
+    if (rc == CLI_OK && o->symbol != NULL)
+        rc = read_name("symbol", o->symbol, w->scope.symbol, sizeof w->scope.symbol);
+    return rc == CLI_OK && o->types != NULL ? read_types(o, &w->scope) : rc;
+}
+
+static bool covers(const sluice_v1_Withdrawal *known, const sluice_v1_Withdrawal *asked)
+{
+    struct withdrawal a, b;
+
+    return withdrawal_from_message(&a, known) && withdrawal_from_message(&b, asked) &&
+           withdrawal_covers(&a, &b) && b.first <= b.last && a.first_epoch <= b.first_epoch &&
+           a.last_epoch >= b.last_epoch;
+}
+
 /* Says so if the whole range is hidden or removed. Returns the exit code, or -1 if it is not. */
 static int report_known(const struct withdraw_options *o, const sluice_v1_Withdrawal *w,
-                        sluice_v1_WithdrawResponse *answer)
+                        struct withdraw_answer *answer)
 {
     const sluice_v1_WithdrawRequest r = { .kind = sluice_v1_WithdrawRequest_Kind_LIST };
     const int rc = ask(o, &r, false, answer);
@@ -236,25 +372,23 @@ static int report_known(const struct withdraw_options *o, const sluice_v1_Withdr
     for (pb_size_t i = 0; rc == CLI_OK && i < answer->withdrawals_count; i++) {
         const sluice_v1_Withdrawal *known = &answer->withdrawals[i];
 
-        if (strcmp(known->source, w->source) != 0 || known->first > w->first ||
-            known->last < w->last || w->first > w->last || known->first_epoch > w->first_epoch ||
-            known->last_epoch < w->last_epoch)
+        if (!covers(known, w))
             continue;
         if (o->common.json)
-            return cli_print_json(withdrawal_json(known, answer->first_index), CLI_OK);
+            return cli_print_json(withdrawal_json(known, answer->head.first_index), CLI_OK);
         printf("withdrawal %" PRIu32 " hides these events already\n", known->number);
         return cli_finish(CLI_OK);
     }
-    if (rc != CLI_OK || w->first == 0 || w->first > w->last || w->last >= answer->first_index)
+    if (rc != CLI_OK || w->first == 0 || w->first > w->last || w->last >= answer->head.first_index)
         return rc ?: -1;
     if (o->common.json)
-        return cli_print_json(withdrawal_json(w, answer->first_index), CLI_OK);
+        return cli_print_json(withdrawal_json(w, answer->head.first_index), CLI_OK);
     puts("retention has removed these records, so nothing is withdrawn; a backup or bucket that "
          "still has them shows their events");
     return cli_finish(CLI_OK);
 }
 
-static int add(const struct withdraw_options *o, sluice_v1_WithdrawResponse *answer)
+static int add(const struct withdraw_options *o, struct withdraw_answer *answer)
 {
     sluice_v1_WithdrawRequest r = { .kind = sluice_v1_WithdrawRequest_Kind_ADD,
                                     .while_running = o->while_running };
@@ -263,12 +397,8 @@ static int add(const struct withdraw_options *o, sluice_v1_WithdrawResponse *ans
     char range[RANGE_BYTES];
     int rc;
 
-    if (source[0] == '\0' || strlen(source) >= sizeof w->source ||
-        !utf8_valid((const uint8_t *)source, strlen(source)))
-        return cli_usage("a source has 1 to %zu bytes of UTF-8", sizeof w->source - 1);
-    strcpy(w->source, source);
-    rc = read_record(o->common.words.arg[1], &w->first_epoch, &w->first)
-             ?: read_record(o->common.words.arg[2], &w->last_epoch, &w->last);
+    rc = read_name("source", source, w->source, sizeof w->source) ?: read_record(o->common.words.arg[1], &w->first_epoch, &w->first)
+             ?: read_record(o->common.words.arg[2], &w->last_epoch, &w->last) ?: read_scope(o, w);
     const int reported = rc == CLI_OK && o->if_needed ? report_known(o, w, answer) : -1;
 
     if (reported >= 0)
@@ -282,6 +412,8 @@ static int add(const struct withdraw_options *o, sluice_v1_WithdrawResponse *ans
     rc = rc ?: ask(o, &r, false, answer);
     if (rc != CLI_OK)
         return rc;
+    if (o->yes)
+        warn_of_overlaps();
     if (o->common.json)
         return cli_print_json(change_json(o, answer), CLI_OK);
     printf("withdrawal %" PRIu32 " hides %s\n", answer->withdrawals[0].number,
@@ -289,10 +421,10 @@ static int add(const struct withdraw_options *o, sluice_v1_WithdrawResponse *ans
     return cli_finish(CLI_OK);
 }
 
-static int undo(const struct withdraw_options *o, sluice_v1_WithdrawResponse *answer)
+static int undo(const struct withdraw_options *o, struct withdraw_answer *answer)
 {
     sluice_v1_WithdrawRequest r = { .kind = sluice_v1_WithdrawRequest_Kind_UNDO };
-    char range[RANGE_BYTES], what[CONFIRM_TEXT_BYTES];
+    char range[RANGE_BYTES], what[RANGE_BYTES + CONFIRM_TEXT_BYTES];
     uint64_t number;
     int rc;
 
@@ -303,7 +435,7 @@ static int undo(const struct withdraw_options *o, sluice_v1_WithdrawResponse *an
     if (rc != CLI_OK)
         return rc;
     range_text(range, &answer->withdrawals[0]);
-    if (answer->withdrawals[0].last < answer->first_index)
+    if (answer->withdrawals[0].last < answer->head.first_index)
         snprintf(what, sizeof what,
                  "Retention has removed %s, so no event comes back on the nodes. A backup or "
                  "bucket that still has these records shows them again.",
@@ -326,7 +458,7 @@ static int undo(const struct withdraw_options *o, sluice_v1_WithdrawResponse *an
     return cli_finish(CLI_OK);
 }
 
-static int list(const struct withdraw_options *o, sluice_v1_WithdrawResponse *answer)
+static int list(const struct withdraw_options *o, struct withdraw_answer *answer)
 {
     const sluice_v1_WithdrawRequest r = { .kind = sluice_v1_WithdrawRequest_Kind_LIST };
     const int rc = read_point_ask_and_note(&o->common) ?: ask(o, &r, false, answer);
@@ -336,17 +468,23 @@ static int list(const struct withdraw_options *o, sluice_v1_WithdrawResponse *an
         return rc;
     if (o->common.json)
         return cli_print_json(
-            JSON_LIST(w, answer->withdrawals, withdrawal_json(w, answer->first_index)), CLI_OK);
-    t = columns_open("rllll", true, "number|source|first|last|records");
+            JSON_LIST(w, answer->withdrawals, withdrawal_json(w, answer->head.first_index)),
+            CLI_OK);
+    t = columns_open("rlllllll", true, "number|source|first|last|records|time|by|events");
     for (pb_size_t i = 0; i < answer->withdrawals_count; i++) {
         sluice_v1_Withdrawal *w = &answer->withdrawals[i];
+        char time[CLI_TIME_BYTES], scope[WITHDRAWAL_SCOPE_TEXT_BYTES];
 
         utf8_make_plain(w->source);
+        utf8_make_plain(w->by);
         columns_text(t, "%" PRIu32, w->number);
         columns_text(t, "%s", w->source);
         columns_text(t, "%" PRIu64 "-%" PRIu64, w->first_epoch, w->first);
         columns_text(t, "%" PRIu64 "-%" PRIu64, w->last_epoch, w->last);
-        columns_text(t, "%s", w->last < answer->first_index ? "removed" : "stored");
+        columns_text(t, "%s", w->last < answer->head.first_index ? "removed" : "stored");
+        columns_text(t, "%s", w->time_ns != 0 ? cli_time(time, w->time_ns) : "unknown");
+        columns_text(t, "%s", w->by[0] != '\0' ? w->by : "unknown");
+        columns_text(t, "%s", w->has_scope ? withdrawal_scope_text(scope, &w->scope) : "all");
     }
     columns_print(t, stdout, 0);
     columns_fini(t);
@@ -356,9 +494,9 @@ static int list(const struct withdraw_options *o, sluice_v1_WithdrawResponse *an
 
 static const struct withdraw_command {
     struct subcommand is;
-    int (*run)(const struct withdraw_options *o, sluice_v1_WithdrawResponse *answer);
+    int (*run)(const struct withdraw_options *o, struct withdraw_answer *answer);
 } commands[] = {
-    { { "add", "dry-run|yes|while-running|if-needed", 3, 3,
+    { { "add", "dry-run|yes|while-running|if-needed|symbol|type|from|to|time-zone", 3, 3,
         "a source, its first record and its last one" },
       add },
     { { "list", "", 0, 0, "no argument" }, list },
@@ -368,7 +506,7 @@ static const struct withdraw_command {
 int withdraw_main(int argc, char **argv)
 {
     struct withdraw_options o = { .dry_run = false };
-    sluice_v1_WithdrawResponse *answer;
+    struct withdraw_answer *answer;
     const struct withdraw_command *c;
     int rc;
 

@@ -1,0 +1,22 @@
+/*
+ * ask.h - asks a node to add, undo or list withdrawals.
+ *
+ * Memory:  an answer has about 90 KiB.
+ */
+#ifndef SLUICE_CLI_WITHDRAW_ASK_H
+#define SLUICE_CLI_WITHDRAW_ASK_H
+
+#include "cli/common/cli.h"
+#include "store/withdrawal_message.h"
+
+struct withdraw_answer {
+    sluice_v1_WithdrawResponse head;
+    pb_size_t withdrawals_count;
+    sluice_v1_Withdrawal withdrawals[WITHDRAWN_MAX];
+};
+
+/* Returns an exit code. An ADD with a scope is sent as ADD_NARROW, which older nodes refuse. */
+int withdraw_ask(const struct cli_options *o, const sluice_v1_WithdrawRequest *request,
+                 struct withdraw_answer *ret);
+
+#endif
