@@ -126,7 +126,11 @@ static bool is_wanted(const struct query *q, const struct event_known *k)
     for (uint32_t i = 0; i < withdrawn_count(query_withdrawn(q)); i++) {
         const struct withdrawal *w = &q->expiry->withdrawn->at[i];
 
-        if (k->index >= w->first && k->index <= w->last && strcmp(k->source, w->source) == 0)
+        if (k->index >= w->first && k->index <= w->last && strcmp(k->source, w->source) == 0 &&
+            (w->scope.types == 0 || w->scope.type[0] == k->e.type) &&
+            (!w->scope.by_symbol || strcmp(k->symbol, w->scope.symbol) == 0) &&
+            k->e.time_ns >= w->scope.from_ns &&
+            (w->scope.to_ns == 0 || k->e.time_ns < w->scope.to_ns))
             return false;
     }
     return is_among(q->symbol, q->symbols, k->symbol) &&
@@ -174,6 +178,23 @@ static const struct expiry *any_expiry(const struct rig *r, struct sample_random
     return &x;
 }
 
+/* Each condition is that of an event, so that bounds fall on timestamps. */
+static struct withdrawal_scope any_scope(const struct rig *r, struct sample_random *s)
+{
+    const struct event_known *a = &r->h->at[sample_below(s, r->h->n)],
+                             *b = &r->h->at[sample_below(s, r->h->n)];
+    struct withdrawal_scope scope = { .type = { (uint8_t)a->e.type } };
+
+    scope.types = sample_below(s, 3) == 0;
+    scope.by_symbol = sample_below(s, 3) == 0;
+    strcpy(scope.symbol, a->symbol);
+    if (sample_below(s, 3) == 0)
+        scope.from_ns = a->e.time_ns;
+    if (sample_below(s, 3) == 0 && b->e.time_ns > scope.from_ns)
+        scope.to_ns = b->e.time_ns;
+    return scope;
+}
+
 /* Adds one to three withdrawals to the expiry, which may be NULL. */
 static const struct expiry *any_withdrawals(const struct rig *r, struct sample_random *s,
                                             const struct expiry *before)
@@ -190,6 +211,7 @@ static const struct expiry *any_withdrawals(const struct rig *r, struct sample_r
                                 .number = n };
         sluice_v1_Setting setting;
 
+        w.scope = any_scope(r, s);
         strcpy(w.source, r->h->at[from].source);
         assert_true(withdrawal_to_setting(&w, &setting));
         assert_int_equal(withdrawn_replace(&list, &setting, UINT64_MAX), 0);
@@ -437,5 +459,46 @@ void model_expect_all(struct rig *r, struct sample_random *s, unsigned queries)
         if (q.types == 0 || q.type[0] == 1)
             model_expect_bars(r, &q, minutes[sample_below(s, 4)]);
         model_expect_log_order(r, &q, s);
+    }
+}
+
+static int ignore_bar(void *arg, const sluice_v1_QueryBar *bar) { return 0; }
+
+static void expect_no_event_is_read(struct rig *r, const struct query *q)
+{
+    const sluice_v1_QueryRequest request = { .bar_minutes = 1440 };
+    const struct bars_wanted wanted = { .request = &request, .each = ignore_bar };
+    struct query_count *groups;
+    struct query_result result;
+    char error[BARS_ERROR_BYTES];
+    size_t n;
+
+    assert_int_equal(query_counts(r->parts, q, GROUP_SYMBOL, &groups, &n, &result), 0);
+    assert_int_equal(result.events_read, 0);
+    free(groups);
+    assert_int_equal(bars_answer(r->parts, q, &wanted, &result, error), 0);
+    assert_int_equal(result.events_read, 0);
+}
+
+void model_expect_cached_totals(struct rig *r, struct sample_random *s, unsigned lists)
+{
+    while (lists-- > 0) {
+        struct query q[6] = { { .to_ns = UINT64_MAX, .last = UINT64_MAX } };
+        const struct expiry *x;
+
+        for (unsigned i = 1; i < 6; i++)
+            q[i] = any_query(r, s);
+        x = any_withdrawals(r, s, NULL);
+        for (unsigned i = 0; i < 2 * 6; i++) {
+            struct query *asked = &q[i % 6];
+
+            asked->expiry = x;
+            model_select_events(r, asked);
+            model_expect_counts(r, asked, GROUP_SYMBOL);
+            model_expect_counts(r, asked, GROUP_SOURCE);
+            if (asked->types == 0 || asked->type[0] == 1)
+                model_expect_bars(r, asked, 60);
+        }
+        expect_no_event_is_read(r, &q[0]);
     }
 }

@@ -35,5 +35,7 @@ void model_expect_log_order(struct rig *r, const struct query *q, struct sample_
 void model_expect_counts(struct rig *r, const struct query *q, enum query_group group);
 void model_expect_bars(struct rig *r, const struct query *q, uint64_t minutes);
 void model_expect_all(struct rig *r, struct sample_random *s, unsigned queries);
+/* Asks several queries twice with each list of withdrawals. A repeated query reads no events. */
+void model_expect_cached_totals(struct rig *r, struct sample_random *s, unsigned lists);
 
 #endif

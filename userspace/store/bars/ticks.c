@@ -7,7 +7,7 @@
 
 #include "base/protobuf/wire.h"
 #include "proto/event.pb.h"
-#include "store/bars/making.h"
+#include "store/bars/patch.h"
 
 #define CONDITIONAL (SALE_FIRST | SALE_SAME_VENUE | SALE_OFFICIAL_OPEN | SALE_OFFICIAL_CLOSE)
 
@@ -18,6 +18,7 @@ struct adding {
     struct opened *part;
     uint64_t from_ns, to_ns; /* in that part */
     bool by_minutes;
+    struct unpacked *patch; /* for the minutes of that part, or NULL */
 };
 
 /* --- single events ---------------------------------------------------------------------------- */
@@ -201,6 +202,8 @@ static int add_minute(struct adding *a, uint32_t row, uint32_t symbol, const str
     if (by_minute(&stale, &here) == 0) /* a sound summary has no such minute */
         return part_has_frames(a->part->part) ? -EILSEQ
                                               : read_ticks(a, row, ns, ns + INDEX_MINUTE_NS);
+    if (more->trades == 0) /* a patch has removed them */
+        return 0;
     e = find_bar(m, symbol, m->calendar, more->first_ns, more->first_ns, &b);
     if (e <= 0)
         return e;
@@ -222,6 +225,7 @@ static int add_row(void *arg, uint32_t row)
     const uint64_t end = o->part->time_max < a->to_ns ? UINT64_MAX : a->to_ns / INDEX_MINUTE_NS;
     struct index_symbol name;
     const struct index_bar *bar;
+    struct patch_cursor patch;
     struct index_list l;
     int64_t symbol;
     int e;
@@ -232,12 +236,14 @@ static int add_row(void *arg, uint32_t row)
     symbol = e ?: names_get(&a->making->symbols, 0, name.name, name.name_bytes);
     if (symbol < 0)
         return (int)symbol;
+    patch = patch_cursor_of(a->patch, &name);
     if (first > 0)
         e = read_ticks(a, row, a->from_ns, first * INDEX_MINUTE_NS);
     e = e ?: index_bars_open(&l, o->index, row);
     while (e == 0 && (e = index_bars_next(&l, &bar)) == 1) {
-        e = bar->minute >= first && bar->minute < end ? add_minute(a, row, (uint32_t)symbol, bar)
-                                                      : 0;
+        e = bar->minute >= first && bar->minute < end
+                ? add_minute(a, row, (uint32_t)symbol, patch_apply(&patch, bar))
+                : 0;
         if (bar->minute >= end)
             break;
     }
@@ -246,11 +252,28 @@ static int add_row(void *arg, uint32_t row)
     return e;
 }
 
+static bool wants_any_kind(const struct opened *o)
+{
+    return memchr(o->kinds, 1, o->index->header.kinds) != NULL;
+}
+
+/* Gets a->patch for a part whose bars include unwanted trades. Only parts with withdrawals get one. */
+static int find_patch(struct adding *a, const struct opened *o, struct whole_minutes minutes)
+{
+    if (minutes.from_ns >= minutes.to_ns || !wants_any_kind(o) ||
+        !withdrawn_meets(query_withdrawn(&a->making->query), o->part->first, o->part->next - 1))
+        return 0;
+    return patch_get(a->making, o, minutes, &a->patch);
+}
+
 /* The bars of an index do not distinguish sources, and before version 5 they ignore `sequence`.
  * They also lack the trades in its kinds of amendments. Whether a summary has any cannot be learnt
  * from its frames, whose kinds are made anew; these were read for the amendments anyway. */
-static int may_use_minutes(struct adding *a, const struct opened *o, bool *ret)
+static int may_use_minutes(struct adding *a, const struct opened *o, uint64_t from_ns,
+                           uint64_t to_ns, bool *ret)
 {
+    struct unpacked *previous = a->patch; /* held, as a summary is asked twice */
+    bool needs_patch = o->divided != NULL;
     struct index_kind kind;
     int e = 0;
 
@@ -265,9 +288,15 @@ static int may_use_minutes(struct adding *a, const struct opened *o, bool *ret)
             *ret = !a->making->has_hidden_trades && !part_has_frames(o->part);
             continue;
         }
-        *ret = opened_wants(o, i);
+        needs_patch |= !opened_wants(o, i);
         a->has_sequences |= (kind.flags & KIND_SEQUENCED) != 0;
     }
+    a->patch = NULL;
+    if (*ret && needs_patch) {
+        e = find_patch(a, o, visible_minutes(o->part, from_ns, to_ns));
+        *ret = a->patch != NULL;
+    }
+    unpacked_put(previous);
     return e;
 }
 
@@ -279,17 +308,20 @@ static int summary_suffices(void *arg, const struct opened *o, bool *ret)
     *ret = false;
     if (next_stale(a->making, first).minute <= o->part->time_max / INDEX_MINUTE_NS)
         return 0;
-    return may_use_minutes(a, o, ret);
+    return may_use_minutes(a, o, a->making->query.from_ns, a->making->query.to_ns, ret);
 }
 
 static int add_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns)
 {
     struct adding *a = arg;
 
+    if (!wants_any_kind(o))
+        return 0;
     a->part = o;
     a->from_ns = from_ns;
     a->to_ns = to_ns;
-    return may_use_minutes(a, o, &a->by_minutes) ?: making_rows(a->making, o, add_row, a);
+    return may_use_minutes(a, o, from_ns, to_ns, &a->by_minutes)
+               ?: making_rows(a->making, o, add_row, a);
 }
 
 static int add_all(struct making *m, void *arg)
@@ -325,5 +357,8 @@ int ticks_add(struct making *m)
         if (e == 0 && b->close_is_tied && b->high != b->low)
             e = making_stale(m, b->symbol, b->close.ns);
     }
-    return e == 0 && m->stales > stales ? making_run(m, &m->query, add_all, &a) : e;
+    if (e == 0 && m->stales > stales)
+        e = making_run(m, &m->query, add_all, &a);
+    unpacked_put(a.patch);
+    return e;
 }

@@ -1,47 +1,59 @@
 /*
  * counts.c - query_counts(): adds up the indexes' counts by minute, and looks at single events only
- * where the range divides a minute, or where a pattern has to be asked.
+ * where the range divides a minute, or where a pattern has to be asked. The counts of a part with
+ * withdrawn events are cached.
  */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "store/index/format/names.h"
-#include "store/query/selection.h"
+#include "store/query/visible.h"
+
+struct groups {
+    struct names names;
+    uint64_t *events; /* by the numbers of the names */
+    uint32_t room;
+};
 
 struct counting {
     struct run run;
     uint64_t from_ns, to_ns; /* in the current part */
     enum query_group group;
-    struct names names; /* of the groups, over all parts */
-    uint64_t *events;   /* by their numbers */
-    uint32_t room;
+    struct groups groups; /* over all parts */
     /* Counts in the current part: by the symbol's row, or by kind. */
     uint64_t *here;
     struct index_cache cache; /* of its symbols */
     struct selection selection;
 };
 
+static void groups_fini(struct groups *g)
+{
+    names_fini(&g->names);
+    free(g->events);
+    *g = (struct groups){ 0 };
+}
+
 /* Adds n events to the group (tag, text). */
 static int add(struct counting *c, uint8_t tag, const void *text, size_t bytes, uint64_t n)
 {
-    int64_t number = names_get(&c->names, tag, text, bytes);
+    int64_t number = names_get(&c->groups.names, tag, text, bytes);
 
     if (number < 0)
         return -ENOMEM;
     if (number >= QUERY_GROUPS_MAX)
         return -E2BIG;
-    if (number >= c->room) {
-        uint32_t room = c->room ? 2 * c->room : 256;
-        uint64_t *events = realloc(c->events, room * sizeof *events);
+    if (number >= c->groups.room) {
+        uint32_t room = c->groups.room ? 2 * c->groups.room : 256;
+        uint64_t *events = realloc(c->groups.events, room * sizeof *events);
 
         if (events == NULL)
             return -ENOMEM;
-        memset(events + c->room, 0, (room - c->room) * sizeof *events);
-        c->events = events;
-        c->room = room;
+        memset(events + c->groups.room, 0, (room - c->groups.room) * sizeof *events);
+        c->groups.events = events;
+        c->groups.room = room;
     }
-    c->events[number] += n;
+    c->groups.events[number] += n;
     c->run.result->events += n;
     return 0;
 }
@@ -117,7 +129,7 @@ static int count_row(struct counting *c, struct opened *o, uint32_t row)
     uint64_t end = o->part->time_max < c->to_ns ? UINT64_MAX : c->to_ns / INDEX_MINUTE_NS;
     int e;
 
-    if (!opened_is_whole(o, q) || first >= end)
+    if (!opened_is_whole(o, q) || o->divided != NULL || first >= end)
         return count_single(c, o, row, c->from_ns, c->to_ns);
     /* The list of all symbols does not say how many events of a minute each symbol has. */
     if (c->group == GROUP_SYMBOL && row == INDEX_ALL) {
@@ -190,6 +202,79 @@ static int count_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t to
     return e;
 }
 
+/* --- a part with withdrawn events ------------------------------------------------------------- */
+
+static void groups_free(void *groups)
+{
+    groups_fini(groups);
+    free(groups);
+}
+
+/* Counts whole minutes of a part into groups of their own, and adds those to the cache. */
+static int cache_counts(struct counting *c, struct opened *o, struct whole_minutes minutes,
+                        struct unpacked_key key, struct unpacked **ret)
+{
+    const struct groups all = c->groups;
+    const uint64_t events = c->run.result->events;
+    struct groups *own = malloc(sizeof *own);
+    int e;
+
+    if (own == NULL)
+        return -ENOMEM;
+    c->groups = (struct groups){ 0 };
+    e = o->divided != NULL ? visible_walk(&c->run, o->part, minutes, count_part, c)
+                           : count_part(c, o, minutes.from_ns, minutes.to_ns);
+    *own = c->groups;
+    c->groups = all;
+    c->run.result->events = events;
+    if (e != 0) {
+        groups_free(own);
+        return e;
+    }
+    *ret = unpacked_add(key, own,
+                        own->names.room * sizeof *own->names.at +
+                            own->names.slots * sizeof *own->names.slot +
+                            own->room * sizeof *own->events,
+                        groups_free);
+    return *ret != NULL ? 0 : -ENOMEM;
+}
+
+static int count_cached(struct counting *c, struct opened *o, struct whole_minutes minutes)
+{
+    const struct unpacked_key key =
+        visible_key(o, c->run.query, minutes, UNPACKED_VISIBLE_COUNTS, c->group);
+    struct unpacked *cached = unpacked_get(key);
+    int e = cached == NULL ? cache_counts(c, o, minutes, key, &cached) : 0;
+    const struct groups *g = e == 0 ? cached->data : NULL;
+
+    for (uint32_t i = 0; e == 0 && i < g->names.n; i++) {
+        const struct name *name = &g->names.at[i];
+
+        e = add(c, name->tag, name->text, name->bytes, g->events[i]);
+    }
+    unpacked_put(cached);
+    return e;
+}
+
+static int count_visible(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns)
+{
+    const struct whole_minutes minutes = visible_minutes(o->part, from_ns, to_ns);
+    struct counting *c = arg;
+    const bool is_masked = o->kinds != NULL && withdrawn_meets(query_withdrawn(c->run.query),
+                                                               o->part->first, o->part->next - 1);
+    int e;
+
+    if ((o->divided == NULL && !is_masked) || !opened_is_whole(o, c->run.query) ||
+        minutes.from_ns >= minutes.to_ns)
+        return count_part(c, o, from_ns, to_ns);
+    e = count_cached(c, o, minutes);
+    if (e == 0 && from_ns < minutes.from_ns)
+        e = count_part(c, o, from_ns, minutes.from_ns);
+    if (e == 0 && minutes.to_ns < to_ns)
+        e = count_part(c, o, minutes.to_ns, to_ns);
+    return e;
+}
+
 /* --- the whole -------------------------------------------------------------------------------- */
 
 static int by_minute(const void *a, const void *b)
@@ -210,24 +295,25 @@ static int by_events(const void *a, const void *b)
 
 static int give(struct counting *c, struct query_count **ret_groups, size_t *ret_n)
 {
-    struct query_count *groups = calloc(c->names.n + 1, sizeof *groups);
+    struct query_count *groups = calloc(c->groups.names.n + 1, sizeof *groups);
 
     if (groups == NULL)
         return -ENOMEM;
-    for (uint32_t i = 0; i < c->names.n; i++) {
-        const struct name *name = &c->names.at[i];
+    for (uint32_t i = 0; i < c->groups.names.n; i++) {
+        const struct name *name = &c->groups.names.at[i];
 
-        groups[i].events = c->events[i];
+        groups[i].events = c->groups.events[i];
         groups[i].type = name->tag;
         if (c->group == GROUP_MINUTE)
             memcpy(&groups[i].minute, name->text, sizeof groups[i].minute);
         else
             memcpy(groups[i].name.text, name->text, name->bytes);
     }
-    if (c->names.n > 0)
-        qsort(groups, c->names.n, sizeof *groups, c->group == GROUP_MINUTE ? by_minute : by_events);
+    if (c->groups.names.n > 0)
+        qsort(groups, c->groups.names.n, sizeof *groups,
+              c->group == GROUP_MINUTE ? by_minute : by_events);
     *ret_groups = groups;
-    *ret_n = c->names.n;
+    *ret_n = c->groups.names.n;
     return 0;
 }
 
@@ -253,17 +339,14 @@ int query_counts_together(struct parts *p, const struct query *q, size_t queries
         e = run_begin(&c->run, p, q, ret);
         for (size_t i = 0; e == 0 && i < queries; i++) {
             c->run.query = &q[i];
-            e = run_aggregate(&c->run, &(struct aggregate){ .add = count_part, .arg = c });
+            e = run_aggregate(&c->run, &(struct aggregate){ .add = count_visible, .arg = c });
         }
         *ret_groups = NULL;
         *ret_n = 0;
         if (e == 0)
             e = give(c, ret_groups, ret_n);
         run_end(&c->run);
-        names_fini(&c->names);
-        free(c->events);
-        c->events = NULL;
-        c->room = 0;
+        groups_fini(&c->groups);
         again = run_again(&c->run, e);
     } while (again);
     e = run_result(&c->run, e); /* late or full: there are no groups */

@@ -286,7 +286,8 @@ static int mark_read_kinds(const struct opened *o, const struct run *r, bool *is
     uint32_t row;
     int e = 0;
 
-    if (!r->aggregates) {
+    if (!r->aggregates ||
+        (q->symbols == 0 && q->from_ns <= o->part->time_min && q->to_ns > o->part->time_max)) {
         memset(is_read, true, o->index->header.kinds);
         return 0;
     }
@@ -468,8 +469,7 @@ bool run_leaves_out(struct run *r, struct part *part)
 
 bool opened_is_whole(const struct opened *o, const struct query *q)
 {
-    return q->match == NULL && o->since == NULL && o->divided == NULL &&
-           o->part->next - 1 <= q->last;
+    return q->match == NULL && o->since == NULL && o->part->next - 1 <= q->last;
 }
 
 static int part_at(struct run *r, const struct part_list *list, uint64_t index, struct part **ret)

@@ -89,8 +89,7 @@ struct aggregate {
     void *arg;
 };
 
-/* May the index's totals by minute be used, as far as pattern, expiry, withdrawals and last index
- * go? */
+/* May the index's totals by minute be used, as far as pattern, expiry and last index go? If the part has divisions, the caller must also correct the totals: see visible.h. */
 bool opened_is_whole(const struct opened *o, const struct query *q);
 /* Adds up all parts, in the order of the log. Frames are read only where no summary will do. */
 int run_aggregate(struct run *r, const struct aggregate *a);
