@@ -70,7 +70,7 @@ static char *put_type(char *to, uint32_t type)
 
     if (type < sizeof built_in / sizeof *built_in)
         return stpcpy(to, built_in[type]);
-    return to + sprintf(to, "%" PRIu32, type);
+    return to + snprintf(to, sizeof "4294967295", "%" PRIu32, type);
 }
 
 static char *put_bound(char *to, const char *word, uint64_t ns)
@@ -82,7 +82,7 @@ static char *put_bound(char *to, const char *word, uint64_t ns)
     text_time_put(time, ns);
     if (ns % NS_PER_S == 0)
         strcpy(time + strcspn(time, "."), "Z");
-    return to + sprintf(to, " %s %s,", word, time);
+    return stpcpy(stpcpy(stpcpy(to, word), time), ",");
 }
 
 const char *withdrawal_scope_text(char ret[WITHDRAWAL_SCOPE_TEXT_BYTES],
@@ -91,10 +91,11 @@ const char *withdrawal_scope_text(char ret[WITHDRAWAL_SCOPE_TEXT_BYTES],
     char *const conditions = stpcpy(ret, "only"), *to = conditions;
 
     if (s->by_symbol)
-        to += sprintf(to, " symbol %s,", s->symbol[0] != '\0' ? s->symbol : "(none)");
+        to = stpcpy(stpcpy(stpcpy(to, " symbol "), s->symbol[0] != '\0' ? s->symbol : "(none)"),
+                    ",");
     for (pb_size_t i = 0; i < s->types_count; i++)
         to = stpcpy(put_type(stpcpy(to, i == 0 ? " type " : ""), s->types[i]), ",");
-    to = put_bound(put_bound(to, "from", s->from_ns), "before", s->to_ns);
+    to = put_bound(put_bound(to, " from ", s->from_ns), " before ", s->to_ns);
     *(to > conditions ? to - 1 : ret) = '\0';
     utf8_make_plain(ret);
     return ret;

@@ -16,7 +16,8 @@
 bool withdrawal_from_message(struct withdrawal *ret, const sluice_v1_Withdrawal *m);
 sluice_v1_Withdrawal withdrawal_to_message(const struct withdrawal *w);
 
-/* Writes a text for terminals, like "only symbol ACME, type trade, before 2026-06-24T04:00:00Z", and returns it. The text is empty if the scope has all events. */
+/* Writes a text for terminals, like "only symbol ACME, type trade, before 2026-06-24T04:00:00Z",
+ * and returns it. The text is empty if the scope has all events. */
 const char *withdrawal_scope_text(char ret[WITHDRAWAL_SCOPE_TEXT_BYTES],
                                   const sluice_v1_WithdrawalScope *s);
 

@@ -109,11 +109,13 @@ const struct withdrawal *withdrawn_by_number(const struct withdrawn *list, uint6
 /* Finds a withdrawal of the source that has one of these records, whatever its scope. */
 const struct withdrawal *withdrawn_find(const struct withdrawn *list, uint64_t first, uint64_t last,
                                         const void *source, size_t source_bytes);
-/* Finds a withdrawal that would hide a serialized event in one of these records. The event is parsed only if a range has such a record. */
+/* Finds a withdrawal that would hide a serialized event in one of these records. The event is
+ * parsed only if a range has such a record. */
 const struct withdrawal *withdrawn_find_event(const struct withdrawn *list, uint64_t first,
                                               uint64_t last, const uint8_t *event, size_t bytes);
 
-/* Would an event with the meaning of this one be hidden in the record at `index`? Timestamps that Sluice has assigned do not count for the meaning, so such an event may have any time. */
+/* Would an event with the meaning of this one be hidden in the record at `index`? Timestamps that
+ * Sluice has assigned do not count for the meaning, so such an event may have any time. */
 bool withdrawn_has_equivalent(const struct withdrawn *list, uint64_t index, const uint8_t *event,
                               size_t bytes);
 

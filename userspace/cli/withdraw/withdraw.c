@@ -325,7 +325,8 @@ static bool is_date(const char *text)
     return text != NULL && strlen(text) == strlen("2026-06-23") && text[4] == '-';
 }
 
-/* A query finds a daily bar by its date in any zone, but a scope compares timestamps. In the wrong zone, a date would hide the bar of another day, so a date has no default zone. */
+/* A query finds a daily bar by its date in any zone, but a scope compares timestamps. In the wrong
+ * zone, a date would hide the bar of another day, so a date has no default zone. */
 static int read_times(const struct withdraw_options *o, sluice_v1_WithdrawalScope *s)
 {
     const uint64_t now_ns = clock_unix_ns();

@@ -524,7 +524,7 @@ static void abridge(char ret[SETTINGS_VALUE_BYTES], const char *value)
     *(char *)mempcpy(ret, value, bytes < room ? bytes : room) = '\0';
     utf8_end_whole(ret);
     if (bytes > room)
-        strcat(ret, "...");
+        memcpy(ret + strlen(ret), "...", sizeof "...");
 }
 
 static int give_change(const sluice_v1_Setting *h, admin_setting_fn each, void *each_arg)

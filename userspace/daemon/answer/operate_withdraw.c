@@ -251,7 +251,8 @@ static int make_next(const struct withdrawn *list, const sluice_v1_Withdrawal *a
     return 0;
 }
 
-/* A client that ignores scopes must not conclude that the whole source is hidden, so it gets a narrow withdrawal under another name. */
+/* A client that ignores scopes must not conclude that the whole source is hidden, so it gets a
+ * narrow withdrawal under another name. */
 static void put_withdrawal(struct response *to, const struct withdrawal *w)
 {
     sluice_v1_Withdrawal m = withdrawal_to_message(w);

@@ -79,7 +79,8 @@ static int bar_of(struct patching *p, uint32_t symbol, uint64_t ns, struct bar *
     return p->set.n > PATCH_MINUTES_MAX ? -E2BIG : e;
 }
 
-/* Marks the minutes in which a division hides a trade. No selection is open, so its cursor is free. */
+/* Marks the minutes in which a division hides a trade. No selection is open, so its cursor is
+ * free. */
 static int mark_divided(struct patching *p, uint32_t row, uint32_t symbol)
 {
     struct index_cursor *cursor = &p->making->selection.cursor;

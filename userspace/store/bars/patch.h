@@ -14,7 +14,8 @@
 
 #define PATCH_MINUTES_MAX 131072u
 
-/* Finds or makes the patch for the query's symbols. *ret is for unpacked_put(), and NULL if the patch would be too large. Returns as making_read(). */
+/* Finds or makes the patch for the query's symbols. *ret is for unpacked_put(), and NULL if the
+ * patch would be too large. Returns as making_read(). */
 int patch_get(struct making *m, const struct opened *o, struct whole_minutes minutes,
               struct unpacked **ret);
 

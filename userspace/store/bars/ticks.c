@@ -257,7 +257,8 @@ static bool wants_any_kind(const struct opened *o)
     return memchr(o->kinds, 1, o->index->header.kinds) != NULL;
 }
 
-/* Gets a->patch for a part whose bars include unwanted trades. Only parts with withdrawals get one. */
+/* Gets a->patch for a part whose bars include unwanted trades. Only parts with withdrawals get
+ * one. */
 static int find_patch(struct adding *a, const struct opened *o, struct whole_minutes minutes)
 {
     if (minutes.from_ns >= minutes.to_ns || !wants_any_kind(o) ||

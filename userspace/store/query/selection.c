@@ -341,7 +341,8 @@ static int add_division(struct opened *o, uint32_t kind, const struct withdrawal
     return 0;
 }
 
-/* Masks a kind that is withdrawn in the whole part. Otherwise each withdrawal of the kind becomes a division, and is_selected() decides for each event. */
+/* Masks a kind that is withdrawn in the whole part. Otherwise each withdrawal of the kind becomes a
+ * division, and is_selected() decides for each event. */
 static int hide_withdrawn_kind(struct opened *o, const struct run *r, uint32_t number)
 {
     const struct withdrawn *list = query_withdrawn(r->query);

@@ -60,7 +60,8 @@ struct opened {
     /* For each kind's number: the first record whose events have not expired. NULL: there are no
      * wanted kinds of which only some have. */
     uint32_t *since;
-    /* For each kind's number: the number + 1 of its first division, or 0. The array is NULL if no wanted kind has one. */
+    /* For each kind's number: the number + 1 of its first division, or 0. The array is NULL if no
+     * wanted kind has one. */
     uint32_t *divided;
     struct division *division;
     uint32_t divisions, divisions_room;
@@ -89,7 +90,8 @@ struct aggregate {
     void *arg;
 };
 
-/* May the index's totals by minute be used, as far as pattern, expiry and last index go? If the part has divisions, the caller must also correct the totals: see visible.h. */
+/* May the index's totals by minute be used, as far as pattern, expiry and last index go? If the
+ * part has divisions, the caller must also correct the totals: see visible.h. */
 bool opened_is_whole(const struct opened *o, const struct query *q);
 /* Adds up all parts, in the order of the log. Frames are read only where no summary will do. */
 int run_aggregate(struct run *r, const struct aggregate *a);

@@ -10,14 +10,16 @@
 
 #include "store/query/selection.h"
 
-/* The whole minutes of a range in a part. A bound beyond the part's events is 0 or UINT64_MAX, so that queries for different ranges can share a correction. Empty if from_ns >= to_ns. */
+/* The whole minutes of a range in a part. A bound beyond the part's events is 0 or UINT64_MAX, so
+ * that queries for different ranges can share a correction. Empty if from_ns >= to_ns. */
 struct whole_minutes {
     uint64_t from_ns, to_ns;
 };
 
 struct whole_minutes visible_minutes(const struct part *part, uint64_t from_ns, uint64_t to_ns);
 
-/* The key of a correction for the query's symbols, kinds and withdrawals. opened_is_whole() must hold. */
+/* The key of a correction for the query's symbols, kinds and withdrawals. opened_is_whole() must
+ * hold. */
 struct unpacked_key visible_key(const struct opened *o, const struct query *q,
                                 struct whole_minutes minutes, enum unpacked_kind kind,
                                 uint32_t number);

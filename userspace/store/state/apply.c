@@ -291,7 +291,8 @@ static void admit_exception(struct block *b, uint32_t i, const struct dedupe_pla
     };
 }
 
-/* Refuses the events that repeat a hidden one. The stored event need not be read: a duplicate has the same bytes, and a conflict counts as a duplicate later only if it has the same meaning. */
+/* Refuses the events that repeat a hidden one. The stored event need not be read: a duplicate has
+ * the same bytes, and a conflict counts as a duplicate later only if it has the same meaning. */
 static void refuse_repeats_of_withdrawn(const struct store *s, struct block *b)
 {
     const struct withdrawn *list = s->expiry.withdrawn;

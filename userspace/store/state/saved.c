@@ -51,7 +51,8 @@ int saved_get_settings(const struct cluster_checkpoint *c, struct settings *s)
     return 0;
 }
 
-/* Release 0.5 saved a withdrawal without its author and time. The history has both if the change is a recent one. */
+/* Release 0.5 saved a withdrawal without its author and time. The history has both if the change is
+ * a recent one. */
 static const sluice_v1_Setting *with_author(const sluice_v1_Checkpoint *m,
                                             const sluice_v1_Setting *saved)
 {
