@@ -83,10 +83,34 @@ def test_withdrawn(commit):
     """withdrawals in a checkpoint and after it hide their events, with a node and without one"""
     home, expected = unpacked(commit, "withdrawn")
     with kept_node(home, 1) as node:
-        expect_equal(node.json("withdraw", "list"), expected["list"], "the list")
+        listed = node.json("withdraw", "list")
+        expect_equal([{key: w[key] for key in expected["list"][0]} for w in listed], expected["list"], "the list")
+        expect(all("by" in w and "time" in w for w in listed), listed)
         for where in (), ("--dir", node.data):
             rows = node.cli("query", "--format", "json", *where).stdout.splitlines()
             expect_equal({json.loads(row)["source"] for row in rows}, {"b", "d", "filler"}, "the sources")
+
+
+@released("narrow.tar.xz")
+def test_narrow(commit: str) -> None:
+    """narrow withdrawals in a checkpoint and after it hide only their events, with a node and without one"""
+    home, expected = unpacked(commit, "narrow")
+    with kept_node(home, 1) as node:
+        expect_equal(node.json("withdraw", "list"), expected["list"], "the list")
+        for where in (), ("--dir", node.data):
+            rows = node.cli("query", "--source", "file", "--format", "json", *where).stdout.splitlines()
+            expect_equal([json.loads(row)["id"] for row in rows], ["A0", "B0", "B1"], "the events")
+
+
+def test_narrow_withdrawals_wait_for_the_upgrade() -> None:
+    """a node that can still go back to release 0.5 withdraws only whole sources"""
+    with kept_node(unpacked("ac297986", "withdrawn")[0], 1) as node:
+        record = "1-%d" % stored(node.port, [trade("x", b"1"), trade("y", b"1")], host=node.host).index
+        narrow = "withdraw", "add", "x", record, record, "--yes", "--type", "trade"
+        expect(b"sluice cluster upgrade finish" in node.cli(*narrow, code=4).stderr, "the remedy")
+        node.cli("withdraw", "add", "y", record, record, "--yes")
+        node.cli("cluster", "upgrade", "finish")
+        node.cli(*narrow)
 
 
 def test_withdrawals_wait_for_the_upgrade():

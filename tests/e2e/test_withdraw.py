@@ -6,6 +6,7 @@ test_replace.py has the matching of trades.
 import json
 import os
 import pathlib
+import random
 import threading
 import time
 
@@ -23,19 +24,20 @@ BEGUN_NS = (time.time_ns() // (60 * 10**9) - 10) * 60 * 10**9
 SMALL = {"log__segment_bytes": "1MiB", "dedupe__memory_bytes_max": "16MiB"}
 
 
-def load(source: str, step: int) -> list[bytes]:
+def load(source: str, step: int, symbol: str = "A") -> list[bytes]:
     """A quote, a trade, a book and a bar, whose times and prices grow with the step."""
     price = 100 + step
     details = [(ev.QUOTE, {"quote": {"bid_price": price, "ask_price": price + 1}}),
                (ev.TRADE, {"trade": {"price": price, "size": 10}}),
                (ev.ORDERBOOK, {"orderbook": {"is_snapshot": True, "bids": [{"price": price, "size": 1}]}}),
                (ev.BAR, {"bar": {"length_ns": 10**9, "open": price, "high": price, "low": price, "close": price}})]
-    return [ev.Event(type=kind, source=source, id=b"%d-%d" % (step, kind), symbol="A",
+    return [ev.Event(type=kind, source=source, id=b"%d-%d" % (step, kind), symbol=symbol,
                      timestamp_ns=BEGUN_NS + step * 10**9, **detail).SerializeToString() for kind, detail in details]
 
 
-def withdraw(node: Node, source: str, first: int, last: int = 0) -> None:
-    node.insist("withdraw", "add", source, "1-%d" % first, "1-%d" % (last or first), "--yes", "--while-running")
+def withdraw(node: Node, source: str, first: int, last: int = 0, *scope: str) -> None:
+    node.insist("withdraw", "add", source, "1-%d" % first, "1-%d" % (last or first), "--yes", "--while-running",
+                *scope)
 
 
 def answers(node: Node, *where: str) -> list[bytes]:
@@ -99,6 +101,45 @@ def test_every_reader() -> None:
         expect_equal([w["number"] for w in node.json("withdraw", "list")], [2], "the list")
 
 
+def test_narrow() -> None:
+    """readers and admission follow a withdrawal's symbol, types and times, and the list says who added it"""
+    with Node("narrow", **SMALL) as node:
+        kept = load("file", 0)[:3] + load("other", 2) + load("file", 3, "B") + load("file", 5)[3:]
+        first = stored(node.port, kept).index
+        before = answers(node)
+        last = stored(node.port, wrong := load("file", 1) + load("file", 4) + load("file", 5)[:3]).index
+        expect(all(a != b for a, b in zip(before, answers(node))), "the load changes each answer")
+        add = "withdraw", "add", "file", "1-%d" % first, "1-%d" % last
+        one, five = (str(BEGUN_NS // 10**6 + step * 1000) for step in (1, 5))
+        scope = "--symbol", "A", "--from", one, "--to", five
+        expect_equal(node.json(*add, *scope, "--dry-run")["symbols"], {"A": 8}, "the dry run")
+        expect(b"--replace" in node.cli(*add, *scope, "--yes").stderr, "a warning about overlapping files")
+        node.cli(*add, "--type", "trade,quote,3", "--from", five, "--yes", "--if-needed")
+        expect("withdrawal 1 hides" in refusal(node, *add[1:], *scope, "--type", "bar", "--yes"), "a part of it")
+
+        expect_equal(answers(node), before, "the answers")
+        with subscribed(node, from_first=True, to_now=True) as s:
+            expect_equal(len(read_to_end(s)), len(kept), "a subscription")
+        expect_equal(node.json("why", "1-%d-8" % last, code=1)["withdrawal"], 2, "why")
+        node.cli("get", "1-%d-0" % first)
+        with node.stream() as s:
+            expect_equal(only_reason(s.batch(kept)), {"DUPLICATE"}, "the visible events again")
+            expect_equal(only_reason(s.batch(wrong)), {"WITHDRAWN"}, "the hidden events again")
+            respelled = s.batch([b"".join(reversed(fields_of(e))) for e in (kept[0], wrong[0])])
+            expect_equal([x.reason for x in respelled.exceptions], [wire.DUPLICATE, wire.WITHDRAWN], respelled)
+        listed = node.json("withdraw", "list")
+        expect_equal([(w.get("symbol"), w.get("types"), "to" in w, "time" in w) for w in listed],
+                     [("A", None, True, True), (None, [1, 2, 3], False, True)], listed)
+        expect(b"uid %d  only symbol A, from " % os.getuid() in node.cli("withdraw", "list").stdout, "the table")
+        older = next(node.ask(admin.AdminRequest(withdraw={"kind": "LIST"}))).withdraw
+        expect_equal({w.source for w in older.withdrawals}, {"part of file"}, "the list for release 0.5")
+        node.cli("backup", backup := node.home + "/backup")
+    node.cli("restore", "--from", backup, "--to", restored := node.home + "/restored")
+    expect_equal(answers(node, "--dir", restored), before, "the answers of a restored backup")
+    with node:
+        expect_equal(node.json("withdraw", "list"), listed, "the list after a restart")
+
+
 def test_cancels_and_corrections() -> None:
     """withdrawn amendments change no bar, and a correction does not bring a withdrawn trade back"""
     def send(minute: int, *trades: dict[str, object]) -> int:
@@ -120,6 +161,27 @@ def test_cancels_and_corrections() -> None:
         node.cli("withdraw", "undo", "1")
         withdraw(node, "file", trades)
         expect_equal(volumes(), [], "without the trades")
+
+
+def test_cached_bars_with_ties() -> None:
+    """bars from cached minutes equal those of single trades, with equal timestamps, sequences and cancels"""
+    def bars(*options: str) -> list[list[object]]:
+        rows = map(json.loads, node.cli("query", "--bars", "1m", "--json", *options).stdout.splitlines())
+        return [[row[key] for key in ("symbol", "open", "high", "low", "close", "volume")] for row in rows]
+
+    def any_trade(n: int) -> bytes:
+        detail = {"price": draw(1, 999), "size": 1, "sequence": draw(9), "trade_id": str(n)}
+        return ev.Event(type=ev.TRADE, source="abc"[n % 3], id=b"%d" % n, symbol="AB"[n % 2],
+                        timestamp_ns=BEGUN_NS + (draw(16) if n < 596 else 16) * 30 * 10**9,
+                        trade=detail if n < 596 else {"cancels": str(n - 300)}).SerializeToString()
+
+    draw = random.Random(1).randrange
+    with Node("ties", **SMALL) as node:
+        at = [stored(node.port, [any_trade(n) for n in range(k, k + 200)]).index for k in (0, 200, 400)]
+        withdraw(node, "a", at[1])
+        withdraw(node, "b", at[0], at[2], "--symbol", "B")
+        for options in 2 * [(), ("--source", "a", "--source", "c")]:
+            expect_equal(bars(*options), bars("--vwap", *options), options)  # an average needs each trade
 
 
 def test_notes_of_copies() -> None:
@@ -158,7 +220,7 @@ def test_repeats_are_refused() -> None:
     cluster.healthy()
     wrong, other = trade("file", b"1", when=BEGUN_NS), trade("other", b"1")
     follower = next(m for m in cluster if m is not cluster.leader())
-    withdraw(follower, "file", stored(follower.port, [wrong, other]).index)
+    withdraw(follower, "file", 1, stored(follower.port, [wrong, other]).index, "--type", "trade")
     cluster.together()
     for node in cluster:
         with node.stream() as s:
@@ -188,6 +250,11 @@ def test_table_and_archive() -> None:
             expect_equal(only_reason(s.batch(wrong)), {"WITHDRAWN"}, "the same load again")
         node.cli("withdraw", "undo", "1")
         table_rig.expect_table(node, 7)
+        index = stored(node.port, load("file", 0)).index
+        withdraw(node, "file", 1, index, "--symbol", "A", "--type", "quote,bar")
+        table_rig.expect_table(node, 9)
+        archive_rig.freed(node, stored(node.port, [trade("file", b"last")]).index)
+        expect_equal(count(node, "--dir", bucket), 10, "events of the bucket after a narrow withdrawal")
 
 
 def test_bad_input() -> None:
@@ -198,6 +265,10 @@ def test_bad_input() -> None:
                 (("file", at, "1-99999"), "not a record of this log"), (("file", "7-1", at), "another log or history"),
                 (("fil", at, at), "no events of the source"), (("file", "1-1", "1-2"), "no events of the source"),
                 (("file", at, "1-1"), "before it begins"), (("file", "4", at), "EPOCH-INDEX"),
+                (("file", at, at, "--symbol", "B"), "with that symbol"), (("file", at, at, "--type", "x"), "--type"),
+                (("file", at, at, "--symbol", "A", "--symbol", "B"), "only once"),
+                (("file", at, at, "--from", "2026-06-23"), "needs --time-zone"),
+                (("file", at, at, "--from", "1h ago", "--to", "2h ago"), "later than --from"),
                 (("x" * 65, at, at), "1 to 64 bytes")):
             expect(sentence in refusal(node, "add", *words, "--yes"), words)
         expect("--yes confirms it" in refusal(node, "add", "file", at, at), "nobody can be asked")
@@ -233,7 +304,7 @@ def test_closed_gaps() -> None:
         send_numbered(node, 2, when=BEGUN_NS)
         ends = "1-%d" % first, "1-%d" % node.status().applied_index
         expect(b"closed 1 gap " in node.cli("withdraw", "add", "feed", *ends, "--dry-run").stderr, "a warning")
-        expect_equal(node.cli("withdraw", "add", "other", *ends, "--dry-run").stderr, b"", "of another load")
+        expect(b"gap" not in node.cli("withdraw", "add", "other", *ends, "--dry-run").stderr, "of another load")
 
 
 def test_a_full_list() -> None:

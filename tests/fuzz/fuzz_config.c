@@ -57,7 +57,7 @@ static void check_taken(const struct config *c)
 static void try_withdrawal(struct withdrawn **list, const char *key, const char *value)
 {
     struct withdrawn *again = NULL;
-    sluice_v1_Setting s;
+    sluice_v1_Setting s = { 0 };
 
     snprintf(s.key, sizeof s.key, "%s", key);
     snprintf(s.value, sizeof s.value, "%s", value);

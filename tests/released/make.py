@@ -29,6 +29,7 @@ No event in them expires, and they have no certificates, so they do not age.
     grants         three nodes, of which the last has a token in its file that the first has removed
     unfinished     a flow with more unfinished executions than the offsets of its lanes can list
     withdrawn      withdrawals in a checkpoint, and another one and an undo after it
+    narrow         a withdrawal by symbol and time in a checkpoint, and one by type and time after it
     three          three nodes; one of them was killed under load
     regions        two regions of three nodes, after a failover: what the lost region had alone is in orphans/
     packed_regions in place of `regions`: the nodes have packs, so their orphans are packed, too
@@ -509,6 +510,23 @@ def withdrawn(target: str) -> None:
     pack("withdrawn", home, {"list": expected}, target)
 
 
+def narrow(target: str) -> None:
+    home = os.path.join(WORK, "narrow")
+    with kept_node(home, 1, {"node.id": 1}) as node:
+        keep_events(node)
+        begun_ms = time.time_ns() // 10**6
+        events = [ev.Event(type=ev.TRADE, source="file", id=b"%s%d" % (symbol.encode(), n), symbol=symbol,
+                           timestamp_ns=(begun_ms + n) * 10**6, trade={"price": 1, "size": 1}).SerializeToString()
+                  for symbol in "AB" for n in range(3)]
+        record = "1-%d" % stored(node.port, events, host=node.host).index
+        add = "withdraw", "add", "file", record, record, "--yes"
+        node.cli(*add, "--symbol", "A", "--from", str(begun_ms + 1), "--to", str(begun_ms + 2))
+        fill_until_checkpoint(node)
+        node.cli(*add, "--type", "trade,bar", "--from", str(begun_ms + 2))
+        expected = node.json("withdraw", "list")
+    pack("narrow", home, {"list": expected}, target)
+
+
 def claims(target: str) -> None:
     home = os.path.join(WORK, "claims")
     os.makedirs(home + "/warehouse")
@@ -698,7 +716,7 @@ def make(target: str, *parts: str) -> None:
     os.makedirs(target, exist_ok=True)
     for write in (one, upgraded, pruned, restored, rules, subscriptions, flows, gaps, archived, lost, table, audit,
                   editions, saved, claims, three, regions, packed_regions, secret_regions, commands, cluster_commands,
-                  requests, streams, wide, homes, grants, unfinished, withdrawn, protocol, configuration):
+                  requests, streams, wide, homes, grants, unfinished, withdrawn, narrow, protocol, configuration):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions)):
             write(target)
 

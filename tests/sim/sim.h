@@ -279,6 +279,7 @@ struct committed_entry {
     size_t leaf;                     /* proofs.c: of its first event */
     uint32_t events, quotes;         /* how many; a bit for each one that is a quote */
     uint32_t of_second_source;       /* withdrawals.c: a bit for each such event */
+    uint32_t early;                  /* withdrawals.c: the same for those before its fixed time */
     struct withdrawals *withdrawals; /* those in force once this entry is applied */
     bool known;
     bool has_positions;

@@ -12,12 +12,21 @@
 #define NUMBERS   4u /* few, so that taken and unknown numbers are proposed, too */
 #define LISTS_MAX 1024u
 
+/* No event is within a nanosecond of this time, so a repeat with another time is on the same
+ * side. */
+#define EARLY_NS (20000 * 86400 * NS_PER_S + 200 * NS_PER_MS + 500)
+
 static const char *const sources[] = { "sim", "two" };
+static const struct withdrawal_scope scopes[6] = {
+    { .types = 1, .type = { TYPE_QUOTE } },
+    { .to_ns = EARLY_NS },
+    { .from_ns = EARLY_NS }, /* the other three have all events */
+};
 
 struct withdrawals {
     struct {
         uint64_t first, last; /* last 0: the number is free */
-        bool is_of_second;
+        bool is_of_second, only_quotes, only_early, only_late;
     } of[NUMBERS + 1];
     uint64_t digest; /* as the nodes have it */
 };
@@ -38,13 +47,18 @@ void withdrawals_send(struct sim_node *leader)
     const uint64_t end = log_last_index(leader->c->log) + 1;
     const uint64_t back = chance(75) ? 20 : end, last = end - draw(MIN(back, end));
     const uint64_t first = last - draw(MIN(last, 150));
-    char key[SETTINGS_KEY_BYTES], value[SETTINGS_VALUE_BYTES] = "";
+    struct withdrawal w = { .first = first,
+                            .last = last,
+                            .first_epoch = 1,
+                            .last_epoch = 1,
+                            .number = (uint32_t)between(1, NUMBERS),
+                            .scope = scopes[(first + last) % 6] };
+    const bool adds = chance(60);
+    sluice_v1_Setting s;
 
-    snprintf(key, sizeof key, "withdrawn.%" PRIu64, between(1, NUMBERS));
-    if (chance(60))
-        snprintf(value, sizeof value, "1-%" PRIu64 " 1-%" PRIu64 " %s", first, last,
-                 sources[draw(2)]);
-    client_set_text(leader, key, value);
+    strcpy(w.source, sources[adds ? draw(2) : 0]);
+    (void)withdrawal_to_setting(&w, &s);
+    client_set_text(leader, s.key, adds ? s.value : "");
 }
 
 static void note_setting(struct committed_entry *e, const struct log_record *r, const void *payload)
@@ -60,7 +74,9 @@ static void note_setting(struct committed_entry *e, const struct log_record *r, 
     if (!pb_decode_ex(&in, sluice_v1_Setting_fields, &s, PB_DECODE_NULLTERMINATED) ||
         sscanf(s.key, "withdrawn.%u", &number) != 1)
         return;
-    adds = sscanf(s.value, "1-%" SCNu64 " 1-%" SCNu64 " %3s", &first, &last, source) == 3;
+    adds = sscanf(s.value, "1-%" SCNu64 " 1-%" SCNu64 " %3s", &first, &last, source) == 3 ||
+           sscanf(s.value, "narrow 1-%" SCNu64 " 1-%" SCNu64 " source(3)=%3s", &first, &last,
+                  source) == 3;
     if (adds == (next.of[number].last != 0) || last >= r->index)
         return;
     if (lists_n == LISTS_MAX)
@@ -69,6 +85,9 @@ static void note_setting(struct committed_entry *e, const struct log_record *r, 
     next.of[number].first = first;
     next.of[number].last = last;
     next.of[number].is_of_second = strcmp(source, sources[1]) == 0;
+    next.of[number].only_quotes = strstr(s.value, " types=2") != NULL;
+    next.of[number].only_early = strstr(s.value, " to=1") != NULL;
+    next.of[number].only_late = strstr(s.value, " from=1") != NULL;
     lists[lists_n] = next;
     e->withdrawals = &lists[lists_n++];
 }
@@ -83,9 +102,11 @@ void withdrawals_note(struct history *h, const struct log_record *r, const void 
         note_setting(e, r, payload);
     if (r->type != LOG_EVENTS || block_view(&v, payload, r->payload_bytes) < 0)
         return;
-    for (uint32_t i = 0; i < v.header->events; i++)
+    for (uint32_t i = 0; i < v.header->events; i++) {
+        e->early |= (uint32_t)(v.desc[i].timestamp_ns < EARLY_NS) << i;
         e->of_second_source |=
             (uint32_t)is_of_second(client_event_read(v.payload + v.desc[i].offset).number) << i;
+    }
 }
 
 void withdrawals_check_applied(const struct sim_node *n, const struct committed_entry *e)
@@ -102,6 +123,9 @@ void withdrawals_check_applied(const struct sim_node *n, const struct committed_
 
         if (w == NULL ? model->of[i].last != 0
                       : w->first != model->of[i].first || w->last != model->of[i].last ||
+                            (w->scope.types > 0) != model->of[i].only_quotes ||
+                            (w->scope.to_ns > 0) != model->of[i].only_early ||
+                            (w->scope.from_ns > 0) != model->of[i].only_late ||
                             strcmp(w->source, sources[model->of[i].is_of_second]) != 0)
             violation("node %u differs from its log in withdrawal %u", number_of(n), i);
     }
@@ -150,8 +174,13 @@ uint32_t withdrawals_hidden(const struct withdrawals *list, const struct history
     uint32_t hidden = 0;
 
     for (unsigned i = 1; list != NULL && i <= NUMBERS; i++) {
+        uint32_t events = list->of[i].is_of_second ? e->of_second_source : ~e->of_second_source;
+
+        events &= list->of[i].only_quotes ? e->quotes : UINT32_MAX;
+        events &= list->of[i].only_early ? e->early : UINT32_MAX;
+        events &= list->of[i].only_late ? ~e->early : UINT32_MAX;
         if (index >= list->of[i].first && index <= list->of[i].last)
-            hidden |= list->of[i].is_of_second ? e->of_second_source : ~e->of_second_source;
+            hidden |= events;
     }
     return hidden & ((1u << e->events) - 1);
 }
