@@ -335,7 +335,8 @@ static int read_times(const struct withdraw_options *o, sluice_v1_WithdrawalScop
 
     if (o->zone == NULL && (is_date(o->from) || is_date(o->to)))
         return cli_usage("a date needs --time-zone: give the zone in which the events were loaded");
-    rc = times_zone_open(&z, o->zone) ?: times_read("from", o->from, z, now_ns, &s->from_ns) ?: times_read("to", o->to, z, now_ns, &s->to_ns);
+    rc = times_zone_open(&z, o->zone) ?: times_read("from", o->from, z, now_ns, &s->from_ns);
+    rc = rc ?: times_read("to", o->to, z, now_ns, &s->to_ns);
     zone_close(z);
     if (rc == CLI_OK && o->to != NULL && s->from_ns >= s->to_ns)
         return cli_usage("--to must be later than --from");
@@ -398,8 +399,10 @@ static int add(const struct withdraw_options *o, struct withdraw_answer *answer)
     char range[RANGE_BYTES];
     int rc;
 
-    rc = read_name("source", source, w->source, sizeof w->source) ?: read_record(o->common.words.arg[1], &w->first_epoch, &w->first)
-             ?: read_record(o->common.words.arg[2], &w->last_epoch, &w->last) ?: read_scope(o, w);
+    rc = read_name("source", source, w->source, sizeof w->source);
+    rc = rc ?: read_record(o->common.words.arg[1], &w->first_epoch, &w->first);
+    rc = rc ?: read_record(o->common.words.arg[2], &w->last_epoch, &w->last);
+    rc = rc ?: read_scope(o, w);
     const int reported = rc == CLI_OK && o->if_needed ? report_known(o, w, answer) : -1;
 
     if (reported >= 0)
