@@ -14,6 +14,6 @@ struct bar_warning_text {
     const char *sentence; /* for the command */
 };
 
-extern const struct bar_warning_text bar_warning_texts[BAR_WARNINGS];
+extern const struct bar_warning_text bar_warning_texts[BAR_WARNINGS]; /* in bars.c */
 
 #endif
