@@ -13,6 +13,7 @@
 
 #include "base/alloc.h"
 #include "base/clock.h"
+#include "base/job/budget.h"
 #include "cluster/repair/repair.h"
 
 #define PIECES        12u
@@ -135,9 +136,11 @@ static struct piece *find_ready(struct readback *b, uint64_t index)
     return NULL;
 }
 
-/* Asks for a piece that begins at `first`, unless pending_max pieces are pending already. */
+/* Asks for a piece that begins at `first`, unless pending_max pieces are pending already. Near the
+ * memory limit, only half of the pieces are used. */
 static void want(struct readback *b, uint64_t first, uint64_t last, unsigned pending_max)
 {
+    const unsigned usable = budget_is_spent(PIECES * PIECE_BYTES) ? PIECES / 2 : PIECES;
     struct piece *oldest = NULL;
     unsigned pending = 0;
 
@@ -149,7 +152,7 @@ static void want(struct readback *b, uint64_t first, uint64_t last, unsigned pen
             last = MIN(last, p->first - 1);
         if (is_pending(p))
             pending++;
-        else if (oldest == NULL || p->used < oldest->used)
+        else if (p < b->piece + usable && (oldest == NULL || p->used < oldest->used))
             oldest = p;
     }
     if (oldest == NULL || pending >= pending_max)

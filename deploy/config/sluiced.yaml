@@ -341,6 +341,11 @@ log:
   # node with little memory uses less. Below 2MiB: no cache. Allowed: 0 to 1024GiB.
   cache_bytes_max: 128MiB
 
+memory:
+  # The memory that the node fits itself into, if that is less than its cgroup or the machine
+  # allows. 0: only those limits apply. Allowed: 0 to 1024GiB.
+  bytes_max: 0
+
 jobs:
   # Threads that share a heavy step of a job or query. 0: one, and another for each core
   # without a worker, as far as there is memory to spare. Allowed: 0 to 32.

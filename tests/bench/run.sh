@@ -51,6 +51,7 @@ benches() {
   echo export
   echo dataframes
   echo market
+  echo memory
   echo withdraw
   echo age
   echo collect
@@ -150,6 +151,7 @@ for ticks in real generated; do target table_events_per_s_$ticks at-least 500000
 for job in index tree pack table; do target backlog_${job}_two_threads_ratio at-most 0.6; done
 target age_opened_ten_times_ratio at-most 1.1
 target age_names_cpu_ratio at-most 1.5
+for mib in 256 640; do target memory_${mib}_oom_kills at-most 0; done
 target table_ingest_ratio at-least 0.95
 target withdraw_large_ratio at-most 2
 target withdraw_bars_ratio at-most 1.2

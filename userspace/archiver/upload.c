@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "archiver/archiver_private.h"
+#include "base/job/budget.h"
 #include "cluster/disk/base.h"
 #include "cluster/read/pack_segments.h"
 #include "cluster/read/sealed.h"
@@ -348,6 +349,7 @@ int archiver_upload(struct archiver *a, const struct archive_action *action)
                         .object = { .node = a->facts.node, .copy = action->copy } };
     struct archive_action whole = *action;
     char error[PACK_ERROR_BYTES] = "";
+    struct reservation memory;
     const struct tiers_hole *hole;
     /* The other nodes may have got their keys since this one started. */
     int e = a->access->ring == NULL ? catalog_check_keyless(a->bucket, &a->call) : 0;
@@ -367,7 +369,11 @@ int archiver_upload(struct archiver *a, const struct archive_action *action)
         if (action->heals && s->tier != SEALED_COLD && s->next - 1 <= a->facts.settled)
             whole.last = MAX(whole.last, s->next - 1);
     }
+    /* A pack ends with the segment that fills it, and a replacement may be twice as large. */
+    budget_take(&memory, BUDGET_ARCHIVE, a->facts.pack_bytes / 2 * (action->heals ? 5 : 3),
+                a->call.stop);
     e = e ?: pack_readable(&u, whole, error);
+    budget_shrink(&memory, u.pack.bytes); /* the upload may take long */
     if (a->loop.unreadable != 0 && (hole = tiers_hole_at(action->first)) != NULL)
         e = archiver_write_hole(a, &a->call, hole->first, hole->last) ?: 1;
     else if (e < 0)
@@ -381,6 +387,7 @@ int archiver_upload(struct archiver *a, const struct archive_action *action)
     if (e == 0)
         a->uploaded_bytes += u.pack.bytes;
     free(u.pack.data);
+    budget_release(&memory);
     /* Now, while the segments are here. */
     if (e == 0 && !action->heals)
         (void)state_advance(&u, u.object.last + 1);

@@ -12,6 +12,7 @@
 #include "base/hex.h"
 #include "base/json/json_make.h"
 #include "cli/archive/archive_status.h"
+#include "cli/print/memory_lines.h"
 #include "cli/table/table_status.h"
 #include "cli/print/columns.h"
 #include "cli/print/feed_lines.h"
@@ -123,6 +124,7 @@ static json_t *status_json(const sluice_v1_StatusResponse *s, const struct statu
         FIELDS(s, first_index), MEMBER("retention", retention_json(&s->retention)),
         MEMBER_IF(s->has_archive, "archive", archive_status_json(&s->archive)),
         MEMBER_IF(s->has_table, "table", table_status_json(&s->table)),
+        MEMBER_IF(list->memory.limit_bytes > 0, "memory", memory_lines_json(&list->memory)),
         MEMBER_IF(s->has_rules, "rules", rules_json(&s->rules)),
         MEMBER_IF(s->has_gaps, "gaps", gaps_status_json(&s->gaps)),
         MEMBER_IF(s->lines_count > 0, "lines", feed_lines_json(s)),
@@ -358,6 +360,7 @@ static void print_text(const sluice_v1_StatusResponse *s, const struct status_li
     if (s->tls[0] != '\0')
         columns_pair(t, "tls", s->tls);
     columns_pair(t, "memory", cli_bytes(mem, s->rss_bytes));
+    memory_lines_add(t, &list->memory);
     hex_put(id, s->cluster_id.bytes, s->cluster_id.size);
     columns_pair(t, "cluster", id);
     row_peers(t, s);

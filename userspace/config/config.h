@@ -345,6 +345,9 @@ struct config {
     struct {
         uint32_t threads; /* 0: see memory_job_threads() */
     } jobs;
+    struct {
+        uint64_t bytes_max; /* 0: the limit of the cgroup or the machine */
+    } memory;
     struct config_archive archive;
     struct config_table table;
     struct {

@@ -346,6 +346,10 @@ const struct config_key config_keys[] = {
       "Memory for the newest records, which jobs and readers then do not read from the disk. A "
       "node with little memory uses less. Below 2MiB: no cache." },
 
+    { "memory.bytes_max", TYPE_SIZE, AT(memory.bytes_max), 0, 1024 * GiB, "0",
+      "The memory that the node fits itself into, if that is less than its cgroup or the machine "
+      "allows. 0: only those limits apply." },
+
     { "jobs.threads", TYPE_NUMBER, AT(jobs.threads), 0, POOL_THREADS_MAX, "0",
       "Threads that share a heavy step of a job or query. 0: one, and another for each core "
       "without a worker, as far as there is memory to spare." },

@@ -24,10 +24,9 @@
 #include "client/sluice.h"
 #include "cluster/raft/engine.h"
 #include "daemon/state/pipeline.h"
+#include "daemon/state/pipeline_memory.h"
 #include "daemon/state/relay.h"
 #include "daemon/state/start_check.h"
-#include "doctor/arenas.h"
-#include "doctor/memory.h"
 
 enum { DEV_HTTP_PORT = 7480 };
 
@@ -221,7 +220,6 @@ static int check_host(const struct config *config, struct uring_choice *ret_io,
                       char error[PIPELINE_ERROR_BYTES])
 {
     char doubt[CONFIG_ERROR_BYTES];
-    struct memory_limit limit;
     const int rc = engine_check(error) ?: start_check_host(config, ret_io, error);
 
     if (rc < 0)
@@ -231,21 +229,23 @@ static int check_host(const struct config *config, struct uring_choice *ret_io,
     if (config_url_doubt(config, doubt))
         report_warn("url_is_directory", "%s", doubt);
     io_engine_set(ret_io->engine);
-    memory_limit("", &limit);
-    arenas_limit(config, limit.bytes);
     return 0;
 }
 
-static int start(struct pipeline **ret, const struct config *config, struct uring_choice *ret_io,
+static int start(struct pipeline **ret, struct config *config, struct uring_choice *ret_io,
                  char error[PIPELINE_ERROR_BYTES])
 {
-    const int e = disturb_init(config->node.id);
+    int e = disturb_init(config->node.id);
 
     if (e < 0) {
         snprintf(error, PIPELINE_ERROR_BYTES, "SLUICE_JOB_HOLDS: %s", strerror(-e));
         return -EINVAL;
     }
-    return check_host(config, ret_io, error) ?: pipeline_start(ret, config, ret_io->reason, error);
+    e = check_host(config, ret_io, error);
+    if (e < 0)
+        return e;
+    pipeline_memory_start(config);
+    return pipeline_start(ret, config, ret_io->reason, error);
 }
 
 /* --check: what a start would say before it touches the data. */

@@ -233,13 +233,13 @@ static int start_jobs(struct pipeline *p, const struct cluster_app *app,
 
 static void start_pool(const struct config *f)
 {
-    pool_start(memory_job_threads(f, config_cores(), memory_mappable_bytes()));
+    pool_start(memory_job_threads(f, config_cores(), memory_mappable_bytes(f)));
 }
 
 /* Under `ulimit -v`, the cache could take the address space that threads and queries need later. */
 static void open_log_cache(const struct config *f)
 {
-    const uint64_t bytes = memory_for_log_cache(f, memory_mappable_bytes());
+    const uint64_t bytes = memory_for_log_cache(f, memory_mappable_bytes(f));
     struct recent *cache = NULL;
     struct rlimit space;
 
@@ -409,7 +409,7 @@ static int open_workers(struct pipeline *p, char error[PIPELINE_ERROR_BYTES])
     int e = auth_open(&p->auth, p->config, sentence);
     struct memory_limit memory;
 
-    memory_limit("", &memory);
+    memory_limit_of(p->config, &memory);
     if (e == 0)
         e = exporter_open(&p->exporter, p->config, p->workers, SLUICE_VERSION);
     if (e == 0)

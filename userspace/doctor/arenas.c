@@ -6,6 +6,7 @@
 #include <malloc.h>
 #include <sys/param.h>
 
+#include "base/job/budget.h"
 #include "doctor/memory.h"
 
 #define BUSY_ARENAS        32u          /* about one for each job and for each concurrent query */
@@ -18,7 +19,10 @@ void arenas_limit(const struct config *c, uint64_t limit)
     uint64_t threshold;
 
     memory_need(c, limit, &need);
-    threshold = MAX((limit - MIN(need.full, limit)) / BUSY_ARENAS / 2, MMAP_THRESHOLD_MIN);
+    threshold = (limit - MIN(need.full, limit)) / BUSY_ARENAS / 2;
+    if (budget_is_tight()) /* readers need most of that memory */
+        threshold /= 4;
+    threshold = MAX(threshold, MMAP_THRESHOLD_MIN);
     if (threshold >= MMAP_THRESHOLD_MAX)
         return;
     (void)mallopt(M_MMAP_THRESHOLD, (int)threshold);

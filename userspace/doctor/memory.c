@@ -38,9 +38,6 @@
 #define QUEUE_PARTS        32u /* queued datagrams may always take one such part of the limit */
 #define CACHE_PARTS        64u /* the log's cache may always take one such part of the limit */
 #define CACHE_SPARE_PARTS  8u  /* or one such part of the memory that the rest leaves free */
-/* Of a segment's bytes, while its index is made (store/index/build.h): events of 100 bytes take 2.3
- * to 2.9 times as much. */
-#define INDEX_TIMES 3u
 
 static uint64_t blocks_bytes(const struct config *c, uint32_t blocks)
 {
@@ -93,15 +90,16 @@ static uint64_t table_bytes(const struct config *c)
 /* With a pool, two indexes are made at a time, and several row groups of the table. */
 static uint64_t pool_bytes(const struct config *c, uint32_t threads, uint64_t segment_bytes)
 {
-    return threads > 1 ? INDEX_TIMES * segment_bytes + table_bytes(c) + threads * POOL_THREAD_BYTES
-                       : 0;
+    return threads > 1
+               ? MEMORY_INDEX_TIMES * segment_bytes + table_bytes(c) + threads * POOL_THREAD_BYTES
+               : 0;
 }
 
 /* All that does not belong to dedupe. */
 static uint64_t rest_bytes(const struct config *c, uint64_t limit, uint32_t blocks,
                            uint64_t segment_bytes)
 {
-    return BASE_FULL_BYTES + INDEX_TIMES * segment_bytes +
+    return BASE_FULL_BYTES + MEMORY_INDEX_TIMES * segment_bytes +
            (c->peer.listen.port != 0 ? BASE_CLUSTER_BYTES : 0) + xdp_bytes(c, limit) +
            feeds_bytes(c) + blocks_bytes(c, blocks) + config_workers(c) * WORKER_FULL_BYTES +
            archive_bytes(c) + table_bytes(c) + pool_bytes(c, c->jobs.threads, segment_bytes);
@@ -118,6 +116,15 @@ void memory_need(const struct config *c, uint64_t limit, struct memory_need *ret
     assert(ret->start < ret->full);
 }
 
+uint64_t memory_without_jobs(const struct config *c, uint64_t limit)
+{
+    struct memory_need need;
+
+    memory_need(c, limit, &need);
+    return need.full - MEMORY_INDEX_TIMES * c->log.segment_bytes -
+           (c->archive.bucket.url[0] != '\0' ? c->archive.pack_bytes : 0);
+}
+
 uint32_t memory_job_threads(const struct config *c, uint32_t cores, uint64_t limit)
 {
     uint32_t n = MIN(1 + cores - MIN(config_workers(c), cores), POOL_THREADS_MAX);
@@ -129,12 +136,12 @@ uint32_t memory_job_threads(const struct config *c, uint32_t cores, uint64_t lim
     return c->jobs.threads ?: n;
 }
 
-uint64_t memory_mappable_bytes(void)
+uint64_t memory_mappable_bytes(const struct config *c)
 {
     struct rlimit data, all;
     struct memory_limit memory;
 
-    memory_limit("", &memory);
+    memory_limit_of(c, &memory);
     if (getrlimit(RLIMIT_DATA, &data) == 0 && getrlimit(RLIMIT_AS, &all) == 0)
         memory.bytes = MIN(memory.bytes, MIN(data.rlim_cur, all.rlim_cur));
     return memory.bytes;
@@ -213,6 +220,22 @@ void memory_limit(const char *root, struct memory_limit *ret)
     cgroup_each(root, "memory", take_cgroup, ret);
 }
 
+uint64_t memory_with_swap(const struct memory_limit *limit)
+{
+    return limit->bytes + MIN(limit->swap, UINT64_MAX - limit->bytes);
+}
+
+void memory_limit_of(const struct config *c, struct memory_limit *ret)
+{
+    const uint64_t key = c->memory.bytes_max;
+
+    memory_limit("", ret);
+    if (key == 0)
+        return;
+    take(ret, key, 0, "memory.bytes_max");
+    ret->swap = MIN(ret->swap, key - ret->bytes);
+}
+
 /* --- the comparison -----------------------------------------------------------------------------
  */
 
@@ -252,25 +275,26 @@ static void advise(const struct config *c, uint64_t limit, char *ret, size_t byt
 int memory_check(const struct config *c, const struct memory_limit *limit,
                  char sentence[MEMORY_SENTENCE_BYTES])
 {
-    uint64_t both = limit->bytes + limit->swap;
+    const uint64_t both = memory_with_swap(limit);
     struct memory_need need;
     char advice[160];
     bool starts;
 
     memory_need(c, limit->bytes, &need);
-    if (both < limit->bytes || need.full <= both)
+    if (need.full <= both)
         return 0;
     starts = need.start <= both;
     advise(c, limit->bytes, advice, sizeof advice);
-    snprintf(
-        sentence, MEMORY_SENTENCE_BYTES,
-        "memory is limited to %" PRIu64 " MiB (%s), and this configuration takes %" PRIu64
-        " MiB at the start and up to %" PRIu64 " MiB later: the kernel %s kill the node. Raise "
-        "the limit, or lower dedupe.memory_bytes_max (%" PRIu64 " MiB), log.segment_bytes (%" PRIu64
-        " MiB, three times that to index one) and pipeline.blocks (%u for each of %u workers, "
-        "%" PRIu64 " MiB): %s",
-        both / MIB, limit->what, need.start / MIB, need.full / MIB, starts ? "may" : "would",
-        c->dedupe.memory_bytes_max / MIB, c->log.segment_bytes / MIB, c->pipeline.blocks,
-        config_workers(c), blocks_bytes(c, c->pipeline.blocks) / MIB, advice);
+    snprintf(sentence, MEMORY_SENTENCE_BYTES,
+             "memory is limited to %" PRIu64 " MiB (%s), and this configuration takes %" PRIu64
+             " MiB at the start and up to %" PRIu64 " MiB later: %s. Raise "
+             "the limit, or lower dedupe.memory_bytes_max (%" PRIu64
+             " MiB), log.segment_bytes (%" PRIu64
+             " MiB, three times that to index one) and pipeline.blocks (%u for each of %u workers, "
+             "%" PRIu64 " MiB): %s",
+             both / MIB, limit->what, need.start / MIB, need.full / MIB,
+             starts ? "the node has to use less, and is slower" : "that is too little to start",
+             c->dedupe.memory_bytes_max / MIB, c->log.segment_bytes / MIB, c->pipeline.blocks,
+             config_workers(c), blocks_bytes(c, c->pipeline.blocks) / MIB, advice);
     return starts ? 1 : -ENOMEM;
 }

@@ -14,6 +14,9 @@
 #include "config/config.h"
 
 #define MEMORY_SENTENCE_BYTES 832
+/* Of a segment's bytes, while its index is made (store/index/build.h): events of 100 bytes take 2.3
+ * to 2.9 times as much. */
+#define MEMORY_INDEX_TIMES 3u
 
 struct memory_need {
     uint64_t start; /* before the first event */
@@ -28,6 +31,8 @@ struct memory_limit {
 
 /* `limit`: the bytes of memory that the node has. */
 void memory_need(const struct config *config, uint64_t limit, struct memory_need *ret);
+/* The part of memory_need.full that is neither an index build nor a pack for the bucket. */
+uint64_t memory_without_jobs(const struct config *c, uint64_t limit);
 /* jobs.threads, or as many as the cores allow, while the node needs at most half of its memory. */
 uint32_t memory_job_threads(const struct config *c, uint32_t cores, uint64_t limit);
 
@@ -36,7 +41,7 @@ uint32_t memory_job_threads(const struct config *c, uint32_t cores, uint64_t lim
 uint64_t memory_for_datagram_queue(const struct config *c, uint64_t limit);
 /* Returns the memory that this process has. Unused mappings, such as the stacks of threads, also
  * count against its resource limits. */
-uint64_t memory_mappable_bytes(void);
+uint64_t memory_mappable_bytes(const struct config *c);
 /* Returns log.cache_bytes_max, or less on a node with little memory to spare. 0: no cache. */
 uint64_t memory_for_log_cache(const struct config *c, uint64_t limit);
 /* Of one receive queue with frames that are copied, as docs/operate/xdp.md has it. */
@@ -45,9 +50,12 @@ uint64_t memory_of_xdp_queue(const struct config *c);
 /* The least of the cgroups that this process is in, of version 1 or 2, and the machine. `root` goes
  * before every path: "", or a test's directory. */
 void memory_limit(const char *root, struct memory_limit *ret);
+/* The same for a node, whose memory.bytes_max may be lower. */
+void memory_limit_of(const struct config *c, struct memory_limit *ret);
+uint64_t memory_with_swap(const struct memory_limit *limit);
 
-/* Returns 0; 1 when it may be killed later; -ENOMEM when it would be at the start. The sentence
- * then has the figures, and the settings that lower them. */
+/* Returns 0; 1 when the node has to lower keys (memory_plan.h); -ENOMEM when it cannot start. The
+ * sentence then has the figures, and the settings that lower them. */
 int memory_check(const struct config *config, const struct memory_limit *limit,
                  char sentence[MEMORY_SENTENCE_BYTES]);
 

@@ -79,22 +79,27 @@ void status_list_page(const struct status_list *l, const sluice_v1_StatusPageReq
     const uint64_t sections = request->sections ?: STATUS_SECTIONS;
     const size_t jobs = (sections & STATUS_SECTION(job)) != 0 ? l->jobs_count : 0;
     const size_t notes = (sections & STATUS_SECTION(note)) != 0 ? l->notes_count : 0;
+    const bool has_memory = (sections & STATUS_SECTION(memory)) != 0 && l->memory.limit_bytes > 0;
+    const size_t items = jobs + notes + has_memory;
     const size_t items_max = MIN(request->items_max ?: UINT32_MAX, STATUS_PAGE_ITEMS);
     size_t at = request->first;
 
     assert(l->error == 0 && ret->items_count == 0);
-    for (; at < jobs + notes && ret->items_count < items_max; at++) {
+    for (; at < items && ret->items_count < items_max; at++) {
         sluice_v1_StatusItem *item = &ret->items[ret->items_count++];
 
         if (at < jobs) {
             item->which_section = sluice_v1_StatusItem_job_tag;
             item->section.job = l->jobs[at];
-        } else {
+        } else if (at < jobs + notes) {
             item->which_section = sluice_v1_StatusItem_note_tag;
             item->section.note = l->notes[at - jobs];
+        } else {
+            item->which_section = sluice_v1_StatusItem_memory_tag;
+            item->section.memory = l->memory;
         }
     }
-    ret->next = at < jobs + notes ? (uint32_t)at : 0;
+    ret->next = at < items ? (uint32_t)at : 0;
     assert(ret->next == 0 || ret->next > request->first);
 }
 
@@ -107,6 +112,8 @@ void status_list_add_page(struct status_list *l, const sluice_v1_StatusPage *pag
             status_list_add_job(l, &item->section.job);
         else if (item->which_section == sluice_v1_StatusItem_note_tag)
             status_list_add_note(l, item->section.note.kind, item->section.note.text);
+        else if (item->which_section == sluice_v1_StatusItem_memory_tag)
+            l->memory = item->section.memory;
     }
 }
 

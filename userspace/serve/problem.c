@@ -48,6 +48,8 @@ static const struct kind {
     [PROBLEM_DISK_LOW] = { WARNING, "disk_low", "archive", "sluice archive status" },
     [PROBLEM_DISK_SLOW] = { WARNING, "disk_slow", "cluster", "sluice cluster status" },
     [PROBLEM_LINK_SLOW] = { WARNING, "link_slow", "cluster", "sluice cluster status" },
+    [PROBLEM_MEMORY_SHORT] = { WARNING, "memory_short", "overview", "sluice doctor" },
+    [PROBLEM_LATEST_UNSAVED] = { WARNING, "latest_unsaved", "overview", "sluice doctor" },
     [PROBLEM_ALARM] = { WARNING, "alarm_raised", "alarms", "sluice rule show " },
     [PROBLEM_RULE_FAILING] = { WARNING, "rule_failing", "rules", "sluice rule show " },
     [PROBLEM_PROOFS] = { WARNING, "proofs", "audit", "sluice audit checkpoint" },
@@ -116,7 +118,8 @@ static const bool is_healthy_with[PROBLEM_KINDS] = {
     [PROBLEM_CANNOT_START] = true,      [PROBLEM_IDENTITIES_DIFFER] = true,
     [PROBLEM_ISSUER_FAILING] = true,    [PROBLEM_CLIENT_CERTIFICATE] = true,
     [PROBLEM_STREAM_FAILING] = true,    [PROBLEM_DISK_SLOW] = true,
-    [PROBLEM_LINK_SLOW] = true,         [PROBLEM_CAP_NEAR] = true,
+    [PROBLEM_LINK_SLOW] = true,         [PROBLEM_MEMORY_SHORT] = true,
+    [PROBLEM_LATEST_UNSAVED] = true,    [PROBLEM_CAP_NEAR] = true,
 };
 
 /* A later release may list a code that this one does not know. */

@@ -11,16 +11,25 @@ void tasks_wait(struct tasks *all)
     pthread_mutex_unlock(&all->lock);
 }
 
+static void task_free(struct task *t)
+{
+    struct reservation memory = t->memory;
+
+    t->free(t);
+    budget_release(&memory);
+}
+
 static void task_main(void *arg)
 {
     struct task *t = arg;
     struct tasks *all = t->all;
 
     t->run(t);
+    budget_enter(NULL);
     atomic_fetch_sub(&all->cold, t->is_cold);
     t->is_cold = false;
     if (atomic_exchange(&t->state, TASK_IDLE) == TASK_LEFT)
-        t->free(t);
+        task_free(t);
     /* The server may be gone as soon as nothing runs, so all this is done with the lock. */
     pthread_mutex_lock(&all->lock);
     atomic_fetch_sub(&all->running, 1);
@@ -58,11 +67,34 @@ void task_goes_cold(void *task)
         atomic_fetch_sub(&t->all->cold, 1);
 }
 
+int task_reserve(struct task *t, enum budget_user user, uint64_t bytes)
+{
+    struct reservation *r = &t->memory;
+    const uint64_t now_ns = clock_monotonic_ns();
+    int e;
+
+    budget_enter(r);
+    if (r->is_held) { /* a refusal would now break off the answer, so it waits longer for indexes */
+        r->until_ns = now_ns + 2 * BUDGET_JOB_WAIT_NS;
+        return 0;
+    }
+    *r = (struct reservation){
+        .user = user, .bytes = bytes, .until_ns = now_ns + BUDGET_READER_WAIT_NS, .stop = &t->stop
+    };
+    if (budget_try(r))
+        return 0;
+    t->all->waiting++;
+    wake_up(t->all->wake);
+    e = budget_wait(r);
+    t->all->waiting--;
+    return e;
+}
+
 void task_leave(struct task *t)
 {
     int runs = TASK_RUNS;
 
     atomic_store(&t->stop, true);
     if (!atomic_compare_exchange_strong(&t->state, &runs, TASK_LEFT))
-        t->free(t);
+        task_free(t);
 }

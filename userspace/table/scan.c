@@ -8,11 +8,14 @@
 #include "table/scan.h"
 
 #include <errno.h>
+#include <sys/param.h>
 
 #include "base/alloc.h"
+#include "base/job/budget.h"
 #include "base/report.h"
 #include "base/text_fault.h"
 #include "cluster/cluster.h"
+#include "table/groups.h"
 
 #define STEP_RECORDS    1024u
 #define STEP_BYTES      (4u << 20)
@@ -194,7 +197,7 @@ static int read_record(struct scan *s, struct scan_context *c)
     return 1;
 }
 
-static int write_file(struct scan *s, struct scan_context *c)
+static int make_and_upload(struct scan *s, struct scan_context *c)
 {
     const struct data_file *chosen;
     struct sorter_file file;
@@ -217,6 +220,25 @@ static int write_file(struct scan *s, struct scan_context *c)
     rounded_note(&s->rounded, &file.facts, file.decimals_needed);
     sorter_pass(&s->sorter, &file);
     return 1;
+}
+
+/* The sorter's own memory is a fixed part of the node. A row group takes about three times as much
+ * as its events, and the whole file less than half as much. */
+static int write_file(struct scan *s, struct scan_context *c)
+{
+    const uint64_t bytes = s->sorter.arena_bytes;
+    struct reservation memory;
+    int e;
+
+    budget_take(&memory, BUDGET_TABLE, MIN(3 * bytes, PARQUET_GROUP_BYTES) + bytes / 2,
+                c->call->stop);
+    e = make_and_upload(s, c);
+    if (budget_is_tight()) {
+        groups_close(s->sorter.groups);
+        s->sorter.groups = NULL;
+    }
+    budget_release(&memory);
+    return e;
 }
 
 static bool is_scattered(struct sorter *s)

@@ -19,7 +19,8 @@ static bool may_retry(const struct trade_search *s, uint64_t until_ns)
 
     if (q->result == 0 || *s->node.stop || clock_monotonic_ns() >= until_ns)
         return false;
-    return q->result == -EBUSY || q->result == -EAGAIN || q->fault == FAULT_KIND(NODE_BEHIND);
+    return q->result == -EBUSY || q->result == -EAGAIN || q->result == BUDGET_SHORT ||
+           q->fault == FAULT_KIND(NODE_BEHIND);
 }
 
 /* Sleeps for 1 ms after the first attempt, and twice as long after each further one. */

@@ -21,6 +21,7 @@
 #include "config/settings/settings_spelling.h"
 #include "daemon/answer/operate_blocked.h"
 #include "daemon/state/operate.h"
+#include "daemon/state/pipeline_memory.h"
 #include "daemon/state/relay.h"
 #include "net/fault.h"
 #include "store/gaps/list.h"
@@ -425,6 +426,7 @@ static void fill_status(struct pipeline *p, sluice_v1_StatusResponse *r, struct 
     snprintf(r->error, sizeof r->error, "%s", c.error);
     add_cluster_notes(&c, list);
     add_relay_note(list);
+    pipeline_memory_status(p, list);
     add_dedupe(p, r);
     feeds_status(p->multicast, r);
     indexer_count(p->indexer, &r->segments, &r->segments_without_index);

@@ -7,6 +7,7 @@
 #include <sys/param.h>
 #include <sys/statvfs.h>
 
+#include "base/job/budget.h"
 #include "base/job/burst.h"
 #include "base/job/disturb.h"
 #include "base/job/pause.h"
@@ -35,6 +36,7 @@ struct burst_watch {
     uint64_t fitting_bytes;          /* the largest backlog that the node's memory allows */
     uint64_t lost_datagrams;         /* at the last look, or NOT_COUNTED */
     bool has_stepped_back;
+    bool sheds; /* the queries' memory is still to be freed */
 };
 
 /* The queries after a pause index the backlog in memory, and can take about as many bytes as it
@@ -44,7 +46,7 @@ static uint64_t backlog_that_fits(const struct config *config)
     struct memory_limit limit;
     struct memory_need need;
 
-    memory_limit("", &limit);
+    memory_limit_of(config, &limit);
     memory_need(config, limit.bytes, &need);
     need.full += memory_for_log_cache(config, limit.bytes);
     return (limit.bytes - MIN(need.full, limit.bytes)) / 2;
@@ -143,6 +145,27 @@ static bool keep_up(struct pipeline *p, struct job *j)
     return parts_keep_up(p->parts, cluster_commit_index(p->cluster), &j->thread.stop);
 }
 
+/* Keeping up holds the runs and the finished index of a segment beside its build. It reserves
+ * nothing, so it ends when another build would not fit. */
+static bool memory_is_short(const struct pipeline *p)
+{
+    return budget_is_tight() || budget_is_spent(budget_index_bytes()) ||
+           handover_bytes() > UNSAVED_BYTES_MAX ||
+           handover_bytes() + p->config->log.segment_bytes / 2 > p->burst_watch->fitting_bytes;
+}
+
+/* Frees what the queries keep in memory, if a task has lacked some. */
+static void relieve_shortage(struct pipeline *p, struct job *j)
+{
+    struct burst_watch *w = p->burst_watch;
+
+    w->sheds |= budget_take_shortage();
+    if (w->sheds)
+        w->sheds = !parts_shed(p->parts);
+    if (w->sheds)
+        job_due(j, job_now_ns(j) + LOOK_NS);
+}
+
 static int step(void *arg, struct job *j)
 {
     struct pipeline *p = arg;
@@ -159,9 +182,8 @@ static int step(void *arg, struct job *j)
     bool pauses;
 
     f.is_watched = watched_ns != 0 && job_now_ns(j) < watched_ns + BURST_WATCH_NS;
-    /* Keeping up holds the runs and the finished index of a segment beside its build. */
-    f.memory_is_short = handover_bytes() > UNSAVED_BYTES_MAX ||
-                        handover_bytes() + p->config->log.segment_bytes / 2 > w->fitting_bytes;
+    relieve_shortage(p, j);
+    f.memory_is_short = f.is_watched && memory_is_short(p);
     if (is_feigned)
         f.bytes_per_s = BURST_BYTES_PER_S;
     else

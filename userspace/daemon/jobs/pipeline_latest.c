@@ -8,6 +8,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/job/budget.h"
+#include "base/report.h"
 #include "daemon/state/operate.h"
 #include "store/market/book_saver.h"
 #include "store/market/latest_file.h"
@@ -65,12 +67,18 @@ static int remove_outdated(struct saving *s, uint64_t first)
 
 static int save(struct pipeline *p, const struct query *q)
 {
+    /* The job reserves nothing, but gives way like a query when memory runs out. */
+    static const struct reservation as_query = { .user = BUDGET_QUERIES };
     struct saving *s = p->saving;
     int e = -EAGAIN;
 
+    budget_enter(&as_query);
     allow_frames(p, LATEST_FRAMES);
     if (job_now_ns(&p->latest) >= s->search_ns)
         e = latest_file_save(&s->saver, q);
+    if (s->saver.has_given_up && !p->latest_has_given_up)
+        report_warn("latest_not_saved", LATEST_GIVEN_UP);
+    p->latest_has_given_up = s->saver.has_given_up;
     if (e == -EREMOTEIO) {
         s->search_ns = job_now_ns(&p->latest) + (s->stop ? AGAIN_NS_MAX : s->again_ns);
         e = -EAGAIN;
@@ -102,6 +110,8 @@ static int step(void *arg, struct job *j)
     s->again_ns = e == -EAGAIN ? MIN(MAX(s->again_ns * 3 / 2, LOOK_NS), AGAIN_NS_MAX) : 0;
     if (e == -EAGAIN)
         job_due(j, job_now_ns(j) + s->again_ns);
+    if (e == BUDGET_SHORT)
+        return job_fail(j, e, BUDGET_FAILURE);
     return e == -EAGAIN ? 0 : e < 0 ? job_fail(j, e, "%s", strerror(-e)) : e;
 }
 

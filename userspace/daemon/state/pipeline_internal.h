@@ -92,6 +92,7 @@ struct pipeline {
     struct cluster *cluster;
     struct indexer *indexer;
     struct job latest; /* pipeline_latest.c */
+    _Atomic bool latest_has_given_up;
     struct saving *saving;
     struct burst_watch *burst_watch; /* pipeline_burst.c */
     struct archive_access *access;

@@ -37,7 +37,7 @@ int start_check_host(const struct config *c, struct uring_choice *ret_io,
     e = libraries_check(c, error, PIPELINE_ERROR_BYTES);
     if (e < 0)
         return e;
-    memory_limit("", &limit);
+    memory_limit_of(c, &limit);
     e = memory_check(c, &limit, error);
     return e < 0 ? -EINVAL : e;
 }

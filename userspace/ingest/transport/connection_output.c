@@ -12,6 +12,7 @@
 #include <string.h>
 #include <sys/resource.h>
 
+#include "base/job/budget.h"
 #include "ingest/core/core.h"
 #include "ingest/transport/connection.h"
 #include "ingest/transport/error_frame.h"
@@ -31,13 +32,15 @@ uint8_t *connection_out(const struct worker *w, const struct connection *c)
 }
 
 /* Each possible connection reserves address space for its output. The default would take 4 GiB for
- * each worker, so under `ulimit -v` it stays as small as in release 0.5. */
+ * each worker, so under `ulimit -v` it stays as small as in release 0.5. So it does on a node with
+ * little memory, which clients that do not read could exhaust. */
 uint32_t connection_output_bytes_max(const struct config *config)
 {
     const uint32_t bytes = (uint32_t)config->ingest.tcp.output_bytes_max;
     struct rlimit space;
+    const bool lacks_space = getrlimit(RLIMIT_AS, &space) == 0 && space.rlim_cur != RLIM_INFINITY;
 
-    if (bytes == 1u << 20 && getrlimit(RLIMIT_AS, &space) == 0 && space.rlim_cur != RLIM_INFINITY)
+    if (bytes == 1u << 20 && (lacks_space || budget_is_tight()))
         return 256u << 10;
     return bytes;
 }

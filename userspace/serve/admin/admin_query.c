@@ -73,7 +73,7 @@ static int on_event(void *arg, const struct event_out *event)
 static int put(struct admin_query *q, enum admin_response_body which, const pb_msgdesc_t *fields,
                const void *message)
 {
-    int e = reserve(q, FRAME_MAX);
+    int e = budget_check(0) ?: reserve(q, FRAME_MAX);
     int64_t n = e == 0
                     ? admin_response_encode(q->out.data + q->out.bytes, q->out.room - q->out.bytes,
                                             false, which, fields, message)
@@ -108,9 +108,8 @@ static void step_back_for_replay(struct admin_query *q)
     pool_work_alone();
 }
 
-static void slice_run(struct task *t)
+static void make_slice(struct admin_query *q)
 {
-    struct admin_query *q = (struct admin_query *)t;
     const struct answer_sink sink = { q, on_event, on_count, on_bar, task_goes_cold };
 
     if (q->query.request.log_order)
@@ -118,11 +117,24 @@ static void slice_run(struct task *t)
     else if (!q->query.is_get)
         parts_watch(q->source->parts);
     q->query.gaps = q->source->gaps;
-    live_query_slice(&q->query, &q->source->log, q->source->parts, &t->stop, &sink);
+    live_query_slice(&q->query, &q->source->log, q->source->parts, &q->task.stop, &sink);
     if (!q->query.more)
         q->query.end.lag_ns = q->source->lag_ns(q->source->arg);
     if (!q->query.more)
         q->query.end.gaps = live_query_gaps(&q->query);
+}
+
+static void slice_run(struct task *t)
+{
+    struct admin_query *q = (struct admin_query *)t;
+    const uint64_t bytes = live_query_bytes(&q->query);
+
+    if (task_reserve(t, live_query_user(&q->query), bytes) == 0)
+        make_slice(q);
+    else
+        live_query_refuse_memory(&q->query);
+    if (q->query.result == BUDGET_SHORT && !t->stop)
+        budget_count_refusal(t->memory.user);
 }
 
 static void query_free(struct task *t)
@@ -198,7 +210,7 @@ static void finish(struct admin_connection *c)
     if (q->end.warning[0] == '\0')
         snprintf(q->end.warning, sizeof q->end.warning, "%s", dates_warning(q->date_doubt));
     if (q->result < 0)
-        connection_fail(c, -q->result, false, "%s",
+        connection_fail(c, q->result == BUDGET_SHORT ? EAGAIN : -q->result, false, "%s",
                         q->error[0] != '\0' ? q->error : strerror(-q->result));
     else if (q->is_unconfirmed)
         connection_fail(c, EAGAIN, false, LIVE_UNCONFIRMED);

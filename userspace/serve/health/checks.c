@@ -135,6 +135,10 @@ static void check_notes(const struct problem_sink *to, const struct status_list 
 
         if (kind == FAULT_KIND(PROOFS))
             problem_say(to, PROBLEM_PROOFS, "", "%s", list->notes[i].text);
+        else if (kind == FAULT_KIND(MEMORY_SHORT))
+            problem_say(to, PROBLEM_MEMORY_SHORT, "", "%s", list->notes[i].text);
+        else if (kind == FAULT_KIND(LATEST_UNSAVED))
+            problem_say(to, PROBLEM_LATEST_UNSAVED, "", "%s", list->notes[i].text);
         else if (kind != FAULT_KIND(DISK_FULL) || !has(to, "disk_full", node))
             problem_say(to, PROBLEM_NOTE, "", "%s", list->notes[i].text);
     }

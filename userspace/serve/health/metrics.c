@@ -16,6 +16,7 @@
 #include "cluster/log/log.h"
 #include "cluster/read/recent.h"
 #include "net/fault.h"
+#include "serve/health/metrics_memory.h"
 #include "serve/health/metrics_writer.h"
 #include "serve/problem.h"
 #include "store/gaps/streams.h"
@@ -763,6 +764,7 @@ void metrics_write(FILE *out, const struct metrics_of *m, bool open_metrics)
         m->status.events_set_aside);
     put_log(&w, &m->status);
     put_log_cache(&w);
+    metrics_put_memory(&w, &m->list.memory);
     if (!is_blocked)
         put_archive(&w, &m->status.archive);
     put_table(&w, &m->status.table);

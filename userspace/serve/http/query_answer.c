@@ -109,7 +109,7 @@ static int on_count(void *arg, const sluice_v1_QueryCount *count)
     struct query_stream *q = arg;
 
     begin_row(q);
-    return export_count(q->export, count, q->type_name);
+    return budget_check(0) ?: export_count(q->export, count, q->type_name);
 }
 
 static int on_bar(void *arg, const sluice_v1_QueryBar *bar)
@@ -117,7 +117,7 @@ static int on_bar(void *arg, const sluice_v1_QueryBar *bar)
     struct query_stream *q = arg;
 
     begin_row(q);
-    return export_bar(q->export, bar);
+    return budget_check(0) ?: export_bar(q->export, bar);
 }
 
 /* Waits for the barrier, or checks the lag, if the request asks for that. */
@@ -165,9 +165,8 @@ static int find_event(struct query_stream *q)
     return q->query.result = e == -EINPROGRESS ? 0 : e;
 }
 
-static void slice_run(struct task *t)
+static void make_slice(struct query_stream *q)
 {
-    struct query_stream *q = (struct query_stream *)t;
     const struct answer_sink sink = { q, on_event, on_count, on_bar, task_goes_cold };
     const struct admin_source *ask = q->source;
     int e;
@@ -184,7 +183,7 @@ static void slice_run(struct task *t)
     if (!q->query.is_get && !q->query.request.log_order)
         parts_watch(ask->parts);
     if (e == 0)
-        live_query_slice(&q->query, &ask->log, ask->parts, &t->stop, &sink);
+        live_query_slice(&q->query, &ask->log, ask->parts, &q->task.stop, &sink);
     pass_hole(q);
     if (e == 0 && q->query.result == 0 && !q->query.more)
         e = export_end(q->export, is_complete(q));
@@ -194,6 +193,19 @@ static void slice_run(struct task *t)
         snprintf(q->query.error, sizeof q->query.error, "%s", export_error(q->export));
     if (!q->begun)
         q->gaps = live_query_gaps(&q->query);
+}
+
+static void slice_run(struct task *t)
+{
+    struct query_stream *q = (struct query_stream *)t;
+    const uint64_t bytes = live_query_bytes(&q->query) + export_memory_bytes(q->export);
+
+    if (task_reserve(t, live_query_user(&q->query), bytes) == 0)
+        make_slice(q);
+    else
+        live_query_refuse_memory(&q->query);
+    if (q->query.result == BUDGET_SHORT && !t->stop)
+        budget_count_refusal(t->memory.user);
 }
 
 static void slice_free(struct task *t)
@@ -250,6 +262,10 @@ static void refuse(struct query_stream *q, struct http_connection *c)
         break;
     case -EILSEQ:
         http_refuse(c, 500, "%s", why);
+        break;
+    case BUDGET_SHORT:
+        tell_fault(c, "memory");
+        http_refuse(c, 503, "%s", why);
         break;
     default:
         tell_fault(c, q->missed_read_point ? "behind" : "other");
@@ -514,6 +530,7 @@ static void begin_stream(struct http_answerer *a, struct http_connection *c, str
     }
     q->task = (struct task){ .all = &a->tasks, .run = slice_run, .free = slice_free };
     q->stream.kind = &query_kind;
+    q->lag_ns = UINT64_MAX; /* unknown until the first slice has its memory */
     q->source = &a->config->source;
     q->query.log_epoch = q->output.log_epoch;
     q->query.calendars = q->source->calendars;

@@ -13,6 +13,7 @@
 
 #include "base/clock.h"
 #include "base/format_rest.h"
+#include "base/job/budget.h"
 #include "base/protobuf/wire.h"
 #include "net/heartbeat.h"
 #include "store/answer/live.h"
@@ -162,10 +163,15 @@ static unsigned open_place(struct subscription *s, const struct record_source *l
 unsigned subscription_open(struct subscription **ret, const struct record_source *log,
                            const sluice_v1_Subscribe *request, sluice_v1_Error *ret_error)
 {
-    struct subscription *s = calloc(1, sizeof *s);
+    struct subscription *s;
     unsigned code;
 
     *ret_error = (sluice_v1_Error)sluice_v1_Error_init_zero;
+    if (budget_is_spent(0)) {
+        budget_count_refusal(BUDGET_DOWNLOADS);
+        return fail(ret_error, CODE(NOT_READY), BUDGET_REFUSAL);
+    }
+    s = calloc(1, sizeof *s);
     if (s == NULL)
         return fail(ret_error, CODE(NOT_READY), "no memory for the subscription");
     s->share = request->share;

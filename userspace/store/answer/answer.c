@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/job/budget.h"
 #include "cluster/log/epoch.h"
 #include "cluster/disk/tiers.h"
 #include "store/bars/bars.h"
@@ -274,6 +275,8 @@ const char *query_sentence(int e)
     case -ERANGE:
         return "the prices or sizes of the book, or of a bid and its ask, need more than 18 digits "
                "at one scale; ask for fewer levels, or for other symbols";
+    case BUDGET_SHORT:
+        return BUDGET_REFUSAL;
     case -EOPNOTSUPP:
         return "this version does not know that kind of query";
     default:

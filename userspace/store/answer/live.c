@@ -17,6 +17,10 @@
 #include "store/market/market.h"
 
 #define QUERY_WAIT_MS_MAX 1000u
+#define SHORT_EVENTS_MAX  10000u /* an answer that may have more is a download */
+#define SMALL_EVENTS_MAX  1000u  /* fit into about one slice */
+#define SMALL_QUERY_BYTES (2u << 20)
+#define QUERY_BYTES       (6u << 20)
 
 static void refuse(struct live_query *q, int e, const char *sentence)
 {
@@ -242,6 +246,29 @@ void live_query_slice(struct live_query *q, const struct record_source *log, str
     q->lacks_only_hole = q->result == 0 && !q->more && q->hole != NULL;
     if (q->lacks_only_hole)
         q->result = query_refuse_hole(q->hole, q->error);
+}
+
+static bool has_at_most(const struct live_query *q, uint64_t rows)
+{
+    return q->is_get || q->request.what == sluice_v1_QueryRequest_What_COUNT ||
+           (q->request.limit > 0 && q->request.limit <= rows);
+}
+
+enum budget_user live_query_user(const struct live_query *q)
+{
+    return market_can_continue(&q->request) && !has_at_most(q, SHORT_EVENTS_MAX) ? BUDGET_DOWNLOADS
+                                                                                 : BUDGET_QUERIES;
+}
+
+uint64_t live_query_bytes(const struct live_query *q)
+{
+    return has_at_most(q, SMALL_EVENTS_MAX) ? SMALL_QUERY_BYTES : QUERY_BYTES;
+}
+
+void live_query_refuse_memory(struct live_query *q)
+{
+    refuse(q, BUDGET_SHORT, BUDGET_REFUSAL);
+    q->more = false;
 }
 
 uint32_t live_query_gaps(const struct live_query *q)

@@ -13,6 +13,7 @@
 #ifndef SLUICE_STORE_ANSWER_LIVE_H
 #define SLUICE_STORE_ANSWER_LIVE_H
 
+#include "base/job/budget.h"
 #include "store/follow/source.h"
 #include "store/query/doubt.h"
 #include "store/answer/answer.h"
@@ -87,6 +88,13 @@ uint64_t live_query_next_epoch(const struct live_query *q, const struct record_s
  * nobody waits any more. */
 void live_query_slice(struct live_query *q, const struct record_source *log, struct parts *parts,
                       const _Atomic bool *stop, const struct answer_sink *sink);
+
+/* Is the query a download, which may last, or one with a short answer? */
+enum budget_user live_query_user(const struct live_query *q);
+/* Estimates the memory of the query, with the buffers of its connection and socket. */
+uint64_t live_query_bytes(const struct live_query *q);
+/* Ends the query with BUDGET_SHORT. */
+void live_query_refuse_memory(struct live_query *q);
 
 /* The open gaps that the answer warns of, after its first slice. */
 uint32_t live_query_gaps(const struct live_query *q);

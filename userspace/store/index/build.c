@@ -16,6 +16,7 @@
 
 #include "base/alloc.h"
 #include "base/decimal.h"
+#include "base/job/budget.h"
 #include "base/protobuf/short_text.h"
 #include "proto/event.pb.h"
 #include "store/index/format/fields.h"
@@ -123,6 +124,12 @@ void index_build_close(struct index_build *b)
 }
 
 /* --- taking events ---------------------------------------------------------------------------- */
+
+/* The index of a frame is small, and a receipt may depend on it. */
+static int check_memory(const struct index_build *b, uint64_t more_bytes)
+{
+    return b->is_frame ? 0 : budget_check(more_bytes);
+}
 
 /* Memory that is reserved and not used costs nothing. */
 int build_make_room(struct index_build *b, size_t events)
@@ -268,6 +275,7 @@ int index_build_add(struct index_build *b, const struct log_record *record, cons
     assert(record->index == b->header.next && offset % LOG_ALIGN == 0);
     if (record->type == LOG_EVENTS) {
         e = block_view(&view, payload, record->payload_bytes);
+        e = e ?: check_memory(b, 0);
         if (e == 0)
             e = take_events(b, &view, scores, &row);
     }
@@ -600,6 +608,25 @@ static int write_lists_of(struct index_build *b, const struct ranked *symbol)
     return e ?: minute_bars_write(&b->section[SECTION_BARS], item, n, &row);
 }
 
+/* On a node with little memory, a build frees each array after its last use. */
+static bool is_lean(const struct index_build *b) { return budget_is_tight() && !b->is_frame; }
+
+static void free_items(struct index_build *b)
+{
+    free(b->item);
+    free(b->slice);
+    b->item = NULL;
+    b->slice = NULL;
+    b->room = 0;
+}
+
+static void free_sorted(struct index_build *b)
+{
+    free(b->scratch);
+    b->scratch = NULL;
+    copies_fini(&b->copies);
+}
+
 static int write_lists(struct index_build *b)
 {
     const uint32_t symbols = b->symbols.n;
@@ -612,8 +639,12 @@ static int write_lists(struct index_build *b)
     rank_symbols(b, ranked);
     b->long_symbols = 0;
     e = write_lists_of_all(b);
+    if (is_lean(b))
+        free_items(b);
     for (uint32_t r = 0; e == 0 && r < symbols; r++)
-        e = write_lists_of(b, &ranked[r]);
+        e = check_memory(b, 0) ?: write_lists_of(b, &ranked[r]);
+    if (is_lean(b))
+        free_sorted(b);
     end = row_here(b, 0);
     e = e ?: write_symbol(b, &end);
     e = e ?: write_name_ends(b, ranked);
@@ -704,6 +735,8 @@ int index_build_end_in_place(struct index_build *b, const uint8_t digest[SHA256_
     if (b->low_bits >= 64)
         return -EFBIG;
     memcpy(b->header.digest, digest, SHA256_BYTES);
+    if (b->scratch == NULL && check_memory(b, b->n * sizeof *b->scratch) < 0)
+        return BUDGET_SHORT;
     return sort_by_time(b) ?: write_sections(b) ?: seal(b, ret);
 }
 
@@ -711,7 +744,7 @@ int index_build_end(struct index_build *b, const uint8_t digest[SHA256_BYTES], v
                     size_t *ret_bytes)
 {
     struct index_pieces pieces;
-    const int e = index_build_end_in_place(b, digest, &pieces);
+    const int e = index_build_end_in_place(b, digest, &pieces) ?: check_memory(b, pieces.bytes);
     void *to;
 
     if (e != 0)

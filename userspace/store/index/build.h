@@ -5,7 +5,8 @@
  * Thread:  any; a build has one owner.
  * Memory:  while the index is built, up to 128 bytes for each event, a copy of each short one, and
  *          the index itself.
- * Errors:  -ENOMEM; -EBADMSG for a record that is no block; -EFBIG past INDEX_PAGES_MAX.
+ * Errors:  -ENOMEM; -EBADMSG for a record that is no block; -EFBIG past INDEX_PAGES_MAX;
+ *          BUDGET_SHORT near the memory limit (base/job/budget.h).
  */
 #ifndef SLUICE_STORE_INDEX_BUILD_H
 #define SLUICE_STORE_INDEX_BUILD_H

@@ -5,11 +5,24 @@
 
 #include <errno.h>
 
+#include "base/job/budget.h"
 #include "store/dedupe/fingerprints.h"
 #include "store/index/indexer.h"
 #include "store/index/make.h"
 #include "store/index/state.h"
 #include "store/index/summary.h"
+
+static int make_within_budget(int dir, const struct sealed_segment *s, struct index_maker *m,
+                              void **ret_image, size_t *ret_bytes)
+{
+    struct reservation memory;
+    int e;
+
+    budget_take(&memory, BUDGET_INDEX, budget_index_bytes(), NULL);
+    e = index_make(dir, s, m, ret_image, ret_bytes);
+    budget_release(&memory);
+    return e == BUDGET_SHORT ? -ENOMEM : e; /* the writers of packs report strerror() */
+}
 
 /* Writes the summary of x, which is the index of s. A new node may have made x before it had the
  * archive's stubs, and so with scores that began anew. They would stay in the pack for good, and
@@ -26,7 +39,7 @@ static int write_summary(struct pack_writer *w, int dir, const struct sealed_seg
 
     if (e == -ENOENT)
         return summary_write(w, x);
-    e = e ?: index_make(dir, s, &maker, &image, &bytes);
+    e = e ?: make_within_budget(dir, s, &maker, &image, &bytes);
     index_maker_rest(&maker);
     e = e ?: index_take(&renewed, image, bytes);
     e = e ?: summary_write(w, renewed);
@@ -53,7 +66,7 @@ static int from_segment(struct pack_writer *w, int dir, const struct sealed_segm
     struct index *x;
     size_t bytes;
     void *image;
-    int e = index_make(dir, s, NULL, &image, &bytes);
+    int e = make_within_budget(dir, s, NULL, &image, &bytes);
 
     if (e < 0)
         return e;

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/file.h"
+#include "base/job/budget.h"
 #include "base/job/job.h"
 #include "base/job/pool.h"
 #include "base/report.h"
@@ -138,6 +139,8 @@ static void look_at_packed(struct indexer *x, struct seen *s)
 
 static const char *explain(int e)
 {
+    if (e == BUDGET_SHORT)
+        return BUDGET_FAILURE;
     return e == -EILSEQ ? "the log is damaged there, or is being changed" : strerror(-e);
 }
 
@@ -273,17 +276,12 @@ static int take_memory(struct index_build **build, struct index_build *other)
 
 /* Leaves a draft in the queue only if the next segment needs one, too. There is one at most, so the
  * files appear in the order of the log. */
-static int look_at(struct indexer *x, struct backlog *b, struct seen *s)
+static int make_draft(struct indexer *x, struct backlog *b, struct seen *s)
 {
     const unsigned slot = pool_slot(&b->queue);
     struct draft *d = &b->slot[slot];
     int e;
 
-    if (has_good_index(x, s))
-        return take_draft(x, b);
-    e = take_offer(x, b, s);
-    if (e < 0 || s->is_good || x->awaits_offer)
-        return e ?: take_draft(x, b);
     d->of = s;
     d->failed = b->is_long ? 0 : take_memory(d->build, *b->slot[1 - slot].build);
     d->failed = d->failed ?: index_gather(x->dir, &s->segment, &x->maker, d->build, d->digest);
@@ -298,6 +296,36 @@ static int look_at(struct indexer *x, struct backlog *b, struct seen *s)
     }
     end_draft(b, slot);
     return note_index(x, s, d->origin, d->failed);
+}
+
+static void reserve(struct indexer *x, struct reservation *ret)
+{
+    budget_take(ret, BUDGET_INDEX, budget_index_bytes(), &x->job.thread.stop);
+}
+
+/* A node with little memory has one slot, so no draft is left in the queue that needs a build. */
+static void release(struct indexer *x, struct reservation *memory)
+{
+    if (budget_is_tight())
+        free_builds(x);
+    budget_release(memory);
+}
+
+static int look_at(struct indexer *x, struct backlog *b, struct seen *s)
+{
+    struct reservation memory;
+    int e;
+
+    if (has_good_index(x, s))
+        return take_draft(x, b);
+    e = take_offer(x, b, s);
+    if (e < 0 || s->is_good || x->awaits_offer)
+        return e ?: take_draft(x, b);
+    reserve(x, &memory);
+    /* While this job has waited, the archive may have made the index. */
+    e = budget_is_tight() && has_good_index(x, s) ? 0 : make_draft(x, b, s);
+    release(x, &memory);
+    return e;
 }
 
 /* Brings the journal to the end of the last sealed segment. Returns whether there was work. */
@@ -341,6 +369,7 @@ static uint64_t origin_before(const struct indexer *x, size_t i)
 static void renew(struct indexer *x, struct seen *s)
 {
     static struct report_limit limit;
+    struct reservation memory;
     uint8_t digest[SHA256_BYTES];
     int e = state_digest_before(x->dir, &s->segment, digest);
 
@@ -348,9 +377,11 @@ static void renew(struct indexer *x, struct seen *s)
         e = state_reach(&x->maker.risk, x->dir, s->segment.first, digest, &x->job.thread.stop);
     if (e == 0 && s->origin != 0 && risk_origin(x->maker.risk) >= s->origin)
         return;
+    reserve(x, &memory);
     pthread_mutex_lock(&writing);
     e = e ?: index_save(x->dir, &s->segment, &x->maker);
     pthread_mutex_unlock(&writing);
+    release(x, &memory);
     if (e == 0)
         s->origin = risk_origin(x->maker.risk);
     else if (e != -ECANCELED && e != -ENOENT)
@@ -483,7 +514,7 @@ static int make_missing(struct indexer *x)
                          .slot = { { .build = &x->maker.build }, { .build = &x->second } } };
     int e = 0, worked = 0;
 
-    pool_queue_init(&b.queue, 2, end_draft, &b);
+    pool_queue_init(&b.queue, budget_is_tight() ? 1 : 2, end_draft, &b);
     x->awaits_offer = false;
     for (struct seen *s = x->seen; e == 0 && !x->awaits_offer && s < x->seen + x->seen_n; s++) {
         if (s->is_good)

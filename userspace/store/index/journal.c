@@ -178,3 +178,16 @@ int journal_save(int dir, struct risk *r, const uint8_t digest[SHA256_BYTES])
         risk_mark(r);
     return e;
 }
+
+uint32_t journal_count_symbols(int dir)
+{
+    struct journal j;
+    uint32_t symbols = 0;
+    uint8_t head[128];
+
+    if (journal_open(&j, dir) == 0 && j.n > 0 && j.at[0].bytes >= sizeof head &&
+        file_read(j.file, head, sizeof head, sizeof *j.at) == 0)
+        symbols = risk_saved_symbols(head, sizeof head);
+    journal_close(&j);
+    return symbols;
+}

@@ -52,6 +52,9 @@ const struct journal_entry *journal_find(const struct journal *j, uint64_t next)
 /* Loads the entry's state, with a mark at its place. */
 int journal_load(const struct journal *j, const struct journal_entry *entry, struct risk **ret);
 
+/* A lower bound of the symbols in the file's last state, for which no state is loaded. */
+uint32_t journal_count_symbols(int dir);
+
 /* Makes this state the last one in the file, and marks it. digest: the chain's at its place.
  * -EEXIST: the file has a state for that place that knows more of the log, and keeps it. */
 int journal_save(int dir, struct risk *r, const uint8_t digest[SHA256_BYTES]);

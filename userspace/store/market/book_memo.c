@@ -189,7 +189,7 @@ void book_memo_confirm(struct parts *p, const struct book_mark *mark, uint64_t l
 
     pthread_mutex_lock(&memo->lock);
     m = memo->data;
-    for (size_t i = m->n; i-- > 0;) {
+    for (size_t i = m != NULL ? m->n : 0; i-- > 0;) { /* parts_shed() may have freed it */
         struct book_mark *kept = &m->at[i]->mark;
 
         if (kept->to_ns != mark->to_ns || kept->history != mark->history ||

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "base/alloc.h"
+#include "base/job/budget.h"
 #include "store/market/market_private.h"
 
 #define SYMBOLS_MAX   200000u /* stops a search whose table cannot fit into MARKET_MEMO_BYTES */
@@ -227,7 +228,7 @@ static int renew(struct latest_saver *s, const struct part_list *list, struct qu
     s->has_given_up |= last_events_bytes(t) > MARKET_MEMO_BYTES;
     if (s->has_given_up)
         return saved_remove(dir, LATEST_NAME);
-    if (searched == -ENOMEM)
+    if (searched == -ENOMEM || searched == BUDGET_SHORT)
         return searched;
     buffer_reset(body);
     s->index_min = put_table(body, t);

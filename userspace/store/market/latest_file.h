@@ -19,6 +19,9 @@
 #include "store/market/saved.h"
 
 #define LATEST_NAME "latest"
+#define LATEST_GIVEN_UP                                                                            \
+    "the log has too many symbols to save the last event of each, so queries for the latest "      \
+    "events search the log: name their symbols"
 
 uint64_t latest_file_records(const struct last_events *t);
 /* These two fill an empty table, which stays empty after an error. The file has to fit the log

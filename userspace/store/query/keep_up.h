@@ -21,5 +21,8 @@ uint64_t parts_watched_ns(const struct parts *p);
 bool parts_keep_up(struct parts *p, uint64_t last, const _Atomic bool *stop);
 /* Ends the watch, and frees its memory. Returns false as above. */
 bool parts_unwatch(struct parts *p);
+/* Frees the indexes and tables that are only in memory (parts_memory.c). The next query makes them
+ * again. Returns false as above. */
+bool parts_shed(struct parts *p);
 
 #endif

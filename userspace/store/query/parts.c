@@ -221,7 +221,7 @@ static int read_segment(struct parts *p, const struct sealed_segment *s, struct 
     if (*without > PARTS_WITHOUT_BYTES_MAX)
         return -EFBIG;
     claim(p, s->first);
-    e = index_make(p->dir, s, m, &image, &bytes);
+    e = parts_make_index(p, s, m, &image, &bytes);
     if (e == 0)
         e = index_take(&x, image, bytes);
     return e ?: push_built(p, s, x);
@@ -523,9 +523,9 @@ int parts_get(struct parts *p, uint64_t last, struct part_list *ret)
     p->waiting++;
     pthread_mutex_lock(&p->lock);
     p->waiting--;
-    e = bring_up(p, last);
+    e = parts_within_budget(p, last, bring_up);
     if (e == 0 && drop_outdated_scores(p))
-        e = bring_up(p, last);
+        e = parts_within_budget(p, last, bring_up);
     release_unless_watched(p);
     if (e == 0)
         ret->at = malloc((p->n + 1) * sizeof *ret->at);

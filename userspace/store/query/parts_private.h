@@ -1,5 +1,5 @@
 /*
- * parts_private.h - the state of the parts, for parts.c and parts_tail.c. All functions here are
+ * parts_private.h - the state of the parts, for the files parts*.c. All functions here are
  * called with the lock.
  */
 #ifndef SLUICE_STORE_QUERY_PARTS_PRIVATE_H
@@ -50,6 +50,15 @@ static inline bool part_is_of(const struct part *part, const struct sealed_segme
  * only read. */
 int parts_push_index(struct parts *p, const struct sealed_segment *s, struct index *x, bool memory);
 void parts_note_origin(struct parts *p, uint64_t origin);
+
+struct index_maker;
+
+/* As index_make(), or BUDGET_SHORT if the memory budget has no room for it now. */
+int parts_make_index(struct parts *p, const struct sealed_segment *s, struct index_maker *m,
+                     void **ret_image, size_t *ret_bytes);
+/* Repeats bring_up() while it lacks memory for the records up to `last`, as long as the thread's
+ * reservation may wait. It releases the lock between two attempts. */
+int parts_within_budget(struct parts *p, uint64_t last, int (*bring_up)(struct parts *, uint64_t));
 
 /* Gathers the records of the open end up to `last`. A failure closes the open end. */
 int parts_tail_read(struct parts *p, uint64_t last, const _Atomic bool *stop);

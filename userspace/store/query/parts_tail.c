@@ -7,6 +7,7 @@
 #include <errno.h>
 
 #include "base/alloc.h"
+#include "base/job/budget.h"
 #include "store/index/make.h"
 #include "store/query/parts_private.h"
 
@@ -196,7 +197,7 @@ static int gather(struct parts *p, const struct log_record *record, const void *
     if (g->first == 0) {
         if (begin_build(p, &g->build, record->index) < 0)
             return -ENOMEM;
-        if (p->watched_ns != 0)
+        if (p->watched_ns != 0 && !budget_is_tight())
             index_build_expect(g->build, p->tail.segment_bytes);
         g->first = g->unlisted = record->index;
     }
@@ -204,6 +205,20 @@ static int gather(struct parts *p, const struct log_record *record, const void *
         return -ENOMEM;
     memcpy(g->digest[record->index - g->first], p->tail.digest, SHA256_BYTES);
     return index_build_add_scoring(g->build, record, payload, offset, p->risk);
+}
+
+/* A node with little memory does not gather a whole segment. It turns the events into a run as soon
+ * as there are enough, and reuses their memory. */
+static int limit_gathered(struct parts *p)
+{
+    int e;
+
+    if (!budget_is_tight() ||
+        index_build_events_before(p->gathered.build, p->tail.index) < RUN_EVENTS_MAX / 2)
+        return 0;
+    e = parts_tail_make_runs(p);
+    p->gathered.first = 0;
+    return e;
 }
 
 int parts_tail_read(struct parts *p, uint64_t last, const _Atomic bool *stop)
@@ -218,7 +233,9 @@ int parts_tail_read(struct parts *p, uint64_t last, const _Atomic bool *stop)
     parts_note_origin(p, risk_origin(p->risk));
     p->tail.segment.next = last == UINT64_MAX ? UINT64_MAX : last + 1;
     while (e == 0 && (e = sealed_walk_next(&p->tail, &record, &payload, &offset)) == 1)
-        e = gather(p, &record, payload, offset);
+        e = gather(p, &record, payload, offset) ?: limit_gathered(p);
+    if (p->risk == NULL) /* a failed run has closed the open end */
+        return e;
     risk_set_place(p->risk, p->tail.digest);
     /* Without a bound, the log ends at its last whole record. */
     p->torn = e == -EILSEQ && last == UINT64_MAX;

@@ -9,6 +9,7 @@
 
 #include "base/alloc.h"
 #include "base/clock.h"
+#include "base/job/budget.h"
 #include "base/job/pause.h"
 #include "store/index/risk/risk.h"
 
@@ -102,6 +103,9 @@ int run_result(const struct run *r, int e)
     return e > 0 || (e == -ETIME && r->result->late) ? 0 : e;
 }
 
+/* The node's own searches have no reservation and go on, since receipts may depend on them. */
+static int check_memory(void) { return budget_entered() != NULL ? budget_check(0) : 0; }
+
 static int look_at_clock(struct run *r)
 {
     job_pause_point(); /* for the job `latest` */
@@ -109,7 +113,7 @@ static int look_at_clock(struct run *r)
         return -ECANCELED;
     if (r->query->deadline_ns > 0 && clock_monotonic_ns() > r->query->deadline_ns)
         r->result->late = true;
-    return r->result->late ? -ETIME : 0;
+    return r->result->late ? -ETIME : check_memory();
 }
 
 int run_count(struct run *r)
@@ -124,8 +128,10 @@ int run_count(struct run *r)
     if (result->events_read % LOOK_EVERY == 0) {
         if (r->query->progress != NULL)
             r->query->progress->events += LOOK_EVERY;
-        if (look_at_clock(r) == -ECANCELED)
-            return -ECANCELED;
+        const int e = look_at_clock(r);
+
+        if (e < 0 && e != -ETIME)
+            return e;
     }
     return result->full || result->late;
 }
@@ -396,7 +402,7 @@ static void allow_list(struct run *r, struct part *part)
 
 int opened_init(struct opened *o, struct run *r, struct part *part)
 {
-    int e = part->form != PART_INDEXED ? look_at_clock(r) : 0;
+    int e = part->form != PART_INDEXED ? look_at_clock(r) : check_memory();
 
     *o = (struct opened){ .part = part };
     allow_list(r, part);

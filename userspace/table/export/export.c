@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
+#include "base/job/budget.h"
 #include "base/text_fault.h"
 #include "event/bar_columns.h"
 #include "table/arrow/arrow.h"
@@ -17,11 +18,13 @@
 #include "table/parquet/parquet.h"
 
 /* A node has one batch for each reader, so they are smaller than the row groups of a table. */
-#define GROUP_ROWS   (64u << 10)
-#define GROUP_BYTES  (16u << 20)
-#define RECORD_ROWS  (32u << 10)
-#define RECORD_BYTES (4u << 20)
-#define ROWS_UNSEEN  128u /* the size of a batch is looked at after so many rows */
+#define GROUP_ROWS        (64u << 10)
+#define GROUP_BYTES       (16u << 20)
+#define RECORD_ROWS       (32u << 10)
+#define RECORD_BYTES      (4u << 20)
+#define GROUP_PEAK_BYTES  (36u << 20) /* measured, with the two slices of a response */
+#define RECORD_PEAK_BYTES (28u << 20)
+#define ROWS_UNSEEN       128u /* the size of a batch is looked at after so many rows */
 
 struct export
 {
@@ -145,6 +148,16 @@ uint64_t export_rounded(const struct export *x) { return x->rounded; }
 
 /* --- batches ---------------------------------------------------------------------------------- */
 
+/* A node with little memory makes smaller batches. */
+static uint32_t scaled(uint32_t size) { return budget_is_tight() ? size / 4 : size; }
+
+uint64_t export_memory_bytes(const struct export *x)
+{
+    if (x->options.format == EXPORT_TEXT)
+        return 0;
+    return scaled(x->parquet != NULL ? GROUP_PEAK_BYTES : RECORD_PEAK_BYTES);
+}
+
 int export_begin(struct export *x)
 {
     if (x->options.format == EXPORT_TEXT)
@@ -164,8 +177,9 @@ static int write_if_full(struct export *x)
 
     if (rows % ROWS_UNSEEN != 0)
         return 0;
-    return rows >= (x->parquet != NULL ? GROUP_ROWS : RECORD_ROWS) ||
-                   column_batch_bytes(x->batch) >= (x->parquet != NULL ? GROUP_BYTES : RECORD_BYTES)
+    return rows >= scaled(x->parquet != NULL ? GROUP_ROWS : RECORD_ROWS) ||
+                   column_batch_bytes(x->batch) >=
+                       scaled(x->parquet != NULL ? GROUP_BYTES : RECORD_BYTES)
                ? write_batch(x)
                : 0;
 }

@@ -32,6 +32,8 @@ struct export;
  * options are wrong, and `error` says why. */
 int export_open(struct export **ret, const struct export_options *options,
                 sluice_v1_QueryRequest *request, FILE *out, char error[EXPORT_ERROR_BYTES]);
+/* Estimates the memory for a batch of Parquet or Arrow and its encoded copies; 0 for text. */
+uint64_t export_memory_bytes(const struct export *x);
 /* x may be NULL. */
 void export_close(struct export *x);
 

@@ -12,6 +12,7 @@
 #include <xxhash.h>
 
 #include "base/alloc.h"
+#include "base/job/budget.h"
 #include "base/protobuf/short_text.h"
 #include "cluster/log/block.h"
 #include "config/settings/settings.h"
@@ -46,7 +47,8 @@ struct risk {
     uint32_t slots; /* a power of two */
 };
 
-#define ROOM_FIRST 8u
+#define ROOM_FIRST      8u
+#define CHECKED_SYMBOLS 4096u /* the memory budget is checked after so many new ones */
 /* Beyond this, there is room for all symbols at once, so that a large table is never copied. The
  * system provides that memory only as it is used. */
 #define ROOM_DOUBLED_MAX 32768u
@@ -158,6 +160,8 @@ static struct known *add(struct risk *r, const uint8_t *name, uint32_t bytes, ui
         e = grow_room(r, r->room < ROOM_DOUBLED_MAX ? 2 * r->room : RISK_SYMBOLS_MAX);
     if (e == 0 && 2 * r->n == r->slots && r->slots < SLOTS_MAX)
         e = grow_slots(r, 2 * r->slots);
+    if (e == 0 && (r->n + 1) % CHECKED_SYMBOLS == 0)
+        e = budget_check(0);
     if (e < 0)
         return NULL;
     k = &r->at[r->n];
@@ -404,6 +408,8 @@ static int save(const struct risk *r, uint64_t since, uint8_t **ret, size_t *ret
     assert(r->lookup == NULL);
     for (uint32_t i = 0; i < r->n; i++)
         n += r->at[i].used >= since;
+    if (n >= CHECKED_SYMBOLS && budget_check(n * sizeof *r->at / 2) < 0)
+        return -ENOMEM;
     data = malloc(HEAD_BYTES_MAX + (size_t)n * KNOWN_BYTES_MAX);
     if (data == NULL)
         return -ENOMEM;
@@ -430,6 +436,19 @@ static int save(const struct risk *r, uint64_t since, uint8_t **ret, size_t *ret
 int risk_save(const struct risk *r, uint8_t **ret, size_t *ret_bytes)
 {
     return save(r, 0, ret, ret_bytes);
+}
+
+uint32_t risk_saved_symbols(const uint8_t *data, size_t bytes)
+{
+    const unsigned head_numbers = 11; /* as save() writes them; the last one is the count */
+    struct wire w = wire_init(data, bytes);
+    uint64_t n = 0;
+
+    for (unsigned i = 0; i < head_numbers; i++) {
+        if (!wire_varint(&w, &n) || (i == 0 && n != SAVED_FORM))
+            return 0;
+    }
+    return n <= RISK_SYMBOLS_MAX ? (uint32_t)n : 0;
 }
 
 void risk_mark(struct risk *r)

@@ -47,6 +47,9 @@ struct risk_lookup *risk_lookup_of(const struct risk *r); /* NULL: it has a stat
 
 void risk_close(struct risk *r); /* safe on NULL */
 
+/* The number of symbols in a saved state, of which the first 128 bytes suffice. 0: not readable. */
+uint32_t risk_saved_symbols(const uint8_t *data, size_t bytes);
+
 /* Takes the next record, and returns the scores of its events, if it has some. scores: has room for
  * BLOCK_EVENTS_MAX. */
 int risk_take(struct risk *r, const struct log_record *record, const void *payload,

@@ -89,6 +89,16 @@ function reasons(now) {
     ['Reason', r => link(r.reason, 'refusals', { reason: r.reason })], ['Of', r => r.what], ['Count', r => number(r.value), 'number']])
 }
 
+/** The memory budget and its users. @param {Metrics} now */
+function memory(now) {
+  const rows = now.of('memory_reserved_bytes').map(({ labels: { user } }, i) => ({ user, of: (/** @type {string} */ name) => now.of('memory_' + name)[i].value }))
+  const users = table(rows, '', [['User', r => r.user], ['Reserved', r => bytes(r.of('reserved_bytes')), 'number'],
+    ['Waiting', r => number(r.of('waiting_tasks')), 'number'], ['Refused', r => number(r.of('refusals_total')), 'number']])
+  if (rows.length === 0) return [users]
+  return [users, note(`The node uses ${bytes(now.sum('memory_used_bytes'))} of ${bytes(now.sum('memory_limit_bytes'))}. `,
+    `Jobs and readers may reserve ${bytes(now.sum('memory_budget_bytes'))}.`)]
+}
+
 /** @param {Metrics} now */
 function feeds(now) {
   const rows = now.of('line_up').map(({ labels, value: up }, i) => ({ labels, up, of: (/** @type {string} */ name) => now.of('line_' + name)[i].value }))
@@ -150,12 +160,14 @@ export function overview(view) {
   graphs(view)
   const accounts = view.card('What became of the events', 'half'), refused = view.card('Refused or dropped', 'half')
   const lines = view.card('Multicast feeds', 'optional'), collectors = view.card('Collectors', 'optional')
+  const budget = view.card('Memory', 'optional')
   let hasCollectors = false
   follow(view.signal, now => {
     show(top, figures(now))
     show(accounts, ...ledger(now))
     show(refused, reasons(now))
     show(lines, feeds(now))
+    show(budget, ...memory(now))
     if (hasCollectors) return
     show(collectors, collected([]))
     hasCollectors = now.of('collector_state').length > 0

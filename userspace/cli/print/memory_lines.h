@@ -1,0 +1,16 @@
+/*
+ * memory_lines.h - the node's memory budget in `sluice status`, as text and as JSON.
+ */
+#ifndef SLUICE_CLI_PRINT_MEMORY_LINES_H
+#define SLUICE_CLI_PRINT_MEMORY_LINES_H
+
+#include <jansson.h>
+
+#include "cli/print/columns.h"
+#include "proto/admin.pb.h"
+
+/* Adds nothing for a node before 0.6, which has no budget. */
+void memory_lines_add(struct columns *t, const sluice_v1_MemoryStatus *m);
+json_t *memory_lines_json(const sluice_v1_MemoryStatus *m);
+
+#endif
