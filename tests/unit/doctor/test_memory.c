@@ -21,6 +21,7 @@
 #include "base/clock.h"
 #include "doctor/cores.h"
 #include "doctor/memory.h"
+#include "doctor/memory_plan.h"
 
 #define MIB ((uint64_t)1 << 20)
 
@@ -230,6 +231,39 @@ static void the_pool_takes_only_spare_cores_and_memory(void **state)
     config_fini(&c);
 }
 
+static const struct config *planned(const char *text, uint64_t mib, struct memory_plan *ret)
+{
+    char error[CONFIG_ERROR_BYTES];
+    static struct config c, lowered;
+
+    if (config_parse("x", text, strlen(text), &c, error) != 0)
+        fail_msg("%s", error);
+    memory_plan(&c, mib * MIB, ret);
+    lowered = c;
+    config_fini(&c);
+    return &lowered;
+}
+
+static void the_plan_lowers_caches_first_and_never_segments(void **state)
+{
+    static const char both[] = "{archive: {url: /a}, table: {url: /t}}";
+    struct memory_plan plan;
+    const struct config *c;
+
+    (void)planned(both, 4096, &plan);
+    assert_true(plan.lowered_n == 0 && !plan.budget.is_tight);
+    c = planned(both, 640, &plan);
+    assert_true(memory_plan_fits(&plan) && plan.budget.is_tight);
+    assert_int_equal(c->table.memory_bytes_max, 32 * MIB);
+    assert_int_equal(c->dedupe.memory_bytes_max, 256 * MIB);
+    c = planned(both, 256, &plan);
+    assert_true(memory_plan_fits(&plan));
+    assert_int_equal(c->dedupe.memory_bytes_max, 16 * MIB);
+    c = planned(both, 200, &plan);
+    assert_false(memory_plan_fits(&plan));
+    assert_true(c->log.segment_bytes == 64 * MIB && c->archive.pack_bytes == 64 * MIB);
+}
+
 /* Only the core that this thread may use has the given idle time. The next one has more. */
 static struct cores_sample sample_at(const struct cores *c, unsigned second, long idle_ticks)
 {
@@ -285,6 +319,7 @@ int main(void)
         TEST(what_does_not_fit_is_refused_with_settings_that_do),
         TEST(rings_that_give_way_count_as_small_ones),
         TEST(a_feed_counts_with_its_window_and_its_held_copies),
+        TEST(the_plan_lowers_caches_first_and_never_segments),
         TEST(the_log_cache_is_small_on_a_small_node),
         TEST(the_pool_takes_only_spare_cores_and_memory),
     };

@@ -12,6 +12,7 @@
 
 #include <cmocka.h>
 
+#include "base/job/budget.h"
 #include "store/index/handover.h"
 #include "store/index/make.h"
 #include "store/query/keep_up.h"
@@ -257,6 +258,54 @@ static void runs_and_their_merges_equal_indexes_that_are_built_from_the_log(void
     parts_put(&list);
 }
 
+static uint64_t measure_nothing(void) { return 0; }
+
+/* The budget never has room for a query to index a sealed segment. */
+static void make_tight(void)
+{
+    budget_start(&(struct budget_config){ .limit_bytes = 1u << 30,
+                                          .index_bytes = 1u << 30,
+                                          .is_tight = true,
+                                          .measure = measure_nothing });
+}
+
+static void a_tight_node_makes_exact_runs(void **state)
+{
+    make_tight();
+    runs_and_their_merges_equal_indexes_that_are_built_from_the_log(state);
+    budget_start(&(struct budget_config){ 0 });
+}
+
+static void a_query_without_memory_needs_only_the_indexes_up_to_its_end(void **state)
+{
+    static const struct reservation impatient = { .user = BUDGET_QUERIES };
+    struct rig *r = *state;
+    struct query q = { .to_ns = UINT64_MAX };
+    struct index_maker m = { 0 };
+    struct part_list list;
+
+    model_write_history(r, 5);
+    assert_int_equal(parts_open(&r->parts, r->h->dir, true), 0);
+    make_tight();
+    budget_enter(&impatient);
+    for (size_t i = 0; i < r->h->list.n; i++) {
+        assert_int_equal(parts_get(r->parts, r->h->list.at[i].first, &list), BUDGET_SHORT);
+        assert_int_equal(handover_claimed(), 0);
+        assert_int_equal(index_save(r->h->fd, &r->h->list.at[i], &m), 0);
+        query_up_to(r, r->h->list.at[i].next - 1);
+    }
+    index_maker_rest(&m);
+    q.last = r->h->at[r->h->n - 1].index;
+    query_up_to(r, q.last);
+    assert_true(parts_shed(r->parts));
+    model_select_events(r, &q);
+    model_expect_counts(r, &q, GROUP_SYMBOL);
+    budget_enter(NULL);
+    budget_start(&(struct budget_config){ 0 });
+    for (size_t i = 0; i < r->h->list.n; i++) /* a tight node's files have the usual bytes */
+        assert_int_equal(index_verify(r->h->fd, &r->h->list.at[i], NULL), 0);
+}
+
 int main(void)
 {
 #define KEEP_UP_TEST(f) cmocka_unit_test_setup_teardown(f, model_begin, model_end)
@@ -266,6 +315,8 @@ int main(void)
         KEEP_UP_TEST(the_nodes_own_query_offers_its_indexes_and_leaves_no_claim),
         KEEP_UP_TEST(a_failover_ends_the_offers_and_a_borrowed_index_stays_valid),
         KEEP_UP_TEST(runs_and_their_merges_equal_indexes_that_are_built_from_the_log),
+        KEEP_UP_TEST(a_tight_node_makes_exact_runs),
+        KEEP_UP_TEST(a_query_without_memory_needs_only_the_indexes_up_to_its_end),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
