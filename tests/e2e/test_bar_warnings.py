@@ -76,7 +76,8 @@ def test_trades_count_only_on_days_without_a_stored_bar(stored_in):
     for more in "", "&vwap=true", "&fill=true":
         assert bars(query + "1d" + more) == [(40, 40, 1), (5, 5, 100), (60, 60, 1), (7, 7, 100), (80, 80, 1)]
     assert bars(query + "1w") == [(40, 80, 203)]
-    assert bars(query + "1mo&from=2024-03-05&to=2024-03-08") == [(5, 7, 201)]
+    for time in "", "T00:00:00":
+        assert bars(query + f"1mo&from=2024-03-05{time}&to=2024-03-07{time}") == [(5, 60, 101)]
     bars(f"symbol={stored_in}&with-stored=true&length=1d", *["utc-days"] * (stored_in != "UTC"))
 
 
@@ -86,6 +87,12 @@ def test_trades_continue_a_stored_bar_within_a_minute_or_after_a_month():
     send("LONG", bar("01-02", 1, "1mo"), trade("01-31 23:59", 2), trade("02-01 00:00", 3))
     assert bars("symbol=LONG&length=1mo&with-stored=true") == [(1, 1, 100), (3, 3, 1)]
     assert b"takes no type" in node.cli("query", "--bars", "1d", "--with-stored", "--type", "bar", code=2).stderr
+
+
+def test_a_stored_bar_after_the_session_does_not_hide_the_closing_auction():
+    auction = "03-05 16:00:01", {"type": "trade", "price": 5, "size": 1, "conditions": "6"}
+    send("CLOSE", bar("03-05 15:59", 4, "1m"), bar("03-05 16:00", 9, "1m"), auction, zone="America/New_York")
+    assert bars("symbol=CLOSE&length=1d&with-stored=true&session=regular&conditions=cta") == [(4, 5, 101)]
 
 
 def test_sources_are_added_up_with_a_warning():
@@ -102,3 +109,4 @@ def test_dates_mean_days_of_utc_with_a_warning():
     assert bars(f"symbol=NY{day}1d", "utc-days") == bars(f"symbol=NY{day}1d&time-zone=UTC") == [(9, 10, 2)]
     assert bars(f"symbol=NY{day}1h") == bars(f"symbol=NY{day}1d&session=regular") == [(10, 10, 1)]
     assert bars(f"symbol=HOURS{day}1d", "utc-days") == [(1, 1, 100)]
+    assert bars("symbol=NY&from=2024-01-10T00:00:00&length=1d", "utc-days") == [(10, 10, 1)]

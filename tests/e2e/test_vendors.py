@@ -280,9 +280,20 @@ def test_a_year_of_two_digits_is_read_unless_it_is_ambiguous(written, order, day
     assert [e["timestamp"][:10] for e in events] == [day] * bool(day)
 
 
+def test_short_years_in_formats_in_file_names_and_at_the_front():
+    weeks = "Date,Open,High,Low,Close,Adj Close,Volume\n06/16/25,2,3,1,2,2,5\n06/23/25,2,3,1,2,2,5\n"
+    assert [e["lengthNs"] for e in send("w.csv", weeks.encode(), "--symbol", "A")[1]] == [7 * DAY] * 2
+    assert "ymd" in send("y.csv", b"Date,Symbol,Price\n24-Mar-13,A,2\n24-Mar-14,A,2\n", is_refused=True)[0]
+    with open(mapping := os.path.join(WORK, "expiry.yaml"), "w") as f:
+        f.write('{input: csv, ids: content, file: "{symbol}-{date}*", fields: {type: {value: trade}, price: p,\n'
+                ' symbol: $file.symbol, timestamp: {from: t, date: $file.date, zone: UTC}}}')
+    event, = send("BTC-29MAR24-2024-01-02.csv", b"t,p\n10:00:00,2\n", "--format", mapping)[1]
+    assert (event["symbol"], event["timestamp"][:10]) == ("BTC-29MAR24", "2024-01-02")
+
+
 @pytest.mark.parametrize("last_column", ["Adj Close", "Note"])  # a built-in format, and a plain table
 @pytest.mark.parametrize("days, options, warns", [((1, 8, 15, 22, 24), [], True), ((1, 8, 15, 22), [], False),
-                                                  ((4, 5, 8, 9, 22), [], False),
+                                                  ((4, 5, 8, 9, 22), [], False), ((1, 4, 7, 10), [], True),
                                                   ((1, 8, 15, 22, 24), ["--bar-length", "1d"], False)])
 def test_a_doubtful_guess_of_the_bar_length_warns(last_column, days, options, warns):
     text = f"Date,Open,High,Low,Close,{last_column},Volume\n" + "".join(f"2024-01-{d:02},2,3,1,2,2,5\n" for d in days)

@@ -121,7 +121,7 @@ struct mapping_context send_format_context(struct send_events *e)
         .date = o->table.date,
         .zone = o->table.time_zone,
         .bar_length = e->plan != NULL ? e->plan->options.bar_length : o->table.bar_length,
-        .date_order = o->table.date_order,
+        .date_order = e->plan != NULL ? e->plan->options.date_order : o->table.date_order,
         .may_change_unit = e->is_planned && !o->table.has_time_unit,
         .numbers = e->numbers.on ? &e->numbers : NULL,
         .is_planned = e->is_planned,

@@ -125,7 +125,7 @@ void send_notices_say(struct send_events *e, unsigned of_row)
         { CSV_NOTICE_NEARLY_ZERO, false,
           "a price without a point counts the format's small units, and this one is nearly 0; if "
           "a program has dropped the points, send the original file" },
-        { CSV_NOTICE_FRACTION, false,
+        { CSV_NOTICE_FRACTION, true,
           "this price has decimals, and is read as a count of the format's small units like the "
           "others; if the file has plain prices, this format stores them too small" },
         { CSV_NOTICE_BOOK_UNBEGUN, false,

@@ -250,15 +250,15 @@ static bool line_skip(void *events, const char *line, size_t bytes)
 }
 
 /* Weekly and monthly bars have the header of daily ones, so only their dates tell them apart. */
-static const char *days_length_find(struct layout *l)
+static const char *days_length_find(struct layout *l, enum date_order order)
 {
     struct csv_row *row = layout_rows(l);
     int32_t day, last = 0, gap = INT32_MAX;
     bool unsaid;
 
     for (unsigned i = 0; row != NULL && i < RECORDS_TRIED && csv_row_read(row) > 0; i++) {
-        if (local_day_read(DATE_ORDER_UNSAID, row->text + row->cell[0].at, row->cell[0].bytes, &day,
-                           &unsaid) == 0)
+        if (local_day_read(order, row->text + row->cell[0].at, row->cell[0].bytes, &day, &unsaid) ==
+            0)
             continue;
         gap = last != 0 && abs(day - last) < gap ? abs(day - last) : gap;
         last = day;
@@ -274,7 +274,7 @@ static void guessed_length_check(struct send_events *e, unsigned column)
     const char *length = o->bar_length ?: "1d";
     const int32_t days = strcmp(length, "1d") == 0 ? 1 : strcmp(length, "1mo") == 0 ? 31 : 7;
     struct csv_row *row = e->options->table.bar_length == NULL ? layout_rows(&e->layout) : NULL;
-    unsigned gaps = 0, long_gaps = 0;
+    unsigned gaps = 0, long_gaps = 0, fitting_gaps = 0;
     int32_t day, last = 0;
     bool unsaid;
 
@@ -284,9 +284,10 @@ static void guessed_length_check(struct send_events *e, unsigned column)
             continue;
         gaps += last != 0 && day != last;
         long_gaps += last != 0 && abs(day - last) > days + CLOSED_DAYS_MAX;
+        fitting_gaps += day != last && abs(day - last) <= days;
         last = day;
     }
-    if (2 * long_gaps > gaps)
+    if (2 * long_gaps > gaps || (gaps >= 3 && fitting_gaps == 0))
         send_error(0,
                    "%s: warning: the bars are taken to have the length %s, but most dates lie "
                    "further apart; --bar-length gives the length (1d, 1w, 1mo)%s",
@@ -357,8 +358,16 @@ static int table_recognise(struct send_events *e)
         e->mapping_name = e->mapping_text = NULL;
         rc = 0;
     }
+    const unsigned kinds = p->survey.column[0].kinds;
+    const bool has_short_year = (kinds & SURVEY_SHORT_YEAR) != 0;
+
+    if (rc > 0 && has_short_year && (kinds & SURVEY_MONTH_FIRST) != 0 &&
+        p->options.date_order == DATE_ORDER_UNSAID)
+        p->options.date_order = DATE_ORDER_MONTH_FIRST;
+    /* Released loads took other ambiguous dates for days, and the length is part of their ids. */
     if (rc > 0 && p->options.bar_length == NULL && strstr(e->mapping_text, "$file.length") != NULL)
-        p->options.bar_length = days_length_find(l);
+        p->options.bar_length =
+            days_length_find(l, has_short_year ? p->options.date_order : DATE_ORDER_UNSAID);
     if (rc > 0 && strstr(e->mapping_text, DAILY_BY_DEFAULT) != NULL)
         guessed_length_check(e, 0);
     layout_say(e);

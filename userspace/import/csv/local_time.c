@@ -148,6 +148,14 @@ size_t local_day_read(enum date_order order, const char *text, size_t bytes, int
     return used;
 }
 
+bool local_has_full_year(const char *date, size_t bytes)
+{
+    unsigned year;
+
+    return bytes >= 4 && (digits_read(date, date + 4, 4, &year) == 4 ||
+                          digits_read(date + bytes - 4, date + bytes, 4, &year) == 4);
+}
+
 size_t local_date_read(const struct local_time *l, const char *text, size_t bytes,
                        char ret[LOCAL_DATE_BYTES], bool *ret_unsaid)
 {

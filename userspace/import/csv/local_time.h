@@ -69,6 +69,8 @@ int local_time_read(const struct local_time *l, const char *text, size_t bytes,
 /* The same with numbers: days since 1970, and Unix nanoseconds. */
 size_t local_day_read(enum date_order order, const char *text, size_t bytes, int32_t *ret_day,
                       bool *ret_unsaid);
+/* Does a date that local_day_read() has taken have a year of four digits? */
+bool local_has_full_year(const char *date, size_t bytes);
 int local_time_ns(const struct local_time *l, const char *text, size_t bytes, uint64_t *ret_ns);
 /* Reads a time of that day. Returns as local_time_read() does. */
 int local_clock_read(const struct local_time *l, int32_t day, const char *text, size_t bytes,

@@ -323,13 +323,15 @@ static void maps_make(struct plan *p)
 static void order_find(struct plan *p, const struct survey_column *c)
 {
     const unsigned order = c->kinds & (SURVEY_DAY_FIRST | SURVEY_MONTH_FIRST);
+    const bool may_begin_with_year = c->changes[1] > c->changes[0]; /* 24-Mar-13, 24-Mar-14 */
 
-    if ((c->kinds & SURVEY_NEEDS_ORDER) == 0 || p->options.date_order != DATE_ORDER_UNSAID)
+    if (((c->kinds & SURVEY_NEEDS_ORDER) == 0 && !may_begin_with_year) ||
+        p->options.date_order != DATE_ORDER_UNSAID)
         return;
     if (order == SURVEY_DAY_FIRST || order == SURVEY_MONTH_FIRST)
         p->options.date_order =
             order == SURVEY_DAY_FIRST ? DATE_ORDER_DAY_FIRST : DATE_ORDER_MONTH_FIRST;
-    else if ((c->kinds & SURVEY_SHORT_YEAR) != 0)
+    else if ((c->kinds & SURVEY_SHORT_YEAR) != 0 || may_begin_with_year)
         need(p,
              "\"%s\" may begin with the day, the month or the year: --date-order dmy, mdy or ymd "
              "says which",

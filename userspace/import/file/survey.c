@@ -81,6 +81,19 @@ bool survey_is_among(const char *text, const char *words)
     return at != NULL && at[-1] == ' ' && at[bytes] == ' ';
 }
 
+static void changes_count(struct survey_column *c, const char *text)
+{
+    if (strlen(text) < 9 || strspn(text, DIGITS) != 2 || !isalpha((unsigned char)text[3]) ||
+        strspn(text + 7, DIGITS) != 2)
+        return;
+    for (unsigned i = 0; i < 2; i++) {
+        const int number = atoi(text + 7 * i);
+
+        c->changes[i] += c->longest > 0 && number != c->outer[i];
+        c->outer[i] = number;
+    }
+}
+
 static void value_add(struct survey_column *c, const char *value, size_t bytes)
 {
     char text[SURVEY_VALUE_BYTES];
@@ -97,6 +110,7 @@ static void value_add(struct survey_column *c, const char *value, size_t bytes)
         return;
     look = number_look(value, number_size_bytes(value, bytes));
     kinds = time_kind(text, &unit);
+    changes_count(c, text);
     if (kinds == SURVEY_SERIAL && text[5] != '\0')
         kinds |= SURVEY_FRACTION;
     if (isalpha((unsigned char)*text))

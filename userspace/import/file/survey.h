@@ -43,6 +43,9 @@ struct survey_column {
     enum form_time_unit unit;       /* of the first SURVEY_EPOCH */
     bool has_other_unit;
     size_t longest;
+    /* Of dates like 13-Mar-24: the two numbers of the last one, and how often each has changed. */
+    int outer[2];
+    unsigned changes[2];
 };
 
 struct survey {

@@ -77,6 +77,7 @@ struct mapper {
     bool is_table;
     bool pointed_seen;                   /* in a field with whole_unit */
     uint64_t counts_seen, fraction_debt; /* numbers with `whole_below`; see fraction_check() */
+    uint64_t last_fraction;              /* the digits of the last such number that had decimals */
     unsigned wholes_seen; /* the kinds of prices without a point: bits of mapper_value.c */
     bool has_lost_row;
     uint64_t cases_off_path;    /* those whose `path` the file does not fit, as bits */

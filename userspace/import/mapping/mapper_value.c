@@ -159,7 +159,9 @@ static int fraction_check(const struct field_value *r, const struct text_decimal
                      k->path.at->written.at);
         }
     }
-    r->x->fraction_debt += d->scale == 1 ? 4 : 16;
+    if (r->x->fraction_debt == 0 || d->digits != r->x->last_fraction) /* a flat bar counts once */
+        r->x->fraction_debt += d->scale == 1 ? 4 : 16;
+    r->x->last_fraction = d->digits;
     if (!is_possible || r->x->fraction_debt > r->x->counts_seen + r->x->context->fraction_credit)
         return unit_refuse(r, why);
     r->x->draft->notices |= CSV_NOTICE_FRACTION;

@@ -80,8 +80,11 @@ static size_t sign_bytes(const char *p, bool is_date, const char *at, const char
 
     if (at == end || *p == '\0')
         return 0;
-    if (is_date)
-        return local_day_read(DATE_ORDER_UNSAID, at, (size_t)(end - at), &day, &unsaid);
+    if (is_date) { /* 29MAR24 in a file's name is the expiry of a symbol */
+        const size_t n = local_day_read(DATE_ORDER_UNSAID, at, (size_t)(end - at), &day, &unsaid);
+
+        return local_has_full_year(at, n) ? n : 0;
+    }
     if (*p == '{' && is_timeframe(p)) {
         size_t n = 0;
 

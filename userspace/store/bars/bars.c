@@ -232,10 +232,11 @@ static void note_cuts(const struct giving *g, const struct bar *b)
 {
     const struct making *m = g->making;
     uint64_t by_from_ns = g->cut_by_from_ns, by_to_ns = g->cut_by_to_ns;
+    const bool has_own_days = b->is_of_dates && !m->request->bar_with_stored;
 
-    if (b->is_of_dates && g->range.from_date == 0 && g->range.from_ns > 0)
+    if (has_own_days && g->range.from_date == 0 && g->range.from_ns > 0)
         by_from_ns = cut_of_dates(m, b->open.ns, g->range.from_ns);
-    if (b->is_of_dates && g->range.to_date == 0 && g->range.to_ns < UINT64_MAX)
+    if (has_own_days && g->range.to_date == 0 && g->range.to_ns < UINT64_MAX)
         by_to_ns = cut_of_dates(m, b->close.ns, g->range.to_ns);
     m->result->from_cuts_bar |= b->time_ns == by_from_ns;
     m->result->to_cuts_bar |= b->time_ns == by_to_ns;
@@ -311,11 +312,19 @@ static uint64_t period_time_ns(const struct making *m, const struct bar *b)
         .time_ns;
 }
 
+/* That is how a bound such as "2024-03-05 00:00" arrives. */
+static bool may_be_midnight_in_new_york(uint64_t ns)
+{
+    return ns % DAY_NS == 4 * 3600 * NS_PER_S || ns % DAY_NS == 5 * 3600 * NS_PER_S;
+}
+
 /* Was this bar made of the days of UTC, where the user may have other days in mind? A stored bar of
  * whole days brings its own day. */
 static bool has_assumed_utc(const struct making *m, const struct bar *b)
 {
-    const bool has_dates = m->asked.from_date != 0 || m->asked.to_date != 0;
+    const bool has_dates = m->asked.from_date != 0 || m->asked.to_date != 0 ||
+                           may_be_midnight_in_new_york(m->asked.from_ns) ||
+                           may_be_midnight_in_new_york(m->asked.to_ns);
 
     return periods_are_days(&m->periods) && m->periods.zone == NULL && m->periods.sessions == 0 &&
            !b->is_of_dates && !b->is_whole && (has_dates || m->has_other_midnights);

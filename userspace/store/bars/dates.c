@@ -18,8 +18,6 @@
 
 #define QUARTER_NS (900 * NS_PER_S) /* the offsets of all zones are multiples of this */
 #define DAY_NS     (DAY_S * NS_PER_S)
-/* A symbol with bars in more minutes of the hours before a date has bars shorter than a day. */
-#define DAILY_MINUTES_MAX 4
 
 static bool has_whole_days(uint64_t length_ns) { return length_ns > 0 && length_ns % DAY_NS == 0; }
 
@@ -162,7 +160,7 @@ static int survey_row(const struct dates *d, struct opened *o, uint32_t row, str
         }
     }
     survey->has_bars |= matters;
-    survey->has_lone_bars |= matters && minutes <= DAILY_MINUTES_MAX;
+    survey->has_lone_bars |= matters && minutes <= DATES_DAILY_MINUTES_MAX;
     return e;
 }
 

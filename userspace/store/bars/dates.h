@@ -19,6 +19,9 @@
 
 #include "store/query/query.h"
 
+/* A symbol with bars in more minutes of the hours before a date has bars shorter than a day. */
+#define DATES_DAILY_MINUTES_MAX 4
+
 struct dated_range {
     uint64_t from_ns, to_ns;     /* as of struct query */
     uint32_t from_date, to_date; /* in days since 1970; 0: that bound is no date */

@@ -126,6 +126,10 @@ static int place(struct making *m, const struct stored *s, uint64_t *ret_ns)
     *ret_ns = m->period.time_ns;
     if (length_ns - short_day_ns <= m->period.until_ns - s->ns)
         return m->period.is_open;
+    if (m->periods.sessions == 0 && m->request->bar_with_stored)
+        return refuse(m, s,
+                      "lies in two periods, so trades cannot continue it; hours that count from a "
+                      "market's opening need a session");
     if (m->periods.sessions == 0)
         return refuse(m, s, "lies in two periods; for days, name their time zone");
     /* Bars of the night may reach over midnight. */
@@ -167,7 +171,11 @@ static struct bar_span span_of(const struct making *m, const struct stored *s)
 static int cover(struct making *m, const struct stored *s)
 {
     const struct bar_span span = span_of(m, s);
+    uint64_t time_ns;
+    const int is_used = place(m, s, &time_ns);
 
+    if (is_used <= 0) /* a bar outside the session must not hide the closing auction */
+        return is_used;
     m->has_other_midnights |= span.from_ns % DAY_NS != s->ns % DAY_NS;
     return bar_cover_add(&m->cover, span);
 }
@@ -234,12 +242,15 @@ static int keep(struct joining *j, const struct detail *d, const struct stored *
     return series < QUERY_GROUPS_MAX ? e : -E2BIG;
 }
 
-/* A daily bar without a date goes by its timestamp, as it does in a query for events. */
+/* A daily bar without a date goes by its timestamp, as it does in a query for events. Beside
+ * trades, a bar with a date goes by the day that it covers. */
 static bool is_in_range(const struct making *m, const struct stored *s)
 {
     const uint64_t length_ns = s->number[sluice_v1_Bar_length_ns_tag];
     const bool lacks_date = m->periods.sessions == 0 && s->date == 0 && length_ns % DAY_NS == 0;
 
+    if (m->request->bar_with_stored && s->date != 0 && periods_are_days(&m->periods))
+        return dates_include(&m->range, periods_date_ns(&m->periods, NULL, s->date), 0);
     return dates_include(lacks_date ? &m->asked : &m->range, s->ns, length_ns);
 }
 
@@ -308,6 +319,10 @@ static int read_bars(struct joining *j)
     e = dates_find(&j->dates, m->parts, &j->query, m->asked.from_date, 0, m->result)
             ?: m->result->late;
     dates_widen(&j->dates, &j->query);
+    if (m->request->bar_with_stored && periods_are_days(&m->periods) && m->asked.from_date == 0)
+        j->query.from_ns -= MIN(j->query.from_ns, DAY_NS); /* for a midnight further east */
+    if (m->request->bar_with_stored && periods_are_days(&m->periods) && m->asked.to_date == 0)
+        m->query.to_ns += MIN(UINT64_MAX - m->query.to_ns, DAY_NS);
     m->query.from_ns = j->query.from_ns;
     m->query.to_ns = MAX(m->query.to_ns, m->asked.to_ns); /* for bars without a date */
     e = e ?: making_run(m, &m->query, narrow, &j->query) ?: making_events(m, &j->query, on_bar, j);
@@ -328,15 +343,29 @@ int stored_cover(struct making *m)
     return e;
 }
 
+/* Is one of these minutes with stored bars in the range? A few minutes in the hours before a date
+ * are taken for daily bars of a zone further east. */
+static bool has_minute_in_range(const struct making *m, const struct query_count *minutes, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        const uint64_t ns = minutes[i].minute * INDEX_MINUTE_NS;
+
+        if (ns + INDEX_MINUTE_NS > m->from_ns ||
+            (n <= DATES_DAILY_MINUTES_MAX && dates_include(&m->range, ns, DAY_NS)))
+            return true;
+    }
+    return false;
+}
+
 /* Warns if the range has stored bars of the named symbols that have trades, or of any symbol if
- * none is named. It counts whole minutes and ignores the pattern, so that summaries can answer. */
-static int warn_if_left_out(const struct joining *j)
+ * none is named. It counts whole minutes and ignores the pattern, so that summaries can answer.
+ * The query's own result is complete by now, so a count that fails only warns, too. */
+static void warn_if_left_out(const struct joining *j)
 {
     struct making *m = j->making;
     struct query q = m->query;
     struct query_result result = { 0 };
     struct query_count *counts = NULL;
-    struct dates dates = { 0 };
     size_t n = 0;
     int e;
 
@@ -349,22 +378,20 @@ static int warn_if_left_out(const struct joining *j)
         }
     }
     q.type[0] = sluice_v1_EventType_BAR;
+    if (m->asked.from_date != 0)
+        q.from_ns -= MIN(q.from_ns, DAY_NS);
     q.from_ns -= q.from_ns % INDEX_MINUTE_NS;
     if (q.to_ns < UINT64_MAX - INDEX_MINUTE_NS)
         q.to_ns = roundup(q.to_ns, INDEX_MINUTE_NS);
     q.match = NULL;
     q.hole = NULL;
     q.events_read_max = 0;
-    e = dates_find(&dates, m->parts, &q, m->asked.from_date, m->asked.to_date, &result);
-    if (e == 0 && !result.late && (dates.added.to_ns != 0 || making_may_have_bars(m->parts, &q)))
-        e = dates_count(&dates, m->parts, &q, GROUP_NONE, &counts, &n, &result);
-    free(counts);
-    const bool is_out_of_reach = e == -EREMOTEIO || e == -ENOKEY; /* a pack that has such bars */
-
-    if (result.events > 0 || is_out_of_reach)
+    if (!making_may_have_bars(m->parts, &q))
+        return;
+    e = query_counts(m->parts, &q, GROUP_MINUTE, &counts, &n, &result);
+    if (e < 0 || result.late || has_minute_in_range(m, counts, n))
         making_warn(m, BARS_STORED_LEFT_OUT);
-    m->result->late = result.late;
-    return is_out_of_reach ? 0 : e ?: result.late;
+    free(counts);
 }
 
 int stored_add(struct making *m)
@@ -381,7 +408,7 @@ int stored_add(struct making *m)
         j.length_ns[m->set.at[i].symbol] = HAS_TRADES;
     }
     if (e == 0 && traded > 0)
-        e = warn_if_left_out(&j);
+        warn_if_left_out(&j);
     if (e == 0 && traded < MAX(j.query.symbols, 1))
         e = read_bars(&j);
     for (uint32_t i = 0; e == 0 && i < j.series.n; i++)
