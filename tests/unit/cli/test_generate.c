@@ -14,7 +14,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "cli/send/generate.h"
+#include "cli/generate/generate.h"
 #include "proto/event.pb.h"
 
 #define TIME_NS 1767623400000000000u

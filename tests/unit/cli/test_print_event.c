@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/send/generate.h"
+#include "cli/generate/generate.h"
 #include "cli/print/print_event.h"
 #include "event/event_json.h"
 #include "import/json/json_event.h"

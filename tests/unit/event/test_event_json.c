@@ -14,7 +14,7 @@
 #include <string.h>
 
 #include "base/protobuf/event_meaning.h"
-#include "cli/send/generate.h"
+#include "cli/generate/generate.h"
 #include "event/event_json.h"
 #include "import/json/json_event.h"
 #include "proto/event.pb.h"

@@ -14,7 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cli/send/generate.h"
+#include "cli/generate/generate.h"
 #include "event/event_json.h"
 #include "pattern/pattern.h"
 #include "proto/event.pb.h"

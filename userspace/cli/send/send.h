@@ -42,7 +42,7 @@
 #include "net/tls/tls.h"
 #include "import/event_form.h"
 #include "cli/files/mapped_file.h"
-#include "cli/send/generate.h"
+#include "cli/generate/generate.h"
 #include "cli/print/histogram.h"
 #include "base/options/command_line.h"
 #include "import/csv/read_csv.h"

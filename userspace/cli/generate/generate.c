@@ -9,7 +9,7 @@
  * store it. Fields are in the order of their numbers. The bytes must not change between releases,
  * or a node would see a repeated run as other events under the same ids.
  */
-#include "cli/send/generate.h"
+#include "cli/generate/generate.h"
 
 #include <assert.h>
 #include <errno.h>
