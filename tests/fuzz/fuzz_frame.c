@@ -11,7 +11,7 @@
 
 #include "ingest/stages/stages.h"
 #include "net/frame.h"
-#include "trades/trade_search.h"
+#include "trades/row_search.h"
 
 #define FRAME_MAX 65536u
 #define LIST_MAX  8192u
@@ -130,12 +130,34 @@ static void server_body(const struct frame *f)
     }
 }
 
+/* Uses the input as a question about rows, and as an event. */
+static void rows_check(const uint8_t *data, size_t bytes)
+{
+    static sluice_v1_TradesQuestion q = { .sources_count = 1 };
+    static struct row_search s;
+    struct row_digest legacy;
+    struct row_fields f;
+
+    q.rows.size = (pb_size_t)(bytes < sizeof q.rows.bytes ? bytes : sizeof q.rows.bytes);
+    memcpy(q.rows.bytes, data, q.rows.size);
+    memset(&s, 0, sizeof s);
+    if (row_search_read(&s, &q))
+        assert(rows_known_bytes(&s.question) <= sizeof s.known);
+    if (!row_fields_read(&f, data, bytes))
+        return;
+    assert(row_digest_make(&f).ns == f.ns);
+    (void)row_stem_name(&f);
+    (void)row_variant(&f);
+    (void)row_legacy_digest(&f, bytes % 2 == 0, &legacy);
+}
+
 static void question_check(const uint8_t *data, size_t bytes)
 {
     static sluice_v1_TradesQuestion q;
     pb_istream_t in = pb_istream_from_buffer(data, bytes);
     static struct trade_search s;
 
+    rows_check(data, bytes);
     if (!pb_decode(&in, sluice_v1_TradesQuestion_fields, &q))
         return;
     memset(&s, 0, sizeof s);

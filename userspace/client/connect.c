@@ -168,6 +168,8 @@ static void client_fail(struct sluice_client *c, int status)
 bool sluice_has_untried(const struct sluice_client *c) { return c->has_untried; }
 unsigned sluice_welcome_address(const struct sluice_client *c) { return c->welcome_address; }
 
+bool sluice_compares_rows(const struct sluice_client *c) { return c->compares_rows; }
+
 uint64_t sluice_withdrawn_last(const struct sluice_client *c) { return c->withdrawn_last; }
 
 static void next_address(struct sluice_client *c)

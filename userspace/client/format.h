@@ -25,6 +25,8 @@ const char *sluice_format_mapping(struct sluice_client *c);
 /* As the last welcome said; 0: it did not. */
 uint64_t sluice_welcome_epoch(struct sluice_client *c);
 uint64_t sluice_withdrawn_last(const struct sluice_client *c);
+/* Does the node of the last welcome answer questions about rows? */
+bool sluice_compares_rows(const struct sluice_client *c);
 /* Asks this before each attempt to send a batch, with the client's lock held. True ends the batch
  * with -ETIME. To be called before the first batch. */
 void sluice_recall_if(struct sluice_client *c, bool (*is_stale)(void *arg, void *user));

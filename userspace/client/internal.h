@@ -173,6 +173,7 @@ struct sluice_client {
     unsigned failures;                            /* in a row */
     _Atomic bool has_untried;                     /* these two are for format.h, on any thread */
     _Atomic unsigned welcome_address;
+    _Atomic bool compares_rows;      /* of the last welcome */
     _Atomic uint64_t withdrawn_last; /* of the last welcome */
     uint64_t stray_ns; /* since when no server could take anything; 0: the last one did */
     uint64_t random;

@@ -256,6 +256,7 @@ static int welcome_take(struct sluice_client *c, const struct frame *f)
     memset(c->cluster_id, 0, sizeof(c->cluster_id));
     memcpy(c->cluster_id, welcome.cluster_id.bytes, welcome.cluster_id.size);
     c->epoch = welcome.epoch;
+    c->compares_rows = welcome.compares_rows;
     c->withdrawn_last = welcome.withdrawn_last;
     if (c->format && !c->mapping && welcome.mapping[0])
         c->mapping = strdup(welcome.mapping);

@@ -25,7 +25,8 @@
 struct asking {
     struct trade_check *check;
     struct trades_known known;
-    size_t bytes;
+    void *other; /* receives the answer in place of `known`, unless it is NULL */
+    size_t bytes, other_bytes;
     uint64_t waited_ms, sent_ns;
     bool is_once; /* only one node is tried */
     bool is_connected;
@@ -55,9 +56,9 @@ static void on_answer(void *arg, const struct sluice_event *answer, size_t n, co
 {
     struct asking *a = arg;
 
-    if (n == 1 && answer->bytes <= sizeof a->known) {
+    if (n == 1 && answer->bytes <= (a->other != NULL ? a->other_bytes : sizeof a->known)) {
         a->bytes = answer->bytes;
-        memcpy(&a->known, answer->data, a->bytes);
+        memcpy(a->other ?: &a->known, answer->data, a->bytes);
     }
 }
 
@@ -179,6 +180,15 @@ static int nodes_ask(struct trade_check *c, struct asking *a, const sluice_v1_Tr
     if (e == -EINVAL)
         error_set(c, FAULT_KIND(OTHER), "the node is of an earlier release, or takes no readers");
     return e;
+}
+
+int trade_check_ask(struct trade_check *c, const sluice_v1_TradesQuestion *q, void *answer,
+                    size_t bytes)
+{
+    struct asking a = { .check = c, .other = answer, .other_bytes = bytes };
+    const int e = nodes_ask(c, &a, q);
+
+    return e == 0 && a.bytes != bytes ? -EBADMSG : e;
 }
 
 /* Carries one request of the holder to the leader, and the answer back. A denial is no error. */

@@ -61,6 +61,9 @@ void trade_check_init(struct trade_check *c, const struct sluice_options *option
  *   -EREMOTEIO  the node cannot read the bucket */
 int trade_check(struct trade_check *c, const void *const *event, const size_t *bytes, size_t n,
                 bool are_back, struct trade_verdict *ret);
+/* Asks a question that needs no lease, and whose answer has so many bytes. Returns as above. */
+int trade_check_ask(struct trade_check *c, const sluice_v1_TradesQuestion *q, void *answer,
+                    size_t bytes);
 /* Sets c->fence and c->due_ns for a live batch of the source holder.lease.writes, without asking.
  * first_ms is the time of the batch's earliest trade, or UINT64_MAX if it has no trades. */
 void trade_check_live(struct trade_check *c, uint64_t first_ms);

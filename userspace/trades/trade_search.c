@@ -203,7 +203,7 @@ void trade_search_lease(struct trade_search *s, const struct trade_lease *lease)
 /* Waits until the node has committed the barrier, and returns false if that fails. The same index
  * means different entries in different epochs. So a barrier of an earlier epoch is replaced by a
  * new one, and a barrier of a later epoch cannot be passed. */
-static bool barrier_pass(struct trade_search *s)
+bool trade_search_pass_barrier(struct trade_search *s)
 {
     struct cluster *c = s->node.cluster;
     const uint64_t epoch = cluster_epoch(c, BARRIER_NS);
@@ -261,15 +261,27 @@ bool trade_search_has_collector(struct trade_search *s)
     return cluster_call(s->node.cluster, collector_find, s) == 0 && s->known.is_collected;
 }
 
+bool trade_search_confirm(struct trade_search *s, uint64_t index, uint32_t durability)
+{
+    const bool wants_region = durability == sluice_v1_Durability_REGION;
+    bool is_degraded = false;
+
+    if (s->query.result == 0 && index > 0 && s->node.is_durable != NULL &&
+        !s->node.is_durable(s->node.arg, index, wants_region, &is_degraded)) {
+        s->query.result = -EAGAIN;
+        s->query.fault = FAULT_KIND(REGION_UNCONFIRMED);
+        strcpy(s->query.error, KNOWN_UNCONFIRMED);
+    }
+    return is_degraded;
+}
+
 void trade_search_run(struct trade_search *s)
 {
-    const bool wants_region = s->trade[0].durability == sluice_v1_Durability_REGION;
-    bool is_degraded = false;
     uint64_t index = 0;
 
     assert(s->n > 0 && s->n <= KNOWN_TRADES_MAX);
     /* T3: past the barrier, the node has all trades that earlier holders have stored. */
-    const bool has_passed = barrier_pass(s);
+    const bool has_passed = trade_search_pass_barrier(s);
 
     if (!has_passed)
         return;
@@ -290,12 +302,8 @@ void trade_search_run(struct trade_search *s)
     for (size_t i = 0; i < s->n; i++)
         if (s->known.verdict[i].likeness != TRADE_IDENTICAL)
             index = MAX(index, s->known.verdict[i].index);
-    if (s->query.result == 0 && index > 0 && s->node.is_durable != NULL &&
-        !s->node.is_durable(s->node.arg, index, wants_region, &is_degraded)) {
-        s->query.result = -EAGAIN;
-        s->query.fault = FAULT_KIND(REGION_UNCONFIRMED);
-        strcpy(s->query.error, KNOWN_UNCONFIRMED);
-    }
+    const bool is_degraded = trade_search_confirm(s, index, s->trade[0].durability);
+
     for (size_t i = 0; i < s->n; i++)
         s->known.verdict[i].is_degraded = is_degraded;
 }

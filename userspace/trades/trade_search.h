@@ -58,6 +58,11 @@ void trade_search_aim(struct trade_search *s, const sluice_v1_TradesQuestion *q)
 void trade_search_lease(struct trade_search *s, const struct trade_lease *lease);
 /* Waits until the node has committed the barrier, and then gives each trade its verdict. */
 void trade_search_run(struct trade_search *s);
+/* Only waits for the barrier. Returns false after an error. */
+bool trade_search_pass_barrier(struct trade_search *s);
+/* Fails the search unless the entry at `index`, which may be 0, has reached this enum Durability.
+ * Returns true if its receipt would say DEGRADED. */
+bool trade_search_confirm(struct trade_search *s, uint64_t index, uint32_t durability);
 /* Returns true if the trade has no venue, conditions, currency, attributes or extra, like the
  * trades that the ready formats of exchanges make. */
 bool trade_search_is_plain(const struct trade_fields *f);

@@ -6,6 +6,7 @@
 #include <arpa/inet.h>
 #include <assert.h>
 #include <errno.h>
+#include <limits.h>
 #include <netinet/in.h>
 #include <pb_decode.h>
 #include <poll.h>
@@ -17,10 +18,11 @@
 
 #include "base/clock.h"
 #include "base/protobuf/wire.h"
+#include "config/config.h"
 #include "net/frame.h"
 #include "net/keep_alive.h"
 #include "serve/output.h"
-#include "trades/trade_search.h"
+#include "trades/row_search.h"
 
 #define FRAME_BODY_MAX (256u * 1024)
 #define HEAD_ROOM      16u /* a frame's head is written last, before its body */
@@ -28,10 +30,13 @@
 
 _Static_assert(FRAME_BODY_MAX >= SUBSCRIPTION_ROOM_MIN, "the largest event fits into a frame");
 
-/* A producer's question about trades, which a task answers on a thread of its own. */
+/* A producer's question about trades or rows, which a task answers on a thread of its own. */
 struct search_task {
     struct task task;
     struct trade_search trades;
+    bool is_of_rows;
+    struct row_search rows;
+    const struct config *local_config; /* NULL unless the client is on this machine */
 };
 
 struct reader {
@@ -55,7 +60,28 @@ struct reader {
     struct output output;
 };
 
-static void search_run(struct task *t) { trade_search_answer(&((struct search_task *)t)->trades); }
+/* Tells `sluice send --replace` where the admin socket is. That grants no access to it. */
+static void socket_name(const struct config *config, struct rows_known *known)
+{
+    char path[CONFIG_PATH_BYTES], absolute[PATH_MAX];
+
+    config_admin_socket(config, path);
+    if (realpath(path, absolute) != NULL && strlen(absolute) < sizeof known->admin_socket)
+        strcpy(known->admin_socket, absolute);
+}
+
+static void search_run(struct task *t)
+{
+    struct search_task *s = (struct search_task *)t;
+
+    if (s->is_of_rows)
+        row_search_answer(&s->rows, &s->trades);
+    else
+        trade_search_answer(&s->trades);
+    if (s->rows.question.kind == ROWS_COUNT && s->local_config != NULL)
+        socket_name(s->local_config, &s->rows.known);
+}
+
 static void search_free(struct task *t) { free(t); }
 
 /* Returns the task for a question, or NULL if the question is malformed or there is no memory. */
@@ -63,7 +89,10 @@ static struct search_task *search_make(const sluice_v1_TradesQuestion *q)
 {
     struct search_task *s = calloc(1, sizeof *s);
 
-    if (s == NULL || !trade_search_read(&s->trades, q)) {
+    if (s == NULL)
+        return NULL;
+    s->is_of_rows = q->rows.size > 0;
+    if (s->is_of_rows ? !row_search_read(&s->rows, q) : !trade_search_read(&s->trades, q)) {
         free(s);
         return NULL;
     }
@@ -103,6 +132,7 @@ void reader_search_in(struct reader *r, struct tasks *tasks, const struct reader
 {
     if (r->search != NULL) {
         r->search->task.all = tasks;
+        r->search->local_config = r->who.is_local ? c->node_config : NULL;
         r->search->trades.node = (struct trade_node){ .parts = c->parts,
                                                       .cluster = c->cluster,
                                                       .store = c->store,
@@ -306,7 +336,11 @@ static bool search_is_due(const struct reader *r)
 static void search_work(struct reader *r, const struct record_source *log)
 {
     struct trade_search *s = &r->search->trades;
-    const size_t bytes = offsetof(struct trades_known, verdict) + s->n * sizeof *s->known.verdict;
+    const struct row_search *rows = r->search->is_of_rows ? &r->search->rows : NULL;
+    const void *known = rows != NULL ? (const void *)&rows->known : &s->known;
+    const size_t bytes =
+        rows != NULL ? rows_known_bytes(&rows->question)
+                     : offsetof(struct trades_known, verdict) + s->n * sizeof *s->known.verdict;
     uint8_t *const body = r->out + HEAD_ROOM;
 
     if (!r->has_searched) {
@@ -325,7 +359,7 @@ static void search_work(struct reader *r, const struct record_source *log)
         uint8_t *to = wire_put_number(body, sluice_v1_Events_end_tag, 1);
 
         *to++ = sluice_v1_Events_known_tag << 3 | WIRE_LENGTH;
-        to = mempcpy(wire_put_varint(to, bytes), &s->known, bytes);
+        to = mempcpy(wire_put_varint(to, bytes), known, bytes);
         put_head(r, (size_t)(to - body));
         r->closing = true;
     }

@@ -39,6 +39,7 @@ struct readers_config {
     void *type_names_arg;
     /* Would a trade of this committed record get its receipt now? It takes the same argument. */
     bool (*trade_is_durable)(void *arg, uint64_t index, bool wants_region, bool *ret_degraded);
+    const struct config *node_config; /* names the admin socket; may be NULL */
 };
 
 /* Starts the threads. Copies config. Returns 0 or a negative errno. */

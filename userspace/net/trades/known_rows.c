@@ -1,0 +1,224 @@
+/*
+ * known_rows.c - see known_rows.h. Nodes and clients of all releases must make the same digests.
+ */
+#include "net/trades/known_rows.h"
+
+#include <xxhash.h>
+
+#include "base/decimal.h"
+#include "base/protobuf/wire.h"
+#include "proto/event.pb.h"
+
+#define FIELD(message, name) field_find(message, sluice_v1_##name##_tag)
+
+size_t rows_question_bytes(const struct rows_question *q)
+{
+    return q->kind == ROWS_COUNT ? offsetof(struct rows_question, span) + q->n * sizeof *q->span
+                                 : offsetof(struct rows_question, row) + q->n * sizeof *q->row;
+}
+
+size_t rows_known_bytes(const struct rows_question *q)
+{
+    return offsetof(struct rows_known, verdict) +
+           q->n * (q->kind == ROWS_COUNT ? sizeof(uint64_t) : sizeof(struct row_verdict));
+}
+
+/* Reads a message's next field. For a number, ret->at is NULL. */
+static inline bool field_next(struct wire *w, uint32_t *ret_number, struct trade_field *ret)
+{
+    uint32_t bytes = 0;
+    unsigned type;
+
+    *ret = (struct trade_field){ 0 };
+    if (wire_left(w) == 0 || !wire_tag(w, ret_number, &type))
+        return false;
+    if (type == WIRE_VARINT)
+        return wire_varint(w, &ret->n);
+    if (type == WIRE_FIXED64)
+        return wire_fixed64(w, &ret->n);
+    const bool is_good = type == WIRE_LENGTH ? wire_bytes(w, &ret->at, &bytes) : wire_skip(w, type);
+
+    ret->n = bytes;
+    return is_good;
+}
+
+/* Gives an absent field, or one of a wrong wire type, an empty text. */
+static struct trade_field text_of(struct trade_field f)
+{
+    return f.at != NULL ? f : (struct trade_field){ (const uint8_t *)"", 0 };
+}
+
+static struct trade_field field_find(struct trade_field message, uint32_t wanted)
+{
+    struct wire w = wire_init(text_of(message).at, text_of(message).n);
+    struct trade_field f;
+    uint32_t number;
+
+    while (field_next(&w, &number, &f)) {
+        if (number == wanted)
+            return f;
+    }
+    return (struct trade_field){ 0 };
+}
+
+static uint64_t hash(struct trade_field f, uint64_t seed)
+{
+    return XXH3_64bits_withSeed(text_of(f).at, text_of(f).n, seed);
+}
+
+/* Takes the next field if it is this text, and its length has one byte. */
+static inline bool short_text_take(struct wire *w, unsigned number, struct trade_field *ret)
+{
+    if (wire_left(w) < 2 || w->at[0] != (number << 3 | WIRE_LENGTH) || w->at[1] >= 128 ||
+        wire_left(w) - 2 < w->at[1])
+        return false;
+    *ret = (struct trade_field){ w->at + 2, w->at[1] };
+    w->at = ret->at + ret->n;
+    return true;
+}
+
+/* Reads an event that begins with all five fields in their order, as nearly all rows do. Every row
+ * of a load comes here, and this is several times faster than any_read(). */
+static bool usual_read(struct row_fields *f, const uint8_t *event, size_t bytes)
+{
+    if (bytes < 2 || event[0] != sluice_v1_Event_type_tag << 3 || event[1] >= KNOWN_TYPES)
+        return false;
+    struct wire w = wire_init(event + 2, bytes - 2);
+
+    f->event = (struct trade_field){ event, bytes };
+    f->type = event[1];
+    if (!short_text_take(&w, sluice_v1_Event_source_tag, &f->source) ||
+        !short_text_take(&w, sluice_v1_Event_id_tag, &f->id) || wire_left(&w) == 0 ||
+        *w.at != (sluice_v1_Event_timestamp_ns_tag << 3 | WIRE_FIXED64))
+        return false;
+    w.at++;
+    return wire_fixed64(&w, &f->ns) && short_text_take(&w, sluice_v1_Event_symbol_tag, &f->symbol);
+}
+
+static void any_read(struct row_fields *f, const void *event, size_t bytes)
+{
+    const struct trade_field empty = text_of((struct trade_field){ 0 });
+    struct wire w = wire_init(event, bytes);
+    struct trade_field field;
+    uint32_t number;
+
+    *f = (struct row_fields){
+        .event = { event, bytes }, .source = empty, .id = empty, .symbol = empty
+    };
+    while (field_next(&w, &number, &field)) {
+        if (number == sluice_v1_Event_type_tag)
+            f->type = field.n < KNOWN_TYPES ? (uint8_t)field.n : 0;
+        else if (number == sluice_v1_Event_source_tag)
+            f->source = text_of(field);
+        else if (number == sluice_v1_Event_id_tag)
+            f->id = text_of(field);
+        else if (number == sluice_v1_Event_timestamp_ns_tag)
+            f->ns = field.n;
+        else if (number == sluice_v1_Event_symbol_tag)
+            f->symbol = text_of(field);
+    }
+}
+
+bool row_fields_read(struct row_fields *f, const void *event, size_t bytes)
+{
+    if (!usual_read(f, event, bytes))
+        any_read(f, event, bytes);
+    return f->type > 0 && f->ns > 0 && f->ns <= INT64_MAX && f->source.n > 0 &&
+           f->source.n < KNOWN_SOURCE_BYTES && f->symbol.n < KNOWN_SYMBOL_BYTES;
+}
+
+struct row_digest row_digest_make(const struct row_fields *f)
+{
+    struct wire w = wire_init(f->event.at, f->event.n);
+    struct row_digest d = { .ns = f->ns, .name = hash(f->id, hash(f->source, 0)) };
+    struct trade_field field;
+    uint32_t number;
+
+    /* The sum does not depend on the order of fields and attributes, which encoders may choose. */
+    for (const uint8_t *from = w.at; field_next(&w, &number, &field); from = w.at) {
+        if (number != sluice_v1_Event_id_tag && number != sluice_v1_Event_enrichment_tag)
+            d.contents += XXH3_64bits(from, (size_t)(w.at - from));
+    }
+    return d;
+}
+
+uint64_t row_stem_name(const struct row_fields *f)
+{
+    const uint8_t *id = f->id.at;
+    size_t n = f->id.n;
+
+    while (n > 0 && id[n - 1] >= '0' && id[n - 1] <= '9')
+        n--;
+    if (n == f->id.n || n < 2)
+        return 0;
+    n -= id[n - 1] == 'r';
+    return id[n - 1] == '~' ? hash((struct trade_field){ id, n - 1 }, hash(f->source, 0)) : 0;
+}
+
+int row_digest_compare(const void *a, const void *b)
+{
+    const struct row_digest *x = a, *y = b;
+
+    return (x->ns > y->ns) - (x->ns < y->ns) ?: (x->name > y->name) - (x->name < y->name);
+}
+
+uint64_t row_bar_ns(const struct row_fields *f)
+{
+    return FIELD(FIELD(f->event, Event_bar), Bar_length_ns).n;
+}
+
+uint64_t row_variant(const struct row_fields *f)
+{
+    switch (f->type) {
+    case sluice_v1_EventType_TRADE:
+        return hash(FIELD(FIELD(f->event, Event_trade), Trade_venue), 0);
+    case sluice_v1_EventType_QUOTE:
+        return hash(FIELD(FIELD(f->event, Event_quote), Quote_bid_venue), 0);
+    case sluice_v1_EventType_ORDERBOOK:
+        return hash(FIELD(FIELD(f->event, Event_orderbook), OrderBook_venue), 0);
+    case sluice_v1_EventType_BAR:
+        return hash(FIELD(FIELD(f->event, Event_bar), Bar_venue), row_bar_ns(f));
+    default:
+        return hash(FIELD(FIELD(f->event, Event_extra), Extra_type), 0);
+    }
+}
+
+static struct trade_field attribute_find(const struct row_fields *f, const char *name)
+{
+    struct wire w = wire_init(f->event.at, f->event.n);
+    struct trade_field entry;
+    uint32_t number;
+
+    while (field_next(&w, &number, &entry)) {
+        if (number != sluice_v1_Event_attributes_tag)
+            continue;
+        const struct trade_field key = text_of(FIELD(entry, Event_AttributesEntry_key));
+
+        if (key.n == strlen(name) && memcmp(key.at, name, key.n) == 0)
+            return FIELD(entry, Event_AttributesEntry_value);
+    }
+    return (struct trade_field){ 0 };
+}
+
+bool row_legacy_digest(const struct row_fields *f, bool is_stored, struct row_digest *ret)
+{
+    const struct trade_field trade = FIELD(f->event, Event_trade);
+    const struct trade_field publisher =
+        is_stored ? attribute_find(f, "publisher_id") : FIELD(trade, Trade_venue);
+    const uint64_t price_scale = FIELD(trade, Trade_price_scale).n;
+    const uint64_t size_scale = FIELD(trade, Trade_size_scale).n;
+
+    if (trade.at == NULL || publisher.at == NULL || price_scale > DECIMAL_SCALE_MAX ||
+        size_scale > DECIMAL_SCALE_MAX)
+        return false;
+    const __int128 price =
+        decimal_of(wire_unzigzag(FIELD(trade, Trade_price).n), (unsigned)price_scale);
+    const __int128 size = FIELD(trade, Trade_size).n * decimal_of(1, (unsigned)size_scale);
+
+    *ret = (struct row_digest){
+        .ns = f->ns,
+        .name = XXH3_64bits_withSeed(&size, sizeof size, hash(publisher, hash(f->symbol, 0))),
+        .contents = XXH3_64bits(&price, sizeof price),
+    };
+    return true;
+}

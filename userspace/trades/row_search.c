@@ -1,0 +1,288 @@
+/*
+ * row_search.c - see row_search.h. A query gives the stored events in the order of time, and the
+ * search merges them with the rows of the question, which have the same order.
+ */
+#include "trades/row_search.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "base/clock.h"
+
+#define PASSED_MAX 500u               /* after so many unrelated events, a new query skips ahead */
+#define AHEAD_NS   (86400 * NS_PER_S) /* how far the search looks past the rows for an empty time */
+#define TIMEOUT_NS (60 * NS_PER_S)
+
+_Static_assert(KNOWN_SYMBOLS_MAX <= QUERY_NAMES_MAX &&
+                   KNOWN_SYMBOL_BYTES == sizeof(struct query_name),
+               "the symbols of a question fit into a query");
+
+/* The state of one answer. */
+struct searching {
+    const struct rows_question *question;
+    struct rows_known *known;
+    struct parts *parts;
+    struct expiry expiry;
+    const struct withdrawn *withdrawn;
+    struct query query;
+    size_t at;     /* the first row that the query has not passed */
+    size_t passed; /* consecutive events that had the time of no row */
+    uint64_t hidden_last[KNOWN_ROWS_MAX];
+};
+
+static int events_each(const struct searching *s, const struct query *q,
+                       int (*each)(void *arg, const struct event_out *event), void *arg)
+{
+    struct query_result result = { 0 };
+    const int e =
+        query_events(s->parts, q, false, 0, (struct query_place){ 0 }, each, arg, &result);
+
+    return e < 0 ? e : result.late ? -ETIME : 0;
+}
+
+/* --- finding rows ----------------------------------------------------------------------------- */
+
+/* Updates the verdicts of the rows that have the time and the name of a stored event. */
+static void rows_judge(struct searching *s, const struct event_out *event, struct row_digest stored,
+                       bool has_same_id)
+{
+    const struct row_digest *row = s->question->row;
+    const bool is_hidden =
+        withdrawn_has(s->withdrawn, event->index, event->event, event->event_bytes);
+    size_t i = s->at;
+
+    for (size_t end = s->question->n; i < end;) {
+        const size_t middle = (i + end) / 2;
+
+        if (row_digest_compare(&row[middle], &stored) < 0)
+            i = middle + 1;
+        else
+            end = middle;
+    }
+    for (; i < s->question->n && row_digest_compare(&row[i], &stored) == 0; i++) {
+        struct row_verdict *v = &s->known->verdict[i];
+        enum row_state state = has_same_id ? ROW_NEW : ROW_DIFFERS;
+
+        if (is_hidden) {
+            state = has_same_id ? ROW_HIDDEN : ROW_NEW;
+            s->hidden_last[i] = MAX(s->hidden_last[i], event->index);
+        } else if (row[i].contents == stored.contents) {
+            state = has_same_id ? ROW_IDENTICAL : ROW_COPIED;
+        }
+        if (state == ROW_COPIED && v->copies < UINT16_MAX)
+            v->copies++;
+        if (state != ROW_NEW && state >= v->state)
+            *v = (struct row_verdict){ event->index, event->slot, v->copies,
+                                       .state = (uint8_t)state };
+        if (v->state == ROW_HIDDEN)
+            v->index = s->hidden_last[i];
+    }
+}
+
+/* Returns 1 to end the query, if the next row is far ahead. */
+static int on_event(void *searching, const struct event_out *event)
+{
+    struct searching *s = searching;
+    const struct rows_question *q = s->question;
+    struct row_digest stored;
+    struct row_fields f;
+
+    while (s->at + 1 < q->n && q->row[s->at].ns < event->time_ns)
+        s->at++;
+    s->passed = q->row[s->at].ns > event->time_ns ? s->passed + 1 : 0;
+    if (s->passed > 0 || !row_fields_read(&f, event->event, event->event_bytes))
+        return s->passed > PASSED_MAX;
+    if (q->kind == ROWS_FIND_LEGACY) {
+        if (row_legacy_digest(&f, true, &stored))
+            rows_judge(s, event, stored, false);
+        return 0;
+    }
+    stored = row_digest_make(&f);
+    rows_judge(s, event, stored, true);
+    stored.name = row_stem_name(&f);
+    if (stored.name != 0)
+        rows_judge(s, event, stored, false);
+    return 0;
+}
+
+static int on_first_event(void *ret_ns, const struct event_out *event)
+{
+    *(uint64_t *)ret_ns = event->time_ns;
+    return 1;
+}
+
+/* Sets known.empty_to_ns, which only saves questions. So an unreadable pack ahead is no error. */
+static void empty_time_find(struct searching *s)
+{
+    struct query ahead = s->query;
+
+    ahead.last = MIN(s->question->as_of ?: UINT64_MAX, ahead.last);
+    ahead.symbols = ahead.symbols == 1;
+    ahead.from_ns = s->question->row[0].ns;
+    s->known->empty_to_ns = ahead.to_ns += AHEAD_NS;
+    if (events_each(s, &ahead, on_first_event, &s->known->empty_to_ns) < 0)
+        s->known->empty_to_ns = 0;
+}
+
+static int rows_find(struct searching *s)
+{
+    const struct rows_question *q = s->question;
+    int e;
+
+    s->expiry.withdrawn = NULL; /* the query has to give hidden events, too */
+    for (; s->query.symbols < q->symbols; s->query.symbols++)
+        strcpy(s->query.symbol[s->query.symbols].text, q->symbol[s->query.symbols]);
+    s->query.to_ns = q->row[q->n - 1].ns + 1;
+    do {
+        s->query.from_ns = q->row[s->at].ns;
+        s->passed = 0;
+        e = events_each(s, &s->query, on_event, s);
+    } while (e == 0 && s->passed > PASSED_MAX);
+    if (e == 0)
+        empty_time_find(s);
+    return e;
+}
+
+/* --- counting --------------------------------------------------------------------------------- */
+
+struct counting {
+    const struct rows_span *span;
+    uint64_t events, last_ns;
+};
+
+/* Counts what an index cannot: events without a symbol, and the distinct times of bars. */
+static int on_counted(void *counting, const struct event_out *event)
+{
+    struct counting *c = counting;
+    struct row_fields f;
+
+    if (!row_fields_read(&f, event->event, event->event_bytes) ||
+        f.symbol.n != strlen(c->span->symbol))
+        return 0;
+    if (c->span->bar_ns == 0 || (row_bar_ns(&f) == c->span->bar_ns && f.ns != c->last_ns)) {
+        c->events++;
+        c->last_ns = f.ns;
+    }
+    return 0;
+}
+
+static int span_count(struct searching *s, const struct rows_span *span, uint64_t *ret)
+{
+    struct counting counting = { .span = span };
+    struct query_result result = { 0 };
+    struct query_count *groups = NULL;
+    struct query *q = &s->query;
+    size_t n;
+
+    q->last = MIN(s->question->as_of ?: UINT64_MAX, q->last);
+    q->from_ns = span->first_ns;
+    q->to_ns = span->last_ns + 1;
+    q->types = span->type != 0;
+    q->type[0] = span->type;
+    q->symbols = span->symbol[0] != '\0';
+    strcpy(q->symbol[0].text, span->symbol);
+    int e = query_counts(s->parts, q, GROUP_NONE, &groups, &n, &result);
+
+    free(groups);
+    if (e < 0 || result.late)
+        return e < 0 ? e : -ETIME;
+    if (q->types > q->symbols || (span->bar_ns != 0 && result.events > span->rows))
+        e = events_each(s, q, on_counted, &counting);
+    else
+        counting.events = result.events;
+    *ret = counting.events;
+    return e;
+}
+
+/* --- the question ----------------------------------------------------------------------------- */
+
+/* Checks that the copies are durable, because their verdicts take the place of receipts. */
+static void copies_confirm(struct row_search *s, struct trade_search *on)
+{
+    uint64_t index = 0;
+
+    for (size_t i = 0; i < s->question.n; i++) {
+        if (s->known.verdict[i].state == ROW_COPIED)
+            index = MAX(index, s->known.verdict[i].index);
+    }
+    const bool is_degraded = trade_search_confirm(on, index, s->question.durability);
+
+    for (size_t i = 0; i < s->question.n; i++)
+        s->known.verdict[i].is_degraded = is_degraded;
+}
+
+void row_search_answer(struct row_search *s, struct trade_search *on)
+{
+    const struct rows_question *q = &s->question;
+    const struct record_source *log = on->node.log;
+    const struct tiers_hole *hole = NULL; /* a lost pack is no error: a file may restore its rows */
+    struct searching x = { .question = q, .known = &s->known, .parts = on->node.parts };
+    int e = 0;
+
+    on->barrier = s->barrier;
+    if (!trade_search_pass_barrier(on))
+        return;
+    x.query = (struct query){ .sources = 1,
+                              .history = log->history(log->arg),
+                              .expiry = &x.expiry,
+                              .deadline_ns = clock_monotonic_ns() + TIMEOUT_NS,
+                              .stop = on->node.stop,
+                              .on_cold = on->on_cold,
+                              .on_cold_arg = on->cold_arg,
+                              .hole = &hole };
+    strcpy(x.query.source[0].text, s->source);
+    s->known.barrier = on->barrier;
+    s->known.last = x.query.last = log->last(log->arg);
+    log->expiry(log->arg, &x.expiry);
+    x.withdrawn = x.expiry.withdrawn;
+    for (uint32_t i = 0; i < withdrawn_count(x.withdrawn); i++) {
+        if (strcmp(x.withdrawn->at[i].source, s->source) == 0)
+            s->known.withdrawn_last = MAX(s->known.withdrawn_last, x.withdrawn->at[i].last);
+    }
+    parts_follow(x.parts, x.query.history);
+    parts_begin(x.parts, x.expiry.first);
+    if (q->kind == ROWS_COUNT) {
+        for (size_t i = 0; e == 0 && i < q->n; i++)
+            e = span_count(&x, &q->span[i], &s->known.events[i]);
+    } else if (q->kind != ROWS_FIND_IF_WITHDRAWN || s->known.withdrawn_last > 0) {
+        e = rows_find(&x);
+        copies_confirm(s, on);
+    }
+    if (s->known.last == 0 || log->history(log->arg) != x.query.history ||
+        (e < 0 && log->kept(log->arg) > MAX(x.expiry.first, 1)))
+        on->query.result = -ESTALE; /* a failover or retention has changed the log meanwhile */
+    else if (e < 0)
+        snprintf(s->known.error, sizeof s->known.error, "%s", query_sentence(e));
+}
+
+static bool is_symbol(const char text[KNOWN_SYMBOL_BYTES])
+{
+    return memchr(text, '\0', KNOWN_SYMBOL_BYTES) != NULL;
+}
+
+bool row_search_read(struct row_search *s, const sluice_v1_TradesQuestion *from)
+{
+    const struct rows_question *q = &s->question;
+
+    memcpy(&s->question, from->rows.bytes, MIN(from->rows.size, sizeof *q));
+    strcpy(s->source, from->sources[0]);
+    s->barrier = from->index;
+    bool is_good = from->sources_count == 1 && q->kind <= ROWS_COUNT && q->n > 0 &&
+                   q->n <= (q->kind == ROWS_COUNT ? KNOWN_SPANS_MAX : KNOWN_ROWS_MAX) &&
+                   q->symbols <= KNOWN_SYMBOLS_MAX && from->rows.size == rows_question_bytes(q);
+
+    for (size_t i = 0; is_good && i < q->symbols; i++)
+        is_good = is_symbol(q->symbol[i]);
+    for (size_t i = 0; is_good && i < q->n; i++) {
+        if (q->kind == ROWS_COUNT)
+            is_good = is_symbol(q->span[i].symbol) && q->span[i].type < KNOWN_TYPES &&
+                      q->span[i].first_ns <= q->span[i].last_ns && q->span[i].last_ns <= INT64_MAX;
+        else
+            is_good = q->row[i].ns <= INT64_MAX &&
+                      (i == 0 || row_digest_compare(&q->row[i - 1], &q->row[i]) <= 0);
+    }
+    return is_good;
+}
