@@ -159,8 +159,9 @@ NO_ADVICE = [
     "--format NAME reads it by a mapping",  # [test_files.py: ..._by_the_printed_mapping]
     "to send the rest, add", "--restart sends",  # [test_send.sh, test_files.py: a second start]
     "sent with --restart, mends",  # [test_trade_twins.py]
-    "--generation", " --from-line 1", " --count 0", "--profile ", "--if-needed",
+    "--replace", "--generation", " --from-line 1", " --count 0", "--profile ", "--if-needed",
     "query --order log",  # [test_replace.py]
+    "needs an admin's access",  # [test_loads.py]
     "--date names only one",
     "%s--group ", "has several feeds", "If that is another market",  # [test_exchange_multicast.py: two markets]
     "keeps them apart",  # [test_downloads.py]

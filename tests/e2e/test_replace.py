@@ -106,14 +106,18 @@ def test_the_commands_for_a_second_load_leave_only_the_corrected_rows():
     summary, said = send(f"{file} {RIGHT}")
     assert (summary["duplicates"], len(stored("A"))) == (2, 6) and "loaded before with other options" in said
     assert summary["replace"] == commands_in(said) and summary["replace_complete"]
-    assert "should count at most 4, then 2;" in said and "asks your default node" in said
+    assert len(summary["replace"]) == 1 and summary["replace"][0].endswith(" --replace")
     follow(commands_in(said))
     assert (hours("A"), len(stored("BETWEEN"))) == (CORRECTED, 3)
-    forgotten = send(f"{file} {RIGHT}", 1)[0]["replace"]
-    follow(forgotten)
-    assert forgotten[-1].endswith(" --generation 2") and hours("A") == CORRECTED
+    assert send(f"{file} {RIGHT}")[0]["duplicates"] == 4 and hours("A") == CORRECTED
     follow(send(f"{file} --generation=2 --time-zone UTC --count 1")[0]["replace"])
     assert hours("A") == [at[:11] + "10" for at in CORRECTED]
+
+
+def test_a_plain_send_finds_the_rows_of_a_generation():
+    undo(send(f"{seasons('NIGHTLY')} --time-zone UTC")[0])
+    send(f"{seasons('NIGHTLY')} {RIGHT} --generation 2")
+    assert send(f"- <{seasons('NIGHTLY')} {RIGHT}")[0]["duplicates"] == 4 and hours("NIGHTLY") == CORRECTED
 
 
 def test_a_replacement_covers_all_files_of_its_command_and_no_others():
@@ -137,7 +141,7 @@ def test_a_generation_names_the_earlier_loads_that_may_still_count():
     send(f"{seasons('V')} {RIGHT}")
     undo(send(f"{seasons('W')} {WRONG}")[0])
     summary, said = send(f"{seasons('V')} {seasons('W')} {RIGHT} --generation 2")
-    assert summary["earlier"] == commands_in(said) and summary["earlier_complete"]
+    assert summary["earlier"] == commands_in(said)[:-1] and summary["earlier_complete"] and summary["other_rows"] == 4
     follow(summary["earlier"])
     assert hours("V") == hours("W") == CORRECTED
 
@@ -158,11 +162,11 @@ def test_another_send_is_advised_only_if_the_loads_share_rows(symbol, wrong, adv
     assert hours(symbol) == CORRECTED
 
 
-def test_a_killed_run_is_named_with_its_remedy_before_the_commands():
+def test_a_killed_run_is_named_with_its_remedy():
     file = ticks("Z", 5000)
     stopped(file + " --source wrong", "Z", signal.SIGKILL)
-    summary, said = send(file)
-    assert said.index("was killed") < said.index("sluice withdraw") and not summary["replace_complete"]
+    summary = send(file)[0]
+    assert "was killed" in run(summary["replace"][0], 1)[1] and not summary["replace_complete"]
     undo(send(file + " --source wrong")[0])
     follow(summary["replace"])
     assert stored("Z", "source") == 5000 * ["file"]
@@ -195,8 +199,10 @@ def test_the_range_leaves_out_the_originals_of_duplicates():
     assert summary["withdraw"][0]["first"] == stored("J", "ingestionId")[3].rpartition("-")[0]
     undo(summary)
     assert len(stored("J")) == 3
-    summary, said = send(ticks("J", 5), 1)
-    assert "duplicates of another load" in said and not summary["replace_complete"]
+    summary, said = send("- <" + ticks("J", 5), 1)  # a new generation would double the first three
+    assert "needs regular files" in said and summary["replace"] == [] and not summary["replace_complete"]
+    follow(send(ticks("J", 5), 1)[0]["replace"])
+    assert len(stored("J")) == 5
 
 
 def test_each_source_gets_its_command_and_stays_text():
@@ -249,13 +255,14 @@ def test_the_count_shows_a_simultaneous_load_in_the_range():
     load, = summary["withdraw"]
     counted = json.loads(run(load["command"] + " --dry-run --json --while-running")[0])
     assert load["events"] == summary["accepted"] == counted["events"] - 3
+    assert "simultaneous load" in run(sending(ticks("R", 5000) + " --source moved --replace"), 1)[1]
 
 
 def test_a_replacement_says_what_it_cannot_know():
     send(ticks("S", 3))
-    assert "a new generation would double them" in run(sending(ticks("S", 5)))[0]
+    assert "another load had stored stay" in run(sending(ticks("S", 5)))[0]
     undo(send(ticks("T", 3))[0])
-    summary, said = send(f"{ticks('T', 3)} {ticks('S', 4)}", 1)  # stops before the file that overlaps
+    summary, said = send(f"- <{ticks('T', 3)} {ticks('S', 4)}", 1)  # stops before the file that overlaps
     assert "has not checked all rows" in said and not summary["replace_complete"]
     summary, said = send("- <" + ticks("T", 3), 1)
     assert "unless the pipe can give" in said and not summary["replace_complete"]
@@ -265,7 +272,7 @@ def test_a_range_of_an_earlier_epoch_gets_a_warning():
     send(f"{seasons('U')} {WRONG} --source restored")
     for note in pathlib.Path(WORK).glob("sluice/loads/*/*"):
         note.write_text(re.sub(rf"1 (\d+) 1 (\d+ \d+ {b'restored'.hex()})", r"0 \1 0 \2", note.read_text()))
-    summary, said = send(f"{seasons('U')} {RIGHT} --source restored")
+    summary, said = send(f"{seasons('U')} {RIGHT} --source restored --now")  # which needs a new generation
     assert "a restore or failover" in said and not summary["replace_complete"]
 
 
@@ -286,7 +293,7 @@ def test_a_lost_receipt_is_made_up_for_unless_it_is_the_first(lost):
     with socket.create_server(("127.0.0.1", 0)) as listener:
         listener.settimeout(WAIT_S)
         with start(f"sluice send {file} --address 127.0.0.1:{listener.getsockname()[1]} --batch 1 --in-flight 1 "
-                   "--json-summary") as p:
+                   "--generation 1 --count 3 --json-summary") as p:  # such a load opens no connection to compare
             relay(listener, symbols[lost])
             relay(listener, None)
             summary = json.loads(p.communicate(timeout=WAIT_S)[0])
@@ -322,6 +329,9 @@ def test_cancels_and_the_matching_of_trades_work_in_a_generation():
     assert stored("OUSDT", "tradeId") == ["7"]
     send(daily + " --generation 2")
     assert stored("OUSDT", "tradeId") == ["7", "8"]
+    write(daily, "".join(f"{n},{n - 4},1,3,{MS}123,True,True\n" for n in (7, 8)))
+    send(daily + " --replace")
+    assert stored("OUSDT", "price") == [3, 4]
 
 
 def test_python_tells_what_to_withdraw_and_takes_a_generation():

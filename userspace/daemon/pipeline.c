@@ -387,6 +387,7 @@ static int start_readers(struct pipeline *p)
         .type_names = pipeline_type_names,
         .type_names_arg = p,
         .trade_is_durable = trade_is_durable,
+        .node_config = p->config,
     };
     struct readers *readers;
     int e;

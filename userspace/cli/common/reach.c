@@ -32,7 +32,9 @@ static struct probe {
     sluice_v1_Freshness freshness; /* of a member */
     uint64_t ended_ns;
     unsigned threads; /* that probe this node now */
-} probe[PROFILE_NODES_MAX];
+} ingest_probe[PROFILE_NODES_MAX], admin_probe[PROFILE_NODES_MAX];
+/* A command may probe both kinds of addresses, while probes of the first kind still run. */
+static struct probe *probe = admin_probe;
 static unsigned probes, pending;
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t ended = PTHREAD_COND_INITIALIZER;
@@ -119,6 +121,8 @@ static int list_probes(const struct cli_options *o, bool of_admin, const struct 
 {
     uint64_t id = 0;
 
+    probe = of_admin ? admin_probe : ingest_probe;
+    probes = 0;
     if (o->node != NULL)
         (void)cli_number(o->node, UINT32_MAX, &id);
     for (unsigned i = 0; i < profile->nodes; i++) {

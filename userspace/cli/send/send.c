@@ -177,9 +177,17 @@ static const struct flag flags[] = {
       "mapping to start from" },
     { "restart", NULL, FLAG_BOOL(restart),
       "send the files from their beginning, whatever an earlier run has done" },
+    { "replace", NULL, FLAG_BOOL(replaces, .in_full = true),
+      "correct an earlier load: withdraw the stored events that the files\n"
+      "lack, within their sources, types, symbols and times, and send the\n"
+      "missing rows. With --dry-run it only counts them" },
+    { "socket", "PATH", FLAG_TEXT(admin.socket, .in_full = true), NULL },
+    { "config", "FILE", FLAG_TEXT(admin.config, .in_full = true),
+      "with --replace: a node's admin socket, or its configuration (default:\n"
+      "the profile, $SLUICE_SOCKET, or the local node at --address)" },
     { "generation", "N", FLAG_NUMBER(generation, 1, SEND_GENERATION_MAX, .in_full = true),
-      "append ~N to every id, so that a corrected load goes in whole after\n"
-      "`sluice withdraw`. Give it whenever these files are sent again" },
+      "append ~N to every id, which stores the rows again even if the\n"
+      "cluster has them. To correct a file, use --replace" },
     { "f", "N", FLAG_NUMBER(from_line, 1, UINT64_MAX), "" }, /* has always meant --from-line */
     { "count", "N", FLAG_NUMBER(count, 0, UINT64_MAX), "send at most N events (0: all)" },
     { "from-line", "N", FLAG_NUMBER(from_line, 1, UINT64_MAX),
@@ -364,6 +372,24 @@ static void patience_set(struct send_options *o, const struct command_words *wor
         o->wait_s = o->retry_s;
 }
 
+static int replace_check(struct send_options *o, const struct cli_options *common)
+{
+    const bool names_node = o->admin.socket != NULL || o->admin.config != NULL;
+
+    if (!o->replaces)
+        return names_node ? cli_usage("--socket and --config are for --replace") : 0;
+    if (send_replace_obstacle(o) != NULL)
+        return cli_usage("--replace %s", send_replace_obstacle(o));
+    if (o->generation > 0 || o->from_line > 1 || o->count > 0)
+        return cli_usage("--replace sends whole files and chooses their ids, so it takes no "
+                         "--generation, --from-line or --count");
+    if (!names_node && !(common->profile_is_inherited && o->is_address_given)) {
+        o->admin.profile = common->profile;
+        o->admin.node = common->node;
+    }
+    return 0;
+}
+
 static int options_check(struct send_options *o, const struct cli_options *common)
 {
     if (o->from_line && o->from == SEND_FROM_GENERATOR)
@@ -459,15 +485,16 @@ static int run_open(struct send_run *r)
     rc = rc ? rc : send_types_open(e, r->tcp);
     if (rc == 0 && o->format && (rc = send_format_find(e)) == 0)
         rc = input_open(e);
-    if (rc == 0 && o->rejects && (r->rejects = send_rejects_open(o)) == NULL)
+    if (rc == 0 && o->rejects && !o->only_plans && (r->rejects = send_rejects_open(o)) == NULL)
         return SEND_USAGE;
     if (rc == 0 && r->tcp) {
         send_tcp_rejects(r->tcp, r->rejects);
         send_resume_init(&r->resume, o);
         r->load = send_load_open(e);
         send_tcp_load(r->tcp, r->load);
+        r->compare = e->generate ? NULL : send_compare_open(r);
     }
-    return rc;
+    return rc == 0 && o->replaces ? send_replace_begin(r) : rc;
 }
 
 /* Returns the exit code, or SEND_INTERRUPTED. */
@@ -488,20 +515,28 @@ static int run(const struct send_options *o)
     rc = run_open(r);
     if (rc == 0 && o->dry_run) {
         rc = send_dry_run(&r->events);
+    } else if (rc == 0 && o->only_plans) {
+        fputs(o->json_summary ? "{" : "", stdout);
+        send_replace_print(r);
+        fputs(o->json_summary ? "}\n" : "", stdout);
     } else if (rc == 0) {
         r->start_ns = r->from_ns = r->progress_ns = clock_monotonic_ns();
-        rc = send_run_all(r);
+        rc = o->replaces ? send_replace_finish(r) : send_run_all(r);
         int finish = r->tcp ? send_tcp_finish(r->tcp) : send_udp_finish(r->udp);
 
         r->end_ns = clock_monotonic_ns();
         send_load_end(r->load, r->lines_bad > 0);
         send_run_note(r);
+        if (rc == 0 && finish == 0 && !o->replaces)
+            send_compare_end(r);
         rc = send_summary(r, rc ? rc : finish);
     } else if (send_is_interrupted()) {
         rc = SEND_INTERRUPTED;
     }
     send_tcp_close(r->tcp);
     send_udp_close(r->udp);
+    send_replace_close(r->replace);
+    send_compare_close(r->compare);
     send_load_close(r->load);
     send_events_close(&r->events);
     if (r->rejects)
@@ -526,8 +561,11 @@ int send_main(int argc, char **argv)
     options.words_n = (unsigned)(common.words.arg - options.words);
     options.profile = common.profile_is_inherited ? NULL : common.profile;
     options.is_address_given = command_line_given(&common.words, "address") > 0;
+    options.only_plans = options.dry_run && options.replaces;
+    options.dry_run &= !options.replaces;
     rc = files_take(&options, &common.words);
     rc = rc ? rc : options_check(&options, &common);
+    rc = rc ? rc : replace_check(&options, &common);
     if (rc == 0 && (rc = send_stop_begin()) < 0)
         rc = cli_usage("%s", strerror(-rc));
     if (rc != 0) {

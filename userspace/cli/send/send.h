@@ -18,6 +18,8 @@
  * send_hidden.c   warns about rows with one symbol and time, which hide each other
  * send_midnight.c warns about daily bars whose dates queries cannot tell
  * send_load*.c    finds and prints what to withdraw; see send_load.h
+ * send_compare.c  compares rows with the cluster
+ * send_replace.c  the steps of --replace
  * send_table.c    the options of tables
  * send_tcp.c      libsluice
  * send_udp.c      datagrams, sendmmsg
@@ -41,6 +43,7 @@
 
 #include "net/tls/tls.h"
 #include "import/event_form.h"
+#include "cli/common/options.h"
 #include "cli/files/mapped_file.h"
 #include "cli/generate/generate.h"
 #include "cli/print/histogram.h"
@@ -102,6 +105,9 @@ struct send_options {
     const char *profile; /* of --profile */
     bool is_address_given;
     uint32_t generation; /* 0: ids stay as they are */
+    bool replaces;
+    bool only_plans;          /* --dry-run beside --replace, which leaves dry_run false */
+    struct cli_options admin; /* the node through which --replace withdraws */
     enum send_from from;
     const char *file;   /* of --json or --csv */
     const char **files; /* that one, and the arguments */
@@ -146,6 +152,7 @@ struct send_totals {
     uint64_t unconfirmed;    /* stored, but the other region has not confirmed them as was wanted */
     uint64_t degraded;       /* of accepted and duplicates: not durable in the other region */
     uint64_t read_otherwise; /* of duplicates: stored as release 0.3 read them */
+    uint64_t twins;          /* of duplicates: trades that were matched by their trade ids */
     uint64_t lines_bad;
     uint64_t scaled;     /* stored with whole numbers beside a scale; over UDP: sent */
     uint64_t lost_place; /* place of the first event that has to be sent again; UINT64_MAX: none */
@@ -166,6 +173,8 @@ struct send_batch {
     uint64_t place;                     /* of its first event */
     uint64_t ordinal;                   /* how many events of its file come before it */
     struct send_rows *rows;             /* with --rejects: the text of its events */
+    /* Of each event, or NULL if all have to be sent. */
+    const struct row_verdict *verdict;
     uint8_t data[SEND_BATCH_BYTES_MAX + SEND_EVENT_BYTES_MAX];
 };
 
@@ -175,6 +184,7 @@ struct send_events {
     struct send_tcp *tcp; /* NULL until it is connected, and over UDP */
     struct generate *generate;
     uint64_t next;
+    bool only_reads; /* the events are compared, and not sent */
 
     const char *path; /* of the open file */
     unsigned files;   /* that were opened */
@@ -248,6 +258,9 @@ uint64_t send_events_behind(const struct send_events *e);
 /* Appends one event. Returns 1, 0 if there are no more, -EINVAL for a bad line (see e->error),
  * -ECANCELED after a signal, or another error (see e->error). */
 int send_events_next(struct send_events *e, struct send_batch *batch);
+/* Appends a suffix to the id of event i. `event` is that event or a copy, with room to grow. */
+void send_batch_suffix(struct send_batch *batch, size_t i, uint8_t *event, size_t id_at,
+                       const char *suffix);
 
 /* --- send_files.c; errors are a negative errno and e->error, which goes on from e->name --- */
 /* Checks that all files are there. Returns 0, or an exit code after an error message on stderr. */
@@ -255,6 +268,9 @@ int send_files_check(struct send_events *e);
 /* Closes the file, and opens the next one. Returns 1, 0 after the last, or an error. */
 int send_file_next(struct send_events *e);
 void send_file_close(struct send_events *e);
+/* Makes send_file_next() open the first file again. */
+void send_files_rewind(struct send_events *e);
+bool send_files_have_pipe(const struct send_options *o);
 /* Closes the member, and opens a reader for the file's next one. Returns likewise. */
 int send_member_next(struct send_events *e);
 
@@ -507,7 +523,9 @@ struct send_run {
     struct send_udp *udp;
     struct send_batch *batch;
     struct send_resume resume;
-    struct send_load *load; /* NULL over UDP */
+    struct send_load *load;       /* NULL over UDP */
+    struct send_compare *compare; /* NULL over UDP, and for the generator */
+    struct send_replace *replace; /* NULL without --replace */
     FILE *rejects;
     uint64_t made, lines_bad, unsent;
     uint64_t ordinal, file_bad; /* of the open file: events that were read, and bad lines */
@@ -526,6 +544,35 @@ int send_run_all(struct send_run *r);
 /* Notes how far the open file is done. */
 void send_run_note(struct send_run *r);
 void send_run_totals(const struct send_run *r, struct send_totals *ret);
+
+/* --- send_compare.c --- */
+struct send_compare *send_compare_open(struct send_run *r);
+void send_compare_close(struct send_compare *c);
+/* Forgets all answers, before the files are read again. */
+void send_compare_reset(struct send_compare *c);
+/* Adds the batch's last event to the cover. */
+void send_compare_cover(struct send_run *r);
+/* Asks about the batch's rows. Returns 0 or a negative errno. */
+int send_compare_find(struct send_run *r);
+/* Reports such an error, and returns the exit code. */
+int send_compare_fail(struct send_run *r, int e);
+/* Prepares the batch for sending, and asks only if necessary. Returns 0 or an exit code. */
+int send_compare_batch(struct send_run *r);
+/* Sets load->other_rows, after the last receipt of a plain send. */
+void send_compare_end(struct send_run *r);
+
+/* --- send_replace.c; an int is 0, or an exit code after a message on stderr --- */
+/* Returns the rest of a sentence that says why this input cannot be replaced, or NULL. */
+const char *send_replace_obstacle(const struct send_options *o);
+/* Compares the files with the cluster, and withdraws the stale events. */
+int send_replace_begin(struct send_run *r);
+/* Sends the files, and verifies the result. */
+int send_replace_finish(struct send_run *r);
+/* Gives a suffix to the batch's rows whose ids are withdrawn, after send_compare_find(). */
+int send_replace_rename(struct send_run *r);
+/* Prints the lines or JSON members of the summary. */
+void send_replace_print(const struct send_run *r);
+void send_replace_close(struct send_replace *p);
 
 /* --- send_summary.c --- */
 /* Prints the results. rc is the reason that ended the run early, or 0. Returns the exit code. */

@@ -224,7 +224,7 @@ static int event_append(struct send_events *e, struct send_batch *batch)
 
         send_source_say(e, event.source, event.source_bytes);
         send_left_out_say(e);
-        if (e->tcp != NULL)
+        if (e->tcp != NULL && !e->only_reads)
             send_trades_note(e, batch->data + batch->bytes, e->mapped_bytes);
         if (e->mapped->notices != 0)
             send_notices_say(e, e->is_planned && plan_column(e->plan, "volume") == NULL &&
@@ -256,6 +256,22 @@ static int event_append(struct send_events *e, struct send_batch *batch)
     return 1;
 }
 
+void send_batch_suffix(struct send_batch *batch, size_t i, uint8_t *event, size_t id_at,
+                       const char *suffix)
+{
+    const size_t id_bytes = event[id_at - 1], id_end = id_at + id_bytes, more = strlen(suffix);
+
+    _Static_assert(SEND_ID_BYTES_MAX < 128, "an id's length is one byte");
+    assert(id_bytes + more <= SEND_ID_BYTES_MAX && id_end <= batch->event_bytes[i]);
+    memmove(event + id_end + more, event + id_end, batch->event_bytes[i] - id_end);
+    memcpy(event + id_end, suffix, more);
+    event[id_at - 1] = batch->id_bytes[i] = (uint8_t)(id_bytes + more);
+    memcpy(batch->id[i], event + id_at, id_bytes + more);
+    batch->event[i] = event;
+    batch->event_bytes[i] += more;
+    batch->bytes += more;
+}
+
 /* Appends ~GENERATION to the id of the batch's last event, or takes the event out again if that
  * does not fit. Cancels and corrections need no change, because they name a trade_id. */
 static int generation_append(struct send_events *e, struct send_batch *batch)
@@ -268,6 +284,7 @@ static int generation_append(struct send_events *e, struct send_batch *batch)
     uint32_t field = 0, id_bytes = 0;
     const uint8_t *id = event;
 
+    suffix[more] = '\0';
     while (wire_next_bytes(&w, &field, &id, &id_bytes) && field != sluice_v1_Event_id_tag)
         continue;
     if (field != sluice_v1_Event_id_tag || id_bytes == 0) /* the node assigns a new one */
@@ -281,16 +298,8 @@ static int generation_append(struct send_events *e, struct send_batch *batch)
                            (uintmax_t)e->place, (int)more, suffix, SEND_ID_BYTES_MAX,
                            SEND_EVENT_BYTES_MAX);
     }
-    const size_t id_at = (size_t)(id - event), id_end = id_at + id_bytes;
-
-    _Static_assert(SEND_ID_BYTES_MAX < 128, "an id's length is one byte");
-    assert(event[id_at - 1] == id_bytes && batch->bytes + more <= sizeof batch->data);
-    memmove(event + id_end + more, event + id_end, bytes - id_end);
-    memcpy(event + id_end, suffix, more);
-    event[id_at - 1] = batch->id_bytes[i] = (uint8_t)(id_bytes + more);
-    memcpy(batch->id[i], id, id_bytes + more);
-    batch->event_bytes[i] += more;
-    batch->bytes += more;
+    assert(batch->bytes + more <= sizeof batch->data);
+    send_batch_suffix(batch, i, event, (size_t)(id - event), suffix);
     batch->keeps_old_ids = false; /* release 0.3 had no generations */
     return 1;
 }

@@ -17,6 +17,17 @@
 
 static bool is_stdin(const char *path) { return strcmp(path, "-") == 0; }
 
+bool send_files_have_pipe(const struct send_options *o)
+{
+    struct stat st;
+
+    for (unsigned i = 0; i < o->files_n; i++) {
+        if (is_stdin(o->files[i]) || (stat(o->files[i], &st) == 0 && !S_ISREG(st.st_mode)))
+            return true;
+    }
+    return false;
+}
+
 int send_files_check(struct send_events *e)
 {
     const struct send_options *o = e->options;
@@ -214,6 +225,16 @@ void send_file_close(struct send_events *e)
     if (e->fd >= 0)
         close(e->fd);
     e->fd = -1;
+}
+
+void send_files_rewind(struct send_events *e)
+{
+    send_file_close(e);
+    e->files = 0;
+    e->named_day = 0;
+    e->next = e->options->start;
+    e->bytes_before = e->unpack.packed_bytes_max = 0;
+    e->members = e->checked_member = e->footers = e->filtered = e->noted_filtered = 0;
 }
 
 int send_file_next(struct send_events *e)

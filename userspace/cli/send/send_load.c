@@ -10,8 +10,8 @@
 #include "base/clock.h"
 #include "base/protobuf/wire.h"
 #include "cli/common/cli.h"
-#include "cli/send/send_pending.h"
-#include "client/sluice.h"
+#include "cli/send/send_tcp.h"
+#include "client/format.h"
 #include "proto/wire.pb.h"
 
 struct send_load *send_load_open(const struct send_events *e)
@@ -25,6 +25,7 @@ struct send_load *send_load_open(const struct send_events *e)
     l->meaning = send_meaning_digest(e);
     l->epoch = send_tcp_epoch(e->tcp);
     l->withdrawn_last = send_tcp_withdrawn_last(e->tcp);
+    l->can_compare = sluice_compares_rows(e->tcp->client);
     l->file = cli_alloc((e->options->files_n + 1) * sizeof *l->file);
     pthread_mutex_init(&l->mutex, NULL);
     if (send_tcp_cluster_id(e->tcp, cluster) >= 0)
@@ -210,17 +211,18 @@ static void outcome_take(struct send_load *l, const struct pending *p,
 {
     const struct sluice_outcome *o = &r->outcome[i];
     const struct load_record at = { epoch, o->index };
+    const bool is_sent = !p->checked || p->checked->event[i].known.likeness == TRADE_NEW;
 
     l->lacks_rows |=
         o->reason != sluice_v1_Reason_REASON_NONE && o->reason != sluice_v1_Reason_DUPLICATE;
-    if (o->reason == sluice_v1_Reason_WITHDRAWN)
+    if (o->reason == sluice_v1_Reason_WITHDRAWN && !l->options->replaces)
         l->is_refused = true;
     if (o->reason == sluice_v1_Reason_ID_CONFLICT)
         l->file[l->open_file].differs = l->file[l->open_file].has_conflict = true;
     if (o->reason != sluice_v1_Reason_REASON_NONE && p->source[i] < LOAD_SOURCES_MAX)
         original_mark(l, &l->source[p->source[i]], o->index);
     /* A trade that was matched with a stored one was not sent, and is matched in any generation. */
-    if (o->index == 0 || (p->checked && p->checked->event[i].known.likeness != TRADE_NEW))
+    if (o->index == 0 || (!is_sent && !p->checked->event[i].is_compared))
         return;
     if (p->source[i] == LOAD_SOURCES_MAX)
         l->is_incomplete = true;
@@ -228,7 +230,7 @@ static void outcome_take(struct send_load *l, const struct pending *p,
         stored_take(l, &l->source[p->source[i]], at);
     else /* an event that the other region has not confirmed may be new or a duplicate */
         duplicate_take(l, &l->source[p->source[i]], at,
-                       r->attempts > 1 || o->reason != sluice_v1_Reason_DUPLICATE);
+                       (is_sent && r->attempts > 1) || o->reason != sluice_v1_Reason_DUPLICATE);
 }
 
 void send_load_receipt(struct send_load *l, const struct pending *p, const struct sluice_receipt *r)
@@ -293,6 +295,8 @@ bool send_load_is_other_form(const struct send_load *l, const struct load_range 
 {
     const struct load_file *file = &l->file[r->file];
 
+    if (l->options->replaces)
+        return false;
     /* Other options do no harm as long as they give only duplicates. */
     if (r->generation == l->options->generation)
         return file->differs && r->meaning != l->meaning;

@@ -87,6 +87,9 @@ struct send_load {
     unsigned open_file;
     size_t open_begin; /* this run's ranges of the open file are those from this place on */
 
+    bool can_compare;    /* the node answers questions about rows */
+    uint64_t other_rows; /* the cover has at least so many events that the files lack */
+
     _Atomic bool is_refused; /* an event was refused as WITHDRAWN, or cannot_resume is set */
     bool cannot_resume;      /* see send_load_refuse_resume() */
     bool needs_replacing;    /* a file is in the log in two forms */
@@ -132,7 +135,9 @@ void send_load_notes_read(struct send_load *l, const uint8_t cluster[16]);
 void send_load_note_parse(struct send_load *l, unsigned file, FILE *in);
 void send_load_range_save(struct send_load *l, struct load_range *range);
 
-/* --- send_load_print.c; these accept NULL --- */
+/* --- send_load_print.c; all but the first accept NULL --- */
+/* Returns, for free(), the noted ranges in which other options have stored the run's files. */
+struct load_range *send_load_other_meanings(const struct send_load *l, size_t *ret_n);
 /* The lines or members of the summary. */
 void send_load_print(const struct send_load *l);
 void send_load_print_json(const struct send_load *l);

@@ -1,8 +1,9 @@
 /*
  * send_load_print.c - prints the commands that withdraw a load, and those that replace it.
  *
- * A new generation stores every row of every file of the command anew. So a replacement withdraws
- * all known loads of these files first, also those with the right options, and this run.
+ * A replacement is this run's command with --replace. Pipes, rows without ids and nodes before 0.6
+ * need a new generation instead, which stores every row again. So all known loads of the files are
+ * withdrawn first, and no commands are printed if an unknown load has some of the rows.
  *
  * A producer is not told which ranges are withdrawn. So if an earlier load may be, and this one is
  * whole without it, only the commands that make sure of that are printed.
@@ -25,6 +26,7 @@ enum purpose {
     TO_UNDO,    /* this load */
     TO_REPLACE, /* all that has to go before the files are sent again */
     TO_KEEP,    /* all that has to go so that only this load counts */
+    TO_CORRECT, /* the loads with other options, for --replace */
 };
 
 /* Ranges to withdraw, in which those of one run's consecutive files are joined. */
@@ -72,6 +74,7 @@ static struct choice choice_make(const struct send_load *l, enum purpose purpose
         const struct load_range *r = &l->range[i];
 
         if (purpose == TO_UNDO      ? r->is_own
+            : purpose == TO_CORRECT ? r->meaning != l->meaning
             : purpose == TO_REPLACE ? r->generation != generation
                                     : send_load_is_other_form(l, r))
             c.range[chosen++] = *r;
@@ -97,6 +100,19 @@ static struct choice choice_make(const struct send_load *l, enum purpose purpose
     return c;
 }
 
+struct load_range *send_load_other_meanings(const struct send_load *l, size_t *ret_n)
+{
+    const struct choice c = choice_make(l, TO_CORRECT);
+
+    *ret_n = c.n;
+    return c.range;
+}
+
+static bool can_replace(const struct send_load *l)
+{
+    return l->can_compare && send_replace_obstacle(l->options) == NULL;
+}
+
 /* --- commands ------------------------------------------------------------------------------- */
 
 static void withdraw_print(FILE *out, const struct send_load *l, const struct load_range *r)
@@ -117,10 +133,11 @@ static void withdraw_print(FILE *out, const struct send_load *l, const struct lo
             (uintmax_t)r->last.epoch, (uintmax_t)r->last.index);
 }
 
-/* Prints this run's command with another generation. It sends the whole files, because all their
- * loads get withdrawn. Of an option that is given twice, the last value counts. */
-static void send_print(FILE *out, const struct send_options *o, uint64_t generation)
+/* Prints this run's command with --replace or another generation, for the whole files.
+ * Of an option that is given twice, the last value counts. */
+static void send_print(FILE *out, const struct send_load *l)
 {
+    const struct send_options *o = l->options;
     static const char option[] = "--generation";
 
     fputs("sluice send", out);
@@ -138,8 +155,12 @@ static void send_print(FILE *out, const struct send_options *o, uint64_t generat
             send_word_print(out, word);
         }
     }
-    fprintf(out, "%s%s %s %ju", o->from_line > 1 ? " --from-line 1" : "",
-            o->count > 0 && o->files_n > 0 ? " --count 0" : "", option, (uintmax_t)generation);
+    fprintf(out, "%s%s", o->from_line > 1 ? " --from-line 1" : "",
+            o->count > 0 && o->files_n > 0 ? " --count 0" : "");
+    if (can_replace(l))
+        fputs(" --replace", out);
+    else
+        fprintf(out, " %s %ju", option, (uintmax_t)generation_choose(l));
 }
 
 /* Prints the command that withdraws a range, or with NULL the one that sends, as a JSON text. */
@@ -153,7 +174,7 @@ static void command_print_json(const struct send_load *l, const struct load_rang
         if (r != NULL)
             withdraw_print(out, l, r);
         else
-            send_print(out, l->options, generation_choose(l));
+            send_print(out, l);
         fclose(out);
     }
     text_json_print(stdout, text ?: "");
@@ -187,17 +208,6 @@ static bool has_unsent_rows(const struct send_load *l)
 {
     for (unsigned i = 0; i < l->options->files_n; i++) {
         if (l->file[i].is_continued || !l->file[i].is_ended)
-            return true;
-    }
-    return false;
-}
-
-static bool has_pipe(const struct send_options *o)
-{
-    struct stat st;
-
-    for (unsigned i = 0; i < o->files_n; i++) {
-        if (strcmp(o->files[i], "-") == 0 || (stat(o->files[i], &st) == 0 && !S_ISREG(st.st_mode)))
             return true;
     }
     return false;
@@ -291,7 +301,7 @@ void send_load_print(const struct send_load *l)
     }
     checks_print(stdout, l, &c);
     if (c.n > 0 && l->has_foreign)
-        puts("  (rows that another load had stored stay, and a new generation would double them)");
+        puts("  (rows that another load had stored stay)");
     if (c.n > 0 && !c.is_complete)
         puts("  (" INCOMPLETE ")");
     if (l->doubt.index > 0)
@@ -319,46 +329,39 @@ void send_load_print_json(const struct send_load *l)
     }
     printf("],\"withdraw_complete\":%s", c.is_complete ? "true" : "false");
     free(c.range);
+    if (l->other_rows > 0)
+        printf(",\"other_rows\":%ju", (uintmax_t)l->other_rows);
     if (!l->is_refused && !l->needs_replacing) {
         earlier_print_json(l);
         return;
     }
-    c = choice_make(l, TO_REPLACE);
+    c = choice_make(l, can_replace(l) ? TO_CORRECT : TO_REPLACE);
     fputs(",\"replace\":[", stdout);
-    for (size_t i = 0; i < c.n; i++) {
+    for (size_t i = 0; !can_replace(l) && !l->has_foreign && i < c.n; i++) {
         command_print_json(l, &c.range[i]);
         putchar(',');
     }
-    command_print_json(l, NULL);
-    const bool is_complete = c.is_complete && !c.has_old_epoch && !l->has_foreign &&
-                             !has_unsent_rows(l) && !has_pipe(l->options);
+    if (can_replace(l) || !l->has_foreign)
+        command_print_json(l, NULL);
+    const bool is_complete = can_replace(l)
+                                 ? c.is_complete
+                                 : c.is_complete && !c.has_old_epoch && !l->has_foreign &&
+                                       !has_unsent_rows(l) && !send_files_have_pipe(l->options);
 
     printf("],\"replace_complete\":%s", is_complete ? "true" : "false");
     free(c.range);
 }
 
-void send_load_print_replacement(const struct send_load *l)
+static void generation_print(const struct send_load *l, const char *why)
 {
-    if (l == NULL)
-        return;
-    if (!l->is_refused && !l->needs_replacing) {
-        earlier_print(l);
-        return;
-    }
     const struct choice c = choice_make(l, TO_REPLACE);
     const bool has_killed = killed_runs_print(l, &c);
     bool has_earlier = false;
 
-    send_error(0, "%s, run these commands one after the other, and stop if one fails:",
-               l->cannot_resume
-                   ? "stopped, because a withdrawal may hide what an earlier start has stored, and "
-                     "rows without ids cannot be checked. To store each row once"
-               : l->is_refused ? "stopped, because rows have the ids of withdrawn events "
-                                 "(WITHDRAWN). To store each row once"
-                               : "to keep the rows only as this run's options read them");
+    send_error(0, "%s, run these commands one after the other, and stop if one fails:", why);
     withdrawals_print(l, &c);
     fputs("  ", stderr);
-    send_print(stderr, l->options, generation_choose(l));
+    send_print(stderr, l);
     fputc('\n', stderr);
     checks_print(stderr, l, &c);
     for (size_t i = 0; i < l->ranges; i++)
@@ -368,15 +371,53 @@ void send_load_print_replacement(const struct send_load *l)
             0, "if a corrected load of these rows is stored already, give its generation instead");
     if (l->is_incomplete || (!c.is_complete && !has_killed))
         send_error(0, "warning: " INCOMPLETE);
-    if (l->has_foreign)
-        send_error(
-            0, "warning: some rows are duplicates of another load, and a new generation stores "
-               "them a second time. Withdraw that load, too, and send it with the same generation");
-    else if (has_unsent_rows(l))
+    if (has_unsent_rows(l))
         send_error(0, "warning: this run has not checked all rows. If a load that is not listed "
                       "here has some of them, a new generation stores them a second time");
-    if (has_pipe(l->options))
+    if (send_files_have_pipe(l->options))
         send_error(0, "warning: withdraw nothing unless the pipe can give all its rows again, "
                       "which a live feed cannot");
     free(c.range);
+}
+
+static void replace_print(const struct send_load *l, const char *why)
+{
+    if (!can_replace(l)) {
+        send_error(0, "%s, use --replace, which %s", why,
+                   send_replace_obstacle(l->options)
+                       ?: "needs a node of release 0.6 that takes readers");
+        return;
+    }
+    send_error(0, "%s, run:", why);
+    fputs("  ", stderr);
+    send_print(stderr, l);
+    fputc('\n', stderr);
+}
+
+void send_load_print_replacement(const struct send_load *l)
+{
+    if (l == NULL)
+        return;
+    const char *why =
+        l->cannot_resume
+            ? "stopped, because a withdrawal may hide what an earlier start has stored, and "
+              "rows without ids cannot be checked. To store each row once"
+        : l->is_refused ? "stopped, because rows have the ids of withdrawn events (WITHDRAWN). To "
+                          "store each row once"
+                        : "to keep the rows only as this run's options read them";
+
+    if (l->other_rows > 0)
+        send_error(0,
+                   "warning: the cluster has at least %ju other event%s with the source, symbols "
+                   "and times of this load, and queries count both",
+                   (uintmax_t)l->other_rows, l->other_rows == 1 ? "" : "s");
+    if (!l->is_refused && !l->needs_replacing) {
+        earlier_print(l);
+        if (l->other_rows > 0)
+            replace_print(l, "if this load corrects those events");
+    } else if (can_replace(l) || l->has_foreign) {
+        replace_print(l, why);
+    } else {
+        generation_print(l, why);
+    }
 }

@@ -55,7 +55,7 @@ void send_state_folder(char ret[PATH_MAX], const char *name)
 
 void send_resume_init(struct send_resume *s, const struct send_options *o)
 {
-    if (!o->recognises || o->from_line != 0 || o->count != 0)
+    if (!o->recognises || o->replaces || o->from_line != 0 || o->count != 0)
         return;
     send_state_folder(s->folder, "send");
     send_state_remove_old(s->folder, NOTE_AGE_S_MAX); /* of runs that nobody has finished */

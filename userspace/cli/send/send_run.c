@@ -127,6 +127,7 @@ static int event_read(struct send_run *r)
 static void event_count(struct send_run *r)
 {
     r->next_place = send_events_behind(&r->events);
+    send_compare_cover(r);
     if (r->ordinal++ + r->events.overlap >= r->resume.events) {
         r->made++;
         send_midnight_check(r->options, r->batch);
@@ -338,6 +339,18 @@ static int pace(struct send_run *r, uint64_t sent)
     return rc;
 }
 
+static int batch_send(struct send_run *r)
+{
+    const int rc = send_compare_batch(r);
+
+    if (rc == 0)
+        return send_tcp_batch(r->tcp, r->batch);
+    r->unsent += r->batch->n;
+    r->next_place = r->batch->place;
+    r->ended = false;
+    return rc;
+}
+
 int send_run_all(struct send_run *r)
 {
     uint64_t sent = 0;
@@ -356,7 +369,7 @@ int send_run_all(struct send_run *r)
         else
             r->batch->due_ns = clock_monotonic_ns();
         if (r->batch->n)
-            rc = r->tcp ? send_tcp_batch(r->tcp, r->batch) : send_udp_batch(r->udp, r->batch);
+            rc = r->tcp ? batch_send(r) : send_udp_batch(r->udp, r->batch);
         if (rc == 0 && r->udp && !send_events_ready(&r->events))
             rc = send_udp_flush(r->udp);
         sent += r->batch->n;

@@ -146,6 +146,10 @@ static void summary_json(const struct send_run *r, const struct send_totals *t, 
                ",\"filtered\":%" PRIu64 ",\"footers\":%" PRIu64,
                r->events.files, r->sent_before, left_out(r, t), r->events.filtered,
                r->events.footers);
+    if (r->replace != NULL) {
+        putchar(',');
+        send_replace_print(r);
+    }
     send_load_print_json(r->load);
     printf(",\"interrupted\":%s", send_is_interrupted() ? "true" : "false");
     printf("}\n");
@@ -190,8 +194,7 @@ static void summary_text(const struct send_run *r, const struct send_totals *t, 
     if (t->by_reason[sluice_v1_Reason_UPGRADE_UNFINISHED])
         puts("  (such events wait for the end of an upgrade; sluice ledger says why)");
     if (t->by_reason[sluice_v1_Reason_WITHDRAWN])
-        puts("  (events with these ids are withdrawn; --generation N gives a corrected load new "
-             "ids)");
+        puts("  (events with these ids are withdrawn; --replace stores a corrected file)");
     if (t->degraded)
         printf("degraded    %" PRIu64 " (durable in the active region alone)\n", t->degraded);
     if (t->truncated)
@@ -213,7 +216,10 @@ static void summary_text(const struct send_run *r, const struct send_totals *t, 
                (double)histogram_percentile(&t->latency_ns, 990) / 1e6,
                (double)histogram_percentile(&t->latency_ns, 999) / 1e6,
                (double)t->latency_ns.max / 1e6);
-    send_load_print(r->load);
+    if (r->replace != NULL)
+        send_replace_print(r);
+    else
+        send_load_print(r->load);
 }
 
 static void missing_ids_print(const struct send_run *r, const struct send_totals *t)
@@ -240,8 +246,8 @@ int send_summary(struct send_run *r, int rc)
         failure_print(r, &t);
     if (r->events.form.ambiguous)
         send_scaled_say(&r->events, &t);
-    else if (!is_whole(r, &t) && !r->failed && !send_load_is_refused(r->load) &&
-             t.by_reason[sluice_v1_Reason_WITHDRAWN] == 0)
+    else if (!is_whole(r, &t) && !r->failed && r->replace == NULL &&
+             !send_load_is_refused(r->load) && t.by_reason[sluice_v1_Reason_WITHDRAWN] == 0)
         rest_print(r, &t);
     missing_ids_print(r, &t);
     if (t.read_otherwise > 0)

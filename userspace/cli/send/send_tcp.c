@@ -19,8 +19,7 @@
 #include "base/clock.h"
 #include "cli/print/print_event.h"
 #include "cli/send/send_load.h"
-#include "cli/send/send_pending.h"
-#include "cli/send/send_times.h"
+#include "cli/send/send_tcp.h"
 #include "client/feed_report.h"
 #include "client/format.h"
 #include "proto/wire.pb.h"
@@ -31,30 +30,6 @@
 #define FINISH_SILENCE_MS 3000 /* of a server that says nothing */
 #define SEARCH_S_MAX      60   /* that a node may need to find its bucket silent */
 #define UNREADABLE        "a pack of their time is frozen, missing or damaged"
-
-struct send_tcp {
-    const struct send_options *options;
-    struct sluice_client *client;
-    struct sluice_options client_options;
-    struct trade_check check;
-    uint64_t missing_before, epoch_before; /* when the check began */
-    struct send_load *load;                /* NULL for a replay */
-    FILE *receipts, *rejects;
-    bool history, lacks_type, has_warned, is_checked;
-    bool lacks_leader; /* it has given up for that, which other input meets as NOT_LEADER */
-    size_t settled_pairs;
-    int receipts_errno; /* the first one; under files_mutex */
-    pthread_mutex_t mutex, files_mutex;
-    bool connected, ever_connected, given_up;
-    uint64_t begun_ns;
-    struct send_stall stall;
-    const int *input_fd;
-    uint64_t closed_ns; /* when its writer was first seen to be gone */
-    char sentence[512]; /* the last error from the client */
-    struct send_totals totals;
-    TAILQ_HEAD(, pending) in_flight; /* in the order of sending */
-    uint64_t handed, first_missing; /* ordinals: after the last batch, and of an event not stored */
-};
 
 /* --- on the client's thread ----------------------------------------------------------------- */
 
@@ -145,6 +120,8 @@ static void receipt_count(struct send_tcp *t, const struct sluice_receipt *r)
     for (size_t i = 0; i < r->outcomes; i++) {
         uint32_t reason = reason_of(p, i, &r->outcome[i]);
 
+        t->totals.twins += p->checked && !p->checked->event[i].is_compared &&
+                           p->checked->event[i].known.likeness == TRADE_SAME;
         t->totals.read_otherwise += reason != r->outcome[i].reason;
         if (reason == 0 || reason == sluice_v1_Reason_DUPLICATE) {
             t->totals.degraded += r->durability == SLUICE_DEGRADED;
@@ -362,7 +339,7 @@ int send_tcp_open(struct send_tcp **ret, const struct send_options *o)
     }
     t->options = o;
     t->totals.lost_place = UINT64_MAX;
-    t->history = o->history || o->recognises;
+    t->history = o->history || o->recognises || o->replaces;
     t->first_missing = UINT64_MAX;
     TAILQ_INIT(&t->in_flight);
     pthread_mutex_init(&t->mutex, NULL);
@@ -440,21 +417,35 @@ void send_tcp_bad_line(struct send_tcp *t, uint64_t ordinal)
     pthread_mutex_unlock(&t->mutex);
 }
 
+/* A row that the log has under another id is treated like a trade with a twin. */
+static struct trade_verdict verdict_of_row(const struct row_verdict *v)
+{
+    if (v->state != ROW_COPIED)
+        return (struct trade_verdict){ .likeness =
+                                           v->state == ROW_DIFFERS ? TRADE_DIFFERS : TRADE_NEW };
+    return (struct trade_verdict){ v->index, v->slot, .likeness = TRADE_SAME,
+                                   .is_degraded = v->is_degraded };
+}
+
 static struct pending *pending_make(struct send_tcp *t, const struct send_batch *batch, size_t from,
                                     size_t n)
 {
+    const bool is_checked = t->is_checked || batch->verdict != NULL;
     size_t ids = t->receipts ? n : 0;
     struct pending *p =
         malloc(sizeof(*p) + ids * sizeof(p->id[0]) + n * (sizeof *p->source + sizeof *p->scaled));
     struct checked *c =
-        t->is_checked ? calloc(1, sizeof *c + n * sizeof *c->event + batch->bytes) : NULL;
+        is_checked ? calloc(1, sizeof *c + n * sizeof *c->event + batch->bytes) : NULL;
 
-    if (!p || (t->is_checked && !c)) {
+    if (!p || (is_checked && !c)) {
         free(p);
         free(c);
         return NULL;
     }
     for (size_t i = 0, at = 0; c && i < n; at += c->event[i++].bytes) {
+        if (batch->verdict != NULL)
+            c->event[i].known = verdict_of_row(&batch->verdict[from + i]);
+        c->event[i].is_compared = c->event[i].known.likeness != TRADE_NEW;
         c->event[i].bytes = batch->event_bytes[from + i];
         c->event[i].data =
             memcpy((char *)(c->event + n) + at, batch->event[from + i], c->event[i].bytes);
@@ -539,6 +530,8 @@ static int checked_send(struct send_tcp *t, struct pending *p, bool is_new)
         t->check.question.sources_count = 0;
     }
     for (size_t i = 0; i < p->n; i++) {
+        if (c->event[i].is_compared)
+            continue;
         if (v[i].likeness == TRADE_UNREADABLE && !t->check.is_collected)
             unchecked_warn(t, UNREADABLE);
         else if (trade_verdict_reason(&v[i]) != 0 || rc == 0) /* replaces an older verdict */

@@ -144,7 +144,8 @@ class Sender:
         if "WITHDRAWN" in first:
             text += ("\nTo store each row once, " + "withdraw this call, too, and " * bool(result.withdraw)
                      + f"send all rows with generation={int(rules.id_suffix[1:] or 1) + 1}, or with the generation of "
-                     + "their corrected load if there is one." + self.load.advice())
+                     + "their corrected load if there is one. If `sluice send --replace` has corrected these rows, "
+                     + "they are stored already, and a generation would double them." + self.load.advice())
         error = RefusedError(text)
         error.result = result
         return error

@@ -1,0 +1,129 @@
+/*
+ * cover.c - see cover.h. Every row of every load passes through cover_add().
+ */
+#include "cli/load/cover.h"
+
+#include <assert.h>
+#include <sys/param.h>
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
+#include "base/alloc.h"
+#include "cli/common/cli.h"
+
+uint64_t cover_series_key(const struct row_fields *f)
+{
+    return XXH3_64bits_withSeed(f->symbol.at, f->symbol.n, XXH3_64bits(f->source.at, f->source.n)) +
+           f->type;
+}
+
+/* Adds a span, and also its series if *place is 0. */
+static void span_begin(struct cover *c, const struct row_fields *f, uint64_t file, uint64_t *place)
+{
+    if (!ALLOC_GROW(c->series, c->series_room, c->series_n + 1) ||
+        !ALLOC_GROW(c->span, c->span_room, c->spans + 1))
+        exit(cli_error(CLI_REFUSED, "no memory"));
+    if (*place == 0)
+        *place = ++c->series_n;
+    struct cover_series *s = &c->series[*place - 1];
+
+    *s = (struct cover_series){ .type = f->type, .file = file, .span = c->spans };
+    memcpy(s->source, f->source.at, f->source.n);
+    memcpy(s->symbol, f->symbol.at, f->symbol.n);
+    c->span[c->spans++] = (struct cover_span){ .first_ns = f->ns,
+                                               .last_ns = f->ns,
+                                               .rows = 1,
+                                               .bar_ns = row_bar_ns(f),
+                                               .series = *place - 1 };
+}
+
+void cover_add(struct cover *c, const struct row_fields *f, uint64_t file)
+{
+    uint64_t *place = digest_map_add(&c->places, cover_series_key(f));
+
+    if (*place == 0 || c->series[*place - 1].file != file) {
+        span_begin(c, f, file, place);
+        return;
+    }
+    struct cover_span *span = &c->span[c->series[*place - 1].span];
+
+    span->has_ties |= span->first_ns <= f->ns && f->ns <= span->last_ns;
+    span->first_ns = MIN(span->first_ns, f->ns);
+    span->last_ns = MAX(span->last_ns, f->ns);
+    span->rows++;
+}
+
+static int span_compare(const void *left, const void *right, void *all_series)
+{
+    const struct cover_span *a = left, *b = right;
+    const struct cover_series *series = all_series;
+
+    if (a->series == b->series)
+        return (a->first_ns > b->first_ns) - (a->first_ns < b->first_ns);
+    return strcmp(series[a->series].source, series[b->series].source)
+               ?: a->series < b->series ? -1
+                                        : 1;
+}
+
+void cover_sort(struct cover *c)
+{
+    const size_t n = c->spans;
+
+    if (n > 0)
+        qsort_r(c->span, n, sizeof *c->span, span_compare, c->series);
+    c->spans = 0;
+    for (size_t i = 0; i < n; i++) {
+        const struct cover_span next = c->span[i];
+        struct cover_series *s = &c->series[next.series];
+
+        if (s->spans > 0 && next.first_ns <= c->span[c->spans - 1].last_ns) {
+            struct cover_span *joined = &c->span[c->spans - 1];
+
+            assert(joined->series == next.series);
+            joined->last_ns = MAX(joined->last_ns, next.last_ns);
+            joined->rows += next.rows;
+            joined->has_ties = true;
+        } else {
+            s->span = c->spans - s->spans;
+            s->spans++;
+            c->span[c->spans++] = next;
+        }
+    }
+}
+
+static int time_compare(const void *time, const void *element)
+{
+    const uint64_t ns = *(const uint64_t *)time;
+    const struct cover_span *span = element;
+
+    return (ns > span->last_ns) - (ns < span->first_ns);
+}
+
+const struct cover_span *cover_find(const struct cover *c, const struct row_fields *f)
+{
+    const uint64_t *place = digest_map_find(&c->places, cover_series_key(f));
+
+    if (place == NULL)
+        return NULL;
+    const struct cover_series *s = &c->series[*place - 1];
+
+    assert(s->spans > 0);
+    return bsearch(&f->ns, c->span + s->span, s->spans, sizeof *c->span, time_compare);
+}
+
+size_t cover_source_end(const struct cover *c, size_t span)
+{
+    const char *source = cover_series_of(c, span)->source;
+
+    while (span < c->spans && strcmp(cover_series_of(c, span)->source, source) == 0)
+        span++;
+    return span;
+}
+
+void cover_fini(struct cover *c)
+{
+    free(c->series);
+    free(c->span);
+    digest_map_fini(&c->places);
+    *c = (struct cover){ 0 };
+}

@@ -1,0 +1,57 @@
+/*
+ * cover.h - the sources, types, symbols and times that a run's files cover (docs/design/loads.md).
+ * A cover begins as zeros, takes rows, and is then sorted once.
+ *
+ * Memory:  about 200 bytes for each series, and 48 for each series of each file.
+ */
+#ifndef SLUICE_CLI_LOAD_COVER_H
+#define SLUICE_CLI_LOAD_COVER_H
+
+#include "cli/load/digest_map.h"
+#include "net/trades/known_rows.h"
+
+struct cover_series {
+    char source[KNOWN_SOURCE_BYTES], symbol[KNOWN_SYMBOL_BYTES];
+    uint8_t type;
+    uint64_t file; /* the last file that had a row of the series */
+    size_t span,
+        spans; /* its span in that file; in a sorted cover, its first span and their number */
+};
+
+struct cover_span {
+    uint64_t first_ns, last_ns, rows;
+    uint64_t bar_ns; /* the length of its first bar, or 0 */
+    size_t series;
+    bool has_ties; /* several of its rows may have the same time */
+};
+
+struct cover {
+    struct cover_series *series;
+    size_t series_n, series_room;
+    struct cover_span *span;
+    size_t spans, span_room;
+    struct digest_map places; /* of the series, counted from 1 */
+};
+
+/* Identifies the series of a row. */
+uint64_t cover_series_key(const struct row_fields *f);
+/* Files are numbered from 1. Without memory the program ends, as with cli_alloc(). */
+void cover_add(struct cover *c, const struct row_fields *f, uint64_t file);
+/* Orders the spans by source, series and time, and joins those that overlap. */
+void cover_sort(struct cover *c);
+/* Leaves an empty cover. */
+void cover_fini(struct cover *c);
+
+/* The following functions need a sorted cover. */
+
+/* Returns the span that has the event, or NULL. */
+const struct cover_span *cover_find(const struct cover *c, const struct row_fields *f);
+/* Returns the position of the first span after `span` that has another source. */
+size_t cover_source_end(const struct cover *c, size_t span);
+
+static inline const struct cover_series *cover_series_of(const struct cover *c, size_t span)
+{
+    return &c->series[c->span[span].series];
+}
+
+#endif

@@ -1,0 +1,239 @@
+/*
+ * row_check.c - see row_check.h.
+ */
+#include "cli/load/row_check.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <xxhash.h>
+
+/* A row that needs a question. */
+struct asked_row {
+    struct row_digest digest;
+    uint64_t source; /* its hash */
+    const struct row_fields *fields;
+    struct row_verdict *verdict;
+};
+
+static int ask(struct row_check *c, const char *source, const struct rows_question *rows)
+{
+    sluice_v1_TradesQuestion q = { .index = c->known.barrier };
+    struct rows_known *known = &c->known;
+
+    trade_question_source(&q, source);
+    q.rows.size = (pb_size_t)rows_question_bytes(rows);
+    memcpy(q.rows.bytes, rows, q.rows.size);
+    const int e = trade_check_ask(c->via, &q, known, rows_known_bytes(rows));
+
+    known->error[sizeof known->error - 1] = known->admin_socket[sizeof known->admin_socket - 1] =
+        '\0';
+    c->as_of = c->as_of ?: known->last;
+    if (e < 0 || known->error[0] == '\0')
+        return e;
+    snprintf(c->via->error, sizeof c->via->error, "%s", known->error);
+    return -EREMOTEIO;
+}
+
+void row_check_reset(struct row_check *c)
+{
+    digest_map_fini(&c->withdrawn_last);
+    *c = (struct row_check){ .via = c->via };
+}
+
+/* --- finding rows ----------------------------------------------------------------------------- */
+
+static bool text_is(struct trade_field f, const char *text)
+{
+    return strlen(text) == f.n && memcmp(text, f.at, f.n) == 0;
+}
+
+/* Limits the question to the rows' symbols, if it can name all of them. */
+static void symbols_list(struct rows_question *q, const struct asked_row *row)
+{
+    for (size_t i = 0; i < q->n; i++) {
+        const struct trade_field symbol = row[i].fields->symbol;
+        size_t at = 0;
+
+        while (at < q->symbols && !text_is(symbol, q->symbol[at]))
+            at++;
+        if (at == KNOWN_SYMBOLS_MAX || symbol.n == 0) {
+            q->symbols = 0;
+            return;
+        }
+        if (at == q->symbols)
+            memcpy(q->symbol[q->symbols++], symbol.at, symbol.n);
+    }
+}
+
+/* Asks about sorted rows of one source. */
+static int rows_ask(struct row_check *c, enum rows_kind kind, const char *source,
+                    const struct asked_row *row, size_t n)
+{
+    struct rows_question q;
+    char own[KNOWN_SOURCE_BYTES] = "";
+
+    memset(&q, 0, sizeof q);
+    q.kind = (uint8_t)kind;
+    q.n = (uint16_t)n;
+    q.durability = (uint32_t)c->via->options->durability;
+    q.as_of = c->as_of;
+    memcpy(own, row->fields->source.at, row->fields->source.n);
+    symbols_list(&q, row);
+    for (size_t i = 0; i < n; i++)
+        q.row[i] = row[i].digest;
+    const int e = ask(c, source ?: own, &q);
+
+    if (e < 0 && e != -EACCES)
+        return e;
+    *digest_map_add(&c->withdrawn_last, row->source) = e == 0 ? c->known.withdrawn_last : 0;
+    c->empty.source = row->source;
+    strcpy(c->empty.symbol, q.symbols == 1 ? q.symbol[0] : "");
+    c->empty.from_ns = row->digest.ns;
+    c->empty.to_ns = e == 0 ? c->known.empty_to_ns : UINT64_MAX;
+    for (size_t i = 0; e == 0 && i < n; i++)
+        *row[i].verdict = c->known.verdict[i];
+    return 0;
+}
+
+static bool needs_question(const struct row_check *c, enum rows_kind kind,
+                           const struct asked_row *row)
+{
+    const uint64_t *withdrawn_last = digest_map_find(&c->withdrawn_last, row->source);
+    const struct row_fields *f = row->fields;
+
+    if (kind == ROWS_FIND_IF_WITHDRAWN && withdrawn_last != NULL && *withdrawn_last == 0)
+        return false;
+    return row->source != c->empty.source || f->ns < c->empty.from_ns || f->ns >= c->empty.to_ns ||
+           (c->empty.symbol[0] != '\0' && !text_is(f->symbol, c->empty.symbol));
+}
+
+static int asked_compare(const void *left, const void *right)
+{
+    const struct asked_row *a = left, *b = right;
+
+    return (a->source > b->source) - (a->source < b->source)
+               ?: row_digest_compare(&a->digest, &b->digest);
+}
+
+/* Asks one question for each source. */
+static int sources_ask(struct row_check *c, enum rows_kind kind, const char *source,
+                       struct asked_row *row, size_t n)
+{
+    int e = 0;
+
+    qsort(row, n, sizeof *row, asked_compare);
+    for (size_t from = 0, end = 0; e == 0 && from < n; from = end) {
+        while (end < n && row[end].source == row[from].source)
+            end++;
+        e = rows_ask(c, kind, source, row + from, end - from);
+    }
+    return e;
+}
+
+int row_check_find(struct row_check *c, enum rows_kind kind, const char *source,
+                   const struct row_fields *row, size_t n, struct row_verdict *ret)
+{
+    struct asked_row asked[KNOWN_ROWS_MAX];
+    size_t waiting = 0;
+    int e = 0;
+
+    memset(ret, 0, n * sizeof *ret);
+    for (size_t i = 0; e == 0 && i < n; i++) {
+        struct asked_row *a = &asked[waiting];
+
+        if (row[i].id.n == 0)
+            continue;
+        a->source = XXH3_64bits(row[i].source.at, row[i].source.n);
+        a->fields = &row[i];
+        a->verdict = &ret[i];
+        if (!needs_question(c, kind, a))
+            continue;
+        if (kind != ROWS_FIND_LEGACY)
+            a->digest = row_digest_make(&row[i]);
+        else if (!row_legacy_digest(&row[i], false, &a->digest))
+            continue;
+        waiting = (waiting + 1) % KNOWN_ROWS_MAX;
+        if (waiting == 0)
+            e = sources_ask(c, kind, source, asked, KNOWN_ROWS_MAX);
+    }
+    return waiting > 0 ? sources_ask(c, kind, source, asked, waiting) : e;
+}
+
+uint64_t row_check_withdrawn_last(const struct row_check *c, const struct row_fields *row)
+{
+    const uint64_t *last =
+        digest_map_find(&c->withdrawn_last, XXH3_64bits(row->source.at, row->source.n));
+
+    return last != NULL ? *last : 0;
+}
+
+/* --- counting --------------------------------------------------------------------------------- */
+
+/* Adds the events, or the surplus, of the spans from..end of one source to *sum. A first question
+ * about their whole time spares a new load the questions about each span. */
+static int source_count(struct row_check *c, const struct cover *cover, size_t from, size_t end,
+                        bool wants_surplus, uint64_t before, uint64_t *sum)
+{
+    const char *source = cover_series_of(cover, from)->source;
+    struct rows_question q = {
+        .kind = ROWS_COUNT, .n = 1, .as_of = before, .span[0].first_ns = UINT64_MAX
+    };
+
+    for (size_t i = from; i < end; i++) {
+        q.span[0].first_ns = MIN(q.span[0].first_ns, cover->span[i].first_ns);
+        q.span[0].last_ns = MAX(q.span[0].last_ns, cover->span[i].last_ns);
+    }
+    int e = ask(c, source, &q);
+
+    /* An unreadable pack may have only other symbols, or lie between the spans. */
+    if (e == 0 ? c->known.events[0] == 0 : e != -EREMOTEIO)
+        return e;
+    q.as_of = 0;
+    for (e = 0; e == 0 && from < end; from += q.n) {
+        q.n = (uint16_t)MIN(end - from, KNOWN_SPANS_MAX);
+        for (size_t i = 0; i < q.n; i++) {
+            const struct cover_span *span = &cover->span[from + i];
+
+            q.span[i] = (struct rows_span){ .first_ns = span->first_ns,
+                                            .last_ns = span->last_ns,
+                                            .bar_ns = wants_surplus ? span->bar_ns : 0,
+                                            .rows = wants_surplus ? span->rows : 0,
+                                            .type = cover->series[span->series].type };
+            strcpy(q.span[i].symbol, cover->series[span->series].symbol);
+        }
+        e = ask(c, source, &q);
+        for (size_t i = 0; e == 0 && i < q.n; i++)
+            *sum += c->known.events[i] - MIN(c->known.events[i], q.span[i].rows);
+    }
+    return e;
+}
+
+static int sources_count(struct row_check *c, const struct cover *cover, bool wants_surplus,
+                         uint64_t before, uint64_t *ret)
+{
+    uint64_t sum = 0;
+
+    for (size_t from = 0, end; from < cover->spans; from = end) {
+        end = cover_source_end(cover, from);
+        const int e = source_count(c, cover, from, end, wants_surplus, before, &sum);
+
+        if (e < 0)
+            return e;
+    }
+    *ret = sum;
+    return 0;
+}
+
+int row_check_count(struct row_check *c, const struct cover *cover, uint64_t *ret)
+{
+    return sources_count(c, cover, false, 0, ret);
+}
+
+int row_check_surplus(struct row_check *c, const struct cover *cover, uint64_t before,
+                      uint64_t *ret)
+{
+    return sources_count(c, cover, true, before, ret);
+}

@@ -1,0 +1,43 @@
+/*
+ * row_check.h - asks the cluster which rows it shows, and how many events a cover has
+ * (net/trades/known_rows.h). A check begins as zeros and `via`.
+ *
+ * Thread:  the sender's. Each question opens a connection.
+ * Errors:  those of trade_check(), with the sentence in via->error. -EREMOTEIO: a part of the log
+ *          cannot be read. -EACCES: the sender may not write the source.
+ */
+#ifndef SLUICE_CLI_LOAD_ROW_CHECK_H
+#define SLUICE_CLI_LOAD_ROW_CHECK_H
+
+#include "cli/load/cover.h"
+#include "trades/trade_check.h"
+
+struct row_check {
+    struct trade_check *via;          /* carries the questions */
+    uint64_t as_of;                   /* the log's end at the first answer */
+    struct digest_map withdrawn_last; /* by the hash of each source that was asked about */
+    /* At as_of, a source had no events of a symbol in this time, so such rows need no question. */
+    struct {
+        uint64_t source;
+        char symbol[KNOWN_SYMBOL_BYTES]; /* "": of any symbol */
+        uint64_t from_ns, to_ns;
+    } empty;
+    struct rows_known known; /* the last answer */
+};
+
+/* Gives each row a verdict; one without an id is new. The node searches in the row's own source,
+ * or with ROWS_FIND_LEGACY in `source`. A source that the sender may not write counts as empty. */
+int row_check_find(struct row_check *c, enum rows_kind kind, const char *source,
+                   const struct row_fields *row, size_t n, struct row_verdict *ret);
+/* Returns the highest withdrawn record in the source of a row that has been checked, or 0. */
+uint64_t row_check_withdrawn_last(const struct row_check *c, const struct row_fields *row);
+/* Counts the visible events of a sorted cover. */
+int row_check_count(struct row_check *c, const struct cover *cover, uint64_t *ret);
+/* Counts by how many events the spans exceed their rows, without revised bars. It skips a source
+ * that had no events in the cover's time up to the record `before`; 0 means the log's end. */
+int row_check_surplus(struct row_check *c, const struct cover *cover, uint64_t before,
+                      uint64_t *ret);
+/* Frees all memory. The next question waits for everything that is committed by then. */
+void row_check_reset(struct row_check *c);
+
+#endif

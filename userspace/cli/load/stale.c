@@ -1,0 +1,455 @@
+/*
+ * stale.c - see stale.h. Each source is read twice: first to find its stale events, and then to
+ * see what else one withdrawal around all of them would hide.
+ *
+ * Memory:  48 bytes for each span of the cover.
+ */
+#include "cli/load/stale.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "base/utf8.h"
+#include "cli/withdraw/ask.h"
+#include "store/follow/position.h"
+
+#define READ_MS_MAX 3600000u
+#define TEXT_BYTES  400u
+
+struct log_place {
+    uint64_t epoch, index;
+};
+
+/* The times and records that enclose some events. It is empty while first.index is 0. */
+struct extent {
+    uint64_t first_ns, last_ns;
+    struct log_place first, last;
+};
+
+/* The reading of one source. */
+struct stale_scan {
+    struct stale_plan *plan;
+    const char *source;
+    int (*each)(struct stale_scan *s, const struct row_fields *f, struct log_place at);
+    struct extent all;      /* what one withdrawal has to hide */
+    struct extent *of_span; /* the same for each span of the cover */
+    uint64_t outside_index; /* the first record from all.first on with an event outside the cover */
+    bool has_warned;
+
+    const sluice_v1_Withdrawal *noted;
+    uint64_t noted_events, noted_stale;
+};
+
+static void extent_add(struct extent *x, uint64_t ns, struct log_place at)
+{
+    if (x->first.index == 0)
+        *x = (struct extent){ ns, ns, at, at };
+    x->first_ns = MIN(x->first_ns, ns);
+    x->last_ns = MAX(x->last_ns, ns);
+    x->first = at.index < x->first.index ? at : x->first;
+    x->last = at.index > x->last.index ? at : x->last;
+}
+
+static const char *withdrawal_text(char ret[TEXT_BYTES], const sluice_v1_Withdrawal *w)
+{
+    char from[CLI_TIME_BYTES], to[CLI_TIME_BYTES];
+    const int n = snprintf(ret, TEXT_BYTES, "the source \"%s\" in the records %ju-%ju to %ju-%ju",
+                           w->source, (uintmax_t)w->first_epoch, (uintmax_t)w->first,
+                           (uintmax_t)w->last_epoch, (uintmax_t)w->last);
+
+    if (w->has_scope)
+        snprintf(ret + n, TEXT_BYTES - (size_t)n, ", %s from %s to %s",
+                 w->scope.symbol[0] != '\0' ? w->scope.symbol : "events",
+                 cli_time(from, w->scope.from_ns), cli_time(to, w->scope.to_ns - 1));
+    utf8_make_plain(ret);
+    return ret;
+}
+
+/* Plans a withdrawal of the extent's records. With a scope, it is limited to the extent's times. */
+static int withdrawal_plan(struct stale_scan *s, const struct extent *x,
+                           const sluice_v1_WithdrawalScope *scope)
+{
+    struct stale_plan *p = s->plan;
+
+    if (p->n == p->room)
+        return cli_error(CLI_REFUSED,
+                         "the cluster has room for only %u more withdrawals, and this replacement "
+                         "needs more. Give all files of the load in one command, or make room: see "
+                         "`sluice withdraw list`",
+                         p->room);
+    sluice_v1_Withdrawal *w = &p->withdrawal[p->n++];
+
+    assert(x->first.index > 0 && x->last.index <= p->last);
+    *w = (sluice_v1_Withdrawal){ .first_epoch = x->first.epoch,
+                                 .first = x->first.index,
+                                 .last_epoch = x->last.epoch,
+                                 .last = x->last.index,
+                                 .has_scope = scope != NULL };
+    strcpy(w->source, s->source);
+    if (scope != NULL) {
+        w->scope = *scope;
+        w->scope.from_ns = x->first_ns;
+        w->scope.to_ns = x->last_ns + 1;
+    }
+    return CLI_OK;
+}
+
+/* --- reading ---------------------------------------------------------------------------------- */
+
+static bool is_planned(const struct stale_scan *s, uint64_t index)
+{
+    for (unsigned i = 0; i < s->plan->noted; i++) {
+        const sluice_v1_Withdrawal *w = &s->plan->withdrawal[i];
+
+        if (w->first <= index && index <= w->last && strcmp(w->source, s->source) == 0)
+            return true;
+    }
+    return false;
+}
+
+static int on_response(void *scan, const struct admin_response *r)
+{
+    sluice_v1_QueryEnd end = sluice_v1_QueryEnd_init_zero;
+    struct stale_scan *s = scan;
+    struct admin_event event;
+    struct row_fields f;
+
+    if (r->which != ADMIN_BODY_EVENT) {
+        const int rc = cli_decode(r, ADMIN_BODY_QUERY_END, sluice_v1_QueryEnd_fields, &end);
+
+        return end.late || end.full
+                   ? cli_error(
+                         CLI_REFUSED,
+                         "the stored events cannot be read in time; replace fewer files at once")
+                   : rc;
+    }
+    if (admin_event_decode(&event, r->body, r->body_bytes) < 0 ||
+        !row_fields_read(&f, event.event, event.event_bytes))
+        return cli_unreadable();
+    return is_planned(s, event.index)
+               ? CLI_OK
+               : s->each(s, &f, (struct log_place){ event.epoch, event.index });
+}
+
+/* Passes the source's events to s->each(), except those of the noted ranges that will be hidden. */
+static int events_read(struct stale_scan *s, const sluice_v1_QueryRequest *query)
+{
+    struct admin_request r = { .which = ADMIN_QUERY, .query = *query };
+
+    strcpy(r.query.sources[r.query.sources_count++], s->source);
+    r.query.as_of_index = MIN(query->as_of_index ?: UINT64_MAX, s->plan->last);
+    r.query.timeout_ms = READ_MS_MAX;
+    return cli_answers(s->plan->admin, &r, on_response, s);
+}
+
+static int records_read(struct stale_scan *s, uint64_t first, uint64_t last)
+{
+    sluice_v1_QueryRequest q = { .log_order = true, .as_of_index = last };
+
+    if (first > MAX(s->plan->first, 1)) {
+        q.after_index = first - 1;
+        q.after_slot = POSITION_RECORD_END;
+    }
+    return events_read(s, &q);
+}
+
+/* Returns the entry of the row of which the event is a copy, or NULL. */
+static uint64_t *row_find(const struct file_rows *rows, const struct row_fields *f)
+{
+    const struct row_digest d = row_digest_make(f);
+    const uint64_t names[] = { d.name, row_stem_name(f) };
+
+    for (size_t i = 0; i < 2 && names[i] != 0; i++) {
+        uint64_t *row = digest_map_find(&rows->contents, names[i]);
+
+        if (row != NULL && (*row | FILE_ROW_FLAGS) == (d.contents | FILE_ROW_FLAGS))
+            return row;
+    }
+    return NULL;
+}
+
+/* --- noted ranges ----------------------------------------------------------------------------- */
+
+static int on_noted(struct stale_scan *s, const struct row_fields *f, struct log_place at)
+{
+    /* After a failover, the end of the range may have other events, of a later epoch. */
+    if (at.epoch <= s->noted->last_epoch) {
+        extent_add(&s->all, f->ns, at);
+        s->noted_events++;
+        s->noted_stale += row_find(s->plan->rows, f) == NULL;
+    }
+    return CLI_OK;
+}
+
+int stale_plan_noted(struct stale_plan *p, const sluice_v1_Withdrawal *range, uint64_t events,
+                     bool is_open)
+{
+    struct stale_scan s = { .plan = p, .source = range->source, .each = on_noted, .noted = range };
+    char text[TEXT_BYTES];
+
+    assert(p->n == p->noted);
+    if (range->last < p->first || range->first > p->last)
+        return CLI_OK;
+    int rc = records_read(&s, range->first, range->last);
+
+    if (rc != CLI_OK || (is_open ? s.noted_events : s.noted_stale) == 0)
+        return rc;
+    if (is_open)
+        return cli_error(CLI_REFUSED,
+                         "a load of these files with other options was killed, and may extend "
+                         "beyond %s. First repeat that load, and run the commands that it prints "
+                         "after \"to undo\"",
+                         withdrawal_text(text, range));
+    if (s.noted_events > events)
+        return cli_error(CLI_REFUSED,
+                         "a load of these files with other options stored %ju events, but %s has "
+                         "%ju. The others may belong to a simultaneous load, so first hide the "
+                         "wrong events with `sluice withdraw add`",
+                         (uintmax_t)events, withdrawal_text(text, range),
+                         (uintmax_t)s.noted_events);
+    p->events += s.noted_stale;
+    rc = withdrawal_plan(&s, &s.all, NULL);
+    p->noted = p->n;
+    return rc;
+}
+
+/* --- the cover -------------------------------------------------------------------------------- */
+
+static int variant_refuse(const struct cover_series *series, uint64_t ns)
+{
+    char text[TEXT_BYTES], time[CLI_TIME_BYTES];
+
+    snprintf(text, sizeof text, "the source \"%s\" has an event of \"%s\" at %s", series->source,
+             series->symbol, cli_time(time, ns));
+    utf8_make_plain(text);
+    return cli_error(
+        CLI_REFUSED,
+        "%s with a venue, bar length or type that these files lack. Add that event's "
+        "file to the command, or hide the event with `sluice withdraw add` if it is wrong",
+        text);
+}
+
+static int on_covered(struct stale_scan *s, const struct row_fields *f, struct log_place at)
+{
+    const struct file_rows *rows = s->plan->rows;
+    const struct cover_span *span = cover_find(&rows->cover, f);
+    struct row_digest legacy;
+
+    if (span == NULL)
+        return CLI_OK;
+    uint64_t *row = row_find(rows, f);
+
+    if (row != NULL && (*row & FILE_ROW_MATCHED) == 0) {
+        *row |= FILE_ROW_MATCHED;
+        return CLI_OK;
+    }
+    if (digest_map_find(&rows->variants, file_rows_variant(f)) == NULL &&
+        !row_legacy_digest(f, true, &legacy))
+        return variant_refuse(&rows->cover.series[span->series], f->ns);
+    s->plan->events++;
+    extent_add(&s->all, f->ns, at);
+    extent_add(&s->of_span[span - rows->cover.span], f->ns, at);
+    return CLI_OK;
+}
+
+/* Notes events outside the cover, and extends the withdrawals over later rows of the same times,
+ * which would otherwise come before the rows that are sent again. */
+static int on_enclosed(struct stale_scan *s, const struct row_fields *f, struct log_place at)
+{
+    const struct cover *cover = &s->plan->rows->cover;
+    const struct cover_span *span = cover_find(cover, f);
+
+    if (at.index < s->all.first.index)
+        return CLI_OK;
+    if (span == NULL) {
+        s->outside_index = MIN(s->outside_index, at.index);
+    } else if (span->has_ties) {
+        struct extent *own = &s->of_span[span - cover->span];
+
+        extent_add(&s->all, f->ns, at);
+        if (own->first_ns <= f->ns && f->ns <= own->last_ns && at.index > own->last.index)
+            own->last = at;
+    }
+    return CLI_OK;
+}
+
+/* Warns if a record with stale events also has the same series outside the cover. That happens if
+ * the files are a part of the earlier load, but also if that load had a wrong time zone. */
+static int on_neighbour(struct stale_scan *s, const struct row_fields *f, struct log_place at)
+{
+    const struct cover *cover = &s->plan->rows->cover;
+    char time[CLI_TIME_BYTES];
+
+    if (s->has_warned || cover_find(cover, f) != NULL ||
+        digest_map_find(&cover->places, cover_series_key(f)) == NULL)
+        return CLI_OK;
+    s->has_warned = true;
+    return cli_error(CLI_OK,
+                     "warning: the earlier load also has events outside the files' times, such as "
+                     "%s in the record %ju-%ju. They stay; if they are wrong, too, hide them with "
+                     "`sluice withdraw add`",
+                     cli_time(time, f->ns), (uintmax_t)at.epoch, (uintmax_t)at.index);
+}
+
+/* Returns the narrowest scope that has the spans from..end, or only those with stale events. */
+static sluice_v1_WithdrawalScope scope_make(const struct stale_scan *s, size_t from, size_t end,
+                                            bool only_stale)
+{
+    const struct cover *cover = &s->plan->rows->cover;
+    sluice_v1_WithdrawalScope scope = { .from_ns = UINT64_MAX, .by_symbol = true };
+    bool has_type[KNOWN_TYPES] = { false };
+    const char *symbol = NULL;
+    size_t types = 0;
+
+    for (size_t i = from; i < end; i++) {
+        const struct cover_series *series = cover_series_of(cover, i);
+
+        if (only_stale && s->of_span[i].first.index == 0)
+            continue;
+        symbol = symbol ?: series->symbol;
+        scope.by_symbol &= strcmp(symbol, series->symbol) == 0;
+        scope.from_ns =
+            MIN(scope.from_ns, only_stale ? s->of_span[i].first_ns : cover->span[i].first_ns);
+        scope.to_ns =
+            MAX(scope.to_ns, 1 + (only_stale ? s->of_span[i].last_ns : cover->span[i].last_ns));
+        if (!has_type[series->type] && types < pb_arraysize(sluice_v1_WithdrawalScope, types))
+            scope.types[types] = series->type;
+        types += !has_type[series->type];
+        has_type[series->type] = true;
+    }
+    assert(symbol != NULL);
+    scope.types_count =
+        types <= pb_arraysize(sluice_v1_WithdrawalScope, types) ? (pb_size_t)types : 0;
+    strcpy(scope.symbol, scope.by_symbol ? symbol : "");
+    return scope;
+}
+
+static int scope_read(struct stale_scan *s, const sluice_v1_WithdrawalScope *scope)
+{
+    sluice_v1_QueryRequest q = { .from_ns = scope->from_ns,
+                                 .to_ns = scope->to_ns,
+                                 .types_count = scope->types_count,
+                                 .symbols_count = scope->symbol[0] != '\0' };
+
+    _Static_assert(sizeof q.types >= sizeof scope->types, "admin.options");
+    memcpy(q.types, scope->types, sizeof scope->types);
+    strcpy(q.symbols[0], scope->symbol);
+    return events_read(s, &q);
+}
+
+static int source_plan(struct stale_scan *s, size_t from, size_t end)
+{
+    sluice_v1_WithdrawalScope scope = scope_make(s, from, end, false);
+
+    s->each = on_covered;
+    int rc = scope_read(s, &scope);
+
+    if (rc != CLI_OK || s->all.first.index == 0)
+        return rc;
+    s->each = on_neighbour;
+    rc = records_read(s, s->all.first.index, s->all.first.index)
+             ?: records_read(s, s->all.last.index, s->all.last.index);
+    scope = scope_make(s, from, end, true);
+    s->each = on_enclosed;
+    s->outside_index = UINT64_MAX;
+    rc = rc ?: scope_read(s, &scope);
+    if (rc == CLI_OK && s->outside_index > s->all.last.index) /* L2 */
+        return withdrawal_plan(s, &s->all, &scope);
+    for (size_t i = from; rc == CLI_OK && i < end; i++) {
+        if (s->of_span[i].first.index == 0)
+            continue;
+        scope = scope_make(s, i, i + 1, false);
+        assert(scope.from_ns <= s->of_span[i].first_ns &&
+               s->of_span[i].last_ns < scope.to_ns); /* L2 */
+        rc = withdrawal_plan(s, &s->of_span[i], &scope);
+    }
+    return rc;
+}
+
+int stale_plan_cover(struct stale_plan *p)
+{
+    const struct cover *cover = &p->rows->cover;
+    struct extent *of_span = cli_alloc((cover->spans + 1) * sizeof *of_span);
+    int rc = CLI_OK;
+
+    for (size_t from = 0, end; rc == CLI_OK && from < cover->spans; from = end) {
+        struct stale_scan s = { .plan = p,
+                                .source = cover_series_of(cover, from)->source,
+                                .of_span = of_span };
+
+        end = cover_source_end(cover, from);
+        rc = source_plan(&s, from, end);
+    }
+    free(of_span);
+    return rc;
+}
+
+/* --- other requests --------------------------------------------------------------------------- */
+
+int stale_begin(struct stale_plan *p, const uint8_t cluster[16])
+{
+    const struct admin_request barrier = { .which = ADMIN_READ_POINT, .read_point.barrier = true };
+    const sluice_v1_WithdrawRequest list = { .kind = sluice_v1_WithdrawRequest_Kind_LIST };
+    sluice_v1_ReadPoint point = sluice_v1_ReadPoint_init_zero;
+    sluice_v1_StatusResponse *status = cli_alloc(sizeof *status);
+    struct withdraw_answer *answer = cli_alloc(sizeof *answer);
+    int rc = cli_status(p->admin, status);
+
+    if (rc == CLI_OK && memcmp(status->cluster_id.bytes, cluster, 16) != 0)
+        rc =
+            cli_error(CLI_USAGE,
+                      "the admin interface belongs to another cluster than the address for events");
+    rc = rc
+             ?: cli_call(p->admin, &barrier, ADMIN_BODY_READ_POINT, sluice_v1_ReadPoint_fields,
+                         &point);
+    rc = rc ?: withdraw_ask(p->admin, &list, answer);
+    p->first = answer->head.first_index;
+    p->last = point.applied_index;
+    p->room = WITHDRAWN_MAX - answer->withdrawals_count;
+    free(answer);
+    free(status);
+    return rc;
+}
+
+int stale_withdraw(const struct stale_plan *p, bool is_dry_run)
+{
+    struct withdraw_answer *answer = cli_alloc(sizeof *answer);
+    char text[TEXT_BYTES];
+    int rc = CLI_OK;
+
+    for (unsigned i = 0; rc == CLI_OK && i < p->n; i++) {
+        const sluice_v1_WithdrawRequest r = { .kind = sluice_v1_WithdrawRequest_Kind_ADD,
+                                              .has_withdrawal = true,
+                                              .withdrawal = p->withdrawal[i],
+                                              .while_running = true,
+                                              .dry_run = is_dry_run };
+
+        rc = withdraw_ask(p->admin, &r, answer);
+        if (rc == CLI_OK)
+            cli_error(CLI_OK, "withdrawal %u %s %s%s",
+                      answer->withdrawals[0].number + (is_dry_run ? i : 0),
+                      is_dry_run ? "would hide" : "hides", withdrawal_text(text, &r.withdrawal),
+                      i < p->noted ? ", where these files were loaded with other options" : "");
+    }
+    free(answer);
+    return rc;
+}
+
+int stale_id_is_visible(const struct stale_plan *p, const struct row_fields *row, bool *ret)
+{
+    struct admin_request r = { .which = ADMIN_GET, .get.id.size = (pb_size_t)row->id.n };
+    struct admin_response response = { 0 };
+    struct admin_client c;
+
+    assert(row->id.n <= sizeof r.get.id.bytes);
+    memcpy(r.get.source, row->source.at, row->source.n);
+    memcpy(r.get.id.bytes, row->id.at, row->id.n);
+    const int rc = cli_ask(&c, p->admin, &r) ?: cli_any_response_to(&c, &r, &response);
+
+    *ret = response.code != ENOENT;
+    admin_client_close(&c);
+    return rc;
+}

@@ -1,0 +1,53 @@
+/*
+ * stale.h - finds the events that a run's files replace, and hides them through a node's admin
+ * interface: steps 2 and 3 of docs/design/loads.md.
+ *
+ * Errors:  CLI_OK, or an enum cli_exit after an error message on stderr.
+ */
+#ifndef SLUICE_CLI_LOAD_STALE_H
+#define SLUICE_CLI_LOAD_STALE_H
+
+#include "cli/common/cli.h"
+#include "cli/load/cover.h"
+#include "store/withdrawn.h"
+
+/* The low bits of a value in file_rows.contents. */
+enum { FILE_ROW_SHOWN = 1, FILE_ROW_MATCHED = 2, FILE_ROW_FLAGS = 3 };
+
+/* All rows of the files. */
+struct file_rows {
+    struct cover cover;
+    struct digest_map contents; /* row_digest.contents and flags, by row_digest.name */
+    struct digest_map variants; /* has the key file_rows_variant() of each row */
+};
+
+static inline uint64_t file_rows_variant(const struct row_fields *f)
+{
+    return cover_series_key(f) ^ row_variant(f);
+}
+
+/* It begins as zeros, `admin` and `rows`. */
+struct stale_plan {
+    const struct cli_options *admin;
+    struct file_rows *rows;
+    uint64_t first, last; /* the log's records that the plan considers */
+    unsigned room;        /* free places in the cluster's list of withdrawals */
+    uint64_t events;      /* stale events that were found */
+    unsigned n, noted;    /* withdrawals; the first `noted` are those of noted ranges */
+    sluice_v1_Withdrawal withdrawal[WITHDRAWN_MAX];
+};
+
+/* Checks that the admin interface belongs to this cluster, and waits until its node is current. */
+int stale_begin(struct stale_plan *p, const uint8_t cluster[16]);
+/* Plans to hide a noted range, in which a run has stored `events`, unless it has only copies of the
+ * rows. With is_open, the run may have stored more events after the range. */
+int stale_plan_noted(struct stale_plan *p, const sluice_v1_Withdrawal *range, uint64_t events,
+                     bool is_open);
+/* Plans to hide the cover's stale events. Call it once, after all noted ranges. */
+int stale_plan_cover(struct stale_plan *p);
+/* Adds the withdrawals to the cluster, or only has them checked, and names each on stderr. */
+int stale_withdraw(const struct stale_plan *p, bool is_dry_run);
+/* Asks whether a visible event, of any time, has the row's source and id. */
+int stale_id_is_visible(const struct stale_plan *p, const struct row_fields *row, bool *ret);
+
+#endif

@@ -1,0 +1,191 @@
+/*
+ * send_compare.c - compares the rows of a run with the cluster (docs/design/loads.md): it keeps
+ * rows from being sent if they have a copy under another id, and warns about other events in the
+ * cover.
+ *
+ * Memory:  the cover, and an entry for each trade of the open file that release 0.4 has stored.
+ */
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "cli/common/cli.h"
+#include "cli/send/send_load.h"
+#include "cli/send/send_tcp.h"
+#include "client/format.h"
+
+#define COUNT_MS_MAX 15000u /* the rows are stored by then, so the count is not worth a long wait */
+#define MAY_DOUBLE   "warning: rows that are stored under other ids may now count twice: "
+
+struct send_compare *send_compare_open(struct send_run *r)
+{
+    struct send_compare *c = cli_alloc(sizeof *c);
+
+    c->check.via = c->legacy_check.via = send_tcp_check_begin(r->tcp);
+    c->live_ns = clock_unix_ns() - KNOWN_LIVE_MS * NS_PER_MS;
+    return c;
+}
+
+void send_compare_reset(struct send_compare *c)
+{
+    row_check_reset(&c->check);
+    row_check_reset(&c->legacy_check);
+    digest_map_fini(&c->legacy_paired);
+}
+
+void send_compare_close(struct send_compare *c)
+{
+    if (c == NULL)
+        return;
+    send_compare_reset(c);
+    cover_fini(&c->cover);
+    free(c);
+}
+
+/* Returns false for a row that is not compared: it is invalid, or comes from a live feed. */
+static bool row_read(const struct send_run *r, size_t i, struct row_fields *ret)
+{
+    return row_fields_read(ret, r->batch->event[i], r->batch->event_bytes[i]) &&
+           (r->events.unpack.is_file || ret->ns < r->compare->live_ns);
+}
+
+void send_compare_cover(struct send_run *r)
+{
+    struct row_fields f;
+
+    if (r->compare != NULL && r->replace == NULL && row_read(r, r->batch->n - 1, &f))
+        cover_add(&r->compare->cover, &f, r->events.members);
+}
+
+/* --- rows ------------------------------------------------------------------------------------- */
+
+/* Has release 0.4 read this file, of Databento's cmbp-1, tcbbo or mbo, as a plain table? */
+static bool is_legacy(const struct send_events *e)
+{
+    return e->mapped != NULL && e->mapping_name != NULL &&
+           strcmp(e->mapping_name, "databento") == 0 &&
+           mapper_has_column(e->mapped->mapper, "action") &&
+           (mapper_has_column(e->mapped->mapper, "bid_pb_00") ||
+            mapper_has_column(e->mapped->mapper, "order_id"));
+}
+
+/* Pairs each trade that release 0.4 has stored with one row: equal rows are distinct trades. */
+static int legacy_find(struct send_run *r)
+{
+    const char *source = r->options->source ?: SEND_SOURCE;
+    struct row_verdict found[SEND_BATCH_EVENTS_MAX];
+    struct send_compare *c = r->compare;
+    const int e =
+        row_check_find(&c->legacy_check, ROWS_FIND_LEGACY, source, c->row, r->batch->n, found);
+
+    if (c->legacy_member != r->events.members)
+        digest_map_fini(&c->legacy_paired);
+    c->legacy_member = r->events.members;
+    for (size_t i = 0; e == 0 && i < r->batch->n; i++) {
+        struct row_digest d;
+
+        if (found[i].state == ROW_DIFFERS && !c->has_warned_of_legacy) {
+            c->has_warned_of_legacy = true;
+            send_error(0,
+                       "%s: warning: the source \"%s\" has these trades with other prices, read as "
+                       "a plain table. Both loads count until you withdraw the earlier one",
+                       r->events.name, source);
+        }
+        if (found[i].state != ROW_COPIED || !row_legacy_digest(&c->row[i], false, &d))
+            continue;
+        uint64_t *paired =
+            digest_map_add(&c->legacy_paired, (d.name ^ d.contents) + d.ns * (d.name | 1));
+
+        ++*paired;
+        if (*paired <= found[i].copies && c->verdict[i].state < ROW_COPIED) {
+            c->verdict[i] = found[i];
+            c->is_elsewhere[i] = r->options->source == NULL;
+        }
+    }
+    return e;
+}
+
+int send_compare_find(struct send_run *r)
+{
+    struct send_compare *c = r->compare;
+    int e = 0;
+
+    for (size_t i = 0; i < r->batch->n; i++) {
+        if (!row_read(r, i, &c->row[i]))
+            c->row[i].id.n = 0;
+        c->verdict[i] = (struct row_verdict){ 0 };
+        c->is_elsewhere[i] = false;
+    }
+    if (r->replace != NULL || send_tcp_withdrawn_last(r->tcp) > 0)
+        e = row_check_find(&c->check, r->replace != NULL ? ROWS_FIND : ROWS_FIND_IF_WITHDRAWN, NULL,
+                           c->row, r->batch->n, c->verdict);
+    return e == 0 && is_legacy(&r->events) ? legacy_find(r) : e;
+}
+
+int send_compare_fail(struct send_run *r, int e)
+{
+    const struct trade_check *via = r->compare->check.via;
+
+    return send_error(e == -ETIMEDOUT && via->fault == FAULT_KIND(OTHER) ? SEND_UNREACHABLE
+                                                                         : SEND_SOME_REFUSED,
+                      "cannot compare the rows with the stored events: %s", via->error);
+}
+
+int send_compare_batch(struct send_run *r)
+{
+    struct send_compare *c = r->compare;
+
+    r->batch->verdict = NULL;
+    if (c == NULL || r->options->generation > 0 || c->is_unsupported ||
+        (r->replace == NULL && send_tcp_withdrawn_last(r->tcp) == 0 && !is_legacy(&r->events)))
+        return 0;
+    if (!r->load->can_compare) {
+        c->is_unsupported = true;
+        return send_error(0, MAY_DOUBLE "the node is of an earlier release, or takes no readers");
+    }
+    int e = send_compare_find(r);
+
+    if (e == -ETIMEDOUT || (e < 0 && r->replace != NULL))
+        return send_compare_fail(r, e);
+    if (e < 0 && !c->has_warned)
+        send_error(0, MAY_DOUBLE "%s", c->check.via->error);
+    c->has_warned |= e < 0;
+    c->is_unsupported = e == -EINVAL;
+    e = r->replace != NULL ? send_replace_rename(r) : 0;
+    for (size_t i = 0; i < r->batch->n; i++) {
+        if (c->verdict[i].state == ROW_COPIED || c->verdict[i].state == ROW_DIFFERS)
+            r->batch->verdict = c->verdict;
+    }
+    return e;
+}
+
+/* --- the cover -------------------------------------------------------------------------------- */
+
+static bool count_gives_up(void *unused, uint64_t waited_ms)
+{
+    return waited_ms > COUNT_MS_MAX || send_is_interrupted();
+}
+
+void send_compare_end(struct send_run *r)
+{
+    const struct send_options *o = r->options;
+    struct send_compare *c = r->compare;
+
+    if (c == NULL || !r->load->can_compare || !r->ended || o->from_line > 1 || o->count > 0 ||
+        send_is_interrupted() || send_load_is_refused(r->load))
+        return;
+    const struct send_totals *t = &r->tcp->totals;
+    const uint64_t first = r->load->begin.index;
+
+    if (t->accepted + t->duplicates == 0 || t->lost_place != UINT64_MAX)
+        return;
+    row_check_reset(&c->check);
+    c->check.via->gives_up = count_gives_up;
+    cover_sort(&c->cover);
+    const int e =
+        row_check_surplus(&c->check, &c->cover, first - (first > 0), &r->load->other_rows);
+
+    if (e < 0 && e != -EACCES)
+        send_error(0, "warning: cannot check for other rows of these symbols and times: %s",
+                   c->check.via->error);
+}

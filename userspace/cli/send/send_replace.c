@@ -1,0 +1,363 @@
+/*
+ * send_replace.c - the steps of `sluice send --replace`: compare, withdraw, send and verify
+ * (docs/design/loads.md). Each step but the second reads the files from their beginning.
+ *
+ * Memory:  an entry of a digest_map for each row.
+ * Errors:  an enum send_exit, after a message on stderr.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "cli/load/stale.h"
+#include "cli/send/send_load.h"
+#include "cli/send/send_tcp.h"
+
+#define SUFFIX_BYTES 24u
+#define UNCHANGED    "nothing was changed"
+#define UNFINISHED   "the replacement is incomplete, and rows may be missing: run the command again"
+
+/* The result of one comparison. */
+struct comparison {
+    uint64_t shown;     /* distinct rows with a visible copy */
+    uint64_t elsewhere; /* those of them whose copy has another source */
+    uint64_t events;    /* visible events in the cover */
+    uint64_t id_bytes_max;
+};
+
+struct send_replace {
+    struct file_rows rows;
+    struct comparison found;
+    uint64_t missing; /* rows that had no copy before the replacement */
+    struct cli_options admin;
+    char socket[pb_membersize(struct rows_known, admin_socket)];
+    struct stale_plan plan;
+    bool renames_all; /* every row without a copy gets a suffix */
+    bool checks_ids;  /* unless a visible event has its id */
+    uint8_t renamed[pb_membersize(struct send_batch, data) + SEND_BATCH_EVENTS_MAX * SUFFIX_BYTES];
+};
+
+const char *send_replace_obstacle(const struct send_options *o)
+{
+    if (o->from == SEND_FROM_GENERATOR || send_files_have_pipe(o))
+        return "needs regular files, because it reads them several times";
+    if (o->udp)
+        return "is for TCP";
+    return o->now || o->allow_missing_ids ? "needs rows with their own times and reproducible ids"
+                                          : NULL;
+}
+
+static void rows_fini(struct file_rows *rows)
+{
+    cover_fini(&rows->cover);
+    digest_map_fini(&rows->contents);
+    digest_map_fini(&rows->variants);
+}
+
+void send_replace_close(struct send_replace *p)
+{
+    if (p != NULL)
+        rows_fini(&p->rows);
+    free(p);
+}
+
+static void pass_begin(struct send_run *r)
+{
+    send_files_rewind(&r->events);
+    send_compare_reset(r->compare);
+}
+
+/* --- comparing -------------------------------------------------------------------------------- */
+
+/* Adds the batch's last event to the rows. Returns 1, or -EINVAL with events.error. */
+static int row_add(struct send_run *r)
+{
+    struct send_replace *p = r->replace;
+    struct send_events *e = &r->events;
+    const size_t i = r->batch->n - 1;
+    struct row_fields f;
+
+    if (!row_fields_read(&f, r->batch->event[i], r->batch->event_bytes[i]) || f.id.n == 0)
+        return text_refuse(e->error, sizeof e->error, "line %ju: has no valid type, id or time",
+                           (uintmax_t)e->place);
+    const struct row_digest d = row_digest_make(&f);
+    uint64_t *contents = digest_map_add(&p->rows.contents, d.name);
+
+    if (*contents != 0 && (*contents | FILE_ROW_FLAGS) != (d.contents | FILE_ROW_FLAGS))
+        return text_refuse(e->error, sizeof e->error,
+                           "line %ju: has the id of an earlier row, but other values",
+                           (uintmax_t)e->place);
+    *contents |= d.contents & ~(uint64_t)FILE_ROW_FLAGS;
+    cover_add(&p->rows.cover, &f, e->members);
+    (void)digest_map_add(&p->rows.variants, file_rows_variant(&f));
+    p->found.id_bytes_max = MAX(p->found.id_bytes_max, f.id.n);
+    return 1;
+}
+
+static int member_compare(struct send_run *r)
+{
+    const struct send_compare *c = r->compare;
+    struct send_replace *p = r->replace;
+    struct send_batch *b = r->batch;
+
+    for (int more = 1; more > 0;) {
+        b->n = b->bytes = 0;
+        while (more > 0 && b->n < KNOWN_ROWS_MAX && b->bytes < SEND_BATCH_BYTES_MAX) {
+            more = send_events_next(&r->events, b);
+            more = more > 0 ? row_add(r) : more;
+        }
+        if (send_is_interrupted())
+            return SEND_INTERRUPTED;
+        if (more < 0)
+            return send_error(SEND_BAD_INPUT, "%s: %s", r->events.name, r->events.error);
+        const int e = send_compare_find(r);
+
+        if (e < 0)
+            return send_compare_fail(r, e);
+        for (size_t i = 0; i < b->n; i++) {
+            if (c->verdict[i].state < ROW_COPIED)
+                continue;
+            uint64_t *row = digest_map_find(&p->rows.contents, row_digest_make(&c->row[i]).name);
+            const bool is_first = (*row & FILE_ROW_SHOWN) == 0;
+
+            p->found.shown += is_first;
+            p->found.elsewhere += is_first && c->is_elsewhere[i];
+            *row |= FILE_ROW_SHOWN;
+        }
+    }
+    return 0;
+}
+
+/* Reads all files, and sets `rows` and `found`. */
+static int files_compare(struct send_run *r)
+{
+    struct send_replace *p = r->replace;
+    struct send_events *e = &r->events;
+    int rc = 0;
+
+    pass_begin(r);
+    rows_fini(&p->rows);
+    p->found = (struct comparison){ 0 };
+    e->only_reads = true;
+    int more = send_file_next(e);
+
+    while (rc == 0 && more > 0) {
+        more = send_member_next(e);
+        if (more > 0)
+            rc = member_compare(r);
+        else if (more == 0)
+            more = send_file_next(e);
+    }
+    e->only_reads = false;
+    if (rc != 0 || more < 0)
+        return rc ?: send_error(SEND_BAD_INPUT, "%s: %s", e->name, e->error);
+    cover_sort(&p->rows.cover);
+    rc = row_check_count(&r->compare->check, &p->rows.cover, &p->found.events);
+    return rc < 0 ? send_compare_fail(r, rc) : 0;
+}
+
+static bool has_stale(const struct comparison *found)
+{
+    return found->events != found->shown - found->elsewhere;
+}
+
+/* --- withdrawing ------------------------------------------------------------------------------ */
+
+static int exit_of(int cli_exit)
+{
+    _Static_assert((int)CLI_USAGE == SEND_USAGE && (int)CLI_UNREACHABLE == SEND_UNREACHABLE, "");
+    return cli_exit == CLI_REFUSED ? SEND_SOME_REFUSED : cli_exit;
+}
+
+/* Without an option that names a node, it uses the socket of the node that takes the events. */
+static int admin_begin(struct send_run *r)
+{
+    const struct send_options *o = r->options;
+    struct send_replace *p = r->replace;
+    uint8_t cluster[16] = { 0 };
+
+    p->admin = o->admin;
+    if (p->admin.profile != NULL)
+        p->admin.tls = o->tls;
+    else if (cli_names_no_node(&p->admin) && p->socket[0] != '\0')
+        p->admin.socket = p->socket;
+    (void)send_tcp_cluster_id(r->tcp, cluster);
+    const int rc = stale_begin(&p->plan, cluster);
+
+    return rc == CLI_OK
+               ? 0
+               : send_error(exit_of(rc), "hiding the earlier rows needs an admin's access to this "
+                                         "cluster: see --profile, --socket and --config");
+}
+
+static int plan_make(struct send_run *r)
+{
+    struct send_replace *p = r->replace;
+    size_t n;
+    struct load_range *noted = send_load_other_meanings(r->load, &n);
+    const bool may_hide = p->rows.contents.n > 0 && (n > 0 || has_stale(&p->found));
+    int rc = may_hide ? admin_begin(r) : 0;
+
+    for (size_t i = 0; rc == 0 && may_hide && i < n; i++) {
+        sluice_v1_Withdrawal range = { .first_epoch = noted[i].first.epoch,
+                                       .first = noted[i].first.index,
+                                       .last_epoch = noted[i].last.epoch,
+                                       .last = noted[i].last.index };
+
+        strcpy(range.source, noted[i].source);
+        rc = stale_plan_noted(&p->plan, &range, noted[i].events, noted[i].is_open);
+    }
+    free(noted);
+    if (rc == 0 && has_stale(&p->found))
+        rc = stale_plan_cover(&p->plan);
+    return exit_of(rc);
+}
+
+/* Writes ~rINDEX. Returns 0, or an exit code if an id of so many bytes has no room for that. */
+static int suffix_make(char ret[SUFFIX_BYTES], uint64_t index, size_t id_bytes)
+{
+    snprintf(ret, SUFFIX_BYTES, "~r%ju", (uintmax_t)index);
+    if (id_bytes + strlen(ret) <= SEND_ID_BYTES_MAX)
+        return 0;
+    return send_error(SEND_BAD_INPUT,
+                      "a replaced row needs a suffix like %s, but its id of %zu bytes would then "
+                      "be longer than %u",
+                      ret, id_bytes, SEND_ID_BYTES_MAX);
+}
+
+int send_replace_begin(struct send_run *r)
+{
+    struct send_replace *p = r->replace = cli_alloc(sizeof *p);
+    char suffix[SUFFIX_BYTES];
+
+    if (!r->load->can_compare)
+        return send_error(SEND_SOME_REFUSED, "the node cannot compare rows: it is of an earlier "
+                                             "release, or takes no readers; " UNCHANGED);
+    p->plan.admin = &p->admin;
+    p->plan.rows = &p->rows;
+    int rc = files_compare(r);
+
+    strcpy(p->socket, r->compare->check.known.admin_socket);
+    p->missing = p->rows.contents.n - p->found.shown;
+    rc = rc ?: plan_make(r);
+    if (rc == 0 && p->plan.n > 0)
+        rc = suffix_make(suffix, p->plan.last, p->found.id_bytes_max);
+    if (rc == 0 && p->plan.n > 0 && !send_tcp_has_history(r->tcp))
+        rc = send_error(SEND_SOME_REFUSED,
+                        "hidden rows could not be sent again, because the connection for events "
+                        "may not load history: use an admin's certificate");
+    if (rc != 0 || send_is_interrupted())
+        return send_error(rc ?: SEND_INTERRUPTED, UNCHANGED);
+    rc = exit_of(stale_withdraw(&p->plan, r->options->only_plans));
+    return rc != 0 ? send_error(rc, "%s", r->options->only_plans ? UNCHANGED : UNFINISHED) : 0;
+}
+
+/* --- sending ---------------------------------------------------------------------------------- */
+
+int send_replace_rename(struct send_run *r)
+{
+    struct send_compare *c = r->compare;
+    struct send_replace *p = r->replace;
+    struct send_batch *b = r->batch;
+    uint8_t *to = p->renamed;
+
+    b->keeps_old_ids = false; /* a conflict must not pass for a duplicate */
+    for (size_t i = 0; i < b->n; i++) {
+        const struct row_fields *f = &c->row[i];
+        uint64_t index = c->verdict[i].state == ROW_HIDDEN ? c->verdict[i].index : 0; /* L5 */
+        char suffix[SUFFIX_BYTES];
+        bool is_taken = false;
+
+        if (p->renames_all && f->id.n > 0 && c->verdict[i].state < ROW_COPIED)
+            index = row_check_withdrawn_last(&c->check, f);
+        if (index == 0)
+            continue;
+        int rc = suffix_make(suffix, index, f->id.n);
+
+        if (rc == 0 && p->checks_ids)
+            rc = exit_of(stale_id_is_visible(&p->plan, f, &is_taken));
+        if (rc != 0)
+            return rc;
+        if (is_taken)
+            continue;
+        memcpy(to, f->event.at, f->event.n);
+        send_batch_suffix(b, i, to, (size_t)(f->id.at - f->event.at), suffix);
+        to += b->event_bytes[i];
+        assert(to <= p->renamed + sizeof p->renamed);
+    }
+    return 0;
+}
+
+/* Sends the files, and waits for all receipts. */
+static int files_send(struct send_run *r, struct send_totals *ret)
+{
+    pass_begin(r);
+    r->noted_files = 0;
+    r->ended = false;
+    const int rc = send_run_all(r);
+
+    send_run_totals(r, ret);
+    return rc == 0 && send_is_interrupted() ? SEND_INTERRUPTED : rc;
+}
+
+/* Sends the files once more, for the rows whose ids belong to hidden events of other times. The
+ * totals then count each row once. */
+static int moved_send(struct send_run *r, struct send_totals *t)
+{
+    struct send_replace *p = r->replace;
+    const uint64_t accepted = t->accepted;
+
+    p->renames_all = true;
+    p->checks_ids = t->by_reason[sluice_v1_Reason_ID_CONFLICT] > 0;
+    int rc = p->checks_ids ? admin_begin(r) : 0;
+
+    if (rc != 0)
+        return rc;
+    if (r->rejects != NULL && fseek(r->rejects, 0, SEEK_SET) == 0)
+        (void)!ftruncate(fileno(r->rejects), 0);
+    pthread_mutex_lock(&r->tcp->mutex);
+    r->tcp->totals = (struct send_totals){ .lost_place = UINT64_MAX, .accepted = accepted };
+    pthread_mutex_unlock(&r->tcp->mutex);
+    rc = files_send(r, t);
+    pthread_mutex_lock(&r->tcp->mutex);
+    r->tcp->totals.duplicates -= MIN(accepted, t->duplicates);
+    pthread_mutex_unlock(&r->tcp->mutex);
+    return rc;
+}
+
+int send_replace_finish(struct send_run *r)
+{
+    static struct send_totals t; /* too large for the stack, and there is one run */
+    const struct send_replace *p = r->replace;
+    int rc = files_send(r, &t);
+
+    if (rc == 0 && t.refused > 0 && t.unanswered == 0 &&
+        t.refused ==
+            t.by_reason[sluice_v1_Reason_WITHDRAWN] + t.by_reason[sluice_v1_Reason_ID_CONFLICT])
+        rc = moved_send(r, &t);
+    if (rc == 0 && t.by_reason[sluice_v1_Reason_ID_CONFLICT] > 0)
+        send_error(
+            0, "rows conflict with events of other times, symbols or sources, which these files do "
+               "not cover. If those events are wrong, hide them with `sluice withdraw add`");
+    if (rc == 0 && t.refused + t.unanswered + t.unsent + t.lines_bad > 0)
+        rc = SEND_SOME_REFUSED;
+    rc = rc ?: files_compare(r);
+    if (rc == 0 && (has_stale(&p->found) || p->found.shown + t.twins < p->rows.contents.n)) /* L1 */
+        rc = send_error(SEND_SOME_REFUSED,
+                        "the files or the stored events have changed during this run");
+    return rc != 0 ? send_error(rc, UNFINISHED) : 0;
+}
+
+void send_replace_print(const struct send_run *r)
+{
+    const struct send_replace *p = r->replace;
+
+    if (r->options->json_summary)
+        printf("\"rows\":%zu,\"missing\":%ju,\"stale\":%ju,\"withdrawals\":%u", p->rows.contents.n,
+               (uintmax_t)p->missing, (uintmax_t)p->plan.events, p->plan.n);
+    else
+        printf("missing     %ju (of the %zu rows of the files)\nstale       %ju (stored events "
+               "that the files lack)\nwithdrawals %u%s\n",
+               (uintmax_t)p->missing, p->rows.contents.n, (uintmax_t)p->plan.events, p->plan.n,
+               r->options->only_plans ? " (dry run: " UNCHANGED ")" : "");
+}

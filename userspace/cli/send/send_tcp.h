@@ -1,0 +1,89 @@
+/*
+ * send_tcp.h - the state of `sluice send` over TCP: the connection, the batches that wait for their
+ * receipts, and the comparison of rows with the cluster.
+ */
+#ifndef SLUICE_CLI_SEND_TCP_H
+#define SLUICE_CLI_SEND_TCP_H
+
+#include <pthread.h>
+#include <sys/queue.h>
+
+#include "cli/load/row_check.h"
+#include "cli/send/send.h"
+#include "cli/send/send_times.h"
+#include "trades/trade_check.h"
+
+/* A batch whose events the log may have under other ids. Only the unknown ones are sent. */
+struct checked {
+    uint64_t due_ns; /* trade_check.due_ns at the batch's last check, or UINT64_MAX */
+    bool is_back;    /* the batch came back unstored, and needs a new check; under the mutex */
+    struct {
+        struct trade_verdict known; /* the event is sent only if this is TRADE_NEW */
+        const void *data;           /* a copy of the event, stored after this array */
+        size_t bytes;
+        bool is_compared; /* `known` comes from send_compare.c, and is final */
+    } event[];
+};
+
+/* The data that a receipt needs about its batch. */
+struct pending {
+    uint64_t due_ns;
+    uint64_t place;   /* of the batch */
+    uint64_t ordinal; /* of its first event */
+    TAILQ_ENTRY(pending) link;
+    struct send_rows *rows;
+    struct checked *checked;
+    size_t n;
+    bool keeps_old_ids;
+    /* These two have n elements, which are stored after id[]. */
+    uint8_t *source; /* as send_load_sources() numbers them */
+    bool *scaled;
+    struct {
+        uint8_t bytes;
+        uint8_t data[SEND_ID_BYTES_MAX];
+    } id[]; /* with a receipts file only */
+};
+
+struct send_tcp {
+    const struct send_options *options;
+    struct sluice_client *client;
+    struct sluice_options client_options;
+    struct trade_check check;
+    uint64_t missing_before, epoch_before; /* when the check began */
+    struct send_load *load;                /* NULL for a replay */
+    FILE *receipts, *rejects;
+    bool history, lacks_type, has_warned, is_checked;
+    bool lacks_leader; /* it has given up for that, which other input meets as NOT_LEADER */
+    size_t settled_pairs;
+    int receipts_errno; /* the first one; under files_mutex */
+    pthread_mutex_t mutex, files_mutex;
+    bool connected, ever_connected, given_up;
+    uint64_t begun_ns;
+    struct send_stall stall;
+    const int *input_fd;
+    uint64_t closed_ns; /* when its writer was first seen to be gone */
+    char sentence[512]; /* the last error from the client */
+    struct send_totals totals;
+    TAILQ_HEAD(, pending) in_flight; /* in the order of sending */
+    uint64_t handed, first_missing; /* ordinals: after the last batch, and of an event not stored */
+};
+
+struct send_compare {
+    struct row_check check;
+    struct cover cover; /* of a plain send */
+    uint64_t live_ns;   /* a pipe's rows from this time on belong to a live feed */
+    bool is_unsupported, has_warned;
+
+    /* For the trades of Databento that release 0.4 has stored. */
+    struct row_check legacy_check;
+    struct digest_map legacy_paired; /* counts the equal rows of the member legacy_member */
+    uint64_t legacy_member;
+    bool has_warned_of_legacy;
+
+    /* The results of send_compare_find() for each event of the batch. */
+    struct row_fields row[SEND_BATCH_EVENTS_MAX];
+    struct row_verdict verdict[SEND_BATCH_EVENTS_MAX];
+    bool is_elsewhere[SEND_BATCH_EVENTS_MAX]; /* the copy has another source */
+};
+
+#endif
