@@ -89,10 +89,10 @@ class Source:
             while True:
                 ready = select.select([process.stdout, events, admin, *peer], [], [], WAIT_S)[0][0]
                 if ready is process.stdout:
-                    process.communicate(timeout=WAIT_S)
-                    return process.returncode
+                    break
                 if ready in (events, admin):
-                    client, server = map(stack.enter_context, (ready.accept()[0], socket.socket(ready.family)))
+                    client = stack.enter_context(ready.accept()[0])
+                    server = stack.enter_context(socket.socket(ready.family))
                     server.connect(self.node.socket if ready is admin else ("127.0.0.1", self.node.port))
                     peer |= {client: server, server: client}
                     servers.add(server)
@@ -108,6 +108,8 @@ class Source:
                         continue
                 peer[ready].close()
                 peer.pop(peer.pop(ready)).close()
+        process.communicate(timeout=WAIT_S)
+        return process.returncode
 
 
 @pytest.fixture(scope="module", name="node")
@@ -252,8 +254,8 @@ def test_databentos_trades_of_release_0_4_count_once(node: Node, has_source: boo
             "ask_px_00,bid_sz_00,ask_sz_00,bid_pb_00,ask_pb_00,symbol\n")
     row = 2 * "2024-03-04T15:00:00.000000500Z," + f"194,22,77,T,N,1.500000000,1,192,0,1.0,2.0,5,6,22,23,{source.name}\n"
     source.send(head + 2 * row, binaries=releases.earlier("905d33d5", "sluice"))
-    for rows, words in (2, []), (3, ["--batch", "1"]), (3, []), (3, ["--replace"]):
-        assert "other_rows" not in source.send(head + rows * row, *words)
+    for rows, words in (2, ""), (3, "--batch 1"), (3, ""), (3, "--replace"):
+        assert "other_rows" not in source.send(head + rows * row, *words.split())
         assert int(node.cli("query", "--symbol", source.name, "--type", "trade", "--count").stdout) == rows
 
 
@@ -289,7 +291,7 @@ def test_failovers_and_simultaneous_senders_keep_the_invariants() -> None:
         leader = cluster.leader()
         source.node = chance.choice([m for m in cluster if m is not leader])
         source.words[-1] = ",".join(f"127.0.0.1:{m.port}" for m in cluster)
-        rivals = [source.start(file, "--batch", "2", *words) for words in ([], ["--replace"], ["--replace"])]
+        rivals = [source.start(file, "--batch", "2", word) for word in ("--quiet", "--replace", "--replace")]
         source.disturbed(file, chance.randint(1, 20), "--replace", fault=lambda _: leader.kill())
         for rival in rivals:
             said = rival.communicate(timeout=WAIT_S)

@@ -254,6 +254,8 @@ void row_search_answer(struct row_search *s, struct trade_search *on)
     if (s->known.last == 0 || log->history(log->arg) != x.query.history ||
         (e < 0 && log->kept(log->arg) > MAX(x.expiry.first, 1)))
         on->query.result = -ESTALE; /* a failover or retention has changed the log meanwhile */
+    else if (e == BUDGET_SHORT)
+        live_query_refuse_memory(&on->query); /* the client asks again */
     else if (e < 0)
         snprintf(s->known.error, sizeof s->known.error, "%s", query_sentence(e));
 }
