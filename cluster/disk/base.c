@@ -17,8 +17,6 @@
 #define BASE_VERSION            1u
 #define BASE_VERSION_WITH_PACKS 2u
 #define BASE_NEW                "base.tmp"
-/* As in earlier releases, so that an upgrade on a full disk keeps the spare file that is there. */
-#define SPARE_STATE_BYTES (4u * 1024u * 1024u)
 
 struct base_header {
     uint32_t magic;
@@ -161,9 +159,9 @@ int base_read_index(struct disk *d, uint64_t *ret)
     return 0;
 }
 
-int base_keep_spare(struct disk *d, uint64_t bytes_max)
+int base_keep_spare(struct disk *d, size_t state_bytes, uint64_t bytes_max)
 {
-    size_t bytes = 2 * copy_bytes(SPARE_STATE_BYTES);
+    size_t bytes = 2 * copy_bytes(state_bytes);
     const int dir = disk_real_dir(d);
     struct stat st;
     void *zeros;
@@ -172,11 +170,15 @@ int base_keep_spare(struct disk *d, uint64_t bytes_max)
     if (bytes > bytes_max)
         bytes = bytes_max / LOG_ALIGN * LOG_ALIGN;
     assert(bytes >= 4 * LOG_ALIGN);
-    if (dir < 0 || (fstatat(dir, BASE_SPARE, &st, 0) == 0 && st.st_nlink == 1 &&
-                    (uint64_t)st.st_blocks * 512 >= bytes))
+    if (dir < 0)
         return 0;
-    (void)d->ops->remove(d, BASE_SPARE);
-    file = d->ops->open(d, BASE_SPARE, true);
+    const bool is_own = fstatat(dir, BASE_SPARE, &st, 0) == 0 && st.st_nlink == 1;
+
+    if (is_own && (uint64_t)st.st_blocks * 512 >= bytes)
+        return 0;
+    if (!is_own) /* a smaller spare grows in place, so that it keeps its space on a full disk */
+        (void)d->ops->remove(d, BASE_SPARE);
+    file = d->ops->open(d, BASE_SPARE, !is_own);
     if (file < 0)
         return file;
     zeros = aligned_alloc(LOG_ALIGN, bytes);

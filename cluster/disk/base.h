@@ -47,9 +47,9 @@ int base_read_key(struct disk *d, struct cipher_key *ret, uint64_t *ret_index);
 int base_read_index(struct disk *d, uint64_t *ret);
 /* Durable when it returns 0. -ENOSPC and -EDQUOT: nothing was changed. */
 int base_write(struct disk *d, const struct log_base *b);
-/* Makes the spare file, with room for a state of 4 MiB but at most bytes_max, unless it is there.
+/* Makes the spare file, with room for state_bytes but at most bytes_max, unless it is there.
  * Blocks while it writes. Returns 0, or the disk's error, which harms nothing. Only the real disk
  * has such a file. */
-int base_keep_spare(struct disk *d, uint64_t bytes_max);
+int base_keep_spare(struct disk *d, size_t state_bytes, uint64_t bytes_max);
 
 #endif

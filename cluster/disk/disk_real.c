@@ -34,6 +34,7 @@
 #include <unistd.h>
 
 #include "base/io_engine.h"
+#include "cluster/disk/join.h"
 #include "cluster/disk/queue.h"
 #include "cluster/disk/tiers_private.h"
 
@@ -185,10 +186,18 @@ static void real_write(struct disk *d, struct disk_write *w)
     u->last = w;
 }
 
+static struct disk_write *join_first(struct disk_real *u)
+{
+    u->first = disk_join(u->first);
+    if (u->first->next == NULL)
+        u->last = u->first;
+    return u->first;
+}
+
 static void fill_queue(struct disk_real *u)
 {
     while (u->first != NULL && u->in_flight < u->writes_max) {
-        struct disk_write *w = u->first;
+        struct disk_write *w = join_first(u);
         const bool names = w->file == DISK_NAMES;
         const struct disk_request request = { .kind =
                                                   names ? DISK_REQUEST_SYNC : DISK_REQUEST_WRITE,

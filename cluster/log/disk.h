@@ -26,6 +26,7 @@ struct tiers;
 /* One asynchronous write; the caller's memory until done() ran (from disk_poll() only). */
 struct disk_write {
     int file;
+    bool may_join; /* the disk may copy it into one request with its neighbours */
     const void *buf;
     size_t bytes;
     uint64_t offset;

@@ -113,6 +113,7 @@ struct forget {
     uint64_t archived_first;     /* of the base */
     uint64_t archived_told;      /* to the directory, as the first entry of readers */
     bool has_spare;              /* base_keep_spare() was called since the last base */
+    bool is_wide;                /* a checkpoint had wide tables, which need a larger spare */
     /* The members at the log's base. */
     uint8_t configuration[CLUSTER_CONFIGURATION_BYTES_MAX];
     size_t configuration_bytes;

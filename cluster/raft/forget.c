@@ -39,6 +39,7 @@
 #define FOLD_SEGMENTS_MAX 16u /* before a base is written, so that a crash costs little work */
 #define RETRY_NS          (5 * NS_PER_S)
 
+#define NARROW_STATE_BYTES (4u * 1024u * 1024u) /* the limit before GAPS_WIDEN */
 _Static_assert(CHECKPOINT_BYTES_MAX <= BASE_STATE_BYTES_MAX, "a base has room for a checkpoint");
 
 /* --- the base --------------------------------------------------------------------------------- */
@@ -339,7 +340,8 @@ static int stay_prepared(struct cluster *c)
     struct forget *f = &c->engine->forget;
 
     if (!f->has_spare && !forget_lacks_room(c)) {
-        (void)base_keep_spare(c->disk, c->config.log.segment_bytes / 4);
+        (void)base_keep_spare(c->disk, f->is_wide ? BASE_STATE_BYTES_MAX : NARROW_STATE_BYTES,
+                              c->config.log.segment_bytes / 4);
         f->has_spare = true;
     }
     /* After a start at the base, the engine would offer a snapshot at an entry that is gone. */

@@ -140,6 +140,10 @@ static void snapshot_done(struct cluster *c, int status)
     c->engine->checkpoint_writing = false;
     if (!c->raft_open) /* the node failed, and is being taken down */
         return;
+    if (c->engine->checkpoint->gaps.is_wide && !c->engine->forget.is_wide) {
+        c->engine->forget.is_wide = true;
+        c->engine->forget.has_spare = false;
+    }
     /* A full disk only means that the next start replays more; the next segment's end tries again.
      */
     if (status == 0 && c->engine->checkpoint_result == 0) {

@@ -186,6 +186,7 @@ int log_append(struct log *l, struct log_write *w)
     record_encode(w->buf, l->tail.seed, l->tail.offset, l->digest, r, w->payload_crc, l->persisted);
     record_digest(w->buf, l->digest);
     w->io = (struct disk_write){ .file = l->tail.file,
+                                 .may_join = r->index <= l->backlog_last,
                                  .buf = w->buf,
                                  .bytes = bytes,
                                  .offset = l->tail.offset,

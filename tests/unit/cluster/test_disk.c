@@ -23,6 +23,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "cluster/disk/base.h"
 #include "tests/lib/log_fixture.h"
 #include "userspace/base/clock.h"
 #include "userspace/base/io_engine.h"
@@ -168,6 +169,60 @@ static void a_write_that_waited_for_room_is_not_forgotten(void **state)
     }
     assert_true(told);
     assert_int_equal(completed, 6);
+    disk->ops->close(disk, file);
+}
+
+/* Returns the number of requests for the pages 0 to 7 without page 3. Page 7 must not be joined. */
+static int write_joinable(int file)
+{
+    struct disk_write w[8];
+    bool done[8] = { false };
+    int requests = 0;
+
+    completed = 0;
+    for (int i = 0; i < 8; i++) {
+        memset(page[i], i == 3 ? 0 : i + 1, 4096);
+        w[i] = (struct disk_write){ .file = file,
+                                    .may_join = i != 7,
+                                    .buf = page[i],
+                                    .bytes = 4096,
+                                    .offset = (uint64_t)i * 4096,
+                                    .done = on_done,
+                                    .owner = &done[i] };
+        if (i != 3)
+            disk->ops->write(disk, &w[i]);
+    }
+    while (completed < 7)
+        requests += disk->ops->poll(disk, true);
+    for (int i = 0; i < 8; i++)
+        assert_int_equal(done[i], i != 3);
+    return requests;
+}
+
+static void adjacent_writes_become_one_request(void **state)
+{
+    const int file = disk->ops->open(disk, "a", true);
+
+    assert_int_equal(write_joinable(file), 3);
+    assert_int_equal(last_result, 0);
+    for (int i = 0; i < 8; i++) {
+        assert_int_equal(disk->ops->read(disk, file, back, 4096, (uint64_t)i * 4096), 4096);
+        assert_memory_equal(back, page[i], 4096);
+    }
+    disk->ops->close(disk, file);
+}
+
+static void the_spare_for_the_base_grows_in_place(void **state)
+{
+    struct stat before, after;
+
+    assert_int_equal(base_keep_spare(disk, 8192, UINT64_MAX), 0);
+    const int file = disk->ops->open(disk, BASE_SPARE, false);
+
+    assert_int_equal(fstat(file, &before), 0);
+    assert_int_equal(base_keep_spare(disk, 8192 + 65536, UINT64_MAX), 0);
+    assert_int_equal(fstat(file, &after), 0);
+    assert_int_equal(after.st_size, before.st_size + 2 * 65536);
     disk->ops->close(disk, file);
 }
 
@@ -486,6 +541,8 @@ int main(void)
         UNIT(files_are_opened_for_direct_and_synchronous_writes),
         UNIT(more_writes_than_fit_the_ring_all_complete),
         UNIT(a_write_that_waited_for_room_is_not_forgotten),
+        UNIT(adjacent_writes_become_one_request),
+        UNIT(the_spare_for_the_base_grows_in_place),
         UNIT(a_file_gets_shorter_and_longer_with_zeros),
         UNIT(reads_ahead_give_what_reads_give),
         UNIT(a_background_reader_gets_no_thread),
