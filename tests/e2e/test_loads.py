@@ -222,6 +222,42 @@ def test_the_time_between_files_stays_and_leftovers_of_a_wrong_load_get_a_warnin
     assert source.shown() == [Row(0), Row(1, price=9), Row(2)]
 
 
+@pytest.mark.parametrize("right, warning", [
+    ([Row(2), Row(4)], "keep 1 event outside"), ([Row(4), Row(6)], "keep 1 event outside"),
+    ([Row(2), Row(4), Row(5)], "keep 1 event outside"), ([Row(2), Row(4, "B"), Row(6, "B")], "keep 2 events outside"),
+    ([Row(2, price=9), Row(2), Row(4), Row(6)], "another order"),
+    ([Row(2), Row(4, price=9), Row(6)], ""), ([Row(4), Row(6), Row(8)], ""), ([Row(2), Row(4), Row(6), Row(6)], "")])
+def test_a_replacement_warns_about_what_it_cannot_correct(node: Node, right: list[Row], warning: str) -> None:
+    source = Source(node)
+    for file in [Row(0)], [Row(2), Row(4), Row(6)], [Row(10)]:
+        source.send(file)
+    said = source.send(right, "--replace")["said"]
+    assert warning in said and ("warning" in said) == bool(warning), said
+
+
+def test_bars_that_return_to_earlier_values_get_a_warning(node: Node) -> None:
+    source = Source(node)
+    bars = "date,symbol,open,high,low,close,volume\n2024-01-02,A,1,1,1,1,{}\n2024-01-03,A,1,1,1,1,7\n".format
+    assert ["warning" in source.send(bars(volume))["said"] for volume in (1, 2, 2, 1)] == [False, False, False, True]
+    source.send(bars(1), "--replace")
+    assert "warning" not in source.send(bars(1))["said"]
+
+
+def test_trades_of_a_stream_conceal_no_other_rows(node: Node) -> None:
+    def daily(*sizes: int) -> str:
+        return "".join(f"{n},2.0,{size}.0,{2 * size}.0,{1704205800000 + n},True,True\n"
+                       for n, size in enumerate(sizes, 1) if size)
+
+    source, words = Source(node), ["--format", "binance-trades", "--symbol", "AB"]
+    source.words = source.words[2:]
+    source.send("".join(json.dumps({"e": "trade", "E": 1704205800009, "s": "AB", "t": n, "p": "2.0", "q": "1.0",
+                                    "T": 1704205800000 + n, "m": True, "M": True}) + "\n" for n in (2, 3)),
+                "--format", "binance-stream")
+    assert [source.send(daily(1, 1, 1, size), *words).get("other_rows") for size in (1, 1, 5)] == [None, None, 1]
+    assert "warning" not in source.send(daily(1, 1, 1, 5), *words, "--replace")["said"]
+    assert "and 1 more" in source.send(daily(1, 0, 1, 5), *words, "--replace")["said"]
+
+
 def test_a_refused_replacement_changes_nothing(node: Node) -> None:
     source, right = Source(node), table([Row(0)])
     source.send([Row(0, price=9)])
@@ -257,6 +293,8 @@ def test_databentos_trades_of_release_0_4_count_once(node: Node, has_source: boo
     for rows, words in (2, ""), (3, "--batch 1"), (3, ""), (3, "--replace"):
         assert "other_rows" not in source.send(head + rows * row, *words.split())
         assert int(node.cli("query", "--symbol", source.name, "--type", "trade", "--count").stdout) == rows
+    if not has_source:
+        assert "and 1 more" in source.send(head + row, "--replace")["said"]
 
 
 def test_a_profile_gives_the_admins_access_and_a_producer_only_compares() -> None:

@@ -137,6 +137,29 @@ def test_a_generation_without_a_withdrawal_gets_the_warning_and_harmless_options
     assert hours("G") == CORRECTED
 
 
+@pytest.mark.parametrize("step, other_at, other_rows", [(1, -1, 0), (1, 23000, 1), (-1, -23000, 1)])
+def test_a_large_load_finds_other_rows_beyond_its_first_ones(step, other_at, other_rows):
+    def load(times, price):
+        rows = "".join(f"{MS + at},LARGE,{price},5\n" for at in times)
+        return send(write(f"large{other_at}-{price}", "time,symbol,price,size\n" + rows) + f" --source large{other_at}")
+
+    load([other_at], 3)
+    assert load(range(0, 24000 * step, step), 2)[0].get("other_rows", 0) == other_rows
+
+
+def test_a_file_that_has_grown_keeps_its_earlier_loads():
+    def load(days, words):
+        rows = "".join(f"2024-07-0{day} 10:00:00,GROWN,2,5\n" for day in range(1, days + 1))
+        return send(write("grown", "time,symbol,price,size\n" + rows) + " " + words)
+
+    for days in 1, 2:
+        load(days, "--time-zone UTC")
+    follow(load(3, RIGHT)[0]["replace"])
+    assert not commands_in(load(4, RIGHT)[1])
+    assert hours("GROWN") == [f"2024-07-0{day}T14" for day in range(1, 5)]
+    assert "keep 1 event outside" in load(3, RIGHT + " --replace")[1]
+
+
 def test_a_generation_names_the_earlier_loads_that_may_still_count():
     send(f"{seasons('V')} {RIGHT}")
     undo(send(f"{seasons('W')} {WRONG}")[0])

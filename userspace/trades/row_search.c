@@ -11,6 +11,7 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
+#include "store/query/keep_up.h"
 
 #define PASSED_MAX 500u               /* after so many unrelated events, a new query skips ahead */
 #define AHEAD_NS   (86400 * NS_PER_S) /* how far the search looks past the rows for an empty time */
@@ -151,6 +152,7 @@ static int rows_find(struct searching *s)
 struct counting {
     const struct rows_span *span;
     uint64_t events, last_ns;
+    uint64_t contents, last_contents; /* of all last revisions, and of the one at last_ns */
 };
 
 /* Counts what an index cannot: events without a symbol, and the distinct times of bars. */
@@ -162,11 +164,34 @@ static int on_counted(void *counting, const struct event_out *event)
     if (!row_fields_read(&f, event->event, event->event_bytes) ||
         f.symbol.n != strlen(c->span->symbol))
         return 0;
-    if (c->span->bar_ns == 0 || (row_bar_ns(&f) == c->span->bar_ns && f.ns != c->last_ns)) {
+    if (c->span->bar_ns == 0) {
         c->events++;
+    } else if (row_bar_ns(&f) == c->span->bar_ns) {
+        const uint64_t contents = row_digest_make(&f).contents;
+        const bool is_revision = f.ns == c->last_ns;
+
+        c->events += !is_revision;
+        c->contents += contents - (is_revision ? c->last_contents : 0);
+        c->last_contents = contents;
         c->last_ns = f.ns;
     }
     return 0;
+}
+
+static int on_any(void *events, const struct event_out *event)
+{
+    ++*(uint64_t *)events;
+    return 0;
+}
+
+static int records_count(const struct searching *s, const struct rows_span *span, uint64_t *ret)
+{
+    struct query q = s->query;
+
+    q.first = span->first;
+    q.last = MIN(span->last, q.last);
+    *ret = 0;
+    return q.first <= q.last ? events_each(s, &q, on_any, ret) : 0;
 }
 
 static int span_count(struct searching *s, const struct rows_span *span, uint64_t *ret)
@@ -184,6 +209,8 @@ static int span_count(struct searching *s, const struct rows_span *span, uint64_
     q->type[0] = span->type;
     q->symbols = span->symbol[0] != '\0';
     strcpy(q->symbol[0].text, span->symbol);
+    if (span->first > 0)
+        return records_count(s, span, ret);
     int e = query_counts(s->parts, q, GROUP_NONE, &groups, &n, &result);
 
     free(groups);
@@ -193,7 +220,10 @@ static int span_count(struct searching *s, const struct rows_span *span, uint64_
         e = events_each(s, q, on_counted, &counting);
     else
         counting.events = result.events;
-    *ret = counting.events;
+    const bool is_revised = counting.last_ns != 0 && result.events > span->rows &&
+                            counting.events == span->rows && counting.contents != span->contents;
+
+    *ret = counting.events | (is_revised ? KNOWN_REVISED : 0);
     return e;
 }
 
@@ -245,8 +275,10 @@ void row_search_answer(struct row_search *s, struct trade_search *on)
     parts_follow(x.parts, x.query.history);
     parts_begin(x.parts, x.expiry.first);
     if (q->kind == ROWS_COUNT) {
+        parts_keep_pause(q->as_of != 0); /* a running load asks about the records before it */
         for (size_t i = 0; e == 0 && i < q->n; i++)
             e = span_count(&x, &q->span[i], &s->known.events[i]);
+        parts_keep_pause(false);
     } else if (q->kind != ROWS_FIND_IF_WITHDRAWN || s->known.withdrawn_last > 0) {
         e = rows_find(&x);
         copies_confirm(s, on);
@@ -254,7 +286,7 @@ void row_search_answer(struct row_search *s, struct trade_search *on)
     if (s->known.last == 0 || log->history(log->arg) != x.query.history ||
         (e < 0 && log->kept(log->arg) > MAX(x.expiry.first, 1)))
         on->query.result = -ESTALE; /* a failover or retention has changed the log meanwhile */
-    else if (e == BUDGET_SHORT)
+    else if (budget_is_shortage(e))
         live_query_refuse_memory(&on->query); /* the client asks again */
     else if (e < 0)
         snprintf(s->known.error, sizeof s->known.error, "%s", query_sentence(e));

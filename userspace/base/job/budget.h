@@ -72,6 +72,10 @@ void budget_status(struct budget_status *ret);
 
 /* Reserves r->bytes if that needs no wait. The caller may hold locks. */
 bool budget_try(struct reservation *r);
+/* Is the error a lack of memory, so that a later attempt may succeed? Some code, such as the risk
+ * table, reports the budget's refusal as a failed allocation. */
+static inline bool budget_is_shortage(int e) { return e == BUDGET_SHORT || e == -ENOMEM; }
+
 /* Waits for r->bytes. Returns 0 or BUDGET_SHORT. The caller must hold no lock. */
 int budget_wait(struct reservation *r);
 /* Reserves for a job, and enters the reservation. After BUDGET_JOB_WAIT_NS the job proceeds anyway,

@@ -384,7 +384,8 @@ static int warn_of_withdrawals(const struct cluster_options *o)
     if (has_any)
         fputs("sluice: warning: the failover has lost changes of `sluice withdraw`, which `sluice "
               "cluster orphans` names. Withdrawn events that were set aside come back in new "
-              "records, so withdraw them again\n",
+              "records, so withdraw them again. If `sluice send --replace` made such a change, "
+              "repeat that command instead; until then, its rows may count twice\n",
               stderr);
     free(done);
     /* The list is refused if its manifest cannot be made, and that must not keep events out. */

@@ -30,27 +30,25 @@ static void span_begin(struct cover *c, const struct row_fields *f, uint64_t fil
     *s = (struct cover_series){ .type = f->type, .file = file, .span = c->spans };
     memcpy(s->source, f->source.at, f->source.n);
     memcpy(s->symbol, f->symbol.at, f->symbol.n);
-    c->span[c->spans++] = (struct cover_span){ .first_ns = f->ns,
-                                               .last_ns = f->ns,
-                                               .rows = 1,
-                                               .bar_ns = row_bar_ns(f),
-                                               .series = *place - 1 };
+    c->span[c->spans++] = (struct cover_span){
+        .first_ns = f->ns, .last_ns = f->ns, .bar_ns = row_bar_ns(f), .series = *place - 1
+    };
 }
 
 void cover_add(struct cover *c, const struct row_fields *f, uint64_t file)
 {
     uint64_t *place = digest_map_add(&c->places, cover_series_key(f));
 
-    if (*place == 0 || c->series[*place - 1].file != file) {
+    if (*place == 0 || c->series[*place - 1].file != file)
         span_begin(c, f, file, place);
-        return;
-    }
     struct cover_span *span = &c->span[c->series[*place - 1].span];
 
-    span->has_ties |= span->first_ns <= f->ns && f->ns <= span->last_ns;
+    span->has_ties |= span->rows > 0 && span->first_ns <= f->ns && f->ns <= span->last_ns;
     span->first_ns = MIN(span->first_ns, f->ns);
     span->last_ns = MAX(span->last_ns, f->ns);
     span->rows++;
+    if (span->bar_ns != 0)
+        span->contents += row_digest_make(f).contents;
 }
 
 static int span_compare(const void *left, const void *right, void *all_series)
@@ -82,6 +80,7 @@ void cover_sort(struct cover *c)
             assert(joined->series == next.series);
             joined->last_ns = MAX(joined->last_ns, next.last_ns);
             joined->rows += next.rows;
+            joined->contents += next.contents;
             joined->has_ties = true;
         } else {
             s->span = c->spans - s->spans;

@@ -2,7 +2,7 @@
  * cover.h - the sources, types, symbols and times that a run's files cover (docs/design/loads.md).
  * A cover begins as zeros, takes rows, and is then sorted once.
  *
- * Memory:  about 200 bytes for each series, and 48 for each series of each file.
+ * Memory:  about 200 bytes for each series, and 56 for each series of each file.
  */
 #ifndef SLUICE_CLI_LOAD_COVER_H
 #define SLUICE_CLI_LOAD_COVER_H
@@ -20,7 +20,8 @@ struct cover_series {
 
 struct cover_span {
     uint64_t first_ns, last_ns, rows;
-    uint64_t bar_ns; /* the length of its first bar, or 0 */
+    uint64_t bar_ns;   /* the length of its first bar, or 0 */
+    uint64_t contents; /* for bars, the sum of their row_digest.contents */
     size_t series;
     bool has_ties; /* several of its rows may have the same time */
 };

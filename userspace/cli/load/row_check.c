@@ -18,7 +18,7 @@ struct asked_row {
     struct row_verdict *verdict;
 };
 
-static int ask(struct row_check *c, const char *source, const struct rows_question *rows)
+int row_check_ask(struct row_check *c, const char *source, const struct rows_question *rows)
 {
     sluice_v1_TradesQuestion q = { .index = c->known.barrier };
     struct rows_known *known = &c->known;
@@ -84,7 +84,7 @@ static int rows_ask(struct row_check *c, enum rows_kind kind, const char *source
     symbols_list(&q, row);
     for (size_t i = 0; i < n; i++)
         q.row[i] = row[i].digest;
-    const int e = ask(c, source ?: own, &q);
+    const int e = row_check_ask(c, source ?: own, &q);
 
     if (e < 0 && e != -EACCES)
         return e;
@@ -174,10 +174,9 @@ uint64_t row_check_withdrawn_last(const struct row_check *c, const struct row_fi
 
 /* Adds the events, or the surplus, of the spans from..end of one source to *sum. A first question
  * about their whole time spares a new load the questions about each span. */
-static int source_count(struct row_check *c, const struct cover *cover, size_t from, size_t end,
-                        bool wants_surplus, uint64_t before, uint64_t *sum)
+static int source_count(struct row_check *c, const struct cover *cover, const char *source,
+                        size_t from, size_t end, bool wants_surplus, uint64_t before, uint64_t *sum)
 {
-    const char *source = cover_series_of(cover, from)->source;
     struct rows_question q = {
         .kind = ROWS_COUNT, .n = 1, .as_of = before, .span[0].first_ns = UINT64_MAX
     };
@@ -186,7 +185,7 @@ static int source_count(struct row_check *c, const struct cover *cover, size_t f
         q.span[0].first_ns = MIN(q.span[0].first_ns, cover->span[i].first_ns);
         q.span[0].last_ns = MAX(q.span[0].last_ns, cover->span[i].last_ns);
     }
-    int e = ask(c, source, &q);
+    int e = row_check_ask(c, source, &q);
 
     /* An unreadable pack may have only other symbols, or lie between the spans. */
     if (e == 0 ? c->known.events[0] == 0 : e != -EREMOTEIO)
@@ -201,24 +200,30 @@ static int source_count(struct row_check *c, const struct cover *cover, size_t f
                                             .last_ns = span->last_ns,
                                             .bar_ns = wants_surplus ? span->bar_ns : 0,
                                             .rows = wants_surplus ? span->rows : 0,
+                                            .contents = span->contents,
                                             .type = cover->series[span->series].type };
             strcpy(q.span[i].symbol, cover->series[span->series].symbol);
         }
-        e = ask(c, source, &q);
-        for (size_t i = 0; e == 0 && i < q.n; i++)
-            *sum += c->known.events[i] - MIN(c->known.events[i], q.span[i].rows);
+        e = row_check_ask(c, source, &q);
+        for (size_t i = 0; e == 0 && i < q.n; i++) {
+            const uint64_t events = c->known.events[i] & ~KNOWN_REVISED;
+
+            c->is_revised |= events != c->known.events[i];
+            *sum += events - MIN(events, q.span[i].rows);
+        }
     }
     return e;
 }
 
-static int sources_count(struct row_check *c, const struct cover *cover, bool wants_surplus,
-                         uint64_t before, uint64_t *ret)
+static int sources_count(struct row_check *c, const struct cover *cover, const char *source,
+                         bool wants_surplus, uint64_t before, uint64_t *ret)
 {
     uint64_t sum = 0;
 
     for (size_t from = 0, end; from < cover->spans; from = end) {
         end = cover_source_end(cover, from);
-        const int e = source_count(c, cover, from, end, wants_surplus, before, &sum);
+        const int e = source_count(c, cover, source ?: cover_series_of(cover, from)->source, from,
+                                   end, wants_surplus, before, &sum);
 
         if (e < 0)
             return e;
@@ -227,13 +232,24 @@ static int sources_count(struct row_check *c, const struct cover *cover, bool wa
     return 0;
 }
 
-int row_check_count(struct row_check *c, const struct cover *cover, uint64_t *ret)
+int row_check_count(struct row_check *c, const struct cover *cover, const char *source,
+                    uint64_t *ret)
 {
-    return sources_count(c, cover, false, 0, ret);
+    return sources_count(c, cover, source, false, 0, ret);
 }
 
 int row_check_surplus(struct row_check *c, const struct cover *cover, uint64_t before,
                       uint64_t *ret)
 {
-    return sources_count(c, cover, true, before, ret);
+    return sources_count(c, cover, NULL, true, before, ret);
+}
+
+int row_check_is_new(struct row_check *c, const char *source, uint64_t from_ns, uint64_t before)
+{
+    const struct rows_question q = { .kind = ROWS_COUNT,
+                                     .n = 1,
+                                     .as_of = before,
+                                     .span[0] = { .first_ns = from_ns, .last_ns = INT64_MAX } };
+
+    return row_check_ask(c, source, &q) ?: c->known.events[0] == 0;
 }

@@ -22,21 +22,28 @@ struct row_check {
         char symbol[KNOWN_SYMBOL_BYTES]; /* "": of any symbol */
         uint64_t from_ns, to_ns;
     } empty;
+    bool is_revised;         /* row_check_surplus() has found a later revision of a bar */
     struct rows_known known; /* the last answer */
 };
 
+/* Asks one question. The response is in c->known. */
+int row_check_ask(struct row_check *c, const char *source, const struct rows_question *rows);
 /* Gives each row a verdict; one without an id is new. The node searches in the row's own source,
  * or with ROWS_FIND_LEGACY in `source`. A source that the sender may not write counts as empty. */
 int row_check_find(struct row_check *c, enum rows_kind kind, const char *source,
                    const struct row_fields *row, size_t n, struct row_verdict *ret);
 /* Returns the highest withdrawn record in the source of a row that has been checked, or 0. */
 uint64_t row_check_withdrawn_last(const struct row_check *c, const struct row_fields *row);
-/* Counts the visible events of a sorted cover. */
-int row_check_count(struct row_check *c, const struct cover *cover, uint64_t *ret);
+/* Counts the visible events of a sorted cover, or if `source` is not NULL, those of the same symbols
+ * and times in that source. */
+int row_check_count(struct row_check *c, const struct cover *cover, const char *source,
+                    uint64_t *ret);
 /* Counts by how many events the spans exceed their rows, without revised bars. It skips a source
  * that had no events in the cover's time up to the record `before`; 0 means the log's end. */
 int row_check_surplus(struct row_check *c, const struct cover *cover, uint64_t before,
                       uint64_t *ret);
+/* Returns 1 if the source had no event at or after from_ns up to the record `before`, else 0. */
+int row_check_is_new(struct row_check *c, const char *source, uint64_t from_ns, uint64_t before);
 /* Frees all memory. The next question waits for everything that is committed by then. */
 void row_check_reset(struct row_check *c);
 

@@ -60,7 +60,9 @@ struct load_source {
 };
 
 struct load_file {
-    char note[40];   /* the name of its note; "": it has none */
+    char note[40];      /* the name of its note; "": it has none */
+    char path_note[40]; /* the same for the note of all files that have had its path */
+    uint64_t bytes;
     bool has_stored; /* this run has stored events of it */
     bool differs;    /* some of its events were new, or had a conflict */
     bool has_conflict;
@@ -89,6 +91,7 @@ struct send_load {
 
     bool can_compare;    /* the node answers questions about rows */
     uint64_t other_rows; /* the cover has at least so many events that the files lack */
+    bool is_revised;     /* queries show later revisions in place of some of the files' bars */
 
     _Atomic bool is_refused; /* an event was refused as WITHDRAWN, or cannot_resume is set */
     bool cannot_resume;      /* see send_load_refuse_resume() */
@@ -134,6 +137,9 @@ void send_load_notes_read(struct send_load *l, const uint8_t cluster[16]);
 /* Takes the lines of a file's note. */
 void send_load_note_parse(struct send_load *l, unsigned file, FILE *in);
 void send_load_range_save(struct send_load *l, struct load_range *range);
+/* Passes the ranges of all noted loads from the files' paths to each(), some of them repeatedly. */
+void send_load_path_ranges(const struct send_load *l,
+                           void (*each)(void *arg, const struct load_range *range), void *arg);
 
 /* --- send_load_print.c; all but the first accept NULL --- */
 /* Returns, for free(), the noted ranges in which other options have stored the run's files. */

@@ -12,6 +12,9 @@
  * Lines are only appended, so runs at the same time need no lock. A later line replaces one with
  * the same run, part and source. The full stop shows that a line is whole.
  *
+ * Each line is also appended to the note of the file's path, followed by the file's size and the
+ * name of its own note. That identifies the earlier loads of a file that has grown or was edited.
+ *
  * Errors:  a note that cannot be read or written is like that of another machine: it is not known.
  */
 #include "cli/send/send_load.h"
@@ -29,6 +32,7 @@
 #define NOTE_VERSION   1u
 #define NOTE_AGE_S_MAX (400 * 86400)
 #define SAMPLE_BYTES   65536u
+#define NAME_BYTES     pb_membersize(struct load_file, note)
 #define PATH_BYTES     (PATH_MAX + 64)
 
 struct load_range *send_load_range_add(struct send_load *l, const struct load_range *range)
@@ -39,15 +43,17 @@ struct load_range *send_load_range_add(struct send_load *l, const struct load_ra
     return &l->range[l->ranges++];
 }
 
-/* Leaves the name empty for a pipe, which must not be opened twice. */
-static void name_make(struct load_file *file, const char *path, uint64_t seed)
+static void name_hash(char ret[NAME_BYTES], const void *data, size_t bytes, uint64_t seed)
+{
+    const XXH128_hash_t hash = XXH3_128bits_withSeed(data, bytes, seed);
+
+    ret[text_hex_put(ret, (const uint8_t *)&hash, sizeof hash)] = '\0';
+}
+
+/* Makes the name of the note for the file's first `size` bytes, unless they cannot be read. */
+static void name_make(char ret[NAME_BYTES], const char *path, uint64_t size, uint64_t seed)
 {
     static uint8_t sample[2 * SAMPLE_BYTES];
-    struct stat st;
-
-    if (strcmp(path, "-") == 0 || stat(path, &st) < 0 || !S_ISREG(st.st_mode))
-        return;
-    const uint64_t size = (uint64_t)st.st_size;
     const size_t bytes = size < SAMPLE_BYTES ? size : SAMPLE_BYTES;
     const int fd = open(path, O_RDONLY | O_CLOEXEC);
 
@@ -55,12 +61,23 @@ static void name_make(struct load_file *file, const char *path, uint64_t seed)
         return;
     seed = XXH3_64bits_withSeed(basename(path), strlen(basename(path)), seed);
     if ((file_read(fd, sample, bytes, 0) ?: file_read(fd, sample + bytes, bytes, size - bytes)) ==
-        0) {
-        const XXH128_hash_t hash = XXH3_128bits_withSeed(sample, 2 * bytes, seed + size);
-
-        file->note[text_hex_put(file->note, (const uint8_t *)&hash, sizeof hash)] = '\0';
-    }
+        0)
+        name_hash(ret, sample, 2 * bytes, seed + size);
     close(fd);
+}
+
+/* Leaves the names empty for a pipe, which must not be opened twice. */
+static void names_make(struct load_file *file, const char *path, uint64_t seed)
+{
+    char absolute[PATH_MAX];
+    struct stat st;
+
+    if (strcmp(path, "-") == 0 || stat(path, &st) < 0 || !S_ISREG(st.st_mode))
+        return;
+    file->bytes = (uint64_t)st.st_size;
+    name_make(file->note, path, file->bytes, seed);
+    if (realpath(path, absolute) != NULL)
+        name_hash(file->path_note, absolute, strlen(absolute), ~seed);
 }
 
 static char *path_of(char ret[PATH_BYTES], const struct send_load *l, const char *note)
@@ -89,6 +106,20 @@ static bool line_parse(const char *at, struct load_range *r)
            r->generation <= SEND_GENERATION_MAX;
 }
 
+/* Adds a range, or replaces its earlier state among the ranges from `begin` on. */
+static void range_take(struct send_load *l, size_t begin, const struct load_range *r)
+{
+    size_t same = begin;
+
+    while (same < l->ranges && (l->range[same].run != r->run || l->range[same].part != r->part ||
+                                strcmp(l->range[same].source, r->source) != 0))
+        same++;
+    if (same < l->ranges)
+        l->range[same] = *r;
+    else
+        (void)send_load_range_add(l, r);
+}
+
 void send_load_note_parse(struct send_load *l, unsigned file, FILE *in)
 {
     const size_t begin = l->ranges;
@@ -96,17 +127,71 @@ void send_load_note_parse(struct send_load *l, unsigned file, FILE *in)
 
     while (fgets(line, sizeof line, in) != NULL) {
         struct load_range r = { .file = file };
-        size_t same = begin;
+
+        if (line_parse(line, &r))
+            range_take(l, begin, &r);
+    }
+}
+
+static FILE *note_open(const struct send_load *l, const char *note)
+{
+    char path[PATH_BYTES];
+
+    return note[0] != '\0' ? fopen(path_of(path, l, note), "re") : NULL;
+}
+
+/* Is a valid line of a path's note about a shorter file, with which this file begins? */
+static bool has_grown_from(const struct send_load *l, unsigned file, const char *line,
+                           uint64_t seed)
+{
+    char name[NAME_BYTES] = "";
+    uint64_t size = 0;
+    const char *at = text_number(strchr(line, '.') + 1, &size);
+
+    if (at != NULL && *at == ' ' && size < l->file[file].bytes)
+        name_make(name, l->options->files[file], size, seed);
+    return name[0] != '\0' && strncmp(at + 1, name, strlen(name)) == 0;
+}
+
+/* Adds the ranges in which other options have stored the file before it grew. A plain send cannot
+ * tell whether such options were harmless, so it considers only those since its own were last used. */
+static void shorter_loads_read(struct send_load *l, unsigned file, uint64_t seed)
+{
+    FILE *in = note_open(l, l->file[file].path_note);
+    const size_t begin = l->ranges;
+    char line[512];
+
+    if (in == NULL)
+        return;
+    while (fgets(line, sizeof line, in) != NULL) {
+        struct load_range r = { .file = file };
 
         if (!line_parse(line, &r))
             continue;
-        while (same < l->ranges && (l->range[same].run != r.run || l->range[same].part != r.part ||
-                                    strcmp(l->range[same].source, r.source) != 0))
-            same++;
-        if (same < l->ranges)
-            l->range[same] = r;
-        else
-            (void)send_load_range_add(l, &r);
+        if (r.meaning == l->meaning && !l->options->replaces)
+            l->ranges = begin;
+        else if (r.meaning != l->meaning && has_grown_from(l, file, line, seed))
+            range_take(l, begin, &r);
+    }
+    fclose(in);
+}
+
+void send_load_path_ranges(const struct send_load *l,
+                           void (*each)(void *arg, const struct load_range *range), void *arg)
+{
+    for (unsigned i = 0; i < l->options->files_n; i++) {
+        FILE *in = note_open(l, l->file[i].path_note);
+        char line[512];
+
+        if (in == NULL)
+            continue;
+        while (fgets(line, sizeof line, in) != NULL) {
+            struct load_range r = { .file = i };
+
+            if (line_parse(line, &r))
+                each(arg, &r);
+        }
+        fclose(in);
     }
 }
 
@@ -115,23 +200,22 @@ void send_load_notes_read(struct send_load *l, const uint8_t cluster[16])
     const struct send_options *o = l->options;
     const char *list = o->list ?: "";
     uint64_t seed = XXH3_64bits(cluster, 16);
-    char path[PATH_BYTES];
 
     /* Each list of an object, and each feed of a capture, counts as a file of its own. */
     seed = XXH3_64bits_withSeed(list, strlen(list), seed);
     seed = XXH3_64bits_withSeed(o->choice.group, o->choice.n * sizeof *o->choice.group, seed);
     send_state_folder(l->folder, "loads");
     for (unsigned i = 0; l->folder[0] != '\0' && i < o->files_n; i++) {
-        name_make(&l->file[i], o->files[i], seed);
-        FILE *in =
-            l->file[i].note[0] != '\0' ? fopen(path_of(path, l, l->file[i].note), "re") : NULL;
+        names_make(&l->file[i], o->files[i], seed);
+        FILE *in = note_open(l, l->file[i].note);
 
+        l->file[i].noted_begin = l->ranges;
         if (in != NULL) {
-            l->file[i].noted_begin = l->ranges;
             send_load_note_parse(l, i, in);
-            l->file[i].noted_end = l->ranges;
             fclose(in);
         }
+        shorter_loads_read(l, i, seed);
+        l->file[i].noted_end = l->ranges;
     }
     for (size_t i = 0; i < l->ranges; i++)
         l->has_other_options |=
@@ -139,15 +223,14 @@ void send_load_notes_read(struct send_load *l, const uint8_t cluster[16])
     l->open_begin = l->ranges;
 }
 
-void send_load_range_save(struct send_load *l, struct load_range *r)
+static void line_append(struct send_load *l, const char *note, const struct load_range *r,
+                        const char *ending)
 {
     const uint64_t numbers[] = { NOTE_VERSION,  r->run,        r->part,        r->meaning,
                                  r->generation, r->is_open,    r->first.epoch, r->first.index,
                                  r->last.epoch, r->last.index, r->events };
-    const char *note = l->file[r->file].note;
     char path[PATH_BYTES];
 
-    r->is_unsaved = false;
     if (note[0] == '\0')
         return;
     send_state_make(path_of(path, l, note));
@@ -158,11 +241,22 @@ void send_load_range_save(struct send_load *l, struct load_range *r)
     for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++)
         fprintf(out, "%ju ", (uintmax_t)numbers[i]);
     text_hex_print(out, (const uint8_t *)r->source, strlen(r->source));
-    fputs(".\n", out);
+    fprintf(out, ".%s\n", ending);
     fclose(out);
     if (!l->has_pruned) { /* only one folder in each run, since there may be years of daily files */
         *strrchr(path, '/') = '\0';
         send_state_remove_old(path, NOTE_AGE_S_MAX);
         l->has_pruned = true;
     }
+}
+
+void send_load_range_save(struct send_load *l, struct load_range *r)
+{
+    const struct load_file *file = &l->file[r->file];
+    char ending[24 + NAME_BYTES];
+
+    r->is_unsaved = false;
+    line_append(l, file->note, r, "");
+    snprintf(ending, sizeof ending, "%ju %s", (uintmax_t)file->bytes, file->note);
+    line_append(l, file->path_note, r, ending);
 }

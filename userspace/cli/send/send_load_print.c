@@ -411,10 +411,14 @@ void send_load_print_replacement(const struct send_load *l)
                    "warning: the cluster has at least %ju other event%s with the source, symbols "
                    "and times of this load, and queries count both",
                    (uintmax_t)l->other_rows, l->other_rows == 1 ? "" : "s");
+    if (l->is_revised)
+        send_error(0, "warning: some bars of this load have been revised by a later load, and "
+                      "queries show those revisions");
     if (!l->is_refused && !l->needs_replacing) {
         earlier_print(l);
-        if (l->other_rows > 0)
-            replace_print(l, "if this load corrects those events");
+        if (l->other_rows > 0 || l->is_revised)
+            replace_print(
+                l, "if this load corrects those events, and they belong to no neighbouring file");
     } else if (can_replace(l) || l->has_foreign) {
         replace_print(l, why);
     } else {

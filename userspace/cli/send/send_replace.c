@@ -9,13 +9,16 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "cli/load/leftovers.h"
 #include "cli/load/stale.h"
 #include "cli/send/send_load.h"
 #include "cli/send/send_tcp.h"
 
 #define SUFFIX_BYTES 24u
 #define UNCHANGED    "nothing was changed"
-#define UNFINISHED   "the replacement is incomplete, and rows may be missing: run the command again"
+#define UNFINISHED                                                                                 \
+    "the replacement is incomplete, and rows may be missing: fix any error above, and run the "    \
+    "command again"
 
 /* The result of one comparison. */
 struct comparison {
@@ -23,12 +26,19 @@ struct comparison {
     uint64_t elsewhere; /* those of them whose copy has another source */
     uint64_t events;    /* visible events in the cover */
     uint64_t id_bytes_max;
+    uint64_t kept;        /* copies in the rows' own sources that are older than this run */
+    uint64_t first_index; /* the first record with such a copy */
+    uint64_t shown_from_ns, shown_to_ns, missing_from_ns;
 };
 
 struct send_replace {
     struct file_rows rows;
     struct comparison found;
     uint64_t missing; /* rows that had no copy before the replacement */
+    uint64_t before;  /* the log's end after the first comparison; 0 until then */
+    struct leftovers earlier;
+    uint64_t earlier_from_ns; /* leftovers before this time get no warning */
+    struct tie_order ties;
     struct cli_options admin;
     char socket[pb_membersize(struct rows_known, admin_socket)];
     struct stale_plan plan;
@@ -56,8 +66,11 @@ static void rows_fini(struct file_rows *rows)
 
 void send_replace_close(struct send_replace *p)
 {
-    if (p != NULL)
-        rows_fini(&p->rows);
+    if (p == NULL)
+        return;
+    rows_fini(&p->rows);
+    leftovers_fini(&p->earlier);
+    tie_order_fini(&p->ties);
     free(p);
 }
 
@@ -94,6 +107,33 @@ static int row_add(struct send_run *r)
     return 1;
 }
 
+static void verdict_take(struct send_replace *p, const struct row_fields *f,
+                         const struct row_verdict *v, bool is_elsewhere)
+{
+    struct comparison *found = &p->found;
+
+    if (v->state < ROW_COPIED) {
+        found->missing_from_ns = MIN(found->missing_from_ns ?: f->ns, f->ns);
+        return;
+    }
+    uint64_t *row = digest_map_find(&p->rows.contents, row_digest_make(f).name);
+
+    if (*row & FILE_ROW_SHOWN)
+        return;
+    *row |= FILE_ROW_SHOWN;
+    found->shown++;
+    found->elsewhere += is_elsewhere;
+    if (is_elsewhere)
+        return;
+    found->kept += p->before == 0 || v->index <= p->before;
+    found->first_index = MIN(found->first_index ?: v->index, v->index);
+    found->shown_from_ns = MIN(found->shown_from_ns ?: f->ns, f->ns);
+    found->shown_to_ns = MAX(found->shown_to_ns, f->ns);
+    if (p->before == 0)
+        leftovers_add(&p->earlier, v->index, v->index);
+    tie_order_add(&p->ties, f, v);
+}
+
 static int member_compare(struct send_run *r)
 {
     const struct send_compare *c = r->compare;
@@ -114,16 +154,8 @@ static int member_compare(struct send_run *r)
 
         if (e < 0)
             return send_compare_fail(r, e);
-        for (size_t i = 0; i < b->n; i++) {
-            if (c->verdict[i].state < ROW_COPIED)
-                continue;
-            uint64_t *row = digest_map_find(&p->rows.contents, row_digest_make(&c->row[i]).name);
-            const bool is_first = (*row & FILE_ROW_SHOWN) == 0;
-
-            p->found.shown += is_first;
-            p->found.elsewhere += is_first && c->is_elsewhere[i];
-            *row |= FILE_ROW_SHOWN;
-        }
+        for (size_t i = 0; i < b->n; i++)
+            verdict_take(p, &c->row[i], &c->verdict[i], c->is_elsewhere[i]);
     }
     return 0;
 }
@@ -137,6 +169,7 @@ static int files_compare(struct send_run *r)
 
     pass_begin(r);
     rows_fini(&p->rows);
+    tie_order_fini(&p->ties);
     p->found = (struct comparison){ 0 };
     e->only_reads = true;
     int more = send_file_next(e);
@@ -152,13 +185,66 @@ static int files_compare(struct send_run *r)
     if (rc != 0 || more < 0)
         return rc ?: send_error(SEND_BAD_INPUT, "%s: %s", e->name, e->error);
     cover_sort(&p->rows.cover);
-    rc = row_check_count(&r->compare->check, &p->rows.cover, &p->found.events);
+    rc = row_check_count(&r->compare->check, &p->rows.cover, NULL, &p->found.events);
     return rc < 0 ? send_compare_fail(r, rc) : 0;
 }
 
 static bool has_stale(const struct comparison *found)
 {
     return found->events != found->shown - found->elsewhere;
+}
+
+/* --- leftovers -------------------------------------------------------------------------------- */
+
+/* A later load from the same path may have left no copy, for example if it has added one row. */
+static void on_path_range(void *replace, const struct load_range *range)
+{
+    struct send_replace *p = replace;
+
+    if (range->first.index > 0 && range->last.index >= p->found.first_index)
+        leftovers_add(&p->earlier, range->first.index, MIN(range->last.index, p->before));
+}
+
+static void earlier_find(struct send_run *r)
+{
+    struct send_replace *p = r->replace;
+
+    p->before = r->compare->check.known.last;
+    if (p->earlier.n > 0)
+        send_load_path_ranges(r->load, on_path_range, p);
+    /* A file that only adds later rows may be a moving window, such as the last 30 days. */
+    if (p->found.missing_from_ns > p->found.shown_to_ns && !has_stale(&p->found))
+        p->earlier_from_ns = p->found.shown_from_ns;
+}
+
+/* `planned` events are still visible, but would be hidden. */
+static void leftovers_warn(struct send_run *r, uint64_t planned)
+{
+    struct send_replace *p = r->replace;
+    struct row_check *check = &r->compare->check;
+    char time[CLI_TIME_BYTES];
+    uint64_t events = 0;
+
+    if (p->earlier.n > 0 &&
+        leftovers_count(&p->earlier, check, &p->rows.cover, p->earlier_from_ns, &events) < 0)
+        send_error(0, "warning: cannot check what is left of the earlier load: %s",
+                   check->via->error);
+    else if (events > p->found.kept + planned)
+        send_error(
+            0,
+            "warning: the earlier load's records, from %ju to %ju, keep %ju event%s outside the "
+            "files' symbols and times. If the correction has removed or moved such rows, they "
+            "still count: hide that load with `sluice withdraw add`, and repeat this command",
+            (uintmax_t)p->earlier.range[0].first,
+            (uintmax_t)p->earlier.range[p->earlier.n - 1].last,
+            (uintmax_t)(events - p->found.kept - planned),
+            events - p->found.kept - planned == 1 ? "" : "s");
+    if (p->ties.misplaced_ns != 0 && planned == 0)
+        send_error(0,
+                   "warning: the rows of %s are stored in another order than in the files, which "
+                   "can change a bar's open or close. To store them in order, hide their load with "
+                   "`sluice withdraw add`, and repeat this command",
+                   cli_time(time, p->ties.misplaced_ns));
 }
 
 /* --- withdrawing ------------------------------------------------------------------------------ */
@@ -239,6 +325,7 @@ int send_replace_begin(struct send_run *r)
 
     strcpy(p->socket, r->compare->check.known.admin_socket);
     p->missing = p->rows.contents.n - p->found.shown;
+    earlier_find(r);
     rc = rc ?: plan_make(r);
     if (rc == 0 && p->plan.n > 0)
         rc = suffix_make(suffix, p->plan.last, p->found.id_bytes_max);
@@ -249,6 +336,8 @@ int send_replace_begin(struct send_run *r)
     if (rc != 0 || send_is_interrupted())
         return send_error(rc ?: SEND_INTERRUPTED, UNCHANGED);
     rc = exit_of(stale_withdraw(&p->plan, r->options->only_plans));
+    if (rc == 0 && r->options->only_plans)
+        leftovers_warn(r, p->plan.events);
     return rc != 0 ? send_error(rc, "%s", r->options->only_plans ? UNCHANGED : UNFINISHED) : 0;
 }
 
@@ -345,7 +434,12 @@ int send_replace_finish(struct send_run *r)
     if (rc == 0 && (has_stale(&p->found) || p->found.shown + t.twins < p->rows.contents.n)) /* L1 */
         rc = send_error(SEND_SOME_REFUSED,
                         "the files or the stored events have changed during this run");
-    return rc != 0 ? send_error(rc, UNFINISHED) : 0;
+    if (rc != 0)
+        return send_error(rc, UNFINISHED);
+    leftovers_warn(r, 0);
+    send_compare_other_sources(r, &p->rows.cover,
+                               p->rows.contents.n - p->found.shown + p->found.elsewhere);
+    return 0;
 }
 
 void send_replace_print(const struct send_run *r)

@@ -341,6 +341,7 @@ static int pace(struct send_run *r, uint64_t sent)
 
 static int batch_send(struct send_run *r)
 {
+    send_compare_early(r);
     const int rc = send_compare_batch(r);
 
     if (rc == 0)

@@ -74,16 +74,34 @@ struct send_compare {
     uint64_t live_ns;   /* a pipe's rows from this time on belong to a live feed */
     bool is_unsupported, has_warned;
 
+    /* The sources in which the run has last looked for twins of its trades. */
+    sluice_v1_TradesQuestion searched;
+    bool has_single_trades; /* each of those rows matches at most one trade */
+
+    /* The result of send_compare_early(). */
+    struct {
+        uint64_t first;   /* the load's first record; 0: not asked yet */
+        uint64_t from_ns; /* the earliest time of the rows so far */
+        bool is_new;      /* before that record, their source had no events from this time on */
+    } early;
+
     /* For the trades of Databento that release 0.4 has stored. */
     struct row_check legacy_check;
     struct digest_map legacy_paired; /* counts the equal rows of the member legacy_member */
     uint64_t legacy_member;
     bool has_warned_of_legacy;
+    uint64_t legacy_elsewhere; /* rows whose copy has another source */
 
     /* The results of send_compare_find() for each event of the batch. */
     struct row_fields row[SEND_BATCH_EVENTS_MAX];
     struct row_verdict verdict[SEND_BATCH_EVENTS_MAX];
     bool is_elsewhere[SEND_BATCH_EVENTS_MAX]; /* the copy has another source */
 };
+
+/* For a run in which up to `matched` rows have their copies in other sources, such as an exchange's
+ * stream. Warns if those sources have more events in the cover. Returns how many of the rows they can
+ * have. */
+uint64_t send_compare_other_sources(struct send_run *r, const struct cover *cover,
+                                    uint64_t matched);
 
 #endif

@@ -193,8 +193,6 @@ static struct row_seen *seen_find(struct row_seen *table, uint64_t digest)
 /* How many equal rows there were before this one. */
 static uint64_t seen_count(struct row_ids *r, uint64_t digest)
 {
-    digest += digest == 0;
-    __builtin_prefetch(&r->before[digest % SLOTS]);
     struct row_seen *s = seen_find(r->now, digest);
 
     if (!s->digest && r->n == ROW_IDS_KEPT) {
@@ -235,6 +233,14 @@ void row_id_put(const char *text, size_t bytes, uint64_t before, sluice_v1_Event
 void row_id_make(struct row_ids *r, sluice_v1_Event *event)
 {
     const size_t bytes = row_id_say(event, !r->lacks_volume, r->text);
+    const uint64_t digest = XXH3_64bits(r->text, bytes) ?: 1;
 
-    row_id_put(r->text, bytes, seen_count(r, XXH3_64bits(r->text, bytes)), event);
+    /* Most rows have no equal one before them, so their id is made while the tables are loaded. */
+    __builtin_prefetch(&r->now[digest % SLOTS]);
+    __builtin_prefetch(&r->before[digest % SLOTS]);
+    row_id_put(r->text, bytes, 0, event);
+    const uint64_t before = seen_count(r, digest);
+
+    if (before > 0)
+        row_id_put(r->text, bytes, before, event);
 }

@@ -11,11 +11,12 @@
 #include "net/trades/known_trades.h"
 
 #define KNOWN_ROWS_MAX     500u
-#define KNOWN_SPANS_MAX    120u
+#define KNOWN_SPANS_MAX    100u
 #define KNOWN_SYMBOLS_MAX  32u
 #define KNOWN_SYMBOL_BYTES 81u /* with the terminating zero */
 #define KNOWN_SOURCE_BYTES 65u
 #define KNOWN_TYPES        128u
+#define KNOWN_REVISED      (UINT64_C(1) << 63)
 
 enum rows_kind {
     ROWS_FIND,
@@ -35,7 +36,11 @@ struct rows_span {
     /* If bar_ns is not 0 and the span has more events than `rows`, the node counts the distinct
      * times of the bars of this length. */
     uint64_t bar_ns, rows;
-    uint8_t type; /* 0: all types and symbols */
+    /* The sum of those rows' row_digest.contents. If the distinct times equal `rows`, but their last
+     * revisions have another sum, the count gets the flag KNOWN_REVISED. */
+    uint64_t contents;
+    uint64_t first, last; /* if not 0, only these records count, with all types and symbols */
+    uint8_t type;         /* 0: all types and symbols */
     char symbol[KNOWN_SYMBOL_BYTES];
     uint8_t unused[6];
 };
@@ -87,7 +92,7 @@ struct rows_known {
     };
 };
 
-_Static_assert(sizeof(struct rows_span) == 120 && sizeof(struct rows_question) == 14608 &&
+_Static_assert(sizeof(struct rows_span) == 144 && sizeof(struct rows_question) == 14608 &&
                    sizeof(struct rows_known) == 8400,
                "are sent");
 _Static_assert(sizeof(struct rows_question) <= pb_membersize(sluice_v1_TradesQuestion, rows.bytes),

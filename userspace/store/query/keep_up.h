@@ -13,6 +13,9 @@
 
 /* Says that a user's query follows. The node's own queries do not call this. */
 void parts_watch(struct parts *p);
+/* While this is on, the calling thread's queries do not end a burst's pause of the jobs. It is for
+ * queries that need no record of the burst. */
+void parts_keep_pause(bool is_on);
 /* The monotonic time of the last such call; 0: the parts are not watched. */
 uint64_t parts_watched_ns(const struct parts *p);
 

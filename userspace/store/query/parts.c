@@ -513,12 +513,16 @@ bool parts_unwatch(struct parts *p)
     return true;
 }
 
+static _Thread_local bool keeps_pause;
+
+void parts_keep_pause(bool is_on) { keeps_pause = is_on; }
+
 int parts_get(struct parts *p, uint64_t last, struct part_list *ret)
 {
     int e;
 
     *ret = (struct part_list){ 0 };
-    if (p->owner)
+    if (p->owner && !keeps_pause)
         jobs_demand();
     p->waiting++;
     pthread_mutex_lock(&p->lock);
@@ -619,7 +623,7 @@ int parts_mend(struct parts *p, const struct part *part)
     pthread_mutex_lock(&p->lock);
     while (i < p->n && p->at[i] != part)
         i++;
-    e = i < p->n ? index_make(p->dir, &part->segment, NULL, &image, &bytes) : 0;
+    e = i < p->n ? parts_make_index(p, &part->segment, NULL, &image, &bytes) : 0;
     if (i < p->n && e == 0)
         e = index_take(&x, image, bytes);
     if (x != NULL)

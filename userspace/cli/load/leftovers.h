@@ -1,0 +1,39 @@
+/*
+ * leftovers.h - finds what a replacement cannot correct (docs/design/loads.md): events of the earlier
+ * load outside the cover, and rows of one time that are stored in another order. Both structs begin
+ * as zeros.
+ *
+ * Memory:  16 bytes for each record with copies, and two map entries for each series.
+ */
+#ifndef SLUICE_CLI_LOAD_LEFTOVERS_H
+#define SLUICE_CLI_LOAD_LEFTOVERS_H
+
+#include "cli/load/row_check.h"
+
+/* The records of the files' earlier loads. */
+struct leftovers {
+    struct leftover_range {
+        uint64_t first, last;
+    } * range;
+    size_t n, room;
+};
+
+void leftovers_add(struct leftovers *l, uint64_t first, uint64_t last);
+/* Counts the visible events of the cover's sources in these records, from from_ns on. Fails as
+ * row_check_count() does. */
+int leftovers_count(struct leftovers *l, struct row_check *c, const struct cover *cover,
+                    uint64_t from_ns, uint64_t *ret);
+void leftovers_fini(struct leftovers *l);
+
+struct tie_order {
+    struct digest_map last_ns, last_place; /* of each series */
+    uint64_t misplaced_ns; /* the time of a row that is stored before its predecessor, or 0 */
+};
+
+/* Takes the rows that have a copy, in the order of the files. */
+void tie_order_add(struct tie_order *t, const struct row_fields *row,
+                   const struct row_verdict *copy);
+/* Leaves zeros. */
+void tie_order_fini(struct tie_order *t);
+
+#endif
