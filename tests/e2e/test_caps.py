@@ -24,7 +24,7 @@ def test_gaps_of_removed_events() -> None:
         expect_equal(metrics.count("sluice_cap_limit{"), 19, "caps with a known use")
         prune_all(node)
         wait_until(lambda: node.status().gaps.gaps == 0, "the gaps are dropped")
-        expect_equal(near(node), [], "the caps that are near")
+        expect_equal(near(node), ["producer_runs"], "the caps that are near, while the producers count as active")
         lose_batches(node, 1, "today")
     listed = node.json("gaps", "--dir", node.data, code=1)["gaps"]
     expect_equal([g["producer"] for g in listed], ["today0"], "the gaps of the directory")

@@ -170,9 +170,9 @@ static int turn(struct reporter *r, bool is_last)
 static void pack_news(void *arg)
 {
     struct reporter *r = arg;
+    const bool is_upgraded = cluster_writes(r->p->cluster, PEER_VERSION_GAP_ROOM);
 
-    if (streams_need_widening(store_gaps(r->p->store)) &&
-        cluster_writes(r->p->cluster, PEER_VERSION_GAP_ROOM)) {
+    if (is_upgraded && streams_need_widening(store_gaps(r->p->store))) {
         r->received.head = (struct gaps_head){ .kind = GAPS_WIDEN };
         r->packed_bytes = gaps_entry_bytes(0);
         return;
@@ -180,6 +180,7 @@ static void pack_news(void *arg)
     for (r->packed_bytes = 0; r->packed_n < r->reports_n; r->packed_n++) {
         struct worker_report *w = r->report[r->packed_n];
 
+        w->report.has_final_gaps &= is_upgraded; /* a node of 0.5 would ignore the flag */
         if (w->answer.result != RESULT(AGAIN) ||
             !streams_keep_news(store_gaps(r->p->store), &w->report, job_unix_ns(&r->p->gaps)))
             continue;

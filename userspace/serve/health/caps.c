@@ -20,8 +20,9 @@ static const struct cap_kind {
     const char *name, *unit, *when_full, *remedy;
     uint32_t near; /* the problem begins at this use; 0: at NEAR_PERCENT */
 } kinds[CAPS] = {
-    [CAP_PRODUCER_RUNS] = { "producer_runs", "producer runs with gaps",
-                            "new producers are not tracked", ACCEPT_GAPS },
+    [CAP_PRODUCER_RUNS] = { "producer_runs", "producer runs that are active or have gaps",
+                            "gaps of some producers are missed",
+                            "narrow gaps.producers, " ACCEPT_GAPS },
     [CAP_STREAMS] = { "streams", "streams that are active or have gaps",
                       "new streams are not tracked",
                       "collect fewer symbols or channels, or give up the gaps of delisted symbols "

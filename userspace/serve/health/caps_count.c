@@ -11,6 +11,9 @@
 #include "store/rules/formats.h"
 #include "store/rules/rules.h"
 
+/* A run without gaps gives way in a full table. If it was still active, its next gap is missed. */
+#define ACTIVE_RUN_NS (600 * NS_PER_S)
+
 void caps_count_gaps(struct caps *caps, const struct cluster_gaps *g, bool may_widen,
                      uint64_t now_ns)
 {
@@ -19,7 +22,8 @@ void caps_count_gaps(struct caps *caps, const struct cluster_gaps *g, bool may_w
 
     for (const sluice_v1_ProducerRun *run = g->run; run < g->run + g->runs; run++) {
         if (run->unit == GAPS_BATCHES)
-            runs += missing_has(g, run->id, 0, UINT64_MAX);
+            runs +=
+                run->heard_ns + ACTIVE_RUN_NS > now_ns || missing_has(g, run->id, 0, UINT64_MAX);
         else
             streams += !streams_is_spare(g, run, now_ns);
     }
