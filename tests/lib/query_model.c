@@ -480,6 +480,18 @@ static void expect_no_event_is_read(struct rig *r, const struct query *q)
     assert_int_equal(result.events_read, 0);
 }
 
+/* The saver of books counts from the middle of a part. Other queries must not get that result. */
+static void count_from_second_segment(struct rig *r, struct query q)
+{
+    struct query_count *groups;
+    struct query_result result;
+    size_t n;
+
+    q.first = r->h->list.at[1].first + 1;
+    assert_int_equal(query_counts(r->parts, &q, GROUP_SYMBOL, &groups, &n, &result), 0);
+    free(groups);
+}
+
 void model_expect_cached_totals(struct rig *r, struct sample_random *s, unsigned lists)
 {
     while (lists-- > 0) {
@@ -493,6 +505,7 @@ void model_expect_cached_totals(struct rig *r, struct sample_random *s, unsigned
             struct query *asked = &q[i % 6];
 
             asked->expiry = x;
+            count_from_second_segment(r, *asked);
             model_select_events(r, asked);
             model_expect_counts(r, asked, GROUP_SYMBOL);
             model_expect_counts(r, asked, GROUP_SOURCE);

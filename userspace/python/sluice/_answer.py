@@ -26,7 +26,8 @@ DATE_DOUBTS = {
     "unread-date": "archived bars of the hours before a date were not read, and may include daily bars",
 }
 BAR_WARNINGS = {
-    "stored-bars-left-out": "stored bars were left out, because the range also has trades; with_stored=True uses both, "
+    "stored-bars-left-out": "stored bars were left out, because the range also has trades; with_stored=True uses both "
+                            "if the stored bars fit the periods, "
                             "and type='bar' or 'trade' chooses one",
     "sources-added": "stored bars of several sources were added up, so a volume may count twice; source= chooses one",
     "utc-days": "these bars have the days of UTC, while other queries read a date in New York; give time_zone or "

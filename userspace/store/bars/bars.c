@@ -22,7 +22,8 @@ _Static_assert(BARS_ERROR_BYTES == MAKING_ERROR_BYTES && BARS_ERROR_BYTES >= ZON
 const struct bar_warning_text bar_warning_texts[BAR_WARNINGS] = {
     [BARS_STORED_LEFT_OUT] = { "stored-bars-left-out",
                                "stored bars were left out, because the range also has trades; "
-                               "--with-stored uses both, and --type bar or trade chooses one" },
+                               "--with-stored uses both if the stored bars fit the periods, and "
+                               "--type bar or trade chooses one" },
     [BARS_SOURCES_ADDED] = { "sources-added",
                              "stored bars of several sources were added up, so a volume may count "
                              "twice; --source chooses one" },

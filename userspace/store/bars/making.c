@@ -154,7 +154,7 @@ int making_run(struct making *m, const struct query *q, int (*work)(struct makin
         *m->result = before;
         e = run_begin(&m->run, m->parts, q, m->result) ?: work(m, arg);
         run_end(&m->run);
-    } while (run_again(&m->run, e));
+    } while (run_again(&m->run, &e));
     return run_result(&m->run, e) ?: m->result->late || m->result->full;
 }
 
@@ -273,6 +273,6 @@ bool making_may_have_bars(struct parts *p, const struct query *q)
         for (size_t i = 0; e == 0 && i < run.list.n; i++)
             e = making_part_has(&run, run.list.at[i], PART_HAS_BARS);
         run_end(&run);
-    } while (run_again(&run, e));
+    } while (run_again(&run, &e));
     return e != 0;
 }

@@ -365,8 +365,9 @@ static uint64_t origin_before(const struct indexer *x, size_t i)
     return x->seen[i - 1].origin != 0 ? x->seen[i - 1].origin : x->seen[i].segment.first;
 }
 
-/* Replaces a good index if one with better scores can be made. Otherwise it stays in use. */
-static void renew(struct indexer *x, struct seen *s)
+/* Replaces a good index if one with better scores can be made. Otherwise it stays in use.
+ * Returns false if memory was short, so that the attempt has to be repeated. */
+static bool renew(struct indexer *x, struct seen *s)
 {
     static struct report_limit limit;
     struct reservation memory;
@@ -376,7 +377,7 @@ static void renew(struct indexer *x, struct seen *s)
     if (e == 0)
         e = state_reach(&x->maker.risk, x->dir, s->segment.first, digest, &x->job.thread.stop);
     if (e == 0 && s->origin != 0 && risk_origin(x->maker.risk) >= s->origin)
-        return;
+        return true;
     reserve(x, &memory);
     pthread_mutex_lock(&writing);
     e = e ?: index_save(x->dir, &s->segment, &x->maker);
@@ -384,11 +385,12 @@ static void renew(struct indexer *x, struct seen *s)
     release(x, &memory);
     if (e == 0)
         s->origin = risk_origin(x->maker.risk);
-    else if (e != -ECANCELED && e != -ENOENT)
+    else if (e != -ECANCELED && e != -ENOENT && !budget_is_shortage(e))
         report_every(&limit, AGAIN_NS, REPORT_WARN, "index_not_renewed",
                      "the segment that begins with index %llu keeps its old risk scores until the "
                      "next start: %s",
                      (unsigned long long)s->segment.first, explain(e));
+    return !budget_is_shortage(e);
 }
 
 /* For a while, renews indexes of version 2, and those whose scores began later than their
@@ -407,8 +409,11 @@ static bool renew_some(struct indexer *x)
         if (s->segment.tier != SEALED_PLAIN || origin == 0 || origin == s->tried ||
             (s->origin != 0 && s->origin <= origin))
             continue;
+        if (!renew(x, s)) {
+            job_fail_in_part(&x->job, BUDGET_FAILURE);
+            return worked;
+        }
         s->tried = origin;
-        renew(x, s);
         worked = true;
         if (job_now_ns(&x->job) >= until)
             return true;

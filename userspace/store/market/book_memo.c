@@ -8,6 +8,7 @@
 #include <sys/param.h>
 
 #include "base/decimal.h"
+#include "base/job/budget.h"
 #include "cluster/disk/packed.h"
 #include "proto/event.pb.h"
 #include "store/market/market.h"
@@ -288,11 +289,19 @@ uint64_t book_memo_load(struct parts *p, const struct query *q)
         m->file_history = query_history(q);
     }
     pthread_mutex_unlock(&memo->lock);
-    if (!is_new || saved_read(p, BOOKS_NAME, q, &head, &body) < 0 ||
-        book_memo_parse(p, query_history(q), body.data, body.bytes) < 0)
-        head.last = 0;
+    if (!is_new)
+        return 0;
+    const int e = saved_read(p, BOOKS_NAME, q, &head, &body)
+                      ?: book_memo_parse(p, query_history(q), body.data, body.bytes);
+
     buffer_fini(&body);
-    return head.last;
+    if (budget_is_shortage(e)) { /* the next query tries the file again */
+        m = lock_memo(memo);
+        if (m != NULL)
+            m->file_crc = 0;
+        pthread_mutex_unlock(&memo->lock);
+    }
+    return e < 0 ? 0 : head.last;
 }
 
 static void put_state(struct buffer *body, const struct kept_book *k)

@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
+#include "base/job/budget.h"
 #include "proto/event.pb.h"
 #include "store/market/market.h"
 
@@ -48,9 +49,11 @@ static int count(struct book_saver *s, struct query q)
         names_fini(&s->symbols);
         s->symbols = (struct names){ 0 };
     }
-    if (q.first <= q.last &&
-        query_counts(s->parts, &q, GROUP_SYMBOL, &counts, &n, &result) == -ECANCELED)
-        return -ECANCELED;
+    const int e =
+        q.first <= q.last ? query_counts(s->parts, &q, GROUP_SYMBOL, &counts, &n, &result) : 0;
+
+    if (e == -ECANCELED || budget_is_shortage(e))
+        return e;
     for (size_t i = 0; i < n; i++) {
         const char *symbol = counts[i].name.text;
         const int64_t number = names_get(&s->symbols, 0, symbol, strlen(symbol));
@@ -84,6 +87,8 @@ static int ask(struct book_saver *s, struct query q, struct name *symbol)
         *s->frames = MIN(symbol->uses / FRAME_EVENTS, FRAMES_MAX);
     e = market_give(&market, s->parts, &q, &request, ignore, NULL, &result);
     market_free(market);
+    if (e == BUDGET_SHORT)
+        return e;
     /* -ECANCELED: it needs too much of the archive, or the job ends. */
     work = e == -ECANCELED ? (uint64_t)symbol->uses * RETRY_TIMES : result.events_read / 4;
     s->events += symbol->uses;

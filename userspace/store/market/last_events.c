@@ -657,7 +657,7 @@ int last_events_search(struct last_events *t, struct parts *p, const struct quer
         if (e == 0)
             e = search_list(s, &s->run.list, NULL);
         run_end(&s->run);
-    } while (run_again(&s->run, e));
+    } while (run_again(&s->run, &e));
     e = run_result(&s->run, e);
     free(s);
     for (; t->wanted_n > 0; t->wanted_n--)

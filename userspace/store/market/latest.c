@@ -10,6 +10,7 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
+#include "base/job/budget.h"
 #include "proto/event.pb.h"
 #include "store/index/format/fields.h"
 #include "store/market/latest_file.h"
@@ -178,8 +179,12 @@ static int update_memo(struct market *m, struct parts_memo *kept)
     memo->committed = MAX(memo->committed, q->last);
     if (parts_is_owner(m->parts) && saved_peek(m->parts, LATEST_NAME, &head) == 0 &&
         head.crc != memo->file_crc && head.records > latest_file_records(&memo->table)) {
-        memo->file_crc = head.crc;
-        if (latest_file_load(m->parts, q, &saved, &head) == 0) {
+        const uint32_t crc = head.crc;
+        const int e = latest_file_load(m->parts, q, &saved, &head);
+
+        if (!budget_is_shortage(e))
+            memo->file_crc = crc;
+        if (e == 0) {
             last_events_fini(&memo->table);
             memo->table = saved;
             memo->seen = head.last;

@@ -228,7 +228,7 @@ static int renew(struct latest_saver *s, const struct part_list *list, struct qu
     s->has_given_up |= last_events_bytes(t) > MARKET_MEMO_BYTES;
     if (s->has_given_up)
         return saved_remove(dir, LATEST_NAME);
-    if (searched == -ENOMEM || searched == BUDGET_SHORT)
+    if (budget_is_shortage(searched))
         return searched;
     buffer_reset(body);
     s->index_min = put_table(body, t);

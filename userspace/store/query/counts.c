@@ -347,7 +347,7 @@ int query_counts_together(struct parts *p, const struct query *q, size_t queries
             e = give(c, ret_groups, ret_n);
         run_end(&c->run);
         groups_fini(&c->groups);
-        again = run_again(&c->run, e);
+        again = run_again(&c->run, &e);
     } while (again);
     e = run_result(&c->run, e); /* late or full: there are no groups */
     free(c);

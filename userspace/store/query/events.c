@@ -330,7 +330,7 @@ int query_events(struct parts *p, const struct query *q, bool newest_first, uint
         merge_fini(&m);
         run_end(&m.run);
         after = m.after; /* events that were given are not given again */
-        if (!run_again(&m.run, e))
+        if (!run_again(&m.run, &e))
             return e;
     }
 }
@@ -347,7 +347,7 @@ int query_find_event(struct parts *p, const struct query *q, struct query_place 
         if (e == 0)
             e = run_event_at(&run, place, each, arg);
         run_end(&run);
-    } while (run_again(&run, e));
+    } while (run_again(&run, &e));
     return e;
 }
 
@@ -390,6 +390,6 @@ int query_epoch_at(struct parts *p, const struct query *q, uint64_t index, uint6
         if (e == 0)
             e = epoch_at(&run, index, ret);
         run_end(&run);
-    } while (run_again(&run, e));
+    } while (run_again(&run, &e));
     return e;
 }

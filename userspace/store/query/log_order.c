@@ -245,7 +245,7 @@ bool query_parts_doubt(struct parts *p, uint64_t last, const struct query_cursor
             is_in_doubt = query_cursor_is_in_doubt(&log, c, ret_warning);
         source_close(&s);
         run_end(&s.run);
-    } while (run_again(&s.run, -EILSEQ)); /* only if an index was damaged */
+    } while (run_again(&s.run, &(int){ -EILSEQ })); /* only if an index was damaged */
     free(s.plain);
     return is_in_doubt && ret_warning->code != FOLLOW_NOT_READY;
 }
@@ -325,7 +325,7 @@ int query_log_order(struct parts *p, const struct query *q, uint64_t limit,
         if (e == 0)
             e = follow(&s);
         run_end(&s.run);
-    } while (run_again(&s.run, e));
+    } while (run_again(&s.run, &e));
     free(s.plain);
     return run_result(&s.run, e);
 }

@@ -56,13 +56,15 @@ int parts_within_budget(struct parts *p, uint64_t last, int (*bring_up)(struct p
     for (;;) {
         const int e = bring_up(p, last);
 
-        if (e != BUDGET_SHORT || p->tail.file >= 0)
+        if (!budget_is_shortage(e))
             return e;
+        if (p->tail.file >= 0)
+            return BUDGET_SHORT;
         /* The failure has closed the open end, and has left the parts before it without a hole. */
         if (p->n > 0 && p->at[p->n - 1]->next > last)
             return 0;
         if (clock_monotonic_ns() >= until_ns || (r != NULL && r->stop != NULL && *r->stop))
-            return e;
+            return BUDGET_SHORT;
         await_job(p);
     }
 }

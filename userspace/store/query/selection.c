@@ -82,16 +82,20 @@ static bool has_other_stubs(const struct run *r)
     return has;
 }
 
-bool run_again(struct run *r, int e)
+bool run_again(struct run *r, int *e)
 {
     bool again = false;
 
-    if (e == -ENOENT) { /* a pack may have been replaced by one with other segments */
+    if (*e == -ENOENT) { /* a pack may have been replaced by one with other segments */
         parts_look_again(r->parts);
         again = r->frames.moved || has_other_stubs(r);
     }
     if (r->rotten != NULL) {
-        again = e == -EILSEQ && parts_mend(r->parts, r->rotten) == 0;
+        const int repaired = *e == -EILSEQ ? parts_mend(r->parts, r->rotten) : -EILSEQ;
+
+        again = repaired == 0;
+        if (budget_is_shortage(repaired))
+            *e = BUDGET_SHORT;
         parts_put(&r->list);
         r->rotten = NULL;
     }

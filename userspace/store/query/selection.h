@@ -27,8 +27,9 @@ void run_end(struct run *r);
 /* From now on, an opened frame may have no index. Only a selection and run_event_at() can read such
  * a frame, and the selection gives the query's symbol, whatever its row. */
 void run_take_lists(struct run *r);
-/* Is it worth another try after run_end()? Repairs the damaged index. */
-bool run_again(struct run *r, int e);
+/* Is it worth another try after run_end()? Repairs the damaged index. If memory is short for that,
+ * the run's error *e becomes BUDGET_SHORT. */
+bool run_again(struct run *r, int *e);
 
 /* The return value of a query. Ending late or full is no error, because its result says so. */
 int run_result(const struct run *r, int e);

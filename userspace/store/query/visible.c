@@ -5,6 +5,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <sys/param.h>
 #include <xxhash.h>
 
 struct whole_minutes visible_minutes(const struct part *part, uint64_t from_ns, uint64_t to_ns)
@@ -35,6 +36,7 @@ struct unpacked_key visible_key(const struct opened *o, const struct query *q,
 {
     const struct index_header *h = &o->index->header;
     const uint64_t inputs[] = {
+        MAX(q->first, o->part->first),
         o->part->next,
         o->part->form,
         h->version,
