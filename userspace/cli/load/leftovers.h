@@ -1,7 +1,7 @@
 /*
- * leftovers.h - finds what a replacement cannot correct (docs/design/loads.md): events of the earlier
- * load outside the cover, and rows of one time that are stored in another order. Both structs begin
- * as zeros.
+ * leftovers.h - finds what a replacement cannot correct (docs/design/loads.md): events of the
+ * earlier load outside the cover, and rows of one time that are stored in another order. Both
+ * structs begin as zeros.
  *
  * Memory:  16 bytes for each record with copies, and two map entries for each series.
  */

@@ -34,8 +34,8 @@ int row_check_find(struct row_check *c, enum rows_kind kind, const char *source,
                    const struct row_fields *row, size_t n, struct row_verdict *ret);
 /* Returns the highest withdrawn record in the source of a row that has been checked, or 0. */
 uint64_t row_check_withdrawn_last(const struct row_check *c, const struct row_fields *row);
-/* Counts the visible events of a sorted cover, or if `source` is not NULL, those of the same symbols
- * and times in that source. */
+/* Counts the visible events of a sorted cover, or if `source` is not NULL, those of the same
+ * symbols and times in that source. */
 int row_check_count(struct row_check *c, const struct cover *cover, const char *source,
                     uint64_t *ret);
 /* Counts by how many events the spans exceed their rows, without revised bars. It skips a source

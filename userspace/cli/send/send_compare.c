@@ -252,7 +252,8 @@ uint64_t send_compare_other_sources(struct send_run *r, const struct cover *cove
     return MIN(sum, matched);
 }
 
-/* Rows whose copies have another source leave room in their spans, which would conceal a surplus. */
+/* Rows whose copies have another source leave room in their spans, which would conceal a
+ * surplus. */
 static int surplus_correct(struct send_run *r)
 {
     struct send_compare *c = r->compare;

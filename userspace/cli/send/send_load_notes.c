@@ -154,7 +154,8 @@ static bool has_grown_from(const struct send_load *l, unsigned file, const char 
 }
 
 /* Adds the ranges in which other options have stored the file before it grew. A plain send cannot
- * tell whether such options were harmless, so it considers only those since its own were last used. */
+ * tell whether such options were harmless, so it considers only those since its own were last
+ * used. */
 static void shorter_loads_read(struct send_load *l, unsigned file, uint64_t seed)
 {
     FILE *in = note_open(l, l->file[file].path_note);

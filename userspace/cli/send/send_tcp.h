@@ -99,8 +99,8 @@ struct send_compare {
 };
 
 /* For a run in which up to `matched` rows have their copies in other sources, such as an exchange's
- * stream. Warns if those sources have more events in the cover. Returns how many of the rows they can
- * have. */
+ * stream. Warns if those sources have more events in the cover. Returns how many of the rows they
+ * can have. */
 uint64_t send_compare_other_sources(struct send_run *r, const struct cover *cover,
                                     uint64_t matched);
 

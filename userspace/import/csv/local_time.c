@@ -416,8 +416,8 @@ int local_time_ns(const struct local_time *l, const char *text, size_t bytes, ui
         return memchr("T D-", text[used], 4) != NULL
                    ? local_clock_read(l, day, text + used + 1, bytes - used - 1, ret_ns)
                    : 0;
-    /* Beside a date, eight digits are milliseconds, and 9.05.15 may be a time of day. Some days begin
-     * at one o'clock. */
+    /* Beside a date, eight digits are milliseconds, and 9.05.15 may be a time of day. Some days
+     * begin at one o'clock. */
     if (l->zone == NULL || (l->date != NULL && ((used < 8 && used != 5) ||
                                                 (memchr("-/.", text[4], 3) == NULL && used == 8))))
         return 0;

@@ -36,8 +36,8 @@ struct rows_span {
     /* If bar_ns is not 0 and the span has more events than `rows`, the node counts the distinct
      * times of the bars of this length. */
     uint64_t bar_ns, rows;
-    /* The sum of those rows' row_digest.contents. If the distinct times equal `rows`, but their last
-     * revisions have another sum, the count gets the flag KNOWN_REVISED. */
+    /* The sum of those rows' row_digest.contents. If the distinct times equal `rows`, but their
+     * last revisions have another sum, the count gets the flag KNOWN_REVISED. */
     uint64_t contents;
     uint64_t first, last; /* if not 0, only these records count, with all types and symbols */
     uint8_t type;         /* 0: all types and symbols */

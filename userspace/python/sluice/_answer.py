@@ -115,7 +115,8 @@ class Answer:
                 advice = f"drop the events after {back}, and continue there" if back else "begin again"
                 warnings.warn(f"a forced failover may have replaced events: if you began to read before it, {advice}; "
                               "if you began after it, nothing is missing", GapWarning, 4)
-            for code in (response.getheader("Sluice-Warnings") or response.getheader("Sluice-Warning", "")).split(", "):
+            codes = response.getheader("Sluice-Warnings") or response.getheader("Sluice-Warning") or ""
+            for code in codes.split(", "):
                 if doubt := DATE_DOUBTS.get(code):
                     warnings.warn(f"{doubt}; give the daily bars' time_zone, or add 00:00 to the dates", DateWarning, 4)
                 if code in BAR_WARNINGS:
