@@ -27,6 +27,9 @@ class Row(NamedTuple):
     id: str = ""
 
 
+Input = list[Row] | str | pathlib.Path
+
+
 def table(rows: list[Row]) -> str:
     has_ids = bool(rows[0].id)
     return "time,symbol,price,size" + ",id" * has_ids + "\n" + "".join(
@@ -48,19 +51,21 @@ class Source:
         self.node, self.name = node, next(sources)
         self.words = ["--source", self.name, "--address", f"127.0.0.1:{node.port}"]
 
-    def file(self, rows: list[Row] | str) -> str:
+    def file(self, rows: Input) -> str:
+        if isinstance(rows, pathlib.Path):
+            return str(rows)
         path = pathlib.Path(WORK, next(sources) + ".csv")
         path.write_text(rows if isinstance(rows, str) else table(rows))
         return str(path)
 
-    def start(self, rows: list[Row] | str, *words: str, binaries: str = BIN) -> subprocess.Popen:
+    def start(self, rows: Input, *words: str, binaries: str = BIN) -> subprocess.Popen:
         env = {k: v for k, v in os.environ.items() if k != "SLUICE_SOCKET"} | {"XDG_STATE_HOME": WORK}
         process = subprocess.Popen([f"{binaries}/sluice", "send", self.file(rows), "--json-summary", *self.words,
                                     *words], env=env, text=True, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
         at_end(process.kill)
         return process
 
-    def send(self, rows: list[Row] | str, *words: str, code: int | None = 0, binaries: str = BIN) -> dict[str, Any]:
+    def send(self, rows: Input, *words: str, code: int | None = 0, binaries: str = BIN) -> dict[str, Any]:
         process = self.start(rows, *words, binaries=binaries)
         out, said = process.communicate(timeout=WAIT_S)
         assert code in (None, process.returncode), (out, said)
@@ -284,15 +289,22 @@ def test_revised_bars_and_other_lengths_get_no_warning(node: Node) -> None:
 @pytest.mark.parametrize("has_source", [False, True])
 @releases.needs_releases
 def test_databentos_trades_of_release_0_4_count_once(node: Node, has_source: bool) -> None:
+    def trades() -> int:
+        return int(node.cli("query", "--symbol", source.name, "--type", "trade", "--count").stdout)
+
     source = Source(node)
     source.words = source.words[0 if has_source else 2:]
     head = ("ts_recv,ts_event,rtype,publisher_id,instrument_id,action,side,price,size,flags,ts_in_delta,bid_px_00,"
             "ask_px_00,bid_sz_00,ask_sz_00,bid_pb_00,ask_pb_00,symbol\n")
     row = 2 * "2024-03-04T15:00:00.000000500Z," + f"194,22,77,T,N,1.500000000,1,192,0,1.0,2.0,5,6,22,23,{source.name}\n"
     source.send(head + 2 * row, binaries=releases.earlier("905d33d5", "sluice"))
-    for rows, words in (2, ""), (3, "--batch 1"), (3, ""), (3, "--replace"):
+    resumed = pathlib.Path(source.file(head + row + row.replace("2024-03-04", "bad") + 2 * row))
+    source.send(resumed, code=4)
+    assert "other_rows" not in source.send(head + 2 * row) and trades() == 2
+    assert "stored by an earlier run" in source.send(resumed, "--skip-bad", code=4)["said"] and trades() == 3
+    for rows, words in (3, "--batch 1"), (3, ""), (3, "--replace"):
         assert "other_rows" not in source.send(head + rows * row, *words.split())
-        assert int(node.cli("query", "--symbol", source.name, "--type", "trade", "--count").stdout) == rows
+        assert trades() == rows
     if not has_source:
         assert "and 1 more" in source.send(head + row, "--replace")["said"]
 

@@ -558,6 +558,8 @@ int send_compare_find(struct send_run *r);
 int send_compare_fail(struct send_run *r, int e);
 /* Prepares the batch for sending, and asks only if necessary. Returns 0 or an exit code. */
 int send_compare_batch(struct send_run *r);
+/* Has release 0.4 read this file, of Databento's cmbp-1, tcbbo or mbo, as a plain table? */
+bool send_compare_is_legacy(const struct send_events *e);
 /* Called before each batch. It may spare send_compare_end() its questions. */
 void send_compare_early(struct send_run *r);
 /* Sets load->other_rows, after the last receipt of a plain send. */

@@ -61,8 +61,7 @@ void send_compare_cover(struct send_run *r)
 
 /* --- rows ------------------------------------------------------------------------------------- */
 
-/* Has release 0.4 read this file, of Databento's cmbp-1, tcbbo or mbo, as a plain table? */
-static bool is_legacy(const struct send_events *e)
+bool send_compare_is_legacy(const struct send_events *e)
 {
     return e->mapped != NULL && e->mapping_name != NULL &&
            strcmp(e->mapping_name, "databento") == 0 &&
@@ -122,7 +121,7 @@ int send_compare_find(struct send_run *r)
     if (r->replace != NULL || send_tcp_withdrawn_last(r->tcp) > 0)
         e = row_check_find(&c->check, r->replace != NULL ? ROWS_FIND : ROWS_FIND_IF_WITHDRAWN, NULL,
                            c->row, r->batch->n, c->verdict);
-    return e == 0 && is_legacy(&r->events) ? legacy_find(r) : e;
+    return e == 0 && send_compare_is_legacy(&r->events) ? legacy_find(r) : e;
 }
 
 int send_compare_fail(struct send_run *r, int e)
@@ -145,7 +144,8 @@ int send_compare_batch(struct send_run *r)
         c->has_single_trades = r->events.covered_source != NULL;
     }
     if (c == NULL || r->options->generation > 0 || c->is_unsupported ||
-        (r->replace == NULL && send_tcp_withdrawn_last(r->tcp) == 0 && !is_legacy(&r->events)))
+        (r->replace == NULL && send_tcp_withdrawn_last(r->tcp) == 0 &&
+         !send_compare_is_legacy(&r->events)))
         return 0;
     if (!r->load->can_compare) {
         c->is_unsupported = true;
