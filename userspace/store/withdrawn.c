@@ -107,16 +107,15 @@ static bool read_setting(const sluice_v1_Setting *s, struct withdrawal *w)
 /* Returns the length of the text. */
 static size_t write_scope(char ret[SCOPE_BYTES], const struct withdrawal_scope *s)
 {
-    const char *const end = ret + SCOPE_BYTES;
-    char *to = ret;
+    size_t n = 0;
 
     if (s->by_symbol)
-        to += snprintf(to, (size_t)(end - to), "symbol(%zu)=%s ", strlen(s->symbol), s->symbol);
-    to = stpcpy(to, "types=");
+        n = (size_t)snprintf(ret, SCOPE_BYTES, "symbol(%zu)=%s ", strlen(s->symbol), s->symbol);
+    n += (size_t)snprintf(ret + n, SCOPE_BYTES - n, "types=");
     for (unsigned i = 0; i < s->types; i++)
-        to += snprintf(to, (size_t)(end - to), "%s%u", i > 0 ? "," : "", s->type[i]);
-    to += snprintf(to, (size_t)(end - to), " from=%" PRIu64 " to=%" PRIu64, s->from_ns, s->to_ns);
-    return (size_t)(to - ret);
+        n += (size_t)snprintf(ret + n, SCOPE_BYTES - n, "%s%u", i > 0 ? "," : "", s->type[i]);
+    return n + (size_t)snprintf(ret + n, SCOPE_BYTES - n, " from=%" PRIu64 " to=%" PRIu64,
+                                s->from_ns, s->to_ns);
 }
 
 bool withdrawal_to_setting(const struct withdrawal *w, sluice_v1_Setting *ret)

@@ -131,7 +131,7 @@ static void empty_time_find(struct searching *s)
 static int rows_find(struct searching *s)
 {
     const struct rows_question *q = s->question;
-    int e;
+    int e = 0;
 
     s->expiry.withdrawn = NULL; /* the query has to give hidden events, too */
     for (; s->query.symbols < q->symbols; s->query.symbols++)

@@ -21,12 +21,12 @@ static struct exchange_keys *keys(void) { return &rig.reader->channel[CHANNEL_TR
 
 static bool has_all(const struct market *m, uint64_t from_ms, uint64_t to_ms)
 {
-    return memchr(&m->is_covered[from_ms], false, to_ms - from_ms) == NULL;
+    return memchr(&m->is_covered[from_ms], 0, to_ms - from_ms) == NULL;
 }
 
 static bool has_none(const struct market *m, uint64_t from_ms, uint64_t to_ms)
 {
-    return memchr(&m->is_covered[from_ms], true, to_ms - from_ms) == NULL;
+    return memchr(&m->is_covered[from_ms], 1, to_ms - from_ms) == NULL;
 }
 
 static void trade_for(struct market *m, uint64_t period_ms, uint64_t ms)
