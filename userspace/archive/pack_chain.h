@@ -32,7 +32,7 @@ struct pack_chain_link {
     bool has_base;                   /* it has the state before it, or needs none */
     bool cuts_segment;               /* its segments do not continue those of the link before it */
     bool is_frozen;
-    /* What the chain has learnt of the object, so that one request can open it again. */
+    /* The chain keeps these facts of the object, so that one request can open it again. */
     char version[BUCKET_VERSION_BYTES];
     uint64_t bytes, sections_offset, directory_offset;
 };

@@ -26,7 +26,7 @@
 
 #define LOCAL_DATE_BYTES 10u /* YYYY-MM-DD */
 
-/* What the first number of an ambiguous date is. A serial date is a spreadsheet's count of
+/* The order of an ambiguous date's numbers. A serial date is a spreadsheet's count of
  * days, with the time of day as its fraction: 45293.5 is noon on 2024-01-02. */
 enum date_order {
     DATE_ORDER_UNSAID,

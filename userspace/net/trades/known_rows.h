@@ -60,7 +60,7 @@ struct rows_question {
     };
 };
 
-/* What the log has at a row's time. If several values apply, the highest one is given. */
+/* The state of a row in the log. If several values apply, the highest one is given. */
 enum row_state {
     ROW_NEW,
     ROW_DIFFERS,   /* a visible event has the id with a suffix, and other contents */
