@@ -105,11 +105,10 @@ static void without_more_memory_a_worker_goes_on_with_what_it_has(void **state)
     rig_start(&r);
     fd = rig_udp(&r, false);
     leave(8 * MIB);
-    for (; r.snap.blocks_free > 0 || atomic_load(&r.cluster.held) < 2; first++) {
+    /* One event for each block, so that only the later datagrams compete for the buffers. */
+    for (; first < 2; first++) {
         rig_send(fd, event, rig_event(event, sizeof event, 1, 2, first + 1));
-        if (first % 50 == 0)
-            (void)rig_snapshot(&r);
-        assert_true(first < 5000);
+        RIG_WAIT(&r, l && atomic_load(&r.cluster.held) == first + 1);
     }
     bytes = rig_event(event, sizeof event, 2, 1, 1);
     for (unsigned i = 0; i < OTHERS; i++) {
