@@ -8,6 +8,7 @@ import socket
 import pytest
 
 from archive_rig import in_store
+from openapi import check_response
 from sluice_node import WAIT_S, WORK, Node, expect, expect_equal, free_port
 from token_issuer import AUDIENCE, ISSUER, Key, key_set
 
@@ -48,6 +49,7 @@ def ask(path, status=200, **more):
     body = answer.read()
     c.close()
     expect_equal(answer.status, status, "the status of %s, with %r" % (path, body[:300]))
+    check_response(more.get("method", "GET"), path, status, answer.headers["Content-Type"], body)
     return json.loads(body) if body else None
 
 

@@ -15,6 +15,7 @@ from urllib.parse import quote, urlencode
 
 import pytest
 
+from openapi import check_response, resolve
 from sluice_node import ROOT, WAIT_S, Node, Stream, ev, expect, expect_equal, free_port, trade, wait_until
 
 EVENTS = 3000
@@ -37,6 +38,7 @@ def ask(path, status=200, method="GET", **headers):
     body = answer.read()
     c.close()
     expect(answer.status == status, method, path, "gave", answer.status, body[:400])
+    check_response(method, path, status, answer.headers["Content-Type"], body)
     return body, answer.headers
 
 
@@ -232,38 +234,6 @@ def test_described():
                 "barrier": "true", "max-lag-s": 60, "heartbeat-s": 3,
                 "columns": "time", "decimals": 18, "with-quote": "true", "at": "now", "venue": "XNAS", "depth": 5,
                 "after": get("/events?limit=1")["next"]}
-
-    def find(x):
-        while "$ref" in x:
-            at = api
-            for part in x["$ref"].split("/")[1:]:
-                at = at[part]
-            x = at
-        return x
-
-    def check(value, schema, where):
-        schema = find(schema)
-        if "oneOf" in schema:
-            return check(value, next(s for s in schema["oneOf"] if find(s)["required"][0] in value), where)
-        kinds = {"object": dict, "array": list, "string": str, "integer": int, "number": (int, float),
-                 "boolean": bool, "null": type(None)}
-        kind = schema.get("type", [])
-        if kind:
-            expect(any(isinstance(value, kinds[k]) for k in (kind if isinstance(kind, list) else [kind])),
-                   where, "is of the type", kind, "and not", value)
-        expect("const" not in schema or schema["const"] == value, where, "is", schema.get("const"))
-        for name in schema.get("required", []):
-            expect(name in value, where, "has", name)
-        if isinstance(value, dict):
-            for name, s in schema.get("properties", {}).items():
-                if name in value:
-                    check(value[name], s, where + "." + name)
-            known = set(schema.get("properties", value))
-            expect("events" not in known or set(value) <= known, where, "has only described members")
-        for v in value if isinstance(value, list) else []:
-            check(v, schema["items"], where)
-        return None
-
     wait_until(lambda: node.status().signed_status.size == node.status().events, "all events are signed")
     size = node.status().signed_status.size
     special = {"/checkpoints": {"from": 1},
@@ -275,7 +245,7 @@ def test_described():
         if path.startswith(("/rules/", "/trace/", "/deadletters")):  # see test_problems.py
             continue
         operation = methods["get"]
-        parameters = [find(p) for p in operation["parameters"]]
+        parameters = [resolve(p) for p in operation["parameters"]]
         target = path.replace("{place}", examples["after"]).replace("{source}/{id}", "feed-1/t-1")
         target = target.replace("{old}/{new}", "1/%d" % size)
         values = {**examples, **special.get(path, {})}
@@ -291,29 +261,18 @@ def test_described():
             if query.startswith("quote-age-max="):
                 query += "&with-quote=true&columns=price"
             url = target + ("?" + query if query else "")
-            for kind, content in operation["responses"]["200"]["content"].items():
+            for kind in operation["responses"]["200"]["content"]:
                 if "format=" in query and kind != "application/json":
                     continue
                 if "decimals=" in query and "apache" not in kind:
                     continue
                 if query.startswith(("shape=", "times=")) and "apache" in kind:
                     continue
-                body, headers = ask(url, Accept=kind)
+                headers = ask(url, Accept=kind)[1]
                 if "format=" not in query:
                     expect_equal(headers["Content-Type"].split(";")[0], kind, "the type of " + url)
-                if headers["Content-Type"] == "application/json" and "columns=" not in query:
-                    check(json.loads(body), content["schema"], url)
         if parameters and "{" not in path:
-            check(get(target + "?nonsense=1", 400), operation["responses"]["400"] and
-                  {"$ref": "#/components/schemas/Error"}, path)
-    body = json.dumps({"type": "trade", "source": "feed-api", "timestamp": time.time_ns(), "price": 1.5, "size": 1})
-    c = http.client.HTTPConnection("127.0.0.1", port, timeout=WAIT_S)
-    c.request("POST", "/ingest?durability=quorum", body, {"Content-Type": "application/json"})
-    answer = c.getresponse()
-    expect_equal(answer.status, 200, "POST /ingest")
-    described_answer = api["paths"]["/ingest"]["post"]["responses"]["200"]["content"]["application/json"]
-    check(json.load(answer), described_answer["schema"], "/ingest")
-    c.close()
+            get(target + "?nonsense=1", 400)
     table = []
     for name in ("query_flags.h", "http/parameters.c"):
         with open(os.path.join(ROOT, "userspace/serve", name), encoding="utf-8") as source:
@@ -321,7 +280,7 @@ def test_described():
         table += re.findall(r'ROW\(([A-Z |]+), "([\w-]+)"', text)
     for path, group in (("/events", "EVENTS"), ("/bars", "BARS"), ("/subscribe", "SUBSCRIBE"), ("/latest", "LATEST"),
                         ("/book", "BOOK")):
-        parameters = map(find, api["paths"][path]["get"]["parameters"])
+        parameters = map(resolve, api["paths"][path]["get"]["parameters"])
         expect_equal(sorted(p["name"] for p in parameters if p["in"] == "query"),
                      sorted(name for groups, name in table if group in groups.split(" | ")), "parameters of " + path)
 

@@ -17,6 +17,7 @@ import pytest
 from archive_rig import LARGE, send_large
 from flow_rig import flow, machine
 from kept_node import acknowledge
+from openapi import check_response
 from rule_rig import ingestion_id, lines, put, reaches, send
 from sluice_cluster import Cluster
 from sluice_node import BIN, WAIT_S, WORK, Node, Stream, ev, expect, expect_equal, free_port, stored, trade, wait_until
@@ -52,6 +53,7 @@ def get(path, status=200, at=None):
         text = answer.read().decode()
     expect_equal(answer.status, status or answer.status, "the status of %s: %s" % (path, text))
     expect(not any(secret in text for secret in SECRETS), path, "shows a secret:", text)
+    check_response("GET", path, answer.status, answer.headers["Content-Type"], text)
     return json.loads(text)
 
 

@@ -9,6 +9,7 @@ import requests
 
 from archive_rig import EAGER, freed
 from kept_node import subscribed
+from openapi import check_response
 from rule_rig import QUICK, put, reaches, send
 from sluice_cluster import Cluster, Pki
 from sluice_node import WAIT_S, WORK, Node, Stream, expect, expect_equal, free_port, trade, wait_until
@@ -32,6 +33,7 @@ def shared():
 def get(path, token=None, status=200):
     answer = requests.get(URL + path, headers={"Authorization": "Bearer " + token} if token else {}, timeout=WAIT_S)
     expect_equal(answer.status_code, status, path + ": " + answer.text)
+    check_response("GET", path, status, answer.headers["Content-Type"], answer.content)
     return answer.json()
 
 
