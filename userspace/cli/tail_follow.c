@@ -56,18 +56,6 @@ static bool can_move(const struct tailing *t)
     return reach_has_others() && t->request->tail.follow && t->request->tail.from_index != 0;
 }
 
-/* Returns the content of a length-delimited field, which is empty if the message lacks it. */
-static struct wire field_of(struct wire message, uint32_t wanted)
-{
-    const uint8_t *data;
-    uint32_t field, bytes;
-
-    while (wire_next_bytes(&message, &field, &data, &bytes))
-        if (field == wanted)
-            return wire_init(data, bytes);
-    return wire_init((const uint8_t *)"", 0);
-}
-
 static int position_of(const struct admin_response *response, struct ingestion_id *ret)
 {
     char text[POSITION_TEXT_BYTES] = "";
@@ -77,8 +65,8 @@ static int position_of(const struct admin_response *response, struct ingestion_i
     if (response->which != ADMIN_BODY_EVENT ||
         admin_event_decode(&e, response->body, response->body_bytes) < 0)
         return cli_unreadable();
-    id = field_of(wire_init(e.event, e.event_bytes), sluice_v1_Event_enrichment_tag);
-    id = field_of(id, sluice_v1_Enrichment_ingestion_id_tag);
+    id = wire_find(wire_init(e.event, e.event_bytes), sluice_v1_Event_enrichment_tag);
+    id = wire_find(id, sluice_v1_Enrichment_ingestion_id_tag);
     memcpy(text, id.at, MIN(wire_left(&id), sizeof text - 1));
     return ingestion_id_parse(ret, text) == 0 ? CLI_OK : cli_unreadable();
 }

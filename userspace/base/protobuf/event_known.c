@@ -46,19 +46,6 @@ bool event_trade_amends(const uint8_t *trade, size_t bytes)
     return texts == 1;
 }
 
-/* The content of the first length-delimited field with that number; empty if there is none. */
-static struct wire message_in(struct wire w, uint32_t wanted)
-{
-    const uint8_t *data;
-    uint32_t number, bytes;
-
-    while (wire_next_bytes(&w, &number, &data, &bytes)) {
-        if (number == wanted)
-            return wire_init(data, bytes);
-    }
-    return wire_init(NULL, 0);
-}
-
 static bool has_number(struct wire w, uint32_t wanted)
 {
     uint32_t number;
@@ -73,7 +60,7 @@ static bool has_number(struct wire w, uint32_t wanted)
 
 bool event_may_be_trade(const uint8_t *event, size_t bytes)
 {
-    const struct wire trade = message_in(wire_init(event, bytes), sluice_v1_Event_trade_tag);
+    const struct wire trade = wire_find(wire_init(event, bytes), sluice_v1_Event_trade_tag);
 
     return event_trade_amends(trade.at, wire_left(&trade)) &&
            (has_number(trade, sluice_v1_Trade_price_tag) ||
@@ -119,8 +106,8 @@ size_t event_known_copy(uint8_t *to, const uint8_t *event, size_t bytes)
 {
     const uint32_t left_out = event_is_bar(event, bytes) ? 0 : 1u << sluice_v1_Event_bar_tag;
     const struct wire all = wire_init(event, bytes);
-    const struct wire trade = message_in(all, sluice_v1_Event_trade_tag);
-    const struct wire added = message_in(all, sluice_v1_Event_enrichment_tag);
+    const struct wire trade = wire_find(all, sluice_v1_Event_trade_tag);
+    const struct wire added = wire_find(all, sluice_v1_Event_enrichment_tag);
     const uint8_t *end = fields_copy(to, all, left_out,
                                      !event_trade_amends(trade.at, wire_left(&trade)) ||
                                          event_has_own_trade_fields(added.at, wire_left(&added)));

@@ -125,7 +125,21 @@ static inline bool wire_next_bytes(struct wire *w, uint32_t *ret_field, const ui
     return false;
 }
 
-/* The same for the next varint. */
+/* Returns the content of the first length-delimited field with this number. The content is empty if
+ * the message has no such field. */
+static inline struct wire wire_find(struct wire message, uint32_t wanted)
+{
+    const uint8_t *data;
+    uint32_t field, bytes;
+
+    while (wire_next_bytes(&message, &field, &data, &bytes)) {
+        if (field == wanted)
+            return wire_init(data, bytes);
+    }
+    return wire_init(NULL, 0);
+}
+
+/* Moves to the next varint field, past all others. False at the end, too. */
 static inline bool wire_next_varint(struct wire *w, uint32_t *ret_field, uint64_t *ret)
 {
     unsigned type;
@@ -154,6 +168,7 @@ static inline uint8_t *wire_put_varint(uint8_t *to, uint64_t v)
  * left out. */
 static inline uint8_t *wire_put_number(uint8_t *to, unsigned field, uint64_t value)
 {
+    assert(field >= 1 && field < 16);
     if (value == 0)
         return to;
     *to++ = (uint8_t)(field << 3 | WIRE_VARINT);
@@ -162,6 +177,7 @@ static inline uint8_t *wire_put_number(uint8_t *to, unsigned field, uint64_t val
 
 static inline uint8_t *wire_put_fixed64(uint8_t *to, unsigned field, uint64_t value)
 {
+    assert(field >= 1 && field < 16);
     if (value == 0)
         return to;
     *to++ = (uint8_t)(field << 3 | WIRE_FIXED64);

@@ -104,19 +104,6 @@ bool send_hidden_is_watching(const struct send_events *e)
 
 /* --- rows ----------------------------------------------------------------------------------- */
 
-/* Returns the contents of a message's text or nested message, which are empty if it has none. */
-static struct wire field_find(struct wire message, uint32_t wanted)
-{
-    const uint8_t *at;
-    uint32_t field, bytes;
-
-    while (wire_next_bytes(&message, &field, &at, &bytes)) {
-        if (field == wanted)
-            return wire_init(at, bytes);
-    }
-    return wire_init(NULL, 0);
-}
-
 /* A table's value is in its row. That of JSON is known only if it has become an attribute. */
 static struct wire cell_find(const struct send_events *e, struct wire event, unsigned column)
 {
@@ -131,10 +118,10 @@ static struct wire cell_find(const struct send_events *e, struct wire event, uns
         if (field != sluice_v1_Event_attributes_tag)
             continue;
         const struct wire key =
-            field_find(wire_init(at, bytes), sluice_v1_Event_AttributesEntry_key_tag);
+            wire_find(wire_init(at, bytes), sluice_v1_Event_AttributesEntry_key_tag);
 
         if (wire_left(&key) == strlen(dot + 1) && memcmp(key.at, dot + 1, wire_left(&key)) == 0)
-            return field_find(wire_init(at, bytes), sluice_v1_Event_AttributesEntry_value_tag);
+            return wire_find(wire_init(at, bytes), sluice_v1_Event_AttributesEntry_value_tag);
     }
     return wire_init(NULL, 0);
 }
@@ -262,13 +249,13 @@ void send_hidden_check(struct send_events *e, const void *data, size_t bytes)
     if (h->has_warned || (e->is_json && e->mapping_name != NULL))
         return;
     const struct wire event = wire_init(data, bytes),
-                      bar = field_find(event, sluice_v1_Event_bar_tag);
+                      bar = wire_find(event, sluice_v1_Event_bar_tag);
     const struct row row = row_make(e, event, bar), *earlier = row_find_or_add(h, row);
 
     h->has_bars |= wire_left(&bar) > 0;
     if (earlier == NULL || earlier->values == row.values)
         return;
-    const struct wire symbol = field_find(event, sluice_v1_Event_symbol_tag);
+    const struct wire symbol = wire_find(event, sluice_v1_Event_symbol_tag);
 
     h->has_warned = true;
     fprintf(stderr,

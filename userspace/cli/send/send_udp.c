@@ -464,15 +464,9 @@ static void waiting_add(struct send_udp *u, const uint8_t *data, size_t bytes, u
 
 static bool has_id(const void *event, size_t bytes)
 {
-    struct wire w = wire_init(event, bytes);
-    const uint8_t *data;
-    uint32_t field, length;
+    const struct wire id = wire_find(wire_init(event, bytes), sluice_v1_Event_id_tag);
 
-    while (wire_next_bytes(&w, &field, &data, &length)) {
-        if (field == sluice_v1_Event_id_tag)
-            return length > 0;
-    }
-    return false;
+    return wire_left(&id) > 0;
 }
 
 static uint8_t *id_put(struct send_udp *u, uint8_t *at)
