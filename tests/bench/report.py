@@ -91,7 +91,8 @@ PLOT_FILE = "latency.svg"
 PLOT_WORDS = "Receipt latency over throughput, for one node and for three"
 CLASS_PAIRS = 5  # bench_class.c prints only the median, the lowest and the highest of them
 NATS = "peers PEERS='nats nats-sync' PEERS_PARTS="
-OLD_BUILD = os.environ.get("SLUICE_BENCH_RELEASE", "build/commit-4a20594d/build/release")
+LAST_RELEASE = (Path(__file__).parents[1] / "released/releases.txt").read_text().split()[-1]
+OLD_BUILD = os.environ.get("SLUICE_BENCH_RELEASE", f"build/commit-{LAST_RELEASE}/build/release")
 RELEASE = (f"release SLUICE_BENCH_ARGUMENTS='{OLD_BUILD} build/release' SLUICE_BENCH_EVENTS=2000000 "
            "SLUICE_BENCH_RELEASE_ONLY=")
 THREE_RUNS = " SLUICE_BENCH_PAIRS=3"

@@ -10,12 +10,14 @@ import subprocess
 import pytest
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-RELEASES = ("dd0f6d2", "d02f2c5", "c889112c", "905d33d5", "4a20594d")
+with open(os.path.join(ROOT, "tests/released/releases.txt"), encoding="ascii") as listing:
+    COMMITS = dict(line.split() for line in listing if not line.startswith("#"))
 
 
 def why_not_built():
     """Why the releases cannot be built here, or an empty text."""
-    if subprocess.run(["git", "-C", ROOT, "cat-file", "-e", RELEASES[0]], capture_output=True, check=False).returncode:
+    if subprocess.run(["git", "-C", ROOT, "cat-file", "-e", COMMITS["0.1"]], capture_output=True,
+                      check=False).returncode:
         return "earlier releases are built from the repository's history, which is not here"
     if not os.path.exists("/usr/share/llhttp/llhttp.c"):
         return "earlier releases need the C source of llhttp, as Debian 12 has it in node-llhttp"
@@ -27,11 +29,11 @@ WHY_SKIPPED = (why_not_built() if os.environ.get("SLUICE_RELEASES") == "1" else
 needs_releases = pytest.mark.skipif(bool(WHY_SKIPPED), reason=WHY_SKIPPED)
 
 
-def earlier(commit, program="sluiced"):
-    """The binaries of a released commit."""
+def earlier(version, program="sluiced"):
+    """The binaries of a release, such as "0.4"."""
     if WHY_SKIPPED:
         pytest.skip(WHY_SKIPPED)
-    return build(commit, program)
+    return build(COMMITS[version], program)
 
 
 def build(commit, program="sluiced"):
@@ -51,5 +53,5 @@ def build(commit, program="sluiced"):
 
 
 if __name__ == "__main__" and not why_not_built():
-    for release in RELEASES:
+    for release in COMMITS.values():
         build(release)

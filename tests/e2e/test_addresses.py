@@ -89,7 +89,7 @@ def test_refused_replacement_changes_nothing():
 @needs_releases
 def test_beside_an_earlier_release():
     cluster = Cluster("beside", tls=False)
-    cluster[2].binaries = earlier("c889112c")
+    cluster[2].binaries = earlier("0.3")
     cluster[2].configure({**cluster[2].keys, "peer.election_ms": 10000})  # it does not lead
     cluster.start()
     cluster.init()

@@ -127,7 +127,7 @@ def test_position_that_was_not_saved(original):
 def test_back_to_0_3(prunes):
     """what release 0.3 adds to the files, without digests, is not taken for an edit"""
     node = Node("back-%d" % prunes, **SMALL)
-    for turn, binaries in enumerate([earlier("c889112c"), BIN] * 2):
+    for turn, binaries in enumerate([earlier("0.3"), BIN] * 2):
         node.binaries = binaries
         with node:
             node.set("gaps.wait_ms", str(501 + turn))
@@ -150,12 +150,12 @@ def test_day_that_0_3_has_removed():
     def with_old_day(name, **more):
         node = Node(name, **SMALL, **more)
         node.wrap = wrong_clock(-33 * 86400)
-        for node.binaries in earlier("c889112c"), BIN:
+        for node.binaries in earlier("0.3"), BIN:
             with node:
                 node.set("gaps.wait_ms", "501")
                 node.cli("audit", "list")
         old, = pathlib.Path(node.data, "trail").glob("*.jsonl")
-        node.wrap, node.binaries = (), earlier("c889112c")
+        node.wrap, node.binaries = (), earlier("0.3")
         with node:
             node.set("gaps.wait_ms", "502")
             node.cli("audit", "list")

@@ -141,7 +141,7 @@ def test_change_of_concurrency():
 def test_passing_waits_for_the_upgrade():
     """a leader of 0.3 would forget which events have passed"""
     old = Node("upgraded")
-    old.binaries = earlier("c889112c")
+    old.binaries = earlier("0.3")
     old.start()
     old.stop()
     old.binaries = BIN

@@ -41,7 +41,7 @@ def test_beside_the_previous_release() -> None:
     """beside 0.5, the tables stay the same and an untracked book is doubtful; the finish makes room"""
     cluster = Cluster("mixed", 3, tls=False)
     for member in cluster:
-        member.binaries = earlier("4a20594d")
+        member.binaries = earlier("0.5")
     cluster.start()
     cluster.init(1)
     cluster.healthy()

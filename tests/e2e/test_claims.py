@@ -119,7 +119,7 @@ def test_copy_of_release_without_heads(case):
         node.insist("log", "prune", "--before", str(last), "--yes")
     node, bucket = in_directory("headless-" + case)
     node.configure({key: value for key, value in node.keys.items() if key != "archive.remove_after_s"})
-    node.binaries = earlier("c889112c")
+    node.binaries = earlier("0.3")
     with node:
         freed(node, send(node, "both"))
     copy, common = copy_of(node), files(bucket / "catalog")

@@ -101,7 +101,7 @@ def test_a_standby_stores_its_datagrams_after_a_failover() -> None:
     cluster.stop()
 
 
-@pytest.mark.parametrize("release", [None, pytest.param("4a20594d", marks=releases.needs_releases)])
+@pytest.mark.parametrize("release", [None, pytest.param("0.5", marks=releases.needs_releases)])
 def test_a_commit_after_the_refusal_doubles_nothing(release: str | None) -> None:
     """The leader appends the first attempts, but they are committed only after the standby has queued them."""
     cluster = Cluster("late-%s" % release, 4, second_region=4)

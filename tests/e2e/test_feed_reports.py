@@ -144,7 +144,7 @@ def test_sources_of_others() -> None:
 def test_unfinished_upgrade() -> None:
     """no report is written while a node can go back to a release that would overlook it"""
     node = Node("upgraded")
-    node.binaries = earlier("c889112c")
+    node.binaries = earlier("0.3")
     with node, node.stream() as s:
         expect(not s.welcome.knows_feeds, "an earlier release announces reports")
     node.binaries = BIN

@@ -8,7 +8,7 @@ import requests
 
 from archive_rig import send
 from job_rig import delay, folder, held, hold, holdable, release
-from releases import RELEASES, earlier, needs_releases
+from releases import earlier, needs_releases
 from sluice_node import WAIT_S, Node, expect, expect_equal, free_port, wait_until
 
 
@@ -124,7 +124,7 @@ def test_many_jobs_are_all_shown() -> None:
 
 
 @needs_releases
-@pytest.mark.parametrize("release", RELEASES[3:5])
+@pytest.mark.parametrize("release", ["0.4", "0.5"])
 def test_many_jobs_beside_earlier_releases(release: str) -> None:
     """the commands of 0.4 and 0.5 read a node with over 40 jobs, and this command reads the jobs of their nodes"""
     command = earlier(release, "sluice") + "/sluice"

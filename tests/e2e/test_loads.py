@@ -206,7 +206,7 @@ def test_a_sender_that_does_not_compare_cannot_double_a_replaced_file(node: Node
     source, right = Source(node), [Row(0), Row(1), Row(2)]
     source.send([Row(0, price=9), Row(1), Row(2, price=9)])
     source.send(right, "--replace")
-    summary = source.send(right, code=1, binaries=releases.earlier("4a20594d", "sluice"))
+    summary = source.send(right, code=1, binaries=releases.earlier("0.5", "sluice"))
     assert summary["refused_by_reason"] == {"WITHDRAWN": 1} and source.shown() == right  # L5
 
 
@@ -297,7 +297,7 @@ def test_databentos_trades_of_release_0_4_count_once(node: Node, has_source: boo
     head = ("ts_recv,ts_event,rtype,publisher_id,instrument_id,action,side,price,size,flags,ts_in_delta,bid_px_00,"
             "ask_px_00,bid_sz_00,ask_sz_00,bid_pb_00,ask_pb_00,symbol\n")
     row = 2 * "2024-03-04T15:00:00.000000500Z," + f"194,22,77,T,N,1.500000000,1,192,0,1.0,2.0,5,6,22,23,{source.name}\n"
-    source.send(head + 2 * row, binaries=releases.earlier("905d33d5", "sluice"))
+    source.send(head + 2 * row, binaries=releases.earlier("0.4", "sluice"))
     resumed = pathlib.Path(source.file(head + row + row.replace("2024-03-04", "bad") + 2 * row))
     source.send(resumed, code=4)
     assert "other_rows" not in source.send(head + 2 * row) and trades() == 2

@@ -163,7 +163,7 @@ def test_snapshot_at_the_same_path_stays_fenced() -> None:
 @releases.needs_releases
 def test_beside_release_0_5() -> None:
     """0.5 reads the longer files and is no witness, so a move beside it needs take-over"""
-    earlier = releases.earlier("4a20594d")
+    earlier = releases.earlier("0.5")
     cluster, _ = production("mixed", third=earlier)  # the upgrade is unfinished, so a node can go back
     cluster[3].stop()
     cluster[3].binaries = BIN

@@ -55,15 +55,15 @@ def seal(node):
 @pytest.mark.parametrize("kept_by", ["0.2", "0.3 in an index", "0.3 in a pack"])
 def test_stored_trades_of_0_2_give_the_same_answers(kept_by):
     node = Node("stored-" + kept_by[-4:].strip(), log__segment_bytes="1MiB")
-    node.binaries = earlier("d02f2c5")
+    node.binaries = earlier("0.2")
     with node:
         stored(node.port, [trade("OLD", price=99 + n % 3, size=5, trade_id="7") for n in range(300)] + of_0_2("OLD") +
                [trade("OLD", field(12, b"7"), price=900, size=5)])
-        old = subprocess.run([earlier("d02f2c5", "sluice") + "/sluice", "query", "--symbol", "OLD", "--json"],
+        old = subprocess.run([earlier("0.2", "sluice") + "/sluice", "query", "--symbol", "OLD", "--json"],
                              env={"SLUICE_SOCKET": node.socket}, capture_output=True, check=True)
     before = [json.loads(line) for line in old.stdout.splitlines()]
     if kept_by != "0.2":
-        node.binaries = earlier("c889112c")
+        node.binaries = earlier("0.3")
         with node:
             seal(node)
     if kept_by == "0.3 in a pack":
@@ -121,7 +121,7 @@ def test_producers_of_0_2_and_of_0_3_go_on():
 @needs_releases
 def test_producers_of_0_2_go_on_while_the_upgrade_is_unfinished():
     node = Node("unfinished")
-    node.binaries = earlier("d02f2c5")
+    node.binaries = earlier("0.2")
     with node:
         stored(node.port, [trade("REAL", price=1, size=1, trade_id="1")])
     node.binaries = BIN
@@ -130,7 +130,7 @@ def test_producers_of_0_2_go_on_while_the_upgrade_is_unfinished():
         expect_equal(s.batch(own + [trade("REAL", corrects="1", price=2, size=7)]).refused, 0, "refused trades")
         expect_equal([totals(node, "OWN"), totals(node, "REAL")], [(40, 8), (7, 1)], "bars")
         expect_equal(s.batch([trade("EVENT", b"", f, price=1) for f in IN_EVENT]).refused, 0, "refused events")
-    node.binaries = earlier("d02f2c5")
+    node.binaries = earlier("0.2")
     with node:
         expect_equal(len(list(node.tail())), 10 + len(IN_EVENT), "events after the way back")
 

@@ -177,7 +177,7 @@ def test_an_accidental_edit_is_held_back_and_named() -> None:
 def test_edits_beside_nodes_of_the_last_release() -> None:
     cluster = Cluster("mixed", tls=False)
     new, old, other = cluster
-    old.binaries = other.binaries = earlier("4a20594d")
+    old.binaries = other.binaries = earlier("0.5")
     both = entry("ann", "reader") + entry("bob", "reader")
     begin(cluster, both)
     give(new, "")

@@ -25,9 +25,9 @@ seed, _ = seeded()
 pytestmark = needs_releases
 
 
-def begin(cluster, commit):
+def begin(cluster, version):
     for m in cluster:
-        m.binaries = earlier(commit)
+        m.binaries = earlier(version)
     cluster.start()
     cluster.init(1)
     cluster.healthy()
@@ -126,10 +126,10 @@ def set_greeting(member, code):
                       % member.port, code=code)
 
 
-def refuses_earlier(cluster, commit):
+def refuses_earlier(cluster, version):
     """Such a node would refuse a log that has named subscriptions, and skip settings that it does not know."""
     late = cluster.member(7)
-    late.binaries = earlier(commit)
+    late.binaries = earlier(version)
     late.start()
     done = cluster[1].cli("cluster", "add", late.place, code=4)
     expect(b"upgrade it first" in done.stderr, done.stderr)
@@ -192,13 +192,13 @@ def upgrade_regions(cluster, recorders):
     set_greeting(cluster[5], 0)
 
 
-def test_dd0f6d2():
-    """two regions go from dd0f6d2 to this build, node by node, while a leader is killed, and no receipt is lost"""
+def test_from_0_1():
+    """two regions go from 0.1 to this build, node by node, while a leader is killed, and no receipt is lost"""
     cluster = Cluster("regions", 6, second_region=4)
-    begin(cluster, "dd0f6d2")
+    begin(cluster, "0.1")
     with load(cluster, {1: 0, 3: wire.REGION, 5: 0}, events_a_turn=300) as recorders:
         upgrade_regions(cluster, recorders)
-        refuses_earlier(cluster, "dd0f6d2")
+        refuses_earlier(cluster, "0.1")
     for m in cluster:
         check_receipts(m, recorders)
         for setting in (b"type.news", b"risk.size"):
@@ -215,7 +215,7 @@ def test_dd0f6d2():
 def test_upgrade_is_remembered():
     """nodes that have seen all members upgraded prune without one of them, unless they have seen it go back"""
     cluster = Cluster("remembered", 3, tls=False)
-    begin(cluster, "dd0f6d2")
+    begin(cluster, "0.1")
 
     def restart(member, binaries):
         member.stop()
@@ -234,7 +234,7 @@ def test_upgrade_is_remembered():
     for m in cluster:
         restart(m, BIN)
     lose_the_third(upgraded=True)
-    cluster[3].binaries = earlier("dd0f6d2")
+    cluster[3].binaries = earlier("0.1")
     cluster[3].start()
     refuses_to_forget(lose_the_third(upgraded=False))
     cluster[3].binaries = BIN
@@ -257,7 +257,7 @@ def test_earlier_node_is_not_added():
         cluster[n].stop()
         cluster[n].start()
     old = cluster.member(4)
-    old.binaries = earlier("d02f2c5")
+    old.binaries = earlier("0.2")
     old.start()
     refusal = cluster.leader().cli("cluster", "add", old.place, code=4).stderr
     expect(b"upgrade it first" in refusal, "the refusal:", refusal)
@@ -356,12 +356,12 @@ def refuses_recent_parts(member):
 
 
 def test_any_bytes_in_the_field_extra():
-    """d02f2c5 stored `extra` and `bar` as unknown fields, so readers take what is no valid one for none"""
+    """0.2 stored `extra` and `bar` as unknown fields, so readers take what is no valid one for none"""
     fields = [b"\x60\x01", b"\x61" + bytes(8), b"\x65" + bytes(4), field(12, b""), field(12, b"\xff\xff"),
               field(12, field(1, b'{"a":')), field(12, field(1, b'{"\xff":1}') + b"\x10\x01"),
               field(12, b"\x10\x01"), b"\x68\x01", field(13, b"\xff"), field(13, b"\x08\x02")]
     node = Node("any-bytes")
-    node.binaries = earlier("d02f2c5")
+    node.binaries = earlier("0.2")
     with node:
         stored(node.port, [trade("old", b"%d" % n) + f for n, f in enumerate(fields)])
     node.binaries = BIN
@@ -375,9 +375,9 @@ def test_any_bytes_in_the_field_extra():
 
 
 def test_bars():
-    """d02f2c5 refuses options of bars that it would ignore, and its indexes do not hide `sequence`"""
+    """0.2 refuses options of bars that it would ignore, and its indexes do not hide `sequence`"""
     node = Node("old-bars", log__segment_bytes="1MiB")
-    node.binaries = earlier("d02f2c5")
+    node.binaries = earlier("0.2")
     now = time.time_ns()
     with node:
         for n in range(200, 0, -1):
@@ -392,9 +392,9 @@ def test_bars():
 
 
 def test_cancels():
-    """no client hands a cancel or a correction to d02f2c5, which would store it as a trade"""
+    """no client hands a cancel or a correction to 0.2, which would store it as a trade"""
     node = Node("old-cancels")
-    node.binaries = earlier("d02f2c5")
+    node.binaries = earlier("0.2")
     rows = [{"type": "trade", "source": "old", "id": str(n), "timestamp": time.time_ns(), "symbol": "U", "price": 1,
              "size": 1, **more} for n, more in enumerate(({"tradeId": "1"}, {"cancels": "1"}, {"corrects": "1"}))]
     with node, sluice.Client("127.0.0.1:%d" % node.port) as client:
@@ -410,12 +410,12 @@ def test_cancels():
         expect_equal(len(list(node.tail())), 1, "events")
 
 
-def test_d02f2c5():
-    """three nodes go from d02f2c5 to this build with rules, a named subscription and pruning: each release leads"""
+def test_from_0_2():
+    """three nodes go from 0.2 to this build with rules, a named subscription and pruning: each release leads"""
     out = os.path.join(WORK, "out")
     os.makedirs(os.path.join(out, "lost.jsonl"))  # no file can be written there
     cluster = Cluster("three", 3, rules__files_dir=out)
-    begin(cluster, "d02f2c5")
+    begin(cluster, "0.2")
     one, two, three = cluster
     put(one, "kept", "feed", {"file": "kept.jsonl"})
     put(one, "lost", "feed", {"file": "lost.jsonl"}, retry={"attempts": 1}, breaker={"failures": 0})
@@ -445,13 +445,13 @@ def test_d02f2c5():
         m.verify()
 
 
-def test_c889112c():
-    """two regions go from c889112c to this build, back, and up again while a leader is killed, and keep their trail"""
+def test_from_0_3():
+    """two regions go from 0.3 to this build, back, and up again while a leader is killed, and keep their trail"""
     cluster = Cluster("third", 6, second_region=4, audit__sign_interval_s=1)
-    begin(cluster, "c889112c")
+    begin(cluster, "0.3")
     with load(cluster, {1: 0, 3: wire.REGION, 5: 0}, events_a_turn=30) as recorders:
         expect_equal(len(list(guided(cluster, recorders, BIN))), 6, "restarts")
-        expect_equal(len(list(guided(cluster, recorders, earlier("c889112c"), "--back"))), 6, "restarts")
+        expect_equal(len(list(guided(cluster, recorders, earlier("0.3"), "--back"))), 6, "restarts")
         for step, member in enumerate(guided(cluster, recorders, BIN)):
             cluster.healthy()
             expect_equal(with_recent_parts(member, member.number), {0}, "bars and longer values")
@@ -470,17 +470,17 @@ def test_c889112c():
         m.verify()
 
 
-def test_905d33d5():
-    """three nodes go from 905d33d5 to this build while a leader is killed; withdrawals wait, and all can go back"""
+def test_from_0_4():
+    """three nodes go from 0.4 to this build while a leader is killed; withdrawals wait, and all can go back"""
     cluster = Cluster("fourth", 3)
-    begin(cluster, "905d33d5")
+    begin(cluster, "0.4")
     with load(cluster, {1: 0, 3: 0}, events_a_turn=30) as recorders:
         for step, _ in enumerate(guided(cluster, recorders, BIN, old="0.4.0")):
             cluster.healthy()
             if step == 1:
                 kill_the_leader(cluster, recorders)
         cluster[1].cli("withdraw", "undo", "1", code=4)
-        expect_equal(len(list(guided(cluster, recorders, earlier("905d33d5"), "--back", old="0.4.0"))), 3, "restarts")
+        expect_equal(len(list(guided(cluster, recorders, earlier("0.4"), "--back", old="0.4.0"))), 3, "restarts")
     for m in cluster:
         check_receipts(m, recorders)
         m.ledger()
@@ -489,10 +489,10 @@ def test_905d33d5():
         m.verify()
 
 
-def test_4a20594d():
-    """three nodes go from 4a20594d to this build and back; no node finishes the upgrade while another one is old"""
+def test_from_0_5():
+    """three nodes go from 0.5 to this build and back; no node finishes the upgrade while another one is old"""
     cluster = Cluster("fifth", 3)
-    begin(cluster, "4a20594d")
+    begin(cluster, "0.5")
 
     def nobody_finishes():
         cluster.healthy()
@@ -506,7 +506,7 @@ def test_4a20594d():
         for step, _ in enumerate(guided(cluster, recorders, BIN, old="0.5.0")):
             if step < 2:
                 nobody_finishes()
-        expect_equal(len(list(guided(cluster, recorders, earlier("4a20594d"), "--back", old="0.5.0"))), 3, "restarts")
+        expect_equal(len(list(guided(cluster, recorders, earlier("0.5"), "--back", old="0.5.0"))), 3, "restarts")
     for m in cluster:
         check_receipts(m, recorders)
         m.ledger()
@@ -517,19 +517,19 @@ def test_4a20594d():
 
 def test_a_newer_command_finishes_an_earlier_upgrade():
     node = Node("earlier-upgrade")
-    node.binaries = earlier("905d33d5")
+    node.binaries = earlier("0.4")
     node.start()
     node.stop()
-    node.binaries = earlier("4a20594d")
+    node.binaries = earlier("0.5")
     with node:
         expect(b"the upgrade to 0.5.0 is finished" in node.cli("cluster", "upgrade", "finish").stdout, "its release")
         expect(b"still runs release 0.5.0" in node.cli("cluster", "upgrade", "finish", code=4).stderr, "the next one")
 
 
 def test_an_early_node_is_asked_for_the_next_step():
-    """a node of d02f2c5 passes on only a part of each status, which still shows who is done"""
+    """a node of 0.2 passes on only a part of each status, which still shows who is done"""
     cluster = Cluster("asked", tls=False)
-    begin(cluster, "d02f2c5")
+    begin(cluster, "0.2")
     upgrade(cluster, [], cluster[3])
     wait_until(lambda: [m["done"] for m in cluster[1].json("cluster", "upgrade", code=None)["members"]]
                == [False, False, True], "node 3 is done")
@@ -537,10 +537,10 @@ def test_an_early_node_is_asked_for_the_next_step():
 
 
 def test_gaps_are_off():
-    """beside a member of d02f2c5, a node with a feed says why it tracks no gaps"""
+    """beside a member of 0.2, a node with a feed says why it tracks no gaps"""
     cluster = Cluster("feed", 3, tls=False)
     old, new = cluster[1], cluster[2]
-    old.binaries = earlier("d02f2c5")
+    old.binaries = earlier("0.2")
     new.configure({**new.keys, "ingest.feeds.f.a.group": "239.1.1.1:%d" % free_port(),
                    "ingest.feeds.f.a.interface": "lo"})
     cluster.start()
@@ -560,9 +560,9 @@ def test_gaps_are_off():
 
 
 def test_packs():
-    """a log of d02f2c5 is packed only when an operator says so, and that release refuses it from then on"""
+    """a log of 0.2 is packed only when an operator says so, and that release refuses it from then on"""
     node = Node("packs", log__segment_bytes="1MiB")
-    node.binaries = earlier("d02f2c5")
+    node.binaries = earlier("0.2")
     with node, node.stream() as s:
         for i in range(400):
             s.batch([trade("old", b"%d" % i)])
@@ -575,12 +575,12 @@ def test_packs():
         node.cli("config", "set", "log.packs", "on")
         wait_until(lambda: len(list(pathlib.Path(node.data, "log").glob("0*.seg"))) == 1, "the segments are packed")
     node.configure(keys)
-    node.binaries = earlier("d02f2c5")
+    node.binaries = earlier("0.2")
     node.launch()
     expect(node.ended() != 0 and "packs-need-a-later-release" in node.stderr(), node.stderr())
 
     def refused(*args):
-        program = os.path.join(earlier("d02f2c5", "sluice"), "sluice")
+        program = os.path.join(earlier("0.2", "sluice"), "sluice")
         done = subprocess.run([program, *args], capture_output=True, check=False)
         expect(done.stdout == b"" and done.returncode > 0 and b"damaged" in done.stderr, done)
 

@@ -162,7 +162,7 @@ def test_way_back():
     node = Node("upgrades", table__url=url, **EAGER)
     keys = node.keys
     for turn, is_old in enumerate((True, False, True, False)):
-        node.binaries = earlier("c889112c") if is_old else BIN
+        node.binaries = earlier("0.3") if is_old else BIN
         node.configure(keys if is_old else keys | {"table.decimals": 12})
         with node:
             stored(node.port, [tiny(b"%d" % turn, 4, 10)])

@@ -56,7 +56,7 @@ def test_new_clusters_begin_finished():
 def test_back_to_the_second_release():
     """a node of 0.2 writes no trail, bar or pack before the upgrade is finished, and so can go back"""
     node = Node("second", log__segment_bytes="1MiB")
-    node.binaries = earlier("d02f2c5")
+    node.binaries = earlier("0.2")
     keys = node.keys
     with node:
         for n in range(250):
@@ -76,7 +76,7 @@ def test_back_to_the_second_release():
             wait_until(lambda: os.path.exists(os.path.join(node.data, "trail", "pending")), "the trail has tried")
             stored(node.port, [trade("new", b"%d" % time.time_ns())])
     node.configure(keys)
-    node.binaries = earlier("d02f2c5")
+    node.binaries = earlier("0.2")
     with node:
         expect_equal(node.cli("query", "--count").stdout, b"252\n", "events")
     node.configure(archiving)
@@ -94,9 +94,9 @@ def test_back_to_the_second_release():
 def test_third_release_keeps_its_formats():
     """a node that began with 0.2 and has run 0.3 goes on with what that release wrote, and can go back to it"""
     node = Node("third")
-    node.binaries = earlier("d02f2c5")
+    node.binaries = earlier("0.2")
     node.start()
-    restart(node, earlier("c889112c"))
+    restart(node, earlier("0.3"))
     restart(node, BIN)
     expect("upgrade_unfinished" in problems(node), "no reminder")
     expect_equal(bar_reasons(node), [], "a bar")
@@ -107,7 +107,7 @@ def test_third_release_keeps_its_formats():
     expect(b"upgrade finish" in node.cli("format", "set", "new", mapping, code=4).stderr, "a new key of a mapping")
     bus = os.path.join(ROOT, "userspace/import/formats/eventbridge.yaml")
     expect(b"upgrade finish" in node.cli("format", "set", "bus", bus, code=4).stderr, "a new input of a mapping")
-    restart(node, earlier("c889112c"))
+    restart(node, earlier("0.3"))
     expect_equal(node.cli("query", "--count").stdout, b"1\n", "events")
     restart(node, BIN)
     node.cli("cluster", "upgrade", "finish")
@@ -120,7 +120,7 @@ def test_third_release_keeps_its_formats():
 def test_own_trail_folder(fault):
     """a node that lacks its note of the version does not take the folder that it has made for one of 0.3"""
     node = Node(fault)
-    node.binaries = earlier("d02f2c5")
+    node.binaries = earlier("0.2")
     node.start()
     if fault == "unwritten":
         os.mkdir(node.data + "/finished.tmp")  # as on a full disk, the note cannot be written
@@ -142,10 +142,10 @@ def test_one_member_has_run_the_third_release():
     cluster = Cluster("mixed", 3, tls=False)
     one, two, three = cluster
     for m in cluster:
-        m.binaries = earlier("d02f2c5")
+        m.binaries = earlier("0.2")
     cluster.start()
     cluster.init(1)
-    for m, binaries in (three, earlier("c889112c")), (three, BIN), (one, BIN), (two, BIN):
+    for m, binaries in (three, earlier("0.3")), (three, BIN), (one, BIN), (two, BIN):
         cluster.healthy()
         restart(m, binaries)
     cluster.healthy()
@@ -154,7 +154,7 @@ def test_one_member_has_run_the_third_release():
     expect(b"sluice cluster upgrade finish" in said, said)
     expect_equal(bar_reasons(three), [wire.UPGRADE_UNFINISHED], "a bar")
     stored(three.port, [trade("feed", b"1")])
-    restart(one, earlier("d02f2c5"))
+    restart(one, earlier("0.2"))
     cluster.healthy()
     expect_equal(one.cli("query", "--count", "--barrier").stdout, b"1\n", "events")
     cluster.stop()
@@ -165,10 +165,10 @@ def test_all_members_have_run_the_third_release():
     """a cluster that began with 0.2 goes on taking bars, if it took them with 0.3"""
     cluster = Cluster("all", 3, tls=False)
     for m in cluster:
-        m.binaries = earlier("d02f2c5")
+        m.binaries = earlier("0.2")
     cluster.start()
     cluster.init(1)
-    for binaries in earlier("c889112c"), BIN:
+    for binaries in earlier("0.3"), BIN:
         for m in cluster:
             cluster.healthy()
             restart(m, binaries)
@@ -182,7 +182,7 @@ def test_all_members_have_run_the_third_release():
 def test_the_log_keeps_the_finished_upgrade():
     """the upgrade stays finished in a checkpoint, in a base and in a restored log"""
     node = Node("kept", log__segment_bytes="1MiB")
-    node.binaries = earlier("d02f2c5")
+    node.binaries = earlier("0.2")
     node.start()
     restart(node, BIN)
     node.cli("cluster", "upgrade", "finish")
@@ -209,7 +209,7 @@ def test_cluster():
     cluster = Cluster("three", 3, tls=False)
     one, two, three = cluster
     for m in cluster:
-        m.binaries = earlier("c889112c")
+        m.binaries = earlier("0.3")
     cluster.start()
     cluster.init(1)
     cluster.healthy()
@@ -243,13 +243,13 @@ def test_cluster():
     expect(not any("upgrade_unfinished" in problems(m) for m in cluster), "a reminder")
 
     late = cluster.member(4)
-    late.binaries = earlier("c889112c")
+    late.binaries = earlier("0.3")
     late.start()
     said = one.cli("cluster", "add", late.place, code=4).stderr
     expect(b"upgrade it first" in said, said)
     late.stop()
     del cluster.members[4]
-    restart(three, earlier("c889112c"))
+    restart(three, earlier("0.3"))
     wait_until(lambda: b"speaks" in one.cli("cluster", "status", code=None).stdout, "the others refuse the node")
     restart(three, BIN)
     cluster.healthy()
@@ -266,7 +266,7 @@ def test_orphans_wait():
     cluster = Cluster("orphans", 6, tls=False, second_region=4, encryption__keys_file=keys)
     first, second = ([cluster[n] for n in numbers] for numbers in ((1, 2, 3), (4, 5, 6)))
     for m in cluster:
-        m.binaries = earlier("c889112c")
+        m.binaries = earlier("0.3")
     cluster.start()
     cluster.init()
     cluster.healthy()
@@ -288,7 +288,7 @@ def test_orphans_wait():
     for m in first:
         orphan, = glob.glob(os.path.join(m.data, "orphans", "orphan-*"))
         expect(b"set-aside" in m.cli("log", "show", orphan).stdout, "the file needs no key")
-        restart(m, earlier("c889112c"))
+        restart(m, earlier("0.3"))
     cluster[4].cli("cluster", "rejoin")
     expect_equal(cluster[4].json("cluster", "reconcile")["accepted"], 1, "reconciled")
     cluster.stop()

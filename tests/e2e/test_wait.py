@@ -197,7 +197,7 @@ def test_restart():
 @needs_releases
 def test_earlier_release():
     node = Node("earlier", **SMALL)
-    node.binaries = earlier("905d33d5")
+    node.binaries = earlier("0.4")
     with node:
         node.cli("wait", "--ready", "--healthy")
         expect(b"before 0.5" in node.cli("wait", "--for", "applied", code=4).stderr, "the sentence")
