@@ -348,7 +348,7 @@ bench: ## measure: lines of "bench NAME VALUE UNIT"
 	@$(MAKE) -s -j$$(nproc) BUILD=release all benches build/release/wan
 	@tests/bench/run.sh build/release
 
-RELEASE ?= 4a20594d
+RELEASE ?= $(lastword $(file <tests/released/releases.txt))
 bench-page: ## measure for docs/reference/performance.md and the README, and write them (40 minutes, root; PARTS renews some)
 	@deploy/deps.sh test
 	@$(MAKE) -s -j$$(nproc) BUILD=release all benches peers build/release/wan build/commit-$(RELEASE)/build/release/sluiced
@@ -411,7 +411,7 @@ install: all ## install under PREFIX (/usr/local) and /etc/sluice, or all of it 
 	sed -e 's|@BINDIR@|$(BINDIR)|' deploy/systemd/sluice-collect.service >$(DESTDIR)$(UNITDIR)/sluice-collect.service
 	install -D -m644 deploy/systemd/sysusers.conf $(DESTDIR)$(PREFIX)/lib/sysusers.d/sluice.conf
 	install -D -m644 deploy/systemd/tmpfiles.conf $(DESTDIR)$(PREFIX)/lib/tmpfiles.d/sluice.conf
-	install -D -m644 -t $(DOC) README.md CHANGELOG.md STYLE.md LICENSE deploy/systemd/xdp.conf deploy/container/seccomp.json
+	install -D -m644 -t $(DOC) README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md STYLE.md LICENSE deploy/systemd/xdp.conf deploy/container/seccomp.json
 	for d in docs/ docs/*/; do install -D -m644 -t $(DOC)/$$d $$d*.* || exit 1; done
 	install -D -m644 -t $(DOC) deploy/config/multicast.yaml deploy/config/prod.yaml
 	install -D -m644 -t $(DOC)/prometheus deploy/prometheus/prometheus.yml deploy/prometheus/sluice.rules.yml
@@ -438,6 +438,11 @@ cross: ## build for arm64, and run that in an emulator
 
 docs: $(OUT)/sluice $(OUT)/sluiced ## update the generated reference in docs/
 	@deploy/docs/reference.py $(OUT)
+
+.PHONY: docs-site
+docs-site: ## install MkDocs, and build the manual as a searchable site in build/site
+	@deploy/deps.sh site
+	@deploy/docs/build_site.py build/site
 
 tidy: ## check style, layout and dependency direction
 	@tests/tidy.sh

@@ -12,6 +12,7 @@
 #   web           test, a browser and npm, for `make test-web`
 #   ecosystem     test, npm and Go, for `make test-ecosystem`
 #   peers         test, and the programs of others that `make bench-peers` measures
+#   site          only MkDocs, for `make docs-site`
 #   distribution  only what makes an empty Debian (tests/distribution/run.sh)
 #
 # It starts no services. When all is there it does nothing, and needs neither root nor sudo. On Debian 12, libraft comes
@@ -70,8 +71,9 @@ add_set() {
     web) add_set test; add chromium npm ;;
     ecosystem) add_set test; add npm golang-go golang-golang-x-mod-dev ;;
     peers) add_set test; add etcd-server libsqlite3-dev libpq-dev postgresql clickhouse-server influxdb ;;
+    site) add mkdocs mkdocs-material ;;
     distribution) add mmdebstrap debian-archive-keyring ;;
-    *) say "there is no set $1; there are build, test, lint, producers, deb, container, web, ecosystem, peers and distribution"; exit 2 ;;
+    *) say "there is no set $1; there are build, test, lint, producers, deb, container, web, ecosystem, peers, site and distribution"; exit 2 ;;
   esac
 }
 [ $# -gt 0 ] || set -- test lint
