@@ -1,5 +1,5 @@
-"""test_subscriptions.py - the program of read/subscriptions.md reads from a cluster in two regions, which loses its
-leader and then its active region: it misses nothing, has nothing twice, and learns what a failover took back.
+"""test_subscriptions.py - the program of reference/subscription-protocol.md reads from a cluster in two regions, which
+loses its leader and then its active region: it misses nothing, has nothing twice, and learns what a failover took back.
 """
 import json
 import os
@@ -23,7 +23,7 @@ from sluice_node import (ROOT, WAIT_S, WORK, Failed, Node, Stream, at_end, clien
 seed, _ = seeded()
 LATER = {wire.NOT_LEADER, wire.OVERLOADED, wire.STOPPING, wire.REGION_UNREACHABLE}
 recorders: list[Recorder] = []
-with open(os.path.join(ROOT, "docs/read/subscriptions.md"), encoding="utf-8") as page:
+with open(os.path.join(ROOT, "docs/reference/subscription-protocol.md"), encoding="utf-8") as page:
     PROGRAM = re.findall(r"```python\n(.*?)```", page.read(), re.DOTALL)[0]
 
 

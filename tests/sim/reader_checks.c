@@ -8,7 +8,7 @@
  *   - its lag is 0 exactly when no event follows its position
  *
  * Two logs may have entries of one epoch, but of different terms, at the same index
- * (read/subscriptions.md#design). A program may keep such an entry only if its name's position is
+ * (design/subscriptions.md). A program may keep such an entry only if its name's position is
  * past it. history.c checks that the remaining region had votes then.
  */
 #include "tests/sim/readers.h"

@@ -1,5 +1,5 @@
 /*
- * heartbeat.h - the limits by which readers judge a node. read/subscriptions.md has the design, and
+ * heartbeat.h - the limits by which readers judge a node. design/subscriptions.md says why, and
  * the Python package repeats these rules.
  */
 #ifndef SLUICE_NET_HEARTBEAT_H

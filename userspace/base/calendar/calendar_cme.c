@@ -1,6 +1,6 @@
 /*
  * calendar_cme.c - cme: the trade dates of CME Globex for equity indexes, interest rates,
- * currencies, energy and metals. docs/read/sessions.md names the sources.
+ * currencies, energy and metals. docs/reference/market-data.md names the sources.
  *
  * Around holidays, these products halt at different times. The calendar has no early closes, so
  * that it leaves out no product's trades.

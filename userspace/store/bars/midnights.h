@@ -3,7 +3,7 @@
  *
  * A daily bar at such a midnight belongs to the next date in UTC. But vendors also give daily bars
  * the time of an opening, of a close or of noon, and those belong to the same date. The times are
- * listed in docs/read/query.md. They need no tz database, so all nodes read a bar alike.
+ * listed in market-data.md. They need no tz database, so all nodes read a bar alike.
  *
  * Thread:  any.
  * Memory:  New York's zone, from the first use on.

@@ -3,7 +3,7 @@
  *
  * A position is <epoch>-<index>-<slot>: the reader has all that it wants up to there. Epochs only
  * grow with the index, and two logs that have a record of the same epoch at the same index are
- * taken to be equal up to it. read/subscriptions.md#design has the cases, and the one exception.
+ * taken to be equal up to it. design/subscriptions.md has the cases, and the one exception.
  *
  * Thread:  the source's.
  * Errors:  a struct follow_fault. All sentences about positions are made in position.c.

@@ -1,6 +1,6 @@
 /*
  * book_write.h - writes a rebuilt order book as one snapshot event. Its attributes say where it
- * comes from, and why it is doubtful: docs/read/market-state.md lists them.
+ * comes from, and why it is doubtful: docs/reference/market-data.md lists them.
  *
  * Thread:  any.
  * Errors:  -ENOMEM; -ERANGE: its prices have more than 18 digits at one scale.

@@ -1,6 +1,6 @@
 /*
  * formula.h - the risk score of an event, compared with the usual values of its symbol:
- * docs/read/risk.md.
+ * docs/reference/market-data.md.
  *
  * It uses integers only, so every machine has the same result. Prices, sizes and spreads are
  * numbers of 10^-18 (base/decimal.h). Those of events are below 2^124, and so are all results here,
