@@ -66,17 +66,36 @@ def merge(part: str, source: dict[str, Row]) -> str:
     return table(headings, ([row.get(heading, "") for heading in headings] for row in merged))
 
 
+def subcommands(usage: str) -> list[str]:
+    """Returns the names that a command's help lists, such as "status" and "policy set"."""
+    return re.findall(r"^  (\S+(?: \S+)?)  ", usage.partition("\nSubcommands:\n")[2].partition("\n\n")[0], re.M)
+
+
+def sluice_helps(sluice: Path) -> dict[str, str]:
+    """Returns the help of the program, of each command and of each subcommand, by names like "sluice log prune"."""
+    helps = {"sluice": output(sluice, "--help")}
+    for name in sorted(set(output(sluice, "--complete", "").split()) - {"help"}):
+        usage = helps[f"sluice {name}"] = output(sluice, "help", name)
+        helps |= {f"sluice {name} {sub}": output(sluice, "help", name, *sub.split()) for sub in subcommands(usage)}
+    return helps
+
+
 def commands(programs: Path, part: str) -> str:
-    sluice = programs / "sluice"
-    names = sorted(set(output(sluice, "--complete", "").split()) - {"help"})
-    helps = {"sluice": output(sluice, "--help")} | {f"sluice {name}": output(sluice, "help", name) for name in names}
+    def links(names: Iterable[str], prefix: str) -> str:
+        return ",\n".join(f"[{name.removeprefix(prefix)}](#{name.replace(' ', '-')})" for name in names)
+
+    helps = sluice_helps(programs / "sluice")
     helps["sluiced"] = output(programs / "sluiced", "--help")
     helps["sluice-runner"] = output(sys.executable, ROOT / "userspace/runner/sluice_runner.py", "--help")
     shared = "  --socket " + between(helps["sluice status"], "\n  --socket ", "\n  --help ")
-    text = ",\n".join(f"[{name.split()[-1]}](#{name.replace(' ', '-')})" for name in helps)
+    parents = [name for name in helps if name.count(" ") < 2]
+    text = links(parents, "sluice ")
     text += "\n\n## Connection options\n\n" + fence(shared)
     for name, usage in helps.items():
-        text += f"## {name}\n\n" + fence(usage.replace(shared + "\n", ""))
+        text += f"{'##' if name in parents else '###'} {name}\n\n"
+        if subs := subcommands(usage):
+            text += links((f"{name} {sub}" for sub in subs), name + " ") + "\n\n"
+        text += fence(usage.replace(shared + "\n", ""))
         if shared in usage:
             text += "This command also takes the [connection options](#connection-options).\n\n"
     return text

@@ -41,13 +41,20 @@ done_with "man pages of ${#commands[@]} commands"
 
 exits 0 sluice --help
 says '^Set up:'
-for c in $(sluice --complete '' | grep -v '^help$'); do
-  for word in $(sluice --complete "$c" '' | grep '^[a-z]'); do
-    exits 0 sluice "$c" "$word" --help
-    expect "$(sed '/^$/q' "$work/out" | grep '^sluice' | grep -cvw -e "$word")" 0 "others in the help of $c $word"
-    says '^All subcommands'
-  done
+for words in 'cluster --to 2 --help failover' 'cluster --man status failover --help' 'cluster --to=2 failover --help'; do
+  read -ra line <<<"$words"
+  exits 0 sluice "${line[@]}"
+  says '^sluice cluster failover --to'
 done
+exits 2 sluice cluster --back failover
+says '^Try: sluice cluster failover --help'
+exits 2 sluice xdp policy nonsense
+says "there is no 'xdp policy nonsense': get, set"
+# Earlier releases accepted these options, which have no effect.
+exits 3 sluice cluster --yes transfer --socket "$work/none"
+exits 3 sluice config get --dry-run --socket "$work/none"
+exits 3 sluice audit keys --key unused --socket "$work/none"
+XDG_STATE_HOME=$work exits 0 sluice replay --quiet list
 exits 0 sluice help xdp policy suggest
 expect "$(grep -oE '^  --(from|hex|json)' "$work/out" | xargs)" '--from --json' 'the options of a subcommand'
 for words in 'cluster failover' 'cluster resume' 'replay resume' 'gaps list' 'xdp policy promote'; do
@@ -75,6 +82,9 @@ completes 'config --file x s' 'set show'
 completes 'xdp policy ' 'discard get promote set suggest test'
 completes 'xdp policy set ' 'limit source'
 completes 'cluster r' 'reconcile rejoin remove replace resume'
+completes 'xdp ' 'policy status top'
+completes 'cluster upgrade ' finish
+completes 'cluster failover --f' --force
 completes 'status --j' --json
 completes 'status --socket ' ''
 completes 'send --other-columns ' 'keep skip'

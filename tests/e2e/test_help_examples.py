@@ -2,12 +2,16 @@
 
 PLACES puts the test's own paths, addresses and ids in place of the examples'. WAYS says how each example is tried. An
 example fails without being run if it has no way, or if it still names a path or a host that is not the test's.
+
+Further cases compare the options in each subcommand's help with the parser, the man page and shell completion.
 """
 import contextlib
+import functools
 import gzip
 import http.server
 import os
 import re
+import runpy
 import shutil
 import signal
 import socket
@@ -95,19 +99,19 @@ WAYS = [
     Way("sluice table", before="sluice wait --for table"),
     Way("sluice archive"),
     Way("sluice audit"),
-    Way("sluice audit consistent", before="sluice audit checkpoint > friday.checkpoint"),
     Way("sluice debug", before="rm -f node1.tar.gz"),
     Way("tar xzOf"),
     Way("sluice top", add="--once --interval 100"),
     Way("sluice top --once"),
     Way("sluice bench", add="--to <ingest> --rate 1000 --seconds 1"),
     Way("sluice bench --rate", add="--to <ingest>"),
-    Way("sluice cluster status"),
-    Way("sluice cluster upgrade"),
+    *(Way("sluice cluster " + word) for word in ("status", "members", "pause", "resume", "rejoin", "upgrade")),
     Way("sluice rule"),
     Way("sluice deadletter"),
     Way("sluice xdp"),
+    Way("sluice xdp policy discard", before="sluice xdp policy set --shadow bar drop"),
     Way("sluice xdp policy test --hex", codes=(1,), says="drop: source_denied"),
+    Way("sluice xdp policy test --event"),  # after the promotion, which allows its sender
     Way("sluice xdp top", add="--count 1"),
     Way("sluice config"),
     Way("sluice gaps"),
@@ -124,6 +128,14 @@ WAYS = [
     Way("sluice collect okx --probe", add=TO_WEB + " --channels quotes", codes=(1,), says="FAILED"),
     Way("sluice log show", codes=(4,), says="No such file"),
     Way("sluice replay resume", codes=(1,), says="has reached its end"),
+    Way("sluice replay pause", codes=(1,), says="is not running"),
+    Way("sluice replay cancel"),
+    Way("sluice deadletter show", codes=(1,), says="no dead letter"),
+    Way("sluice gaps forget", codes=(1,), says="no such collector"),
+    Way("sluice archive accept-loss", codes=(1,), says="4711"),
+    Way("sluice archive take-over", add="--yes"),
+    Way("sluice cluster manifest", codes=(2,), says="lost.pem: No such file"),
+    *(Way("sluice cluster " + word) for word in ("remove", "orphans", "reconcile")),
     Way("sluice withdraw list"),
     Way("sluice withdraw add", codes=(1, 4), says="record"),
     Way("sluice withdraw undo", codes=(1,), says="no withdrawal 1"),
@@ -158,12 +170,18 @@ def output_of(program: str, *words: str) -> str:
     return subprocess.run([os.path.join(BIN, program), *words], capture_output=True, text=True, check=True).stdout
 
 
+@functools.cache
+def helps() -> dict[str, str]:
+    reference = runpy.run_path(str(Path(__file__).parents[2] / "deploy/docs/reference.py"))
+    return dict(reference["sluice_helps"](Path(BIN) / "sluice"))
+
+
 def all_examples() -> list[str]:
-    """Returns each example once. The help of a subcommand has only examples of its command."""
-    commands = [["sluice", name] for name in output_of("sluice", "--complete", "").split() if name != "help"]
+    """Returns each example once. Subcommands come first, because their examples build on one another."""
+    texts = sorted(helps().values(), key=lambda text: "\nSubcommands:\n" in text)
     lines = []
-    for command in [["sluice"], ["sluiced"], ["sluice-runner"], *commands]:
-        [block] = re.findall(r"^examples?:\n((?:  .*\n)+)", output_of(*command, "--help"), re.MULTILINE | re.IGNORECASE)
+    for text in [output_of("sluiced", "--help"), output_of("sluice-runner", "--help"), *texts]:
+        [block] = re.findall(r"^examples?:\n((?:  .*\n)+)", text, re.MULTILINE | re.IGNORECASE)
         lines += [line.strip() for line in re.sub(r"\\\n *", "", block).splitlines()]
     return list(dict.fromkeys(lines))
 
@@ -282,3 +300,48 @@ def test_every_example_works() -> None:
             failures.append("%s\nexits with %d: %s" % (script, code, said[-400:]))
     if failures:
         pytest.fail("\n".join(failures), pytrace=False)
+
+
+def listed_options(text: str) -> dict[str, str]:
+    """Returns the options that a help text lists, each with the placeholder of its value, or ""."""
+    heads = re.findall(r"^ ((?: --[a-z-]+(?: [A-Z]\S*)?)+)", text, re.MULTILINE)
+    return dict(re.findall(r"(--[a-z-]+)(?: ([A-Z]\S*))?", "".join(heads)))
+
+
+def usage_error(*words: str) -> str:
+    done = subprocess.run([os.path.join(BIN, "sluice"), *words], capture_output=True, text=True, cwd=WORK,
+                          stdin=subprocess.DEVNULL)
+    assert done.returncode == 2, (words, done.stderr)
+    return done.stderr
+
+
+def subcommand_helps() -> dict[str, str]:
+    found = {name: text for name, text in helps().items() if name.count(" ") >= 2}
+    assert {"sluice cluster failover", "sluice xdp policy set", "sluice deploy install"} <= set(found)
+    return found
+
+
+def test_the_help_of_a_subcommand_names_only_options_that_it_takes() -> None:
+    values = {"": [], "ROLE": ["admin"], "PATTERN": [PATTERN], "HOST,...": ["localhost"], "MS": ["100"]}
+    for name, text in subcommand_helps().items():
+        words, options = name.split()[1:], listed_options(text)
+        assert text.startswith(name) and name in text.partition("\nExamples:\n")[2]
+        assert output_of("sluice", *words, "--help") == text
+        assert set(output_of("sluice", "--complete", *words, "--").split()) == set(options), name
+        assert set(re.findall(r"--[a-z-]+", re.sub(r"`sluice [^`]*`", "", text))) == set(options), name
+        # The number of arguments is checked after the options, so a wrong number stops the command before it runs.
+        wrong = [] if name in ("sluice audit verify", "sluice xdp policy set") else ["x"] * 8
+        given = [word for option, value in options.items() if option not in ("--help", "--profile", "--node")
+                 for word in (option, *values.get(value, ["1"]))]
+        assert usage_error(words[0], *given, *words[1:], *wrong) == usage_error(*words, *wrong)
+
+
+def test_every_option_and_subcommand_is_in_a_help_and_in_the_man_page() -> None:
+    for command in {name.split()[1] for name in subcommand_helps()}:
+        family = {name: text for name, text in helps().items() if name.split()[1:2] == [command]}
+        listed = {option for text in family.values() for option in listed_options(text)}
+        # The empty name abbreviates every option, so getopt_long() lists them all as possibilities.
+        parsed = set(re.findall(r"'(--[a-z-]+)'", usage_error(command, "--=")))
+        assert {"--help"} < parsed <= listed, command
+        page = output_of("sluice", "--man", command).replace("\\-", "-")
+        assert [word for word in [*listed, *family] if word not in page] == []

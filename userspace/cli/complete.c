@@ -1,12 +1,8 @@
 /*
  * complete.c - see complete.h.
- *
- * The synopsis of a command is the first paragraph of its help, with lines like "sluice xdp policy
- * get". Words in small letters stand for themselves, and anything else for a value.
  */
 #include "cli/complete.h"
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -18,19 +14,6 @@ void complete_word(const char *begun, const char *word, int bytes)
 
     if ((size_t)bytes >= n && strncmp(word, begun, n) == 0)
         printf("%.*s\n", bytes, word);
-}
-
-static const struct flag *find_flag(const struct command_line *c, const char *word)
-{
-    if (strncmp(word, "--", 2) != 0)
-        return NULL;
-    for (unsigned i = 0; i < FLAG_TABLES_MAX && c->flags[i] != NULL; i++) {
-        for (const struct flag *f = c->flags[i]; f->name != NULL || f->help != NULL; f++) {
-            if (f->name != NULL && strcmp(f->name, word + 2) == 0)
-                return f;
-        }
-    }
-    return NULL;
 }
 
 static void complete_flag(const struct command_line *c, const char *begun)
@@ -60,75 +43,42 @@ static void complete_value(const char *values, const char *begun)
     }
 }
 
-/* The length of the word at `at`, if it stands for itself; with a comma behind it, another one for
- * the same place follows. */
-static int word_bytes(const char *at)
+/* Offers the words that may follow the n arguments. Rows with the same first word are adjacent. */
+static void complete_subcommand(struct subcommands all, char *const arg[], int n, const char *begun)
 {
-    size_t n = strspn(at, SMALL "-");
+    const char *last = "";
 
-    return n > 0 && strchr(" ,\n", at[n]) != NULL ? (int)n : 0;
-}
+    for (size_t i = 0; i < all.n; i++) {
+        const struct subcommand *s = subcommand_at(all, i);
+        const char *rest = subcommand_name_after(s, arg, n);
+        size_t bytes;
 
-/* Compares a line of the synopsis with the words before the last one. Returns the place of the next
- * word, or NULL. */
-static const char *match_line(const char *line, char *const word[], int n)
-{
-    for (int i = 0; i < n; i++) {
-        int bytes = word_bytes(line);
-
-        if (bytes == 0 || strlen(word[i]) != (size_t)bytes || strncmp(line, word[i], (size_t)bytes))
-            return NULL;
-        line += bytes + (line[bytes] == ' ');
-    }
-    return line;
-}
-
-static void complete_synopsis(const struct command_line *c, const char *name, char *const word[],
-                              int n)
-{
-    char begin[64];
-    size_t skip = (size_t)snprintf(begin, sizeof begin, "sluice %s ", name);
-    const char *line = c->about, *last = "";
-
-    for (; line[0] != '\n' && line[0] != '\0'; line += strcspn(line, "\n") + 1) {
-        const char *at = strncmp(line, begin, skip) == 0 ? line + skip : NULL;
-        int bytes;
-
-        at = at != NULL ? match_line(at, word, n - 1) : NULL;
-        while (at != NULL && (bytes = word_bytes(at)) > 0) {
-            /* `set TYPE` and `set source NETWORK` stand below one another. */
-            if (strncmp(last, at, (size_t)bytes + 1) != 0)
-                complete_word(word[n - 1], at, bytes);
-            last = at;
-            at = at[bytes] == ',' ? at + bytes + 2 : NULL;
-        }
-        if (strchr(line, '\n') == NULL)
-            return;
+        if (rest == NULL)
+            continue;
+        bytes = strcspn(rest, " ");
+        if (bytes == 0)
+            complete_value(s->keywords ?: "", begun);
+        else if (strcspn(last, " ") != bytes || strncmp(last, rest, bytes) != 0)
+            complete_word(begun, rest, (int)bytes);
+        last = rest;
     }
 }
 
-void complete_command(const struct command_line *c, const char *name, char *const word[], int n)
+void complete_command(const struct help_tables *t, char *const word[], int n)
 {
-    const struct flag *before = n > 1 ? find_flag(c, word[n - 2]) : NULL;
-    char *plain[16];
-    int plains = 0;
+    const struct flag *before = n > 1 ? help_find_flag(t->command, word[n - 2]) : NULL;
+    char *arg[HELP_ARGUMENTS_MAX] = { NULL };
+    const int args = help_find_arguments(t->command, word, n - 1, arg);
 
     if (before != NULL && before->value != NULL) {
         complete_value(before->value, word[n - 1]);
-        return;
-    }
-    if (word[n - 1][0] == '-') {
-        complete_flag(c, word[n - 1]);
-        return;
-    }
-    for (int i = 0; i < n && plains < 16; i++) {
-        const struct flag *f = i < n - 1 ? find_flag(c, word[i]) : NULL;
+    } else if (word[n - 1][0] == '-') {
+        struct help_page page;
 
-        if (f != NULL)
-            i += f->value != NULL; /* its value is no word of the synopsis */
-        else
-            plain[plains++] = word[i];
+        help_page_init(&page, t, subcommand_find(t->subcommands, arg, args));
+        complete_flag(&page.text, word[n - 1]);
+        help_page_fini(&page);
+    } else {
+        complete_subcommand(t->subcommands, arg, args, word[n - 1]);
     }
-    if (plains > 0)
-        complete_synopsis(c, name, plain, plains);
 }

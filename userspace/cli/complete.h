@@ -13,8 +13,8 @@
 /* Prints word in a line of its own if it begins with `begun`. */
 void complete_word(const char *begun, const char *word, int bytes);
 
-/* The same for a command's options, their values, and the words of its synopsis. word: those behind
- * the command's name, n >= 1. */
-void complete_command(const struct command_line *c, const char *name, char *const word[], int n);
+/* The same for a command's subcommands, options and their values. word: the words after the
+ * command's name, n >= 1. */
+void complete_command(const struct help_tables *t, char *const word[], int n);
 
 #endif

@@ -17,24 +17,14 @@
 #include "cli/print/columns.h"
 
 static const char about[] =
-    "sluice config check FILE          checks a configuration file of sluiced\n"
-    "sluice config show [--file FILE]  shows the configuration of the daemon, or of a file\n"
-    "sluice config get [KEY]           shows the cluster's settings, or one of them\n"
-    "sluice config set KEY VALUE       changes a setting; an empty VALUE restores its default\n"
-    "sluice config history             lists the last 2000 changes: when, and by whom\n"
+    "sluice config SUBCOMMAND [options]\n"
     "\n"
-    "The configuration file belongs to one node. Settings are replicated to all nodes by the\n"
-    "log. Exit code 1 if the file is wrong, or there is no such setting.\n";
+    "Manages configuration files and settings. A configuration file belongs to one\n"
+    "node, and changes need a restart. Settings are replicated to all nodes, and\n"
+    "apply at once.\n";
 
 static const char examples[] = "Examples:\n"
                                "  sluice config check /etc/sluice/sluiced.yaml\n"
-                               "  sluice config show --json\n"
-                               "  sluice config set type.news 64\n"
-                               "  sluice config set class.quote ''\n"
-                               "  sluice config set admit.quote 'rate 5000 burst 500'\n"
-                               "  sluice config set source.10.1.0.0/16 deny\n"
-                               "  sluice config set shadow.admit.trade 'sample 10'\n"
-                               "  sluice config set shadow promote\n"
                                "  sluice config get skew.past_ms\n" CLI_EXIT_HELP;
 
 struct config_options {
@@ -45,14 +35,13 @@ struct config_options {
 
 #define FLAG_STRUCT struct config_options
 static const struct flag flags[] = {
-    { .help = "Options:" },
-    { "file", "FILE", FLAG_TEXT(file), "with show: this file; needs no daemon" },
+    { "file", "FILE", FLAG_TEXT(file), "show this file instead; needs no node" },
     { "sample", NULL, FLAG_BOOL(sample),
-      "with show: a commented file with every key at its default" },
+      "print a commented file with every key at its default; needs no\n"
+      "node" },
     { "dry-run", NULL, FLAG_BOOL(dry_run),
-      "with set: show which events the change would remove, and change nothing" },
-    { "yes", NULL, FLAG_BOOL(yes), "with set: do not ask before events are removed" },
-    { .help = "With get and history:" },
+      "show which events the change would delete, and change nothing" },
+    { "yes", NULL, FLAG_BOOL(yes), "do not ask before events are deleted" },
     { .name = NULL },
 };
 
@@ -263,21 +252,72 @@ static const struct config_command {
     struct subcommand is;
     int (*run)(const struct config_options *o);
 } commands[] = {
-    { { "check", NULL, 1, 1, "one file" }, check },
-    { { "show", NULL, 0, 0, "no argument; --file names a file" }, show },
-    { { "get", NULL, 0, 1, "at most one key" }, get },
-    { { "set", NULL, 2, 2, "a key and a value ('' for the default)" }, set },
-    { { "history", NULL, 0, 0, "no argument" }, history },
+    { { .name = "check",
+        .usage = "FILE",
+        .args = { 1, 1, "one file" },
+        .summary = "validates a configuration file",
+        .about = "Validates a configuration file of sluiced. Needs no node. To check the host as\n"
+                 "well, use `sluice doctor`.\n",
+        .ignores = SUBCOMMAND_ALL_OPTIONS,
+        .shared = "json",
+        .examples = "  sluice config check /etc/sluice/sluiced.yaml\n",
+        .exits = "0 valid, 1 the file is invalid or cannot be read, 2 usage" },
+      check },
+    { { .name = "show",
+        .args = { 0, 0, "no argument; --file names a file" },
+        .summary = "shows a node's configuration",
+        .about = "Shows the configuration that the node is running with, including defaults. For\n"
+                 "the replicated settings, use `sluice config get`.\n",
+        .options = "file|sample",
+        .ignores = SUBCOMMAND_ALL_OPTIONS,
+        .examples = "  sluice config show --json\n",
+        .exits = SUBCOMMAND_EXITS("the file is invalid or cannot be read") },
+      show },
+    { { .name = "get",
+        .usage = "[KEY]",
+        .args = { 0, 1, "at most one key" },
+        .summary = "shows the cluster's settings",
+        .about = "Shows all replicated settings, or only KEY. Run it on any member. See\n"
+                 "docs/reference/settings.md for their meanings.\n",
+        .ignores = SUBCOMMAND_ALL_OPTIONS,
+        .shared = SUBCOMMAND_SHARED "|barrier|max-lag-s",
+        .examples = "  sluice config get skew.past_ms\n",
+        .exits = SUBCOMMAND_EXITS("there is no such setting") },
+      get },
+    { { .name = "set",
+        .usage = "KEY VALUE",
+        .args = { 2, 2, "a key and a value ('' for the default)" },
+        .summary = "changes a setting on all nodes",
+        .about = "Changes a setting on all nodes, without a restart. Run it on any member. An\n"
+                 "empty VALUE restores the default. See docs/reference/settings.md.\n"
+                 "\n"
+                 "Lowering a retention setting permanently deletes events, so try --dry-run\n"
+                 "first. Without a terminal, the command does not ask for confirmation.\n",
+        .options = "dry-run|yes",
+        .ignores = SUBCOMMAND_ALL_OPTIONS,
+        .examples = "  sluice config set type.news 64\n"
+                    "  sluice config set class.quote ''\n"
+                    "  sluice config set admit.quote 'rate 5000 burst 500'\n"
+                    "  sluice config set source.10.1.0.0/16 deny\n"
+                    "  sluice config set shadow.admit.trade 'sample 10'\n"
+                    "  sluice config set shadow promote\n" },
+      set },
+    { { .name = "history",
+        .args = { 0, 0, "no argument" },
+        .summary = "lists the changes of settings",
+        .about = "Lists the last 2000 changes of settings, each with its time and author.\n",
+        .ignores = SUBCOMMAND_ALL_OPTIONS,
+        .shared = SUBCOMMAND_SHARED "|barrier|max-lag-s",
+        .examples = "  sluice config history\n" },
+      history },
 };
 
 int config_main(int argc, char **argv)
 {
     struct config_options o = { 0 };
     const struct config_command *c;
-    int rc = cli_parse(&command, argc, argv, &o, &o.common);
+    int rc;
 
-    if (rc >= 0)
-        return rc;
-    c = SUBCOMMAND_TAKE(&o.common.words, "", commands);
-    return c != NULL ? c->run(&o) : CLI_USAGE;
+    c = cli_parse_subcommand(&command, SUBCOMMANDS(commands), argc, argv, &o, &o.common, &rc);
+    return c != NULL ? c->run(&o) : rc;
 }

@@ -21,26 +21,15 @@
 #define KIND(name) sluice_v1_RuleRequest_Kind_FORMAT_##name
 
 static const char about[] =
-    "sluice format list\n"
-    "sluice format show NAME\n"
-    "sluice format set NAME FILE\n"
-    "sluice format delete NAME\n"
-    "sluice format test NAME|MAPPING.yaml [BODY]\n"
+    "sluice format SUBCOMMAND [options]\n"
     "\n"
-    "A format is a mapping with a name: a YAML file that says where the fields of an event are in\n"
-    "others' JSON or tables (docs/reference/mappings.md). POST /ingest?format=NAME and\n"
-    "`sluice send --format NAME` use it. `set` gives it to all nodes.\n"
-    "`test` prints the events that the file BODY, or\n"
-    "standard input, would become, and stores nothing. It needs no daemon for a ready format or a\n"
-    "file.\n";
+    "Manages formats. A format is a named YAML mapping from third-party JSON or CSV\n"
+    "to the fields of an event (docs/reference/mappings.md). POST\n"
+    "/ingest?format=NAME and `sluice send --format NAME` use formats.\n";
 
-static const char examples[] =
-    CLI_EXIT_HELP "\nExamples:\n"
-                  "  echo '{\"type\":\"trade\",\"ticker\":\"AAA\",\"price\":10.5}' | sluice format "
-                  "test open\n"
-                  "  sluice format show open > feed.yaml\n"
-                  "  sluice format test feed.yaml body.json\n"
-                  "  sluice format set feed feed.yaml\n";
+static const char examples[] = "Examples:\n"
+                               "  sluice format list\n"
+                               "  sluice format test feed.yaml body.json\n" CLI_EXIT_HELP;
 
 struct format_options {
     struct cli_options common;
@@ -50,11 +39,10 @@ struct format_options {
 
 #define FLAG_STRUCT struct format_options
 static const struct flag flags[] = {
-    { .help = "Options:" },
-    { "csv", NULL, FLAG_BOOL(csv), "test: the body is a table, whatever the mapping's input is" },
-    { "symbol", "SYMBOL", FLAG_TEXT(symbol), "test: the symbol, if the records have none" },
-    { "date", "DAY", FLAG_TEXT(date), "test: the day of times of day, such as 2026-12-21" },
-    { "time-zone", "ZONE", FLAG_TEXT(zone), "test: the zone of times without one" },
+    { "csv", NULL, FLAG_BOOL(csv), "read BODY as CSV, whatever input the mapping declares" },
+    { "symbol", "SYMBOL", FLAG_TEXT(symbol), "the symbol for records that have none" },
+    { "date", "DAY", FLAG_TEXT(date), "the date for times that have none, such as 2026-12-21" },
+    { "time-zone", "ZONE", FLAG_TEXT(zone), "the time zone for times that have none" },
     { .name = NULL },
 };
 
@@ -298,12 +286,52 @@ static const struct format_command {
     struct subcommand is;
     int (*run)(const struct format_options *o);
 } commands[] = {
-    { { "list", "", 0, 0, "no argument" }, list_print },
-    { { "show", "", 1, 1, "the name of one format" }, format_show },
-    { { "set", "", 2, 2, "a name and a file" }, format_set },
-    { { "delete", "", 1, 1, "the name of one format" }, format_delete },
-    { { "test", "csv|symbol|date|time-zone", 1, 2,
-        "a format or a mapping's file, and a body's file" },
+    { { .name = "list",
+        .args = { 0, 0, "no argument" },
+        .summary = "lists the built-in formats and the cluster's own",
+        .about = "Lists the built-in formats, whose kind is `ready`, and then asks a node for\n"
+                 "the formats stored in the cluster.\n",
+        .examples = "  sluice format list\n" },
+      list_print },
+    { { .name = "show",
+        .usage = "NAME",
+        .args = { 1, 1, "the name of one format" },
+        .summary = "prints a format's mapping",
+        .about = "Prints the YAML mapping of a format, for example as a starting point for your\n"
+                 "own. A built-in format needs no node.\n",
+        .examples = "  sluice format show open > feed.yaml\n",
+        .exits = SUBCOMMAND_EXITS("there is no such format") },
+      format_show },
+    { { .name = "set",
+        .usage = "NAME FILE",
+        .args = { 2, 2, "a name and a file" },
+        .summary = "stores a format in the cluster",
+        .about = "Stores the mapping in FILE as the format NAME on all nodes, and replaces an\n"
+                 "earlier version. Stored events do not change. Producers that use NAME are\n"
+                 "affected at once, so try `sluice format test` first.\n",
+        .examples = "  sluice format set feed feed.yaml\n" },
+      format_set },
+    { { .name = "delete",
+        .usage = "NAME",
+        .args = { 1, 1, "the name of one format" },
+        .summary = "deletes a format from the cluster",
+        .about = "Deletes a stored format from all nodes, so producers can no longer use it.\n"
+                 "Stored events do not change. Built-in formats cannot be deleted.\n",
+        .examples = "  sluice format delete feed\n",
+        .exits = SUBCOMMAND_EXITS("there is no such format") },
+      format_delete },
+    { { .name = "test",
+        .usage = "NAME|MAPPING.yaml [BODY]",
+        .args = { 1, 2, "a format or a mapping's file, and a body's file" },
+        .summary = "shows the events that a mapping produces",
+        .about = "Prints the events that a mapping produces from the file BODY, or from standard\n"
+                 "input, as JSON. Stores nothing. A built-in format or a mapping file needs no\n"
+                 "node.\n",
+        .options = "csv|symbol|date|time-zone",
+        .examples = "  echo '{\"type\":\"trade\",\"ticker\":\"AAA\",\"price\":10.5}' | sluice "
+                    "format test open\n"
+                    "  sluice format test feed.yaml body.json\n",
+        .exits = SUBCOMMAND_EXITS("a record cannot be mapped, or there is no such format") },
       format_test },
 };
 
@@ -313,10 +341,6 @@ int format_main(int argc, char **argv)
     const struct format_command *c;
     int rc;
 
-    SUBCOMMAND_DECLARE("", commands);
-    rc = cli_parse(&command, argc, argv, &o, &o.common);
-    if (rc >= 0)
-        return rc;
-    c = SUBCOMMAND_TAKE(&o.common.words, "", commands);
-    return c != NULL ? cli_finish(c->run(&o)) : CLI_USAGE;
+    c = cli_parse_subcommand(&command, SUBCOMMANDS(commands), argc, argv, &o, &o.common, &rc);
+    return c != NULL ? cli_finish(c->run(&o)) : rc;
 }

@@ -23,24 +23,17 @@
 #include "store/query/parts.h"
 
 static const char about[] =
-    "sluice gaps [list]                       lists the open gaps\n"
-    "sluice gaps accept PRODUCER [NUMBER]     gives up its open gaps, or the one with this number\n"
-    "sluice gaps accept --all                 gives up all open gaps\n"
-    "sluice gaps forget NAME                  forgets a collector, or a stream without gaps\n"
+    "sluice gaps [options]\n"
+    "sluice gaps SUBCOMMAND [options]\n"
     "\n"
-    "A gap is a range of batch numbers (EventBatch.seq) that no node has stored. It closes when "
-    "the\n"
-    "batches come. Producers are tracked if they send by multicast, or if the setting\n"
-    "gaps.producers names them. Exit code 1 if an open gap is listed, or if there is none to "
-    "accept.\n"
-    "The streams of collectors are listed like producers. Their gaps are numbers or times.\n"
-    "A gap that no exchange can fill becomes permanent. Without --producer, --from or --to, such\n"
-    "gaps are summed up for each stream, and do not count for the exit code.\n";
+    "Shows and resolves gaps. A gap is a range of batch numbers (EventBatch.seq)\n"
+    "that no node has stored, and closes when these batches arrive. A producer is\n"
+    "tracked if it sends by multicast, or if the setting gaps.producers names it.\n"
+    "The streams of collectors are tracked too, by numbers or times.\n";
 
 static const char examples[] = "Examples:\n"
                                "  sluice config set gaps.producers 'feed-*'\n"
-                               "  sluice gaps --producer feed-a --from 9:30\n"
-                               "  sluice gaps accept feed-a 4711\n" CLI_EXIT_HELP;
+                               "  sluice gaps --producer feed-a --from 9:30\n" CLI_EXIT_HELP;
 
 struct gaps_options {
     struct cli_options common;
@@ -51,17 +44,17 @@ struct gaps_options {
 
 #define FLAG_STRUCT struct gaps_options
 static const struct flag flags[] = {
-    { .help = "Options:" },
-    { "producer", "NAME", FLAG_TEXT(producer), "only those of this producer" },
-    { "from", "TIME", FLAG_TEXT(from), "only those that may lack events of this time or later" },
-    { "to", "TIME", FLAG_TEXT(to), "only those that may lack events before this time" },
-    { "time-zone", "ZONE", FLAG_TEXT(zone), "the zone of these times (default: " TIMES_ZONE ")" },
+    { "producer", "NAME", FLAG_TEXT(producer), "only gaps of this producer or stream" },
+    { "from", "TIME", FLAG_TEXT(from), "only gaps that may affect events at or after this time" },
+    { "to", "TIME", FLAG_TEXT(to), "only gaps that may affect events before this time" },
+    { "time-zone", "ZONE", FLAG_TEXT(zone),
+      "the time zone for times that have none\n"
+      "(default: " TIMES_ZONE ")" },
     { "closed", NULL, FLAG_BOOL(closed), "list the latest gaps that were recovered or accepted" },
     { "runs", NULL, FLAG_BOOL(runs), "list the producers, with a row for each restart" },
     { "dir", "DIR", FLAG_TEXT(dir), "read a data directory, a backup or a bucket, without a node" },
-    { "run", "N", FLAG_NUMBER(run, 1, UINT32_MAX),
-      "with accept: only in this run of the producer" },
-    { "all", NULL, FLAG_BOOL(all), "with accept: of all producers" },
+    { "run", "N", FLAG_NUMBER(run, 1, UINT32_MAX), "only gaps in this run of the producer" },
+    { "all", NULL, FLAG_BOOL(all), "all open gaps of all producers" },
     { .name = NULL },
 };
 
@@ -395,9 +388,41 @@ static const struct gaps_command {
     struct subcommand is;
     int (*run)(const struct gaps_options *o);
 } commands[] = {
-    { { "list", "producer|from|to|time-zone|closed|runs|dir", 0, 0, "no argument" }, list },
-    { { "accept", "run|all", 0, 2, "a producer and perhaps a number" }, accept_gaps },
-    { { "forget", "", 1, 1, "a collector or a stream" }, forget },
+    { { .name = "list",
+        .is_default = true,
+        .args = { 0, 0, "no argument" },
+        .summary = "lists the open gaps (the default)",
+        .about = "Lists the open gaps of tracked producers and of collectors' streams.\n"
+                 "\n"
+                 "A gap that no exchange can fill becomes permanent. Without --producer, --from\n"
+                 "or --to, permanent gaps are summarised for each stream, and do not affect the\n"
+                 "exit code.\n",
+        .options = "producer|from|to|time-zone|closed|runs|dir",
+        .examples = "  sluice gaps list --closed\n",
+        .exits = SUBCOMMAND_EXITS("an open gap is listed") },
+      list },
+    { { .name = "accept",
+        .usage = "PRODUCER [NUMBER]\n"
+                 "--all",
+        .args = { 0, 2, "a producer and perhaps a number" },
+        .summary = "accepts open gaps as lost",
+        .about = "Closes a producer's open gaps, and records their batches as lost. This\n"
+                 "recovers no events, and does not ask for confirmation. NUMBER selects the gap\n"
+                 "that contains this batch. For a stream without numbers, give a time.\n",
+        .options = "run|all",
+        .examples = "  sluice gaps accept feed-a 4711\n",
+        .exits = SUBCOMMAND_EXITS("there is no such open gap") },
+      accept_gaps },
+    { { .name = "forget",
+        .usage = "NAME",
+        .args = { 1, 1, "a collector or a stream" },
+        .summary = "stops tracking a retired collector or stream",
+        .about = "Removes a retired collector, or a stream without gaps, from the cluster's\n"
+                 "state. Stored events do not change. The cluster forgets the stream's position,\n"
+                 "so a later report starts the tracking from scratch.\n",
+        .examples = "  sluice gaps forget old-collector\n",
+        .exits = SUBCOMMAND_EXITS("there is no such collector or stream without gaps") },
+      forget },
 };
 
 int gaps_main(int argc, char **argv)
@@ -406,12 +431,6 @@ int gaps_main(int argc, char **argv)
     const struct gaps_command *c;
     int rc;
 
-    SUBCOMMAND_DECLARE("", commands);
-    rc = cli_parse(&command, argc, argv, &o, &o.common);
-    if (rc >= 0)
-        return rc;
-    if (o.common.words.args == 0)
-        return o.all || o.run != 0 ? cli_usage("--all and --run are for accept") : list(&o);
-    c = SUBCOMMAND_TAKE(&o.common.words, "", commands);
-    return c != NULL ? c->run(&o) : CLI_USAGE;
+    c = cli_parse_subcommand(&command, SUBCOMMANDS(commands), argc, argv, &o, &o.common, &rc);
+    return c != NULL ? c->run(&o) : rc;
 }

@@ -138,18 +138,37 @@ static const struct command *command_find(const char *name)
     return NULL;
 }
 
-static const struct command_line *taken;
+static struct help_tables taken;
 
-static void take(const struct command_line *c) { taken = c; }
+static void take(const struct help_tables *t) { taken = *t; }
 
-/* The tables of a command's help. */
-static const struct command_line *tables_of(const struct command *c)
+/* The tables of a command's help, valid until the next call. */
+static const struct help_tables *tables_of(const struct command *c)
 {
     char *argv[] = { (char *)c->name, "--help", NULL };
 
     cli_take_help = take;
     (void)c->run(2, argv);
-    return taken;
+    return &taken;
+}
+
+/* Adds the first subcommand with this word in its name to a list: "'sluice cluster failover'". */
+static void suggest_subcommand(const struct help_tables *t, const char *word, struct buffer *list)
+{
+    for (size_t i = 0; i < t->subcommands.n; i++) {
+        const char *name = subcommand_at(t->subcommands, i)->name;
+
+        for (const char *at = name; *at != '\0'; at += strspn(at, " ")) {
+            const size_t bytes = strcspn(at, " ");
+
+            if (strlen(word) == bytes && memcmp(word, at, bytes) == 0) {
+                buffer_print(list, "%s'sluice %s %.*s'", list->bytes > 0 ? " or " : "",
+                             t->command->name, (int)(at + bytes - name), name);
+                return;
+            }
+            at += bytes;
+        }
+    }
 }
 
 static int unknown(const char *name)
@@ -160,7 +179,7 @@ static int unknown(const char *name)
     size_t i;
 
     for (i = 0; i < COMMANDS; i++)
-        help_find(tables_of(&commands[i]), name, &owners);
+        suggest_subcommand(tables_of(&commands[i]), name, &owners);
     if (owners.bytes > 0) {
         cli_error(CLI_USAGE, "there is no command '%s'; did you mean %s?", name,
                   buffer_text(&owners));
@@ -205,10 +224,13 @@ static int print_program_manual(void)
     buffer_put_text(&about, "sluice COMMAND [OPTIONS]\n\n"
                             "Each command has a page of its own, like sluice-status(1).\n");
     list_commands(&about);
+    const struct command_line program = { .about = buffer_text(&about),
+                                          .flags = { flags },
+                                          .more = more };
+
     if (!about.failed)
         manual_print("sluice", "sends and reads events, and administers the daemon, sluiced",
-                     &(struct command_line){
-                         .about = buffer_text(&about), .flags = { flags }, .more = more });
+                     &(struct help_tables){ .command = &program });
     buffer_fini(&about);
     return cli_finish(CLI_OK);
 }
@@ -233,7 +255,7 @@ static int complete(char *const word[], int n)
     if (n > 1 && strcmp(word[0], "help") != 0) {
         c = command_find(word[0]);
         if (c != NULL)
-            complete_command(tables_of(c), word[0], word + 1, n - 1);
+            complete_command(tables_of(c), word + 1, n - 1);
         return cli_finish(CLI_OK);
     }
     for (size_t i = 0; i < COMMANDS && n > 0; i++)

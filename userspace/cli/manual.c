@@ -51,8 +51,8 @@ static void print_paragraph(const char *text, int bytes)
     puts(as_it_is ? "\n.fi" : "");
 }
 
-/* "Examples:" and "Exit codes:" begin sections. */
-static void print_paragraphs(const char *text)
+/* "Examples:" and "Exit codes:" begin sections. heading: the macro ".SH" or ".SS". */
+static void print_paragraphs(const char *text, const char *heading)
 {
     static const struct {
         const char *begins, *section;
@@ -64,7 +64,7 @@ static void print_paragraphs(const char *text)
         for (size_t i = 0; i < sizeof sections / sizeof *sections; i++) {
             if (strncmp(text, sections[i].begins, strlen(sections[i].begins)) != 0)
                 continue;
-            printf(".SH \"%s\"\n", sections[i].section);
+            printf("%s \"%s\"\n", heading, sections[i].section);
             skip = (int)strlen(sections[i].begins);
         }
         print_paragraph(text + skip, bytes - skip);
@@ -106,11 +106,29 @@ static void print_options(const struct flag *f)
     }
 }
 
-void manual_print(const char *name, const char *what, const struct command_line *c)
+/* Prints the help of subcommand s as subsections, or with NULL that of the command as sections. */
+static void print_help(const struct help_tables *t, const struct subcommand *s)
 {
-    int synopsis = paragraph_bytes(c->about);
-    const char *rest = c->about + synopsis;
+    const char *heading = s != NULL ? ".SS" : ".SH", *rest;
+    struct help_page page;
+    int synopsis;
 
+    help_page_init(&page, t, s);
+    synopsis = paragraph_bytes(page.text.about);
+    rest = page.text.about + synopsis;
+    printf("%s SYNOPSIS\n.nf\n", heading);
+    put(page.text.about, synopsis);
+    printf("\n.fi\n%s DESCRIPTION\n", heading);
+    print_paragraphs(rest + strspn(rest, "\n"), heading);
+    printf("%s OPTIONS\n", heading);
+    for (unsigned i = 0; i < FLAG_TABLES_MAX && page.text.flags[i] != NULL; i++)
+        print_options(page.text.flags[i]);
+    print_paragraphs(page.text.more + strspn(page.text.more, "\n"), heading);
+    help_page_fini(&page);
+}
+
+void manual_print(const char *name, const char *what, const struct help_tables *t)
+{
     fputs(".TH ", stdout);
     for (const char *at = name; *at != '\0'; at++)
         putchar(toupper((unsigned char)*at));
@@ -118,14 +136,18 @@ void manual_print(const char *name, const char *what, const struct command_line 
     put(name, (int)strlen(name));
     fputs(" \\- ", stdout);
     put(what, (int)strlen(what));
-    puts("\n.SH SYNOPSIS\n.nf");
-    put(c->about, synopsis);
-    puts("\n.fi\n.SH DESCRIPTION");
-    print_paragraphs(rest + strspn(rest, "\n"));
-    puts(".SH OPTIONS");
-    for (unsigned i = 0; i < FLAG_TABLES_MAX && c->flags[i] != NULL; i++)
-        print_options(c->flags[i]);
-    print_paragraphs(c->more + strspn(c->more, "\n"));
+    putchar('\n');
+    print_help(t, NULL);
+    for (size_t i = 0; i < t->subcommands.n; i++) {
+        const struct subcommand *s = subcommand_at(t->subcommands, i);
+
+        if (s->name[0] == '\0')
+            continue;
+        printf(".SH \"sluice %s ", t->command->name);
+        put(s->name, (int)strlen(s->name));
+        puts("\"");
+        print_help(t, s);
+    }
     puts(".SH \"SEE ALSO\"\n.BR sluice (1),\n.BR sluiced (8);\nthe manual in\n"
          ".I /usr/share/doc/sluice");
 }

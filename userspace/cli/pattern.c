@@ -14,23 +14,18 @@
 #include "cli/common/text_file.h"
 
 static const char about[] =
-    "sluice pattern test --pattern FILE --event FILE     does the event match the pattern?\n"
-    "sluice pattern explain --pattern FILE --event FILE  says of each condition whether it holds,\n"
-    "                                                    and for which value\n"
-    "sluice pattern check --pattern FILE                 is it a pattern for events in the log?\n"
+    "sluice pattern SUBCOMMAND [options]\n"
     "\n"
-    "Patterns are those of Amazon EventBridge. The event may be any JSON object; `check` also\n"
-    "refuses fields that Sluice's own events do not have. FILE may be - for standard input.\n"
-    "docs/reference/patterns.md has the operators, and docs/reference/events.md the fields.\n";
+    "Tests event patterns, which have the syntax of Amazon EventBridge. Needs no\n"
+    "node. See docs/reference/patterns.md for the operators, and\n"
+    "docs/reference/events.md for the fields.\n";
 
 static const char examples[] =
     "Examples:\n"
     "  sluice pattern test --pattern large-trades.json --event event.json\n"
-    "  echo '{\"price\": 187.5}' | sluice pattern explain --pattern p.json --event -\n"
-    "  sluice pattern check --pattern large-trades.json\n"
     "\n"
-    "Exit codes: 0 it matches, 1 it does not match, 2 usage, or the pattern is refused,\n"
-    "4 the event is no JSON object, or cannot be read.\n";
+    "Exit codes: 0 ok, 1 no match, 2 usage or an invalid pattern, 4 an invalid\n"
+    "event.\n";
 
 struct pattern_options {
     struct cli_options common;
@@ -39,9 +34,9 @@ struct pattern_options {
 
 #define FLAG_STRUCT struct pattern_options
 static const struct flag flags[] = {
-    { .help = "Options:" },
-    { "pattern", "FILE", FLAG_TEXT(pattern), "the pattern" },
-    { "event", "FILE", FLAG_TEXT(event), "the event" },
+    { "pattern", "FILE", FLAG_TEXT(pattern), "the pattern; - is standard input" },
+    { "event", "FILE", FLAG_TEXT(event),
+      "the event, which may be any JSON object; - is standard input" },
     { .name = NULL },
 };
 
@@ -135,8 +130,8 @@ static int run(const struct pattern_options *o, const char *what)
 
     if (o->pattern == NULL)
         return cli_usage("--pattern FILE is missing");
-    if (check != (o->event == NULL))
-        return cli_usage(check ? "check takes no event" : "--event FILE is missing");
+    if (!check && o->event == NULL)
+        return cli_usage("--event FILE is missing");
     if (!check && strcmp(o->pattern, "-") == 0 && strcmp(o->event, "-") == 0)
         return cli_usage("only one of the two can come from standard input");
     rc = text_file_read(&text, o->pattern, PATTERN_BYTES_MAX, CLI_USAGE);
@@ -162,19 +157,44 @@ static int run(const struct pattern_options *o, const char *what)
 #define TAKES "no argument; --pattern and --event name files"
 
 static const struct subcommand commands[] = {
-    { "test", NULL, 0, 0, TAKES },
-    { "explain", NULL, 0, 0, TAKES },
-    { "check", NULL, 0, 0, TAKES },
+    { .name = "test",
+      .usage = "--pattern FILE --event FILE",
+      .args = { 0, 0, TAKES },
+      .summary = "tests whether an event matches a pattern",
+      .about = "Tests whether an event matches a pattern. To see why, use\n"
+               "`sluice pattern explain`.\n",
+      .options = "pattern|event",
+      .examples = "  sluice pattern test --pattern large-trades.json --event event.json\n",
+      .exits = "0 match, 1 no match, 2 usage or an invalid pattern, 4 the event is\n"
+               "not a JSON object or cannot be read" },
+    { .name = "explain",
+      .usage = "--pattern FILE --event FILE",
+      .args = { 0, 0, TAKES },
+      .summary = "shows which conditions an event meets",
+      .about = "Shows for each condition of a pattern whether the event meets it, and with\n"
+               "which value.\n",
+      .options = "pattern|event",
+      .examples =
+          "  echo '{\"price\": 187.5}' | sluice pattern explain --pattern p.json --event -\n",
+      .exits = "0 match, 1 no match, 2 usage or an invalid pattern, 4 the event is\n"
+               "not a JSON object or cannot be read" },
+    { .name = "check",
+      .usage = "--pattern FILE",
+      .args = { 0, 0, TAKES },
+      .summary = "validates a pattern for use on stored events",
+      .about = "Validates a pattern for rules, subscriptions and queries. It also rejects\n"
+               "fields that Sluice's events do not have, which catches misspellings.\n",
+      .options = "pattern",
+      .examples = "  sluice pattern check --pattern large-trades.json\n",
+      .exits = "0 valid, 2 usage or an invalid pattern" },
 };
 
 int pattern_main(int argc, char **argv)
 {
     struct pattern_options o = { 0 };
     const struct subcommand *c;
-    int rc = cli_parse(&command, argc, argv, &o, &o.common);
+    int rc;
 
-    if (rc >= 0)
-        return rc;
-    c = SUBCOMMAND_TAKE(&o.common.words, "", commands);
-    return c != NULL ? run(&o, c->word) : CLI_USAGE;
+    c = cli_parse_subcommand(&command, SUBCOMMANDS(commands), argc, argv, &o, &o.common, &rc);
+    return c != NULL ? run(&o, c->name) : rc;
 }

@@ -195,20 +195,17 @@ static void print_lines(const char *text, int end, int column)
     }
 }
 
-static void print_flags(const struct flag *f, int column, const char *only)
+static void print_flags(const struct flag *f, int column)
 {
     const char *between = "  ";
     int end = 0;
 
     for (; f->name != NULL || f->help != NULL; f++) {
         if (f->name == NULL) {
-            if (only == NULL)
-                printf("%s\n", f->help);
+            printf("%s\n", f->help);
             continue;
         }
         if (f->help != NULL && f->help[0] == '\0')
-            continue;
-        if (only != NULL && !f->to.shared && end == 0 && command_line_choice(only, f->name) < 0)
             continue;
         end += printf("%s--%s", between, f->name);
         if (f->value != NULL)
@@ -222,17 +219,10 @@ static void print_flags(const struct flag *f, int column, const char *only)
     }
 }
 
-void command_line_print_flags(const struct command_line *c, const char *only)
-{
-    if (only != NULL)
-        puts("Options:");
-    for (unsigned i = 0; i < FLAG_TABLES_MAX && c->flags[i] != NULL; i++)
-        print_flags(c->flags[i], c->column != 0 ? c->column : HELP_COLUMN, only);
-}
-
 void command_line_print_help(const struct command_line *c)
 {
     printf("%s\n", c->about);
-    command_line_print_flags(c, NULL);
+    for (unsigned i = 0; i < FLAG_TABLES_MAX && c->flags[i] != NULL; i++)
+        print_flags(c->flags[i], c->column != 0 ? c->column : HELP_COLUMN);
     printf("\n%s", c->more);
 }

@@ -117,7 +117,5 @@ unsigned command_line_given(const struct command_words *w, const char *name);
 int command_line_choice(const char *list, const char *word);
 /* Prints --help to stdout. */
 void command_line_print_help(const struct command_line *c);
-/* Prints its options: the shared ones, and those in a list like "from|to", or with NULL all. */
-void command_line_print_flags(const struct command_line *c, const char *only);
 
 #endif

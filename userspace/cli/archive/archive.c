@@ -24,36 +24,13 @@
 #define KIND(name)  sluice_v1_ArchiveRequest_Kind_##name
 #define STATE(name) sluice_v1_ArchivePack_State_##name
 
-static const char about[] =
-    "sluice archive status           shows the bytes in each tier, and what the bucket lacks\n"
-    "sluice archive list [RECORD]    lists the packs in the bucket\n"
-    "sluice archive verify [RECORD]  reads packs back, and checks every record\n"
-    "sluice archive fetch [RECORD]   brings packs back to the node's disk, and thaws them first\n"
-    "sluice archive drill [URL]      shows that a restore from the bucket alone would work\n"
-    "sluice archive accept-loss RECORD\n"
-    "                                gives up the events of a missing or damaged pack for good\n"
-    "sluice archive take-over        lets a copied data directory write the bucket and the table\n"
-    "\n"
-    "RECORD is an index or an event's id, and chooses the pack that has it. The node does the "
-    "work\n"
-    "with its own credentials. A damaged pack is marked, and a node that still has its records\n"
-    "uploads them again. Exit code 1 if the status has a problem, or a pack is damaged, missing "
-    "or\n"
-    "not thawed yet. Without a choice of packs, verify also checks the days of the audit trail,\n"
-    "the signed checkpoints and the public keys.\n"
-    "\n"
-    "The drill does what `sluice restore --verify` does, in $TMPDIR, and needs no node. It takes\n"
-    "the bucket, the credentials and the keys from --config, or else from the environment, and it\n"
-    "only reads. Exit code 1 if the bucket is damaged or incomplete, and 4 if some of it cannot "
-    "be\n"
-    "read, such as a frozen pack.\n";
+static const char about[] = "sluice archive SUBCOMMAND [options]\n"
+                            "\n"
+                            "Manages the archive: the packs of events in the bucket.\n";
 
-static const char examples[] =
-    "Examples:\n"
-    "  sluice archive status --json | jq .bucket.eventsAtRisk\n"
-    "  sluice archive verify --from '7 days ago'\n"
-    "  sluice archive drill --config /etc/sluice/sluiced.yaml\n"
-    "  sluice archive fetch --from 2026-03-02 --to 2026-03-07 --days 3 --wait\n" CLI_EXIT_HELP;
+static const char examples[] = "Examples:\n"
+                               "  sluice archive status --json | jq .bucket.eventsAtRisk\n"
+                               "  sluice archive verify --from '7 days ago'\n" CLI_EXIT_HELP;
 
 struct archive_options {
     struct cli_options common;
@@ -64,16 +41,18 @@ struct archive_options {
 
 #define FLAG_STRUCT struct archive_options
 static const struct flag flags[] = {
-    { .help = "Options:" },
-    { "from", "TIME", FLAG_TEXT(from), "only packs with events that the log took then or later" },
-    { "to", "TIME", FLAG_TEXT(to), "only packs with events that the log took before then" },
+    { "from", "TIME", FLAG_TEXT(from), "only packs with events stored at or after this time" },
+    { "to", "TIME", FLAG_TEXT(to), "only packs with events stored before this time" },
     { "time-zone", "ZONE", FLAG_TEXT(zone),
-      "the zone of times without one (default: " TIMES_ZONE ")" },
-    { "days", "N", FLAG_NUMBER(days, 1, 3650), "with fetch: how long the packs stay (default: 7)" },
-    { "wait", NULL, FLAG_BOOL(wait), "with fetch: wait until the store has thawed them" },
+      "the time zone for times that have none\n"
+      "(default: " TIMES_ZONE ")" },
+    { "days", "N", FLAG_NUMBER(days, 1, 3650),
+      "how many days the packs stay on disk (default: 7)" },
+    { "wait", NULL, FLAG_BOOL(wait), "wait until the object store has thawed the packs" },
     { "dry-run", NULL, FLAG_BOOL(dry_run),
-      "with accept-loss: give nothing up; a cached copy is still uploaded" },
-    { "yes", NULL, FLAG_BOOL(yes), "with accept-loss and take-over: do not ask" },
+      "only show the loss; a cached copy of the pack is still\n"
+      "uploaded" },
+    { "yes", NULL, FLAG_BOOL(yes), "do not ask for confirmation; required without a terminal" },
     { .name = NULL },
 };
 
@@ -433,9 +412,22 @@ static int run(const struct archive_options *o, sluice_v1_ArchiveRequest_Kind ki
     return rc;
 }
 
-/* A dry run comes first, so that the question can say what goes. */
-static int accept_loss(const struct archive_options *o, sluice_v1_ArchiveResponse *r)
+static int list_packs(const struct archive_options *o) { return run(o, KIND(LIST)); }
+static int verify(const struct archive_options *o) { return run(o, KIND(VERIFY)); }
+static int drill(const struct archive_options *o) { return drill_run(&o->common); }
+
+static int fetch(const struct archive_options *o)
 {
+    /* Thawing a year costs money, and it would not fit on the disk. */
+    if (o->common.words.arg[0] == NULL && o->from == NULL && o->to == NULL)
+        return cli_usage("fetch needs a record, --from or --to");
+    return run(o, KIND(FETCH));
+}
+
+/* A dry run comes first, so that the question can say what goes. */
+static int accept_loss(const struct archive_options *o)
+{
+    sluice_v1_ArchiveResponse *r = &(sluice_v1_ArchiveResponse){ 0 };
     struct admin_request q = { .which = ADMIN_ARCHIVE,
                                .archive = { KIND(ACCEPT_LOSS), .dry_run = true } };
     char amount[CONFIRM_TEXT_BYTES], what[2 * CONFIRM_TEXT_BYTES];
@@ -466,8 +458,9 @@ static int accept_loss(const struct archive_options *o, sluice_v1_ArchiveRespons
     return cli_finish(CLI_OK);
 }
 
-static int take_over(const struct archive_options *o, sluice_v1_ArchiveResponse *r)
+static int take_over(const struct archive_options *o)
 {
+    sluice_v1_ArchiveResponse *r = &(sluice_v1_ArchiveResponse){ 0 };
     const int rc =
         confirm(o->yes, CONFIRM_NEEDS_YES,
                 "This node will write to the bucket and the table, and remove all that "
@@ -485,15 +478,95 @@ static int take_over(const struct archive_options *o, sluice_v1_ArchiveResponse 
 
 static const struct archive_command {
     struct subcommand is;
-    sluice_v1_ArchiveRequest_Kind kind;
+    int (*run)(const struct archive_options *o);
 } commands[] = {
-    { { "status", "", 0, 0, "no argument" }, KIND(LIST) },
-    { { "list", "from|to|time-zone", 0, 1, "one record at most" }, KIND(LIST) },
-    { { "verify", "from|to|time-zone", 0, 1, "one record at most" }, KIND(VERIFY) },
-    { { "fetch", "from|to|time-zone|days|wait", 0, 1, "one record at most" }, KIND(FETCH) },
-    { { "drill", "", 0, 1, "one bucket at most" }, KIND(LIST) },
-    { { "accept-loss", "dry-run|yes", 1, 1, "a record of the pack" }, KIND(ACCEPT_LOSS) },
-    { { "take-over", "yes", 0, 0, "no argument" }, KIND(TAKE_OVER) },
+    { { .name = "status",
+        .args = { 0, 0, "no argument" },
+        .summary = "shows each tier's size, and what is not archived yet",
+        .about = "Shows the bytes in each storage tier of this node, and the events that the\n"
+                 "bucket does not have yet. Losing all nodes would lose these events.\n",
+        .examples = "  sluice archive status --json | jq .bucket.eventsAtRisk\n",
+        .exits = SUBCOMMAND_EXITS("the archive has a problem") },
+      status },
+    { { .name = "list",
+        .usage = "[RECORD]",
+        .args = { 0, 1, "one record at most" },
+        .summary = "lists the packs in the bucket",
+        .about = "Lists the packs in the bucket, with their records, size, state and storage\n"
+                 "class. RECORD is a log index or an ingestion id, and selects the pack that\n"
+                 "contains it.\n",
+        .options = "from|to|time-zone",
+        .examples = "  sluice archive list --from yesterday\n",
+        .exits = SUBCOMMAND_EXITS("no pack contains RECORD") },
+      list_packs },
+    { { .name = "verify",
+        .usage = "[RECORD]",
+        .args = { 0, 1, "one record at most" },
+        .summary = "downloads packs and checks every record",
+        .about = "Makes the node download packs with its own credentials, and check every\n"
+                 "record. A damaged pack is marked, and a node that still has its records\n"
+                 "uploads them again.\n"
+                 "\n"
+                 "RECORD is a log index or an ingestion id, and selects the pack that contains\n"
+                 "it. Without RECORD, --from or --to, the node reads all packs, and also checks\n"
+                 "the audit trail, the signed checkpoints and the public keys.\n",
+        .options = "from|to|time-zone",
+        .examples = "  sluice archive verify --from '7 days ago'\n",
+        .exits = SUBCOMMAND_EXITS("an object is damaged, missing or not thawed yet") },
+      verify },
+    { { .name = "fetch",
+        .usage = "RECORD\n"
+                 "[--from TIME] [--to TIME]",
+        .args = { 0, 1, "one record at most" },
+        .summary = "copies packs back to a node's disk",
+        .about = "Copies packs from the bucket to this node's disk. Frozen packs are thawed\n"
+                 "first, which takes minutes to hours, and may incur retrieval fees.\n"
+                 "\n"
+                 "Give RECORD, --from or --to. RECORD is a log index or an ingestion id, and\n"
+                 "selects the pack that contains it.\n",
+        .options = "from|to|time-zone|days|wait",
+        .examples = "  sluice archive fetch --from 2026-03-02 --to 2026-03-07 --days 3 --wait\n",
+        .exits = SUBCOMMAND_EXITS("a pack is damaged, missing or not thawed yet") },
+      fetch },
+    { { .name = "drill",
+        .usage = "[URL]",
+        .args = { 0, 1, "one bucket at most" },
+        .summary = "tests a restore from the bucket alone",
+        .about = "Runs `sluice restore --verify` in $TMPDIR, to test that the bucket alone is\n"
+                 "enough for a restore. The bucket is only read.\n"
+                 "\n"
+                 "With URL or --config, the drill needs no node. Otherwise it asks a node for\n"
+                 "the bucket's URL. Credentials and encryption keys come from the configuration\n"
+                 "file, or else from the environment.\n",
+        .option_help = { { "config",
+                           "a node's configuration, for its bucket, credentials and keys" } },
+        .examples = "  sluice archive drill --config /etc/sluice/sluiced.yaml\n",
+        .exits = "0 ok, 1 the bucket is damaged or incomplete, 2 usage, 3 cannot\n"
+                 "reach the daemon, 4 part of the bucket cannot be read, such as a frozen pack" },
+      drill },
+    { { .name = "accept-loss",
+        .usage = "RECORD",
+        .args = { 1, 1, "a record of the pack" },
+        .summary = "permanently gives up a missing or damaged pack",
+        .about = "Permanently gives up all events of a missing or damaged pack, even those that\n"
+                 "are still readable. Producers can then send these events again. First try to\n"
+                 "recover the pack, for example from a replica of the bucket.\n"
+                 "\n"
+                 "RECORD is a log index or an ingestion id, and selects the pack that contains\n"
+                 "it.\n",
+        .options = "dry-run|yes",
+        .examples = "  sluice archive accept-loss 4711 --dry-run\n" },
+      accept_loss },
+    { { .name = "take-over",
+        .args = { 0, 0, "no argument" },
+        .summary = "lets a copied data directory write to the bucket",
+        .about = "Lets a node on a copied data directory write to the bucket and the table. Run\n"
+                 "it on that node, and only if the original is permanently stopped. The copy\n"
+                 "deletes the packs that it has pruned, so a running original could lose its\n"
+                 "archived events.\n",
+        .options = "yes",
+        .examples = "  sluice archive take-over\n" },
+      take_over },
 };
 
 int archive_main(int argc, char **argv)
@@ -502,21 +575,6 @@ int archive_main(int argc, char **argv)
     const struct archive_command *c;
     int rc;
 
-    SUBCOMMAND_DECLARE("", commands);
-    rc = cli_parse(&command, argc, argv, &o, &o.common);
-    if (rc >= 0)
-        return rc;
-    c = SUBCOMMAND_TAKE(&o.common.words, "", commands);
-    if (c == NULL)
-        return CLI_USAGE;
-    /* Thawing a year costs money, and it would not fit on the disk. */
-    if (c->kind == KIND(FETCH) && o.common.words.arg[0] == NULL && o.from == NULL && o.to == NULL)
-        return cli_usage("fetch needs a record, --from or --to");
-    if (c->kind == KIND(ACCEPT_LOSS))
-        return accept_loss(&o, &(sluice_v1_ArchiveResponse){ 0 });
-    if (c->kind == KIND(TAKE_OVER))
-        return take_over(&o, &(sluice_v1_ArchiveResponse){ 0 });
-    if (strcmp(c->is.word, "drill") == 0)
-        return drill_run(&o.common);
-    return c == &commands[0] ? status(&o) : run(&o, c->kind);
+    c = cli_parse_subcommand(&command, SUBCOMMANDS(commands), argc, argv, &o, &o.common, &rc);
+    return c != NULL ? c->run(&o) : rc;
 }

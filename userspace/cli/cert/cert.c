@@ -23,27 +23,16 @@
 #define LEAF_DAYS_MAX 3650u
 
 static const char about[] =
-    "sluice cert create-ca            makes the CA that signs all others: ca.crt, ca.key\n"
-    "sluice cert create-node --id N --host HOST[,HOST...]\n"
-    "                                 makes a node's certificate: node-N.crt, node-N.key\n"
-    "sluice cert create-client --role ROLE --name NAME\n"
-    "                                 makes the certificate of an admin, a producer or a reader:\n"
-    "                                 ROLE-NAME.crt, ROLE-NAME.key\n"
-    "sluice cert show FILE            shows whose certificate it is, and how long it is valid\n"
+    "sluice cert SUBCOMMAND [options]\n"
     "\n"
-    "A certificate names its holder's role, name and node id in a URI, urn:sluice:... HOST is a\n"
-    "DNS name or IP address under which others reach the node. Every machine needs ca.crt and\n"
-    "its own two files. Keep ca.key where it was made: only its owner can read it. Existing\n"
-    "files are never overwritten. To renew a certificate, move the old one away: its key is used\n"
-    "again. A certificate ends with its CA, whatever --days says. Exit code 1 if the shown\n"
-    "certificate is not valid now, or has no role of Sluice.\n";
+    "Creates and inspects TLS certificates. Needs no node. A certificate names its\n"
+    "holder's role, name and node id in a URI, urn:sluice:... Each machine needs\n"
+    "ca.crt, and its own certificate and key.\n";
 
 static const char examples[] =
     "Examples:\n"
     "  sluice cert create-ca --name trading\n"
     "  sluice cert create-node --id 1 --host node1.example.org,192.0.2.10\n"
-    "  sluice cert create-client --role producer --name feed-a --out ./for-feed-a\n"
-    "  sluice cert show sluice-certs/node-1.crt --json | jq .daysLeft\n"
     "\n"
     "Exit codes: 0 ok, 1 negative finding, 2 usage, 4 refused.\n";
 
@@ -92,20 +81,18 @@ static int take_role(void *who, const char *name, const char *value)
 
 #define FLAG_STRUCT struct cert_options
 static const struct flag flags[] = {
-    { .help = "Options:" },
-    { "dir", "DIR", FLAG_TEXT(dir), "where ca.crt and ca.key are (default ./sluice-certs)" },
-    { "out", "DIR", FLAG_TEXT(out),
-      "with create-node, create-client: where the files go (default: --dir)" },
+    { "dir", "DIR", FLAG_TEXT(dir),
+      "the directory of ca.crt and ca.key (default: ./sluice-certs)" },
+    { "out", "DIR", FLAG_TEXT(out), "the output directory (default: --dir)" },
     { "days", "N", FLAG_NUMBER(days, 1, CA_DAYS_MAX, .takes = "1 to 3650, for a CA 1 to 7300"),
-      "how long it is valid: 1 to 3650 (default 365), a CA 1 to 7300 (default\n"
-      "3650)" },
-    { "name", "NAME", FLAG_CALL(name, take_name),
-      "1 to 64 of A-Z a-z 0-9 . _ - (default: sluice, node-N)" },
-    { "id", "N", FLAG_NUMBER(who.node, 1, CERTIFICATE_NODE_MAX),
-      "with create-node: the node's id, 1 to 65535" },
+      "validity: 1 to 3650 days (default: 365), but never beyond the\n"
+      "CA's expiry" },
+    { "name", "NAME", FLAG_CALL(name, take_name), "1 to 64 characters of A-Z a-z 0-9 . _ -" },
+    { "id", "N", FLAG_NUMBER(who.node, 1, CERTIFICATE_NODE_MAX), "the node's id, 1 to 65535" },
     { "host", "HOST,...", FLAG_CALL(hosts, take_hosts),
-      "with create-node: at most 16 hosts; may be repeated" },
-    { "role", "ROLE", FLAG_CALL(who, take_role), "with create-client: admin, producer or reader" },
+      "up to 16 DNS names or IP addresses at which others reach the\n"
+      "node; repeatable" },
+    { "role", "ROLE", FLAG_CALL(who, take_role), "admin, producer or reader" },
     { .name = NULL },
 };
 
@@ -305,10 +292,52 @@ static const struct cert_command {
     int (*run)(struct cert_options *o);
     unsigned days_max;
 } commands[] = {
-    { { "create-ca", "dir|days|name", 0, 0, NULL }, run_create_ca, CA_DAYS_MAX },
-    { { "create-node", "dir|out|days|name|id|host", 0, 0, NULL }, run_create_node, LEAF_DAYS_MAX },
-    { { "create-client", "dir|out|days|name|role", 0, 0, NULL }, run_create_client, LEAF_DAYS_MAX },
-    { { "show", "", 1, 1, "one file" }, run_show, 0 },
+    { { .name = "create-ca",
+        .summary = "creates the certificate authority (CA)",
+        .about = "Creates the CA that signs all other certificates: ca.crt and ca.key. Anyone\n"
+                 "with ca.key can issue an admin's certificate, so do not copy that file to the\n"
+                 "nodes. Existing files are never overwritten.\n",
+        .options = "dir|days|name",
+        .option_help = { { "days", "validity: 1 to 7300 days (default: 3650)" },
+                         { "name", "1 to 64 characters of A-Z a-z 0-9 . _ - (default: sluice)" } },
+        .examples = "  sluice cert create-ca --name trading\n",
+        .exits = "0 ok, 2 usage, 4 refused" },
+      run_create_ca,
+      CA_DAYS_MAX },
+    { { .name = "create-node",
+        .usage = "--id N --host HOST[,HOST...]",
+        .summary = "creates a node's certificate",
+        .about = "Creates node-N.crt and node-N.key, signed by the CA. Existing files are never\n"
+                 "overwritten. To renew the certificate, move the old .crt file away and repeat\n"
+                 "the command, which reuses the key.\n",
+        .options = "dir|out|days|name|id|host",
+        .option_help = { { "name", "1 to 64 characters of A-Z a-z 0-9 . _ - (default: node-N)" } },
+        .examples = "  sluice cert create-node --id 1 --host node1.example.org,192.0.2.10\n",
+        .exits = "0 ok, 2 usage, 4 refused" },
+      run_create_node,
+      LEAF_DAYS_MAX },
+    { { .name = "create-client",
+        .usage = "--role ROLE --name NAME",
+        .summary = "creates a certificate for an admin, producer or reader",
+        .about = "Creates ROLE-NAME.crt and ROLE-NAME.key, signed by the CA. Existing files are\n"
+                 "never overwritten. To renew the certificate, move the old .crt file away and\n"
+                 "repeat the command, which reuses the key.\n",
+        .options = "dir|out|days|name|role",
+        .examples =
+            "  sluice cert create-client --role producer --name feed-a --out ./for-feed-a\n",
+        .exits = "0 ok, 2 usage, 4 refused" },
+      run_create_client,
+      LEAF_DAYS_MAX },
+    { { .name = "show",
+        .usage = "FILE",
+        .args = { 1, 1, "one file" },
+        .summary = "shows a certificate's holder and expiry",
+        .about = "Shows a certificate's holder, role and period of validity.\n",
+        .examples = "  sluice cert show sluice-certs/node-1.crt --json | jq .daysLeft\n",
+        .exits = "0 ok, 1 the certificate is not valid now or has no Sluice role,\n"
+                 "2 usage, 4 refused" },
+      run_show,
+      0 },
 };
 
 int cert_main(int argc, char **argv)
@@ -317,12 +346,8 @@ int cert_main(int argc, char **argv)
     const struct cert_command *c;
     int rc;
 
-    SUBCOMMAND_DECLARE("", commands);
-    rc = cli_parse(&command, argc, argv, &o, &o.common);
-    if (rc >= 0)
-        return rc;
-    c = SUBCOMMAND_TAKE(&o.common.words, "", commands);
+    c = cli_parse_subcommand(&command, SUBCOMMANDS(commands), argc, argv, &o, &o.common, &rc);
     if (c != NULL && o.days > c->days_max)
-        return cli_usage("%s takes --days of 1 to %u", c->is.word, c->days_max);
-    return c != NULL ? c->run(&o) : CLI_USAGE;
+        return cli_usage("%s takes --days of 1 to %u", c->is.name, c->days_max);
+    return c != NULL ? c->run(&o) : rc;
 }

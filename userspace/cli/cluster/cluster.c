@@ -12,121 +12,257 @@ static const struct cluster_command {
     struct subcommand is;
     int (*run)(const struct cluster_options *o);
 } commands[] = {
-    { { "init", "yes|from", 3, 6,
-        "three to six nodes, each as NODE=HOST:PORT; this one is among them" },
+    { { .name = "init",
+        .usage = "[--from DIR] NODE=HOST:PORT NODE=HOST:PORT ...",
+        .args = { 3, 6, "three to six nodes, each as NODE=HOST:PORT; this one is among them" },
+        .summary = "creates a cluster from new nodes",
+        .about = "Creates a cluster from three to six nodes that are running and waiting. Run it\n"
+                 "on one of these nodes. NODE is a node's node.id, and HOST:PORT is its\n"
+                 "peer.advertise, or else its peer.listen.\n"
+                 "\n"
+                 "With two regions, this node's region becomes active, and its nodes vote. The\n"
+                 "other nodes are standbys, which have the log but no vote.\n",
+        .options = "from",
+        .ignores = "yes",
+        .examples = "  sluice cluster init 1=node1:7401 2=node2:7401 3=node3:7401\n" },
       cluster_init },
-    { { "status", "", 0, 0, "no argument" }, cluster_show_status },
-    { { "ok-to-stop", "force", 0, 1, "at most one node" }, cluster_ok_to_stop },
-    { { "members", "", 0, 0, "no argument" }, cluster_show_members },
-    { { "add", "standby|yes", 1, 7, "one to seven nodes, each as NODE=HOST:PORT" }, cluster_add },
-    { { "remove", "yes|dry-run|dead|force", 1, 1, "one node" }, cluster_remove },
-    { { "replace", "yes|dry-run|dead|force", 2, 2, "a node and NEW=HOST:PORT" }, cluster_replace },
-    { { "transfer", "yes", 0, 1, "at most one node" }, cluster_transfer },
-    { { "switchover", "to", 0, 0, "no node" }, cluster_switchover },
-    { { "failover", "to|yes|dry-run|manifest|dead|force", 0, 6, "at most six nodes" },
+    { { .name = "status",
+        .args = { 0, 0, "no argument" },
+        .summary = "shows each member's state and the cluster's problems",
+        .about = "Shows the state of each member, and the cluster's problems. Run it on any\n"
+                 "member. With two regions, it also shows what a failover would lose.\n"
+                 "\n"
+                 "A member's lag is given in entries (committed, but not yet applied there), in\n"
+                 "bytes (estimated from the leader's average entry), and in seconds (between the\n"
+                 "last records that the member and the leader applied).\n"
+                 "\n"
+                 "The cluster is unhealthy if, for example, it has no leader, a member is\n"
+                 "unreachable or behind, a disk is full, a certificate has expired, the logs\n"
+                 "differ, or a job such as the archive fails.\n",
+        .examples = "  sluice cluster status\n"
+                    "  sluice cluster status --json | jq '.members[] | {node, role, lagEntries}'\n",
+        .exits = SUBCOMMAND_EXITS("the cluster is unhealthy, or this node is not a member") },
+      cluster_show_status },
+    { { .name = "ok-to-stop",
+        .usage = "[NODE]",
+        .args = { 0, 1, "at most one node" },
+        .summary = "checks whether a node can be stopped safely",
+        .about = "Checks whether the cluster can do without NODE now, and prints the reasons to\n"
+                 "wait. The other members of NODE's region must have caught up. Run it on any\n"
+                 "member; NODE defaults to that member. The check reserves nothing, so stop only\n"
+                 "one node at a time.\n",
+        .options = "force",
+        .option_help = { { "force", "accept that the region is too small to lose a node, so\n"
+                                    "receipts wait while NODE is down" } },
+        .examples = "  sluice cluster ok-to-stop 3\n",
+        .exits = SUBCOMMAND_EXITS("it is not safe to stop the node") },
+      cluster_ok_to_stop },
+    { { .name = "members",
+        .args = { 0, 0, "no argument" },
+        .summary = "lists the voters and standbys",
+        .about = "Lists the voters and standbys that this node knows, with their addresses, and\n"
+                 "marks the leader. For their health, use `sluice cluster status`.\n",
+        .examples = "  sluice cluster members\n",
+        .exits = SUBCOMMAND_EXITS("this node is not a member yet") },
+      cluster_show_members },
+    { { .name = "add",
+        .usage = "NODE=HOST:PORT ...",
+        .args = { 1, 7, "one to seven nodes, each as NODE=HOST:PORT" },
+        .summary = "adds nodes, or changes a member's address",
+        .about = "Adds nodes that are running and waiting. Each gets the log and, in the active\n"
+                 "region, a vote. Run it on any member. To turn a single node into a cluster,\n"
+                 "add at least two nodes at once. If NODE is already a member, its address\n"
+                 "changes to HOST:PORT.\n",
+        .options = "standby",
+        .ignores = "yes",
+        .examples = "  sluice cluster add 2=node2:7401 3=node3:7401\n" },
+      cluster_add },
+    { { .name = "remove",
+        .usage = "NODE",
+        .args = { 1, 1, "one node" },
+        .summary = "removes a member",
+        .about = "Removes NODE from the cluster. Run it on any member. Without --dead and\n"
+                 "--force, the removal is refused if it would lose events. If most of a region\n"
+                 "is lost, remove each of its nodes with --dead before you add new nodes.\n"
+                 "\n"
+                 "Stop the removed node afterwards: it keeps its data directory, still serves\n"
+                 "its events, and does not learn of revoked tokens.\n",
+        .options = "yes|dry-run|dead|force",
+        .examples = "  sluice cluster remove 3 --dry-run\n" },
+      cluster_remove },
+    { { .name = "replace",
+        .usage = "OLD NEW=HOST:PORT",
+        .args = { 2, 2, "a node and NEW=HOST:PORT" },
+        .summary = "replaces a member with a new node",
+        .about = "Adds the waiting node NEW, and then removes the member OLD, which may be down.\n"
+                 "NEW needs a different node.id. Run it on any member. Without --dead and\n"
+                 "--force, the removal is refused if it would lose events.\n"
+                 "\n"
+                 "Stop the old node afterwards: it keeps its data directory, still serves its\n"
+                 "events, and does not learn of revoked tokens.\n",
+        .options = "yes|dry-run|dead|force",
+        .examples = "  sluice cluster replace 3 4=node4:7401 --yes\n" },
+      cluster_replace },
+    { { .name = "transfer",
+        .usage = "[NODE]",
+        .args = { 0, 1, "at most one node" },
+        .summary = "transfers the leadership to another voter",
+        .about = "Makes NODE the leader, by default the voter with the most complete log. No\n"
+                 "committed event is lost. Run it on any member. To move the leader to the other\n"
+                 "region, use `sluice cluster switchover`.\n",
+        .ignores = "yes",
+        .examples = "  sluice cluster transfer\n" },
+      cluster_transfer },
+    { { .name = "switchover",
+        .usage = "--to REGION",
+        .args = { 0, 0, "no node" },
+        .summary = "activates the other region without losing events",
+        .about = "Makes REGION active while both regions work. Its standbys become voters, and\n"
+                 "the former voters become standbys. No committed event is lost. Run it on any\n"
+                 "member. If the active region is lost, use `sluice cluster failover`.\n",
+        .options = "to",
+        .examples = "  sluice cluster switchover --to 2\n" },
+      cluster_switchover },
+    { { .name = "failover",
+        .usage = "--to REGION\n"
+                 "--to REGION --dead OLD ... NEW=HOST:PORT ...",
+        .args = { 0, 6, "at most six nodes" },
+        .summary = "activates the surviving region; can lose events",
+        .about = "Makes REGION active in a new epoch after the other region is lost. Run it on a\n"
+                 "node of REGION. Events with only a `quorum` receipt may be missing afterwards,\n"
+                 "as may recent withdrawals, so try --dry-run first. If both regions work, use\n"
+                 "`sluice cluster switchover`.\n"
+                 "\n"
+                 "When the lost region returns, `sluice cluster reconcile` recovers the missing\n"
+                 "events from its disks.\n",
+        .options = "to|yes|dry-run|manifest|dead|force",
+        .option_help = { { "dead", "the nodes OLD of REGION are permanently lost, and the\n"
+                                   "waiting nodes NEW replace them. Events that only OLD have\n"
+                                   "are lost, even with a `region` receipt" },
+                         { "manifest",
+                           "write a signed statement of where the surviving log ends to\n"
+                           "this new file; the node needs TLS" },
+                         { "force", "proceed even if the other region has a reachable leader, or\n"
+                                    "if unreachable voters may have committed events that no\n"
+                                    "other node has" } },
+        .examples = "  sluice cluster failover --to 2 --dry-run\n" },
       cluster_failover },
-    { { "rejoin", "", 0, 0, "no argument" }, cluster_rejoin },
-    { { "orphans", "manifest", 0, 0, "no argument" }, cluster_orphans },
-    { { "reconcile", "", 0, 0, "no argument" }, cluster_reconcile },
-    { { "manifest", "", 1, 1, "one file" }, cluster_manifest },
-    { { "pause", "", 0, 0, "no argument" }, cluster_pause },
-    { { "resume", "", 0, 0, "no argument" }, cluster_resume },
-    { { "upgrade", "back", 0, 1, "no argument, or the word finish" }, cluster_guide_upgrade },
+    { { .name = "rejoin",
+        .args = { 0, 0, "no argument" },
+        .summary = "waits until all members have caught up after a failover",
+        .about = "Waits up to ten minutes until all members are in the leader's epoch and have\n"
+                 "its log. The command changes nothing, because a region that returns after a\n"
+                 "failover rejoins automatically.\n",
+        .examples = "  sluice cluster rejoin\n",
+        .exits = SUBCOMMAND_EXITS("the members did not catch up in time") },
+      cluster_rejoin },
+    { { .name = "orphans",
+        .args = { 0, 0, "no argument" },
+        .summary = "lists the events that a failover removed",
+        .about = "Lists the orphan files of all members. When a node rejoins after a failover,\n"
+                 "it moves the records that the new log lacks into such a file. These events may\n"
+                 "have receipts, so keep the files until you have run\n"
+                 "`sluice cluster reconcile`.\n"
+                 "\n"
+                 "The list is incomplete while a member is unreachable or has not rejoined.\n",
+        .options = "manifest",
+        .option_help = { { "manifest",
+                           "write a signed statement that counts the lost events to this\n"
+                           "new file; the node needs TLS" } },
+        .examples = "  sluice cluster orphans\n",
+        .exits = SUBCOMMAND_EXITS("the list is incomplete, or the manifest cannot be signed") },
+      cluster_orphans },
+    { { .name = "reconcile",
+        .args = { 0, 0, "no argument" },
+        .summary = "resubmits the events that a failover removed",
+        .about = "Resubmits the events in all members' orphan files, except for the outputs of\n"
+                 "flows. Duplicates are recognised, so you can repeat the command. Run it after\n"
+                 "`sluice cluster rejoin`.\n"
+                 "\n"
+                 "Withdrawals that the failover lost are not repeated, so withdrawn events can\n"
+                 "reappear. `sluice cluster orphans` lists these withdrawals.\n",
+        .examples = "  sluice cluster reconcile\n",
+        .exits = SUBCOMMAND_EXITS("a member is unreachable, or events remain to be resubmitted") },
+      cluster_reconcile },
+    { { .name = "manifest",
+        .usage = "FILE",
+        .args = { 1, 1, "one file" },
+        .summary = "verifies and prints a signed statement of losses",
+        .about = "Verifies the signature of a manifest that `sluice cluster failover` or\n"
+                 "`sluice cluster orphans` wrote, and prints the manifest. Needs no node.\n",
+        .shared = "json|ca|profile",
+        .option_help = { { "ca", "the CA's certificate (default: the profile's, or $SLUICE_CA)" } },
+        .examples = "  sluice cluster manifest lost.pem --ca sluice-certs/ca.crt\n",
+        .exits = "0 valid, 1 invalid, 2 usage, or a file cannot be read" },
+      cluster_manifest },
+    { { .name = "pause",
+        .args = { 0, 0, "no argument" },
+        .summary = "stops accepting events on all nodes",
+        .about = "Makes all nodes refuse events as PAUSED until `sluice cluster resume`, also\n"
+                 "across restarts. Run it on any member. Reads continue. Events are lost if\n"
+                 "their producer does not retry, for example UDP without receipts.\n",
+        .examples = "  sluice cluster pause\n" },
+      cluster_pause },
+    { { .name = "resume",
+        .args = { 0, 0, "no argument" },
+        .summary = "accepts events again after a pause",
+        .about = "Makes all nodes accept events again after `sluice cluster pause`. Run it on\n"
+                 "any member.\n",
+        .examples = "  sluice cluster resume\n" },
+      cluster_resume },
+    { { .name = "upgrade",
+        .usage = "[--back]",
+        .args = { 0, 0, "no argument, or the word finish" },
+        .summary = "shows the next step of a rolling upgrade",
+        .about = "Shows each member's release, and which node to upgrade next. Changes nothing.\n"
+                 "Run it on any member before each step. The last step is\n"
+                 "`sluice cluster upgrade finish`.\n",
+        .options = "back",
+        .examples = "  sluice cluster upgrade --json | jq '{step, next}'\n",
+        .exits = SUBCOMMAND_EXITS("it is not safe to stop a node now") },
+      cluster_guide_upgrade },
+    { { .name = "upgrade finish",
+        .args = { 0, 0, "no argument" },
+        .summary = "enables the new release's formats; prevents a rollback",
+        .about = "Lets the cluster write the formats of the new release, which all members must\n"
+                 "already run. Afterwards, no node can go back to the earlier release. The\n"
+                 "command does not ask for confirmation.\n",
+        .examples = "  sluice cluster upgrade finish\n" },
+      cluster_upgrade_finish },
 };
 
 static const char about[] =
-    "sluice cluster init NODE=HOST:PORT NODE=HOST:PORT NODE=HOST:PORT ...\n"
-    "                                 makes a cluster of waiting nodes; this node is one of them\n"
-    "sluice cluster init --from DIR NODE=HOST:PORT ...\n"
-    "                                 the same with the log in DIR, a restored data directory on\n"
-    "                                 which this node was started\n"
-    "sluice cluster status            shows the state of each member, and what is wrong\n"
-    "sluice cluster ok-to-stop [NODE] exits with 0 if NODE, or this node, may be stopped now, and\n"
-    "                                 with 1 and the reasons if you must wait\n"
-    "sluice cluster members           lists the members\n"
-    "sluice cluster add NODE=HOST:PORT ... [--standby]\n"
-    "                                 gives waiting nodes the log and, in the active region,\n"
-    "                                 a vote; a single node becomes a cluster with at least two;\n"
-    "                                 a node that is a member already gets the new address\n"
-    "sluice cluster remove NODE       takes a member out\n"
-    "sluice cluster replace OLD NEW=HOST:PORT\n"
-    "                                 adds the new node, then takes the old one out, dead or\n"
-    "                                 alive\n"
-    "sluice cluster transfer [NODE]   makes NODE the leader, or the voter with most of the log\n"
-    "sluice cluster switchover --to REGION\n"
-    "                                 makes the other region the active one, and loses nothing\n"
-    "sluice cluster failover --to REGION [--dry-run] [--dead OLD ... NEW=HOST:PORT ...]\n"
-    "                                 the other region is lost: continues without it in REGION,\n"
-    "                                 this node's own, in a new epoch\n"
-    "sluice cluster rejoin            waits until all members are in the active region's epoch\n"
-    "                                 and have its log; a lost region that is back does this by\n"
-    "                                 itself\n"
-    "sluice cluster orphans           lists what a failover has removed from the nodes' logs\n"
-    "sluice cluster reconcile         offers the removed events to the log again\n"
-    "sluice cluster manifest FILE     shows a statement of --manifest, and checks it with --ca\n"
-    "sluice cluster pause, resume     makes all nodes refuse events, to be sent again later\n"
-    "sluice cluster upgrade [--back]  shows each node's release, and which node to do next; exits\n"
-    "                                 with 0 if it is safe to go on, and with 1 if you must wait\n"
-    "sluice cluster upgrade finish    lets the cluster write the formats of this release, which\n"
-    "                                 all nodes must run; after that no node can go back\n"
+    "sluice cluster SUBCOMMAND [options]\n"
     "\n"
-    "NODE is a node's node.id, and HOST:PORT its peer.advertise or peer.listen. You can ask any\n"
-    "member: it passes on what only the leader can do. You can repeat every command: finished\n"
-    "steps succeed at once (failover says that there is nothing to do), and an interrupted one\n"
-    "continues. Ctrl-C ends only the waiting: the request itself continues for a minute at most.\n"
+    "Creates a cluster, changes its members, and moves it between regions.\n"
     "\n"
-    "`status` shows how far each member is behind the leader: in entries (committed, but not yet\n"
-    "applied there), in bytes (estimated by the average entry of the leader's log) and in\n"
-    "seconds (between the times of the last records applied). Exit code of status: 0 healthy, 1\n"
-    "not: no leader, a member is silent or behind, a disk is full, a certificate has expired, the\n"
-    "logs differ, the archive or another job fails, or this node belongs to no cluster.\n"
-    "\n"
-    "With two regions, the region of the node where you run init is the active one, and its\n"
-    "nodes vote. The others are standbys, which have the log but no vote. `status` shows what a\n"
-    "failover to them would lose.\n";
+    "NODE is a node's node.id. HOST:PORT is its peer.advertise, or else its\n"
+    "peer.listen. To continue an interrupted change, repeat the command. Ctrl-C\n"
+    "stops only the waiting: the request continues for up to a minute.\n";
 
-static const char examples[] =
-    "Examples:\n"
-    "  sluice cluster init 1=node1:7401 2=node2:7401 3=node3:7401\n"
-    "  sluice cluster add 2=node2:7401 3=node3:7401\n"
-    "  sluice cluster status\n"
-    "  sluice cluster status --json | jq '.members[] | {node, role, lagEntries}'\n"
-    "  sluice cluster replace 3 4=node4:7401 --yes\n"
-    "  sluice cluster transfer\n"
-    "  sluice cluster ok-to-stop 3\n"
-    "  sluice cluster upgrade --json | jq '{step, next}'\n"
-    "  sluice cluster switchover --to 2\n"
-    "  sluice cluster failover --to 2 --dry-run\n" CLI_EXIT_HELP;
+static const char examples[] = "Examples:\n"
+                               "  sluice cluster status\n"
+                               "  sluice cluster failover --to 2 --dry-run\n" CLI_EXIT_HELP;
 
 #define FLAG_STRUCT struct cluster_options
 static const struct flag flags[] = {
-    { .help = "Options:" },
-    { "standby", NULL, FLAG_BOOL(standby), "with add: the node gets the log, but no vote" },
+    { "standby", NULL, FLAG_BOOL(standby),
+      "replicate the log to the nodes, but give them no vote" },
     { "dead", NULL, FLAG_BOOL(dead),
-      "with remove and replace: the old node is lost for good. Do not wait for\n"
-      "events that only it may have. If most of a region is lost, `remove` each\n"
-      "of its nodes this way before you add new ones.\n"
-      "With failover: these nodes of REGION are lost for good, and waiting new\n"
-      "nodes take their place" },
+      "the old node is permanently lost: do not wait for events that\n"
+      "only this node may have" },
     { "from", "DIR", FLAG_TEXT(from),
-      "with init: the data directory of this node, with a restored log" },
+      "this node's data directory, made by `sluice restore`; also\n"
+      "selects the node, unless another option does" },
     { "to", "REGION", FLAG_CHOICE(to, "1|2", .min = 1, .takes = "a region, 1 or 2"),
-      "with switchover and failover: 1 or 2" },
-    { "manifest", "FILE", FLAG_TEXT(manifest),
-      "with failover and orphans: write a statement of what was lost to a new\n"
-      "file, signed by the node that you ask. That of `failover` says where the\n"
-      "kept log ends; that of `orphans` counts the lost events, once the lost\n"
-      "nodes are back" },
-    { "dry-run", NULL, FLAG_BOOL(dry_run),
-      "with remove, replace and failover: show what might be lost; change nothing" },
+      "the region to activate: 1 or 2" },
+    { "manifest", "FILE", FLAG_TEXT(manifest), "" },
+    { "dry-run", NULL, FLAG_BOOL(dry_run), "show what might be lost, and change nothing" },
     { "force", NULL, FLAG_BOOL(force),
-      "with failover: also if the other region has a leader that answers, or if\n"
-      "silent voters may have committed events that no other node has;\n"
-      "with remove and replace: also if the old node has set events aside that\n"
-      "were not offered again (`reconcile`);\n"
-      "with ok-to-stop: also if the region is too small to do without a node" },
-    { "back", NULL, FLAG_BOOL(back), "with upgrade: show the way back to the earlier release" },
-    { "yes", NULL, FLAG_BOOL(yes), "with remove, replace and failover: do not ask" },
+      "proceed even if the old node has orphaned events that\n"
+      "`sluice cluster reconcile` has not resubmitted" },
+    { "back", NULL, FLAG_BOOL(back), "show the steps of a rollback to the earlier release" },
+    { "yes", NULL, FLAG_BOOL(yes), "do not ask for confirmation; required without a terminal" },
     { .name = NULL },
 };
 
@@ -145,13 +281,9 @@ int cluster_main(int argc, char **argv)
     char socket[PATH_MAX];
     int rc;
 
-    SUBCOMMAND_DECLARE("", commands);
-    rc = cli_parse(&command, argc, argv, &o, &o.common);
-    if (rc >= 0)
-        return rc;
-    c = SUBCOMMAND_TAKE(&o.common.words, "", commands);
+    c = cli_parse_subcommand(&command, SUBCOMMANDS(commands), argc, argv, &o, &o.common, &rc);
     if (c == NULL)
-        return CLI_USAGE;
+        return rc;
     if (o.from != NULL && cli_names_no_node(&o.common)) { /* then it is the one on this directory */
         snprintf(socket, sizeof socket, "%s/admin.sock", o.from);
         o.common.socket = socket;

@@ -40,6 +40,7 @@ int cluster_manifest(const struct cluster_options *o);
 int cluster_pause(const struct cluster_options *o);
 int cluster_resume(const struct cluster_options *o);
 int cluster_guide_upgrade(const struct cluster_options *o);
+int cluster_upgrade_finish(const struct cluster_options *o);
 int cluster_ok_to_stop(const struct cluster_options *o);
 
 /* Fetches the status, and adds a sentence to `waits` for each reason not to stop that member now;

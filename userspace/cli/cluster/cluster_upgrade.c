@@ -150,7 +150,7 @@ static bool may_ask_to_finish(const struct plan *p)
     return !is_older(asked, &p->newest) || asked->writes_version < asked->peer_version;
 }
 
-static int finish(const struct cluster_options *o)
+int cluster_upgrade_finish(const struct cluster_options *o)
 {
     const struct admin_request r = { .which = ADMIN_RECOVERY,
                                      .recovery.kind =
@@ -158,8 +158,6 @@ static int finish(const struct cluster_options *o)
     struct plan *p;
     int rc;
 
-    if (strcmp(o->common.words.arg[0], "finish") != 0)
-        return cli_usage("upgrade takes the word finish");
     p = cli_alloc(sizeof *p);
     rc = cluster_fetch_status(o, &p->s);
     if (rc == CLI_OK)
@@ -178,8 +176,6 @@ int cluster_guide_upgrade(const struct cluster_options *o)
     struct plan *p;
     int rc;
 
-    if (o->common.words.args > 0)
-        return o->back ? cli_usage("upgrade --back takes no argument") : finish(o);
     p = cli_alloc(sizeof *p);
     p->back = o->back;
     p->waits = json_array();

@@ -15,7 +15,7 @@
 #include "base/text.h"
 #include "cli/common/incomplete.h"
 
-const char *cli_name;
+const char *cli_name, *cli_subcommand;
 char *cli_kept_error;
 
 int cli_error(int code, const char *format, ...)
@@ -47,7 +47,8 @@ int cli_usage(const char *format, ...)
     va_start(args, format);
     vfprintf(stderr, format, args);
     va_end(args);
-    fprintf(stderr, "\nTry: sluice %s --help\n", cli_name);
+    fprintf(stderr, "\nTry: sluice %s%s%s --help\n", cli_name, cli_subcommand != NULL ? " " : "",
+            cli_subcommand ?: "");
     return CLI_USAGE;
 }
 

@@ -27,6 +27,7 @@ enum cli_exit {
     "\nExit codes: 0 ok, 1 negative finding, 2 usage, 3 cannot reach the daemon, 4 refused.\n"
 
 extern const char *cli_name; /* of the running command, without "sluice"; cli_parse() sets it */
+extern const char *cli_subcommand; /* the name of the running subcommand, or NULL */
 
 /* Prints "sluice NAME: ..." on stderr, and how to get --help. Returns CLI_USAGE. */
 int cli_usage(const char *format, ...) __attribute__((format(printf, 1, 2)));

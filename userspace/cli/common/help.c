@@ -1,140 +1,149 @@
 /*
  * help.c - see help.h.
- *
- * A path is the words behind the command's name, each followed by a blank: "policy set ".
  */
 #include "cli/common/help.h"
 
-#include <ctype.h>
-#include <stdio.h>
+#include <assert.h>
 #include <string.h>
 
-#include "cli/common/subcommand.h"
+#include "cli/common/cli.h"
 
-#define SMALL      "abcdefghijklmnopqrstuvwxyz-"
-#define PATH_BYTES 128
-
-static const char *next_line(const char *at) { return at + strcspn(at, "\n") + !!strchr(at, '\n'); }
-
-static const char *paragraph_end(const char *at)
+static const char *option_help(const struct subcommand *s, const struct flag *f)
 {
-    while (*at != '\n' && *at != '\0')
-        at = next_line(at);
-    return at;
-}
-
-/* Returns what follows "sluice NAME " in a line, or NULL. */
-static const char *behind_name(const struct command_line *c, const char *line)
-{
-    char name[PATH_BYTES];
-    const size_t bytes = (size_t)snprintf(name, sizeof name, "sluice %s ", c->name);
-    const char *at = memmem(line, strcspn(line, "\n"), name, bytes);
-
-    return at != NULL ? at + bytes : NULL;
-}
-
-/* In a synopsis, a word may be optional, as in "[list]", or one of "pause, resume". */
-static bool has_path(const char *at, const char *path)
-{
-    while (at != NULL && *path != '\0') {
-        const char *word = at + (*at == '[');
-        const size_t n = islower((unsigned char)*word) ? strspn(word, SMALL) : 0;
-
-        if (n > 0 && strncmp(word, path, n) == 0 && path[n] == ' ') {
-            path += n + 1;
-            at = word + n + (word[n] == ' ');
-        } else {
-            at = strncmp(word + n, ", ", 2) == 0 ? word + n + 2 : NULL;
-        }
+    for (unsigned i = 0; i < SUBCOMMAND_OPTION_HELP_MAX && s->option_help[i].name != NULL; i++) {
+        if (strcmp(s->option_help[i].name, f->name) == 0)
+            return s->option_help[i].help;
     }
-    return at != NULL;
+    assert(f->help == NULL || f->help[0] != '\0'); /* the row or the declaration explains it */
+    return f->help;
 }
 
-static bool paragraph_has(const struct command_line *c, const char *at, const char *path)
+/* Reduces the page's options to those of s. A row with all options keeps the command's headings. */
+static void select_flags(struct help_page *p, const struct subcommand *s, const char *heading)
 {
-    const char *end = paragraph_end(at);
+    unsigned n = 0;
 
-    while (at < end && !has_path(behind_name(c, at), path))
-        at = next_line(at);
-    return at < end;
-}
-
-/* A line without the command's name belongs to the one above. */
-static void print_entries(const struct command_line *c, const char *at, const char *path)
-{
-    bool on = true;
-
-    for (const char *end = paragraph_end(at); at < end; at = next_line(at)) {
-        if (behind_name(c, at) != NULL)
-            on = has_path(behind_name(c, at), path);
-        if (on)
-            printf("%.*s", (int)(next_line(at) - at), at);
-    }
-    putchar('\n');
-}
-
-/* Does a paragraph begin with the word of another subcommand, and never name this one? */
-static bool is_of_another(const struct command_line *c, const char *at, const char *path)
-{
-    char first[PATH_BYTES];
-
-    at += *at == '`';
-    snprintf(first, sizeof first, "%.*s ", (int)strspn(at, SMALL), at);
-    return paragraph_has(c, c->about, first) &&
-           memmem(at, (size_t)(paragraph_end(at) - at), path, strcspn(path, " ")) == NULL;
-}
-
-static void print_rest(const struct command_line *c, const char *at, const char *path)
-{
-    for (; *(at += strspn(at, "\n")) != '\0'; at = paragraph_end(at)) {
-        if (is_of_another(c, at, path))
-            continue;
-        if (strncmp(at, "Examples:", 9) != 0)
-            printf("%.*s\n", (int)(paragraph_end(at) - at), at);
-        else if (paragraph_has(c, at, path))
-            print_entries(c, at, path);
-    }
-}
-
-void help_print(const struct command_line *c, int argc, char **argv)
-{
-    char path[PATH_BYTES] = "";
-
-    for (int i = 1; i < argc; i++) {
-        const size_t at = strlen(path);
-
-        snprintf(path + at, sizeof path - at, "%s ", argv[i]);
-        if (!paragraph_has(c, c->about, path))
-            path[at] = '\0';
-    }
-    if (path[0] == '\0') {
-        command_line_print_help(c);
+    if (s->options != NULL && strcmp(s->options, SUBCOMMAND_ALL_OPTIONS) == 0)
         return;
-    }
-    print_entries(c, c->about, path);
-    print_rest(c, paragraph_end(c->about), path);
-    command_line_print_flags(c, subcommand_options(path));
-    putchar('\n');
-    print_rest(c, c->more, path);
-    printf("All subcommands: sluice %s --help\n", c->name);
-}
-
-void help_find(const struct command_line *c, const char *word, struct buffer *list)
-{
-    char path[PATH_BYTES];
-
-    for (const char *line = c->about; line < paragraph_end(c->about); line = next_line(line)) {
-        const char *at = behind_name(c, line);
-
-        for (int depth = 0; at != NULL && depth < 2; depth++) {
-            const int before = depth > 0 ? (int)strspn(at, SMALL) + 1 : 0;
-            const int bytes = snprintf(path, sizeof path, "%.*s%s ", before, at, word);
-
-            if (!has_path(at, path))
+    p->flags[n++].help = heading;
+    for (unsigned i = 0; i < FLAG_TABLES_MAX && p->text.flags[i] != NULL; i++) {
+        for (const struct flag *f = p->text.flags[i]; f->name != NULL || f->help != NULL; f++) {
+            if (f->name == NULL || !subcommand_uses(s, f))
                 continue;
-            buffer_print(list, "%s'sluice %s %.*s'", list->bytes > 0 ? " or " : "", c->name,
-                         bytes - 1, path);
-            return;
+            assert(n <= FLAGS_MAX);
+            p->flags[n] = *f;
+            p->flags[n++].help = option_help(s, f);
         }
     }
+    p->text.flags[0] = p->flags;
+    p->text.flags[1] = NULL;
+}
+
+static void describe_command(struct help_page *p, const struct help_tables *t)
+{
+    const struct subcommand *fallback = subcommand_default(t->subcommands);
+
+    buffer_print(&p->about, "%s\nSubcommands:\n", t->command->about);
+    for (size_t i = 0; i < t->subcommands.n; i++) {
+        const struct subcommand *s = subcommand_at(t->subcommands, i);
+
+        if (s->name[0] != '\0')
+            buffer_print(&p->about, "  %-15s  %s\n", s->name, s->summary);
+    }
+    buffer_print(&p->about,
+                 "\nFor a subcommand's options and exit codes: sluice help %s SUBCOMMAND\n",
+                 t->command->name);
+    if (fallback != NULL)
+        select_flags(p, fallback, "Options:");
+    else
+        select_flags(p, &(struct subcommand){ .shared = SUBCOMMAND_SHARED }, "Common options:");
+    buffer_put_text(&p->more, t->command->more);
+}
+
+static void describe_subcommand(struct help_page *p, const char *command,
+                                const struct subcommand *s)
+{
+    const char *form = s->usage ?: "";
+
+    do {
+        const int bytes = (int)strcspn(form, "\n");
+
+        buffer_print(&p->about, "sluice %s %s%s%.*s\n", command, s->name, bytes > 0 ? " " : "",
+                     bytes, form);
+        form += bytes + (form[bytes] == '\n');
+    } while (*form != '\0');
+    buffer_print(&p->about, "\n%s", s->about);
+    select_flags(p, s, "Options:");
+    buffer_print(&p->more, "Examples:\n%s", s->examples);
+    if (s->exits != NULL)
+        buffer_print(&p->more, "\nExit codes: %s.\n", s->exits);
+    else
+        buffer_put_text(&p->more, CLI_EXIT_HELP);
+}
+
+void help_page_init(struct help_page *p, const struct help_tables *t, const struct subcommand *s)
+{
+    *p = (struct help_page){ .text = *t->command };
+    if (t->subcommands.n == 0)
+        return;
+    if (s != NULL)
+        describe_subcommand(p, t->command->name, s);
+    else
+        describe_command(p, t);
+    p->text.about = buffer_text(&p->about);
+    p->text.more = buffer_text(&p->more);
+}
+
+void help_page_fini(struct help_page *p)
+{
+    buffer_fini(&p->about);
+    buffer_fini(&p->more);
+}
+
+const struct flag *help_find_flag(const struct command_line *c, const char *word)
+{
+    const struct flag *abbreviated = NULL;
+
+    if (word[0] != '-' || word[1] == '\0' || strcmp(word, "--") == 0)
+        return NULL;
+    for (unsigned i = 0; i < FLAG_TABLES_MAX && c->flags[i] != NULL; i++) {
+        for (const struct flag *f = c->flags[i]; f->name != NULL || f->help != NULL; f++) {
+            if (word[1] == f->to.letter && word[2] == '\0')
+                return f;
+            if (word[1] != '-' || f->name == NULL)
+                continue;
+            if (strcmp(f->name, word + 2) == 0)
+                return f;
+            if (!f->to.in_full && strncmp(f->name, word + 2, strlen(word + 2)) == 0)
+                abbreviated = f;
+        }
+    }
+    return abbreviated;
+}
+
+int help_find_arguments(const struct command_line *c, char *const word[], int n,
+                        char *ret[HELP_ARGUMENTS_MAX])
+{
+    int found = 0;
+
+    for (int i = 0; i < n && found < HELP_ARGUMENTS_MAX; i++) {
+        const struct flag *f = help_find_flag(c, word[i]);
+
+        if (f != NULL && f->value != NULL)
+            i++;
+        else if (word[i][0] != '-')
+            ret[found++] = word[i];
+    }
+    return found;
+}
+
+void help_print(const struct help_tables *t, int argc, char **argv)
+{
+    char *arg[HELP_ARGUMENTS_MAX] = { NULL };
+    const int args = help_find_arguments(t->command, argv + 1, argc - 1, arg);
+    struct help_page page;
+
+    help_page_init(&page, t, subcommand_find(t->subcommands, arg, args));
+    command_line_print_help(&page.text);
+    help_page_fini(&page);
 }

@@ -8,7 +8,6 @@
 #include <stdlib.h>
 
 #include "cli/common/cli.h"
-#include "cli/common/help.h"
 #include "cli/common/incomplete.h"
 
 #define FLAG_STRUCT struct cli_options
@@ -52,7 +51,7 @@ const struct flag cli_help_flags[] = {
     { .name = NULL },
 };
 
-void (*cli_take_help)(const struct command_line *c);
+void (*cli_take_help)(const struct help_tables *t);
 
 /* Any option that names a node wins over the environment. Returns as cli_parse() does. */
 static int take_profile(struct cli_options *o)
@@ -70,20 +69,21 @@ static int take_profile(struct cli_options *o)
     return -1;
 }
 
-int cli_parse(const struct command_line *c, int argc, char **argv, void *own,
-              struct cli_options *common)
+static int parse(const struct help_tables *t, int argc, char **argv, void *own,
+                 struct cli_options *common)
 {
     int rc;
 
-    cli_name = c->name;
-    rc = command_line_parse(c, argc, argv, own, common, &common->words);
+    cli_name = t->command->name;
+    cli_subcommand = NULL;
+    rc = command_line_parse(t->command, argc, argv, own, common, &common->words);
     if (common->json)
         incomplete_wants_json();
     if (rc == 0 && common->help) {
         if (cli_take_help != NULL)
-            cli_take_help(c);
+            cli_take_help(t);
         else
-            help_print(c, argc, argv);
+            help_print(t, argc, argv);
         return cli_finish(CLI_OK);
     }
     if (rc >= 0)
@@ -95,4 +95,20 @@ int cli_parse(const struct command_line *c, int argc, char **argv, void *own,
               : "Try: --help shows the options\n",
           stderr);
     return CLI_USAGE;
+}
+
+int cli_parse(const struct command_line *c, int argc, char **argv, void *own,
+              struct cli_options *common)
+{
+    return parse(&(struct help_tables){ .command = c }, argc, argv, own, common);
+}
+
+const void *cli_parse_subcommand(const struct command_line *c, struct subcommands all, int argc,
+                                 char **argv, void *own, struct cli_options *common, int *ret_code)
+{
+    *ret_code = parse(&(struct help_tables){ c, all }, argc, argv, own, common);
+    if (*ret_code >= 0)
+        return NULL;
+    *ret_code = CLI_USAGE;
+    return subcommand_take(all, &common->words);
 }

@@ -6,6 +6,7 @@
 #define SLUICE_CLI_COMMON_OPTIONS_H
 
 #include "base/options/command_line.h"
+#include "cli/common/help.h"
 #include "net/tls/tls.h"
 
 struct cli_options {
@@ -31,7 +32,11 @@ extern const struct flag cli_json_flags[], cli_daemon_flags[], cli_profile_flags
  * continue, or the exit code to end with, after printing help or a usage error. */
 int cli_parse(const struct command_line *c, int argc, char **argv, void *own,
               struct cli_options *common);
+/* Reads the command line as cli_parse() does, and selects the subcommand. Returns the row to run,
+ * with its arguments in common->words, or NULL with the exit code in *ret_code. */
+const void *cli_parse_subcommand(const struct command_line *c, struct subcommands all, int argc,
+                                 char **argv, void *own, struct cli_options *common, int *ret_code);
 /* Gets the tables instead of printing --help: for man pages and completion. May be NULL. */
-extern void (*cli_take_help)(const struct command_line *c);
+extern void (*cli_take_help)(const struct help_tables *t);
 
 #endif

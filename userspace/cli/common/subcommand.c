@@ -3,75 +3,136 @@
  */
 #include "cli/common/subcommand.h"
 
-#include <stdio.h>
+#include <assert.h>
 #include <string.h>
 
+#include "base/output/buffer.h"
 #include "cli/common/cli.h"
 
-static struct declared {
-    const char *before, *rows;
-    size_t n, row_bytes;
-} declared[2]; /* for the first word, and for the second */
-
-void subcommand_declare(const char *before, const void *rows, size_t n, size_t row_bytes)
+const struct subcommand *subcommand_at(struct subcommands all, size_t i)
 {
-    declared[before[0] != '\0'] = (struct declared){ before, rows, n, row_bytes };
+    assert(i < all.n);
+    return (const void *)((const char *)all.rows + i * all.row_bytes);
 }
 
-const char *subcommand_options(const char *words)
+const struct subcommand *subcommand_default(struct subcommands all)
 {
-    const char *ret = NULL;
-    char own[64];
-
-    for (const struct declared *d = declared; d < declared + 2; d++) {
-        for (size_t i = 0; i < d->n; i++) {
-            const struct subcommand *s = (const void *)(d->rows + i * d->row_bytes);
-
-            snprintf(own, sizeof own, "%s%s ", d->before, s->word);
-            ret = strncmp(words, own, strlen(own)) == 0 ? s->options : ret;
-        }
+    for (size_t i = 0; i < all.n; i++) {
+        if (subcommand_at(all, i)->is_default)
+            return subcommand_at(all, i);
     }
-    return ret;
+    return NULL;
 }
 
-static int check(const struct command_words *w, const char *before, const struct subcommand *s)
+const char *subcommand_name_after(const struct subcommand *s, char *const word[], int n)
 {
-    if (w->args > s->args_max && s->takes == NULL)
-        return cli_usage("'%.60s' has no option before it", w->arg[s->args_max]);
-    if (w->args < s->args_min || w->args > s->args_max)
-        return cli_usage("%s%s takes %s", before, s->word, s->takes);
-    for (unsigned i = 0; i < w->flags && s->options != NULL; i++) {
+    const char *rest = s->name;
+
+    for (int i = 0; i < n; i++) {
+        const size_t bytes = strcspn(rest, " ");
+
+        if (bytes == 0 || strlen(word[i]) != bytes || memcmp(word[i], rest, bytes) != 0)
+            return NULL;
+        rest += bytes + (rest[bytes] == ' ');
+    }
+    return rest;
+}
+
+static int name_words(const struct subcommand *s) { return strchr(s->name, ' ') != NULL ? 2 : 1; }
+
+const struct subcommand *subcommand_find(struct subcommands all, char *const word[], int n)
+{
+    const struct subcommand *found = NULL;
+
+    for (size_t i = 0; i < all.n; i++) {
+        const struct subcommand *s = subcommand_at(all, i);
+
+        if (name_words(s) <= n && subcommand_name_after(s, word, name_words(s)) != NULL &&
+            (found == NULL || name_words(s) > name_words(found)))
+            found = s;
+    }
+    return found;
+}
+
+static bool is_listed(const char *list, const struct flag *f)
+{
+    return list != NULL &&
+           (strcmp(list, SUBCOMMAND_ALL_OPTIONS) == 0 || command_line_choice(list, f->name) >= 0);
+}
+
+bool subcommand_uses(const struct subcommand *s, const struct flag *f)
+{
+    if (!f->to.shared)
+        return is_listed(s->options, f);
+    return strcmp(f->name, "help") == 0 || is_listed(s->shared ?: SUBCOMMAND_SHARED, f);
+}
+
+static int check(const struct subcommand *s, const struct command_words *w)
+{
+    const char *name = s->name[0] != '\0' ? s->name : cli_name;
+
+    for (unsigned i = 0; i < w->flags; i++) {
         const struct flag *f = w->flag[i];
 
-        if (w->given[i] > 0 && !f->to.shared && command_line_choice(s->options, f->name) < 0)
-            return cli_usage("%s%s takes no --%s", before, s->word, f->name);
+        if (w->given[i] > 0 && !f->to.shared && !subcommand_uses(s, f) && !is_listed(s->ignores, f))
+            return cli_usage("%s takes no --%s", name, f->name);
     }
+    if (w->args > s->args.max && s->args.takes == NULL)
+        return cli_usage("'%.60s' has no option before it", w->arg[s->args.max]);
+    if (w->args < s->args.min || w->args > s->args.max)
+        return cli_usage("%s takes %s", name, s->args.takes);
     return CLI_OK;
 }
 
-const void *subcommand_take(struct command_words *w, const char *before, const void *rows, size_t n,
-                            size_t row_bytes)
+/* Counts the rows whose names begin with these n words. */
+static size_t count_rows(struct subcommands all, char *const word[], int n)
 {
-    char all[256] = "";
+    size_t rows = 0;
 
-    for (size_t i = 0; i < n; i++) {
-        const struct subcommand *s = (const void *)((const char *)rows + i * row_bytes);
-        const size_t at = strlen(all);
+    for (size_t i = 0; i < all.n; i++)
+        rows += subcommand_name_after(subcommand_at(all, i), word, n) != NULL;
+    return rows;
+}
 
-        if (w->args > 0 && strcmp(s->word, w->arg[0]) == 0) {
-            w->args--;
-            w->arg++;
-            return check(w, before, s) == CLI_OK ? s : NULL;
-        }
-        snprintf(all + at, sizeof all - at, "%s%s",
-                 i == 0      ? ""
-                 : i + 1 < n ? ", "
-                             : " or ",
-                 s->word);
+/* Reports a missing or unknown subcommand with the choices. After the first word of a longer name,
+ * as in `sluice xdp policy`, the choices are the second words. */
+static void refuse(struct subcommands all, const struct command_words *w)
+{
+    const int known = w->args > 0 && count_rows(all, w->arg, 1) > 0;
+    const char *group = known ? w->arg[0] : "", *space = known ? " " : "";
+    size_t left = count_rows(all, w->arg, known);
+    struct buffer choices = { 0 };
+
+    for (size_t i = 0; i < all.n; i++) {
+        const char *rest = subcommand_name_after(subcommand_at(all, i), w->arg, known);
+
+        if (rest == NULL)
+            continue;
+        left--;
+        buffer_print(&choices, "%s%s", rest, left > 1 ? ", " : left == 1 ? " or " : "");
     }
-    if (w->args == 0)
-        cli_usage("%s%s?", before, all);
+    if (w->args == known)
+        cli_usage("%s%s%s?", group, space, buffer_text(&choices));
     else
-        cli_usage("there is no '%s %s%s': %s", cli_name, before, w->arg[0], all);
-    return NULL;
+        cli_usage("there is no '%s %s%s%s': %s", cli_name, group, space, w->arg[known],
+                  buffer_text(&choices));
+    buffer_fini(&choices);
+}
+
+const struct subcommand *subcommand_take(struct subcommands all, struct command_words *w)
+{
+    const struct subcommand *s = subcommand_find(all, w->arg, w->args);
+    const struct subcommand *fallback = subcommand_default(all);
+
+    if (s != NULL) {
+        w->args -= name_words(s);
+        w->arg += name_words(s);
+        cli_subcommand = s->name;
+    } else if (fallback != NULL && (w->args == 0 || fallback->name[0] == '\0')) {
+        s = fallback;
+    } else {
+        refuse(all, w);
+        return NULL;
+    }
+    return check(s, w) == CLI_OK ? s : NULL;
 }

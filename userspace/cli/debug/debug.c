@@ -26,23 +26,13 @@
 #define ARGUMENTS_MAX 24u
 #define FOLDER        "sluice-debug/"
 
-static const char about[] =
-    "sluice debug bundle FILE.tar.gz   writes all that a colleague needs to understand a node\n"
-    "\n"
-    "The file has the versions, the configuration in effect, status, ledger, members, settings\n"
-    "with their history, the findings of `sluice doctor`, the names and sizes of the data files,\n"
-    "and recent messages. It works without a running node, too: the part that is missing is then\n"
-    "named. Run it on the node's machine, as root.\n"
-    "\n"
-    "Passwords, tokens and keys are replaced by ***. No events are in the file, but host names,\n"
-    "addresses and names of users are.\n";
+static const char about[] = "sluice debug SUBCOMMAND [options]\n"
+                            "\n"
+                            "Collects diagnostics for troubleshooting.\n";
 
 static const char examples[] =
     "Examples:\n"
-    "  sudo sluice debug bundle /tmp/node1.tar.gz --config "
-    "/etc/sluice/sluiced.yaml\n"
-    "  sluice debug bundle node1.tar.gz --messages sluiced.log\n"
-    "  tar xzOf node1.tar.gz | less       # what is in it\n" CLI_EXIT_HELP;
+    "  sluice debug bundle node1.tar.gz --messages sluiced.log\n" CLI_EXIT_HELP;
 
 struct debug_options {
     struct cli_options common;
@@ -51,10 +41,9 @@ struct debug_options {
 
 #define FLAG_STRUCT struct debug_options
 static const struct flag flags[] = {
-    { .help = "Options:" },
     { "messages", "FILE", FLAG_TEXT(messages),
-      "what the node wrote to stderr (default: the journal of the\n"
-      "service sluiced)" },
+      "a file with the node's standard error (default: the journal of\n"
+      "the service sluiced)" },
     { .name = NULL },
 };
 
@@ -380,18 +369,36 @@ static int write_bundle(const struct cli_options *o, const char *messages, const
     return rc;
 }
 
-static const struct subcommand commands[] = { { "bundle", NULL, 1, 1,
-                                                "one file, like node1.tar.gz" } };
+static const struct subcommand commands[] = {
+    { .name = "bundle",
+      .usage = "FILE.tar.gz",
+      .args = { 1, 1, "one file, like node1.tar.gz" },
+      .summary = "writes a node's diagnostics into one file",
+      .about = "Writes an archive with the versions, configuration, status, ledger, members,\n"
+               "settings and their history, the findings of `sluice doctor`, the names and\n"
+               "sizes of the data files, and recent messages. Run it on the node's machine, as\n"
+               "root. If the node is down, the command collects the rest, and lists the\n"
+               "missing parts.\n"
+               "\n"
+               "Passwords, tokens and keys are replaced by ***. The archive contains no\n"
+               "events, but it does contain host names, addresses and user names.\n",
+      .options = "messages",
+      .examples = "  sudo sluice debug bundle /tmp/node1.tar.gz --config /etc/sluice/sluiced.yaml\n"
+                  "  sluice debug bundle node1.tar.gz --messages sluiced.log\n"
+                  "  tar xzOf node1.tar.gz | less       # shows the contents\n",
+      .exits = "0 written, even with missing parts, 2 usage, 3 cannot reach a node\n"
+               "of the profile, 4 the file cannot be written" },
+};
 
 int debug_main(int argc, char **argv)
 {
     struct debug_options o = { 0 };
-    int rc = cli_parse(&command, argc, argv, &o, &o.common);
+    const struct subcommand *c;
+    int rc;
 
-    if (rc >= 0)
+    c = cli_parse_subcommand(&command, SUBCOMMANDS(commands), argc, argv, &o, &o.common, &rc);
+    if (c == NULL)
         return rc;
-    if (SUBCOMMAND_TAKE(&o.common.words, "", commands) == NULL)
-        return CLI_USAGE;
     /* All parts come from one node. */
     return reach_admin(&o.common) ?: write_bundle(&o.common, o.messages, o.common.words.arg[0]);
 }

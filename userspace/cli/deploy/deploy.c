@@ -18,16 +18,17 @@
 #define FOUNDERS "secrets/founders" /* ID=HOST of the nodes that are taken to have the cluster */
 
 static const char about[] =
-    "sluice deploy FILE            writes a folder for each host and each client of a cluster\n"
-    "sluice deploy install FOLDER  installs a host's folder there, and starts the service;\n"
-    "                              - reads the folder as a tar archive from the standard input\n"
+    "sluice deploy FILE [options]\n"
+    "sluice deploy SUBCOMMAND [options]\n"
     "\n"
-    "FILE names the regions, the hosts, the bucket and the clients: see production.md in the\n"
-    "manual. Another run changes only what FILE has changed, and renews the certificates that end\n"
+    "Generates a directory for each host and each client of a cluster. FILE names\n"
+    "the regions, hosts, bucket and clients: see docs/operate/production.md. A\n"
+    "later run applies the changes in FILE, and renews certificates that expire\n"
     "within 60 days.\n"
     "\n"
-    "To rotate a client's token, rename its file `token` to `token.old`, and deploy. The hosts\n"
-    "accept both tokens until you delete `token.old` and deploy again.\n";
+    "To rotate a client's token, rename its file `token` to `token.old`, and\n"
+    "deploy. The hosts accept both tokens until you delete `token.old` and deploy\n"
+    "again.\n";
 
 static const char examples[] = "Examples:\n"
                                "  sluice deploy prod.yaml --dry-run\n"
@@ -37,17 +38,22 @@ static const char examples[] = "Examples:\n"
 
 #define FLAG_STRUCT struct deploy_options
 static const struct flag flags[] = {
-    { .help = "Options:" },
-    { "dry-run", NULL, FLAG_BOOL(is_dry), "shows what would change, and writes nothing" },
+    { "dry-run", NULL, FLAG_BOOL(is_dry), "show what would change, and write nothing" },
     { "out", "DIR", FLAG_TEXT(out),
-      "where the folders go (default: the cluster's name, beside FILE)" },
-    { "retire-key", "ID", FLAG_TEXT(retired), "allows the removal of this key for encryption" },
+      "the output directory (default: the cluster's name, beside\n"
+      "FILE)" },
+    { "retire-key", "ID", FLAG_TEXT(retired),
+      "allow the removal of this encryption key; data that still\n"
+      "needs the key becomes unreadable" },
     { "all-hosts-new", NULL, FLAG_BOOL(all_hosts_new),
-      "allows that no node keeps its id and its host" },
+      "allow a FILE in which no node keeps both its id and its host" },
     { "own-data", NULL, FLAG_BOOL(own_data),
-      "with install: the data on this host are of this cluster" },
-    { "host", "HOST", FLAG_TEXT(host), "with install: this machine's name in FILE, behind NAT" },
-    { "root", "DIR", FLAG_TEXT(root), "with install: installs below DIR, and starts nothing" },
+      "confirm that the existing data on this host belongs to this\n"
+      "cluster" },
+    { "host", "HOST", FLAG_TEXT(host),
+      "this machine's name in the cluster's file, for a host behind\n"
+      "NAT" },
+    { "root", "DIR", FLAG_TEXT(root), "install below DIR, and do not start the service" },
     { .name = NULL },
 };
 
@@ -391,28 +397,57 @@ static int deploy(const struct deploy_options *o, const char *file, json_t *valu
     return cli_finish(f.rc);
 }
 
-int deploy_main(int argc, char **argv)
+static int generate(const struct deploy_options *o)
 {
-    struct deploy_options o = { 0 };
-    const struct command_words *w = &o.common.words;
+    const char *path = o->common.words.arg[0];
     char error[YAML_ERROR_BYTES] = "there is not enough memory";
     json_auto_t *values = NULL;
     struct text_file file;
-    int rc = cli_parse(&command, argc, argv, &o, &o.common);
+    int rc = text_file_read(&file, path, YAML_BYTES_MAX, CLI_USAGE);
 
-    if (rc >= 0)
-        return rc;
-    if (w->args > 0 && strcmp(w->arg[0], "install") == 0)
-        return w->args == 2 && o.out == NULL ? deploy_install(&o, w->arg[1])
-                                             : cli_usage("install takes one folder, and no --out");
-    if (w->args != 1 || o.host != NULL || o.root != NULL || o.own_data)
-        return cli_usage(
-            "name one file; --host, --root and --own-data are for `sluice deploy install`");
-    rc = text_file_read(&file, w->arg[0], YAML_BYTES_MAX, CLI_USAGE);
     if (rc == CLI_OK) {
         values = deploy_file_read(file.name, file.data, file.bytes, error);
-        rc = values != NULL ? deploy(&o, w->arg[0], values) : cli_error(CLI_USAGE, "%s", error);
+        rc = values != NULL ? deploy(o, path, values) : cli_error(CLI_USAGE, "%s", error);
     }
     free(file.data);
     return rc;
+}
+
+static int install(const struct deploy_options *o)
+{
+    return deploy_install(o, o->common.words.arg[0]);
+}
+
+static const struct deploy_command {
+    struct subcommand is;
+    int (*run)(const struct deploy_options *o);
+} commands[] = {
+    { { .name = "",
+        .is_default = true,
+        .args = { 1, 1, "one file" },
+        .options = "dry-run|out|retire-key|all-hosts-new" },
+      generate },
+    { { .name = "install",
+        .usage = "DIR",
+        .args = { 1, 1, "one directory" },
+        .summary = "installs a host's directory and starts the service",
+        .about = "Installs a host's directory from `sluice deploy` into /etc/sluice, and starts\n"
+                 "the service. A running service is only reloaded, and the command says if it\n"
+                 "needs a restart. Run it on that host, as root. If DIR is -, the directory is\n"
+                 "read as a tar archive from standard input.\n",
+        .options = "dry-run|retire-key|own-data|host|root",
+        .ignores = "all-hosts-new",
+        .examples = "  sluice deploy install ./ams1.example.org\n",
+        .exits = "0 ok, 2 usage, 4 refused" },
+      install },
+};
+
+int deploy_main(int argc, char **argv)
+{
+    struct deploy_options o = { 0 };
+    const struct deploy_command *c;
+    int rc;
+
+    c = cli_parse_subcommand(&command, SUBCOMMANDS(commands), argc, argv, &o, &o.common, &rc);
+    return c != NULL ? c->run(&o) : rc;
 }

@@ -17,23 +17,16 @@
 #include "deliver/flow/flow_spec.h"
 #include "deliver/flow/language/data.h"
 
-static const char about[] =
-    "sluice flow check FILE              is it a state machine that Sluice runs, and what does it\n"
-    "                                    call?\n"
-    "sluice flow test FILE --event FILE  runs it once, and prints each step\n"
-    "\n"
-    "A state machine is written in the Amazon States Language\n"
-    "(docs/reference/states-language.md). A task gets its answers from the mock file if the test\n"
-    "case has its state, and otherwise from the real function.\n"
-    "One of the files may be - for standard input.\n";
+static const char about[] = "sluice flow SUBCOMMAND [options]\n"
+                            "\n"
+                            "Validates and tests state machines in the Amazon States Language\n"
+                            "(docs/reference/states-language.md). Needs no node.\n";
 
 static const char examples[] =
     "Examples:\n"
     "  sluice flow check state-machine.json\n"
-    "  sluice flow test state-machine.json --event event.json --mock mocks.json --case Happy\n"
-    "  sluice flow test state-machine.json --event event.json --lambda http://localhost:9001\n"
     "\n"
-    "Exit codes: 0 the execution has succeeded, 1 it has failed, 2 usage, or a file is refused.\n";
+    "Exit codes: 0 ok, 1 the execution failed, 2 usage, or a file is invalid.\n";
 
 struct flow_options {
     struct cli_options common;
@@ -43,14 +36,15 @@ struct flow_options {
 
 #define FLAG_STRUCT struct flow_options
 static const struct flag flags[] = {
-    { .help = "Options of test:" },
     { "event", "FILE", FLAG_TEXT(event), "the input of the execution, as JSON" },
-    { "mock", "FILE", FLAG_TEXT(mock), "answers, in the format of Step Functions Local" },
+    { "mock", "FILE", FLAG_TEXT(mock), "mock responses, in the format of Step Functions Local" },
     { "case", "NAME", FLAG_TEXT(test_case), "the test case in that file: CASE or MACHINE#CASE" },
-    { "lambda", "URL", FLAG_TEXT(lambda), "call all functions there, by Lambda's Invoke API" },
+    { "lambda", "URL", FLAG_TEXT(lambda),
+      "call all functions at this URL, with Lambda's Invoke API" },
     { "config", "FILE", FLAG_TEXT(config), "call the functions of this sluiced.yaml" },
     { "skip-waits", NULL, FLAG_BOOL(skip_waits),
-      "do not wait in Wait states and before retries; without\nreal functions it never does" },
+      "do not wait in Wait states or before retries (the default\n"
+      "without real functions)" },
     { .name = NULL },
 };
 
@@ -281,27 +275,47 @@ static int test(struct trial *t)
     return rc == CLI_OK ? execute(t) : rc;
 }
 
+static const struct flow_command {
+    struct subcommand is;
+    int (*run)(struct trial *t);
+} commands[] = {
+    { { .name = "check",
+        .usage = "FILE",
+        .args = { 1, 1, "the file of a state machine" },
+        .summary = "validates a state machine",
+        .about = "Checks that Sluice can run the state machine in FILE, and lists what it calls.\n"
+                 "Runs nothing. FILE may be - for standard input.\n",
+        .examples = "  sluice flow check state-machine.json\n",
+        .exits = "0 valid, 2 usage, or the file is invalid" },
+      check },
+    { { .name = "test",
+        .usage = "FILE --event FILE",
+        .args = { 1, 1, "the file of a state machine" },
+        .summary = "runs a state machine on one event",
+        .about = "Runs a state machine once, and prints each step. A task gets a mock response\n"
+                 "if the test case covers its state. Otherwise the task calls the real function,\n"
+                 "with all its side effects. One of the files may be - for standard input.\n",
+        .options = "event|mock|case|lambda|config|skip-waits",
+        .examples = "  sluice flow test state-machine.json --event event.json --mock mocks.json "
+                    "--case Happy\n"
+                    "  sluice flow test state-machine.json --event event.json --lambda "
+                    "http://localhost:9001\n",
+        .exits = "0 the execution succeeded, 1 it failed, 2 usage, or a file is\n"
+                 "invalid, 4 the execution cannot start" },
+      test },
+};
+
 int flow_main(int argc, char **argv)
 {
-    static const struct {
-        struct subcommand command;
-        int (*run)(struct trial *t);
-    } commands[] = {
-        { { "check", "", 1, 1, "the file of a state machine" }, check },
-        { { "test", NULL, 1, 1, "the file of a state machine" }, test },
-    }, *c;
+    const struct flow_command *c;
     struct text_fault fault = { .sentence = "there is not enough memory" };
     struct flow_options o = { 0 };
     struct trial t = { .o = &o };
     int rc;
 
-    SUBCOMMAND_DECLARE("", commands);
-    rc = cli_parse(&command, argc, argv, &o, &o.common);
-    if (rc >= 0)
-        return rc;
-    c = SUBCOMMAND_TAKE(&o.common.words, "", commands);
+    c = cli_parse_subcommand(&command, SUBCOMMANDS(commands), argc, argv, &o, &o.common, &rc);
     if (c == NULL)
-        return CLI_USAGE;
+        return rc;
     rc = text_file_read(&t.definition, o.common.words.arg[0], FLOW_DEFINITION_BYTES_MAX, CLI_USAGE);
     if (rc == CLI_OK && asl_compile(&t.machine, t.definition.data, t.definition.bytes, &fault) < 0)
         rc = refuse(&t.definition, &fault);

@@ -18,17 +18,17 @@
 
 #define FLAG_STRUCT struct prune_options
 const struct flag prune_flags[] = {
-    { .help = "Options of prune:" },
     { "before", "POINT", FLAG_TEXT(before),
-      "forget what the log took before this time, or before the record with\n"
-      "this index" },
+      "delete the events stored before this time, or before the record\n"
+      "with this index" },
     { "time-zone", "ZONE", FLAG_TEXT(zone),
       "the zone of the time (default: America/New_York); `local` is this\n"
       "machine's" },
-    { "dry-run", NULL, FLAG_BOOL(dry_run), "only show what would go" },
-    { "yes", NULL, FLAG_BOOL(yes), "do not ask, although the events cannot be brought back" },
+    { "dry-run", NULL, FLAG_BOOL(dry_run), "only show what would be deleted" },
+    { "yes", NULL, FLAG_BOOL(yes), "do not ask for confirmation" },
     { "confirm-clock", NULL, FLAG_BOOL(confirm_clock),
-      "the clocks are right, although the time has leapt: events expire again" },
+      "confirm that the clocks are right after a jump in time, so that\n"
+      "retention deletes events again" },
     { .name = NULL },
 };
 
@@ -129,7 +129,6 @@ int prune_run(const struct cli_options *common, const struct prune_options *o)
     sluice_v1_PruneResponse answer;
     int rc;
 
-    cli_name = "log prune";
     if (o->confirm_clock && o->before != NULL)
         return cli_usage("--confirm-clock takes no --before");
     if (o->confirm_clock)

@@ -19,31 +19,14 @@
 #include "cluster/log/log.h"
 
 static const char about[] =
-    "sluice log verify DIR [--json]    checks the log in a data directory\n"
-    "sluice log show FILE [--json]     prints the events in a file of DIR/orphans (see\n"
-    "                                  `sluice cluster orphans`)\n"
-    "sluice log audit DIR [--json]     lists operators' commands and changed settings, and who\n"
-    "                                  made them\n"
-    "sluice log keys DIR [--json]      lists the keys that its packs are encrypted with\n"
-    "sluice log prune --before POINT   lets a running cluster forget its oldest events\n"
+    "sluice log SUBCOMMAND [options]\n"
     "\n"
-    "DIR is the data directory, or the log directory in it. audit and keys also read a "
-    "bucket.\n" LOG_DIR_HELP "\n"
-    "verify checks every segment, record, checksum and digest, the hash chain, the mark, the\n"
-    "term and vote, and the copy of the audit trail. It changes nothing. Stop the daemon first.\n"
-    "Exit code 1 if anything is wrong.\n"
-    "An incomplete write at the end of the log, which was never acknowledged, is reported, but\n"
-    "is not wrong: the next start removes it.\n";
+    "Inspects a log on disk, or deletes the oldest events of a running cluster.\n";
 
 static const char examples[] =
     "Examples:\n"
     "  sluice log verify ./sluice-data\n"
-    "  sluice log verify /var/lib/sluice --json | jq .digest\n"
-    "  sluice log prune --before '90 days ago' --dry-run\n"
-    "  sluice log show /var/lib/sluice/orphans/orphan-1-a-b-4a3ee95ec2cc9f1e --json\n"
-    "\n"
-    "Exit codes: 0 ok, 1 findings, 2 usage, 3 cannot reach the daemon, 4 refused, or there is no\n"
-    "log.\n";
+    "  sluice log prune --before '90 days ago' --dry-run\n" CLI_EXIT_HELP;
 
 static const struct command_line command = {
     .name = "log",
@@ -161,39 +144,119 @@ static int verify(const char *dir, bool of_node, bool json)
     return cli_finish(code);
 }
 
-enum { VERIFY, AUDIT, KEYS, SHOW, PRUNE };
+static int run_verify(const struct cli_options *o, const struct prune_options *prune)
+{
+    char dir[PATH_MAX];
+    bool of_node;
 
-static const struct subcommand commands[] = {
-    [VERIFY] = { "verify", "", 1, 1, "one data directory" },
-    [AUDIT] = { "audit", "", 1, 1, "one data directory" },
-    [KEYS] = { "keys", "", 1, 1, "one data directory or bucket" },
-    [SHOW] = { "show", "", 1, 1, "one file" },
-    [PRUNE] = { "prune", NULL, 0, 0, NULL },
+    return log_dir_find(o->words.arg[0], o->config, dir, &of_node) ?: verify(dir, of_node, o->json);
+}
+
+static int run_audit(const struct cli_options *o, const struct prune_options *prune)
+{
+    char dir[PATH_MAX];
+
+    return log_dir_or_bucket(o->words.arg[0], o->config, dir) ?: log_audit(dir, o->json);
+}
+
+static int run_keys(const struct cli_options *o, const struct prune_options *prune)
+{
+    return log_keys(o->words.arg[0], o);
+}
+
+static int run_show(const struct cli_options *o, const struct prune_options *prune)
+{
+    return log_dir_access(o->config, NULL, NULL) ?: log_show(o->words.arg[0], o->json);
+}
+
+static const struct log_command {
+    struct subcommand is;
+    int (*run)(const struct cli_options *o, const struct prune_options *prune);
+} commands[] = {
+    { { .name = "verify",
+        .usage = "DIR",
+        .args = { 1, 1, "one data directory" },
+        .summary = "checks the log of a stopped node",
+        .about = "Checks every segment, record, checksum and digest, the hash chain, the\n"
+                 "durability mark, the term and vote, and the copy of the audit trail. DIR is a\n"
+                 "data directory, or its log directory. Stop the node first. The command changes\n"
+                 "nothing.\n"
+                 "\n"
+                 "An incomplete write at the end of the log is reported, but is not damage: the\n"
+                 "write was never acknowledged, and the next start removes it.\n"
+                 "\n" LOG_DIR_HELP,
+        .shared = "json|config",
+        .option_help = { { "config",
+                           "a node's configuration, for its bucket, credentials and keys" } },
+        .examples = "  sluice log verify ./sluice-data\n"
+                    "  sluice log verify /var/lib/sluice --json | jq .digest\n",
+        .exits = "0 ok, 1 the log is damaged, 2 usage, 4 the node is running, or the\n"
+                 "log is missing or cannot be read" },
+      run_verify },
+    { { .name = "audit",
+        .usage = "DIR",
+        .args = { 1, 1, "one data directory" },
+        .summary = "lists the operators' commands in a log",
+        .about = "Lists the operators' commands and changes of settings in a log, with their\n"
+                 "authors. DIR is a data directory, its log directory, or a bucket. Needs no\n"
+                 "node. For the full audit trail, use `sluice audit list`.\n"
+                 "\n" LOG_DIR_HELP,
+        .shared = "json|config",
+        .option_help = { { "config",
+                           "a node's configuration, for its bucket, credentials and keys" } },
+        .examples = "  sluice log audit ./sluice-data\n",
+        .exits = "0 ok, 1 the log is damaged or incomplete, 2 usage, 4 the log is\n"
+                 "missing or cannot be read" },
+      run_audit },
+    { { .name = "keys",
+        .usage = "DIR",
+        .args = { 1, 1, "one data directory or bucket" },
+        .summary = "lists the encryption keys that packs need",
+        .about = "Lists the keys with which the packs in a data directory or a bucket are\n"
+                 "encrypted. Run it before you retire a key, because a pack is unreadable\n"
+                 "without its key. Needs no node.\n"
+                 "\n" LOG_DIR_HELP,
+        .shared = "json|config",
+        .option_help = { { "config",
+                           "a node's configuration, for its bucket, credentials and keys" } },
+        .examples = "  sluice log keys ./sluice-data\n",
+        .exits = "0 ok, 2 usage, 4 DIR cannot be read" },
+      run_keys },
+    { { .name = "show",
+        .usage = "FILE",
+        .args = { 1, 1, "one file" },
+        .summary = "prints the events in an orphan file",
+        .about = "Prints the events that a failover removed from a node's log. FILE is in the\n"
+                 "directory `orphans` of that node's data directory, and\n"
+                 "`sluice cluster orphans` lists the names. Needs no node.\n"
+                 "\n" LOG_DIR_HELP,
+        .shared = "json|config",
+        .option_help = { { "config",
+                           "a node's configuration, for its bucket, credentials and keys" } },
+        .examples =
+            "  sluice log show /var/lib/sluice/orphans/orphan-1-a-b-4a3ee95ec2cc9f1e --json\n",
+        .exits = "0 ok, 1 the file is damaged, 2 usage, 4 the file cannot be read" },
+      run_show },
+    { { .name = "prune",
+        .usage = "--before POINT\n"
+                 "--confirm-clock",
+        .summary = "permanently deletes a cluster's oldest events",
+        .about = "Deletes the oldest events on all nodes of a running cluster, even if rules or\n"
+                 "subscriptions have not read them. Only a backup can bring them back, so try\n"
+                 "--dry-run first. Without a terminal, --before requires --yes.\n",
+        .options = "before|time-zone|dry-run|yes|confirm-clock",
+        .examples = "  sluice log prune --before '90 days ago' --dry-run\n",
+        .exits = SUBCOMMAND_EXITS("there is nothing to delete") },
+      prune_run },
 };
 
 int log_main(int argc, char **argv)
 {
     struct cli_options o = { 0 };
     struct prune_options prune = { 0 };
-    const struct subcommand *c;
-    char dir[PATH_MAX];
-    bool of_node;
+    const struct log_command *c;
     int rc;
 
-    SUBCOMMAND_DECLARE("", commands);
-    rc = cli_parse(&command, argc, argv, &prune, &o);
-    if (rc >= 0)
-        return rc;
-    c = SUBCOMMAND_TAKE(&o.words, "", commands);
-    if (c == NULL)
-        return CLI_USAGE;
-    if (c == &commands[PRUNE])
-        return prune_run(&o, &prune);
-    if (c == &commands[SHOW])
-        return log_dir_access(o.config, NULL, NULL) ?: log_show(o.words.arg[0], o.json);
-    if (c == &commands[KEYS])
-        return log_keys(o.words.arg[0], &o);
-    if (c == &commands[AUDIT])
-        return log_dir_or_bucket(o.words.arg[0], o.config, dir) ?: log_audit(dir, o.json);
-    return log_dir_find(o.words.arg[0], o.config, dir, &of_node) ?: verify(dir, of_node, o.json);
+    c = cli_parse_subcommand(&command, SUBCOMMANDS(commands), argc, argv, &prune, &o, &rc);
+    return c != NULL ? c->run(&o, &prune) : rc;
 }

@@ -17,20 +17,17 @@
 #include "store/index/summary.h"
 
 static const char about[] =
-    "sluice index verify DIR [--json]     compares each index with the events in the log\n"
-    "sluice index rebuild DIR [--json]    makes the indexes anew\n"
+    "sluice index SUBCOMMAND [options]\n"
     "\n"
-    "DIR is a data directory. Queries find events by the index files in DIR/log. A node makes one\n"
-    "for each complete segment, and replaces missing and damaged ones. So these commands are for\n"
-    "directories without a node, and for checks. The node may be running.\n";
+    "Verifies or rebuilds the index files that queries use. A node indexes each\n"
+    "sealed segment, and replaces missing and damaged indexes automatically. Use\n"
+    "these commands for checks, and for data directories without a node.\n";
 
 static const char examples[] =
     "Examples:\n"
     "  sluice index verify ./sluice-data\n"
-    "  sluice index rebuild /mnt/copy-of-node-2 --missing\n"
     "\n"
-    "Exit codes: 0 ok, 1 an index is missing or damaged, or could not be made, 2 usage,\n"
-    "4 there is no log, or it cannot be read.\n";
+    "Exit codes: 0 ok, 1 negative finding, 2 usage, 4 the log cannot be read.\n";
 
 struct index_options {
     struct cli_options common;
@@ -39,9 +36,7 @@ struct index_options {
 
 #define FLAG_STRUCT struct index_options
 static const struct flag flags[] = {
-    { .help = "Options:" },
-    { "missing", NULL, FLAG_BOOL(missing),
-      "with rebuild: only indexes that are missing or obviously damaged" },
+    { "missing", NULL, FLAG_BOOL(missing), "only indexes that are missing or obviously damaged" },
     { "config", "FILE", FLAG_TEXT(common.config, .shared = true),
       "a node's configuration, for its keys and its bucket" },
     { .name = NULL },
@@ -189,8 +184,26 @@ static int run(const char *path, const struct index_options *o, bool rebuild)
 }
 
 static const struct subcommand commands[] = {
-    { "verify", "", 1, 1, "one data directory" },
-    { "rebuild", "missing", 1, 1, "one data directory" },
+    { .name = "verify",
+      .usage = "DIR",
+      .args = { 1, 1, "one data directory" },
+      .summary = "compares each index with the log",
+      .about = "Compares each index in the data directory DIR with the events in the log.\n"
+               "Changes nothing. The node may be running.\n",
+      .examples = "  sluice index verify ./sluice-data\n",
+      .exits = "0 ok, 1 an index is missing or damaged, 2 usage, 4 the log is\n"
+               "missing or cannot be read" },
+    { .name = "rebuild",
+      .usage = "DIR",
+      .args = { 1, 1, "one data directory" },
+      .summary = "rebuilds the indexes from the log",
+      .about = "Rebuilds the indexes of the sealed segments in the data directory DIR. The\n"
+               "events do not change, and the node may be running. The summaries in packs are\n"
+               "only checked.\n",
+      .options = "missing",
+      .examples = "  sluice index rebuild /mnt/copy-of-node-2 --missing\n",
+      .exits = "0 ok, 1 an index could not be built, 2 usage, 4 the log is missing\n"
+               "or cannot be read" },
 };
 
 int index_main(int argc, char **argv)
@@ -199,10 +212,6 @@ int index_main(int argc, char **argv)
     const struct subcommand *c;
     int rc;
 
-    SUBCOMMAND_DECLARE("", commands);
-    rc = cli_parse(&command, argc, argv, &o, &o.common);
-    if (rc >= 0)
-        return rc;
-    c = SUBCOMMAND_TAKE(&o.common.words, "", commands);
-    return c != NULL ? run(o.common.words.arg[0], &o, strcmp(c->word, "rebuild") == 0) : CLI_USAGE;
+    c = cli_parse_subcommand(&command, SUBCOMMANDS(commands), argc, argv, &o, &o.common, &rc);
+    return c != NULL ? run(o.common.words.arg[0], &o, strcmp(c->name, "rebuild") == 0) : rc;
 }

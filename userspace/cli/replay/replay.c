@@ -8,25 +8,6 @@
 
 #include "cli/replay/replay_state.h"
 
-static const struct word {
-    const char *word;
-    int (*run)(const char *name, bool json);
-    bool named;
-} words[] = {
-    { "list", replay_list, false },
-    { "pause", replay_pause, true },
-    { "resume", replay_resume, true },
-    { "cancel", replay_cancel, true },
-};
-
-static int manage(const struct word *w, const struct replay_options *o, int n, char **names)
-{
-    if (n != w->named)
-        return w->named ? cli_usage("%s takes the name of one replay", w->word)
-                        : cli_usage("'%s' has no option before it", names[0]);
-    return w->run(names[0], o->query.common.json);
-}
-
 /* A name is free again when its replay has reached its end. */
 static int begin_named(struct replay_state *s, const char *name)
 {
@@ -44,6 +25,62 @@ static int begin_named(struct replay_state *s, const char *name)
     return rc;
 }
 
+static const struct replay_command {
+    struct subcommand is;
+    int (*run)(const char *name, bool json); /* NULL: starts a new replay */
+} commands[] = {
+    { { .name = "", .is_default = true, .options = SUBCOMMAND_ALL_OPTIONS }, NULL },
+    { { .name = "list",
+        .summary = "lists the named replays and their progress",
+        .about = "Lists your named replays on this machine, with their state and progress. They\n"
+                 "are saved in sluice/replays below $XDG_STATE_HOME or ~/.local/state. Needs no\n"
+                 "node.\n",
+        .ignores = SUBCOMMAND_ALL_OPTIONS,
+        .shared = "json",
+        .examples = "  sluice replay list\n",
+        .exits = "0 ok, 2 usage, 4 the saved state cannot be read" },
+      replay_list },
+    { { .name = "pause",
+        .usage = "NAME",
+        .args = { 1, 1, "the name of one replay" },
+        .summary = "pauses a running replay",
+        .about = "Pauses a named replay until `sluice replay resume`. Run it as the user who\n"
+                 "started the replay, on the same machine.\n",
+        .ignores = SUBCOMMAND_ALL_OPTIONS,
+        .shared = "",
+        .examples = "  sluice replay pause day\n",
+        .exits = "0 ok, 1 no such replay is running, 2 usage, 3 the replay does not\n"
+                 "respond, 4 refused" },
+      replay_pause },
+    { { .name = "resume",
+        .usage = "NAME",
+        .args = { 1, 1, "the name of one replay" },
+        .summary = "continues a paused or interrupted replay",
+        .about = "Continues a named replay with its original options. A paused replay continues\n"
+                 "in its own process. A replay that was stopped or has crashed continues in this\n"
+                 "terminal, from its saved position. Run it as the user who started the replay,\n"
+                 "on the same machine.\n",
+        .ignores = SUBCOMMAND_ALL_OPTIONS,
+        .shared = "",
+        .examples = "  sluice replay resume day\n",
+        .exits = "1 if the replay is unknown, finished or already running; otherwise\n"
+                 "as for `sluice replay`" },
+      replay_resume },
+    { { .name = "cancel",
+        .usage = "NAME",
+        .args = { 1, 1, "the name of one replay" },
+        .summary = "stops a replay and deletes its position",
+        .about = "Stops a named replay and deletes its saved position, so it cannot be resumed.\n"
+                 "Events that were already sent stay at the target. Run it as the user who\n"
+                 "started the replay, on the same machine.\n",
+        .ignores = SUBCOMMAND_ALL_OPTIONS,
+        .shared = "",
+        .examples = "  sluice replay cancel day\n",
+        .exits = "0 ok, 1 there is no such replay, 2 usage, 3 the replay does not\n"
+                 "respond, 4 refused" },
+      replay_cancel },
+};
+
 int replay_main(int argc, char **argv)
 {
     static struct replay_options o = {
@@ -51,16 +88,16 @@ int replay_main(int argc, char **argv)
     };
     struct replay_state state = { .dir = -1, .lock = -1 };
     struct replay_place place = { 0 };
-    const struct command_words *w = &o.query.common.words;
-    int rc = replay_options_parse(&o, argc, argv);
+    struct cli_options *common = &o.query.common;
+    const struct replay_command *c;
+    int rc;
 
-    if (rc >= 0)
+    c = cli_parse_subcommand(&replay_command_line, SUBCOMMANDS(commands), argc, argv, &o, common,
+                             &rc);
+    if (c == NULL)
         return rc;
-    for (size_t i = 0; w->args > 0 && i < sizeof words / sizeof *words; i++)
-        if (strcmp(words[i].word, w->arg[0]) == 0)
-            return manage(&words[i], &o, w->args - 1, w->arg + 1);
-    if (w->args > 0)
-        return cli_usage("'%.60s' has no option before it", w->arg[0]);
+    if (c->run != NULL)
+        return c->run(common->words.arg[0], common->json);
     rc = replay_options_check(&o);
     if (rc == CLI_OK)
         rc = query_options_end(&o.query);

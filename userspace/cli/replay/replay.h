@@ -1,7 +1,7 @@
 /*
  * replay.h - shared by the parts of `sluice replay`.
  *
- * replay.c          the words after the command, and the steps of a replay
+ * replay.c          the subcommands, and the steps of a replay
  * replay_options.c  the options
  * replay_run.c      the loop: paces events, sends them, and saves the position
  * pace.c            when an event is due
@@ -48,8 +48,7 @@ struct replay_place {
 const char *replay_place_id(char ret[REPLAY_ID_BYTES], const struct replay_place *place);
 
 /* --- replay_options.c --- */
-/* Reads the command line. Returns -1 to continue, or an exit code. */
-int replay_options_parse(struct replay_options *o, int argc, char **argv);
+extern const struct command_line replay_command_line;
 /* Reads --target, --speed and the like, also for a replay that continues. Returns CLI_OK, or an
  * exit code after an error message. */
 int replay_options_check(struct replay_options *o);

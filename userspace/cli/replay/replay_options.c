@@ -12,15 +12,11 @@
 
 static const char about[] =
     "sluice replay --from TIME --to TIME --target TARGET [options]\n"
-    "sluice replay list                  shows replays that have a name, and how far they are\n"
-    "sluice replay pause NAME            makes a running replay wait\n"
-    "sluice replay resume NAME           continues it; one that was stopped or has crashed\n"
-    "                                    continues in this terminal\n"
-    "sluice replay cancel NAME           ends it, and deletes its position\n"
+    "sluice replay SUBCOMMAND [options]\n"
     "\n"
-    "Sends old events again, in the order of the log, at their original pace or as fast as "
-    "possible.\n"
-    "TARGET is stdout, a file, tcp://HOST:PORT (another Sluice) or udp://HOST:PORT.\n";
+    "Sends stored events again in log order, at their original pace or as fast as\n"
+    "possible. TARGET is stdout, a file, tcp://HOST:PORT (another Sluice) or\n"
+    "udp://HOST:PORT. The subcommands manage replays that were started with --name.\n";
 
 static const char examples[] =
     "Times are as for `sluice query`: 10:00 (today), \"2026-12-21 10:00\", \"15m ago\" and "
@@ -81,18 +77,13 @@ static const struct flag flags[] = {
     { .name = NULL },
 };
 
-static const struct command_line command = {
+const struct command_line replay_command_line = {
     .name = "replay",
     .about = about,
     .flags = { flags, read_point_flags, CLI_FLAGS },
     .more = examples,
     .arguments = true,
 };
-
-int replay_options_parse(struct replay_options *o, int argc, char **argv)
-{
-    return cli_parse(&command, argc, argv, o, &o->query.common);
-}
 
 /* Reads 2.5, or 2.5 with one of the letters. Returns false if it is no number above 0. */
 static bool positive(const char *text, const char *letters, double max, double *ret)

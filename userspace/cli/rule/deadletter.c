@@ -16,20 +16,14 @@
 #define LISTED     100u
 
 static const char about[] =
-    "sluice deadletter list          lists the events that rules have given up, oldest first\n"
-    "sluice deadletter show ID       shows the event with this ingestion id, and its errors\n"
-    "sluice deadletter redrive [ID]  lets the rules deliver them again\n"
-    "sluice deadletter drop [ID]     gives them up for good\n"
+    "sluice deadletter SUBCOMMAND [options]\n"
     "\n"
-    "A dead letter is kept for 14 days. The leader carries out a redrive, and sluice rule show\n"
-    "says how far it is. A letter whose redrive fails stays. Exit code 1 if there is no letter\n"
-    "with that id.\n";
+    "Manages dead letters: events that a rule failed to deliver and no longer\n"
+    "retries. A dead letter is kept for 14 days.\n";
 
-static const char examples[] =
-    "Examples:\n"
-    "  sluice deadletter list --rule store\n"
-    "  sluice deadletter redrive --rule store --where '{\"symbol\": [\"AAPL\"]}' --dry-run\n"
-    "  sluice deadletter redrive --all --rate 100\n" CLI_EXIT_HELP;
+static const char examples[] = "Examples:\n"
+                               "  sluice deadletter list --rule store\n"
+                               "  sluice deadletter redrive --all --rate 100\n" CLI_EXIT_HELP;
 
 struct letters_options {
     struct cli_options common;
@@ -58,19 +52,17 @@ static int take_where(void *options, const char *name, const char *value)
 
 #define FLAG_STRUCT struct letters_options
 static const struct flag flags[] = {
-    { .help = "Options:" },
     { "rule", "NAME", FLAG_CALL_ALL(take_rule, .takes = "the name of a rule"),
-      "only the letters of this rule" },
+      "only the dead letters of this rule" },
     { "where", "PATTERN", FLAG_CALL_ALL(take_where),
-      "only those whose event matches; a pattern, or a file with one" },
-    { "all", NULL, FLAG_BOOL(all), "with redrive and drop: the letters of all rules" },
+      "only events that match this pattern: JSON, or a file" },
+    { "all", NULL, FLAG_BOOL(all), "all dead letters of all rules" },
     { "limit", "N", FLAG_NUMBER(request.limit, 0, 1000000000),
-      "with list: so many at most (default 100; 0: all)" },
+      "print at most N dead letters (default: 100; 0: all)" },
     { "rate", "N", FLAG_NUMBER(request.rate, 0, 1000000000),
-      "with redrive: events a second at most, for each rule" },
-    { "dry-run", NULL, FLAG_BOOL(request.dry_run),
-      "with redrive and drop: only counts the letters" },
-    { "yes", NULL, FLAG_BOOL(yes), "with drop: does not ask" },
+      "deliver at most N events a second for each rule" },
+    { "dry-run", NULL, FLAG_BOOL(request.dry_run), "only count the dead letters" },
+    { "yes", NULL, FLAG_BOOL(yes), "do not ask for confirmation" },
     { .name = NULL },
 };
 
@@ -206,11 +198,50 @@ static const struct letters_command {
     struct subcommand is;
     int (*run)(struct letters_options *o);
 } commands[] = {
-    { { "list", "rule|where|limit", 0, 0, "no argument" }, list },
-    { { "show", "rule", 1, 1, "one ingestion id, like 1-4711-0" }, list },
-    { { "redrive", "rule|where|all|dry-run|rate", 0, 1, "one ingestion id, like 1-4711-0" },
+    { { .name = "list",
+        .args = { 0, 0, "no argument" },
+        .summary = "lists the dead letters",
+        .about = "Lists the dead letters, oldest first, each with its rule and error. A dead\n"
+                 "letter expires after 14 days.\n",
+        .options = "rule|where|limit",
+        .examples = "  sluice deadletter list --rule store\n" },
+      list },
+    { { .name = "show",
+        .usage = "ID",
+        .args = { 1, 1, "one ingestion id, like 1-4711-0" },
+        .summary = "shows one event and its delivery errors",
+        .about = "Shows the event with the ingestion id ID, and the error of each rule that\n"
+                 "failed to deliver it.\n",
+        .options = "rule",
+        .examples = "  sluice deadletter show 1-4711-0\n",
+        .exits = SUBCOMMAND_EXITS("the event has no dead letter") },
+      list },
+    { { .name = "redrive",
+        .usage = "[ID]",
+        .args = { 0, 1, "one ingestion id, like 1-4711-0" },
+        .summary = "retries the delivery of dead letters",
+        .about = "Makes the rules deliver dead letters again. Select them by an ingestion id,\n"
+                 "--rule or --where, or give --all.\n"
+                 "\n"
+                 "The leader delivers in the background, and `sluice rule show` reports the\n"
+                 "progress. If the delivery fails again, the dead letter stays.\n",
+        .options = "rule|where|all|dry-run|rate",
+        .examples = "  sluice deadletter redrive --rule store --where '{\"symbol\": [\"AAPL\"]}' "
+                    "--dry-run\n"
+                    "  sluice deadletter redrive --all --rate 100\n",
+        .exits = SUBCOMMAND_EXITS("the event ID has no dead letter") },
       redrive },
-    { { "drop", "rule|where|all|dry-run|yes", 0, 1, "one ingestion id, like 1-4711-0" }, drop },
+    { { .name = "drop",
+        .usage = "[ID]",
+        .args = { 0, 1, "one ingestion id, like 1-4711-0" },
+        .summary = "permanently discards dead letters",
+        .about = "Discards dead letters, so that they can never be redriven. Their events stay\n"
+                 "in the log. Select them by an ingestion id, --rule or --where, or give --all.\n"
+                 "Without a terminal, the command does not ask for confirmation.\n",
+        .options = "rule|where|all|dry-run|yes",
+        .examples = "  sluice deadletter drop --rule store --dry-run\n",
+        .exits = SUBCOMMAND_EXITS("the event ID has no dead letter") },
+      drop },
 };
 
 int deadletter_main(int argc, char **argv)
@@ -221,16 +252,12 @@ int deadletter_main(int argc, char **argv)
     const char *event;
     int rc;
 
-    SUBCOMMAND_DECLARE("", commands);
-    rc = cli_parse(&command, argc, argv, &o, &o.common);
-    if (rc >= 0)
-        return rc;
-    c = SUBCOMMAND_TAKE(&o.common.words, "", commands);
+    c = cli_parse_subcommand(&command, SUBCOMMANDS(commands), argc, argv, &o, &o.common, &rc);
     if (c == NULL)
-        return CLI_USAGE;
+        return rc;
     event = o.common.words.arg[0];
     if (event != NULL && ingestion_id_parse(&id, event) < 0)
-        return cli_usage("%s takes %s", c->is.word, c->is.takes);
+        return cli_usage("%s takes %s", c->is.name, c->is.args.takes);
     snprintf(o.request.event, sizeof o.request.event, "%s", event != NULL ? event : "");
     type_names_from(&o.common);
     rc = c->run(&o);

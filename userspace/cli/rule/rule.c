@@ -15,39 +15,15 @@
     "file"
 
 static const char about[] =
-    "sluice rule set NAME --pattern PATTERN --target TARGET\n"
-    "                              makes or changes a rule: it delivers the events that match\n"
-    "sluice rule set NAME --alarm CONDITION --target TARGET\n"
-    "                              the same for an alarm\n"
-    "sluice rule set --file FILE   the same for all rules of a YAML file\n"
-    "sluice rule list              lists rules and alarms, and how they are\n"
-    "sluice rule show NAME         shows one, with its definition\n"
-    "sluice rule test [NAME]       says what a rule would have delivered in the past; it takes\n"
-    "                              the options of set, and sends nothing\n"
-    "sluice rule enable NAME       lets it deliver, also the events since it was disabled\n"
-    "sluice rule disable NAME      lets it wait\n"
-    "sluice rule delete NAME       removes it\n"
-    "sluice rule history [NAME]    lists the changes, newest first\n"
-    "sluice rule trace ID          shows the steps that the event with this ingestion id took\n"
+    "sluice rule SUBCOMMAND [options]\n"
     "\n"
-    "Any node takes these commands, and the leader runs the rules. Exit code 1 if there is no\n"
-    "such rule or event.\n";
+    "Manages rules, which deliver matching events to a target, and alarms. Any\n"
+    "member accepts these commands, and the leader runs the rules.\n";
 
-static const char examples[] =
-    "The options change only their own keys of a rule that exists, and the value none removes a "
-    "key.\n"
-    "A file replaces the whole rule.\n"
-    "\nA TARGET is an http or https address, file:NAME, log:TYPE, tcp://HOST:PORT, "
-    "udp://HOST:PORT,\n"
-    "flow:FILE with a state machine in the Amazon States Language,\n"
-    "or a YAML group like '{nats: \"nats://localhost:4222\", subject: trades}'.\n"
-    "\nExamples:\n"
-    "  sluice rule test --pattern '{\"size\": [{\"numeric\": [\">=\", 10000]}]}' --from 2h\n"
-    "  sluice rule set aapl --pattern '{\"symbol\": [\"AAPL\"]}' --target "
-    "http://localhost:8080/hook\n"
-    "  sluice rule set errors --alarm 'errors > 10 in 5m, 2 times' --target file:alarms.jsonl\n"
-    "  sluice rule set market --pattern pattern.json --target flow:state-machine.json\n"
-    "  sluice rule trace 1-4711-0\n" CLI_EXIT_HELP;
+static const char examples[] = "Examples:\n"
+                               "  sluice rule set aapl --pattern '{\"symbol\": [\"AAPL\"]}' "
+                               "--target http://localhost:8080/hook\n"
+                               "  sluice rule list\n" CLI_EXIT_HELP;
 
 static int take_disabled(void *enabled, const char *name, const char *value)
 {
@@ -57,43 +33,42 @@ static int take_disabled(void *enabled, const char *name, const char *value)
 
 #define FLAG_STRUCT struct rule_options
 static const struct flag flags[] = {
-    { .help = "Options of set and test:" },
     { "pattern", "PATTERN", FLAG_TEXT(key[KEY_PATTERN]),
-      "an event pattern, a file that has one, or all" },
-    { "alarm", "CONDITION", FLAG_TEXT(key[KEY_ALARM]), "like 'latency > 5s in 5m, 3 times'" },
-    { "target", "TARGET", FLAG_TEXT(key[KEY_TARGET]), "gets the events" },
+      "an event pattern as JSON, a file with a pattern, or `all`" },
+    { "alarm", "CONDITION", FLAG_TEXT(key[KEY_ALARM]),
+      "for example 'latency > 5s in 5m, 3 times'" },
+    { "target", "TARGET", FLAG_TEXT(key[KEY_TARGET]), "receives the events" },
     { "on-success", "TARGET", FLAG_TEXT(key[KEY_ON_SUCCESS]),
-      "gets those that the target has taken" },
+      "receives the events that the target accepted" },
     { "on-failure", "TARGET", FLAG_TEXT(key[KEY_ON_FAILURE]),
-      "gets those that were given up, with the error" },
+      "receives the undeliverable events, with the error" },
     { "retry", "GROUP", FLAG_TEXT(key[KEY_RETRY]),
       "default '{attempts: 3, interval: 2s, backoff: 2, timeout: 10s}'" },
     { "breaker", "GROUP", FLAG_TEXT(key[KEY_BREAKER]), "default '{failures: 5, pause: 30s}'" },
     { "concurrency", "N", FLAG_TEXT(key[KEY_CONCURRENCY]),
-      "deliveries at a time, of different symbols (default 1)" },
-    { "rate", "N", FLAG_TEXT(key[KEY_RATE]), "events a second at most; 0: no limit" },
+      "parallel deliveries, for different symbols (default: 1)" },
+    { "rate", "N", FLAG_TEXT(key[KEY_RATE]), "deliver at most N events a second; 0: no limit" },
     { "trace", "WHICH", FLAG_TEXT(key[KEY_TRACE]),
-      "successes to record: all, failures, or one in N (default 1000)" },
+      "deliveries to trace: all, failures, or N for failures and one\n"
+      "in N successes (default: 1000)" },
     { "disabled", NULL, FLAG_CALL(key[KEY_ENABLED], take_disabled),
-      "the rule waits for sluice rule enable" },
-    { "file", "FILE", FLAG_TEXT(file), "YAML, in place of these; with NAME, only that rule of it" },
-    { .help = "Other options:" },
+      "deliver nothing until `sluice rule enable`" },
+    { "file", "FILE", FLAG_TEXT(file),
+      "read the rules from a YAML file instead; with NAME, only that\n"
+      "rule" },
     { "from", "WHERE", FLAG_TEXT(from),
-      "with set and enable: the rule continues at now, first, an event's id,\n"
-      "or the time when the log took an event; 2h is two hours ago.\n"
-      "With test: only events with this timestamp or a later one (default 1h)" },
-    { "to", "TIME", FLAG_TEXT(to), "with test: only events before this time" },
+      "move the rule to now, first, an ingestion id, or the time when\n"
+      "an event was stored (2h is two hours ago). This skips or\n"
+      "repeats events" },
+    { "to", "TIME", FLAG_TEXT(to), "only events before this time" },
     { "time-zone", "ZONE", FLAG_TEXT(zone),
-      "the zone of times without one (default: America/New_York)" },
+      "the time zone for times that have none (default:\n"
+      "America/New_York)" },
     { "samples", "N", FLAG_NUMBER(samples, 0, SAMPLES_MAX),
-      "with test: prints so many events (default 5)" },
-    { "dry-run", NULL, FLAG_BOOL(dry_run),
-      "with set: checks the rules, and changes nothing; with delete: only counts\n"
-      "the rule's dead letters" },
-    { "force", NULL, FLAG_BOOL(force),
-      "with delete: drops the rule's dead letters\n"
-      "with set: replaces a flow even if finished events come again" },
-    { "yes", NULL, FLAG_BOOL(yes), "with delete --force: does not ask" },
+      "print N matching events (default: 5)" },
+    { "dry-run", NULL, FLAG_BOOL(dry_run), "" },
+    { "force", NULL, FLAG_BOOL(force), "" },
+    { "yes", NULL, FLAG_BOOL(yes), "with --force: do not ask for confirmation" },
     { .name = NULL },
 };
 
@@ -104,24 +79,112 @@ static const struct command_line command = {
     .more = examples,
     .arguments = true,
     .once = true,
-    .column = 24,
 };
 
 static const struct rule_command {
     struct subcommand is;
     int (*run)(const struct rule_options *o);
 } commands[] = {
-    { { "set", KEY_OPTIONS "|from|time-zone|dry-run|force", 0, 1, "the name of one rule" },
+    { { .name = "set",
+        .usage = "NAME --pattern PATTERN --target TARGET\n"
+                 "NAME --alarm CONDITION --target TARGET\n"
+                 "[NAME] --file FILE",
+        .args = { 0, 1, "the name of one rule" },
+        .summary = "creates or changes a rule or an alarm",
+        .about = "Creates or changes a rule or an alarm. For an existing rule, each option\n"
+                 "changes only its own key, and the value `none` removes the key. A file\n"
+                 "replaces the whole rule.\n"
+                 "\n"
+                 "TARGET is an http or https URL, file:NAME, log:TYPE, tcp://HOST:PORT,\n"
+                 "udp://HOST:PORT, flow:FILE with a state machine in the Amazon States Language,\n"
+                 "or a YAML mapping such as\n"
+                 "'{nats: \"nats://localhost:4222\", subject: trades}'.\n",
+        .options = KEY_OPTIONS "|from|time-zone|dry-run|force",
+        .option_help = { { "dry-run", "validate the rules, and change nothing" },
+                         { "force", "replace a flow even if finished events then run again" } },
+        .examples =
+            "  sluice rule set aapl --pattern '{\"symbol\": [\"AAPL\"]}' --target "
+            "http://localhost:8080/hook\n"
+            "  sluice rule set errors --alarm 'errors > 10 in 5m, 2 times' --target "
+            "file:alarms.jsonl\n"
+            "  sluice rule set market --pattern pattern.json --target flow:state-machine.json\n" },
       rule_set },
-    { { "list", "", 0, 0, "no argument" }, rule_print_list },
-    { { "show", "", 1, 1, "the name of one rule" }, rule_print_one },
-    { { "test", KEY_OPTIONS "|from|to|time-zone|samples", 0, 1, "the name of one rule" },
+    { { .name = "list",
+        .args = { 0, 0, "no argument" },
+        .summary = "lists the rules and alarms",
+        .about = "Lists all rules and alarms with their state.\n",
+        .examples = "  sluice rule list\n" },
+      rule_print_list },
+    { { .name = "show",
+        .usage = "NAME",
+        .args = { 1, 1, "the name of one rule" },
+        .summary = "shows a rule's definition and progress",
+        .about = "Shows the definition, state and progress of one rule or alarm.\n",
+        .examples = "  sluice rule show aapl\n",
+        .exits = SUBCOMMAND_EXITS("there is no such rule") },
+      rule_print_one },
+    { { .name = "test",
+        .usage = "[NAME]",
+        .args = { 0, 1, "the name of one rule" },
+        .summary = "shows what a rule would have delivered",
+        .about = "Shows what a rule would have delivered from the stored events. Sends and\n"
+                 "changes nothing. Name an existing rule, or describe one with the options of\n"
+                 "`sluice rule set`.\n",
+        .options = KEY_OPTIONS "|from|to|time-zone|samples",
+        .option_help = { { "from", "only events with this timestamp or later (default: 1h, which\n"
+                                   "is one hour ago)" } },
+        .examples = "  sluice rule test --pattern '{\"size\": [{\"numeric\": [\">=\", 10000]}]}' "
+                    "--from 2h\n",
+        .exits = SUBCOMMAND_EXITS("there is no such rule") },
       rule_test },
-    { { "enable", "from|time-zone", 1, 1, "the name of one rule" }, rule_enable },
-    { { "disable", "", 1, 1, "the name of one rule" }, rule_disable },
-    { { "delete", "force|dry-run|yes", 1, 1, "the name of one rule" }, rule_delete },
-    { { "history", "", 0, 1, "the name of one rule" }, rule_print_history },
-    { { "trace", "", 1, 1, "the ingestion id of one event" }, rule_print_trace },
+    { { .name = "enable",
+        .usage = "NAME",
+        .args = { 1, 1, "the name of one rule" },
+        .summary = "resumes a rule's deliveries",
+        .about = "Resumes a disabled rule. The rule first delivers the events that were stored\n"
+                 "while it was disabled. To skip that backlog, use `--from now`.\n",
+        .options = "from|time-zone",
+        .examples = "  sluice rule enable aapl\n",
+        .exits = SUBCOMMAND_EXITS("there is no such rule") },
+      rule_enable },
+    { { .name = "disable",
+        .usage = "NAME",
+        .args = { 1, 1, "the name of one rule" },
+        .summary = "pauses a rule's deliveries",
+        .about = "Pauses a rule's deliveries. The rule keeps its position, and continues there\n"
+                 "after `sluice rule enable`.\n",
+        .examples = "  sluice rule disable aapl\n",
+        .exits = SUBCOMMAND_EXITS("there is no such rule") },
+      rule_disable },
+    { { .name = "delete",
+        .usage = "NAME",
+        .args = { 1, 1, "the name of one rule" },
+        .summary = "deletes a rule or an alarm",
+        .about = "Deletes a rule or an alarm with its position, so any backlog is not delivered.\n"
+                 "A rule with dead letters requires --force.\n",
+        .options = "force|dry-run|yes",
+        .option_help = { { "dry-run", "only count the rule's dead letters" },
+                         { "force", "permanently discard the rule's dead letters" } },
+        .examples = "  sluice rule delete aapl --dry-run\n",
+        .exits = SUBCOMMAND_EXITS("there is no such rule") },
+      rule_delete },
+    { { .name = "history",
+        .usage = "[NAME]",
+        .args = { 0, 1, "the name of one rule" },
+        .summary = "lists the changes of rules",
+        .about = "Lists the changes of all rules, or of the rule NAME, newest first.\n",
+        .examples = "  sluice rule history aapl\n",
+        .exits = SUBCOMMAND_EXITS("the log has no change of NAME") },
+      rule_print_history },
+    { { .name = "trace",
+        .usage = "ID",
+        .args = { 1, 1, "the ingestion id of one event" },
+        .summary = "shows what the rules did with one event",
+        .about = "Shows the recorded delivery steps of the event with the ingestion id ID. By\n"
+                 "default, a rule records all failures, but only one in 1000 successes.\n",
+        .examples = "  sluice rule trace 1-4711-0\n",
+        .exits = SUBCOMMAND_EXITS("there is no such event") },
+      rule_print_trace },
 };
 
 int rule_main(int argc, char **argv)
@@ -131,13 +194,9 @@ int rule_main(int argc, char **argv)
     struct ingestion_id id;
     int rc;
 
-    SUBCOMMAND_DECLARE("", commands);
-    rc = cli_parse(&command, argc, argv, &o, &o.common);
-    if (rc >= 0)
-        return rc;
-    c = SUBCOMMAND_TAKE(&o.common.words, "", commands);
+    c = cli_parse_subcommand(&command, SUBCOMMANDS(commands), argc, argv, &o, &o.common, &rc);
     if (c == NULL)
-        return CLI_USAGE;
+        return rc;
     o.name = o.common.words.arg[0];
     if (c->run == rule_print_trace && ingestion_id_parse(&id, o.name) < 0)
         return cli_usage("an ingestion id is like 1-4711-0; sluice tail and sluice get print it");

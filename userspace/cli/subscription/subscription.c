@@ -20,24 +20,15 @@
 #include "store/state/positions.h"
 
 static const char about[] =
-    "sluice subscription list             lists named subscriptions, their positions and readers\n"
-    "sluice subscription show NAME        shows one\n"
-    "sluice subscription seek NAME --to WHERE\n"
-    "                                     moves it: its program continues there\n"
-    "sluice subscription release NAME     frees it from a hung program, and keeps its position\n"
-    "sluice subscription delete NAME      removes it\n"
+    "sluice subscription SUBCOMMAND [options]\n"
     "\n"
-    "Programs make these subscriptions, and acknowledge the events that they have processed. The\n"
-    "lag counts all events, also those that the subscription's pattern leaves out. While a "
-    "program\n"
-    "reads a subscription, it can be neither moved nor removed. If the program's node has died, "
-    "the\n"
-    "subscription is free after 15 seconds. Exit code 1 if there is no such subscription.\n";
+    "Manages named subscriptions. A consumer creates its subscription, and\n"
+    "acknowledges the events that it has processed. The cluster stores the\n"
+    "position.\n";
 
 static const char examples[] = "Examples:\n"
                                "  sluice subscription list\n"
-                               "  sluice subscription seek risk --to '2 hours ago'\n"
-                               "  sluice subscription seek risk --to 1-4711-0\n" CLI_EXIT_HELP;
+                               "  sluice subscription seek risk --to '2 hours ago'\n" CLI_EXIT_HELP;
 
 struct subscription_options {
     struct cli_options common;
@@ -46,12 +37,13 @@ struct subscription_options {
 
 #define FLAG_STRUCT struct subscription_options
 static const struct flag flags[] = {
-    { .help = "Options:" },
     { "to", "WHERE", FLAG_TEXT(to),
-      "with seek: now, first, the id of the last event that was processed, or a\n"
-      "time as in `sluice query`, at which the log took the first event to read" },
+      "now, first, the ingestion id of the last processed event, or a\n"
+      "time as in `sluice query`: reading continues with the events\n"
+      "stored since then" },
     { "time-zone", "ZONE", FLAG_TEXT(zone),
-      "the zone of times without one (default: " TIMES_ZONE ")" },
+      "the time zone for times that have none\n"
+      "(default: " TIMES_ZONE ")" },
     { .name = NULL },
 };
 
@@ -213,11 +205,62 @@ static const struct subscription_command {
     struct subcommand is;
     int (*run)(const struct subscription_options *o);
 } commands[] = {
-    { { "list", "", 0, 0, "no argument" }, list },
-    { { "show", "", 1, 1, "the name of one subscription" }, show },
-    { { "seek", "to|time-zone", 1, 1, "the name of one subscription" }, seek },
-    { { "release", "", 1, 1, "the name of one subscription" }, release },
-    { { "delete", "", 1, 1, "the name of one subscription" }, delete },
+    { { .name = "list",
+        .args = { 0, 0, "no argument" },
+        .summary = "lists the named subscriptions",
+        .about = "Lists the named subscriptions with their position, lag and consumer. The lag\n"
+                 "counts all events, including those that do not match the subscription's\n"
+                 "pattern.\n",
+        .examples = "  sluice subscription list\n" },
+      list },
+    { { .name = "show",
+        .usage = "NAME",
+        .args = { 1, 1, "the name of one subscription" },
+        .summary = "shows one subscription",
+        .about = "Shows the position, lag and consumer of one subscription. The lag counts all\n"
+                 "events, including those that do not match the subscription's pattern.\n",
+        .examples = "  sluice subscription show risk\n",
+        .exits = SUBCOMMAND_EXITS("there is no such subscription") },
+      show },
+    { { .name = "seek",
+        .usage = "NAME --to WHERE",
+        .args = { 1, 1, "the name of one subscription" },
+        .summary = "moves a subscription's position",
+        .about = "Moves the position at which the consumer continues. Moving forward skips\n"
+                 "events, and moving back delivers events again.\n"
+                 "\n"
+                 "Stop the consumer first: the command is refused while the subscription is in\n"
+                 "use. If the consumer's node has failed, the subscription becomes free after 15\n"
+                 "seconds.\n",
+        .options = "to|time-zone",
+        .examples = "  sluice subscription seek risk --to '2 hours ago'\n"
+                    "  sluice subscription seek risk --to 1-4711-0\n",
+        .exits = SUBCOMMAND_EXITS("there is no such subscription") },
+      seek },
+    { { .name = "release",
+        .usage = "NAME",
+        .args = { 1, 1, "the name of one subscription" },
+        .summary = "frees a subscription from a hung consumer",
+        .about = "Frees all shares of a subscription from a hung consumer, so that another\n"
+                 "consumer can take over. The position stays, so unacknowledged events are\n"
+                 "delivered again. The old consumer may receive events for 10 more seconds, but\n"
+                 "its acknowledgements no longer count.\n",
+        .examples = "  sluice subscription release risk\n",
+        .exits = SUBCOMMAND_EXITS("there is no such subscription") },
+      release },
+    { { .name = "delete",
+        .usage = "NAME",
+        .args = { 1, 1, "the name of one subscription" },
+        .summary = "deletes a subscription",
+        .about = "Deletes a subscription and its position, without asking for confirmation. The\n"
+                 "events stay in the log.\n"
+                 "\n"
+                 "Stop the consumer first: the command is refused while the subscription is in\n"
+                 "use. If the consumer's node has failed, the subscription becomes free after 15\n"
+                 "seconds.\n",
+        .examples = "  sluice subscription delete risk\n",
+        .exits = SUBCOMMAND_EXITS("there is no such subscription") },
+      delete },
 };
 
 int subscription_main(int argc, char **argv)
@@ -226,13 +269,9 @@ int subscription_main(int argc, char **argv)
     const struct subscription_command *c;
     int rc;
 
-    SUBCOMMAND_DECLARE("", commands);
-    rc = cli_parse(&command, argc, argv, &o, &o.common);
-    if (rc >= 0)
-        return rc;
-    c = SUBCOMMAND_TAKE(&o.common.words, "", commands);
+    c = cli_parse_subcommand(&command, SUBCOMMANDS(commands), argc, argv, &o, &o.common, &rc);
     if (c == NULL)
-        return CLI_USAGE;
+        return rc;
     o.name = o.common.words.arg[0];
     if (o.name != NULL && !positions_name_is_good(o.name))
         return cli_usage("a name has 1 to 64 letters, digits, '.', '_' and '-'");

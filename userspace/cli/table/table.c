@@ -20,19 +20,14 @@
 #define KIND(name) sluice_v1_TableRequest_Kind_##name
 
 static const char about[] =
-    "sluice table status   shows the size of the Iceberg table, and how far it is behind\n"
-    "sluice table verify   reads all its files, and compares their rows with the log\n"
-    "sluice table rebuild  makes it again from the log; readers see the old one until then\n"
+    "sluice table SUBCOMMAND [options]\n"
     "\n"
-    "Any node with a table.url answers, and the leader writes. A rebuild replaces whatever has "
-    "the\n"
-    "table's name, also the table of another cluster. Exit code 1 if the status has a problem, or\n"
-    "the table differs from the log.\n";
+    "Manages the Iceberg table of all events. Any node with a table.url accepts\n"
+    "these commands, and the leader writes the table.\n";
 
 static const char examples[] =
     "Examples:\n"
-    "  sluice send trades.csv && sluice table status --wait\n"
-    "  sluice table verify --json | jq -r '.differences[]'\n" CLI_EXIT_HELP;
+    "  sluice send trades.csv && sluice table status --wait\n" CLI_EXIT_HELP;
 
 struct table_options {
     struct cli_options common;
@@ -41,9 +36,8 @@ struct table_options {
 
 #define FLAG_STRUCT struct table_options
 static const struct flag flags[] = {
-    { .help = "Options:" },
-    { "wait", NULL, FLAG_BOOL(wait), "with status: wait until the table has the events up to now" },
-    { "no-wait", NULL, FLAG_BOOL(no_wait), "with rebuild: return when the request is stored" },
+    { "wait", NULL, FLAG_BOOL(wait), "wait until the table has all events committed so far" },
+    { "no-wait", NULL, FLAG_BOOL(no_wait), "return as soon as the request is stored" },
     { .name = NULL },
 };
 
@@ -194,9 +188,35 @@ static const struct table_command {
     struct subcommand is;
     int (*run)(struct asking *a);
 } commands[] = {
-    { { "status", "wait", 0, 0, "no argument" }, status },
-    { { "verify", "", 0, 0, "no argument" }, verify },
-    { { "rebuild", "no-wait", 0, 0, "no argument" }, rebuild },
+    { { .name = "status",
+        .args = { 0, 0, "no argument" },
+        .summary = "shows the table's size and lag",
+        .about = "Shows the size of the Iceberg table, and how far it lags behind the log. Run\n"
+                 "it on any node with a table.url.\n",
+        .options = "wait",
+        .examples = "  sluice table status --wait\n",
+        .exits = SUBCOMMAND_EXITS("the table has a problem") },
+      status },
+    { { .name = "verify",
+        .args = { 0, 0, "no argument" },
+        .summary = "compares the table with the log",
+        .about = "Makes the node read all files of the table, and compare their rows with the\n"
+                 "log. Changes nothing. Run it on any node with a table.url.\n",
+        .examples = "  sluice table verify --json | jq -r '.differences[]'\n",
+        .exits = SUBCOMMAND_EXITS("the table differs from the log") },
+      verify },
+    { { .name = "rebuild",
+        .args = { 0, 0, "no argument" },
+        .summary = "rebuilds the table from the log",
+        .about = "Makes the leader rebuild the table from the log. Readers see the old table\n"
+                 "until the new one is complete. Run it on any node with a table.url.\n"
+                 "\n"
+                 "The rebuild replaces any table of the same name, even another cluster's,\n"
+                 "without asking for confirmation. Ctrl-C does not stop the rebuild.\n",
+        .options = "no-wait",
+        .examples = "  sluice table rebuild --no-wait\n",
+        .exits = SUBCOMMAND_EXITS("the table has a problem") },
+      rebuild },
 };
 
 int table_main(int argc, char **argv)
@@ -206,13 +226,9 @@ int table_main(int argc, char **argv)
     struct asking *a;
     int rc;
 
-    SUBCOMMAND_DECLARE("", commands);
-    rc = cli_parse(&command, argc, argv, &o, &o.common);
-    if (rc >= 0)
-        return rc;
-    c = SUBCOMMAND_TAKE(&o.common.words, "", commands);
+    c = cli_parse_subcommand(&command, SUBCOMMANDS(commands), argc, argv, &o, &o.common, &rc);
     if (c == NULL)
-        return CLI_USAGE;
+        return rc;
     a = cli_alloc(sizeof *a);
     a->options = &o;
     a->poll_ms = POLL_MS_MIN;

@@ -24,18 +24,15 @@
 #define RANGE_BYTES   (200u + WITHDRAWAL_SCOPE_TEXT_BYTES)
 
 static const char about[] =
-    "sluice withdraw add SOURCE FIRST LAST  hides the source's events in these records\n"
-    "sluice withdraw list                   lists who withdrew what, and when\n"
-    "sluice withdraw undo NUMBER            shows the events of one again\n"
+    "sluice withdraw SUBCOMMAND [options]\n"
     "\n"
-    "A withdrawal hides a wrong load from queries, subscriptions, rules and the table. Nothing is\n"
-    "erased. FIRST and LAST name records as EPOCH-INDEX, as `sluice send` prints them; an event's\n"
-    "ingestion id stands for its record. To correct a file, use `sluice send FILE --replace`.\n";
+    "Hides wrongly loaded events from queries, subscriptions, rules and the table.\n"
+    "A withdrawal erases nothing, and can be undone. To correct a file, use\n"
+    "`sluice send FILE --replace`.\n";
 
 static const char examples[] = "Examples:\n"
                                "  sluice withdraw add file 1-4 1-977 --dry-run\n"
-                               "  sluice withdraw list\n"
-                               "  sluice withdraw undo 1\n" CLI_EXIT_HELP;
+                               "  sluice withdraw list\n" CLI_EXIT_HELP;
 
 struct withdraw_options {
     struct cli_options common;
@@ -56,21 +53,19 @@ static int take_once(void *member, const char *name, const char *value)
 
 #define FLAG_STRUCT struct withdraw_options
 static const struct flag flags[] = {
-    { .help = "Options:" },
-    { "dry-run", NULL, FLAG_BOOL(dry_run),
-      "only says what would change; add counts the events by symbol" },
-    { "yes", NULL, FLAG_BOOL(yes), "neither counts the events nor asks" },
+    { "dry-run", NULL, FLAG_BOOL(dry_run), "only show what would change" },
+    { "yes", NULL, FLAG_BOOL(yes), "do not ask for confirmation" },
     { "while-running", NULL, FLAG_BOOL(while_running),
-      "with add: also if the source is still sending" },
+      "proceed even if the source is still sending" },
     { "if-needed", NULL, FLAG_BOOL(if_needed),
-      "with add: succeeds also if the range is withdrawn or removed already" },
-    { "symbol", "SYMBOL", FLAG_CALL(symbol, take_once),
-      "with add: only the events of this symbol" },
-    { "type", "TYPE,...", FLAG_CALL(types, take_once), "with add: only the events of these types" },
-    { "from", "TIME", FLAG_TEXT(from), "with add: only events with this timestamp or a later one" },
-    { "to", "TIME", FLAG_TEXT(to), "with add: only events with an earlier timestamp" },
+      "succeed even if the range is already withdrawn or deleted" },
+    { "symbol", "SYMBOL", FLAG_CALL(symbol, take_once), "only events of this symbol" },
+    { "type", "TYPE,...", FLAG_CALL(types, take_once), "only events of these types" },
+    { "from", "TIME", FLAG_TEXT(from), "only events with this timestamp or later" },
+    { "to", "TIME", FLAG_TEXT(to), "only events with an earlier timestamp" },
     { "time-zone", "ZONE", FLAG_TEXT(zone),
-      "the zone of these times (default: " TIMES_ZONE "); a date needs it" },
+      "the time zone of --from and --to; required for a date\n"
+      "(default: " TIMES_ZONE ")" },
     { .name = NULL },
 };
 
@@ -500,11 +495,40 @@ static const struct withdraw_command {
     struct subcommand is;
     int (*run)(const struct withdraw_options *o, struct withdraw_answer *answer);
 } commands[] = {
-    { { "add", "dry-run|yes|while-running|if-needed|symbol|type|from|to|time-zone", 3, 3,
-        "a source, its first record and its last one" },
+    { { .name = "add",
+        .usage = "SOURCE FIRST LAST",
+        .args = { 3, 3, "a source, its first record and its last one" },
+        .summary = "hides a source's events in a range of records",
+        .about = "Hides the events of SOURCE in the records FIRST to LAST from queries,\n"
+                 "subscriptions, rules and the table. Nothing is erased, and events that were\n"
+                 "already delivered are not recalled.\n"
+                 "\n"
+                 "FIRST and LAST have the form EPOCH-INDEX, as `sluice send` prints them. An\n"
+                 "ingestion id stands for its whole record.\n",
+        .options = "dry-run|yes|while-running|if-needed|symbol|type|from|to|time-zone",
+        .option_help = { { "dry-run", "only count the events by symbol" },
+                         { "yes", "skip the count and the confirmation; required without a\n"
+                                  "terminal" } },
+        .examples = "  sluice withdraw add file 1-4 1-977 --dry-run\n" },
       add },
-    { { "list", "", 0, 0, "no argument" }, list },
-    { { "undo", "dry-run|yes", 1, 1, "the number of one withdrawal" }, undo },
+    { { .name = "list",
+        .args = { 0, 0, "no argument" },
+        .summary = "lists the withdrawals",
+        .about = "Lists the withdrawals with their number, source, records, time and author.\n",
+        .examples = "  sluice withdraw list\n" },
+      list },
+    { { .name = "undo",
+        .usage = "NUMBER",
+        .args = { 1, 1, "the number of one withdrawal" },
+        .summary = "makes withdrawn events visible again",
+        .about = "Makes the events of a withdrawal visible again. NUMBER is from\n"
+                 "`sluice withdraw list`. If a corrected load has replaced these events, both\n"
+                 "versions count until you withdraw one. Without a terminal, the command does\n"
+                 "not ask for confirmation.\n",
+        .options = "dry-run|yes",
+        .examples = "  sluice withdraw undo 1\n",
+        .exits = SUBCOMMAND_EXITS("there is no such withdrawal") },
+      undo },
 };
 
 int withdraw_main(int argc, char **argv)
@@ -514,13 +538,9 @@ int withdraw_main(int argc, char **argv)
     const struct withdraw_command *c;
     int rc;
 
-    SUBCOMMAND_DECLARE("", commands);
-    rc = cli_parse(&command, argc, argv, &o, &o.common);
-    if (rc >= 0)
-        return rc;
-    c = SUBCOMMAND_TAKE(&o.common.words, "", commands);
+    c = cli_parse_subcommand(&command, SUBCOMMANDS(commands), argc, argv, &o, &o.common, &rc);
     if (c == NULL)
-        return CLI_USAGE;
+        return rc;
     answer = cli_alloc(sizeof *answer);
     rc = c->run(&o, answer);
     free(answer);
