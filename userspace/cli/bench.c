@@ -29,10 +29,9 @@
 static const char about[] =
     "sluice bench [options]\n"
     "\n"
-    "Sends new trades over TCP at a steady rate, and measures the latency of each batch: from\n"
-    "the time when it was due to its receipt, when it is committed and on disk. The events are\n"
-    "real, and stay in the log under the source `bench`. Exit code 1 if an event was refused or\n"
-    "got no receipt.\n";
+    "Sends synthetic trades over TCP at a steady rate, and measures each batch's latency from\n"
+    "its scheduled time to its receipt. A receipt means that the batch is committed and on\n"
+    "disk. The events stay in the log, under the source `bench`.\n";
 
 static const char examples[] =
     "Examples:\n"
@@ -76,11 +75,11 @@ static const struct flag flags[] = {
 static const struct flag more_flags[] = {
     { "rate", "N", FLAG_NUMBER(rate, 0, 100000000),
       "events per second; 0: as fast as receipts allow (default 10000)" },
-    { "seconds", "N", FLAG_NUMBER(seconds, 1, 86400), "how long (default 5)" },
+    { "seconds", "N", FLAG_NUMBER(seconds, 1, 86400), "the duration (default 5)" },
     { "batch", "N", FLAG_NUMBER(batch, 1, BENCH_BATCH_MAX),
       "events per batch, 1 to 500 (default 10)" },
     { "connections", "N", FLAG_NUMBER(connections, 1, BENCH_CONNECTIONS_MAX),
-      "1 to 16 (default 1)" },
+      "parallel connections, 1 to 16 (default 1)" },
     { .name = NULL },
 };
 

@@ -13,11 +13,10 @@
 static const char about[] =
     "sluice doctor [--config FILE] [--json]\n"
     "\n"
-    "Examines this host for a node with this configuration: clock, disk and its encryption, "
-    "kernel,\n"
-    "limits, memory, ports, network cards for XDP and certificates. Says what each finding costs,\n"
-    "and what mends it. Needs no running node, and changes nothing. As root, it can examine more.\n"
-    "Exit code 1 if something endangers data or service.\n";
+    "Checks whether this host suits a node with this configuration: clock, disk and its\n"
+    "encryption, kernel, limits, memory, ports, network cards for XDP, and certificates. Each\n"
+    "finding comes with its impact and a fix. Needs no running node, and changes nothing.\n"
+    "Some checks need root. Exit code 1 if a finding endangers data or availability.\n";
 
 static const char examples[] = "Examples:\n"
                                "  sudo sluice doctor --config /etc/sluice/sluiced.yaml\n"
@@ -35,7 +34,7 @@ static const struct flag flags[] = {
     { "config", "FILE", FLAG_TEXT(common.config),
       "the configuration file of the node (default: the installed one,\n"
       "unless --data, ./sluice-data or the environment points elsewhere)" },
-    { "data", "DIR", FLAG_TEXT(data_dir), "the data directory, as of `sluiced --data`" },
+    { "data", "DIR", FLAG_TEXT(data_dir), "the data directory, as for `sluiced --data`" },
     { .name = NULL },
 };
 

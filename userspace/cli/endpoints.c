@@ -14,9 +14,9 @@
 static const char about[] =
     "sluice endpoints [--json]\n"
     "\n"
-    "Shows the name of this environment, and where the node takes events (ingest), other nodes\n"
-    "(peers) and operators (admin). Of other nodes it shows where this node reaches them.\n"
-    "The key `environment` of the configuration file gives the name.\n";
+    "Shows the addresses at which this node listens for events (ingest), other nodes (peers)\n"
+    "and operators (admin), and the addresses at which it reaches the other nodes. Also shows\n"
+    "the configuration key `environment`.\n";
 
 static const char examples[] = "Examples:\n"
                                "  sluice endpoints\n"

@@ -16,7 +16,7 @@
 static const char about[] =
     "sluice ledger [--json]\n"
     "\n"
-    "Shows what became of everything that the node has seen since its account was opened:\n"
+    "Accounts for every datagram and event that the node has seen since its ledger began:\n"
     "  datagrams  seen = dropped, by reason + delivered\n"
     "  events     decoded = invalid + refused + duplicate + conflict + in flight + committed\n"
     "             + unaccounted (in flight when an earlier run was killed)\n"
@@ -25,8 +25,8 @@ static const char about[] =
     "  log        events in the log that this node accepted in this run = committed. The two may\n"
     "             differ by events in flight, and by those sent to two leaders because the first\n"
     "             one did not answer\n"
-    "Each figure is counted where it happens. Exit code 1 if an account does not balance.\n"
-    "The latest refusals are listed with their sender, their reason and the member at fault.\n";
+    "Each figure is counted independently. Exit code 1 if an account does not balance.\n"
+    "The latest refusals are listed with their sender, their reason and the invalid field.\n";
 
 static const char examples[] =
     "Examples:\n"

@@ -23,9 +23,10 @@
 static const char about[] =
     "sluice status [--check] [--json]\n"
     "\n"
-    "Shows the node: role, log, dedupe, memory and workers, and then all problems, the worst\n"
-    "first. Exit code 1 if the node has failed, its disk is full, or a follower's log has stopped\n"
-    "growing: its own or, at the leader, that of another node.\n";
+    "Shows the node's role, log, deduplication, memory and workers, and then all problems,\n"
+    "the most severe first. Exit code 1 if the node has failed, its disk is full, or\n"
+    "replication to it has stalled. The leader also exits with 1 if replication to any\n"
+    "follower has stalled.\n";
 
 static const char examples[] = "Examples:\n"
                                "  sluice status\n"
@@ -39,7 +40,7 @@ struct status_options {
 static const struct flag flags[] = {
     { .help = "Options:" },
     { "check", NULL, FLAG_BOOL(check),
-      "also exit with 1 for any other problem that is no mere note" },
+      "also exit with 1 for any other problem more severe than a note" },
     { .name = NULL },
 };
 

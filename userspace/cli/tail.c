@@ -17,12 +17,11 @@
 static const char about[] =
     "sluice tail [options]\n"
     "\n"
-    "Prints committed events, one a line, in the order of the log, and then new ones as they\n"
-    "come.\n"
+    "Prints committed events in log order, one a line, and follows new events.\n"
     "\n"
-    "With a profile, the tail continues at another node if its own fails, is silent for 10 s, or\n"
-    "is 15 s behind the cluster. Otherwise a silent node ends it with exit code 3, and a node\n"
-    "that falls behind causes a warning, or exit code 4 with --max-lag-s.\n";
+    "With a profile, the command switches to another node if its node fails, does not respond\n"
+    "for 10 s, or is 15 s behind the cluster. Without a profile, an unresponsive node causes\n"
+    "exit code 3. A lagging node causes a warning, or exit code 4 with --max-lag-s.\n";
 
 static const char examples[] = "Examples:\n"
                                "  sluice tail\n"
@@ -49,8 +48,8 @@ static const struct flag flags[] = {
       "like 10:00 or \"15m ago\": only events that happened then or later\n"
       "(default: only new events)" },
     { "to", "TIME", FLAG_TEXT(query.to),
-      "only events that happened before this time; the tail ends with those\n"
-      "that the node knows as committed by then" },
+      "only events that happened before this time; exit after the events\n"
+      "that the node knows to be committed by then" },
     { "time-zone", "ZONE", FLAG_TEXT(query.zone),
       "the zone of these times (default: America/New_York); `local` is this\n"
       "machine's" },

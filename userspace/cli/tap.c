@@ -14,9 +14,10 @@
 static const char about[] =
     "sluice tap --dropped REASON|all [options]\n"
     "\n"
-    "Prints samples of dropped datagrams: time, reason, interface, sender, and the first bytes.\n"
-    "Only one tap can run at a time. It takes at most 1,000 samples a second, and loses some if\n"
-    "its output is not read. An unknown REASON is answered with the list of all reasons.\n";
+    "Prints samples of dropped datagrams: time, reason, interface, sender, and the first\n"
+    "bytes. Only one tap can run at a time. A tap takes at most 1,000 samples a second, and\n"
+    "skips samples while its output is blocked. An unknown REASON prints the list of valid\n"
+    "reasons.\n";
 
 static const char examples[] =
     "Examples:\n"

@@ -27,20 +27,20 @@
 static const char about[] =
     "sluice wait [--up] [--ready] [--healthy] [--for GOALS] [--timeout S] [--json]\n"
     "\n"
-    "Waits until a node is ready, or until all that the cluster's log has now has reached these\n"
-    "goals at that node:\n"
+    "Waits until a node is ready, or until all records now in the cluster's log have reached\n"
+    "these goals on that node:\n"
     "\n"
-    "  applied    queries and reads see it\n"
-    "  indexed    each sealed segment has its index; the open one needs none\n"
-    "  archived   it is in verified packs in the bucket\n"
-    "  signed     its events are in a signed checkpoint, so they have proofs\n"
-    "  trail      its entries of the audit trail are listed\n"
-    "  table      its events are in the Iceberg table\n"
-    "  consumed   no job still has to read it, so a prune overtakes none\n"
+    "  applied    queries and reads see the records\n"
+    "  indexed    each sealed segment has its index; the open segment needs none\n"
+    "  archived   the records are in verified packs in the bucket\n"
+    "  signed     the events are in a signed checkpoint, so they have proofs\n"
+    "  trail      the audit trail lists the records' entries\n"
+    "  table      the events are in the Iceberg table\n"
+    "  consumed   every job has read the records, so no job misses them after a prune\n"
     "\n"
-    "With --up, --ready or --healthy, the node need not be running yet.\n"
-    "For an admin, the jobs do not wait for their intervals meanwhile: the leader seals the open\n"
-    "segment, signs and commits at once. After the timeout, it names each job that is late.\n";
+    "With --up, --ready or --healthy, the node need not be running yet. While an admin waits,\n"
+    "the jobs skip their intervals: the leader seals the open segment, signs and commits at\n"
+    "once. After the timeout, the command names each job that is late.\n";
 
 static const char examples[] =
     "Examples:\n"
@@ -48,7 +48,7 @@ static const char examples[] =
     "  sluice send trades.csv && sluice wait --for archived,table\n"
     "  sluice wait --for signed --timeout 10 --json | jq .late\n"
     "\n"
-    "Exit codes: 0 reached, 1 not reached in time, or a failover came between, 2 usage,\n"
+    "Exit codes: 0 reached, 1 not reached in time, or a failover intervened, 2 usage,\n"
     "3 cannot reach the daemon, 4 refused, for example a goal that is switched off.\n";
 
 struct wait_options {
@@ -62,15 +62,15 @@ struct wait_options {
 #define FLAG_STRUCT struct wait_options
 static const struct flag flags[] = {
     { .help = "Options:" },
-    { "up", NULL, FLAG_BOOL(up), "until the node answers, even if it is of no cluster yet" },
-    { "ready", NULL, FLAG_BOOL(ready), "until it takes and commits events" },
+    { "up", NULL, FLAG_BOOL(up), "until the node responds, even if it is not in a cluster yet" },
+    { "ready", NULL, FLAG_BOOL(ready), "until the node accepts and commits events" },
     { "healthy", NULL, FLAG_BOOL(healthy), "until sluice cluster status finds no problem there" },
     { "for", "GOALS", FLAG_TEXT(goals), "one or more of the goals above, with commas" },
     { "index", "N", FLAG_NUMBER(index, 1, INT64_MAX),
       "with --for: only the records up to this index of the present epoch's log" },
     { "no-hurry", NULL, FLAG_BOOL(no_hurry), "with --for: let the jobs keep their intervals" },
     { "timeout", "S", FLAG_NUMBER(timeout_s, 1, 86400, .unit = "seconds"),
-      "give up after so many seconds (default 60)" },
+      "give up after S seconds (default 60)" },
     { .name = NULL },
 };
 

@@ -135,7 +135,7 @@ static const struct flag refused_flags[] = {
     { "source", "SOURCE", FLAG_TEXT(source), "only events of this source" },
     { "id", "ID", FLAG_TEXT(id), "only events with this id" },
     { "transport", "NAME", FLAG_TEXT(transport), "only those that came over http, tcp or udp" },
-    { "limit", "N", FLAG_NUMBER(limit, 1, UINT32_MAX), "so many at most (default: 100)" },
+    { "limit", "N", FLAG_NUMBER(limit, 1, UINT32_MAX), "print at most N refusals (default: 100)" },
     { .name = NULL },
 };
 

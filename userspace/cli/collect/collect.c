@@ -92,41 +92,45 @@ static int list_take(void *keys, const char *name, const char *value)
 static const struct flag reader_flags[] = {
     { .help = "Options of a feed:" },
     { "source", "NAME", KEY, "the source of its events (default: FROM)" },
-    { "name", "NAME", KEY, "of its spool and its row in the status (default: the source)" },
-    { "silence", "TIME", KEY, "so long without events is a problem (default 60s; 0: never)" },
-    { "spool-size", "SIZE", KEY, "how much may wait for the cluster (default 1GiB)" },
+    { "name", "NAME", KEY, "names its spool and its status row (default: the source)" },
+    { "silence", "TIME", KEY,
+      "report a problem after this long without events (default 60s; 0: never)" },
+    { "spool-size", "SIZE", KEY, "the maximum size of the spool (default 1GiB)" },
     { "url", "URL", KEY, "the address of the exchange or the server" },
-    { "server-ca", "FILE", KEY, "the authorities of its certificate (default: the system's)" },
+    { "server-ca", "FILE", KEY, "the CAs of the server's certificate (default: the system's)" },
     { "insecure", NULL, KEY, "allow connections without TLS beyond loopback" },
     { .help = "Options of an exchange:" },
     { "channels", "LIST", LIST, "default trades,quotes,books; derivatives have more" },
     { "channel-url", "NAME=URL", LIST, "another address for one channel" },
     { "depth", "N", KEY, "levels on each side of a book, if the exchange has a choice" },
-    { "rest-url", "URL", KEY, "its REST API; with --url, there is none by default" },
+    { "rest-url", "URL", KEY, "the exchange's REST API; with --url, there is none by default" },
     { "proxy", "URL", KEY, "an HTTP or SOCKS proxy (default: the environment's)" },
     { .help = "For itch and iex:" },
     { "group", "IP:PORT", LIST, "the multicast group of each line" },
-    { "interface", "NAME", LIST, "of all lines, or of each" },
+    { "interface", "NAME", LIST, "the network interface: one for all lines, or one for each" },
     { "sender", "IP", LIST, "take only the datagrams of these senders" },
-    { "request-server", "IP:PORT", KEY, "sends ITCH's missing messages again" },
-    { "wait-ms", "N", KEY, "for a hole's messages (default 500; with a server 3000)" },
-    { "date", "YYYY-MM-DD", KEY, "of ITCH's times (default: by the clock)" },
-    { "calendar", "NAME", KEY, "none: silence between sessions is a gap (default us_equities)" },
+    { "request-server", "IP:PORT", KEY, "the server that retransmits missing ITCH messages" },
+    { "wait-ms", "N", KEY, "wait for missing messages (default 500; with --request-server 3000)" },
+    { "date", "YYYY-MM-DD", KEY, "the date of ITCH's timestamps (default: from the clock)" },
+    { "calendar", "NAME", KEY,
+      "the market's sessions (default us_equities); with none,\nsilence between sessions counts as "
+      "a gap" },
     { .help = "Options of kafka and nats:" },
     { "servers", "LIST", KEY, "Kafka's HOST:PORT, or nats://HOST or tls://HOST" },
     { "consumer", "NAME", KEY, "the consumer group or durable consumer (default sluice)" },
-    { "timeout", "TIME", KEY, "until others get a dead collector's messages (default 15s)" },
+    { "timeout", "TIME", KEY,
+      "the broker reassigns a dead collector's messages after this time (default 15s)" },
     { "subjects", "LIST", LIST, "store only these subjects of the NATS stream" },
-    { "format", "NAME", KEY, "a ready format or a mapping's file (default: Sluice's JSON)" },
-    { "symbol", "SYMBOL", KEY, "for a format whose records have none" },
-    { "offset-ids", NULL, KEY, "make every id from the place of its message" },
-    { "secrets-dir", "DIR", KEY, "has the files for TLS and the login" },
+    { "format", "NAME", KEY, "a built-in format or a mapping file (default: Sluice's JSON)" },
+    { "symbol", "SYMBOL", KEY, "the symbol for records that have none" },
+    { "offset-ids", NULL, KEY, "derive every id from the message's offset" },
+    { "secrets-dir", "DIR", KEY, "the directory with the TLS and login files" },
     { "client-cert", "FILE", KEY, "the certificate for the broker" },
-    { "client-key", "FILE", KEY, "its key" },
-    { "user", "NAME", KEY, "the login" },
-    { "password", "FILE", KEY, "its password" },
+    { "client-key", "FILE", KEY, "the key of that certificate" },
+    { "user", "NAME", KEY, "the user name for the broker" },
+    { "password", "FILE", KEY, "the file with the user's password" },
     { "sasl", "NAME", KEY, "Kafka: PLAIN (default), SCRAM-SHA-256 or SCRAM-SHA-512" },
-    { "tls", "BOOL", KEY, "Kafka: use TLS (default: beyond this machine)" },
+    { "tls", "BOOL", KEY, "Kafka: use TLS (default: for remote brokers)" },
     { "token", "FILE", KEY, "NATS: log in with a token" },
     { "creds", "FILE", KEY, "NATS: with a .creds file" },
     { "nkey", "FILE", KEY, "NATS: with the seed of an nkey" },
@@ -136,7 +140,7 @@ static const struct flag reader_flags[] = {
 static const struct flag file_flags[] = {
     { .help = "Options of the collector:" },
     { "config", "FILE", FLAG_TEXT(file), "a YAML file with `feeds`, and any of the options below" },
-    { "check", NULL, FLAG_BOOL(check), "only check the feeds, and connect nowhere" },
+    { "check", NULL, FLAG_BOOL(check), "validate the feeds without connecting" },
     { "probe", NULL, FLAG_BOOL(probe), "only try each channel and REST call of the exchanges" },
     { .name = NULL },
 };
@@ -146,10 +150,12 @@ static const struct flag flags[] = {
       "the nodes, separated by commas (default 127.0.0.1:7400)" },
     { "token-file", "FILE", FLAG_TEXT(token_file), "the token that the nodes ask for" },
     { "durability", "quorum|region", FLAG_CHOICE(durability, "quorum|region", .min = SLUICE_QUORUM),
-      "where events are before they leave the spool" },
+      "the receipt that an event needs to leave the spool" },
     { "history", NULL, FLAG_BOOL(history), "also store events older than skew.past_ms" },
-    { "state", "DIR", FLAG_TEXT(state), "for spools (default ~/.local/state/sluice/collect)" },
-    { "collector", "NAME", FLAG_TEXT(collector), "its name in the status (default: the host's)" },
+    { "state", "DIR", FLAG_TEXT(state),
+      "the directory for spools (default ~/.local/state/sluice/collect)" },
+    { "collector", "NAME", FLAG_TEXT(collector),
+      "the collector's name in the status (default: the host name)" },
     { "metrics", "ADDRESS", FLAG_TEXT(metrics), "serve /metrics at HOST:PORT, or a loopback PORT" },
     { .name = NULL },
 };
@@ -158,11 +164,12 @@ static const struct command_line command = {
     .name = "collect",
     .about = "sluice collect FROM [WORD...] [OPTIONS]\n"
              "sluice collect --config FILE [OPTIONS]\n\n"
-             "Stores live feeds until it is stopped, and records what is missing as gaps.\n"
-             "FROM is an exchange's name or file, itch, iex, kafka or nats. The words are\n"
-             "symbols or topics. While the cluster is away, events wait on the disk.\n"
-             "An exchange's symbol may be a pattern such as '*USDT'. With --config, SIGHUP\n"
-             "applies the file's changes of exchanges' symbols.\n",
+             "Stores live feeds until it is stopped, and records missing data as gaps. FROM is\n"
+             "an exchange's name or file, itch, iex, kafka or nats. Each WORD is a symbol or a\n"
+             "topic. An exchange's symbol may be a pattern such as '*USDT'.\n"
+             "\n"
+             "While the cluster is unreachable, events wait in a spool on disk. With --config,\n"
+             "SIGHUP reloads the exchanges' symbols from the file.\n",
     .flags = { reader_flags, file_flags, flags, cli_profile_flags, cli_tls_flags, cli_help_flags },
     .more = "\nExit codes: 0 stopped, 1 a feed has failed and none is left, or events that were\n"
             "only in memory are lost, 2 usage, 4 refused. With --probe: 0 all works,\n"

@@ -19,12 +19,12 @@ const struct flag cli_json_flags[] = {
 
 const struct flag cli_daemon_flags[] = {
     { "socket", "PATH", FLAG_TEXT(socket, .shared = true),
-      "the daemon's admin socket (default: $SLUICE_SOCKET, or the\n"
-      "configuration's, or that in ./sluice-data, or the installed node's)" },
+      "the node's admin socket (default: $SLUICE_SOCKET, then the socket of\n"
+      "--config, of ./sluice-data, or of the installed node)" },
     { "config", "FILE", FLAG_TEXT(config, .shared = true),
-      "the daemon's configuration file: its socket is used" },
+      "the node's configuration file, used to find its socket" },
     { "address", "HOST:PORT", FLAG_TEXT(address, .shared = true),
-      "a node's admin.listen, over TLS, instead of a socket" },
+      "connect to a node's admin.listen over TLS" },
     { .name = NULL },
 };
 
@@ -33,7 +33,7 @@ const struct flag cli_profile_flags[] = {
       "a remote cluster: ~/.config/sluice/NAME/profile.yaml, or a path\n"
       "with a slash (default: $SLUICE_PROFILE)" },
     { "node", "NODE", FLAG_TEXT(node, .shared = true, .in_full = true),
-      "the profile's node with this name or id (default: one that answers)" },
+      "the profile's node with this name or id (default: any reachable)" },
     { .name = NULL },
 };
 
@@ -41,7 +41,7 @@ const struct flag cli_tls_flags[] = {
     { "ca", "FILE", FLAG_TEXT(tls.ca, .shared = true), NULL },
     { "cert", "FILE", FLAG_TEXT(tls.cert, .shared = true), NULL },
     { "key", "FILE", FLAG_TEXT(tls.key, .shared = true),
-      "for TLS: the CA's certificate, one of your own\n"
+      "for TLS: the CA's certificate, your certificate\n"
       "and its key (default: $SLUICE_CA, $SLUICE_CERT, $SLUICE_KEY)" },
     { .name = NULL },
 };

@@ -23,7 +23,8 @@
 #define FLAG_STRUCT struct cli_options
 const struct flag read_point_flags[] = {
     { "barrier", NULL, FLAG_BOOL(barrier, .shared = true),
-      "wait until this node has all that is committed now (asks the leader)" },
+      "first wait until this node has every event committed so far\n"
+      "(needs the leader)" },
     { "max-lag-s", "N", FLAG_NUMBER(lag_s_max, 1, LAG_S_MAX, .unit = "seconds", .shared = true),
       "refuse if this node may be more than N seconds behind" },
     { .name = NULL },

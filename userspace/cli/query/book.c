@@ -39,11 +39,11 @@ struct book_options {
 #define FLAG_STRUCT struct book_options
 static const struct flag flags[] = {
     { .help = "Options:" },
-    { "at", "TIME", FLAG_TEXT(at), "with the events up to and at this time (default: all)" },
+    { "at", "TIME", FLAG_TEXT(at), "include events up to and including this time (default: all)" },
     { "time-zone", "ZONE", FLAG_TEXT(query.zone),
       "the zone of that time (default: " TIMES_ZONE ")" },
     { "source", "SOURCE", FLAG_CALL(query, query_take_source),
-      "the book of this source; if repeated, they feed one book together" },
+      "the book of this source; if repeated, the sources feed one book" },
     { "venue", "VENUE", FLAG_TEXT(venue), "the book of this venue" },
     { "depth", "N", FLAG_NUMBER(query.request.book_depth, 1, EVENT_LEVELS_MAX),
       "at most N levels a side (default: 10 in a table, else 1000)" },

@@ -14,10 +14,10 @@
 static const char about[] =
     "sluice get ID [--source SOURCE] [--barrier] [--max-lag-s N] [--json]\n"
     "\n"
-    "Prints one event. ID is an ingestion id, <epoch>-<index>-<slot>, as `sluice tail` shows it.\n"
-    "With --source, ID is the event's own id; write `hex:...` if it is not text. A node that\n"
-    "does not lead may lack the latest events: stderr says how far it may be behind. Exit code 1\n"
-    "if there is no such event, or if it is withdrawn; `sluice why` tells which.\n";
+    "Prints one event. ID is an ingestion id, <epoch>-<index>-<slot>, as `sluice tail` shows\n"
+    "it. With --source, ID is the event's own id; write `hex:...` for a binary id. A follower\n"
+    "may lack the latest events, and reports its possible lag on stderr. Exit code 1 if the\n"
+    "event does not exist or is withdrawn; `sluice why` tells which.\n";
 
 static const char examples[] = "Examples:\n"
                                "  sluice get 3-1042-7\n"

@@ -31,7 +31,7 @@ static const char examples[] =
     "Exit codes: 0 all events were sent, 1 the target refused some, or a failover has put the\n"
     "resumed position in doubt, 2 usage, 3 cannot reach the daemon or the target, 4 refused,\n"
     "5 stored, but not yet confirmed by the other region.\n"
-    "A signal ends the program after it has said how far it came.\n";
+    "On a signal, the program prints its progress and exits.\n";
 
 #define FLAG_STRUCT struct replay_options
 static const struct flag flags[] = {
@@ -59,13 +59,14 @@ static const struct flag flags[] = {
     { "gap-max", "S", FLAG_TEXT(gap_max), "wait at most S seconds between two events" },
     { "name", "NAME", FLAG_TEXT(name), "save the position, so that `resume NAME` can continue" },
     { "format", "FORMAT", FLAG_TEXT(form),
-      "of a file: json (default; an object a line, see docs/reference/events.md), or protobuf:\n"
-      "EventBatch messages, each after its length" },
+      "for a file: json (default; one object a line, see\n"
+      "docs/reference/events.md), or protobuf (length-prefixed EventBatch\n"
+      "messages)" },
     { "history", NULL, FLAG_BOOL(history),
       "to another Sluice: send events of any year, as `sluice send --history`" },
     { "token-file", "FILE", FLAG_TEXT(token_file), "the token that the other Sluice asks for" },
     { "retry", "forever", FLAG_CHOICE(retries_forever, "forever", .min = 1, .in_full = true),
-      "to another Sluice over TCP: outlast any outage (default: 30 s)" },
+      "to another Sluice over TCP: retry through any outage (default: 30 s)" },
     { "same-cluster", NULL, FLAG_BOOL(same_cluster),
       "allow a replay to the cluster that the events come from" },
     { "quiet", NULL, FLAG_BOOL(quiet), "no progress, and no summary" },

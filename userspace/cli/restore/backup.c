@@ -25,12 +25,12 @@
 static const char about[] =
     "sluice backup DIR\n"
     "\n"
-    "Copies the log of a running node, up to the last event that is committed, into DIR. The next\n"
-    "run copies only the new events. `sluice restore` can go back to any event in the backup. Run\n"
-    "this on the node's machine, as a user who may read its data directory.\n"
+    "Copies the committed log of a running node into DIR. Later runs are incremental.\n"
+    "`sluice restore` can go back to any event in the backup. Run the command on the node's\n"
+    "machine, as a user who can read its data directory.\n"
     "\n"
-    "Archived events are fetched, so the backup needs no bucket. With keys, a new backup is\n"
-    "encrypted.\n" LOG_DIR_HELP;
+    "Archived events are downloaded, so the backup does not depend on the bucket. If\n"
+    "encryption keys are configured, a new backup is encrypted.\n" LOG_DIR_HELP;
 
 static const char examples[] =
     "Examples:\n"
@@ -56,14 +56,13 @@ struct backup {
 static const struct flag flags[] = {
     { .help = "Options:" },
     { "mb-per-s", "N", FLAG_NUMBER(mb_per_s, 1, 100000),
-      "copy at most N MB a second, and leave the rest of the disk to the node" },
+      "copy at most N MB a second, to limit the load on the node's disk" },
     { "link", NULL, FLAG_BOOL(link),
-      "on the node's own file system, make hard links to full segments instead\n"
-      "of copies" },
-    { "skip-archived", NULL, FLAG_BOOL(skip_archived),
-      "leave out the events that only the bucket has" },
+      "hard-link full segments instead of copying them; DIR must be on the\n"
+      "node's file system" },
+    { "skip-archived", NULL, FLAG_BOOL(skip_archived), "skip the events that only the bucket has" },
     { "dry-run", NULL, FLAG_BOOL(dry_run),
-      "only show which events DIR would lose, because a failover has taken them\n"
+      "only show which events DIR would lose because a failover removed them\n"
       "from the cluster" },
     { "yes", NULL, FLAG_BOOL(yes), "do not ask before DIR loses such events" },
     { .name = NULL },

@@ -29,14 +29,13 @@
 static const char about[] =
     "sluice restore --from DIR --to NEW_DIR [--at POINT] [--verify]\n"
     "\n"
-    "Makes a data directory with exactly the events and settings of that POINT. DIR is a backup,\n"
-    "the data directory of a stopped node, or an archive (s3://BUCKET/PREFIX, or its directory).\n"
-    "It is not changed. The older packs of an archive stay there, and the node reads them on "
-    "demand.\n"
+    "Creates a data directory with exactly the events and settings at POINT (point-in-time\n"
+    "recovery). DIR is a backup, the data directory of a stopped node, or an archive\n"
+    "(s3://BUCKET/PREFIX, or its directory). DIR is not changed. The older packs of an\n"
+    "archive stay in the bucket, and the node reads them on demand.\n"
     "\n"
-    "A node that is started on NEW_DIR begins a cluster of its own, which never mixes with the "
-    "old\n"
-    "one. An interrupted restore continues when you repeat the command.\n"
+    "A node that starts on NEW_DIR forms a new cluster, which never mixes with the old\n"
+    "cluster. To continue an interrupted restore, repeat the command.\n"
     "\n" LOG_DIR_HELP;
 
 static const char examples[] =
@@ -83,20 +82,20 @@ static const struct flag flags[] = {
       "the zone of the time (default: America/New_York); `local` is this\n"
       "machine's" },
     { "verify", NULL, FLAG_BOOL(verify),
-      "finally read and check all of NEW_DIR again; of a bucket, all it holds" },
+      "afterwards, read and check all of NEW_DIR, and all of a source bucket" },
     { "link", NULL, FLAG_BOOL(link),
-      "on the file system of DIR, make hard links to full segments instead of\n"
-      "copies" },
+      "hard-link full segments instead of copying them; NEW_DIR must be on\n"
+      "DIR's file system" },
     { "set-time-back", NULL, FLAG_BOOL(set_time_back),
-      "give records that a wrong clock has dated in the future the time at\n"
-      "which their events were received" },
+      "if a wrong clock dated records in the future, reset their time to\n"
+      "when their events were received" },
     { "config", "FILE", FLAG_TEXT(common.config),
       "a node's configuration, for its keys and its store" },
     { .help = "For a bucket:" },
     { "check-mb", "N", FLAG_NUMBER(check_mb, 0, UINT32_MAX),
-      "read and check N MB of the newest packs that stay there (default: 256)" },
+      "check N MB of the newest packs that stay in the bucket (default: 256)" },
     { "since", "INDEX", FLAG_NUMBER(bucket.log.since, 1, INT64_MAX),
-      "leave out the packs that end before this record" },
+      "skip the packs that end before this record" },
     { "parallel", "N", FLAG_NUMBER(bucket.parallel, 1, PREFETCH_THREADS_MAX),
       "send up to N requests at a time (default: 32)" },
     { .name = NULL },

@@ -24,13 +24,13 @@ static const char about[] =
     "sluice send FILE... [options]\n"
     "sluice send (--json FILE | --csv FILE | --generate N) [options]\n"
     "\n"
-    "Sends events, and reports what became of them. FILE may be - for standard input.\n"
+    "Sends events, and reports how many were accepted or refused. FILE may be - for standard\n"
+    "input.\n"
     "\n"
-    "It recognises tables and JSON, vendors' formats, and gzip, zstd and zip, and asks for an "
-    "option\n"
-    "where a file is ambiguous. A second start goes on where the first one has stopped. With "
-    "--json\n"
-    "or --csv, it reads Sluice's own fields, and the options have to say all the rest.\n";
+    "The command detects CSV, JSON, vendors' formats, gzip, zstd and zip. If a file is\n"
+    "ambiguous, it names the option to add. Repeating an interrupted command resumes the\n"
+    "load. With --json or --csv, the input must use Sluice's own field names, and options\n"
+    "must supply everything else.\n";
 
 static const char examples[] =
     "Examples:\n"
@@ -46,9 +46,9 @@ static const char examples[] =
     "\n"
     "Exit codes: 0 all accepted (over UDP: sent), 1 some refused or without receipt (or the\n"
     "receipts file or the summary could not be written), 2 usage, 3 cannot connect or connection\n"
-    "lost, 4 a line of the input is no event, 5 all are stored, but the other region has not\n"
+    "lost, 4 an input line is not an event, 5 all are stored, but the other region has not\n"
     "confirmed some of them in time, as --durability region or the settings ask for.\n"
-    "A signal ends the program after it has said how far it came; a shell then shows 130 (Ctrl-C)\n"
+    "On a signal, the program prints its progress and exits; a shell then shows 130 (Ctrl-C)\n"
     "or 143. With --generate 0 a signal is the ordinary end.\n";
 
 /* --- options -------------------------------------------------------------------------------- */
@@ -161,17 +161,17 @@ static const struct flag flags[] = {
       "type,source,id,timestamp,symbol,price,size,venue,... and\n"
       "attributes.KEY. Or a table that `sluice query --format csv` wrote" },
     { "generate", "N", FLAG_CALL_ALL(take_input, .takes = "a number"),
-      "N made-up events; 0: until interrupted" },
+      "N synthetic events; 0: until interrupted" },
     { "format", "NAME", FLAG_TEXT(format),
       "read the file by a mapping: one of `sluice format list`, or a file\n"
       "like feed.yaml. Its events have the source NAME, unless the mapping or\n"
       "--source gives one" },
-    { "list", "NAME", FLAG_TEXT(list), "of a JSON object with several lists: the one to send" },
+    { "list", "NAME", FLAG_TEXT(list), "the array to send, if a JSON object has several" },
     { "group", "GROUPS",
       FLAG_CALL(choice, send_capture_groups_take, .takes = "up to 16 of ADDRESS:PORT",
                 .in_full = true),
-      "of a capture with several feeds: ADDRESS:PORT of the lines of the one\n"
-      "to send, separated by commas. --dry-run lists them" },
+      "the feed to send, if a capture has several: the ADDRESS:PORT of its\n"
+      "lines, separated by commas. --dry-run lists them" },
     { "dry-run", NULL, FLAG_BOOL(dry_run),
       "send nothing: show how the first rows are understood, and print a\n"
       "mapping to start from" },
@@ -191,8 +191,7 @@ static const struct flag flags[] = {
     { "f", "N", FLAG_NUMBER(from_line, 1, UINT64_MAX), "" }, /* has always meant --from-line */
     { "count", "N", FLAG_NUMBER(count, 0, UINT64_MAX), "send at most N events (0: all)" },
     { "from-line", "N", FLAG_NUMBER(from_line, 1, UINT64_MAX),
-      "begin with the event on line N: an earlier run that ended early\n"
-      "names it" },
+      "start at line N, as printed by an interrupted run" },
     { "source", "NAME", FLAG_CALL_ALL(take_source, .takes = "1 to 64 bytes"),
       "the source of generated events, and of events that have none" },
     { "now", NULL, FLAG_BOOL(now), "give the present time to events that have no timestamp" },
@@ -202,22 +201,22 @@ static const struct flag flags[] = {
       "send events without an id: Sluice assigns one, and cannot recognise\n"
       "the event when it comes again" },
     { "history", NULL, FLAG_BOOL(history),
-      "accept events of any time since 1971, whatever the setting\n"
-      "skew.past_ms says. For operators: over TLS with an admin's\n"
-      "certificate, without TLS from the node's own machine. FILE... has it\n"
-      "wherever it is permitted" },
-    { "skip-bad", NULL, FLAG_BOOL(skip_bad), "leave out lines that are no events, and continue" },
+      "accept events of any time since 1971, regardless of the setting\n"
+      "skew.past_ms. Needs an admin's certificate, or without TLS the node's\n"
+      "own machine. With FILE..., this is the default where permitted" },
+    { "skip-bad", NULL, FLAG_BOOL(skip_bad), "skip lines that are not valid events" },
     { "numbers", "HOW", FLAG_CALL(numbers, take_numbers, .takes = "value or scaled"),
-      "what prices and sizes beside a price_scale or size_scale mean:\n"
-      "`value`, as written, or `scaled`, times 10^scale, as in protobuf's\n"
-      "mapping. Without this, whole numbers there are scaled, and a decimal\n"
-      "ends the run. Beside --price-unit: what prices with a point mean" },
+      "how to read prices and sizes that have a price_scale or size_scale:\n"
+      "`value` (as written) or `scaled` (already multiplied by 10^scale, as\n"
+      "in protobuf's mapping). By default, integers are scaled, and a\n"
+      "decimal is an error. With --price-unit: how to read prices with a\n"
+      "decimal point" },
     { "round", "N", FLAG_CALL(round, take_round, .takes = "a number from 0 to 18"),
       "round prices and sizes to at most N decimals (0 to 18), half to even:\n"
-      "--round 8 makes 0.000413 of 0.00041299999999999996" },
+      "with 8, 0.00041299999999999996 becomes 0.000413" },
     { "time-unit", "UNIT", FLAG_CALL_ALL(take_time_unit, .takes = "ns, us, ms or s"),
-      "the unit of times that are numbers: ns (default), us, ms or s. They\n"
-      "count from 1970, or beside --date from midnight" },
+      "the unit of numeric times: ns (default), us, ms or s. They count from\n"
+      "1970, or with --date from midnight" },
     { "base64-ids", NULL, FLAG_BOOL(base64_ids),
       "with --json: an id that looks like a UUID is base64, as earlier\n"
       "releases read it, and not text: for files that were sent before" },
@@ -254,8 +253,8 @@ static const struct flag flags[] = {
       "for groups: the interface, or one for each, separated by commas" },
     { "ttl", "N", FLAG_NUMBER(ttl, 1, 255), "for groups: the hop limit (default 1: no router)" },
     { "rate", "N", FLAG_CALL(rate, take_real, .takes = "events a second"),
-      "events per second, whether or not answers come; default: as fast as\n"
-      "possible" },
+      "events per second, regardless of receipts (default: as fast as\n"
+      "possible)" },
     { "batch", "N", FLAG_NUMBER(batch, 1, SEND_BATCH_EVENTS_MAX),
       "events per batch or datagram, 1 to 1000 (default 100, UDP 1;\n"
       "for FILE... without --rate, as many as fit)" },
@@ -277,16 +276,17 @@ static const struct flag flags[] = {
       "for the first connection (default 5, or until each address has\n"
       "had its turn; --give-up if that is less than 5)" },
     { "give-up", "S", FLAG_CALL(give_up_s, take_real, .takes = "seconds"),
-      "over TCP: end after S seconds without an answer from any server\n"
-      "(0: never; default 30, but not while a feed is open: a pipe that\n"
-      "has JSON in a format, or has paused for a second before an event)" },
+      "over TCP: exit after S seconds without a response from any server (0:\n"
+      "never). The default is 30, or never for a live feed: an open pipe\n"
+      "that carries JSON in a format, or that has paused for a second before\n"
+      "an event" },
     { "retry", "S", FLAG_CALL(retry_s, take_retry, .takes = "seconds, at most 86400, or forever"),
-      "with receipts: how long to send events again that the server cannot\n"
-      "accept now (default as for --give-up; 0: they count as refused).\n"
-      "forever: outlast any outage; this also means --give-up 0" },
+      "with receipts: how long to retry temporarily refused events (default\n"
+      "as for --give-up; 0: no retry). forever: retry through any outage,\n"
+      "which implies --give-up 0" },
     { "durability", "D", FLAG_CHOICE(durability, "quorum|region", .min = SLUICE_QUORUM),
       "over TCP: quorum or region: where events must be durable to count as\n"
-      "accepted. If the settings ask for more for a type, that counts" },
+      "accepted. A stricter setting durability.TYPE takes precedence" },
     { "receipts", NULL, FLAG_BOOL(udp_receipts),
       "over UDP: ask for receipts, and resend what gets none" },
     { "wait", "S", FLAG_CALL(wait_s, take_real, .takes = "seconds"),

@@ -25,8 +25,8 @@ const struct flag send_table_flags[] = {
       "the names of the columns, if there is no header, or of the values in\n"
       "JSON records that are lists" },
     { "other-columns", "skip|keep", FLAG_CALL_ALL(take),
-      "leave out columns that are no fields, or keep them as\n"
-      "attributes (the default; with --csv they are refused)" },
+      "skip columns that match no field, or keep them\n"
+      "as attributes (the default; with --csv they are refused)" },
     { "type", "TYPE", FLAG_CALL_ALL(take), "the type of rows that have none" },
     { "symbol", "SYMBOL", FLAG_CALL_ALL(take), "the symbol of rows that have none" },
     { "add-to-symbol", "A,B,...", FLAG_CALL_ALL(take, .in_full = true),
@@ -37,24 +37,25 @@ const struct flag send_table_flags[] = {
       "recognised when the same table is sent again" },
     { "price-unit", "1e-9", FLAG_CALL_ALL(take),
       "the unit of whole prices; with --numbers scaled, of all prices" },
-    { "decimal-comma", NULL, FLAG_CALL_ALL(take), "187,50 is 187.50" },
-    { "thousands", "CHAR", FLAG_CALL_ALL(take), "\",\" if 1,234 is 1234, and \".\" if 1.234 is" },
+    { "decimal-comma", NULL, FLAG_CALL_ALL(take), "read 187,50 as 187.50" },
+    { "thousands", "CHAR", FLAG_CALL_ALL(take),
+      "the thousands separator: \",\" for 1,234 or \".\" for 1.234" },
     { "bar-length", "LENGTH", FLAG_CALL_ALL(take),
       "of bars that have none: 1s, 5m, 1h, 1d, 1w, 1mo" },
     { "time-zone", "ZONE", FLAG_CALL_ALL(take),
       "the zone of times without one: UTC, a name like Europe/London, or an\n"
       "offset like +03:00" },
     { "date", "YYYY-MM-DD", FLAG_CALL_ALL(take),
-      "the day of times of day: HH:MM:SS or HHMMSS, with decimals, or with\n"
-      "--time-unit a count since midnight" },
+      "the date for times that have none: HH:MM:SS or HHMMSS, with optional\n"
+      "decimals, or with --time-unit a count since midnight" },
     { "date-order", "dmy|mdy|ymd|serial", FLAG_CALL_ALL(take),
       "the order of day, month and year in 03/04/24; serial: dates are\n"
       "a spreadsheet's counts of days, such as 45293.5" },
     { "separator", "CHAR", FLAG_CALL_ALL(take),
       "\",\", \";\", \"|\" or tab; default: as in the header" },
     { "take-last-row", NULL, FLAG_CALL_ALL(take),
-      "from a pipe, also send a last row whose line has no end. Without this\n"
-      "it is reported and not sent, because it may have been cut off" },
+      "from a pipe, also send a last row without a newline. By default that\n"
+      "row is only reported, because it may be truncated" },
     { .name = NULL },
 };
 

@@ -19,9 +19,9 @@
 static const char about[] =
     "sluice top [--interval MS] [--once] [--json]\n"
     "\n"
-    "Shows each second the node's problems, events by type, refusals by reason and sender,\n"
-    "latencies, the log, and all members and regions with what they lack. q ends it.\n"
-    "Where the output is no terminal, the pictures follow one another.\n";
+    "Shows a live view of the node's problems, events by type, refusals by reason and sender,\n"
+    "latencies, the log, and the lag of all members and regions. Press q to quit. If the\n"
+    "output is not a terminal, each update is appended.\n";
 
 static const char examples[] = "Examples:\n"
                                "  sluice top\n"
@@ -38,8 +38,8 @@ struct top_options {
 static const struct flag flags[] = {
     { .help = "Options:" },
     { "interval", "MS", FLAG_NUMBER(interval_ms, 10, 3600000, .unit = "milliseconds"),
-      "time between two pictures (default 1000)" },
-    { "once", NULL, FLAG_BOOL(once), "print one picture, without a terminal's sequences" },
+      "time between updates (default 1000)" },
+    { "once", NULL, FLAG_BOOL(once), "print one update, without terminal escape sequences" },
     { .name = NULL },
 };
 
