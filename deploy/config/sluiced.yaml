@@ -10,11 +10,11 @@ environment: ""
 node:
   # This node's number, unique in the cluster. Allowed: 1 to 65535.
   id: 1
-  # This node's name, for people.
+  # This node's display name.
   name: node1
   # The region's number: 1 or 2. Allowed: 1 to 2.
   region: 1
-  # The region's name, for people.
+  # The region's display name.
   region_name: local
   # The node's rack or building. Nodes in one zone may fail together.
   zone: default
@@ -26,9 +26,9 @@ peer:
   listen: ""
   # HOST:PORT where the other nodes reach this one, if it differs from peer.listen.
   advertise: ""
-  # All nodes of the cluster, each as "NODE=HOST:PORT", and the same on all of them. They form
-  # the cluster without `sluice cluster init`, once all are up and none belongs to one. The
-  # region of the lowest NODE becomes the active one. Members ignore this list.
+  # All nodes of a new cluster, each as "NODE=HOST:PORT". Use the same list on all nodes. They
+  # form the cluster without `sluice cluster init`, once all are up and none belongs to a
+  # cluster. The region of the lowest NODE becomes active. Existing members ignore this list.
   founders: []
   # Listen beyond loopback without TLS. Anybody who reaches the port can then act as a node.
   insecure: false
@@ -38,14 +38,14 @@ peer:
   # A connection to another node is closed when nothing gets through for this long. Allowed:
   # 500 to 60000.
   user_timeout_ms: 5000
-  # When the leader is silent for this long, and up to twice as long, another node stands for
-  # election. Use the same value on all nodes. Allowed: 50 to 10000.
+  # The election timeout. A voter starts an election after hearing nothing from the leader for
+  # one to two times this long. Use the same value on all nodes. Allowed: 50 to 10000.
   election_ms: 300
-  # A leader whose disk hangs, or is much slower than those of the other voters, hands over.
-  # If its disk hangs, it also sends its producers to other nodes.
+  # Transfer the leadership if the leader's disk hangs, or is much slower than those of the
+  # other voters. A leader whose disk hangs also redirects its producers to other nodes.
   disk_handover: true
-  # Speed limit for a node that is more than 65,536 entries behind and fetches the log from
-  # the others. It leaves them and the network room for events. 0: no limit. Allowed: 0 to
+  # Bandwidth limit for a node that is more than 65,536 entries behind and fetches the log
+  # from other nodes. The limit preserves capacity for live events. 0: no limit. Allowed: 0 to
   # 16GiB.
   fetch_bytes_per_s: 0
 
@@ -61,8 +61,8 @@ tls:
   ca: ""
   # File with this node's certificate, followed by the intermediate CAs, if there are any.
   cert: ""
-  # File with its key, which other users must not be able to read. All three files are read
-  # again when they change.
+  # File with the private key of tls.cert. Other users must not be able to read it. All three
+  # TLS files are reloaded when they change.
   key: ""
 
 auth:
@@ -73,27 +73,28 @@ auth:
     # Names of this cluster at the issuer. A token must have one of them in its claim aud, or
     # in client_id if it is an access token of Cognito.
     audiences: []
-    # The issuer's public keys (a JWKS): a file, which is read again when it changes, or an
-    # address that begins with https://, which is asked every five minutes.
+    # The issuer's public keys (a JWKS): a file, which is reloaded when it changes, or an
+    # https:// URL, which is fetched every five minutes.
     keys: ""
-    # PEM file with the CAs of that address. Empty: those that this machine trusts.
+    # PEM file with the CAs for the URL in auth.jwt.keys. Empty: the system's CAs.
     keys_ca: ""
-    # For how long keys stay valid while that address does not answer. Allowed: 600 to
-    # 2592000.
+    # How long cached keys stay valid while the URL in auth.jwt.keys is unreachable. Allowed:
+    # 600 to 2592000.
     keys_s_max: 86400
     # The claim that says what the token's holder may do. It may be a path like
     # realm_access.roles, or a list of claims like [scp, roles].
     role_claim: "scope"
-    # What stands before producer, reader and admin in this claim.
+    # The prefix of the roles producer, reader and admin in the role claim, as in
+    # sluice.reader.
     role_prefix: sluice.
-    # The role of a token that has none in its claims or in auth.identities_file: producer or
-    # reader. Everybody who can get a token for the audience then has it. none: it is refused.
+    # The role of a token that has no role in its claims or in auth.identities_file. Anyone
+    # who can get a token for the audience gets this role. none: such tokens are refused.
     # Allowed: none, producer or reader.
     default_role: none
     # The claim with the holder's name, as auth.identities_file has it. The claim email counts
     # only if the issuer has verified it.
     name_claim: sub
-    # By how much the issuer's clock and this one may differ. Allowed: 0 to 600.
+    # The allowed clock skew between the issuer and this node. Allowed: 0 to 600.
     leeway_s: 60
   # File with the sources and rates of producers, and with tokens: docs/operate/auth.md has an
   # example. It is read again when it changes. Empty: every producer may write every source.
@@ -127,7 +128,7 @@ ingest:
   # Listen beyond loopback although UDP, or TCP without TLS, is neither encrypted nor
   # authenticated.
   insecure: false
-  # For how many sources the rates per source are kept; a power of two. Allowed: 1024 to
+  # How many source addresses the rate limiter tracks; a power of two. Allowed: 1024 to
   # 1048576.
   sources_max: 65536
   # How many first bytes of a refused event are kept in memory for `sluice refused`, which
@@ -142,8 +143,8 @@ ingest:
   # How many datagrams of each feed are remembered to recognise their copies, at 16 bytes
   # each; a power of two. Allowed: 1024 to 16777216.
   feed_window: 262144
-  # A line has missed a datagram if it has not delivered it this long after another line.
-  # Allowed: 1 to 600000.
+  # A line counts as having missed a datagram if its copy has not arrived this long after
+  # another line's copy. Allowed: 1 to 600000.
   feed_wait_ms: 1000
   udp:
     # Accept datagrams.
@@ -164,12 +165,11 @@ ingest:
     # Allowed: 1MiB to 64GiB.
     queue_bytes_max: 128MiB
   xdp:
-    # How datagrams are received. auto: by native XDP, in the driver; if that is not possible,
-    # by generic XDP, in the kernel's network core (not on virtual interfaces, where datagrams
-    # that their sender has joined would count as one); otherwise by the kernel's sockets.
-    # native, generic: by this kind of XDP, or else by the sockets; `sluice status` gives the
-    # reason. XDP is used only on the interfaces named in ingest.xdp.interfaces. Allowed:
-    # auto, native, generic or socket.
+    # How datagrams are received on the interfaces in ingest.xdp.interfaces. auto: tries
+    # native XDP in the driver, then generic XDP, then sockets. auto skips generic XDP on
+    # virtual interfaces, where datagrams that the sender has coalesced would count as one.
+    # native, generic: tries only this kind of XDP, then sockets. `sluice status` gives the
+    # reason for a fallback. Allowed: auto, native, generic or socket.
     mode: auto
     # Names of the network interfaces that use XDP; at most 8. Empty: sockets only. Datagrams
     # from there bypass the host's packet filter (nftables) and rp_filter, and may have any
@@ -181,10 +181,9 @@ ingest:
     # 131072: 226 MiB for each queue). Before Linux 6.6 and with zero copy, they have a
     # sixteenth as many frames of full size. Allowed: 64 to 1048576.
     ring: 131072
-    # UDP checksums of frames that come by AF_XDP. auto: they are verified, but on virtual
-    # interfaces (veth, virtio, Xen's) unfinished ones of a sender on the same machine are
-    # accepted. always: all of them are verified. never: the device is trusted. Allowed: auto,
-    # always or never.
+    # Verification of UDP checksums with AF_XDP. auto: verify, but on virtual interfaces
+    # (veth, virtio, Xen) accept the partial checksums of senders on the same machine. always:
+    # verify every checksum. never: trust the device. Allowed: auto, always or never.
     checksum: auto
     # Let the card write frames where the workers read them, which takes twice the memory.
     # This needs native XDP, and a driver that is known to lose no frames this way (i40e, ice,
@@ -203,15 +202,15 @@ ingest:
     readers_max: 256
     # A client that sends a larger frame is refused and closed. Allowed: 4KiB to 192KiB.
     frame_bytes_max: 64KiB
-    # How many bytes of answers can wait until the client of a connection reads them. Allowed:
-    # 64KiB to 16MiB.
+    # How many bytes of unread responses are buffered for each connection. Allowed: 64KiB to
+    # 16MiB.
     output_bytes_max: 1MiB
     # A connection is closed when nothing happens on it for this long. Allowed: 1 to 86400.
     idle_s_max: 300
     # A client must complete a frame within this time after its first byte. Allowed: 1 to
     # 3600.
     frame_s_max: 10
-    # A client that does not read its answers for this long is disconnected. Allowed: 1 to
+    # A client that does not read its responses for this long is disconnected. Allowed: 1 to
     # 3600.
     output_s_max: 10
     # How many connections can wait to be accepted (the kernel's somaxconn limits it).
@@ -227,8 +226,8 @@ http:
   listen: ""
   # Speak HTTPS. Needs tls.ca, tls.cert and tls.key.
   tls: false
-  # Listen beyond loopback without TLS. Everybody on the way can then read and change
-  # requests, and the tokens in them.
+  # Listen beyond loopback without TLS. Anyone on the network path can then read and change
+  # requests, including their tokens.
   insecure: false
   # How POST /ingest reads a body whose URL names no format. strict: as Sluice's own JSON.
   # open: as any JSON object with a type. Or another name of `sluice format list`.
@@ -236,22 +235,23 @@ http:
   # A request with a longer body is refused. The limit also holds after decompression.
   # Allowed: 4KiB to 16MiB.
   body_bytes_max: 1MiB
-  # Connections that query or subscribe over HTTP. Health, figures and the page have 32 more.
-  # 0: only events can be sent. Allowed: 0 to 4096.
+  # How many connections can query or subscribe over HTTP. Health checks, metrics and the web
+  # page have 32 more. 0: HTTP only ingests events. Allowed: 0 to 4096.
   readers_max: 64
   cors:
     # Origins of web pages that may use this node from a browser, like
     # "https://charts.example.org"; "*" stands for all. Empty: none.
     origins: []
-    # For how long a browser remembers that a page may. Allowed: 0 to 86400.
+    # How long a browser may cache the response to a CORS preflight request. Allowed: 0 to
+    # 86400.
     age_s_max: 600
 
 trace:
   # Address of an OpenTelemetry collector that takes spans by OTLP over HTTP, like
   # http://localhost:4318/v1/traces. Empty: no tracing.
   endpoint: ""
-  # One of so many requests gets spans, beside those whose traceparent asks for them. 0: none.
-  # Allowed: 0 to 1000000000.
+  # Trace one in this many requests, in addition to requests whose traceparent asks for
+  # tracing. 0: no additional requests. Allowed: 0 to 1000000000.
   sample: 1000
   # File with HTTP headers for the collector, one on each line, like "Authorization: Bearer
   # ...".
@@ -273,7 +273,7 @@ rules:
   ca: ""
   # Directory with a file for each key, password or certificate that a rule names.
   secrets_dir: ""
-  # Directory in which rules may write files. Empty: they may write none.
+  # Directory in which rules may write files. Empty: file targets are disabled.
   files_dir: ""
   # Where the functions are that flows call, by name or ARN; "*" stands for all others. An
   # example:
@@ -287,29 +287,34 @@ pipeline:
   blocks: 64
   # A block is full at this size. Allowed: 16KiB to 256KiB.
   block_bytes_max: 256KiB
-  # A block that is not full is sent on after this time, unless half of the blocks are in
-  # progress, or it waits for group commit. Allowed: 1 to 1000000.
+  # A partly filled block is submitted after this time, unless half of the blocks are in
+  # progress, or the block waits for group commit. Allowed: 1 to 1000000.
   block_age_us_max: 2000
   # Small blocks of all workers and nodes share one write to the log in this time. A higher
   # value saves disk requests, and delays receipts. 0: group commit is off. Allowed: 0 to
   # 100000.
   group_commit_us: 850
-  # While class 3 sends more datagrams than the node can store and class 0 waits for receipts,
-  # class 3 gets at least this share of what the node could store, and more while it has less
-  # than 24 KiB in progress. 100: it is never held back. Allowed: 1 to 100.
+  # The minimum share of the node's throughput for class 3 during a flood: while class 3 sends
+  # more datagrams than the node can store, and class 0 waits for receipts. Class 3 gets more
+  # while it has less than 24 KiB in progress. 100: class 3 is never throttled. Allowed: 1 to
+  # 100.
   flood_percent: 5
   # Memory of each worker for receipts that wait for the other region, or until events are
   # compared. Allowed: 1MiB to 1GiB.
   held_bytes_max: 16MiB
   stage_ms_max:
-    # The stage `decode` is reported when it works longer than this on one round. Allowed: 1
-    # to 60000.
+    # Time limit of the stage `decode` for one group of up to 32 events. If the stage exceeds
+    # the limit, and then uses as much CPU time again, the rest of the group is refused as
+    # STAGE_TIMEOUT. Producers can retry these events. Allowed: 1 to 60000.
     decode: 100
-    # The same for the stage `validate`. Allowed: 1 to 60000.
+    # Time limit of the stage `validate`. It causes STAGE_TIMEOUT as described for `decode`.
+    # Allowed: 1 to 60000.
     validate: 100
-    # The same for the stage `enrich`. Allowed: 1 to 60000.
+    # Time limit of the stage `enrich`. It causes STAGE_TIMEOUT as described for `decode`.
+    # Allowed: 1 to 60000.
     enrich: 100
-    # The same for the stage `batch`. Allowed: 1 to 60000.
+    # Time limit of the stage `batch`. It causes STAGE_TIMEOUT as described for `decode`.
+    # Allowed: 1 to 60000.
     batch: 100
 
 log:
@@ -324,31 +329,32 @@ log:
   disk_free_bytes_min: 64MiB
   # A segment that is older than this is sealed, even if it is not full. Allowed: 1 to 86400.
   segment_age_s_max: 300
-  # How fast old segments are read in the background, to find flipped bits. Damaged records
-  # are fetched from another node. 0: not at all. Allowed: 0 to 16GiB.
+  # How fast the scrubber reads old segments in the background to detect corruption. Damaged
+  # records are fetched from another node. 0: no scrubbing. Allowed: 0 to 16GiB.
   scrub_bytes_per_s: 10MiB
-  # Pause between two passes of this background reading. Allowed: 1 to 2592000.
+  # Pause between two passes of the scrubber. Allowed: 1 to 2592000.
   scrub_pause_s: 3600
   # A sealed segment that is small or mostly padding is packed after this time. Allowed: 0 to
   # 31622400.
   pack_padded_after_s: 60
-  # Any other is packed after this time, or when the disk fills. Allowed: 0 to 31622400.
+  # A sealed segment that log.pack_padded_after_s does not cover is packed after this time, or
+  # when the disk fills. Allowed: 0 to 31622400.
   pack_after_s: 86400
   # Memory for the summaries, filters and frames that were last read from packs. Allowed: 4MiB
   # to 1024GiB.
   unpacked_bytes_max: 64MiB
-  # Memory for the newest records, which jobs and readers then do not read from the disk. A
-  # node with little memory uses less. Below 2MiB: no cache. Allowed: 0 to 1024GiB.
+  # Memory for caching the newest records for jobs and readers. A node with little memory uses
+  # less. Below 2MiB: no cache. Allowed: 0 to 1024GiB.
   cache_bytes_max: 128MiB
 
 memory:
-  # The memory that the node fits itself into, if that is less than its cgroup or the machine
-  # allows. 0: only those limits apply. Allowed: 0 to 1024GiB.
+  # The node's memory budget, if that is less than its cgroup or the machine allows. 0: only
+  # those limits apply. Allowed: 0 to 1024GiB.
   bytes_max: 0
 
 jobs:
-  # Threads that share a heavy step of a job or query. 0: one, and another for each core
-  # without a worker, as far as there is memory to spare. Allowed: 0 to 32.
+  # Threads for the CPU-intensive steps of jobs and queries. 0: one thread, plus one for each
+  # core without an ingest worker, as memory allows. Allowed: 0 to 32.
   threads: 0
 
 archive:
@@ -375,19 +381,19 @@ archive:
     # File in the format of ~/.aws/credentials, which is read again while the node runs.
     # Empty: AWS's environment variables, or its usual files.
     file: ""
-    # The profile in that file. Empty: AWS_PROFILE, or default.
+    # The profile in the credentials file. Empty: AWS_PROFILE, or default.
     profile: ""
     # A command that prints credentials as AWS's credential_process does. It runs again before
     # they expire.
     command: ""
-  # Archived events leave this node's disk after so many days, or earlier if it fills. 0: at
-  # once. Allowed: 0 to 36500.
+  # Archived events are deleted from this node's disk after this many days, or earlier if the
+  # disk fills. 0: at once. Allowed: 0 to 36500.
   local_days: 30
-  # They also leave while this node's segments and packs are larger than this. 0: no limit.
-  # Allowed: 0 to 1048576GiB.
+  # Archived events are also deleted from this node's disk while its segments and packs exceed
+  # this size. 0: no limit. Allowed: 0 to 1048576GiB.
   local_bytes_max: 0
-  # The newest segment is closed and uploaded after this time. It limits what is lost with all
-  # nodes. Allowed: 1 to 86400.
+  # The newest segment is sealed and uploaded after this time. This limits the data loss (RPO)
+  # if all nodes are lost. Allowed: 1 to 86400.
   delay_s_max: 300
   # A pack that is no longer needed stays in the bucket for this time, and can be brought
   # back. Allowed: 0 to 315360000.
@@ -406,22 +412,23 @@ archive:
     # With kms: the key's id or ARN. Empty: the account's default key.
     kms_key: ""
   lock:
-    # Object Lock for new packs. With compliance, nobody can remove them before their time.
-    # off: only the bucket's default applies. Allowed: off, governance or compliance.
+    # S3 Object Lock for new packs. With compliance, nobody can delete a pack before its lock
+    # expires. off: only the bucket's default applies. Allowed: off, governance or compliance.
     mode: off
     # For how long a new pack is locked. Allowed: 1 to 36500.
     days: 365
   cool:
-    # The store moves a pack to the next key's storage class after so many days. 0: never.
-    # Allowed: 0 to 36500.
+    # The store moves a pack to archive.cool.class after this many days. 0: never. Allowed: 0
+    # to 36500.
     days: 30
-    # That storage class.
+    # The storage class of packs older than archive.cool.days.
     class: STANDARD_IA
   cold:
-    # The same for a second storage class. Allowed: 0 to 36500.
+    # The store moves a pack to archive.cold.class after this many days. 0: never. Allowed: 0
+    # to 36500.
     days: 90
-    # That storage class. Packs in GLACIER and DEEP_ARCHIVE must be thawed with `sluice
-    # archive fetch` before they can be read.
+    # The storage class of packs older than archive.cold.days. Packs in GLACIER and
+    # DEEP_ARCHIVE must be thawed with `sluice archive fetch` before they can be read.
     class: GLACIER_IR
 
 table:
@@ -431,10 +438,10 @@ table:
   url: ""
   # The table's name. Clusters that share a table.url need different names.
   name: events
-  # The decimals of the table's prices and sizes. A table that exists gets them with `sluice
-  # table rebuild`. Allowed: 0 to 18.
+  # The number of decimals of the table's prices and sizes. To change an existing table, also
+  # run `sluice table rebuild`. Allowed: 0 to 18.
   decimals: 9
-  # An event is in the table after this time at most. Allowed: 1 to 86400.
+  # The maximum delay until an event appears in the table. Allowed: 1 to 86400.
   delay_s_max: 300
   # The files of a past day are merged when it has had no new event for this time. Allowed: 1
   # to 2592000.
@@ -452,7 +459,8 @@ encryption:
   # File with the keys for packs and uploads: on each line an id, and 32 bytes in hex. The
   # last key encrypts. It is read again each minute. Empty: no encryption.
   keys_file: ""
-  # A command that prints such lines, in place of the file.
+  # A command that prints keys in the format of encryption.keys_file, used instead of that
+  # file.
   keys_command: ""
 
 audit:
@@ -471,13 +479,13 @@ ledger:
   # How often the ledger's counters are saved. Allowed: 10 to 60000.
   save_ms: 1000
 
-# How the node receives events and writes the log. auto: with io_uring, or as with epoll if
-# the kernel refuses io_uring. io_uring: the node does not start without it. epoll: workers
-# use epoll, and threads write the log. Receipts mean the same with both. Allowed: auto,
+# How the node receives events and writes the log. auto: io_uring, or epoll if the kernel
+# refuses io_uring. io_uring: the node does not start without io_uring. epoll: workers use
+# epoll, and threads write the log. Both engines give the same durability. Allowed: auto,
 # io_uring or epoll.
 io_engine: auto
 
-# The least severe messages that are reported. Allowed: info, warn or error.
+# The minimum severity of logged messages. Allowed: info, warn or error.
 log_level: info
 
 # Market sessions besides us_equities, which is built in. A holiday is a date (2026-04-03), a

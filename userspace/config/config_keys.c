@@ -48,10 +48,10 @@ const struct config_key config_keys[] = {
 
     { "node.id", TYPE_NUMBER, AT(node.id), 1, 65535, "1",
       "This node's number, unique in the cluster." },
-    { "node.name", TYPE_NAME, AT(node.name), NONE, "node1", "This node's name, for people." },
+    { "node.name", TYPE_NAME, AT(node.name), NONE, "node1", "This node's display name." },
     { "node.region", TYPE_NUMBER, AT(node.region), 1, 2, "1", "The region's number: 1 or 2." },
     { "node.region_name", TYPE_NAME, AT(node.region_name), NONE, "local",
-      "The region's name, for people." },
+      "The region's display name." },
 
     { "node.zone", TYPE_NAME, AT(node.zone), NONE, "default",
       "The node's rack or building. Nodes in one zone may fail together." },
@@ -63,9 +63,9 @@ const struct config_key config_keys[] = {
     { "peer.advertise", TYPE_PATH, AT(peer.advertise), NONE, "",
       "HOST:PORT where the other nodes reach this one, if it differs from peer.listen." },
     { "peer.founders", TYPE_MEMBERS, AT(peer.founders), NONE, "[]",
-      "All nodes of the cluster, each as \"NODE=HOST:PORT\", and the same on all of them. They "
-      "form the cluster without `sluice cluster init`, once all are up and none belongs to one. "
-      "The region of the lowest NODE becomes the active one. Members ignore this list." },
+      "All nodes of a new cluster, each as \"NODE=HOST:PORT\". Use the same list on all nodes. "
+      "They form the cluster without `sluice cluster init`, once all are up and none belongs to a "
+      "cluster. The region of the lowest NODE becomes active. Existing members ignore this list." },
     { "peer.insecure", TYPE_BOOL, AT(peer.insecure), NONE, "false",
       "Listen beyond loopback without TLS. Anybody who reaches the port can then act as a node." },
     { "peer.pack_level", TYPE_NUMBER, AT(peer.pack_level), 0, 9, "1",
@@ -73,14 +73,14 @@ const struct config_key config_keys[] = {
     { "peer.user_timeout_ms", TYPE_NUMBER, AT(peer.user_timeout_ms), 500, 60000, "5000",
       "A connection to another node is closed when nothing gets through for this long." },
     { "peer.election_ms", TYPE_NUMBER, AT(peer.election_ms), 50, 10000, "300",
-      "When the leader is silent for this long, and up to twice as long, another node stands for "
-      "election. Use the same value on all nodes." },
+      "The election timeout. A voter starts an election after hearing nothing from the leader for "
+      "one to two times this long. Use the same value on all nodes." },
     { "peer.disk_handover", TYPE_BOOL, AT(peer.disk_handover), NONE, "true",
-      "A leader whose disk hangs, or is much slower than those of the other voters, hands over. "
-      "If its disk hangs, it also sends its producers to other nodes." },
+      "Transfer the leadership if the leader's disk hangs, or is much slower than those of the "
+      "other voters. A leader whose disk hangs also redirects its producers to other nodes." },
     { "peer.fetch_bytes_per_s", TYPE_SIZE, AT(peer.fetch_bytes_per_s), 0, 16 * GiB, "0",
-      "Speed limit for a node that is more than 65,536 entries behind and fetches the log from the "
-      "others. It leaves them and the network room for events. 0: no limit." },
+      "Bandwidth limit for a node that is more than 65,536 entries behind and fetches the log from "
+      "other nodes. The limit preserves capacity for live events. 0: no limit." },
 
     { "data.dir", TYPE_PATH, AT(data.dir), NONE, "./sluice-data",
       "The directory of the log and all other data. A relative path starts at the daemon's working "
@@ -93,8 +93,8 @@ const struct config_key config_keys[] = {
     { "tls.cert", TYPE_PATH, AT(tls.cert), NONE, "",
       "File with this node's certificate, followed by the intermediate CAs, if there are any." },
     { "tls.key", TYPE_PATH, AT(tls.key), NONE, "",
-      "File with its key, which other users must not be able to read. All three files are read "
-      "again when they change." },
+      "File with the private key of tls.cert. Other users must not be able to read it. All three "
+      "TLS files are reloaded when they change." },
 
     { "auth.jwt.issuer", TYPE_PATH, AT(auth.jwt.issuer), NONE, "",
       "Accept JSON Web Tokens whose claim iss is this text. Needs audiences and keys, too. Empty: "
@@ -103,26 +103,27 @@ const struct config_key config_keys[] = {
       "Names of this cluster at the issuer. A token must have one of them in its claim aud, "
       "or in client_id if it is an access token of Cognito." },
     { "auth.jwt.keys", TYPE_PATH, AT(auth.jwt.keys), NONE, "",
-      "The issuer's public keys (a JWKS): a file, which is read again when it changes, or an "
-      "address that begins with https://, which is asked every five minutes." },
+      "The issuer's public keys (a JWKS): a file, which is reloaded when it changes, or an "
+      "https:// URL, which is fetched every five minutes." },
     { "auth.jwt.keys_ca", TYPE_PATH, AT(auth.jwt.keys_ca), NONE, "",
-      "PEM file with the CAs of that address. Empty: those that this machine trusts." },
+      "PEM file with the CAs for the URL in auth.jwt.keys. Empty: the system's CAs." },
     { "auth.jwt.keys_s_max", TYPE_NUMBER, AT(auth.jwt.keys_s_max), 600, 2592000, "86400",
-      "For how long keys stay valid while that address does not answer." },
+      "How long cached keys stay valid while the URL in auth.jwt.keys is unreachable." },
     { "auth.jwt.role_claim", TYPE_SOME_TEXTS, AT(auth.jwt.role_claims), NONE, "\"scope\"",
       "The claim that says what the token's holder may do. It may be a path like "
       "realm_access.roles, or a list of claims like [scp, roles]." },
     { "auth.jwt.role_prefix", TYPE_PATH, AT(auth.jwt.role_prefix), NONE, "sluice.",
-      "What stands before producer, reader and admin in this claim." },
+      "The prefix of the roles producer, reader and admin in the role claim, as in "
+      "sluice.reader." },
     { "auth.jwt.default_role", TYPE_CHOICE, AT_CHOICE(auth.jwt.default_role, default_roles), NONE,
       "none",
-      "The role of a token that has none in its claims or in auth.identities_file: producer or "
-      "reader. Everybody who can get a token for the audience then has it. none: it is refused." },
+      "The role of a token that has no role in its claims or in auth.identities_file. Anyone who "
+      "can get a token for the audience gets this role. none: such tokens are refused." },
     { "auth.jwt.name_claim", TYPE_PATH, AT(auth.jwt.name_claim), NONE, "sub",
       "The claim with the holder's name, as auth.identities_file has it. The claim email counts "
       "only if the issuer has verified it." },
     { "auth.jwt.leeway_s", TYPE_NUMBER, AT(auth.jwt.leeway_s), 0, 600, "60",
-      "By how much the issuer's clock and this one may differ." },
+      "The allowed clock skew between the issuer and this node." },
     { "auth.identities_file", TYPE_PATH, AT(auth.identities_file), NONE, "",
       "File with the sources and rates of producers, and with tokens: docs/operate/auth.md has an "
       "example. It is read again when it changes. Empty: every producer may write every source." },
@@ -153,7 +154,7 @@ const struct config_key config_keys[] = {
       "Listen beyond loopback although UDP, or TCP without TLS, is neither encrypted nor "
       "authenticated." },
     { "ingest.sources_max", TYPE_NUMBER, AT(ingest.sources_max), 1024, 1048576, "65536",
-      "For how many sources the rates per source are kept; a power of two." },
+      "How many source addresses the rate limiter tracks; a power of two." },
     { "ingest.refused_bytes_max", TYPE_NUMBER, AT(ingest.refused_bytes_max), 0,
       CONFIG_REFUSED_BYTES_MAX, "128",
       "How many first bytes of a refused event are kept in memory for `sluice refused`, which "
@@ -168,7 +169,8 @@ const struct config_key config_keys[] = {
       "How many datagrams of each feed are remembered to recognise their copies, at 16 bytes each; "
       "a power of two." },
     { "ingest.feed_wait_ms", TYPE_NUMBER, AT(ingest.feed_wait_ms), 1, 600000, "1000",
-      "A line has missed a datagram if it has not delivered it this long after another line." },
+      "A line counts as having missed a datagram if its copy has not arrived this long after "
+      "another line's copy." },
     { "ingest.udp.enabled", TYPE_BOOL, AT(ingest.udp.enabled), NONE, "true", "Accept datagrams." },
     { "ingest.udp.allow", TYPE_NETWORKS, AT(ingest.udp.allow), NONE, "[127.0.0.0/8, \"::1/128\"]",
       "Networks whose datagrams are accepted and answered. Empty: none. Required when UDP listens "
@@ -187,12 +189,11 @@ const struct config_key config_keys[] = {
       "Memory for datagrams that wait for a leader, shared by all workers and used only then. An "
       "event takes its size and up to 58 bytes. A node with little memory uses less." },
     { "ingest.xdp.mode", TYPE_CHOICE, AT_CHOICE(ingest.xdp.mode, xdp_modes), NONE, "auto",
-      "How datagrams are received. auto: by native XDP, in the driver; if that is not possible, by "
-      "generic XDP, in the kernel's network core (not on virtual interfaces, where datagrams that "
-      "their sender has joined would count as one); otherwise by the kernel's sockets. native, "
-      "generic: by this kind of XDP, or else by the sockets; `sluice status` gives the reason. XDP "
-      "is "
-      "used only on the interfaces named in ingest.xdp.interfaces." },
+      "How datagrams are received on the interfaces in ingest.xdp.interfaces. auto: tries native "
+      "XDP in the driver, then generic XDP, then sockets. auto skips generic XDP on virtual "
+      "interfaces, where datagrams that the sender has coalesced would count as one. native, "
+      "generic: tries only this kind of XDP, then sockets. `sluice status` gives the reason for a "
+      "fallback." },
     { "ingest.xdp.interfaces", TYPE_INTERFACES, AT(ingest.xdp.interfaces), NONE, "[]",
       "Names of the network interfaces that use XDP; at most 8. Empty: sockets only. Datagrams "
       "from there bypass the host's packet filter (nftables) and rp_filter, and may have any VLAN "
@@ -205,9 +206,9 @@ const struct config_key config_keys[] = {
       "frames of full size." },
     { "ingest.xdp.checksum", TYPE_CHOICE, AT_CHOICE(ingest.xdp.checksum, xdp_checksums), NONE,
       "auto",
-      "UDP checksums of frames that come by AF_XDP. auto: they are verified, but on virtual "
-      "interfaces (veth, virtio, Xen's) unfinished ones of a sender on the same machine are "
-      "accepted. always: all of them are verified. never: the device is trusted." },
+      "Verification of UDP checksums with AF_XDP. auto: verify, but on virtual interfaces (veth, "
+      "virtio, Xen) accept the partial checksums of senders on the same machine. always: verify "
+      "every checksum. never: trust the device." },
     { "ingest.xdp.zero_copy", TYPE_BOOL, AT(ingest.xdp.zero_copy), NONE, "false",
       "Let the card write frames where the workers read them, which takes twice the memory. This "
       "needs native XDP, and a driver that is known to lose no frames this way (i40e, ice, igc, "
@@ -226,13 +227,13 @@ const struct config_key config_keys[] = {
     { "ingest.tcp.frame_bytes_max", TYPE_SIZE, AT(ingest.tcp.frame_bytes_max), 4 * KiB, 192 * KiB,
       "64KiB", "A client that sends a larger frame is refused and closed." },
     { "ingest.tcp.output_bytes_max", TYPE_SIZE, AT(ingest.tcp.output_bytes_max), 64 * KiB, 16 * MiB,
-      "1MiB", "How many bytes of answers can wait until the client of a connection reads them." },
+      "1MiB", "How many bytes of unread responses are buffered for each connection." },
     { "ingest.tcp.idle_s_max", TYPE_NUMBER, AT(ingest.tcp.idle_s_max), 1, 86400, "300",
       "A connection is closed when nothing happens on it for this long." },
     { "ingest.tcp.frame_s_max", TYPE_NUMBER, AT(ingest.tcp.frame_s_max), 1, 3600, "10",
       "A client must complete a frame within this time after its first byte." },
     { "ingest.tcp.output_s_max", TYPE_NUMBER, AT(ingest.tcp.output_s_max), 1, 3600, "10",
-      "A client that does not read its answers for this long is disconnected." },
+      "A client that does not read its responses for this long is disconnected." },
     { "ingest.tcp.backlog", TYPE_NUMBER, AT(ingest.tcp.backlog), 1, 65535, "1024",
       "How many connections can wait to be accepted (the kernel's somaxconn limits it)." },
     { "ingest.tcp.tokens_file", TYPE_PATH, AT(ingest.tcp.tokens_file), NONE, "",
@@ -245,28 +246,28 @@ const struct config_key config_keys[] = {
     { "http.tls", TYPE_BOOL, AT(http.tls), NONE, "false",
       "Speak HTTPS. Needs tls.ca, tls.cert and tls.key." },
     { "http.insecure", TYPE_BOOL, AT(http.insecure), NONE, "false",
-      "Listen beyond loopback without TLS. Everybody on the way can then read and change requests, "
-      "and the tokens in them." },
+      "Listen beyond loopback without TLS. Anyone on the network path can then read and change "
+      "requests, including their tokens." },
     { "http.format", TYPE_NAME, AT(http.format), NONE, "strict",
       "How POST /ingest reads a body whose URL names no format. strict: as Sluice's own JSON. "
       "open: as any JSON object with a type. Or another name of `sluice format list`." },
     { "http.body_bytes_max", TYPE_SIZE, AT(http.body_bytes_max), 4 * KiB, 16 * MiB, "1MiB",
       "A request with a longer body is refused. The limit also holds after decompression." },
     { "http.readers_max", TYPE_NUMBER, AT(http.readers_max), 0, 4096, "64",
-      "Connections that query or subscribe over HTTP. Health, figures and the page have 32 more. "
-      "0: only events can be sent." },
+      "How many connections can query or subscribe over HTTP. Health checks, metrics and the web "
+      "page have 32 more. 0: HTTP only ingests events." },
     { "http.cors.origins", TYPE_TEXTS, AT(http.cors.origins), NONE, "[]",
       "Origins of web pages that may use this node from a browser, like "
       "\"https://charts.example.org\"; \"*\" stands for all. Empty: none." },
     { "http.cors.age_s_max", TYPE_NUMBER, AT(http.cors.age_s_max), 0, 86400, "600",
-      "For how long a browser remembers that a page may." },
+      "How long a browser may cache the response to a CORS preflight request." },
 
     { "trace.endpoint", TYPE_PATH, AT(trace.endpoint), NONE, "",
       "Address of an OpenTelemetry collector that takes spans by OTLP over HTTP, like "
       "http://localhost:4318/v1/traces. Empty: no tracing." },
     { "trace.sample", TYPE_NUMBER, AT(trace.sample), 0, 1000000000, "1000",
-      "One of so many requests gets spans, beside those whose traceparent asks for them. 0: "
-      "none." },
+      "Trace one in this many requests, in addition to requests whose traceparent asks for "
+      "tracing. 0: no additional requests." },
     { "trace.headers_file", TYPE_PATH, AT(trace.headers_file), NONE, "",
       "File with HTTP headers for the collector, one on each line, like \"Authorization: Bearer "
       "...\"." },
@@ -287,7 +288,7 @@ const struct config_key config_keys[] = {
     { "rules.secrets_dir", TYPE_PATH, AT(rules.secrets_dir), NONE, "",
       "Directory with a file for each key, password or certificate that a rule names." },
     { "rules.files_dir", TYPE_PATH, AT(rules.files_dir), NONE, "",
-      "Directory in which rules may write files. Empty: they may write none." },
+      "Directory in which rules may write files. Empty: file targets are disabled." },
     { "rules.functions", TYPE_FUNCTIONS, AT(rules.functions), NONE, "{}",
       "Where the functions are that flows call, by name or ARN; \"*\" stands for all others. An "
       "example:\n"
@@ -300,26 +301,31 @@ const struct config_key config_keys[] = {
     { "pipeline.block_bytes_max", TYPE_SIZE, AT(pipeline.block_bytes_max), 16 * KiB,
       CONFIG_BLOCK_BYTES_MAX, "256KiB", "A block is full at this size." },
     { "pipeline.block_age_us_max", TYPE_NUMBER, AT(pipeline.block_age_us_max), 1, 1000000, "2000",
-      "A block that is not full is sent on after this time, unless half of the blocks are in "
-      "progress, or it waits for group commit." },
+      "A partly filled block is submitted after this time, unless half of the blocks are in "
+      "progress, or the block waits for group commit." },
     { "pipeline.group_commit_us", TYPE_NUMBER, AT(pipeline.group_commit_us), 0, 100000, "850",
       "Small blocks of all workers and nodes share one write to the log in this time. A higher "
       "value saves disk requests, and delays receipts. 0: group commit is off." },
     { "pipeline.flood_percent", TYPE_NUMBER, AT(pipeline.flood_percent), 1, 100, "5",
-      "While class 3 sends more datagrams than the node can store and class 0 waits for receipts, "
-      "class 3 gets at least this share of what the node could store, and more while it has less "
-      "than 24 KiB in progress. 100: it is never held back." },
+      "The minimum share of the node's throughput for class 3 during a flood: while class 3 sends "
+      "more datagrams than the node can store, and class 0 waits for receipts. Class 3 gets more "
+      "while it has less than 24 KiB in progress. 100: class 3 is never throttled." },
     { "pipeline.held_bytes_max", TYPE_SIZE, AT(pipeline.held_bytes_max), MiB, GiB, "16MiB",
       "Memory of each worker for receipts that wait for the other region, or until events are "
       "compared." },
     { "pipeline.stage_ms_max.decode", TYPE_NUMBER, AT(pipeline.stage_ms_max.decode), 1, 60000,
-      "100", "The stage `decode` is reported when it works longer than this on one round." },
+      "100",
+      "Time limit of the stage `decode` for one group of up to 32 events. If the stage exceeds the "
+      "limit, and then uses as much CPU time again, the rest of the group is refused as "
+      "STAGE_TIMEOUT. Producers can retry these events." },
     { "pipeline.stage_ms_max.validate", TYPE_NUMBER, AT(pipeline.stage_ms_max.validate), 1, 60000,
-      "100", "The same for the stage `validate`." },
+      "100",
+      "Time limit of the stage `validate`. It causes STAGE_TIMEOUT as described for `decode`." },
     { "pipeline.stage_ms_max.enrich", TYPE_NUMBER, AT(pipeline.stage_ms_max.enrich), 1, 60000,
-      "100", "The same for the stage `enrich`." },
+      "100",
+      "Time limit of the stage `enrich`. It causes STAGE_TIMEOUT as described for `decode`." },
     { "pipeline.stage_ms_max.batch", TYPE_NUMBER, AT(pipeline.stage_ms_max.batch), 1, 60000, "100",
-      "The same for the stage `batch`." },
+      "Time limit of the stage `batch`. It causes STAGE_TIMEOUT as described for `decode`." },
 
     { "log.segment_bytes", TYPE_SIZE, AT(log.segment_bytes), MiB, 4 * GiB, "64MiB",
       "Size of a segment file: a multiple of 4 KiB, the same on all nodes." },
@@ -332,27 +338,28 @@ const struct config_key config_keys[] = {
     { "log.segment_age_s_max", TYPE_NUMBER, AT(log.segment_age_s_max), 1, 86400, "300",
       "A segment that is older than this is sealed, even if it is not full." },
     { "log.scrub_bytes_per_s", TYPE_SIZE, AT(log.scrub_bytes_per_s), 0, 16 * GiB, "10MiB",
-      "How fast old segments are read in the background, to find flipped bits. Damaged records are "
-      "fetched from another node. 0: not at all." },
+      "How fast the scrubber reads old segments in the background to detect corruption. Damaged "
+      "records are fetched from another node. 0: no scrubbing." },
     { "log.scrub_pause_s", TYPE_NUMBER, AT(log.scrub_pause_s), 1, 2592000, "3600",
-      "Pause between two passes of this background reading." },
+      "Pause between two passes of the scrubber." },
     { "log.pack_padded_after_s", TYPE_NUMBER, AT(log.pack_padded_after_s), 0, 31622400, "60",
       "A sealed segment that is small or mostly padding is packed after this time." },
     { "log.pack_after_s", TYPE_NUMBER, AT(log.pack_after_s), 0, 31622400, "86400",
-      "Any other is packed after this time, or when the disk fills." },
+      "A sealed segment that log.pack_padded_after_s does not cover is packed after this time, or "
+      "when the disk fills." },
     { "log.unpacked_bytes_max", TYPE_SIZE, AT(log.unpacked_bytes_max), 4 * MiB, 1024 * GiB, "64MiB",
       "Memory for the summaries, filters and frames that were last read from packs." },
     { "log.cache_bytes_max", TYPE_SIZE, AT(log.cache_bytes_max), 0, 1024 * GiB, "128MiB",
-      "Memory for the newest records, which jobs and readers then do not read from the disk. A "
-      "node with little memory uses less. Below 2MiB: no cache." },
+      "Memory for caching the newest records for jobs and readers. A node with little memory uses "
+      "less. Below 2MiB: no cache." },
 
     { "memory.bytes_max", TYPE_SIZE, AT(memory.bytes_max), 0, 1024 * GiB, "0",
-      "The memory that the node fits itself into, if that is less than its cgroup or the machine "
-      "allows. 0: only those limits apply." },
+      "The node's memory budget, if that is less than its cgroup or the machine allows. 0: only "
+      "those limits apply." },
 
     { "jobs.threads", TYPE_NUMBER, AT(jobs.threads), 0, POOL_THREADS_MAX, "0",
-      "Threads that share a heavy step of a job or query. 0: one, and another for each core "
-      "without a worker, as far as there is memory to spare." },
+      "Threads for the CPU-intensive steps of jobs and queries. 0: one thread, plus one for each "
+      "core without an ingest worker, as memory allows." },
 
     { "archive.url", TYPE_PATH, AT(archive.bucket.url), NONE, "",
       "The bucket for old events: s3://BUCKET/PREFIX, or a directory that all nodes share. Use the "
@@ -378,18 +385,19 @@ const struct config_key config_keys[] = {
       "File in the format of ~/.aws/credentials, which is read again while the node runs. Empty: "
       "AWS's environment variables, or its usual files." },
     { "archive.credentials.profile", TYPE_PATH, AT(archive.bucket.credentials.profile), NONE, "",
-      "The profile in that file. Empty: AWS_PROFILE, or default." },
+      "The profile in the credentials file. Empty: AWS_PROFILE, or default." },
     { "archive.credentials.command", TYPE_PATH, AT(archive.bucket.credentials.command), NONE, "",
       "A command that prints credentials as AWS's credential_process does. It runs again before "
       "they expire." },
     { "archive.local_days", TYPE_NUMBER, AT(archive.local_days), 0, 36500, "30",
-      "Archived events leave this node's disk after so many days, or earlier if it fills. 0: at "
-      "once." },
+      "Archived events are deleted from this node's disk after this many days, or earlier if the "
+      "disk fills. 0: at once." },
     { "archive.local_bytes_max", TYPE_SIZE, AT(archive.local_bytes_max), 0, 1024 * 1024 * GiB, "0",
-      "They also leave while this node's segments and packs are larger than this. 0: no limit." },
+      "Archived events are also deleted from this node's disk while its segments and packs exceed "
+      "this size. 0: no limit." },
     { "archive.delay_s_max", TYPE_NUMBER, AT(archive.delay_s_max), 1, 86400, "300",
-      "The newest segment is closed and uploaded after this time. It limits what is lost with all "
-      "nodes." },
+      "The newest segment is sealed and uploaded after this time. This limits the data loss (RPO) "
+      "if all nodes are lost." },
     { "archive.remove_after_s", TYPE_NUMBER, AT(archive.remove_after_s), 0, 3650 * 86400, "604800",
       "A pack that is no longer needed stays in the bucket for this time, and can be brought "
       "back." },
@@ -404,19 +412,19 @@ const struct config_key config_keys[] = {
     { "archive.sse.kms_key", TYPE_PATH, AT(archive.bucket.kms_key), NONE, "",
       "With kms: the key's id or ARN. Empty: the account's default key." },
     { "archive.lock.mode", TYPE_CHOICE, AT_CHOICE(archive.bucket.lock, lock_modes), NONE, "off",
-      "Object Lock for new packs. With compliance, nobody can remove them before their time. off: "
-      "only the bucket's default applies." },
+      "S3 Object Lock for new packs. With compliance, nobody can delete a pack before its lock "
+      "expires. off: only the bucket's default applies." },
     { "archive.lock.days", TYPE_NUMBER, AT(archive.bucket.lock_days), 1, 36500, "365",
       "For how long a new pack is locked." },
     { "archive.cool.days", TYPE_NUMBER, AT(archive.bucket.cool.days), 0, 36500, "30",
-      "The store moves a pack to the next key's storage class after so many days. 0: never." },
+      "The store moves a pack to archive.cool.class after this many days. 0: never." },
     { "archive.cool.class", TYPE_NAME, AT(archive.bucket.cool.name), NONE, "STANDARD_IA",
-      "That storage class." },
+      "The storage class of packs older than archive.cool.days." },
     { "archive.cold.days", TYPE_NUMBER, AT(archive.bucket.cold.days), 0, 36500, "90",
-      "The same for a second storage class." },
+      "The store moves a pack to archive.cold.class after this many days. 0: never." },
     { "archive.cold.class", TYPE_NAME, AT(archive.bucket.cold.name), NONE, "GLACIER_IR",
-      "That storage class. Packs in GLACIER and DEEP_ARCHIVE must be thawed with `sluice archive "
-      "fetch` before they can be read." },
+      "The storage class of packs older than archive.cold.days. Packs in GLACIER and DEEP_ARCHIVE "
+      "must be thawed with `sluice archive fetch` before they can be read." },
 
     { "table.url", TYPE_PATH, AT(table.url), NONE, "",
       "Where the leader keeps an Iceberg table of all events: s3://BUCKET/PREFIX, or a directory "
@@ -425,10 +433,10 @@ const struct config_key config_keys[] = {
     { "table.name", TYPE_NAME, AT(table.name), NONE, "events",
       "The table's name. Clusters that share a table.url need different names." },
     { "table.decimals", TYPE_NUMBER, AT(table.decimals), 0, 18, "9",
-      "The decimals of the table's prices and sizes. A table that exists gets them with `sluice "
-      "table rebuild`." },
+      "The number of decimals of the table's prices and sizes. To change an existing table, also "
+      "run `sluice table rebuild`." },
     { "table.delay_s_max", TYPE_NUMBER, AT(table.delay_s_max), 1, 86400, "300",
-      "An event is in the table after this time at most." },
+      "The maximum delay until an event appears in the table." },
     { "table.compact_after_s", TYPE_NUMBER, AT(table.compact_after_s), 1, 30 * 86400, "3600",
       "The files of a past day are merged when it has had no new event for this time." },
     { "table.snapshot_age_s_max", TYPE_NUMBER, AT(table.snapshot_age_s_max), 1, 30 * 86400, "3600",
@@ -442,7 +450,8 @@ const struct config_key config_keys[] = {
       "File with the keys for packs and uploads: on each line an id, and 32 bytes in hex. The last "
       "key encrypts. It is read again each minute. Empty: no encryption." },
     { "encryption.keys_command", TYPE_PATH, AT(encryption.keys_command), NONE, "",
-      "A command that prints such lines, in place of the file." },
+      "A command that prints keys in the format of encryption.keys_file, used instead of that "
+      "file." },
 
     { "audit.sign_interval_s", TYPE_NUMBER, AT(audit.sign_interval_s), 0, 3600, "50",
       "How often the leader signs a checkpoint of new events. 0: this node neither signs nor "
@@ -456,11 +465,11 @@ const struct config_key config_keys[] = {
     { "ledger.save_ms", TYPE_NUMBER, AT(ledger.save_ms), 10, 60000, "1000",
       "How often the ledger's counters are saved." },
     { "io_engine", TYPE_CHOICE, AT_CHOICE(io_engine, io_engines), NONE, "auto",
-      "How the node receives events and writes the log. auto: with io_uring, or as with epoll if "
-      "the kernel refuses io_uring. io_uring: the node does not start without it. epoll: workers "
-      "use epoll, and threads write the log. Receipts mean the same with both." },
+      "How the node receives events and writes the log. auto: io_uring, or epoll if the kernel "
+      "refuses io_uring. io_uring: the node does not start without io_uring. epoll: workers use "
+      "epoll, and threads write the log. Both engines give the same durability." },
     { "log_level", TYPE_CHOICE, AT_CHOICE(log_level, report_level_names), NONE, "info",
-      "The least severe messages that are reported." },
+      "The minimum severity of logged messages." },
     { "calendars", TYPE_CALENDARS, AT(calendars), NONE, "[]",
       "Market sessions besides us_equities, which is built in. A holiday is a date (2026-04-03), a "
       "day of every year (12-25), easter-2, or third monday january; \"nearest\", "
