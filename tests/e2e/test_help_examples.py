@@ -322,7 +322,8 @@ def subcommand_helps() -> dict[str, str]:
 
 
 def test_the_help_of_a_subcommand_names_only_options_that_it_takes() -> None:
-    values = {"": [], "ROLE": ["admin"], "PATTERN": [PATTERN], "HOST,...": ["localhost"], "MS": ["100"]}
+    values: dict[str, list[str]] = {"": [], "ROLE": ["admin"], "PATTERN": [PATTERN],
+                                    "HOST,...": ["localhost"], "MS": ["100"]}
     for name, text in subcommand_helps().items():
         words, options = name.split()[1:], listed_options(text)
         assert text.startswith(name) and name in text.partition("\nExamples:\n")[2]
