@@ -122,7 +122,7 @@ static int take_entry(struct recheck *r, const struct log_record *record, const 
     if (e == 0)
         report_error("checkpoint_differs",
                      "this node's events up to record %" PRIu64 " are not those that node %u had "
-                     "signed then: see docs/operate/audit.md",
+                     "signed then: see docs/operate/proofs.md",
                      entry.note.index, entry.note.by[0].node);
     return MIN(e, 0);
 }
@@ -160,7 +160,7 @@ static int pass_hole(struct recheck *r)
     if (r->hole_last == 0)
         report_error("checkpoints_skipped",
                      "the archive cannot be read from record %" PRIu64 " on, so this node may lack "
-                     "checkpoints and keys: see docs/operate/audit.md",
+                     "checkpoints and keys: see docs/operate/proofs.md",
                      r->left.next);
     r->hole = r->hole ?: r->left.next;
     r->hole_last = MAX(r->hole_last, r->left.next);

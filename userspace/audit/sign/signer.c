@@ -176,7 +176,7 @@ static int raise_alarm(struct signer *s, const struct note *n, bool is_forked)
     if (s->differs.index == 0 || is_forked)
         report_error("checkpoint_differs",
                      "this node's events up to record %" PRIu64 " are not those that node %u has "
-                     "signed, so it signs nothing: see docs/operate/audit.md",
+                     "signed, so it signs nothing: see docs/operate/proofs.md",
                      n->index, n->by[0].node);
     s->differs = *n;
     s->is_forked = is_forked;
@@ -491,7 +491,7 @@ static int check_beginning(struct signer *s, const struct frontier *f)
     if (s->newest.index != 0 && f->first > s->newest.index)
         return job_fail(&s->job, -ENOENT,
                         "the tree has begun anew with record %" PRIu64
-                        ", and does not extend the last checkpoint: see docs/operate/audit.md",
+                        ", and does not extend the last checkpoint: see docs/operate/proofs.md",
                         f->first);
     k = malloc(NOTE_KEYS_MAX * sizeof *k);
     n = k != NULL ? signed_keys(s->dir, k, NOTE_KEYS_MAX) : 0;

@@ -3,7 +3,7 @@
  *
  * The nodes speak through the log. The leader commits a checkpoint with its signature. Every node
  * compares it with its own tree and lists it (audit/tree/signed_list.h), and a node of the other
- * region commits it again with a second signature. docs/operate/audit.md has the rules.
+ * region commits it again with a second signature. docs/operate/proofs.md has the rules.
  *
  *   signer.c   the job that reads and writes these entries
  *   secret.c   the node's private key

@@ -22,7 +22,7 @@
 #include "audit/tree/signed_entry.h"
 
 #define SIGNED_FOLDER   "signed"
-#define SIGNED_NONE_YET "there is no such signed checkpoint yet: see docs/operate/audit.md"
+#define SIGNED_NONE_YET "there is no such signed checkpoint yet: see docs/operate/proofs.md"
 
 struct signed_key {
     struct note_key key;

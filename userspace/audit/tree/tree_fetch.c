@@ -300,7 +300,7 @@ int tree_begin_behind(struct tree *t, uint64_t first)
     report_warn("tree_begins_anew",
                 "the hashes of the events up to record %" PRIu64 " are lost with their pack, so a "
                 "new tree begins, which does not extend earlier checkpoints: see "
-                "docs/operate/audit.md",
+                "docs/operate/proofs.md",
                 first - 1);
     t->hole = 0;
     t->has_passed = false;

@@ -79,10 +79,11 @@ static void add_proofs(const struct pipeline *p, sluice_v1_StatusResponse *r,
         status_list_add_note(list, FAULT_KIND(PROOFS), r->signed_status.problem);
     if (last == 0)
         return;
-    snprintf(note, sizeof note,
-             "checkpoints cannot prove the events up to record %" PRIu64
-             " on this node, which lacks the hashes in front of its log: see docs/operate/audit.md",
-             last);
+    snprintf(
+        note, sizeof note,
+        "checkpoints cannot prove the events up to record %" PRIu64
+        " on this node, which lacks the hashes in front of its log: see docs/operate/proofs.md",
+        last);
     status_list_add_note(list, FAULT_KIND(PROOFS), note);
 }
 

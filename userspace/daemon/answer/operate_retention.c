@@ -270,7 +270,7 @@ int64_t retention_propose(struct pipeline *p, uint64_t epoch, sluice_v1_Begins *
             "let it catch up (see `sluice status`), or first set audit.tree to off");
     if (ends_tree)
         report_error("tree_overtaken", "for want of room, events are removed that the tree has not "
-                                       "read, so signing may end: see docs/operate/audit.md");
+                                       "read, so signing may end: see docs/operate/proofs.md");
     return cluster_begins(p->cluster, epoch, b, sentence);
 }
 
