@@ -157,6 +157,8 @@ def run(node, script, cluster=None):
             if args[:2] == ["archive", "list"]:  # it also lists a pack that is not verified yet
                 wait_until(lambda: node.status().archive.safe_index >= int(args[2]), "that pack is verified")
             continue
+        if args == ["status", "--json"] and "archive.url" in node.keys:  # a fast script precedes the job's first plan
+            wait_until(lambda: node.status().retention.next_ns, "retention knows what it will remove next")
         saved = args.pop() if args[-2:-1] == [">"] and args.pop(-2) else None
         out = node.cli(*args, code=None)
         if saved:
