@@ -73,10 +73,13 @@ def on_hosts(name):
 
 
 def test_only_new_deployments_retry_forever() -> None:
-    """The `sluice` of release 0.5 refuses a profile with that key."""
+    """The `sluice` of release 0.5 refuses a profile with that key, or with `http`."""
     profiles = {p: p.read_text() for p in OUT.glob("clients/*/profile.yaml")}
     assert {yaml.safe_load(text)["retry"] for text in profiles.values()} == {"forever"}
     for path, text in profiles.items():
+        for node in yaml.safe_load(text)["nodes"]:
+            assert node["http"] == "https://" + node["ingest"].replace(":7400", ":7480")
+            text = text.replace(', http: "%s"' % node["http"], "")
         path.write_text(text.replace("retry: forever\n", ""))
     assert changed() == set()
     with min(profiles).open("a") as one:

@@ -34,7 +34,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
         struct text_fault f = { 0 };
 
         result = profile_read(&p, doc.node, &f);
-        assert(result == 0 ? p.tls.key != NULL && p.nodes <= PROFILE_NODES_MAX : f.line > 0);
+        assert(result == 0 ? !p.tls.key == !p.tls.ca && p.nodes <= PROFILE_NODES_MAX : f.line > 0);
     }
     yaml_fini(&doc);
     return 0;

@@ -13,15 +13,25 @@
 
 static int read_node(struct profile *p, const struct yaml_node *y, struct text_fault *f)
 {
-    static const char *const keys[] = { "id", "name", "region", "admin", "ingest", NULL };
-    struct profile_node n = { .region = 1, .name = "", .admin = "", .ingest = "" };
+    static const char *const keys[] = { "id",     "name", "region", "admin",
+                                        "ingest", "http", "socket", NULL };
+    struct profile_node n = { .region = 1, .name = "", .admin = "", .ingest = "", .socket = "" };
+    const char *http = NULL; /* only the client libraries use it */
 
     if (spec_keys(y, "a node", keys, f) < 0 || spec_number(y, "id", 1, UINT16_MAX, &n.id, f) < 0 ||
         spec_text(y, "name", 255, &n.name, f) < 0 ||
         spec_number(y, "region", 1, 2, &n.region, f) < 0 ||
         spec_text(y, "admin", PROFILE_ADDRESS_MAX, &n.admin, f) < 0 ||
-        spec_text(y, "ingest", PROFILE_ADDRESS_MAX, &n.ingest, f) < 0)
+        spec_text(y, "ingest", PROFILE_ADDRESS_MAX, &n.ingest, f) < 0 ||
+        spec_text(y, "http", PATH_MAX, &http, f) < 0 ||
+        spec_text(y, "socket", PATH_MAX, &n.socket, f) < 0)
         return -EINVAL;
+    if (http != NULL && strncmp(http, "http://", 7) != 0 && strncmp(http, "https://", 8) != 0)
+        return spec_fault(f, y, "`http` is a URL, such as https://ams1.example.org:7480");
+    if (p->tls.ca == NULL && n.admin[0] != '\0')
+        return spec_fault(f, y, "a profile needs ca, cert and key for an `admin` address");
+    if (n.socket[0] != '\0' && (p->tls.ca != NULL || n.socket[0] != '/'))
+        return spec_fault(f, y, "`socket` is an absolute path, in a profile without TLS");
     if (n.id == 0 || n.name[0] == '\0')
         return spec_fault(f, y, "a node needs an id and a name");
     for (unsigned i = 0; i < p->nodes; i++) {
@@ -49,8 +59,10 @@ int profile_read(struct profile *ret, const struct yaml_node *root, struct text_
         spec_word(root, "retry", retries, &retry, f) < 0)
         return -EINVAL;
     ret->retries_forever = retry == 1;
-    if (!t->ca || !t->cert || !t->key || !nodes || nodes->type != YAML_SEQUENCE)
-        return spec_fault(f, root, "a profile needs ca, cert, key and a list of nodes");
+    if (!t->ca != !t->cert || !t->ca != !t->key)
+        return spec_fault(f, root, "a profile needs all of ca, cert and key, or none without TLS");
+    if (!nodes || nodes->type != YAML_SEQUENCE)
+        return spec_fault(f, root, "a profile needs a list of nodes");
     for (const struct yaml_node *y = nodes->first; y != NULL; y = y->next) {
         if (read_node(ret, y, f) < 0)
             return -EINVAL;
@@ -58,8 +70,7 @@ int profile_read(struct profile *ret, const struct yaml_node *root, struct text_
     return 0;
 }
 
-/* The path always has a slash. Returns false if it is too long. */
-static bool find(const char *name, char ret[PATH_MAX])
+bool profile_find(const char *name, char ret[PATH_MAX])
 {
     const char *config = getenv("XDG_CONFIG_HOME") ?: "", *home = getenv("HOME") ?: "";
     struct stat st;
@@ -91,8 +102,8 @@ const struct profile *profile_load(const char *name)
     char path[PATH_MAX], error[YAML_ERROR_BYTES];
     struct text_file file = { 0 };
     struct text_fault f;
-    int rc = find(name, path) ? text_file_read(&file, path, YAML_BYTES_MAX, CLI_USAGE)
-                              : cli_error(CLI_USAGE, "the name of the profile is too long");
+    int rc = profile_find(name, path) ? text_file_read(&file, path, YAML_BYTES_MAX, CLI_USAGE)
+                                      : cli_error(CLI_USAGE, "the name of the profile is too long");
 
     if (rc == CLI_OK && yaml_parse(&doc, path, file.data, file.bytes, error) < 0)
         rc = cli_error(CLI_USAGE, "%s", error);
@@ -103,6 +114,8 @@ const struct profile *profile_load(const char *name)
     free(file.data);
     if (rc != CLI_OK)
         return NULL;
+    if (loaded.tls.ca == NULL)
+        return &loaded;
     loaded.tls.ca = beside(path, loaded.tls.ca);
     loaded.tls.cert = beside(path, loaded.tls.cert);
     loaded.tls.key = beside(path, loaded.tls.key);

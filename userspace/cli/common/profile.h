@@ -6,6 +6,8 @@
 #ifndef SLUICE_CLI_COMMON_PROFILE_H
 #define SLUICE_CLI_COMMON_PROFILE_H
 
+#include <limits.h>
+
 #include "config/spec.h"
 #include "net/tls/tls.h"
 
@@ -13,17 +15,20 @@
 #define PROFILE_ADDRESS_MAX 261u
 
 struct profile {
-    struct tls_files tls;
+    struct tls_files tls; /* all NULL: the cluster has no TLS */
     bool retries_forever; /* the default of `sluice send --retry` */
     unsigned nodes;
     struct profile_node {
         uint32_t id, region;
         const char *name, *admin, *ingest; /* "": none */
+        const char *socket;                /* without TLS, in place of `admin`; or "" */
     } node[PROFILE_NODES_MAX];
 };
 
 /* Fills in a zeroed profile, which borrows the document's texts. Returns 0 or -EINVAL. */
 int profile_read(struct profile *ret, const struct yaml_node *root, struct text_fault *f);
+/* Finds the file of a name or a path. The result has a slash. Returns false if it is too long. */
+bool profile_find(const char *name, char ret[PATH_MAX]);
 /* Finds and reads the profile of a name or a path. A process has one profile, which lives until its
  * end. Returns NULL after an error message. */
 const struct profile *profile_load(const char *name);

@@ -63,13 +63,28 @@ static uint64_t rank_of(struct admin_client *c, sluice_v1_Freshness *ret_freshne
     return rank;
 }
 
+/* A profile without TLS names the nodes' admin sockets in place of addresses. */
+static bool is_plain(void) { return profile->tls.ca == NULL; }
+
+static int probe_open(struct admin_client *c, const struct probe *p,
+                      char error[ADMIN_CLIENT_ERROR_BYTES])
+{
+    if (!is_plain())
+        return admin_client_open_tls(c, p->address, &p->tls, error);
+    const int rc = admin_client_open(c, p->address);
+
+    snprintf(error, ADMIN_CLIENT_ERROR_BYTES, "no daemon answers at %.200s: %s", p->address,
+             strerror(-rc));
+    return rc;
+}
+
 static void probe_run(void *arg)
 {
     char error[ADMIN_CLIENT_ERROR_BYTES];
     struct probe *p = arg;
     sluice_v1_Freshness freshness = { 0 };
     struct admin_client c;
-    const int rc = admin_client_open_tls(&c, p->address, &p->tls, error);
+    const int rc = probe_open(&c, p, error);
     uint64_t rank = rc == -EINVAL || rc == -EACCES || rc == -EPROTO ? REFUSES : SILENT;
 
     if (rc == 0)
@@ -127,7 +142,7 @@ static int list_probes(const struct cli_options *o, bool of_admin, const struct 
         (void)cli_number(o->node, UINT32_MAX, &id);
     for (unsigned i = 0; i < profile->nodes; i++) {
         const struct profile_node *n = &profile->node[i];
-        const char *address = of_admin ? n->admin : n->ingest;
+        const char *address = !of_admin ? n->ingest : is_plain() ? n->socket : n->admin;
         const bool suits = id != 0           ? n->id == id
                            : o->node != NULL ? strcmp(n->name, o->node) == 0
                                              : only_region == 0 || n->region == only_region;
@@ -200,7 +215,10 @@ int reach_admin(struct cli_options *o)
         rc = choose(o, &chosen);
     if (rc < 0)
         rc = o->address != NULL ? CLI_OK : list_probes(o, true, &o->tls) ?: choose(o, &chosen);
-    o->address = o->address ?: chosen;
+    if (o->address == NULL && chosen != NULL && is_plain())
+        o->socket = chosen;
+    else
+        o->address = o->address ?: chosen;
     o->profile = o->config = NULL; /* beside a profile, --config only gives keys and buckets */
     return rc;
 }
@@ -230,6 +248,14 @@ bool reach_better(const sluice_v1_Freshness *own)
     return found;
 }
 
+/* The environment never overrides a profile, so it must not turn TLS on for a plain one. */
+static void ignore_tls_variables(void)
+{
+    unsetenv("SLUICE_CA");
+    unsetenv("SLUICE_CERT");
+    unsetenv("SLUICE_KEY");
+}
+
 int reach_ingest(const struct cli_options *o, const char *option, const char **addresses,
                  struct tls_files *tls)
 {
@@ -244,7 +270,10 @@ int reach_ingest(const struct cli_options *o, const char *option, const char **a
     if (reach_tls(o, tls) != CLI_OK || list_probes(o, false, tls) != CLI_OK)
         return CLI_USAGE;
     pthread_mutex_lock(&lock);
-    (void)probe_all(INGEST_MS_MAX);
+    if (is_plain())
+        ignore_tls_variables();
+    else
+        (void)probe_all(INGEST_MS_MAX);
     for (int rank = MEMBER; rank >= SILENT; rank--) {
         for (unsigned i = 0; i < probes; i++) {
             if (probe[i].rank == (uint64_t)rank)

@@ -18,7 +18,7 @@
 void reach_only_region(uint32_t region);
 /* Fills in the files that no option has given. */
 int reach_tls(const struct cli_options *o, struct tls_files *tls);
-/* Replaces the profile in o by a node's address and the files for TLS. */
+/* Replaces the profile in o by a node's address and the files for TLS, or by its socket. */
 int reach_admin(struct cli_options *o);
 /* After reach_admin(): was there more than one node to choose from? */
 bool reach_has_others(void);
