@@ -14,9 +14,10 @@
 #include "config/config.h"
 #include "config/spec.h"
 
-#define DEPLOY_FILE_BYTES_MAX (1u << 20)
-#define DEPLOY_HEADER         "# `sluice deploy` has written this file, and replaces it.\n"
-#define DEPLOY_WRITTEN        ".written" /* the last run's files; no others are removed */
+#define DEPLOY_FILE_BYTES_MAX  (1u << 20)
+#define DEPLOY_HEADER_OF(name) "# `sluice " name "` has written this file, and replaces it.\n"
+#define DEPLOY_HEADER          DEPLOY_HEADER_OF("deploy")
+#define DEPLOY_WRITTEN         ".written" /* the last run's files; no others are removed */
 
 /* --- deploy_file.c --- */
 
@@ -79,6 +80,8 @@ void folder_check_keys(struct folder *f, const char *name, const char *keys, con
 /* Also removes the files of the last run that are not wanted any more. */
 void folder_write(struct folder *f);
 void folder_print(struct folder *f);
+/* Creates the directories above a path. Returns 0 or a negative errno. */
+int folder_make_parents(const struct folder *f, char *path);
 bool folder_is_empty(const char *path);
 
 /* --- deploy_secrets.c --- */
@@ -86,7 +89,8 @@ bool folder_is_empty(const char *path);
 /* Keeps or makes the CA, keys, certificates and tokens. Adds the folder's random `mark`, gives each
  * client its `token`, and flags the hosts that the folder did not have with `is_new`. Sets
  * `is_closed` and `revoked` for the certificates of removed clients. A client with a file
- * token.old also gets `is_rotating` and `previous_token`. */
+ * token.old also gets `is_rotating` and `previous_token`. A node's certificate names its
+ * `certified_host`, or else its `host`. */
 void deploy_secrets(struct folder *f, json_t *values, const char *retired);
 /* Returns the identities that the last run gave to a host, for the caller to free, or NULL. */
 struct identities *deploy_host_identities(struct folder *f, const json_t *host);

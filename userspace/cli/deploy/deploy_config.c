@@ -16,6 +16,9 @@ struct joined {
     const struct yaml_node *replaced; /* the last value that another one has replaced, or NULL */
 };
 
+/* `sluice dev` uses this file, too. */
+static const char *command_name(void) { return cli_name ?: "deploy"; }
+
 static void join(struct joined *j, struct yaml_node *to, const struct yaml_node *from)
 {
     for (const struct yaml_node *n = from != NULL ? from->first : NULL; n != NULL; n = n->next) {
@@ -72,7 +75,7 @@ json_t *deploy_yaml(const struct yaml_node *group, int depth)
     if (out == NULL)
         return NULL;
     if (depth == 0)
-        fputs(DEPLOY_HEADER, out);
+        fprintf(out, DEPLOY_HEADER_OF("%s"), command_name());
     put_children(out, group, depth);
     ret = fclose(out) == 0 ? json_stringn(text, bytes) : NULL;
     free(text);
@@ -134,7 +137,7 @@ json_t *deploy_config(const char *file, const char *own, const struct yaml_node 
         join(j, &tree, &doc.node[0]);
         if (j->replaced != NULL)
             yaml_refuse(error, file, j->replaced->name_line, j->replaced->name_column,
-                        "`sluice deploy` sets \"%s\" itself", j->replaced->name);
+                        "`sluice %s` sets \"%s\" itself", command_name(), j->replaced->name);
         else if (check_url(file, yaml_child(&tree, "archive"), error) == 0 &&
                  check_url(file, yaml_child(&tree, "table"), error) == 0)
             ret = checked(file, &tree, error);

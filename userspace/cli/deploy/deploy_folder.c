@@ -87,7 +87,7 @@ void folder_check_keys(struct folder *f, const char *name, const char *keys, con
                     retired);
 }
 
-static int make_parents(const struct folder *f, char *path)
+int folder_make_parents(const struct folder *f, char *path)
 {
     int e = 0;
 
@@ -119,7 +119,7 @@ static void write_one(struct folder *f, const char *name, const json_t *content)
     if (f->is_dry || f->rc != CLI_OK)
         return;
     deploy_path(path, "%s/%s", f->path, name);
-    e = make_parents(f, path);
+    e = folder_make_parents(f, path);
     if (e == 0 && differs)
         e = file_replace(AT_FDCWD, DEPLOY_PATH("%s~", next), next, json_string_value(content),
                          json_string_length(content), false);

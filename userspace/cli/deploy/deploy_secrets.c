@@ -527,7 +527,8 @@ void deploy_secrets(struct folder *f, json_t *values, const char *retired)
         const struct certificate who = { .role = CERTIFICATE_NODE,
                                          .node = (uint16_t)atoi(deploy_text(one, "id")) };
 
-        if (f->rc == CLI_OK && issue(&s, dir, who, deploy_text(one, "node"), host))
+        if (f->rc == CLI_OK && issue(&s, dir, who, deploy_text(one, "node"),
+                                     deploy_text(one, "certified_host") ?: host))
             json_object_set_new(one, "is_new", json_true());
         folder_want(f, DEPLOY_PATH("%s/keys", dir), json_incref(s.keys));
     }
