@@ -72,6 +72,8 @@ FOREIGN = re.compile(r"[\s=:'\"](/(?!/|dev/null)|~|\.\./)| >/(?!dev/null)|"  # p
 TO_WEB = "--url ws://<web> --rest-url http://<web>"
 SPARE = "--config spare/sluiced.yaml"
 THEN_STOP = f" {SPARE}; kill $!; wait $!"
+DEV_IS_UP = " & until sluice dev status; do kill -0 $!; sleep 0.1; done"
+DEV_STOP = "; kill $!; wait $!"
 
 # The examples run in this order, so one may use the files and settings that an earlier one has left.
 WAYS = [
@@ -120,6 +122,8 @@ WAYS = [
     Way("sluiced", add=SPARE, after=" & sluice wait --ready" + THEN_STOP),
     Way("sluiced &", add=SPARE, after=THEN_STOP),
     Way("sluiced --config", before="cd spare", after=" & cd ..; sluice wait --ready" + THEN_STOP),
+    Way("sluice dev --nodes", add="--port 0 --name dev", after=DEV_IS_UP + DEV_STOP),
+    Way("sluice dev", before="sluice dev --port 0 --name dev" + DEV_IS_UP, after=DEV_STOP),
     Way("sluice-runner", add="--listen 127.0.0.1:<unused>",
         after=" & until (: </dev/tcp/127.0.0.1/<unused>); do kill -0 $!; sleep 0.1; done"),
     Way("sluice collect --config feeds.yaml --check"),

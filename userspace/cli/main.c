@@ -11,6 +11,7 @@
 #include "cli/common/cli.h"
 #include "cli/common/help.h"
 #include "cli/common/incomplete.h"
+#include "cli/dev/dev.h"
 #include "cli/files/log_dir.h"
 #include "cli/complete.h"
 #include "cli/manual.h"
@@ -33,6 +34,7 @@ static const struct command {
     int (*run)(int argc, char **argv);
     const char *help;
 } commands[] = {
+    { FOR_SET_UP, "dev", dev_main, "runs a local cluster for development and tests" },
     { FOR_SET_UP, "deploy", deploy_main,
       "generates and installs a cluster's configuration from one file" },
     { FOR_SET_UP, "cert", cert_main, "creates and shows certificates for TLS" },
