@@ -5,6 +5,7 @@ They run verbatim, in a directory of their own; only the ports and the place of 
 import os
 import re
 import subprocess
+from typing import Sequence
 
 from sluice_node import BIN, ROOT, WAIT_S, WORK, expect, expect_equal, free_port
 
@@ -34,16 +35,13 @@ def shell(script, where, words, wrap=()):
     return done.stdout
 
 
-def commands_of(page, ports, name, status, words, title="Try it on one machine"):
+def commands_of(page, ports, name, status, words, title):
     """Runs the commands of the section with this title, at other ports; `status` is the configuration whose node must
     be healthy in the end."""
     where = os.path.join(WORK, name)
-    commands = blocks(section(page, title), "sh")
-    expect_equal(len(commands), 1, "blocks of sh")
-    script = re.sub(ports, str(free_port() // 100), commands[0])
-    expect(script != commands[0], "ports in the commands")
-    # Faster than anybody types: what is killed holds its directory until it is gone.
-    script = re.sub(r"^kill -9 (%\d+)", r"kill -9 \1; wait \1 || true", script, flags=re.MULTILINE)
+    commands = "".join(blocks(section(page, title), "sh"))
+    script = re.sub(ports, str(free_port() // 100), commands)
+    expect(script != commands, "ports in the commands")
     os.mkdir(where)
     end = """
 until sluice cluster status --config %s; do sleep 0.1; done
@@ -51,4 +49,34 @@ nodes=$(jobs -p)
 kill $nodes || true                     # one may have been killed above
 for node in $nodes; do wait $node || { e=$?; [ $e = 137 ] || { echo "a daemon ended with $e"; exit 1; }; }; done
 """ % status
-    shell("trap 'kill -9 $(jobs -p) 2>/dev/null || true' EXIT\n" + script + end, where, words)
+    printed = shell("trap 'kill -9 $(jobs -p) 2>/dev/null || true' EXIT\n" + script + end, where, words)
+    expect_shown(section(page, title), printed)
+
+
+def expect_shown(text: str, printed: str) -> None:
+    """The page's `text` blocks must be in the output, in order. Numbers and spacing may differ; `...` is any text."""
+    at = 0
+    for piece in "...".join(blocks(text, "text")).split("..."):
+        pattern = r"\s+".join(r"[\d.]+".join(map(re.escape, re.split(r"\d[\d.]*", word))) for word in piece.split())
+        found = re.compile(pattern).search(printed, at)
+        assert found, "not printed: %s\nin: %s" % (piece, printed[at:])
+        at = found.end()
+
+
+def with_dev_cluster(text: str, name: str, words: Sequence[str], network: Sequence[str] = ()) -> None:
+    """Runs the `sh` blocks of a text, and compares its `text` blocks. The first block is the `sluice dev` of the
+    reader's other terminal. It gets free ports, unless `network` is a command that enters a network namespace."""
+    start, *commands = blocks(text, "sh")
+    expect(re.fullmatch(r"sluice dev.*\n", start), "not the start of a cluster:", start)
+    where = os.path.join(WORK, name)
+    os.mkdir(where)
+    script = """trap 'kill $(jobs -p) 2>/dev/null || true; wait' EXIT
+export XDG_CONFIG_HOME=$PWD.config TMPDIR=$PWD
+coproc { exec %s %s; }
+dev=$COPROC_PID
+sed '/sluice send/q' <&"${COPROC[0]}"
+%s
+kill -INT $dev; wait $dev
+""" % (start.strip(), "" if network else "--port 0 --name dev", "".join(commands))
+    expect_shown(text, shell(script, where, words, network))
+    expect_equal(os.listdir(where), [], "files that are left")

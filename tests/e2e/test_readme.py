@@ -7,7 +7,8 @@ the ports and the place of the programs are replaced:
     docs/tutorial.md          every command, at its own ports, in a network namespace
     docs/send/producers.md    Python over UDP; `sluice get` must find what it sent
     docs/operate/tls.md       "Set up", with its configuration
-    docs/operate/cluster.md   "Try it on one machine"; so too in docs/operate/regions.md
+    docs/operate/cluster.md   "Try it on one machine"
+    docs/operate/regions.md   every command; so too the first sections of docs/operate/dev.md
 
 docs/send/producers.md has more programs: see test_producers.py and tests/ecosystem/test_node_producer.py.
 """
@@ -15,10 +16,11 @@ import os
 import re
 import shutil
 import subprocess
+from pathlib import Path
 
 import pytest
 
-from pages import blocks, commands_of, section, shell
+from pages import blocks, section, shell, with_dev_cluster
 from sluice_node import ROOT, WAIT_S, WORK, Node, expect, expect_equal, free_port, wait_until
 
 examples: list[str] = []  # the ids of the events that the programs have sent
@@ -129,17 +131,12 @@ def test_tutorial():
     """the tutorial's commands print what it shows, and leave nothing behind"""
     if not own_network():
         pytest.skip("this user cannot make a network namespace")
-    where = os.path.join(WORK, "tutorial")
-    with open(os.path.join(ROOT, "docs/tutorial.md"), encoding="utf-8") as f:
-        page = f.read()
-    os.mkdir(where)
-    printed = shell("trap 'kill -9 $(jobs -p) 2>/dev/null || true' EXIT\n" + "".join(blocks(page, "sh")), where,
-                    ("TRADE feed-1/T-1 AAPL", "  orderbook\n", "\ntrade,feed-1,T-1,", "\n3\n"), own_network())
-    for shown in blocks(page, "text"):
-        for piece in shown.strip().split("..."):
-            offsets_vary = re.sub(r'(?<=1\\-)4(?=\\-0)|(?<="firstIndex":)4', r"\\d+", re.escape(piece))
-            expect(re.search(offsets_vary, printed), "not printed:", piece, "in", printed)
-    expect_equal(os.listdir(where), [], "files that are left")
+    page = Path(ROOT, "docs/tutorial.md").read_text("utf-8")
+    # The first bar has another symbol if a new minute begins during the test.
+    with_dev_cluster(page.replace("Z AAA ", "Z ... "), "tutorial",
+                     ('"accepted":1,"duplicates":0,"refused":0', '"accepted":0,"duplicates":1,"refused":0',
+                      "accepted    10000\n", "TRADE feed-1/T-1 AAPL 187.50 x 100\n", "\ntrade,feed-1,T-1,",
+                      "\n3\n3\n3\n"), own_network())
 
 
 def test_tls():
@@ -156,16 +153,25 @@ def test_tls():
 
 
 def test_cluster():
-    """the commands of docs/operate/cluster.md, with their configuration"""
-    commands_of("docs/operate/cluster.md", r"\b74(?=[01][1-3$])", "three", "node2.yaml",
-                ("a cluster of 3 nodes; node ", "accepted    1000\n", "rack3"))
+    """the local cluster of docs/operate/cluster.md loses a node, and no event"""
+    with_dev_cluster(section("docs/operate/cluster.md", "Try it on one machine"), "three",
+                     (" leader ", " follower ", " zone3 ", "\n2000\n"))
 
 
 def test_regions():
-    """the commands of docs/operate/regions.md, with their configuration"""
-    commands_of("docs/operate/regions.md", r"\b74(?=[23][1-6$])", "six", "region2.yaml",
-                ("a cluster of 6 nodes; node ", "accepted    1000\n", "would lose nothing",
-                 "region 2 is the active one; node "))
+    """the commands of docs/operate/regions.md fail over, rejoin and switch back"""
+    page = Path(ROOT, "docs/operate/regions.md").read_text("utf-8")
+    # The page shows the status of an idle cluster, but the standbys may still be a record behind.
+    status = "sluice cluster status --profile dev"
+    idle = 'until s=$(%s) && [[ $s = *"lose nothing"* ]]; do sleep 0.1; done; echo "$s"' % status
+    with_dev_cluster(page.replace(status, idle), "six",
+                     ("region 2 is the active one: node ", "accepted    1000\n", "all 6 members are of epoch 2",
+                      "region 2: active, 3 of 3", "region 1 is the active one; node "))
+
+
+def test_local_cluster():
+    """the commands of docs/operate/dev.md kill and restart a node"""
+    with_dev_cluster(Path(ROOT, "docs/operate/dev.md").read_text("utf-8"), "local", ("accepted    1000\n",))
 
 
 @pytest.mark.needs("test_python")
