@@ -168,8 +168,12 @@ int dev_nodes_watch(struct dev_cluster *c, int ms)
             signal_nodes(c, DEV_ALL, SIGKILL);
         c->is_ending |= info.ssi_signo != SIGCHLD;
     }
-    DEV_EACH_NODE (n, c)
-        rc = watch_node(c, n) ?: rc;
+    DEV_EACH_NODE (n, c) {
+        const int result = watch_node(c, n);
+
+        if (rc == CLI_OK)
+            rc = result;
+    }
     return rc;
 }
 
@@ -190,8 +194,12 @@ int dev_nodes_start(struct dev_cluster *c, unsigned set)
         if (rc == CLI_OK && n->state == DEV_DOWN && (set & DEV_BIT(n->id)))
             rc = spawn(c, n);
     }
-    while (any_is(c, DEV_STARTING) && !c->is_ending)
-        rc = dev_nodes_watch(c, DEV_POLL_MS) ?: rc;
+    while (any_is(c, DEV_STARTING) && !c->is_ending) {
+        const int result = dev_nodes_watch(c, DEV_POLL_MS);
+
+        if (rc == CLI_OK)
+            rc = result;
+    }
     return rc;
 }
 
