@@ -20,29 +20,57 @@ static const struct dev_command {
     struct subcommand is;
     enum dev_action action;
 } commands[] = {
-    { { "status", "profile", 0, 0, "no argument" }, DEV_STATUS },
-    { { "kill", "profile|region", 0, DEV_NODES_MAX, "at most six nodes" }, DEV_KILL },
-    { { "stop", "profile|region", 0, DEV_NODES_MAX, "at most six nodes" }, DEV_STOP },
-    { { "start", "profile|region", 0, DEV_NODES_MAX, "at most six nodes" }, DEV_START },
+    { { .name = "",
+        .is_default = true,
+        .options = "nodes|port|dir|tls|config|name|outlive-parent" },
+      DEV_START },
+    { { .name = "status",
+        .summary = "shows the addresses and processes of the nodes",
+        .about = "Shows the address and process of each node of a local cluster.\n",
+        .options = "profile",
+        .examples = "  sluice dev status --json\n" },
+      DEV_STATUS },
+    { { .name = "kill",
+        .usage = "NODE...\n--region REGION",
+        .args = { 0, DEV_NODES_MAX, "at most six nodes" },
+        .summary = "ends nodes as a crash would",
+        .about = "Ends nodes of a local cluster with SIGKILL. The nodes keep their data.\n"
+                 "NODE is a node's id, or `leader`. `sluice dev start` restarts the nodes.\n",
+        .options = "profile|region",
+        .examples = "  sluice dev kill --region 1\n" },
+      DEV_KILL },
+    { { .name = "stop",
+        .usage = "NODE...\n--region REGION",
+        .args = { 0, DEV_NODES_MAX, "at most six nodes" },
+        .summary = "shuts nodes down",
+        .about = "Shuts nodes of a local cluster down with SIGTERM. The nodes keep their data.\n"
+                 "NODE is a node's id, or `leader`. `sluice dev start` restarts the nodes.\n",
+        .options = "profile|region",
+        .examples = "  sluice dev stop leader\n" },
+      DEV_STOP },
+    { { .name = "start",
+        .usage = "[NODE...]",
+        .args = { 0, DEV_NODES_MAX, "at most six nodes" },
+        .summary = "restarts nodes with their data",
+        .about = "Restarts nodes of a local cluster, and waits until they listen on their ports.\n"
+                 "Without NODE or --region, restarts all nodes that are down.\n",
+        .options = "profile|region",
+        .examples = "  sluice dev start\n" },
+      DEV_START },
 };
 
 static const char about[] =
-    "sluice dev [OPTIONS]         runs a local cluster on 127.0.0.1 until you press Ctrl-C\n"
-    "sluice dev status            shows the addresses and processes of that cluster\n"
-    "sluice dev kill NODE ...     ends nodes with SIGKILL, as a crash would\n"
-    "sluice dev stop NODE ...     shuts nodes down with SIGTERM\n"
-    "sluice dev start [NODE ...]  restarts nodes with their data (default: all that are down)\n"
+    "sluice dev [options]\n"
+    "sluice dev SUBCOMMAND [options]\n"
     "\n"
-    "The cluster is for development and tests. Its data is deleted at the end, unless you give\n"
-    "--dir. Other commands reach it with --profile dev. NODE is a node's id, or `leader`.\n";
+    "Runs a cluster for development and tests on 127.0.0.1, until you press Ctrl-C.\n"
+    "Its data is then deleted, unless you give --dir. Other commands reach the\n"
+    "cluster with --profile dev.\n";
 
 static const char examples[] = "Examples:\n"
                                "  sluice dev --nodes 6\n"
                                "  sluice dev --nodes 3 --tls --port 0 --json\n"
-                               "  sluice dev status --json\n"
-                               "  sluice dev kill --region 1\n"
-                               "  sluice dev stop leader\n"
-                               "  sluice dev start\n" CLI_EXIT_HELP;
+                               "  sluice dev kill --region 1\n" CLI_EXIT_HELP;
 
 static int take_nodes(void *member, const char *name, const char *value)
 {
@@ -54,21 +82,21 @@ static int take_nodes(void *member, const char *name, const char *value)
 
 #define FLAG_STRUCT struct dev_options
 static const struct flag flags[] = {
-    { .help = "Options:" },
     { "nodes", "N", FLAG_CALL(nodes, take_nodes, .takes = "1, 3 or 6"),
       "1 (default), 3, or 6 in two regions" },
     { "port", "PORT", FLAG_NUMBER(port, 0, DEV_PORT_MAX),
-      "use ports from PORT to PORT+85 (default 7400); 0: choose free ports" },
+      "use ports from PORT to PORT+85 (default 7400);\n"
+      "0: choose free ports" },
     { "dir", "DIR", FLAG_TEXT(dir), "keep the data in DIR, or resume the cluster that is there" },
-    { "tls", NULL, FLAG_BOOL(tls), "require TLS and credentials on all ports, and turn UDP off" },
+    { "tls", NULL, FLAG_BOOL(tls), "require TLS and credentials, and turn UDP off" },
     { "config", "FILE", FLAG_TEXT(config), "additional configuration keys for all nodes" },
     { "name", "NAME", FLAG_TEXT(name), "the profile's name (default: dev, or none with --port)" },
     { "outlive-parent", NULL, FLAG_BOOL(outlives_parent),
       "keep running after the calling program or shell has exited" },
     { "region", "REGION", FLAG_CHOICE(region, "1|2", .min = 1, .takes = "a region, 1 or 2"),
-      "with kill, stop and start: all nodes of region 1 or 2" },
+      "all nodes of region 1 or 2" },
     { "profile", "NAME", FLAG_TEXT(common.profile),
-      "with a subcommand: the name or path of the cluster's profile\n"
+      "the name or path of the cluster's profile\n"
       "(default: $SLUICE_PROFILE, or dev)" },
     { .name = NULL },
 };
@@ -128,7 +156,7 @@ static int run_subcommand(const struct dev_options *o, const struct dev_command 
         if (c->action == DEV_STOP || c->action == DEV_KILL)
             return cli_usage("%s takes nodes or --region; Ctrl-C in the terminal of `sluice dev` "
                              "ends the whole cluster",
-                             c->is.word);
+                             c->is.name);
         request.nodes = DEV_ALL;
     }
     for (int i = 0; i < w->args && rc == CLI_OK; i++)
@@ -143,18 +171,13 @@ int dev_main(int argc, char **argv)
     struct dev_options o = { .port = DEV_PORT_DEFAULT };
     struct command_words *w = &o.common.words;
     int rc;
+    const struct dev_command *c =
+        cli_parse_subcommand(&command, SUBCOMMANDS(commands), argc, argv, &o, &o.common, &rc);
 
-    SUBCOMMAND_DECLARE("", commands);
-    rc = cli_parse(&command, argc, argv, &o, &o.common);
-    if (rc >= 0)
+    if (c == NULL)
         return rc;
-    if (w->args > 0) {
-        const struct dev_command *c = SUBCOMMAND_TAKE(w, "", commands);
-
-        return c != NULL ? run_subcommand(&o, c) : CLI_USAGE;
-    }
-    if (o.region != 0 || command_line_given(w, "profile") > 0)
-        return cli_usage("--region and --profile need a subcommand; --name names a new profile");
+    if (!c->is.is_default)
+        return run_subcommand(&o, c);
     if (o.name != NULL && (o.name[0] == '.' || !certificate_name_valid(o.name, strlen(o.name))))
         return cli_usage("--name takes letters, digits, - and _");
     o.has_port = command_line_given(w, "port") > 0;
