@@ -412,7 +412,7 @@ install: all ## install under PREFIX (/usr/local) and /etc/sluice, or all of it 
 	install -D -m644 deploy/systemd/sysusers.conf $(DESTDIR)$(PREFIX)/lib/sysusers.d/sluice.conf
 	install -D -m644 deploy/systemd/tmpfiles.conf $(DESTDIR)$(PREFIX)/lib/tmpfiles.d/sluice.conf
 	install -D -m644 -t $(DOC) README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md STYLE.md LICENSE deploy/systemd/xdp.conf deploy/container/seccomp.json
-	for d in docs/ docs/*/; do install -D -m644 -t $(DOC)/$$d $$d*.* || exit 1; done
+	for d in docs/ docs/*/ docs/*/*/; do install -D -m644 -t $(DOC)/$$d $$d*.* || exit 1; done
 	install -D -m644 -t $(DOC) deploy/config/multicast.yaml deploy/config/prod.yaml
 	install -D -m644 -t $(DOC)/prometheus deploy/prometheus/prometheus.yml deploy/prometheus/sluice.rules.yml
 	install -D -m644 -t $(DOC)/rules deploy/rules/*.yaml

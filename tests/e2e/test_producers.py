@@ -1,6 +1,6 @@
-"""test_producers.py - docs/send/producers.md: its commands make code for each language from what is installed, and its
-program over TCP sends an event as it stands there; only port 7400 is replaced by the test's node's. Those over UDP are
-run by test_readme.py.
+"""test_producers.py - docs/reference/wire-protocol.md: its commands make code for each language from what is
+installed, and its program over TCP sends an event as it stands there; only port 7400 is replaced by the test's node's.
+Those over UDP are run by test_readme.py.
 
 Of each language a small program reads an event that another one has written. A language whose compiler or library is
 not here is skipped; `deploy/deps.sh producers` installs them. Node needs npm, so its cases are in
@@ -21,7 +21,7 @@ PROTO = os.path.join(TREE, "usr/share/sluice/proto")
 PROTOBUF_JAR = "/usr/share/java/protobuf.jar"
 GOPATH = "/usr/share/gocode"
 
-with open(os.path.join(ROOT, "docs/send/producers.md"), encoding="utf-8") as page:
+with open(os.path.join(ROOT, "docs/reference/wire-protocol.md"), encoding="utf-8") as page:
     PAGE = page.read()
 
 

@@ -5,12 +5,12 @@ the ports and the place of the programs are replaced:
 
     README.md                 the three commands that send and read events
     docs/tutorial.md          every command, at its own ports, in a network namespace
-    docs/send/producers.md    Python over UDP; `sluice get` must find what it sent
+    docs/reference/wire-protocol.md  Python over UDP; `sluice get` must find what it sent
     docs/operate/tls.md       "Set up", with its configuration
     docs/operate/cluster.md   "Try it on one machine"
     docs/operate/regions.md   every command; so too the first sections of docs/operate/dev.md
 
-docs/send/producers.md has more programs: see test_producers.py and tests/ecosystem/test_node_producer.py.
+docs/reference/wire-protocol.md has more programs: see test_producers.py and tests/ecosystem/test_node_producer.py.
 """
 import os
 import re
@@ -35,7 +35,7 @@ def shared():
 
 def program(language):
     """The one program over UDP in this language, sending to the test's node."""
-    programs = blocks(section("docs/send/producers.md", "UDP"), language)
+    programs = blocks(section("docs/reference/wire-protocol.md", "UDP"), language)
     expect_equal(len(programs), 1, "programs over UDP in " + language)
     text, n = re.subn(r"\b7400\b", str(node.port), programs[0])
     expect_equal(n, 1, "places of the port in the program in " + language)
@@ -44,7 +44,7 @@ def program(language):
 
 def command(name):
     """The command in backticks beside those programs that begins with this name."""
-    commands = re.findall(r"`(%s [^`]*)`" % re.escape(name), section("docs/send/producers.md", "UDP"))
+    commands = re.findall(r"`(%s [^`]*)`" % re.escape(name), section("docs/reference/wire-protocol.md", "UDP"))
     expect_equal(len(commands), 1, "commands of " + name)
     return commands[0]
 

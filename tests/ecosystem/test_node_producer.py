@@ -1,4 +1,4 @@
-"""test_node_producer.py - the JavaScript of docs/send/producers.md works as it is written, with protobufjs from npm."""
+"""test_node_producer.py - the JavaScript of docs/reference/wire-protocol.md works as written, with npm's protobufjs."""
 import os
 import re
 import shutil
@@ -22,7 +22,7 @@ def readers_directory(tmp_path):
 
 def test_over_udp(where):
     """the program over UDP sends an event"""
-    [program] = blocks(section("docs/send/producers.md", "UDP"), "js")
+    [program] = blocks(section("docs/reference/wire-protocol.md", "UDP"), "js")
     with Node("udp") as node:
         text, n = re.subn(r"\b7400\b", str(node.port), program)
         expect_equal(n, 1, "places of the port")
@@ -37,7 +37,7 @@ def test_over_udp(where):
 
 def test_generated_code(where):
     """the code that the page's command makes loads, and reads an event"""
-    with open(os.path.join(ROOT, "docs/send/producers.md"), encoding="utf-8") as page:
+    with open(os.path.join(ROOT, "docs/reference/wire-protocol.md"), encoding="utf-8") as page:
         [command] = re.findall(r"^\| Node \| `npm install protobufjs protobufjs-cli && ([^`]*)` \|", page.read(),
                                re.MULTILINE)
     (where / "event").write_bytes(trade("here", b"id", n=7))
