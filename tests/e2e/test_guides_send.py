@@ -1,0 +1,84 @@
+"""test_guides_send.py - the examples in docs/send/ and docs/collect/ run, and print what their pages show."""
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from multicast_rig import frame, line, made_up_day, pcap
+from pages import blocks, section, shell
+from sluice_node import BIN, ROOT, Node
+
+FILES = "docs/send/files.md"
+
+
+@pytest.fixture(name="node")
+def fresh_node(tmp_path: Path) -> Iterator[Node]:
+    with Node(tmp_path.name) as node:
+        yield node
+
+
+def stable(output: str) -> list[str]:
+    """The lines of an output, without durations, batch sizes, record numbers and a withdrawal's time and user."""
+    output = re.sub(r" in \d+ batches.*|p50 .*|\b1-\d+\b|(?<=stored) +20\d\d-.*", "", output)
+    return [" ".join(row.split()) for row in output.splitlines()]
+
+
+def run(text: str, where: Path, node: Node | None = None) -> str:
+    """Runs the commands of a section, and checks that they print each line that the section shows."""
+    script = "".join(blocks(text, "sh"))
+    assert script
+    if node:
+        script = f"export SLUICE_SOCKET={node.socket}\n" + script.replace(
+            "sluice send ", f"sluice send --address 127.0.0.1:{node.port} ")
+    output = shell(f"exec 2>&1; export XDG_STATE_HOME={where} PKG_CONFIG_PATH={where}\n{script}", where, ())
+    for shown in stable("".join(blocks(text, "text"))):
+        assert shown in stable(output), output
+    return output
+
+
+def test_load_and_replace(node: Node, tmp_path: Path) -> None:
+    """a file is loaded, its saved mapping gives the same events, and a corrected file replaces one row"""
+    run(section(FILES, "Load a CSV file"), tmp_path, node)
+    assert "duplicates  3" in run(section(FILES, "Try a file first"), tmp_path, node)
+    assert "accepted    1" in run(section(FILES, "Replace a load"), tmp_path, node)
+
+
+def test_withdraw(node: Node, tmp_path: Path) -> None:
+    """the range that a load prints withdraws that load"""
+    [command] = re.findall(r"to undo +(.*)", run(section(FILES, "Load a CSV file"), tmp_path, node))
+    text = section("docs/send/withdraw.md", "Withdraw a load")
+    run(text.replace("sluice withdraw add file 1-4 1-4", command), tmp_path, node)
+
+
+def test_capture(node: Node, tmp_path: Path) -> None:
+    """a capture's two markets are listed, and loaded separately"""
+    nasdaq, bx = line(made_up_day(1, 100)[0]), line(made_up_day(2, 100)[0], session=b"BX1")
+    frames = [frame(datagram, to=f"239.1.1.{group}")
+              for datagrams in zip(nasdaq, nasdaq, bx) for group, datagram in enumerate(datagrams, 1)]
+    (tmp_path / "port.pcap").write_bytes(pcap(frames, wrap=bytes))
+    text = section("docs/collect/exchange-multicast.md", "Files").split("### A capture with several feeds")[1]
+    assert len(re.findall(r"^accepted +[1-9]", run(text, tmp_path, node), re.MULTILINE)) == 2
+
+
+def test_feeds(tmp_path: Path) -> None:
+    """the collector's sample configuration is valid"""
+    text = section("docs/collect/collect.md", "Several feeds")
+    (tmp_path / "profile.yaml").write_text("address: 127.0.0.1:7400\n")
+    (tmp_path / "feeds.yaml").write_text(blocks(text, "yaml")[0].replace("/etc/sluice/collect", str(tmp_path)))
+    run(text, tmp_path)
+
+
+def test_libsluice(node: Node, tmp_path: Path) -> None:
+    """the C++ producer compiles, and stores its trade"""
+    if not Path("/usr/include/google/protobuf/message.h").exists():
+        pytest.skip("there is no libprotobuf-dev")
+    if re.search(rb"__(asan|tsan|ubsan|gcov)_", Path(BIN, "libsluice.a").read_bytes()):
+        pytest.skip("the page's command cannot link an instrumented libsluice")
+    text = section("docs/send/producers.md", "libsluice").replace("/usr/share/sluice", ROOT)
+    (tmp_path / "include").symlink_to(Path(ROOT, "userspace/client"))
+    package = Path(ROOT, "deploy/sluice.pc.in").read_text()
+    (tmp_path / "sluice.pc").write_text(package.replace("@PREFIX@", str(tmp_path)).replace("@LIBDIR@", BIN))
+    (tmp_path / "producer.cc").write_text(blocks(text, "cpp")[0].replace("7400", str(node.port)))
+    run(text, tmp_path)
+    assert node.json("get", "41", "--source", "my-feed")["trade"]["price"] == "18750"
