@@ -45,6 +45,7 @@ add_set() {
       add e2fsprogs btrfs-progs xfsprogs                       # a full and a failing disk
       add openssl python3-cryptography                         # certificates and tokens
       add curl nghttp2-client python3-requests zstd nginx-light # HTTP
+      add libprotobuf-dev                                      # the manual's producer in C++
       add python3-jsonschema                                   # responses against openapi.json
       add time procps xz-utils                                 # the peak memory of sluice send; processes; released data
       add prometheus                                           # metrics, alert rules and the dashboard

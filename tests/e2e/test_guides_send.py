@@ -10,6 +10,7 @@ from pages import blocks, section, shell
 from sluice_node import BIN, ROOT, Node
 
 FILES = "docs/send/files.md"
+SANITIZERS = {b"__asan_": "address,undefined", b"__tsan_": "thread"}  # an instrumented libsluice needs their runtime
 
 
 @pytest.fixture(name="node")
@@ -71,13 +72,11 @@ def test_feeds(tmp_path: Path) -> None:
 
 def test_libsluice(node: Node, tmp_path: Path) -> None:
     """the C++ producer compiles, and stores its trade"""
-    if not Path("/usr/include/google/protobuf/message.h").exists():
-        pytest.skip("there is no libprotobuf-dev")
-    if re.search(rb"__(asan|tsan|ubsan|gcov)_", Path(BIN, "libsluice.a").read_bytes()):
-        pytest.skip("the page's command cannot link an instrumented libsluice")
+    library = Path(BIN, "libsluice.a").read_bytes()
+    sanitizers = "".join(" -fsanitize=" + names for mark, names in SANITIZERS.items() if mark in library)
     text = section("docs/send/producers.md", "libsluice").replace("/usr/share/sluice", ROOT)
     (tmp_path / "include").symlink_to(Path(ROOT, "userspace/client"))
-    package = Path(ROOT, "deploy/sluice.pc.in").read_text()
+    package = Path(ROOT, "deploy/sluice.pc.in").read_text().replace("-lsluice", "-lsluice" + sanitizers)
     (tmp_path / "sluice.pc").write_text(package.replace("@PREFIX@", str(tmp_path)).replace("@LIBDIR@", BIN))
     (tmp_path / "producer.cc").write_text(blocks(text, "cpp")[0].replace("7400", str(node.port)))
     run(text, tmp_path)
