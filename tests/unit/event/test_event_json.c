@@ -342,7 +342,7 @@ static void the_page_shows_this_form_and_names_every_member(void **state)
         json_decref(shown);
         json_decref(is);
     }
-    at = strstr(at, "## Members");
+    at = strstr(at, "## Fields");
     for (unsigned m = 0; m < event_members(); m++) {
         char name[64];
 

@@ -181,7 +181,7 @@ static void every_figure_on_the_page_is_the_codes(void **state)
         { "`sluice tail` at one time", c.admin.connections_max, "",
           most_of("admin.connections_max"), false },
         { "symbols, sources or types of a query", QUERY_NAMES_MAX, "", 0, false },
-        { "groups or bars of an answer", QUERY_GROUPS_MAX, "", 0, false },
+        { "groups or bars of a result", QUERY_GROUPS_MAX, "", 0, false },
         { "queries at one time", TASKS_MAX, "", 0, false },
         { "programs that read from a node", c.ingest.tcp.readers_max, "",
           most_of("ingest.tcp.readers_max"), false },
