@@ -1,7 +1,11 @@
 """test_credentials.py - wrong and replaced tokens, certificates and addresses."""
+import contextlib
 import re
 import secrets
 import shutil
+import socketserver
+import ssl
+import threading
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -68,10 +72,30 @@ def test_a_node_of_another_ca_is_not_trusted(programs: Programs, node: Node, val
     programs.run(lambda p: expect_one_error(p, options, "Auth", r"certificate|\bCA\b"))
 
 
+def test_a_server_without_the_role_node_gets_no_token(programs: Programs, valid: Credentials) -> None:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(valid.client["cert"], valid.client["key"])
+    received = bytearray()
+
+    class Handler(socketserver.BaseRequestHandler):
+        def handle(self) -> None:
+            with contextlib.suppress(OSError), context.wrap_socket(self.request, server_side=True) as connection:
+                received.extend(connection.recv(4096))
+
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        options = {"addresses": ["127.0.0.1:%d" % server.server_address[1]], **valid.client}
+        try:
+            programs.run(lambda p: expect_one_error(p, options, "Auth", "certificate|role"))
+        finally:
+            server.shutdown()
+    assert not received
+
+
 def test_each_wrong_address_is_named(programs: Programs, node: Node, valid: Credentials) -> None:
     closed = addresses(Relay(node), Relay(node))
-    programs.run(lambda p: expect_one_error(p, {"addresses": closed, **valid.client}, "Unavailable", "refused", *closed),
-                 without=("c",))
+    options = {"addresses": closed, **valid.client}
+    programs.run(lambda p: expect_one_error(p, options, "Unavailable", "refused", *closed), without=("c",))
 
 
 @pytest.mark.parametrize("keys", ["token_file", "ca,cert,key"], ids=["token", "certificate"])

@@ -38,8 +38,9 @@ def deployed() -> Cluster:
     regions = {name: {n: {"host": network + str(n), "zone": "zone%d" % n} for n in numbers}
                for name, numbers in (("east", (1, 2, 3)), ("west", (4, 5, 6)))}
     Path(WORK, "prod.yaml").write_text(json.dumps({
-        "name": "prod", "regions": regions, "producers": {"feed": {"sources": ["client-*"]}}, "readers": ["dashboards"]}))
-    subprocess.run([os.path.join(BIN, "sluice"), "deploy", "prod.yaml"], cwd=WORK, check=True, stdout=subprocess.DEVNULL)
+        "name": "prod", "regions": regions, "producers": {"feed": {"sources": ["client-*"]}},
+        "readers": ["dashboards"]}))
+    subprocess.run([os.path.join(BIN, "sluice"), "deploy", "prod.yaml"], cwd=WORK, check=True)
     cluster = Cluster("deployed", 0, tls=False)
     cluster.members = {n: deployed_node(n, network + str(n)) for n in range(1, 7)}
     return cluster
