@@ -97,7 +97,7 @@ UNIT      := $(addprefix $(OUT)/unit/,$(basename $(notdir $(UNIT_SRC))))
 FUZZ      := $(patsubst tests/fuzz/%.c,$(OUT)/fuzz/%,$(wildcard tests/fuzz/fuzz_*.c))
 BENCH     := $(patsubst tests/bench/%.c,$(OUT)/bench/%,$(wildcard tests/bench/bench_*.c))
 
-.PHONY: all help deps test demo fuzz test-web test-ecosystem sim sim-mutants instructions instructions-update bench bench-page bench-release bench-peers check-full check-netns install deb wheel cross docs tidy lint clean
+.PHONY: all help deps test demo fuzz test-web test-ecosystem clients test-clients bench-clients sim sim-mutants instructions instructions-update bench bench-page bench-release bench-peers check-full check-netns install deb wheel cross docs tidy lint clean
 .DELETE_ON_ERROR:
 .SECONDARY:
 
@@ -318,6 +318,13 @@ test-ecosystem: ## install programs from conda-forge (needs micromamba) and npm,
 	@$(MAKE) -s -j$$(nproc) BUILD=release all
 	@SLUICE_BIN=build/release /usr/bin/python3 -B -m pytest -q $(or $(TESTS),tests/ecosystem)
 
+test-clients: clients ## check the client packages, and test all four clients against real nodes; TESTS names files
+	@deploy/deps.sh test
+	@$(MAKE) -s -j$$(nproc) BUILD=release all
+	@userspace/typescript/check.sh
+	@userspace/java/check.sh
+	@SLUICE_BIN=build/release SLUICE_RELEASES=1 /usr/bin/python3 -B -m pytest -q $(or $(TESTS),tests/clients)
+
 demo: ## install what is missing, build, and show a node at work (exit 0 only if every account balances)
 	@deploy/deps.sh build
 	@$(MAKE) -s -j$$(nproc) BUILD=release all build/release/flood
@@ -363,6 +370,11 @@ bench-release: build/commit-$(RELEASE)/build/release/sluiced ## measure this bui
 	@$(MAKE) -s -j$$(nproc) BUILD=release all build/release/bench/bench_release
 	@build/release/bench/bench_release $(<D) build/release
 	@SLUICE_BIN=build/release /usr/bin/python3 -B tests/bench/background.py $(<D)
+
+bench-clients: clients ## measure the acknowledged events per second of each client, relative to libsluice
+	@deploy/deps.sh test
+	@$(MAKE) -s -j$$(nproc) BUILD=release all
+	@SLUICE_BIN=build/release tests/bench/clients.py
 
 bench-peers: ## install databases, NATS, etcd and Valkey (needs micromamba), and measure them beside Sluice
 	@deploy/deps.sh peers
@@ -432,6 +444,11 @@ deb: ## build Debian packages into build/deb, checked by lintian
 
 wheel: ## build the Python package into build/wheel
 	@/usr/bin/python3 -B userspace/python/backend.py build/wheel
+
+clients: $(LAYOUT) ## install npm and a JDK, and build the packages for TypeScript and Java into build/clients
+	@deploy/deps.sh clients
+	@userspace/typescript/build.sh build/clients
+	@userspace/java/build.sh build/clients
 
 cross: ## build for arm64, and run that in an emulator
 	@deploy/cross.sh

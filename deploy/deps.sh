@@ -11,6 +11,7 @@
 #   container     test, podman and what makes the image, for tests/container/
 #   web           test, a browser and npm, for `make test-web`
 #   ecosystem     test, npm and Go, for `make test-ecosystem`
+#   clients       only npm, Java and their tools, for `make clients`; `make test-clients` also needs test
 #   peers         test, and the programs of others that `make bench-peers` measures
 #   site          only MkDocs, for `make docs-site`
 #   distribution  only what makes an empty Debian (tests/distribution/run.sh)
@@ -71,10 +72,14 @@ add_set() {
       ;;
     web) add_set test; add chromium npm ;;
     ecosystem) add_set test; add npm golang-go golang-golang-x-mod-dev ;;
+    clients)
+      add nodejs npm default-jdk-headless protobuf-compiler libprotobuf-java
+      add junit5 checkstyle libgoogle-gson-java # the checks and the adapter of the Java package
+      ;;
     peers) add_set test; add etcd-server libsqlite3-dev libpq-dev postgresql clickhouse-server influxdb ;;
     site) add mkdocs mkdocs-material ;;
     distribution) add mmdebstrap debian-archive-keyring ;;
-    *) say "there is no set $1; there are build, test, lint, producers, deb, container, web, ecosystem, peers, site and distribution"; exit 2 ;;
+    *) say "there is no set $1; there are build, test, lint, producers, deb, container, web, ecosystem, clients, peers, site and distribution"; exit 2 ;;
   esac
 }
 [ $# -gt 0 ] || set -- test lint
