@@ -97,6 +97,37 @@ def test_renewal():
     node.stop()
 
 
+def test_revoked_sender():
+    """`sluice send` reports a refused token, continues with a new one, and exits with 3 if none comes in time"""
+    def give(producer, ident):
+        print(json.dumps({"type": "trade", "source": "s", "id": ident, "timestamp": time.time_ns() // 10 ** 6,
+                          "symbol": "A", "price": 1, "size": 1}), file=producer.stdin, flush=True)
+
+    def revoked(retry_s, new_token):
+        had = node.status().events
+        producer = subprocess.Popen([BIN + "/sluice", "send", "--address", "127.0.0.1:%d" % node.port, "--token-file",
+                                     path, "--retry", str(retry_s), "--quiet", "-"], stdin=subprocess.PIPE,
+                                    stderr=subprocess.PIPE, text=True)
+        give(producer, "before-" + new_token)
+        wait_until(lambda: node.status().events > had, "the first event")
+        node.stop()
+        write("rotated", new_token)
+        node.start()
+        wait_until(lambda: node.ledger()["streams"].get("connections_unauthenticated"), "a refusal")
+        give(producer, "after-" + new_token)
+        producer.stdin.close()
+        return producer
+
+    path = write("own", "first")
+    with Node("revoked", ingest__tcp__tokens_file=write("rotated", "first")) as node:
+        with revoked(WAIT_S, "second") as producer:
+            assert "no longer accepts the token" in producer.stderr.readline()
+            write("own", "second")
+            assert producer.wait(WAIT_S) == 0
+        with revoked(1, "third") as producer:
+            assert producer.wait(WAIT_S) == 3 and "(error 5)" in producer.stderr.read()
+
+
 def test_address():
     """keys over https: rotation, an outage, and a start during it"""
     old, new = Key("old"), Key("new", "EdDSA")

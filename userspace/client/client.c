@@ -525,24 +525,6 @@ void sluice_options_init(struct sluice_options *o)
                                   .ping_ms = CLIENT_PING_IDLE_MS };
 }
 
-/* Copies the options without the names of the files, which are not needed later. */
-static int tls_open(struct sluice_client *c, const struct sluice_options *o)
-{
-    const struct tls_files files = { o->ca, o->cert, o->key };
-    char sentence[TLS_ERROR_BYTES];
-    int rc;
-
-    c->options.ca = c->options.cert = c->options.key = NULL;
-    if (!o->ca && !o->cert && !o->key)
-        return 0;
-    if (!o->ca || !o->cert || !o->key)
-        return -EINVAL;
-    rc = tls_context_new(&c->tls, &files, sentence);
-    if (rc < 0)
-        client_say(c, 0, "%s", sentence);
-    return rc;
-}
-
 static int options_copy(struct sluice_client *c, const struct sluice_options *o)
 {
     c->options = *o;
@@ -561,14 +543,7 @@ static int options_copy(struct sluice_client *c, const struct sluice_options *o)
     c->options.addresses = NULL;
     c->options.producer = c->producer;
     c->options.token = c->token;
-    c->options.token_file = NULL;
-    if (o->token_file && !(c->token_file = strdup(o->token_file)))
-        return -ENOMEM;
-    int rc = token_load(c);
-
-    if (rc == 0)
-        rc = address_parse(c, o->addresses);
-    return rc < 0 ? rc : tls_open(c, o);
+    return address_parse(c, o->addresses) ?: credentials_open(c, o);
 }
 
 static void client_free(struct sluice_client *c)

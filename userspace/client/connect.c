@@ -3,7 +3,8 @@
  *
  * Thread:  the client's own; this is its main loop.
  * Errors:  the end of a connection is reported in one sentence, and the next attempt follows. If
- *          all servers in turn return -EACCES or -EPROTO, the client ends.
+ *          all servers in turn return -EACCES or -EPROTO, the client ends, unless credentials.c
+ *          decides to retry.
  */
 #include "client/internal.h"
 
@@ -114,6 +115,7 @@ static int connection_run(struct sluice_client *c)
         c->stats.connects++;
         c->welcome_address = c->at_address;
         pthread_mutex_unlock(&c->mutex);
+        credentials_accepted(c);
         client_say(c, 1, "connected to %s", conn->peer);
         rc = c->reading ? serve_reading(c) : serve_run(c);
         (void)feed_report_answered(c, NULL);
@@ -202,9 +204,10 @@ void connect_thread(void *arg)
         /* The server has accepted us before, so our certificate may have expired. Is there a new
          * one? */
         bool refused = (rc == -EACCES && !c->connection.welcome) || rc == -EPROTO;
+        const bool must_end = credentials_note_failure(c, rc, address_all_refuse(c, refused));
 
         /* After the Welcome, a protocol error is about our frames, and would come again. */
-        if (address_all_refuse(c, refused) || (rc == -EPROTO && c->connection.welcome)) {
+        if (must_end || (rc == -EPROTO && c->connection.welcome)) {
             client_fail(c, rc);
             break;
         }

@@ -40,7 +40,9 @@ bool sluice_has_untried(const struct sluice_client *c);
 unsigned sluice_welcome_address(const struct sluice_client *c);
 /* The room for events and their headers in one batch, by the last welcome. */
 size_t sluice_batch_bytes_max(struct sluice_client *c);
-/* Lifts retry_ms_max. */
+/* Has a server refused the credentials, and has a further round of attempts failed since? */
+bool sluice_is_refused(const struct sluice_client *c);
+/* Lifts retry_ms_max, except for refused credentials. */
 void sluice_retry_on(struct sluice_client *c);
 
 #endif

@@ -4,6 +4,7 @@
  * client.c   the functions of sluice.h and the requests that wait, under one mutex
  * connect.c  one connection after the other: Hello and Welcome, back-off
  * address.c  the server to connect to: names, each of which may stand for several addresses
+ * credentials.c  the token and the PEM files, and retries after they are refused
  * lookup.c getaddrinfo() without waiting for it
  * serve.c    the traffic of one connection: requests out, frames in, time-outs
  * reply.c    takes the frames of the server
@@ -123,8 +124,9 @@ struct sluice_client {
     unsigned addresses;
     char producer[CLIENT_PRODUCER_MAX + 1];
     uint8_t token[CLIENT_TOKEN_BYTES_MAX];
-    char *token_file;        /* NULL: it stays as it is */
-    struct tls_context *tls; /* NULL: plaintext */
+    char *token_file;              /* NULL: it stays as it is */
+    struct tls_context *tls;       /* NULL: plaintext */
+    uint32_t credentials_retry_ms; /* 0: none; sluice_retry_on() does not lift this limit */
     struct thread thread;
     int wake_fd;
 
@@ -177,10 +179,20 @@ struct sluice_client {
     _Atomic uint64_t withdrawn_last; /* of the last welcome */
     uint64_t stray_ns; /* since when no server could take anything; 0: the last one did */
     uint64_t random;
+    /* A welcome resets these two to 0. */
+    _Atomic uint64_t refused_attempts; /* failed connections since credentials were first refused */
+    uint64_t all_refused_ns;           /* when all servers had refused the credentials */
 };
 
-/* token.c. 0 or a negative errno, which it has said. */
-int token_load(struct sluice_client *c);
+/* credentials.c. The first two return 0 or a negative errno, and report an unusable file. */
+int credentials_open(struct sluice_client *c, const struct sluice_options *o);
+int credentials_load_token(struct sluice_client *c);
+/* Does this client connect again if all servers refuse its credentials? */
+bool credentials_are_retried(struct sluice_client *c);
+void credentials_accepted(struct sluice_client *c);
+/* Notes that a connection has ended with rc. all_refuse is the result of address_all_refuse().
+ * Returns true if the client must end. */
+bool credentials_note_failure(struct sluice_client *c, int rc, bool all_refuse);
 
 /* client.c: requests. All take the mutex themselves. */
 struct request *client_find(struct sluice_client *c, uint64_t number);

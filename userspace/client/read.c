@@ -327,6 +327,8 @@ int reading_refused(struct sluice_client *c, const sluice_v1_Error *error, int s
         end(c, -ENOENT, error->position);
         return -ECANCELED;
     case sluice_v1_ErrorCode_ERROR_READING_NOT_PERMITTED:
+        if (!c->connection.welcome && credentials_are_retried(c))
+            return -EACCES;
         end(c, -EACCES, "");
         return -ECANCELED;
     default:

@@ -485,7 +485,7 @@ int serve_greet(struct sluice_client *c, uint64_t deadline_ns)
     uint8_t frame[sizeof(hello) + 32];
     ssize_t bytes;
 
-    (void)token_load(c);
+    (void)credentials_load_token(c);
     hello.reads = c->reading != NULL && !reading_request(c->reading)->has_known;
     strcpy(hello.producer, c->producer);
     hello.types_wanted = true;

@@ -34,6 +34,12 @@
  * reports that for a frame. All waiting requests then get their callback with that status, and
  * every later sluice_send() returns it.
  *
+ * The client reads token_file, ca, cert and key again for each connection, also after a chdir(). If
+ * the files are missing, empty or do not match, the last valid ones stay in use. With token_file or
+ * retry_credentials, a client that a server has accepted before ends with -EACCES only retry_ms_max
+ * after all servers have refused it. That leaves time to replace the files. on_state gets each
+ * refusal.
+ *
  * Functions return 0 or a negative errno. They may be called from any number of threads at once,
  * sluice_send() and sluice_stats() also from the callbacks, where sluice_send() never waits.
  * C and C++. Link with -lsluice -lprotobuf-nanopb -lssl -lcrypto -lpthread.
@@ -133,6 +139,7 @@ struct sluice_options {
     int mark_batches; /* not 0: each batch names the producer, too (EventBatch.producer) */
     const char *token_file; /* instead of token: its first line. It is read for each connection, so
                              * a token that expires can be replaced there; may be NULL */
+    int retry_credentials;  /* not 0: retries refused credentials without token_file, too */
 };
 
 /* Fills in the defaults. */
@@ -140,7 +147,7 @@ void sluice_options_init(struct sluice_options *o);
 
 /* Starts the client's thread; does not wait for the connection. Copies all that options points to.
  * -EINVAL: an invalid address, length or durability, no on_receipt, or only some of ca, cert and
- * key. Errors in those files are reported to on_state first. The files are read here, once. */
+ * key. Errors in those files are reported to on_state first. */
 int sluice_open(struct sluice_client **ret, const struct sluice_options *options);
 
 /* Queues a batch: n (>= 1) serialized sluice.v1.Event messages. Copies them. Waits while the limits
@@ -218,7 +225,8 @@ struct sluice_subscription {
 };
 
 /* As sluice_open(), for a client that reads. Of the options about receipts and requests, it uses
- * only receipt_timeout_ms. -EINVAL also: no callback, or a text that is too long. */
+ * only receipt_timeout_ms, and retry_ms_max for refused credentials. -EINVAL also: no callback, or
+ * a text that is too long. */
 int sluice_subscribe(struct sluice_client **ret, const struct sluice_options *options,
                      const struct sluice_subscription *subscription);
 

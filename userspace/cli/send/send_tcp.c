@@ -245,6 +245,7 @@ static bool is_outlasting(struct send_tcp *t)
 /* True if no server has answered for too long, with a connection or without. */
 static bool is_lost(struct send_tcp *t, bool *ret_connected)
 {
+    const bool is_refused = sluice_is_refused(t->client) && sluice_failed(t->client) == 0;
     double patience_s = t->options->give_up_s;
     double silence_s = (double)sluice_silence_ms(t->client) / 1e3;
 
@@ -255,6 +256,7 @@ static bool is_lost(struct send_tcp *t, bool *ret_connected)
         patience_s = goes_on ? 0 : t->options->connect_timeout_s;
         silence_s = (double)(clock_monotonic_ns() - t->begun_ns) / (double)NS_PER_S;
     }
+    send_refusal_check(&t->is_refusal_reported, t->ever_connected && is_refused);
     send_stall_check(&t->stall, t->options, &t->totals);
     if (ret_connected)
         *ret_connected = t->connected;
@@ -689,6 +691,7 @@ int send_tcp_batch(struct send_tcp *t, const struct send_batch *batch)
 {
     t->is_checked |= t->check.question.sources_count > 0;
     int rc = part_send(t, batch, 0, batch->n);
+    bool is_connected;
 
     /* Waits for receipts before old pairs are forgotten: a batch's second check needs them. */
     if (rc == 0 &&
@@ -698,8 +701,10 @@ int send_tcp_batch(struct send_tcp *t, const struct send_batch *batch)
     }
     if (rc == -EAGAIN && send_is_interrupted())
         return 0;
-    if (rc == 0 && !t->given_up && !is_lost(t, NULL))
+    if (rc == 0 && !t->given_up && !is_lost(t, &is_connected)) {
+        t->has_late_batch = !is_connected;
         return 0;
+    }
     if (rc == 0 || rc == -EAGAIN)
         return unreachable(t, "the connection is lost");
     if (rc == -EACCES || rc == -EPROTO)
@@ -741,6 +746,9 @@ int send_tcp_settle(struct send_tcp *t)
         if (clock_monotonic_ns() > until_ns || sluice_silence_ms(t->client) > FINISH_SILENCE_MS)
             break;
     }
+    /* A batch that was queued during the retries of refused credentials fails like a later one. */
+    if (t->has_late_batch && sluice_failed(t->client) == -EACCES && missing_count(t) > 0)
+        return unreachable(t, "refused for good");
     return 0;
 }
 

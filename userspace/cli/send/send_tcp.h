@@ -59,6 +59,8 @@ struct send_tcp {
     pthread_mutex_t mutex, files_mutex;
     bool connected, ever_connected, given_up;
     uint64_t begun_ns;
+    bool is_refusal_reported;
+    bool has_late_batch; /* the last batch was queued while there was no connection */
     struct send_stall stall;
     const int *input_fd;
     uint64_t closed_ns; /* when its writer was first seen to be gone */

@@ -35,6 +35,16 @@ struct send_stall {
     bool is_reported;
 };
 
+/* Reports once for each outage that libsluice is retrying refused credentials. The report ignores
+ * --quiet, because only the user can end such an outage. */
+static inline void send_refusal_check(bool *is_reported, bool is_refused)
+{
+    if (is_refused && !*is_reported)
+        fprintf(stderr, "sluice: the cluster no longer accepts the token or the certificate; still "
+                        "trying, and reading their files again for each attempt\n");
+    *is_reported = is_refused;
+}
+
 /* Reports once that events have got no final answer for a long time, if no limit will end that. */
 static inline void send_stall_check(struct send_stall *s, const struct send_options *o,
                                     const struct send_totals *t)
