@@ -11,18 +11,21 @@ The manual is docs/send/python.md.
 import pkgutil
 
 from ._answer import Answer
+from ._batches import Batch
 from ._client import Client
 from ._errors import (AccessError, BarWarning, CutWarning, DataError, DateWarning, Error, GapWarning, HiddenRowsWarning,
                       IncompleteError, InUseError, LoadRange, PrecisionWarning, Refusal, RefusedError, RequestError,
-                      RetentionError, RollbackError, SendResult, StaleWarning, TLSError, UnavailableError, UpgradeError)
+                      RetentionError, RollbackError, SendResult, StaleWarning, TLSError, UnavailableError, UpgradeError,
+                      WindowFullError)
 from ._event import Event, Level
-from ._subscription import Subscription
+from ._subscription import Batches, Subscription
 
 __version__ = "0.6.0"
-__all__ = ["AccessError", "Answer", "BarWarning", "Client", "CutWarning", "DataError", "DateWarning", "Error", "Event",
-           "GapWarning", "HiddenRowsWarning", "IncompleteError", "InUseError", "Level", "LoadRange", "PrecisionWarning",
-           "Refusal", "RefusedError", "RequestError", "RetentionError", "RollbackError", "SendResult", "StaleWarning",
-           "Subscription", "TLSError", "UnavailableError", "UpgradeError"]
+__all__ = ["AccessError", "Answer", "BarWarning", "Batch", "Batches", "Client", "CutWarning", "DataError",
+           "DateWarning", "Error", "Event", "GapWarning", "HiddenRowsWarning", "IncompleteError", "InUseError", "Level",
+           "LoadRange", "PrecisionWarning", "Refusal", "RefusedError", "RequestError", "RetentionError",
+           "RollbackError", "SendResult", "StaleWarning", "Subscription", "TLSError", "UnavailableError",
+           "UpgradeError", "WindowFullError"]
 
 # protoc writes a program's own classes to sluice.v1, which this package must not hide.
 __path__ = pkgutil.extend_path(__path__, __name__)

@@ -1,23 +1,27 @@
 """The calls that a program makes: they check their arguments, and leave the work to the other modules."""
+import asyncio
+import math
 import numbers
 import os
 import pathlib
 import re
-import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import date, datetime, timedelta, tzinfo
 from typing import Any, Literal
 
-from . import _protobuf as pb, _values as values
+from . import _profile, _protobuf as pb, _values as values
 from ._answer import Answer
+from ._batches import Position
+from ._credentials import Path, TokenFile
 from ._errors import RequestError, SendResult
 from ._event import DETAILS, EPOCH
 from ._input import is_table, length
-from ._network import Cluster, Connection, Path
+from ._network import Cluster, Pool, parse
 from ._progress import Progress
 from ._rows import Rules
 from ._send import QUORUM, REGION, Sender
-from ._subscription import Subscription
+from ._send_async import Call, Courier
+from ._subscription import Claim, Subscription
 
 Names = str | Iterable[str] | None
 Time = str | datetime | date | int | None
@@ -30,7 +34,8 @@ JSON_NAMES = {name: re.sub("_(.)", lambda letter: letter[1].upper(), name)
               for detail in DETAILS.values() for name in detail.names}
 UNITS_S = {"s": 1, "sec": 1, "second": 1, "m": 60, "min": 60, "minute": 60, "h": 3600, "hour": 3600, "d": 86400,
            "day": 86400, "w": 604800, "week": 604800}
-REUSE_S = 10.0  # a connection is kept no longer, so that it learns of new types and tokens
+RETRY_S = 120.0
+DURABILITIES = {"quorum": QUORUM, "region": REGION}
 
 
 class Client:
@@ -38,38 +43,56 @@ class Client:
 
     addresses   Of any nodes: `HOST` or `HOST:PORT` for sending and subscribing, and `http(s)://HOST:PORT` for queries.
                 An address at the default port, 7400 or 7480, stands for both.
+    profile     The name, directory or file of a profile, as `sluice deploy` and `sluice dev` write it. The profile
+                supplies the addresses, `ca`, `cert`, `key` and `retry`, unless these are given.
     token       A token, or a function that gives the current one. `token_file` is read for each connection.
     ca          The cluster's CA. It switches TLS on, and so does `cert`, the client's certificate, with its `key`.
     insecure    Allows a token to travel in clear text beyond this machine.
     timeout     After so many seconds of silence, the client tries the next node.
     retry       After so many seconds without progress, `send` gives up. A query does so after `timeout`.
-                With `math.inf`, `send` outlasts any outage.
+                With `math.inf`, `send` outlasts any outage. The default is 120.
+    retry_credentials
+                A client that has worked before retries refused credentials for `retry` seconds. This is the default
+                with a profile, a `token_file` or a `token` function.
     progress    Shows long work on stderr. The default is to do so in a terminal and in a notebook.
     """
 
     def __init__(self, *addresses: str | Sequence[str], token: str | Callable[[], str] | None = None,
                  token_file: Path | None = None, ca: Path | None = None, cert: Path | None = None,
-                 key: Path | None = None, insecure: bool = False, timeout: float = 15.0, retry: float = 120.0,
-                 progress: bool | None = None) -> None:
-        self._idle: dict[tuple[int, bool], Connection] = {}  # by process, since a fork must not share them
+                 key: Path | None = None, insecure: bool = False, timeout: float = 15.0, retry: float | None = None,
+                 progress: bool | None = None, profile: Path | None = None,
+                 retry_credentials: bool | None = None) -> None:
+        self._pool = Pool()
+        self._couriers: dict[tuple[asyncio.AbstractEventLoop, bool, str], Courier] = {}
+        found = None if profile is None else _profile.load(profile)
+        if retry is None:
+            retry = math.inf if found and found.retries_forever else RETRY_S
         if token is not None and token_file is not None:
             raise RequestError("give either token or token_file")
         if not (timeout > 0 and retry >= 0):
             raise RequestError("timeout must be above 0, and retry at least 0")
         listed = [address for given in addresses for address in ([given] if isinstance(given, str) else given)]
-        self._cluster = Cluster(listed or ["localhost"], pathlib.Path(token_file).read_text if token_file else token,
-                                ca, cert, key, insecure, timeout, retry)
+        token = TokenFile(token_file) if token_file else token
+        if retry_credentials is None:
+            retry_credentials = callable(token) or found is not None
+        if found:
+            ca, cert, key = ca or found.ca, cert or found.cert, key or found.key
+        self._cluster = Cluster(listed if listed or found else ["localhost"], token, ca, cert, key, insecure, timeout,
+                                retry, retry_credentials)
+        if found:  # a port without an explicit address gets those of the profile
+            events, http = parse(found.ingest + found.http, bool(ca or cert))
+            self._cluster.events.addresses = self._cluster.events.addresses or events.addresses
+            self._cluster.http.addresses = self._cluster.http.addresses or http.addresses
         self._progress = progress
 
     def close(self) -> None:
         """Closes the connections that are kept for the next `send`. The client stays usable."""
-        while self._idle:
-            self._idle.popitem()[1].close()
+        self._pool.close()
 
     __del__ = close
 
     def __getstate__(self) -> dict[str, Any]:
-        return vars(self) | {"_idle": {}}
+        return vars(self) | {"_pool": Pool(), "_couriers": {}}
 
     def __enter__(self) -> "Client":
         return self
@@ -84,8 +107,8 @@ class Client:
              check: bool = True, generation: int | None = None) -> SendResult:
         """Stores rows as events, and returns when each has its receipt.
 
-        data            A dict, an Event, a pandas or Polars DataFrame, Arrow data, the path of a Parquet file, or an
-                        iterable of these.
+        data            A dict, an Event, the bytes of a serialized event, a pandas or Polars DataFrame, Arrow data, the
+                        path of a Parquet file, or an iterable of these.
         source, symbol, type
                         The values for rows that have none. With symbol="", trades and the like may lack theirs.
         time_zone       The zone of times that have none.
@@ -98,42 +121,49 @@ class Client:
         check           Raises RefusedError at the end if rows were refused.
         generation      Appends ~N to every id, so that corrected rows go in whole after `sluice withdraw`.
         """
-        for given, choices in ((other_columns, ("refuse", "skip", "keep")), (ids, ("content", "random")),
-                               (durability, ("quorum", "region"))):
-            if given not in choices:
-                raise RequestError(f"{given!r} is none of {', '.join(choices)}")
-        if generation is not None and not re.fullmatch("[1-9][0-9]{0,8}", str(generation)):
-            raise RequestError(f"generation is a whole number from 1 to 999999999, and not {generation!r}")
-        zone = values.zone(str(time_zone)) if time_zone else None
-        defaults = {name: value for name, value in (("source", source), ("symbol", symbol), ("type", type)) if value}
-        rules = Rules(defaults, rename or {}, other_columns, zone, ids == "random", is_table(data), symbol != "",
-                      id_suffix=f"~{generation}".encode() if generation else b"")
+        rules = send_rules(data, source, symbol, type, time_zone, rename, other_columns, ids, durability, generation)
         with Progress("sent", self._progress, length(data)) as progress:
-            kept = self._idle.pop((os.getpid(), history), None)
-            if kept and time.monotonic() - kept.opened > REUSE_S:
-                kept.close()
-                kept = None
-            sender = Sender(self._cluster, kept, history, REGION if durability == "region" else QUORUM, progress)
+            sender = Sender(self._cluster, self._pool.get(history), history, DURABILITIES[durability], progress)
             try:
                 result = sender.send(data, rules, check)
-                if (used := sender.connection) and used is self._idle.setdefault((os.getpid(), history), used):
-                    sender.connection = None
+                used, sender.connection = sender.connection, None
+                self._pool.put(history, used)
                 return result
             finally:
                 if sender.connection and not sender.is_abandoned:
                     sender.connection.close()
 
+    async def send_async(self, data: object, *, source: str | None = None, symbol: str | None = None,
+                         type: str | None = None, time_zone: str | None = None, rename: Mapping[str, str] | None = None,
+                         other_columns: Literal["refuse", "skip", "keep"] = "refuse",
+                         ids: Literal["content", "random"] = "content",
+                         durability: Literal["quorum", "region"] = "quorum", history: bool = False, check: bool = True,
+                         generation: int | None = None) -> SendResult:
+        """As `send`, for asyncio. `data` may also be an async iterable. Concurrent calls share one connection.
+
+        A plain iterator runs in the event loop, so it must not block. Rows of a cancelled call may be stored.
+        """
+        rules = send_rules(data, source, symbol, type, time_zone, rename, other_columns, ids, durability, generation)
+        key = asyncio.get_running_loop(), history, durability
+        if key not in self._couriers:
+            for other in list(self._couriers):
+                if other[0].is_closed():
+                    self._couriers.pop(other, None)
+            self._couriers[key] = Courier(self._cluster, self._pool, history, DURABILITIES[durability])
+        return await Call(self._couriers[key], rules).send(data, check)
+
     def subscribe(self, name: str | None = None, where: Pattern = None, *, start: Time = None, after: str | None = None,
-                  end: Time = None, time_zone: str | None = None, share: int = 0, shares: int = 0,
-                  after_epoch: int = 0) -> Subscription:
+                  end: Time = None, time_zone: str | None = None, share: int | Literal["any"] = 0, shares: int = 0,
+                  after_epoch: int = 0, wait_for_name: bool = False) -> Subscription:
         """The events that match a pattern, as they are committed.
 
         name            The cluster keeps the position under this name, so `start` and `after` count only once.
         start, end      "first" or "now", or a time as for `query` at which the log accepted events. By default, the
                         subscription begins when its loop does, and has no end.
-        after           A position or an ingestion id to continue after.
+        after           A position or an ingestion id to continue after. It may include the epoch, as "1-42-7@2" does.
         after_epoch     The subscription's `epoch` at that position. The node checks it against failovers.
-        share, shares   Takes this share of the symbols, counted from 0.
+        share, shares   Takes this share of the symbols, counted from 0. With a name, "any" waits for a free share.
+        wait_for_name   Waits while another program reads the name, and then takes over.
         """
         def moment(given: Time, word: str, field: int) -> bytes:
             if given is None or given == word:
@@ -146,11 +176,17 @@ class Client:
             except ValueError as e:
                 raise RequestError(str(e)) from None
 
-        if min(share, shares) < 0 or (after and start):
-            raise RequestError("give either start or after" if after and start else "a share cannot be negative")
-        request = pb.text(1, pattern(where)) + moment(end, "now", 5) + pb.number(7, share) + pb.number(8, shares)
-        return Subscription(self._cluster, name or "", request, moment(None if start == "now" else start, "first", 3),
-                            (after or "", after_epoch), end == "now")
+        if after and start:
+            raise RequestError("give either start or after")
+        if isinstance(share, str):
+            if share != "any" or not name or shares < 1 or after:
+                raise RequestError('share is a number, or "any" with a name and shares, and without after')
+        elif min(share, shares) < 0:
+            raise RequestError("a share cannot be negative")
+        claim = Claim(name or "", None if isinstance(share, str) else share, shares, wait_for_name or share == "any")
+        return Subscription(self._cluster, claim, pb.text(1, pattern(where)) + moment(end, "now", 5),
+                            moment(None if start == "now" else start, "first", 3),
+                            position_of(after or "", after_epoch), end == "now")
 
     def query(self, symbol: Names = None, *, type: Names = None, source: Names = None, start: Time = None,
               end: Time = None, where: Pattern = None, columns: Names = None, limit: int | None = None,
@@ -194,6 +230,30 @@ class Client:
                 given |= {"symbol": None, "where": {**where, "symbol": symbols}}
         return Answer(self._cluster, path, list(parameters(given, bool(given.get("time_zone")))), self._progress,
                       times)
+
+
+def send_rules(data: object, source: str | None, symbol: str | None, type: str | None, time_zone: str | None,
+               rename: Mapping[str, str] | None, other_columns: str, ids: str, durability: str,
+               generation: int | None) -> Rules:
+    for given, choices in ((other_columns, ("refuse", "skip", "keep")), (ids, ("content", "random")),
+                           (durability, ("quorum", "region"))):
+        if given not in choices:
+            raise RequestError(f"{given!r} is none of {', '.join(choices)}")
+    if generation is not None and not re.fullmatch("[1-9][0-9]{0,8}", str(generation)):
+        raise RequestError(f"generation is a whole number from 1 to 999999999, and not {generation!r}")
+    zone = values.zone(str(time_zone)) if time_zone else None
+    defaults = {name: value for name, value in (("source", source), ("symbol", symbol), ("type", type)) if value}
+    return Rules(defaults, rename or {}, other_columns, zone, ids == "random", is_table(data), symbol != "",
+                 id_suffix=f"~{generation}".encode() if generation else b"")
+
+
+def position_of(after: str, epoch: int) -> Position:
+    if "@" not in after:
+        return Position(after, epoch)
+    parts = re.fullmatch(r"([^@]+)@([0-9]{1,19})", after)
+    if not parts or epoch not in (0, int(parts[2])):
+        raise RequestError('a position with its epoch looks like "1-42-7@2", and takes no other after_epoch')
+    return Position(parts[1], int(parts[2]))
 
 
 def document(name: str, given: Any) -> str:

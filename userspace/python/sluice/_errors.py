@@ -79,14 +79,30 @@ class RefusedError(Error):
     result: SendResult
 
 
-class RollbackError(Error):
+class WindowFullError(Error):
+    """Too many calls of `send_async` are waiting for receipts. This call has sent nothing."""
+
+
+def with_epoch(position: str, epoch: int) -> str:
+    return f"{position}@{epoch}" if position and epoch else position
+
+
+class HasPosition:
+    position = ""
+    epoch = 0
+
+    @property
+    def position_with_epoch(self) -> str:
+        """`position` and `epoch` as one text for `after`, such as "1-42-7@2"."""
+        return with_epoch(self.position, self.epoch)
+
+
+class RollbackError(Error, HasPosition):
     """A forced failover or a restore has removed the events after `position` from the log."""
-    position = ""
 
 
-class RetentionError(Error):
+class RetentionError(Error, HasPosition):
     """Retention has removed events that the subscription wanted. The remaining ones follow `position`."""
-    position = ""
 
 
 class GapWarning(UserWarning):

@@ -19,8 +19,22 @@ class Level(NamedTuple):
     orders: int = 0
 
 
+class Received:
+    """Keeps an event's bytes in a slot, so that vars() and dataclasses.asdict() show only the event's fields."""
+    __slots__ = ("_raw",)
+    _raw: bytes
+
+    @property
+    def raw(self) -> bytes | None:
+        """The serialized sluice.v1.Event as it was received. None if the program has built the event."""
+        return getattr(self, "_raw", None)
+
+    def __getstate__(self) -> object:  # the oldest protocols of pickle do not save slots without it
+        return vars(self), {"_raw": self.raw}
+
+
 @dataclasses.dataclass(kw_only=True, repr=False)
-class Event:
+class Event(Received):
     """One event, with the members of docs/reference/events.md. Those that it does not have are None."""
     type: str
     time_ns: int
@@ -213,6 +227,8 @@ def read_event(data: bytes, own_types: Mapping[int, str]) -> Event:
         out["traceparent"] = f"00-{trace[:32]}-{trace[32:48]}-{trace[48:]}"
     if 12 in top:
         out.update(read_extra(top[12]))
-    return Event(**out, ingestion_id=added.get(1, b"").decode(), receive_time_ns=added.get(2), node=added.get(3),
-                 region=added.get(4), session=SESSIONS.get(added.get(5, 0)), record_time_ns=added.get(6),
-                 id_assigned=bool(added.get(7)), risk=dict(pb.fields(added[8])).get(1, 0) if 8 in added else None)
+    event = Event(**out, ingestion_id=added.get(1, b"").decode(), receive_time_ns=added.get(2), node=added.get(3),
+                  region=added.get(4), session=SESSIONS.get(added.get(5, 0)), record_time_ns=added.get(6),
+                  id_assigned=bool(added.get(7)), risk=dict(pb.fields(added[8])).get(1, 0) if 8 in added else None)
+    event._raw = data
+    return event

@@ -28,7 +28,7 @@ class Piece(NamedTuple):
 
 
 def is_event(data: Any) -> bool:
-    return isinstance(data, (Event, Mapping))
+    return isinstance(data, (Event, Mapping, bytes))
 
 
 def is_table(data: Any) -> bool:
@@ -41,10 +41,17 @@ def is_stream(data: Any) -> bool:
         hasattr(type(data), mark) for mark in ("num_rows", "iloc", "collect_schema"))
 
 
+def is_iterator(data: Any) -> bool:
+    """Can the data be read only once?"""
+    return hasattr(data, "__next__") or hasattr(data, "read_next_batch")
+
+
 def items_of(data: Any) -> Iterable[Any]:
     if is_event(data) or is_table(data):
         return [data]
     if not isinstance(data, Iterable):
+        if hasattr(data, "__aiter__"):
+            raise DataError("an async iterable needs `await client.send_async(...)`")
         raise DataError(f"{type(data).__name__} is neither an event, nor a table, nor an iterable of these")
     return data
 
@@ -67,9 +74,8 @@ def piece_of(item: Any, rules: Rules) -> Piece:
     return Piece("event", encode_event(item, rules)) if is_event(item) else Piece("table", item)
 
 
-def chunks(pieces: Iterable[Piece], rules: Rules) -> Iterator[Chunk]:
-    """A "pause" gives an empty chunk."""
-    row = 0
+def chunks(pieces: Iterable[Piece], rules: Rules, row: int = 0) -> Iterator[Chunk]:
+    """A "pause" gives an empty chunk. `row` is the number of the first row."""
     for kind, group in itertools.groupby(pieces, lambda piece: piece.kind):
         values = (piece.value for piece in group)
         if kind == "pause":

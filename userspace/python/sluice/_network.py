@@ -16,11 +16,11 @@ from typing import Any, NamedTuple, TypeVar
 from urllib.parse import urlsplit
 
 from . import _protobuf as pb
+from ._credentials import Path, PemFiles
 from ._errors import (AccessError, Error, InUseError, RequestError, RetentionError, RollbackError, TLSError,
                       UnavailableError, UpgradeError)
 
 T = TypeVar("T")
-Path = str | os.PathLike[str]
 EVENTS_PORT, HTTP_PORT = 7400, 7480
 CONNECT_S = 5.0
 # A dead machine does not answer a connect. If there are other servers, each timeout selects the next of these limits.
@@ -34,6 +34,8 @@ ERRORS: dict[int, type[Error]] = {
     13: RequestError, 14: RequestError, 15: RollbackError, 16: RetentionError, 18: AccessError, 20: InUseError}
 UNAUTHENTICATED = 5
 TOKEN_EXPIRED = 21  # a new connection may have a new token, so this is final only as the answer to a hello
+REFUSALS = (AccessError, TLSError)  # of credentials
+REUSE_S = 10.0  # a connection is kept no longer, so that it learns of new types and tokens
 log = logging.getLogger("sluice")
 
 
@@ -137,7 +139,8 @@ class Patience:
             raise UnavailableError(f"no node answers: {why}") from None
         waited = self.note_failure(why)
         if waited >= self.seconds:
-            raise UnavailableError(f"gave up after {waited:.0f} s: {why}") from None
+            kind = type(why) if isinstance(why, REFUSALS) else UnavailableError
+            raise kind(f"gave up after {waited:.0f} s: {why}") from None
         time.sleep(self.pause_s * random.uniform(0.5, 1))
         self.pause_s = min(self.pause_s * 2, 0.5)
         return waited
@@ -167,12 +170,23 @@ class Cluster:
     """All that a client needs to reach the nodes."""
 
     def __init__(self, addresses: Iterable[str], token: str | Callable[[], str] | None, ca: Path | None,
-                 cert: Path | None, key: Path | None, insecure: bool, timeout: float, retry: float) -> None:
+                 cert: Path | None, key: Path | None, insecure: bool, timeout: float, retry: float,
+                 retries_credentials: bool = False) -> None:
         self.events, self.http = parse(addresses, bool(ca or cert))
         self.get_token, self.insecure, self.timeout, self.retry = token, insecure, timeout, retry
-        self.ca, self.cert, self.key = ca, cert, key
+        self.pem_files, self.retries_credentials = PemFiles(ca, cert, key), retries_credentials
+        self.accepted: set[tuple[bool, bool]] = set()  # `history` and `reads` of the hellos that were welcomed
+        self.is_refusal_logged = False  # since the last welcome
         self.written = (0, 0)  # the highest epoch and index of a receipt
         self.timeouts: dict[Address, tuple[int, float]] = {}  # of recent connects: their count, and the last one's time
+
+    def note_refusal(self, error: Error, history: bool = False, reads: bool = False) -> None:
+        """Raises the error, unless it is to be retried. A right that the client has never had is not worth a wait."""
+        if not (self.retries_credentials and (history, reads) in self.accepted):
+            raise error
+        if not self.is_refusal_logged:
+            log.warning("the credentials are no longer accepted; reading them again for each attempt: %s", error)
+        self.is_refusal_logged = True
 
     def token(self, address: Address) -> str:
         if self.get_token is None:
@@ -208,8 +222,8 @@ class Cluster:
 
     def connect(self, address: Address, by_role: bool) -> socket.socket:
         """With `by_role`, the cluster's own CA vouches for a node by its role, and not by its host name."""
-        by_role = by_role and self.ca is not None
-        context = self.context(by_role) if address.tls else None
+        by_role = by_role and self.pem_files.ca is not None
+        context = self.pem_files.context(by_role) if address.tls else None
         s = self.dial(address)
         s.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if context:
@@ -220,21 +234,6 @@ class Cluster:
                 raise TLSError("the server's certificate is not that of a node")
         s.settimeout(self.timeout)
         return s
-
-    def context(self, by_role: bool) -> ssl.SSLContext:
-        """The files are read for each connection, so that they can be renewed."""
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        context.check_hostname = not by_role
-        try:
-            if self.ca:
-                context.load_verify_locations(self.ca)
-            else:
-                context.load_default_certs()
-            if self.cert:
-                context.load_cert_chain(self.cert, self.key)
-        except OSError as e:
-            raise TLSError(f"cannot load ca={self.ca}, cert={self.cert}, key={self.key}: {e}") from None
-        return context
 
 
 class Connection:
@@ -266,6 +265,11 @@ class Connection:
         self.freshness: bytes | None = dict(welcome).get(13)  # None: the node sends no heartbeats
         names = [dict(pb.fields(value)) for field, value in welcome if field == 7]
         self.types: dict[int, str] = {name[1]: name[2].decode() for name in names}
+        cluster.accepted.add((history, reads))
+        cluster.is_refusal_logged = False
+
+    def type_numbers(self) -> dict[str, int]:
+        return {name.lower(): number for number, name in self.types.items()}
 
     def close(self) -> None:
         self.selector.close()
@@ -332,6 +336,29 @@ class Connection:
                 raise ConnectionError("the node has closed the connection")
             self.input += data
             self.silent_s = 0.0
+
+
+class Pool:
+    """Keeps a connection between two calls that send. Any thread may use it."""
+
+    def __init__(self) -> None:
+        self.idle: dict[tuple[int, bool], Connection] = {}  # by process, since a fork must not share them
+
+    def get(self, history: bool) -> Connection | None:
+        kept = self.idle.pop((os.getpid(), history), None)
+        if kept and time.monotonic() - kept.opened > REUSE_S:
+            kept.close()
+            return None
+        return kept
+
+    def put(self, history: bool, used: Connection | None) -> None:
+        if used and used is not self.idle.setdefault((os.getpid(), history), used):
+            used.close()
+
+    def close(self) -> None:
+        for key in list(self.idle):
+            if kept := self.idle.pop(key, None):
+                kept.close()
 
 
 def error_of(fields: dict[int, Any], is_hello: bool) -> Error:

@@ -50,6 +50,21 @@ def read_varint(data: bytes | bytearray, at: int) -> tuple[int, int]:
     raise ValueError("a varint is too long")
 
 
+def split(data: bytes) -> list[tuple[int, bytes]]:
+    """The tag of each field, and all bytes of that field."""
+    out, at = [], 0
+    for _ in fields(data):  # which has checked the message
+        tag, end = read_varint(data, at)
+        if tag & 7 in (1, 5):
+            end += 8 if tag & 7 == 1 else 4
+        else:
+            value, end = read_varint(data, end)
+            end += value if tag & 7 == 2 else 0
+        out.append((tag, data[at:end]))
+        at = end
+    return out
+
+
 def fields(data: bytes) -> list[tuple[int, Any]]:
     """The numbers and values of a message's fields. A value is an int or bytes."""
     out: list[tuple[int, Any]] = []

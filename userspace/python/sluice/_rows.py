@@ -34,6 +34,7 @@ TELLTALES = {"price": "trade", "cancels": "trade", "bid_price": "quote", "ask_pr
 NEEDED = {"trade": ("price", "size"), "bar": ("open", "high", "low", "close", "length_ns")}
 SIDES = {"buy": 1, "b": 1, "1": 1, "sell": 2, "s": 2, "2": 2, "n": 0}
 ROUGH = "rough_"  # before the name of a time: a second column for it, which may have only microseconds
+TYPE_TAG, SOURCE_TAG, ID_TAG, ENRICHMENT_TAG = 0x08, 0x12, 0x1a, 0x7a
 ID_DISTANCE = 1 << 18
 NO_SYMBOL = 'give symbol="NAME" or rename={"COLUMN": "symbol"}, or symbol="" for events that have none'
 DROPPED_BEFORE = ('. Release 0.3 skipped %s by itself: if it has stored these rows, give "skip", because rename would '
@@ -46,6 +47,10 @@ class Encoded(NamedTuple):
     ident: bytes
     rest: bytes
     apart: bytes
+
+
+class Serialized(Encoded):
+    """An event that the program has serialized, so the layout of `rest` is not known."""
 
 
 class Chunk(NamedTuple):
@@ -319,12 +324,36 @@ def source_of(event: bytes) -> bytes:
 def amends(event: bytes) -> bool:
     """Is this field of an EventBatch a cancel or a correction?"""
     trade = DETAILS["trade"]
-    given = pb.fields(dict(pb.fields(pb.fields(event)[0][1])).get(trade.field, b""))
-    return any(trade.names[field - 1] in ("cancels", "corrects") for field, _ in given)
+    try:
+        given = pb.fields(dict(pb.fields(pb.fields(event)[0][1])).get(trade.field, b""))
+    except (ValueError, TypeError):  # the program has serialized the event, and the node will refuse it
+        return False
+    return any(name in ("cancels", "corrects") for field, _ in given for name in trade.names[field - 1:field])
 
 
-def encode_event(event: Event | Mapping[str, Any], rules: Rules) -> Encoded | str:
+def split_serialized(data: bytes, rules: Rules) -> Encoded | str:
+    """Drops the enrichment of a received event. Other fields keep their bytes, and the node checks them."""
+    first: dict[int, Any] = {}
+    rest = []
+    try:
+        for tag, field in pb.split(data):
+            if tag in (TYPE_TAG, SOURCE_TAG, ID_TAG) and tag not in first:
+                first[tag] = pb.fields(field)[0][1]
+            elif tag != ENRICHMENT_TAG:
+                rest.append(field)
+    except ValueError as e:
+        return f"the bytes are not a serialized event: {e}"
+    source = first.get(SOURCE_TAG) or rules.defaults.get("source")
+    if not (source and first.get(TYPE_TAG)):
+        return "type is missing" if source else "source is missing"
+    head = pb.number(1, first[TYPE_TAG]) + pb.text(2, source)
+    return Serialized(head, first.get(ID_TAG, b""), b"".join(rest), b"")
+
+
+def encode_event(event: Event | Mapping[str, Any] | bytes, rules: Rules) -> Encoded | str:
     """A text says why it is invalid."""
+    if isinstance(event, bytes):
+        return split_serialized(event, rules)
     given = {name: v for name, v in event.to_dict().items() if name not in ADDED} if isinstance(event, Event) else event
     cells = list(given.values())
     try:
@@ -344,6 +373,6 @@ def chunk_of(events: Iterable[Encoded | str], first_row: int, rules: Rules) -> C
         ident = ident or rules.ids([head + rest])[0].encode()
         chunk.events.append(pb.message(1, head + pb.text(3, ident + rules.id_suffix) + rest + apart))
         rules.note_head(head)
-        if rules.hidden:
+        if rules.hidden and not isinstance(event, Serialized):
             rules.hidden.check([(number, head, rest)])
     return chunk

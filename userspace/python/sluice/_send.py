@@ -3,19 +3,20 @@
 Every event has an id, so sending it again is harmless. After a failure nothing new is sent until all receipts are in,
 and then the oldest events go first.
 """
+import abc
 import bisect
 import collections
 import functools
 import itertools
 import warnings
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
 from . import _protobuf as pb
 from ._errors import HiddenRowsWarning, LoadRange, Refusal, RefusedError, RollbackError, SendResult, UnavailableError
 from ._hidden import HiddenBars
-from ._input import Handover, chunks, is_at_hand, is_table, items_of, piece_of
-from ._network import Cluster, Connection, Patience, log
+from ._input import Handover, chunks, is_at_hand, is_iterator, is_table, items_of, piece_of
+from ._network import REFUSALS, Cluster, Connection, Patience, log
 from ._progress import Progress
 from ._rows import Chunk, Rules, amends, source_of
 
@@ -43,8 +44,10 @@ REASONS = {
     9: ("TIMESTAMP_PAST", "the event is older than the setting skew.past_ms allows; history=True loads the past"),
     10: ("TIMESTAMP_FUTURE", "the time is in the future; is its zone right?"),
     11: ("VALUE_OUT_OF_RANGE", "a price, a size or another value is outside its range"),
+    12: ("ENRICHMENT_PRESENT", "the serialized event uses field 15, which belongs to Sluice"),
     13: ("ID_CONFLICT", "a different event with this source and id is already stored"),
     18: ("BATCH_TOO_LARGE", "the event is too large for a batch"),
+    19: ("FIELD_REPEATED", "the serialized event has a field twice"),
     20: ("SAMPLED_OUT", "the settings keep only a sample of this type"),
     21: ("RATE_LIMITED", "the rate limit of this type is reached"),
     25: ("SOURCE_NOT_PERMITTED", "this sender may not write to this source"),
@@ -95,41 +98,67 @@ class Load:
         return f"\nTo withdraw what this call has stored{doubt}:{commands}\n{caution}" if commands else ""
 
 
-class Sender:
-    """One call of `send`. The caller takes or closes `connection` afterwards, unless `is_abandoned`."""
+class Tally:
+    """The results of the rows of one call."""
 
-    def __init__(self, cluster: Cluster, connection: Connection | None, history: bool, durability: int,
-                 progress: Progress) -> None:
-        self.cluster, self.connection, self.progress = cluster, connection, progress
-        self.history, self.durability = history, durability
-        self.patience = Patience(cluster.events, cluster.retry)
-        self.waiting: collections.deque[Batch] = collections.deque()
-        self.sent: dict[int, Batch] = {}
-        self.requests = 0
-        self.is_abandoned = False  # the call has ended, and its thread has not
-        self.trouble: object = None  # why batches must be sent again
-        self.stray_s = STRAY_S
+    def __init__(self) -> None:
         self.result = SendResult()
         self.load = Load()
-        self.sources: set[bytes] = set()  # Rules.sources
         self.epoch = self.epoch_at_risk = 0  # the latest one, and the first with a receipt from only one region
 
-    def send(self, data: Any, rules: Rules, check: bool) -> SendResult:
-        self.sources = rules.sources
+    def done(self) -> int:
+        return self.result.accepted + self.result.duplicates + self.result.refused
+
+    def refuse(self, row: int, reason: str, message: str) -> None:
+        self.result.refused += 1
+        if len(self.result.refusals) < REFUSALS_MAX:
+            self.result.refusals.append(Refusal(row, reason, message))
+
+    def count_stored(self, accepted: int, duplicates: int, receipt: dict[int, Any]) -> None:
+        stored = accepted + duplicates
+        self.result.accepted += accepted
+        self.result.duplicates += duplicates
+        self.result.degraded += stored if receipt.get(6) == DEGRADED else 0
+        if stored and (epoch := receipt.get(2, 0)):
+            self.epoch = max(self.epoch, epoch)
+            if receipt.get(6) != REGION:
+                self.epoch_at_risk = min(self.epoch_at_risk or epoch, epoch)
+
+    def passes(self, data: Any, rules: Rules, is_read_once: bool) -> Iterator[None]:
+        """Yields for each pass that the caller must make over the data. A failover during a pass requires another."""
         if is_table(data) or isinstance(data, (list, tuple)):  # a live feed repeats a bar while its period lasts
             rules.hidden = HiddenBars()
-        try:
-            self.send_all(data, rules)
-        except BaseException as e:
-            self.load.is_complete &= not self.sent and not self.waiting
-            if self.load.ranges and hasattr(e, "add_note"):  # from Python 3.11 on
-                e.add_note(self.load.advice().lstrip())
-            raise
+        rows_before = 0
+        while True:
+            self.result, self.epoch_at_risk = SendResult(), 0
+            rules.rewind()
+            yield
+            is_used_up = self.done() < rows_before  # such as a list of readers, which a second pass finds empty
+            if self.epoch_at_risk in (0, self.epoch) and not is_used_up:
+                break
+            rows_before = self.done()
+            if is_used_up or is_read_once:
+                raise RollbackError("the other region has taken over, and may lack rows that had a receipt: send all "
+                                    'rows again, or use durability="region"')
+
+    def annotate(self, error: BaseException, lacks_receipts: bool) -> None:
+        self.load.is_complete &= not lacks_receipts
+        if self.load.ranges and hasattr(error, "add_note"):  # from Python 3.11 on
+            error.add_note(self.load.advice().lstrip())
+
+    def log_stop(self, why_unfinished: object) -> None:
+        if why_unfinished:
+            log.warning("send has stopped after %d rows, and later ones may not be stored: %s", self.done(),
+                        why_unfinished)
+        for row, _, message in self.result.refusals[:1]:
+            log.warning("%d rows were refused, such as row %d: %s", self.result.refused, row, message)
+
+    def conclude(self, rules: Rules, check: bool) -> SendResult:
         result = self.result
         result.refusals.sort()
         result.withdraw, result.withdraw_complete = self.load.listed(), self.load.is_complete
         if rules.hidden and rules.hidden.warning:
-            warnings.warn(rules.hidden.warning + self.load.advice(), HiddenRowsWarning, 3)
+            warnings.warn(rules.hidden.warning + self.load.advice(), HiddenRowsWarning, 4)
         if check and result.refused:
             raise self.refused_error(rules)
         return result
@@ -150,59 +179,33 @@ class Sender:
         error.result = result
         return error
 
-    def send_all(self, data: Any, rules: Rules) -> None:
-        rows_before = 0
-        while True:
-            self.result, self.epoch_at_risk = SendResult(), 0
-            rules.rewind()
-            try:
-                self.run(data, rules)
-            except UnavailableError as e:
-                if not self.requests:
-                    raise
-                raise UnavailableError(f"{e}. {self.done():,} rows are done, and later ones may be stored") from None
-            is_used_up = self.done() < rows_before  # such as a list of readers, which a second pass finds empty
-            if self.epoch_at_risk in (0, self.epoch) and not is_used_up:
-                break
-            rows_before = self.done()
-            if is_used_up or hasattr(data, "__next__") or hasattr(data, "read_next_batch"):
-                raise RollbackError("the other region has taken over, and may lack rows that had a receipt: send all "
-                                    'rows again, or use durability="region"')
 
-    def done(self) -> int:
-        return self.result.accepted + self.result.duplicates + self.result.refused
+class Pipeline(abc.ABC):
+    """Sends chunks until each row has a result, and gives the results to its subclass."""
 
-    def run(self, data: Any, rules: Rules) -> None:
+    def __init__(self, cluster: Cluster, connection: Connection | None, history: bool, durability: int) -> None:
+        self.cluster, self.connection = cluster, connection
+        self.history, self.durability = history, durability
+        self.patience = Patience(cluster.events, cluster.retry)
+        self.waiting: collections.deque[Batch] = collections.deque()
+        self.sent: dict[int, Batch] = {}
+        self.requests = 0
+        self.is_abandoned = False  # the call has ended, and its thread has not
+        self.trouble: object = None  # why batches must be sent again
+        self.stray_s = STRAY_S
+
+    @abc.abstractmethod
+    def count(self, batch: Batch, fields: list[tuple[int, Any]]) -> None:
+        """Takes a receipt, for the sake of the batch's stored rows."""
+
+    @abc.abstractmethod
+    def refuse(self, row: int, reason: str, message: str) -> None:
+        """Takes a final refusal."""
+
+    def connect(self) -> Connection:
         while not (connection := self.connection):
             self.step(True)
-        rules.own_types = {name.lower(): number for number, name in connection.types.items()}
-        if is_at_hand(items := items_of(data)):
-            self.deliver(chunks((piece_of(item, rules) for item in items), rules), connection)
-        else:
-            self.follow(items, Handover(rules, functools.partial(self.deliver, connection=connection)))
-
-    def follow(self, items: Iterable[Any], handover: Handover) -> None:
-        """What the iterator has given is stored also if it raises, and after Ctrl-C."""
-        try:
-            handover.take(items)
-            handover.finish(None)
-        except BaseException as e:
-            self.settle(handover, None if isinstance(e, Exception) else self.cluster.timeout)
-            raise
-        if handover.error:
-            raise handover.error
-
-    def settle(self, handover: Handover, seconds: float | None) -> None:
-        """Waits for the receipts, or for another Ctrl-C. Logs what the exception under way does not tell."""
-        try:
-            handover.finish(seconds)
-        finally:
-            self.is_abandoned = not handover.has_ended.is_set()
-            if self.is_abandoned or handover.error:
-                log.warning("send has stopped after %d rows, and later ones may not be stored: %s", self.done(),
-                            handover.error or self.trouble or "they have no receipt yet")
-            for row, _, message in self.result.refusals[:1]:
-                log.warning("%d rows were refused, such as row %d: %s", self.result.refused, row, message)
+        return connection
 
     def deliver(self, given: Iterable[Chunk], connection: Connection) -> None:
         """The batches keep to the limits of this connection."""
@@ -226,11 +229,11 @@ class Sender:
 
     def step(self, wait: bool) -> None:
         """Connects, sends what it may, and takes a receipt if it has to `wait` or cannot send all."""
+        if self.trouble and not self.sent:
+            self.pause()
         if self.is_abandoned:
             self.leave()
             raise UnavailableError("the call has ended")
-        if self.trouble and not self.sent:
-            self.pause()
         try:
             if not self.connection:
                 self.connection = self.cluster.events.first(lambda at: Connection(self.cluster, at, self.history))
@@ -247,11 +250,17 @@ class Sender:
                 if receipt is None:
                     raise TimeoutError(f"no receipt within {self.cluster.timeout:g} s")
                 self.take(receipt)
+        except REFUSALS as e:
+            self.cluster.note_refusal(e, self.history)
+            self.lose_connection(e)
         except OSError as e:
-            self.trouble = f"{self.connection.address}: {e}" if self.connection else e
-            self.waiting.extend(batch._replace(is_repeated=True) for batch in self.sent.values())
-            self.sent.clear()
-            self.leave()
+            self.lose_connection(f"{self.connection.address}: {e}" if self.connection else e)
+
+    def lose_connection(self, why: object) -> None:
+        self.trouble = why
+        self.waiting.extend(batch._replace(is_repeated=True) for batch in self.sent.values())
+        self.sent.clear()
+        self.leave()
 
     def without_cancels(self, batch: Batch) -> Batch:
         kept = Batch([], [], batch.is_repeated)
@@ -265,7 +274,6 @@ class Sender:
         return kept
 
     def pause(self) -> None:
-        self.progress.update(self.done(), f"waiting: {self.trouble}")
         waited = self.patience.wait(self.trouble)
         if waited >= self.stray_s:
             self.stray_s = waited + STRAY_S
@@ -305,16 +313,74 @@ class Sender:
         if len(again.rows) < len(batch.rows):
             self.patience.reset()
             self.stray_s = STRAY_S
+        if (receipt.get(7) or receipt.get(8)) and receipt.get(2):
+            self.cluster.written = max(self.cluster.written, (receipt[2], receipt.get(4, 0)))
+        self.count(batch, fields)
+
+
+class Sender(Tally, Pipeline):
+    """One call of `send`. The caller takes or closes `connection` afterwards, unless `is_abandoned`."""
+
+    def __init__(self, cluster: Cluster, connection: Connection | None, history: bool, durability: int,
+                 progress: Progress) -> None:
+        Tally.__init__(self)
+        Pipeline.__init__(self, cluster, connection, history, durability)
+        self.progress = progress
+        self.sources: set[bytes] = set()  # Rules.sources
+
+    def send(self, data: Any, rules: Rules, check: bool) -> SendResult:
+        self.sources = rules.sources
+        try:
+            self.send_all(data, rules)
+        except BaseException as e:
+            self.annotate(e, bool(self.sent or self.waiting))
+            raise
+        return self.conclude(rules, check)
+
+    def send_all(self, data: Any, rules: Rules) -> None:
+        for _ in self.passes(data, rules, is_iterator(data)):
+            try:
+                self.run(data, rules)
+            except UnavailableError as e:
+                if not self.requests:
+                    raise
+                raise UnavailableError(f"{e}. {self.done():,} rows are done, and later ones may be stored") from None
+
+    def run(self, data: Any, rules: Rules) -> None:
+        connection = self.connect()
+        rules.own_types = connection.type_numbers()
+        if is_at_hand(items := items_of(data)):
+            self.deliver(chunks((piece_of(item, rules) for item in items), rules), connection)
+        else:
+            self.follow(items, Handover(rules, functools.partial(self.deliver, connection=connection)))
+
+    def follow(self, items: Iterable[Any], handover: Handover) -> None:
+        """What the iterator has given is stored also if it raises, and after Ctrl-C."""
+        try:
+            handover.take(items)
+            handover.finish(None)
+        except BaseException as e:
+            self.settle(handover, None if isinstance(e, Exception) else self.cluster.timeout)
+            raise
+        if handover.error:
+            raise handover.error
+
+    def settle(self, handover: Handover, seconds: float | None) -> None:
+        """Waits for the receipts, or for another Ctrl-C. Logs what the exception under way does not tell."""
+        try:
+            handover.finish(seconds)
+        finally:
+            self.is_abandoned = not handover.has_ended.is_set()
+            self.log_stop(handover.error or (self.is_abandoned and (self.trouble or "they have no receipt yet")))
+
+    def pause(self) -> None:
+        self.progress.update(self.done(), f"waiting: {self.trouble}")
+        super().pause()
+
+    def count(self, batch: Batch, fields: list[tuple[int, Any]]) -> None:
+        receipt = dict(fields)
         self.note_records(batch, fields)
-        stored = receipt.get(7, 0) + receipt.get(8, 0)
-        self.result.accepted += receipt.get(7, 0)
-        self.result.duplicates += receipt.get(8, 0)
-        self.result.degraded += stored if receipt.get(6) == DEGRADED else 0
-        if stored and (epoch := receipt.get(2, 0)):
-            self.epoch = max(self.epoch, epoch)
-            self.cluster.written = max(self.cluster.written, (epoch, receipt.get(4, 0)))
-            if receipt.get(6) != REGION:
-                self.epoch_at_risk = min(self.epoch_at_risk or epoch, epoch)
+        self.count_stored(receipt.get(7, 0), receipt.get(8, 0), receipt)
         if not self.trouble:
             self.progress.update(self.done())
 
@@ -337,8 +403,3 @@ class Sender:
             if batch.is_repeated and exception[2] == DUPLICATE:
                 index = dict(pb.fields(exception.get(3, b""))).get(1, 0)
                 self.load.add_original(source_of(batch.events[exception.get(1, 0)]), (epoch, index))
-
-    def refuse(self, row: int, reason: str, message: str) -> None:
-        self.result.refused += 1
-        if len(self.result.refusals) < REFUSALS_MAX:
-            self.result.refusals.append(Refusal(row, reason, message))

@@ -1,18 +1,25 @@
 """Follows the log over the port for events, as docs/read/subscriptions.md describes it."""
+import abc
 import asyncio
+import collections
 import concurrent.futures
 import math
 import secrets
+import threading
 import time
 import warnings
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Generator, Iterator
+from typing import Generic, NamedTuple, TypeVar
 
 from . import _protobuf as pb
-from ._errors import GapWarning, InUseError, RetentionError, RollbackError, StaleWarning
+from ._batches import Batch, Commits, Position
+from ._errors import GapWarning, HasPosition, InUseError, RequestError, RetentionError, RollbackError, StaleWarning
 from ._event import Event, read_event
 from ._finder import Finder, Freshness
-from ._network import Cluster, Connection, Patience, log
+from ._network import REFUSALS, Cluster, Connection, Patience, log
 
+T = TypeVar("T")
+Outcome = str | RollbackError | RetentionError  # the position after a frame, or an error that moves the position
 POLL_S = 0.25  # so soon a loop notices close(), and its thread that it was cancelled
 ACK_S = 0.1
 BEHIND_S = 0.02
@@ -21,50 +28,99 @@ HEARTBEAT_S = 3.0
 SILENCE_S_MIN, SILENCE_S_MAX = 3.0, 10.0  # the client's timeout counts within these limits
 
 
-class Subscription:
+class Claim(NamedTuple):
+    """The name and share that a subscription asks for."""
+    name: str
+    share: int | None  # None: any free share
+    shares: int
+    waits: bool
+
+
+class Subscription(HasPosition):
     """Events in the order of the log, for `for` and `async for`.
 
     The loop has finished with an event when it asks for the next one. `position` is the place after the last such
     event, and another loop over the same subscription continues there. `epoch` is that of the log which has given it.
+    With share="any", `share` is the share of the last events, and None before the subscription has got a share.
     """
 
-    def __init__(self, cluster: Cluster, name: str, request: bytes, start: bytes, after: tuple[str, int],
+    def __init__(self, cluster: Cluster, claim: Claim, request: bytes, start: bytes, after: Position,
                  ends_now: bool) -> None:
         self.position, self.epoch = after
-        self._cluster, self._name, self._start, self._ends_now = cluster, name, start, ends_now
-        self._request = request + (pb.text(9, name) + pb.fixed(10, secrets.randbits(64) | 1) if name else b"")
+        self.share = claim.share
+        self._cluster, self._claim, self._start, self._ends_now = cluster, claim, start, ends_now
+        self._request = request + pb.number(8, claim.shares)
+        if claim.name:
+            self._request += pb.text(9, claim.name) + pb.fixed(10, secrets.randbits(64) | 1)
+        self._interrupted: Commits | None = None  # of a loop over batches that a rollback or retention has ended
         self._is_closed = False
 
     def close(self) -> None:
-        """Ends the loop when it has finished with its current event. Any thread may call this."""
+        """Ends the loop when it has finished with its current event or batch. Any thread may call this."""
         self._is_closed = True
 
+    def batches(self, size: int = 1000, wait: float = 0.1) -> "Batches":
+        """Lists of 1 to `size` events. A batch waits at most `wait` seconds after its first event for further ones.
+
+        The position moves only with `Batch.commit()`, and another loop continues after the last commit.
+        """
+        if not (size >= 1 and wait >= 0):
+            raise RequestError("size must be at least 1, and wait at least 0")
+        return Batches(self, int(size), wait)
+
     def __iter__(self) -> Iterator[Event]:
-        reader = Reader(self)
-        try:
-            while reader.goes_on():
-                yield from reader.deliver(*reader.poll())
-        finally:
-            reader.close()
+        return read(lambda: EventReader(self))
 
-    async def __aiter__(self) -> AsyncIterator[Event]:
-        reader = Reader(self)
-        thread = concurrent.futures.ThreadPoolExecutor(1, "sluice")  # one, so that close() comes after a poll()
-        try:
-            while reader.goes_on():
-                for event in reader.deliver(*await asyncio.wrap_future(thread.submit(reader.poll))):
-                    yield event
-        finally:
-            closed = thread.submit(reader.close)
-            thread.shutdown(wait=False)
-            await asyncio.shield(asyncio.wrap_future(closed))
+    def __aiter__(self) -> AsyncIterator[Event]:
+        return read_async(lambda: EventReader(self))
 
 
-class Reader:
+class Batches:
+    """The batches of a subscription, for `for` and `async for`."""
+
+    def __init__(self, subscription: Subscription, size: int, wait_s: float) -> None:
+        self._open = lambda: BatchReader(subscription, size, wait_s)
+
+    def __iter__(self) -> Generator[Batch, None, None]:
+        return read(self._open)
+
+    def __aiter__(self) -> AsyncGenerator[Batch, None]:
+        return read_async(self._open)
+
+
+def read(open_reader: Callable[[], "Reader[T]"]) -> Generator[T, None, None]:
+    reader = open_reader()
+    try:
+        while reader.goes_on():
+            yield from reader.deliver(*reader.poll())
+    finally:
+        reader.close()
+
+
+async def read_async(open_reader: Callable[[], "Reader[T]"]) -> AsyncGenerator[T, None]:
+    reader = open_reader()
+    thread = concurrent.futures.ThreadPoolExecutor(1, "sluice")  # one, so that close() comes after a poll()
+    try:
+        while reader.goes_on():
+            for item in reader.deliver(*await asyncio.wrap_future(thread.submit(reader.poll))):
+                yield item
+    finally:
+        closed = thread.submit(reader.close)
+        thread.shutdown(wait=False)
+        await asyncio.shield(asyncio.wrap_future(closed))
+
+
+class Reader(abc.ABC, Generic[T]):
     """The connections of one loop. Only poll() and close() wait."""
 
     def __init__(self, subscription: Subscription) -> None:
-        self.of, self.cluster = subscription, subscription._cluster
+        self.of, self.cluster, self.claim = subscription, subscription._cluster, subscription._claim
+        subscription._interrupted = None
+        self.asked_share = subscription.share or 0
+        self.share = subscription.share  # the positions belong to this share, and must not be sent for another
+        self.busy_attempts = 0  # that have found the name in use, in a row
+        self.refusal_patience = Patience(self.cluster.events, self.cluster.retry)
+        self.is_idle = False  # the last poll() has found no frame
         self.connection: Connection | None = None
         self.patience = Patience(self.cluster.events, self.cluster.retry)
         self.finder: Finder | None = None
@@ -75,26 +131,45 @@ class Reader:
         self.has_begun = self.has_ended = False
         self.written = self.cluster.written if subscription._ends_now else (0, 0)
         self.behind_since = 0.0
-        self.epoch = 0  # of the last frame; after a RetentionError, of its node
+        self.epoch = 0  # of the last frame
+
+    @abc.abstractmethod
+    def resume_position(self) -> Position:
+        """Where a new connection continues."""
+
+    @abc.abstractmethod
+    def processed(self) -> str:
+        """The position to acknowledge."""
+
+    @abc.abstractmethod
+    def forget_positions(self) -> None:
+        """Prepares for another share."""
+
+    @abc.abstractmethod
+    def deliver(self, events: list[Event], position: Outcome) -> Iterator[T]:
+        """Takes the result of poll(), on the program's thread."""
 
     def goes_on(self) -> bool:
         return not (self.has_ended or self.of._is_closed)
 
-    def poll(self) -> tuple[list[Event], str | RollbackError | RetentionError]:
+    def poll(self, seconds: float = POLL_S) -> tuple[list[Event], Outcome]:
         """The events of the next frame, and the position after them; nothing if none comes soon.
 
         An error that moves the position is left to deliver(), so that a cancelled task does not miss it.
         """
         try:
             self.connection = self.connect()
-            frame = self.connection.receive(5, POLL_S)
+            frame = self.connection.receive(5, seconds)
+            self.is_idle = frame is None
+            if frame is not None:
+                self.refusal_patience.reset()
             if frame is None:
                 self.check_silence(self.connection)
             elif 7 in dict(frame):
                 self.take_heartbeat(self.connection, Freshness.read(dict(frame)[7]))
             else:
                 self.has_begun, self.has_ended = True, bool(dict(frame).get(3))
-                self.patience, self.in_use_since = Patience(self.cluster.events, math.inf), 0.0
+                self.patience, self.busy_attempts = Patience(self.cluster.events, math.inf), 0
                 types, self.acked = self.connection.types, self.acked or ""
                 position, self.epoch = dict(frame).get(2, b"").decode(), dict(frame).get(4, 0)
                 if warning := dict(frame).get(6):
@@ -102,25 +177,47 @@ class Reader:
                 self.has_ended = self.has_ended and not self.ends_too_early(position)
                 return [read_event(data, types) for field, data in frame if field == 1], position
         except (RollbackError, RetentionError) as e:
-            self.epoch = self.of.epoch  # after a rollback, the events that the program keeps may still be in doubt
+            e.epoch = self.resume_position().epoch  # after a rollback, the events that are kept may still be in doubt
             if isinstance(e, RetentionError) and self.connection and self.connection.epoch:
-                self.epoch = self.connection.epoch
+                e.epoch = self.connection.epoch
             self.leave()
             return [], e
-        except InUseError as e:  # the name of a program that has ended becomes free after a moment
+        except InUseError as e:
             self.leave()
-            if self.has_begun and not self.in_use_since:
-                log.warning("the subscription waits for its name: %s", e)
-            self.in_use_since = self.in_use_since or time.monotonic()
-            if not self.has_begun and time.monotonic() - self.in_use_since > self.cluster.timeout:
-                raise
-            time.sleep(POLL_S)
+            self.wait_for_name(e)
+        except REFUSALS as e:
+            self.leave()
+            self.cluster.note_refusal(e, reads=True)
+            self.refusal_patience.wait(e)
         except OSError as e:
             if self.has_begun and self.patience.since is None:
                 log.warning("the subscription connects again: %s", e)
             self.leave()
             self.patience.wait(e)
         return [], ""
+
+    def wait_for_name(self, error: InUseError) -> None:
+        """Every loop waits for `timeout`, because the name of a program that has ended becomes free after a moment."""
+        self.refusal_patience.reset()
+        if self.busy_attempts == 0:
+            self.in_use_since = time.monotonic()
+            (log.warning if self.has_begun else log.info)("the subscription waits for its name: %s", error)
+        self.busy_attempts += 1
+        if self.claim.waits:  # a spare outlasts outages, as a running loop does
+            self.patience = Patience(self.cluster.events, math.inf)
+        elif not self.has_begun and time.monotonic() - self.in_use_since > self.cluster.timeout:
+            raise error
+        if self.claim.share is None:
+            self.asked_share = (self.asked_share + 1) % self.claim.shares
+            if self.busy_attempts < self.claim.shares:
+                return
+        time.sleep(POLL_S)
+
+    def adopt_share(self, position: Outcome) -> None:
+        """Switches to the share that was asked for, if the last poll() shows that the node has granted it."""
+        if self.share != self.asked_share and (position or self.acked is not None):
+            self.forget_positions()
+            self.of.share = self.share = self.asked_share
 
     def connect(self) -> Connection:
         """Returns the connection to read from. It subscribes again if there is none, or a better node was found."""
@@ -131,10 +228,11 @@ class Reader:
         if self.connection:
             return self.connection
         connection = better or self.cluster.events.first(lambda at: Connection(self.cluster, at, reads=True))
-        start = pb.text(2, self.of.position) or self.of._start
+        after = self.resume_position() if self.share == self.asked_share else Position()
+        start = (pb.text(2, after.text) or self.of._start) + pb.number(7, self.asked_share)
         heartbeat_ms = int(min(HEARTBEAT_S, self.silence_s / 3) * 1000)
-        connection.send(4, self.of._request + start + pb.number(11, self.of.epoch) + pb.number(13, heartbeat_ms))
-        self.acked, self.is_stale = None, False
+        connection.send(4, self.of._request + start + pb.number(11, after.epoch) + pb.number(13, heartbeat_ms))
+        self.is_stale = False
         return connection
 
     def check_silence(self, connection: Connection) -> None:
@@ -181,9 +279,49 @@ class Reader:
         time.sleep(BEHIND_S)
         return True
 
-    def deliver(self, events: list[Event], position: str | RollbackError | RetentionError) -> Iterator[Event]:
+    def is_ack_due(self) -> bool:
+        return bool(self.claim.name) and self.share == self.asked_share and self.acked not in (None, self.processed())
+
+    def acknowledge(self) -> None:
+        self.acked_at = time.monotonic()
+        if self.is_ack_due():
+            assert self.connection
+            self.acked = self.processed()
+            self.connection.send(5, pb.text(1, self.acked))
+
+    def leave(self) -> None:
+        self.stop_finder()
+        if self.connection:
+            self.cluster.events.leave(self.connection.address)
+            self.connection.close()
+        self.acked = self.connection = None
+
+    def close(self) -> None:
+        self.stop_finder()
+        if self.connection:
+            if self.claim.name:
+                self.acknowledge()
+                self.connection.finish(FINISH_S)
+            self.connection.close()
+        self.acked = self.connection = None
+
+
+class EventReader(Reader[Event]):
+    """Acknowledges an event when the loop asks for the next one."""
+
+    def resume_position(self) -> Position:
+        return Position(self.of.position, self.of.epoch)
+
+    def processed(self) -> str:
+        return self.of.position if self.of.share == self.share else self.acked or ""  # a later loop may have moved
+
+    def forget_positions(self) -> None:
+        self.of.position, self.of.epoch = Position()
+
+    def deliver(self, events: list[Event], position: Outcome) -> Iterator[Event]:
+        self.adopt_share(position)
         if not isinstance(position, str):
-            self.of.position, self.of.epoch = position.position, self.epoch
+            self.of.position, self.of.epoch = position.position, position.epoch
             raise position
         if position:  # the node has accepted the earlier position, too
             self.of.epoch = self.epoch
@@ -197,23 +335,99 @@ class Reader:
         self.of.position = position or self.of.position
         self.acknowledge()
 
-    def acknowledge(self) -> None:
-        self.acked_at = time.monotonic()
-        if self.connection and self.of._name and self.acked not in (None, self.of.position):
-            self.acked = self.of.position
-            self.connection.send(5, pb.text(1, self.of.position))
 
-    def leave(self) -> None:
-        self.stop_finder()
-        if self.connection:
-            self.cluster.events.leave(self.connection.address)
-            self.connection.close()
-        self.connection = None
+class BatchReader(Reader[Batch]):
+    """Reads at most one frame beyond the next batch, and acknowledges only commits.
+
+    A commit may come from any thread, so `lock` guards the connection. If poll() holds the lock, the commit does not
+    wait: poll() sends the acknowledgement when it ends.
+    """
+
+    def __init__(self, subscription: Subscription, size: int, wait_s: float) -> None:
+        start = Position(subscription.position, subscription.epoch)
+        self.commits = subscription._interrupted or Commits(start, self.on_commit)
+        super().__init__(subscription)
+        self.size, self.wait_s = size, wait_s
+        self.lock = threading.Lock()
+        self.buffer: collections.deque[tuple[Event, Position, float]] = collections.deque()  # with the time it is due
+        self.received = self.commits.delivered
+        # A node begins at the name's stored position, which may be before the events that the program already has.
+        self.is_catching_up = bool(self.claim.name and self.received.text)
+        self.is_interrupted = False
+        self.commits.on_move = self.on_commit
+
+    def resume_position(self) -> Position:
+        return self.received
+
+    def processed(self) -> str:
+        return "" if self.is_catching_up else self.commits.committed.text
+
+    def forget_positions(self) -> None:
+        assert not self.buffer
+        self.received, self.is_catching_up = Position(), False
+        self.commits.go_back(Position())
+
+    def on_commit(self, position: Position) -> None:
+        self.of.position, self.of.epoch = position
+        self.try_acknowledge()
+
+    def try_acknowledge(self) -> None:
+        while self.is_ack_due() and self.lock.acquire(blocking=False):
+            try:
+                self.acknowledge()
+            finally:
+                self.lock.release()
+
+    def poll(self, seconds: float = POLL_S) -> tuple[list[Event], Outcome]:
+        if self.buffer:
+            seconds = min(seconds, max(self.buffer[0][2] - time.monotonic(), 0))
+        with self.lock:
+            polled = super().poll(seconds)
+        self.try_acknowledge()
+        return polled
+
+    def deliver(self, events: list[Event], position: Outcome) -> Iterator[Batch]:
+        self.adopt_share(position)
+        if position and isinstance(position, str):
+            self.receive(events, Position(position, self.epoch))
+        while self.is_batch_due():
+            taken = [self.buffer.popleft() for _ in range(min(self.size, len(self.buffer)))]
+            yield self.commits.deliver([event for event, _, _ in taken], taken[-1][1])
+            if self.of._is_closed:
+                return
+        if not self.buffer:
+            self.commits.skip_to(self.received)
+        if isinstance(position, str):
+            return
+        if isinstance(position, RetentionError) and self.is_behind(Position(position.position)):
+            return  # the program has already received the removed events
+        assert not self.buffer
+        self.commits.continue_after(position)
+        self.of._interrupted, self.is_interrupted = self.commits, True
+        raise position
+
+    def is_behind(self, position: Position) -> bool:
+        return self.is_catching_up and position.order() < self.received.order()
+
+    def receive(self, events: list[Event], end: Position) -> None:
+        if self.is_behind(end):
+            return
+        due = time.monotonic() + self.wait_s
+        for event in events:
+            position = Position(event.ingestion_id or "", end.epoch)
+            if not self.is_catching_up or position.order() > self.received.order():
+                self.buffer.append((event, position, due))
+        if self.buffer and not (self.received.text or self.of._start or self.claim.name):
+            self.commits.skip_to(self.buffer[0][1].previous())  # another loop must not begin at a later "now"
+        self.received, self.is_catching_up = end, False
+
+    def is_batch_due(self) -> bool:
+        """An overdue batch still takes the frames that have arrived. No event waits for a reconnect."""
+        return bool(self.buffer) and (len(self.buffer) >= self.size or self.has_ended or not self.connection
+                                      or (self.is_idle and time.monotonic() >= self.buffer[0][2]))
 
     def close(self) -> None:
-        self.stop_finder()
-        if self.connection:
-            if self.of._name:
-                self.acknowledge()
-                self.connection.finish(FINISH_S)
-            self.connection.close()
+        if not self.is_interrupted:
+            self.commits.end()
+        with self.lock:
+            super().close()
