@@ -66,6 +66,7 @@ class Port:
     def __init__(self, addresses: list[Address], example: str) -> None:
         self.addresses, self.example = addresses, example
         self.has_answered = False
+        self.has_warned = False  # of refused credentials, since the last success
         self.left: list[Address] = []  # the servers that have failed, the latest one last
 
     def leave(self, address: Address) -> None:
@@ -100,7 +101,7 @@ class Port:
                 continue
             try:
                 result = self.any_server(address, attempt)
-                self.has_answered = True
+                self.has_answered, self.has_warned = True, False
                 return result
             except ssl.SSLError as e:
                 why = ("the node wants a certificate of the client: give cert= and key="
@@ -112,7 +113,11 @@ class Port:
         self.has_answered |= any(isinstance(e, UnavailableError) for e in failures.values())
         final = [type(e) for e in failures.values() if not isinstance(e, OSError)]
         kind = final[0] if len(final) == len(failures) or (final and not self.has_answered) else UnavailableError
-        raise kind("; ".join(f"{address}: {e}" for address, e in failures.items()))
+        causes = "; ".join(f"{address}: {e}" for address, e in failures.items())
+        if kind is UnavailableError and set(final) & set(REFUSALS) and not self.has_warned:
+            self.has_warned = True
+            log.warning("some nodes refuse the credentials, and the others are unavailable: %s", causes)
+        raise kind(causes)
 
 
 class Patience:

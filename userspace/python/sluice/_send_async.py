@@ -22,7 +22,7 @@ from ._rows import Chunk, Rules, chunk_of, encode_event, source_of
 from ._send import DUPLICATE, Batch, Pipeline, Tally
 
 WINDOW_ROWS, WINDOW_BYTES = 16384, 16 << 20  # without a result; each call may exceed them by one event or table slice
-CALLS_MAX = 65536
+CALLS_MAX = 16384  # each takes about 10 KiB
 TURN_ROWS = 256  # after so many items, a call lets other tasks run
 CANCEL_S = 2.0  # a cancelled call waits so long for the receipts of rows that it cannot read again
 
