@@ -3,6 +3,7 @@
 `python_cases.py OPTIONS` makes a client with these options, as JSON. It then runs the cases whose names come on stdin,
 and answers each with a line.
 """
+import asyncio
 import contextlib
 import io
 import itertools
@@ -227,6 +228,20 @@ def quiet_streams():
     bad = pa.RecordBatch.from_pandas(trades(20000).assign(unknown=1))
     with raises(sluice.DataError, "unknown"):
         client.send(iter([pa.RecordBatchReader.from_batches(bad.schema, [bad]), batch, batch]), source="quiet")
+
+
+def async_tables():
+    """send_async gives the rows of tables and streams the same ids and numbers as send does."""
+    table = pa.Table.from_pandas(trades(30))
+
+    async def feed():
+        for item in table[:10].to_pandas(), table[10:20].to_reader(3), pl.from_arrow(table[20:]), {}:
+            yield item
+    result = asyncio.run(client.send_async(feed(), source="async", check=False))
+    assert result.accepted == 30 and [refusal.row for refusal in result.refusals] == [30]
+    assert client.send(table, source="async").duplicates == 30
+    with raises(sluice.DataError, "unknown"):
+        asyncio.run(client.send_async(trades(1).assign(unknown=1), source="async"))
 
 
 def exact_arithmetic():
