@@ -1,0 +1,123 @@
+// Translates the conformance suite's commands into calls of the installed package; see tests/clients/README.md.
+import { createInterface } from 'node:readline';
+import { Consumer, FlushError, Producer, SluiceError, UdpSender } from '@sluice/client';
+
+let client;
+let batch;
+let flood;
+
+function connectOptions({ profile, addresses, ca, cert, key, token_file, deadline_ms }) {
+  return { profile, addresses, ca, cert, key, tokenFile: token_file, deadlineMs: deadline_ms };
+}
+
+function toEvent({ hex, time_ns, ...fields }) {
+  if (hex !== undefined) return Buffer.from(hex, 'hex');
+  return { type: 'trade', timestamp: time_ns && BigInt(time_ns), ...fields };
+}
+
+function fromEvent({ source, id, symbol, timestamp, price, size, bytes }) {
+  return { source, id, symbol, time_ns: String(timestamp), price, size, hex: Buffer.from(bytes).toString('hex') };
+}
+
+function describe(error) {
+  const cause = error instanceof FlushError ? error.cause : error;
+  return {
+    error: cause instanceof SluiceError ? cause.name.replace(/Error$/, '') : 'Other',
+    message: error.message,
+    position: cause.position,
+    reason: cause.reason,
+    maybe_stored: cause.mayBeStored,
+  };
+}
+
+async function generate(source, progress) {
+  while (progress.taken < progress.limit) {
+    const i = progress.taken++;
+    client.send({ type: 'trade', source, id: String(i), symbol: 'AAPL', price: (18700 + i % 100) / 100, size: 100 });
+    if (client.isFull) await client.ready();
+  }
+  await client.flush();
+}
+
+const commands = {
+  async producer(command) {
+    const { durability, window_events: windowEvents } = command;
+    client = await Producer.connect({ ...connectOptions(command), durability, windowEvents });
+  },
+
+  async send({ events, callers = 1 }) {
+    const promises = [];
+    await Promise.all(Array.from({ length: callers }, async (_, caller) => {
+      for (let i = caller; i < events.length; i += callers) {
+        await client.ready();
+        promises[i] = client.send(toEvent(events[i]));
+      }
+    }));
+    const results = await Promise.allSettled(promises);
+    return {
+      accepted: results.filter(({ value }) => value?.duplicate === false).length,
+      duplicates: results.filter(({ value }) => value?.duplicate).length,
+      failed: results.flatMap(({ reason }, index) => reason ? { index, ...describe(reason) } : []),
+    };
+  },
+
+  flood({ source }) {
+    flood = { taken: 0, limit: Infinity };
+    flood.failure = generate(source, flood).catch(describe);
+  },
+
+  taken: () => ({ taken: flood.taken }),
+
+  async drain() {
+    flood.limit = 0;
+    return await flood.failure ?? { taken: flood.taken };
+  },
+
+  bench: ({ source, count }) => generate(source, { taken: 0, limit: count }),
+
+  async udp({ address, events }) {
+    const sender = await UdpSender.connect({ address });
+    for (const event of events) sender.send(toEvent(event));
+    await sender.close();
+  },
+
+  async consumer(command) {
+    const { name, pattern, after, shares, share, batch_events: batchEvents, batch_ms: batchMs } = command;
+    client = await Consumer.connect({
+      ...connectOptions(command), name, pattern, after, shares, share, batchEvents, batchMs,
+      from: command.from_first ? 'first' : undefined,
+      waitForName: command.wait,
+    });
+  },
+
+  async read() {
+    batch = await client.next();
+    return { events: batch.events.map(fromEvent), position: batch.position };
+  },
+
+  commit: () => batch.commit(),
+
+  async handle({ fail_at }) {
+    const ids = [];
+    const planned = new Error('the handler fails as planned');
+    await client.run(({ events }) => {
+      if (events.some(({ id }) => id === fail_at)) throw planned;
+      ids.push(...events.map(({ id }) => id));
+    }).catch((error) => {
+      if (error !== planned) throw error;
+    });
+    return { ids };
+  },
+
+  close: () => client?.close(),
+};
+
+for await (const line of createInterface(process.stdin)) {
+  const command = JSON.parse(line);
+  try {
+    console.log(JSON.stringify(await commands[command.op](command) ?? {}));
+  } catch (error) {
+    console.log(JSON.stringify(describe(error)));
+  }
+}
+process.exit();

@@ -1,0 +1,133 @@
+// Serializes an event, and fixes its id and time. Limits and ranges are left to the node, which names its reason.
+import { randomUUID } from 'node:crypto';
+import { Reader } from 'protobufjs/minimal.js';
+import { DataError } from '../errors.js';
+import { pb } from '../protobuf.js';
+import { barMessage, bookMessage, customMessage, quoteMessage, tradeMessage } from './details.js';
+import { checkEventFields } from './fields.js';
+import type { SlabWriter, Span } from './slab.js';
+import type { EventInput } from './types.js';
+import * as values from './values.js';
+
+/** The names of the user's own types, by number. */
+export type TypeNames = ReadonlyMap<number, string>;
+
+export interface Encoded {
+  id: string;
+  span: Span;
+}
+
+const ID_TAG = 3 << 3 | 2;
+
+/** The types whose detail may be missing if `extra` has the whole event. */
+export const MARKET_TYPES: TypeNames = new Map([
+  [pb.EventType.TRADE, 'trade'], [pb.EventType.QUOTE, 'quote'], [pb.EventType.ORDERBOOK, 'orderbook'],
+]);
+
+/** Throws a DataError for an invalid event. The result shares no memory with the event. */
+export function encodeEvent(event: EventInput | Uint8Array, typeNames: TypeNames, slabs: SlabWriter): Encoded {
+  const id = ArrayBuffer.isView(event)
+    ? writeSerialized(values.bytes(event, 'a serialized event'), slabs)
+    : writeObject(event, typeNames, slabs);
+  return { id, span: slabs.end() };
+}
+
+/** Returns the id. All checks come before the first write. */
+function writeObject(event: EventInput, typeNames: TypeNames, slabs: SlabWriter): string {
+  checkEventFields(event);
+  const given = event.id ?? '';
+  const id = (typeof given === 'string' ? given : values.formatId(values.bytes(given, 'id'))) || randomUUID();
+  const parsedId = values.parseId(id);
+  const message = eventMessage(event, typeNames);
+  // The generated code takes an id only as bytes, which would cost an allocation.
+  const writer = pb.Event.encode(message, slabs.begin()).uint32(ID_TAG);
+  if (typeof parsedId === 'string') writer.string(parsedId);
+  else writer.bytes(parsedId);
+  return id;
+}
+
+function eventMessage(event: EventInput, typeNames: TypeNames): pb.IEvent {
+  const type = typeNumber(event, typeNames);
+  return {
+    type,
+    source: values.text(event.source, 'source'),
+    timestampNs: values.time(event.timestamp, 'timestamp') ?? values.now(),
+    symbol: values.text(event.symbol, 'symbol'),
+    trade: event.type === 'trade' || event.type === 'cancel' ? tradeMessage(event) : undefined,
+    quote: event.type === 'quote' ? quoteMessage(event) : undefined,
+    orderbook: event.type === 'orderbook' ? bookMessage(event) : undefined,
+    custom: event.type === 'custom' ? customMessage(event) : undefined,
+    bar: event.type === 'bar' ? pb.Bar.encode(barMessage(event)).finish() : undefined,
+    attributes: values.attributes(event.attributes),
+    traceparent: values.parseTraceparent(event.traceparent),
+    extra: encodeExtra(event, type),
+  };
+}
+
+function typeNumber(event: EventInput, typeNames: TypeNames): number {
+  switch (event.type) {
+    case 'trade':
+    case 'cancel': return pb.EventType.TRADE;
+    case 'quote': return pb.EventType.QUOTE;
+    case 'orderbook': return pb.EventType.ORDERBOOK;
+    case 'bar': return pb.EventType.BAR;
+    case 'other': return findType(MARKET_TYPES, event.typeName) ?? pb.EventType.OTHER;
+    case 'custom': {
+      const type = findType(typeNames, event.typeName) ?? Number(event.typeName);
+      if (Number.isInteger(type) && type >= 64 && type <= 127) return type;
+      const known = [...typeNames.values()].join(', ') || 'none';
+      throw values.invalid('typeName', event.typeName, `'64' to '127', or a name known to this connection (${known})`);
+    }
+  }
+}
+
+function findType(typeNames: TypeNames, wanted: string): number | undefined {
+  for (const [type, name] of typeNames) if (name === wanted) return type;
+  return undefined;
+}
+
+function encodeExtra(event: EventInput, type: number): Uint8Array | undefined {
+  const isOther = event.type === 'other';
+  const json = values.json(event.extra, 'extra');
+  const envelope = values.json(event.envelope, 'envelope');
+  const isWhole = values.flag(event.extraIsWhole, 'extraIsWhole') || isOther;
+  const timestampAssigned = values.flag(event.timestampAssigned, 'timestampAssigned');
+  if (json !== undefined || envelope !== undefined || isWhole) {
+    // A node takes text that does not begin like JSON for the producer's own data, and would hide it from readers.
+    if (!json || !/^[ \t\r\n]*\{/.test(json)) throw new DataError('extra must be a JSON object');
+  } else if (!timestampAssigned) {
+    return undefined;
+  }
+  const name = isOther && type === pb.EventType.OTHER ? values.requiredText(event.typeName, 'typeName') : undefined;
+  return pb.Extra.encode({ json: json?.trimStart(), envelope, isWhole, timestampAssigned, type: name }).finish();
+}
+
+/** Returns the id, which is random if the event has none. */
+function writeSerialized(event: Uint8Array, slabs: SlabWriter): string {
+  const writer = slabs.begin();
+  const field = findId(event);
+  if (!field || field.id !== '') {
+    writer.raw(event);
+    return field?.id ?? '';
+  }
+  // The new id replaces an empty field, because a node refuses a field that occurs twice.
+  const id = randomUUID();
+  writer.raw(event.subarray(0, field.start)).uint32(ID_TAG).string(id).raw(event.subarray(field.end));
+  return id;
+}
+
+/** An absent id counts as an empty field at the end. Returns undefined for a malformed event, which a node refuses. */
+function findId(event: Uint8Array): { id: string; start: number; end: number } | undefined {
+  try {
+    const reader = new Reader(event);
+    while (reader.pos < reader.len) {
+      const start = reader.pos;
+      const tag = reader.uint32();
+      if (tag === ID_TAG) return { id: values.formatId(reader.bytes()), start, end: reader.pos };
+      reader.skipType(tag & 7);
+    }
+    return { id: '', start: event.length, end: event.length };
+  } catch {
+    return undefined;
+  }
+}

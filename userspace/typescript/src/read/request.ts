@@ -1,0 +1,68 @@
+// Checks a consumer's options, and builds its Subscribe requests.
+import { randomInt } from 'node:crypto';
+import { types } from 'node:util';
+import { ConfigError, messageOf } from '../errors.js';
+import { parsePosition, POSITION } from '../event/position.js';
+import { json, time } from '../event/values.js';
+import {
+  checkOptions, CONNECT_RULES, either, FLAG, FUNCTION, integer, isRecord, NAME, type Rule, type Rules, TEXT, word,
+} from '../options.js';
+import type { pb } from '../protobuf.js';
+import type { ConsumerOptions } from './types.js';
+
+const HEARTBEAT_MS = 3000;
+const PATTERN_BYTES_MAX = 16384;
+
+// On the wire, the time 0 means that no time is given.
+const TIME: Rule = [
+  'a Date or bigint after the start of 1970',
+  (value) => (typeof value === 'bigint' || types.isDate(value)) && Number(value) > 0,
+];
+
+const RULES: Rules<ConsumerOptions> = {
+  ...CONNECT_RULES,
+  name: NAME,
+  pattern: either(TEXT, ['an object', isRecord]),
+  from: either(word('first'), word('now'), TIME),
+  after: ['a position such as 1-42-7@2', (value) => typeof value === 'string' && POSITION.test(value)],
+  to: either(word('now'), TIME),
+  shares: integer(1, 1024),
+  share: either(integer(0, 1023), word('any')),
+  waitForName: FLAG,
+  batchEvents: integer(1),
+  batchMs: integer(0),
+  onRollback: FUNCTION,
+  onRetention: FUNCTION,
+};
+
+/** Returns the part of the request that is the same for all connections. */
+export function baseRequest(options: ConsumerOptions): pb.ISubscribe {
+  checkOptions(options, RULES);
+  const { name, from, to, shares, share } = options;
+  if ((share === undefined) !== (shares === undefined)) throw new ConfigError("give 'share' and 'shares' together");
+  if (share === 'any' && (!name || options.after !== undefined)) {
+    throw new ConfigError("share: 'any' needs a 'name', and cannot be combined with 'after'");
+  }
+  try {
+    const pattern = json(options.pattern, 'pattern') ?? '';
+    if (Buffer.byteLength(pattern) > PATTERN_BYTES_MAX) throw new Error(`pattern exceeds ${PATTERN_BYTES_MAX} bytes`);
+    return {
+      name, pattern, shares,
+      session: name ? randomInt(1, 2 ** 48) : undefined,
+      fromFirst: from === 'first',
+      fromTimeNs: typeof from === 'string' ? undefined : time(from, 'from'),
+      toNow: to === 'now',
+      toTimeNs: typeof to === 'string' ? undefined : time(to, 'to'),
+      heartbeatMs: HEARTBEAT_MS,
+    };
+  } catch (error) {
+    throw new ConfigError(messageOf(error));
+  }
+}
+
+/** Without a position, the request begins where the options say. */
+export function requestAfter(base: pb.ISubscribe, share: number, position: string | undefined): pb.ISubscribe {
+  if (position === undefined) return { ...base, share };
+  const { id, epoch } = parsePosition(position);
+  return { ...base, share, after: id, afterEpoch: epoch, fromFirst: id === '', fromTimeNs: undefined };
+}

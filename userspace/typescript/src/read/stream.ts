@@ -1,0 +1,72 @@
+// A subscription on one connection: its request, its frames and its acknowledgements.
+import { decodeEvent } from '../event/decode.js';
+import { comparePositions, formatPosition, parsePosition } from '../event/position.js';
+import type { ReceivedEvent } from '../event/types.js';
+import type { Cluster } from '../net/cluster.js';
+import type { Connection } from '../net/connection.js';
+import { type pb, toNumber } from '../protobuf.js';
+import type { Clock } from '../wait.js';
+import { Finder } from './finder.js';
+
+/** Nodes before 0.6 send no heartbeats. A quiet log then looks like a dead node, and only a reconnect can tell. */
+const QUIET_MS_MAX = 30_000;
+
+export class Stream {
+  /** The node has accepted the subscription, and has granted its name. */
+  hasBegun = false;
+  /** The node has reached the end that the request asks for. */
+  hasEnded = false;
+  readonly finder: Finder;
+  /** The positions of the latest frame and of the latest Ack. */
+  #told = '';
+  #acked: string | undefined;
+
+  constructor(
+    readonly connection: Connection,
+    private readonly request: pb.ISubscribe,
+    cluster: Cluster,
+    clock: Clock,
+    onEvents: (events: ReceivedEvent[], position: string) => void,
+  ) {
+    this.finder = new Finder(cluster, connection);
+    if (!connection.welcome.freshness) connection.silenceMsMax = QUIET_MS_MAX;
+    connection.onFrame = ({ events: frame }) => {
+      if (frame?.heartbeat) {
+        if (!this.hasEnded) this.finder.takeHeartbeat(frame.heartbeat, clock.nowMs);
+      } else if (frame) {
+        if (frame.warning) cluster.warn(`${connection.peer}: ${frame.warning}`);
+        const events = this.#takeFrame(frame);
+        onEvents(events, this.#told);
+      }
+    };
+    connection.send({ subscribe: request });
+  }
+
+  /** The connection ended only because an old node had nothing to send. */
+  get wasQuiet(): boolean {
+    return this.hasBegun && this.connection.silentMs >= QUIET_MS_MAX;
+  }
+
+  /** Sends an Ack if the node would accept it: the position must be among those that this connection has passed. */
+  acknowledge(position: string | undefined): void {
+    if (!position || position === this.#acked || !this.request.name || !this.connection.isOpen) return;
+    if (comparePositions(position, this.request.after ?? '') < 0 || comparePositions(position, this.#told) > 0) return;
+    this.#acked = position;
+    this.connection.send({ ack: { position: parsePosition(position).id } });
+  }
+
+  /** Does the node have this commit? An Ack on a connection that broke may have been lost. */
+  hasAcknowledged(position: string): boolean {
+    return position === this.#acked && (this.connection.isOpen || this.hasEnded);
+  }
+
+  #takeFrame(frame: pb.IEvents): ReceivedEvent[] {
+    const epoch = toNumber(frame.epoch);
+    const events = (frame.events ?? []).map((bytes) => decodeEvent(bytes, epoch, this.connection.typeNames));
+    if (events.length > 0 && !frame.position) throw new Error('events without a position');
+    this.hasBegun = true;
+    this.hasEnded = frame.end ?? false;
+    this.#told = formatPosition(frame.position ?? '', epoch);
+    return events;
+  }
+}

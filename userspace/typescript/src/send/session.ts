@@ -1,0 +1,202 @@
+// Sends the outbox's events over one connection: batches, the window, receipts and retries.
+//
+// After a transient refusal, the session waits for the back-off and for all batches in flight. It then sends one batch
+// at a time, from the oldest event on, until a batch needs no retry.
+import { DataError, RefusedError, type SluiceError } from '../errors.js';
+import { amendsTrade } from '../event/decode.js';
+import { eventBatch, eventBytes } from '../event/slab.js';
+import type { Connection } from '../net/connection.js';
+import { pb, toNumber } from '../protobuf.js';
+import { backoffMs, type Clock } from '../wait.js';
+import type { Entry, Outbox } from './outbox.js';
+import { type Outcome, readReceipt, reasonName, TRANSIENT } from './receipt.js';
+
+const FRAME_OVERHEAD_BYTES = 32;
+const PING_MS = 5000;
+const RECEIPT_MS_MAX = 40_000;
+
+/** How long to stay at a node that gives only this refusal. Events with these refusals may be stored nevertheless. */
+const STRANDED_MS_MAX = new Map([[pb.Reason.NOT_LEADER, 1000], [pb.Reason.REGION_UNREACHABLE, 5000]]);
+
+export interface SendSettings {
+  durability: pb.Durability;
+  windowEvents: number;
+  windowBytes: number;
+  windowBatches: number;
+}
+
+interface Batch {
+  entries: Entry[];
+  bytes: number;
+  sentMs: number;
+}
+
+export class Session {
+  /** The node has given a receipt for some event. */
+  hasProgressed = false;
+  /** Why the session is retrying, if it is. */
+  retryReason: pb.Reason | undefined;
+
+  readonly #inFlight = new Map<number, Batch>();
+  #eventsInFlight = 0;
+  #bytesInFlight = 0;
+  #request = 0;
+  #epoch: number;
+  #batchEventsMax: number;
+  readonly #batchBytesMax: number;
+  #retries = 0;
+  #backoff: NodeJS.Timeout | undefined;
+  /** The last request before the latest refusal. Receipts up to it do not show that the node has recovered. */
+  #refusedRequest = 0;
+  #strandedSinceMs: number | undefined;
+  #pingedMs = -Infinity;
+
+  constructor(
+    readonly connection: Connection,
+    private readonly outbox: Outbox,
+    private readonly clock: Clock,
+    private readonly settings: SendSettings,
+  ) {
+    this.#epoch = toNumber(connection.welcome.epoch);
+    this.#batchEventsMax = connection.welcome.batchEventsMax || 1024;
+    this.#batchBytesMax = (connection.welcome.frameBytesMax || 65536) - FRAME_OVERHEAD_BYTES;
+    connection.onFrame = ({ receipt }) => {
+      if (receipt) this.#takeReceipt(receipt);
+    };
+  }
+
+  /** Sends until the connection ends, and then puts all unanswered events back into the queue. */
+  async run(): Promise<SluiceError> {
+    this.pump();
+    const reason = await this.connection.closed;
+    clearTimeout(this.#backoff);
+    for (const { entries } of this.#inFlight.values()) {
+      for (const entry of entries) this.outbox.requeue(entry, true);
+    }
+    return reason;
+  }
+
+  get hasFullBatch(): boolean {
+    return this.outbox.events - this.#eventsInFlight >= this.#batchEventsMax;
+  }
+
+  /** Sends as many queued events as the window allows. */
+  pump(): void {
+    while (this.sendBatch());
+  }
+
+  /** Returns false if there is nothing to send, or no room. */
+  sendBatch(): boolean {
+    const batchesMax = this.retryReason === undefined ? this.settings.windowBatches : 1;
+    if (this.#inFlight.size >= batchesMax || this.#backoff || !this.connection.isOpen) return false;
+    const batch = this.#takeBatch();
+    if (batch.entries.length === 0) return false;
+    const request = ++this.#request;
+    this.#inFlight.set(request, batch);
+    this.#eventsInFlight += batch.entries.length;
+    this.#bytesInFlight += batch.bytes;
+    const message = { request, batch: eventBatch(batch.entries), durability: this.settings.durability };
+    this.connection.send({ batch: message }, batch.bytes + FRAME_OVERHEAD_BYTES);
+    return true;
+  }
+
+  tick(): void {
+    const { nowMs } = this.clock;
+    const [oldest] = this.#inFlight.values();
+    if (oldest && nowMs - oldest.sentMs >= RECEIPT_MS_MAX) {
+      this.connection.close(`no receipt for ${RECEIPT_MS_MAX / 1000} s`);
+    } else if (this.connection.silentMs >= PING_MS && nowMs - this.#pingedMs >= PING_MS) {
+      this.#pingedMs = nowMs;
+      this.connection.send({ ping: { nonce: 1 } });
+    }
+  }
+
+  #takeBatch(): Batch {
+    const batch: Batch = { entries: [], bytes: 0, sentMs: this.clock.nowMs };
+    const eventsMax = Math.min(this.#batchEventsMax, this.settings.windowEvents - this.#eventsInFlight);
+    const windowRoom = this.settings.windowBytes - this.#bytesInFlight;
+    while (batch.entries.length < eventsMax && batch.bytes < windowRoom) {
+      const entry = this.outbox.oldestQueued();
+      if (!entry) break;
+      const obstacle = this.#obstacle(entry);
+      if (obstacle) {
+        this.outbox.fail(entry, obstacle);
+        continue;
+      }
+      const bytes = batch.bytes + entry.size;
+      if (bytes > this.#batchBytesMax) break;
+      this.outbox.take(entry);
+      batch.entries.push(entry);
+      batch.bytes = bytes;
+    }
+    return batch;
+  }
+
+  /** Returns why this node must not get the event. A node without `knowsCancels` would store a cancel as a trade. */
+  #obstacle(entry: Entry): SluiceError | undefined {
+    if (entry.size > this.#batchBytesMax) {
+      return new DataError(`the event needs ${entry.size} bytes, but a frame holds only ${this.#batchBytesMax}`);
+    }
+    const isMisread = !this.connection.welcome.knowsCancels && amendsTrade(eventBytes(entry));
+    return isMisread ? new RefusedError('UPGRADE_UNFINISHED') : undefined;
+  }
+
+  #takeReceipt(receipt: pb.IReceipt): void {
+    const request = toNumber(receipt.request);
+    const batch = this.#inFlight.get(request);
+    if (!batch) throw new Error('a receipt for an unknown batch');
+    this.#epoch = toNumber(receipt.epoch) || this.#epoch; // a receipt for only duplicates has no epoch
+    const outcomes = readReceipt(receipt, batch.entries, this.#epoch);
+    this.#inFlight.delete(request);
+    this.#eventsInFlight -= batch.entries.length;
+    this.#bytesInFlight -= batch.bytes;
+
+    const reason = this.#applyOutcomes(batch.entries, outcomes);
+    if (reason !== undefined) this.#retryLater(reason, batch);
+    else if (request > this.#refusedRequest) this.retryReason = undefined;
+    this.pump();
+  }
+
+  /** Returns a reason if any event needs a retry. */
+  #applyOutcomes(entries: Entry[], outcomes: Outcome[]): pb.Reason | undefined {
+    let retryReason: pb.Reason | undefined;
+    entries.forEach((entry, position) => {
+      const outcome = outcomes[position]!;
+      if (typeof outcome === 'object') {
+        this.outbox.succeed(entry, outcome);
+        this.hasProgressed = true;
+        this.#retries = 0;
+        this.#strandedSinceMs = undefined;
+      } else if (TRANSIENT.has(outcome) || (outcome === pb.Reason.BATCH_TOO_LARGE && entries.length > 1)) {
+        this.outbox.requeue(entry, STRANDED_MS_MAX.has(outcome));
+        retryReason = outcome;
+      } else {
+        this.outbox.fail(entry, new RefusedError(reasonName(outcome)), false);
+      }
+    });
+    return retryReason;
+  }
+
+  #retryLater(reason: pb.Reason, batch: Batch): void {
+    this.retryReason = reason;
+    this.#refusedRequest = this.#request;
+    if (reason === pb.Reason.BATCH_TOO_LARGE) {
+      this.#batchEventsMax = Math.min(this.#batchEventsMax, Math.ceil(batch.entries.length / 2));
+      return;
+    }
+    this.#backoff ??= setTimeout(() => {
+      this.#backoff = undefined;
+      this.pump();
+    }, backoffMs(this.#retries++)).unref();
+
+    const strandedMsMax = STRANDED_MS_MAX.get(reason);
+    if (strandedMsMax === undefined) {
+      this.#strandedSinceMs = undefined;
+      return;
+    }
+    this.#strandedSinceMs ??= batch.sentMs;
+    if (this.clock.nowMs - this.#strandedSinceMs >= strandedMsMax) {
+      this.connection.close(`the node keeps responding with ${reasonName(reason)}`);
+    }
+  }
+}
