@@ -1,0 +1,12 @@
+#!/usr/bin/env bash
+# adapter.sh build|run PACKAGES OUT - builds or starts the Java adapter; see tests/clients/README.md.
+set -euo pipefail
+jars=("$2"/sluice-client-*[0-9].jar)
+classpath="${jars[-1]}:/usr/share/java/protobuf.jar:/usr/share/java/gson.jar"
+flags=(-XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Xmn8m -Xmx256m)
+
+if [ "$1" = build ]; then
+  exec javac "${flags[@]/#/-J}" -proc:none -cp "$classpath" -d "$3" "$(dirname "$0")/Adapter.java"
+fi
+[ -z "${SLUICE_BENCH:-}" ] || flags=()
+exec java "${flags[@]}" -cp "$3:$classpath" Adapter

@@ -1,0 +1,252 @@
+package sluice.client;
+
+import java.io.IOException;
+import java.net.SocketTimeoutException;
+import java.util.ArrayDeque;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Queue;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.LongSupplier;
+import sluice.client.errors.ClosedException;
+import sluice.client.errors.SluiceException;
+import sluice.client.errors.WindowFullException;
+import sluice.client.internal.WireProto;
+import sluice.client.internal.WireProto.ServerFrame;
+import sluice.client.internal.WireProto.Welcome;
+
+/**
+ * A producer's window, and the only state that its threads share. Callers add events, the Sender's threads exchange
+ * them for results, and the callback thread removes them in their original order. An event keeps its room until then,
+ * so slow callbacks cannot make results pile up. No I/O and no callback runs under the lock.
+ */
+final class Outbox {
+    private static final int RESULTS_MAX = 1024; // that leave the window together
+
+    /** The size of the window. */
+    record Limits(int events, int bytes, int batches) { }
+
+    private final ReentrantLock lock = new ReentrantLock();
+    private final Condition hasRoom = lock.newCondition();
+    private final Condition hasOutput = lock.newCondition();
+    private final Condition hasResults = lock.newCondition();
+    private final Condition hasPublished = lock.newCondition();
+    private final Queue<Pending> window = new ArrayDeque<>();
+    private final Limits limits;
+    private final WireProto.Durability durability;
+    private final Failures failures;
+    private final LongSupplier clock;
+    private final Batcher batcher;
+    private long windowBytes;
+    private long accepted;
+    private long published;
+    private long writerWakesAt;
+    private boolean isPingDue;
+    private boolean isClosed;
+
+    Outbox(Limits limits, WireProto.Durability durability, Failures failures, LongSupplier clock) {
+        this.limits = limits;
+        this.durability = durability;
+        this.failures = failures;
+        this.clock = clock;
+        batcher = new Batcher(limits.batches());
+    }
+
+    /** Adds an event. A callback cannot wait for room, since its own thread makes room, so it gets a double window. */
+    void add(Pending event, long maxBlockNs, boolean isCallback) throws InterruptedException {
+        long factor = isCallback ? 2 : 1;
+        long leftNs = isCallback ? 0 : maxBlockNs;
+        lock.lock();
+        try {
+            while (!isClosed && !window.isEmpty()
+                && (window.size() >= factor * limits.events() || windowBytes + event.size > factor * limits.bytes())) {
+                if (leftNs <= 0) {
+                    throw new WindowFullException("the window is full: " + window.size() + " events have no result");
+                }
+                leftNs = hasRoom.awaitNanos(leftNs);
+            }
+            if (isClosed) {
+                throw new ClosedException("the producer is closed", false);
+            }
+            event.sequence = accepted++;
+            event.acceptedAt = clock.getAsLong();
+            window.add(event);
+            windowBytes += event.size;
+            batcher.add(event);
+            wakeWriter();
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    /** Waits until the futures of all earlier events are complete. Returns false after the timeout. */
+    boolean awaitPublished(long timeoutNs) throws InterruptedException {
+        lock.lock();
+        try {
+            long target = accepted;
+            long leftNs = timeoutNs;
+            while (published < target && leftNs > 0) {
+                leftNs = hasPublished.awaitNanos(leftNs);
+            }
+            return published >= target;
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    /** Waits for the next frame to write. Returns null if that frame is a ping. */
+    byte[] takeFrame() throws InterruptedException {
+        lock.lockInterruptibly();
+        try {
+            while (!isPingDue) {
+                long now = clock.getAsLong();
+                writerWakesAt = batcher.dueAt();
+                if (writerWakesAt > now) {
+                    hasOutput.awaitNanos(writerWakesAt - now);
+                    continue;
+                }
+                Flight flight = batcher.next(now);
+                wakeCallbacks();
+                if (flight != null) {
+                    return flight.encode(durability);
+                }
+            }
+            isPingDue = false;
+            return null;
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    /** Counts the previous results as published, and waits for more. Returns none if the outbox is closed and empty. */
+    List<Pending> takeResults() {
+        lock.lock();
+        try {
+            published = accepted - window.size();
+            hasPublished.signalAll();
+            while (!hasResult() && !(isClosed && window.isEmpty())) {
+                hasResults.awaitUninterruptibly();
+            }
+            List<Pending> results = new ArrayList<>();
+            while (hasResult() && results.size() < RESULTS_MAX) {
+                Pending event = window.remove();
+                windowBytes -= event.size;
+                results.add(event);
+                if (event.failure != null) {
+                    failures.add(event.caller, event.failure);
+                }
+            }
+            hasRoom.signalAll();
+            return results;
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    /** Handles a frame, which may be empty. Throws if the producer should leave the node. */
+    void onFrame(ServerFrame frame) throws IOException {
+        lock.lock();
+        try {
+            if (frame.hasReceipt()) {
+                batcher.onReceipt(frame.getReceipt(), clock.getAsLong());
+                wakeWriter();
+            }
+            if (batcher.isReceiptOverdue(clock.getAsLong())) {
+                throw new SocketTimeoutException("a receipt is overdue");
+            }
+        } finally {
+            wakeCallbacks();
+            lock.unlock();
+        }
+    }
+
+    void onConnected(Welcome welcome) {
+        locked(() -> batcher.onConnected(welcome));
+    }
+
+    void onDisconnected(Exception cause) {
+        locked(() -> batcher.onDisconnected(cause));
+    }
+
+    void requestPing() {
+        locked(() -> {
+            isPingDue = true;
+            hasOutput.signal();
+        });
+    }
+
+    /** Fails the events whose deadline has passed. */
+    void expire(long deadlineNs) {
+        locked(() -> {
+            long cutoff = clock.getAsLong() - deadlineNs;
+            if (!window.isEmpty() && window.peek().acceptedAt <= cutoff) {
+                failUpTo(cutoff, batcher.deadlineError(false), batcher.deadlineError(true));
+            }
+        });
+    }
+
+    /** Refuses further events. */
+    void close() {
+        locked(() -> {
+            isClosed = true;
+            hasRoom.signalAll();
+            hasResults.signal();
+        });
+    }
+
+    /** Closes the outbox, and fails all unsettled events. */
+    void abort(String why) {
+        close();
+        locked(() -> failUpTo(Long.MAX_VALUE, new ClosedException(why, false), new ClosedException(why, true)));
+    }
+
+    /** Returns the number of events in the window that have no receipt. */
+    long countWithoutReceipt() {
+        lock.lock();
+        try {
+            return window.stream().filter(event -> event.receipt == null).count();
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    /** The events share two exceptions, because a stack trace for each would need more memory than the window. */
+    private void failUpTo(long acceptedAt, SluiceException notStored, SluiceException mayBeStored) {
+        for (Pending event : window) {
+            if (event.acceptedAt > acceptedAt) {
+                break;
+            }
+            if (!event.isSettled()) {
+                event.fail(event.isInFlight || event.mayBeStored ? mayBeStored : notStored);
+            }
+        }
+        batcher.dropExpired();
+        wakeCallbacks();
+    }
+
+    private boolean hasResult() {
+        return !window.isEmpty() && window.peek().isSettled();
+    }
+
+    private void wakeCallbacks() {
+        if (hasResult()) {
+            hasResults.signal();
+        }
+    }
+
+    private void wakeWriter() {
+        if (batcher.dueAt() < writerWakesAt) {
+            hasOutput.signal();
+        }
+    }
+
+    private void locked(Runnable action) {
+        lock.lock();
+        try {
+            action.run();
+        } finally {
+            lock.unlock();
+        }
+    }
+}

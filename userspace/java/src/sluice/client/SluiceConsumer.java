@@ -1,0 +1,279 @@
+package sluice.client;
+
+import java.security.SecureRandom;
+import java.time.Duration;
+import java.time.Instant;
+import java.time.temporal.ChronoUnit;
+import java.util.Objects;
+import java.util.OptionalInt;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.regex.Pattern;
+import sluice.client.errors.ClosedException;
+import sluice.client.errors.ConfigException;
+import sluice.client.errors.InUseException;
+import sluice.client.errors.RequestException;
+import sluice.client.errors.RetentionException;
+import sluice.client.errors.RollbackException;
+import sluice.client.errors.SluiceException;
+import sluice.client.internal.Options;
+import sluice.client.internal.Values;
+import sluice.client.internal.WireProto.Subscribe;
+
+/**
+ * Reads events in the order of the log, and reconnects by itself. With a name, the cluster stores the committed
+ * position, and a restarted program continues there. Delivery is at least once.
+ *
+ * <pre>{@code
+ * try (var consumer = SluiceConsumer.builder().profile("prod").name("prices").subscribe()) {
+ *     consumer.run(batch -> database.insert(batch.events()));
+ * }
+ * }</pre>
+ *
+ * <p>Call {@code poll} and {@code run} from one thread at a time. Any thread may call the other methods.
+ */
+public final class SluiceConsumer implements AutoCloseable {
+    private static final long HANDLER_WAIT_S = 10;
+
+    /**
+     * Processes the batches of {@link #run}.
+     *
+     * @param <X> the checked exception that the handler throws, such as {@code SQLException}
+     */
+    @FunctionalInterface
+    public interface Handler<X extends Exception> {
+        /** Processes a batch with at least one event. Returning commits the batch. */
+        void handle(Batch batch) throws X;
+    }
+
+    private final Inbox inbox = new Inbox();
+    private final Fetcher fetcher;
+    private final int maxBatchEvents;
+    private final long maxBatchWaitNs;
+    private final ReentrantLock running = new ReentrantLock(); // held during run()
+    private Batch unhandled; // whose handler has thrown
+
+    private SluiceConsumer(Builder options) throws InterruptedException {
+        maxBatchEvents = options.maxBatchEvents;
+        maxBatchWaitNs = options.maxBatchWaitNs;
+        fetcher = new Fetcher(options.cluster(), options.plan(), inbox);
+        fetcher.start();
+    }
+
+    /** Returns a builder with the default options. */
+    public static Builder builder() {
+        return new Builder();
+    }
+
+    /**
+     * Returns the next batch. The batch is empty if no event arrives within the timeout, or after the end.
+     *
+     * @throws RollbackException if events were removed after their delivery; the next call continues
+     * @throws RetentionException if events were removed before their delivery; the next call continues
+     * @throws SluiceException if the consumer is closed, or cannot continue
+     */
+    public Batch poll(Duration timeout) throws InterruptedException {
+        if (Thread.interrupted()) {
+            throw new InterruptedException();
+        }
+        Batch again = unhandled;
+        unhandled = null;
+        return again != null && !inbox.isClosed() ? again
+            : inbox.poll(maxBatchEvents, maxBatchWaitNs, Options.nanos("timeout", timeout));
+    }
+
+    /**
+     * Marks a batch <b>and all earlier batches</b> as processed, without waiting for the cluster. Has no effect if the
+     * consumer has no name, or if the batch is from before a rollback.
+     *
+     * @throws ClosedException if the consumer is closed
+     */
+    public void commit(Batch batch) {
+        if (fetcher.isClosing()) {
+            throw new ClosedException("the consumer is closed", false);
+        }
+        inbox.commit(batch);
+    }
+
+    /**
+     * Calls the handler for each batch on this thread, and commits the batch when the handler returns. Runs until the
+     * consumer is closed or has ended. Throws the exceptions of {@link #poll} and of the handler. If the handler
+     * throws, the next call of {@code run} or {@code poll} gets the same batch.
+     */
+    public <X extends Exception> void run(Handler<X> handler) throws X, InterruptedException {
+        running.lockInterruptibly();
+        try {
+            for (Batch batch = next(); batch != null && !batch.isEmpty(); batch = next()) {
+                unhandled = batch;
+                handler.handle(batch);
+                unhandled = null;
+                inbox.commit(batch);
+            }
+        } finally {
+            running.unlock();
+            if (inbox.isClosed()) {
+                fetcher.close();
+            }
+        }
+    }
+
+    /** Waits for a batch. Returns null if the consumer is closed. */
+    private Batch next() throws InterruptedException {
+        try {
+            return poll(ChronoUnit.FOREVER.getDuration());
+        } catch (ClosedException e) {
+            if (inbox.isClosed()) {
+                return null;
+            }
+            throw e;
+        }
+    }
+
+    /** Returns whether all events up to {@link Builder#untilNow} or {@link Builder#until} were delivered. */
+    public boolean hasEnded() {
+        return inbox.hasEnded() && unhandled == null;
+    }
+
+    /** Returns the share that the consumer got last. The result is empty while a new consumer waits for its name. */
+    public OptionalInt share() {
+        return fetcher.share();
+    }
+
+    /**
+     * Ends {@code poll} and {@code run}, sends the last commit, and disconnects. Waits up to 10 seconds for a running
+     * handler, and up to 5 seconds for a node. If a handler calls this method, its batch is still committed.
+     */
+    @Override
+    public void close() {
+        inbox.close();
+        if (running.isHeldByCurrentThread()) {
+            return; // run() closes the fetcher after the handler
+        }
+        try {
+            if (running.tryLock(HANDLER_WAIT_S, TimeUnit.SECONDS)) {
+                running.unlock();
+            }
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+        }
+        fetcher.close();
+    }
+
+    /** The options of a consumer. By default, a consumer starts with the next new event, and has no end. */
+    public static final class Builder extends ClientBuilder<Builder> {
+        private static final Pattern NAME = Pattern.compile("[\\w.-]{1,64}");
+
+        private final Subscribe.Builder request = Subscribe.newBuilder();
+        private Position after;
+        private boolean waitsForName;
+        private boolean takesAnyShare;
+        private int maxBatchEvents = 500;
+        private long maxBatchWaitNs;
+
+        private Builder() { }
+
+        /** Lets the cluster store the position under a name. A stored position replaces the configured start. */
+        public Builder name(String value) {
+            if (!NAME.matcher(value).matches()) {
+                throw new ConfigException("a name has 1 to 64 letters, digits, '.', '_' and '-'");
+            }
+            request.setName(value);
+            return this;
+        }
+
+        /** Selects events by a JSON pattern, such as <code>{"symbol": ["AAPL"]}</code>. */
+        public Builder pattern(String json) {
+            request.setPattern(Values.text(json));
+            return this;
+        }
+
+        /** Starts with the first event of the log. */
+        public Builder fromFirst() {
+            return after(Position.START);
+        }
+
+        /** Starts with the first event that entered the log at this time or later. */
+        public Builder from(Instant time) {
+            request.setFromTimeNs(bound(time));
+            after = null;
+            return this;
+        }
+
+        /** Starts after a position. With a name, starts after the stored position if that is later. */
+        public Builder after(Position position) {
+            after = Objects.requireNonNull(position);
+            return this;
+        }
+
+        /** Ends before the first event that entered the log at this time or later. */
+        public Builder until(Instant time) {
+            request.clearToNow().setToTimeNs(bound(time));
+            return this;
+        }
+
+        /** Ends after the last event that the node has when the consumer connects. */
+        public Builder untilNow() {
+            request.clearToTimeNs().setToNow(true);
+            return this;
+        }
+
+        /** Reads one of several shares, counted from 0. All events of a symbol belong to the same share. */
+        public Builder share(int share, int shares) {
+            request.setShares(Options.positive("shares", shares));
+            request.setShare(Options.range("share", share, 0, shares - 1));
+            takesAnyShare = false;
+            return this;
+        }
+
+        /** Reads any free share of the name, and waits if all are in use. Run at least {@code shares} replicas. */
+        public Builder anyShare(int shares) {
+            share(0, shares);
+            takesAnyShare = true;
+            return this;
+        }
+
+        /** Waits while another program reads the name. Meanwhile, {@code poll} returns empty batches. */
+        public Builder waitForName() {
+            waitsForName = true;
+            return this;
+        }
+
+        /** Limits the events of a batch. The default is 500. */
+        public Builder maxBatchEvents(int value) {
+            maxBatchEvents = Options.positive("maxBatchEvents", value);
+            return this;
+        }
+
+        /** Sets how long the first event of a batch may wait for further events. The default is zero. */
+        public Builder maxBatchWait(Duration value) {
+            maxBatchWaitNs = Options.nanos("maxBatchWait", value);
+            return this;
+        }
+
+        /**
+         * Connects, and waits until a node has accepted the subscription, or until the consumer waits for its name.
+         *
+         * @throws RequestException if the node refuses the subscription, for example its pattern
+         * @throws InUseException if another program reads the name
+         * @throws SluiceException for the same causes as {@link SluiceProducer.Builder#connect}
+         */
+        public SluiceConsumer subscribe() throws InterruptedException {
+            return new SluiceConsumer(this);
+        }
+
+        private Fetcher.Plan plan() {
+            boolean waits = waitsForName || takesAnyShare;
+            if (!request.getName().isEmpty()) {
+                request.setSession(new SecureRandom().nextLong() | 1);
+            } else if (waits) {
+                throw new ConfigException("waitForName() and anyShare() need a name");
+            }
+            return new Fetcher.Plan(request.build(), after, waits, takesAnyShare);
+        }
+
+        /** The protocol takes 0 for no time. */
+        private static long bound(Instant time) {
+            return time.isAfter(Instant.EPOCH) ? Values.nanos(time) : 1;
+        }
+    }
+}

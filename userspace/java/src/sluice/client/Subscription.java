@@ -1,0 +1,130 @@
+package sluice.client;
+
+import com.google.protobuf.ByteString;
+import com.google.protobuf.UnsafeByteOperations;
+import java.io.IOException;
+import java.net.ProtocolException;
+import java.net.SocketTimeoutException;
+import java.util.ArrayList;
+import java.util.List;
+import sluice.client.errors.RetentionException;
+import sluice.client.errors.RollbackException;
+import sluice.client.errors.SluiceException;
+import sluice.client.internal.Connection;
+import sluice.client.internal.Fields;
+import sluice.client.internal.Finder;
+import sluice.client.internal.Log;
+import sluice.client.internal.WireProto;
+import sluice.client.internal.WireProto.Ack;
+import sluice.client.internal.WireProto.ClientFrame;
+import sluice.client.internal.WireProto.ErrorCode;
+import sluice.client.internal.WireProto.Events;
+import sluice.client.internal.WireProto.ServerFrame;
+import sluice.client.internal.WireProto.Subscribe;
+
+/** One Subscribe request on one connection: decodes its frames, and sends its Acks. Only the Fetcher uses it. */
+final class Subscription {
+    private static final int HEARTBEAT_MS = 3000;
+    // Nodes before release 0.6 send no heartbeats, so only a new connection tells a quiet log from a hung node.
+    private static final int QUIET_MS = 30_000;
+
+    /** An Events frame. {@code header} has all fields except the events. */
+    record Frame(Events header, List<StoredEvent> events, Position position) {
+        static Frame parse(byte[] bytes) throws IOException {
+            List<ByteString> bodies =
+                Fields.get(UnsafeByteOperations.unsafeWrap(bytes), ServerFrame.EVENTS_FIELD_NUMBER);
+            if (bodies.isEmpty() && !Connection.parse(bytes).hasEvents()) {
+                throw new ProtocolException("the node sent an unexpected frame");
+            }
+            ByteString body = ByteString.copyFrom(bodies);
+            Events header = Events.parseFrom(Fields.without(body, Events.EVENTS_FIELD_NUMBER));
+            List<StoredEvent> events = new ArrayList<>();
+            for (ByteString event : Fields.get(body, Events.EVENTS_FIELD_NUMBER)) {
+                events.add(new StoredEvent(event, header.getEpoch()));
+            }
+            return new Frame(header, events, Position.fromWire(header.getPosition(), header.getEpoch()));
+        }
+    }
+
+    private final Connection connection;
+    private final Subscribe request;
+    private final Position after;
+    // The program has all events up to here. A node resends some if another program has used the name meanwhile.
+    private final Position seen;
+    private Position received; // null before the first frame
+    private Position acked = Position.START;
+    private boolean hasDrained = true; // since the previous heartbeat
+
+    /** Sends the request. {@code after} replaces the request's start, unless it is null. */
+    Subscription(Connection connection, Subscribe.Builder request, Position after) throws IOException {
+        if (after != null) {
+            request.clearFromTimeNs().setFromFirst(after.index() == 0)
+                .setAfter(after.index() == 0 ? "" : after.ingestionId()).setAfterEpoch(after.readEpoch());
+        }
+        this.connection = connection;
+        this.request = request.setHeartbeatMs(HEARTBEAT_MS).build();
+        this.after = after == null ? Position.START : after;
+        seen = this.after.readEpoch() == 0 ? Position.START : after; // a node can only verify a position with its epoch
+        connection.write(ClientFrame.newBuilder().setSubscribe(this.request).build());
+    }
+
+    /** Returns the next frame, or null after a heartbeat or a tick of silence. */
+    Frame read(Finder finder) throws IOException {
+        hasDrained = hasDrained || connection.isDrained();
+        byte[] bytes = connection.read();
+        if (bytes == null) {
+            if (connection.silentMs() >= (connection.welcome().hasFreshness() ? Connection.SILENCE_MS : QUIET_MS)) {
+                throw new SocketTimeoutException("the node is silent");
+            }
+            return null;
+        }
+        Frame frame = Frame.parse(bytes);
+        if (frame.header().hasHeartbeat()) {
+            finder.onHeartbeat(connection.address(), frame.header().getHeartbeat(), !hasDrained);
+            hasDrained = false;
+            return null;
+        }
+        if (!frame.header().getWarning().isEmpty()) {
+            Log.warn(frame.header().getWarning());
+        }
+        received = frame.position();
+        return frame;
+    }
+
+    /** Passes on the part of a frame that is new to the program. */
+    void deliver(Frame frame, Inbox inbox) {
+        boolean isBeforeStartTime = frame.position().index() == 0 && request.getFromTimeNs() != 0;
+        frame.events().removeIf(event -> !event.position().isAfter(seen));
+        inbox.add(frame.events(), isBeforeStartTime || seen.isAfter(frame.position()) ? null : frame.position(),
+            frame.header().getEnd());
+    }
+
+    /** Returns whether the position is before the start of this connection, so that the node would ignore its Ack. */
+    boolean startsAfter(Position position) {
+        return seen.isAfter(position);
+    }
+
+    /** Sends an Ack if the node would accept it. Returns whether the position is acknowledged now. */
+    boolean acknowledge(Position position) throws IOException {
+        if (request.getName().isEmpty() || position == null || received == null || startsAfter(position)
+            || position.isAfter(received)) {
+            return false;
+        }
+        if (position.isAfter(acked)) {
+            connection.write(
+                ClientFrame.newBuilder().setAck(Ack.newBuilder().setPosition(position.ingestionId())).build());
+            acked = position;
+        }
+        return true;
+    }
+
+    /** Converts ERROR_TAKEN_BACK or ERROR_LOG_BEGINS_LATER. */
+    SluiceException toGap(WireProto.Error error) throws ProtocolException {
+        long epoch = (received == null ? after : received).readEpoch();
+        if (error.getCode() == ErrorCode.ERROR_TAKEN_BACK) { // keeps the epoch: the remaining events may be in doubt
+            return new RollbackException(error.getMessage(), Position.fromWire(error.getPosition(), epoch));
+        }
+        Position next = Position.fromWire(error.getPosition(), Math.max(epoch, connection.welcome().getEpoch()));
+        return new RetentionException(error.getMessage(), seen.isAfter(next) ? seen : next);
+    }
+}

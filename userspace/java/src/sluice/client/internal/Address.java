@@ -1,0 +1,27 @@
+package sluice.client.internal;
+
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import sluice.client.errors.ConfigException;
+
+/** A node's unresolved address. */
+public record Address(String host, int port) {
+    private static final int DEFAULT_PORT = 7400;
+    private static final Pattern SYNTAX = Pattern.compile("(\\[[\\w:.%-]+]|[\\w.-]+)(?::(\\d{1,5}))?");
+
+    public static Address parse(String text) {
+        Matcher parts = SYNTAX.matcher(text.strip());
+        if (parts.matches()) {
+            int port = parts.group(2) == null ? DEFAULT_PORT : Integer.parseInt(parts.group(2));
+            if (port > 0 && port <= 0xffff) {
+                return new Address(parts.group(1), port);
+            }
+        }
+        throw new ConfigException("'" + text + "' is not an address: use HOST, HOST:PORT or [IPV6]:PORT");
+    }
+
+    @Override
+    public String toString() {
+        return host + ":" + port;
+    }
+}

@@ -1,0 +1,34 @@
+package sluice.client.internal;
+
+import java.net.UnknownHostException;
+import java.nio.file.AccessDeniedException;
+import java.nio.file.NoSuchFileException;
+
+/** The client's logger. */
+public final class Log {
+    private static final System.Logger LOGGER = System.getLogger("sluice");
+
+    private Log() { }
+
+    public static void warn(String message) {
+        LOGGER.log(System.Logger.Level.WARNING, message);
+    }
+
+    public static void debug(String message) {
+        LOGGER.log(System.Logger.Level.DEBUG, message);
+    }
+
+    /** Describes an exception in one line. Some exceptions of the JDK have only a path or a host as their message. */
+    public static String describe(Throwable e) {
+        if (e instanceof NoSuchFileException) {
+            return "no such file";
+        }
+        if (e instanceof AccessDeniedException) {
+            return "permission denied";
+        }
+        if (e instanceof UnknownHostException) {
+            return "cannot resolve " + e.getMessage();
+        }
+        return e.getMessage() == null ? e.toString() : e.getMessage();
+    }
+}
