@@ -3,10 +3,10 @@
 set -euo pipefail
 jars=("$2"/sluice-client-*[0-9].jar)
 classpath="${jars[-1]}:/usr/share/java/protobuf.jar:/usr/share/java/gson.jar"
-flags=(-XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Xmn8m -Xmx256m)
+flags=(-XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Xms16m -Xmx256m)
 
 if [ "$1" = build ]; then
   exec javac "${flags[@]/#/-J}" -proc:none -cp "$classpath" -d "$3" "$(dirname "$0")/Adapter.java"
 fi
 [ -z "${SLUICE_BENCH:-}" ] || flags=()
-exec java "${flags[@]}" -cp "$3:$classpath" Adapter
+exec java -Xlog:disable -Xlog:all=warning:stderr "${flags[@]}" -cp "$3:$classpath" Adapter

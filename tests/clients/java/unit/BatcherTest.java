@@ -134,11 +134,10 @@ class BatcherTest {
     @Test
     void theDeadlineIgnoresAPauseAndTellsWhichEventsMayBeStored() throws Exception {
         AtomicLong time = new AtomicLong();
-        Outbox outbox = new Outbox(new Outbox.Limits(8, 1024, 8), WireProto.Durability.QUORUM, new Failures(),
-            new AwakeClock(time::get));
+        Outbox outbox = new Outbox(new Outbox.Limits(8, 1024, 8), new Failures(), new AwakeClock(time::get));
         outbox.onConnected(FakeNode.WELCOME);
         outbox.add(new Pending(new byte[1], null), 0, false);
-        outbox.takeFrame();
+        outbox.takeBatch();
         Pending unsent = new Pending(new byte[1], null);
         outbox.add(unsent, 0, false);
         time.addAndGet(3600 * AwakeClock.SECOND);

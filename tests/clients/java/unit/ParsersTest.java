@@ -100,7 +100,7 @@ class ParsersTest {
         FakeNode.events("1-3-0", 1, 2, 3).build().writeDelimitedTo(seed);
         ServerFrame.newBuilder().setReceipt(FakeNode.receipt(1, Reason.DUPLICATE, Reason.REASON_NONE, Reason.PAUSED))
             .build().writeDelimitedTo(seed);
-        Flight flight = new Flight(1, Collections.nCopies(3, null), 0, 0);
+        Flight flight = new Flight(1, Collections.nCopies(3, null), List.of(), 0, 0);
         int refused = 0;
         for (int i = 0; i < ROUNDS; i++) {
             try {

@@ -109,6 +109,7 @@ final class Batcher {
         Queue<Pending> queue = retries.isEmpty() ? fresh : retries;
         int eventsMax = Math.max(node.getBatchEventsMax(), 1);
         List<Pending> events = new ArrayList<>(Math.min(queue.size(), eventsMax));
+        List<byte[]> payloads = new ArrayList<>(Math.min(queue.size(), eventsMax));
         int bytes = 0;
         while (!queue.isEmpty() && events.size() < eventsMax
             && (events.isEmpty() || bytes + queue.peek().size <= batchBytesMax)) {
@@ -121,6 +122,7 @@ final class Batcher {
             } else {
                 event.isInFlight = true;
                 events.add(event);
+                payloads.add(event.bytes);
                 bytes += event.size;
             }
         }
@@ -129,7 +131,7 @@ final class Batcher {
         }
         boolean isNextFull = fresh.size() + retries.size() >= events.size();
         lingerUntil = isNextFull ? now : now + LINGER_NS;
-        Flight flight = new Flight(++requests, events, bytes, now);
+        Flight flight = new Flight(++requests, events, payloads, bytes, now);
         flights.put(flight.request(), flight);
         return flight;
     }

@@ -10,8 +10,11 @@ import sluice.client.internal.WireProto;
 import sluice.client.internal.WireProto.ClientFrame;
 import sluice.client.internal.WireProto.Reason;
 
-/** A batch that is waiting for its receipt. {@code bytes} is the sum of the events' sizes. */
-record Flight(long request, List<Pending> events, int bytes, long sentAt) {
+/**
+ * A batch that is waiting for its receipt. {@code bytes} is the sum of the events' sizes. {@code payloads} has the
+ * events' bytes until encode(), so that the writer needs no lock, although an event may expire meanwhile.
+ */
+record Flight(long request, List<Pending> events, List<byte[]> payloads, int bytes, long sentAt) {
     /** The most that a frame adds to its events. */
     static final int OVERHEAD_BYTES = 32;
 
@@ -29,13 +32,14 @@ record Flight(long request, List<Pending> events, int bytes, long sentAt) {
             head.writeTo(out);
             out.writeTag(WireProto.Batch.BATCH_FIELD_NUMBER, WireFormat.WIRETYPE_LENGTH_DELIMITED);
             out.writeUInt32NoTag(bytes);
-            for (Pending event : events) {
-                out.writeByteArray(EventProto.EventBatch.EVENTS_FIELD_NUMBER, event.bytes);
+            for (byte[] payload : payloads) {
+                out.writeByteArray(EventProto.EventBatch.EVENTS_FIELD_NUMBER, payload);
             }
         } catch (IOException e) {
             throw new AssertionError("the frame's size was miscalculated", e);
         }
         out.checkNoSpaceLeft();
+        payloads.clear();
         return frame;
     }
 

@@ -12,7 +12,6 @@ import java.util.function.LongSupplier;
 import sluice.client.errors.ClosedException;
 import sluice.client.errors.SluiceException;
 import sluice.client.errors.WindowFullException;
-import sluice.client.internal.WireProto;
 import sluice.client.internal.WireProto.ServerFrame;
 import sluice.client.internal.WireProto.Welcome;
 
@@ -34,7 +33,6 @@ final class Outbox {
     private final Condition hasPublished = lock.newCondition();
     private final Queue<Pending> window = new ArrayDeque<>();
     private final Limits limits;
-    private final WireProto.Durability durability;
     private final Failures failures;
     private final LongSupplier clock;
     private final Batcher batcher;
@@ -45,9 +43,8 @@ final class Outbox {
     private boolean isPingDue;
     private boolean isClosed;
 
-    Outbox(Limits limits, WireProto.Durability durability, Failures failures, LongSupplier clock) {
+    Outbox(Limits limits, Failures failures, LongSupplier clock) {
         this.limits = limits;
-        this.durability = durability;
         this.failures = failures;
         this.clock = clock;
         batcher = new Batcher(limits.batches());
@@ -62,7 +59,7 @@ final class Outbox {
             while (!isClosed && !window.isEmpty()
                 && (window.size() >= factor * limits.events() || windowBytes + event.size > factor * limits.bytes())) {
                 if (leftNs <= 0) {
-                    throw new WindowFullException("the window is full: " + window.size() + " events have no result");
+                    throw new WindowFullException("the window is full; events without a result: " + window.size());
                 }
                 leftNs = hasRoom.awaitNanos(leftNs);
             }
@@ -95,8 +92,8 @@ final class Outbox {
         }
     }
 
-    /** Waits for the next frame to write. Returns null if that frame is a ping. */
-    byte[] takeFrame() throws InterruptedException {
+    /** Waits for the next batch to write. Returns null if a ping is due instead. */
+    Flight takeBatch() throws InterruptedException {
         lock.lockInterruptibly();
         try {
             while (!isPingDue) {
@@ -109,7 +106,7 @@ final class Outbox {
                 Flight flight = batcher.next(now);
                 wakeCallbacks();
                 if (flight != null) {
-                    return flight.encode(durability);
+                    return flight;
                 }
             }
             isPingDue = false;

@@ -9,6 +9,7 @@ import sluice.client.internal.Connection;
 import sluice.client.internal.Dialer;
 import sluice.client.internal.Log;
 import sluice.client.internal.Threads;
+import sluice.client.internal.WireProto;
 import sluice.client.internal.WireProto.ClientFrame;
 import sluice.client.internal.WireProto.Ping;
 import sluice.client.internal.WireProto.ServerFrame;
@@ -24,6 +25,7 @@ final class Sender {
 
     private final Outbox outbox;
     private final Dialer dialer;
+    private final WireProto.Durability durability;
     private final Backoff backoff = new Backoff();
     private final Thread reader;
     private final Thread timer;
@@ -31,9 +33,10 @@ final class Sender {
     private volatile boolean isStopped;
 
     /** Opens the first connection. */
-    Sender(Outbox outbox, Dialer dialer, long deadlineNs) throws InterruptedException {
+    Sender(Outbox outbox, Dialer dialer, WireProto.Durability durability, long deadlineNs) throws InterruptedException {
         this.outbox = outbox;
         this.dialer = dialer;
+        this.durability = durability;
         connection = dialer.connect();
         reader = thread("producer-read", this::run);
         timer = thread("producer-timer", () -> {
@@ -133,11 +136,11 @@ final class Sender {
     private void write() throws InterruptedException {
         try {
             while (true) {
-                byte[] frame = outbox.takeFrame();
-                if (frame == null) {
+                Flight batch = outbox.takeBatch();
+                if (batch == null) {
                     connection.write(PING);
                 } else {
-                    connection.write(frame);
+                    connection.write(batch.encode(durability));
                 }
             }
         } catch (IOException expected) {

@@ -47,9 +47,9 @@ public final class SluiceProducer implements AutoCloseable {
         Cluster cluster = options.cluster();
         maxBlockNs = options.maxBlockNs;
         outbox = new Outbox(new Outbox.Limits(options.windowEvents, options.windowBytes, options.windowBatches),
-            options.durability, failures, new AwakeClock(System::nanoTime));
+            failures, new AwakeClock(System::nanoTime));
         Dialer dialer = new Dialer(cluster, Hello.newBuilder().setHistory(options.history));
-        sender = new Sender(outbox, dialer, cluster.deadlineNs());
+        sender = new Sender(outbox, dialer, options.durability, cluster.deadlineNs());
         Threads.addHook(exitHook);
         sender.start();
         callbacks.start();
@@ -135,7 +135,7 @@ public final class SluiceProducer implements AutoCloseable {
         outbox.abort("the producer was closed before the receipt arrived");
         sender.stop();
         if (left > 0) {
-            throw new ClosedException("the producer was closed while " + left + " events had no receipt", true);
+            throw new ClosedException("the producer was closed; events without a receipt: " + left, true);
         }
         failures.report();
     }
@@ -162,7 +162,7 @@ public final class SluiceProducer implements AutoCloseable {
         outbox.awaitPublished(EXIT_WAIT_NS);
         long left = outbox.countWithoutReceipt() + failures.count();
         if (left > 0) {
-            System.err.println("sluice: the JVM is exiting, and " + left + " events have no receipt");
+            System.err.println("sluice: the JVM is exiting; events without a receipt: " + left);
         }
     }
 

@@ -14,7 +14,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.function.Predicate;
 import javax.net.ssl.SSLContext;
-import javax.net.ssl.SSLException;
 import sluice.client.errors.AuthException;
 import sluice.client.errors.UnavailableException;
 import sluice.client.internal.WireProto.ClientFrame;
@@ -152,7 +151,7 @@ public final class Dialer {
         private synchronized void onFailure(Connection connection, Exception e) {
             connection.close();
             attempts.remove(connection);
-            causes.add(connection.address() + (e instanceof SSLException ? ": TLS failed: " : ": ") + Log.describe(e));
+            causes.add(connection.address() + ": " + Log.describe(e));
             isRefused |= NodeError.isAuth(e);
             nextAttemptAt = 0;
             notifyAll();

@@ -3,6 +3,7 @@ package sluice.client.internal;
 import java.net.UnknownHostException;
 import java.nio.file.AccessDeniedException;
 import java.nio.file.NoSuchFileException;
+import javax.net.ssl.SSLException;
 
 /** The client's logger. */
 public final class Log {
@@ -28,6 +29,10 @@ public final class Log {
         }
         if (e instanceof UnknownHostException) {
             return "cannot resolve " + e.getMessage();
+        }
+        if (e instanceof SSLException) {
+            return "TLS failed: " + String.valueOf(e.getMessage())
+                .replace("unknown_ca", "unknown_ca (the node does not trust the CA of the client's certificate)");
         }
         return e.getMessage() == null ? e.toString() : e.getMessage();
     }
