@@ -701,6 +701,38 @@ static struct subscription *read_by_name(const char *after, const char *name_at)
     return s;
 }
 
+/* Reconnects after 1-2-0, in front of expired events. Returns whether the name moves past them. */
+static bool skips_after_a_reconnect(struct ingestion_id name_at)
+{
+    sluice_v1_Subscribe q = { .name = "n", .after = "1-2-0" };
+    const struct subscription_name name = { .continued = true, .at = name_at };
+    struct subscription *s = subscribe(&q);
+    static uint8_t buf[FRAME_MAX];
+    sluice_v1_Error error;
+    struct ingestion_id to;
+    size_t bytes;
+    unsigned code = subscription_resume(s, &fake_log, &name, &error);
+
+    for (uint64_t second = 1; code == 0 && second < 10; second++)
+        code =
+            subscription_fill(s, &fake_log, second * 1000000000, buf, sizeof buf, &bytes, &error);
+    assert_int_equal(code, sluice_v1_ErrorCode_ERROR_LOG_BEGINS_LATER);
+    const bool skips = subscription_skips(s, &to);
+
+    subscription_close(s);
+    return skips;
+}
+
+static void expiry_does_not_move_a_name_past_an_earlier_connections_events(void **state)
+{
+    make_mixed_log();
+    fake.expiry.since_ns[1] = fake.expiry.since_ns[2] = fake.expiry.since_ns_max = 10 * TIME_NS;
+    assert_true(skips_after_a_reconnect((struct ingestion_id){ 1, 2, 0 }));
+    assert_false(skips_after_a_reconnect((struct ingestion_id){ 1, 1, 0 }));
+    fake.expiry = (struct expiry){ 0 };
+    cut(1);
+}
+
 static void a_name_with_an_end_waits_only_for_the_acks_of_its_events(void **state)
 {
     const struct ingestion_id event = { 1, 2, 0 };
@@ -757,6 +789,7 @@ int main(void)
         cmocka_unit_test(a_prune_does_not_hide_that_events_were_taken_back),
         cmocka_unit_test(one_error_does_not_cover_events_that_expire_later),
         cmocka_unit_test(a_name_with_an_end_waits_only_for_the_acks_of_its_events),
+        cmocka_unit_test(expiry_does_not_move_a_name_past_an_earlier_connections_events),
         cmocka_unit_test(a_log_without_events_gives_a_first_frame),
         cmocka_unit_test(the_users_own_types_are_known_by_name),
         cmocka_unit_test(what_cannot_be_is_refused_with_a_sentence),

@@ -262,11 +262,16 @@ bool subscription_has_ended(const struct subscription *s)
     return s->follower.ended && s->fault.code == FOLLOW_OK;
 }
 
+/* Has the program of a name yet to acknowledge events of this connection or an earlier one? */
+static bool owes_ack(const struct subscription *s)
+{
+    return s->has_name &&
+           (position_is_after(&s->given, &s->acked) || position_is_after(&s->had, &s->acked));
+}
+
 bool subscription_is_over(const struct subscription *s)
 {
-    return subscription_has_ended(s) &&
-           (!s->has_name ||
-            (!position_is_after(&s->given, &s->acked) && !position_is_after(&s->had, &s->acked)));
+    return subscription_has_ended(s) && !owes_ack(s);
 }
 
 bool subscription_end(const struct subscription *s, const struct record_source *log,
@@ -280,8 +285,7 @@ bool subscription_end(const struct subscription *s, const struct record_source *
  * dealt with them. */
 static bool waits_for_ack(const struct subscription *s)
 {
-    return s->has_name && s->fault.code == FOLLOW_EXPIRED &&
-           position_is_after(&s->given, &s->acked);
+    return s->fault.code == FOLLOW_EXPIRED && owes_ack(s);
 }
 
 bool subscription_skips(const struct subscription *s, struct ingestion_id *ret_to)
