@@ -210,7 +210,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The events of {{ $labels.instance }} do not fit a signed checkpoint"
-          action: "docs/operate/audit.md#when-a-signed-checkpoint-differs"
+          action: "docs/operate/proofs.md#when-a-signed-checkpoint-differs"
 
       - alert: SluiceCheckpointsIncomplete
         expr: sluice_checkpoint_problem == 1 and sluice_checkpoint_differs == 0
@@ -218,7 +218,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Checkpoints of {{ $labels.instance }} lack a signature, or do not reach the bucket"
-          action: "docs/operate/audit.md#how-they-are-made"
+          action: "docs/operate/proofs.md#how-checkpoints-are-signed"
 
   - name: sluice-jobs
     rules:

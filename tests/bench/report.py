@@ -403,7 +403,7 @@ SECTIONS = [
     Section("Proofs", """
         A node is offered 500,000 events a second. One without CPU time to spare is slowed by the tree.""", [
         Part("tree", "tree" + THREE_RUNS, [
-            Row("tree_ingest_ratio", "a burst with the [Merkle tree](../operate/audit.md#proofs), relative to without",
+            Row("tree_ingest_ratio", "a burst with the [Merkle tree](../operate/proofs.md), relative to without",
                 RATIO),
             Row("tree_ns_per_event", "CPU time of its thread for an event", NS),
             Row("tree_proof_ms", "`sluice audit prove` among 2 million events", MS),

@@ -1,7 +1,7 @@
 /*
  * profile.h - reads a profile: the nodes of a remote cluster, and the certificates for them.
  *
- * docs/operate/profiles.md has the format, and reach.h chooses among the nodes.
+ * docs/operate/deploy.md#profiles has the format, and reach.h chooses among the nodes.
  */
 #ifndef SLUICE_CLI_COMMON_PROFILE_H
 #define SLUICE_CLI_COMMON_PROFILE_H

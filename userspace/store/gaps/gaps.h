@@ -3,7 +3,7 @@
  *
  * The state depends only on the records of the log, so all nodes have the same at the same entry.
  * Numbers come as ranges: in the block that has their events (cluster/log/block.h), or in a
- * LOG_GAPS if they brought no new event. docs/send/gaps.md#design gives the reasons for the rules.
+ * LOG_GAPS if they brought no new event. docs/design/gap-tables.md gives the reasons for the rules.
  *
  *   LOG_GAPS:   0           80
  *               | gaps_head | block_range[], or FeedReports, each after its length |
