@@ -23,6 +23,7 @@ from sluice_node import WORK, Node, at_end, expect_equal, read_proc
 
 ROUNDS = int(os.environ.get("SLUICE_BENCH_PAIRS", 5))
 RUN_S = float(os.environ.get("SLUICE_BENCH_BURST_S", 1.5))
+WARM_UP_EVENTS, WARM_UP_CPU_S = 2_000_000, 6  # either is enough for the JVM to compile the client
 BATCH_SIZES = (64, 128, 256, 512, 1024)
 TARGETS = {"java": 0.5, "typescript": 0.2}
 
@@ -54,8 +55,9 @@ def measure(adapter: Adapter, count: int, batch: int) -> Run:
 
 def warm_up(adapter: Adapter, batch: int) -> int:
     """Returns the number of events that take about RUN_S."""
-    count = 20_000
-    for _ in range(3):
+    count, sent = 20_000, 0
+    while sent < WARM_UP_EVENTS and cpu_s(adapter) < WARM_UP_CPU_S:
+        sent += count // 2
         count = int(measure(adapter, count // 2, batch).events_per_s * RUN_S)
     return count
 
