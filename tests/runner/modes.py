@@ -188,6 +188,7 @@ def ci() -> list[Task]:
     corpora = [] if any(task.part == FUZZING for task in checks) else kinds.corpora("asan")
     return [*end_to_end_in_ci(sample), *long_cases_in_turn(sample), *units_in_ci(sample),
             step("tests/instructions/check.sh", 60, [counters]), step("tests/tidy.sh", 60, []), lint(sample, changed),
+            step("make -s test-clients", 600, [programs("release"), kinds.earlier_releases()]),
             step("make -s docs-site", 20, []), *checks,
             *extras([*corpora, simulator("asan", "-s 1 -n 5", 30), *planted_sample(sample, changed)])]
 
