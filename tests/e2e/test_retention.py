@@ -269,9 +269,12 @@ def test_size():
     node.cli("send", "--address", "127.0.0.1:%d" % node.port, "--generate", "800000")
     indexed(node)
     before = count(node)
-    would = node.json("config", "set", "retention.bytes", "64MiB", "--dry-run")
-    change = node.json("config", "set", "retention.bytes", "64MiB")  # the leader looks at once
-    expect_equal(change["value"], "67108864", "what is stored")
+    # The log grows by a few records after the dry run, so the limit lies in the middle of the tenth segment.
+    oldest_bytes = sum(os.path.getsize(os.path.join(node.data, "log", name)) for name in segments(node)[:10])
+    limit_mib = (node.status().content_bytes - oldest_bytes) // 2**20 + 2
+    would = node.json("config", "set", "retention.bytes", "%dMiB" % limit_mib, "--dry-run")
+    change = node.json("config", "set", "retention.bytes", "%dMiB" % limit_mib)  # the leader looks at once
+    expect_equal(change["value"], str(limit_mib * 2**20), "what is stored")
     wait_until(lambda: node.json("status")["firstIndex"] > 1, "the oldest events go")
     left = count(node)
     expect(before / 3 < left < before, left, "events are left of", before)
