@@ -267,11 +267,13 @@ def test_size():
     node.start()
     node.set("log.packs", "off")  # packed, all events would fit
     node.cli("send", "--address", "127.0.0.1:%d" % node.port, "--generate", "800000")
+    full = segments(node)
+    while segments(node) == full:  # leaves the last segment nearly empty
+        node.cli("send", "--address", "127.0.0.1:%d" % node.port, "--generate", "3000")
     indexed(node)
     before = count(node)
-    # The log grows by a few records after the dry run, so the limit lies in the middle of the tenth segment.
-    oldest_bytes = sum(os.path.getsize(os.path.join(node.data, "log", name)) for name in segments(node)[:10])
-    limit_mib = (node.status().content_bytes - oldest_bytes) // 2**20 + 2
+    # The log grows by a few records after the dry run, so the limit lies in the middle of a segment.
+    limit_mib = sum(os.path.getsize(os.path.join(node.data, "log", name)) for name in full[-16:]) // 2**20 + 3
     would = node.json("config", "set", "retention.bytes", "%dMiB" % limit_mib, "--dry-run")
     change = node.json("config", "set", "retention.bytes", "%dMiB" % limit_mib)  # the leader looks at once
     expect_equal(change["value"], str(limit_mib * 2**20), "what is stored")
