@@ -359,6 +359,41 @@ static void a_new_history_is_called_a_failover_only_in_a_new_epoch(void **state)
     }
 }
 
+static uint64_t first_block(void *arg) { return (void)arg, at[0]; }
+static uint64_t last_block(void *arg) { return (void)arg, at[BLOCKS - 1]; }
+
+static void an_end_now_includes_the_events_that_have_a_receipt(void **state)
+{
+    static uint8_t frame[FRAME_MAX];
+
+    for (int catches_up = 0; catches_up <= 1; catches_up++) {
+        const sluice_v1_Subscribe request = { .from_first = true, .to_now = true };
+        const uint64_t later_ns = catches_up ? 2 : 3 * NS_PER_S;
+        struct record_source log = source;
+        struct ingestion_id end;
+        struct subscription *s;
+        sluice_v1_Error error;
+        size_t bytes;
+
+        log.last = first_block;
+        log.receipted = last_block;
+        assert_int_equal(subscription_open(&s, &log, &request, &error), 0);
+        assert_int_equal(subscription_fill(s, &log, 1, frame, sizeof frame, &bytes, &error), 0);
+        assert_int_equal(bytes, 0);
+        assert_false(subscription_is_due(s, &log, 2));
+        log.last = catches_up ? last_block : first_block;
+        assert_true(subscription_is_due(s, &log, later_ns));
+        do
+            assert_int_equal(
+                subscription_fill(s, &log, later_ns, frame, sizeof frame, &bytes, &error),
+                catches_up ? 0 : sluice_v1_ErrorCode_ERROR_NOT_READY);
+        while (catches_up && !subscription_has_ended(s));
+        assert_int_equal(subscription_end(s, &log, &end), catches_up);
+        assert_int_equal(end.index, catches_up ? at[BLOCKS - 1] : 0);
+        subscription_close(s);
+    }
+}
+
 static bool has_gone(uint32_t ack_ms, uint32_t sent_ms, uint8_t retransmits, uint8_t probes)
 {
     return keep_alive_has_gone(&(struct tcp_info){ .tcpi_last_ack_recv = ack_ms,
@@ -389,6 +424,7 @@ int main(void)
         T(heartbeats_continue_while_the_archive_or_the_last_ack_is_awaited),
         T(a_new_name_begins_at_the_beginning),
         T(a_new_history_is_called_a_failover_only_in_a_new_epoch),
+        T(an_end_now_includes_the_events_that_have_a_receipt),
         cmocka_unit_test(a_dead_machine_is_told_from_a_paused_reader),
         T(a_name_moves_to_the_end_past_events_that_it_does_not_want),
     };

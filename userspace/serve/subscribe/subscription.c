@@ -24,8 +24,9 @@
 #define RECORDS_PER_FILL     64u
 #define PROGRESS_NS          NS_PER_S /* between two frames without events */
 #define ACK_NS               NS_PER_S /* an error waits so long for the Ack of the last frame */
-#define EVENT_HEAD_BYTES_MAX 4u       /* tag, and the length of 64 KiB */
-#define END_BYTES_MAX        64u      /* position, end and epoch */
+#define RECEIPTED_NS         (2 * NS_PER_S) /* the longest wait for events that have a receipt */
+#define EVENT_HEAD_BYTES_MAX 4u             /* tag, and the length of 64 KiB */
+#define END_BYTES_MAX        64u            /* position, end and epoch */
 
 _Static_assert(POSITION_TEXT_BYTES == sizeof((sluice_v1_Error *)0)->position &&
                    sizeof((struct follow_fault *)0)->message ==
@@ -54,6 +55,8 @@ struct subscription {
     struct ingestion_id told;       /* in it */
     uint64_t heartbeat_interval_ns; /* 0: no heartbeats */
     uint64_t heartbeat_ns;          /* when the present interval began; 0: none has */
+    uint64_t give_up_ns;   /* when it stops waiting for receipted events; 0: it has not waited */
+    uint64_t last_at_open; /* the node's last record at that time */
     struct body body;
 };
 
@@ -129,6 +132,7 @@ static unsigned open_place(struct subscription *s, const struct record_source *l
                            const sluice_v1_Subscribe *r, sluice_v1_Error *ret_error)
 {
     struct follower *f = &s->follower;
+    const uint64_t awaited = live_awaited(log, 0); /* first, so that `last` covers it if it is 0 */
     const uint64_t last = log->last(log->arg);
     /* An epoch that is too early only takes a reader back without need. */
     const uint64_t epoch = position_last_epoch(log);
@@ -137,7 +141,8 @@ static unsigned open_place(struct subscription *s, const struct record_source *l
     if (is_unconfirmed && r->to_now)
         return fail_unconfirmed(ret_error);
     f->name.epoch = s->after_epoch = r->after_epoch;
-    f->last = r->to_now ? last : UINT64_MAX;
+    f->last = r->to_now ? MAX(last, awaited) : UINT64_MAX;
+    s->last_at_open = last;
     f->to_ns = r->to_time_ns;
     snprintf(f->name.text, sizeof f->name.text, "%s", r->name);
     f->name.share = r->share;
@@ -381,6 +386,14 @@ static bool ends_at_stale_node(const struct subscription *s, const struct record
     return s->follower.last != UINT64_MAX && node.lag_ms != UINT64_MAX && heartbeat_is_stale(&node);
 }
 
+/* A follower passes on receipts before it has applied their events. A subscription "to now"
+ * includes those events, so its first frame waits for them. */
+static bool lacks_receipted(const struct subscription *s, const struct record_source *log)
+{
+    return s->told_ns == 0 && s->fault.code == FOLLOW_OK && s->follower.last != UINT64_MAX &&
+           s->follower.last > log->last(log->arg);
+}
+
 /* An error has no epoch. With its old one, the program would be taken back from the position that
  * the error gives, and get the same error again. So a frame goes first, also for a warning. */
 static bool owes_epoch(const struct subscription *s)
@@ -395,6 +408,8 @@ bool subscription_is_due(const struct subscription *s, const struct record_sourc
 {
     if (s->fault.code != FOLLOW_OK)
         return is_fault_due(s, now_ns);
+    if (lacks_receipted(s, log))
+        return now_ns >= s->give_up_ns;
     return !s->follower.ended && (follower_is_due(&s->follower, log) || is_progress_due(s, now_ns));
 }
 
@@ -406,6 +421,16 @@ unsigned subscription_fill(struct subscription *s, const struct record_source *l
 
     assert(room >= SUBSCRIPTION_ROOM_MIN && !subscription_has_ended(s));
     *ret_bytes = 0;
+    /* A node that is far behind would wait in vain. It serves what it has, with a warning. */
+    if (lacks_receipted(s, log) && ends_at_stale_node(s, log, now_ns))
+        s->follower.last = s->last_at_open;
+    if (lacks_receipted(s, log)) {
+        s->give_up_ns = s->give_up_ns ?: now_ns + RECEIPTED_NS;
+        if (now_ns < s->give_up_ns)
+            return 0;
+        return fail(ret_error, CODE(NOT_READY),
+                    "this node does not have the newest events yet, so it cannot read up to now");
+    }
     s->body = (struct body){ .at = to, .end = to + room - END_BYTES_MAX };
     if (s->told_ns == 0 && s->warning.code != FOLLOW_OK)
         put_text(&s->body, sluice_v1_Events_warning_tag, s->warning.message);
