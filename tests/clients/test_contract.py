@@ -179,6 +179,17 @@ def test_a_crash_before_the_commit_loses_nothing(programs: Programs, node: Node)
     programs.run(scenario)
 
 
+def test_a_consumer_ahead_of_its_name_warns_that_it_skips_events(programs: Programs, node: Node) -> None:
+    """A seek backwards also puts the name behind the consumer, and must not be undone silently."""
+    def scenario(p: Program) -> None:
+        p.store(node, 1)
+        position = p.open_consumer(addresses=addresses(node)).call("read")["position"]
+        p.close(p.consumer)
+        expect_next(p.open_consumer(addresses=addresses(node), wait=True, after=position), p.store(node, 1))
+        wait_until(lambda: "skips the events up to" in "".join(p.consumer.log), "the consumer warns")
+    programs.run(scenario, without=("c",))
+
+
 def test_a_handler_commits_only_when_it_returns(programs: Programs, node: Node) -> None:
     def scenario(p: Program) -> None:
         events = p.store(node, 30)

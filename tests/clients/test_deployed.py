@@ -133,4 +133,10 @@ def test_a_forced_failover_takes_events_back(programs: Programs, six: Cluster) -
         with fails("Rollback"):
             p.open_consumer(**READER, name=None, after=lost["position"]).call("read")
         expect_next(p.consumer, p.received[20:])
+        p.close(p.consumer)
+
+        with fails("Rollback"):  # also for a new session of the name, which begins at the stored position
+            p.open_consumer(**READER, wait=True, after=lost["position"]).call("read")
+        if p.language != "c":  # libsluice does not skip the events between the stored position and `after`
+            expect_next(p.consumer, p.received[20:])
     programs.run(scenario)

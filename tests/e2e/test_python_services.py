@@ -8,11 +8,12 @@ import pathlib
 import pickle
 import threading
 import time
+from unittest import mock
 
 import pytest
 
 import sluice
-from sluice import _send_async
+from sluice import _send_async, _subscription
 from sluice._batches import Commits, Position
 from sluice_cluster import Pki
 from sluice_node import WAIT_S, WORK, Node, ev, field, trade, wait_until
@@ -117,6 +118,21 @@ def test_a_rollback_voids_batches_and_commits_nothing():
     assert str(commits.committed) == "2-9-0@2"
     commits.go_back(Position("2-7-0", 2))
     assert str(commits.committed) == "2-7-0@2"
+
+
+def test_a_failover_while_known_events_are_skipped():
+    """the reader leaves its connection, so that a node verifies the position again, with its earliest epoch"""
+    reader = _subscription.BatchReader(named("skips", after="1-5-0"), 1, 0)
+    reader.connection = mock.Mock(epoch=1, **{"receive.return_value": [(2, b"2-6-0"), (4, 2)]})
+    with mock.patch.object(reader.cluster.events, "leave"):
+        assert reader.poll() == ([], "")
+    assert (reader.connection, str(reader.resume_position())) == (None, "1-5-0@1")
+
+
+def test_values_that_a_node_would_take_for_own_fields():
+    wrong = [{"cancels": "x" * 65}, {"corrects": "a\0"}, {"extra": "text"}]
+    result = client.send([row | fields for row, fields in zip(trades(3), wrong)], source="own", check=False)
+    assert [refusal.reason for refusal in result.refusals] == ["INVALID"] * 3
 
 
 def test_a_replica_that_loses_its_share_takes_another():

@@ -117,6 +117,17 @@ test('a rollback follows the earlier events, and voids their commits', async (t)
   assert.deepEqual(await acks(next), []);
 });
 
+test('a failover while known events are skipped makes the node verify the position again', async (t) => {
+  const { node, peer, consumer } = await start(t, { after: '1-5-0' }, [1]);
+  peer.events([4, 6], { epoch: 2 });
+  const verify = async () => {
+    const next = await subscriber(node, { epoch: 2 });
+    assert.deepEqual([next.request.after, Number(next.request.afterEpoch)], ['1-5-0', 1]);
+    next.fail('TAKEN_BACK', '1-2-0');
+  };
+  await Promise.all([verify(), assert.rejects(consumer.next(), { name: 'RollbackError' })]);
+});
+
 test('close reconnects for the last commit, so a restart gets past expired events', async (t) => {
   const { node, peer, consumer, warnings } = await start(t, {}, [1]);
   peer.fail('LOG_BEGINS_LATER', '1-5-0');

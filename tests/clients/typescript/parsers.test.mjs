@@ -71,3 +71,15 @@ test('frames do not depend on how a valid or damaged stream is split', () => {
   }
   assert.deepEqual(parseInChunks(Buffer.of(255, 255, 255, 127), () => 1), ['invalid']);
 });
+
+test('a token needs TLS beyond loopback', () => {
+  const check = (options) => new Cluster(options, {}); // resolves no name, and opens no socket
+  for (const addresses of ['localhost,192.0.2.1', '127.0.0.1.invalid', '[2001:db8::1]']) {
+    assert.throws(() => check({ addresses, token: 't' }), /ConfigError.*clear text/);
+    assert.throws(() => check({ addresses, tokenFile: 't' }), /ConfigError.*clear text/);
+    check({ addresses, token: 't', insecure: true });
+    check({ addresses, token: 't', ca: 'ca.pem' });
+    check({ addresses });
+  }
+  check({ addresses: 'localhost,127.1.20.255,[::1]', token: 't' });
+});

@@ -27,7 +27,7 @@ TENS = 10 ** np.arange(values.SCALE_MAX + 1, dtype=np.int64)
 UNITS = {"s": 10 ** 9, "ms": 10 ** 6, "us": 1000, "ns": 1}
 INDEX = re.compile(r"__index_level_\d+__")  # pandas writes an index without a name so
 RARE = ("bids asks is_snapshot schema body body_base64 other_type attributes traceparent extra extra_is_whole "
-        "envelope timestamp_assigned cancels raw").split()
+        "envelope timestamp_assigned cancels corrects raw").split()
 
 
 # --- the sources of rows ---------------------------------------------------------------------------------------------

@@ -212,6 +212,9 @@ def check_prices(row: Mapping[str, Any], kind: str) -> None:
     """A missing price never becomes 0."""
     if row.get("cancels") and row.get("corrects"):
         raise ValueError("a trade either cancels or corrects another one")
+    for name in "cancels", "corrects":  # with an invalid id, a node would count the event as an ordinary trade
+        if name in row and not re.fullmatch(rb"[^\0]{1,64}", read(row, name, values.text)):
+            raise ValueError(f"{name} must be a trade id of 1 to 64 bytes without NUL")
     needed = () if "cancels" in row else NEEDED.get(kind, ())
     if kind == "quote":
         needed = tuple(f"{of}_price" for of in ("bid", "ask") if (read(row, f"{of}_size", values.scaled) or [0])[0])
@@ -305,8 +308,11 @@ def encode(given: Mapping[str, Any], rules: Rules) -> Encoded:
     if twice := apart.keys() & pairs:
         raise ValueError(f"{min(twice)} is both a column and an attribute")
     rest += pb.text(11, read(row, "traceparent", trace_bytes))
-    rest += pb.text(12, pb.text(1, read(row, "extra", json_bytes)) + pb.number(2, is_whole)
-                    + pb.text(3, type_name if number == OTHER else "") + pb.text(4, read(row, "envelope", json_bytes))
+    extra, envelope = read(row, "extra", json_bytes), read(row, "envelope", json_bytes)
+    if (extra or envelope) and not any(re.match(rb"[ \t\r\n]*[{\[]", text or b"") for text in (extra, envelope)):
+        raise ValueError(f"{'extra' if extra else 'envelope'} must be a JSON object")  # or a node would hide it
+    rest += pb.text(12, pb.text(1, extra) + pb.number(2, is_whole)
+                    + pb.text(3, type_name if number == OTHER else "") + pb.text(4, envelope)
                     + pb.number(5, read(row, "timestamp_assigned", values.flag)))
     head = pb.number(1, number) + pb.text(2, read(row, "source", values.text))
     return Encoded(head, read(row, "id", id_bytes) or b"", rest,

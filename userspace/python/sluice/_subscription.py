@@ -353,7 +353,9 @@ class BatchReader(Reader[Batch]):
         self.received = self.commits.delivered
         # A node begins at the name's stored position, which may be before the events that the program already has.
         self.is_catching_up = bool(self.claim.name and self.received.text)
-        self.is_interrupted = False
+        if self.is_catching_up and not self.received.epoch:  # the earliest epoch makes the node report every rollback
+            self.received = self.received._replace(epoch=self.received.order()[0])
+        self.is_interrupted = self.has_skipped = False
         self.commits.on_move = self.on_commit
 
     def resume_position(self) -> Position:
@@ -383,6 +385,10 @@ class BatchReader(Reader[Batch]):
             seconds = min(seconds, max(self.buffer[0][2] - time.monotonic(), 0))
         with self.lock:
             polled = super().poll(seconds)
+            # A node verifies the position only when it gets the request, so a later failover needs a new request.
+            if self.is_catching_up and polled[1] and self.connection and 0 < self.connection.epoch < self.epoch:
+                self.leave()
+                polled, self.has_ended = ([], ""), False
         self.try_acknowledge()
         return polled
 
@@ -409,14 +415,21 @@ class BatchReader(Reader[Batch]):
     def is_behind(self, position: Position) -> bool:
         return self.is_catching_up and position.order() < self.received.order()
 
+    def has_received(self, event: Event) -> bool:
+        return self.is_catching_up and Position(event.ingestion_id or "").order() <= self.received.order()
+
     def receive(self, events: list[Event], end: Position) -> None:
+        if events and not self.has_skipped and self.has_received(events[0]):
+            self.has_skipped = True
+            log.warning("the subscription '%s' is behind this consumer, which skips the events up to %s; to process "
+                        "events again, stop the consumer, seek, and start it without after=",
+                        self.claim.name, self.received.text)
         if self.is_behind(end):
             return
         due = time.monotonic() + self.wait_s
         for event in events:
-            position = Position(event.ingestion_id or "", end.epoch)
-            if not self.is_catching_up or position.order() > self.received.order():
-                self.buffer.append((event, position, due))
+            if not self.has_received(event):
+                self.buffer.append((event, Position(event.ingestion_id or "", end.epoch), due))
         if self.buffer and not (self.received.text or self.of._start or self.claim.name):
             self.commits.skip_to(self.buffer[0][1].previous())  # another loop must not begin at a later "now"
         self.received, self.is_catching_up = end, False

@@ -23,6 +23,8 @@ export interface ConnectOptions extends Abortable {
   token?: string | (() => string | Promise<string>) | undefined;
   /** A file with a token, which is read for each connection. */
   tokenFile?: string | undefined;
+  /** Allows sending the token without TLS to an address other than loopback. */
+  insecure?: boolean | undefined;
   /** How long to retry. Default: 120,000, or `Infinity` with `retry: forever` in the profile. */
   deadlineMs?: number | undefined;
   /** Gets problems that no call reports, such as a lost connection. Default: `process.emitWarning`. */
@@ -68,6 +70,7 @@ export const CONNECT_RULES: Rules<ConnectOptions> = {
   key: TEXT,
   token: either(TEXT, FUNCTION),
   tokenFile: TEXT,
+  insecure: FLAG,
   deadlineMs: ['a positive number', (value) => typeof value === 'number' && value > 0],
   onWarning: FUNCTION,
 };

@@ -13,6 +13,7 @@ import org.junit.jupiter.api.Test;
 import sluice.client.errors.ClosedException;
 import sluice.client.errors.RollbackException;
 import sluice.client.internal.WireProto.ErrorCode;
+import sluice.client.internal.WireProto.ServerFrame;
 import sluice.client.internal.WireProto.Subscribe;
 
 /** The consumer's positions and commits, against a scripted node. Each batch has one event. */
@@ -119,6 +120,20 @@ class ConsumerTest {
         node.write(FakeNode.events("1-2-0", 2));
         poll(2);
         assertEquals("", close());
+    }
+
+    @Test
+    void aFailoverWhileSkippingKnownEventsMakesTheNodeVerifyThePositionAgain() throws Exception {
+        builder.after(Position.parse("1-5-0"));
+        subscribe("1-1-0", 1);
+        ServerFrame.Builder replaced = FakeNode.events("2-6-0", 4, 6);
+        replaced.getEventsBuilder().setEpoch(2);
+        node.write(replaced);
+        assertEquals("", node.lastAck());
+        Subscribe again = reconnect();
+        assertEquals("1-5-0@1", again.getAfter() + "@" + again.getAfterEpoch());
+        node.fail(ErrorCode.ERROR_TAKEN_BACK, "1-2-0");
+        assertThrows(RollbackException.class, () -> poll(0));
     }
 
     @Test

@@ -72,4 +72,16 @@ class CredentialsTest {
         Files.delete(file);
         assertEquals("two", running.token());
     }
+
+    /** cluster() only checks the options: it resolves no name, and opens no socket. */
+    @Test
+    void aTokenNeedsTlsBeyondLoopback() {
+        for (String list : new String[] {"localhost,192.0.2.1", "127.0.0.1.invalid", "[2001:db8::1]"}) {
+            assertThrows(ConfigException.class, () -> SluiceProducer.builder().addresses(list).token("t").cluster());
+            SluiceProducer.builder().addresses(list).token("t").insecure().cluster();
+            SluiceProducer.builder().addresses(list).token("t").ca(directory).cluster();
+            SluiceProducer.builder().addresses(list).cluster();
+        }
+        SluiceProducer.builder().addresses("localhost,127.1.20.255,[::1]").token("t").cluster();
+    }
 }

@@ -19,7 +19,7 @@ import sluice.client.internal.WireProto.Freshness;
 
 /** Values are exact, or are refused. */
 class ValuesTest {
-    private final Trade.Builder trade = Trade.builder("feed", "AAPL");
+    private final Trade.Builder trade = Trade.builder("feed", "AAPL").price(BigDecimal.ONE).size(1);
 
     @Test
     void extremeDecimalsStayExact() {
@@ -64,6 +64,42 @@ class ValuesTest {
         assertThrows(DataException.class, () -> trade.id("a\ud83d"));
         assertThrows(DataException.class, () -> trade.attribute("key", "\ude00a"));
         assertEquals("hex:ff", trade.id(new byte[] {-1}).build().id());
+    }
+
+    @Test
+    void idsHaveTheTextFormOfTheOtherClients() {
+        for (String id : List.of("J", "hex:4A", "base64:Sg==", "text:J")) {
+            assertEquals("J", trade.id(id).build().id());
+        }
+        for (String id : List.of("hex:ff", "hex:0a", "hex:6865783a", "a:b")) {
+            assertEquals(id, trade.id(id).build().id());
+        }
+        for (String id : List.of("text:", "hex:f", "hex:zz", "base64:Sh==", "base64:!")) {
+            assertThrows(DataException.class, () -> trade.id(id), id);
+        }
+    }
+
+    @Test
+    void aMissingPriceIsNotZero() {
+        BigDecimal zero = BigDecimal.ZERO;
+        assertThrows(DataException.class, Trade.builder("feed", "A").size(1)::build);
+        assertThrows(DataException.class, Trade.builder("feed", "A").corrects("7").price(zero)::build);
+        assertThrows(DataException.class, Bar.builder("feed", "A").open(zero).high(zero).close(zero)::build);
+        assertThrows(DataException.class, Quote.builder("feed", "A").bidSize(1)::build);
+        assertThrows(DataException.class, Quote.builder("feed", "A").askSize(1)::build);
+        assertEquals(zero, Quote.builder("feed", "A").bidPrice(zero).bidSize(1).build().askPrice());
+        assertEquals(zero, Trade.builder("feed", "A").cancels("7").build().price());
+    }
+
+    @Test
+    void valuesThatANodeWouldTakeForOwnFieldsAreRefused() {
+        for (String text : List.of("", "a\0", "\u00e9".repeat(33))) {
+            assertThrows(DataException.class, () -> trade.cancels(text));
+            assertThrows(DataException.class, () -> trade.corrects(text));
+            assertThrows(DataException.class, () -> trade.extraJson(text));
+        }
+        assertEquals("{}", trade.extraJson("\n {}").cancels("7".repeat(64)).build().extraJson());
+        assertThrows(DataException.class, trade.corrects("7")::build);
     }
 
     @Test

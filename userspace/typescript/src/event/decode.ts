@@ -1,5 +1,5 @@
 // Converts a serialized event from the log into a ReceivedEvent. Fields without a value are undefined.
-// docs/reference/upgrade-notes.md#own-fields-with-low-numbers has the rules for `extra`, `bar`, `cancels` and `corrects`.
+// The rules for `extra`, `bar`, `cancels` and `corrects`: docs/reference/upgrade-notes.md#own-fields-with-low-numbers
 import { isUtf8 } from 'node:buffer';
 import { isRecord } from '../options.js';
 import { asBuffer, pb, toBigInt } from '../protobuf.js';

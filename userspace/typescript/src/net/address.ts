@@ -1,4 +1,5 @@
 // Parses and formats `host:port`.
+import { isIPv4 } from 'node:net';
 import { ConfigError } from '../errors.js';
 
 const DEFAULT_PORT = 7400;
@@ -17,6 +18,11 @@ export function parseAddress(text: string): Address {
     throw new ConfigError(`'${text}' is not an address; write host:port or [IPv6]:port, with the port for events`);
   }
   return { host, port };
+}
+
+/** Does not resolve names, because a later connection may get another result. */
+export function isLoopback({ host }: Address): boolean {
+  return host === 'localhost' || host === '::1' || (isIPv4(host) && host.startsWith('127.'));
 }
 
 export function formatAddress({ host, port }: Address): string {

@@ -4,7 +4,7 @@ import { AuthError, ConfigError, messageOf, type SluiceError, UnavailableError }
 import { type ConnectOptions, type Warn, warnerOf } from '../options.js';
 import type { pb } from '../protobuf.js';
 import { abortable, throwIfAborted } from '../wait.js';
-import { type Address, DEFAULT_ADDRESS, formatAddress, parseAddress } from './address.js';
+import { type Address, DEFAULT_ADDRESS, formatAddress, isLoopback, parseAddress } from './address.js';
 import { Connection } from './connection.js';
 import { Credentials } from './credentials.js';
 import { loadProfile } from './profile.js';
@@ -33,6 +33,11 @@ export class Cluster {
     this.#addresses = (typeof addresses === 'string' ? addresses.split(',') : addresses).map(parseAddress);
     if (this.#addresses.length === 0) {
       throw new ConfigError(options.addresses ? "'addresses' is empty" : `no node of the profile ${name} has 'ingest'`);
+    }
+    const remote = this.#addresses.find((address) => !isLoopback(address));
+    if (remote && (token || tokenFile) && !ca && !options.insecure) {
+      throw new ConfigError(
+        `the token would reach ${formatAddress(remote)} in clear text; set 'ca' for TLS, or 'insecure' to allow that`);
     }
     this.deadlineMs = options.deadlineMs ?? (profile?.retriesForever ? Infinity : DEADLINE_MS);
     this.warn = warnerOf(options);

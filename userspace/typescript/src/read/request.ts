@@ -64,5 +64,7 @@ export function baseRequest(options: ConsumerOptions): pb.ISubscribe {
 export function requestAfter(base: pb.ISubscribe, share: number, position: string | undefined): pb.ISubscribe {
   if (position === undefined) return { ...base, share };
   const { id, epoch } = parsePosition(position);
-  return { ...base, share, after: id, afterEpoch: epoch, fromFirst: id === '', fromTimeNs: undefined };
+  // A node's warning about a position without an epoch is lost with a name, so assume the earliest possible epoch.
+  const afterEpoch = epoch || (base.name ? Number(id.split('-')[0]) : 0);
+  return { ...base, share, after: id, afterEpoch, fromFirst: id === '', fromTimeNs: undefined };
 }

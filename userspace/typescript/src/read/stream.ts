@@ -20,11 +20,12 @@ export class Stream {
   /** The positions of the latest frame and of the latest Ack. */
   #told = '';
   #acked: string | undefined;
+  #hasSkipped = false;
 
   constructor(
     readonly connection: Connection,
     private readonly request: pb.ISubscribe,
-    cluster: Cluster,
+    private readonly cluster: Cluster,
     clock: Clock,
     onEvents: (events: ReceivedEvent[], position: string) => void,
   ) {
@@ -64,9 +65,24 @@ export class Stream {
     const epoch = toNumber(frame.epoch);
     const events = (frame.events ?? []).map((bytes) => decodeEvent(bytes, epoch, this.connection.typeNames));
     if (events.length > 0 && !frame.position) throw new Error('events without a position');
+    this.#checkCatchUp(epoch, events[0]);
     this.hasBegun = true;
     this.hasEnded = frame.end ?? false;
     this.#told = formatPosition(frame.position ?? '', epoch);
     return events;
+  }
+
+  /**
+   * A node may begin at a name's older position, and the inbox then skips the events up to `after`. The node verifies
+   * `after` only when it gets the request, so a failover before that position is reached needs a new request.
+   */
+  #checkCatchUp(epoch: number, first: ReceivedEvent | undefined): void {
+    const { name, after } = this.request;
+    if (!name || !after || comparePositions(this.#told, after) >= 0) return;
+    if (epoch > (toNumber(this.connection.welcome.epoch) || epoch)) throw new Error('the cluster has failed over');
+    if (this.#hasSkipped || !first || comparePositions(first.position, after) > 0) return;
+    this.#hasSkipped = true;
+    this.cluster.warn(`the subscription '${name}' is behind this consumer, which skips the events up to ${after}; `
+      + "to process events again, stop the consumer, seek, and start it without 'after'");
   }
 }

@@ -75,10 +75,10 @@ public final class Bar extends Event {
     /** The fields of a new {@link Bar}. */
     public static final class Builder extends Event.Builder<Builder> {
         private final EventProto.Bar.Builder detail = EventProto.Bar.newBuilder();
-        private BigDecimal open = BigDecimal.ZERO;
-        private BigDecimal high = BigDecimal.ZERO;
-        private BigDecimal low = BigDecimal.ZERO;
-        private BigDecimal close = BigDecimal.ZERO;
+        private BigDecimal open;
+        private BigDecimal high;
+        private BigDecimal low;
+        private BigDecimal close;
         private BigDecimal vwap = BigDecimal.ZERO;
         private BigDecimal volume = BigDecimal.ZERO;
 
@@ -154,9 +154,10 @@ public final class Bar extends Event {
             return this;
         }
 
-        /** Returns the event, or throws a {@link DataException} if a value cannot be stored exactly. */
+        /** Returns the event, or throws a {@link DataException} if a value is missing or cannot be stored exactly. */
         public Bar build() {
-            Values.Scaled prices = Values.prices(open, high, low, close, vwap);
+            Values.Scaled prices = Values.prices(Values.given("open", open, true), Values.given("high", high, true),
+                Values.given("low", low, true), Values.given("close", close, true), vwap);
             detail.setPriceScale(prices.scale()).setOpen(prices.units()[0]).setHigh(prices.units()[1]);
             detail.setLow(prices.units()[2]).setClose(prices.units()[3]).setVwap(prices.units()[4]);
             Values.Scaled sizes = Values.sizes(volume);

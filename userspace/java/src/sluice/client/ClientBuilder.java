@@ -33,6 +33,7 @@ public abstract class ClientBuilder<B extends ClientBuilder<B>> {
     private Path cert;
     private Path key;
     private Supplier<String> token;
+    private boolean isInsecure;
     private Long deadlineNs;
 
     ClientBuilder() { }
@@ -95,6 +96,12 @@ public abstract class ClientBuilder<B extends ClientBuilder<B>> {
         });
     }
 
+    /** Allows sending the token without TLS to an address other than loopback. */
+    public B insecure() {
+        isInsecure = true;
+        return self();
+    }
+
     /** Sets how long the client retries. The default is 120 seconds, unless the profile has {@code retry: forever}. */
     public B deadline(Duration value) {
         if (value.isZero()) {
@@ -111,8 +118,14 @@ public abstract class ClientBuilder<B extends ClientBuilder<B>> {
 
     Cluster cluster() {
         Profile base = loadProfile();
-        return new Cluster(or(addresses, base.addresses()),
-            new Credentials(or(ca, base.ca()), or(cert, base.cert()), or(key, base.key()), token),
+        List<Address> nodes = or(addresses, base.addresses());
+        for (Address node : nodes) {
+            if (token != null && or(ca, base.ca()) == null && !isInsecure && !node.isLoopback()) {
+                throw new ConfigException(
+                    "the token would reach " + node + " in clear text; use ca() for TLS, or insecure() to allow that");
+            }
+        }
+        return new Cluster(nodes, new Credentials(or(ca, base.ca()), or(cert, base.cert()), or(key, base.key()), token),
             or(deadlineNs, base.retriesForever() ? Long.MAX_VALUE : DEFAULT_DEADLINE_NS));
     }
 

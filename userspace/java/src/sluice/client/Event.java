@@ -2,12 +2,12 @@ package sluice.client;
 
 import com.google.protobuf.ByteString;
 import java.time.Instant;
-import java.util.HexFormat;
 import java.util.Map;
 import java.util.Objects;
 import sluice.client.errors.DataException;
 import sluice.client.internal.EventBytes;
 import sluice.client.internal.EventProto;
+import sluice.client.internal.Ids;
 import sluice.client.internal.Values;
 
 /**
@@ -45,10 +45,9 @@ public class Event {
         return message.getSource();
     }
 
-    /** Returns the id as text. An id that is not UTF-8 is returned as {@code hex:} and its hexadecimal digits. */
+    /** Returns the id as {@link Builder#id(String)} takes it: plain text if possible, or else with {@code hex:}. */
     public String id() {
-        ByteString id = message.getId();
-        return id.isValidUtf8() ? id.toStringUtf8() : "hex:" + HexFormat.of().formatHex(id.toByteArray());
+        return Ids.format(message.getId());
     }
 
     /** Returns the id's bytes. */
@@ -117,9 +116,12 @@ public class Event {
             message.setTypeValue(type).setSource(Values.text(source)).setSymbol(Values.text(symbol));
         }
 
-        /** Sets the id, which must be unique within the source. By default, each built event gets a random id. */
+        /**
+         * Sets the id, which must be unique within the source. By default, each built event gets a random id. The
+         * prefixes {@code hex:}, {@code base64:} and {@code text:} select an encoding, and are not part of the id.
+         */
         public B id(String value) {
-            id = ByteString.copyFromUtf8(Values.text(value));
+            id = Ids.parse(value);
             return self();
         }
 
@@ -149,7 +151,7 @@ public class Event {
 
         /** Sets a JSON object with further fields. */
         public B extraJson(String value) {
-            message.setExtra(EventProto.Extra.newBuilder().setJson(Values.text(value)));
+            message.setExtra(EventProto.Extra.newBuilder().setJson(Values.jsonObject(value)));
             return self();
         }
 

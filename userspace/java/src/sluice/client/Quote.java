@@ -75,9 +75,9 @@ public final class Quote extends Event {
     /** The fields of a new {@link Quote}. */
     public static final class Builder extends Event.Builder<Builder> {
         private final EventProto.Quote.Builder detail = EventProto.Quote.newBuilder();
-        private BigDecimal bidPrice = BigDecimal.ZERO;
+        private BigDecimal bidPrice;
         private BigDecimal bidSize = BigDecimal.ZERO;
-        private BigDecimal askPrice = BigDecimal.ZERO;
+        private BigDecimal askPrice;
         private BigDecimal askSize = BigDecimal.ZERO;
 
         private Builder(String source, String symbol) {
@@ -154,9 +154,10 @@ public final class Quote extends Event {
             return this;
         }
 
-        /** Returns the event, or throws a {@link DataException} if a value cannot be stored exactly. */
+        /** Returns the event, or throws a {@link DataException} if a value is missing or cannot be stored exactly. */
         public Quote build() {
-            Values.Scaled prices = Values.prices(bidPrice, askPrice);
+            Values.Scaled prices = Values.prices(Values.given("bidPrice", bidPrice, bidSize.signum() != 0),
+                Values.given("askPrice", askPrice, askSize.signum() != 0));
             detail.setPriceScale(prices.scale()).setBidPrice(prices.units()[0]).setAskPrice(prices.units()[1]);
             Values.Scaled sizes = Values.sizes(bidSize, askSize);
             detail.setSizeScale(sizes.scale()).setBidSize(sizes.units()[0]).setAskSize(sizes.units()[1]);

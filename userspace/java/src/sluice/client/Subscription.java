@@ -48,23 +48,24 @@ final class Subscription {
 
     private final Connection connection;
     private final Subscribe request;
-    private final Position after;
     // The program has all events up to here. A node resends some if another program has used the name meanwhile.
     private final Position seen;
     private Position received; // null before the first frame
     private Position acked = Position.START;
+    private boolean hasSkipped;
     private boolean hasDrained = true; // since the previous heartbeat
 
     /** Sends the request. {@code after} replaces the request's start, unless it is null. */
     Subscription(Connection connection, Subscribe.Builder request, Position after) throws IOException {
         if (after != null) {
+            // A node's warning about a position without an epoch is lost with a name, so assume the earliest epoch.
+            long epoch = after.readEpoch() == 0 && !request.getName().isEmpty() ? after.epoch() : after.readEpoch();
             request.clearFromTimeNs().setFromFirst(after.index() == 0)
-                .setAfter(after.index() == 0 ? "" : after.ingestionId()).setAfterEpoch(after.readEpoch());
+                .setAfter(after.index() == 0 ? "" : after.ingestionId()).setAfterEpoch(epoch);
         }
         this.connection = connection;
         this.request = request.setHeartbeatMs(HEARTBEAT_MS).build();
-        this.after = after == null ? Position.START : after;
-        seen = this.after.readEpoch() == 0 ? Position.START : after; // a node can only verify a position with its epoch
+        seen = after == null ? Position.START : after;
         connection.write(ClientFrame.newBuilder().setSubscribe(this.request).build());
     }
 
@@ -87,14 +88,28 @@ final class Subscription {
         if (!frame.header().getWarning().isEmpty()) {
             Log.warn(frame.header().getWarning());
         }
+        checkCatchUp(frame);
         received = frame.position();
         return frame;
+    }
+
+    /** A node verifies {@code seen} only at the start, so a failover before that position needs a new request. */
+    private void checkCatchUp(Frame frame) throws IOException {
+        boolean isBehind = !request.getName().isEmpty() && seen.isAfter(received == null ? Position.START : received);
+        long verifiedEpoch = connection.welcome().getEpoch();
+        if (isBehind && verifiedEpoch != 0 && frame.header().getEpoch() > verifiedEpoch) {
+            throw new IOException("the cluster has failed over");
+        }
     }
 
     /** Passes on the part of a frame that is new to the program. */
     void deliver(Frame frame, Inbox inbox) {
         boolean isBeforeStartTime = frame.position().index() == 0 && request.getFromTimeNs() != 0;
-        frame.events().removeIf(event -> !event.position().isAfter(seen));
+        if (frame.events().removeIf(event -> !event.position().isAfter(seen)) && !hasSkipped) {
+            hasSkipped = true;
+            Log.warn("the subscription '" + request.getName() + "' is behind this consumer, which skips the events "
+                + "up to " + seen + "; to process events again, stop the consumer, seek, and start it without after()");
+        }
         inbox.add(frame.events(), isBeforeStartTime || seen.isAfter(frame.position()) ? null : frame.position(),
             frame.header().getEnd());
     }
@@ -120,7 +135,7 @@ final class Subscription {
 
     /** Converts ERROR_TAKEN_BACK or ERROR_LOG_BEGINS_LATER. */
     SluiceException toGap(WireProto.Error error) throws ProtocolException {
-        long epoch = (received == null ? after : received).readEpoch();
+        long epoch = (received == null ? seen : received).readEpoch();
         if (error.getCode() == ErrorCode.ERROR_TAKEN_BACK) { // keeps the epoch: the remaining events may be in doubt
             return new RollbackException(error.getMessage(), Position.fromWire(error.getPosition(), epoch));
         }

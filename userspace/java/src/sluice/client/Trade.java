@@ -87,8 +87,8 @@ public final class Trade extends Event {
     /** The fields of a new {@link Trade}. */
     public static final class Builder extends Event.Builder<Builder> {
         private final EventProto.Trade.Builder detail = EventProto.Trade.newBuilder();
-        private BigDecimal price = BigDecimal.ZERO;
-        private BigDecimal size = BigDecimal.ZERO;
+        private BigDecimal price;
+        private BigDecimal size;
 
         private Builder(String source, String symbol) {
             super(EventProto.EventType.TRADE_VALUE, source, symbol);
@@ -149,13 +149,13 @@ public final class Trade extends Event {
 
         /** Sets the trade id of the earlier trade that this event cancels. */
         public Builder cancels(String value) {
-            detail.setCancels(Values.text(value));
+            detail.setCancels(Values.amendedId("cancels", value));
             return this;
         }
 
         /** Sets the trade id of the earlier trade whose values this event replaces. */
         public Builder corrects(String value) {
-            detail.setCorrects(Values.text(value));
+            detail.setCorrects(Values.amendedId("corrects", value));
             return this;
         }
 
@@ -165,11 +165,15 @@ public final class Trade extends Event {
             return this;
         }
 
-        /** Returns the event, or throws a {@link DataException} if a value cannot be stored exactly. */
+        /** Returns the event, or throws a {@link DataException} if a value is missing or cannot be stored exactly. */
         public Trade build() {
-            Values.Scaled prices = Values.prices(price);
+            boolean isCancel = !detail.getCancels().isEmpty();
+            if (isCancel && !detail.getCorrects().isEmpty()) {
+                throw new DataException("a trade cannot have both cancels and corrects", false);
+            }
+            Values.Scaled prices = Values.prices(Values.given("price", price, !isCancel));
             detail.setPriceScale(prices.scale()).setPrice(prices.units()[0]);
-            Values.Scaled sizes = Values.sizes(size);
+            Values.Scaled sizes = Values.sizes(Values.given("size", size, !isCancel));
             detail.setSizeScale(sizes.scale()).setSize(sizes.units()[0]);
             message.setTrade(detail);
             return new Trade(finish());

@@ -8,6 +8,8 @@ import sluice.client.errors.ConfigException;
 public record Address(String host, int port) {
     private static final int DEFAULT_PORT = 7400;
     private static final Pattern SYNTAX = Pattern.compile("(\\[[\\w:.%-]+]|[\\w.-]+)(?::(\\d{1,5}))?");
+    private static final Pattern LOOPBACK =
+        Pattern.compile("localhost|\\[::1]|127(\\.(25[0-5]|2[0-4]\\d|1?\\d?\\d)){3}");
 
     public static Address parse(String text) {
         Matcher parts = SYNTAX.matcher(text.strip());
@@ -18,6 +20,11 @@ public record Address(String host, int port) {
             }
         }
         throw new ConfigException("'" + text + "' is not an address: use HOST, HOST:PORT or [IPV6]:PORT");
+    }
+
+    /** Does not resolve names, because a later connection may get another result. */
+    public boolean isLoopback() {
+        return LOOPBACK.matcher(host).matches();
     }
 
     @Override

@@ -48,8 +48,6 @@ public final class Connection implements AutoCloseable {
             secure.setEnabledProtocols(new String[] {"TLSv1.3"});
             stream = secure;
             secure.startHandshake();
-        } else if (!hello.getHello().getToken().isEmpty() && !tcp.getInetAddress().isLoopbackAddress()) {
-            Log.warn("sending the token to " + address + " without TLS; set a CA to encrypt it");
         }
         in = new BufferedInputStream(stream.getInputStream());
         frames = new FrameReader(in);

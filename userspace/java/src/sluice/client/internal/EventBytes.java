@@ -5,13 +5,11 @@ import com.google.protobuf.InvalidProtocolBufferException;
 import com.google.protobuf.UnsafeByteOperations;
 import java.io.IOException;
 import java.nio.ByteBuffer;
-import java.nio.charset.StandardCharsets;
 import java.security.SecureRandom;
 import java.util.Base64;
 
 /** Operations on serialized events. */
 public final class EventBytes {
-    private static final int TRADE_ID_BYTES_MAX = 64;
     private static final int RANDOM_ID_BYTES = 15;
     private static final SecureRandom RANDOM = new SecureRandom();
     private static final ByteBuffer RANDOM_POOL = ByteBuffer.allocate(64 * RANDOM_ID_BYTES).limit(0);
@@ -105,6 +103,6 @@ public final class EventBytes {
     private static boolean hasOwnFields(EventProto.Trade trade, EventProto.Enrichment enrichment) {
         String id = trade.getCancels() + trade.getCorrects();
         return enrichment.getOwnTradeFields() || !trade.getCancels().isEmpty() && !trade.getCorrects().isEmpty()
-            || id.indexOf(0) >= 0 || id.getBytes(StandardCharsets.UTF_8).length > TRADE_ID_BYTES_MAX;
+            || !id.isEmpty() && !Values.isTradeId(id);
     }
 }

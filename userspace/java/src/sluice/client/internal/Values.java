@@ -2,8 +2,10 @@ package sluice.client.internal;
 
 import java.math.BigDecimal;
 import java.math.BigInteger;
+import java.nio.charset.StandardCharsets;
 import java.time.Instant;
 import java.util.Optional;
+import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import sluice.client.errors.DataException;
 
@@ -11,6 +13,8 @@ import sluice.client.errors.DataException;
 public final class Values {
     private static final int SCALE_MAX = 18;
     private static final int DIGITS_MAX = 20;
+    private static final int TRADE_ID_BYTES_MAX = 64;
+    private static final Pattern OBJECT_START = Pattern.compile("[ \t\r\n]*\\{");
     private static final long NS_PER_S = 1_000_000_000;
     private static final Instant TIME_MAX = instant(-1);
 
@@ -18,6 +22,14 @@ public final class Values {
     public record Scaled(int scale, long[] units) { }
 
     private Values() { }
+
+    /** Returns a builder's value, which is null if it was never set. An optional value then becomes zero. */
+    public static BigDecimal given(String field, BigDecimal value, boolean isRequired) {
+        if (value == null && isRequired) {
+            throw new DataException("the event has no " + field, false);
+        }
+        return value == null ? BigDecimal.ZERO : value;
+    }
 
     /** Converts prices to signed 64-bit integers. */
     public static Scaled prices(BigDecimal... values) {
@@ -85,6 +97,26 @@ public final class Values {
 
     public static Optional<Instant> optionalInstant(long nanos) {
         return nanos == 0 ? Optional.empty() : Optional.of(instant(nanos));
+    }
+
+    /** A node takes an invalid trade id for the producer's own data, and would count the event as an ordinary trade. */
+    public static String amendedId(String field, String id) {
+        if (!isTradeId(text(id))) {
+            throw new DataException(field + " must be a trade id of 1 to 64 bytes without NUL", false);
+        }
+        return id;
+    }
+
+    static boolean isTradeId(String id) {
+        return !id.isEmpty() && id.indexOf(0) < 0 && id.getBytes(StandardCharsets.UTF_8).length <= TRADE_ID_BYTES_MAX;
+    }
+
+    /** A node takes text that does not begin like JSON for the producer's own data, and would hide it from readers. */
+    public static String jsonObject(String json) {
+        if (!OBJECT_START.matcher(json).lookingAt()) {
+            throw new DataException("extraJson must be a JSON object", false);
+        }
+        return text(json).stripLeading();
     }
 
     /** Rejects lone surrogates. Protobuf would encode them as '?', which could make different ids equal. */
