@@ -8,7 +8,8 @@
  * duplicates, so no event is lost or stored twice. Events without an id cannot be recognised that
  * way, and the client refuses them unless options.allow_missing_ids is set. They may be stored
  * twice after a broken connection, and NOT_LEADER or REGION_UNREACHABLE (see below) is reported for
- * them at once. With SLUICE_RETRY_FOREVER, neither happens: the client assigns their ids itself.
+ * them at once. If retry_ms_max is also SLUICE_RETRY_FOREVER, the client assigns the missing ids
+ * itself, so these events are retried like all others, and stored once.
  *
  * Events that the server cannot take now (NOT_LEADER, OVERLOADED, STOPPING, PAUSED), or that are
  * not durable in the other region in time (REGION_UNREACHABLE), are sent again, after a pause,
