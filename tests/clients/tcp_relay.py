@@ -35,6 +35,7 @@ class Relay:
         self.muted: set[socket.socket] = set()  # the relay discards what it receives on these
         self.node_sides: set[socket.socket] = set()
         self.has_vanished = False
+        self.cuts_next = False  # closes the next connection before it reaches the node
         at_end(lambda: shut_down(self.listener, *self.sockets))
 
     def open(self) -> "Relay":
@@ -48,6 +49,10 @@ class Relay:
                 threading.Thread(target=self.serve, args=[self.listener.accept()[0]], daemon=True).start()
 
     def serve(self, client: socket.socket) -> None:
+        if self.cuts_next:
+            self.cuts_next = False
+            client.close()
+            return
         try:
             node = socket.create_connection((self.node.host, self.node.port))
         except OSError:

@@ -67,6 +67,22 @@ def test_a_wrong_credential_is_named(programs: Programs, node: Node, valid: Cred
     assert not list(node.tail())
 
 
+def test_a_missing_certificate_is_named(programs: Programs, node: Node, valid: Credentials) -> None:
+    options = {"addresses": addresses(node), "ca": valid.client["ca"], "token_file": valid.client["token_file"]}
+    programs.run(lambda p: expect_one_error(p, options, "Auth", "(needs a client|wants a) certificate"), without=("c",))
+
+
+def test_a_jvm_repeats_its_first_handshake(programs: Programs, node: Node, valid: Credentials) -> None:
+    """A node closes the connection if a cold JVM on a busy machine is too slow."""
+    def scenario(p: Program) -> None:
+        for open_client in p.open_producer, p.open_consumer:
+            relay = Relay(node).open()
+            relay.cuts_next = True
+            open_client(addresses=addresses(relay), **valid.client)
+        p.round_trip()
+    programs.run(scenario, without=("c", "python", "typescript"))
+
+
 def test_a_node_of_another_ca_is_not_trusted(programs: Programs, node: Node, valid: Credentials) -> None:
     options = {"addresses": addresses(node), **Credentials().client, "token_file": valid.client["token_file"]}
     programs.run(lambda p: expect_one_error(p, options, "Auth", r"certificate|\bCA\b"))

@@ -172,3 +172,27 @@ test('a consumer leaves a stale node only for a current one', async (t) => {
   peer.send({ events: { heartbeat: stale } });
   assert.equal((await subscriber(node)).request.after, '1-1-0');
 });
+
+test('a pattern that would not select what it says is an error or a warning', async (t) => {
+  const { node, warnings } = await start(t, { pattern: { type: ['cancel'] } }, []);
+  assert.match(warnings.join(), /matches no cancel/);
+  const connect = (pattern) => Consumer.connect({ addresses: node.address, pattern });
+  await assert.rejects(connect({ type: ['trade'], symbol: undefined }), /ConfigError.*symbol.*undefined/);
+  await assert.rejects(connect({ sequence: [12n] }), /a number instead of a bigint/);
+});
+
+for (const after of ['', null]) {
+  test(`after: ${JSON.stringify(after)} begins at the first event`, async (t) => {
+    assert.ok((await start(t, { after }, [])).peer.request.fromFirst);
+  });
+}
+
+test("a retried start causes a warning with the node's reason", async (t) => {
+  const node = await fakeNode(t);
+  const warnings = [];
+  const connecting = Consumer.connect({ addresses: node.address, onWarning: (text) => warnings.push(text) });
+  (await subscriber(node)).fail('FRAME_TIMEOUT');
+  (await subscriber(node)).events([]);
+  await (await connecting).close();
+  assert.match(warnings.join(), /will retry.*FRAME_TIMEOUT/);
+});

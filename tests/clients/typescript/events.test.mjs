@@ -21,7 +21,7 @@ test('decimals come back exactly, in their shortest form', () => {
     ['-.5', '-0.5'], [100n, '100'], ['9223372036854775807'], ['-9.223372036854775808'], ['9007199254740993'],
     [`1.${'0'.repeat(30)}`, '1'], [1 - 2 ** 53, '-9007199254740991'],
   ]) assert.equal(echo({ price }).price, expected);
-  assert.equal(echo({ size: 2n ** 64n - 1n }).size, '18446744073709551615');
+  assert.equal(echo({ size: 2n ** 63n - 1n }).size, '9223372036854775807');
 });
 
 test('a number of up to 15 digits means the same as its text', () => {
@@ -35,15 +35,17 @@ test('a number of up to 15 digits means the same as its text', () => {
 test('a value that would be rounded, replaced or dropped is an error that names its field', () => {
   const invalid = {
     price: [0.1 + 0.2, 2 ** 53, 1e21, 1e-19, NaN, '', '.', '1,5', ' 1', '1e-19', '1e999', 2n ** 63n, undefined, {}],
-    size: [-1, '-0.1', 2n ** 64n, null],
+    size: [-1, '-0.1', 2n ** 63n, null],
     timestamp: [1798761600000, '2027-01-01', new Date(NaN), new Date(8e15), -1n],
+    venueTimestamp: [0n, new Date(0)],
     sequence: [1.5, 2 ** 53, '1'],
     symbol: ['a\ud800', 5],
-    id: [5, '\udc00', 'hex:abc', 'hex:', 'base64:!'],
+    id: ['', new Uint8Array(), 5, '\udc00', 'hex:abc', 'hex:', 'base64:!'],
     aggressor: ['BUY'],
     corrects: ['', 'x'.repeat(65)],
     attributes: [{ a: 1 }, { a: '\ud800' }, new Map([['a', 'b']])],
-    extra: [{ a: NaN }, { a: 2 ** 60 }, { a: 1n }, { a: new Set() }, 'text', []],
+    extra: [{ a: NaN }, { a: 2 ** 60 }, { a: 1n }, { a: new Set() }, { a: new Date(NaN) }, { a: [undefined] },
+      'text', []],
     traceparent: ['00-1'],
     type: ['Trade', 'constructor'],
     symbl: ['AAPL'],
@@ -55,7 +57,12 @@ test('a value that would be rounded, replaced or dropped is an error that names 
       assert.throws(() => encode(trade(1, { [field]: value })), { name: 'DataError', message: RegExp(field) }, field);
     }
   }
-  assert.throws(() => encode({ type: 'quote', bidPrice: '1e-18', askPrice: 10 }), /askPrice does not fit/);
+  assert.throws(() => encode(trade(1, { timestamp: -1n })), /after the start of 1970/);
+  assert.equal(echo({ extra: { a: undefined, b: [null] } }).extra, '{"b":[null]}');
+  const quote = { type: 'quote', bidPrice: '1e-18', askPrice: 10 };
+  assert.throws(() => encode({ ...quote, askSize: 1 }), /bidSize must be/);
+  assert.throws(() => encode({ ...quote, bidSize: 1 }), /askSize must be/);
+  assert.throws(() => encode({ ...quote, bidSize: 0, askSize: 0 }), /askPrice does not fit/);
   assert.throws(() => encode({ type: 'orderbook', bids: [{ price: 1, size: 1, order: 2 }], asks: [] }), /'order'/);
 });
 

@@ -91,7 +91,7 @@ test('a batch that is too large is split', async (t) => {
 
 test('an inconsistent receipt confirms nothing, and the same bytes are sent again', async (t) => {
   const { node, peer, producer } = await start(t);
-  producer.send(trade(''));
+  producer.send(trade(0, { id: undefined }));
   const { request, events } = await peer.batch();
   peer.send({ receipt: { request, accepted: 2, index: 1, durability: 1 } });
   assert.deepEqual((await (await node.accept()).batch()).events, events);
@@ -210,4 +210,22 @@ test('datagrams are small and numbered, and end with a heartbeat', async (t) => 
   }
   assert.ok(counts.length < 10);
   assert.equal(counts.reduce((sum, count) => sum + count), 200);
+});
+
+test('long retries cause one warning with the reason', async (t) => {
+  const { advance, peer, warnings, send } = await start(t);
+  const [a] = send('a');
+  (await peer.batch()).answer('PAUSED');
+  const retry = await peer.batch();
+  assert.deepEqual(warnings, []);
+  advance(6000);
+  retry.answer();
+  await a;
+  assert.match(warnings.join(), /^the producer is still retrying: \S+ responds with PAUSED$/);
+});
+
+test('a token function that hangs is named', async (t) => {
+  const { address } = await fakeNode(t);
+  t.mock.method(globalThis, 'setTimeout', (callback) => callback());
+  await assert.rejects(Producer.connect({ addresses: address, token: () => new Promise(() => {}) }), /token function/);
 });

@@ -5,6 +5,7 @@ import numbers
 import os
 import pathlib
 import re
+import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import date, datetime, timedelta, tzinfo
 from typing import Any, Literal
@@ -153,8 +154,8 @@ class Client:
         return await Call(self._couriers[key], rules).send(data, check)
 
     def subscribe(self, name: str | None = None, where: Pattern = None, *, start: Time = None, after: str | None = None,
-                  end: Time = None, time_zone: str | None = None, share: int | Literal["any"] = 0, shares: int = 0,
-                  after_epoch: int = 0, wait_for_name: bool = False) -> Subscription:
+                  end: Time = None, time_zone: str | None = None, share: int | Literal["any"] | None = None,
+                  shares: int = 0, after_epoch: int = 0, wait_for_name: bool = False) -> Subscription:
         """The events that match a pattern, as they are committed.
 
         name            The cluster keeps the position under this name, so `start` and `after` count only once.
@@ -178,6 +179,14 @@ class Client:
 
         if after and start:
             raise RequestError("give either start or after")
+        if after == "" and not start:
+            warnings.warn('after="" skips all stored events: give start="first" or start="now"', stacklevel=2)
+        if name == "":
+            warnings.warn("the name is empty, so the cluster stores no position", stacklevel=2)
+        if share is None:
+            share = 0
+            if shares > 1:
+                warnings.warn(f'this reads only share 0 of {shares}: give share= a number or "any"', stacklevel=2)
         if isinstance(share, str):
             if share != "any" or not name or shares < 1 or after:
                 raise RequestError('share is a number, or "any" with a name and shares, and without after')

@@ -27,6 +27,7 @@ CONNECT_S = 5.0
 CONNECT_LIMITS_S = (0.25, 1.0, CONNECT_S)
 TIMEOUTS_KEPT_S = 300.0  # a later outage begins with the shortest limit again
 LEFT_MAX = 64
+WARN_AFTER_S, WARN_EVERY_S = 3.0, 60.0  # of retries, which would otherwise look like a hang
 FRAME_BYTES_MAX = 1 << 24
 # By the ErrorCode of proto/wire.proto. After any other code, the client connects again.
 ERRORS: dict[int, type[Error]] = {
@@ -130,13 +131,18 @@ class Patience:
     def reset(self) -> None:
         self.since: float | None = None
         self.pause_s = 0.01
+        self.warn_after_s = WARN_AFTER_S
 
     def note_failure(self, why: object) -> float:
         """Returns the seconds since the first failure."""
         if self.since is None:
             self.since = time.monotonic()
             log.info("trying again: %s", why)
-        return time.monotonic() - self.since
+        waited = time.monotonic() - self.since
+        if self.warn_after_s <= waited < self.seconds:
+            self.warn_after_s = waited + WARN_EVERY_S
+            log.warning("still retrying after %.0f s: %s", waited, why)
+        return waited
 
     def wait(self, why: object) -> float:
         """Returns for how long the attempts have failed."""
@@ -259,7 +265,8 @@ class Connection:
                       + pb.number(5, True) + pb.number(6, reads))
             welcome = self.receive(1, min(cluster.timeout, CONNECT_S))
             if welcome is None:
-                raise TimeoutError("no answer; is this the port for events? An HTTP port is written http://HOST:PORT")
+                hint = "; is this the port for events? An HTTP port is written http://HOST:PORT"
+                raise TimeoutError("no answer" + ("" if cluster.accepted else hint))
         except BaseException:
             self.close()
             raise

@@ -7,6 +7,7 @@ import numbers
 import os
 import re
 import struct
+import warnings
 import zoneinfo
 from collections.abc import Mapping
 from datetime import date, datetime, timedelta, timezone, tzinfo
@@ -18,6 +19,7 @@ from ._event import EPOCH
 
 DIGITS_MAX = 2 ** 63 - 2  # feeds write the next number for "no price"
 SCALE_MAX = 18
+UNDERSCORE = 'a number in text has an underscore, which is ignored: "1_0" is stored as 10'
 # A float from POWERS[i] on has 15 significant digits with 17 - i decimals.
 POWERS = [float(f"1e{n}") for n in range(-3, 15)]
 EARLIEST_NS = 365 * 86400 * 10 ** 9
@@ -50,6 +52,8 @@ def scaled(value: Any) -> tuple[int, int]:
             number = Decimal(int(value) if isinstance(value, numbers.Integral) else value)
         except (InvalidOperation, TypeError):
             raise ValueError(f"{value!r} is no number") from None
+        if isinstance(value, str) and "_" in value:
+            warnings.warn(UNDERSCORE)
         if not number.is_finite() or (number and not -SCALE_MAX <= number.adjusted() < 19):
             raise ValueError(f"{value} is out of range")
         numerator, denominator = number.as_integer_ratio()
@@ -82,6 +86,8 @@ def count(value: Any) -> int:
     is_whole = isinstance(value, str) or (not isinstance(value, bool) and value % 1 == 0)
     if not is_whole or not 0 <= int(value) < 2 ** 64:
         raise ValueError(f"{value!r} is no whole number from 0 on")
+    if isinstance(value, str) and "_" in value:
+        warnings.warn(UNDERSCORE)
     return int(value)
 
 

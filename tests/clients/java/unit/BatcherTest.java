@@ -148,4 +148,18 @@ class BatcherTest {
         outbox.onFrame(ServerFrame.newBuilder().setReceipt(FakeNode.receipt(1, OK)).build());
         assertEquals(List.of(true, false), outbox.takeResults().stream().map(e -> e.failure.mayBeStored()).toList());
     }
+
+    @Test
+    void longRetriesCauseOneWarningWithTheReason() throws Exception {
+        AtomicLong now = new AtomicLong();
+        Outbox outbox = new Outbox(new Outbox.Limits(8, 1000, 1), null, now::get);
+        outbox.onConnected(FakeNode.WELCOME);
+        outbox.add(new Pending(FakeNode.trade(1).toByteArray(), null), 0, false);
+        long request = outbox.takeBatch().request();
+        outbox.onFrame(ServerFrame.newBuilder().setReceipt(FakeNode.receipt(request, Reason.PAUSED)).build());
+        assertTrue(outbox.takeWarning().isEmpty());
+        now.set(5 * AwakeClock.SECOND);
+        assertTrue(outbox.takeWarning().orElseThrow().contains("PAUSED"));
+        assertTrue(outbox.takeWarning().isEmpty());
+    }
 }

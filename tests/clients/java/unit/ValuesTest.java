@@ -26,7 +26,7 @@ class ValuesTest {
         for (String price : List.of("187.50", "-9223372036854775808", "9.223372036854775807", "1E-18")) {
             assertEquals(new BigDecimal(price), trade.price(new BigDecimal(price)).build().price());
         }
-        BigDecimal largest = new BigDecimal("18446744073709551615");
+        BigDecimal largest = new BigDecimal("9223372036854775807");
         assertEquals(largest, trade.size(largest).build().size());
         assertEquals(largest, trade.size(largest.setScale(30)).build().size());
     }
@@ -37,9 +37,10 @@ class ValuesTest {
             assertThrows(DataException.class, trade.price(new BigDecimal(price))::build, price);
         }
         assertThrows(DataException.class, trade.price(BigDecimal.ONE).size(-1)::build);
-        assertThrows(DataException.class, trade.size(new BigDecimal("18446744073709551616"))::build);
+        assertThrows(DataException.class, trade.size(new BigDecimal("9223372036854775808"))::build);
         assertThrows(DataException.class,
-            Quote.builder("feed", "AAPL").bidPrice(new BigDecimal("1E-18")).askPrice(BigDecimal.TEN)::build);
+            Quote.builder("feed", "AAPL").bidPrice(new BigDecimal("1E-18")).askPrice(BigDecimal.TEN)
+                .bidSize(1).askSize(1)::build);
     }
 
     @Test
@@ -48,6 +49,7 @@ class ValuesTest {
         assertEquals(last, trade.time(last).build().time());
         assertThrows(DataException.class, trade.time(last.plusNanos(1))::build);
         assertThrows(DataException.class, trade.time(Instant.EPOCH.minusNanos(1))::build);
+        assertThrows(DataException.class, () -> trade.venueTime(Instant.EPOCH));
     }
 
     @Test
@@ -74,7 +76,7 @@ class ValuesTest {
         for (String id : List.of("hex:ff", "hex:0a", "hex:6865783a", "a:b")) {
             assertEquals(id, trade.id(id).build().id());
         }
-        for (String id : List.of("text:", "hex:f", "hex:zz", "base64:Sh==", "base64:!")) {
+        for (String id : List.of("", "text:", "hex:f", "hex:zz", "base64:Sh==", "base64:!")) {
             assertThrows(DataException.class, () -> trade.id(id), id);
         }
     }
@@ -87,6 +89,8 @@ class ValuesTest {
         assertThrows(DataException.class, Bar.builder("feed", "A").open(zero).high(zero).close(zero)::build);
         assertThrows(DataException.class, Quote.builder("feed", "A").bidSize(1)::build);
         assertThrows(DataException.class, Quote.builder("feed", "A").askSize(1)::build);
+        assertThrows(DataException.class, Quote.builder("feed", "A").bidPrice(BigDecimal.ONE)::build);
+        assertThrows(DataException.class, Quote.builder("feed", "A").askPrice(BigDecimal.ONE)::build);
         assertEquals(zero, Quote.builder("feed", "A").bidPrice(zero).bidSize(1).build().askPrice());
         assertEquals(zero, Trade.builder("feed", "A").cancels("7").build().price());
     }

@@ -69,23 +69,24 @@ export function commonScale(decimals: readonly Decimal[]): number {
 }
 
 export function priceUnits(price: Decimal, scale: number): Int64 {
-  return unitsAt(price, scale, BigInt.asIntN);
+  return unitsAt(price, scale);
 }
 
+/** The field is unsigned, but a node refuses a size from 2^63 on. */
 export function sizeUnits(size: Decimal, scale: number): Int64 {
   if (size.units < 0) throw new DataError(`${size.field} must not be negative`);
-  return unitsAt(size, scale, BigInt.asUintN);
+  return unitsAt(size, scale);
 }
 
-function unitsAt(decimal: Decimal, scale: number, truncate: (bits: number, value: bigint) => bigint): Int64 {
+function unitsAt(decimal: Decimal, scale: number): Int64 {
   if (typeof decimal.units === 'number') {
     let small = decimal.units;
     for (let i = decimal.scale; i < scale; i++) small *= 10;
     if (Number.isSafeInteger(small)) return small;
   }
   const units = BigInt(decimal.units) * 10n ** BigInt(scale - decimal.scale);
-  if (truncate(64, units) !== units) {
-    throw new DataError(`${decimal.field} does not fit into 64 bits with ${scale} decimals`);
+  if (BigInt.asIntN(64, units) !== units) {
+    throw new DataError(`${decimal.field} does not fit into 63 bits with ${scale} decimals`);
   }
   return toInt64(units);
 }

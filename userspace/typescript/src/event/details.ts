@@ -42,11 +42,11 @@ function side(value: unknown): pb.Side | undefined {
 }
 
 export function quoteMessage(quote: Quote<InputValues>): pb.IQuote {
-  // A size needs a price, because a missing price would be stored as 0.
+  // A side needs both its price and its size, because a missing value would be stored as 0.
   const bidPrice = parseDecimal(quote.bidSize ? quote.bidPrice : quote.bidPrice ?? 0, 'bidPrice');
   const askPrice = parseDecimal(quote.askSize ? quote.askPrice : quote.askPrice ?? 0, 'askPrice');
-  const bidSize = parseDecimal(quote.bidSize ?? 0, 'bidSize');
-  const askSize = parseDecimal(quote.askSize ?? 0, 'askSize');
+  const bidSize = parseDecimal(quote.bidPrice ? quote.bidSize : quote.bidSize ?? 0, 'bidSize');
+  const askSize = parseDecimal(quote.askPrice ? quote.askSize : quote.askSize ?? 0, 'askSize');
   const priceScale = commonScale([bidPrice, askPrice]);
   const sizeScale = commonScale([bidSize, askSize]);
   return {

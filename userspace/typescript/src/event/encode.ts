@@ -35,8 +35,9 @@ export function encodeEvent(event: EventInput | Uint8Array, typeNames: TypeNames
 /** Returns the id. All checks come before the first write. */
 function writeObject(event: EventInput, typeNames: TypeNames, slabs: SlabWriter): string {
   checkEventFields(event);
-  const given = event.id ?? '';
-  const id = (typeof given === 'string' ? given : values.formatId(values.bytes(given, 'id'))) || randomUUID();
+  const given = event.id ?? randomUUID();
+  const id = typeof given === 'string' ? given : values.formatId(values.bytes(given, 'id'));
+  if (id === '') throw new DataError('id is empty; leave it out to get a random id');
   const parsedId = values.parseId(id);
   const message = eventMessage(event, typeNames);
   // The generated code takes an id only as bytes, which would cost an allocation.

@@ -57,11 +57,13 @@ export function uint64(value: unknown, field: string): Int64 | undefined {
   throw invalid(field, value, 'an unsigned 64-bit bigint, or an integer from 0 to 2^53 - 1');
 }
 
-/** A `number` is no time: its unit is unclear, and it cannot hold today's nanoseconds. */
+/** A `number` is no time: its unit is unclear, and it cannot hold today's nanoseconds. 0 is read as missing. */
 export function time(value: unknown, field: string): Int64 | undefined {
-  if (value == null || typeof value === 'bigint') return uint64(value, field);
-  if (types.isDate(value) && value.getTime() >= 0) return uint64(BigInt(value.getTime()) * 1_000_000n, field);
-  throw invalid(field, value, 'a bigint of nanoseconds or a Date since 1970');
+  if (value == null) return undefined;
+  const isDate = typeof value === 'object' && types.isDate(value) && value.getTime() > 0;
+  const ns = isDate ? BigInt(value.getTime()) * 1_000_000n : value;
+  if (typeof ns === 'bigint' && ns > 0n && BigInt.asUintN(64, ns) === ns) return toInt64(ns);
+  throw invalid(field, value, 'a bigint of nanoseconds or a Date, after the start of 1970 and before 2554');
 }
 
 let lastNow: { ms: number; ns: Int64 } = { ms: 0, ns: 0 };
@@ -83,12 +85,17 @@ export function attributes(value: unknown): Record<string, string> | undefined {
   return value as Record<string, string>;
 }
 
-export function json(value: unknown, field: string): string | undefined {
+/** With `omitsUndefined`, an undefined property counts as absent. Otherwise, it is an error. */
+export function json(value: unknown, field: string, omitsUndefined = true): string | undefined {
   if (value == null || typeof value === 'string') return text(value, field);
   try {
-    return JSON.stringify(value, (key, item: unknown) => {
-      if (!survivesJson(item)) throw invalid(key || 'the value', item, 'a value that JSON.stringify preserves');
-      return item;
+    return JSON.stringify(value, function check(this: Record<string, unknown>, key, item: unknown) {
+      const isLost = item === undefined
+        ? !omitsUndefined || Array.isArray(this)
+        : !survivesJson(item) || (item === null && types.isDate(this[key])); // an invalid Date turns into null
+      if (!isLost) return item;
+      const expected = typeof item === 'bigint' ? 'a number instead of a bigint' : 'a value that JSON preserves';
+      throw invalid(Array.isArray(this) ? 'an item of an array' : key || 'the value', this[key], expected);
     });
   } catch (cause) {
     throw new DataError(`${field}: ${messageOf(cause)}; you can also pass JSON text`, { cause });

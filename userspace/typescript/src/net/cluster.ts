@@ -24,6 +24,7 @@ export class Cluster {
   readonly #addresses: Address[];
   /** The IP addresses that the client has left, latest last. This orders the addresses of one host name. */
   #avoided: string[] = [];
+  #hasConnected = false;
 
   constructor(options: ConnectOptions, hello: pb.IHello) {
     const name = options.profile ?? (options.addresses ? undefined : process.env.SLUICE_PROFILE);
@@ -51,6 +52,7 @@ export class Cluster {
     try {
       const connection = await race(this.#addresses, signal, (address, lost) => this.#tryName(address, lost, accept));
       this.#rotate(this.#addresses.indexOf(connection.address));
+      this.#hasConnected = true;
       return connection;
     } catch (error) {
       throwIfAborted(signal);
@@ -77,6 +79,7 @@ export class Cluster {
     return race(ips, signal, async (ip, lost) => {
       const { token, tls } = this.#credentials;
       const connection = new Connection(address, ip, { ...this.#hello, token }, tls);
+      connection.isReconnect = this.#hasConnected;
       try {
         await abortable(connection.opened, lost);
         if (!accept(connection.welcome)) throw new UnavailableError(`${connection.peer}: the node is not suitable`);

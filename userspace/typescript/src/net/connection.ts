@@ -27,6 +27,8 @@ export class Connection {
   /** Gets all frames except the welcome and errors. An exception ends the connection. */
   onFrame: (frame: pb.ServerFrame) => void = () => {};
   silenceMsMax = SILENCE_MS_MAX;
+  /** The client has been connected before, so a failure does not suggest a wrong port. */
+  isReconnect = false;
   /** The wall-clock time of the last frame other than an error. Unlike `silentMs`, it reveals a frozen process. */
   heardAt = Date.now();
 
@@ -99,7 +101,7 @@ export class Connection {
   }
 
   #withHint(why: string): string {
-    return this.#isWelcomed ? why : `${why}; ${PORT_HINT}`;
+    return this.#isWelcomed || this.isReconnect ? why : `${why}; ${PORT_HINT}`;
   }
 
   #checkSilence(): void {
@@ -136,6 +138,9 @@ export class Connection {
     const code = cause.code ?? '';
     if (this.#socket instanceof tls.TLSSocket && this.#socket.authorizationError) {
       return new AuthError(`${this.peer}: the CA does not vouch for the node's certificate: ${why}`, { cause });
+    }
+    if (code.endsWith('ALERT_CERTIFICATE_REQUIRED')) {
+      return new AuthError(`${this.peer}: the node needs a client certificate; set 'cert' and 'key'`, { cause });
     }
     if (/^ERR_SSL_.*ALERT/.test(code) && !this.#isWelcomed) {
       return new AuthError(`${this.peer}: the node refused the client's certificate: ${why}`, { cause });

@@ -4,7 +4,6 @@ import { readFileSync } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { ConfigError, messageOf } from '../errors.js';
 import type { ConnectOptions, Warn } from '../options.js';
-import { abortable } from '../wait.js';
 
 const TOKEN_BYTES_MAX = 8192;
 const TOKEN_WAIT_MS = 10_000;
@@ -70,12 +69,20 @@ function loadTls({ ca, cert, key }: Sources): SecureContext | undefined {
   }
 }
 
+/** The timer keeps the process alive, so that a promise that never settles cannot end the program silently. */
+function callTokenFunction(getToken: () => string | Promise<string>): Promise<string> {
+  return new Promise((resolve, reject) => {
+    const token = Promise.resolve(getToken());
+    const message = `the token function has not returned within ${TOKEN_WAIT_MS / 1000} s`;
+    const timer = setTimeout(() => reject(new Error(message)), TOKEN_WAIT_MS);
+    void token.then(resolve, reject).finally(() => clearTimeout(timer));
+  });
+}
+
 async function loadToken({ token, tokenFile }: Sources): Promise<Buffer | undefined> {
   const source = tokenFile ? readFileSync(tokenFile, 'utf8') : token;
   if (source === undefined) return undefined;
-  const text = typeof source === 'string'
-    ? source
-    : await abortable(Promise.resolve(source()), AbortSignal.timeout(TOKEN_WAIT_MS));
+  const text = typeof source === 'string' ? source : await callTokenFunction(source);
   const bytes = Buffer.from(text.replace(/\r?\n$/, ''));
   if (bytes.length === 0 || bytes.length > TOKEN_BYTES_MAX) {
     throw new Error(`${tokenFile ?? 'a token'} must have 1 to ${TOKEN_BYTES_MAX} bytes`);

@@ -5,7 +5,7 @@ import { type Abortable, signalOf } from '../options.js';
 import type { pb } from '../protobuf.js';
 import { onAbort, throwIfAborted } from '../wait.js';
 import { Inbox } from './inbox.js';
-import { baseRequest } from './request.js';
+import { baseRequest, warnOfCancelType } from './request.js';
 import { isInterruption, Subscription } from './subscription.js';
 import type { Batch, ConsumerOptions } from './types.js';
 
@@ -33,6 +33,7 @@ export class Consumer implements AsyncIterable<Batch>, AsyncDisposable {
   static async connect(options: ConsumerOptions = {}): Promise<Consumer> {
     const request = baseRequest(options);
     const cluster = new Cluster(options, { producer: 'typescript', reads: true });
+    warnOfCancelType(request, cluster.warn);
     const connection = await cluster.connect(options.signal);
     const consumer = new Consumer(cluster, request, { ...options });
     const subscription = consumer.#subscription;
@@ -51,7 +52,7 @@ export class Consumer implements AsyncIterable<Batch>, AsyncDisposable {
 
   private constructor(cluster: Cluster, request: pb.ISubscribe, options: ConsumerOptions) {
     this.#options = options;
-    this.#inbox = new Inbox(options.after, options.batchEvents ?? 1000);
+    this.#inbox = new Inbox(options.after ?? undefined, options.batchEvents ?? 1000);
     this.#subscription = new Subscription(cluster, this.#inbox, request, options);
     this.#forgetSignal = onAbort(options.signal, () => this.stop());
   }

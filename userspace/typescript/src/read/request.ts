@@ -5,7 +5,8 @@ import { ConfigError, messageOf } from '../errors.js';
 import { parsePosition, POSITION } from '../event/position.js';
 import { json, time } from '../event/values.js';
 import {
-  checkOptions, CONNECT_RULES, either, FLAG, FUNCTION, integer, isRecord, NAME, type Rule, type Rules, TEXT, word,
+  checkOptions, CONNECT_RULES, either, FLAG, FUNCTION, integer, isRecord, NAME, type Rule, type Rules, TEXT,
+  type Warn, word,
 } from '../options.js';
 import type { pb } from '../protobuf.js';
 import type { ConsumerOptions } from './types.js';
@@ -24,7 +25,10 @@ const RULES: Rules<ConsumerOptions> = {
   name: NAME,
   pattern: either(TEXT, ['an object', isRecord]),
   from: either(word('first'), word('now'), TIME),
-  after: ['a position such as 1-42-7@2', (value) => typeof value === 'string' && POSITION.test(value)],
+  after: [
+    'a position such as 1-42-7@2',
+    (value) => value === null || (typeof value === 'string' && POSITION.test(value)),
+  ],
   to: either(word('now'), TIME),
   shares: integer(1, 1024),
   share: either(integer(0, 1023), word('any')),
@@ -44,12 +48,12 @@ export function baseRequest(options: ConsumerOptions): pb.ISubscribe {
     throw new ConfigError("share: 'any' needs a 'name', and cannot be combined with 'after'");
   }
   try {
-    const pattern = json(options.pattern, 'pattern') ?? '';
+    const pattern = json(options.pattern, 'pattern', false) ?? '';
     if (Buffer.byteLength(pattern) > PATTERN_BYTES_MAX) throw new Error(`pattern exceeds ${PATTERN_BYTES_MAX} bytes`);
     return {
       name, pattern, shares,
       session: name ? randomInt(1, 2 ** 48) : undefined,
-      fromFirst: from === 'first',
+      fromFirst: from === 'first' || (from === undefined && options.after === null),
       fromTimeNs: typeof from === 'string' ? undefined : time(from, 'from'),
       toNow: to === 'now',
       toTimeNs: typeof to === 'string' ? undefined : time(to, 'to'),
@@ -58,6 +62,16 @@ export function baseRequest(options: ConsumerOptions): pb.ISubscribe {
   } catch (error) {
     throw new ConfigError(messageOf(error));
   }
+}
+
+/** Only this package calls a cancel's type 'cancel'. A user's own type may have that name, so this is no error. */
+export function warnOfCancelType({ pattern }: pb.ISubscribe, warn: Warn): void {
+  try {
+    if (!(JSON.parse(pattern ?? '') as { type?: unknown[] }).type?.includes('cancel')) return;
+  } catch {
+    return; // the node reports an invalid pattern
+  }
+  warn("the pattern's type 'cancel' matches no cancel; use the type 'trade', or cancels: [{ exists: true }]");
 }
 
 /** Without a position, the request begins where the options say. */

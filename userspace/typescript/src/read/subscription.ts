@@ -190,7 +190,8 @@ export class Subscription {
     }
     this.#refusedSinceMs = failure instanceof AuthError ? this.#refusedSinceMs ?? nowMs : undefined;
     if (nowMs - (this.#refusedSinceMs ?? nowMs) >= this.cluster.deadlineMs) throw failure;
-    if (isPatient && failure?.constructor !== this.#lastFailure?.constructor) {
+    const isInGrace = failure instanceof InUseError && !isPatient;
+    if (!isInGrace && failure?.constructor !== this.#lastFailure?.constructor) {
       this.cluster.warn(`the consumer will retry: ${messageOf(failure)}`);
     }
     this.#lastFailure = failure;

@@ -11,8 +11,11 @@ export interface ConsumerOptions extends ConnectOptions {
   pattern?: string | object | undefined;
   /** Where to begin without `after` or a stored position. A time refers to `recordTime`. Default: `'now'`. */
   from?: 'first' | 'now' | TimeInput | undefined;
-  /** Begins after this position of a batch or an event. If the name's stored position is later, that one counts. */
-  after?: string | undefined;
+  /**
+   * Begins after this position of a batch or an event. If the name's stored position is later, that one counts.
+   * `''` begins at the log's first event. So does `null`, unless `from` is given.
+   */
+  after?: string | null | undefined;
   /** Where to end. Default: never. */
   to?: 'now' | TimeInput | undefined;
   /** Divides the symbols among this many consumers. */

@@ -10,6 +10,8 @@ import { type SendSettings, Session } from './session.js';
 
 /** Pings keep a running process from being without input for this long. */
 const FROZEN_MS = 30_000;
+const WARN_AFTER_MS = 5000;
+const WARN_EVERY_MS = 60_000;
 
 export class Link {
   typeNames: TypeNames = new Map();
@@ -19,6 +21,7 @@ export class Link {
   /** The failed connections and rounds since the last receipt, and the latest error. */
   #failures = 0;
   #error: unknown;
+  #nextWarningMs = 0;
   readonly #closed = new AbortController();
 
   constructor(
@@ -43,6 +46,7 @@ export class Link {
 
   tick(): void {
     this.#session?.tick();
+    this.#warnOfRefusals();
   }
 
   /** Returns a new error that says why events get no receipts. */
@@ -89,6 +93,16 @@ export class Link {
       this.cluster.avoid(connection);
       this.#noteFailure(reason);
     }
+  }
+
+  /** Long retries would otherwise look like a hang. */
+  #warnOfRefusals(): void {
+    const { nowMs } = this.clock;
+    if (this.#session?.retryReason === undefined || nowMs < this.#nextWarningMs) return;
+    if (nowMs - (this.outbox.oldest()?.queuedMs ?? nowMs) < WARN_AFTER_MS) return;
+    this.#nextWarningMs = nowMs + WARN_EVERY_MS;
+    const { connection, retryReason } = this.#session;
+    this.cluster.warn(`the producer is still retrying: ${connection.peer} responds with ${reasonName(retryReason)}`);
   }
 
   /** Warns once for each outage, and again if the nodes begin to refuse the credentials. */

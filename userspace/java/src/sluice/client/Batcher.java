@@ -223,6 +223,11 @@ final class Batcher {
         return !flights.isEmpty() && now - flights.values().iterator().next().sentAt() >= RECEIPT_NS;
     }
 
+    /** Returns why events are delayed, or null. */
+    Exception obstacle() {
+        return obstacle;
+    }
+
     /** Returns the error for an event whose deadline has passed. */
     SluiceException deadlineError(boolean mayBeStored) {
         String message = "no receipt before the deadline: "

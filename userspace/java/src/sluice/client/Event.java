@@ -121,13 +121,19 @@ public class Event {
          * prefixes {@code hex:}, {@code base64:} and {@code text:} select an encoding, and are not part of the id.
          */
         public B id(String value) {
-            id = Ids.parse(value);
-            return self();
+            return setId(Ids.parse(value));
         }
 
         /** Sets a binary id. */
         public B id(byte[] value) {
-            id = ByteString.copyFrom(value);
+            return setId(ByteString.copyFrom(value));
+        }
+
+        private B setId(ByteString value) {
+            if (value.isEmpty()) {
+                throw new DataException("the id is empty; leave it unset to get a random id", false);
+            }
+            id = value;
             return self();
         }
 

@@ -62,7 +62,7 @@ final class Fetcher {
 
     /** Returns once a node has accepted the subscription, or the consumer is waiting for its name. */
     void start() throws InterruptedException {
-        connection = dialer.connect();
+        connection = dialer.connectFirst();
         startedAt = System.nanoTime();
         thread.start();
         try {

@@ -103,7 +103,7 @@ public final class OrderBook extends Event {
 
         /** Sets the venue's timestamp. */
         public Builder venueTime(Instant value) {
-            detail.setVenueTimestampNs(Values.nanos(value));
+            detail.setVenueTimestampNs(Values.venueNanos(value));
             return this;
         }
 

@@ -5,6 +5,7 @@ import java.net.SocketTimeoutException;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Optional;
 import java.util.Queue;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
@@ -12,6 +13,8 @@ import java.util.function.LongSupplier;
 import sluice.client.errors.ClosedException;
 import sluice.client.errors.SluiceException;
 import sluice.client.errors.WindowFullException;
+import sluice.client.internal.AwakeClock;
+import sluice.client.internal.Log;
 import sluice.client.internal.WireProto.ServerFrame;
 import sluice.client.internal.WireProto.Welcome;
 
@@ -22,6 +25,8 @@ import sluice.client.internal.WireProto.Welcome;
  */
 final class Outbox {
     private static final int RESULTS_MAX = 1024; // that leave the window together
+    private static final long WARN_AFTER_NS = 5 * AwakeClock.SECOND;
+    private static final long WARN_EVERY_NS = 60 * AwakeClock.SECOND;
 
     /** The size of the window. */
     record Limits(int events, int bytes, int batches) { }
@@ -40,6 +45,7 @@ final class Outbox {
     private long accepted;
     private long published;
     private long writerWakesAt;
+    private long nextWarningAt;
     private boolean isPingDue;
     private boolean isClosed;
 
@@ -181,6 +187,22 @@ final class Outbox {
                 failUpTo(cutoff, batcher.deadlineError(false), batcher.deadlineError(true));
             }
         });
+    }
+
+    /** Returns a warning if one is due, so that long retries do not look like a hang. */
+    Optional<String> takeWarning() {
+        lock.lock();
+        try {
+            long now = clock.getAsLong();
+            boolean isDelayed = !window.isEmpty() && now - window.peek().acceptedAt >= WARN_AFTER_NS;
+            if (!isDelayed || batcher.obstacle() == null || now < nextWarningAt) {
+                return Optional.empty();
+            }
+            nextWarningAt = now + WARN_EVERY_NS;
+            return Optional.of("the producer is still retrying: " + Log.describe(batcher.obstacle()));
+        } finally {
+            lock.unlock();
+        }
     }
 
     /** Refuses further events. */

@@ -76,9 +76,9 @@ public final class Quote extends Event {
     public static final class Builder extends Event.Builder<Builder> {
         private final EventProto.Quote.Builder detail = EventProto.Quote.newBuilder();
         private BigDecimal bidPrice;
-        private BigDecimal bidSize = BigDecimal.ZERO;
+        private BigDecimal bidSize;
         private BigDecimal askPrice;
-        private BigDecimal askSize = BigDecimal.ZERO;
+        private BigDecimal askSize;
 
         private Builder(String source, String symbol) {
             super(EventProto.EventType.QUOTE_VALUE, source, symbol);
@@ -150,19 +150,24 @@ public final class Quote extends Event {
 
         /** Sets the venue's timestamp. */
         public Builder venueTime(Instant value) {
-            detail.setVenueTimestampNs(Values.nanos(value));
+            detail.setVenueTimestampNs(Values.venueNanos(value));
             return this;
         }
 
         /** Returns the event, or throws a {@link DataException} if a value is missing or cannot be stored exactly. */
         public Quote build() {
-            Values.Scaled prices = Values.prices(Values.given("bidPrice", bidPrice, bidSize.signum() != 0),
-                Values.given("askPrice", askPrice, askSize.signum() != 0));
+            Values.Scaled prices = Values.prices(Values.given("bidPrice", bidPrice, isNonZero(bidSize)),
+                Values.given("askPrice", askPrice, isNonZero(askSize)));
             detail.setPriceScale(prices.scale()).setBidPrice(prices.units()[0]).setAskPrice(prices.units()[1]);
-            Values.Scaled sizes = Values.sizes(bidSize, askSize);
+            Values.Scaled sizes = Values.sizes(Values.given("bidSize", bidSize, isNonZero(bidPrice)),
+                Values.given("askSize", askSize, isNonZero(askPrice)));
             detail.setSizeScale(sizes.scale()).setBidSize(sizes.units()[0]).setAskSize(sizes.units()[1]);
             message.setQuote(detail);
             return new Quote(finish());
+        }
+
+        private static boolean isNonZero(BigDecimal value) {
+            return value != null && value.signum() != 0;
         }
     }
 }

@@ -37,12 +37,13 @@ final class Sender {
         this.outbox = outbox;
         this.dialer = dialer;
         this.durability = durability;
-        connection = dialer.connect();
+        connection = dialer.connectFirst();
         reader = thread("producer-read", this::run);
         timer = thread("producer-timer", () -> {
             while (!isStopped) {
                 Thread.sleep(AwakeClock.TICK_MS);
                 outbox.expire(deadlineNs);
+                outbox.takeWarning().ifPresent(Log::warn);
             }
         });
     }

@@ -143,7 +143,7 @@ public final class Trade extends Event {
 
         /** Sets the venue's timestamp. */
         public Builder venueTime(Instant value) {
-            detail.setVenueTimestampNs(Values.nanos(value));
+            detail.setVenueTimestampNs(Values.venueNanos(value));
             return this;
         }
 

@@ -29,6 +29,7 @@ public final class Dialer {
     // A node that has accepted the TCP connection gets more time, because the first TLS handshake of a JVM is slow.
     private static final long GREETING_NS = AwakeClock.SECOND;
     private static final long ATTEMPT_NS = Connection.SILENCE_MS * AwakeClock.MS;
+    private static final int FIRST_TLS_ROUNDS = 4;
 
     private final Cluster cluster;
     private final Hello hello;
@@ -46,6 +47,27 @@ public final class Dialer {
         connection.close();
         Collections.rotate(order, -1 - order.indexOf(connection.address()));
         timesLeft.merge(connection.address(), 1, Integer::sum);
+    }
+
+    /**
+     * Opens a new client's connection. A JVM loads and interprets its TLS code during the first handshake, which can
+     * exceed both ATTEMPT_NS and the node's limit for a Hello on a busy machine. An unfinished handshake is therefore
+     * no sign of a wrong configuration, and is repeated with the code that is loaded by then.
+     */
+    public Connection connectFirst() throws InterruptedException {
+        long startedAt = System.nanoTime();
+        for (int rounds = 1;; rounds++) {
+            Round round = new Round(welcome -> true);
+            try {
+                return round.run();
+            } catch (UnavailableException e) {
+                boolean isOverdue = System.nanoTime() - startedAt >= cluster.deadlineNs();
+                if (!round.hasBegunTls || rounds == FIRST_TLS_ROUNDS || isOverdue) {
+                    throw e;
+                }
+                Log.warn("the client repeats its first TLS handshake: " + e.getMessage());
+            }
+        }
     }
 
     public Connection connect() throws InterruptedException {
@@ -70,6 +92,7 @@ public final class Dialer {
         private final Deque<Target> untried = new ArrayDeque<>();
         private final List<Connection> attempts = new ArrayList<>();
         private final List<String> causes = new ArrayList<>();
+        private volatile boolean hasBegunTls;
         private boolean isRefused;
         private long nextAttemptAt;
         private Connection winner;
@@ -119,6 +142,7 @@ public final class Dialer {
                 synchronized (this) {
                     nextAttemptAt = clock.getAsLong() + GREETING_NS;
                 }
+                hasBegunTls = tls != null;
                 connection.greet(tls, greeting);
                 if (!isSuitable.test(connection.welcome())) {
                     throw new IOException("the node is not suitable");

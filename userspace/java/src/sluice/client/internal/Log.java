@@ -32,6 +32,7 @@ public final class Log {
         }
         if (e instanceof SSLException) {
             return "TLS failed: " + String.valueOf(e.getMessage())
+                .replace("certificate_required", "the node needs a client certificate; set cert and key")
                 .replace("unknown_ca", "unknown_ca (the node does not trust the CA of the client's certificate)");
         }
         return e.getMessage() == null ? e.toString() : e.getMessage();

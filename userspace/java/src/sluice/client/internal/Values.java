@@ -33,33 +33,33 @@ public final class Values {
 
     /** Converts prices to signed 64-bit integers. */
     public static Scaled prices(BigDecimal... values) {
-        return scale("price", Long.SIZE - 1, values);
+        return scale("price", values);
     }
 
-    /** Converts sizes to unsigned 64-bit integers. */
+    /** Converts sizes to integers. The field is unsigned, but a node refuses a size from 2^63 on. */
     public static Scaled sizes(BigDecimal... values) {
         for (BigDecimal value : values) {
             if (value.signum() < 0) {
                 throw new DataException("the size " + value + " is negative", false);
             }
         }
-        return scale("size", Long.SIZE, values);
+        return scale("size", values);
     }
 
     /** Keeps trailing zeros if they fit, so that a consumer gets an equal BigDecimal. */
-    private static Scaled scale(String what, int bits, BigDecimal[] values) {
-        Scaled scaled = tryScale(bits, values);
+    private static Scaled scale(String what, BigDecimal[] values) {
+        Scaled scaled = tryScale(values);
         if (scaled == null) {
-            scaled = tryScale(bits, Stream.of(values).map(BigDecimal::stripTrailingZeros).toArray(BigDecimal[]::new));
+            scaled = tryScale(Stream.of(values).map(BigDecimal::stripTrailingZeros).toArray(BigDecimal[]::new));
         }
         if (scaled == null) {
             String subject = values.length == 1 ? what + " " + values[0] : "event's " + what + "s at a common scale";
-            throw new DataException("cannot store the " + subject + ": the limits are 18 decimals and 64 bits", false);
+            throw new DataException("cannot store the " + subject + ": the limits are 18 decimals and 63 bits", false);
         }
         return scaled;
     }
 
-    private static Scaled tryScale(int bits, BigDecimal[] values) {
+    private static Scaled tryScale(BigDecimal[] values) {
         int scale = 0;
         for (BigDecimal value : values) {
             if (value.scale() > SCALE_MAX || value.scale() < -DIGITS_MAX) {
@@ -70,7 +70,7 @@ public final class Values {
         long[] units = new long[values.length];
         for (int i = 0; i < values.length; i++) {
             BigInteger unscaled = values[i].setScale(scale).unscaledValue();
-            if (unscaled.bitLength() > bits) {
+            if (unscaled.bitLength() >= Long.SIZE) {
                 return null;
             }
             units[i] = unscaled.longValue();
@@ -93,6 +93,13 @@ public final class Values {
 
     public static Instant instant(long nanos) {
         return Instant.ofEpochSecond(Long.divideUnsigned(nanos, NS_PER_S), Long.remainderUnsigned(nanos, NS_PER_S));
+    }
+
+    public static long venueNanos(Instant time) {
+        if (time.equals(Instant.EPOCH)) {
+            throw new DataException("the venueTime " + time + " would be read as missing; leave it unset", false);
+        }
+        return nanos(time);
     }
 
     public static Optional<Instant> optionalInstant(long nanos) {
