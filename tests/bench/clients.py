@@ -4,7 +4,7 @@
 `make bench-clients` runs it, and SLUICE_CLIENTS selects the languages. The adapters of tests/clients build each trade
 within the measured time. libsluice gets trades from a handwritten serializer, at the best of several batch sizes. The
 other clients use their ordinary API and their defaults. After a warm-up, the clients take turns, and each run has a new
-node. All figures are medians of the rounds.
+node. Each figure is printed once for each round.
 """
 import os
 import shutil
@@ -72,18 +72,19 @@ def main() -> None:
         at_end(adapter.kill)
         counts[language] = warm_up(adapter, sizes[-1])
     batch = max(sizes, key=lambda size: measure(adapters["c"], counts["c"], size).events_per_s)
-    print("note libsluice is fastest with batches of %d events, among %s" % (batch, sizes))
+    print("note libsluice is fastest with batches of %d events, among %d to %d." % (batch, sizes[0], sizes[-1]))
     rounds = [{language: measure(adapter, counts[language], batch) for language, adapter in adapters.items()}
               for _ in range(ROUNDS)]
     for language in adapters:
-        put("client_" + language, statistics.median(r[language].events_per_s for r in rounds), "events/s")
-        put("client_%s_cpu" % language, statistics.median(r[language].cpu_ns_per_event for r in rounds), "ns/event")
         ratios = [r[language].events_per_s / r["c"].events_per_s for r in rounds]
-        if language != "c":
-            put("client_%s_over_libsluice" % language, statistics.median(ratios), "ratio")
+        for runs, ratio in zip(rounds, ratios):
+            put("client_" + language, runs[language].events_per_s, "events/s")
+            put("client_%s_cpu" % language, runs[language].cpu_ns_per_event, "ns/event")
+            if language != "c":
+                put("client_%s_over_libsluice" % language, ratio, "ratio")
         if language in TARGETS:
-            print("%s: the rounds have ratios from %.2f to %.2f, and the target is %.1f"
-                  % (language, min(ratios), max(ratios), TARGETS[language]), file=sys.stderr)
+            print("%s: the median ratio is %.3f, and the target is %.1f"
+                  % (language, statistics.median(ratios), TARGETS[language]), file=sys.stderr)
 
 
 if __name__ == "__main__":

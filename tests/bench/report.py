@@ -258,6 +258,18 @@ SECTIONS = [
             Row("failover_ms", "from a failover's command to the next receipt", MS_AS_S),
         ]),
     ]),
+    Section("Client libraries", """
+        One producer builds trades, and sends them to one node without TLS. The figures are burst throughput. Java and
+        TypeScript call `send` for each event and `flush` once, and Python passes a generator of dicts.""", [
+        Part("clients", "clients", [
+            Row("client_c", "libsluice", MILLION),
+            Row("client_java", "Java", MILLION),
+            Row("client_java_over_libsluice", "Java over libsluice", RATIO),
+            Row("client_typescript", "TypeScript", MILLION),
+            Row("client_typescript_over_libsluice", "TypeScript over libsluice", RATIO),
+            Row("client_python", "Python", EVENTS),
+        ]),
+    ]),
     Section("HTTP", "Each request has a JSON Web Token, and the node has one worker.", [
         Part("http", "http SLUICE_BENCH_HTTP_ONLY=durable" + THREE_RUNS, [
             *rate("http_events_per_s_durable", "500 JSON lines a request"),
