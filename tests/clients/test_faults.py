@@ -12,7 +12,6 @@ from sluice_cluster import Cluster, Pki
 from sluice_node import BIN, Node, field, stored, trade, wait_until
 from tcp_relay import Relay
 
-RELEASE_0_4 = "905d33d5"
 WINDOW_EVENTS = 1000
 PYTHON_EVENTS_MAX = 100_000  # Python's window is a fixed number of batches
 BACKLOG_EVENTS, BACKLOG_EVENT_BYTES = 1000, 15_000  # more than the buffers of a connection hold
@@ -27,7 +26,7 @@ def node() -> Iterator[Node]:
 @pytest.fixture
 def three(request: pytest.FixtureRequest) -> Iterator[Cluster]:
     """Node 1 leads. The parameter "0.4" selects that release."""
-    binaries = releases.earlier(RELEASE_0_4) if getattr(request, "param", "") == "0.4" else BIN
+    binaries = releases.earlier("0.4") if getattr(request, "param", "") == "0.4" else BIN
     cluster = Cluster("three%d" % next(serials))
     for member in cluster:
         member.binaries = binaries
