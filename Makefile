@@ -398,7 +398,8 @@ RUNNER  := $(DESTDIR)$(PREFIX)/share/sluice/runner
 DOC     := $(DESTDIR)$(PREFIX)/share/doc/sluice
 # The manual links to these, so they are installed at the same paths beside it.
 DOC_LINKED := deploy/config/sluiced.yaml deploy/examples/python/spreads.py proto/event.proto proto/wire.proto \
-  userspace/client/sluice.h $(wildcard userspace/store/bars/*.yaml deploy/examples/producers/* deploy/examples/typescript/*.mts)
+  userspace/client/sluice.h $(wildcard userspace/store/bars/*.yaml deploy/examples/producers/*) \
+              $(wildcard deploy/examples/typescript/*.mts deploy/examples/java/*.java)
 
 install: all ## install under PREFIX (/usr/local) and /etc/sluice, or all of it under DESTDIR
 	install -D -m755 $(OUT)/sluice $(DESTDIR)$(BINDIR)/sluice
