@@ -394,6 +394,31 @@ static void an_end_now_includes_the_events_that_have_a_receipt(void **state)
     }
 }
 
+static sluice_v1_Freshness far_behind(void *arg, uint64_t now_ns)
+{
+    return (sluice_v1_Freshness){ .epoch = 1, .lag_ms = 60000 };
+}
+
+static void a_stale_node_warns_instead_of_waiting_for_receipted_events(void **state)
+{
+    static uint8_t frame[FRAME_MAX];
+    static const char warning[] = "may lack the newest events";
+    const sluice_v1_Subscribe request = { .from_first = true, .to_now = true };
+    struct record_source log = source;
+    struct subscription *s;
+    sluice_v1_Error error;
+    size_t bytes;
+
+    log.last = first_block;
+    log.receipted = last_block;
+    log.freshness = far_behind;
+    assert_int_equal(subscription_open(&s, &log, &request, &error), 0);
+    assert_int_equal(subscription_fill(s, &log, 1, frame, sizeof frame, &bytes, &error), 0);
+    assert_non_null(memmem(frame, bytes, warning, strlen(warning)));
+    assert_true(subscription_has_ended(s));
+    subscription_close(s);
+}
+
 static bool has_gone(uint32_t ack_ms, uint32_t sent_ms, uint8_t retransmits, uint8_t probes)
 {
     return keep_alive_has_gone(&(struct tcp_info){ .tcpi_last_ack_recv = ack_ms,
@@ -425,6 +450,7 @@ int main(void)
         T(a_new_name_begins_at_the_beginning),
         T(a_new_history_is_called_a_failover_only_in_a_new_epoch),
         T(an_end_now_includes_the_events_that_have_a_receipt),
+        T(a_stale_node_warns_instead_of_waiting_for_receipted_events),
         cmocka_unit_test(a_dead_machine_is_told_from_a_paused_reader),
         T(a_name_moves_to_the_end_past_events_that_it_does_not_want),
     };

@@ -56,7 +56,7 @@ struct subscription {
     uint64_t heartbeat_interval_ns; /* 0: no heartbeats */
     uint64_t heartbeat_ns;          /* when the present interval began; 0: none has */
     uint64_t give_up_ns;   /* when it stops waiting for receipted events; 0: it has not waited */
-    uint64_t last_at_open; /* the node's last record at that time */
+    uint64_t last_at_open; /* the node's last record when the subscription was opened */
     struct body body;
 };
 
