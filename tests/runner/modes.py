@@ -136,6 +136,13 @@ def ecosystem_sample(sample: Sample, changed: list[str]) -> Task:
     return task
 
 
+def clients() -> Task:
+    """The clients' suite with its long case, which no other task runs. That case mostly waits, and needs little CPU."""
+    task = step("make -s test-clients", 750, [programs("release"), kinds.earlier_releases()])
+    task.env["SLUICE_MODE"] = "full"
+    return task
+
+
 def shipped_image() -> Task:
     """It counts as a build, so it never runs beside tests/container/run.sh, which has the same store of images."""
     return step("tests/container/shipped.sh", 300, [programs("release")], compiles=True)
@@ -188,8 +195,7 @@ def ci() -> list[Task]:
     corpora = [] if any(task.part == FUZZING for task in checks) else kinds.corpora("asan")
     return [*end_to_end_in_ci(sample), *long_cases_in_turn(sample), *units_in_ci(sample),
             step("tests/instructions/check.sh", 60, [counters]), step("tests/tidy.sh", 60, []), lint(sample, changed),
-            step("make -s test-clients", 600, [programs("release"), kinds.earlier_releases()]),
-            step("make -s docs-site", 20, []), *checks,
+            clients(), step("make -s docs-site", 20, []), *checks,
             *extras([*corpora, simulator("asan", "-s 1 -n 5", 30), *planted_sample(sample, changed)])]
 
 
