@@ -26,6 +26,7 @@ static int get(void *arg, uint64_t index, struct log_record *ret, const void **r
     assert_in_range(index, begins, applied);
     *ret = (struct log_record){ .index = index,
                                 .term = 1ull << CLUSTER_EPOCH_SHIFT | 1,
+                                .time_ns = index,
                                 .type = LOG_BARRIER };
     if (index > EPOCH_END) {
         ret->term = (index > EPOCH_END + 2 ? 5ull : 3ull) << CLUSTER_EPOCH_SHIFT;
@@ -37,9 +38,15 @@ static int get(void *arg, uint64_t index, struct log_record *ret, const void **r
     return 0;
 }
 
-static int named(void *arg, const char *name, uint32_t share, uint64_t *ret_index)
+/* A record's time is its index. Only the names "spare" and "slow" have moved since the failover. */
+static int named(void *arg, const char *name, uint32_t share, struct stored_position *ret)
 {
-    *ret_index = strcmp(name, "ahead") == 0 ? 8 : 3;
+    if (strcmp(name, "spare") == 0)
+        *ret = (struct stored_position){ EPOCH_END + 1, EPOCH_END + 2 };
+    else if (strcmp(name, "slow") == 0)
+        *ret = (struct stored_position){ 7, EPOCH_END + 2 };
+    else
+        *ret = (struct stored_position){ strcmp(name, "ahead") == 0 ? 8 : 3, EPOCH_END };
     return 0;
 }
 
@@ -213,6 +220,54 @@ static void a_frame_gives_the_new_epoch_before_events_are_missed(void **state)
     subscription_close(s);
 }
 
+/* Is a new session told that events after record 7 are in doubt? It follows a rollback first. */
+static bool is_warned(const char *after, uint64_t read_in_epoch, const char *name)
+{
+    static uint8_t body[SUBSCRIPTION_ROOM_MIN];
+    static const char warning[] = "compare your events after 1-7-";
+    const struct subscription_name stored = { .at = { 3, EPOCH_END + 1, 0 } };
+    sluice_v1_Subscribe q = { .after_epoch = read_in_epoch, .to_now = true };
+    struct subscription *s;
+    sluice_v1_Error error;
+    size_t bytes;
+
+    strcpy(q.after, after);
+    strcpy(q.name, name);
+    if (subscription_open(&s, &source, &q, &error) != 0) {
+        assert_int_equal(error.code, sluice_v1_ErrorCode_ERROR_TAKEN_BACK);
+        strcpy(q.after, error.position);
+        assert_int_equal(subscription_open(&s, &source, &q, &error), 0);
+    }
+    assert_int_equal(subscription_resume(s, &source, &stored, &error), 0);
+    assert_int_equal(subscription_fill(s, &source, 1, body, sizeof body, &bytes, &error), 0);
+    subscription_close(s);
+    return memmem(body, bytes, warning, strlen(warning)) != NULL;
+}
+
+static void a_consumer_is_warned_if_a_spare_has_moved_its_name_past_the_doubt(void **state)
+{
+    failover.uncertain = 8;
+    applied = EPOCH_END + 1;
+    begins = 1;
+    assert_true(is_warned("1-9-0", 1, "spare"));
+    assert_true(is_warned("1-9-0", 0, "spare"));
+    assert_true(is_warned("1-15-0", 1, "spare"));
+    assert_false(is_warned("1-7-0", 1, "spare"));
+    assert_false(is_warned("1-9-0", 3, "spare")); /* the spare itself reconnects */
+    assert_false(is_warned("3-11-0", 0, "spare"));
+    assert_false(is_warned("1-8-0", 1, "ahead"));
+    assert_false(is_warned("1-15-0", 1, "ahead"));
+    assert_false(is_warned("1-15-0", 1, "slow")); /* its rollback covers all uncertain entries */
+    for (begins = 9; begins <= EPOCH_END + 1; begins++) {
+        assert_true(is_warned("1-8-0", 1, "spare"));
+        assert_false(is_warned("1-8-0", 1, "ahead"));
+    }
+    begins = 1;
+    failover.uncertain = 0;
+    assert_false(is_warned("1-9-0", 1, "spare"));
+    assert_false(is_warned("1-15-0", 1, "spare"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -224,6 +279,7 @@ int main(void)
         cmocka_unit_test(a_pruned_position_has_its_own_epoch),
         cmocka_unit_test(a_reader_begins_with_the_log_only_in_the_new_epoch),
         cmocka_unit_test(a_frame_gives_the_new_epoch_before_events_are_missed),
+        cmocka_unit_test(a_consumer_is_warned_if_a_spare_has_moved_its_name_past_the_doubt),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -47,6 +47,7 @@ struct subscription {
     struct follower follower;
     struct follow_fault fault;   /* it is told after the events in front of it */
     struct follow_fault warning; /* about `after` */
+    bool is_name_past_doubt;     /* the warning is that of warn_of_moved_name() */
     struct ingestion_id begun;   /* the position after which it began */
     struct ingestion_id given;   /* the last event */
     struct ingestion_id acked;
@@ -128,6 +129,23 @@ static unsigned fail_unconfirmed(sluice_v1_Error *ret_error)
                 "this node has restarted, and no leader has confirmed the end of its log yet");
 }
 
+/* A rollback would not help here: the name does not deliver those events again, and the consumer
+ * might drop what a spare has stored. So the consumer only gets a warning. */
+static void warn_of_moved_name(struct subscription *s, const struct record_source *log)
+{
+    char text[POSITION_TEXT_BYTES];
+    struct ingestion_id certain;
+
+    s->is_name_past_doubt = position_name_hides_doubt(log, &s->begun, &s->follower.name, &certain);
+    if (!s->is_name_past_doubt)
+        return;
+    s->warning = (struct follow_fault){ .code = FOLLOW_TAKEN_BACK, .resume = certain };
+    snprintf(s->warning.message, sizeof s->warning.message,
+             "a forced failover may have replaced events that you read before it, and the name "
+             "has moved on since: compare your events after %s with the log",
+             position_text(text, &certain));
+}
+
 static unsigned open_place(struct subscription *s, const struct record_source *log,
                            const sluice_v1_Subscribe *r, sluice_v1_Error *ret_error)
 {
@@ -153,13 +171,15 @@ static unsigned open_place(struct subscription *s, const struct record_source *l
         s->begun = f->at;
     } else if (ingestion_id_parse(&s->begun, r->after) < 0) {
         return fail(ret_error, CODE(SUBSCRIPTION), "a position is <epoch>-<index>-<slot>");
-    } else if (follower_start_after(f, log, &s->begun, &s->fault) == FOLLOW_PRUNED && s->has_name) {
-        f->name.epoch = epoch;
-        return 0; /* the name may be further on */
-    } else if (s->fault.code == FOLLOW_OK && r->after_epoch == 0) {
-        (void)position_is_in_doubt(log, &s->begun, &f->name, &s->warning);
+    } else {
+        if (follower_start_after(f, log, &s->begun, &s->fault) == FOLLOW_OK && r->after_epoch == 0)
+            (void)position_is_in_doubt(log, &s->begun, &f->name, &s->warning);
+        if (s->fault.code == FOLLOW_OK || s->fault.code == FOLLOW_PRUNED)
+            warn_of_moved_name(s, log);
     }
     f->name.epoch = epoch;
+    if (s->has_after && s->has_name && s->fault.code == FOLLOW_PRUNED)
+        return 0; /* the name may be further on */
     if (is_unconfirmed && !s->has_after && !r->from_first && f->start > last)
         return fail_unconfirmed(ret_error);
     return tell_fault(s, ret_error);
@@ -243,7 +263,9 @@ unsigned subscription_resume(struct subscription *s, const struct record_source 
         position_of_record(log, at.index, &last) == 0 && at.slot > last.slot)
         at.slot = last.slot;
     s->begun = at;
-    s->fault.code = s->warning.code = FOLLOW_OK;
+    s->fault.code = FOLLOW_OK;
+    if (!s->is_name_past_doubt)
+        s->warning.code = FOLLOW_OK;
     s->follower.name.epoch = stays ? s->after_epoch : epoch;
     if (follower_start_after(&s->follower, log, &at, &s->fault) == FOLLOW_PRUNED &&
         s->fault.cause == FOLLOW_CAUSE_NONE)

@@ -461,7 +461,7 @@ struct named {
     const struct store *store;
     const char *name;
     uint32_t share;
-    uint64_t index;
+    struct stored_position stored;
 };
 
 static void find_named(void *arg)
@@ -470,17 +470,20 @@ static void find_named(void *arg)
     const struct positions *p = store_positions(n->store);
     const sluice_v1_NamedPosition *first = positions_find(p, n->name);
 
-    if (first != NULL)
-        n->index = first[n->share < first->shares ? n->share : 0].index;
+    if (first != NULL) {
+        const sluice_v1_NamedPosition *at = &first[n->share < first->shares ? n->share : 0];
+
+        n->stored = (struct stored_position){ at->index, at->moved_ns };
+    }
 }
 
-static int source_named(void *arg, const char *name, uint32_t share, uint64_t *ret_index)
+static int source_named(void *arg, const char *name, uint32_t share, struct stored_position *ret)
 {
     const struct committed *c = arg;
-    struct named n = { c->store, name, share, 0 };
+    struct named n = { c->store, name, share, { 0 } };
     const int e = cluster_call(c->cluster, find_named, &n);
 
-    *ret_index = n.index;
+    *ret = n.stored;
     return e;
 }
 

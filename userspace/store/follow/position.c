@@ -577,12 +577,13 @@ static enum follow_code go_back_to_certain(const struct record_source *log, uint
                                            const struct reader_name *name, struct follow_fault *ret)
 {
     struct ingestion_id kept = ret->resume;
-    uint64_t uncertain = 0, stored = 0;
+    struct stored_position stored = { 0 };
+    uint64_t uncertain = 0;
     int e = position_first_uncertain(log, epoch_end, &uncertain);
 
     if (e == 0 && uncertain > 0 && name->text[0] != '\0' && log->named != NULL)
         e = log->named(log->arg, name->text, name->share, &stored);
-    const uint64_t from = MAX(uncertain, MAX(stored, 1) + 1);
+    const uint64_t from = MAX(uncertain, MAX(stored.index, 1) + 1);
 
     if (e == 0 && (uncertain == 0 || from > kept.index))
         return ret->code;
@@ -672,6 +673,30 @@ enum follow_code position_check_reader(const struct record_source *log,
                                        struct follow_fault *ret_fault)
 {
     return check_whole(log, at, name, ret_fault);
+}
+
+bool position_name_hides_doubt(const struct record_source *log, const struct ingestion_id *at,
+                               const struct reader_name *name, struct ingestion_id *ret_certain)
+{
+    const uint64_t first = log->first(log->arg), last = log->last(log->arg);
+    const struct reader_name nameless = { .epoch = name->epoch ?: at->epoch };
+    struct follow_fault fault = { 0 };
+    struct ingestion_id end = { 0 };
+    struct stored_position stored;
+    struct log_record failover;
+    const void *payload;
+
+    if (name->text[0] == '\0' || log->named == NULL || at->index > last || last < first ||
+        (log->epoch != NULL && log->epoch(log->arg) <= nameless.epoch) ||
+        check_certain(log, at, &nameless, &fault) != FOLLOW_TAKEN_BACK)
+        return false;
+    *ret_certain = fault.resume;
+    /* The failover's record follows the epoch's end, or begins the log if that end is pruned. */
+    if (find_epoch_end(log, at->epoch, MAX(at->index, first), last + 1, &end) < 0 ||
+        log->get(log->arg, end.index + (end.epoch == at->epoch), &failover, &payload) < 0 ||
+        log->named(log->arg, name->text, name->share, &stored) < 0)
+        return true; /* nothing disproves the doubt */
+    return stored.index > ret_certain->index && stored.moved_ns >= failover.time_ns;
 }
 
 /* --- positions without the epoch of their log ------------------------------------------------- */

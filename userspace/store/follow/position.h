@@ -96,6 +96,13 @@ enum follow_code position_check_reader(const struct record_source *log,
                                        const struct reader_name *name,
                                        struct follow_fault *ret_fault);
 
+/* A name's stored position proves a reader's events only if it was stored before the failover.
+ * Later, a spare consumer or an operator may have moved the name past the uncertain entries.
+ * Returns whether a reader that keeps its events up to `at` may therefore keep replaced events.
+ * Those events follow ret_certain. */
+bool position_name_hides_doubt(const struct record_source *log, const struct ingestion_id *at,
+                               const struct reader_name *name, struct ingestion_id *ret_certain);
+
 /* For a valid position of which nobody knows which log has given it: would it be refused if that
  * was a log before a failover? If so, ret_warning has that fault, worded as a warning. */
 bool position_is_in_doubt(const struct record_source *log, const struct ingestion_id *at,

@@ -26,6 +26,12 @@ struct record_outline {
     bool may_have_events;
 };
 
+/* Both fields are 0 for a name that has no position. */
+struct stored_position {
+    uint64_t index;
+    uint64_t moved_ns; /* the time of the record that last moved the name */
+};
+
 struct record_source {
     void *arg;
     /* The payload is valid until the next call. Returns 0, -EAGAIN if the record is not committed
@@ -73,8 +79,8 @@ struct record_source {
     int (*outline)(void *arg, uint64_t index, struct record_outline *ret);
     /* As orphan_first_cut(). */
     int (*first_cut)(void *arg, uint64_t epoch, const struct log_record *of, uint64_t *ret_index);
-    /* The index of a named subscription's stored position, or 0. May wait for another thread. */
-    int (*named)(void *arg, const char *name, uint32_t share, uint64_t *ret_index);
+    /* A named subscription's stored position. May wait for another thread. */
+    int (*named)(void *arg, const char *name, uint32_t share, struct stored_position *ret);
     /* Closes the files that retention removes. To be called at least every LOG_READER_REST_MS. */
     void (*rest)(void *arg);
 
