@@ -9,7 +9,8 @@ import pytest
 
 from sluice_node import Node, free_port
 
-SENTENCES = {"stored-bars-left-out": b"were left out", "sources-added": b"several sources", "utc-days": b"days of UTC"}
+SENTENCES = {"stored-bars-left-out": b"were left out", "sources-added": b"several sources", "utc-days": b"days of UTC",
+             "day-twice": b"the same day"}
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -100,6 +101,30 @@ def test_sources_are_added_up_with_a_warning():
     send("TWO", bar("03-05", 5), bar("03-06", 6), source="b")
     assert bars("symbol=TWO&length=1d", "sources-added") == [(4, 4, 100), (5, 5, 200), (6, 6, 100)]
     assert bars("symbol=TWO&length=1w&source=a") == [(4, 5, 200)]
+
+
+@pytest.mark.parametrize("zone, time", [("America/New_York", ""), ("Asia/Tokyo", ""), ("Australia/Sydney", ""),
+                                        ("America/Chicago", " 08:30")])
+def test_a_day_that_is_stored_in_two_zones_gets_a_warning(zone, time):
+    symbol = "2" + zone
+    send(symbol, bar("03-06" + time, 6))
+    moment, event = bar("03-06" + time, 6)
+    send(symbol, (moment, {**event, "id": symbol}), zone=zone)
+    assert bars(f"symbol={symbol}&length=1d", "day-twice") == [(6, 6, 100)] * 2
+    if zone in ("Australia/Sydney", "America/Chicago"):  # these times tell no date, so the week is not refused
+        assert bars(f"symbol={symbol}&length=1w", "day-twice") == [(6, 6, 200)]
+
+
+def test_short_days_revisions_venues_and_hours_are_not_a_day_twice():
+    send("DST", bar("03-10", 1), bar("03-11", 2), zone="America/New_York")
+    send("SOUTH", bar("10-06", 1), bar("10-07", 2), zone="Australia/Sydney")
+    send("EARLY", bar("07-02 16:00", 1), bar("07-03 13:00", 2), zone="America/New_York")
+    send("REVISED", bar("03-04", 9), bar("03-04 00:00", 1), bar("03-05", 2))
+    send("VENUES", bar("03-04", 1), ("03-04 05:00", {**bar("", 2)[1], "venue": "XNYS"}))
+    for symbol in "DST", "SOUTH", "EARLY", "REVISED", "VENUES":
+        assert bars(f"symbol={symbol}&length=1d") == [(1, 1, 100), (2, 2, 100)]
+    send("HALVES", bar("03-04", 1, "12h"), bar("03-04 12:00", 2, "12h"))
+    assert bars("symbol=HALVES&length=1d") == [(1, 2, 200)]
 
 
 def test_dates_mean_days_of_utc_with_a_warning():

@@ -32,6 +32,8 @@ BAR_WARNINGS = {
     "sources-added": "stored bars of several sources were added up, so a volume may count twice; source= chooses one",
     "utc-days": "these bars have the days of UTC, while other queries read a date in New York; give time_zone or "
                 "session",
+    "day-twice": "one source has two stored bars for the same day, as after two loads with different time zones, so a "
+                 "volume may count twice; withdraw the wrong load",
 }
 LAG_TOLD_MS = 1000
 TARGET_BYTES_MAX = 15_000  # a node takes 16 KiB with all headers

@@ -30,6 +30,9 @@ const struct bar_warning_text bar_warning_texts[BAR_WARNINGS] = {
     [BARS_UTC_DAYS] = { "utc-days",
                         "these bars have the days of UTC, while other queries read a date in New "
                         "York; give --time-zone, such as America/New_York or UTC, or --session" },
+    [BARS_DAY_TWICE] = { "day-twice", "one source has two stored bars for the same day, as after "
+                                      "two loads with different time zones, so a volume may count "
+                                      "twice; withdraw the wrong load" },
 };
 
 struct answering {

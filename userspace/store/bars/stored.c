@@ -18,9 +18,10 @@
 #include "proto/event.pb.h"
 #include "store/bars/making.h"
 
-#define DAY_NS     (PERIODS_DAY_S * NS_PER_S)
-#define MONTH_NS   (30 * DAY_NS)
-#define HAS_TRADES UINT64_MAX
+#define DAY_NS        (PERIODS_DAY_S * NS_PER_S)
+#define MONTH_NS      (30 * DAY_NS)
+#define HAS_TRADES    UINT64_MAX
+#define OFFSET_NS_MAX (14 * 3600 * NS_PER_S) /* of any time zone from UTC */
 
 struct stored {
     uint64_t ns;
@@ -210,6 +211,15 @@ static int join(struct making *m, const struct stored *s)
         (struct bar_price){ price_of(s, sluice_v1_Bar_close_tag), ns, .source = s->source });
 }
 
+/* Are two consecutive bars of one series for the same day? Bars without dates are judged by their
+ * distance, from which an early close or daylight saving time takes only a few hours. */
+static bool is_same_day(const struct stored *a, const struct stored *b)
+{
+    if (a->ns == b->ns || b->number[sluice_v1_Bar_length_ns_tag] % DAY_NS != 0)
+        return false;
+    return a->date != 0 && b->date != 0 ? a->date == b->date : b->ns - a->ns <= OFFSET_NS_MAX;
+}
+
 /* Would two bars of one series and date be added up? Without a zone, bars of the wanted length are
  * given as they are stored, so the answer shows both. */
 static bool is_date_twice(const struct making *m, const struct stored *a, const struct stored *b)
@@ -236,6 +246,8 @@ static int keep(struct joining *j, const struct detail *d, const struct stored *
         return refuse(
             m, s,
             "has the date of the bar before it, as after two loads with different time zones");
+    if (series < known && is_same_day(&j->last[series], s))
+        making_warn(m, BARS_DAY_TWICE);
     if (series < known && j->last[series].ns != s->ns)
         e = join(m, &j->last[series]);
     j->last[series] = *s;

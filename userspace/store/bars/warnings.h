@@ -7,7 +7,13 @@
 #define SLUICE_STORE_BARS_WARNINGS_H
 
 /* The numbers of the bits in QueryEnd.bar_warnings, so a new warning goes at the end. */
-enum bar_warning { BARS_STORED_LEFT_OUT, BARS_SOURCES_ADDED, BARS_UTC_DAYS, BAR_WARNINGS };
+enum bar_warning {
+    BARS_STORED_LEFT_OUT,
+    BARS_SOURCES_ADDED,
+    BARS_UTC_DAYS,
+    BARS_DAY_TWICE,
+    BAR_WARNINGS
+};
 
 struct bar_warning_text {
     const char *code;     /* for HTTP */
