@@ -152,6 +152,17 @@ def test_what_to_withdraw() -> None:
     expect_equal(list(post("".join(map(line, "123456789")), "")["withdraw"]), ["first", "last"], "of nine sources")
 
 
+def test_warnings(node: Node, tmp_path: Path) -> None:
+    """a response names the doubts of its format, and those of no earlier request"""
+    lean = Path("userspace/import/formats/quantconnect-bars.yaml").read_text()
+    format_set(node, tmp_path / "lean.yaml", lean.replace("volume: volume", "volume: { from: volume, default: 0 }"))
+    query = time.strftime("format=lean&file=%Y%m%d_a_minute_trade.csv", time.gmtime(NOW_NS // 10**9 - 2 * 86400))
+    for ending, warnings in [(".5,1", ["price-fraction"]), (".5,", ["price-fraction", "volume-missing"]), (",1", None)]:
+        answer = post("34200000,250000,300000,200000,250000,1\n34260000,250000,300000,200000,250000%s\n" % ending,
+                      query, "text/csv")
+        expect_equal((answer["refused"], answer.get("warnings")), (0, warnings), "with " + ending)
+
+
 def test_generation() -> None:
     """a generation is appended to each id, or refused"""
     answer = post(line("gen", id="own") + line("gen") + line("gen", id="x" * 63), "generation=2", key="k")

@@ -70,6 +70,7 @@ struct http_events {
     uint32_t n;             /* slices that are filled */
     uint32_t bytes;         /* of all of them */
     uint32_t left_out;      /* records that a mapping has skipped */
+    unsigned notices;       /* of a mapping: bits of enum csv_notice */
     bool has_arrival_times; /* a mapping has given some of them the time of arrival */
     bool has_digest_ids;    /* a shipper has sent some without ids, and they have got digests */
     struct slice producer;  /* of an EventBatch */

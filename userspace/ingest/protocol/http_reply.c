@@ -9,14 +9,14 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "import/csv/csv_value.h"
 #include "net/frame.h"
 #include "net/http/http_response.h"
 #include "telemetry/ledger.h"
 
-#define HEAD_BYTES 768u
-#define RECEIPT_BYTES                                                                              \
-    768u                 /* of a receipt's JSON, without its events, sources and firstUnreadable */
-#define ENTRY_BYTES 168u /* of an entry in `events`, without the event's own id */
+#define HEAD_BYTES    768u
+#define RECEIPT_BYTES 768u /* of a receipt's JSON, without its events and notes */
+#define ENTRY_BYTES   168u /* of an entry in `events`, without the event's own id */
 
 /* --- text ----------------------------------------------------------------------------------- */
 
@@ -119,6 +119,33 @@ static uint8_t source_note(struct http_notes *notes, struct slice name)
     return i;
 }
 
+/* Writes the member `warnings` for a mapping's notices, and returns its length. */
+static uint32_t warnings_note(struct http_notes *notes, unsigned notices)
+{
+    static const struct {
+        unsigned notices;
+        char code[24];
+    } all[] = {
+        { CSV_NOTICE_FRACTION, "price-fraction" },
+        { CSV_NOTICE_NEARLY_ZERO, "price-nearly-zero" },
+        { CSV_NOTICE_EMPTY_VOLUME, "volume-missing" },
+        { CSV_NOTICE_SWAPPED, "volume-swapped" },
+        { CSV_NOTICE_BOOK_UNBEGUN | CSV_NOTICE_BOOK_BROKEN | CSV_NOTICE_BOOK_CUT,
+          "book-interrupted" },
+    };
+    char *at = notes->warnings;
+
+    _Static_assert(sizeof all + sizeof ",\"warnings\":[]" <= sizeof notes->warnings, "all fit");
+    for (size_t i = 0; notices != 0 && i < sizeof all / sizeof *all; i++) {
+        if ((notices & all[i].notices) == 0)
+            continue;
+        at = at == notes->warnings ? PUT(at, ",\"warnings\":[\"") : PUT(at - 1, ",\"");
+        at = PUT(stpcpy(at, all[i].code), "\"]");
+    }
+    *at = '\0';
+    return (uint32_t)(at - notes->warnings);
+}
+
 uint32_t http_reply_prepare(const struct http_events *e, const struct slice *events,
                             uint8_t *ret_ids, struct http_notes *ret_notes)
 {
@@ -140,6 +167,7 @@ uint32_t http_reply_prepare(const struct http_events *e, const struct slice *eve
     }
     for (unsigned i = 0; i < ret_notes->sources; i++)
         bytes += 6u * ret_notes->source[i].bytes + 3; /* escaped, in quotes, and with a comma */
+    bytes += warnings_note(ret_notes, e->notices);
     if (e->unreadable != NULL)
         end = PUT(put_error(PUT(end, ",\"firstUnreadable\":{"), e->unreadable), "}");
     *end = '\0';
@@ -423,6 +451,8 @@ static char *put_receipt(char *at, const struct http_ids *ids, const struct rece
     if (message != NULL)
         at = PUT(stpcpy(PUT(at, ",\"message\":\""), message), "\"");
     at = put_durability(at, durability_of(ids, r));
+    if (r->accepted + r->duplicates > 0)
+        at = stpcpy(at, ids->notes->warnings);
     if (ids->is_shipper)
         at = stpcpy(at, ids->notes->unreadable);
     if (r->accepted > 0)

@@ -28,7 +28,7 @@ struct http_reply_head {
 
 #define HTTP_SOURCES_MAX 8u /* that an answer names */
 
-/* The sources of a request's events and its first unreadable record, which are kept for the answer.
+/* The sources of a request's events, its warnings and first unreadable record, kept for the answer.
  * All members are bytes, so the struct needs no alignment. */
 struct http_notes {
     uint8_t sources;
@@ -38,6 +38,7 @@ struct http_notes {
     } source[HTTP_SOURCES_MAX];
     uint8_t source_of[BATCH_EVENTS_MAX];   /* by event; HTTP_SOURCES_MAX: none of those */
     char unreadable[HTTP_ERROR_BYTES_MAX]; /* the member firstUnreadable as JSON, or "" */
+    char warnings[192];                    /* the same for the member warnings */
 };
 
 /* The events of a request, as its answer names them: for each a byte with the length of its id, and
