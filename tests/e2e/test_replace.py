@@ -147,6 +147,41 @@ def test_a_large_load_finds_other_rows_beyond_its_first_ones(step, other_at, oth
     assert load(range(0, 24000 * step, step), 2)[0].get("other_rows", 0) == other_rows
 
 
+def morning(symbol: str, name: str, hour: str = "02 10", prices: Any = (2, 3, 4)) -> str:
+    """Files with different names share no note, like those of different machines."""
+    rows = "".join(f"2024-07-{hour}:00:00.{i:06},{symbol},{price},5\n" for i, price in enumerate(prices))
+    return write(symbol + name, "time,symbol,price,size\n" + rows) + " --source " + symbol
+
+
+@pytest.mark.parametrize("zone, rows, shift", [("+05:30", 3, "9.5 h earlier"), ("-05:00", 4, "1 h later"),
+                                               ("UTC", 24000, "4 h earlier")])
+def test_an_unnoted_load_in_another_zone_gets_a_warning_until_it_is_withdrawn(zone, rows, shift):
+    wrong, right = (morning(f"ZONE{rows}", name, prices=range(1, rows + 1)) for name in "ab")
+    summary = send(f"{wrong} --time-zone={zone}")[0]
+    for words in "--replace --dry-run", "", "--replace":
+        assert "first rows " + shift in send(f"{right} {RIGHT} {words}")[1]
+    undo(summary)
+    assert "warning" not in send(f"{right} {RIGHT}")[1]
+
+
+def test_ordinary_repeats_are_not_taken_for_another_zone():
+    for symbol, hour, before, prices in [("NEXTDAY", "03 10", (2, 3, 4), (2, 3, 4)),
+                                         ("NEXTHOUR", "02 11", (2, 3, 4, 5), (2, 3, 4, 6)),
+                                         ("FLAT", "02 11", (2, 3) * 4, (2, 3) * 4),
+                                         ("GROWS", "02 10", (2, 3, 4), (2, 3, 4, 5))]:
+        send(f"{morning(symbol, 'a', prices=before)} {RIGHT}")
+        assert "warning" not in send(f"{morning(symbol, 'b', hour, prices)} {RIGHT}")[1]
+    a, b, c = (morning("PERIODIC", hour, hour) for hour in ("02 10", "02 11", "02 12"))
+    assert "warning" not in send(f"{a} {b} {RIGHT}")[1] + send(f"{c} {RIGHT}")[1]
+    for hour in 10, 11:
+        quotes = "".join(f"2024-07-06 {hour}:00:0{i},CLOSED{i},{i},9,1,1\n" for i in (1, 2, 3))
+        file = write(f"closed{hour}", "time,symbol,bid,ask,bid_size,ask_size\n" + quotes)
+        assert "warning" not in send(f"{file} {RIGHT}")[1]
+    send(f"{morning('NOTED', 'a')} {WRONG}")
+    for words in "--replace --dry-run", "--replace":
+        assert "warning" not in send(f"{morning('NOTED', 'a')} {RIGHT} {words}")[1]
+
+
 def test_a_file_that_has_grown_keeps_its_earlier_loads():
     def load(days, words):
         rows = "".join(f"2024-07-0{day} 10:00:00,GROWN,2,5\n" for day in range(1, days + 1))

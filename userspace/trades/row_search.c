@@ -101,6 +101,10 @@ static int on_event(void *searching, const struct event_out *event)
             rows_judge(s, event, stored, false);
         return 0;
     }
+    if (q->kind == ROWS_FIND_VALUES) {
+        rows_judge(s, event, row_values_digest(&f), false);
+        return 0;
+    }
     stored = row_digest_make(&f);
     rows_judge(s, event, stored, true);
     stored.name = row_stem_name(&f);
@@ -142,7 +146,7 @@ static int rows_find(struct searching *s)
         s->passed = 0;
         e = events_each(s, &s->query, on_event, s);
     } while (e == 0 && s->passed > PASSED_MAX);
-    if (e == 0)
+    if (e == 0 && q->kind != ROWS_FIND_VALUES)
         empty_time_find(s);
     return e;
 }
@@ -279,6 +283,11 @@ void row_search_answer(struct row_search *s, struct trade_search *on)
         for (size_t i = 0; e == 0 && i < q->n; i++)
             e = span_count(&x, &q->span[i], &s->known.events[i]);
         parts_keep_pause(false);
+    } else if (q->kind == ROWS_FIND_VALUES) {
+        x.query.last = MIN(q->as_of ?: UINT64_MAX, x.query.last);
+        parts_keep_pause(q->as_of != 0);
+        e = rows_find(&x);
+        parts_keep_pause(false);
     } else if (q->kind != ROWS_FIND_IF_WITHDRAWN || s->known.withdrawn_last > 0) {
         e = rows_find(&x);
         copies_confirm(s, on);
@@ -304,7 +313,7 @@ bool row_search_read(struct row_search *s, const sluice_v1_TradesQuestion *from)
     memcpy(&s->question, from->rows.bytes, MIN(from->rows.size, sizeof *q));
     strcpy(s->source, from->sources[0]);
     s->barrier = from->index;
-    bool is_good = from->sources_count == 1 && q->kind <= ROWS_COUNT && q->n > 0 &&
+    bool is_good = from->sources_count == 1 && q->kind <= ROWS_FIND_VALUES && q->n > 0 &&
                    q->n <= (q->kind == ROWS_COUNT ? KNOWN_SPANS_MAX : KNOWN_ROWS_MAX) &&
                    q->symbols <= KNOWN_SYMBOLS_MAX && from->rows.size == rows_question_bytes(q);
 

@@ -55,8 +55,10 @@ void send_compare_cover(struct send_run *r)
 {
     struct row_fields f;
 
-    if (r->compare != NULL && r->replace == NULL && row_read(r, r->batch->n - 1, &f))
+    if (r->compare != NULL && r->replace == NULL && row_read(r, r->batch->n - 1, &f)) {
         cover_add(&r->compare->cover, &f, r->events.members);
+        shifted_add(&r->compare->shifted, &f);
+    }
 }
 
 /* --- rows ------------------------------------------------------------------------------------- */
@@ -206,6 +208,8 @@ void send_compare_early(struct send_run *r)
     c->early.is_new =
         c->early.from_ns > 0 && row_check_is_new(&check, c->cover.series[0].source,
                                                  c->early.from_ns, c->early.first - 1) == 1;
+    if (r->replace == NULL)
+        shifted_find(&c->shifted, &check, c->early.first - 1);
     via->gives_up = gives_up;
 }
 
@@ -282,12 +286,16 @@ void send_compare_end(struct send_run *r)
 
     if (t->accepted + t->duplicates == 0 || t->lost_place != UINT64_MAX)
         return;
-    if (c->early.is_new && c->legacy_elsewhere == 0 && c->early.first == first &&
-        c->early.from_ns == cover_first_ns(&c->cover))
-        return;
     row_check_reset(&c->check);
     c->check.via->gives_up = count_gives_up;
     cover_sort(&c->cover);
+    if (!r->load->needs_replacing) { /* or the local notes have given better advice */
+        shifted_find(&c->shifted, &c->check, first - (first > 0));
+        shifted_warn(&c->shifted, &c->cover);
+    }
+    if (c->early.is_new && c->legacy_elsewhere == 0 && c->early.first == first &&
+        c->early.from_ns == cover_first_ns(&c->cover))
+        return;
     const int e = row_check_surplus(&c->check, &c->cover, first - (first > 0), &r->load->other_rows)
                       ?: surplus_correct(r);
 

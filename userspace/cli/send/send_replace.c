@@ -102,6 +102,7 @@ static int row_add(struct send_run *r)
                            (uintmax_t)e->place);
     *contents |= d.contents & ~(uint64_t)FILE_ROW_FLAGS;
     cover_add(&p->rows.cover, &f, e->members);
+    shifted_add(&r->compare->shifted, &f);
     (void)digest_map_add(&p->rows.variants, file_rows_variant(&f));
     p->found.id_bytes_max = MAX(p->found.id_bytes_max, f.id.n);
     return 1;
@@ -239,6 +240,10 @@ static void leftovers_warn(struct send_run *r, uint64_t planned)
             (uintmax_t)p->earlier.range[p->earlier.n - 1].last,
             (uintmax_t)(events - p->found.kept - planned),
             events - p->found.kept - planned == 1 ? "" : "s");
+    if (planned == 0) {
+        shifted_find(&r->compare->shifted, check, p->before);
+        shifted_warn(&r->compare->shifted, &p->rows.cover);
+    }
     if (p->ties.misplaced_ns != 0 && planned == 0)
         send_error(0,
                    "warning: the rows of %s are stored in another order than in the files, which "

@@ -9,6 +9,7 @@
 #include <sys/queue.h>
 
 #include "cli/load/row_check.h"
+#include "cli/load/shifted.h"
 #include "cli/send/send.h"
 #include "cli/send/send_times.h"
 #include "trades/trade_check.h"
@@ -74,6 +75,7 @@ struct send_compare {
     struct row_check check;
     struct cover cover; /* of a plain send */
     uint64_t live_ns;   /* a pipe's rows from this time on belong to a live feed */
+    struct shifted shifted;
     bool is_unsupported, has_warned;
 
     /* The sources in which the run has last looked for twins of its trades. */

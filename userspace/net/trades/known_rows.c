@@ -127,19 +127,32 @@ bool row_fields_read(struct row_fields *f, const void *event, size_t bytes)
            f->source.n < KNOWN_SOURCE_BYTES && f->symbol.n < KNOWN_SYMBOL_BYTES;
 }
 
-struct row_digest row_digest_make(const struct row_fields *f)
+static inline uint64_t contents_hash(const struct row_fields *f, bool has_time)
 {
     struct wire w = wire_init(f->event.at, f->event.n);
-    struct row_digest d = { .ns = f->ns, .name = hash(f->id, hash(f->source, 0)) };
+    uint64_t sum = 0;
     struct trade_field field;
     uint32_t number;
 
     /* The sum does not depend on the order of fields and attributes, which encoders may choose. */
     for (const uint8_t *from = w.at; field_next(&w, &number, &field); from = w.at) {
-        if (number != sluice_v1_Event_id_tag && number != sluice_v1_Event_enrichment_tag)
-            d.contents += XXH3_64bits(from, (size_t)(w.at - from));
+        if (number != sluice_v1_Event_id_tag && number != sluice_v1_Event_enrichment_tag &&
+            (has_time || number != sluice_v1_Event_timestamp_ns_tag))
+            sum += XXH3_64bits(from, (size_t)(w.at - from));
     }
-    return d;
+    return sum;
+}
+
+struct row_digest row_digest_make(const struct row_fields *f)
+{
+    return (struct row_digest){ f->ns, hash(f->id, hash(f->source, 0)), contents_hash(f, true) };
+}
+
+struct row_digest row_values_digest(const struct row_fields *f)
+{
+    const uint64_t values = contents_hash(f, false);
+
+    return (struct row_digest){ f->ns, values, values };
 }
 
 uint64_t row_stem_name(const struct row_fields *f)

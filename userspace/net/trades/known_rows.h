@@ -23,6 +23,7 @@ enum rows_kind {
     ROWS_FIND_IF_WITHDRAWN, /* the node searches only if the source has withdrawals */
     ROWS_FIND_LEGACY,       /* the digests are those of row_legacy_digest() */
     ROWS_COUNT,
+    ROWS_FIND_VALUES, /* the digests are those of row_values_digest(); it searches up to as_of */
 };
 
 struct row_digest {
@@ -113,6 +114,8 @@ struct row_fields {
  * the symbol may be empty. */
 bool row_fields_read(struct row_fields *f, const void *event, size_t bytes);
 struct row_digest row_digest_make(const struct row_fields *f);
+/* Makes a digest whose name and contents depend neither on the id nor on the time. */
+struct row_digest row_values_digest(const struct row_fields *f);
 /* Returns the name that the event would have without its suffix ~N or ~rN, or 0 if it has none. */
 uint64_t row_stem_name(const struct row_fields *f);
 /* Orders digests by time and then by name, for qsort(). */
