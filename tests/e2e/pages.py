@@ -4,6 +4,7 @@ They run verbatim, in a directory of their own; only the ports and the place of 
 """
 import os
 import re
+import shlex
 import subprocess
 from typing import Sequence
 
@@ -80,3 +81,15 @@ kill -INT $dev; wait $dev
 """ % (start.strip(), "" if network else "--port 0 --name dev", "".join(commands))
     expect_shown(text, shell(script, where, words, network))
     expect_equal(os.listdir(where), [], "files that are left")
+
+
+def command_words(text: str) -> list[list[str]]:
+    """The arguments of each line of the `sh` blocks that starts with `sluice`."""
+    lines = "".join(blocks(text, "sh")).replace("\\\n", "").splitlines()
+    return [shlex.split(line, comments=True)[1:] for line in lines if line.startswith("sluice ")]
+
+
+def introduction(name: str) -> str:
+    """The part of a page above its first section."""
+    with open(os.path.join(ROOT, name), encoding="utf-8") as f:
+        return f.read().partition("\n## ")[0]

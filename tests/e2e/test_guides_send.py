@@ -1,15 +1,24 @@
 """test_guides_send.py - the examples in docs/send/ and docs/collect/ run, and print what their pages show."""
+import json
 import re
+import socket
+import time
 from collections.abc import Iterator
+from datetime import datetime
 from pathlib import Path
 
 import pytest
 
+from kafka_rig import Broker, Log
+from link_rig import Reader, events_of
 from multicast_rig import frame, line, made_up_day, pcap
-from pages import blocks, section, shell
-from sluice_node import BIN, ROOT, Node
+from pages import blocks, command_words, expect_shown, introduction, section, shell
+from report_rig import commit, covered, part
+from sluice_node import BIN, ROOT, WAIT_S, Node, sanitizer, wait_until
+from target_servers import Nats
+from test_gaps import Producer, ranges
 
-FILES = "docs/send/files.md"
+FILES, GAPS, BROKERS = "docs/send/files.md", "docs/send/gaps.md", "docs/collect/brokers.md"
 SANITIZERS = {b"__asan_": "address,undefined", b"__tsan_": "thread"}  # an instrumented libsluice needs their runtime
 
 
@@ -81,3 +90,54 @@ def test_libsluice(node: Node, tmp_path: Path) -> None:
     (tmp_path / "producer.cc").write_text(blocks(text, "cpp")[0].replace("7400", str(node.port)))
     run(text, tmp_path)
     assert node.json("get", "41", "--source", "my-feed")["trade"]["price"] == "18750"
+
+
+def test_gap_of_a_producer(node: Node) -> None:
+    """two lost batches are listed, until the gap is accepted"""
+    text = section(GAPS, "Track a producer")
+    track, show = command_words(text)
+    node.cli(*track)
+    Producer("feed-a").tcp(node, 4710, 4713)
+    assert wait_until(lambda: ranges(node), "the gap") == [(4711, 4712)]
+    expect_shown(text, node.cli(*show, code=1).stdout.decode())
+    [accept] = re.findall(r"`sluice (gaps accept .*?)`", section(GAPS, "Close a gap"))
+    node.cli(*accept.split())
+    wait_until(lambda: not ranges(node), "the gap is accepted")
+
+
+def test_gap_of_a_stream(node: Node) -> None:
+    """a gap is accepted by a time within it, and its stream is then forgotten"""
+    accept, forget = command_words(section(GAPS, "Streams"))
+    stream, ms = accept[-2], int(datetime.fromisoformat(accept[-1]).timestamp()) * 1000
+    node.set("gaps.wait_ms", "10")
+    commit(node, part(stream, ms - 500, ms + 500, is_time=True, is_missing=True), source="binance")
+    wait_until(lambda: ranges(node), "the gap")
+    node.cli(*accept)
+    node.cli(*forget)
+    wait_until(lambda: not ranges(node) and stream not in covered(node), "the stream is forgotten")
+
+
+def test_kafka(node: Node) -> None:
+    """Binance's messages are read from both topics"""
+    if sanitizer() == "tsan":
+        pytest.skip("librdkafka starts its threads with thrd_create(), and such a thread crashes under TSan")
+    ticks, quotes, ms = Log(), Log(), int(time.time() * 1000)
+    ticks.add(json.dumps(dict(e="trade", E=ms, s="BTCUSDT", t=1, p="100", q="1", T=ms, m=True)).encode())
+    quotes.add(json.dumps(dict(u=1, s="ETHUSDT", b="99", B="1", a="101", A="1")).encode())
+    with Broker(ticks=[ticks], quotes=[quotes]) as broker:
+        words, _ = command_words(introduction(BROKERS).replace("127.0.0.1:9092", broker.address))
+        with Reader(node.port, *words[1:]):
+            wait_until(lambda: {e.symbol for e in events_of(node, "kafka")} == {"BTCUSDT", "ETHUSDT"}, "both events")
+
+
+def test_nats(node: Node) -> None:
+    """only the example's subjects are stored"""
+    with Nats() as nats, socket.create_connection(("127.0.0.1", nats.port), WAIT_S) as publisher:
+        nats.ask([("STREAM.CREATE.TICKS", {"name": "TICKS", "subjects": ["ticks.>"]})])
+        publisher.sendall(b'CONNECT {"verbose":false}\r\n')
+        for market, symbol in (b"eu", b"SAP"), (b"us", b"AAPL"):
+            message = b'{"symbol": "%s", "trade": {"price": 1, "size": 1}}' % symbol
+            publisher.sendall(b"PUB ticks.%s.%s %d\r\n%s\r\n" % (market, symbol, len(message), message))
+        _, words = command_words(introduction(BROKERS).replace("nats://127.0.0.1", nats.url))
+        with Reader(node.port, *words[1:]):
+            assert [e.symbol for e in wait_until(lambda: events_of(node, "nats"), "an event")] == ["AAPL"]

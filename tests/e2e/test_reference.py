@@ -6,10 +6,13 @@ from pathlib import Path
 
 import pytest
 
+from pages import blocks
 from sluice_node import BIN, ROOT
 
 sys.path.insert(0, os.path.join(ROOT, "deploy/docs"))
-from reference import PAGES, generated_part, merge, read, rows_of, updated
+from reference import PAGES, generated_part, merge, read, rows_of, sluice_helps, updated
+
+OPTION = re.compile(r"--[a-z][a-z-]*")
 
 
 @pytest.mark.parametrize("page", PAGES)
@@ -37,3 +40,23 @@ def test_a_table_follows_the_source_and_keeps_what_was_written() -> None:
     head = "| name | number | text |\n|---|---|---|\n"
     merged = merge(head + "| `gone` | 1 | x |\n| `a.NAME` | 2 | y \\| z |\n", {"new": {}, "a.": {"number": "3"}})
     assert merged == head + "| `new` |  |  |\n| `a.NAME` | 3 | y \\| z |\n\n"
+
+
+def test_the_guides_name_only_commands_and_options_that_exist() -> None:
+    """This also covers commands within sentences, and examples that no test can run."""
+    helps, unknown = dict(sluice_helps(Path(BIN, "sluice"))), []
+    guides = [page for folder in ("operate", "send", "collect", "read", "rules")
+              for page in Path(ROOT, "docs", folder).glob("*.md")]
+    for page in [Path(ROOT, "docs/runbook.md"), *guides]:
+        text = page.read_text("utf-8").replace("\\\n", "")
+        script = "".join(blocks(text, "sh"))
+        for command in (re.findall(r"`(sluice\s[^`|;&]*)", text) +
+                        re.findall(r"(?:^|sudo |until |[|;&-] )(sluice [^|;&#\n]*)", script, re.MULTILINE)):
+            name, *words = command.split()
+            while words and any(f"{other} ".startswith(f"{name} {words[0]} ") for other in helps):
+                name += " " + words.pop(0)
+            has_subcommands = any(other.startswith(name + " ") for other in helps)
+            wrong = set(OPTION.findall(command)) - set(OPTION.findall(helps.get(name, "")))
+            if wrong or (has_subcommands and words and re.fullmatch(r"[a-z][a-z-]*", words[0])):
+                unknown.append(f"{page.name}: {command}")
+    assert not unknown, "\n".join(unknown)

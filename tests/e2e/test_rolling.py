@@ -7,18 +7,21 @@ import glob
 import json
 import os
 import pathlib
+import re
 import subprocess
 import time
 
 import sluice
 from archive_rig import freed
 from kept_node import read_to_end, subscribed
+from pages import command_words, expect_shown, section
 from recorder import Pacer, Recorder, all_have_receipts, check_receipts, more_receipts, receipts, seeded
 from releases import earlier, needs_releases
 from rule_rig import ids, in_file, lines, put, reaches
 from sluice_cluster import Cluster
 from sluice_node import (BIN, WORK, Node, Stream, client_frame, ev, expect, expect_equal, field, fields_of,
                          free_port, places, stored, trade, wait_until, wire)
+from test_guides_runbook import run_loop
 
 LATER = {wire.NOT_LEADER, wire.OVERLOADED, wire.STOPPING, wire.REGION_UNREACHABLE}
 seed, _ = seeded()
@@ -593,3 +596,28 @@ def test_packs():
         expect_equal(node.cli("query", "--count").stdout, b"400\n", "events")
         wait_until(lambda: not list(pathlib.Path(node.data, "log").glob("*.pack")), "the packs are removed")
         refused("backup", os.path.join(WORK, "packs-backup"), "--socket", node.socket)
+
+
+def test_guide() -> None:
+    """a partly upgraded cluster prints the page's plan, and the page's commands complete the upgrade"""
+    page = "docs/operate/upgrade.md"
+    cluster, text = Cluster("guide"), section(page, "Install the release")
+    cluster[1].binaries = cluster[3].binaries = earlier("0.5")
+    cluster.start()
+    cluster.init()
+    cluster.healthy()
+
+    def plan_of_leader_1() -> str:
+        cluster.lead(cluster[1])
+        plan = run_loop(cluster[2], text)
+        return plan if re.search(r"1 +leader", plan) else ""
+    expect_shown(re.sub(r"node\d:", "127.0.0.1:", text), wait_until(plan_of_leader_1, "node 1 leads"))
+    for node in cluster[3], cluster[1]:
+        node.stop()
+        node.binaries = BIN
+        node.start()
+        run_loop(node, text)
+    [finish] = command_words(section(page, "Finish the upgrade"))
+    cluster[2].insist(*finish)
+    wait_until(lambda: cluster[2].json("cluster", "upgrade", code=None)["step"] == "done", "the upgrade is finished")
+    cluster.stop()

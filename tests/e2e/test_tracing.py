@@ -6,6 +6,7 @@ import http.server
 import importlib
 import json
 import os
+import re
 import socket
 import ssl
 import subprocess
@@ -15,6 +16,7 @@ import time
 
 import pytest
 
+from pages import blocks, section
 from sluice_cluster import Cluster, Pki
 from sluice_node import ROOT, WAIT_S, WORK, Node, Stream, ev, expect, expect_equal, free_port, trade, wait_until
 
@@ -309,3 +311,18 @@ def test_two_regions():
         expect_equal(spans[-1].status.code, 0, "the status")
         expect_equal((regions.resource["sluice.node"], regions.resource["sluice.region"]),
                      (number, 2 if number > 3 else 1), "node and region")
+
+
+def test_guide() -> None:
+    """the configuration of docs/operate/tracing.md exports spans and attributes that the page lists"""
+    page, backend, own = "docs/operate/tracing.md", Collector(free_port()), Node("guide")
+    with open(own.config, "a", encoding="utf-8") as config:
+        config.write(blocks(section(page, "Enable tracing"), "yaml")[0].replace("4318", str(backend.port)))
+    traced = ev.Event.FromString(trade("guide", b"1"))
+    traced.traceparent = new_parent()
+    with own, own.stream() as producer:
+        producer.batch([traced.SerializeToString()])
+        spans = backend.trace(traced.traceparent[:16])
+    backend.close()
+    listed = set(re.findall(r"`(.*?)`", section(page, "The spans")))
+    assert {*(s.name for s in spans), *attributes(spans[0]), *backend.resource} <= listed
