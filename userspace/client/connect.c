@@ -85,7 +85,7 @@ int connect_open(struct sluice_client *c)
     int rc;
 
     conn->number++;
-    conn->ping_waits = conn->welcome = conn->useful = false;
+    conn->ping_waits = conn->welcome = conn->useful = conn->has_acked = false;
     conn->useless = 0;
     conn->leave_ns = 0;
     conn->offset = conn->input_bytes = conn->control_bytes = conn->control_offset = 0;

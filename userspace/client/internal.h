@@ -95,6 +95,7 @@ struct connection {
     bool welcome;
     bool knows_cancels; /* as the welcome said */
     bool knows_feeds;
+    bool has_acked;                /* an Ack was sent on it, or is being sent */
     bool has_heartbeats;           /* the welcome had `freshness` */
     sluice_v1_Freshness freshness; /* of the welcome, or of the last heartbeat */
     bool useful;                   /* it has brought an answer, so the next back-off starts anew */

@@ -29,6 +29,7 @@
 
 #define WRITE_REQUESTS_MAX 16
 #define PATIENCE_TIMES_MAX 4
+#define FINISH_NS          NS_PER_S /* the longest wait for a node to read the last Ack */
 
 static int lost(struct sluice_client *c, int rc, const char *why)
 {
@@ -439,9 +440,36 @@ static int acks_write(struct sluice_client *c)
     char position[sizeof((sluice_v1_Ack *)0)->position];
     int rc;
 
-    while ((rc = control_write(conn)) == 0 && reading_ack(c, position))
+    while ((rc = control_write(conn)) == 0 && reading_ack(c, position)) {
         conn->control_bytes = (size_t)frame_put_ack(conn->control, sizeof(conn->control), position);
+        conn->has_acked = true;
+    }
     return rc == -EAGAIN ? 1 : rc;
+}
+
+/* Sends the last Ack, and discards input until the node closes the connection. Closing a socket
+ * with unread events would reset the connection, and the node might then never read the Ack. */
+static void acks_finish(struct sluice_client *c)
+{
+    const uint64_t deadline_ns = clock_monotonic_ns() + FINISH_NS;
+    struct connection *conn = &c->connection;
+    int blocked = acks_write(c);
+    uint64_t now_ns;
+
+    while (blocked >= 0 && conn->has_acked && (now_ns = clock_monotonic_ns()) < deadline_ns) {
+        struct pollfd ready = { .fd = conn->fd, .events = blocked ? POLLIN | POLLOUT : POLLIN };
+        const struct timespec wait = clock_timespec(deadline_ns - now_ns);
+
+        if (!blocked)
+            (void)shutdown(conn->fd, SHUT_WR);
+        (void)ppoll(&ready, 1, &wait, NULL); /* client_poll() does not wait while closing */
+        const ssize_t n = recv(conn->fd, conn->input, conn->input_max, MSG_DONTWAIT);
+
+        if (n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR))
+            return;
+        if (blocked)
+            blocked = acks_write(c);
+    }
 }
 
 int serve_reading(struct sluice_client *c)
@@ -464,8 +492,10 @@ int serve_reading(struct sluice_client *c)
         int revents =
             client_poll(c, c->connection.fd, blocked ? POLLIN | POLLOUT : POLLIN, deadline_ns);
 
-        if (client_is_closing(c))
+        if (client_is_closing(c)) {
+            acks_finish(c);
             return -ECANCELED;
+        }
         if (revents & ~POLLOUT) {
             rc = serve_read(c);
             heard_ns = clock_monotonic_ns(); /* after the callbacks, whose time is no silence */

@@ -266,7 +266,8 @@ const char *sluice_reason_name(uint32_t reason);
 int sluice_reason_is_transient(uint32_t reason);
 
 /* Ends the thread. Requests without a receipt get their callback with -ECANCELED, and callers that
- * wait return it. If a callback is running, this waits for it. Safe on NULL. */
+ * wait return it. If a callback is running, this waits for it. A connected subscription with a name
+ * sends its last acknowledgement, and waits up to a second for the node to get it. Safe on NULL. */
 void sluice_close(struct sluice_client *c);
 
 #ifdef __cplusplus

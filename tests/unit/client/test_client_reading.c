@@ -325,6 +325,33 @@ static void what_a_callback_has_got_is_acknowledged(void **state)
     sluice_close(c);
 }
 
+static void closing_sends_the_last_ack(void **state)
+{
+    const struct sluice_subscription s = {
+        .name = "prices", .ack_by_hand = 1, .on_events = on_events, .on_reading = on_reading
+    };
+    const struct sluice_options o = options_make();
+    struct sluice_client *c;
+    struct frame f;
+
+    for (int round = 0; round < 20; round++) { /* the client's thread may or may not be asleep */
+        got.calls = got.endings = 0;
+        assert_int_equal(sluice_subscribe(&c, &o, &s), 0);
+        (void)asked();
+        send_events(1, 'a', "1-7-3", false);
+        wait_for(1, 0);
+        /* The thread wakes to both the Ack and the close, as it does on a busy machine. */
+        pthread_mutex_lock(&c->mutex);
+        c->closing = true;
+        pthread_mutex_unlock(&c->mutex);
+        assert_int_equal(sluice_ack(c, "1-7-3"), 0);
+        is_acknowledged("1-7-3");
+        assert_false(server_read(&server, &f));
+        server_drop(&server);
+        sluice_close(c);
+    }
+}
+
 static void a_name_in_use_ends_the_reading_or_is_waited_for(void **state)
 {
     struct sluice_client *c;
@@ -507,6 +534,7 @@ int main(void)
         cmocka_unit_test(what_is_refused_ends_the_reading),
         cmocka_unit_test(a_name_continues_where_the_log_begins),
         cmocka_unit_test(what_a_callback_has_got_is_acknowledged),
+        cmocka_unit_test(closing_sends_the_last_ack),
         cmocka_unit_test(a_name_in_use_ends_the_reading_or_is_waited_for),
         cmocka_unit_test(what_cannot_be_asked_for_is_refused_at_once),
         cmocka_unit_test(a_reader_that_has_held_its_name_waits_for_it),
