@@ -40,9 +40,11 @@ load() { # load COUNT
   sluice send --address "$to" --generate "$1" --run $run --source place --types trade:1 --size 1000 --batch 50 --quiet \
     --json-summary --retry 0 --give-up 5 >"$work/sent" 2>"$work/send_err"
 }
+is_prepared() { [ "$(stat -c %s "$data/log/next.tmp" 2>/dev/null)" = $((4 << 20)) ]; }
 # Others take all that is left; then the log writes over what it has prepared, until there is no more of that.
 fill_and_go_on() {
   local taken=0
+  until_true "the next segment is prepared" is_prepared
   dd if=/dev/zero of="$disk/balloon" bs=1M 2>/dev/null || true
   dd if=/dev/zero of="$disk/rest" bs=4k 2>/dev/null || true
   kill_node
