@@ -45,7 +45,7 @@ void row_check_reset(struct row_check *c)
 
 /* --- finding rows ----------------------------------------------------------------------------- */
 
-static bool text_is(struct trade_field f, const char *text)
+bool row_text_is(struct trade_field f, const char *text)
 {
     return strlen(text) == f.n && memcmp(text, f.at, f.n) == 0;
 }
@@ -57,7 +57,7 @@ static void symbols_list(struct rows_question *q, const struct asked_row *row)
         const struct trade_field symbol = row[i].fields->symbol;
         size_t at = 0;
 
-        while (at < q->symbols && !text_is(symbol, q->symbol[at]))
+        while (at < q->symbols && !row_text_is(symbol, q->symbol[at]))
             at++;
         if (at == KNOWN_SYMBOLS_MAX || symbol.n == 0) {
             q->symbols = 0;
@@ -107,7 +107,7 @@ static bool needs_question(const struct row_check *c, enum rows_kind kind,
     if (kind == ROWS_FIND_IF_WITHDRAWN && withdrawn_last != NULL && *withdrawn_last == 0)
         return false;
     return row->source != c->empty.source || f->ns < c->empty.from_ns || f->ns >= c->empty.to_ns ||
-           (c->empty.symbol[0] != '\0' && !text_is(f->symbol, c->empty.symbol));
+           (c->empty.symbol[0] != '\0' && !row_text_is(f->symbol, c->empty.symbol));
 }
 
 static int asked_compare(const void *left, const void *right)

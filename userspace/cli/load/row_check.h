@@ -47,4 +47,7 @@ int row_check_is_new(struct row_check *c, const char *source, uint64_t from_ns, 
 /* Frees all memory. The next question waits for everything that is committed by then. */
 void row_check_reset(struct row_check *c);
 
+/* Compares a row's source or symbol with a string. */
+bool row_text_is(struct trade_field f, const char *text);
+
 #endif

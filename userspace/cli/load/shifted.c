@@ -19,11 +19,6 @@
 
 _Static_assert(2 * STEPS * SHIFTED_SAMPLES_MAX <= KNOWN_ROWS_MAX, "one question has all shifts");
 
-static bool text_is(struct trade_field f, const char *text)
-{
-    return strlen(text) == f.n && memcmp(text, f.at, f.n) == 0;
-}
-
 void shifted_add(struct shifted *s, const struct row_fields *row)
 {
     if (s->samples == SHIFTED_SAMPLES_MAX || s->rows == ROWS_MAX || row->ns <= REACH_NS ||
@@ -35,10 +30,10 @@ void shifted_add(struct shifted *s, const struct row_fields *row)
         memcpy(s->series.source, row->source.at, row->source.n);
         memcpy(s->series.symbol, row->symbol.at, row->symbol.n);
     }
-    const bool is_other_symbol = !text_is(row->symbol, s->series.symbol);
+    const bool is_other_symbol = !row_text_is(row->symbol, s->series.symbol);
 
     /* A closed market repeats its quotes and bars, so their samples must show a symbol changing. */
-    if (row->type != s->series.type || !text_is(row->source, s->series.source) ||
+    if (row->type != s->series.type || !row_text_is(row->source, s->series.source) ||
         (is_other_symbol && row->type != sluice_v1_EventType_TRADE))
         return;
     const struct row_digest d = row_values_digest(row);
