@@ -678,6 +678,8 @@ enum follow_code position_check_reader(const struct record_source *log,
 bool position_name_hides_doubt(const struct record_source *log, const struct ingestion_id *at,
                                const struct reader_name *name, struct ingestion_id *ret_certain)
 {
+    if (name->text[0] == '\0' || log->named == NULL)
+        return false;
     const uint64_t first = log->first(log->arg), last = log->last(log->arg);
     const struct reader_name nameless = { .epoch = name->epoch ?: at->epoch };
     struct follow_fault fault = { 0 };
@@ -686,7 +688,7 @@ bool position_name_hides_doubt(const struct record_source *log, const struct ing
     struct log_record failover;
     const void *payload;
 
-    if (name->text[0] == '\0' || log->named == NULL || at->index > last || last < first ||
+    if (at->index > last || last < first ||
         (log->epoch != NULL && log->epoch(log->arg) <= nameless.epoch) ||
         check_certain(log, at, &nameless, &fault) != FOLLOW_TAKEN_BACK)
         return false;
