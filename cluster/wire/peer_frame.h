@@ -33,9 +33,9 @@
 #define PEER_MAGIC       0x50434c53u /* "SLCP" */
 #define PEER_VERSION_MIN 1u
 #ifdef PLANT_NEXT_VERSION /* no bug: a build that knows one more, for rolling upgrades in tests */
-#define PEER_VERSION_MAX 14u
+#define PEER_VERSION_MAX 15u
 #else
-#define PEER_VERSION_MAX 13u
+#define PEER_VERSION_MAX 14u
 #endif
 #define PEER_VERSION_REGION    2u  /* knows REGION */
 #define PEER_VERSION_RECOVER   3u  /* knows RECOVER */
@@ -54,6 +54,8 @@
 #define PEER_VERSION_FENCE     11u /* knows the fence of a FORWARD */
 #define PEER_VERSION_WITHDRAW  12u /* knows the settings withdrawn.*, and the reason WITHDRAWN */
 #define PEER_VERSION_GAP_ROOM  13u /* knows GAPS_WIDEN and GAPS_EXPIRE */
+#define PEER_VERSION_NARROW    13u /* knows withdrawals with a scope */
+#define PEER_VERSION_EDGE      14u /* release 0.7: takes over the sockets that systemd has kept */
 /* Formats up to this version, that of release 0.2, need no finished upgrade. */
 #define PEER_VERSION_UNASKED 5u
 

@@ -55,7 +55,7 @@
 extern "C" {
 #endif
 
-#define SLUICE_VERSION "0.6.0"
+#define SLUICE_VERSION "0.7.0"
 
 struct sluice_client;
 

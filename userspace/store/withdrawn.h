@@ -29,7 +29,6 @@
 #define WITHDRAWN_SYMBOL_BYTES 80u
 #define WITHDRAWN_TYPES_MAX    16u
 #define WITHDRAWN_TYPE_LAST    127u
-#define PEER_VERSION_NARROW    13u /* knows withdrawals with a scope */
 
 /* Which events of the source a withdrawal hides. A scope of zeros has all events. */
 struct withdrawal_scope {

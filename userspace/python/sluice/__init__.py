@@ -20,7 +20,7 @@ from ._errors import (AccessError, BarWarning, CutWarning, DataError, DateWarnin
 from ._event import Event, Level
 from ._subscription import Batches, Subscription
 
-__version__ = "0.6.0"
+__version__ = "0.7.0"
 __all__ = ["AccessError", "Answer", "BarWarning", "Batch", "Batches", "Client", "CutWarning", "DataError",
            "DateWarning", "Error", "Event", "GapWarning", "HiddenRowsWarning", "IncompleteError", "InUseError", "Level",
            "LoadRange", "PrecisionWarning", "Refusal", "RefusedError", "RequestError", "RetentionError",
