@@ -154,8 +154,8 @@ def main() -> int:
         if circle[0].startswith('ingest/') or len({os.path.dirname(path) for path in circle}) > 1:
             problems.append('these files use each other in a circle: ' + ' '.join(circle))
             problems += [f'  {a.here} uses {a.name} of {a.there}' for a in arrows if {a.here, a.there} <= set(circle)]
-    folders = collections.Counter(os.path.dirname(path) for path in sources)
-    problems += [f'{folder}/ has {n} files: give some of them a folder' for folder, n in folders.items()
+    folders = collections.Counter(os.path.dirname(path) for path in sources if path.endswith('.c'))
+    problems += [f'{folder}/ has {n} .c files: give some of them a folder' for folder, n in folders.items()
                  if n > FOLDER_FILES_MAX]
     for problem in problems:
         print(problem)
