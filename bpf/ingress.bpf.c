@@ -357,6 +357,17 @@ static __always_inline int udp(struct passage *g, enum packet_kind kind, const s
     return deliver(g, class);
 }
 
+/* A jumbo frame continues in further buffers, which the program does not read. The datagram goes to
+ * the sockets: the kernel checks its lengths, and the worker applies the policy. */
+static __always_inline int pass_multi_buffer(struct passage *g)
+{
+    g->count->arrived++;
+    g->count->bytes += bpf_xdp_get_buff_len(g->ctx) - g->payload;
+    g->count->type_arrived[0]++;
+    g->count->passed[PASS_OVERSIZE]++;
+    return XDP_PASS;
+}
+
 static __always_inline int tcp(struct passage *g, const struct packet *p)
 {
     const struct policy *policy = lookup(&policies, word_slot(g->facts.word, 0));
@@ -416,7 +427,18 @@ __noinline int any_packet(struct xdp_md *ctx)
     g.payload = (__u32)(p.udp + 8 - data);
     if (g.payload > 0x3fff)
         return XDP_PASS;
+    if (kind == PACKET_LENGTH && bpf_xdp_get_buff_len(ctx) > frame_bytes(ctx))
+        return pass_multi_buffer(&g);
     return udp(&g, kind, &p);
+}
+
+/* A program in a dispatcher outlives a crashed daemon. It must drop nothing then, because the next
+ * daemon may have another policy, and nobody would count the drops. */
+static __always_inline int owner_has_ended(void)
+{
+    const struct xdp_control *c = lookup(&control, 0);
+
+    return c && unlikely(c->has_owner) && !lookup(&owner, 0);
 }
 
 SEC("xdp")
@@ -424,5 +446,7 @@ int sluice_ingress(struct xdp_md *ctx)
 {
     int verdict = quick(ctx);
 
-    return verdict != QUICK_NO ? verdict : any_packet(ctx);
+    if (verdict == QUICK_NO)
+        verdict = any_packet(ctx);
+    return verdict == XDP_DROP && owner_has_ended() ? XDP_PASS : verdict;
 }

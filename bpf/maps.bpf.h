@@ -81,6 +81,14 @@ struct {
     __type(value, __u32);
 } sockets SEC(".maps");
 
+/* An idle socket of the daemon. The kernel removes the entry when the daemon ends in any way. */
+struct {
+    __uint(type, BPF_MAP_TYPE_XSKMAP);
+    __uint(max_entries, 1);
+    __type(key, __u32);
+    __type(value, __u32);
+} owner SEC(".maps");
+
 struct {
     __uint(type, BPF_MAP_TYPE_RINGBUF);
     __uint(max_entries, 256 * 1024);

@@ -59,7 +59,7 @@ enum drop_reason {
 /* Datagrams to our port that go the kernel's way. */
 enum pass_reason {
     PASS_NO_SOCKET, /* no AF_XDP socket for this queue */
-    PASS_OVERSIZE,  /* longer than a frame of the UMEM, or with metadata */
+    PASS_OVERSIZE,  /* longer than a frame of the UMEM or the driver's buffer, or with metadata */
     PASSES,
 };
 
@@ -196,8 +196,9 @@ struct xdp_control {
     __u8 shadow; /* 1: the shadow policy is looked at too */
     __u8 zero;
     __u32 addresses,
-        address_changes;       /* how often they or the groups have changed: 1 at the least */
-    __u32 sample_mask, unused; /* by drop_reason: which are sampled */
+        address_changes; /* how often they or the groups have changed: 1 at the least */
+    __u32 sample_mask;   /* by drop_reason: which are sampled */
+    __u32 has_owner;     /* 1: the map `owner` shows whether the daemon is alive */
     __u64 sample_tat_ns;
     struct address address[XDP_ADDRESSES_MAX]; /* ours */
     struct xdp_interface interface[XDP_INTERFACES_MAX];

@@ -137,6 +137,10 @@ static void a_refusal_says_what_to_type(void **state)
         { "ena", 3498, 8, 8, false, EINVAL,
           "ena needs a second channel for each, and has 8 of 8 in use: ethtool -L eth0 combined "
           "4" },
+        { "ena", 9001, 8, 8, false, EINVAL,
+          "its MTU of 9001 is too large for it with ena: ip link set dev eth0 mtu 3498, and "
+          "ena needs a second channel for each, and has 8 of 8 in use: ethtool -L eth0 combined "
+          "4" },
         { "ena", 1500, 4, 8, false, EINVAL, "" },
         { "ena", 9001, 8, 8, false, EBUSY, "" },
         { "virtio_net", 9000, 4, 4, false, EINVAL,
@@ -166,6 +170,34 @@ static void a_refusal_says_what_to_type(void **state)
         c.combined = cases[i].combined;
         c.combined_max = cases[i].combined_max;
         c.lro = cases[i].lro;
+        card_refusal(&c, cases[i].error, text);
+        assert_string_equal(text, cases[i].text);
+    }
+}
+
+static void a_refusal_by_gve_names_its_cause(void **state)
+{
+    static const struct {
+        uint32_t mtu, tx, tx_max;
+        int error;
+        const char *text;
+    } cases[] = {
+        { 1460, 4, 4, EINVAL, "gve needs half of its 4 queues free: ethtool -L eth0 rx 2 tx 2" },
+        { 1460, 2, 4, EINVAL, "gve needs half of its 4 queues free: ethtool -L eth0 rx 2 tx 2" },
+        { 1460, 1, 1, EINVAL, "gve needs a second queue: give the machine's card more queues" },
+        { 1460, 4, 8, EINVAL, "" },
+        { 8896, 4, 8, EOPNOTSUPP,
+          "its MTU of 8896 is too large for it with gve: ip link set dev eth0 mtu 2032" },
+        { 1460, 4, 4, EOPNOTSUPP,
+          "this gve has no XDP, or none for the queue format (DQO): use a newer driver" },
+    };
+    char text[CARD_TEXT_BYTES];
+
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct card c = card("gve", cases[i].mtu);
+
+        c.tx = cases[i].tx;
+        c.tx_max = cases[i].tx_max;
         card_refusal(&c, cases[i].error, text);
         assert_string_equal(text, cases[i].text);
     }
@@ -208,6 +240,10 @@ static void what_stands_on_cards_gives_way_to_them(void **state)
     assert_true(card_is_above(&bond));
     assert_false(card_is_above(&slave));
     assert_false(card_is_above(&azure));
+    strcpy(slave.bus, "0000:01:00.0");
+    strcpy(azure.bus, "000d3a7c-1c2b");
+    assert_false(card_joins_datagrams(&slave));
+    assert_true(card_joins_datagrams(&azure)); /* its card may come later */
     strcpy(azure.below, "enP1s1");
     assert_true(card_is_above(&azure));
 }
@@ -263,6 +299,7 @@ int main(void)
         cmocka_unit_test(zero_copy_is_had_only_where_it_loses_nothing),
         cmocka_unit_test(a_card_that_does_not_tell_its_queues_length_gets_enough),
         cmocka_unit_test(a_refusal_says_what_to_type),
+        cmocka_unit_test(a_refusal_by_gve_names_its_cause),
         cmocka_unit_test(virtual_interfaces_are_known_by_driver_and_bus),
         cmocka_unit_test(what_stands_on_cards_gives_way_to_them),
         cmocka_unit_test(loopback_is_looked_at),

@@ -15,6 +15,7 @@
 #include <bpf/libbpf.h>
 #include <errno.h>
 #include <linux/capability.h>
+#include <linux/if_ether.h>
 #include <linux/if_link.h>
 #include <linux/magic.h>
 #include <stdio.h>
@@ -291,6 +292,9 @@ static int attach_by(struct prefilter *f, uint32_t i, enum prefilter_mode mode,
     a->program = open_program(f);
     if (!a->program)
         return errno ? -errno : -ENOMEM;
+    /* With jumbo frames, drivers accept only a program that expects frames in several buffers. */
+    if (mode == PREFILTER_NATIVE && f->port[i].card.mtu > ETH_DATA_LEN)
+        (void)bpf_program__set_flags(a->program->progs.sluice_ingress, BPF_F_XDP_HAS_FRAGS);
     rc = way(f, i, mode);
     if (rc < 0) {
         ingress__destroy(a->program);
@@ -302,6 +306,9 @@ static int attach_by(struct prefilter *f, uint32_t i, enum prefilter_mode mode,
 static void note_refusal(struct prefilter_port *port, enum prefilter_mode mode, int rc)
 {
     const char *name = prefilter_mode_name(mode);
+    /* The kernel has loaded the program, so EINVAL is the driver's answer. */
+    const char *reason =
+        rc == -EINVAL ? "the driver refuses it, and dmesg may say why" : reason_text(rc);
     char remedy[CARD_TEXT_BYTES] = "";
 
     if (mode == PREFILTER_NATIVE)
@@ -309,9 +316,9 @@ static void note_refusal(struct prefilter_port *port, enum prefilter_mode mode, 
     if (remedy[0] != '\0')
         prefilter_note(port, "no %s XDP: %s", name, remedy);
     else if (driver_says[0] != '\0')
-        prefilter_note(port, "no %s XDP: %s (\"%s\")", name, reason_text(rc), driver_says);
+        prefilter_note(port, "no %s XDP: %s (\"%s\")", name, reason, driver_says);
     else
-        prefilter_note(port, "no %s XDP: %s", name, reason_text(rc));
+        prefilter_note(port, "no %s XDP: %s", name, reason);
 }
 
 /* The verifier uses the same errnos as drivers and the check of capabilities. Without CAP_PERFMON
@@ -379,7 +386,7 @@ static int attach_soon(struct prefilter *f, uint32_t i, enum prefilter_mode mode
 void attach_port(struct prefilter *f, uint32_t i)
 {
     struct prefilter_port *port = &f->port[i];
-    const bool joined = card_is_virtual(&port->card);
+    const bool joined = card_joins_datagrams(&port->card);
     uint32_t wanted = f->config->ingest.xdp.mode;
     char name[BPF_OBJ_NAME_LEN];
     int rc;

@@ -15,6 +15,7 @@
 #include <sys/ioctl.h>
 
 #include "base/file.h"
+#include "base/format_rest.h"
 
 #define FRAME_BYTES     2048u
 #define FRAME_BYTES_BIG 4096u
@@ -105,6 +106,8 @@ void card_look(struct card *ret, int fd, const char *name)
         ret->queues = channels.rx_count + channels.combined_count;
         ret->combined = channels.combined_count;
         ret->combined_max = channels.max_combined;
+        ret->tx = channels.tx_count;
+        ret->tx_max = channels.max_tx;
     }
     if (is_listed(name)) {
         listed(name, "", "lower_", ret, add_below);
@@ -125,6 +128,13 @@ bool card_is_virtual(const struct card *c)
 {
     return strncmp(c->driver, "virtio", 6) == 0 || strcmp(c->driver, "vif") == 0 ||
            strpbrk(c->bus, "0123456789") == NULL;
+}
+
+/* A card below the interface joins datagrams (GRO) before generic XDP sees them. Hyper-V can add
+ * such a card at any time. */
+bool card_joins_datagrams(const struct card *c)
+{
+    return card_is_virtual(c) || card_is_above(c) || strcmp(c->driver, "hv_netvsc") == 0;
 }
 
 bool card_leaves_checksums(const struct card *c)
@@ -202,16 +212,16 @@ void card_plan(struct card_plan *ret, const struct card *c, bool native, bool ze
 /* --- attaching ----------------------------------------------------------------------------------
  */
 
-/* The largest MTU at which a driver takes a program, with pages of 4 KiB. */
+/* The largest MTU at which a driver keeps a frame in one buffer, with pages of 4 KiB. */
 static uint32_t mtu_max(const struct card *c)
 {
     static const struct {
         const char *driver;
         uint32_t mtu;
     } known[] = {
-        { "bnxt_en", 3500 },   { "ena", 3498 }, { "hv_netvsc", 3506 },  { "i40e", 3050 },
-        { "ice", 3046 },       { "igb", 3046 }, { "igc", 1500 },        { "ixgbe", 3050 },
-        { "mlx5_core", 3498 }, { "vif", 3840 }, { "virtio_net", 3506 },
+        { "bnxt_en", 3500 }, { "ena", 3498 },       { "gve", 2032 }, { "hv_netvsc", 3506 },
+        { "i40e", 3050 },    { "ice", 3046 },       { "igb", 3046 }, { "igc", 1500 },
+        { "ixgbe", 3050 },   { "mlx5_core", 3498 }, { "vif", 3840 }, { "virtio_net", 3506 },
     };
 
     for (size_t i = 0; i < sizeof known / sizeof *known; i++) {
@@ -221,31 +231,52 @@ static uint32_t mtu_max(const struct card *c)
     return UINT32_MAX; /* not known */
 }
 
+__attribute__((format(printf, 2, 3))) static void add_cause(char causes[CARD_TEXT_BYTES],
+                                                            const char *format, ...)
+{
+    size_t used = strlen(causes);
+
+    if (used > 0) {
+        snprintf(causes + used, CARD_TEXT_BYTES - used, ", and ");
+        used = strlen(causes);
+    }
+    FORMAT_REST(causes + used, CARD_TEXT_BYTES - used, format);
+}
+
+/* Lists all causes, because each further try costs the operator a restart. */
 void card_refusal(const struct card *c, int error, char ret[CARD_TEXT_BYTES])
 {
+    const bool is_gve = strcmp(c->driver, "gve") == 0;
     const uint32_t mtu = mtu_max(c);
 
     ret[0] = '\0';
     /* The errno alone does not tell the reason, so the driver's name decides. */
     if ((error != EINVAL && error != EOPNOTSUPP) || c->driver[0] == '\0')
         return;
-    if (strcmp(c->driver, "802.1Q VLAN Support") == 0)
-        snprintf(ret, CARD_TEXT_BYTES,
-                 "it is a VLAN: name the interface below it, whose frames have the tag");
-    else if (c->mtu > mtu)
-        snprintf(ret, CARD_TEXT_BYTES,
-                 "its MTU of %u is too large for it with %s: ip link set dev %s mtu %u", c->mtu,
-                 c->driver, c->name, mtu);
-    else if (strcmp(c->driver, "ena") == 0 && 2 * c->combined > c->combined_max)
-        snprintf(ret, CARD_TEXT_BYTES,
-                 "ena needs a second channel for each, and has %u of %u in use: ethtool -L %s "
-                 "combined %u",
-                 c->combined, c->combined_max, c->name, c->combined_max / 2);
+    if (strcmp(c->driver, "802.1Q VLAN Support") == 0) {
+        add_cause(ret, "it is a VLAN: name the interface below it, whose frames have the tag");
+        return;
+    }
+    if (c->mtu > mtu)
+        add_cause(ret, "its MTU of %u is too large for it with %s: ip link set dev %s mtu %u",
+                  c->mtu, c->driver, c->name, mtu);
+    if (c->lro)
+        add_cause(ret, "the card joins what it receives: ethtool -K %s lro off", c->name);
+    if (strcmp(c->driver, "ena") == 0 && 2 * c->combined > c->combined_max)
+        add_cause(ret,
+                  "ena needs a second channel for each, and has %u of %u in use: ethtool -L %s "
+                  "combined %u",
+                  c->combined, c->combined_max, c->name, c->combined_max / 2);
     else if (strcmp(c->driver, "bnxt_en") == 0 && c->combined == 0)
-        snprintf(ret, CARD_TEXT_BYTES,
-                 "its channels are not for both directions: ethtool -L %s rx 0 tx 0 combined %u",
-                 c->name, c->queues);
-    else if (c->lro)
-        snprintf(ret, CARD_TEXT_BYTES, "the card joins what it receives: ethtool -K %s lro off",
-                 c->name);
+        add_cause(ret,
+                  "its channels are not for both directions: ethtool -L %s rx 0 tx 0 combined %u",
+                  c->name, c->queues);
+    else if (is_gve && error == EOPNOTSUPP && ret[0] == '\0')
+        add_cause(ret,
+                  "this gve has no XDP, or none for the queue format (DQO): use a newer driver");
+    else if (is_gve && c->tx_max == 1)
+        add_cause(ret, "gve needs a second queue: give the machine's card more queues");
+    else if (is_gve && c->tx_max > 1 && (2 * c->tx > c->tx_max || c->tx != c->queues))
+        add_cause(ret, "gve needs half of its %u queues free: ethtool -L %s rx %u tx %u", c->tx_max,
+                  c->name, c->tx_max / 2, c->tx_max / 2);
 }

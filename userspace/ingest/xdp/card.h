@@ -2,7 +2,7 @@
  * card.h - facts about network drivers: how AF_XDP sockets are bound to them, and what to do if one
  * refuses a program.
  *
- * Each figure comes from the kernel's sources; docs/operate/xdp.md names the file and function.
+ * Each figure comes from the kernel's sources; docs/reference/xdp.md names the file and function.
  *
  * Thread:  any; no state.
  * Memory:  the caller's.
@@ -16,7 +16,7 @@
 
 #include "config/config.h"
 
-#define CARD_TEXT_BYTES     160u
+#define CARD_TEXT_BYTES     240u
 #define CARD_FRAME_HEADROOM 256u /* XDP_PACKET_HEADROOM, which AF_XDP leaves free in every frame */
 /* Rings above this size have small frames (ingest/udp/umem.c). Linux allows none smaller. */
 #define CARD_FULL_RING_MAX     32768u
@@ -33,6 +33,7 @@ struct card {
     uint32_t mtu;
     uint32_t queues;                 /* for receiving */
     uint32_t combined, combined_max; /* channels for both directions; 0: not known */
+    uint32_t tx, tx_max;             /* channels only for sending */
     uint32_t descriptors;            /* of a receive queue; 0: not known */
     char below[64];                  /* names of the interfaces below it, separated by blanks */
     bool lro;                        /* it joins received packets (LRO, or GRO in hardware) */
@@ -47,6 +48,8 @@ uint32_t card_queues(int fd, const char *name);
 /* On this interface, senders on the same machine may deliver joined datagrams, and unfinished
  * checksums. */
 bool card_is_virtual(const struct card *c);
+/* The same, but only for joined datagrams, which generic XDP would take for one. */
+bool card_joins_datagrams(const struct card *c);
 /* The same, but only for unfinished checksums. */
 bool card_leaves_checksums(const struct card *c);
 
@@ -68,7 +71,7 @@ struct card_plan {
 void card_plan(struct card_plan *ret, const struct card *c, bool native, bool zero_copy,
                char why[CARD_TEXT_BYTES]);
 
-/* Says why the driver has refused the program with this errno, and which command helps; or
+/* Says why the driver has refused the program with this errno, and which commands help; or
  * empty. */
 void card_refusal(const struct card *c, int error, char ret[CARD_TEXT_BYTES]);
 

@@ -150,6 +150,22 @@ static int maps_open(struct prefilter *f)
     return 0;
 }
 
+/* Lets a program in a dispatcher see when this process has ended, so that it stops dropping. */
+static void owner_open(struct prefilter *f)
+{
+    const uint32_t key = 0;
+
+    f->owner = socket(AF_XDP, SOCK_RAW | SOCK_CLOEXEC, 0);
+    f->control->has_owner =
+        f->owner >= 0 && bpf_map__update_elem(f->maps->maps.owner, &key, sizeof key, &f->owner,
+                                              sizeof f->owner, 0) == 0;
+    for (uint32_t i = 0; i < f->ports && !f->control->has_owner; i++) {
+        if (f->port[i].dispatcher)
+            prefilter_note(&f->port[i],
+                           "without AF_XDP, the program keeps filtering after a crash");
+    }
+}
+
 int prefilter_open(struct prefilter **ret, const struct config *config)
 {
     const struct config_xdp *x = &config->ingest.xdp;
@@ -163,6 +179,7 @@ int prefilter_open(struct prefilter **ret, const struct config *config)
     if (!f)
         return -ENOMEM;
     f->config = config;
+    f->owner = -1;
     pthread_mutex_init(&f->lock, NULL);
     attach_silence();
     f->ports = x->interfaces.n;
@@ -180,6 +197,8 @@ int prefilter_open(struct prefilter **ret, const struct config *config)
         prefilter_close(f);
         return rc;
     }
+    if (prefilter_in_dispatcher(f))
+        owner_open(f);
     *ret = f;
     return 0;
 }
@@ -192,6 +211,8 @@ void prefilter_close(struct prefilter *f)
         detach_port(f, i);
     for (uint32_t i = 0; i < f->ports; i++)
         ingress__destroy(f->at[i].program);
+    if (f->owner >= 0)
+        close(f->owner);
     alloc_unmap(f->control, sizeof *f->control);
     alloc_unmap(f->cells, sizeof *f->cells);
     ring_buffer__free(f->samples);

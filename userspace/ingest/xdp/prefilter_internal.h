@@ -32,6 +32,7 @@ struct prefilter {
     struct attachment at[XDP_INTERFACES_MAX];
     struct ingress *maps; /* the first program that was loaded; NULL: none */
     struct xdp_control *control;
+    int owner;              /* the socket in the map `owner`; -1 */
     uint64_t shadow_number; /* number of the shadow that counts (admission.h) */
     struct policy_cells *cells;
     uint32_t sockets[XDP_INTERFACES_MAX]; /* that were added */
