@@ -27,7 +27,9 @@ HARDEN  := -fstack-protector-strong -fPIE $(if $(SYSROOT),--sysroot=$(SYSROOT))
 CFLAGS_release := -O2 $(if $(DEBUG),-g) -D_FORTIFY_SOURCE=2
 CFLAGS_debug   := -O0 -g3
 # -g1 has functions and lines, which is all that a report needs, and compiles in three quarters of the time.
-CFLAGS_asan    := -O1 -g1 -fno-omit-frame-pointer -fsanitize=address,undefined -fno-sanitize-recover=all
+# -Og compiles in half the time of -O1. With it, gcc cannot inline xxHash, and knows too little for two of its warnings.
+CFLAGS_asan    := -Og -g1 -fno-omit-frame-pointer -fsanitize=address,undefined -fno-sanitize-recover=all \
+                  -DXXH_NO_INLINE_HINTS=1 -Wno-format-truncation -Wno-maybe-uninitialized
 # TSan does not model fences; what wake.h orders with one is atomic anyway.
 CFLAGS_tsan    := -O1 -g1 -fno-omit-frame-pointer -fsanitize=thread -Wno-tsan
 FUZZ_OPTIMISE  ?= -O1
@@ -232,6 +234,11 @@ $(OUT)/unit/test_trail_days: LDFLAGS += -Wl,--wrap=tiers_hole_at
 $(OUT)/fuzz/fuzz_sections: LDFLAGS += -Wl,--wrap=sealed_section
 $(OUT)/fuzz/fuzz_send: LDFLAGS += -Wl,--wrap=send_stop_begin,--wrap=send_stop_end
 $(OUT)/fuzz/fuzz_websocket: LDFLAGS += $(foreach f,connect read read_ahead write,-Wl,--wrap=transfer_$f)
+
+# A unit test spends its time in the product and in tests/lib, so its own code is not optimised. The tests of base/ and
+# bpf/ are, because much of the code that they test is in headers.
+$(patsubst %.c,build/release/%.o,$(filter-out tests/unit/base/% tests/unit/bpf/%,$(UNIT_SRC))): \
+  private CFLAGS += -O0 -U_FORTIFY_SOURCE -Wno-format-truncation
 
 # The programs are in one folder, wherever their sources are.
 $(foreach c,$(UNIT_SRC),$(eval $(OUT)/unit/$(basename $(notdir $c)): $(OUT)/$(c:.c=.o)))
