@@ -289,6 +289,9 @@ static int plan_make(struct send_run *r)
     const bool may_hide = p->rows.contents.n > 0 && (n > 0 || has_stale(&p->found));
     int rc = may_hide ? admin_begin(r) : 0;
 
+#ifdef PLANT_REPLACE_IGNORES_NOTES
+    n = 0;
+#endif
     for (size_t i = 0; rc == 0 && may_hide && i < n; i++) {
         sluice_v1_Withdrawal range = { .first_epoch = noted[i].first.epoch,
                                        .first = noted[i].first.index,
