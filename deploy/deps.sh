@@ -8,6 +8,9 @@
 #   lint          build, and what tidy, lint, valgrind, the sanitizers and the fuzzers need
 #   producers     build, and Go and Java for the manual's producers
 #   deb           build, and what `make deb` needs
+#   ansible       only Ansible, for tests/e2e/test_production.py
+#   kernel        test, and QEMU, for tests/kernel/run.sh
+#   systemd       test, deb, and what boots a small Debian, for tests/systemd/run.sh
 #   container     test, podman and what makes the image, for tests/container/
 #   web           test, a browser and npm, for `make test-web`
 #   ecosystem     test, npm and Go, for `make test-ecosystem`
@@ -52,7 +55,7 @@ add_set() {
       add prometheus                                           # metrics, alert rules and the dashboard
       add groff-base zsh                                       # man pages and completion
       add nats-server python3-aiosmtpd                         # rules
-      add ansible-core python3-yaml                            # sluice deploy
+      add python3-yaml                                         # sluice deploy
       add nodejs                                               # sluice-runner
       add python3-boto3 awscli                                 # signatures and PutEvents
       add libpcap-dev                                          # release 0.4, which tests of upgrades build
@@ -64,6 +67,9 @@ add_set() {
       ;;
     producers) add_set build; add golang-go protoc-gen-go golang-google-protobuf-dev default-jdk-headless libprotobuf-java ;;
     deb) add_set build; add git build-essential debhelper dpkg-dev fakeroot lintian ;;
+    ansible) add ansible-core ;;
+    kernel) add_set test; add qemu-system-x86 ;;
+    systemd) add_set test; add_set deb; add debootstrap systemd-container ;;
     container)
       add_set test
       add_set distribution
@@ -79,7 +85,7 @@ add_set() {
     peers) add_set test; add etcd-server libsqlite3-dev libpq-dev postgresql clickhouse-server influxdb ;;
     site) add mkdocs mkdocs-material ;;
     distribution) add mmdebstrap debian-archive-keyring ;;
-    *) say "there is no set $1; there are build, test, lint, producers, deb, container, web, ecosystem, clients, peers, site and distribution"; exit 2 ;;
+    *) say "there is no set $1; there are build, test, lint, producers, deb, ansible, kernel, systemd, container, web, ecosystem, clients, peers, site and distribution"; exit 2 ;;
   esac
 }
 [ $# -gt 0 ] || set -- test lint

@@ -1,11 +1,12 @@
 """releases.py - builds the released commits from the repository's history, into build/earlier.
 
 That takes minutes, so the cases that need them run only with SLUICE_RELEASES=1, and have the mark `needs_releases`.
-As a program it builds all of them, so that no test spends its time on that.
+As a program it builds the versions in its arguments, or all, so that no test spends its time on that.
 """
 import fcntl
 import os
 import subprocess
+import sys
 
 import pytest
 
@@ -53,5 +54,5 @@ def build(commit, program="sluiced"):
 
 
 if __name__ == "__main__" and not why_not_built():
-    for release in COMMITS.values():
-        build(release)
+    for release in sys.argv[1:] or COMMITS:
+        build(COMMITS[release])

@@ -14,6 +14,8 @@ from tasks import Task
 PROCESSORS = len(os.sched_getaffinity(0))
 # Builds count as longer than any test. So they come first, all tests are soon ready to run, and no processor is idle.
 BUILD_SECONDS = 10000
+# Priorities. Builds run one at a time, so their order decides which tests can run beside the later builds.
+PRIORITY_RELEASE_BUILD, PRIORITY_ASAN_UNITS, PRIORITY_LONG_WAIT = 3, 2, 1
 PYTHON = ["/usr/bin/python3", "-B"]
 PYTEST = [*PYTHON, "-m", "pytest", "-q"]
 WITHOUT_IO_URING = [*PYTHON, "tests/e2e/without_io_uring.py", "1", "/usr/bin/env"]  # 1 is EPERM, as in a container
@@ -78,7 +80,10 @@ def compile_task(name: str, part: str, command: list[str], needs: list[Task]) ->
 @functools.cache
 def programs(build: str) -> Task:
     """What the end-to-end tests run."""
-    return compile_task(build, build, make(build, "all", "build/%s/wan" % build), [])
+    task = compile_task(build, build, make(build, "all", "build/%s/wan" % build), [])
+    if build == "release":
+        task.priority = PRIORITY_RELEASE_BUILD
+    return task
 
 
 def test_programs(build: str, what: str, targets: list[str]) -> Task:
@@ -93,8 +98,11 @@ def planted_programs(build: str, bug: str, *targets: str) -> Task:
 
 
 @functools.cache
-def earlier_releases() -> Task:
-    task = compile_task("the earlier releases", "the earlier releases", [*PYTHON, "tests/e2e/releases.py"], [])
+def earlier_releases(*versions: str) -> Task:
+    """Builds the releases with these versions, or all of them."""
+    name = "release " + ", ".join(versions) if versions else "the earlier releases"
+    task = compile_task(name, "the earlier releases", [*PYTHON, "tests/e2e/releases.py", *versions], [])
+    task.priority = PRIORITY_LONG_WAIT
     task.env = {"SLUICE_RELEASES": "1"}
     return task
 
@@ -146,6 +154,9 @@ def end_to_end(build: str, entry: Entry, full: bool = False, releases: bool = Fa
         task.limit_s = 1800
     if full and entry.path == "tests/netns/test_cluster.py":  # its rolling upgrade needs a later version
         task.needs.append(planted_programs(build, "NEXT_VERSION", "all"))
+        task.seconds, task.priority = 300, PRIORITY_LONG_WAIT
+    if entry.path == "tests/e2e/test_production.py":
+        task.packages = ["ansible"]
     if releases and uses_releases(entry.path):
         task.env["SLUICE_RELEASES"] = "1"
         task.needs.append(earlier_releases())
@@ -157,6 +168,15 @@ def long_cases(entry: Entry) -> Task:
     task = end_to_end("release", entry, full=True, releases=True)
     return dataclasses.replace(task, name=task.name.replace(", full", ", long cases"), part="long end-to-end cases",
                                command=[*task.command, "-m", "full"], seconds=90)
+
+
+def released_data(task: Task, of_last_release: bool) -> Task:
+    """Limits a run of test_released.py to the cases of the last release and those without a commit, or to the rest."""
+    kept = {os.path.basename(os.path.dirname(path)) for path in glob.glob("tests/released/[0-9a-f]*/")}
+    last = [word for word in source_of("tests/released/releases.txt").split() if word in kept][-1]
+    others = " or ".join(sorted(kept - {last}))
+    name, cases = ("the last release", "not (%s)" % others) if of_last_release else ("other commits", others)
+    return dataclasses.replace(task, name="%s, %s" % (task.name, name), command=[*task.command, "-k", cases])
 
 
 def in_two_parts(task: Task, cases: str) -> list[Task]:
@@ -209,9 +229,10 @@ def planted(bug: str) -> Task:
                 judge=functools.partial(judge_planted, by_pytest=test.endswith(".py")))
 
 
-def mutants() -> list[Task]:
-    """A task for each bug of tests/sim/mutants.txt."""
-    names = re.findall(r"^\w+", source_of("tests/sim/mutants.txt"), re.MULTILINE)
+def mutants(first_seed: int | None = None) -> list[Task]:
+    """A task for each bug of tests/sim/mutants.txt, or for each whose search begins at this seed."""
+    option = "" if first_seed is None else " +-s %d " % first_seed
+    names = re.findall(r"^(\w+)" + option, source_of("tests/sim/mutants.txt"), re.MULTILINE)
     return [Task("tests/sim/mutants.sh " + name, "the simulator's mutants", ["tests/sim/mutants.sh", "4000", name],
                  needs=[simulator_program("release")], seconds=50, limit_s=40000, compiles=True, judge=judge_step)
             for name in names]
@@ -222,7 +243,7 @@ def runner_tests() -> Task:
     return Task("tests/runner", "the runner's tests", command, seconds=10, judge=judge_step)
 
 
-def step(command: str, seconds: float, needs: list[Task], compiles: bool = False) -> Task:
+def step(command: str, seconds: float, needs: list[Task], compiles: bool = False, packages: str = "") -> Task:
     """A check with a command of its own."""
     return Task(command, command, command.split(), needs=needs, seconds=seconds, limit_s=max(1800, 10 * seconds),
-                compiles=compiles, judge=judge_step)
+                compiles=compiles, packages=packages.split(), judge=judge_step)

@@ -1,4 +1,5 @@
 """listing.py - reads tests/list.txt, which says what `make test` runs, and how long each test takes."""
+import collections
 import glob
 import sys
 from dataclasses import dataclass
@@ -22,7 +23,7 @@ def end_to_end_tests() -> list[str]:
 
 
 def read_list() -> dict[str, Entry]:
-    """Every test by its path. Ends the program if a test has no place, or a feature no test in `make test`."""
+    """Every test by its path. Ends the program if a test has no row or two, or `make test` lacks a feature."""
     features: dict[str, list[Entry]] = {}
     with open(LIST, encoding="utf-8") as f:
         for line in f:
@@ -38,6 +39,8 @@ def read_list() -> dict[str, Entry]:
               if not any(entry.in_make_test for entry in feature)]
     faults += ["%s is missing" % path for path in end_to_end_tests() if path not in entries]
     faults += ["%s is no test" % path for path in sorted(set(entries) - set(unit_tests() + end_to_end_tests()))]
+    rows = collections.Counter(entry.path for feature in features.values() for entry in feature)
+    faults += ["%s has %d rows" % (path, n) for path, n in rows.items() if n > 1]
     if faults:
         sys.exit("\n".join("%s: %s" % (LIST, fault) for fault in faults))
     return {path: Entry(path, 1, True) for path in unit_tests()} | entries

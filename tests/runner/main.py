@@ -9,6 +9,7 @@ import collections
 import math
 import os
 import signal
+import subprocess
 import sys
 import tempfile
 import textwrap
@@ -16,9 +17,9 @@ import time
 
 from journal import Journal
 from kinds import PROCESSORS
-from modes import MODES
+from modes import ASAN_UNITS, MODES
 from outcome import TIMED_OUT, Outcome, gist
-from sample import advance_seed
+from sample import advance_base
 from tasks import Result, Task, run_all
 
 SANITIZERS = {"ASAN_OPTIONS": "detect_leaks=1:abort_on_error=0",
@@ -39,6 +40,7 @@ class Report:
         self.deferred: collections.Counter[str] = collections.Counter()
         self.retries: collections.Counter[str] = collections.Counter()
         self.failures: dict[str, str] = {}
+        self.parts_run: set[str] = set()  # in each of them, a case has passed or failed
 
     def on_start(self, task: Task) -> None:
         if task.compiles:
@@ -55,6 +57,8 @@ class Report:
         outcome = result.outcome
         self.count(outcome)
         self.processor_s[task.part] += result.processor_s
+        if outcome.passed or outcome.failed:
+            self.parts_run.add(task.part)
         word = "FAIL" if outcome.failed else "skip" if outcome.skips and not outcome.passed else "ok"
         print("%-5s %-52s %6.1f s %6.1f s of processor time" % (word, task.name, result.wall_s, result.processor_s))
         for reason, n in collections.Counter(outcome.skips).items():
@@ -64,6 +68,12 @@ class Report:
             print(textwrap.indent("\n".join([*result.output.splitlines()[-80:], fault]), "      "))
             self.failures[task.name] = "%s: %s\n%s" % (task.name, fault, gist(result.output))
         sys.stdout.flush()
+
+    def fail(self, name: str, fault: str) -> None:
+        """Counts a failure of the run itself."""
+        self.failed += 1
+        self.failures[name] = "%s: %s" % (name, fault)
+        print("FAIL  " + self.failures[name], flush=True)
 
     def summary(self, not_run: dict[Task, str]) -> None:
         """The failures are shown again, because often only the end of a long output is kept."""
@@ -84,11 +94,25 @@ class Report:
         print("%d passed, %d failed, %d skipped" % (self.passed, self.failed, self.skips.total()))
 
 
-def run(tasks: list[Task], seconds: float, folder: str) -> int:
-    """Extra tasks that have not begun within `seconds` are reported as not run, which is no failure."""
+def install_packages(tasks: list[Task], report: Report) -> None:
+    """Installs them all at once, because tasks that run side by side must not wait for each other's apt."""
+    sets = sorted({name for task in tasks for name in task.packages})
+    if sets and subprocess.run(["deploy/deps.sh", *sets], check=False).returncode != 0:
+        report.fail("deploy/deps.sh", "cannot install " + " ".join(sets))
+
+
+def run(tasks: list[Task], seconds: float, folder: str, required_part: str = "") -> int:
+    """Extra tasks are left out after `seconds`. The run fails if any other task does not run, or if no case of
+    `required_part` does."""
     report = Report()
-    report.summary(run_all(tasks, SLOTS, lambda: time.monotonic() >= report.begun + seconds, folder,
-                           report.on_start, report.on_end))
+    install_packages(tasks, report)
+    not_run = run_all(tasks, SLOTS, lambda: time.monotonic() >= report.begun + seconds, folder, report.on_start,
+                      report.on_end)
+    if missed := sum(not task.is_extra for task in not_run):
+        report.fail("planned tests", "%d did not run" % missed)
+    if required_part and required_part not in report.parts_run:
+        report.fail(required_part, "no case has run")
+    report.summary(not_run)
     return 0 if report.failed == 0 and report.passed > 0 else 1
 
 
@@ -100,6 +124,7 @@ def run_slice(tasks: list[Task], seconds: float, folder: str, journal: Journal) 
     left = [task for task in tasks if task.name not in journal.done]
     print("%d of %d tests were done by earlier calls with the same sources" % (len(tasks) - len(left), len(tasks)))
     done_before = len(journal.done)
+    install_packages(left, report)
 
     def on_end(task: Task, result: Result) -> None:
         report.on_end(task, result)
@@ -127,12 +152,16 @@ def main() -> int:
     parser.add_argument("names", nargs="*", metavar="NAME", help="run only the tests whose names have one of these")
     parser.add_argument("--list", action="store_true", help="print the names of the tests, and run nothing")
     parser.add_argument("--seconds", type=float, default=math.inf, metavar="S",
-                        help="after so many seconds, start no further sample of sanitizers or planted bugs (ci), or "
+                        help="after so many seconds, start no further planted bug (ci), or "
                         "end this slice with exit code %d (full)" % UNFINISHED)
-    parser.add_argument("--next-seed", action="store_true", help="advance tests/seed.txt, and run nothing")
+    parser.add_argument("--advance-base", action="store_true",
+                        help="make HEAD the base in tests/seed.txt, and run nothing")
+    parser.add_argument("--next-seed", action="store_true", help="like --advance-base, and also add 1 to the seed")
     arguments = parser.parse_args()
-    if arguments.next_seed:
-        advance_seed()
+    if arguments.advance_base or arguments.next_seed:
+        if arguments.mode != parser.get_default("mode"):
+            parser.error("--advance-base and --next-seed run no tests, so they take no mode")
+        advance_base(arguments.next_seed)
         return 0
     journal = Journal() if arguments.mode == "full" else None
     if journal:
@@ -155,7 +184,8 @@ def main() -> int:
     with tempfile.TemporaryDirectory(prefix="sluice-run.") as folder:
         if journal and not arguments.names:
             return run_slice(tasks, arguments.seconds, folder, journal)
-        return run(tasks, arguments.seconds, folder)
+        is_whole_ci = arguments.mode == "ci" and not arguments.names
+        return run(tasks, arguments.seconds, folder, ASAN_UNITS if is_whole_ci else "")
 
 
 if __name__ == "__main__":

@@ -23,7 +23,15 @@ NEW_FIRST_SEED = 10 ** 9  # the simulator's seeds in the mode `full` begin here,
 NEW_SEEDS, NEW_SEEDS_PER_TASK = 20000, 250
 PLANTED_MAX = 5
 LONG_CASES_PERIOD = 3  # each long end-to-end case runs with one of so many consecutive seeds
+TSAN_PERIOD, TSAN_TESTS = 3, 24  # the build costs far more than its tests, so every third seed runs many of them
+LONG_FILE_SECONDS = 50  # a file that takes longer gets no plain run if it is drawn for a run without io_uring
+RELEASED = "tests/e2e/test_released.py"
 SHIPPED_FILES = ["deploy/*", "tests/container/*", "userspace/cli/deploy/*"]
+KERNEL_FILES = ["tests/kernel/*", "bpf/*", "userspace/ingest/xdp/*", "userspace/ingest/udp/afxdp*",
+                "userspace/ingest/udp/umem.*"]
+SYSTEMD_FILES = ["tests/systemd/*", "deploy/systemd/*", "deploy/debian/rules", "deploy/debian/control",
+                 "deploy/debian/sluice.*"]
+ASAN_UNITS = "unit tests, asan"  # the part of the summary without which CI fails
 FUZZING = "fuzzers"  # the fuzzers' part of the summary
 
 
@@ -46,15 +54,17 @@ def simulator_range(first: int) -> Task:
 
 
 def quick() -> list[Task]:
-    """make test: the unit tests, the simulator and the fixed list of end-to-end tests, in the release build"""
+    """make test: the unit tests, short runs of the simulator, and end-to-end tests of each feature"""
     use_seed(1)
     listed = [entry for entry in entries(unit_tests()) if entry.in_make_test]
-    tasks = [end_to_end("release", entry) for entry in entries(end_to_end_tests()) if entry.in_make_test]
+    by_path = {entry.path: end_to_end("release", entry) for entry in entries(end_to_end_tests()) if entry.in_make_test}
+    by_path[RELEASED] = kinds.released_data(by_path[RELEASED], of_last_release=True)
+    tasks = list(by_path.values())
     left = len(unit_tests() + end_to_end_tests()) - len(listed) - len(tasks)
     print("tests/list.txt leaves %d files of tests to `tests/run.sh ci`" % left)
     # With seed 132, a prune passes the newest checkpoint while a signer lags. With 52000149, a failover cuts
     # checkpoints that a node has collected from the archive.
-    return [*tasks, *units("release", listed), kinds.runner_tests(), simulator_range(SIMULATOR_FIRST_SEEDS[0]),
+    return [*tasks, *units("release", listed), kinds.runner_tests(),
             simulator("release", "-s 132 -n 1", 1), simulator("release", "-s 52000149 -n 1", 2),
             simulator("release", "-s 52002205 -n 1", 2),  # a former member has missed a prune
             simulator("release", "-s 52006425 -n 1", 2),  # a power cut follows the repair of a pack
@@ -72,8 +82,8 @@ def extras(tasks: list[Task]) -> list[Task]:
 
 
 def end_to_end_in_ci(sample: Sample) -> list[Task]:
-    """Every end-to-end test that `make test` has not run wholly. Samples of all of them run without io_uring or with
-    delays, which takes the place of the plain run, and under ASan."""
+    """Every end-to-end test that `make test` has not run wholly. Samples of all of them run under ASan, without
+    io_uring, or with delays. A run with delays takes the place of the plain run."""
     paths = end_to_end_tests()
     pool = [path for path in paths if path not in CLUSTERS_IN_NAMESPACES]
     sanitized = {*sample.draw("asan", pool, 9), "tests/e2e/test_stopping.py"}  # that one is there for the sanitizers
@@ -89,13 +99,16 @@ def end_to_end_in_ci(sample: Sample) -> list[Task]:
             runs.append(kinds.with_delays(end_to_end("release", entry), sample.number("delays")))
         # The programs of earlier releases need io_uring, so their cases always get a plain run.
         long = entry.path in CLUSTERS_IN_NAMESPACES
-        is_covered = entry.in_make_test or (runs and entry.path not in both_ways)
+        is_replaced = entry.path in delayed or (entry.path in with_epoll and entry.seconds > LONG_FILE_SECONDS)
+        is_covered = entry.in_make_test or (is_replaced and entry.path not in both_ways)
         if entry.path == "tests/netns/test_cluster.py":
             runs += kinds.in_two_parts(end_to_end("release", entry, full=True), "test_rot or test_four or test_replace")
         elif long or kinds.uses_releases(entry.path) or not is_covered:
             runs.append(end_to_end("release", entry, full=long, releases=True))
+        elif entry.path == RELEASED:
+            runs.append(kinds.released_data(end_to_end("release", entry), of_last_release=False))
         tasks += runs
-    return tasks + extras([end_to_end("asan", entry) for entry in entries(sorted(sanitized))])
+    return tasks + [end_to_end("asan", entry) for entry in entries(sorted(sanitized))]
 
 
 def long_cases_in_turn(sample: Sample) -> list[Task]:
@@ -109,11 +122,13 @@ def units_in_ci(sample: Sample) -> list[Task]:
     paths = unit_tests()
     longest = [entry.path for entry in entries(paths) if not entry.in_make_test]
     others = [path for path in paths if path not in longest]
-    sanitized = sample.in_turn(others, 2) + sample.draw("asan", longest, 1)
-    threaded = sample.draw("tsan", list(filter(kinds.has_threads, others)), 8)
+    sanitized = units("asan", entries(sample.in_turn(others, 2) + sample.draw("asan", longest, 1)))
+    for task in sanitized:
+        task.priority = kinds.PRIORITY_ASAN_UNITS
+    if sample.seed % TSAN_PERIOD == 1:  # not in the turn of the fuzzers or of Debian 13, which cost the most
+        sanitized += units("tsan", entries(sample.draw("tsan", list(filter(kinds.has_threads, others)), TSAN_TESTS)))
     with_epoll = [path for path in others if matches(path, ALWAYS_WITHOUT_IO_URING)]
-    return [*extras(units("asan", entries(sanitized)) + units("tsan", entries(threaded))),
-            *units("release", entries(longest)),
+    return [*sanitized, *units("release", entries(longest)),
             *map(kinds.without_io_uring, units("release", entries(with_epoll)))]
 
 
@@ -131,56 +146,84 @@ def ecosystem_sample(sample: Sample, changed: list[str]) -> Task:
     """The changed files of tests/ecosystem, and two others."""
     paths = sorted(glob.glob("tests/ecosystem/test_*.py"))
     chosen = {*sample.draw("ecosystem", paths, 2), *(set(paths) & set(changed))}
-    task = step("make -s test-ecosystem", 200, [programs("release")])
+    task = step("make -s test-ecosystem", 200, [programs("release")], packages="ecosystem")
     task.command.append("TESTS=" + " ".join(sorted(chosen)))
     return task
 
 
 def clients() -> Task:
     """The clients' suite with its long case, which no other task runs. That case mostly waits, and needs little CPU."""
-    task = step("make -s test-clients", 750, [programs("release"), kinds.earlier_releases()])
+    task = step("make -s test-clients", 750, [programs("release"), kinds.earlier_releases("0.4")])
     task.env["SLUICE_MODE"] = "full"
     return task
 
 
 def shipped_image() -> Task:
     """It counts as a build, so it never runs beside tests/container/run.sh, which has the same store of images."""
-    return step("tests/container/shipped.sh", 300, [programs("release")], compiles=True)
+    return step("tests/container/shipped.sh", 300, [programs("release")], compiles=True, packages="container")
 
 
-def checks_in_turn(sample: Sample, changed: list[str]) -> list[Task]:
-    """Each of these long checks runs in its turn, and whenever its files have changed."""
+def oldest_kernel() -> Task:
+    """The script links its own unit tests. Their library is built first, so that no two builds write it at once."""
+    library = kinds.test_programs("release", "the tests' library", ["build/release/tests.a"])
+    return step("tests/kernel/run.sh", 600, [library], packages="kernel")
+
+
+def under_systemd() -> Task:
+    """The package gets the programs of build/release, which saves a whole build. They have no debug symbols."""
+    task = step("tests/systemd/run.sh", 300, [programs("release")], packages="systemd")
+    task.env = {"SLUICE_PREBUILT": os.path.abspath("build/release"), "DEB_BUILD_OPTIONS": "noautodbgsym"}
+    return task
+
+
+def long_checks(sample: Sample, changed: list[str], with_turn: bool) -> list[Task]:
+    """The long checks whose files have changed. `with_turn` adds one of the first six, chosen by the seed."""
     # Without optimisation, a build takes a third of the time.
     fuzz = step("make -s fuzz FUZZ_OPTIMISE=-O0 FUZZ_SECONDS=4 FUZZ_SEED=%d" % sample.number("fuzz"), 400, [])
     fuzz.part = FUZZING
     fuzz.env["FUZZ_TIMEOUT"] = "60"  # it counts real time, and beside the other tasks a fuzzer gets a sixth of a core
     arm64 = step("make -s cross CFLAGS_release=-O0", 150, [])
-    debian = step("tests/distribution/run.sh WERROR=1 CFLAGS_release=-O0 tests/distribution/node.sh", 200, [])
-    web = step("make -s test-web", 150, [programs("release")])
+    debian = step("tests/distribution/run.sh WERROR=1 CFLAGS_release=-O0 tests/distribution/node.sh", 200, [],
+                  packages="distribution")
+    web = step("make -s test-web", 150, [programs("release")], packages="web")
     files: dict[Task, list[str]] = {
         fuzz: ["tests/fuzz/*", "cluster/wire/*.c", "userspace/net/*.c", "userspace/import/*.c", "userspace/pattern/*.c",
                "userspace/base/json/*.c", "userspace/base/protobuf/*.c"],
         arm64: ["deploy/cross.sh", "userspace/base/hash.[ch]", "userspace/base/crypto/sha256_many.c",
                 "userspace/import/json/quick_*"],
         debian: ["Makefile", "bpf/*", "deploy/deps.sh", "deploy/libraries.sh", "tests/distribution/*"],
-        simulator_range(SIMULATOR_FIRST_SEEDS[1 + sample.number("simulator") % 2]): [],  # make test has one range
+        simulator_range(SIMULATOR_FIRST_SEEDS[1 + sample.number("simulator") % 2]): [],  # CI always runs the first
         web: ["userspace/serve/http/page/*", "tests/web/*"],
         ecosystem_sample(sample, changed): ["tests/ecosystem/*", "userspace/python/*", "userspace/table/*"],
     }
-    turn = list(files)[sample.seed % len(files)]
-    files[shipped_image()] = SHIPPED_FILES
-    due = [task for task, patterns in files.items() if task is turn or any(matches(path, patterns) for path in changed)]
-    others = [task for task in files if task not in due]
-    print("not this time: " + ("; ".join(task.name for task in others) or "nothing"))
-    return due
+    turn = list(files)[sample.seed % len(files)] if with_turn else None
+    files |= {shipped_image(): SHIPPED_FILES, oldest_kernel(): KERNEL_FILES, under_systemd(): SYSTEMD_FILES}
+    files |= {mutant: ["tests/sim/sick.c"] for mutant in kinds.mutants(SICK_FIRST_SEED)}
+    chosen = [task for task in files if task is turn or any(matches(path, files[task]) for path in changed)]
+    print("not this time: " + ("; ".join(task.name for task in files if task not in chosen) or "nothing"))
+    return chosen
 
 
-def lint(sample: Sample, changed: list[str]) -> Task:
+def linters(sample: Sample, changed: list[str]) -> Task:
     """cppcheck takes minutes for all C files, so it gets the changed ones and twenty others."""
     paths = git("ls-files", "*.c", "*.cc").splitlines()
-    task = step("tests/lint.sh", 200, [])
+    task = step("tests/lint.sh", 200, [], packages="lint")
     task.command += sorted({*sample.draw("cppcheck", paths, 20), *(set(paths) & set(changed))})
     return task
+
+
+def lint() -> list[Task]:
+    """what .ci/run begins with: tidy and the linters, with cppcheck for the changed files and a sample"""
+    return [step("tests/tidy.sh", 60, [], packages="lint"), linters(Sample(), changed_files())]
+
+
+def due() -> list[Task]:
+    """what changed files add to CI: long checks, planted bugs and cppcheck; if it passes, use --advance-base"""
+    sample, changed = Sample(), changed_files()
+    use_seed(sample.number("seed"))
+    drawn = {task.name for task in planted_sample(sample, [])}
+    near = [task for task in planted_sample(sample, changed) if task.name not in drawn]
+    return [linters(sample, changed), *long_checks(sample, changed, with_turn=False), *near]
 
 
 def ci() -> list[Task]:
@@ -190,13 +233,17 @@ def ci() -> list[Task]:
     use_seed(sample.number("seed"))
     counters = kinds.test_programs("release", "benchmarks", ["benches", "build/release/instructions/count",
                                                              "build/release/instructions/make_log"])
-    checks = checks_in_turn(sample, changed)
+    unit_runs = units_in_ci(sample)
+    asan_build = next(task.needs for task in unit_runs if task.part == ASAN_UNITS)
+    checks = long_checks(sample, changed, with_turn=True)
+    for check in checks:  # so the unit tests under ASan, which have a higher priority, start before them
+        check.needs += asan_build
     # A fuzzer begins by running its whole corpus under ASan and UBSan, which saves building the programs twice.
     corpora = [] if any(task.part == FUZZING for task in checks) else kinds.corpora("asan")
-    return [*end_to_end_in_ci(sample), *long_cases_in_turn(sample), *units_in_ci(sample),
-            step("tests/instructions/check.sh", 60, [counters]), step("tests/tidy.sh", 60, []), lint(sample, changed),
-            clients(), step("make -s docs-site", 20, []), *checks,
-            *extras([*corpora, simulator("asan", "-s 1 -n 5", 30), *planted_sample(sample, changed)])]
+    return [*end_to_end_in_ci(sample), *long_cases_in_turn(sample), *unit_runs,
+            simulator_range(SIMULATOR_FIRST_SEEDS[0]), simulator("asan", "-s 1 -n 5", 30), *corpora,
+            step("tests/instructions/check.sh", 60, [counters]), clients(), step("make -s docs-site", 20, []), *checks,
+            *extras(planted_sample(sample, changed))]
 
 
 def all_end_to_end(build: str, full: bool = False) -> list[Task]:
@@ -258,13 +305,14 @@ def full() -> list[Task]:
     tasks += [simulator("release", "-s %d -n %d" % (seed, NEW_SEEDS_PER_TASK), 600)
               for seed in range(first, first + NEW_SEEDS, NEW_SEEDS_PER_TASK)]
     # These compile for themselves.
-    for command, seconds in (("tests/systemd/run.sh", 300),
-                             ("tests/container/run.sh", 300), ("tests/kernel/run.sh", 600),
-                             ("tests/distribution/run.sh tests/distribution/node.sh", 600),
-                             ("make -s fuzz FUZZ_SECONDS=" + os.environ.get("FUZZ_SECONDS", "60"), 600)):
-        tasks.append(step(command, seconds, [programs("release")], compiles=True))
+    for command, seconds, packages in (
+            ("tests/systemd/run.sh", 300, "systemd"), ("tests/container/run.sh", 300, "container"),
+            ("tests/kernel/run.sh", 600, "kernel"),
+            ("tests/distribution/run.sh tests/distribution/node.sh", 600, "distribution"),
+            ("make -s fuzz FUZZ_SECONDS=" + os.environ.get("FUZZ_SECONDS", "60"), 600, "lint")):
+        tasks.append(step(command, seconds, [programs("release")], compiles=True, packages=packages))
     return extras(tasks)
 
 
 MODES: dict[str, Callable[[], list[Task]]] = {
-    mode.__name__: mode for mode in (quick, ci, release, asan, tsan, epoll, delays, planted, netns, full)}
+    mode.__name__: mode for mode in (quick, lint, ci, due, release, asan, tsan, epoll, delays, planted, netns, full)}

@@ -21,10 +21,11 @@ def committed(key: str) -> str:
     return dict(line.split() for line in lines if line and not line.startswith("#"))[key]
 
 
-def advance_seed() -> None:
-    """Begins a piece of work: writes the next seed, and makes the current commit the base."""
+def advance_base(next_seed: bool) -> None:
+    """Makes the current commit the base. With `next_seed`, CI also gets new samples."""
     comments = [line for line in SEED_FILE.read_text(encoding="utf-8").splitlines() if line.startswith("#")]
-    values = ["seed %d" % (int(committed("seed")) + 1), "base " + (git("rev-parse", "HEAD") or committed("base"))]
+    seed = int(committed("seed")) + (1 if next_seed else 0)
+    values = ["seed %d" % seed, "base " + (git("rev-parse", "HEAD") or committed("base"))]
     SEED_FILE.write_text("\n".join(comments + values) + "\n", encoding="utf-8")
 
 

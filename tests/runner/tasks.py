@@ -30,8 +30,10 @@ class Task:
     limit_s: float = 1200  # only for a task that hangs: one that works stays far below, even on a slow machine
     compiles: bool = False  # it uses all processors, so only one such task runs at a time
     weight: int = 1  # it counts as so many tasks, so fewer others share the processors with it
+    priority: int = 0  # it and all that it needs come before the tasks with a lower priority
     is_extra: bool = False  # it comes after all others, and does not start once the run's time is over
     defers: list[str] = field(default_factory=list)  # the reasons for which it may leave cases to another task
+    packages: list[str] = field(default_factory=list)  # the sets of deploy/deps.sh that it needs besides `test`
     judge: Callable[[int, str], Outcome] = judge_program  # from the exit code and the output
 
 
@@ -85,18 +87,19 @@ class Running:
 
 
 def in_order(wanted: list[Task]) -> list[Task]:
-    """These tasks and all that they need. The one with the longest chain of work behind it comes first."""
-    chain: dict[Task, float] = {}
+    """These tasks and all that they need, by priority, and then by the longest chain of work that waits for each."""
+    rank: dict[Task, tuple[int, float]] = {}
 
-    def visit(task: Task, after: float) -> None:
-        if chain.get(task, -1) < task.seconds + after:
-            chain[task] = task.seconds + after
+    def visit(task: Task, priority: int, after: float) -> None:
+        found = max(priority, task.priority), task.seconds + after
+        if task not in rank or rank[task] < found:
+            rank[task] = found
             for needed in task.needs:
-                visit(needed, chain[task])
+                visit(needed, *found)
 
     for task in wanted:
-        visit(task, 0)
-    return sorted(chain, key=lambda task: -chain[task])
+        visit(task, 0, 0)
+    return sorted(rank, key=lambda task: rank[task], reverse=True)
 
 
 def end_all(running: list[Running]) -> None:

@@ -13,7 +13,7 @@ from unittest import mock
 import main
 from journal import Journal
 from outcome import judge_build, judge_planted, judge_step
-from sample import Sample, advance_seed, changed_files, git
+from sample import Sample, advance_base, changed_files, git
 from skips import LONG_CASE
 from tasks import Task
 
@@ -36,9 +36,9 @@ def commit(path: str, date: str = "2020-01-01T00:00:00Z") -> None:
         assert git("-c", "user.name=test", "-c", "user.email=test@example.org", "commit", "-m", path)
 
 
-def run(*tasks: Task, seconds: float = math.inf) -> tuple[int, str]:
+def run(*tasks: Task, seconds: float = math.inf, required_part: str = "") -> tuple[int, str]:
     with contextlib.redirect_stdout(io.StringIO()) as output:
-        return main.run(list(tasks), seconds, "build"), output.getvalue()
+        return main.run(list(tasks), seconds, "build", required_part), output.getvalue()
 
 
 def run_slice(*tasks: Task) -> tuple[int, str]:
@@ -65,12 +65,17 @@ class Runs(unittest.TestCase):
 
     def test_a_late_fix_changes_neither_the_seed_nor_the_other_changed_files(self) -> None:
         earlier = Sample().number("x")
-        advance_seed()
+        advance_base(next_seed=True)
         commit("work")
         number = Sample().number("x")
         self.assertNotEqual(number, earlier)
         commit("fix", "2021-01-01T00:00:00Z")
         self.assertEqual((Sample().number("x"), changed_files()), (number, ["fix", "tests/seed.txt", "work"]))
+
+    def test_the_base_advances_without_new_samples(self) -> None:
+        seed = Sample().seed
+        advance_base(next_seed=False)
+        self.assertEqual((Sample().seed, changed_files()), (seed, ["tests/seed.txt"]))
 
     def test_all_files_count_as_changed_without_the_base_commit(self) -> None:
         self.assertIn("old", changed_files())
@@ -93,6 +98,28 @@ class Runs(unittest.TestCase):
         code, output = run(task("sample", is_extra=True, needs=[task("build")]), task("essential"), seconds=0)
         self.assertEqual((code, ran()), (0, "essential"))
         self.assertIn("because the time limit was reached: sample\n1 passed, 0 failed, 0 skipped", output)
+
+    def test_a_planned_test_that_does_not_run_is_a_failure(self) -> None:
+        code, output = run(task("good"), task("a", needs=[task("build", "false", judge=judge_build)]))
+        self.assertEqual(code, 1)
+        self.assertIn("FAIL  planned tests: 1 did not run", output)
+
+    def test_a_required_part_must_run_a_case(self) -> None:
+        for script, code in ("true", 0), ("echo %s; exit 77" % LISTED, 1):
+            required = Task("unit", "asan", ["sh", "-c", script])
+            self.assertEqual(run(task("good"), required, required_part="asan")[0], code)
+
+    def test_a_priority_goes_before_length_and_covers_the_build(self) -> None:
+        run(task("short"), task("long", seconds=100), task("urgent", priority=1, needs=[task("build")]))
+        self.assertEqual(ran(), "build urgent long short")
+
+    def test_packages_are_installed_first_and_missing_ones_fail_the_run(self) -> None:
+        script = Path("deploy/deps.sh")
+        script.parent.mkdir()
+        script.write_text('#!/bin/sh\necho "$@" >>build/ran; exit 1')
+        script.chmod(0o755)
+        code, _ = run(task("a", packages=["web"]), task("b", packages=["kernel", "web"]))
+        self.assertEqual((code, ran()), (1, "kernel web a b"))
 
     def test_slices_run_each_test_once_and_only_the_last_one_succeeds(self) -> None:
         build = task("build", judge=judge_build)
