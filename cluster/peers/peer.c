@@ -22,6 +22,7 @@
 #include "cluster/peers/peer_internal.h"
 #include "cluster/repair/readback.h"
 #include "cluster/repair/repair.h"
+#include "net/free_bind.h"
 
 #define ACCEPTS_MAX     16u /* in one turn */
 #define ACCEPT_PAUSE_NS (100 * NS_PER_MS)
@@ -392,7 +393,8 @@ static int peers_listen(struct peers *p, char error[LOG_ERROR_BYTES])
     p->fd = socket(a.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (p->fd >= 0)
         (void)setsockopt(p->fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
-    if (p->fd < 0 || bind(p->fd, (struct sockaddr *)&a, n) < 0 || listen(p->fd, PEER_IN_MAX) < 0) {
+    if (p->fd < 0 || free_bind(p->fd, (struct sockaddr *)&a, n) < 0 ||
+        listen(p->fd, PEER_IN_MAX) < 0) {
         int e = -errno;
 
         snprintf(error, LOG_ERROR_BYTES, "peer.listen: %s: %s", text, strerror(-e));

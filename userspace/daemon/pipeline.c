@@ -84,6 +84,7 @@
 #include "daemon/state/operate.h"
 #include "daemon/state/privileges.h"
 #include "daemon/state/relay.h"
+#include "daemon/state/start_check.h"
 #include "net/auth/removals.h"
 #include "net/tls/tls.h"
 #include "audit/trail/trail.h"
@@ -641,7 +642,7 @@ int pipeline_start(struct pipeline **ret, const struct config *config, const cha
     if (e == 0)
         e = files_open_tls(p, error);
     if (e == 0)
-        e = open_workers(p, error);
+        e = start_check_addresses(config, error) ?: open_workers(p, error);
     if (e == 0)
         e = drop_privileges(p);
     if (e == 0)

@@ -9,14 +9,20 @@
 #include <unistd.h>
 
 #include "archive/bucket/bucket.h"
+#include "base/clock.h"
 #include "base/crypto/keyring.h"
+#include "base/report.h"
 #include "base/text_fault.h"
 #include "cluster/copy/log_owner.h"
 #include "daemon/state/pipeline_internal.h"
 #include "doctor/libraries.h"
 #include "doctor/memory.h"
 #include "doctor/ports.h"
+#include "net/free_bind.h"
 #include "serve/admin/admin_path.h"
+
+#define ADDRESS_WAIT_MS  8000u /* a link's negotiation, and then DHCP */
+#define ADDRESS_PAUSE_MS 50u
 
 _Static_assert(PIPELINE_ERROR_BYTES >= AUTH_ERROR_BYTES &&
                    PIPELINE_ERROR_BYTES >= KEYRING_ERROR_BYTES &&
@@ -220,6 +226,42 @@ static int check_ports(const struct config *next, const struct config *running, 
         }
     }
     return 0;
+}
+
+static int check_addresses(const struct listen_ports *all, char error[PIPELINE_ERROR_BYTES])
+{
+    char text[CONFIG_ITEM_BYTES];
+
+    for (const struct listen_port *p = all->port; p < all->port + all->n; p++) {
+        if (ports_try(&(struct config_endpoint){ .ip = p->at.ip }, p->type) != -EADDRNOTAVAIL)
+            continue;
+        config_endpoint_text(&p->at, text);
+        return text_fail(error, PIPELINE_ERROR_BYTES, -EADDRNOTAVAIL, "cannot bind %s (%s): %s",
+                         text, p->key, strerror(EADDRNOTAVAIL));
+    }
+    error[0] = '\0';
+    return 0;
+}
+
+int start_check_addresses(const struct config *c, char error[PIPELINE_ERROR_BYTES])
+{
+    const struct timespec pause = clock_timespec(ADDRESS_PAUSE_MS * NS_PER_MS);
+    struct listen_ports all;
+    int e;
+
+    if (c->ingest.xdp.mode == CONFIG_XDP_SOCKET || c->ingest.xdp.interfaces.n == 0)
+        return 0;
+    ports_list(c, &all);
+    e = check_addresses(&all, error);
+    if (e < 0)
+        report_info("address_missing", "%s: waiting up to %u ms for it", error, ADDRESS_WAIT_MS);
+    for (unsigned ms = 0; e < 0 && ms < ADDRESS_WAIT_MS; ms += ADDRESS_PAUSE_MS) {
+        nanosleep(&pause, NULL);
+        e = check_addresses(&all, error);
+    }
+    if (e == 0)
+        free_bind_enable();
+    return e;
 }
 
 int start_check_places(const struct config *next, const struct config *running, bool was_privileged,

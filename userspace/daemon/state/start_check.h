@@ -42,4 +42,9 @@ int start_check_files(const struct config *c, bool was_privileged,
 int start_check_places(const struct config *next, const struct config *running, bool was_privileged,
                        char error[PIPELINE_ERROR_BYTES]);
 
+/* For a node with XDP, before it attaches the program: checks that the host has all listening
+ * addresses, and enables free_bind(). Waits some seconds for a missing address, because the
+ * previous process may have reset the link when it detached its program. */
+int start_check_addresses(const struct config *c, char error[PIPELINE_ERROR_BYTES]);
+
 #endif

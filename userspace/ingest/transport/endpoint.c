@@ -12,6 +12,7 @@
 #include "base/report.h"
 #include "ingest/core/core.h"
 #include "ingest/transport/endpoint.h"
+#include "net/free_bind.h"
 
 #define BUSY_WAIT_MS  3000u
 #define BUSY_PAUSE_MS 10u
@@ -24,7 +25,7 @@ static int bind_when_free(int fd, const struct sockaddr_storage *address, sockle
     const struct timespec pause = clock_timespec(BUSY_PAUSE_MS * NS_PER_MS);
 
     for (unsigned waited_ms = 0;; waited_ms += BUSY_PAUSE_MS) {
-        if (bind(fd, (const struct sockaddr *)address, len) == 0)
+        if (free_bind(fd, (const struct sockaddr *)address, len) == 0)
             return 0;
         if (errno != EADDRINUSE || waited_ms >= BUSY_WAIT_MS)
             return -1;

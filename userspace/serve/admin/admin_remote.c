@@ -18,6 +18,7 @@
 #include "ingest/transport/endpoint.h"
 #include "net/auth/auth.h"
 #include "net/frame.h"
+#include "net/free_bind.h"
 #include "net/port.h"
 #include "serve/admin/admin_connection.h"
 
@@ -41,8 +42,8 @@ int remote_listen(const struct in6_addr *ip, uint16_t port, char error[ADMIN_OPE
     memcpy(&a4.sin_addr, ip->s6_addr + 12, 4);
     if (fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof one) == 0 &&
         (v4 || setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &one, sizeof one) == 0) &&
-        bind(fd, v4 ? (struct sockaddr *)&a4 : (struct sockaddr *)&a6,
-             v4 ? sizeof a4 : sizeof a6) == 0 &&
+        free_bind(fd, v4 ? (struct sockaddr *)&a4 : (struct sockaddr *)&a6,
+                  v4 ? sizeof a4 : sizeof a6) == 0 &&
         listen(fd, BACKLOG) == 0)
         return fd;
     rc = -errno;
