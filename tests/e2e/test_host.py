@@ -115,3 +115,35 @@ def test_too_little_memory_is_said():
     finally:
         wait_until(lambda: open(os.path.join(group, "cgroup.procs"), encoding="utf-8").read() == "", "an empty group")
         os.rmdir(group)
+
+
+def test_the_budget_follows_changed_limits() -> None:
+    """a limit that changes at run time reaches the budget, and is a problem while it is below the plan"""
+    if sanitizer():
+        pytest.skip("a sanitizer takes more memory than the node")
+    group, limit = memory_group()
+    if group is None:
+        pytest.skip("no group for memory can be made here")
+    node = Node("followed", ingest__workers=1)
+    node.wrap = ("sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', group)
+
+    def problems_at(mib: int) -> list[str]:
+        put(limit, str(mib << 20))
+        wait_until(lambda: node.json("status")["memory"]["limitBytes"] == mib << 20, "the budget has the limit")
+        return [p["code"] for p in node.json("status")["problems"] if "memory" in p["code"]]
+
+    try:
+        put(limit, str(640 << 20))
+        with node:
+            node.cli("wait", "--ready")
+            expect_equal(problems_at(640), [], "problems at the start")
+            expect_equal(problems_at(400), ["memory_short"], "problems with a lower limit")
+            expect_equal(problems_at(800), [], "problems with a higher limit")
+            expect_equal(problems_at(400), ["memory_short"], "problems with the lower limit again")
+            node.cli("send", "--generate", "100", "--address", "127.0.0.1:%d" % node.port, "--quiet")
+        with node:
+            node.cli("wait", "--ready")
+            expect_equal(problems_at(400), [], "problems after a restart")
+    finally:
+        wait_until(lambda: open(os.path.join(group, "cgroup.procs"), encoding="utf-8").read() == "", "an empty group")
+        os.rmdir(group)

@@ -265,6 +265,20 @@ static int check_only(const struct config *config)
     return 0;
 }
 
+/* Reloads on SIGHUP and follows the memory limit until another signal arrives, which it returns. */
+static int await_stop(struct pipeline *p, const struct config *config, const sigset_t *signals)
+{
+    for (;;) {
+        const int got = sigtimedwait(signals, NULL, &(struct timespec){ .tv_sec = 1 });
+
+        if (got == SIGHUP)
+            pipeline_reload(p);
+        else if (got > 0)
+            return got;
+        pipeline_memory_follow(config);
+    }
+}
+
 int main(int argc, char **argv)
 {
     struct arguments arguments = { 0 };
@@ -316,10 +330,7 @@ int main(int argc, char **argv)
     if (out >= 0)
         print_http_address(out, &config.http);
     supervisor_tell("READY=1");
-    while (sigwait(&signals, &got) != 0 || got == SIGHUP) {
-        if (got == SIGHUP)
-            pipeline_reload(p);
-    }
+    got = await_stop(p, &config, &signals);
     supervisor_tell("STOPPING=1");
     report_info("stopping", "signal %d: no more events are accepted; committing the others", got);
     pipeline_stop(p);

@@ -98,7 +98,7 @@ static void check_memory(struct doctor *d)
 
     memory_limit_of(d->config, &limit);
     memory_need(d->config, limit.bytes, &need);
-    memory_plan(&lowered, memory_with_swap(&limit), &plan);
+    memory_plan(&lowered, limit.bytes, &plan);
     rc = memory_check(d->config, &limit, sentence);
     fits = rc >= 0 && memory_plan_fits(&plan);
     if (rc == 0) {

@@ -21,6 +21,7 @@
 #include "cluster/log/block.h"
 #include "cluster/read/recent.h"
 #include "doctor/cgroup.h"
+#include "doctor/memory_plan.h"
 #include "ingest/core/worker.h"
 
 #define MIB ((uint64_t)1 << 20)
@@ -182,59 +183,114 @@ static uint64_t number_in(const char *directory, const char *name)
     return strtoull(text, NULL, 10);
 }
 
-static void take(struct memory_limit *l, uint64_t bytes, uint64_t swap, const char *what)
+/* The lowest limit of each kind that has been found so far. */
+struct limit_search {
+    const struct config *config;
+    struct memory_limit *limit;
+    uint64_t hard_bytes, swap_bytes;
+    uint64_t total_bytes;        /* of memory and swap together */
+    uint64_t soft_bytes;         /* of cgroup v1 */
+    char v1_directory[PATH_MAX]; /* of the process's own group; empty without cgroup v1 */
+};
+
+/* Lowers the limit to `bytes`. `directory` is empty if `name` is not a file. */
+static void take(struct memory_limit *l, uint64_t bytes, const char *directory, const char *name)
 {
     if (bytes >= l->bytes)
         return;
     l->bytes = bytes;
-    l->swap = swap < l->swap ? swap : l->swap;
-    snprintf(l->what, sizeof l->what, "%.250s", what);
+    snprintf(l->what, sizeof l->what, "%.220s%s%.32s", directory, directory[0] ? "/" : "", name);
 }
 
-static void take_cgroup(void *limit, const char *directory, bool v2)
-{
-    const char *name = v2 ? "memory.max" : "memory.limit_in_bytes";
-    uint64_t bytes = number_in(directory, name), swap;
-    char what[PATH_MAX + 32];
+static void lower(uint64_t *least, uint64_t bytes) { *least = MIN(*least, bytes); }
 
-    if (v2) {
-        swap = number_in(directory, "memory.swap.max");
-    } else {
-        swap = number_in(directory, "memory.memsw.limit_in_bytes"); /* of both */
-        swap = swap == UINT64_MAX ? swap : swap > bytes ? swap - bytes : 0;
+static void take_hard(struct limit_search *s, uint64_t bytes, const char *directory,
+                      const char *name)
+{
+    lower(&s->hard_bytes, bytes);
+    take(s->limit, bytes, directory, name);
+}
+
+/* Follows a soft limit of cgroup v1 only as far as the node can still index a segment. The kernel
+ * enforces that limit only on a host that lacks memory, so it is often a small reservation. */
+static void take_v1_soft(struct limit_search *s, const char *directory)
+{
+    static const char name[] = "memory.soft_limit_in_bytes";
+    const uint64_t bytes = number_in(directory, name);
+
+    lower(&s->soft_bytes, bytes);
+    if (bytes < s->limit->bytes) {
+        const uint64_t least = memory_plan_lowest_limit(s->config);
+
+        take(s->limit, MAX(bytes, least), directory, name);
     }
-    snprintf(what, sizeof what, "%s/%s", directory, name);
-    take(limit, bytes, swap, what);
 }
 
-void memory_limit(const char *root, struct memory_limit *ret)
+/* Reads the hard limit that a group inherits, because a container cannot see the groups above its
+ * own. Only cgroup v1 reports it. */
+static void take_v1_inherited(struct limit_search *s)
 {
+    char path[PATH_MAX + 16], line[128];
+    uint64_t bytes;
+    FILE *f;
+
+    snprintf(path, sizeof path, "%s/memory.stat", s->v1_directory);
+    f = fopen(path, "re");
+    if (f == NULL)
+        return;
+    while (fgets(line, sizeof line, f) != NULL) {
+        if (sscanf(line, "hierarchical_memory_limit %" SCNu64, &bytes) == 1)
+            take_hard(s, bytes, s->v1_directory, "memory.stat");
+    }
+    fclose(f);
+}
+
+static void take_cgroup(void *search, const char *directory, bool v2)
+{
+    const char *hard = v2 ? "memory.max" : "memory.limit_in_bytes";
+    struct limit_search *s = search;
+
+    s->limit->has_cgroup = true;
+    take_hard(s, number_in(directory, hard), directory, hard);
+    if (v2) {
+        take(s->limit, number_in(directory, "memory.high"), directory, "memory.high");
+        lower(&s->swap_bytes, number_in(directory, "memory.swap.max"));
+        return;
+    }
+    take_v1_soft(s, directory);
+    lower(&s->total_bytes, number_in(directory, "memory.memsw.limit_in_bytes"));
+    if (s->v1_directory[0] == '\0')
+        snprintf(s->v1_directory, sizeof s->v1_directory, "%s", directory);
+}
+
+void memory_limit(const char *root, const struct config *c, struct memory_limit *ret)
+{
+    const uint64_t key = c->memory.bytes_max ?: UINT64_MAX;
+    struct limit_search s = { .config = c,
+                              .limit = ret,
+                              .hard_bytes = UINT64_MAX,
+                              .total_bytes = key,
+                              .soft_bytes = UINT64_MAX };
     struct sysinfo machine;
 
-    *ret = (struct memory_limit){ .bytes = UINT64_MAX, .swap = 0 };
+    *ret = (struct memory_limit){ .bytes = UINT64_MAX };
     if (sysinfo(&machine) == 0) {
-        ret->bytes = (uint64_t)machine.totalram * machine.mem_unit;
-        ret->swap = (uint64_t)machine.totalswap * machine.mem_unit;
-        snprintf(ret->what, sizeof ret->what, "all that this machine has");
+        take_hard(&s, (uint64_t)machine.totalram * machine.mem_unit, "",
+                  "all that this machine has");
+        s.swap_bytes = (uint64_t)machine.totalswap * machine.mem_unit;
     }
-    cgroup_each(root, "memory", take_cgroup, ret);
+    cgroup_each(root, "memory", take_cgroup, &s);
+    if (s.v1_directory[0] != '\0')
+        take_v1_inherited(&s);
+    take_hard(&s, key, "", "memory.bytes_max");
+    assert(ret->bytes <= s.hard_bytes);
+    lower(&s.total_bytes, s.hard_bytes + s.swap_bytes);
+    ret->bytes = MAX(ret->bytes, 1); /* to the budget, 0 would mean that there is no limit */
+    ret->grace_bytes = s.total_bytes - MIN(ret->bytes, s.total_bytes);
+    ret->exceeds_soft = s.soft_bytes < ret->bytes;
 }
 
-uint64_t memory_with_swap(const struct memory_limit *limit)
-{
-    return limit->bytes + MIN(limit->swap, UINT64_MAX - limit->bytes);
-}
-
-void memory_limit_of(const struct config *c, struct memory_limit *ret)
-{
-    const uint64_t key = c->memory.bytes_max;
-
-    memory_limit("", ret);
-    if (key == 0)
-        return;
-    take(ret, key, 0, "memory.bytes_max");
-    ret->swap = MIN(ret->swap, key - ret->bytes);
-}
+void memory_limit_of(const struct config *c, struct memory_limit *ret) { memory_limit("", c, ret); }
 
 /* --- the comparison -----------------------------------------------------------------------------
  */
@@ -275,15 +331,14 @@ static void advise(const struct config *c, uint64_t limit, char *ret, size_t byt
 int memory_check(const struct config *c, const struct memory_limit *limit,
                  char sentence[MEMORY_SENTENCE_BYTES])
 {
-    const uint64_t both = memory_with_swap(limit);
     struct memory_need need;
     char advice[160];
     bool starts;
 
     memory_need(c, limit->bytes, &need);
-    if (need.full <= both)
+    if (need.full <= limit->bytes)
         return 0;
-    starts = need.start <= both;
+    starts = need.start <= limit->bytes + limit->grace_bytes;
     advise(c, limit->bytes, advice, sizeof advice);
     snprintf(sentence, MEMORY_SENTENCE_BYTES,
              "memory is limited to %" PRIu64 " MiB (%s), and this configuration takes %" PRIu64
@@ -292,7 +347,7 @@ int memory_check(const struct config *c, const struct memory_limit *limit,
              " MiB), log.segment_bytes (%" PRIu64
              " MiB, three times that to index one) and pipeline.blocks (%u for each of %u workers, "
              "%" PRIu64 " MiB): %s",
-             both / MIB, limit->what, need.start / MIB, need.full / MIB,
+             limit->bytes / MIB, limit->what, need.start / MIB, need.full / MIB,
              starts ? "the node has to use less, and is slower" : "that is too little to start",
              c->dedupe.memory_bytes_max / MIB, c->log.segment_bytes / MIB, c->pipeline.blocks,
              config_workers(c), blocks_bytes(c, c->pipeline.blocks) / MIB, advice);

@@ -9,6 +9,7 @@
 #ifndef SLUICE_DOCTOR_MEMORY_H
 #define SLUICE_DOCTOR_MEMORY_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "config/config.h"
@@ -24,9 +25,12 @@ struct memory_need {
 };
 
 struct memory_limit {
-    uint64_t bytes; /* of memory alone */
-    uint64_t swap;  /* that may come on top of it */
-    char what[256]; /* says which it is */
+    uint64_t bytes; /* that the node may fill; never includes swap */
+    /* The kernel kills the node only so far above `bytes`, because of swap or a soft limit. */
+    uint64_t grace_bytes;
+    bool exceeds_soft; /* a soft limit of cgroup v1 is too low to work in, so `bytes` is higher */
+    bool has_cgroup;   /* false also if the process has no free descriptor to read the limits */
+    char what[256];    /* says which limit it is */
 };
 
 /* `limit`: the bytes of memory that the node has. */
@@ -47,12 +51,11 @@ uint64_t memory_for_log_cache(const struct config *c, uint64_t limit);
 /* Of one receive queue with frames that are copied, as docs/operate/xdp.md has it. */
 uint64_t memory_of_xdp_queue(const struct config *c);
 
-/* The least of the cgroups that this process is in, of version 1 or 2, and the machine. `root` goes
- * before every path: "", or a test's directory. */
-void memory_limit(const char *root, struct memory_limit *ret);
-/* The same for a node, whose memory.bytes_max may be lower. */
+/* Finds the lowest of memory.bytes_max, the machine's memory, and the hard and soft limits of this
+ * process's cgroups, of version 1 or 2. `root`, a test's directory, goes before every path. */
+void memory_limit(const char *root, const struct config *c, struct memory_limit *ret);
+/* The same with the kernel's files. */
 void memory_limit_of(const struct config *c, struct memory_limit *ret);
-uint64_t memory_with_swap(const struct memory_limit *limit);
 
 /* Returns 0; 1 when the node has to lower keys (memory_plan.h); -ENOMEM when it cannot start. The
  * sentence then has the figures, and the settings that lower them. */

@@ -126,3 +126,26 @@ void memory_plan(struct config *c, uint64_t limit, struct memory_plan *ret)
                 (struct lowered_key){ keys[k].name, configured[k], get(c, k) };
     }
 }
+
+uint64_t memory_plan_lowest_limit(const struct config *c)
+{
+    struct config lowered = *c;
+    struct memory_plan plan;
+
+    memory_plan(&lowered, 0, &plan);
+    return memory_plan_advice(&plan);
+}
+
+bool memory_plan_holds(const struct memory_plan *p, const struct config *c, uint64_t limit)
+{
+    struct config lowered = *c;
+    struct memory_plan again;
+
+    if (limit >= p->budget.limit_bytes)
+        return true;
+    /* A pool that the node has sized by itself counts like a configured one. */
+    lowered.jobs.threads = memory_job_threads(c, config_cores(), p->budget.limit_bytes);
+    memory_plan(&lowered, limit, &again);
+    return limit >= p->least_bytes && again.lowered_n == 0 &&
+           again.budget.is_tight == p->budget.is_tight;
+}

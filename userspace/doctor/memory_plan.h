@@ -24,6 +24,17 @@ struct memory_plan {
 
 /* Changes only numbers in *c, so a shallow copy can be planned. */
 void memory_plan(struct config *c, uint64_t limit, struct memory_plan *ret);
+/* Returns about the lowest limit for which a plan fits. */
+uint64_t memory_plan_lowest_limit(const struct config *c);
+/* Does a running node still fit if its limit changes to `limit`? It does not if a restart would
+ * make it smaller. `c` has the keys that `p` has lowered. */
+bool memory_plan_holds(const struct memory_plan *p, const struct config *c, uint64_t limit);
+
+/* Returns a limit that the plan would fit. The margin is for caches that grow with the limit. */
+static inline uint64_t memory_plan_advice(const struct memory_plan *p)
+{
+    return p->least_bytes + p->least_bytes / 32;
+}
 
 static inline bool memory_plan_fits(const struct memory_plan *p)
 {

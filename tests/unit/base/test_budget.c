@@ -123,6 +123,21 @@ static void a_waiting_reader_is_not_overtaken(void **state)
     budget_release(&large);
 }
 
+static void a_changed_limit_applies_at_once(void **state)
+{
+    struct reservation held = { .user = BUDGET_QUERIES, 100 }, next = held;
+
+    assert_true(budget_try(&held));
+    budget_set_limit(400);
+    assert_true(budget_take_shortage());
+    assert_false(budget_try(&next));
+    assert_int_equal(budget_check(0), BUDGET_SHORT);
+    budget_set_limit(1600);
+    assert_true(budget_try(&next));
+    budget_release(&held);
+    budget_release(&next);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -131,6 +146,7 @@ int main(void)
         cmocka_unit_test_setup(one_job_proceeds_whatever_its_estimate, set_up),
         cmocka_unit_test_setup(readers_give_up_before_jobs, set_up),
         cmocka_unit_test_setup(a_waiting_reader_is_not_overtaken, set_up),
+        cmocka_unit_test_setup(a_changed_limit_applies_at_once, set_up),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

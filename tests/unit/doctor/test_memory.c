@@ -59,11 +59,22 @@ static void put(const char *name, const char *text)
     fclose(f);
 }
 
-static uint64_t found(const char *what)
+static struct memory_limit limit_of_defaults(void)
 {
     struct memory_limit l;
+    struct config c;
 
-    memory_limit(root, &l);
+    assert_int_equal(config_init_defaults(&c), 0);
+    c.ingest.workers = 1;
+    memory_limit(root, &c, &l);
+    config_fini(&c);
+    return l;
+}
+
+static uint64_t found(const char *what)
+{
+    const struct memory_limit l = limit_of_defaults();
+
     if (strstr(l.what, what) == NULL)
         fail_msg("%s instead of %s", l.what, what);
     return l.bytes;
@@ -73,8 +84,6 @@ static uint64_t found(const char *what)
 
 static void a_service_has_its_own_limit_or_one_above_it(void **state)
 {
-    struct memory_limit l;
-
     put("/proc/self/mountinfo", "22 1 254:0 / / rw - ext4 /dev/vda rw\n" V2_MOUNT);
     put("/proc/self/cgroup", "0::/system.slice/sluiced.service\n");
     put("/sys/fs/cgroup/system.slice/sluiced.service/memory.max", "max\n");
@@ -84,8 +93,12 @@ static void a_service_has_its_own_limit_or_one_above_it(void **state)
     put("/sys/fs/cgroup/system.slice/sluiced.service/memory.max", "33554432\n");
     put("/sys/fs/cgroup/system.slice/sluiced.service/memory.swap.max", "0\n");
     assert_int_equal(found("/sluiced.service/memory.max"), 32 * MIB);
-    memory_limit(root, &l);
-    assert_int_equal(l.swap, 0);
+    assert_int_equal(limit_of_defaults().grace_bytes, 0);
+    put("/sys/fs/cgroup/system.slice/memory.high", "25165824\n");
+    assert_int_equal(found("/system.slice/memory.high"), 24 * MIB);
+    assert_int_equal(limit_of_defaults().grace_bytes, 8 * MIB);
+    put("/sys/fs/cgroup/system.slice/sluiced.service/memory.high", "0\n");
+    assert_int_equal(found("/sluiced.service/memory.high"), 1);
 }
 
 static void a_container_sees_its_group_as_the_root(void **state)
@@ -116,6 +129,8 @@ static void version_1_in_a_container_has_the_hosts_path(void **state)
     put("/sys/fs/cgroup/memory/memory.limit_in_bytes", "33554432\n");
     put("/sys/fs/cgroup/memory/memory.memsw.limit_in_bytes", "33554432\n");
     assert_int_equal(found("/cgroup/memory/memory.limit_in_bytes"), 32 * MIB);
+    put("/sys/fs/cgroup/memory/memory.stat", "rss 1\nhierarchical_memory_limit 16777216\n");
+    assert_int_equal(found("/cgroup/memory/memory.stat"), 16 * MIB);
 }
 
 static void what_is_no_limit_is_none(void **state)
@@ -151,9 +166,9 @@ static void what_does_not_fit_is_refused_with_settings_that_do(void **state)
     limit.bytes -= limit.bytes / 10; /* the advice leaves a reserve */
     assert_int_equal(memory_check(&c, &limit, sentence), 0);
     limit.bytes = 128 * MIB;
-    /* Swap keeps it alive, if slowly. */
+    /* Swap lets the node start, but it still has to lower its keys. */
     c.dedupe.memory_bytes_max = 256 * MIB;
-    limit.swap = 128 * MIB;
+    limit.grace_bytes = 4096 * MIB;
     assert_int_equal(memory_check(&c, &limit, sentence), 1);
     limit = (struct memory_limit){ .bytes = 200 * MIB };
     assert_int_equal(memory_check(&c, &limit, sentence), 1);
@@ -264,6 +279,34 @@ static void the_plan_lowers_caches_first_and_never_segments(void **state)
     assert_true(c->log.segment_bytes == 64 * MIB && c->archive.pack_bytes == 64 * MIB);
 }
 
+static void a_soft_limit_of_version_1_counts_as_far_as_the_node_can_work(void **state)
+{
+    struct memory_plan plan;
+
+    put("/proc/self/mountinfo", "34 24 0:29 / /memory rw - cgroup cgroup rw,memory\n");
+    put("/proc/self/cgroup", "4:memory:/task/node\n");
+    put("/memory/task/memory.soft_limit_in_bytes", "268435456\n");
+    assert_int_equal(found("/task/memory.soft_limit_in_bytes"), 256 * MIB);
+    assert_false(limit_of_defaults().exceeds_soft);
+    put("/memory/task/node/memory.soft_limit_in_bytes", "0\n");
+    (void)planned("ingest: {workers: 1}", found("/node/memory.soft_limit_in_bytes") / MIB, &plan);
+    assert_true(memory_plan_fits(&plan) && limit_of_defaults().exceeds_soft);
+    put("/memory/task/memory.limit_in_bytes", "33554432\n");
+    assert_int_equal(found("/task/memory.limit_in_bytes"), 32 * MIB);
+}
+
+static void a_plan_holds_until_a_restart_would_make_the_node_smaller(void **state)
+{
+    struct memory_plan plan;
+    const struct config *c = planned("ingest: {workers: 1}", 65536, &plan);
+
+    assert_true(memory_plan_holds(&plan, c, 8192 * MIB));
+    assert_false(memory_plan_holds(&plan, c, 640 * MIB));
+    c = planned("ingest: {workers: 1}", 640, &plan);
+    assert_true(memory_plan_holds(&plan, c, 640 * MIB) && memory_plan_holds(&plan, c, 2048 * MIB));
+    assert_false(memory_plan_holds(&plan, c, 512 * MIB));
+}
+
 /* Only the core that this thread may use has the given idle time. The next one has more. */
 static struct cores_sample sample_at(const struct cores *c, unsigned second, long idle_ticks)
 {
@@ -320,6 +363,8 @@ int main(void)
         TEST(rings_that_give_way_count_as_small_ones),
         TEST(a_feed_counts_with_its_window_and_its_held_copies),
         TEST(the_plan_lowers_caches_first_and_never_segments),
+        TEST(a_soft_limit_of_version_1_counts_as_far_as_the_node_can_work),
+        TEST(a_plan_holds_until_a_restart_would_make_the_node_smaller),
         TEST(the_log_cache_is_small_on_a_small_node),
         TEST(the_pool_takes_only_spare_cores_and_memory),
     };

@@ -17,6 +17,7 @@
 #define JOB_FREE_PARTS 16u         /* jobs fail when only one such part of the limit is free */
 
 static struct budget_config config;
+static _Atomic uint64_t limit_bytes; /* the current one; `config` has that of the start */
 static _Atomic uint64_t measured_bytes, measure_ns, trim_ns, short_ns, refusals[BUDGET_USERS];
 static _Atomic bool has_shortage;
 static _Thread_local const struct reservation *entered;
@@ -31,12 +32,13 @@ void budget_start(const struct budget_config *c)
 {
     assert(jobs_bytes + readers_bytes == 0 && (c->limit_bytes == 0 || c->measure != NULL));
     config = *c;
+    limit_bytes = c->limit_bytes;
     measure_ns = 0;
 }
 
-static bool is_on(void) { return config.limit_bytes > 0; }
+static bool is_on(void) { return limit_bytes > 0; }
 static bool is_reader(enum budget_user user) { return user >= BUDGET_QUERIES; }
-static uint64_t usable(void) { return budget_usable(config.limit_bytes); }
+static uint64_t usable(void) { return budget_usable(limit_bytes); }
 
 bool budget_is_tight(void) { return config.is_tight; }
 uint64_t budget_index_bytes(void) { return config.index_bytes; }
@@ -57,8 +59,8 @@ const char *budget_user_name(enum budget_user user)
 
 static uint64_t measure_now(void)
 {
-    const uint64_t bytes = config.measure();
-    const uint64_t safe_ms = (usable() - MIN(bytes, usable())) / GROWTH_PER_MS;
+    const uint64_t bytes = config.measure(), bytes_max = usable();
+    const uint64_t safe_ms = (bytes_max - MIN(bytes, bytes_max)) / GROWTH_PER_MS;
 
     measured_bytes = bytes;
     measure_ns = clock_monotonic_ns() + MIN(MAX(safe_ms, 1), MEASURE_MS_MAX) * NS_PER_MS;
@@ -86,6 +88,18 @@ static void note_shortage(void)
         jobs_hurry("burst");
 }
 
+void budget_set_limit(uint64_t bytes)
+{
+    assert(is_on() && bytes > 0);
+    pthread_mutex_lock(&lock);
+    limit_bytes = bytes;
+    pthread_mutex_unlock(&lock);
+    if (measure_now() > usable()) {
+        trim();
+        note_shortage();
+    }
+}
+
 void budget_count_refusal(enum budget_user user)
 {
     assert(user < BUDGET_USERS);
@@ -101,8 +115,8 @@ bool budget_is_spent(uint64_t more_bytes)
 int budget_check(uint64_t more_bytes)
 {
     const enum budget_user user = entered != NULL ? entered->user : BUDGET_INDEX;
-    const uint64_t bytes_max =
-        is_reader(user) ? usable() : config.limit_bytes - config.limit_bytes / JOB_FREE_PARTS;
+    const uint64_t limit = limit_bytes;
+    const uint64_t bytes_max = is_reader(user) ? usable() : limit - limit / JOB_FREE_PARTS;
 
     if (!is_on() || measure_lately() + more_bytes <= bytes_max)
         return 0;
@@ -134,8 +148,7 @@ static bool fits(const struct reservation *r)
     if (MAX(jobs_bytes, config.job_bytes) + readers_bytes + r->bytes <= budget)
         return true;
     return used + r->bytes <= usable() &&
-           (use[r->user].tasks == 0 ||
-            readers_bytes + r->bytes <= config.limit_bytes / READER_PARTS);
+           (use[r->user].tasks == 0 || readers_bytes + r->bytes <= limit_bytes / READER_PARTS);
 }
 
 /* All jobs share one queue, and each kind of reader has its own. */
@@ -286,7 +299,7 @@ void budget_release(struct reservation *r)
 
 void budget_status(struct budget_status *ret)
 {
-    *ret = (struct budget_status){ .limit_bytes = config.limit_bytes, .short_ns = short_ns };
+    *ret = (struct budget_status){ .limit_bytes = limit_bytes, .short_ns = short_ns };
     if (!is_on())
         return;
     pthread_mutex_lock(&lock);

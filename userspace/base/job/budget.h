@@ -65,6 +65,9 @@ static inline uint64_t budget_usable(uint64_t limit) { return limit - limit / 10
 
 /* Call it while no other thread uses the budget. */
 void budget_start(const struct budget_config *config);
+/* Replaces the limit of a started budget. Tasks keep their reservations, but budget_check() may end
+ * them. */
+void budget_set_limit(uint64_t bytes);
 bool budget_is_tight(void);
 uint64_t budget_index_bytes(void);
 const char *budget_user_name(enum budget_user user);

@@ -23,6 +23,8 @@ _Static_assert(BUDGET_USERS <= pb_arraysize(sluice_v1_MemoryStatus, users) &&
                "the status has room");
 
 static struct memory_plan plan;
+static struct memory_limit followed; /* the budget's limit; only the main thread uses it */
+static _Atomic bool is_below_plan, exceeds_soft; /* of that limit, for the status */
 static int statm = -1; /* stays open, so that a node without free descriptors can measure */
 
 /* The resident pages without those of files: proc_pid_statm(5). Returns 0 if they are unknown. */
@@ -42,30 +44,57 @@ extern void __sanitizer_set_report_path(const char *path) __attribute__((weak));
 
 void pipeline_memory_start(struct config *c)
 {
-    struct memory_limit limit;
-
-    memory_limit_of(c, &limit);
-    memory_plan(c, memory_with_swap(&limit), &plan);
+    memory_limit_of(c, &followed);
+    exceeds_soft = followed.exceeds_soft;
+    memory_plan(c, followed.bytes, &plan);
     if (__sanitizer_set_report_path == NULL) /* a sanitizer's own memory must not count */
         statm = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
     plan.budget.measure = measure;
     budget_start(&plan.budget);
-    arenas_limit(c, limit.bytes);
+    arenas_limit(c, followed.bytes);
     for (const struct lowered_key *k = plan.lowered; k < plan.lowered + plan.lowered_n; k++)
         report_info("memory_fitted",
                     "%s is %" PRIu64 " in place of %" PRIu64 ", to fit into %" PRIu64 " MiB",
                     k->key, k->effective, k->configured, plan.budget.limit_bytes >> 20);
 }
 
+void pipeline_memory_follow(const struct config *c)
+{
+    struct memory_limit now;
+
+    memory_limit_of(c, &now);
+    if (followed.has_cgroup && !now.has_cgroup)
+        return; /* a lack of descriptors must not lift the limit */
+    exceeds_soft = now.exceeds_soft;
+    if (now.bytes != followed.bytes) {
+        report_info("memory_limit",
+                    "the memory limit has changed from %" PRIu64 " to %" PRIu64 " MiB (%s)",
+                    followed.bytes >> 20, now.bytes >> 20, now.what);
+        is_below_plan = !memory_plan_holds(&plan, c, now.bytes);
+        budget_set_limit(now.bytes);
+    }
+    followed = now;
+}
+
 static void add_shortage(const struct budget_status *b, struct status_list *list)
 {
     char note[STATUS_NOTE_BYTES];
 
-    if (!memory_plan_fits(&plan))
+    if (is_below_plan)
+        snprintf(note, sizeof note,
+                 "the memory limit has fallen to %" PRIu64 " MiB, but the node was sized for "
+                 "%" PRIu64 " MiB: raise the limit, or restart the node so that it uses less",
+                 b->limit_bytes >> 20, plan.budget.limit_bytes >> 20);
+    else if (b->limit_bytes < plan.least_bytes)
         snprintf(note, sizeof note,
                  "%" PRIu64 " MiB of memory may be too little to index or archive a full segment: "
                  "give the node %" PRIu64 " MiB, or lower log.segment_bytes and archive.pack_bytes",
-                 b->limit_bytes >> 20, (plan.least_bytes + plan.least_bytes / 32) >> 20);
+                 b->limit_bytes >> 20, memory_plan_advice(&plan) >> 20);
+    else if (exceeds_soft)
+        snprintf(note, sizeof note,
+                 "the node needs at least %" PRIu64 " MiB of memory, which is above its cgroup's "
+                 "soft limit: raise or remove memory.soft_limit_in_bytes, and restart the node",
+                 b->limit_bytes >> 20);
     else if (b->bytes == 0)
         snprintf(note, sizeof note,
                  "symbols, connections and caches leave jobs and readers none of the node's "

@@ -13,6 +13,9 @@ struct pipeline;
 
 /* Lowers the keys of the configuration that do not fit into the node's memory. */
 void pipeline_memory_start(struct config *c);
+/* Reads the limits again, and passes a change on to the budget. The main thread calls this once a
+ * second, with the configuration that pipeline_memory_start() has lowered. */
+void pipeline_memory_follow(const struct config *c);
 /* Adds the budget to the status, and a note for each problem with memory. */
 void pipeline_memory_status(const struct pipeline *p, struct status_list *list);
 
