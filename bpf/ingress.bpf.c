@@ -321,6 +321,7 @@ static __always_inline int deliver(struct passage *g, __u32 class)
 
     if (!g->facts.defer && bpf_redirect_map(&sockets, at, XDP_PASS) == XDP_REDIRECT) {
         g->count->redirected[class & (XDP_CLASSES - 1)]++;
+        stamp_write(g->ctx, at);
         return XDP_REDIRECT;
     }
     if (g->facts.defer && g->ctx->rx_queue_index < i->queues)

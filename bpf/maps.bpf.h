@@ -10,6 +10,7 @@
 #include <bpf/bpf_helpers.h>
 
 #include "shared.h"
+#include "stamp.h"
 
 struct {
     __uint(type, BPF_MAP_TYPE_ARRAY);
@@ -51,6 +52,14 @@ struct {
     __type(key, __u32);
     __type(value, struct policy_cells);
 } cells SEC(".maps");
+
+/* For each queue of each interface. Only the program uses it. */
+struct {
+    __uint(type, BPF_MAP_TYPE_ARRAY);
+    __uint(max_entries, (XDP_INTERFACES_MAX * XDP_QUEUES_MAX));
+    __type(key, __u32);
+    __type(value, struct stamp_counter);
+} stamps SEC(".maps");
 
 struct {
     __uint(type, BPF_MAP_TYPE_LRU_HASH);

@@ -4,7 +4,8 @@
  * IP options, of a flow that this CPU has let in before, under a policy that has no state for it.
  *
  * It gives the verdict and the counts that ingress.bpf.c would give, or QUICK_NO before it has
- * changed anything. It keeps the packet's fields in registers, and calls only the redirection.
+ * changed anything. It keeps the packet's fields in registers, and calls only the redirection and
+ * the clock.
  */
 #ifndef SLUICE_BPF_QUICK_H
 #define SLUICE_BPF_QUICK_H
@@ -13,6 +14,7 @@
 
 #include "packet.h"
 #include "policy.h"
+#include "stamp.h"
 
 #define QUICK_NO     (-1)
 #define QUICK_FIELDS 12u
@@ -43,6 +45,20 @@ static __always_inline int fits_ring(const struct xdp_md *ctx, const struct xdp_
     OPAQUE(bytes);
     OPAQUE(metadata);
     return ctx->rx_queue_index < i->queues && bytes <= i->frame_bytes_max && metadata <= 0;
+}
+
+/* Writes the stamp of stamp.h into a frame that was redirected to this socket. A frame that goes to
+ * the kernel must keep its source address. */
+static __always_inline void stamp_write(const struct xdp_md *ctx, __u32 socket)
+{
+    struct stamp_counter *counter = (struct stamp_counter *)lookup(&stamps, socket / XDP_CLASSES);
+    const __u64 stamp = stamp_make(bpf_ktime_get_tai_ns(), counter ? counter->next++ : 0);
+    __u8 *to = (__u8 *)(long)ctx->data + STAMP_OFFSET;
+
+    if (unlikely(to + STAMP_BYTES > (const __u8 *)(long)ctx->data_end))
+        return; /* cannot be: for the verifier */
+    *(__u16 *)(void *)to = (__u16)stamp;
+    *(__u32 *)(void *)(to + 2) = (__u32)(stamp >> 16);
 }
 
 /* --- flows --------------------------------------------------------------------------------------
@@ -153,8 +169,8 @@ static __always_inline int quick_flow(struct xdp_cpu *cpu, const struct xdp_cont
 }
 
 /* Counts the datagram, and gives it to its ring or drops it. */
-static __always_inline int quick_verdict(struct xdp_counters *count, __u32 socket, __u64 type,
-                                         __u64 bytes, __u64 reason)
+static __always_inline int quick_verdict(const struct xdp_md *ctx, struct xdp_counters *count,
+                                         __u32 socket, __u64 type, __u64 bytes, __u64 reason)
 {
     count->arrived++;
     count->bytes += bytes;
@@ -170,6 +186,7 @@ static __always_inline int quick_verdict(struct xdp_counters *count, __u32 socke
     }
     OPAQUE(socket);
     count->redirected[socket & (XDP_CLASSES - 1)]++;
+    stamp_write(ctx, socket);
     return XDP_REDIRECT;
 }
 
@@ -226,7 +243,7 @@ static __always_inline int quick_ip(struct xdp_md *ctx, const __u8 *mac, const _
         if (reason == REASON_NONE) /* it is sampled, or has a rate */
             return QUICK_NO;
     }
-    return quick_verdict(&cpu->count,
+    return quick_verdict(ctx, &cpu->count,
                          socket_index((__u32)i, ctx->rx_queue_index & (XDP_QUEUES_MAX - 1),
                                       policy->type[type].class & (XDP_CLASSES - 1)),
                          type, bytes, (__u32)reason);

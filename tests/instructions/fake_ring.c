@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "tests/instructions/wrap.h"
 
 #define ENTRIES     1024u
@@ -183,7 +184,12 @@ size_t fake_ring_receive(int fd, const uint8_t *data, size_t bytes)
 void fake_ring_datagram(const uint8_t *data, size_t bytes)
 {
     const struct sockaddr_in from = { AF_INET, htons(4000), { htonl(INADDR_LOOPBACK) }, { 0 } };
+    const struct timespec arrival = clock_timespec(clock_unix_ns());
+    const struct cmsghdr control = { .cmsg_len = CMSG_LEN(sizeof arrival),
+                                     .cmsg_level = SOL_SOCKET,
+                                     .cmsg_type = SCM_TIMESTAMPNS };
     const struct io_uring_recvmsg_out out = { .namelen = sizeof from,
+                                              .controllen = CMSG_SPACE(sizeof arrival),
                                               .payloadlen = (uint32_t)bytes };
     const struct io_uring_sqe *s = waiting_for(IORING_OP_RECVMSG, -1);
     const struct msghdr *m = (const void *)(uintptr_t)s->addr;
@@ -193,6 +199,8 @@ void fake_ring_datagram(const uint8_t *data, size_t bytes)
 
     assert(at + bytes <= b.len);
     memcpy(mempcpy(to, &out, sizeof out), &from, sizeof from);
+    memcpy(mempcpy(to + sizeof out + m->msg_namelen, &control, sizeof control), &arrival,
+           sizeof arrival);
     memcpy(to + at, data, bytes);
     complete(s, at + bytes, buffer_flags(b) | IORING_CQE_F_MORE);
 }

@@ -72,7 +72,7 @@ void line_receive(struct line *l, size_t i, const void *data, size_t bytes, uint
     if (i == 0) /* for stages that run without stages_run() */
         l->stages.stage_start_ns = clock_monotonic_ns();
     l->ev[i].raw = (struct slice){ data, (uint32_t)bytes };
-    l->ev[i].receive_time_ns = time_ns + NS_PER_MS;
+    l->ev[i].receive_time_ns = l->stages.now_unix_ns = time_ns + NS_PER_MS;
     l->ev[i].request = REQUEST_NONE;
     l->ev[i].position = (uint16_t)i;
     l->ev[i].decided = false;

@@ -150,28 +150,34 @@ static void refused_events_leave_exceptions_where_somebody_waits(void **state)
     assert_true(line_balances(l));
 }
 
-static void the_receive_time_is_clamped_to_what_a_descriptor_holds(void **state)
+/* Runs four events that were received so long after the first, and compares their stored times. */
+static void expect_times(struct line *l, const int64_t received[4], const int64_t stored[4])
 {
-    static const int64_t delta[] = {
-        0, -5, UINT32_MAX - 1ll, UINT32_MAX, UINT32_MAX + 1ll, INT64_MAX / 4
-    };
-    static const uint32_t stored[] = { 0, 0, UINT32_MAX - 1, UINT32_MAX, UINT32_MAX, UINT32_MAX };
-    struct line *l = *state;
-    uint64_t first;
-
-    line_set(l, "skew.past_ms", "31622400000");
-    for (size_t i = 0; i < 6; i++) {
+    line_reset(l);
+    for (size_t i = 0; i < 4; i++) {
         make(l, i, (struct sample){ .type = 1, .n = i });
-        first = l->ev[0].receive_time_ns;
+        l->ev[i].receive_time_ns = SAMPLE_TIME_NS + (uint64_t)received[i];
     }
-    assert_int_equal(decode_run(&l->stages, l->ev, 6), 6);
-    assert_int_equal(validate_run(&l->stages, l->ev, 6), 6);
-    assert_int_equal(enrich_run(&l->stages, l->ev, 6), 6);
-    for (size_t i = 0; i < 6; i++)
-        l->ev[i].receive_time_ns = first + (uint64_t)delta[i];
-    assert_int_equal(batch_run(&l->stages, l->ev, 6), 6);
-    for (size_t i = 0; i < 6; i++)
-        assert_int_equal(l->block.desc[i].receive_delta_ns, stored[i]);
+    assert_int_equal(stages_run(&l->stages, l->ev, 4), 4);
+    for (size_t i = 0; i < 4; i++)
+        assert_int_equal(l->block.receive_time_ns + l->block.desc[i].receive_delta_ns,
+                         SAMPLE_TIME_NS + (uint64_t)stored[i]);
+}
+
+static void receive_times_are_exact_in_any_order(void **state)
+{
+    const int64_t times[] = { 0, -5, UINT32_MAX - 9ll, -9 };
+
+    expect_times(*state, times, times);
+}
+
+/* A day is also beyond skew.future_ms, which is not measured from the time of arrival. */
+static void of_receive_times_that_do_not_fit_the_earliest_become_later(void **state)
+{
+    const int64_t day = 86400 * NS_PER_S, span = BATCH_SPAN_NS;
+
+    expect_times(*state, (int64_t[]){ 0, -day, 7, -3 }, (int64_t[]){ 0, -span, 7, -3 });
+    expect_times(*state, (int64_t[]){ -day, 1 - day, 0, 7 }, (int64_t[]){ -span, -span, 0, 7 });
 }
 
 static void a_block_takes_events_to_its_last(void **state)
@@ -270,8 +276,8 @@ static void every_stage_is_timed_and_counted(void **state)
     make(l, 0, (struct sample){ .type = 1 });
     make(l, 1, (struct sample){ .type = 1 });
     make(l, 2, (struct sample){ .type = 1 });
-    sample[0][0] = 0x0b;          /* decode refuses it */
-    l->ev[1].receive_time_ns = 1; /* validate refuses it */
+    sample[0][0] = 0x0b;    /* decode refuses it */
+    l->ev[1].raw.bytes = 2; /* validate refuses it */
     assert_int_equal(stages_run(&l->stages, l->ev, 3), 1);
     assert_int_equal(l->ledger.stage_events[STAGE_DECODE], 3);
     assert_int_equal(l->ledger.stage_events[STAGE_VALIDATE], 2);
@@ -310,7 +316,8 @@ int main(void)
         TEST(an_assigned_id_is_appended_as_the_field),
         TEST(what_is_stored_can_be_sent_again),
         TEST(refused_events_leave_exceptions_where_somebody_waits),
-        TEST(the_receive_time_is_clamped_to_what_a_descriptor_holds),
+        TEST(receive_times_are_exact_in_any_order),
+        TEST(of_receive_times_that_do_not_fit_the_earliest_become_later),
         TEST(a_block_takes_events_to_its_last),
         TEST(a_batch_out_of_time_refuses_the_rest_and_says_so),
         TEST(the_ledger_balances_whatever_comes),

@@ -9,9 +9,12 @@
 #include <stdint.h>
 #include <cmocka.h>
 
+#include <linux/sockios.h>
+#include <poll.h>
 #include <semaphore.h>
 #include <stdatomic.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 #include "tests/lib/ingest_rig.h"
@@ -36,6 +39,7 @@ static void send_events(int fd, unsigned type, unsigned n)
 struct order {
     _Atomic uint32_t n;
     uint8_t type[4096];
+    uint64_t receive_time_ns[4096];
 };
 
 static void note_order(void *arg, const struct block *b)
@@ -45,6 +49,8 @@ static void note_order(void *arg, const struct block *b)
 
     assert_true(n + b->events <= sizeof o->type);
     memcpy(o->type + n, b->type, b->events);
+    for (uint32_t i = 0; i < b->events; i++)
+        o->receive_time_ns[n + i] = b->receive_time_ns + b->desc[i].receive_delta_ns;
     atomic_store(&o->n, n + b->events);
 }
 
@@ -67,6 +73,62 @@ static unsigned fill_blocks(struct rig *r, int fd)
         assert_true(sent < 1000);
     } while (r->snap.ledger.datagrams_seen == sent);
     return sent;
+}
+
+/* Linux begins to stamp packets a moment after the first socket has asked for it. Until then, a
+ * datagram gets the time at which it is read. */
+static void wait_for_kernel_stamps(void)
+{
+    struct sockaddr_in self = { .sin_family = AF_INET, .sin_addr = { htonl(INADDR_LOOPBACK) } };
+    struct pollfd p = { .fd = socket(AF_INET, SOCK_DGRAM, 0), .events = POLLIN };
+    socklen_t bytes = sizeof self;
+    uint64_t deadline = 0, arrived_ns;
+    struct timespec stamp;
+
+    assert_int_equal(bind(p.fd, (void *)&self, bytes), 0);
+    assert_int_equal(getsockname(p.fd, (void *)&self, &bytes), 0);
+    assert_int_equal(ioctl(p.fd, SIOCGSTAMPNS, &stamp), -1); /* asks for stamps */
+    do {
+        assert_true(rig_wait_more(&deadline));
+        assert_int_equal(sendto(p.fd, "", 0, 0, (void *)&self, bytes), 0);
+        assert_int_equal(poll(&p, 1, RIG_DEADLINE_S * 1000), 1);
+        arrived_ns = clock_unix_ns();
+        assert_int_equal(recv(p.fd, NULL, 0, 0), 0);
+        assert_int_equal(ioctl(p.fd, SIOCGSTAMPNS, &stamp), 0);
+    } while ((uint64_t)stamp.tv_sec * NS_PER_S + (uint64_t)stamp.tv_nsec > arrived_ns);
+    close(p.fd);
+}
+
+/* All datagrams wait in the socket before the worker's first turn. */
+static void without_a_backlog_datagrams_keep_their_order_and_times_of_arrival(void **state)
+{
+    enum { N = 40 };
+    static struct order order;
+    uint64_t sent_ns[N], started_ns;
+    struct rig r;
+    int fd;
+
+    (void)state;
+    rig_init(&r);
+    rig_open(&r);
+    r.cluster.seen = note_order;
+    r.cluster.arg = &order;
+    fd = rig_udp(&r, false);
+    wait_for_kernel_stamps();
+    for (unsigned i = 0; i < N; i++) {
+        sent_ns[i] = clock_unix_ns();
+        send_events(fd, i % 2 ? TRADE : QUOTE, 1);
+    }
+    wait_for_kernel_stamps(); /* its datagram comes after ours, so ours have arrived */
+    started_ns = clock_unix_ns();
+    rig_start(&r);
+    RIG_WAIT(&r, l->committed[TRADE] + l->committed[QUOTE] == N);
+    for (unsigned i = 0; i < N; i++) {
+        assert_int_equal(order.type[i], i % 2 ? TRADE : QUOTE);
+        assert_in_range(order.receive_time_ns[i], sent_ns[i], started_ns);
+    }
+    close(fd);
+    rig_close(&r);
 }
 
 static void a_higher_class_that_came_later_goes_first(void **state)
@@ -340,6 +402,7 @@ static void a_source_over_its_rate_uses_up_nobody_elses(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(without_a_backlog_datagrams_keep_their_order_and_times_of_arrival),
         cmocka_unit_test(a_higher_class_that_came_later_goes_first),
         cmocka_unit_test(a_lower_class_has_its_turn_while_a_higher_one_fills_every_block),
         cmocka_unit_test(a_batch_is_dropped_whole_only_if_nobody_waits_and_nothing_in_it_is_taken),

@@ -26,6 +26,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 
 #include "base/alloc.h"
 #include "base/clock.h"
@@ -51,7 +52,6 @@
 #define CLASS_RESERVE_PARTS 16u /* a class leaves one such part of the blocks to each higher one */
 #define DATAGRAMS_RECENT_NS NS_PER_S
 #define STALL_NS            (500 * NS_PER_MS)
-#define OPEN_NS_MAX         (4 * NS_PER_S) /* block_desc.receive_delta_ns ends at 4.29 s */
 
 static uint32_t block_number(const struct worker *w, const struct block *b)
 {
@@ -254,6 +254,31 @@ static void hand_over(struct worker *w)
     fill_submit(w, b);
 }
 
+static uint64_t receive_time_ns(const struct worker *w)
+{
+    return w->blocks->arrival_ns ?: w->now_unix_ns;
+}
+
+/* Adds the request's receive time to those of the open block. Returns false if they are too far
+ * apart, as after a long stall, and the request should begin a new block. Exact times are not worth
+ * a lost event or a slow receipt: if blocks are short or a flood is limited, the request stays in
+ * the open block, and the oldest datagrams get later times. */
+static bool open_add_time(struct worker *w)
+{
+    struct blocks *s = w->blocks;
+
+    s->open_earliest_ns = MIN(s->open_earliest_ns, receive_time_ns(w));
+    s->open_latest_ns = MAX(s->open_latest_ns, receive_time_ns(w));
+    if (s->open_latest_ns - s->open_earliest_ns <= BATCH_SPAN_NS)
+        return true;
+    if (s->free_n >= s->n / 2 && w->flood->interval_ns == 0)
+        return false;
+    s->open_earliest_ns = s->open_latest_ns - BATCH_SPAN_NS;
+    if (s->arrival_ns != 0) /* spares batch_place_time() a pass over the block for each event */
+        s->arrival_ns = MAX(s->arrival_ns, s->open_earliest_ns);
+    return true;
+}
+
 enum admit admit_request(struct worker *w, uint32_t n, uint32_t event_bytes, bool answered)
 {
     if (w->stages.open && w->stages.open->fence == w->blocks->fence) {
@@ -261,7 +286,9 @@ enum admit admit_request(struct worker *w, uint32_t n, uint32_t event_bytes, boo
 
         f.events += w->blocks->run_n;
         f.bytes += w->blocks->run_bytes;
-        if (fill_fits(w, f, n, event_bytes, answered))
+        const bool is_added = fill_fits(w, f, n, event_bytes, answered) && open_add_time(w);
+
+        if (is_added)
             return ADMIT_OK;
     }
     if (!fill_fits(w, fill_none(), n, event_bytes, answered))
@@ -274,6 +301,7 @@ enum admit admit_request(struct worker *w, uint32_t n, uint32_t event_bytes, boo
     if (!w->stages.open && !open_take(w))
         return ADMIT_WAIT;
     w->stages.open->fence = w->blocks->fence;
+    w->blocks->open_earliest_ns = w->blocks->open_latest_ns = receive_time_ns(w);
     return ADMIT_OK;
 }
 
@@ -286,7 +314,7 @@ static uint32_t run_add(struct worker *w, struct slice raw, uint16_t request, ui
 
     s->run_origin[s->run_n - 1] = w->origin;
     ev->raw = raw;
-    ev->receive_time_ns = w->now_unix_ns;
+    ev->receive_time_ns = receive_time_ns(w);
     ev->request = request;
     ev->position = position;
     ev->decided = decided;
@@ -444,7 +472,7 @@ static uint64_t open_ready_ns(const struct worker *w)
     if (!open_is_used(w))
         return UINT64_MAX;
     if (w->blocks->at_cluster >= half_of_blocks(w->blocks))
-        return datagram_queue_is_on(w) ? w->stages.open->opened_ns + OPEN_NS_MAX : UINT64_MAX;
+        return datagram_queue_is_on(w) ? w->stages.open->opened_ns + BATCH_SPAN_NS : UINT64_MAX;
     old_ns = w->stages.open->opened_ns + w->config->pipeline.block_age_us_max * NS_PER_US;
     wanted_ns = open_wanted_ns(w);
     return wanted_ns < old_ns ? wanted_ns : old_ns;

@@ -38,7 +38,9 @@ struct blocks {
     struct origin run_origin[EVENTS_RUN_MAX];
     uint32_t run_n, run_bytes;
     uint64_t fence; /* of the request that asks for room: a block has requests with one fence */
-    struct slice slices[BATCH_EVENTS_MAX]; /* of the current request */
+    uint64_t arrival_ns; /* of that request if it is a datagram; 0: it gets the turn's Unix time */
+    uint64_t open_earliest_ns, open_latest_ns; /* the receive times of the open block's requests */
+    struct slice slices[BATCH_EVENTS_MAX];     /* of the current request */
 };
 
 int blocks_open(struct worker *w, char error[256]);

@@ -146,17 +146,16 @@ static struct block *find_room(struct worker *w, uint32_t events, uint32_t bytes
 static void copy_event(struct block *to, const struct block *from, uint32_t i, uint16_t request)
 {
     const uint64_t ns = from->receive_time_ns + from->desc[i].receive_delta_ns;
+    const uint32_t delta_ns = batch_place_time(to, ns);
     const uint32_t at = to->events++;
     struct block_desc *d = &to->desc[at];
 
-    if (at == 0) {
-        to->receive_time_ns = ns;
+    if (at == 0)
         to->opened_ns = from->opened_ns;
-    }
     *d = from->desc[i];
     memcpy(block_payload(to) + to->bytes, block_payload(from) + d->offset, d->bytes);
     d->offset = to->bytes;
-    d->receive_delta_ns = batch_delta_ns(to, ns);
+    d->receive_delta_ns = delta_ns;
     to->bytes += d->bytes;
     to->content[at] = from->content[i];
     to->position[at] = from->position[i];

@@ -45,6 +45,7 @@ struct block_claims {
 struct held_copy {
     struct window_ref ref;
     struct key128 hash;
+    uint64_t arrival_ns;
     struct sockaddr_in6 peer;
     uint16_t bytes;
     bool decided;
@@ -111,6 +112,7 @@ static bool hold(struct arbiter *a, const struct feed_datagram *f)
     c = (void *)(a->queue + a->tail);
     *c = (struct held_copy){ .ref = f->arrival.ref,
                              .hash = f->hash,
+                             .arrival_ns = d->arrival_ns,
                              .peer = { .sin6_family = AF_INET6, .sin6_addr = *datagram_sender(d) },
                              .bytes = (uint16_t)d->bytes.bytes,
                              .decided = d->decided };
@@ -151,6 +153,7 @@ bool arbiter_next_held(struct worker *w, struct feed_datagram *ret)
             *ret = (struct feed_datagram){
                 .datagram = { .bytes = { (const uint8_t *)(c + 1), c->bytes },
                               .peer = &c->peer,
+                              .arrival_ns = c->arrival_ns,
                               .decided = c->decided },
                 .hash = c->hash,
                 .arrival.ref = c->ref,

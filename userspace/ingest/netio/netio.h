@@ -22,6 +22,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/socket.h>
+#include <time.h>
 
 #include "base/thread/wake.h"
 
@@ -66,10 +67,10 @@ struct netio_pool {
 
 /* Room for a sender's address. The control messages behind it must be aligned to 8 bytes. */
 #define NETIO_NAME_BYTES 32u
-/* Room for the control messages SO_RXQ_OVFL, UDP_GRO and IPV6_PKTINFO. */
+/* Room for the control messages SO_TIMESTAMPNS, SO_RXQ_OVFL, UDP_GRO and IPV6_PKTINFO. */
 #define NETIO_CONTROL_BYTES                                                                        \
-    (CMSG_SPACE(sizeof(uint32_t)) + CMSG_SPACE(sizeof(int)) +                                      \
-     CMSG_SPACE(sizeof(struct in6_pktinfo)))
+    (CMSG_SPACE(sizeof(struct timespec)) + CMSG_SPACE(sizeof(uint32_t)) +                          \
+     CMSG_SPACE(sizeof(int)) + CMSG_SPACE(sizeof(struct in6_pktinfo)))
 
 /* The beginning of a buffer that NETIO_DATAGRAMS has filled. The payload follows it. */
 struct netio_datagram {

@@ -1,8 +1,11 @@
 /*
- * receive.c - takes datagrams from the driver's rings and the kernel's sockets into the pipeline,
- * in the order of their classes.
+ * receive.c - takes datagrams from the driver's rings and the kernel's sockets into the pipeline.
  *
- * Classes are served in their order, the highest first, while blocks.c has blocks for them. Other
+ * Datagrams are served in their order of arrival, until one of them has to wait: its class gets no
+ * block or is held back, or the turn is full. That begins a backlog, which ends when all queues are
+ * empty.
+ *
+ * In a backlog, the highest class is served first, while blocks.c has blocks for it. Other
  * datagrams wait in the queue of their class. So that none starves completely, a class that was not
  * served for STARVED_NS goes first for STARVED_EVENTS events. A backlog of a lower class stays in
  * its queue, within the limits of flood.h, because class 0 can overtake it only there.
@@ -12,6 +15,7 @@
  * Limits:  TURN_EVENTS_MAX events a turn.
  * Counts:  datagrams_seen, _delivered; datagram.c counts those that are dropped.
  */
+#include <assert.h>
 #include <string.h>
 
 #include "base/clock.h"
@@ -202,6 +206,7 @@ static enum admit serve_feed(struct worker *w, const struct feed_datagram *f)
     struct batch_walk walk;
 
     admit_flush(w);
+    w->blocks->arrival_ns = f->datagram.arrival_ns;
     if (walk_feed(w, &f->datagram, &walk)) {
         const struct numbered batch =
             sequence_of(w, f->datagram.bytes, walk.producer, walk.seq, true);
@@ -249,6 +254,7 @@ static enum admit serve(struct worker *w, const struct datagram *d)
         datagram_discard(w, DROP_SOURCE_DENIED, d);
         return ADMIT_OK;
     }
+    w->blocks->arrival_ns = d->arrival_ns;
     return d->bytes.data[0] != 0x08 ? serve_batch(w, d) : serve_event(w, d);
 }
 
@@ -356,6 +362,63 @@ static bool is_empty(const struct worker *w)
     return true;
 }
 
+static bool may_serve(const struct worker *w, unsigned class)
+{
+    return w->turn_events < TURN_EVENTS_MAX &&
+           (class == 0 || (blocks_allow_class(w, class) && flood_allows(w->flood, class) &&
+                           !is_delayed(w, class)));
+}
+
+/* Serves the oldest datagram until there is none. Returns false if one has to wait. */
+static bool serve_in_order(struct worker *w)
+{
+    struct oldest ring = { .arrival_ns = UINT64_MAX }, socket = udp_oldest(w);
+    struct datagram d;
+
+    for (unsigned class = 0; class < WORKER_CLASSES; class ++)
+        w->receive->class_ns[class] = w->now_ns;
+    for (;;) {
+        if (w->rings->n > 0)
+            ring = afxdp_oldest(w);
+        const bool is_ring = ring.arrival_ns < socket.arrival_ns;
+        const unsigned class = is_ring ? ring.class : socket.class;
+
+        if (!is_ring && socket.arrival_ns == UINT64_MAX)
+            return true;
+        if (!may_serve(w, class))
+            return false;
+        const bool is_valid = is_ring ? afxdp_next_oldest(w, class, &d) : udp_next(w, class, &d);
+
+        assert(is_valid || is_ring);
+        if (!is_valid)
+            continue;
+        if (serve(w, &d) == ADMIT_WAIT)
+            return false;
+        count_served(w, class, &d);
+        if (is_ring) {
+            afxdp_done(w, class);
+        } else {
+            udp_done(w, class);
+            socket = udp_oldest(w);
+        }
+    }
+}
+
+/* Returns false if there is no block left. */
+static bool serve_queues(struct worker *w)
+{
+    bool room;
+
+    if (!w->receive->has_backlog)
+        w->receive->has_backlog = !serve_in_order(w);
+    if (!w->receive->has_backlog)
+        return true;
+    room = serve_starved(w) && serve_all(w);
+    /* is_empty() does not see a flood that is held back. */
+    w->receive->has_backlog = !is_empty(w) || !flood_allows(w->flood, FLOOD_CLASS);
+    return room;
+}
+
 void receive_serve(struct worker *w)
 {
     uint64_t before = w->ledger.datagrams_delivered;
@@ -363,7 +426,10 @@ void receive_serve(struct worker *w)
 
     w->turn_events = 0;
     update_flood_window(w);
-    room = serve_held(w) && serve_starved(w) && serve_all(w);
+    if (w->rings->n > 0)
+        afxdp_turn_begin(w);
+    room = serve_held(w) && serve_queues(w);
+    w->blocks->arrival_ns = 0;
     /* Datagrams stay first until they had a block. */
     w->receive->datagrams_first =
         !room && (!w->receive->datagrams_first || w->ledger.datagrams_delivered == before);

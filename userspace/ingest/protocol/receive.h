@@ -1,5 +1,5 @@
 /*
- * receive.h - puts datagrams into blocks, by their classes.
+ * receive.h - puts datagrams into blocks, in their order of arrival or by their classes.
  */
 #ifndef SLUICE_INGEST_PROTOCOL_RECEIVE_H
 #define SLUICE_INGEST_PROTOCOL_RECEIVE_H
@@ -8,7 +8,9 @@
 
 struct receive {
     uint64_t class_ns[WORKER_CLASSES]; /* when the class was last served */
-    bool datagrams_first;              /* TCP has left them no block */
+    bool
+        has_backlog; /* a turn could not serve all datagrams, and the queues were not empty since */
+    bool datagrams_first; /* TCP has left them no block */
 };
 
 void receive_serve(struct worker *w);

@@ -11,6 +11,7 @@
  */
 #include <assert.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/protobuf/event_known.h"
@@ -35,15 +36,29 @@ static void payload_add(struct block *b, const struct event *ev)
     }
 }
 
-uint32_t batch_delta_ns(const struct block *b, uint64_t receive_time_ns)
+/* Gives b a base from which it can express this time, and returns the delta. The latest times stay
+ * exact, so no event seems to have been received before it was sent. */
+__attribute__((noinline)) static uint32_t rebase(struct block *b, uint64_t ns)
 {
-    uint64_t delta;
+    const uint64_t before_ns = b->receive_time_ns;
+    uint64_t base_ns = b->events > 0 ? MIN(before_ns, ns) : ns, latest_ns = ns;
 
-    /* Unix time may be set back between two events. */
-    if (receive_time_ns <= b->receive_time_ns)
-        return 0;
-    delta = receive_time_ns - b->receive_time_ns;
-    return delta < UINT32_MAX ? (uint32_t)delta : UINT32_MAX;
+    for (uint32_t i = 0; i < b->events; i++)
+        latest_ns = MAX(latest_ns, before_ns + b->desc[i].receive_delta_ns);
+    if (latest_ns - base_ns > UINT32_MAX)
+        base_ns = latest_ns - BATCH_SPAN_NS; /* leaves room for the next events */
+    for (struct block_desc *d = b->desc; d < b->desc + b->events; d++)
+        d->receive_delta_ns = (uint32_t)(MAX(before_ns + d->receive_delta_ns, base_ns) - base_ns);
+    b->receive_time_ns = base_ns;
+    return (uint32_t)(MAX(ns, base_ns) - base_ns);
+}
+
+uint32_t batch_place_time(struct block *b, uint64_t receive_time_ns)
+{
+    const uint64_t delta_ns = receive_time_ns - b->receive_time_ns; /* wraps if it is earlier */
+
+    return b->events > 0 && delta_ns <= UINT32_MAX ? (uint32_t)delta_ns
+                                                   : rebase(b, receive_time_ns);
 }
 
 /* Without that record, a cancel or a correction with a price would count as a trade for ever. */
@@ -54,6 +69,7 @@ static inline uint8_t arrival_of(const struct stages *s, const struct event *ev)
 
 static void event_add(const struct stages *s, struct block *b, const struct event *ev)
 {
+    const uint32_t delta_ns = batch_place_time(b, ev->receive_time_ns);
     uint32_t i = b->events;
     uint32_t bytes = ev->raw.bytes + (ev->id_assigned ? ID_FIELD_BYTES : 0);
 
@@ -61,14 +77,12 @@ static void event_add(const struct stages *s, struct block *b, const struct even
     assert(b->bytes >= sizeof(struct block_header));
     assert(b->bytes + i * sizeof(struct block_desc) + block_event_cost(bytes) <= BLOCK_PAYLOAD_MAX);
     assert(ev->type != 0 && ev->type < BLOCK_TYPES);
-    if (i == 0)
-        b->receive_time_ns = ev->receive_time_ns;
     assert(bytes <= UINT16_MAX);
     payload_add(b, ev);
     b->desc[i] = (struct block_desc){
         .key = ev->key,
         .timestamp_ns = ev->timestamp_ns,
-        .receive_delta_ns = batch_delta_ns(b, ev->receive_time_ns),
+        .receive_delta_ns = delta_ns,
         .offset = b->bytes,
         .bytes = (uint16_t)bytes,
         .type = ev->type,
@@ -104,7 +118,7 @@ __attribute__((noinline)) static void mark_if_spooled(struct stages *s, const st
 {
     struct block_desc *d = &s->open->desc[s->open->events - 1];
 
-    if (ev->request == REQUEST_NONE || ev->timestamp_ns + SPOOLED_NS > ev->receive_time_ns ||
+    if (ev->request == REQUEST_NONE || ev->timestamp_ns + SPOOLED_NS > s->now_unix_ns ||
         !block_is_timeless_quote(d, block_payload(s->open) + d->offset))
         return;
     d->session_flags |= DESC_RETRY;

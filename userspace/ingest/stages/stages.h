@@ -18,8 +18,12 @@ size_t enrich_run(struct stages *s, struct event *ev, size_t n);
  * every refused event that a request waits for. The caller has made sure that they fit. */
 size_t batch_run(struct stages *s, struct event *ev, size_t n);
 
-/* Computes desc.receive_delta_ns of an event in b that was received at that Unix time. */
-uint32_t batch_delta_ns(const struct block *b, uint64_t receive_time_ns);
+/* Receive times that are no further apart fit into one block: receive_delta_ns ends at 4.29 s. */
+#define BATCH_SPAN_NS 4000000000ull
+
+/* Returns desc.receive_delta_ns for the next event of b, which was received at that Unix time. It
+ * moves b->receive_time_ns if necessary. If the times do not fit, the earliest ones become later. */
+uint32_t batch_place_time(struct block *b, uint64_t receive_time_ns);
 
 /* Runs all four, and measures their time. Returns the number of events that entered the block. */
 size_t stages_run(struct stages *s, struct event *ev, size_t n);

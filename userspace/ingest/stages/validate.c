@@ -249,20 +249,19 @@ static bool detail_valid(const struct event *ev)
     }
 }
 
-static unsigned timestamp_check(const struct settings *c, const struct event *ev, bool history)
+static unsigned timestamp_check(const struct settings *c, const struct event *ev, uint64_t now_ns,
+                                bool history)
 {
     if (ev->timestamp_ns == 0)
         return REASON(TIMESTAMP_MISSING);
     /* Compares differences, which cannot overflow with any timestamp. */
-    if (ev->timestamp_ns > ev->receive_time_ns)
-        return ev->timestamp_ns - ev->receive_time_ns > c->skew_future_ms * NS_PER_MS
-                   ? REASON(TIMESTAMP_FUTURE)
-                   : REASON(REASON_NONE);
+    if (ev->timestamp_ns > now_ns)
+        return ev->timestamp_ns - now_ns > c->skew_future_ms * NS_PER_MS ? REASON(TIMESTAMP_FUTURE)
+                                                                         : REASON(REASON_NONE);
     if (history && ev->timestamp_ns >= HISTORY_BEGINS_NS)
         return REASON(REASON_NONE);
-    return ev->receive_time_ns - ev->timestamp_ns > c->skew_past_ms * NS_PER_MS
-               ? REASON(TIMESTAMP_PAST)
-               : REASON(REASON_NONE);
+    return now_ns - ev->timestamp_ns > c->skew_past_ms * NS_PER_MS ? REASON(TIMESTAMP_PAST)
+                                                                   : REASON(REASON_NONE);
 }
 
 static unsigned event_check(const struct stages *s, const struct event *ev)
@@ -293,7 +292,7 @@ static unsigned event_check(const struct stages *s, const struct event *ev)
         return REASON(VALUE_OUT_OF_RANGE);
     if (s->member_without_bars != 0 && event_recent_part(ev) != NULL)
         return REASON(UPGRADE_UNFINISHED);
-    return timestamp_check(c, ev, s->history);
+    return timestamp_check(c, ev, s->now_unix_ns, s->history);
 }
 
 /* May whoever sends this event write its source, and so fast? */

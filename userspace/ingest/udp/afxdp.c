@@ -20,9 +20,11 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <xdp/xsk.h>
 
 #include "base/alloc.h"
+#include "bpf/stamp.h"
 #include "ingest/core/core.h"
 #include "ingest/udp/afxdp.h"
 #include "ingest/udp/checksum.h"
@@ -51,6 +53,8 @@
  * one wakes the worker at once. */
 #define MODERATION_NS 50000u
 #define BUSY_NS       (4 * MODERATION_NS)
+/* How long a datagram waits for an earlier one of its queue to appear: oldest_after_gap(). */
+#define GAP_WAIT_NS (500 * NS_PER_US)
 
 struct class_ring {
     struct xsk_socket *socket;
@@ -75,7 +79,10 @@ struct afxdp {
     struct xsk_ring_cons completion;
     uint64_t *free; /* frames to be given to the driver at the end of the turn */
     uint32_t free_n;
-    bool timer; /* armed */
+    bool timer;           /* armed */
+    uint32_t next_number; /* in the stamp of the oldest frame, unless the kernel has dropped some */
+    uint32_t gap_number;  /* the last one that was missing ... */
+    uint64_t gap_until_ns; /* ... and the end of the wait for it, even if the clock is set back */
     struct class_ring ring[WORKER_CLASSES];
     struct packet packet; /* of the datagram that afxdp_next() returned ... */
     uint32_t parts;       /* ... and the number of its frames */
@@ -330,6 +337,7 @@ static void ring_done(struct afxdp *q, struct class_ring *r)
         q->free[q->free_n++] = xsk_ring_cons__rx_desc(&r->rx, r->at++)->addr & mask;
     r->peeked -= q->parts;
     r->done += q->parts;
+    q->next_number++;
 }
 
 /* Copies the frames of the ring's first packet into one piece. The kernel shows all of them at
@@ -372,6 +380,31 @@ static void fetch_ahead(const struct afxdp *q, const struct class_ring *r)
         __builtin_prefetch(frame + at);
 }
 
+/* The offset is a whole number of seconds, which changes when a time daemon starts and at a leap
+ * second. A thread that was stopped between two readings has to read the clocks again. */
+void afxdp_turn_begin(struct worker *w)
+{
+    uint64_t unix_ns, tai_ns = clock_read(CLOCK_TAI);
+
+    if (tai_ns - w->rings->tai_offset_ns - w->now_unix_ns < NS_PER_S / 2)
+        return;
+    do {
+        unix_ns = clock_unix_ns();
+        tai_ns = clock_read(CLOCK_TAI);
+    } while (clock_unix_ns() - unix_ns >= NS_PER_S / 2);
+    w->rings->tai_offset_ns = tai_ns - unix_ns - (tai_ns - unix_ns) % NS_PER_S;
+}
+
+/* The Unix time of a stamp. A frame may have arrived since the turn began, but a time in the future
+ * means that the stamp has wrapped, or that the clock was set back. */
+static uint64_t arrival_of(const struct worker *w, uint64_t stamp)
+{
+    const uint64_t offset_ns = w->rings->tai_offset_ns;
+    const uint64_t ns = stamp_tai_ns(stamp, w->now_unix_ns + offset_ns) - offset_ns;
+
+    return ns < w->now_unix_ns + 100 * NS_PER_MS ? ns : MIN(ns, clock_unix_ns());
+}
+
 /* Looks at the headers of the ring's first frame. The program has already checked them. */
 static bool ring_first(struct worker *w, struct afxdp *q, unsigned class, struct datagram *ret)
 {
@@ -389,6 +422,7 @@ static bool ring_first(struct worker *w, struct afxdp *q, unsigned class, struct
         *ret = (struct datagram){
             .bytes = { q->packet.udp + 8, q->packet.payload_bytes },
             .packet = &q->packet,
+            .arrival_ns = arrival_of(w, stamp_read(frame.data)),
             .ifindex = q->port->ifindex,
             .decided = q->packet.payload_bytes > 0 && q->packet.udp[8] == 0x08,
         };
@@ -425,6 +459,74 @@ bool afxdp_next(struct worker *w, unsigned class, struct datagram *ret)
         g->turn[class] = (g->turn[class] + 1) % g->n;
     }
     return false;
+}
+
+static uint64_t first_stamp(const struct afxdp *q, unsigned class)
+{
+    const struct class_ring *r = &q->ring[class];
+
+    return stamp_read(data_of(q, xsk_ring_cons__rx_desc(&r->rx, r->at)));
+}
+
+/* Finds the oldest frame if none of those in sight has the next number. The kernel publishes the
+ * rings one after the other, so the missing frame may be about to appear. If it does not within
+ * GAP_WAIT_NS, the kernel has dropped it. */
+static struct oldest oldest_after_gap(const struct worker *w, struct afxdp *q)
+{
+    struct oldest oldest = { .arrival_ns = UINT64_MAX };
+    int gap = 0;
+
+    for (unsigned c = 0; c < WORKER_CLASSES; c++) {
+        if (q->ring[c].peeked == 0)
+            continue;
+        const uint64_t stamp = first_stamp(q, c), ns = arrival_of(w, stamp);
+        const int ahead = stamp_ahead(stamp, q->next_number);
+
+        if (ns < oldest.arrival_ns || (ns == oldest.arrival_ns && ahead < gap)) {
+            oldest = (struct oldest){ ns, c };
+            gap = ahead;
+        }
+    }
+    if (gap > 0 && (q->gap_until_ns == 0 || q->gap_number != q->next_number)) {
+        q->gap_number = q->next_number;
+        q->gap_until_ns = clock_monotonic_ns() + GAP_WAIT_NS;
+    }
+    if (gap > 0 && w->now_ns < q->gap_until_ns && w->now_unix_ns < oldest.arrival_ns + GAP_WAIT_NS)
+        return (struct oldest){ .arrival_ns = UINT64_MAX };
+    q->next_number += (uint32_t)gap;
+    return oldest;
+}
+
+static struct oldest oldest_of_queue(const struct worker *w, struct afxdp *q)
+{
+    for (unsigned c = 0; c < WORKER_CLASSES; c++) {
+        if (ring_look(&q->ring[c]) && stamp_ahead(first_stamp(q, c), q->next_number) == 0)
+            return (struct oldest){ arrival_of(w, first_stamp(q, c)), c };
+    }
+    return oldest_after_gap(w, q);
+}
+
+struct oldest afxdp_oldest(struct worker *w)
+{
+    struct rings *g = w->rings;
+
+    for (uint32_t tried = 0; tried < g->n; tried++) {
+        const struct oldest oldest = oldest_of_queue(w, &g->at[g->oldest_turn]);
+
+        if (oldest.arrival_ns != UINT64_MAX)
+            return oldest;
+        g->oldest_turn = (g->oldest_turn + 1) % g->n;
+    }
+    return (struct oldest){ .arrival_ns = UINT64_MAX };
+}
+
+bool afxdp_next_oldest(struct worker *w, unsigned class, struct datagram *ret)
+{
+    struct rings *g = w->rings;
+
+    assert(g->at[g->oldest_turn].ring[class].peeked > 0);
+    g->turn[class] = g->oldest_turn; /* for afxdp_done() */
+    return ring_first(w, &g->at[g->oldest_turn], class, ret);
 }
 
 void afxdp_done(struct worker *w, unsigned class)

@@ -13,6 +13,8 @@ struct rings {
     struct afxdp *at; /* the queues of this worker */
     uint32_t n;
     uint32_t turn[WORKER_CLASSES]; /* the queue whose turn it is */
+    uint32_t oldest_turn;          /* the same for afxdp_oldest() */
+    uint64_t tai_offset_ns;        /* CLOCK_TAI minus Unix time */
     bool no_small;                 /* the kernel has refused small frames */
     uint8_t *joined;               /* packets of several frames, until the end of the turn */
     uint32_t joined_bytes;
@@ -20,6 +22,13 @@ struct rings {
 
 int afxdp_open(struct worker *w);
 void afxdp_close(struct worker *w);
+/* Must be called in each turn before datagrams are taken, if there are rings. */
+void afxdp_turn_begin(struct worker *w);
+/* Finds the oldest datagram of one of the card's queues. The queues take turns: a sender uses one. */
+struct oldest afxdp_oldest(struct worker *w);
+/* As afxdp_next(), for the datagram that afxdp_oldest() has found. Returns false if it was invalid,
+ * and has been dropped. */
+bool afxdp_next_oldest(struct worker *w, unsigned class, struct datagram *ret);
 bool afxdp_next(struct worker *w, unsigned class, struct datagram *ret);
 void afxdp_done(struct worker *w, unsigned class);
 bool afxdp_waiting(const struct worker *w, unsigned class);

@@ -19,8 +19,15 @@ struct datagram {
     const struct sockaddr_in6 *peer; /* from a socket: the sender ... */
     const struct in6_addr *local;    /* ... and the address that it was sent to */
     const struct packet *packet;     /* from a ring: its headers */
+    uint64_t arrival_ns;             /* Unix time at which the kernel or the XDP program saw it */
     uint32_t socket, ifindex;
     bool decided; /* the policy was already applied to its event */
+};
+
+/* The oldest waiting datagram of the sockets, or of the rings: it is the first one of its class. */
+struct oldest {
+    uint64_t arrival_ns; /* UINT64_MAX: there is none */
+    unsigned class;
 };
 
 /* The policies' rules for one source. */

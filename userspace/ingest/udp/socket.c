@@ -1,5 +1,5 @@
 /*
- * socket.c - receives UDP datagrams, sorts them by class, and serves the highest class first.
+ * socket.c - receives UDP datagrams with their times of arrival, and sorts them by class.
  *
  * One repeating receive per address fills the buffers of a shared pool. With UDP_GRO a buffer holds
  * several datagrams of one sender; each is checked and counted by itself. Source, size and policy
@@ -64,6 +64,8 @@ static int socket_options(struct worker *w, int fd)
 
     if (setsockopt(fd, SOL_SOCKET, SO_RXQ_OVFL, &one, sizeof one) < 0)
         return -errno;
+    if (setsockopt(fd, SOL_SOCKET, SO_TIMESTAMPNS, &one, sizeof one) < 0)
+        worker_note(w, "no SO_TIMESTAMPNS: receiveTime is when a datagram is read");
     if (setsockopt(fd, SOL_SOCKET, SO_RCVBUFFORCE, &bytes, sizeof bytes) < 0 &&
         setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &bytes, sizeof bytes) < 0)
         return -errno;
@@ -249,6 +251,14 @@ static void local_read(struct udp_buffer *slot, const struct cmsghdr *c)
     }
 }
 
+static uint64_t arrival_read(const struct cmsghdr *c)
+{
+    struct timespec t;
+
+    memcpy(&t, CMSG_DATA(c), sizeof t);
+    return (uint64_t)t.tv_sec * NS_PER_S + (uint64_t)t.tv_nsec;
+}
+
 /* Copies the data that the kernel wrote in front of the payload into the buffer's slot. Returns
  * the flags of recvmsg(). */
 static uint32_t buffer_parse(struct worker *w, uint32_t at, uint32_t b, uint32_t bytes)
@@ -258,6 +268,8 @@ static uint32_t buffer_parse(struct worker *w, uint32_t at, uint32_t b, uint32_t
     const struct netio_datagram *d = (const void *)buffer_at(u, b);
 
     slot->socket = (uint16_t)at;
+    slot->arrival_ns = w->now_unix_ns;
+    slot->number = u->next_number++;
     slot->nodes = 0;
     slot->segment_bytes = 0;
     slot->local = in6addr_any;
@@ -268,7 +280,9 @@ static uint32_t buffer_parse(struct worker *w, uint32_t at, uint32_t b, uint32_t
 
         assert(c->cmsg_len >= sizeof *c && from + c->cmsg_len <= sizeof d->control);
         memcpy(&value, CMSG_DATA(c), sizeof value);
-        if (c->cmsg_level == SOL_SOCKET && c->cmsg_type == SO_RXQ_OVFL)
+        if (c->cmsg_level == SOL_SOCKET && c->cmsg_type == SCM_TIMESTAMPNS)
+            slot->arrival_ns = arrival_read(c);
+        else if (c->cmsg_level == SOL_SOCKET && c->cmsg_type == SO_RXQ_OVFL)
             kernel_drops(w, &u->at[at], value);
         else if (c->cmsg_level == IPPROTO_UDP && c->cmsg_type == UDP_GRO)
             slot->segment_bytes = value;
@@ -321,6 +335,7 @@ static struct datagram datagram_of(const struct udp *u, uint32_t b, uint32_t seg
         .bytes = s,
         .peer = &u->buffer[b].peer,
         .local = &u->buffer[b].local,
+        .arrival_ns = u->buffer[b].arrival_ns,
         .socket = u->buffer[b].socket,
         .decided = s.bytes > 0 && s.data[0] == 0x08,
     };
@@ -441,6 +456,34 @@ void udp_done(struct worker *w, unsigned class)
     flood_take(w->flood, class);
     if (queue_first(w->udp, class, &b, &segment))
         queue_take(w->udp, class, b, segment);
+}
+
+/* The place of a class's first datagram among all that were read. Their times cannot tell, because
+ * the datagrams of one buffer share a time, and the clock may be set back. */
+static uint64_t place_of_first(const struct udp *u, unsigned class)
+{
+    uint32_t b, segment;
+
+    return queue_first(u, class, &b, &segment) ? u->buffer[b].number * UDP_SEGMENTS_MAX + segment
+                                               : UINT64_MAX;
+}
+
+struct oldest udp_oldest(const struct worker *w)
+{
+    const struct udp *u = w->udp;
+    struct oldest oldest = { .arrival_ns = UINT64_MAX };
+
+    if (u->n == 0)
+        return oldest;
+#pragma GCC unroll 4
+    for (unsigned class = 0; class < WORKER_CLASSES; class ++) {
+        const uint32_t b = u->queue[class].head;
+
+        if (b != NONE32 && (oldest.arrival_ns == UINT64_MAX ||
+                            place_of_first(u, class) < place_of_first(u, oldest.class)))
+            oldest = (struct oldest){ u->buffer[b].arrival_ns, class };
+    }
+    return oldest;
 }
 
 static void drop_first(struct worker *w, unsigned class, enum datagram_drop reason)

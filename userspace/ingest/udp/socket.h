@@ -20,6 +20,8 @@ struct udp_node {
 };
 
 struct udp_buffer {
+    uint64_t arrival_ns; /* Unix */
+    uint64_t number;     /* in the order in which the buffers were filled */
     struct sockaddr_in6 peer;
     struct in6_addr local; /* the address it was sent to, for a socket on every address; else :: */
     uint32_t bytes, segment_bytes; /* of the payload */
@@ -46,6 +48,7 @@ struct udp {
     uint32_t *free; /* LIFO, so that warm buffers are used first */
     uint32_t free_n, published, published_max;
     struct udp_queue queue[WORKER_CLASSES];
+    uint64_t next_number;           /* of a buffer */
     struct meter received, charged; /* buffers, and about what they took of the kernel's */
     bool holds;                     /* new datagrams stay in the kernel: udp_shed() */
     uint64_t overload_until_ns;
@@ -62,6 +65,7 @@ void udp_on_receive(struct worker *w, uint32_t at, const struct netio_completion
  * end. */
 bool udp_next(struct worker *w, unsigned class, struct datagram *ret);
 void udp_done(struct worker *w, unsigned class);
+struct oldest udp_oldest(const struct worker *w);
 void udp_shed(struct worker *w);
 bool udp_waiting(const struct worker *w, unsigned class);
 /* May the datagrams of a class stay in their buffers for now? flood.h has the limits. */

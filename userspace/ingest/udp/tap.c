@@ -7,6 +7,7 @@
  */
 #include <string.h>
 
+#include "bpf/stamp.h"
 #include "ingest/core/core.h"
 #include "ingest/udp/datagram.h"
 #include "ingest/udp/tap.h"
@@ -43,6 +44,8 @@ void tap_sample(struct worker *w, enum datagram_drop reason, const struct datagr
     }
     s->bytes = (uint16_t)(whole.bytes < DROP_SAMPLE_BYTES ? whole.bytes : DROP_SAMPLE_BYTES);
     memcpy(s->data, whole.data, s->bytes);
+    if (d->packet) /* the stamp would look like a MAC address */
+        memset(s->data + STAMP_OFFSET, 0, STAMP_BYTES);
     atomic_store_explicit(&t->tail, tail + 1, memory_order_release);
 }
 
