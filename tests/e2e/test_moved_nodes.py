@@ -44,7 +44,8 @@ def move(node: Node) -> None:
 
 
 def homes(node: Node) -> list[bytes]:
-    return [pathlib.Path(node.data, kind + "-home").read_bytes() for kind in ("archive", "table")]
+    """The parts of the files that say where the directory lies. Starts and stops change only the rest."""
+    return [pathlib.Path(node.data, kind + "-home").read_bytes()[:312] for kind in ("archive", "table")]
 
 
 def home_steps(node: Node) -> int:
@@ -129,21 +130,6 @@ def test_staging_copy_has_no_witness() -> None:
     expect_writes(cluster.leader(), "later")
     assert cluster[1].cli("query", "--dir", str(bucket), "--count").stdout == b"400\n"
     cluster.stop()
-
-
-def test_a_copy_at_the_same_path_is_reported() -> None:
-    node = Node("same-path", **EAGER, archive__url=WORK + "/same-path-bucket")
-    with node:
-        reached(node, "archived", send(node, "one"))
-    assert "data_moved" not in node.stderr()
-    shutil.copytree(shutil.move(node.data, node.data + "-original"), node.data)
-    machine = pathlib.Path("/etc/machine-id")
-    with node:
-        if machine.exists() and len(machine.read_bytes()) >= 32:
-            reached(node, "archived", send(node, "two"))
-            wait_until(lambda: "data_moved" in node.stderr(), "the node warns")
-        else:
-            problem(node, COPIED)
 
 
 def test_snapshot_at_the_same_path_stays_fenced() -> None:

@@ -13,7 +13,6 @@
 #include "archive/claims.h"
 #include "base/clock.h"
 #include "base/file.h"
-#include "base/report.h"
 #include "base/text_fault.h"
 
 #define VERSION          1u
@@ -22,10 +21,12 @@
 struct home {
     struct home_file file;
     struct home_path tail;
+    struct home_run run;
 };
 
 _Static_assert(sizeof(struct home_file) == 296, "stored, and read by release 0.5");
-_Static_assert(sizeof(struct home) == 312, "stored, and within one sector");
+_Static_assert(offsetof(struct home, run) == 312, "stored, and read by release 0.6");
+_Static_assert(sizeof(struct home) == 336, "stored, and within one sector");
 
 static const char *const kind_name[HOME_KINDS] = { "archive", "table" };
 
@@ -44,11 +45,12 @@ static uint32_t crc_of(const struct home_file *f)
     return crc32c(0, (const char *)f + sizeof f->crc, sizeof *f - sizeof f->crc);
 }
 
-static uint32_t tail_crc_of(const struct home *h)
+/* The checksum that belongs into this member of h. */
+static uint32_t crc_before(const struct home *h, const uint32_t *member)
 {
-    const size_t from = offsetof(struct home, file.version);
+    const char *from = (const char *)h + offsetof(struct home, file.version);
 
-    return crc32c(0, (const char *)h + from, offsetof(struct home, tail.crc) - from);
+    return crc32c(0, from, (size_t)((const char *)member - from));
 }
 
 /* Reads the file, and gives zeros for a part that is missing or damaged. */
@@ -61,10 +63,26 @@ static int load(int fd, struct home *ret)
         return (int)n;
     if ((size_t)n < sizeof h.file || h.file.version != VERSION || h.file.crc != crc_of(&h.file))
         h = (struct home){ 0 };
-    else if ((size_t)n < sizeof h || h.tail.crc != tail_crc_of(&h))
+    else if ((size_t)n < offsetof(struct home, run) || h.tail.crc != crc_before(&h, &h.tail.crc))
         h.tail = (struct home_path){ 0 };
+    if ((size_t)n < sizeof h || h.run.crc != crc_before(&h, &h.run.crc))
+        h.run = (struct home_run){ 0 };
     *ret = h;
     return 0;
+}
+
+/* Gives `next` its checksums, and writes it unless the file has it already. */
+static int save(const char *data_dir, int fd, const struct home *stored, struct home *next)
+{
+    int e;
+
+    next->file.crc = crc_of(&next->file);
+    next->tail.crc = crc_before(next, &next->tail.crc);
+    next->run.crc = crc_before(next, &next->run.crc);
+    if (memcmp(next, stored, sizeof *next) == 0)
+        return 0;
+    e = file_write(fd, next, sizeof *next, 0) ?: file_sync(fd);
+    return e ?: file_sync_path(AT_FDCWD, data_dir);
 }
 
 /* Says where the open file lies. The device is left out, since its number may change at a boot. */
@@ -88,21 +106,19 @@ static bool known_to_differ(uint64_t a, uint64_t b) { return a != 0 && b != 0 &&
 
 static bool known_to_match(uint64_t a, uint64_t b) { return a != 0 && a == b; }
 
-static bool is_other_file(const struct home *stored, const struct home *now)
-{
-    return stored->file.version != 0 && (stored->file.inode != now->file.inode ||
-                                         known_to_differ(stored->file.born_ns, now->file.born_ns));
-}
-
 static bool may_be_copy(const struct home *stored, const struct home *now)
 {
-    if (stored->file.version == 0)
-        return false;
-    /* The original cannot be at the same path of the same machine, too. */
-    if (known_to_match(stored->tail.path, now->tail.path) &&
-        known_to_match(stored->file.machine, now->file.machine))
-        return false;
-    return is_other_file(stored, now) || known_to_differ(stored->file.machine, now->file.machine);
+    return stored->file.version != 0 && (stored->file.inode != now->file.inode ||
+                                         known_to_differ(stored->file.born_ns, now->file.born_ns) ||
+                                         known_to_differ(stored->file.machine, now->file.machine));
+}
+
+/* The path proves no move by itself: the original may have it in another mount namespace. */
+static bool is_pending(const struct home *stored, const struct home *now)
+{
+    return may_be_copy(stored, now) && stored->run.is_stopped && stored->run.id != 0 &&
+           known_to_match(stored->tail.path, now->tail.path) &&
+           known_to_match(stored->file.machine, now->file.machine);
 }
 
 /* A full list gives up its newest place, since the oldest ones are most likely in production. */
@@ -133,21 +149,13 @@ static int judge_file(const char *data_dir, int fd, uint64_t place, bool has_wit
         if (stored.file.place != place)
             bar(&now.file, stored.file.place);
         else if (!has_witnesses)
-            return HOME_DOUBTFUL;
+            return is_pending(&stored, &now) ? HOME_PENDING : HOME_DOUBTFUL;
+    } else if (stored.file.place == place) {
+        now.run = stored.run;
+        now.run.is_stopped = false;
     }
     now.file.place = place;
-    now.file.crc = crc_of(&now.file);
-    now.tail.crc = tail_crc_of(&now);
-    if (memcmp(&now, &stored, sizeof now) == 0)
-        return HOME_PASSED;
-    e = file_write(fd, &now, sizeof now, 0) ?: file_sync(fd) ?: file_sync_path(AT_FDCWD, data_dir);
-    if (e == 0 && stored.file.place == place && is_other_file(&stored, &now) &&
-        !may_be_copy(&stored, &now))
-        report_warn("data_moved",
-                    "%s has copied files at the original's path, so the node takes it for the "
-                    "original, and its prunes will delete from the bucket. If this is only a "
-                    "copy, stop the node, and give it its own archive.url and table.url",
-                    data_dir);
+    e = save(data_dir, fd, &stored, &now);
     return e < 0 && has_witnesses ? e : HOME_PASSED;
 }
 
@@ -196,6 +204,11 @@ int home_check(const char *data_dir, enum home_kind kind, uint64_t place,
         return verdict;
     if (verdict == HOME_PASSED)
         return 0;
+    if (verdict == HOME_PENDING)
+        return text_fail(why, BUCKET_WHY_BYTES, -EXDEV,
+                         "the node leaves the %s alone until its bucket confirms that this data "
+                         "directory has only moved, which needs write access to %s.url",
+                         kind_name[kind], kind_name[kind]);
     return text_fail(why, BUCKET_WHY_BYTES, -EXDEV,
                      "this data directory was copied, or has moved to another machine, so the node "
                      "leaves the %s alone: give a copy its own %s.url, or run `sluice archive "
@@ -204,6 +217,71 @@ int home_check(const char *data_dir, enum home_kind kind, uint64_t place,
                      verdict == HOME_DOUBTFUL
                          ? "; in a cluster, a moved node resumes once most other voters confirm it"
                          : "");
+}
+
+int home_read_run(const char *data_dir, enum home_kind kind, struct home_run *ret,
+                  uint64_t *ret_identity)
+{
+    struct home stored = { 0 }, now = { 0 };
+    char path[PATH_MAX];
+    int fd, e;
+
+    path_of(data_dir, kind, path);
+    fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+    if (fd < 0)
+        return -errno;
+    pthread_mutex_lock(&lock);
+    e = load(fd, &stored) ?: identify(data_dir, fd, &now);
+    pthread_mutex_unlock(&lock);
+    close(fd);
+    if (e < 0)
+        return e;
+    *ret = stored.run;
+    *ret_identity = claims_hash(&now.file, sizeof now.file);
+    return 0;
+}
+
+static int record_in_file(const char *data_dir, int fd, enum home_event event, uint64_t run)
+{
+    const bool needs_pending = event == HOME_MOVE_ACCEPTED || event == HOME_MOVE_REFUSED;
+    struct home stored = { 0 }, now = { 0 }, next;
+    const int e = load(fd, &stored) ?: identify(data_dir, fd, &now);
+
+    if (e < 0 || stored.file.version == 0)
+        return e;
+    if (needs_pending ? !is_pending(&stored, &now) : may_be_copy(&stored, &now))
+        return 0;
+    next = stored;
+    next.run.is_stopped = event == HOME_STOPPED && stored.run.id != 0;
+    if (event == HOME_RUN_NOTED) {
+        next.run.id = run;
+    } else if (event == HOME_MOVE_ACCEPTED) {
+        next.file.inode = now.file.inode;
+        next.file.born_ns = now.file.born_ns;
+        next.run.moved_from = stored.run.id;
+    } else if (event == HOME_MOVE_REVOKED && stored.run.moved_from != 0) {
+        bar(&next.file, stored.file.place);
+        next.run = (struct home_run){ 0 };
+    }
+    assert(!is_pending(&next, &now));
+    return save(data_dir, fd, &stored, &next);
+}
+
+int home_record(const char *data_dir, enum home_kind kind, enum home_event event, uint64_t run)
+{
+    char path[PATH_MAX];
+    int fd, e;
+
+    assert((run != 0) == (event == HOME_RUN_NOTED));
+    path_of(data_dir, kind, path);
+    fd = open(path, O_RDWR | O_CLOEXEC | O_NOFOLLOW);
+    if (fd < 0)
+        return -errno;
+    pthread_mutex_lock(&lock);
+    e = record_in_file(data_dir, fd, event, run);
+    pthread_mutex_unlock(&lock);
+    close(fd);
+    return e;
 }
 
 int home_take_over(const char *data_dir)

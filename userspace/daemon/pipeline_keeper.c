@@ -91,6 +91,7 @@ static void start_late(struct pipeline *p)
         pipeline_fail(p, error);
     job_wake(&p->keeper[KEEPER_TIMELINE]);
     job_wake(&p->keeper[KEEPER_HOME]);
+    job_wake(&p->keeper[KEEPER_RUNS]);
     report_info("ready", "node %u takes events in", p->config->node.id);
 }
 
@@ -182,6 +183,7 @@ static const struct job_kind chores[KEEPER_JOBS] = {
     [KEEPER_FOUNDERS] = { "founders", "not_founded", CHORE, .step = pipeline_founders_step },
     [KEEPER_REMOVALS] = { "removals", "grants_not_saved", CHORE, .step = pipeline_removals_step },
     [KEEPER_HOME] = { "home", "home_not_checked", CHORE, .step = pipeline_home_step },
+    [KEEPER_RUNS] = { "runs", "copies_not_checked", CHORE, .step = pipeline_runs_step },
 };
 
 int keeper_start(struct pipeline *p)
@@ -192,6 +194,7 @@ int keeper_start(struct pipeline *p)
         if ((i != KEEPER_FILES || files_any(p)) &&
             (i != KEEPER_REMOVALS || removals_are_shared(p->auth)) &&
             (i != KEEPER_HOME || pipeline_home_is_shared(p->config)) &&
+            (i != KEEPER_RUNS || p->archiver != NULL || p->table != NULL) &&
             (i != KEEPER_FOUNDERS || p->config->peer.founders.n > 0))
             e = job_start(&p->keeper[i], &chores[i], p);
     }
@@ -202,6 +205,7 @@ void keeper_end(struct pipeline *p)
 {
     for (unsigned i = 0; i < KEEPER_JOBS; i++)
         job_stop(&p->keeper[i]);
+    pipeline_runs_end(p);
     for (unsigned i = 0; i < p->workers_started; i++)
         http_askers_give_up(worker_askers(p->worker[i]));
 }

@@ -252,6 +252,8 @@ uint64_t table_place(const struct table *t)
            claims_hash(cluster_id(t->config.cluster), 16);
 }
 
+struct bucket *table_bucket(const struct table *t) { return t->bucket; }
+
 void table_wake(struct table *t) { job_wake(&t->job); }
 
 /* Followers check this, too, because a copy of their directory may come to lead. */

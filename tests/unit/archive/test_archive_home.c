@@ -17,7 +17,7 @@
 #include "base/hash.h"
 #include "base/file.h"
 
-enum { ORIGINAL_BUCKET = 7, OWN_BUCKET = 8 };
+enum { ORIGINAL_BUCKET = 7, OWN_BUCKET = 8, RUN = 9 };
 
 /* Rewrites the file as if the member at this offset had been another when it was written. Returns
  * false if this machine or file system does not tell that member. Like release 0.5, it
@@ -87,6 +87,8 @@ static int make_directories(void **state)
     assert_non_null(mkdtemp(original));
     snprintf(elsewhere, sizeof elsewhere, "%s-copy", original);
     assert_int_equal(judge(original, ORIGINAL_BUCKET), HOME_PASSED);
+    assert_int_equal(home_record(original, HOME_TABLE, HOME_RUN_NOTED, RUN), 0);
+    assert_int_equal(home_record(original, HOME_TABLE, HOME_STOPPED, 0), 0);
     return mkdir(elsewhere, 0700);
 }
 
@@ -99,6 +101,7 @@ static int remove_directories(void **state)
 struct stored {
     struct home_file file;
     struct home_path tail;
+    struct home_run run;
 };
 
 static struct stored load(const char *dir)
@@ -120,23 +123,33 @@ static void copy_to(const char *dir, struct stored s, size_t bytes)
 
     s.file.inode = UINT64_MAX;
     s.file.crc = crc32c(0, from, sizeof s.file - sizeof s.file.crc);
-    s.tail.crc = crc32c(0, from, sizeof s - sizeof s.file.crc - sizeof s.tail.crc);
+    s.tail.crc = crc32c(0, from, offsetof(struct stored, tail.crc) - sizeof s.file.crc);
+    s.run.crc = crc32c(0, from, offsetof(struct stored, run.crc) - sizeof s.file.crc);
     assert_int_equal(file_replace(fd, "new", "table-home", &s, bytes, false), 0);
     close(fd);
 }
 
-static void the_same_path_passes_only_on_the_same_known_machine(void **state)
+static void the_same_path_is_pending_only_on_the_same_known_machine(void **state)
 {
     struct stored s = load(original);
 
     copy_to(original, s, sizeof s);
     assert_int_equal(judge(original, ORIGINAL_BUCKET),
-                     s.file.machine != 0 ? HOME_PASSED : HOME_DOUBTFUL);
+                     s.file.machine != 0 ? HOME_PENDING : HOME_DOUBTFUL);
     s.file.machine++;
     copy_to(original, s, sizeof s);
     assert_int_equal(judge(original, ORIGINAL_BUCKET), HOME_DOUBTFUL);
     s.file.machine = 0;
     copy_to(original, s, sizeof s);
+    assert_int_equal(judge(original, ORIGINAL_BUCKET), HOME_DOUBTFUL);
+}
+
+static void a_copy_of_a_started_directory_can_neither_stop_nor_move(void **state)
+{
+    assert_int_equal(judge(original, ORIGINAL_BUCKET), HOME_PASSED);
+    copy_to(original, load(original), sizeof(struct stored));
+    assert_int_equal(home_record(original, HOME_TABLE, HOME_STOPPED, 0), 0);
+    assert_int_equal(home_record(original, HOME_TABLE, HOME_MOVE_ACCEPTED, 0), 0);
     assert_int_equal(judge(original, ORIGINAL_BUCKET), HOME_DOUBTFUL);
 }
 
@@ -149,7 +162,7 @@ static void a_link_from_the_original_path_does_not_pass(void **state)
     assert_int_equal(unlink(original) ?: mkdir(original, 0700), 0);
 }
 
-static void a_copy_without_a_whole_path_is_doubtful(void **state)
+static void a_copy_of_a_shorter_file_is_doubtful(void **state)
 {
     const struct stored s = load(original);
 
@@ -169,7 +182,7 @@ static void a_file_of_release_0_5_gains_the_path_and_keeps_its_first_part(void *
     assert_int_equal(judge(original, ORIGINAL_BUCKET), HOME_PASSED);
     const struct stored after = load(original);
 
-    assert_memory_equal(&after, &before, sizeof after);
+    assert_memory_equal(&after, &before, offsetof(struct stored, run));
     assert_int_equal(after.file.version, 1);
     assert_int_equal(after.file.crc, crc32c(0, (const char *)&after + 4, 292));
 }
@@ -193,9 +206,10 @@ int main(void)
         cmocka_unit_test(another_inode),
         cmocka_unit_test(another_birth),
         cmocka_unit_test(another_machine),
-        WITH_DIRECTORIES(the_same_path_passes_only_on_the_same_known_machine),
+        WITH_DIRECTORIES(the_same_path_is_pending_only_on_the_same_known_machine),
+        WITH_DIRECTORIES(a_copy_of_a_started_directory_can_neither_stop_nor_move),
         WITH_DIRECTORIES(a_link_from_the_original_path_does_not_pass),
-        WITH_DIRECTORIES(a_copy_without_a_whole_path_is_doubtful),
+        WITH_DIRECTORIES(a_copy_of_a_shorter_file_is_doubtful),
         WITH_DIRECTORIES(a_file_of_release_0_5_gains_the_path_and_keeps_its_first_part),
         WITH_DIRECTORIES(witnesses_clear_a_move_but_no_place_of_an_ancestor),
     };

@@ -49,7 +49,7 @@ static int pass_gate(const struct bucket *b, struct bucket_call *c)
 {
     const enum bucket_gate gate = b->gate;
 
-    if (gate == BUCKET_OPEN)
+    if (gate == BUCKET_OPEN || c->skips_gate)
         return 0;
     return BUCKET_FAIL(
         c, gate == BUCKET_FENCED ? -EROFS : -EAGAIN, "this node changes nothing in %s, which %s",

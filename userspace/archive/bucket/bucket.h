@@ -37,6 +37,7 @@ struct bucket_call {
     unsigned attempts;        /* 0: BUCKET_ATTEMPTS */
     char why[BUCKET_WHY_BYTES];
     bool has_no_node; /* the caller runs without a node, so `why` advises nothing that needs one */
+    bool skips_gate;  /* for archive/runs.h, whose objects are no part of any history */
 };
 
 /* BUCKET_LOST comes from the catalog, and from no store. */

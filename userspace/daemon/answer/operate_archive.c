@@ -107,6 +107,7 @@ int pipeline_archive(struct pipeline *p, const sluice_v1_ArchiveRequest *request
         memset(ret, 0, sizeof *ret);
         e = request->dry_run ? 0 : home_take_over(p->config->data.dir);
         job_wake(&p->keeper[KEEPER_HOME]);
+        job_wake(&p->keeper[KEEPER_RUNS]);
         return e < 0 ? refuse(error, e, "the data directory cannot be changed: %s", strerror(-e))
                      : 0;
     }

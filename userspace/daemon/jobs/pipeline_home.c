@@ -1,7 +1,7 @@
 /*
  * pipeline_home.c - the job that lets a moved member use its archive and its table again. It checks
  * the data directory (archive/home.h), puts the verdicts into the node's status, and asks for
- * witnesses while the directory is doubtful. It is a job of its own so that it never waits for a
+ * witnesses while the directory is doubtful. It is a job of its own so that it works without a
  * bucket, and it rests once the directory has passed.
  *
  * Thread:  the job's. The cluster thread reads p->homes, so the job changes that on that thread.
@@ -25,6 +25,7 @@
 struct home_step {
     struct pipeline *p;
     sluice_v1_Homes homes;
+    bool is_pending; /* for the archive or the table */
     int error; /* the last one; a failure of the archive's file does not hold up the table's */
     char why[BUCKET_WHY_BYTES];
 };
@@ -58,6 +59,7 @@ static void check(struct home_step *s, enum home_kind kind, uint64_t place)
 {
     const int verdict = home_judge(s->p->config->data.dir, kind, place, s->why);
 
+    s->is_pending |= verdict == HOME_PENDING;
     if (verdict < 0)
         s->error = verdict;
     else if (verdict != HOME_BARRED)
@@ -80,6 +82,7 @@ static void clear(struct home_step *s, enum home_kind kind)
         "move_confirmed",
         "the other voters confirm that this node has moved and is no copy: it uses the %s again",
         home_kind_name(kind));
+    job_wake(&p->keeper[KEEPER_RUNS]);
     if (kind == HOME_ARCHIVE)
         archiver_wake(p->archiver);
     else
@@ -134,7 +137,9 @@ int pipeline_home_step(void *arg, struct job *j)
     if (is_doubtful(&s.homes.kinds[HOME_ARCHIVE]) || is_doubtful(&s.homes.kinds[HOME_TABLE])) {
         const bool is_eager = job_now_ns(j) < p->started_ns + EAGER_FOR_NS;
 
-        ask_witnesses(&s);
+        /* The bucket gets the first try, because the original can revoke only such a move. */
+        if (!s.is_pending || p->runs.has_tried)
+            ask_witnesses(&s);
         job_due(j, job_now_ns(j) + (is_eager ? EAGER_EVERY_NS : EVERY_NS));
     }
     return s.error < 0 ? job_fail(j, s.error, "%s", s.why) : 0;

@@ -4,6 +4,7 @@
 #ifndef SLUICE_DAEMON_STATE_PIPELINE_INTERNAL_H
 #define SLUICE_DAEMON_STATE_PIPELINE_INTERNAL_H
 
+#include "archive/home.h"
 #include "archiver/archiver.h"
 #include "archive/forecast.h"
 #include "net/auth/auth.h"
@@ -81,7 +82,16 @@ enum {
     KEEPER_FOUNDERS,
     KEEPER_REMOVALS,
     KEEPER_HOME,
+    KEEPER_RUNS,
     KEEPER_JOBS
+};
+
+/* The state of the job `runs`. */
+struct pipeline_runs {
+    uint64_t id;            /* of this run; 0: the job has not begun */
+    bool waits[HOME_KINDS]; /* the last result was RUNS_WAITS */
+    bool has_warned;
+    _Atomic bool has_tried; /* its first step has ended; the job `home` reads this */
 };
 
 struct pipeline {
@@ -152,7 +162,8 @@ struct pipeline {
     _Atomic uint64_t log_events_before;
     uint64_t started_ns; /* monotonic */
     struct job keeper[KEEPER_JOBS];
-    sluice_v1_Homes homes;              /* the job `home` changes it, on the cluster thread */
+    sluice_v1_Homes homes; /* the job `home` changes it, on the cluster thread */
+    struct pipeline_runs runs;
     bool begun;                         /* with policy_lock */
     bool port_lost[XDP_INTERFACES_MAX]; /* the keeper has said so */
 
@@ -214,6 +225,9 @@ int pipeline_removals_step(void *arg, struct job *j);
 /* pipeline_home.c. The job runs on a node that has a peer port, and a bucket or a table. */
 bool pipeline_home_is_shared(const struct config *config);
 int pipeline_home_step(void *arg, struct job *j);
+/* pipeline_runs.c. The second function saves a clean stop, after the archiver and the table. */
+int pipeline_runs_step(void *arg, struct job *j);
+void pipeline_runs_end(struct pipeline *p);
 
 /* pipeline_needs.c */
 void needs_init(struct pipeline *p);
