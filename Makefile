@@ -170,7 +170,7 @@ $(OUT)/userspace/collect/exchange/exchange_file.o: $(EXCHANGES) userspace/collec
 $(OUT)/userspace/collect/exchange/exchange_file.o: private CPPFLAGS += \
     -DEXCHANGES='$(foreach name,$(basename $(notdir $(EXCHANGES))),READY($(name)))'
 $(OUT)/userspace/cli/deploy/deploy_template.o: $(wildcard userspace/cli/deploy/templates/*) \
-  deploy/prometheus/sluice.rules.yml deploy/container/seccomp.json
+  deploy/prometheus/sluice.rules.yml deploy/container/seccomp.json deploy/systemd/xdp.conf
 $(OUT)/userspace/serve/http/page.o: $(wildcard $(addprefix userspace/serve/http/page/,*.* */*))
 
 $(CORE): $(LIB_OBJ)

@@ -325,3 +325,45 @@ def test_hosts_may_be_addresses():
     assert yaml.safe_load(files()["hosts/2001:db8::1/sluiced.yaml"])["peer"]["listen"] == "[::]:7401"
     assert "compose.yaml" not in files() and not HOST.exists()
     subprocess.run(["promtool", "check", "config", OUT / "clients/prometheus/prometheus.yml"], check=True)
+
+
+# A host whose /etc and net.core.rmem_max are files of the test, and whose systemctl only records its arguments.
+INSTALL = """mount --bind etc /etc; mount --bind net /proc/sys/net; mount -t tmpfs tmpfs /var/lib
+PATH=$PWD/bin:$PATH exec "$0" deploy install prod/hosts/ams1.example.org --host ams1.example.org "$@" """
+
+
+def test_install_gives_a_host_what_xdp_and_udp_need():
+    def install(text, *options):
+        deploy(text)
+        return subprocess.check_output(["unshare", "-rmn", "sh", "-ec", INSTALL, BIN + "/sluice", *options], text=True)
+
+    if subprocess.run(["unshare", "-rmn", "true"], capture_output=True, check=False).returncode != 0:
+        pytest.skip("needs a mount namespace")
+    drop_in, sysctl, rmem_max, calls, systemctl, group = map(pathlib.Path, (
+        "etc/systemd/system/sluiced.service.d/xdp.conf", "etc/sysctl.d/60-sluice.conf", "net/core/rmem_max", "calls",
+        "bin/systemctl", "etc/group"))
+    for file, text in (group, "sluice:x:0:\n"), (rmem_max, "212992\n"), (systemctl, '#!/bin/sh\necho "$*" >>calls\n'):
+        file.parent.mkdir(parents=True)
+        file.write_text(text)
+    systemctl.chmod(0o755)
+    edge = (SAMPLE.replace("producers:\n", "producers:\n  10.1.0.0/16: { sources: [floor] }\n")
+            + "config: { ingest: { insecure: true, xdp: { interfaces: [eth0] } } }\n")
+
+    install(SAMPLE)
+    assert str(drop_in) in install(edge, "--dry-run")
+    assert not drop_in.exists() and not sysctl.exists() and rmem_max.read_text() == "212992\n"
+    install(edge)
+    assert drop_in.read_text().endswith(pathlib.Path(ROOT, "deploy/systemd/xdp.conf").read_text())
+    assert drop_in.stat().st_mode & 0o777 == 0o644
+    assert sysctl.read_text().endswith("\nnet.core.rmem_max = 67108864\n") and rmem_max.read_text() == "67108864\n"
+    assert "is up to date" in install(edge) and calls.read_text().count("daemon-reload") == 1
+
+    rmem_max.write_text("134217728\n")
+    assert "is up to date" not in install(edge)
+    assert "134217728" in sysctl.read_text() and rmem_max.read_text() == "134217728\n"
+    install(SAMPLE)
+    assert not drop_in.exists() and not sysctl.exists()
+    drop_in.write_text("# the operator's own\n")
+    for text in edge, SAMPLE:
+        install(text)
+        assert drop_in.read_text() == "# the operator's own\n"

@@ -44,7 +44,7 @@ json_t *deploy_yaml(const struct yaml_node *group, int depth);
 
 extern const char deploy_sluiced[], deploy_identities[], deploy_profile[], deploy_prometheus[],
     deploy_alerts[], deploy_compose[], deploy_seccomp[], deploy_kubernetes[], deploy_playbook[],
-    deploy_inventory[];
+    deploy_inventory[], deploy_xdp[];
 
 /* Replaces <<KEY>> by its value in `inner`, which may be NULL, or else in `outer`. Repeats the
  * text between <<#KEY>> and <</KEY>> for each item of a list, or keeps it if KEY is true. */
@@ -54,8 +54,9 @@ json_t *deploy_fill(const char *template, const json_t *inner, const json_t *out
 
 struct folder {
     const char *path;
-    json_t *files; /* the wanted contents by name, in the order in which they are written */
-    gid_t readers; /* a group that may read them; 0: none */
+    json_t *files;  /* the wanted contents by name, in the order in which they are written */
+    gid_t readers;  /* a group that may read them; 0: none */
+    bool is_public; /* everybody may read them */
     bool is_dry;
     int rc;          /* of the first failure, after which nothing is written */
     json_t *changes; /* "new", "changed" or "removed" by name */
@@ -79,6 +80,8 @@ void folder_want(struct folder *f, const char *name, json_t *content);
 void folder_check_keys(struct folder *f, const char *name, const char *keys, const char *retired);
 /* Also removes the files of the last run that are not wanted any more. */
 void folder_write(struct folder *f);
+/* Writes one file if it differs, and notes the change. */
+void folder_write_file(struct folder *f, const char *name, const json_t *content);
 void folder_print(struct folder *f);
 /* Creates the directories above a path. Returns 0 or a negative errno. */
 int folder_make_parents(const struct folder *f, char *path);
@@ -105,6 +108,14 @@ enum deploy_owner { DEPLOY_OWN, DEPLOY_UNKNOWN_CLUSTER, DEPLOY_OTHER_KEYS, DEPLO
 /* Compares a data directory with a host's folder, and changes nothing. */
 enum deploy_owner deploy_data_owner(const char *dir, const struct config *config,
                                     const char *identities, struct keyring *ring);
+
+/* --- deploy_system.c --- */
+
+#define DEPLOY_DROP_IN "systemd/system/sluiced.service.d/xdp.conf"
+
+/* Writes or removes the drop-in and the sysctl file in a host's /etc. With `is_this_host`, also
+ * raises the limit in the running kernel. */
+void deploy_system(struct folder *etc, const struct config *c, bool is_this_host);
 
 /* --- deploy_install.c --- */
 

@@ -93,7 +93,7 @@ int folder_make_parents(const struct folder *f, char *path)
 
     for (char *slash = path; e == 0 && (slash = strchr(slash + 1, '/')) != NULL; *slash = '/') {
         *slash = '\0';
-        if (mkdir(path, f->readers != 0 ? 0755 : 0700) == 0)
+        if (mkdir(path, f->readers != 0 || f->is_public ? 0755 : 0700) == 0)
             e = file_sync_path(AT_FDCWD, DEPLOY_PATH("%s/..", path));
     }
     return e;
@@ -103,10 +103,10 @@ static int set_access(const struct folder *f, const char *path)
 {
     if (f->readers != 0 && chown(path, 0, f->readers) < 0)
         return -errno;
-    return chmod(path, f->readers != 0 ? 0640 : 0600) < 0 ? -errno : 0;
+    return chmod(path, f->is_public ? 0644 : f->readers != 0 ? 0640 : 0600) < 0 ? -errno : 0;
 }
 
-static void write_one(struct folder *f, const char *name, const json_t *content)
+void folder_write_file(struct folder *f, const char *name, const json_t *content)
 {
     json_auto_t *old = folder_read(f, name);
     const bool differs = !json_equal(old, content);
@@ -166,7 +166,7 @@ void folder_write(struct folder *f)
     json_object_foreach (f->files, name, content) {
         if (strcmp(name, DEPLOY_WRITTEN) == 0) /* the last one, so nothing needs the old files */
             prune(f, json_string_value(before) ?: "");
-        write_one(f, name, content);
+        folder_write_file(f, name, content);
     }
     json_object_del(f->changes, DEPLOY_WRITTEN);
 }

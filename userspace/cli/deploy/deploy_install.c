@@ -20,7 +20,7 @@
 
 struct install {
     const struct deploy_options *o;
-    struct folder etc;
+    struct folder etc, system; /* /etc/sluice, and /etc */
     struct config wanted, present;
     struct keyring *ring; /* of the folder */
     bool is_own;          /* an earlier run has written the present configuration */
@@ -229,6 +229,7 @@ static bool needs_restart(const struct install *in)
 
     config_admin_socket(&in->wanted, path);
     return json_object_get(in->etc.changes, CONFIG) != NULL ||
+           json_object_size(in->system.changes) > 0 ||
            (stat("/etc/sluice/" CONFIG, &config) == 0 && stat(path, &socket) == 0 &&
             config.st_mtime > socket.st_mtime);
 }
@@ -237,7 +238,11 @@ static void start(struct install *in)
 {
     const bool runs = system("systemctl --quiet is-active sluiced") == 0;
 
-    if (system(runs ? "systemctl reload sluiced" : "systemctl --quiet enable --now sluiced") != 0)
+    if (json_object_get(in->system.changes, DEPLOY_DROP_IN) != NULL &&
+        system("systemctl daemon-reload") != 0)
+        folder_fail(&in->etc, "the files are installed, but `systemctl daemon-reload` has failed");
+    else if (system(runs ? "systemctl reload sluiced" : "systemctl --quiet enable --now sluiced") !=
+             0)
         folder_fail(&in->etc, "the files are installed, but the service has failed: see "
                               "`journalctl -u sluiced`");
     else if (runs && needs_restart(in))
@@ -249,11 +254,23 @@ static void start(struct install *in)
         cli_error(CLI_OK, "node %u is started", in->wanted.node.id);
 }
 
+static void print_changes(struct install *in)
+{
+    const bool system_has_changed = json_object_size(in->system.changes) > 0;
+
+    /* The playbook takes "is up to date" to mean that nothing on the host has changed. */
+    if (json_object_size(in->etc.changes) > 0 || !system_has_changed)
+        folder_print(&in->etc);
+    if (system_has_changed)
+        folder_print(&in->system);
+}
+
 int deploy_install(const struct deploy_options *o, const char *from)
 {
     static struct install in;
     json_auto_t *files = json_object();
     json_auto_t *changes = json_object();
+    json_auto_t *system_changes = json_object();
     const struct group *group = getgrnam("sluice");
     struct folder *etc = &in.etc;
     char error[CONFIG_ERROR_BYTES];
@@ -267,6 +284,10 @@ int deploy_install(const struct deploy_options *o, const char *from)
                             .changes = changes,
                             .readers = group->gr_gid,
                             .is_dry = o->is_dry };
+    in.system = (struct folder){ .path = DEPLOY_PATH("%s/etc", o->root ?: ""),
+                                 .changes = system_changes,
+                                 .is_public = true,
+                                 .is_dry = o->is_dry };
     if (strcmp(from, "-") == 0)
         read_tar(&in);
     else
@@ -282,8 +303,12 @@ int deploy_install(const struct deploy_options *o, const char *from)
         keep_former_config(&in);
         folder_write(etc);
     }
+    if (etc->rc == CLI_OK) {
+        deploy_system(&in.system, &in.wanted, o->root == NULL);
+        etc->rc = in.system.rc;
+    }
     if (etc->rc == CLI_OK && !o->common.json)
-        folder_print(etc);
+        print_changes(&in);
     fflush(stdout);
     if (etc->rc == CLI_OK && in.adopts_data &&
         (in.wanted.archive.bucket.url[0] != '\0' || in.wanted.table.url[0] != '\0'))
@@ -297,6 +322,8 @@ int deploy_install(const struct deploy_options *o, const char *from)
     config_fini(&in.wanted);
     config_fini(&in.present);
     if (etc->rc == CLI_OK && o->common.json)
-        return cli_print_json(json_pack("{ss sO}", "folder", etc->path, "files", changes), CLI_OK);
+        return cli_print_json(json_pack("{ss sO sO}", "folder", etc->path, "files", changes,
+                                        "systemFiles", system_changes),
+                              CLI_OK);
     return cli_finish(etc->rc);
 }

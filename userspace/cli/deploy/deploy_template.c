@@ -24,6 +24,7 @@ TEMPLATE(kubernetes);
 TEMPLATE(playbook);
 TEMPLATE(inventory);
 EMBED(alerts, "deploy/prometheus/sluice.rules.yml");
+EMBED(xdp, "deploy/systemd/xdp.conf");
 EMBED(seccomp, "deploy/container/seccomp.json");
 
 struct scope {
