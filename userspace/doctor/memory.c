@@ -30,9 +30,7 @@
 #define BASE_FULL_BYTES    (24 * MIB)
 #define BASE_CLUSTER_BYTES (32 * MIB) /* half of it is a leader's PEER_CACHE_BYTES */
 #define WORKER_FULL_BYTES  (4 * MIB)  /* datagrams and connections of an ordinary load */
-#define XDP_QUEUE_BYTES    (10 * MIB) /* ingest.xdp.ring tells of them; one queue each, at least */
-#define XDP_FRAME_BYTES    ((uint64_t)8192)
-#define FEED_ENTRY_BYTES   16u /* ingest/feed/window.h */
+#define FEED_ENTRY_BYTES   16u        /* ingest/feed/window.h */
 #define DEDUPE_STEP_BYTES  (16 * MIB)
 #define POOL_THREAD_BYTES  (32 * MIB) /* two slots of each job that uses the pool */
 #define BLOCKS_FEW         8u
@@ -44,25 +42,6 @@ static uint64_t blocks_bytes(const struct config *c, uint32_t blocks)
 {
     return (uint64_t)config_workers(c) * (blocks + LATE_BLOCKS) *
            (BLOCK_BYTES_MAX + sizeof(struct block));
-}
-
-uint64_t memory_of_xdp_queue(const struct config *c)
-{
-    if (c->ingest.xdp.ring > CARD_FULL_RING_MAX) /* with the rings themselves */
-        return XDP_QUEUE_BYTES +
-               (uint64_t)c->ingest.xdp.ring * XDP_CLASSES * (CARD_SMALL_FRAME_BYTES + 40);
-    return XDP_QUEUE_BYTES + c->ingest.xdp.ring * XDP_FRAME_BYTES;
-}
-
-/* Large rings give way if the limit is low (ingest/udp/umem.c). */
-static uint64_t xdp_bytes(const struct config *c, uint64_t limit)
-{
-    const uint64_t n = c->ingest.xdp.interfaces.n, wanted = n * memory_of_xdp_queue(c);
-    const uint64_t usual = n * (XDP_QUEUE_BYTES + CARD_FULL_RING_USUAL * XDP_FRAME_BYTES);
-
-    if (c->ingest.xdp.ring <= CARD_FULL_RING_MAX)
-        return wanted;
-    return MIN(wanted, MAX(usual, limit / CARD_MEMORY_PARTS));
 }
 
 /* A steady feed goes through the whole queue of held copies, in each worker that receives it. */
@@ -101,7 +80,7 @@ static uint64_t rest_bytes(const struct config *c, uint64_t limit, uint32_t bloc
                            uint64_t segment_bytes)
 {
     return BASE_FULL_BYTES + MEMORY_INDEX_TIMES * segment_bytes +
-           (c->peer.listen.port != 0 ? BASE_CLUSTER_BYTES : 0) + xdp_bytes(c, limit) +
+           (c->peer.listen.port != 0 ? BASE_CLUSTER_BYTES : 0) + memory_of_rings(c, limit) +
            feeds_bytes(c) + blocks_bytes(c, blocks) + config_workers(c) * WORKER_FULL_BYTES +
            archive_bytes(c) + table_bytes(c) + pool_bytes(c, c->jobs.threads, segment_bytes);
 }

@@ -48,8 +48,8 @@ uint64_t memory_for_datagram_queue(const struct config *c, uint64_t limit);
 uint64_t memory_mappable_bytes(const struct config *c);
 /* Returns log.cache_bytes_max, or less on a node with little memory to spare. 0: no cache. */
 uint64_t memory_for_log_cache(const struct config *c, uint64_t limit);
-/* Of one receive queue with frames that are copied, as docs/operate/xdp.md has it. */
-uint64_t memory_of_xdp_queue(const struct config *c);
+/* Returns the memory of the AF_XDP rings of all receive queues, as the workers will size them. */
+uint64_t memory_of_rings(const struct config *c, uint64_t limit);
 
 /* Finds the lowest of memory.bytes_max, the machine's memory, and the hard and soft limits of this
  * process's cgroups, of version 1 or 2. `root`, a test's directory, goes before every path. */

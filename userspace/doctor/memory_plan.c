@@ -7,13 +7,14 @@
 #include <sys/param.h>
 
 #include "doctor/memory.h"
+#include "ingest/udp/umem_size.h"
 
 #define MIB              ((uint64_t)1 << 20)
 #define LEAN_INDEX_TIMES 2u         /* as MEMORY_INDEX_TIMES, on a tight node */
 #define READER_BYTES     (16 * MIB) /* one download on a tight node */
 #define READERS_PARTS    8u         /* ample room for readers is one such part of the limit */
 
-enum key { THREADS, TABLE, PIECES, UNPACKED, DEDUPE, BLOCKS, RECENT, QUEUE, KEYS };
+enum key { THREADS, TABLE, PIECES, UNPACKED, DEDUPE, BLOCKS, RECENT, QUEUE, RING, KEYS };
 _Static_assert(KEYS == MEMORY_KEYS, "the plan can list each key");
 
 #define KEY(member)                                                                                \
@@ -29,6 +30,7 @@ static const struct {
     [PIECES] = KEY(archive.cache_bytes_max), [UNPACKED] = KEY(log.unpacked_bytes_max),
     [DEDUPE] = KEY(dedupe.memory_bytes_max), [BLOCKS] = KEY(pipeline.blocks),
     [RECENT] = KEY(log.cache_bytes_max),     [QUEUE] = KEY(ingest.udp.queue_bytes_max),
+    [RING] = KEY(ingest.xdp.ring),
 };
 
 /* Each cut lowers a key in steps, until jobs and readers have the wanted room. */
@@ -101,6 +103,17 @@ static void apply(struct config *c, uint64_t limit, const struct cut *cut)
         set(c, cut->key, MAX(get(c, cut->key) - cut->step, cut->least));
 }
 
+/* The last cut, because smaller rings lose datagrams in shorter pauses. Rings that take only their
+ * share of the limit are not the reason why the node does not fit. */
+static void shrink_rings(struct config *c, uint64_t limit)
+{
+    const uint64_t room = largest_job_bytes(c, LEAN_INDEX_TIMES) + READER_BYTES;
+
+    while (c->ingest.xdp.ring > UMEM_RING_USEFUL &&
+           memory_of_rings(c, limit) > limit / CARD_MEMORY_PARTS && !leaves(c, limit, room))
+        set(c, RING, umem_smaller(c->ingest.xdp.ring));
+}
+
 void memory_plan(struct config *c, uint64_t limit, struct memory_plan *ret)
 {
     uint64_t configured[KEYS];
@@ -111,6 +124,7 @@ void memory_plan(struct config *c, uint64_t limit, struct memory_plan *ret)
     set(c, RECENT, memory_for_log_cache(c, limit));
     for (size_t i = 0; i < sizeof cuts / sizeof *cuts; i++)
         apply(c, limit, &cuts[i]);
+    shrink_rings(c, limit);
     set(c, QUEUE, memory_for_datagram_queue(c, budget_usable(limit)));
 
     *ret = (struct memory_plan){ .budget.limit_bytes = limit };

@@ -10,7 +10,7 @@
 #include "base/job/budget.h"
 #include "config/config.h"
 
-#define MEMORY_KEYS 8u
+#define MEMORY_KEYS 9u
 
 struct memory_plan {
     struct budget_config budget; /* without `measure` */

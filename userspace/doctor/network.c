@@ -107,7 +107,7 @@ static void check_buffers(struct doctor *d)
 /* --- cards --------------------------------------------------------------------------------------
  */
 
-static void check_card(struct doctor *d, int fd, const char *name, uint64_t *locked)
+static void check_card(struct doctor *d, int fd, const char *name)
 {
     char why[CARD_TEXT_BYTES];
     struct card card;
@@ -119,18 +119,18 @@ static void check_card(struct doctor *d, int fd, const char *name, uint64_t *loc
         return;
     }
     card_look(&card, fd, name);
-    *locked += card.queues * memory_of_xdp_queue(d->config);
     card_refusal(&card, EINVAL, why);
     if (card_is_above(&card)) {
         doctor_say(d, DOCTOR_NOTE, "xdp", "%s passes XDP programs on to the cards below it", name);
         doctor_cost(d, "its datagrams come by the kernel's sockets, which is slower");
         doctor_mend(d, "name these cards in ingest.xdp.interfaces: %s", card.below);
     } else if (why[0] != '\0') {
-        doctor_say(d, DOCTOR_NOTE, "xdp", "%s (%s) takes no XDP program as it is: %s", name,
+        doctor_say(d, DOCTOR_NOTE, "xdp", "%s (%s) may refuse an XDP program as it is: %s", name,
                    card.driver, why);
-        doctor_cost(d,
-                    "its datagrams come by generic XDP or the kernel's sockets, which is slower");
-        doctor_mend(d, "as the sentence says; docs/operate/xdp.md has each driver");
+        doctor_cost(
+            d, "its datagrams then come by generic XDP or the kernel's sockets, which is slower");
+        doctor_mend(d, "as the sentence says, unless `sluice xdp status` shows native; "
+                       "docs/operate/xdp.md has each driver");
     } else {
         doctor_say(d, DOCTOR_GOOD, "xdp", "%s: driver %s, %u receive queues for %u workers", name,
                    card.driver[0] != '\0' ? card.driver : "(none)", card.queues,
@@ -143,10 +143,13 @@ static void check_cards(struct doctor *d)
     const struct config_xdp *xdp = &d->config->ingest.xdp;
     int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     struct rlimit limit;
-    uint64_t locked = 0;
+    struct memory_limit memory;
+    uint64_t locked;
 
+    memory_limit_of(d->config, &memory);
+    locked = memory_of_rings(d->config, memory.bytes);
     for (uint32_t i = 0; i < xdp->interfaces.n && xdp->mode != CONFIG_XDP_SOCKET; i++)
-        check_card(d, fd, xdp->interfaces.at[i], &locked);
+        check_card(d, fd, xdp->interfaces.at[i]);
     if (fd >= 0)
         close(fd);
     /* Root may lock what it wants, but the service is not root. */

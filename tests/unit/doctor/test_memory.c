@@ -204,6 +204,23 @@ static void rings_that_give_way_count_as_small_ones(void **state)
     assert_int_equal(least_mib(TWO_CARDS "}}"), least_mib(TWO_CARDS ", ring: 8192}}"));
 }
 
+static void rings_shrink_only_if_no_other_key_makes_room(void **state)
+{
+    static const char text[] = TWO_CARDS "}}";
+    char error[CONFIG_ERROR_BYTES];
+    struct memory_plan plan;
+    struct config c;
+
+    assert_int_equal(config_parse("", text, strlen(text), &c, error), 0);
+    memory_plan(&c, 512 * MIB, &plan);
+    assert_true(memory_plan_fits(&plan));
+    assert_int_equal(c.ingest.xdp.ring, 131072);
+    memory_plan(&c, 384 * MIB, &plan);
+    assert_true(memory_plan_fits(&plan));
+    assert_in_range(c.ingest.xdp.ring, 1024, 4096);
+    config_fini(&c);
+}
+
 static void a_feed_counts_with_its_window_and_its_held_copies(void **state)
 {
     assert_int_equal(least_mib("ingest: {workers: 2, feeds: {f: {"
@@ -361,6 +378,7 @@ int main(void)
         TEST(what_is_no_limit_is_none),
         TEST(what_does_not_fit_is_refused_with_settings_that_do),
         TEST(rings_that_give_way_count_as_small_ones),
+        TEST(rings_shrink_only_if_no_other_key_makes_room),
         TEST(a_feed_counts_with_its_window_and_its_held_copies),
         TEST(the_plan_lowers_caches_first_and_never_segments),
         TEST(a_soft_limit_of_version_1_counts_as_far_as_the_node_can_work),

@@ -282,13 +282,36 @@ static void little_memory_leaves_the_default_ring_its_usual_full_frames(void **s
     config.ingest.xdp.ring = CARD_FULL_RING_USUAL;
     usual = umem_ring(&w, false, &limit); /* less, if this process may lock little */
     config.ingest.xdp.ring = 131072;
-    for (w.wc.memory_bytes = 1u << 28; w.wc.memory_bytes < 1ull << 35; w.wc.memory_bytes *= 2) {
+    for (w.wc.memory_bytes = 1u << 30; w.wc.memory_bytes < 1ull << 35; w.wc.memory_bytes *= 2) {
         for (int small = 0; small < 2; small++) {
             const uint32_t ring = umem_ring(&w, small, &limit);
 
             assert_in_range(umem_shape(&f.port[0].plan, ring, small).descriptors, usual, 131072);
         }
     }
+}
+
+static void rings_take_at_most_half_of_the_memory(void **state)
+{
+    const struct card c = card("ena", 9001);
+    struct umem_cards cards = { .n = 1 };
+    char why[CARD_TEXT_BYTES];
+    const char *limit;
+
+    card_plan(&cards.at[0].plan, &c, true, false, why);
+    for (cards.at[0].queues = 1; cards.at[0].queues <= XDP_QUEUES_MAX; cards.at[0].queues++) {
+        for (uint64_t memory = 1u << 31; memory < 1ull << 40; memory += memory / 2) {
+            for (int small = 0; small < 2; small++) {
+                for (uint32_t wanted = UMEM_RING_MIN; wanted <= 1u << 20; wanted *= 2) {
+                    const uint32_t ring = umem_fit(&cards, wanted, small, memory, &limit);
+
+                    assert_in_range(ring, UMEM_RING_MIN, wanted);
+                    assert_true(umem_total(&cards, ring, small).bytes <= memory / 2);
+                }
+            }
+        }
+    }
+    assert_int_equal(umem_fit(&cards, 131072, true, 1u << 30, &limit), 0);
 }
 
 int main(void)
@@ -303,6 +326,7 @@ int main(void)
         cmocka_unit_test(virtual_interfaces_are_known_by_driver_and_bus),
         cmocka_unit_test(what_stands_on_cards_gives_way_to_them),
         cmocka_unit_test(loopback_is_looked_at),
+        cmocka_unit_test(rings_take_at_most_half_of_the_memory),
         cmocka_unit_test(little_memory_leaves_the_default_ring_its_usual_full_frames),
     };
 

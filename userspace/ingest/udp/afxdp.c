@@ -264,7 +264,12 @@ static void port_open(struct worker *w, uint32_t p)
 {
     struct prefilter_port *port = prefilter_port(w->wc.prefilter, p);
     uint32_t n = queues_of(w, port);
+    const char *limit;
 
+    if (n > 0 && umem_ring(w, !w->rings->no_small, &limit) == 0) {
+        prefilter_note(port, "no AF_XDP on any queue: %s", limit);
+        return;
+    }
     for (uint32_t i = 0; i < n; i++) {
         struct afxdp *q = &w->rings->at[w->rings->n];
         int rc;
