@@ -60,10 +60,14 @@ def used(name, **more):
     return node
 
 
+def expect_copied(node):
+    wait_until(lambda: any(COPIED in p["text"] for p in node.json("status")["problems"]), "it is a copy")
+
+
 def expect_kept_out(node):
     before = files(node)
     with node:
-        wait_until(lambda: any(COPIED in p["text"] for p in node.json("status")["problems"]), "it is a copy")
+        expect_copied(node)
         node.insist("log", "prune", "--before", str(send(node, "staging")), "--yes")
     assert files(node) == before
 
@@ -176,7 +180,8 @@ def test_a_whole_cluster_moves_once():
         swap(node, away="moved")
     cluster.start()
     for node in cluster:
-        node.heard(COPIED)
+        node.heard("data_copied")
+        expect_copied(node)
     cluster.stop()
     assert files(cluster[1]) == before
 

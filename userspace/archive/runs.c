@@ -73,6 +73,20 @@ static int record(struct run *r, enum home_event event)
     return e < 0 ? file_failed(r, e) : 0;
 }
 
+/* Saves that the move is refused or revoked. Returns RUNS_CHANGED or an error. */
+static int give_way(struct run *r, enum home_event event)
+{
+    const int e = record(r, event);
+
+    if (e < 0)
+        return e;
+    report_warn("data_copied",
+                "this data directory was copied, and the original or another copy may have "
+                "started since, so the node leaves the %s alone",
+                home_kind_name(r->kind));
+    return RUNS_CHANGED;
+}
+
 /* Accepts or refuses a pending directory, whose files were stopped in the run `from`. */
 static int decide_move(struct run *r, uint64_t from, uint64_t identity)
 {
@@ -84,7 +98,7 @@ static int decide_move(struct run *r, uint64_t from, uint64_t identity)
     e = compare(r, run_object(r), from) ?: create(r, move_object(r, from), identity);
     e = e ?: compare(r, move_object(r, from), identity) ?: compare(r, run_object(r), from);
     if (e == -EXDEV || e == -ENOENT)
-        return record(r, HOME_MOVE_REFUSED) ?: RUNS_CHANGED;
+        return give_way(r, HOME_MOVE_REFUSED);
     e = e ?: record(r, HOME_MOVE_ACCEPTED);
     if (e < 0)
         return e;
@@ -103,7 +117,7 @@ static int watch_move(struct run *r, uint64_t from)
 
     if (e < 0)
         return e == -EXDEV || e == -ENOENT ? 0 : e;
-    return record(r, HOME_MOVE_REVOKED) ?: RUNS_CHANGED;
+    return give_way(r, HOME_MOVE_REVOKED);
 }
 
 static int revoke_move(struct run *r, uint64_t from)
