@@ -644,7 +644,7 @@ def test_python_program(commit):
                           env={**os.environ, "PYTHONPATH": os.path.join(ROOT, "userspace", "python")}, check=False)
     wanted = {"c889112c": "2 0 1 [(2, 'INVALID')]\n0 2 1 [(2, 'INVALID')]\nTrue ID_CONFLICT\n"
                           "AAPL 187.5 100 True {'desk': 'x'}\nAAPL 187.51 5 True {'desk': 'y'}\n",
-              "905d33d5": "['A'] 1\n['B'] 1\n", "4a20594d": "[1, 2]\n"}
+              "905d33d5": "['A'] 1\n['B'] 1\n", "4a20594d": "[1, 2]\n", "93e77925": "3\n[1, 2]\n[3]\n"}
     expect_equal(done.stdout, wanted[commit], done.stderr)
 
 

@@ -11,6 +11,7 @@ import re
 import subprocess
 import time
 
+import pytest
 import sluice
 from archive_rig import freed
 from kept_node import read_to_end, subscribed
@@ -492,10 +493,11 @@ def test_from_0_4():
         m.verify()
 
 
-def test_from_0_5():
-    """three nodes go from 0.5 to this build and back; no node finishes the upgrade while another one is old"""
-    cluster = Cluster("fifth", 3)
-    begin(cluster, "0.5")
+@pytest.mark.parametrize("release", ["0.5", "0.6"])
+def test_from_a_recent_release(release):
+    """three nodes go to this build and back; no node finishes the upgrade while another one is old"""
+    cluster, version = Cluster("from-" + release, 3), release + ".0"
+    begin(cluster, release)
 
     def nobody_finishes():
         cluster.healthy()
@@ -506,10 +508,10 @@ def test_from_0_5():
 
     nobody_finishes()
     with load(cluster, {1: 0, 3: 0}, events_a_turn=30) as recorders:
-        for step, _ in enumerate(guided(cluster, recorders, BIN, old="0.5.0")):
+        for step, _ in enumerate(guided(cluster, recorders, BIN, old=version)):
             if step < 2:
                 nobody_finishes()
-        expect_equal(len(list(guided(cluster, recorders, earlier("0.5"), "--back", old="0.5.0"))), 3, "restarts")
+        expect_equal(len(list(guided(cluster, recorders, earlier(release), "--back", old=version))), 3, "restarts")
     for m in cluster:
         check_receipts(m, recorders)
         m.ledger()
@@ -602,7 +604,7 @@ def test_guide() -> None:
     """a partly upgraded cluster prints the page's plan, and the page's commands complete the upgrade"""
     page = "docs/operate/upgrade.md"
     cluster, text = Cluster("guide"), section(page, "Install the release")
-    cluster[1].binaries = cluster[3].binaries = earlier("0.5")
+    cluster[1].binaries = cluster[3].binaries = earlier("0.6")
     cluster.start()
     cluster.init()
     cluster.healthy()
