@@ -231,14 +231,14 @@ target standby_receipt_round_trips at-most 1.3
 target region_single_events_per_s at-least 20000
 for load in 20000 20000_workers; do target disk_iops_$load at-most 1500; done
 for load in 20000 batches; do target disk_read_over_written_$load at-most 0.1; done
-# These are relative to release 0.5.
+# These are relative to the last release: no figure may get worse by more than its noise.
 for load in throttled throttled_batches; do
-  target release_${load}_p99_ratio at-most 0.45
+  target release_${load}_p99_ratio at-most 1.25
   target release_${load}_p50_rise_us at-most 1000
 done
-for mode in default unchecked verify at drill; do target release_restore_${mode}_speed_ratio at-least 8; done
-target release_new_voter_bytes_ratio at-most 0.6
-target release_repeated_query_ratio at-most 0.2
-target release_cluster_sustained_ratio at-least 1.15
+for mode in default unchecked verify at drill; do target release_restore_${mode}_speed_ratio at-least 0.9; done
+target release_new_voter_bytes_ratio at-most 1.1
+target release_repeated_query_ratio at-most 1.25
+target release_cluster_sustained_ratio at-least 0.95
 target release_cluster_burst_ratio at-least 0.95
 exit $rc
