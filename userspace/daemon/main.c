@@ -9,13 +9,10 @@
 #include <fcntl.h>
 #include <openssl/ssl.h>
 #include <signal.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
-#include <sys/socket.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 #include "base/job/disturb.h"
@@ -23,10 +20,12 @@
 #include "base/report.h"
 #include "client/sluice.h"
 #include "cluster/raft/engine.h"
+#include "daemon/restart.h"
 #include "daemon/state/pipeline.h"
 #include "daemon/state/pipeline_memory.h"
 #include "daemon/state/relay.h"
 #include "daemon/state/start_check.h"
+#include "daemon/supervisor.h"
 
 enum { DEV_HTTP_PORT = 7480 };
 
@@ -45,7 +44,8 @@ static const char examples[] =
     "SIGHUP: reads certificates, keys and tokens again. This also happens by itself when they\n"
     "change. Changes of the configuration need a restart.\n"
     "SIGTERM and SIGINT: accepts no more events, answers those that it has accepted (and refuses\n"
-    "those that cannot be committed now), and exits with 0.\n";
+    "those that cannot be committed now), and exits with 0. After SIGINT, systemd keeps the\n"
+    "UDP sockets for the next process.\n";
 
 struct arguments {
     const char *config_file, *data_dir;
@@ -180,28 +180,6 @@ static void niceness_limit_raise(void)
         (void)setrlimit(RLIMIT_NICE, &limit);
 }
 
-/* Tells who has started the daemon, if that wants to know; sd_notify(3) has the protocol. Until
- * READY=1 `systemctl start` waits. */
-static void supervisor_tell(const char *state)
-{
-    struct sockaddr_un to = { .sun_family = AF_UNIX };
-    const char *name = getenv("NOTIFY_SOCKET");
-    size_t n = name == NULL ? 0 : strlen(name);
-    int fd;
-
-    if (n == 0 || n > sizeof to.sun_path)
-        return;
-    memcpy(to.sun_path, name, n);
-    if (name[0] == '@') /* an abstract one */
-        to.sun_path[0] = '\0';
-    fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    if (fd < 0 || sendto(fd, state, strlen(state), MSG_NOSIGNAL, (const struct sockaddr *)&to,
-                         (socklen_t)(offsetof(struct sockaddr_un, sun_path) + n)) < 0)
-        report_warn("supervisor", "%s is not told %s: %s", name, state, strerror(errno));
-    if (fd >= 0)
-        close(fd);
-}
-
 /* From here on nobody waits for whoever reads what is said. */
 static void say_by_relay(void)
 {
@@ -294,9 +272,13 @@ int main(int argc, char **argv)
         return rc;
     /* A thread that was left behind (deliver/target/errand.h) may use the library during exit(). */
     (void)OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT, NULL);
+    if (!arguments.check)
+        restart_inherit();
     rc = load_config(&arguments, &config);
-    if (rc != 0)
+    if (rc != 0) {
+        restart_abandon();
         return rc;
+    }
     report_init((enum report_level)config.log_level, REPORT_AUTO, 2);
     if (arguments.check)
         return check_only(&config);
@@ -319,6 +301,7 @@ int main(int argc, char **argv)
     pthread_sigmask(SIG_BLOCK, &signals, NULL);
     rc = start(&p, &config, &io, error);
     if (rc < 0) {
+        restart_abandon();
         report_error("start_failed", "%s", error);
         relay_stop();
         config_fini(&config);
@@ -333,7 +316,10 @@ int main(int argc, char **argv)
     got = await_stop(p, &config, &signals);
     supervisor_tell("STOPPING=1");
     report_info("stopping", "signal %d: no more events are accepted; committing the others", got);
-    pipeline_stop(p);
+    if (got == SIGINT) /* the unit's RestartKillSignal */
+        pipeline_stop_for_restart(p);
+    else
+        pipeline_stop(p);
     report_info("stopped", "all accepted events are answered");
     relay_stop();
     config_fini(&config);

@@ -81,6 +81,7 @@
 #include "client/sluice.h"
 #include "cluster/read/recent.h"
 #include "doctor/memory.h"
+#include "daemon/restart.h"
 #include "daemon/state/operate.h"
 #include "daemon/state/privileges.h"
 #include "daemon/state/relay.h"
@@ -514,6 +515,7 @@ int pipeline_start_workers(struct pipeline *p, char error[PIPELINE_ERROR_BYTES])
                              strerror(-e));
         p->workers_started++;
     }
+    restart_catch_up(p);
     if (p->prefilter == NULL)
         return 0;
     policy_push_first(p);
@@ -638,6 +640,7 @@ int pipeline_start(struct pipeline **ret, const struct config *config, const cha
     struct settings defaults;
     settings_init(&defaults);
     on_settings(p, &defaults);
+    restart_close_unused(p);
     e = start_links(p);
     if (e == 0)
         e = files_open_tls(p, error);
@@ -654,6 +657,7 @@ int pipeline_start(struct pipeline **ret, const struct config *config, const cha
     cluster_status(p->cluster, &status);
     p->log_events_before = status.events;
     keeper_open_ledger(p);
+    restart_count_unused(p);
     report_state(config, &status);
     /* Where the cluster's key is not known yet, the keeper starts them. */
     pthread_mutex_lock(&p->policy_lock);

@@ -12,16 +12,18 @@
 #include "base/job/pool.h"
 #include "base/report.h"
 #include "cluster/read/recent.h"
+#include "daemon/restart.h"
 #include "daemon/state/operate.h"
+#include "ingest/worker_sockets.h"
 #include "net/tls/tls.h"
 
 /* Until the last receipt is out; the workers bound it by ingest.tcp.output_s_max. */
-static void drain_workers(struct pipeline *p)
+static void drain_workers(struct pipeline *p, bool keeps_sockets)
 {
     const struct timespec pause = { .tv_nsec = (long)NS_PER_MS };
 
     for (unsigned i = 0; i < p->workers_started; i++)
-        worker_drain(p->worker[i]);
+        (keeps_sockets ? worker_drain_for_restart : worker_drain)(p->worker[i]);
     for (unsigned i = 0; i < p->workers_started; i++) {
         while (!worker_drained(p->worker[i]))
             nanosleep(&pause, NULL);
@@ -57,12 +59,13 @@ static void end_askers(struct pipeline *p)
 
 /* Answers what was accepted, and ends the threads that it passes through. Also after a start that
  * failed late: its workers have taken events, and need the cluster thread for them. */
-static void end_ingest(struct pipeline *p)
+static void end_ingest(struct pipeline *p, bool keeps_sockets)
 {
     prefilter_stop(p->prefilter);
     cluster_drain(p->cluster);
-    if (p->workers_started > 0) {
-        drain_workers(p);
+    if (p->ledger_since_ns != 0) { /* the start has opened the workers and the ledger */
+        drain_workers(p, keeps_sockets);
+        restart_leave(p, keeps_sockets);
         keeper_close_ledger(p);
     }
     pipeline_http2_stop(p);
@@ -73,15 +76,16 @@ static void end_ingest(struct pipeline *p)
 }
 
 /* Nothing that two threads share is freed before all of them have ended. */
-void pipeline_stop(struct pipeline *p)
+static void stop(struct pipeline *p, bool keeps_sockets)
 {
     int e;
 
     if (p == NULL)
         return;
     end_askers(p);
-    end_ingest(p);
-    indexer_finish(p->indexer);
+    end_ingest(p, keeps_sockets);
+    if (!keeps_sockets) /* else datagrams are waiting, and the next process builds the indexes */
+        indexer_finish(p->indexer);
     indexer_stop(p->indexer);
     trail_close(p->trail);
     signer_close(p->signer);
@@ -129,3 +133,7 @@ void pipeline_stop(struct pipeline *p)
     needs_fini(p);
     free(p);
 }
+
+void pipeline_stop(struct pipeline *p) { stop(p, false); }
+
+void pipeline_stop_for_restart(struct pipeline *p) { stop(p, restart_may_keep(p)); }

@@ -52,9 +52,14 @@
 #include "ingest/blocks/tracer.h"
 #include "ingest/core/worker.h"
 #include "ingest/worker_askers.h"
+#include "ingest/worker_sockets.h"
 
 #define TURN_COMPLETIONS_MAX 512u /* looked at in one turn */
 #define SLEEP_NS_MAX         (3600 * NS_PER_S)
+/* How long a draining worker serves datagrams. At a restart it reads no new ones, so it can wait
+ * longer for free blocks. */
+#define DRAIN_NS         (500 * NS_PER_MS)
+#define RESTART_DRAIN_NS (2 * NS_PER_S)
 
 struct snapshot_wait {
     pthread_mutex_t lock; /* for the callers only; the worker never takes it */
@@ -72,6 +77,7 @@ struct worker_loop {
     _Atomic(const struct admission *) admission_next;
     _Atomic(const struct admission *) admission_seen;
     _Atomic bool drain, drained;
+    bool restarts; /* set before `drain` */
     struct snapshot_wait snapshot;
 };
 
@@ -236,9 +242,11 @@ static void control(struct worker *w)
         w->stages.admission = next;
         atomic_store_explicit(&w->loop->admission_seen, next, memory_order_release);
     }
-    if (atomic_load_explicit(&w->loop->drain, memory_order_relaxed) && !w->draining) {
+    if (atomic_load_explicit(&w->loop->drain, memory_order_acquire) && !w->draining) {
         w->draining = true;
-        w->udp->drain_until_ns = w->now_ns + 500 * NS_PER_MS;
+        w->udp->drain_until_ns = w->now_ns + (w->loop->restarts ? RESTART_DRAIN_NS : DRAIN_NS);
+        if (w->loop->restarts)
+            udp_release(w, w->udp->lines_at);
         listen_drain(w);
     }
 }
@@ -250,8 +258,11 @@ static void control_turn_end(struct worker *w)
         if (w->udp->stopped && w->tcp->connections == 0 && blocks_are_answered(w) &&
             late_is_empty(w) && datagram_queue_is_empty(w) && hold_is_empty(w) &&
             doubt_is_empty(w) && (w->arbiter == NULL || !arbiter_holds_copies(w)) &&
-            blocks_deadline_ns(w) == UINT64_MAX)
-            atomic_store_explicit(&w->loop->drained, true, memory_order_release);
+            blocks_deadline_ns(w) == UINT64_MAX) {
+            udp_count_kernel_drops(w);
+            udp_release(w, w->udp->n);
+            atomic_store_explicit(&w->loop->drained, udp_is_drained(w), memory_order_release);
+        }
     }
     if (atomic_load_explicit(&w->loop->snapshot.wanted, memory_order_acquire)) {
         atomic_store_explicit(&w->loop->snapshot.wanted, false, memory_order_relaxed);
@@ -585,6 +596,20 @@ void worker_drain(struct worker *w)
 {
     atomic_store_explicit(&w->loop->drain, true, memory_order_release);
     wake_up(&w->link->wake);
+}
+
+void worker_drain_for_restart(struct worker *w)
+{
+    w->loop->restarts = true;
+    worker_drain(w);
+}
+
+struct worker_sockets worker_sockets(struct worker *w)
+{
+    if (!w->loop->thread.started)
+        udp_release(w, w->udp->n);
+    assert(w->udp->released == w->udp->n && udp_is_drained(w)); /* R3 of docs/design/restart.md */
+    return (struct worker_sockets){ w->udp->at, w->udp->n, w->udp->lines_at };
 }
 
 bool worker_drained(struct worker *w)

@@ -10,12 +10,15 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <netinet/udp.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <time.h>
 #include <unistd.h>
 
+#include "ingest/udp/unread.h"
+#include "ingest/worker_sockets.h"
 #include "base/protobuf/wire.h"
 #include "tests/lib/alloc_guard.h"
 #include "tests/lib/ingest_rig.h"
@@ -491,7 +494,10 @@ static void what_was_sent_before_a_drain_is_taken(void **state)
     assert_int_equal(r.snap.ledger.datagrams_delivered, 300);
     assert_int_equal(r.snap.ledger.committed[1], 300);
     rig_send(fd, event, bytes); /* too late */
-    RIG_WAIT(&r, l->datagram_drop[DROP_STOPPING] == 1);
+    struct pollfd unread = { .fd = worker_sockets(r.worker).at[0].fd, .events = POLLIN };
+
+    RIG_WAIT(&r, poll(&unread, 1, 0) == 1);
+    assert_int_equal(unread_discard(unread.fd, 0), 1);
     close(fd);
     rig_close(&r);
 }

@@ -24,5 +24,7 @@ void pipeline_reload(struct pipeline *p);
  * mark, ends the threads. Blocks for as long as the disk needs, and for clients at most
  * ingest.tcp.output_s_max. */
 void pipeline_stop(struct pipeline *p);
+/* The same, but leaves the UDP sockets and XDP links to the next process if it can. */
+void pipeline_stop_for_restart(struct pipeline *p);
 
 #endif

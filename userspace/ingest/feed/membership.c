@@ -91,6 +91,8 @@ uint64_t membership_check(struct worker *w)
     const struct feeds *f = w->wc.multicast;
     uint64_t next_ns = UINT64_MAX;
 
+    if (w->draining) /* the sockets must stay as they are for worker_sockets() */
+        return next_ns;
     for (uint32_t i = 0; i < f->config->lines; i++) {
         if (f->config->line[i].feed % f->workers != w->wc.id)
             continue;

@@ -28,6 +28,7 @@
 #include "ingest/udp/flood.h"
 #include "ingest/transport/reserve.h"
 #include "ingest/udp/socket.h"
+#include "net/inherited.h"
 #include "net/multicast.h"
 
 #define UDP_PUBLISHED_MAX 256u /* buffers that the kernel holds; the rest stay cold */
@@ -108,11 +109,15 @@ int udp_open(struct worker *w, char error[256])
         return 0;
     u->gro = true;
     for (unsigned i = 0; i < w->config->ingest.address.n; i++) {
-        int fd = endpoint_bind(w, &w->config->ingest.address.at[i].ip, SOCK_DGRAM, port, error);
+        const struct in6_addr *ip = &w->config->ingest.address.at[i].ip;
+        uint32_t drops_seen = 0;
+        int fd = inherited_adopt_socket(ip, port, &drops_seen);
 
+        if (fd == -ENOENT)
+            fd = endpoint_bind(w, ip, SOCK_DGRAM, port, error);
         if (fd < 0)
             return fd;
-        u->at[u->n++] = (struct listener){ .fd = fd, .ip = w->config->ingest.address.at[i].ip };
+        u->at[u->n++] = (struct listener){ .fd = fd, .ip = *ip, .drops_seen = drops_seen };
         port = endpoint_port(fd); /* port 0: the same one everywhere */
         rc = socket_options(w, fd);
         if (rc == 0)
@@ -195,7 +200,7 @@ void udp_close(struct worker *w)
 
 static void udp_arm(struct worker *w)
 {
-    for (uint32_t i = 0; i < w->udp->n; i++) {
+    for (uint32_t i = w->udp->released; i < w->udp->n; i++) {
         if (w->udp->at[i].armed || w->udp->at[i].fd < 0)
             continue;
         netio_datagrams(w->io, i, w->udp->at[i].fd);
@@ -217,7 +222,7 @@ static void kernel_drops(struct worker *w, struct listener *l, uint32_t counter)
 
 void udp_count_kernel_drops(struct worker *w)
 {
-    for (uint32_t i = 0; i < w->udp->n; i++) {
+    for (uint32_t i = w->udp->released; i < w->udp->n; i++) {
         uint32_t info[SK_MEMINFO_VARS];
         socklen_t len = sizeof info;
 
@@ -530,7 +535,7 @@ void udp_shed(struct worker *w)
     struct udp *u = w->udp;
 
     u->holds = false;
-    if (u->n == 0 || !is_short(u))
+    if (u->released == u->n || !is_short(u))
         return;
     u->holds = w->now_ns >= u->overload_until_ns && !w->draining && kernel_room(u, true) > 0;
     if (u->holds)
@@ -581,9 +586,24 @@ void udp_turn_end(struct worker *w)
         udp_arm(w);
 }
 
+void udp_release(struct worker *w, uint32_t n)
+{
+    struct udp *u = w->udp;
+
+    assert(n <= u->n);
+    for (; u->released < n; u->released++) {
+        if (u->at[u->released].armed && u->at[u->released].fd >= 0)
+            netio_cancel(w->io, NETIO_DATAGRAMS, u->released);
+    }
+}
+
 bool udp_is_drained(const struct worker *w)
 {
-    for (uint32_t i = 0; i < w->udp->n; i++) {
+    for (uint32_t i = 0; i < w->udp->released; i++) {
+        if (w->udp->at[i].armed)
+            return false;
+    }
+    for (uint32_t i = w->udp->released; i < w->udp->n; i++) {
         uint32_t info[SK_MEMINFO_VARS];
         socklen_t len = sizeof info;
 

@@ -39,6 +39,7 @@ struct udp {
     uint32_t n;
     uint32_t lines_at; /* the sockets of lines follow those of addresses; they may be closed (-1) */
     uint8_t line_of[CONFIG_LINES_MAX];
+    uint32_t released; /* the sockets before this index are no longer read: udp_release() */
     bool gro;
     bool stopped; /* empty once while draining, so new datagrams count as STOPPING */
     uint64_t drain_until_ns;
@@ -75,7 +76,9 @@ void udp_count_kernel_drops(struct worker *w);
 /* How long no datagram is lost at the present rate while none is served, or METER_FOREVER.
  * `running`: the worker still receives. */
 uint32_t udp_lasts_ms(const struct worker *w, bool running);
-/* Are the kernel's sockets empty? */
+/* Stops reading the first n sockets, and counting their drops. They stay open for receipts. */
+void udp_release(struct worker *w, uint32_t n);
+/* Have the receives of the released sockets ended, and are the other sockets empty? */
 bool udp_is_drained(const struct worker *w);
 /* Drops the waiting datagrams, and all new ones. */
 void udp_stop(struct worker *w);

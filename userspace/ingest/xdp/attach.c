@@ -5,6 +5,7 @@
  * other programs. Otherwise it is attached alone, by a BPF link, and the kernel detaches it when
  * the process ends for any reason. A program of ours that a dead process has left behind (attached
  * without a link, or in a dispatcher) is taken over; a program of anybody else is left alone.
+ * Only at a restart does a link outlive its process: see docs/design/restart.md.
  *
  * Thread:  main.
  * Memory:  libbpf's and libxdp's objects, one a port.
@@ -27,6 +28,7 @@
 
 #include "bpf/ingress.skel.h"
 #include "ingest/xdp/prefilter_internal.h"
+#include "net/inherited.h"
 
 #define PROGRAM_NAME "sluice_ingress"
 #define BPFFS_PATH   "/sys/fs/bpf"
@@ -249,6 +251,8 @@ static int attach_alone(struct prefilter *f, uint32_t i, enum prefilter_mode mod
     if (rc < 0)
         return rc;
     fd = bpf_program__fd(f->at[i].program->progs.sluice_ingress);
+    if (f->at[i].link >= 0) /* attach_inherited() */
+        return bpf_link_update(f->at[i].link, fd, NULL);
     take_over(port);
     f->at[i].link = bpf_link_create(fd, (int)port->ifindex, BPF_XDP, &opts);
     if (f->at[i].link >= 0)
@@ -383,6 +387,29 @@ static int attach_soon(struct prefilter *f, uint32_t i, enum prefilter_mode mode
     return rc;
 }
 
+/* Replaces the program in the link of the previous process, which spares the card a reset. Closes
+ * the link if that fails, or if the dispatcher can be used now. */
+static int attach_inherited(struct prefilter *f, uint32_t i)
+{
+    struct attachment *a = &f->at[i];
+    int rc;
+
+    a->link = inherited_take_link(f->port[i].ifindex);
+    if (a->link < 0)
+        return -ENOENT;
+    rc = dispatcher_refused() != NULL ? attach_in(f, i, PREFILTER_NATIVE) : -EBUSY;
+    if (rc < 0) {
+        close(a->link);
+        a->link = -1;
+    }
+    return rc;
+}
+
+int prefilter_native_link(const struct prefilter *f, uint32_t port)
+{
+    return f->port[port].mode == PREFILTER_NATIVE && f->at[port].link >= 0 ? f->at[port].link : -1;
+}
+
 void attach_port(struct prefilter *f, uint32_t i)
 {
     struct prefilter_port *port = &f->port[i];
@@ -411,7 +438,9 @@ void attach_port(struct prefilter *f, uint32_t i)
                            wanted == CONFIG_XDP_AUTO ? "would" : "will");
         if (mode == PREFILTER_GENERIC && joined && wanted == CONFIG_XDP_AUTO)
             return;
-        rc = attach_soon(f, i, mode);
+        rc = mode == PREFILTER_NATIVE ? attach_inherited(f, i) : -ENOENT;
+        if (rc < 0)
+            rc = attach_soon(f, i, mode);
         if (rc == 0) {
             port->mode = mode;
             port->attached = true;

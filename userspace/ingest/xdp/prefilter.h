@@ -65,6 +65,9 @@ bool prefilter_in_dispatcher(const struct prefilter *f);
  * errno. */
 int prefilter_leave_dispatchers(const struct prefilter *f);
 
+/* Lends the port's link if the program is attached alone and in native mode. Else returns -1. */
+int prefilter_native_link(const struct prefilter *f, uint32_t port);
+
 uint32_t prefilter_ports(const struct prefilter *f);
 struct prefilter_port *prefilter_port(struct prefilter *f, uint32_t port);
 /* Adds to the reasons why a port is not better. */

@@ -1,0 +1,157 @@
+"""test_restart.py - datagrams that arrive during a restart are stored, or else counted. fd_store.py plays systemd.
+
+tests/netns/test_restart.py has the cases with XDP, and with a feed that continues while the node stops.
+"""
+import re
+import socket
+import uuid
+
+import pytest
+
+from fd_store import Store, stop_for_restart
+from releases import earlier
+from sluice_node import LOOPBACKS, Node, free_port, trade
+
+UDP_SEGMENT = 103
+SOME = 60  # datagrams, which fit the smallest receive buffer
+
+
+def new_node(**settings):
+    return Node(uuid.uuid4().hex[:8], **{"ingest__workers": 2, "ingest__address": "[127.0.0.1]",
+                                         "dedupe__memory_bytes_max": "32MiB", "log__segment_bytes": "4MiB", **settings})
+
+
+def send(node, n=SOME, family=socket.AF_INET, host="127.0.0.1"):
+    """Each datagram has its own source port, so all workers get some."""
+    for i in range(n):
+        with socket.socket(family, socket.SOCK_DGRAM) as s:
+            s.sendto(trade("feed", b"", i), (host, node.port))
+
+
+def assert_port_is_closed(node):
+    with socket.socket(type=socket.SOCK_DGRAM) as s:
+        s.bind((node.host, node.port))
+
+
+@pytest.mark.parametrize("engine", ["auto", "epoll"])
+def test_a_restart_keeps_all_sockets_and_a_stop_closes_them(engine):
+    node = new_node(io_engine=engine, ingest__address=str([host for _, host in LOOPBACKS]))
+    store = Store(node)
+    with node:
+        for restarts in 1, 2:
+            stop_for_restart(node)
+            assert store.kinds() == ["udp"] * 2 * len(LOOPBACKS)
+            for family, host in LOOPBACKS:
+                send(node, SOME, family, host)
+            node.start(node.wrap)
+            sent = restarts * SOME * len(LOOPBACKS)
+            assert node.settled(sent) == (sent, {}, sent)
+            node.ledger()
+    assert store.kinds() == []
+    assert_port_is_closed(node)
+    assert "datagrams_lost" not in node.stderr(100)
+
+
+def test_more_workers_lose_nothing_and_fewer_count_their_loss():
+    node = new_node(ingest__workers=1)
+    Store(node)
+
+    def restart_with(workers):
+        stop_for_restart(node)
+        send(node)
+        node.configure({**node.keys, "ingest.workers": workers})
+        node.start(node.wrap)
+
+    with node:
+        restart_with(3)
+        assert node.settled(SOME) == (SOME, {}, SOME)
+        restart_with(1)
+        _, drops, committed = node.settled(2 * SOME)
+        assert drops == {"stopping": 2 * SOME - committed}
+        node.heard("%d datagrams are dropped" % drops["stopping"])
+        send(node)  # no socket is left without a reader
+        assert node.settled(3 * SOME) == (3 * SOME, drops, committed + SOME)
+
+
+@pytest.mark.parametrize("key", ["ingest.port", "ingest.address", "ingest.udp.enabled"])
+def test_datagrams_for_a_socket_that_is_no_longer_configured_are_counted(key):
+    values = {"ingest.port": free_port(), "ingest.address": "[127.0.0.2]", "ingest.udp.enabled": "false"}
+    node = new_node()
+    store = Store(node)
+    with node, socket.socket(type=socket.SOCK_DGRAM) as s:
+        stop_for_restart(node)
+        s.sendto(b"", (node.host, node.port))
+        s.setsockopt(socket.IPPROTO_UDP, UDP_SEGMENT, 100)
+        s.sendto(bytes(950), (node.host, node.port))  # ten datagrams in one buffer
+        node.configure({**node.keys, key: values[key]})
+        node.start(node.wrap)
+        assert node.settled(11) == (11, {"stopping": 11}, 0)
+        assert store.kinds() == []
+        assert_port_is_closed(node)
+
+
+def test_an_overflow_during_a_restart_is_reported_and_counted_once():
+    node = new_node(ingest__udp__receive_buffer_bytes="64KiB")
+    Store(node)
+    with node:
+        stop_for_restart(node)
+        send(node, 1000)
+        node.start(node.wrap)
+        _, drops, committed = node.settled(1000)
+        assert drops == {"kernel": 1000 - committed}
+        stop_for_restart(node)
+        node.start(node.wrap)
+        assert node.settled(1000) == (1000, drops, committed)
+    assert re.findall(r"the kernel dropped (\d+)", node.stderr(100)) == [str(drops["kernel"])]
+
+
+def test_the_new_allow_list_applies_to_the_waiting_datagrams():
+    node = new_node()
+    Store(node)
+    with node:
+        stop_for_restart(node)
+        send(node)
+        node.configure({**node.keys, "ingest.udp.allow": "[127.0.0.2/32]"})
+        node.start(node.wrap)
+        assert node.settled(SOME) == (SOME, {"source_denied": SOME}, 0)
+
+
+@pytest.mark.parametrize("keys", [{"nonsense": 1}, {"data.dir": "/dev/null/data"}], ids=["config", "data"])
+def test_a_failed_start_closes_the_port_and_reports_its_loss(keys):
+    node = new_node()
+    store = Store(node)
+    node.start(node.wrap)
+    stop_for_restart(node)
+    send(node)
+    node.configure({**node.keys, **keys})
+    node.launch(node.wrap)
+    assert node.ended() in (1, 2)
+    node.heard("%d datagrams that arrived during the restart" % SOME)
+    assert store.kinds() == []
+    assert_port_is_closed(node)
+
+
+@pytest.mark.parametrize("room", [0, 1])
+def test_a_store_that_is_too_small_keeps_nothing_and_is_reported(room):
+    node = new_node()
+    store = Store(node, room)
+    node.start(node.wrap)
+    stop_for_restart(node)
+    node.heard("the service needs FileDescriptorStoreMax")
+    assert store.kinds() == []
+    assert_port_is_closed(node)
+
+
+def test_nothing_is_kept_while_the_node_can_go_back():
+    node = new_node()
+    store = Store(node)
+    old, new = earlier("0.6"), node.binaries
+    for node.binaries in old, new, old:
+        node.start(node.wrap)
+        stop_for_restart(node)
+        assert store.kinds() == []
+    node.binaries = new
+    node.start(node.wrap)
+    node.cli("cluster", "upgrade", "finish")
+    stop_for_restart(node)
+    assert store.kinds() == ["udp", "udp"]

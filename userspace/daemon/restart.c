@@ -1,0 +1,226 @@
+/*
+ * restart.c - see restart.h.
+ */
+#include "daemon/restart.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <net/if.h>
+#include <poll.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/report.h"
+#include "cluster/wire/peer_frame.h"
+#include "daemon/state/pipeline_internal.h"
+#include "daemon/supervisor.h"
+#include "ingest/udp/unread.h"
+#include "ingest/worker_sockets.h"
+#include "net/inherited.h"
+
+#define CATCH_UP_NS_MAX NS_PER_S
+
+_Static_assert(INHERITED_LINKS_MAX == XDP_INTERFACES_MAX, "each interface can have a link");
+_Static_assert(INHERITED_MAX < 2048, "FileDescriptorStoreMax of the unit has room for the probe");
+
+static uint64_t unused_datagrams; /* discarded before the ledger was open */
+
+/* No worker has seen these datagrams, so they are added to the totals of the earlier runs. */
+static void count_as_stopping(struct pipeline *p, uint64_t datagrams)
+{
+    p->ledger_before.datagrams_seen += datagrams;
+    p->ledger_before.datagram_drop[DROP_STOPPING] += datagrams;
+}
+
+/* --- the start -------------------------------------------------------------------------------- */
+
+static void inherit(const char *name, int fd)
+{
+    struct inherited_list *list = inherited_of_process();
+    const int e = list->n < INHERITED_MAX ? inherited_parse(name, fd, &list->at[list->n]) : -E2BIG;
+
+    if (e == 0) {
+        list->n++;
+        return;
+    }
+    report_warn("supervisor", "the passed descriptor \"%s\" has no use, and is closed", name);
+    close(fd);
+}
+
+void restart_inherit(void) { supervisor_take_all(inherit); }
+
+/* Closes d, and returns the number of datagrams that are lost with it. */
+static uint64_t discard(struct inherited *d)
+{
+    const uint64_t lost =
+        d->kind == INHERITED_SOCKET && d->fd >= 0 ? unread_discard(d->fd, d->drops_seen) : 0;
+
+    inherited_close(d);
+    return lost;
+}
+
+/* Returns the index of the configured address on which d listens, or -1. */
+static int address_of(const struct config *c, const struct inherited *d)
+{
+    for (uint32_t i = 0; c->ingest.udp.enabled && i < c->ingest.address.n; i++) {
+        if (inherited_listens_on(d, &c->ingest.address.at[i].ip, (uint16_t)c->ingest.port))
+            return (int)i;
+    }
+    return -1;
+}
+
+static bool is_wanted_link(const struct config_xdp *x, const struct inherited *d)
+{
+    if (d->kind != INHERITED_LINK || (x->mode != CONFIG_XDP_AUTO && x->mode != CONFIG_XDP_NATIVE))
+        return false;
+    for (uint32_t i = 0; i < x->interfaces.n; i++) {
+        if (if_nametoindex(x->interfaces.at[i]) == d->ifindex)
+            return true;
+    }
+    return false;
+}
+
+void restart_close_unused(const struct pipeline *p)
+{
+    struct inherited_list *list = inherited_of_process();
+    unsigned sockets[CONFIG_ADDRESSES_MAX] = { 0 };
+
+    for (struct inherited *d = list->at; d < list->at + list->n; d++) {
+        const int address = address_of(p->config, d);
+
+        if (address >= 0 && sockets[address] < p->workers)
+            sockets[address]++;
+        else if (!is_wanted_link(&p->config->ingest.xdp, d))
+            unused_datagrams += discard(d);
+    }
+    if (unused_datagrams > 0)
+        report_warn("datagrams_lost",
+                    "%ju datagrams are dropped (stopping): they arrived during the restart for "
+                    "a worker, address or port that is no longer configured",
+                    (uintmax_t)unused_datagrams);
+}
+
+void restart_count_unused(struct pipeline *p) { count_as_stopping(p, unused_datagrams); }
+
+/* Empties the list, once the workers are responsible for the datagrams in its sockets. */
+static void close_originals(void)
+{
+    struct inherited_list *list = inherited_of_process();
+
+    for (struct inherited *d = list->at; d < list->at + list->n; d++) {
+        assert(d->kind != INHERITED_SOCKET || d->fd < 0 || d->is_adopted); /* R2 */
+        inherited_close(d);
+    }
+    list->n = 0;
+}
+
+static bool has_datagrams(int fd)
+{
+    return poll(&(struct pollfd){ .fd = fd, .events = POLLIN }, 1, 0) == 1;
+}
+
+void restart_catch_up(const struct pipeline *p)
+{
+    const struct inherited_list *list = inherited_of_process();
+    const uint64_t until_ns = clock_monotonic_ns() + CATCH_UP_NS_MAX;
+    const struct timespec pause = clock_timespec(NS_PER_MS);
+    uint64_t drops = 0;
+
+    for (const struct inherited *d = list->at; d < list->at + list->n; d++) {
+        if (!d->is_adopted)
+            continue;
+        /* New datagrams in the AF_XDP rings would overtake the older ones in the socket. */
+        while (p->prefilter != NULL && has_datagrams(d->fd) && clock_monotonic_ns() < until_ns)
+            nanosleep(&pause, NULL);
+        drops += unread_drops(d->fd, d->drops_seen);
+    }
+    if (drops > 0)
+        report_warn("datagrams_lost",
+                    "the kernel dropped %ju datagrams during the restart: raise "
+                    "net.core.rmem_max and ingest.udp.receive_buffer_bytes",
+                    (uintmax_t)drops);
+    close_originals();
+}
+
+void restart_abandon(void)
+{
+    struct inherited_list *list = inherited_of_process();
+    uint64_t lost = 0;
+
+    for (struct inherited *d = list->at; d < list->at + list->n; d++)
+        lost += discard(d);
+    if (lost > 0)
+        report_warn("datagrams_lost",
+                    "%ju datagrams that arrived during the restart are dropped, because the node "
+                    "cannot start; the ledger does not count them",
+                    (uintmax_t)lost);
+}
+
+/* --- the stop --------------------------------------------------------------------------------- */
+
+bool restart_may_keep(const struct pipeline *p)
+{
+    return supervisor_is_there() && cluster_writes(p->cluster, PEER_VERSION_EDGE); /* R5 */
+}
+
+/* Lists the descriptors for the next process. The list borrows them. */
+static void list_kept(struct pipeline *p, struct inherited_list *ret)
+{
+    ret->n = 0;
+    for (unsigned w = 0; w < p->workers; w++) {
+        const struct worker_sockets s = worker_sockets(p->worker[w]);
+
+        for (const struct listener *l = s.at; l < s.at + s.unicast; l++)
+            ret->at[ret->n++] =
+                (struct inherited){ INHERITED_SOCKET, l->fd, .drops_seen = l->drops_seen };
+    }
+    for (uint32_t i = 0; i < prefilter_ports(p->prefilter); i++) {
+        const uint32_t ifindex = prefilter_port(p->prefilter, i)->ifindex;
+        const int link = prefilter_native_link(p->prefilter, i);
+
+        if (link >= 0)
+            ret->at[ret->n++] = (struct inherited){ INHERITED_LINK, link, .ifindex = ifindex };
+    }
+    assert(ret->n <= INHERITED_MAX);
+}
+
+/* Stores all descriptors or none. Returns 0 or a negative errno. */
+static int store_all(struct pipeline *p)
+{
+    char name[INHERITED_NAME_BYTES];
+    struct inherited_list kept;
+    uint32_t sent = 0;
+    int e = 0;
+
+    list_kept(p, &kept);
+    for (; sent < kept.n && e == 0; sent++) {
+        inherited_name(&kept.at[sent], name);
+        e = supervisor_store(name, kept.at[sent].fd);
+    }
+    e = e ?: supervisor_confirm_store();
+    if (e == 0)
+        return 0;
+    report_warn("sockets_not_kept", "the UDP port is closed until the next start: %s",
+                e == -ENOSPC ? "the service needs FileDescriptorStoreMax=2048" : strerror(-e));
+    for (uint32_t i = 0; i < sent; i++) {
+        inherited_name(&kept.at[i], name);
+        supervisor_remove(name);
+    }
+    return e;
+}
+
+void restart_leave(struct pipeline *p, bool keep)
+{
+    const bool is_kept = keep && store_all(p) == 0;
+
+    close_originals();
+    for (unsigned w = 0; w < p->workers; w++) {
+        const struct worker_sockets s = worker_sockets(p->worker[w]);
+
+        for (uint32_t i = is_kept ? s.unicast : 0; i < s.n; i++) {
+            if (s.at[i].fd >= 0)
+                count_as_stopping(p, unread_discard(s.at[i].fd, s.at[i].drops_seen));
+        }
+    }
+}

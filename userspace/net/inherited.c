@@ -1,0 +1,103 @@
+/*
+ * inherited.c - see inherited.h.
+ */
+#include "net/inherited.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "base/text.h"
+
+#define PREFIX_BYTES 4u
+
+static struct inherited_list list;
+
+struct inherited_list *inherited_of_process(void) { return &list; }
+
+void inherited_name(const struct inherited *d, char ret[INHERITED_NAME_BYTES])
+{
+    _Static_assert(sizeof "udp-4294967295" <= INHERITED_NAME_BYTES, "the longest name fits");
+    if (d->kind == INHERITED_SOCKET)
+        snprintf(ret, INHERITED_NAME_BYTES, "udp-%u", d->drops_seen);
+    else
+        snprintf(ret, INHERITED_NAME_BYTES, "xdp-%u", d->ifindex);
+}
+
+int inherited_parse(const char *name, int fd, struct inherited *ret)
+{
+    const bool is_socket = strncmp(name, "udp-", PREFIX_BYTES) == 0;
+    const bool is_link = strncmp(name, "xdp-", PREFIX_BYTES) == 0;
+    uint64_t n = 0;
+    const char *end = is_socket || is_link ? text_number(name + PREFIX_BYTES, &n) : NULL;
+
+    assert(fd >= 0);
+    if (end == NULL || *end != '\0' || n > UINT32_MAX)
+        return -EINVAL;
+    if (is_socket)
+        *ret = (struct inherited){ .kind = INHERITED_SOCKET, .fd = fd, .drops_seen = (uint32_t)n };
+    else
+        *ret = (struct inherited){ .kind = INHERITED_LINK, .fd = fd, .ifindex = (uint32_t)n };
+    return 0;
+}
+
+void inherited_close(struct inherited *d)
+{
+    if (d->fd >= 0)
+        close(d->fd);
+    d->fd = -1;
+}
+
+static bool is_connected(int fd)
+{
+    struct sockaddr_storage peer;
+    socklen_t bytes = sizeof peer;
+
+    return getpeername(fd, (struct sockaddr *)&peer, &bytes) == 0;
+}
+
+bool inherited_listens_on(const struct inherited *d, const struct in6_addr *ip, uint16_t port)
+{
+    struct sockaddr_storage wanted = { 0 }, bound = { 0 };
+    const socklen_t wanted_bytes = config_socket_address(ip, port, &wanted);
+    socklen_t bytes = sizeof bound;
+
+    if (d->kind != INHERITED_SOCKET || d->fd < 0)
+        return false;
+    (void)getsockname(d->fd, (struct sockaddr *)&bound, &bytes);
+    return bytes == wanted_bytes && memcmp(&bound, &wanted, bytes) == 0 && !is_connected(d->fd);
+}
+
+int inherited_adopt_socket(const struct in6_addr *ip, uint16_t port, uint32_t *ret_drops_seen)
+{
+    for (struct inherited *d = list.at; d < list.at + list.n; d++) {
+        if (d->is_adopted || !inherited_listens_on(d, ip, port))
+            continue;
+        const int fd = fcntl(d->fd, F_DUPFD_CLOEXEC, 0);
+
+        if (fd < 0)
+            return -errno;
+        d->is_adopted = true;
+        *ret_drops_seen = d->drops_seen;
+        return fd;
+    }
+    return -ENOENT;
+}
+
+int inherited_take_link(uint32_t ifindex)
+{
+    assert(ifindex != 0);
+    for (struct inherited *d = list.at; d < list.at + list.n; d++) {
+        const int fd = d->fd;
+
+        if (d->kind == INHERITED_LINK && d->ifindex == ifindex) {
+            d->fd = -1;
+            return fd;
+        }
+    }
+    return -1;
+}
