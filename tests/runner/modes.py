@@ -30,7 +30,8 @@ SHIPPED_FILES = ["deploy/*", "tests/container/*", "userspace/cli/deploy/*"]
 KERNEL_FILES = ["tests/kernel/*", "bpf/*", "userspace/ingest/xdp/*", "userspace/ingest/udp/afxdp*",
                 "userspace/ingest/udp/umem.*"]
 SYSTEMD_FILES = ["tests/systemd/*", "deploy/systemd/*", "deploy/debian/rules", "deploy/debian/control",
-                 "deploy/debian/sluice.*"]
+                 "deploy/debian/sluice.*", "userspace/daemon/restart.*", "userspace/daemon/supervisor.*",
+                 "userspace/daemon/pipeline_stop.c", "userspace/net/inherited.*"]
 ASAN_UNITS = "unit tests, asan"  # the part of the summary without which CI fails
 FUZZING = "fuzzers"  # the fuzzers' part of the summary
 
