@@ -57,6 +57,11 @@ extern "C" {
 
 #define SLUICE_VERSION "0.7.0"
 
+/* Later releases may append members to the structs. The symbol of a function that takes one of your
+ * structs names the layout, so a compiled object also works with a later library. Fill in a struct
+ * and pass it to the library in code that was compiled with the same header. */
+#define SLUICE_SYMBOL(name) __asm__(#name "_0_6")
+
 struct sluice_client;
 
 /* The places where events are durable. Numbers are sluice.v1.Durability. */
@@ -144,12 +149,13 @@ struct sluice_options {
 };
 
 /* Fills in the defaults. */
-void sluice_options_init(struct sluice_options *o);
+void sluice_options_init(struct sluice_options *o) SLUICE_SYMBOL(sluice_options_init);
 
 /* Starts the client's thread; does not wait for the connection. Copies all that options points to.
  * -EINVAL: an invalid address, length or durability, no on_receipt, or only some of ca, cert and
  * key. Errors in those files are reported to on_state first. */
-int sluice_open(struct sluice_client **ret, const struct sluice_options *options);
+int sluice_open(struct sluice_client **ret, const struct sluice_options *options)
+    SLUICE_SYMBOL(sluice_open);
 
 /* Queues a batch: n (>= 1) serialized sluice.v1.Event messages. Copies them. Waits while the limits
  * in flight are reached, at most timeout_ms (-1: for ever; -EAGAIN when there is still no room,
@@ -168,7 +174,7 @@ struct sluice_stats {
     uint64_t connects, disconnects, resent, in_flight, bytes_sent;
     uint64_t receipts_unknown; /* for requests that do not wait any more: ignored */
 };
-void sluice_stats(struct sluice_client *c, struct sluice_stats *ret);
+void sluice_stats(struct sluice_client *c, struct sluice_stats *ret) SLUICE_SYMBOL(sluice_stats);
 
 /* 0, or the reason why the client has ended for good: -EACCES or -EPROTO, see above. */
 int sluice_failed(struct sluice_client *c);
@@ -182,7 +188,8 @@ int sluice_failed(struct sluice_client *c);
  * A reader leaves a server that sends neither events nor heartbeats for receipt_timeout_ms, but at
  * least 3 s. Time spent in callbacks does not count. If the server is 15 s behind its cluster,
  * on_state gets a warning, and the reader moves as soon as it finds a current server. A reader that
- * has held its name waits for it after a reconnect, as with wait_for_name.
+ * has held its name waits for it after a reconnect, as with wait_for_name. A standby may take the
+ * name as soon as on_state reports a lost connection, so keep any queue of your own short.
  */
 
 struct sluice_event {
@@ -229,7 +236,8 @@ struct sluice_subscription {
  * only receipt_timeout_ms, and retry_ms_max for refused credentials. -EINVAL also: no callback, or
  * a text that is too long. */
 int sluice_subscribe(struct sluice_client **ret, const struct sluice_options *options,
-                     const struct sluice_subscription *subscription);
+                     const struct sluice_subscription *subscription)
+    SLUICE_SYMBOL(sluice_subscribe);
 
 /* Within a callback: the epoch of the log that has given the position. Store it with the position,
  * so that the node can check whether a failover has given up the events before that position.
