@@ -1,12 +1,14 @@
 """test_typescript_package.py - installs the tarball outside the checkout, and runs the guide and the examples there."""
 import contextlib
 import datetime
+import http.server
 import json
 import os
 import shutil
 import signal
 import subprocess
 import tempfile
+import threading
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -121,6 +123,39 @@ def test_the_guides_test_passes_with_the_fixture(project: Path) -> None:
 
 def test_every_kind_of_event_comes_back_unchanged(project: Path, single: Json) -> None:
     run(project, "sluice config set type.news 64; node out/kinds.mjs", single)
+
+
+def test_the_readmes_example_works(project: Path, single: Json) -> None:
+    (example,) = pages.blocks((project / "node_modules/@sluice/client/README.md").read_text(), "js")
+    (project / "readme.js").write_text(example)
+    assert run(project, "node --input-type=module <readme.js", single) == "ORCL 187.25\n"
+
+
+def test_the_file_can_be_published_to_a_registry(tmp_path: Path) -> None:
+    published: list[Json] = []
+
+    class Registry(http.server.BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            self.send_error(404)
+
+        def do_PUT(self) -> None:
+            published.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
+            self.send_response(201)
+            self.end_headers()
+            self.wfile.write(b"{}")
+
+    with http.server.HTTPServer(("127.0.0.1", 0), Registry) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        url = f"//127.0.0.1:{server.server_port}/"
+        (tmp_path / ".npmrc").write_text(f"registry=http:{url}\n@sluice:registry=http:{url}\nnoproxy=127.0.0.1\n"
+                                         f"{url}:_authToken=made-up\nupdate-notifier=false\n")
+        env = {"PATH": os.environ["PATH"], "HOME": str(tmp_path), "SLUICE_SRC": ROOT, "REGISTRY": "http:" + url}
+        try:
+            subprocess.run(["bash", "-ec", block("Publish to your own registry", "sh")], cwd=tmp_path, env=env,
+                           timeout=WAIT_S, check=True)
+        finally:
+            server.shutdown()
+    assert [package["name"] for package in published] == ["@sluice/client"]
 
 
 def test_import_and_require_give_the_same_classes(project: Path) -> None:
