@@ -86,6 +86,8 @@ int connect_open(struct sluice_client *c)
 
     conn->number++;
     conn->ping_waits = conn->welcome = conn->useful = conn->has_acked = false;
+    conn->has_subscribed = false;
+    conn->backlog = BACKLOG_LIVE;
     conn->useless = 0;
     conn->leave_ns = 0;
     conn->offset = conn->input_bytes = conn->control_bytes = conn->control_offset = 0;

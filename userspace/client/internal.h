@@ -12,6 +12,7 @@
  * read.c     a client that reads events, in place of sending them
  * finder.c   looks for a better node while a reader's own node is stale
  * feed_report.c  the reports of a collector
+ * abi.c      entry points for objects of earlier headers
  * types.c    names of event types
  *
  * A request is in the list, oldest first, from sluice_send() until its answer; or, while it waits
@@ -85,6 +86,14 @@ struct request {
     uint8_t data[];
 };
 
+/* What a named reader does with the input that it has not passed on yet. */
+enum backlog {
+    BACKLOG_LIVE,    /* the connection works, as far as the reader knows */
+    BACKLOG_KEPT,    /* it is broken, but its input leads up to a rollback or to removed events */
+    BACKLOG_STALE,   /* it is broken, so a standby may have the name: no event is passed on */
+    BACKLOG_DROPPED, /* an event was dropped, so later positions are void, too */
+};
+
 /* The thread's own. */
 struct connection {
     int fd;          /* -1: none */
@@ -95,6 +104,8 @@ struct connection {
     bool welcome;
     bool knows_cancels; /* as the welcome said */
     bool knows_feeds;
+    bool has_subscribed;
+    enum backlog backlog;
     bool has_acked;                /* an Ack was sent on it, or is being sent */
     bool has_heartbeats;           /* the welcome had `freshness` */
     sluice_v1_Freshness freshness; /* of the welcome, or of the last heartbeat */
@@ -277,6 +288,8 @@ sluice_refusal_fn reading_on_refusal(const struct reading *r);
 /* Takes an Events or Error frame. Returns 0, or as serve_run(). */
 int reading_take(struct sluice_client *c, const struct frame *f);
 int reading_refused(struct sluice_client *c, const sluice_v1_Error *error, int status);
+/* Does reading continue at this error's position? */
+bool reading_is_moved_by(const sluice_v1_Error *error);
 /* Prepares the request for a new connection. Returns how long the server may be silent, in
  * nanoseconds, or 0 if the server sends no heartbeats. */
 uint64_t reading_connected(struct sluice_client *c);

@@ -34,6 +34,7 @@ struct reading {
     /* Under the client's mutex. */
     char ack[sizeof((sluice_v1_Ack *)0)->position];
     bool ack_due;
+    bool ack_is_current;        /* the program has given `ack` during this connection */
     struct sluice_event *event; /* of one frame */
     size_t events_max;
 };
@@ -114,7 +115,7 @@ int sluice_ack(struct sluice_client *c, const char *position)
         return -EINVAL;
     pthread_mutex_lock(&c->mutex);
     memcpy(r->ack, position, bytes + 1);
-    r->ack_due = true;
+    r->ack_due = r->ack_is_current = true;
     pthread_mutex_unlock(&c->mutex);
     client_wake(c);
     return 0;
@@ -149,7 +150,7 @@ uint64_t reading_connected(struct sluice_client *c)
     r->has_ended = r->has_begun = r->is_stale = false;
     r->has_drained = true;
     r->request.heartbeat_ms = has_heartbeats ? MIN(HEARTBEAT_MS, silence_ms / 3) : 0;
-    if (!has_heartbeats)
+    if (!has_heartbeats || has_name(r)) /* a backlog hides the lack of heartbeats */
         keep_alive_client(c->connection.fd, silence_ms);
     return has_heartbeats ? silence_ms * NS_PER_MS : 0;
 }
@@ -178,6 +179,16 @@ static void begin(struct sluice_client *c)
     r->waits = true; /* a standby program may take the name while this one reconnects */
     pthread_mutex_lock(&c->mutex);
     r->ack_due = r->ack[0] != '\0';
+    r->ack_is_current = false;
+    pthread_mutex_unlock(&c->mutex);
+}
+
+/* Repeats the last Ack for a program that seldom acknowledges. Behind a backlog, only a write
+ * reveals that the node has closed the connection. */
+static void ack_repeat(struct sluice_client *c)
+{
+    pthread_mutex_lock(&c->mutex);
+    c->reading->ack_due |= c->reading->ack_is_current;
     pthread_mutex_unlock(&c->mutex);
 }
 
@@ -276,6 +287,10 @@ int reading_take(struct sluice_client *c, const struct frame *f)
     }
     c->connection.useless = 0;
     c->connection.useful = true;
+    if (c->connection.backlog == BACKLOG_STALE && n > 0)
+        c->connection.backlog = BACKLOG_DROPPED;
+    if (c->connection.backlog == BACKLOG_DROPPED)
+        return 0;
     if (r->frame_is_heartbeat && n == 0) {
         heartbeat_take(c);
         note_backlog(c, f);
@@ -290,6 +305,8 @@ int reading_take(struct sluice_client *c, const struct frame *f)
     note_backlog(c, f);
     if (has_name(r) && !r->by_hand && r->request.after[0] != '\0')
         (void)sluice_ack(c, r->request.after);
+    else if (has_name(r) && n > 0)
+        ack_repeat(c);
     r->has_ended = is_end != 0;
     if (!is_end || has_name(r)) /* the server waits for the last Ack, and ends the connection */
         return 0;
@@ -302,8 +319,17 @@ sluice_refusal_fn reading_on_refusal(const struct reading *r)
     return r != NULL ? r->on_refusal : NULL;
 }
 
+bool reading_is_moved_by(const sluice_v1_Error *error)
+{
+    return error->code == sluice_v1_ErrorCode_ERROR_TAKEN_BACK ||
+           error->code == sluice_v1_ErrorCode_ERROR_LOG_BEGINS_LATER;
+}
+
 int reading_refused(struct sluice_client *c, const sluice_v1_Error *error, int status)
 {
+    /* The position of such an error would skip the dropped events. A new connection repeats it. */
+    if (c->connection.backlog == BACKLOG_DROPPED && reading_is_moved_by(error))
+        return status;
     switch (error->code) {
     case sluice_v1_ErrorCode_ERROR_TAKEN_BACK:
         go_on_after(c->reading, error->position);

@@ -11,6 +11,7 @@
  *
  * Thread:  the client's.
  * Memory:  the input buffer, which grows to the longest frame, at most CLIENT_INPUT_BYTES_MAX.
+ *          For a named reader, it also takes what the socket holds when the connection breaks.
  * Errors:  said in a sentence and returned.
  */
 #include "client/internal.h"
@@ -245,6 +246,45 @@ static void ping_start(struct sluice_client *c)
     conn->ping_ns = clock_monotonic_ns();
 }
 
+/* Returns 0, 1 if the socket is full, or an error. */
+static int acks_write(struct sluice_client *c)
+{
+    struct connection *conn = &c->connection;
+    char position[sizeof((sluice_v1_Ack *)0)->position];
+    int rc;
+
+    while ((rc = control_write(conn)) == 0 && reading_ack(c, position)) {
+        conn->control_bytes = (size_t)frame_put_ack(conn->control, sizeof(conn->control), position);
+        conn->has_acked = true;
+    }
+    return rc == -EAGAIN ? 1 : rc;
+}
+
+/* Sends the last Ack, and discards input until the node closes the connection. Closing a socket
+ * with unread events would reset the connection, and the node might then never read the Ack. */
+static void acks_finish(struct sluice_client *c)
+{
+    const uint64_t deadline_ns = clock_monotonic_ns() + FINISH_NS;
+    struct connection *conn = &c->connection;
+    int blocked = acks_write(c);
+    uint64_t now_ns;
+
+    while (blocked >= 0 && conn->has_acked && (now_ns = clock_monotonic_ns()) < deadline_ns) {
+        struct pollfd ready = { .fd = conn->fd, .events = blocked ? POLLIN | POLLOUT : POLLIN };
+        const struct timespec wait = clock_timespec(deadline_ns - now_ns);
+
+        if (!blocked)
+            (void)shutdown(conn->fd, SHUT_WR);
+        (void)ppoll(&ready, 1, &wait, NULL); /* client_poll() does not wait while closing */
+        const ssize_t n = recv(conn->fd, conn->input, conn->input_max, MSG_DONTWAIT);
+
+        if (n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR))
+            return;
+        if (blocked)
+            blocked = acks_write(c);
+    }
+}
+
 /* --- input ---------------------------------------------------------------------------------- */
 
 static int input_grow(struct connection *conn, size_t bytes)
@@ -260,6 +300,50 @@ static int input_grow(struct connection *conn, size_t bytes)
     return 0;
 }
 
+/* Reads the rest of a broken connection, and judges the frames from offset `at` on. Events before a
+ * rollback or a gap are kept, because no node may have them any more. */
+static enum backlog backlog_judge(struct connection *conn, size_t at)
+{
+    sluice_v1_Error error;
+    struct frame f;
+
+    while (input_grow(conn, conn->input_bytes + CLIENT_INPUT_BYTES_MIN) == 0) {
+        const ssize_t n = bytes_read(conn, conn->input + conn->input_bytes, CLIENT_INPUT_BYTES_MIN);
+
+        if (n <= 0)
+            break;
+        conn->input_bytes += (size_t)n;
+    }
+    while (frame_parse_server(&f, conn->input + at, conn->input_bytes - at,
+                              CLIENT_INPUT_BYTES_MAX) == 0) {
+        if (f.kind == SERVER_ERROR && frame_get_error(&error, &f) == 0 &&
+            reading_is_moved_by(&error))
+            return BACKLOG_KEPT;
+        at += f.frame_bytes;
+    }
+    return BACKLOG_STALE;
+}
+
+/* Sends a reader's Ack, and looks for sluice_close() and for a broken connection. This runs between
+ * any two frames, because a backlog can keep the reader from its poll() for minutes. */
+static int reader_check(struct sluice_client *c, size_t at)
+{
+    struct connection *conn = &c->connection;
+    struct pollfd broken = { .fd = conn->fd }; /* reports only POLLERR and POLLHUP */
+
+    if (client_is_closing(c)) {
+        acks_finish(c);
+        return -ECANCELED;
+    }
+    if (reading_request(c->reading)->name[0] == '\0' || conn->backlog != BACKLOG_LIVE)
+        return 0;
+    const bool is_broken = poll(&broken, 1, 0) > 0 || acks_write(c) < 0;
+
+    if (is_broken)
+        conn->backlog = backlog_judge(conn, at);
+    return 0;
+}
+
 static int frames_take(struct sluice_client *c)
 {
     struct connection *conn = &c->connection;
@@ -267,8 +351,14 @@ static int frames_take(struct sluice_client *c)
     size_t at = 0;
     int rc;
 
-    while ((rc = frame_parse_server(&f, conn->input + at, conn->input_bytes - at,
-                                    CLIENT_INPUT_BYTES_MAX)) == 0) {
+    for (;;) {
+        rc = conn->has_subscribed ? reader_check(c, at) : 0;
+        if (rc < 0)
+            return rc;
+        rc = frame_parse_server(&f, conn->input + at, conn->input_bytes - at,
+                                CLIENT_INPUT_BYTES_MAX);
+        if (rc != 0)
+            break;
         rc = reply_take(c, &f);
         if (rc < 0)
             return rc;
@@ -430,46 +520,8 @@ static int subscribe(struct sluice_client *c)
     (void)frame_put_subscribe(frame, (size_t)bytes, request);
     n = bytes_write(&c->connection, &(struct iovec){ frame, (size_t)bytes }, 1);
     free(frame);
+    c->connection.has_subscribed = true;
     return n == bytes ? 0 : write_failed(c, -ECONNRESET);
-}
-
-/* Returns 0, 1 if the socket is full, or an error. */
-static int acks_write(struct sluice_client *c)
-{
-    struct connection *conn = &c->connection;
-    char position[sizeof((sluice_v1_Ack *)0)->position];
-    int rc;
-
-    while ((rc = control_write(conn)) == 0 && reading_ack(c, position)) {
-        conn->control_bytes = (size_t)frame_put_ack(conn->control, sizeof(conn->control), position);
-        conn->has_acked = true;
-    }
-    return rc == -EAGAIN ? 1 : rc;
-}
-
-/* Sends the last Ack, and discards input until the node closes the connection. Closing a socket
- * with unread events would reset the connection, and the node might then never read the Ack. */
-static void acks_finish(struct sluice_client *c)
-{
-    const uint64_t deadline_ns = clock_monotonic_ns() + FINISH_NS;
-    struct connection *conn = &c->connection;
-    int blocked = acks_write(c);
-    uint64_t now_ns;
-
-    while (blocked >= 0 && conn->has_acked && (now_ns = clock_monotonic_ns()) < deadline_ns) {
-        struct pollfd ready = { .fd = conn->fd, .events = blocked ? POLLIN | POLLOUT : POLLIN };
-        const struct timespec wait = clock_timespec(deadline_ns - now_ns);
-
-        if (!blocked)
-            (void)shutdown(conn->fd, SHUT_WR);
-        (void)ppoll(&ready, 1, &wait, NULL); /* client_poll() does not wait while closing */
-        const ssize_t n = recv(conn->fd, conn->input, conn->input_max, MSG_DONTWAIT);
-
-        if (n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR))
-            return;
-        if (blocked)
-            blocked = acks_write(c);
-    }
 }
 
 int serve_reading(struct sluice_client *c)

@@ -7,6 +7,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <jansson.h>
+#include <poll.h>
 #include <pthread.h>
 #include <sodium.h>
 #include <stdatomic.h>
@@ -33,6 +34,8 @@ static struct {
     json_int_t accepted, duplicates;
     json_t *failed;
     json_t *unread; /* the responses to the next `read` commands */
+    size_t unread_max;
+    json_int_t busy_ms, handled; /* of `work` */
     bool is_closing;
 } state;
 static char read_position[64]; /* of the last batch that was read, without its epoch */
@@ -119,7 +122,7 @@ static void on_events(void *arg, const struct sluice_event *event, size_t n, con
         free(hex);
     }
     pthread_mutex_lock(&mutex);
-    while (json_array_size(state.unread) >= UNREAD_MAX && !state.is_closing)
+    while (json_array_size(state.unread) >= state.unread_max && !state.is_closing)
         pthread_cond_wait(&changed, &mutex);
     json_array_append_new(
         state.unread,
@@ -127,6 +130,15 @@ static void on_events(void *arg, const struct sluice_event *event, size_t n, con
                   json_sprintf("%s@%llu", position, (unsigned long long)sluice_epoch(client))));
     pthread_cond_broadcast(&changed);
     pthread_mutex_unlock(&mutex);
+}
+
+static void on_work(void *arg, const struct sluice_event *event, size_t n, const char *position)
+{
+    pthread_mutex_lock(&mutex);
+    state.handled += n;
+    pthread_cond_broadcast(&changed);
+    pthread_mutex_unlock(&mutex);
+    poll(NULL, 0, n > 0 ? state.busy_ms : 0); /* the program's work */
 }
 
 static void on_reading(void *arg, int status, const char *position)
@@ -188,12 +200,13 @@ static json_t *op_consumer(json_t *command)
         .wait_for_name = json_is_true(json_object_get(command, "wait")),
         .share = number(command, "share"),
         .shares = number(command, "shares"),
-        .ack_by_hand = 1,
-        .on_events = on_events,
+        .ack_by_hand = state.busy_ms == 0,
+        .on_events = state.busy_ms == 0 ? on_events : on_work,
         .on_reading = on_reading,
     };
 
     sscanf(text(command, "after") ?: "", "%63[^@]@%llu", after, &epoch);
+    state.unread_max = number(command, "unread_max") ?: UNREAD_MAX;
     s.after = after;
     s.after_epoch = epoch;
     return opened(sluice_subscribe(&client, &o, &s));
@@ -390,6 +403,21 @@ static json_t *op_close(json_t *command)
     return json_object();
 }
 
+static json_t *op_work(json_t *command)
+{
+    state.busy_ms = number(command, "busy_ms");
+    state.handled = 0;
+    json_decref(op_consumer(command));
+    assert(client != NULL);
+    pthread_mutex_lock(&mutex);
+    while (state.handled == 0)
+        pthread_cond_wait(&changed, &mutex);
+    pthread_mutex_unlock(&mutex);
+    json_decref(op_close(command));
+    state.busy_ms = 0;
+    return json_pack("{sI}", "handled", state.handled);
+}
+
 static json_t *execute(json_t *command)
 {
     static const struct {
@@ -399,7 +427,7 @@ static json_t *execute(json_t *command)
         { "producer", op_producer }, { "send", op_send },   { "flood", op_flood },
         { "taken", op_taken },       { "drain", op_drain }, { "bench", op_bench },
         { "consumer", op_consumer }, { "read", op_read },   { "commit", op_commit },
-        { "close", op_close },
+        { "close", op_close },       { "work", op_work },
     };
 
     for (size_t i = 0; i < sizeof(ops) / sizeof(ops[0]); i++) {

@@ -80,6 +80,7 @@ public final class Adapter {
             case "read" -> read();
             case "commit" -> commit();
             case "handle" -> handle(text(command, "fail_at"));
+            case "work" -> work(command);
             case "close" -> close();
             default -> throw new IllegalArgumentException("unknown command: " + command);
         };
@@ -227,6 +228,18 @@ public final class Adapter {
             return Map.of("ids", handled);
         }
         throw new IllegalStateException("run() has returned without the handler's exception");
+    }
+
+    private Map<String, Object> work(JsonObject command) throws InterruptedException {
+        AtomicLong handled = new AtomicLong();
+        openConsumer(command);
+        consumer.run(batch -> {
+            if (handled.getAndAdd(batch.events().size()) == 0) {
+                inThread(consumer::close);
+            }
+            Thread.sleep(command.get("busy_ms").getAsLong()); // the program's work
+        });
+        return Map.of("handled", handled.get());
     }
 
     private Map<String, Object> close() {

@@ -1,6 +1,7 @@
 """adapter.py - executes the commands of ../README.md with the public API of the Python package."""
 import asyncio
 import json
+import signal
 import sys
 import time
 from collections.abc import AsyncGenerator, AsyncIterator
@@ -98,14 +99,14 @@ class Adapter:
     async def op_consumer(self, command: Json) -> Json:
         if failure := await self.op_producer(command):
             return failure
-        subscription = self.client.subscribe(
+        self.subscription = self.client.subscribe(
             command.get("name"), command.get("pattern"), start="first" if command.get("from_first") else None,
             wait_for_name=command.get("wait", False),
             **{key: command[key] for key in ("after", "share", "shares") if key in command})
         limits = {"size": command["batch_events"]} if "batch_events" in command else {}
         if "batch_ms" in command:
             limits["wait"] = command["batch_ms"] / 1000
-        self.batches = subscription.batches(**limits)
+        self.batches = self.subscription.batches(**limits)
         return {}
 
     async def op_read(self, command: Json) -> Json:
@@ -123,6 +124,18 @@ class Adapter:
     async def op_commit(self, command: Json) -> Json:
         self.batch.commit()
         return {}
+
+    async def op_work(self, command: Json) -> Json:
+        await self.op_consumer(command)
+        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, self.subscription.close)
+        handled = 0
+        async for batch in self.batches:
+            if handled == 0:
+                signal.raise_signal(signal.SIGTERM)
+            time.sleep(command["busy_ms"] / 1000)  # the program's work
+            handled += len(batch)
+            batch.commit()
+        return {"handled": handled}
 
     async def op_close(self, command: Json) -> Json:
         if self.reading:

@@ -109,6 +109,18 @@ const commands = {
     return { ids };
   },
 
+  async work(command) {
+    await commands.consumer(command);
+    process.once('SIGTERM', () => client.stop());
+    let handled = 0;
+    await client.run(({ events }) => {
+      if (handled === 0) process.kill(process.pid, 'SIGTERM');
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, command.busy_ms);
+      handled += events.length;
+    });
+    return { handled };
+  },
+
   close: () => client?.close(),
 };
 

@@ -86,6 +86,16 @@ test('a reconnect resumes after the delivered events, and repeats none', async (
   assert.deepEqual(await acks(next), ['1-2-0']);
 });
 
+test('a lost connection voids the read-ahead of a name, even if that includes the end', async (t) => {
+  const { node, peer, consumer } = await start(t, { batchEvents: 1, to: 'now' }, [1, 2, 3], { end: true });
+  await consumer.next();
+  peer.fail('STOPPING');
+  const next = await subscriber(node);
+  assert.equal(next.request.after, '1-1-0');
+  next.events([3], { end: true });
+  assert.equal(ids(await consumer.next()), '3');
+});
+
 test('a consumer that began in an empty log resumes at the first event', async (t) => {
   const { node, peer } = await start(t, {}, []);
   peer.fail('STOPPING');

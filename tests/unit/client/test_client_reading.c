@@ -11,6 +11,7 @@
 
 #include <pb_decode.h>
 #include <pb_encode.h>
+#include <poll.h>
 #include <sys/ioctl.h>
 
 #include "tests/lib/client_rig.h"
@@ -26,6 +27,7 @@ static struct {
     int status;             /* of the last on_reading */
     char told[41];
     bool is_warned;
+    bool is_held; /* on_events does not return */
 } got = { .mutex = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER };
 
 static void on_events(void *arg, const struct sluice_event *event, size_t n, const char *position)
@@ -37,6 +39,8 @@ static void on_events(void *arg, const struct sluice_event *event, size_t n, con
     got.calls++;
     snprintf(got.position, sizeof got.position, "%s", position);
     pthread_cond_broadcast(&got.changed);
+    while (got.is_held)
+        pthread_cond_wait(&got.changed, &got.mutex);
     pthread_mutex_unlock(&got.mutex);
 }
 
@@ -352,6 +356,93 @@ static void closing_sends_the_last_ack(void **state)
     }
 }
 
+static void wait_until_sent(void)
+{
+    for (int unsent = 1; unsent > 0; sched_yield())
+        assert_int_equal(ioctl(server.fd, TIOCOUTQ, &unsent), 0);
+}
+
+static void hold_handler(bool is_held)
+{
+    pthread_mutex_lock(&got.mutex);
+    got.is_held = is_held;
+    pthread_cond_broadcast(&got.changed);
+    pthread_mutex_unlock(&got.mutex);
+}
+
+/* Returns a named reader that is held in the handler of 1-7-3, while its socket has more events. */
+static struct sluice_client *reader_with_backlog(void)
+{
+    struct sluice_client *c = subscribe_to_name(0);
+
+    hold_handler(true);
+    (void)asked();
+    send_events(1, 'a', "1-7-3", false);
+    wait_for(1, 0);
+    send_events(1, 'b', "1-8-0", false);
+    send_events(0, 0, "1-9-0", false);
+    wait_until_sent();
+    return c;
+}
+
+/* After a reset, a node may end the connection without reading the remaining Acks. */
+static void closing_with_unread_events_does_not_reset_the_connection(void **state)
+{
+    struct sluice_client *c = reader_with_backlog();
+    struct pollfd reset = { .fd = server.fd };
+
+    pthread_mutex_lock(&c->mutex);
+    c->closing = true;
+    pthread_mutex_unlock(&c->mutex);
+    hold_handler(false);
+    sluice_close(c);
+    is_acknowledged("1-7-3");
+    assert_int_equal(recv(server.fd, &(char){ 0 }, 1, 0), 0);
+    assert_int_equal(poll(&reset, 1, 0), 0);
+    assert_int_equal(got.calls, 1);
+    server_drop(&server);
+}
+
+/* Resets the connection of reader_with_backlog(), and then lets its handler return. */
+static void reset_after(struct sluice_client *c, sluice_v1_ErrorCode code, const char *position)
+{
+    const struct linger reset = { .l_onoff = 1 };
+
+    send_error(code, position);
+    wait_until_sent();
+    assert_int_equal(setsockopt(server.fd, SOL_SOCKET, SO_LINGER, &reset, sizeof reset), 0);
+    server_drop(&server);
+    assert_int_equal(poll(&(struct pollfd){ .fd = c->connection.fd }, 1, PATIENCE_S * 1000), 1);
+    hold_handler(false);
+}
+
+static void a_broken_connection_voids_the_backlog_of_a_name(void **state)
+{
+    struct sluice_client *c = reader_with_backlog();
+
+    reset_after(c, sluice_v1_ErrorCode_ERROR_STOPPING, "");
+    assert_string_equal(asked()->after, "1-7-3");
+    send_events(1, 'b', "1-8-0", false);
+    is_acknowledged("1-8-0");
+    server_drop(&server);
+    (void)asked();
+    sluice_close(c);
+    assert_int_equal(got.calls, 2);
+    server_drop(&server);
+}
+
+static void a_backlog_before_removed_events_is_delivered(void **state)
+{
+    struct sluice_client *c = reader_with_backlog();
+
+    reset_after(c, sluice_v1_ErrorCode_ERROR_LOG_BEGINS_LATER, "1-49-0");
+    assert_string_equal(asked()->after, "1-49-0");
+    sluice_close(c);
+    assert_int_equal(got.calls, 3);
+    assert_int_equal(got.status, -ENOENT);
+    server_drop(&server);
+}
+
 static void a_name_in_use_ends_the_reading_or_is_waited_for(void **state)
 {
     struct sluice_client *c;
@@ -515,8 +606,7 @@ static void a_heartbeat_from_the_backlog_starts_no_search(void **state)
     send_heartbeat(&current);
     send_heartbeat(&stale);
     send_events(1, 'b', "2-8-3", false);
-    for (int unsent = 1; unsent > 0; sched_yield())
-        assert_int_equal(ioctl(server.fd, TIOCOUTQ, &unsent), 0);
+    wait_until_sent();
     pthread_mutex_unlock(&got.mutex);
     wait_for(2, 0);
     assert_null(c->finder);
@@ -535,6 +625,9 @@ int main(void)
         cmocka_unit_test(a_name_continues_where_the_log_begins),
         cmocka_unit_test(what_a_callback_has_got_is_acknowledged),
         cmocka_unit_test(closing_sends_the_last_ack),
+        cmocka_unit_test(closing_with_unread_events_does_not_reset_the_connection),
+        cmocka_unit_test(a_broken_connection_voids_the_backlog_of_a_name),
+        cmocka_unit_test(a_backlog_before_removed_events_is_delivered),
         cmocka_unit_test(a_name_in_use_ends_the_reading_or_is_waited_for),
         cmocka_unit_test(what_cannot_be_asked_for_is_refused_at_once),
         cmocka_unit_test(a_reader_that_has_held_its_name_waits_for_it),

@@ -309,6 +309,33 @@ class Connection:
             while self.output:
                 del self.output[:self.socket.send(self.output)]
 
+    def limit_retransmission(self, seconds: float) -> None:
+        """On Linux, breaks the connection if the node's machine does not confirm output for so long."""
+        with contextlib.suppress(AttributeError, OSError):
+            self.socket.setsockopt(socket.IPPROTO_TCP, getattr(socket, "TCP_USER_TIMEOUT"), int(seconds * 1000))
+
+    def is_broken(self) -> bool:
+        """Has the connection been reset, or timed out? Reading would tell only after all buffered input."""
+        try:
+            self.socket.getpeername()
+        except OSError:
+            return True
+        return False
+
+    def final_error(self) -> Error | None:
+        """The node's error at the end of a broken connection's input. All frames can still be received."""
+        with contextlib.suppress(OSError):
+            while data := self.socket.recv(1 << 18):
+                self.input += data
+        with contextlib.suppress(IndexError, ValueError, TypeError):
+            size, at = pb.read_varint(self.input, 0)
+            while at + size < len(self.input):
+                size, at = pb.read_varint(self.input, at + size)
+            body = dict(pb.fields(bytes(self.input[at:])))
+            if 3 in body:
+                return error_of(dict(pb.fields(body[3])), is_hello=False)
+        return None
+
     def receive(self, field: int, seconds: float) -> list[tuple[int, Any]] | None:
         """The fields of the next ServerFrame of this kind, or None if the node was silent for so long."""
         try:

@@ -22,6 +22,8 @@ T = TypeVar("T")
 Outcome = str | RollbackError | RetentionError  # the position after a frame, or an error that moves the position
 POLL_S = 0.25  # so soon a loop notices close(), and its thread that it was cancelled
 ACK_S = 0.1
+PROBE_S = 2.0  # a loop that gets events without committing repeats its last Ack so often
+TURN_S, REST_S = 0.05, 0.001  # after each turn, an async loop rests so that other tasks, timers and signals run
 BEHIND_S = 0.02
 FINISH_S = 2.0
 HEARTBEAT_S = 3.0
@@ -102,7 +104,14 @@ async def read_async(open_reader: Callable[[], "Reader[T]"]) -> AsyncGenerator[T
     thread = concurrent.futures.ThreadPoolExecutor(1, "sluice")  # one, so that close() comes after a poll()
     try:
         while reader.goes_on():
-            for item in reader.deliver(*await asyncio.wrap_future(thread.submit(reader.poll))):
+            polled = await asyncio.wrap_future(thread.submit(reader.poll))
+            rested_at = time.monotonic()
+            for item in reader.deliver(*polled):
+                if time.monotonic() - rested_at > TURN_S:  # the previous item counts as finished by now
+                    await asyncio.sleep(REST_S)
+                    rested_at = time.monotonic()
+                    if reader.of._is_closed:
+                        return
                 yield item
     finally:
         closed = thread.submit(reader.close)
@@ -129,6 +138,7 @@ class Reader(abc.ABC, Generic[T]):
         self.acked_at = self.in_use_since = 0.0
         self.acked: str | None = None  # on this connection; None before its first frame
         self.has_begun = self.has_ended = False
+        self.keeps_backlog = False  # the connection is broken, but its events lead up to an error for the program
         self.written = self.cluster.written if subscription._ends_now else (0, 0)
         self.behind_since = 0.0
         self.epoch = 0  # of the last frame
@@ -232,7 +242,9 @@ class Reader(abc.ABC, Generic[T]):
         start = (pb.text(2, after.text) or self.of._start) + pb.number(7, self.asked_share)
         heartbeat_ms = int(min(HEARTBEAT_S, self.silence_s / 3) * 1000)
         connection.send(4, self.of._request + start + pb.number(11, after.epoch) + pb.number(13, heartbeat_ms))
-        self.is_stale = False
+        if self.claim.name:  # a backlog hides the lack of heartbeats
+            connection.limit_retransmission(SILENCE_S_MAX)
+        self.is_stale = self.keeps_backlog = False
         return connection
 
     def check_silence(self, connection: Connection) -> None:
@@ -289,6 +301,26 @@ class Reader(abc.ABC, Generic[T]):
             self.acked = self.processed()
             self.connection.send(5, pb.text(1, self.acked))
 
+    def leave_if_broken(self) -> bool:
+        """Returns True if the caller must drop its undelivered events, because a standby may have the name by now.
+
+        Events before a rollback or a gap are kept, because no node may have them any more.
+        """
+        if not self.claim.name or not self.connection or self.keeps_backlog:
+            return False
+        if self.acked and time.monotonic() - self.acked_at > PROBE_S:  # only a write reveals a closed connection
+            self.acked_at = time.monotonic()
+            self.connection.send(5, pb.text(1, self.acked))
+        if not self.connection.is_broken():
+            return False
+        error = self.connection.final_error()
+        self.keeps_backlog = isinstance(error, (RollbackError, RetentionError))
+        if not self.keeps_backlog:
+            log.warning("the subscription connects again: %s", error or "the connection is broken")
+            self.leave()
+            self.has_ended = False
+        return not self.keeps_backlog
+
     def leave(self) -> None:
         self.stop_finder()
         if self.connection:
@@ -325,13 +357,17 @@ class EventReader(Reader[Event]):
             raise position
         if position:  # the node has accepted the earlier position, too
             self.of.epoch = self.epoch
+        checked_at = -math.inf
         for event in events:
+            if time.monotonic() - checked_at > ACK_S:
+                checked_at = time.monotonic()
+                self.acknowledge()
+                if self.leave_if_broken():
+                    return
             yield event
             self.of.position = event.ingestion_id or self.of.position
             if self.of._is_closed:
                 return
-            if time.monotonic() - self.acked_at > ACK_S:
-                self.acknowledge()
         self.of.position = position or self.of.position
         self.acknowledge()
 
@@ -350,13 +386,17 @@ class BatchReader(Reader[Batch]):
         self.size, self.wait_s = size, wait_s
         self.lock = threading.Lock()
         self.buffer: collections.deque[tuple[Event, Position, float]] = collections.deque()  # with the time it is due
-        self.received = self.commits.delivered
+        self.received = self.delivered()
         # A node begins at the name's stored position, which may be before the events that the program already has.
         self.is_catching_up = bool(self.claim.name and self.received.text)
-        if self.is_catching_up and not self.received.epoch:  # the earliest epoch makes the node report every rollback
-            self.received = self.received._replace(epoch=self.received.order()[0])
         self.is_interrupted = self.has_skipped = False
         self.commits.on_move = self.on_commit
+
+    def delivered(self) -> Position:
+        at = self.commits.delivered
+        if self.claim.name and at.text and not at.epoch:  # the earliest epoch makes the node report every rollback
+            return at._replace(epoch=at.order()[0])
+        return at
 
     def resume_position(self) -> Position:
         return self.received
@@ -397,6 +437,13 @@ class BatchReader(Reader[Batch]):
         if position and isinstance(position, str):
             self.receive(events, Position(position, self.epoch))
         while self.is_batch_due():
+            with self.lock:
+                has_left = self.leave_if_broken()
+            if has_left:
+                self.buffer.clear()
+                self.received = self.delivered()
+                return
+            self.try_acknowledge()  # for a commit that has found the lock taken
             taken = [self.buffer.popleft() for _ in range(min(self.size, len(self.buffer)))]
             yield self.commits.deliver([event for event, _, _ in taken], taken[-1][1])
             if self.of._is_closed:

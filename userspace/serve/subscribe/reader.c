@@ -530,6 +530,14 @@ static void watch_holder(struct reader *r, uint64_t now_ns)
     r->broken |= keep_alive_has_gone(&info);
 }
 
+/* Ends the connection of a reader that has lost its name while its socket is full. An error would
+ * wait behind the backlog, which the program would process beside the new holder. */
+static void drop_if_replaced(struct reader *r)
+{
+    if (r->hold != NULL && !r->closing && has_output(r) && hold_state(r->hold) == HOLD_REFUSED)
+        r->broken = true;
+}
+
 void reader_stop(struct reader *r)
 {
     if (r->broken || r->closing || has_output(r))
@@ -543,6 +551,7 @@ bool reader_work(struct reader *r, const struct record_source *log, struct auth_
 {
     take_input(r, log);
     watch_holder(r, now_ns);
+    drop_if_replaced(r);
     if (!r->broken && !r->closing && !has_output(r) &&
         (r->request != NULL || r->subscription != NULL))
         look(r, auth);

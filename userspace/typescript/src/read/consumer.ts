@@ -1,4 +1,5 @@
 // The consumer's public API. A Subscription fills the Inbox, from which this class takes batches.
+import { setImmediate } from 'node:timers/promises';
 import { ClosedError, ConfigError, RetentionError, RollbackError } from '../errors.js';
 import { Cluster } from '../net/cluster.js';
 import { type Abortable, signalOf } from '../options.js';
@@ -8,6 +9,9 @@ import { Inbox } from './inbox.js';
 import { baseRequest, warnOfCancelType } from './request.js';
 import { isInterruption, Subscription } from './subscription.js';
 import type { Batch, ConsumerOptions } from './types.js';
+
+/** Buffered batches need no I/O, so after this time the consumer lets timers, signals and sockets have their turn. */
+const TURN_MS = 10;
 
 /**
  * Reads batches of events in the order of the log, and reconnects by itself.
@@ -27,6 +31,7 @@ export class Consumer implements AsyncIterable<Batch>, AsyncDisposable {
   #isLooping = false;
   #isWaiting = false;
   #isStopped = false;
+  #yieldedMs = performance.now();
   #closing: Promise<void> | undefined;
 
   /** Resolves when the subscription has begun, so the consumer gets every matching event that is sent afterwards. */
@@ -121,6 +126,11 @@ export class Consumer implements AsyncIterable<Batch>, AsyncDisposable {
 
   async #nextBatch(signal: AbortSignal | undefined): Promise<Batch | undefined> {
     const subscription = this.#subscription;
+    if (performance.now() - this.#yieldedMs >= TURN_MS) {
+      await setImmediate();
+      this.#yieldedMs = performance.now();
+      throwIfAborted(signal);
+    }
     while (!this.#isStopped) {
       subscription.start();
       const { oldestMs } = this.#inbox;

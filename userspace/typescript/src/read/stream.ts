@@ -10,6 +10,7 @@ import { Finder } from './finder.js';
 
 /** Nodes before 0.6 send no heartbeats. A quiet log then looks like a dead node, and only a reconnect can tell. */
 const QUIET_MS_MAX = 30_000;
+const PROBE_MS = 2000;
 
 export class Stream {
   /** The node has accepted the subscription, and has granted its name. */
@@ -20,6 +21,7 @@ export class Stream {
   /** The positions of the latest frame and of the latest Ack. */
   #told = '';
   #acked: string | undefined;
+  #ackedMs = 0;
   #hasSkipped = false;
 
   constructor(
@@ -52,13 +54,23 @@ export class Stream {
   acknowledge(position: string | undefined): void {
     if (!position || position === this.#acked || !this.request.name || !this.connection.isOpen) return;
     if (comparePositions(position, this.request.after ?? '') < 0 || comparePositions(position, this.#told) > 0) return;
-    this.#acked = position;
-    this.connection.send({ ack: { position: parsePosition(position).id } });
+    this.#sendAck(position);
+  }
+
+  /** Repeats the last Ack now and then. While the socket is paused, only a write reveals a closed connection. */
+  probe(): void {
+    if (this.#acked && performance.now() - this.#ackedMs >= PROBE_MS) this.#sendAck(this.#acked);
   }
 
   /** Does the node have this commit? An Ack on a connection that broke may have been lost. */
   hasAcknowledged(position: string): boolean {
     return position === this.#acked && (this.connection.isOpen || this.hasEnded);
+  }
+
+  #sendAck(position: string): void {
+    this.#acked = position;
+    this.#ackedMs = performance.now();
+    this.connection.send({ ack: { position: parsePosition(position).id } });
   }
 
   #takeFrame(frame: pb.IEvents): ReceivedEvent[] {

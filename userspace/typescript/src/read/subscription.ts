@@ -133,6 +133,10 @@ export class Subscription {
         const stream = this.#subscribe(next, share);
         const reason = await stream.connection.closed;
         next = stream.finder.stop();
+        if (this.request.name && !isInterruption(reason) && this.inbox.oldestMs !== undefined) {
+          this.inbox.dropReadAhead(); // a standby may take the name, even if this consumer reaches no node
+          stream.hasEnded = false;
+        }
         this.changed.notify();
         if (signal.aborted || stream.hasEnded || stream.wasQuiet) continue;
         if (isInterruption(reason)) this.#interrupt(reason, stream.connection, share);
@@ -199,7 +203,10 @@ export class Subscription {
 
   #tick(): void {
     const { nowMs } = this.#clock;
-    if (this.inbox.isFull) this.#stream?.finder.noteBacklog(nowMs);
+    if (this.inbox.isFull) {
+      this.#stream?.finder.noteBacklog(nowMs);
+      this.#stream?.probe();
+    }
     if (this.hasBegun || this.error || nowMs - this.#unansweredSinceMs <= this.cluster.deadlineMs) return;
     const why = messageOf(this.#lastFailure ?? 'the node has no leader, or does not respond');
     this.error = this.#lastFailure instanceof AuthError || this.#lastFailure instanceof InUseError

@@ -186,7 +186,12 @@ final class Fetcher {
                 connection.finish();
                 break;
             }
-            Subscription.Frame frame = isLast || inbox.awaitRoom() ? subscription.read(finder) : null;
+            Subscription.Frame frame = null;
+            if (isLast || inbox.awaitRoom()) {
+                frame = subscription.read(finder);
+            } else {
+                subscription.probe();
+            }
             if (frame != null && !isLast) {
                 holdShare();
                 subscription.deliver(frame, inbox);
@@ -229,6 +234,7 @@ final class Fetcher {
 
     private void onInUse(String message) throws InterruptedException {
         leave();
+        inbox.rewind();
         refusedSince = null;
         if (isClosing()) {
             throw new InUseException(message);
@@ -251,6 +257,9 @@ final class Fetcher {
     private void onFailure(Exception e) throws InterruptedException {
         String cause = (connection == null ? "" : connection.address() + ": ") + Log.describe(e);
         boolean isQuietLog = e instanceof SocketTimeoutException && !connection.welcome().hasFreshness();
+        if (!plan.request().getName().isEmpty()) {
+            inbox.rewind(); // a standby may take the name, even if this consumer reaches no node
+        }
         boolean isAfterEnd = inbox.isBlocked(); // a node disconnects once all events are acknowledged
         leave();
         if (NodeError.isAuth(e)) {

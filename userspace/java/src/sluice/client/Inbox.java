@@ -132,6 +132,7 @@ final class Inbox {
     synchronized Position rewind() {
         while (queue.size() > (delivered == null ? 1 : 0)) {
             queuedBytes -= queue.removeLast().event().bytes.size();
+            hasEnd = false;
         }
         return queue.isEmpty() ? delivered : queue.peek().resumeAfter();
     }

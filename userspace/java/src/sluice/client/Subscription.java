@@ -27,6 +27,7 @@ final class Subscription {
     private static final int HEARTBEAT_MS = 3000;
     // Nodes before release 0.6 send no heartbeats, so only a new connection tells a quiet log from a hung node.
     private static final int QUIET_MS = 30_000;
+    private static final long PROBE_NS = 2_000_000_000L;
 
     /** An Events frame. {@code header} has all fields except the events. */
     record Frame(Events header, List<StoredEvent> events, Position position) {
@@ -52,6 +53,7 @@ final class Subscription {
     private final Position seen;
     private Position received; // null before the first frame
     private Position acked = Position.START;
+    private long ackedAt;
     private boolean hasSkipped;
     private boolean hasDrained = true; // since the previous heartbeat
 
@@ -126,11 +128,22 @@ final class Subscription {
             return false;
         }
         if (position.isAfter(acked)) {
-            connection.write(
-                ClientFrame.newBuilder().setAck(Ack.newBuilder().setPosition(position.ingestionId())).build());
-            acked = position;
+            sendAck(position);
         }
         return true;
+    }
+
+    /** Repeats the last Ack now and then. While the inbox is full, only a write reveals a closed connection. */
+    void probe() throws IOException {
+        if (acked.isAfter(Position.START) && System.nanoTime() - ackedAt >= PROBE_NS) {
+            sendAck(acked);
+        }
+    }
+
+    private void sendAck(Position position) throws IOException {
+        connection.write(ClientFrame.newBuilder().setAck(Ack.newBuilder().setPosition(position.ingestionId())).build());
+        acked = position;
+        ackedAt = System.nanoTime();
     }
 
     /** Converts ERROR_TAKEN_BACK or ERROR_LOG_BEGINS_LATER. */
