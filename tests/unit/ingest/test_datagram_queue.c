@@ -283,9 +283,15 @@ static void a_silent_cluster_does_not_use_up_the_blocks(void **state)
     for (uint32_t i = 0; i < 50; i++)
         send_batch(50, 5 + 50 * i, 0, false);
     fake_cluster_hold(&r.cluster, false);
-    RIG_WAIT(&r, queued() == 2504 && retries > 1);
+    RIG_WAIT(&r, queued() == 2504);
+    const uint64_t before = retries; /* the retry under way may lack the oldest events */
+
+    RIG_WAIT(&r, retries > before + 1);
     store_all();
     assert_int_equal(r.snap.ledger.committed[TRADE], 2504);
+    /* The held blocks entered the queue last, but their events arrived first. */
+    for (uint32_t i = 0; i < 2504; i++)
+        assert_int_equal(the_log.event[i].number, i + 1);
 }
 
 static void a_stop_stores_the_queue_if_there_is_a_leader(void **state)
