@@ -27,9 +27,9 @@ HARDEN  := -fstack-protector-strong -fPIE $(if $(SYSROOT),--sysroot=$(SYSROOT))
 CFLAGS_release := -O2 $(if $(DEBUG),-g) -D_FORTIFY_SOURCE=2
 CFLAGS_debug   := -O0 -g3
 # -g1 has functions and lines, which is all that a report needs, and compiles in three quarters of the time.
-# -Og compiles in half the time of -O1. With it, gcc cannot inline xxHash, and knows too little for two of its warnings.
+# -Og compiles in half the time of -O1. With it, gcc knows too little for two of its warnings.
 CFLAGS_asan    := -Og -g1 -fno-omit-frame-pointer -fsanitize=address,undefined -fno-sanitize-recover=all \
-                  -DXXH_NO_INLINE_HINTS=1 -Wno-format-truncation -Wno-maybe-uninitialized
+                  -Wno-format-truncation -Wno-maybe-uninitialized
 # TSan does not model fences; what wake.h orders with one is atomic anyway.
 CFLAGS_tsan    := -O1 -g1 -fno-omit-frame-pointer -fsanitize=thread -Wno-tsan
 FUZZ_OPTIMISE  ?= -O1
