@@ -224,8 +224,9 @@ static uint8_t region_of(const struct raft_server *s)
 }
 
 /* Finds the voter with the longest log, of those in the region (0: any) that answer; 0: none
- * answers. */
-static uint16_t furthest_voter(const struct cluster *c, uint8_t region)
+ * answers. Among equals, a slow disk comes last. A fast voter that lags is not preferred, because
+ * it might not catch up before the transfer times out. */
+static uint16_t furthest_voter(struct cluster *c, uint8_t region)
 {
     const struct raft_configuration *all = &c->raft.configuration;
     raft_index best = 0;
@@ -237,7 +238,9 @@ static uint16_t furthest_voter(const struct cluster *c, uint8_t region)
 
         if (s->role != RAFT_VOTER || s->id == c->raft.id || !guard_healthy(c, (uint16_t)s->id) ||
             (region != 0 && region_of(s) != region) ||
-            raft_match_index(&c->raft, s->id, &match) != 0 || (node != 0 && match <= best))
+            raft_match_index(&c->raft, s->id, &match) != 0 || match < best)
+            continue;
+        if (node != 0 && match == best && !guard_heard_of(c, node)->has_slow_disk)
             continue;
         best = match;
         node = (uint16_t)s->id;

@@ -101,6 +101,8 @@ static int consensus_send(struct cluster *c, bool stale, struct raft_update *u)
             if (c->engine->lacks_room && m->append_entries_result.rejected == 0)
                 continue;
             m->append_entries_result.capacity = yield_capacity(c);
+            if (liveness_disk_is_slow(c))
+                m->append_entries_result.features |= PEER_RESULT_DISK_SLOW;
         } else if (m->type == RAFT_APPEND_ENTRIES) {
             if (c->engine->liveness.handover == HANDOVER_SILENT &&
                 guard_votes_in(&c->raft.configuration, m->server_id))

@@ -84,6 +84,7 @@ struct peer_heard {
     uint64_t told_ms;  /* when it was told so (confirmed.c) */
     uint16_t capacity; /* what it has said of its disk: enum yield_capacity */
     uint64_t yielded_ms; /* when it got the lead for that reason; 0: never */
+    bool has_slow_disk;  /* its last answer had PEER_RESULT_DISK_SLOW */
 };
 
 /* How far the leader of this term has its log, and whether the log of this node keeps up. */
@@ -167,6 +168,8 @@ struct liveness {
     enum handover handover;
     uint64_t drain_until_ns; /* monotonic: the end of HANDOVER_DRAINS */
     uint64_t keep_until_ns;  /* monotonic: until then, only a hung disk causes a handover */
+    uint64_t backoff_ns;     /* that delay after the previous handover; 0: there was none */
+    bool is_for_hang;        /* the current handover has a hung disk as its reason */
     /* The term and last index of this node's leadership. The term is 0 again once the node has
      * saved those entries and a later term. */
     uint64_t led_term, led_index;
@@ -557,7 +560,7 @@ bool propose_idle(const struct cluster *c);
  * 1 while that may succeed (blocks wait), 0 if not, or a negative errno. */
 int yield_lead(struct cluster *c);
 /* The next voter by number that answers, has room as far as this node knows, and has all of the log
- * if `whole` is set. NULL if there is none. */
+ * if `whole` is set. Voters with a slow disk come last. NULL if there is none. */
 struct peer_heard *yield_next_voter(struct cluster *c, uint64_t now_ms, bool whole);
 /* Is this leader free to begin a transfer of its own accord? */
 bool yield_may_transfer(const struct cluster *c);
@@ -582,6 +585,8 @@ bool yield_allows_change(struct cluster *c);
 int liveness_turn(struct cluster *c, uint64_t now_ns); /* the work done or a negative errno */
 /* Updates the pulse. To be called before a new term is saved, because that write may block. */
 void liveness_publish(struct cluster *c);
+/* Should a leader prefer another voter to this node, because of this node's disk? */
+bool liveness_disk_is_slow(const struct cluster *c);
 /* Describes a disk that hangs or is slow. Returns the kind of the sentence, which may be empty. */
 sluice_v1_FaultKind liveness_describe(const struct cluster *c, char ret[CLUSTER_DELAY_BYTES]);
 

@@ -266,6 +266,7 @@ void guard_heard(struct cluster *c, const struct raft_message *m)
     }
     to->ms = node_now_ns(c) / NS_PER_MS;
     to->capacity = m->append_entries_result.capacity;
+    to->has_slow_disk = (m->append_entries_result.features & PEER_RESULT_DISK_SLOW) != 0;
 }
 
 struct peer_heard *guard_heard_of(struct cluster *c, uint16_t node)

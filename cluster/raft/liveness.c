@@ -24,8 +24,10 @@
 #define FAST_WEIGHT     3u              /* so a score grows only if 3/4 of the time are slow */
 #define PROBE_NS        (2 * NS_PER_S)  /* into a hang, the other disks are tested */
 #define DRAIN_ELECTIONS 2u
-#define RETRY_NS        (60 * NS_PER_S)   /* after a transfer that has failed */
-#define REPEAT_NS       (3600 * NS_PER_S) /* after one that has succeeded */
+#define RETRY_NS        (60 * NS_PER_S) /* after a transfer that has failed */
+#define BACKOFF_NS_MIN  (15 * NS_PER_S) /* after the first one that has succeeded */
+#define BACKOFF_NS_MAX  (3600 * NS_PER_S)
+#define BACKOFF_FACTOR  4u
 
 /* --- measuring -------------------------------------------------------------------------------- */
 
@@ -97,6 +99,14 @@ static void measure(struct cluster *c, uint64_t now_ns)
 #endif
 }
 
+/* The score of an idle node is old, but still the best guess for choosing a leader. */
+bool liveness_disk_is_slow(const struct cluster *c)
+{
+    const struct liveness *l = &c->engine->liveness;
+
+    return l->slow_score_ns >= REPORTED_NS || l->waited_ns >= PULSE_HUNG_NS;
+}
+
 /* --- handing over ----------------------------------------------------------------------------- */
 
 /* Appends an entry that the other voters have to commit, because their disks may have stopped just
@@ -162,9 +172,19 @@ static int handover_begin(struct cluster *c, uint64_t now_ns)
     report_warn("lead_yielded", "this node hands over the lead, because its disk %s", reason);
     l->handover = HANDOVER_DRAINS;
     l->drain_until_ns = now_ns + DRAIN_ELECTIONS * NS_PER_MS * c->raft.election_timeout;
-    if (!hangs(l))
-        l->keep_until_ns = now_ns + REPEAT_NS;
+    l->is_for_hang = hangs(l);
     return 1;
+}
+
+/* Delays this node's next handover, each time for longer, because a load that slows down every
+ * leader would otherwise move the lead in a circle. A long calm resets the delay. */
+static void handover_back_off(struct liveness *l, uint64_t now_ns)
+{
+    if (l->backoff_ns == 0 || now_ns >= l->keep_until_ns + BACKOFF_NS_MAX)
+        l->backoff_ns = BACKOFF_NS_MIN;
+    else
+        l->backoff_ns = MIN(BACKOFF_FACTOR * l->backoff_ns, BACKOFF_NS_MAX);
+    l->keep_until_ns = now_ns + l->backoff_ns;
 }
 
 /* A slow leader is better than none, so only a leader whose disk hangs forces an election. */
@@ -239,12 +259,14 @@ int liveness_turn(struct cluster *c, uint64_t now_ns)
     if (is_open)
         measure(c, now_ns);
     else
-        *l = (struct liveness){ .keep_until_ns = l->keep_until_ns };
+        *l = (struct liveness){ .keep_until_ns = l->keep_until_ns, .backoff_ns = l->backoff_ns };
     l->turn_ns = now_ns;
     if (leads) {
         l->led_term = c->state.term;
         l->led_index = l->last;
     } else {
+        if (l->handover != HANDOVER_NONE && !l->is_for_hang)
+            handover_back_off(l, now_ns);
         l->handover = HANDOVER_NONE;
         l->trail_score_ns = l->hung_ns = l->probed = 0;
         if (is_deposed(c) && l->durable >= MIN(l->led_index, l->last))

@@ -79,14 +79,17 @@ struct peer_heard *yield_next_voter(struct cluster *c, uint64_t now_ms, bool who
         struct peer_heard *h = guard_heard_of(c, (uint16_t)s->id);
         uint16_t distance = (uint16_t)(s->id - c->raft.id);
 
-        if (s->role != RAFT_VOTER || s->id == c->raft.id || distance >= best || h == NULL ||
+        if (s->role != RAFT_VOTER || s->id == c->raft.id || h == NULL ||
             !guard_healthy(c, h->node) || h->capacity == CAPACITY_FULL ||
             (h->yielded_ms != 0 && now_ms < h->yielded_ms + AGAIN_MS) ||
             (whole && !guard_transfer(c, h->node)))
             continue;
         assert(distance > 0);
-        best = distance;
-        next = h;
+        if (next == NULL ||
+            (h->has_slow_disk == next->has_slow_disk ? distance < best : next->has_slow_disk)) {
+            best = distance;
+            next = h;
+        }
     }
     return next;
 }

@@ -146,7 +146,40 @@ static void without_a_transfer_its_silence_causes_an_election(void **state)
     assert_hang_is_over_in_5_s();
 }
 
-static void a_slow_leader_hands_over_at_most_once_an_hour(void **state)
+static void on_transferred(void *arg, int result, const char *sentence)
+{
+    assert_int_equal(result, 0);
+}
+
+/* Transfers the lead while all logs are equal, and returns the new leader. With `to` 0, the leader
+ * chooses, as it does when it stops. */
+static unsigned transfer(unsigned to)
+{
+    const struct change_request r = { .kind = CHANGE_TRANSFER, .node = (uint16_t)to, .actor = "t" };
+
+    for (unsigned i = 1; i <= 3; i++)
+        machine[i].is_idle = true;
+    run_ms(1000);
+    (void)change_begin(regions_node[regions_leader_of(1)].c, &r, on_transferred, NULL);
+    run_ms(1000);
+    for (unsigned i = 1; i <= 3; i++)
+        machine[i].is_idle = false;
+    return regions_leader_of(1);
+}
+
+/* Makes the first leader lead again, and returns after how many seconds it has handed over. */
+static unsigned leads_again_s(void)
+{
+    unsigned seconds = 0;
+
+    if (!leads(leader))
+        assert_int_equal(transfer(leader), leader);
+    for (; leads(leader) && seconds < 100; seconds++)
+        run_ms(1000);
+    return seconds;
+}
+
+static void a_slow_leader_hands_over_again_with_backoff(void **state)
 {
     start(3);
     set_disks(200, 0);
@@ -155,15 +188,51 @@ static void a_slow_leader_hands_over_at_most_once_an_hour(void **state)
     run_ms(3000);
     assert_false(leads(leader) || machine[leader].has_dismissed);
     assert_true(machine[other].latency_ns < 100 * NS_PER_MS);
+    assert_in_range(leads_again_s(), 15, 25);
+    assert_in_range(leads_again_s(), 55, 65);
 
-    for (unsigned i = 1; i <= 3; i++)
-        machine[i].is_idle = true;
-    run_ms(1000);
-    assert_int_equal(consensus_transfer(regions_node[regions_leader_of(1)].c, (uint16_t)leader), 0);
-    machine[other].is_idle = false;
-    run_ms(70000);
-    assert_true(leads(leader));
-    assert_int_equal(regions_node[leader].c->state.term, term + 2);
+    regions_now_ns += 2 * 3600 * NS_PER_S;
+    run_ms(5000);
+    assert_in_range(leads_again_s(), 10, 25);
+    assert_in_range(leads_again_s(), 15, 25);
+}
+
+static void a_transfer_avoids_a_slow_voter_until_it_recovers(void **state)
+{
+    start(3);
+    if (leader != 2)
+        assert_int_equal(transfer(2), 2);
+    machine[1].write_ms = 200;
+    run_ms(15000);
+    assert_int_equal(transfer(0), 3);
+    assert_int_equal(yield_next_voter(regions_node[3].c, 0, true)->node, 2);
+    assert_int_equal(transfer(0), 2);
+    machine[1].write_ms = 0;
+    run_ms(5000);
+    assert_int_equal(transfer(0), 1);
+}
+
+static void a_slow_voter_gets_the_lead_if_no_other_answers(void **state)
+{
+    start(3);
+    machine[follower].write_ms = 200;
+    regions_stop(other);
+    run_ms(15000);
+    assert_true(guard_heard_of(regions_node[leader].c, (uint16_t)follower)->has_slow_disk);
+    assert_int_equal(transfer(0), follower);
+}
+
+static void a_load_that_follows_the_lead_moves_it_ever_less(void **state)
+{
+    start(3);
+    machine[follower].is_idle = machine[other].is_idle = true;
+    for (unsigned seconds = 0; seconds < 300; seconds++) {
+        for (unsigned i = 1; i <= 3; i++)
+            machine[i].write_ms = leads(i) ? 200 : 0;
+        run_ms(1000);
+    }
+    /* Each node hands over at most three times. Without backoff, there would be 14 handovers. */
+    assert_in_range(regions_node[leader].c->state.term - term, 3, 9);
 }
 
 static void short_slow_phases_do_not_add_up(void **state)
@@ -403,7 +472,10 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_leader_whose_disk_hangs_hands_over_and_later_follows),
         TEST(without_a_transfer_its_silence_causes_an_election),
-        TEST(a_slow_leader_hands_over_at_most_once_an_hour),
+        TEST(a_slow_leader_hands_over_again_with_backoff),
+        TEST(a_transfer_avoids_a_slow_voter_until_it_recovers),
+        TEST(a_slow_voter_gets_the_lead_if_no_other_answers),
+        TEST(a_load_that_follows_the_lead_moves_it_ever_less),
         TEST(short_slow_phases_do_not_add_up),
         TEST(equally_slow_disks_change_nothing),
         TEST(disks_that_hang_one_after_the_other_change_nothing),
