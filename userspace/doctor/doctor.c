@@ -102,8 +102,9 @@ static void check_memory(struct doctor *d)
     rc = memory_check(d->config, &limit, sentence);
     fits = rc >= 0 && memory_plan_fits(&plan);
     if (rc == 0) {
-        doctor_say(d, DOCTOR_GOOD, "memory", "the configuration takes up to %ju MiB of %ju MiB",
-                   (uintmax_t)need.full >> 20, (uintmax_t)limit.bytes >> 20);
+        doctor_say(d, DOCTOR_GOOD, "memory",
+                   "the configuration takes up to %ju MiB of %ju MiB (%s)",
+                   (uintmax_t)need.full >> 20, (uintmax_t)limit.bytes >> 20, limit.what);
     } else {
         doctor_say(d, fits ? DOCTOR_NOTE : DOCTOR_DANGER, "memory", "%s", sentence);
         doctor_cost(d, "%s",

@@ -5,7 +5,9 @@
 
 #include <fcntl.h>
 #include <inttypes.h>
+#include <pthread.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "base/report.h"
@@ -23,9 +25,12 @@ _Static_assert(BUDGET_USERS <= pb_arraysize(sluice_v1_MemoryStatus, users) &&
                "the status has room");
 
 static struct memory_plan plan;
-static struct memory_limit followed; /* the budget's limit; only the main thread uses it */
-static _Atomic bool is_below_plan, exceeds_soft; /* of that limit, for the status */
 static int statm = -1; /* stays open, so that a node without free descriptors can measure */
+
+/* The budget's current limit. Only the main thread writes these, so it reads without the lock. */
+static pthread_mutex_t followed_lock = PTHREAD_MUTEX_INITIALIZER;
+static struct memory_limit followed;
+static bool is_below_plan;
 
 /* The resident pages without those of files: proc_pid_statm(5). Returns 0 if they are unknown. */
 static uint64_t measure(void)
@@ -45,7 +50,6 @@ extern void __sanitizer_set_report_path(const char *path) __attribute__((weak));
 void pipeline_memory_start(struct config *c)
 {
     memory_limit_of(c, &followed);
-    exceeds_soft = followed.exceeds_soft;
     memory_plan(c, followed.bytes, &plan);
     if (__sanitizer_set_report_path == NULL) /* a sanitizer's own memory must not count */
         statm = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
@@ -54,8 +58,8 @@ void pipeline_memory_start(struct config *c)
     arenas_limit(c, followed.bytes);
     for (const struct lowered_key *k = plan.lowered; k < plan.lowered + plan.lowered_n; k++)
         report_info("memory_fitted",
-                    "%s is %" PRIu64 " in place of %" PRIu64 ", to fit into %" PRIu64 " MiB",
-                    k->key, k->effective, k->configured, plan.budget.limit_bytes >> 20);
+                    "%s is %" PRIu64 " in place of %" PRIu64 ", to fit into %" PRIu64 " MiB (%s)",
+                    k->key, k->effective, k->configured, followed.bytes >> 20, followed.what);
 }
 
 void pipeline_memory_follow(const struct config *c)
@@ -65,7 +69,7 @@ void pipeline_memory_follow(const struct config *c)
     memory_limit_of(c, &now);
     if (followed.has_cgroup && !now.has_cgroup)
         return; /* a lack of descriptors must not lift the limit */
-    exceeds_soft = now.exceeds_soft;
+    pthread_mutex_lock(&followed_lock);
     if (now.bytes != followed.bytes) {
         report_info("memory_limit",
                     "the memory limit has changed from %" PRIu64 " to %" PRIu64 " MiB (%s)",
@@ -74,8 +78,10 @@ void pipeline_memory_follow(const struct config *c)
         budget_set_limit(now.bytes);
     }
     followed = now;
+    pthread_mutex_unlock(&followed_lock);
 }
 
+/* The caller holds followed_lock. */
 static void add_shortage(const struct budget_status *b, struct status_list *list)
 {
     char note[STATUS_NOTE_BYTES];
@@ -90,7 +96,7 @@ static void add_shortage(const struct budget_status *b, struct status_list *list
                  "%" PRIu64 " MiB of memory may be too little to index or archive a full segment: "
                  "give the node %" PRIu64 " MiB, or lower log.segment_bytes and archive.pack_bytes",
                  b->limit_bytes >> 20, memory_plan_advice(&plan) >> 20);
-    else if (exceeds_soft)
+    else if (followed.exceeds_soft)
         snprintf(note, sizeof note,
                  "the node needs at least %" PRIu64 " MiB of memory, which is above its cgroup's "
                  "soft limit: raise or remove memory.soft_limit_in_bytes, and restart the node",
@@ -107,6 +113,7 @@ static void add_shortage(const struct budget_status *b, struct status_list *list
                  b->limit_bytes >> 20);
     else
         return;
+    snprintf(note + strlen(note), sizeof note - strlen(note), " (the limit is %s)", followed.what);
     status_list_add_note(list, FAULT_KIND(MEMORY_SHORT), note);
 }
 
@@ -136,7 +143,9 @@ void pipeline_memory_status(const struct pipeline *p, struct status_list *list)
         m->lowered[i].effective = plan.lowered[i].effective;
         snprintf(m->lowered[i].key, sizeof m->lowered[i].key, "%s", plan.lowered[i].key);
     }
+    pthread_mutex_lock(&followed_lock);
     add_shortage(&b, list);
+    pthread_mutex_unlock(&followed_lock);
     if (p->latest_has_given_up)
         status_list_add_note(list, FAULT_KIND(LATEST_UNSAVED), LATEST_GIVEN_UP);
 }
