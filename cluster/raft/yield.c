@@ -4,7 +4,8 @@
  *
  * Each node says with its answers whether it has room, in a field that the engine has for that and
  * makes no use of here. Builds that do not know of it always say that they have. So that the lead
- * does not go round between nodes that have none, none gets it twice in ten seconds.
+ * does not go round between nodes that have none, no node hands it to the same node twice in ten
+ * seconds.
  *
  * The entries that free a disk must be committed, too. So a leader keeps the last room of a
  * majority for them: it refuses events first, and later the routine entries of readers and rules.

@@ -452,7 +452,7 @@ static void a_leader_whose_disk_is_full_hands_over_and_its_blocks_wait(void **st
     assert_int_equal(b->verdict[0], VERDICT_COMMITTED);
 }
 
-static void where_all_disks_are_full_the_lead_goes_round_once_and_blocks_are_refused(void **state)
+static void where_all_disks_are_full_the_lead_comes_to_rest_and_blocks_are_refused(void **state)
 {
     unsigned led[FOUNDERS + 1] = { 0 }, last = 0, refused[FOUNDERS + 1] = { 0 };
 
@@ -477,8 +477,21 @@ static void where_all_disks_are_full_the_lead_goes_round_once_and_blocks_are_ref
         }
         regions_turn();
     }
-    assert_int_equal(led[1] + led[2] + led[3], FOUNDERS + 1); /* it stays where it began */
+    /* No follower reports its full disk here, so each node tries each other one once. */
+    assert_int_equal(led[1] + led[2] + led[3], FOUNDERS * (FOUNDERS - 1) + 1);
     assert_true(refused[last] > 1000);
+}
+
+static void a_full_leader_can_hand_over_to_the_next_lower_number(void **state)
+{
+    if (wait_leader() != 2)
+        assert_int_equal(ask(leader(), transfer(2)), 0);
+    silence(3, true);
+    regions_pass_ms(3000);
+    regions_node[2].full = true;
+    hand_over_block(2);
+    regions_pass_ms(1000);
+    assert_int_equal(leader(), 1);
 }
 
 static void a_leader_hands_over_before_it_is_removed(void **state)
@@ -674,7 +687,8 @@ int main(void)
         test(the_lead_goes_to_whom_it_is_sent),
         test(blocks_wait_while_the_lead_moves_and_go_on_if_it_does_not),
         test(a_leader_whose_disk_is_full_hands_over_and_its_blocks_wait),
-        test(where_all_disks_are_full_the_lead_goes_round_once_and_blocks_are_refused),
+        test(where_all_disks_are_full_the_lead_comes_to_rest_and_blocks_are_refused),
+        test(a_full_leader_can_hand_over_to_the_next_lower_number),
         test(a_leader_hands_over_before_it_is_removed),
         test(a_lost_lead_ends_the_operation_and_the_next_leader_goes_on),
         test(a_leader_lost_in_the_middle_of_a_change_may_take_a_failover),
