@@ -8,6 +8,7 @@ import pytest
 
 from programs_rig import Program, Programs, addresses, ids, read, single_node
 from sluice_node import Node, field, stored, trade, wait_until
+from tcp_relay import Relay
 
 PATTERN = '{"source": ["backlog"]}'
 HANDLER_MS = 100
@@ -88,3 +89,23 @@ def test_a_replaced_consumer_drops_its_backlog(programs: Programs, node: Node, f
                 first.call("commit")
     stored(node.port, [trade("backlog", b"first")])
     programs.run(scenario)
+
+
+def test_a_consumer_leaves_a_vanished_node_before_its_backlog_ends(programs: Programs, node: Node) -> None:
+    """Node.js and Java cannot limit how long TCP retransmits an Ack."""
+    def scenario(p: Program) -> None:
+        vanishing, other = Relay(node).open(), Relay(node)
+        consumer = p.open_consumer(addresses=addresses(vanishing, other), pattern=PATTERN, batch_events=1, unread_max=1)
+        received = read(consumer, 1)
+        p.together(lambda: store_small(node))
+        vanishing.vanish()
+        other.open()
+        while not other.connections:
+            assert len(received) < SMALL_EVENTS / 2, "the consumer stays with the vanished node"
+            consumer.call("commit")
+            received += read(consumer, 1)
+            time.sleep(5 * HANDLER_MS / 1000)  # the program's work
+        received += read(consumer, 1 + SMALL_EVENTS - len(received))
+        assert ids(received[1:]) == ["small-%d" % n for n in range(SMALL_EVENTS)]
+    stored(node.port, [trade("backlog", b"first")])
+    programs.run(scenario, without=("typescript", "java"))
