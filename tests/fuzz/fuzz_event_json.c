@@ -1,15 +1,17 @@
 /*
  * fuzz_event_json.c - any bytes as a stored event: each of its shapes is JSON, and patterns see
- * the same in the event as in that.
+ * the same in the event as in that. The two decoders of `sluice tail` agree, and its line fits.
  */
 #include <assert.h>
 #include <errno.h>
 #include <string.h>
 
 #include "base/json/json_tree.h"
+#include "cli/print/print_event.h"
 #include "event/event_json.h"
 #include "pattern/pattern.h"
 #include "tests/lib/line.h"
+#include "tests/lib/same_decode.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
 
@@ -51,6 +53,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
     static struct pattern *pattern[PATTERNS];
     static struct event_view view;
     static struct line *l;
+    static FILE *nowhere;
     struct text_fault fault;
     struct json_tree tree;
     ssize_t n[EVENT_SHAPES];
@@ -58,7 +61,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
     if (l == NULL) {
         l = line_new();
         patterns_compile(pattern);
+        nowhere = fopen("/dev/null", "w");
+        assert(nowhere != NULL);
     }
+    (void)same_decode(data, bytes);
+    (void)event_print_json(nowhere, data, bytes);
     if (bytes == 0 || bytes > EVENT_BYTES_MAX || event_view_init(&view, data, bytes, NULL, 0, NULL))
         return 0;
     for (enum event_shape s = 0; s < EVENT_SHAPES; s++)

@@ -18,8 +18,12 @@
 #include "audit/tree/merkle.h"
 #include "base/clock.h"
 #include "base/crypto/event_keys.h"
+#include "base/protobuf/wire.h"
+#include "cli/generate/generate.h"
+#include "cli/print/event_line.h"
 #include "cluster/read/pack_segments.h"
 #include "net/frame.h"
+#include "store/event_out.h"
 #include "store/state/apply.h"
 #include "store/index/make.h"
 #include "tests/instructions/fake_ring.h"
@@ -36,7 +40,7 @@
 #define CONNECTIONS  16u
 #define TURN_NS      (100 * NS_PER_US)
 
-enum part { NOTHING, WORKER, ADMISSION, STORE, INDEXER, TREE, PACKER };
+enum part { NOTHING, WORKER, ADMISSION, STORE, INDEXER, TREE, PACKER, PRINTER };
 
 static enum part counted;
 static _Thread_local bool counting;
@@ -366,6 +370,49 @@ static void count_pack(const char *dir)
     report("pack_check", range.events);
 }
 
+/* What `sluice tail --json` makes of a node's responses, for the mix of `sluice send --generate`. */
+static void count_tail(void)
+{
+    static uint8_t event[GENERATE_EVENT_BYTES_MAX], frame[2 * sizeof event];
+    const uint32_t events = 1000;
+    const struct log_record record = { .index = 4711, .time_ns = SAMPLE_TIME_NS };
+    const struct block_header header = {
+        .node = 1, .region = 1, .events = events, .receive_time_ns = SAMPLE_TIME_NS
+    };
+    struct generate_options o;
+    struct generate *g;
+
+    generate_options_init(&o);
+    o.time_from_ns = SAMPLE_TIME_NS;
+    check(generate_open(&g, &o) == 0 && freopen("/dev/null", "w", stdout),
+          "no generator or output");
+    for (uint32_t slot = 0; slot < events; slot++) {
+        const struct block_desc desc = { .bytes = (uint16_t)generate_event(g, slot, event) };
+        struct admin_response response;
+        struct event_out out;
+        uint64_t bytes;
+        uint8_t *to;
+
+        event_out_make(&out, &record, &header, &desc, slot, event);
+        const struct admin_event e = { .event_bytes = event_out_bytes(&out),
+                                       .index = record.index,
+                                       .slot = slot };
+        struct wire w = wire_init(frame, sizeof frame);
+
+        check(admin_response_event(frame, sizeof frame, false, &e, &to) > 0 &&
+                  wire_varint(&w, &bytes),
+              "no response");
+        event_out_write(&out, to);
+        work(counted = PRINTER, true);
+        check(admin_response_decode(&response, w.at, bytes) == 0 &&
+                  event_line_print(&response, true) == 0,
+              "an event was not printed");
+        work(PRINTER, false);
+    }
+    report("tail_json", events);
+    generate_close(g);
+}
+
 int main(int argc, char **argv)
 {
     char log[300];
@@ -395,5 +442,6 @@ int main(int argc, char **argv)
     count_index(log);
     count_tree(log);
     count_pack(log);
+    count_tail();
     return 0;
 }

@@ -6,6 +6,7 @@
  */
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "cli/common/type_names.h"
@@ -286,11 +287,15 @@ int tail_main(int argc, char **argv)
 {
     static struct tail_options o;
     static struct admin_request r;
+    static char output[64 * 1024];
     uint64_t index = 0;
     int rc = query_refuse_arguments(&o.query, cli_parse(&command, argc, argv, &o, &o.query.common));
 
     if (rc >= 0)
         return rc;
+    /* A larger buffer saves system calls. tail_follow() flushes it before it waits for events. */
+    if (!isatty(STDOUT_FILENO))
+        setvbuf(stdout, output, _IOFBF, sizeof output);
     take_after(&o);
     rc = take_from(&o, &index);
     if (rc == CLI_OK)

@@ -8,6 +8,7 @@
 #include <strings.h>
 
 #include "base/format_rest.h"
+#include "base/protobuf/event_clear.h"
 #include "base/protobuf/event_details.h"
 #include "base/text.h"
 #include "base/utf8.h"
@@ -40,8 +41,10 @@ TABLE(enrichment, sluice_v1_Enrichment);
     ((1 message##_FIELDLIST(BIT_OF_TAG, )) + 1 ==                                                  \
      2u << sizeof lower##_fields / sizeof(struct form_field))
 _Static_assert(HAS_NO_GAP(trade, sluice_v1_Trade) && HAS_NO_GAP(quote, sluice_v1_Quote) &&
-                   HAS_NO_GAP(bar, sluice_v1_Bar),
-               "event_encode.c writes entry n as field n + 1");
+                   HAS_NO_GAP(bar, sluice_v1_Bar) && HAS_NO_GAP(orderbook, sluice_v1_OrderBook) &&
+                   HAS_NO_GAP(level, sluice_v1_Level) && HAS_NO_GAP(custom, sluice_v1_Custom) &&
+                   HAS_NO_GAP(enrichment, sluice_v1_Enrichment),
+               "event_encode.c and quick_decode.c take entry n as field n + 1");
 #endif
 
 /* By hand: nanopb's list has the oneof and the map in a form of its own. */
@@ -191,22 +194,6 @@ bool form_is_size(const struct form_field *f)
 }
 
 /* --- one field ------------------------------------------------------------------------------ */
-
-/* Leaves out the levels, the body and the attributes, which are valid only up to their counts. */
-static void event_clear(sluice_v1_Event *e)
-{
-    sluice_v1_OrderBook *book = &e->detail.orderbook;
-
-    _Static_assert(sizeof(sluice_v1_Trade) >= sizeof(sluice_v1_Quote) &&
-                       sizeof(sluice_v1_Trade) >= sizeof(sluice_v1_Bar) &&
-                       sizeof(sluice_v1_Trade) >= offsetof(sluice_v1_Custom, body.bytes),
-                   "a trade covers them");
-    memset(e, 0, offsetof(sluice_v1_Event, detail) + sizeof e->detail.trade);
-    book->asks_count = 0;
-    memset(&book->price_scale, 0, sizeof *book - offsetof(sluice_v1_OrderBook, price_scale));
-    e->attributes_count = 0;
-    memset(&e->traceparent, 0, sizeof *e - offsetof(sluice_v1_Event, traceparent));
-}
 
 int form_fail_as(struct form *f, enum form_fault_kind kind, const char *member, const char *format,
                  ...)

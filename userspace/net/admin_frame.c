@@ -222,15 +222,39 @@ int64_t admin_response_event(uint8_t *buf, size_t cap, bool done, const struct a
     return head + (int64_t)body;
 }
 
+/* Does what field_walk_next() does, but faster, because it runs for each event of a tail. */
+static int event_field_next(struct wire *w, struct field *f)
+{
+    uint32_t bytes = 0;
+    unsigned type;
+    bool ok;
+
+    *f = (struct field){ 0 };
+    if (wire_left(w) == 0)
+        return 0;
+    if (!wire_tag(w, &f->tag, &type))
+        return -EBADMSG;
+    if (type == WIRE_VARINT)
+        ok = wire_varint(w, &f->value);
+    else if (type == WIRE_FIXED64)
+        ok = wire_fixed64(w, &f->value);
+    else if (type == WIRE_LENGTH)
+        ok = wire_bytes(w, &f->data, &bytes);
+    else
+        ok = wire_skip(w, type);
+    f->wire = (pb_wire_type_t)type;
+    f->bytes = bytes;
+    return ok ? 1 : -EBADMSG;
+}
+
 int admin_event_decode(struct admin_event *ret, const uint8_t *body, size_t bytes)
 {
-    struct field_walk walk;
+    struct wire w = wire_init(body, bytes);
     struct field f;
     int rc;
 
     memset(ret, 0, sizeof *ret);
-    field_walk_init(&walk, body, bytes);
-    while ((rc = field_walk_next(&walk, &f)) > 0) {
+    while ((rc = event_field_next(&w, &f)) > 0) {
         if (f.tag == EVENT_EVENT && f.wire == PB_WT_STRING) {
             ret->event = f.data;
             ret->event_bytes = f.bytes;

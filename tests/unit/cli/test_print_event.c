@@ -12,11 +12,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/protobuf/wire.h"
 #include "cli/generate/generate.h"
 #include "cli/print/print_event.h"
 #include "event/event_json.h"
 #include "import/json/json_event.h"
 #include "store/index/format/fields.h"
+#include "tests/lib/same_decode.h"
+#include "tests/lib/sample.h"
 
 static struct form form;
 static uint8_t encoded[65536];
@@ -51,6 +54,7 @@ static void reads_back(const uint8_t *data, size_t bytes)
 
     memcpy(stored, data, bytes);
     memcpy(stored + bytes, enrichment, sizeof(enrichment));
+    assert_true(same_decode(stored, bytes + sizeof(enrichment)));
     assert_int_equal(print(event_print_json, stored, bytes + sizeof(enrichment)), 0);
     assert_ptr_equal(strchr(text, '\n'), text + text_bytes - 1); /* one line */
 
@@ -247,6 +251,69 @@ static void other_data_in_a_stored_trade_is_no_cancel(void **state)
     }
 }
 
+static void both_decoders_agree_on_damaged_events(void **state)
+{
+    static const uint8_t enrichment[] = { 15 << 3 | 2, 6, 7 << 3, 1, 8 << 3 | 2, 2, 1 << 3, 9 };
+    const unsigned rounds = 20000;
+    struct sample_random random = { 1 };
+    struct generate_options o;
+    struct generate *g;
+    unsigned taken = 0;
+
+    generate_options_init(&o);
+    o.time_from_ns = SAMPLE_TIME_NS;
+    assert_int_equal(generate_parse_mix(&o, "trade,quote,book,custom,bar"), 0);
+    assert_int_equal(generate_open(&g, &o), 0);
+    for (unsigned n = 0; n < rounds; n++) {
+        size_t bytes = (size_t)generate_event(g, n, encoded);
+
+        memcpy(encoded + bytes, enrichment, sizeof enrichment);
+        bytes += sizeof enrichment;
+        const size_t at = sample_below(&random, bytes);
+
+        encoded[at] ^= (uint8_t)(1u << sample_below(&random, 8));
+        taken += same_decode(encoded, bytes);
+    }
+    assert_in_range(taken, rounds / 2, rounds - 1);
+    generate_close(g);
+}
+
+/* An order book with so many empty bids. */
+static size_t book_encode(unsigned levels)
+{
+    uint8_t *to = wire_put_varint(mempcpy(encoded, "\x42", 1), 2 * levels);
+
+    for (unsigned i = 0; i < levels; i++)
+        to = mempcpy(to, "\x0a\x00", 2);
+    return (size_t)(to - encoded);
+}
+
+static void the_quick_decoder_keeps_the_bounds(void **state)
+{
+    static const uint8_t tags[] = { 2 << 3 | 2, 3 << 3 | 2 }; /* source and id */
+
+    for (unsigned over = 0; over < 2; over++) {
+        assert_int_equal(same_decode(encoded, book_encode(EVENT_LEVELS_MAX + over)), !over);
+        for (unsigned i = 0; i < 16 + over; i++)
+            memcpy(encoded + 2 * i, "\x52\x00", 2); /* an empty attribute */
+        assert_int_equal(same_decode(encoded, 2 * (16 + over)), !over);
+        for (size_t i = 0; i < sizeof tags; i++) {
+            encoded[0] = tags[i];
+            memset(encoded + 1, (int)(64 + over), 1 + 64 + over); /* the length, and the text */
+            assert_int_equal(same_decode(encoded, 2 + 64 + over), !over);
+        }
+    }
+}
+
+static void a_trade_in_two_parts_is_merged(void **state)
+{
+    static const uint8_t parts[] = { 6 << 3 | 2, 2, 3 << 3, 7, 6 << 3 | 2, 2, 1 << 3, 3 };
+
+    assert_false(same_decode(parts, sizeof parts));
+    assert_int_equal(print(event_print_json, parts, sizeof parts), 0);
+    assert_string_equal(text, "{\"trade\":{\"price\":\"-2\",\"size\":\"7\"}}\n");
+}
+
 static int end(void **state)
 {
     free(text);
@@ -264,6 +331,9 @@ int main(void)
         cmocka_unit_test(a_type_of_the_users_own_has_its_name_in_the_line_to_read),
         cmocka_unit_test(what_is_no_event_prints_nothing),
         cmocka_unit_test(other_data_in_a_stored_trade_is_no_cancel),
+        cmocka_unit_test(both_decoders_agree_on_damaged_events),
+        cmocka_unit_test(the_quick_decoder_keeps_the_bounds),
+        cmocka_unit_test(a_trade_in_two_parts_is_merged),
     };
 
     return cmocka_run_group_tests(tests, NULL, end);

@@ -4,6 +4,7 @@
  */
 #include "cli/print/print_event.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdbool.h>
@@ -14,20 +15,24 @@
 
 #include "base/protobuf/event_known.h"
 #include "base/text.h"
+#include "cli/print/quick_decode.h"
 #include "import/event_form.h"
 #include "proto/event.pb.h"
 
 static int event_decode(sluice_v1_Event **ret, const uint8_t *event, size_t bytes)
 {
     sluice_v1_Event *e = malloc(sizeof(*e) + bytes);
-    pb_istream_t in;
 
     if (!e)
         return -ENOMEM;
     e->extra = (pb_callback_t){ 0 }; /* pb_decode() clears all else */
-    in = pb_istream_from_buffer((uint8_t *)(e + 1),
-                                event_known_copy((uint8_t *)(e + 1), event, bytes));
-    if (!pb_decode(&in, sluice_v1_Event_fields, e)) {
+    uint8_t *const known = (uint8_t *)(e + 1);
+    const size_t known_bytes = event_known_copy(known, event, bytes);
+    pb_istream_t in = pb_istream_from_buffer(known, known_bytes);
+    const bool ok =
+        quick_decode_event(e, known, known_bytes) || pb_decode(&in, sluice_v1_Event_fields, e);
+
+    if (!ok) {
         free(e);
         return -EBADMSG;
     }
@@ -37,219 +42,254 @@ static int event_decode(sluice_v1_Event **ret, const uint8_t *event, size_t byte
 
 /* --- JSON ----------------------------------------------------------------------------------- */
 
-static void enum_print(FILE *out, const struct form_field *f, unsigned value)
+/* A line is built in memory, because a call of stdio costs more than most values. Each x_put()
+ * writes at `to`, and returns the end of what it wrote.
+ *
+ * A byte of an event becomes at most this many bytes of JSON. A field has at least two bytes, which
+ * pay for its name, punctuation and a number or an enum's name. A byte of text becomes up to six. */
+#define JSON_GROWTH_MAX FORM_NAME_BYTES_MAX
+/* A copy of fixed size is quicker, and may write up to this many bytes past the end. */
+#define JSON_SLACK_BYTES 64u
+
+static char *char_put(char *to, char c)
+{
+    *to = c;
+    return to + 1;
+}
+
+static char *string_put(char *to, const char *text)
+{
+    return to + text_json_put(to, text, strlen(text));
+}
+
+/* Writes four digits at a time, because an event has three or four times of 19 digits. */
+static char *number_put(char *to, uint64_t v)
+{
+    static const char pairs[] = "00010203040506070809101112131415161718192021222324"
+                                "25262728293031323334353637383940414243444546474849"
+                                "50515253545556575859606162636465666768697071727374"
+                                "75767778798081828384858687888990919293949596979899";
+    const unsigned low = (unsigned)(v % 10000);
+
+    if (v < 10)
+        return char_put(to, (char)('0' + v));
+    if (v < 100)
+        return mempcpy(to, pairs + 2 * v, 2);
+    if (v < 10000)
+        to = number_put(to, low / 100);
+    else
+        to = mempcpy(number_put(to, v / 10000), pairs + 2 * (low / 100), 2);
+    return mempcpy(to, pairs + 2 * (low % 100), 2);
+}
+
+static char *enum_put(char *to, const struct form_field *f, unsigned value)
 {
     const char *name = form_enum_name(f, value);
 
-    if (name)
-        fprintf(out, "\"%s\"", name);
-    else
-        fprintf(out, "%u", value);
+    return name ? string_put(to, name) : number_put(to, value);
 }
 
 static uint64_t magnitude(int64_t v) { return v < 0 ? 0 - (uint64_t)v : (uint64_t)v; }
 
-/* Writes the same as fprintf(), but faster: an event has a dozen numbers. */
-static void number_print(FILE *out, uint64_t v, bool negative, bool quoted)
+/* Integers of 64 bits are strings, because JavaScript's numbers would round them. */
+static char *wide_put(char *to, uint64_t v, bool negative)
 {
-    char text[24];
-    size_t at = sizeof(text);
-
-    if (quoted)
-        text[--at] = '"';
-    do {
-        text[--at] = (char)('0' + v % 10);
-        v /= 10;
-    } while (v > 0);
+    *to++ = '"';
     if (negative)
-        text[--at] = '-';
-    if (quoted)
-        text[--at] = '"';
-    fwrite(text + at, 1, sizeof(text) - at, out);
+        *to++ = '-';
+    return char_put(number_put(to, v), '"');
 }
 
-/* Integers of 64 bits are strings, because JavaScript's numbers would round them. */
-static void value_print(FILE *out, const struct form_field *f, const void *at)
+static char *value_put(char *to, const struct form_field *f, const void *at)
 {
     const pb_bytes_array_t *data = at;
     unsigned value;
 
     switch (f->kind) {
     case FORM_SINT64:
-        number_print(out, magnitude(*(const int64_t *)at), *(const int64_t *)at < 0, true);
-        break;
+        return wide_put(to, magnitude(*(const int64_t *)at), *(const int64_t *)at < 0);
     case FORM_UINT64:
     case FORM_FIXED64:
-        number_print(out, *(const uint64_t *)at, false, true);
-        break;
+        return wide_put(to, *(const uint64_t *)at, false);
     case FORM_UINT32:
-        number_print(out, *(const uint32_t *)at, false, false);
-        break;
+        return number_put(to, *(const uint32_t *)at);
     case FORM_STRING:
-        text_json_print(out, at);
-        break;
+        return string_put(to, at);
     case FORM_BYTES:
-        putc('"', out);
-        text_base64_print(out, data->bytes, data->size);
-        putc('"', out);
-        break;
+        *to++ = '"';
+        return char_put(to + text_base64_put(to, data->bytes, data->size), '"');
     case FORM_BOOL:
-        fputs("true", out);
-        break;
+        return stpcpy(to, "true");
     case FORM_UENUM:
         memcpy(&value, at, sizeof(value));
-        enum_print(out, f, value);
-        break;
+        return enum_put(to, f, value);
     case FORM_MESSAGE:
         break;
     }
+    return to;
 }
 
 static bool is_default(const struct form_field *f, const void *at)
 {
-    static const uint8_t zeros[8];
-
-    if (f->kind == FORM_STRING)
+    switch (f->kind) {
+    case FORM_SINT64:
+    case FORM_UINT64:
+    case FORM_FIXED64:
+        return *(const uint64_t *)at == 0;
+    case FORM_UINT32:
+    case FORM_UENUM:
+        return *(const uint32_t *)at == 0;
+    case FORM_STRING:
         return *(const char *)at == '\0';
-    if (f->kind == FORM_BYTES)
+    case FORM_BYTES:
         return ((const pb_bytes_array_t *)at)->size == 0;
-    return f->kind == FORM_MESSAGE || memcmp(at, zeros, f->bytes) == 0;
+    case FORM_BOOL:
+        return !*(const bool *)at;
+    case FORM_MESSAGE:
+        break;
+    }
+    return true;
 }
 
-static void name_print(FILE *out, const char *snake, bool *first)
+/* Begins a member of an open object, with a comma unless it is the first. Names are constants, so
+ * their JSON form is cached by their address. */
+static char *name_put(char *to, const char *snake)
 {
-    char text[FORM_NAME_BYTES_MAX + 4] = ",\"";
-    size_t n;
+    static struct json_name {
+        const char *snake;
+        uint32_t bytes;
+        char text[FORM_NAME_BYTES_MAX + 4];
+    } cache[1024];
+    struct json_name *name = &cache[(uintptr_t)snake % (sizeof cache / sizeof *cache)];
 
-    form_camel(text + 2, snake);
-    n = strlen(text);
-    text[n++] = '"';
-    text[n++] = ':';
-    fwrite(text + *first, 1, n - *first, out);
-    *first = false;
+    _Static_assert(sizeof name->text <= JSON_SLACK_BYTES, "it is copied whole");
+    if (name->snake != snake) {
+        name->snake = snake;
+        form_camel(char_put(name->text, '"'), snake);
+        name->bytes = (uint32_t)strlen(strcat(name->text, "\":"));
+    }
+    if (to[-1] != '{')
+        *to++ = ',';
+    memcpy(to, name->text, sizeof name->text);
+    return to + name->bytes;
 }
 
-static void fields_print(FILE *out, const struct form_message *m, const void *message, bool *first)
+static char *object_begin(char *to, const char *name) { return char_put(name_put(to, name), '{'); }
+
+static char *fields_put(char *to, const struct form_message *m, const void *message)
 {
     for (size_t i = 0; i < m->fields; i++) {
         const struct form_field *f = &m->field[i];
         const void *at = (const uint8_t *)message + f->offset;
 
-        if (is_default(f, at))
-            continue;
-        name_print(out, f->name, first);
-        value_print(out, f, at);
+        if (!is_default(f, at))
+            to = value_put(name_put(to, f->name), f, at);
     }
+    return to;
 }
 
-static void levels_print(FILE *out, const char *name, const sluice_v1_Level *level, pb_size_t n,
-                         bool *first)
+static char *levels_put(char *to, const char *name, const sluice_v1_Level *level, pb_size_t n)
 {
     if (n == 0)
-        return;
-    name_print(out, name, first);
-    putc('[', out);
+        return to;
+    to = name_put(to, name);
     for (pb_size_t i = 0; i < n; i++) {
-        bool level_first = true;
-
-        fputs(i ? ",{" : "{", out);
-        fields_print(out, &form_level, &level[i], &level_first);
-        putc('}', out);
+        *to++ = i ? ',' : '[';
+        *to++ = '{';
+        to = char_put(fields_put(to, &form_level, &level[i]), '}');
     }
-    putc(']', out);
+    return char_put(to, ']');
 }
 
-static void detail_print(FILE *out, const sluice_v1_Event *e, bool *first)
+static char *detail_put(char *to, const sluice_v1_Event *e)
 {
     const struct form_message *m = form_detail(e->which_detail);
-    bool inner = true;
 
     if (!m)
-        return;
-    name_print(out, m->name, first);
-    putc('{', out);
+        return to;
+    to = object_begin(to, m->name);
     if (m == &form_orderbook) {
         const sluice_v1_OrderBook *book = &e->detail.orderbook;
 
-        levels_print(out, "bids", book->bids, book->bids_count, &inner);
-        levels_print(out, "asks", book->asks, book->asks_count, &inner);
+        to = levels_put(to, "bids", book->bids, book->bids_count);
+        to = levels_put(to, "asks", book->asks, book->asks_count);
     }
-    fields_print(out, m, &e->detail, &inner);
-    putc('}', out);
+    return char_put(fields_put(to, m, &e->detail), '}');
 }
 
-/* Prints a field of Extra that is text, unless it is empty. */
-static void text_print(FILE *out, const char *name, const char *text, const char *end, bool *first)
+static char *attributes_put(char *to, const sluice_v1_Event *e)
 {
-    char quoted[6 * JSON_CHECK_BYTES_MAX + 2];
-    size_t bytes;
+    if (e->attributes_count == 0)
+        return to;
+    to = name_put(to, "attributes");
+    for (pb_size_t i = 0; i < e->attributes_count; i++) {
+        *to++ = i ? ',' : '{';
+        to = char_put(string_put(to, e->attributes[i].key), ':');
+        to = string_put(to, e->attributes[i].value);
+    }
+    return char_put(to, '}');
+}
 
+/* Writes a field of Extra that is text, unless it is empty. */
+static char *text_put(char *to, const char *name, const char *text, const char *end)
+{
     if (text == NULL)
-        return;
-    name_print(out, name, first);
-    bytes = text_json_put(quoted, text, (size_t)(end - text));
-    fwrite(quoted, 1, bytes, out);
+        return to;
+    to = name_put(to, name);
+    return to + text_json_put(to, text, (size_t)(end - text));
 }
 
-static void flag_print(FILE *out, const char *name, bool flag, bool *first)
+static char *flag_put(char *to, const char *name, bool flag)
 {
-    if (!flag)
-        return;
-    name_print(out, name, first);
-    fputs("true", out);
+    return flag ? stpcpy(name_put(to, name), "true") : to;
 }
 
-static void extra_print(FILE *out, const struct event_extra *x, bool *first)
+static char *extra_put(char *to, const struct event_extra *x)
 {
-    bool inner = true;
-
-    name_print(out, "extra", first);
-    putc('{', out);
-    text_print(out, "json", x->json.at, x->json.end, &inner);
-    flag_print(out, "is_whole", x->is_whole, &inner);
+    to = object_begin(to, "extra");
+    to = text_put(to, "json", x->json.at, x->json.end);
+    to = flag_put(to, "is_whole", x->is_whole);
     if (x->type != NULL)
-        text_print(out, "type", x->type, x->type + x->type_bytes, &inner);
-    text_print(out, "envelope", x->envelope.at, x->envelope.end, &inner);
-    flag_print(out, "timestamp_assigned", x->timestamp_assigned, &inner);
-    putc('}', out);
+        to = text_put(to, "type", x->type, x->type + x->type_bytes);
+    to = text_put(to, "envelope", x->envelope.at, x->envelope.end);
+    to = flag_put(to, "timestamp_assigned", x->timestamp_assigned);
+    return char_put(to, '}');
+}
+
+static char *enrichment_put(char *to, const sluice_v1_Enrichment *enrichment)
+{
+    to = fields_put(object_begin(to, "enrichment"), &form_enrichment, enrichment);
+    if (enrichment->has_risk) {
+        to = name_put(object_begin(to, "risk"), "score");
+        to = char_put(number_put(to, enrichment->risk.score), '}');
+    }
+    return char_put(to, '}');
 }
 
 int event_print_json(FILE *out, const uint8_t *event, size_t bytes)
 {
+    const size_t line_bytes_max = (bytes + 1) * JSON_GROWTH_MAX;
+    char *const line = malloc(line_bytes_max + JSON_SLACK_BYTES), *to;
     struct event_extra extra;
     sluice_v1_Event *e;
-    bool first = true, inner = true;
-    int rc = event_decode(&e, event, bytes);
+    const int rc = line ? event_decode(&e, event, bytes) : -ENOMEM;
 
-    if (rc < 0)
+    if (rc < 0) {
+        free(line);
         return rc;
-    putc('{', out);
-    fields_print(out, &form_event, e, &first);
-    detail_print(out, e, &first);
-    if (e->attributes_count) {
-        name_print(out, "attributes", &first);
-        for (pb_size_t i = 0; i < e->attributes_count; i++) {
-            putc(i ? ',' : '{', out);
-            text_json_print(out, e->attributes[i].key);
-            putc(':', out);
-            text_json_print(out, e->attributes[i].value);
-        }
-        putc('}', out);
     }
+    to = fields_put(char_put(line, '{'), &form_event, e);
+    to = detail_put(to, e);
+    to = attributes_put(to, e);
     if (event_extra_of(&extra, event, bytes) && (extra.json.at || extra.timestamp_assigned))
-        extra_print(out, &extra, &first);
-    if (e->has_enrichment) {
-        name_print(out, "enrichment", &first);
-        putc('{', out);
-        fields_print(out, &form_enrichment, &e->enrichment, &inner);
-        if (e->enrichment.has_risk) {
-            name_print(out, "risk", &inner);
-            fprintf(out, "{\"score\":%u}", (unsigned)e->enrichment.risk.score);
-        }
-        putc('}', out);
-    }
-    fputs("}\n", out);
+        to = extra_put(to, &extra);
+    if (e->has_enrichment)
+        to = enrichment_put(to, &e->enrichment);
+    to = stpcpy(to, "}\n");
+    assert(to < line + line_bytes_max);
+    fwrite(line, 1, (size_t)(to - line), out);
     free(e);
+    free(line);
     return ferror(out) ? -EIO : 0;
 }
 
