@@ -332,9 +332,9 @@ test-clients: clients ## check the client packages, and test all four clients ag
 	@userspace/java/check.sh
 	@SLUICE_BIN=build/release SLUICE_RELEASES=1 /usr/bin/python3 -B -m pytest -q $(or $(TESTS),tests/clients)
 
-demo: ## install what is missing, build, and show a node at work (exit 0 only if every account balances)
+demo: ## install what is missing, build, and show six nodes that lose a region (exit 0 only if every check passes)
 	@deploy/deps.sh build
-	@$(MAKE) -s -j$$(nproc) BUILD=release all build/release/flood
+	@deploy/demo/build.sh $(MAKE) -s -j$$(nproc) BUILD=release all build/release/flood
 	@deploy/demo/demo.sh build/release
 
 FUZZ_SECONDS ?= 20

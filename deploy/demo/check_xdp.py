@@ -34,7 +34,7 @@ KINDS = {
     "malformed": ("cut in its last field", "event_malformed"),
     "debug": ("a type that is sampled, one in 1,000", "sampled_out"),
     "unnamed": ("a type that nobody has named", "type_unknown"),
-    "depth": ("a type that is dropped from a moment on", "type_dropped"),
+    "depth": ("depth, which the new policy drops", "type_dropped"),
 }
 
 
@@ -54,12 +54,12 @@ def dropped_of_flood(sent: Counts, xdp: Any, drops: Counts, hostile: Counts) -> 
 
 def check_flood(sent: Counts, dropped: Counts, there: Counts, ring_full: int) -> int:
     """Returns how many datagrams were let in and came out of the rings."""
-    print("  %-10s %-41s %9s %9s %8s  %s" % ("kind", "", "sent", "dropped", "let in", "reason"))
+    print("  %-41s %9s %9s %8s" % ("datagrams of the flood", "sent", "dropped", "stored"))
     taken = 0
-    for kind, (what, reason) in KINDS.items():
+    for kind, (what, _) in KINDS.items():
         let_in = there.get(kind, 0)
         taken += let_in
-        print("  %-10s %-41s %9d %9d %8d  %s" % (kind, what, sent[kind], dropped[kind], let_in, reason))
+        print("    %-39s %9d %9d %8d" % (what, sent[kind], dropped[kind], let_in))
         if ring_full == 0:
             expect_equal(let_in, sent[kind] - dropped[kind], "events of %s in the log" % kind)
         expect_equal(dropped[kind] > 0, True, "some of %s are dropped" % kind)
@@ -79,8 +79,6 @@ def check_datagrams(account: Any, xdp: Any, wanted: int, flood: int, hostile: An
     expect_equal(xdp["interfaces"][0]["arrived"], driver["arrived"], "datagrams of the interface")
     expect_equal(driver["passed"], 0, "datagrams that the driver left to the kernel")
     expect_equal(datagrams["seen"], sent, "datagrams seen")
-    print("  %d datagrams were sent, %d of them too long for a frame; %d arrived at the driver"
-          % (sent, in_fragments, driver["arrived"]))
     for what in ("balance", "rings"):
         value = driver[what]["agree"] if what == "rings" else driver[what]
         expect_equal(value, True, "the driver's ledger: " + what)
@@ -96,8 +94,6 @@ def check_events(account: Any, wanted: int, taken: int, hostile: Any) -> None:
         expect_equal(events["total"][what], n, "events: " + what)
     expect_equal(without_zeros(events["reasons"]), hostile["reasons"], "events refused, by reason")
     expect_equal(account["log"]["events"], wanted + taken, "events in the log")
-    print("  %d events: %d wanted, %d of the flood that were let in, %d refused"
-          % (events["total"]["decoded"], wanted, taken, invalid + refused))
 
 
 def main() -> None:

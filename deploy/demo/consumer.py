@@ -12,7 +12,7 @@ import sluice
 
 certs, sources, *addresses = sys.argv[1:]
 client = sluice.Client(*addresses, ca=certs + "/ca.crt", cert=certs + "/reader-demo.crt",
-                       key=certs + "/reader-demo.key")
+                       key=certs + "/reader-demo.key", timeout=3, retry=600)
 subscription = client.subscribe(start="first", where={"source": sources.split(",")})
 while True:
     try:

@@ -5,13 +5,13 @@
 #   feed.sh BIN_DIR WORK_DIR ADDRESS:PORT
 set -euo pipefail
 
-bin=$1 work=$2/feed address=$3 pids=()
+bin=$1 work=$2/feed address=$3
 # shellcheck source=deploy/demo/lib.sh
 . "$(dirname "$0")/lib.sh"
 mkdir "$work"
 echo "{data: {dir: $work/data}, ingest: {address: [${address%:*}], port: ${address##*:}}}" >"$work/sluiced.yaml"
 
-section "sluice collect binance BTCUSDT: a made-up exchange cuts the connection, and 20 of 100 trades are missed"
+section "A mock exchange cuts its connection, so sluice collect misses 20 of 100 trades"
 start_node
 no_proxy='*' PYTHONPATH=$here/../../tests/e2e "${tied[@]}" "$python" -B -c 'import signal, subprocess, sys
 from exchange_rig import Exchange
@@ -29,7 +29,7 @@ until [ "$(stored)" -ge 100 ] && sluice gaps >/dev/null; do
   [ $SECONDS -lt 60 ] || fatal "the missed trades are not fetched: $(cat "$work/said")"
   sleep 0.1
 done
-sluice status | grep -E '^feed|binance' | sed 's/^/  /' || oops "the status lacks the feed"
+sluice status | grep -E '^feed|binance' >/dev/null || oops "the status lacks the feed"
 echo "  The collector has fetched the missed trades: the log has $(stored), and $(sluice gaps)."
 [ "$(stored)" = 100 ] || oops "a trade is stored twice"
 for p in "$feed" "$node"; do

@@ -3,7 +3,7 @@
 
     page_relay.py listen N COMMAND...   opens N ports on this machine's loopback, and becomes the command, which finds
                                         their descriptors in DEMO_PAGE_FDS
-    page_relay.py relay FD PORT         in a node's network: passes the connections of FD on to PORT of its loopback
+    page_relay.py relay FD HOST PORT    in a node's network: passes the connections of FD on to HOST:PORT
 
 A socket stays in the network in which it was opened.
 """
@@ -29,20 +29,20 @@ def copy(source: socket.socket, target: socket.socket) -> None:
         target.shutdown(socket.SHUT_WR)
 
 
-def serve(browser: socket.socket, port: int) -> None:
-    with browser, contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port)) as node:
+def serve(browser: socket.socket, page: tuple[str, int]) -> None:
+    with browser, contextlib.suppress(OSError), socket.create_connection(page) as node:
         threading.Thread(target=copy, args=(browser, node), daemon=True).start()
         copy(node, browser)
 
 
-def relay(fd: int, port: int) -> None:
+def relay(fd: int, page: tuple[str, int]) -> None:
     listener = socket.socket(fileno=fd)
     with contextlib.suppress(KeyboardInterrupt):
         while True:
-            threading.Thread(target=serve, args=(listener.accept()[0], port), daemon=True).start()
+            threading.Thread(target=serve, args=(listener.accept()[0], page), daemon=True).start()
 
 
 if sys.argv[1] == "listen":
     listen(int(sys.argv[2]), sys.argv[3:])
 else:
-    relay(int(sys.argv[2]), int(sys.argv[3]))
+    relay(int(sys.argv[2]), (sys.argv[3], int(sys.argv[4])))

@@ -5,7 +5,7 @@
 #   proof.sh BIN_DIR WORK_DIR ADDRESS:PORT
 set -euo pipefail
 
-bin=$1 work=$2/proof address=$3 pids=()
+bin=$1 work=$2/proof address=$3
 # shellcheck source=deploy/demo/lib.sh
 . "$(dirname "$0")/lib.sh"
 mkdir "$work"
@@ -26,12 +26,12 @@ sluice audit keys >"$work/keys" || fatal "there is no key"
 kill -TERM "$node"
 wait "$node" || oops "sluiced ended with $?"
 
-echo "  The proof has $(wc -c <"$work/true.proof") bytes. The node has stopped, and sluice audit check says:"
-sluice audit check "$work/true.proof" --key "$work/keys" | sed 's/^/    /' || oops "the proof is refused"
+sluice audit check "$work/true.proof" --key "$work/keys" >"$work/finding" ||
+  fatal "the proof is refused: $(cat "$work/finding")"
+echo "  The node has stopped, and sluice audit check accepts the proof of $(wc -c <"$work/true.proof") bytes."
 forged=$(sed -n 's/^extra //p' "$work/true.proof" | base64 -d | LC_ALL=C sed 's/ACME/EVIL/' | base64 -w 0)
 sed "s|^extra .*|extra $forged|" "$work/true.proof" >"$work/false.proof"
-echo "  In a copy, the trade's symbol is changed from ACME to EVIL:"
 ! sluice audit check "$work/false.proof" --key "$work/keys" >"$work/finding" || oops "the copy is accepted"
-sed 's/^/    /' "$work/finding"
-grep -q '^altered' "$work/finding" || oops "the change is not named"
+grep -q '^altered' "$work/finding" || oops "the change is not named: $(cat "$work/finding")"
+[ $wrong != 0 ] || echo "  It refuses a copy in which the symbol ACME was changed to EVIL."
 exit $wrong

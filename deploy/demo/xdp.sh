@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# xdp.sh - the demo as root: a node that receives by XDP and AF_XDP, and a million wanted events that
+# xdp.sh - the second part of the demo, as root: a node receives by XDP and AF_XDP, and a million events
 # come to it in the midst of a flood. demo.sh starts it, in namespaces that end with it.
 #
 #   xdp.sh BIN_DIR WORK_DIR
@@ -23,8 +23,6 @@ source_per_s=10000
 flood_rate=400000 # as much as there is time for, but not more
 flood=(news=25 spoofed=25 telemetry=20 junk=10 malformed=10 debug=5 unnamed=5) # shares
 more_events=200000
-begun=$EPOCHREALTIME
-pids=()
 trap 'exit 130' INT TERM
 
 # --- two networks -----------------------------------------------------------------------------------
@@ -99,15 +97,11 @@ YAML
 start_node
 grep -q '^xdp  *native' "$work/status" ||
   cannot "$(sed -n 's/^note  *xdp on node0: //p' "$work/status" | head -n 1)"
-section "A node starts, on a network of its own"
-grep -E '^(node|role|started in|memory|xdp|listening)' "$work/status" | sed 's/^/  /'
 
-section "What it wants: the policy, which the program in the driver follows"
 for setting in type.news=64 type.debug=65 type.telemetry=66 type.depth=67; do
   sluice config set "${setting%=*}" "${setting#*=}" >/dev/null || fatal "a type cannot be named"
 done
 policy() { # ARGUMENTS of `sluice xdp policy set`
-  echo "  sluice xdp policy set $*"
   sluice xdp policy set "$@" >/dev/null || fatal "the policy cannot be changed"
 }
 policy news drop
@@ -121,7 +115,6 @@ flood_start() { # RUN KIND=SHARE...
   "${flooder[@]}" "$bin/flood" wire0 $node_mac $node_ip:$port $network "$1" $flood_rate 120 "${@:2}" \
     >"$work/flood$1.json" 2>"$work/flood.err" &
   flooding=$!
-  pids+=("$flooding")
 }
 flood_stop() {
   kill -TERM $flooding 2>/dev/null || true
@@ -139,7 +132,7 @@ until_true() {
 }
 arrived() { xdp_status && [ "$(number "$work/xdp.json" interfaces 0 arrived)" -ge "$1" ]; }
 
-section "The flood begins; $udp_events events over UDP and $tcp_events over TCP in the midst of it"
+section "$udp_events events arrive over UDP and $tcp_events over TCP, while XDP drops a flood in the driver"
 flood_start 1 "${flood[@]}"
 until_true "100,000 datagrams of the flood arrive" arrived 100000
 start_wanted $node_ip:$port
@@ -147,15 +140,10 @@ start_wanted $node_ip:$port
   --denied-from 192.0.2.1 --dropped-type 64 >"$work/hostile.json" &
 hostile=$!
 
-echo "  a second of it (sluice xdp top):"
-sluice xdp top --count 1 | awk 'NF == 0 { block++ } block == 1 || block == 3' | sed 's/^/  /' ||
-  oops "sluice xdp top failed"
-echo
-echo "  samples of what is dropped (sluice tap):"
+sluice xdp top --count 1 >/dev/null || oops "sluice xdp top failed"
 unsampled=()
 for reason in type_dropped source_denied source_rate event_malformed not_protobuf; do
-  timeout 10 "$bin/sluice" tap --dropped $reason --count 1 >"$work/sample" || unsampled+=("$reason")
-  awk 'NR == 1 { printf "  %-15s from %s\n", $2, $6 } NR <= 3 && NR > 1 { print "   " $0 }' "$work/sample"
+  timeout 10 "$bin/sluice" tap --dropped $reason --count 1 >/dev/null || unsampled+=("$reason")
 done
 finish_wanted
 wait $hostile || oops "hostile.py did not end well"
@@ -163,32 +151,26 @@ flood_stop
 for reason in "${unsampled[@]}"; do
   # A fifth of the flood comes from one address, which is sure to meet its limit only at twice that rate.
   if [ "$reason" = source_rate ] && [ "$(number "$work/flood1.json" per_s)" -lt $((10 * source_per_s)) ]; then
-    echo "  source_rate     no sample: this machine is too slow or too busy to send above the limit"
+    echo "  This machine is too slow or too busy to flood well above the rate limit."
   else
     oops "no sample of $reason"
   fi
 done
 
-section "How much that was"
-printf '  flood %8d a second   %s datagrams in %s s, besides\n' "$(number "$work/flood1.json" per_s)" \
+printf '  flood %8d a second   %s datagrams in %s s\n' "$(number "$work/flood1.json" per_s)" \
   "$(number "$work/flood1.json" sent)" "$(number "$work/flood1.json" seconds)"
 say_goodput
 
 # --- a new policy -----------------------------------------------------------------------------------
 shadow_dropped() { xdp_status && [ "$(number "$work/xdp.json" shadow drops type_dropped)" -ge "$1" ]; }
-depth_number() { # arrived or dropped
+depth_drops() {
   "$python" -c 'import json, sys
 types = json.load(open(sys.argv[1]))["types"]
-print(sum(t[sys.argv[2]] for t in types if t["name"] == "depth"))' "$work/xdp.json" "$1"
+print(sum(t["dropped"] for t in types if t["name"] == "depth"))' "$work/xdp.json"
 }
-depth_dropped() { xdp_status && [ "$(depth_number dropped)" -ge "$1" ]; }
-say_depth() {
-  printf '  depth: %d datagrams, %d dropped; the shadow would have dropped %d\n' \
-    "$(depth_number arrived)" "$(depth_number dropped)" "$(number "$work/xdp.json" shadow drops type_dropped)"
-}
+depth_dropped() { xdp_status && [ "$(depth_drops)" -ge "$1" ]; }
 
-section "A new policy, while the flood goes on, now with depth in it, and wanted events come"
-echo "  In the shadow it counts what it would do, and changes nothing:"
+section "The XDP policy changes during the flood, while $more_events more events arrive"
 policy --shadow depth drop
 flood_start 2 "${flood[@]}" depth=5
 "${sender[@]}" "$bin/sluice" send --generate $more_events --udp --batch $udp_batch --rate $udp_rate \
@@ -196,12 +178,11 @@ flood_start 2 "${flood[@]}" depth=5
   >"$work/more.json" 2>"$work/more.err" &
 more=$!
 until_true "the shadow has counted 10,000" shadow_dropped 10000
-say_depth
-echo "  Then it is put in force, under load:"
-echo "  sluice xdp policy promote"
+echo "  sluice xdp policy set --shadow depth drop: a trial, which would have dropped" \
+  "$(number "$work/xdp.json" shadow drops type_dropped) datagrams"
 sluice xdp policy promote >/dev/null || oops "the shadow cannot be promoted"
 until_true "10,000 are dropped" depth_dropped 10000
-say_depth
+echo "  sluice xdp policy promote: the rule is in force, and has dropped $(depth_drops)"
 wait $more || oops "sluice send --udp: $(tail -n 1 "$work/more.err")"
 flood_stop
 
@@ -210,26 +191,18 @@ sent_datagrams=$(($(number "$work/udp.json" batches) + $(number "$work/more.json
 wait_for_datagrams $((sent_datagrams + $(number "$work/hostile.json" sent) +
   $(number "$work/flood1.json" sent) + $(number "$work/flood2.json" sent)))
 xdp_status || oops "the driver's account does not balance"
-section "What the driver dropped, and why (sluice xdp status)"
-sluice xdp status | sed -n '/^mode/,/^account/p; /^interfaces/,/^ *node0  /p; /^classes/,/^$/p; /^dropped/,/^ *source_rate/p' |
-  awk '$1 !~ /^[a-z_]+$/ || $2 != "0"'
 
-section "Is every wanted event there, exactly once, and where its receipt says?"
+section "The ledger and the log are compared with what was sent"
 runs=("1:demo-udp:$udp_events" "2:demo-tcp:$tcp_events" "3:demo-more:$more_events")
 for kind in debug1 telemetry1 debug2 telemetry2 depth2; do
   sent=$(number "$work/flood${kind: -1}.json" kinds "${kind%?}")
   runs+=("$kind:${kind%?}:$sent:some")
 done
 check_events "${runs[@]}"
-
-section "Is that what was sent? Every datagram, by kind"
 "$python" -B "$here/check_xdp.py" --work "$work" --datagrams "$sent_datagrams" \
   --events $((udp_events + tcp_events + more_events)) || wrong=1
 
 market_day "$node_ip:$port"
 
 stop_and_verify $(($(number "$work/ledger.json" log events) + market_events))
-archive_part "$port"
-proof_part "$port"
-feed_part "$port"
-the_end "$begun"
+exit $wrong

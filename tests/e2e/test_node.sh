@@ -25,7 +25,12 @@ send() {
 # check.py holds the log against what was sent: every event once, each where its receipt says.
 check_log() { # check_log [--receipts FILE] RUN:SOURCE:COUNT...
   sluice tail --from 1 --no-follow --json >"$work/events.jsonl" || fail "tail fails"
-  "$python" -B "$root/deploy/demo/check.py" events "$@" <"$work/events.jsonl" >"$work/check" || {
+  "$python" -c 'import base64, json, sys
+print("source,id,ingestion_id")
+for e in map(json.loads, sys.stdin):
+    print(e["source"], base64.b64decode(e["id"]).decode(), e["enrichment"]["ingestionId"], sep=",")' \
+    <"$work/events.jsonl" >"$work/events.csv" || fail "the output of tail cannot be read"
+  "$python" -B "$root/deploy/demo/check.py" events "$@" <"$work/events.csv" >"$work/check" || {
     cat "$work/check"
     fail "the log is not what was sent"
   }
