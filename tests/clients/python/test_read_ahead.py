@@ -55,7 +55,7 @@ def test_a_reset_voids_the_events_unless_a_gap_follows(node: ScriptedNode, in_ba
                                                        monkeypatch: pytest.MonkeyPatch) -> None:
     broken = select.poll()
     monkeypatch.setattr("sluice._network.Connection.limit_retransmission", lambda c, _: broken.register(c.socket, 0))
-    events = (batch[0] for batch in node.subscription.batches(size=1)) if in_batches else iter(node.subscription)
+    events = (b[0] for b in node.subscription.batches(size=1)) if in_batches else (e for e in node.subscription)
     with ThreadPoolExecutor(1) as thread:
         thread.submit(node.serve, 2, 3, 4)
         assert next(events).id == "2"
