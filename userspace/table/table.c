@@ -252,7 +252,7 @@ uint64_t table_place(const struct table *t)
            claims_hash(cluster_id(t->config.cluster), 16);
 }
 
-struct bucket *table_bucket(const struct table *t) { return t->bucket; }
+struct bucket *table_warehouse(const struct table *t) { return t->bucket; }
 
 void table_wake(struct table *t) { job_wake(&t->job); }
 

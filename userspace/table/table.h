@@ -36,7 +36,7 @@ void table_close(struct table *t);
 
 /* The table's place for archive/home.h. The node must belong to a cluster. */
 uint64_t table_place(const struct table *t);
-struct bucket *table_bucket(const struct table *t);
+struct bucket *table_warehouse(const struct table *t);
 /* Ends the job's pause after a failure. */
 void table_wake(struct table *t);
 

@@ -44,7 +44,7 @@ static struct run run_of(const struct pipeline *p, enum home_kind kind)
         snprintf(r.marker.name, sizeof r.marker.name, CATALOG_OWNER);
     } else {
         r.place = table_place(p->table);
-        r.bucket = table_bucket(p->table);
+        r.bucket = table_warehouse(p->table);
         snprintf(r.marker.name, sizeof r.marker.name, ICEBERG_MARKERS "%s", p->config->table.name);
     }
     return r;
