@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 import availability_lab as lab
 from availability_clients import (
     Consumer, Datagrams, Http, Producer, Send, Subscription, Webhook, background, key_of, say)
+from fd_store import Store, stop_for_restart
 from sluice_node import Failed, Node, expect, expect_equal, wait_until
 
 INTERVAL_S = 0.2  # between the events of a producer
@@ -135,6 +136,13 @@ def no_fault(run: Run) -> Iterator[None]:
 
 
 @contextmanager
+def restarted(run: Run) -> Iterator[None]:
+    stop_for_restart(run.affected.node)
+    run.affected.node.start(run.affected.node.wrap)
+    yield
+
+
+@contextmanager
 def killed(run: Run) -> Iterator[None]:
     run.affected.node.kill()
     yield
@@ -200,12 +208,13 @@ class Row(NamedTuple):
     fault: Callable[[Run], AbstractContextManager[None]]
     affected: int
     healthy: int = HEALTHY
-    prepare: Callable[[Node], None] | None = None  # gets the affected node before its start
+    prepare: Callable[[Node], object] | None = None  # gets the affected node before its start
 
 
 ROLES = {"leader": LEADER, "follower": FOLLOWER, "standby": STANDBY}
 ROWS = {
     "none": Row("no fault", no_fault, STANDBY),
+    "restarted": Row("leader is restarted", restarted, LEADER, prepare=Store),
     **{f"killed-{role}": Row(f"{role} is killed", killed, n) for role, n in ROLES.items()},
     **{f"vanished-{role}": Row(f"{role} vanishes", vanished, n) for role, n in ROLES.items()},
     **{f"hung-{role}": Row(f"{role}'s disk hangs", disk_hangs, n, prepare=lab.prepare_hung_disk)

@@ -10,7 +10,8 @@ import pytest
 
 from fd_store import Store, stop_for_restart
 from releases import earlier
-from sluice_node import LOOPBACKS, Node, free_port, trade
+from sluice_cluster import Cluster
+from sluice_node import LOOPBACKS, Node, event_key, free_port, trade, wait_until
 
 UDP_SEGMENT = 103
 SOME = 60  # datagrams, which fit the smallest receive buffer
@@ -140,6 +141,30 @@ def test_a_store_that_is_too_small_keeps_nothing_and_is_reported(room):
     node.heard("the service needs FileDescriptorStoreMax")
     assert store.kinds() == []
     assert_port_is_closed(node)
+
+
+def test_events_with_ids_that_go_to_two_nodes_survive_the_stop_of_either():
+    cluster, keys = Cluster("two", tls=False), []
+
+    def send_to_both():
+        events = [trade("feed", b"%d" % (len(keys) + i)) for i in range(SOME)]
+        keys.extend(map(event_key, events))
+        with socket.socket(type=socket.SOCK_DGRAM) as s:
+            for event in events:
+                for node in cluster[1], cluster[2]:
+                    s.sendto(event, (node.host, node.port))
+
+    cluster.start()
+    cluster.init()
+    for node in cluster[1], cluster[2]:
+        cluster.healthy()
+        send_to_both()
+        node.stop()
+        send_to_both()
+        node.start()
+        wait_until(lambda: cluster[3].status().events >= len(keys), "the events are stored")
+    assert sorted(event_key(event) for _, _, event in cluster[3].tail()) == sorted(keys)
+    cluster.stop()
 
 
 def test_nothing_is_kept_while_the_node_can_go_back():

@@ -4,7 +4,7 @@
 #
 # A small Debian 12 is fetched once by debootstrap, into build/systemd. A copy of it is booted by systemd-nspawn, in
 # namespaces of its own and without a network; what the package depends on is fetched before. SLUICE_DEB names the
-# package; without it one is built of what is committed. The first run takes minutes, the checks alone one.
+# package; without it one is built of what is committed. The first run takes minutes, the checks alone two.
 # Exit: 0, 1, or 77 with a reason when a tool, the right or the mirror is missing, and with SLUICE_MODE=quick.
 export SLUICE_MODE=${SLUICE_MODE-full} SLUICE_PORT=7400
 # shellcheck source=tests/e2e/lib.sh
@@ -243,6 +243,12 @@ expect "$(json "$work/out" interfaces 0 mode)" native 'mode of XDP'
 may_do_nothing
 has_all_of 1 1000
 done_with "with xdp.conf: XDP in the driver, and no capability is left"
+
+exits 0 nsenter -t "$leader" -n env PYTHONPATH="$root/tests/e2e:$root/tests/netns" \
+  /usr/bin/python3 -B "$root/tests/systemd/restarts.py" "$leader"
+cat "$work/out"
+inside cp /root/sluiced.yaml $config
+done_with "restarts lose no datagram; a stop and a crash loop close the port; a rollback starts"
 
 exits 0 inside systemctl stop sluiced
 inside rm -r $drop_in /var/lib/sluice
