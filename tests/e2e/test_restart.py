@@ -2,8 +2,11 @@
 
 tests/netns/test_restart.py has the cases with XDP, and with a feed that continues while the node stops.
 """
+import contextlib
 import re
+import signal
 import socket
+import subprocess
 import uuid
 
 import pytest
@@ -141,6 +144,31 @@ def test_a_store_that_is_too_small_keeps_nothing_and_is_reported(room):
     node.heard("the service needs FileDescriptorStoreMax")
     assert store.kinds() == []
     assert_port_is_closed(node)
+
+
+def test_the_leader_and_a_follower_restart_in_the_middle_of_a_feed():
+    cluster, sent = Cluster("three", tls=False), 0
+    node = cluster[1]
+    Store(node)
+    for member in cluster:
+        member.start(member.wrap)
+    cluster.init()
+    for leader in node, cluster[2]:
+        cluster.healthy()
+        cluster.lead(leader)
+        send(node)
+        node.process.send_signal(signal.SIGINT)
+        for _ in range(3 * SOME):
+            send(node, 1)
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                node.process.wait(0.002)  # spreads the feed over the stop
+        assert node.ended() == 0
+        node.start(node.wrap)
+        sent += 4 * SOME
+        assert node.seen(sent)["events"]["total"]["refused"] == 0
+        cluster.together()
+        assert cluster[3].status().events == sent
+    cluster.stop()
 
 
 def test_events_with_ids_that_go_to_two_nodes_survive_the_stop_of_either():
