@@ -60,6 +60,16 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no room for all datagrams that arrive"
           action: "Send over TCP, which loses nothing, or give the node more workers (ingest.workers)."
+      # The other reasons also rise on healthy hosts. TCP resends, so only nodes that get datagrams count.
+      - alert: SluiceHostDropsPackets
+        expr: >
+          increase(sluice_host_packets_dropped_total{reason=~"missed|overrun|reassembly_.*"}[5m]) > 0
+          and on (job, instance) increase(sluice_datagrams_seen_total[1h]) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The host of {{ $labels.instance }} drops packets before the node sees them ({{ $labels.reason }})"
+          action: "See `sluice ledger`. Enlarge the card's ring (ethtool -G), or send datagrams that fit the MTU."
       - alert: SluiceAccountDoesNotBalance
         expr: sluice_ledger_balances == 0
         for: 5m

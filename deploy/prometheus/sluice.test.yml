@@ -141,6 +141,22 @@ tests:
           - { labels: '{alertname="SluiceAccountDoesNotBalance"}', value: 1 }
           - { labels: '{alertname="SluiceDatagramsLost"}', value: 1 }
 
+  - name: a card misses packets, one only ignores foreign ones, and one node gets no datagrams
+    interval: 1m
+    input_series:
+      - { series: 'sluice_host_packets_dropped_total{job="sluice", instance="a", reason="missed"}', values: "0+1x20" }
+      - { series: 'sluice_host_packets_dropped_total{job="sluice", instance="b", reason="missed"}', values: "7x20" }
+      - { series: 'sluice_host_packets_dropped_total{job="sluice", instance="b", reason="dropped"}', values: "0+1x20" }
+      - { series: 'sluice_host_packets_dropped_total{job="sluice", instance="c", reason="missed"}', values: "0+1x20" }
+      - { series: 'sluice_datagrams_seen_total{job="sluice", instance="a"}', values: "0+9x20" }
+      - { series: 'sluice_datagrams_seen_total{job="sluice", instance="b"}', values: "0+9x20" }
+      - { series: 'sluice_datagrams_seen_total{job="sluice", instance="c"}', values: "0x20" }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="SluiceHostDropsPackets", alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+
   - name: a disk that fills up is noticed in time
     interval: 10m
     input_series:

@@ -3,12 +3,15 @@
  */
 #include "doctor/doctor.h"
 
+#include <pb_decode.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 
 #include "cli/common/cli.h"
+
+#define ANSWER_MS 10000
 
 static const char about[] =
     "sluice doctor [--config FILE] [--json]\n"
@@ -51,21 +54,52 @@ static const char *const level_names[] = {
     [DOCTOR_DANGER] = "danger",
 };
 
-/* The process at the other end of the admin socket. */
-static pid_t find_node(const struct config *config)
+static bool has_rings(const sluice_v1_XdpStatusResponse *s, const char *name)
+{
+    for (pb_size_t i = 0; i < s->interfaces_count; i++) {
+        if (strcmp(s->interfaces[i].name, name) == 0)
+            return s->interfaces[i].attached && !s->interfaces[i].by_sockets;
+    }
+    return false;
+}
+
+static struct doctor_xdp ask_for_xdp(struct admin_client *c, const struct config_xdp *config)
+{
+    sluice_v1_XdpStatusResponse *s = cli_alloc(sizeof *s);
+    struct doctor_xdp x = { 0 };
+    struct admin_response r;
+    const int e = admin_client_send(c, &(struct admin_request){ .which = ADMIN_XDP_STATUS })
+                      ?: admin_client_next(c, ANSWER_MS, &r);
+
+    if (e == 0 && r.which == ADMIN_BODY_XDP_STATUS) {
+        pb_istream_t in = pb_istream_from_buffer(r.body, r.body_bytes);
+
+        x.is_known = pb_decode(&in, sluice_v1_XdpStatusResponse_fields, s);
+    }
+    x.is_bypassed = x.is_known && s->bypassed;
+    for (uint32_t i = 0; x.is_known && i < config->interfaces.n; i++)
+        x.ports_with_rings |= (uint32_t)has_rings(s, config->interfaces.at[i]) << i;
+    free(s);
+    return x;
+}
+
+/* Finds the process at the other end of the admin socket, and asks it whether XDP works. */
+static void find_node(struct doctor *d)
 {
     char path[CONFIG_PATH_BYTES];
     struct ucred node = { .pid = 0 };
     socklen_t bytes = sizeof node;
     struct admin_client c;
 
-    config_admin_socket(config, path);
+    config_admin_socket(d->config, path);
     if (admin_client_open(&c, path) < 0)
-        return 0;
+        return;
     if (getsockopt(c.fd, SOL_SOCKET, SO_PEERCRED, &node, &bytes) < 0)
         node.pid = 0;
+    d->node = node.pid;
+    if (d->config->ingest.xdp.interfaces.n > 0)
+        d->xdp = ask_for_xdp(&c, &d->config->ingest.xdp);
     admin_client_close(&c);
-    return node.pid;
 }
 
 static json_t *findings_json(const struct doctor *d, bool good)
@@ -104,7 +138,7 @@ static int examine(struct doctor *d, bool json)
     bool good = true;
 
     if (d->config_error == NULL)
-        d->node = find_node(d->config);
+        find_node(d);
     doctor_examine(d);
     for (unsigned i = 0; i < d->n; i++)
         good = good && d->at[i].level != DOCTOR_DANGER;

@@ -76,6 +76,8 @@ static json_t *ledger_json(const void *answer)
     json_t *events = JSON_MAKE(MEMBER("types", JSON_LIST(t, l->types, type_json(t))),
                                MEMBER("total", type_json(&l->total)), COUNTS("reasons", l->reasons),
                                FIELDS(l, unaccounted), MEMBER("balance", l->events_balance));
+    json_t *host_drops =
+        JSON_LIST(h, l->host_drops, JSON_MAKE(FIELDS(h, interface, reason, count)));
     json_t *log =
         JSON_MAKE(MEMBER("events", l->log_events), MEMBER("eventsBefore", l->log_events_before),
                   MEMBER("own", l->own_events), MEMBER("doubtful", l->doubtful_events),
@@ -84,11 +86,26 @@ static json_t *ledger_json(const void *answer)
     return JSON_MAKE(FIELDS(l, since_ns), MEMBER("datagrams", datagrams), MEMBER("events", events),
                      COUNTS("streams", l->streams), MEMBER("log", log),
                      MEMBER("balances", ledger_balances(l)), MEMBER("refusals", refusals_json(l)),
+                     MEMBER("hostDrops", host_drops),
                      MEMBER_IF(l->has_batches, "batches", gaps_status_json(&l->batches)),
                      MEMBER_IF(has_xdp(l), "xdp", xdp_json(&l->xdp)));
 }
 
 static const char *verdict(bool balances) { return balances ? "balances" : "DOES NOT BALANCE"; }
+
+static void print_host_drops(struct columns *t, const sluice_v1_LedgerResponse *l, bool sep)
+{
+    printf("dropped before the node (all traffic, since the host started)\n");
+    columns_init(t, "lr", sep, NULL);
+    for (pb_size_t i = 0; i < l->host_drops_count; i++) {
+        const sluice_v1_HostDrop *h = &l->host_drops[i];
+
+        columns_text(t, "%s%s%s", h->interface, h->interface[0] != '\0' ? ": " : "", h->reason);
+        columns_number(t, h->count);
+    }
+    columns_print(t, stdout, 2);
+    printf("\n");
+}
 
 static void print_datagrams(struct columns *t, const sluice_v1_LedgerResponse *l, bool sep)
 {
@@ -215,6 +232,8 @@ static void print_text(const void *answer)
     printf("since %s\n\n", cli_time(since, l->since_ns));
     if (l->has_batches)
         print_batches(t, &l->batches, sep);
+    if (l->host_drops_count > 0)
+        print_host_drops(t, l, sep);
     print_datagrams(t, l, sep);
     if (has_xdp(l))
         print_xdp(t, &l->xdp, sep);

@@ -8,6 +8,7 @@
 #include "base/report.h"
 #include "daemon/state/operate.h"
 #include "ingest/worker_askers.h"
+#include "ingest/xdp/bypass.h"
 #include "net/auth/removals.h"
 
 #define PORTS_LOOK_NS NS_PER_S
@@ -62,6 +63,7 @@ static int ledger_step(void *arg, struct job *j)
 static void look_at_ports(struct pipeline *p)
 {
     prefilter_refresh(p->prefilter);
+    bypass_look(p->prefilter);
     for (uint32_t i = 0; i < prefilter_ports(p->prefilter); i++) {
         struct prefilter_port *port = prefilter_port(p->prefilter, i);
 

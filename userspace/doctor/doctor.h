@@ -46,11 +46,18 @@ struct doctor_finding {
     char remedy[256];    /* a command, or what to change */
 };
 
+/* What a running node says about its XDP program. */
+struct doctor_xdp {
+    bool is_known, is_bypassed;
+    uint32_t ports_with_rings; /* a bit for each of ingest.xdp.interfaces that delivers by AF_XDP */
+};
+
 struct doctor {
     const struct config *config;
     const char *config_error; /* NULL: it is good. Else only the host is examined */
     pid_t node;               /* of the node that runs with this configuration; 0: none does */
     const char *units_root;   /* where the units of systemd are looked for; NULL: under / */
+    struct doctor_xdp xdp;
     unsigned n;
     struct doctor_finding at[DOCTOR_FINDINGS_MAX];
 };

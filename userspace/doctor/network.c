@@ -107,8 +107,9 @@ static void check_buffers(struct doctor *d)
 /* --- cards --------------------------------------------------------------------------------------
  */
 
-static void check_card(struct doctor *d, int fd, const char *name)
+static void check_card(struct doctor *d, int fd, uint32_t port)
 {
+    const char *name = d->config->ingest.xdp.interfaces.at[port];
     char why[CARD_TEXT_BYTES];
     struct card card;
 
@@ -131,6 +132,19 @@ static void check_card(struct doctor *d, int fd, const char *name)
             d, "its datagrams then come by generic XDP or the kernel's sockets, which is slower");
         doctor_mend(d, "as the sentence says, unless `sluice xdp status` shows native; "
                        "docs/operate/xdp.md has each driver");
+    } else if (d->node != 0 && !d->xdp.is_known) {
+        doctor_say(d, DOCTOR_NOTE, "xdp", "%s: the running node does not say whether XDP works",
+                   name);
+        doctor_mend(d, "run `sluice xdp status` when the node is ready");
+    } else if (d->xdp.is_known && (d->xdp.ports_with_rings >> port & 1) == 0) {
+        doctor_say(d, DOCTOR_NOTE, "xdp", "%s: the running node receives by the kernel's sockets",
+                   name);
+        doctor_cost(d, "that is slower than AF_XDP");
+        doctor_mend(d, "`sluice xdp status` has the reason");
+    } else if (d->xdp.is_bypassed) {
+        doctor_say(d, DOCTOR_NOTE, "xdp", "%s has the XDP program, but datagrams bypass it", name);
+        doctor_cost(d, "they come by the kernel's sockets, which is slower");
+        doctor_mend(d, "name the card on which they arrive in ingest.xdp.interfaces");
     } else {
         doctor_say(d, DOCTOR_GOOD, "xdp", "%s: driver %s, %u receive queues for %u workers", name,
                    card.driver[0] != '\0' ? card.driver : "(none)", card.queues,
@@ -149,7 +163,7 @@ static void check_cards(struct doctor *d)
     memory_limit_of(d->config, &memory);
     locked = memory_of_rings(d->config, memory.bytes);
     for (uint32_t i = 0; i < xdp->interfaces.n && xdp->mode != CONFIG_XDP_SOCKET; i++)
-        check_card(d, fd, xdp->interfaces.at[i]);
+        check_card(d, fd, i);
     if (fd >= 0)
         close(fd);
     /* Root may lock what it wants, but the service is not root. */

@@ -32,7 +32,7 @@ static json_t *status_json(const void *answer)
         MEMBER("on", s->shadow_on), MEMBER("taken", s->shadow_taken), COUNTS("drops", s->shadow),
         MEMBER("eventsAdmitted", s->shadow_events_admitted), COUNTS("events", s->shadow_events));
 
-    return JSON_MAKE(FIELDS(s, mode, note, balances, policy_version, fill_empty),
+    return JSON_MAKE(FIELDS(s, mode, bypassed, note, balances, policy_version, fill_empty),
                      MEMBER("interfaces", JSON_LIST(i, s->interfaces, interface_json(i))),
                      COUNTS("drops", s->drops), COUNTS("workerDrops", s->worker_drops),
                      MEMBER("classes", classes), MEMBER("types", types), MEMBER("shadow", shadow));

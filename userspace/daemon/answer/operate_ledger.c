@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "daemon/state/operate.h"
+#include "telemetry/host_drops.h"
 
 void pipeline_add_count(sluice_v1_LedgerDrop *list, pb_size_t *n, size_t max, const char *name,
                         uint64_t count)
@@ -148,6 +149,7 @@ void pipeline_answer_ledger(void *arg, sluice_v1_LedgerResponse *r)
     ledger_streams(&all, r);
     ledger_stages(&all, r);
     pipeline_refusals(p, r);
+    host_drops_read("", p->config, r);
     r->has_batches = pipeline_gaps_status(p, &r->batches);
     pipeline_xdp_ledger(p, &run, &all, &r->xdp);
     r->datagrams_balance = sums.datagrams_balance;

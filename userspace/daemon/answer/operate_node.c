@@ -23,6 +23,7 @@
 #include "daemon/state/operate.h"
 #include "daemon/state/pipeline_memory.h"
 #include "daemon/state/relay.h"
+#include "ingest/xdp/bypass.h"
 #include "net/fault.h"
 #include "store/gaps/list.h"
 
@@ -112,6 +113,8 @@ static void add_xdp_notes(struct pipeline *p, struct status_list *list)
 
     for (uint32_t i = 0; i < prefilter_ports(p->prefilter); i++)
         add_port_note(list, prefilter_port(p->prefilter, i));
+    if (bypass_is_recent(p->prefilter))
+        add_note(list, BYPASS_NOTE);
     if (prefilter_lines_note(p->prefilter, note, sizeof note))
         add_note(list, note);
 }

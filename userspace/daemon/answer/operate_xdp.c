@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "daemon/state/operate.h"
+#include "ingest/xdp/bypass.h"
 
 #define COUNT_OF(a) (sizeof(a) / sizeof((a)[0]))
 
@@ -39,6 +40,7 @@ static void interface_fill(const struct prefilter_port *port, const struct xdp_c
     r->queues = port->queues;
     frames_text(port, r->frames, sizeof r->frames);
     r->zero_copy = port->rings && port->zero_copy == port->queues;
+    r->by_sockets = !port->rings;
     r->attached = port->attached;
     snprintf(r->note, sizeof r->note, "%s%s%s",
              port->mode != PREFILTER_SOCKET && !port->attached
@@ -142,8 +144,10 @@ static void on_xdp_status(void *arg, bool sources, sluice_v1_XdpStatusResponse *
     pipeline_ledger(p, &run, ports);
     ledger_check(&run, &sums);
     snprintf(r->mode, sizeof r->mode, "%s", best_mode(p));
-    if (r->note[0] == '\0')
-        (void)prefilter_lines_note(p->prefilter, r->note, sizeof r->note);
+    r->bypassed = bypass_is_recent(p->prefilter);
+    if (r->bypassed)
+        snprintf(r->note, sizeof r->note, BYPASS_NOTE);
+    (void)prefilter_lines_note(p->prefilter, r->note, sizeof r->note); /* it names the cause */
     if (n == 0)
         snprintf(r->note, sizeof r->note, "%s",
                  p->config->ingest.xdp.mode == CONFIG_XDP_SOCKET
@@ -196,6 +200,8 @@ void pipeline_xdp_line(struct pipeline *p, char *ret, size_t bytes)
             used += (size_t)snprintf(ret + used, bytes - used, " (%u %s)", port->queues,
                                      port->queues == 1 ? "queue" : "queues");
     }
+    if (bypass_is_recent(p->prefilter) && used < bytes)
+        snprintf(ret + used, bytes - used, ", but bypassed");
 }
 
 void pipeline_xdp_ledger(struct pipeline *p, const struct ledger *run, const struct ledger *all,

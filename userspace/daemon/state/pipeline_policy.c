@@ -13,6 +13,7 @@
 #include "daemon/state/pipeline_internal.h"
 #include "event/event_envelope.h"
 #include "import/mapping/mapping_set.h"
+#include "ingest/xdp/bypass.h"
 
 /* With policy_lock. */
 static void versions_free_unseen(struct pipeline *p)
@@ -125,6 +126,7 @@ void policy_push_first(struct pipeline *p)
         return;
     worker_snapshot(p->worker[0], &s);
     prefilter_go(p->prefilter, s.udp_port);
+    bypass_begin(p->prefilter);
 }
 
 int policy_wait(struct pipeline *p)

@@ -8,8 +8,8 @@
 
 struct receive {
     uint64_t class_ns[WORKER_CLASSES]; /* when the class was last served */
-    bool
-        has_backlog; /* a turn could not serve all datagrams, and the queues were not empty since */
+    /* A turn could not serve all datagrams, and the queues have not been empty since. */
+    bool has_backlog;
     bool datagrams_first; /* TCP has left them no block */
 };
 

@@ -475,7 +475,8 @@ static uint64_t first_stamp(const struct afxdp *q, unsigned class)
 
 /* Finds the oldest frame if none of those in sight has the next number. The kernel publishes the
  * rings one after the other, so the missing frame may be about to appear. If it does not within
- * GAP_WAIT_NS, the kernel has dropped it. */
+ * GAP_WAIT_NS, the kernel has dropped it. The worker does not sleep meanwhile, because
+ * afxdp_waiting() reports the frames in sight. */
 static struct oldest oldest_after_gap(const struct worker *w, struct afxdp *q)
 {
     struct oldest oldest = { .arrival_ns = UINT64_MAX };

@@ -29,6 +29,7 @@
 #include "ingest/transport/reserve.h"
 #include "ingest/udp/socket.h"
 #include "net/inherited.h"
+#include "ingest/xdp/bypass.h"
 #include "net/multicast.h"
 
 #define UDP_PUBLISHED_MAX 256u /* buffers that the kernel holds; the rest stay cold */
@@ -373,6 +374,24 @@ static void drop_all(struct worker *w, enum datagram_drop reason, uint32_t b, ui
     }
 }
 
+/* Counts a buffer that should have come through the XDP program. A sender on this host uses a
+ * loopback address or the address that it sends to, and a line may be configured without XDP. */
+static void count_if_remote(struct worker *w, const struct udp_buffer *slot)
+{
+    struct udp *u = w->udp;
+    const struct in6_addr *from = &slot->peer.sin6_addr;
+
+    if (config_address_is_loopback(from) || IN6_ARE_ADDR_EQUAL(from, &slot->local) ||
+        IN6_ARE_ADDR_EQUAL(from, &u->at[slot->socket].ip))
+        return;
+    if (slot->socket >= u->lines_at &&
+        !w->config->ingest.feeds.line[u->line_of[slot->socket - u->lines_at]].xdp)
+        return;
+    if (u->remote_n == 0 || slot->arrival_ns < u->remote_arrival_ns)
+        u->remote_arrival_ns = slot->arrival_ns;
+    u->remote_n++;
+}
+
 void udp_on_receive(struct worker *w, uint32_t at, const struct netio_completion *done)
 {
     struct udp *u = w->udp;
@@ -405,6 +424,8 @@ void udp_on_receive(struct worker *w, uint32_t at, const struct netio_completion
         sort(w, b, segments);
     if (slot->nodes == 0)
         buffer_free(u, b);
+    else if (w->wc.prefilter != NULL)
+        count_if_remote(w, slot);
 }
 
 /* Finds the first waiting datagram of a class, or returns false. */
@@ -579,6 +600,9 @@ void udp_turn_end(struct worker *w)
 {
     if (w->udp->n == 0)
         return;
+    if (w->udp->remote_n > 0)
+        bypass_add(w->wc.prefilter, w->udp->remote_n, w->udp->remote_arrival_ns);
+    w->udp->remote_n = 0;
     meter_turn(&w->udp->received, w->now_ns);
     meter_turn(&w->udp->charged, w->now_ns);
     udp_provide(w);

@@ -49,7 +49,9 @@ struct udp {
     uint32_t *free; /* LIFO, so that warm buffers are used first */
     uint32_t free_n, published, published_max;
     struct udp_queue queue[WORKER_CLASSES];
-    uint64_t next_number;           /* of a buffer */
+    uint64_t next_number;       /* of a buffer */
+    uint32_t remote_n;          /* this turn's buffers that XDP should have seen: bypass.h ... */
+    uint64_t remote_arrival_ns; /* ... and when the oldest one arrived */
     struct meter received, charged; /* buffers, and about what they took of the kernel's */
     bool holds;                     /* new datagrams stay in the kernel: udp_shed() */
     uint64_t overload_until_ns;

@@ -6,6 +6,7 @@
 
 #include <pthread.h>
 
+#include "ingest/xdp/bypass.h"
 #include "ingest/xdp/prefilter.h"
 
 struct ingress;
@@ -42,6 +43,7 @@ struct prefilter {
     void *sample_arg;
     int cpus;
     struct xdp_cpu *scratch; /* cpus of them */
+    struct bypass bypass;
 
     pthread_mutex_t lock;
     struct slot_rules slot[4];

@@ -16,6 +16,7 @@
 #include "cluster/log/log.h"
 #include "cluster/read/recent.h"
 #include "net/fault.h"
+#include "serve/health/metrics_edge.h"
 #include "serve/health/metrics_memory.h"
 #include "serve/health/metrics_writer.h"
 #include "serve/problem.h"
@@ -586,35 +587,7 @@ static void put_feeds(struct writer *w, const sluice_v1_StatusResponse *s)
 #undef PART
 }
 
-/* --- XDP -------------------------------------------------------------------------------------- */
-
-static void put_interfaces(struct writer *w, const sluice_v1_XdpStatusResponse *x, const char *name,
-                           const char *help, size_t offset)
-{
-    family(w, COUNTER, name, help);
-    for (pb_size_t i = 0; i < x->interfaces_count; i++) {
-        uint64_t n;
-
-        memcpy(&n, (const char *)&x->interfaces[i] + offset, sizeof n);
-        sample(w, "interface", x->interfaces[i].name, n);
-    }
-}
-
-static void put_xdp(struct writer *w, const sluice_v1_XdpStatusResponse *x)
-{
-#define PART(member) offsetof(sluice_v1_XdpInterface, member)
-    family(w, GAUGE, "xdp_attached", "1 if the interface has the XDP program.");
-    for (pb_size_t i = 0; i < x->interfaces_count; i++)
-        sample(w, "interface", x->interfaces[i].name, x->interfaces[i].attached);
-    put_interfaces(w, x, "xdp_datagrams", "UDP datagrams for us that the driver has seen.",
-                   PART(arrived));
-    put_interfaces(w, x, "xdp_dropped", "Of these, dropped there.", PART(dropped));
-    put_interfaces(w, x, "xdp_redirected", "Of these, given to the workers by AF_XDP.",
-                   PART(redirected));
-    put_interfaces(w, x, "xdp_passed", "Of these, given to the kernel's sockets.", PART(passed));
-    put_interfaces(w, x, "xdp_bytes", "Size of what has arrived, without headers.", PART(bytes));
-#undef PART
-}
+/* --- rules ------------------------------------------------------------------------------------ */
 
 static void put_rules(struct writer *w, const sluice_v1_RulesStatus *r)
 {
@@ -789,7 +762,8 @@ void metrics_write(FILE *out, const struct metrics_of *m, bool open_metrics)
     put_balance(&w, &m->ledger);
     put_stages(&w, &m->ledger);
     put_latency(&w, &m->status.latency);
-    put_xdp(&w, &m->xdp);
+    metrics_put_host_drops(&w, &m->ledger);
+    metrics_put_xdp(&w, &m->xdp);
     put_feeds(&w, &m->status);
     if (open_metrics)
         fputs("# EOF\n", out);
