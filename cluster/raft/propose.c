@@ -473,7 +473,9 @@ int propose_collect(struct cluster *c, uint64_t now_ns)
         b->refuse_reason = 0;
         b->exceptions_before = b->exceptions;
         b->forward = (struct block_forward){ .arrived_ns = now_ns };
-        if (b->receive_time_ns < c->begun_unix_ns) /* the clock was set back: commit_count() */
+        /* For commit_count(): the clock was set back, or datagrams have waited for the start. Those
+         * are later than all blocks of the previous run (R7 of docs/design/restart.md). */
+        if (b->receive_time_ns < c->begun_unix_ns)
             c->begun_unix_ns = b->receive_time_ns;
         memset(b->verdict, VERDICT_COMMITTED, b->events);
         group_add(&c->engine->group, b, now_ns);

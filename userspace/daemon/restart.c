@@ -173,7 +173,8 @@ static void list_kept(struct pipeline *p, struct inherited_list *ret)
 
         for (const struct listener *l = s.at; l < s.at + s.unicast; l++)
             ret->at[ret->n++] =
-                (struct inherited){ INHERITED_SOCKET, l->fd, .drops_seen = l->drops_seen };
+                (struct inherited){ INHERITED_SOCKET, l->fd, .drops_seen = l->drops_seen,
+                                    .block_time_ns_max = s.block_time_ns_max };
     }
     for (uint32_t i = 0; i < prefilter_ports(p->prefilter); i++) {
         const uint32_t ifindex = prefilter_port(p->prefilter, i)->ifindex;

@@ -609,7 +609,7 @@ struct worker_sockets worker_sockets(struct worker *w)
     if (!w->loop->thread.started)
         udp_release(w, w->udp->n);
     assert(w->udp->released == w->udp->n && udp_is_drained(w)); /* R3 of docs/design/restart.md */
-    return (struct worker_sockets){ w->udp->at, w->udp->n, w->udp->lines_at };
+    return (struct worker_sockets){ w->udp->at, w->udp->n, w->udp->lines_at, w->block_time_ns_max };
 }
 
 bool worker_drained(struct worker *w)

@@ -10,6 +10,7 @@ struct worker_sockets {
     const struct listener *at;
     uint32_t n;
     uint32_t unicast; /* these come first; the multicast sockets behind them may be closed (-1) */
+    uint64_t block_time_ns_max; /* as in struct worker */
 };
 
 /* Like worker_drain(), but the worker stops reading its unicast sockets at once, and leaves their

@@ -8,6 +8,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -21,9 +22,11 @@ struct inherited_list *inherited_of_process(void) { return &list; }
 
 void inherited_name(const struct inherited *d, char ret[INHERITED_NAME_BYTES])
 {
-    _Static_assert(sizeof "udp-4294967295" <= INHERITED_NAME_BYTES, "the longest name fits");
+    _Static_assert(sizeof "udp-4294967295-18446744073709551615" <= INHERITED_NAME_BYTES,
+                   "the longest name fits");
     if (d->kind == INHERITED_SOCKET)
-        snprintf(ret, INHERITED_NAME_BYTES, "udp-%u", d->drops_seen);
+        snprintf(ret, INHERITED_NAME_BYTES, "udp-%u-%ju", d->drops_seen,
+                 (uintmax_t)d->block_time_ns_max);
     else
         snprintf(ret, INHERITED_NAME_BYTES, "xdp-%u", d->ifindex);
 }
@@ -32,14 +35,19 @@ int inherited_parse(const char *name, int fd, struct inherited *ret)
 {
     const bool is_socket = strncmp(name, "udp-", PREFIX_BYTES) == 0;
     const bool is_link = strncmp(name, "xdp-", PREFIX_BYTES) == 0;
-    uint64_t n = 0;
+    uint64_t n = 0, time_ns = 0;
     const char *end = is_socket || is_link ? text_number(name + PREFIX_BYTES, &n) : NULL;
 
     assert(fd >= 0);
+    if (is_socket && end != NULL)
+        end = *end == '-' ? text_number(end + 1, &time_ns) : NULL;
     if (end == NULL || *end != '\0' || n > UINT32_MAX)
         return -EINVAL;
     if (is_socket)
-        *ret = (struct inherited){ .kind = INHERITED_SOCKET, .fd = fd, .drops_seen = (uint32_t)n };
+        *ret = (struct inherited){ .kind = INHERITED_SOCKET,
+                                   .fd = fd,
+                                   .drops_seen = (uint32_t)n,
+                                   .block_time_ns_max = time_ns };
     else
         *ret = (struct inherited){ .kind = INHERITED_LINK, .fd = fd, .ifindex = (uint32_t)n };
     return 0;
@@ -86,6 +94,15 @@ int inherited_adopt_socket(const struct in6_addr *ip, uint16_t port, uint32_t *r
         return fd;
     }
     return -ENOENT;
+}
+
+uint64_t inherited_block_time_ns_max(void)
+{
+    uint64_t ns = 0;
+
+    for (const struct inherited *d = list.at; d < list.at + list.n; d++)
+        ns = MAX(ns, d->block_time_ns_max);
+    return ns;
 }
 
 int inherited_take_link(uint32_t ifindex)

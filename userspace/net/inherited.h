@@ -5,8 +5,9 @@
  *
  * Each descriptor has a name in systemd's store, which later releases must still understand:
  *
- *   udp-N   a socket; the ledger has counted its drops up to the value N of the kernel's counter
- *   xdp-N   a link in native mode, on the interface with the index N
+ *   udp-N-T   a socket; the ledger has counted its drops up to the value N of the kernel's counter,
+ *             and no block of the earlier processes has a receive time after T (Unix, in ns)
+ *   xdp-N     a link in native mode, on the interface with the index N
  *
  * Thread:  the one that opens or starts the workers.
  */
@@ -17,16 +18,17 @@
 
 #define INHERITED_LINKS_MAX  8u
 #define INHERITED_MAX        (CONFIG_WORKERS_MAX * CONFIG_ADDRESSES_MAX + INHERITED_LINKS_MAX)
-#define INHERITED_NAME_BYTES 16u
+#define INHERITED_NAME_BYTES 40u
 
 enum inherited_kind { INHERITED_SOCKET, INHERITED_LINK };
 
 struct inherited {
     enum inherited_kind kind;
-    int fd;              /* -1: closed, or taken */
-    uint32_t drops_seen; /* of a socket */
-    uint32_t ifindex;    /* of a link */
-    bool is_adopted;     /* a worker has a duplicate of the socket */
+    int fd;                     /* -1: closed, or taken */
+    uint32_t drops_seen;        /* of a socket */
+    uint64_t block_time_ns_max; /* of a socket: T */
+    uint32_t ifindex;           /* of a link */
+    bool is_adopted;            /* a worker has a duplicate of the socket */
 };
 
 struct inherited_list {
@@ -47,6 +49,8 @@ bool inherited_listens_on(const struct inherited *d, const struct in6_addr *ip, 
 /* Returns a duplicate of such a socket that no worker has yet, -ENOENT if there is none, or another
  * negative errno. The list keeps the original, so that a failed start can count its datagrams. */
 int inherited_adopt_socket(const struct in6_addr *ip, uint16_t port, uint32_t *ret_drops_seen);
+/* The latest block_time_ns_max in the list, or 0. */
+uint64_t inherited_block_time_ns_max(void);
 /* Gives the link of an interface to the caller. Returns -1 if there is none. */
 int inherited_take_link(uint32_t ifindex);
 

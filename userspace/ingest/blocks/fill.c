@@ -31,6 +31,8 @@ void fill_seal(const struct worker *w, struct block *b)
 
 void fill_submit(struct worker *w, struct block *b)
 {
+    if (b->receive_time_ns > w->block_time_ns_max)
+        w->block_time_ns_max = b->receive_time_ns;
     fill_seal(w, b);
     if (!cluster_link_submit(w->link, b))
         assert(!"the ring holds all blocks");

@@ -109,6 +109,8 @@ int udp_open(struct worker *w, char error[256])
     if (!w->config->ingest.udp.enabled)
         return 0;
     u->gro = true;
+    w->block_time_ns_max = inherited_block_time_ns_max();
+    u->arrival_ns_min = w->block_time_ns_max + 1;
     for (unsigned i = 0; i < w->config->ingest.address.n; i++) {
         const struct in6_addr *ip = &w->config->ingest.address.at[i].ip;
         uint32_t drops_seen = 0;
@@ -296,6 +298,8 @@ static uint32_t buffer_parse(struct worker *w, uint32_t at, uint32_t b, uint32_t
             local_read(slot, c);
         from += CMSG_ALIGN(c->cmsg_len);
     }
+    if (slot->arrival_ns < u->arrival_ns_min && u->arrival_ns_min <= w->now_unix_ns)
+        slot->arrival_ns = u->arrival_ns_min;
     memcpy(&slot->peer, d->name, sizeof slot->peer);
     endpoint_map_ipv4(&slot->peer);
     return d->flags;

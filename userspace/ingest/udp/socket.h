@@ -43,6 +43,7 @@ struct udp {
     bool gro;
     bool stopped; /* empty once while draining, so new datagrams count as STOPPING */
     uint64_t drain_until_ns;
+    uint64_t arrival_ns_min; /* R7 of docs/design/restart.md */
     struct reserve memory;
     struct udp_buffer *buffer;
     uint32_t buffers, low_water;
