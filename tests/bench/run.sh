@@ -41,6 +41,7 @@ benches() {
     n=${b##*/bench_}
     [[ -x $b && $n != *.* && " ${order[*]} " != *" $n "* ]] && echo "$n"
   done
+  echo arrival
   echo calls
   echo disk
   echo archive
@@ -219,6 +220,10 @@ target xdp_ns_above_empty_malformed at-most 30
 target ingest_events_per_s_afxdp at-least 1000000
 target loss_free_afxdp_over_socket at-least 1.5
 for of in worker disk; do for by in afxdp socket; do target pause_ms_${of}_$by at-least 250; done; done
+for by in socket epoll afxdp; do
+  target arrival_error_us_p99_$by at-most 100
+  target arrival_swapped_$by at-most 0
+done
 target ratio_loss_free_pps at-least 1
 target ratio_cpu_us_per_datagram at-most 0.5
 target flood_goodput_ratio_xdp at-least 0.9
