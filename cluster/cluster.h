@@ -26,7 +26,7 @@
 #include "proto/node.pb.h"
 
 #define CLUSTER_WORKERS_MAX   64u
-#define CLUSTER_LINKS_MAX     (CLUSTER_WORKERS_MAX + 1) /* one is for the events that rules make */
+#define CLUSTER_LINKS_MAX     (CLUSTER_WORKERS_MAX + 2) /* one for the rules, one for the spill */
 #define CLUSTER_ELECTION_MS   300u
 #define CLUSTER_TRAILING      65536u /* costs no memory */
 #define CLUSTER_FORWARD_MS    5000u  /* until a block without a leader's word is refused */
@@ -131,7 +131,7 @@ static inline struct cluster_common *cluster_common(struct cluster_link *l)
     return &(l - l->number)->common;
 }
 
-/* The last of CLUSTER_LINKS_MAX links shares its bit with the first one. */
+/* The last two of CLUSTER_LINKS_MAX links share their bits with the first two. */
 #define CLUSTER_LINK_BITS 64u
 static inline uint64_t cluster_link_bit(unsigned number)
 {
@@ -305,6 +305,9 @@ struct cluster_config {
     void (*grants)(void *arg, const sluice_v1_GrantsRequest *request, sluice_v1_GrantsPage *ret);
     void (*access)(void *arg, sluice_v1_AccessStatus *ret);
     void *access_arg;
+    /* Adds the datagrams that wait in memory or on disk to the node's status. May be NULL. */
+    void (*datagrams)(void *arg, sluice_v1_Needs *ret);
+    void *datagrams_arg;
     /* For the node's status; may be NULL. Its owner changes it only on the cluster thread. */
     const sluice_v1_Homes *homes;
     struct trade_leases *leases; /* for net/trades/trade_lease.h; NULL: no lease is denied */
@@ -366,6 +369,7 @@ struct failover_report {
     uint64_t last_time_ns; /* Unix, of the entry at index */
     uint64_t events;       /* applied there */
     uint64_t silent_ms;    /* since the leader was heard; UINT64_MAX: it never was */
+    uint64_t uncertain;    /* see FailoverReport */
     uint16_t node;         /* who has that entry */
     uint16_t leader;       /* once it is done */
     uint16_t old_leader;   /* of another region, that leads yet, and may be accepting; 0: none */
@@ -377,8 +381,10 @@ struct failover_report {
 struct reconcile_report {
     unsigned files; /* offered again */
     uint64_t accepted, duplicates, conflicts;
-    uint64_t others; /* entries that are no events */
-    unsigned kept;   /* files, since the other region does not have all of them yet */
+    uint64_t others;  /* entries that are no events */
+    unsigned kept;    /* files, since the other region does not have all of them yet */
+    uint32_t covered; /* see ReconcileReport */
+    uint64_t epoch;
     char sentence[FAILOVER_SENTENCE_BYTES];
 };
 
@@ -550,6 +556,11 @@ int cluster_ask(struct cluster *c, const sluice_v1_NodeRequest *request, uint64_
 /* The same once, of one node; 0: of this one. */
 int cluster_ask_node(struct cluster *c, uint16_t node, const sluice_v1_NodeRequest *request,
                      uint64_t timeout_ns, sluice_v1_NodeReply *ret);
+/* The same without a time limit. Every look_ns it calls goes_on(), and returns -ETIMEDOUT if that
+ * returns false. */
+int cluster_ask_node_while(struct cluster *c, uint16_t node, const sluice_v1_NodeRequest *request,
+                           uint64_t look_ns, bool (*goes_on)(void *arg), void *arg,
+                           sluice_v1_NodeReply *ret);
 /* The status that each member reports. For a member that does not answer in timeout_ns, has_status
  * is false, and sentence says why. Returns how many members there are, or 0 if this node belongs to
  * no cluster. */

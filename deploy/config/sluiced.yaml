@@ -164,6 +164,10 @@ ingest:
     # An event takes its size and up to 58 bytes. A node with little memory uses less.
     # Allowed: 1MiB to 64GiB.
     queue_bytes_max: 128MiB
+    # Disk space for datagrams that wait for a leader, used only then.
+    spill_bytes_max: 16GiB
+    # The highest rate at which a node replays its spill into the log.
+    replay_events_per_s: 150000
   xdp:
     # How datagrams are received on the interfaces in ingest.xdp.interfaces. auto: tries
     # native XDP in the driver, then generic XDP, then sockets. auto skips generic XDP on

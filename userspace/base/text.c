@@ -349,17 +349,6 @@ void text_hex_print(FILE *out, const uint8_t *data, size_t bytes)
     }
 }
 
-void text_base64_print(FILE *out, const uint8_t *data, size_t bytes)
-{
-    char text[256];
-
-    for (size_t n, made; bytes > 0; data += n, bytes -= n) {
-        n = bytes < sizeof(text) / 4 * 3 ? bytes : sizeof(text) / 4 * 3;
-        made = text_base64_put(text, data, n);
-        fwrite(text, 1, made, out);
-    }
-}
-
 /* Bytes at text that JSON takes as they are and that are no part of a longer character. */
 static size_t json_plain_bytes(const char *text, size_t left)
 {

@@ -65,7 +65,6 @@ size_t text_hex_put(char *ret, const uint8_t *data, size_t bytes);
 static inline size_t text_base64_bytes(size_t bytes) { return (bytes + 2) / 3 * 4; }
 size_t text_base64_put(char *ret, const uint8_t *data, size_t bytes);
 void text_hex_print(FILE *out, const uint8_t *data, size_t bytes);
-void text_base64_print(FILE *out, const uint8_t *data, size_t bytes);
 /* Quoted and escaped for JSON, control characters too. text is terminated. */
 void text_json_print(FILE *out, const char *text);
 /* The same into memory: at most 6 * bytes + 2. */

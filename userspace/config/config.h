@@ -162,6 +162,8 @@ struct config_udp {
     uint32_t buffers; /* per worker, a power of two */
     uint64_t datagram_bytes_max;
     uint64_t queue_bytes_max;
+    uint64_t spill_bytes_max; /* 0: nothing is spilled */
+    uint32_t replay_events_per_s;
 };
 
 enum config_xdp_mode { CONFIG_XDP_AUTO, CONFIG_XDP_NATIVE, CONFIG_XDP_GENERIC, CONFIG_XDP_SOCKET };

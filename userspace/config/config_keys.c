@@ -188,6 +188,13 @@ const struct config_key config_keys[] = {
       "128MiB",
       "Memory for datagrams that wait for a leader, shared by all workers and used only then. An "
       "event takes its size and up to 58 bytes. A node with little memory uses less." },
+    { "ingest.udp.spill_bytes_max", TYPE_SIZE, AT(ingest.udp.spill_bytes_max), 0, 16384 * GiB,
+      "16GiB",
+      "Disk space for datagrams that wait for a leader, used only then. The spill never takes the "
+      "space that the log needs. 0: datagrams wait in memory only." },
+    { "ingest.udp.replay_events_per_s", TYPE_NUMBER, AT(ingest.udp.replay_events_per_s), 100,
+      100000000, "150000",
+      "The highest rate at which a node replays its spill into the log. Live events go first." },
     { "ingest.xdp.mode", TYPE_CHOICE, AT_CHOICE(ingest.xdp.mode, xdp_modes), NONE, "auto",
       "How datagrams are received on the interfaces in ingest.xdp.interfaces. auto: tries native "
       "XDP in the driver, then generic XDP, then sockets. auto skips generic XDP on virtual "

@@ -45,6 +45,10 @@ static const struct kind {
     [PROBLEM_BOTH_REGIONS_VOTE] = { WARNING, "both_regions_vote", "cluster",
                                     "sluice cluster switchover --help" },
     [PROBLEM_DATAGRAMS_QUEUED] = { WARNING, "datagrams_queued", "cluster", "sluice ledger" },
+    [PROBLEM_SPILL_FULL] = { WARNING, "spill_full", "cluster", "sluice status" },
+    [PROBLEM_SPILL_FAILING] = { WARNING, "spill_failing", "cluster", "sluice status" },
+    [PROBLEM_SPILL_DAMAGED] = { WARNING, "spill_damaged", "cluster", "sluice status" },
+    [PROBLEM_DATAGRAMS_SPILLED] = { WARNING, "datagrams_spilled", "cluster", "sluice status" },
     [PROBLEM_DISK_LOW] = { WARNING, "disk_low", "archive", "sluice archive status" },
     [PROBLEM_DISK_SLOW] = { WARNING, "disk_slow", "cluster", "sluice cluster status" },
     [PROBLEM_LINK_SLOW] = { WARNING, "link_slow", "cluster", "sluice cluster status" },
@@ -120,6 +124,7 @@ static const bool is_healthy_with[PROBLEM_KINDS] = {
     [PROBLEM_STREAM_FAILING] = true,    [PROBLEM_DISK_SLOW] = true,
     [PROBLEM_LINK_SLOW] = true,         [PROBLEM_MEMORY_SHORT] = true,
     [PROBLEM_LATEST_UNSAVED] = true,    [PROBLEM_CAP_NEAR] = true,
+    [PROBLEM_DATAGRAMS_SPILLED] = true, [PROBLEM_SPILL_DAMAGED] = true,
 };
 
 /* A later release may list a code that this one does not know. */

@@ -32,10 +32,26 @@ void ledger_forget_shadow(struct ledger *l)
     l->shadow_taken = l->shadow_admitted = 0;
 }
 
+void ledger_settle_spill(struct ledger *to, const struct ledger *all, uint64_t stored)
+{
+    for (unsigned t = 0; t < LEDGER_TYPES; t++) {
+        if (all->spilled[t] <= all->spill_settled[t])
+            continue;
+        const uint64_t events = all->spilled[t] - all->spill_settled[t];
+        const uint64_t committed = events < stored ? events : stored;
+
+        to->spill_settled[t] += events;
+        to->committed[t] += committed;
+        to->unaccounted[t] += events - committed;
+        stored -= committed;
+    }
+}
+
 static uint64_t ledger_accounted(const struct ledger *l, unsigned type)
 {
     return l->invalid[type] + l->refused[type] + l->duplicate[type] + l->conflict[type] +
-           l->in_flight[type] + l->committed[type] + l->unaccounted[type];
+           l->in_flight[type] + l->committed[type] + l->unaccounted[type] + l->spilled[type] -
+           l->spill_settled[type];
 }
 
 static void ledger_sum(const struct ledger *l, struct ledger_sums *ret)
@@ -61,6 +77,8 @@ static void ledger_sum(const struct ledger *l, struct ledger_sums *ret)
         ret->in_flight += l->in_flight[t];
         ret->committed += l->committed[t];
         ret->unaccounted += l->unaccounted[t];
+        ret->spilled += l->spilled[t];
+        ret->spill_settled += l->spill_settled[t];
     }
 }
 

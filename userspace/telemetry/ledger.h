@@ -4,7 +4,7 @@
  *   interface  arrived = dropped in the driver (by reason) + redirected + passed
  *   datagrams  seen    = dropped (by reason) + delivered
  *   events     decoded = invalid + refused + duplicate + conflict + in flight + committed
- *                        (+ unaccounted at a crash)
+ *                        (+ unaccounted at a crash) + spilled and not settled
  *
  * Every term is counted where it happens and none is computed from others; in_flight is counted by
  * walking the blocks that the worker has open or handed over. `interface` is what the program in
@@ -104,6 +104,10 @@ struct ledger {
      * as OVERLOADED, since too many waited. */
     uint64_t late_events, late_refused;
     uint64_t tokens_refused[LEDGER_TOKENS]; /* by enum token_fault */
+
+    /* Events that are synced to the spill. For a worker, this outcome is final. */
+    uint64_t spilled[LEDGER_TYPES];
+    uint64_t spill_settled[LEDGER_TYPES]; /* of those: moved on by ledger_settle_spill() */
 };
 
 /* Adds `from` to `to`, term by term. */
@@ -112,9 +116,13 @@ void ledger_add(struct ledger *to, const struct ledger *from);
 /* A new shadow policy begins to count at 0. */
 void ledger_forget_shadow(struct ledger *l);
 
+/* Closes the account of a spill that has become empty. Of the events that `all` has as spilled and
+ * not settled, up to `stored` become committed, and the rest unaccounted. Adds that to `to`. */
+void ledger_settle_spill(struct ledger *to, const struct ledger *all, uint64_t stored);
+
 struct ledger_sums {
     uint64_t dropped, decoded, invalid, refused, duplicate, conflict, in_flight, committed,
-        unaccounted;
+        unaccounted, spilled, spill_settled;
     uint64_t xdp_dropped, xdp_redirected, ring_dropped, ring_taken, ring_waiting;
     bool datagrams_balance, events_balance, xdp_balances;
     bool type_balances[LEDGER_TYPES];

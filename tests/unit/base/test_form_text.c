@@ -62,12 +62,10 @@ static void bytes_are_read_back_from_base64_and_hexadecimal(void **state)
         assert_int_equal(n, text_base64_bytes(bytes));
         assert_int_equal(text_base64(text, n, again, sizeof again), bytes);
         assert_memory_equal(again, data, bytes);
-        text_base64_print(out, data, bytes);
         text_hex_print(out, data, bytes);
         fclose(out);
-        assert_int_equal(printed_bytes, n + 2 * bytes);
-        assert_memory_equal(printed, text, n);
-        assert_int_equal(text_hex(printed + n, 2 * bytes, again, sizeof again), bytes);
+        assert_int_equal(printed_bytes, 2 * bytes);
+        assert_int_equal(text_hex(printed, 2 * bytes, again, sizeof again), bytes);
         assert_memory_equal(again, data, bytes);
         free(printed);
     }

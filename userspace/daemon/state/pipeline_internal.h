@@ -125,7 +125,7 @@ struct pipeline {
     struct cluster_peering peering;
     unsigned workers;
     _Atomic unsigned workers_started;
-    struct cluster_link link[CLUSTER_LINKS_MAX]; /* the workers', then one for the rules */
+    struct cluster_link link[CLUSTER_LINKS_MAX]; /* the workers', the rules', the spill's */
     struct bus_signal bus_signal;
     struct bus *bus;
     struct limits limits;
@@ -158,6 +158,9 @@ struct pipeline {
     struct ledger_file ledger_file;
     struct ledger ledger_before; /* earlier runs on this directory */
     uint64_t ledger_since_ns;
+    struct spill *spill;
+    uint64_t spill_lost_settled;   /* its refusals and damage when it was last empty */
+    uint64_t spill_stored_settled; /* the same for its stored events */
     struct timeline timeline;
     _Atomic uint64_t log_events_before;
     uint64_t started_ns; /* monotonic */
@@ -252,8 +255,14 @@ void pipeline_figures(void *arg, sluice_v1_RuleFigures *ret);
  * its own. ret_ports: the driver's part by interface, or NULL. */
 void pipeline_ledger(struct pipeline *p, struct ledger *ret_run,
                      struct xdp_counters ret_ports[XDP_INTERFACES_MAX]);
+/* The same, and also the sum with earlier runs. Settles the account of a spill that is empty. */
+void pipeline_ledger_all(struct pipeline *p, struct ledger *ret_run, struct ledger *ret_all);
 /* Adds the workers' latest refusals to the answer. */
 void pipeline_refusals(struct pipeline *p, sluice_v1_LedgerResponse *r);
+
+int pipeline_spill_open(struct pipeline *p);
+/* pipeline_waiting.c. As cluster_config.datagrams; arg is the pipeline. Any thread. */
+void pipeline_waiting_datagrams(void *arg, sluice_v1_Needs *ret);
 
 /* pipeline_files.c. With the process's privileges, as the key may be root's alone. */
 int files_open_tls(struct pipeline *p, char error[PIPELINE_ERROR_BYTES]);

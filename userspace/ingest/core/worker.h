@@ -28,6 +28,7 @@ struct auth;
 struct body_question;
 struct feed_producers;
 struct feeds;
+struct spill;
 struct tls;
 struct trace_pool;
 struct worker;
@@ -43,6 +44,7 @@ struct worker_config {
     void *report_arg;
     uint64_t memory_bytes;        /* that the node may use; 0: not known */
     uint64_t queue_bytes_max;     /* of all workers' datagram queues; 0: nothing is queued */
+    struct spill *spill;          /* NULL: the queue stays in memory */
     struct limits *limits;        /* shared by all workers */
     struct feeds *multicast;      /* shared by all workers; NULL: there are none */
     struct prefilter *prefilter;  /* NULL: only the kernel's sockets are used */
