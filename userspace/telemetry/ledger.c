@@ -7,6 +7,7 @@
 #include "telemetry/ledger.h"
 
 #include <assert.h>
+#include <sys/param.h>
 
 #include "proto/wire.pb.h"
 
@@ -32,19 +33,20 @@ void ledger_forget_shadow(struct ledger *l)
     l->shadow_taken = l->shadow_admitted = 0;
 }
 
-void ledger_settle_spill(struct ledger *to, const struct ledger *all, uint64_t stored)
+uint64_t ledger_settle_spill(struct ledger *before, const struct ledger *run,
+                             uint64_t outcome[LEDGER_TYPES], uint64_t events)
 {
-    for (unsigned t = 0; t < LEDGER_TYPES; t++) {
-        if (all->spilled[t] <= all->spill_settled[t])
-            continue;
-        const uint64_t events = all->spilled[t] - all->spill_settled[t];
-        const uint64_t committed = events < stored ? events : stored;
+    uint64_t left = events;
 
-        to->spill_settled[t] += events;
-        to->committed[t] += committed;
-        to->unaccounted[t] += events - committed;
-        stored -= committed;
+    for (unsigned t = 0; t < LEDGER_TYPES; t++) {
+        const uint64_t spilled = before->spilled[t] + run->spilled[t];
+        const uint64_t n = MIN(spilled - MIN(before->spill_settled[t], spilled), left);
+
+        before->spill_settled[t] += n;
+        outcome[t] += n;
+        left -= n;
     }
+    return events - left;
 }
 
 static uint64_t ledger_accounted(const struct ledger *l, unsigned type)

@@ -116,9 +116,11 @@ void ledger_add(struct ledger *to, const struct ledger *from);
 /* A new shadow policy begins to count at 0. */
 void ledger_forget_shadow(struct ledger *l);
 
-/* Closes the account of a spill that has become empty. Of the events that `all` has as spilled and
- * not settled, up to `stored` become committed, and the rest unaccounted. Adds that to `to`. */
-void ledger_settle_spill(struct ledger *to, const struct ledger *all, uint64_t stored);
+/* Gives up to `events` spilled events an outcome, and returns how many. `outcome` is one of
+ * `before`'s arrays by type. `run` has the events that were spilled since. The replay does not
+ * count by type, so lower types are settled first. */
+uint64_t ledger_settle_spill(struct ledger *before, const struct ledger *run,
+                             uint64_t outcome[LEDGER_TYPES], uint64_t events);
 
 struct ledger_sums {
     uint64_t dropped, decoded, invalid, refused, duplicate, conflict, in_flight, committed,

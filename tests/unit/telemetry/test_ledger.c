@@ -94,6 +94,24 @@ static void a_count_under_the_wrong_type_is_found(void **state)
     assert_true(s.type_balances[3]);
 }
 
+static void spilled_events_balance_until_and_after_they_are_settled(void **state)
+{
+    struct ledger before = { .decoded[1] = 5, .spilled[1] = 5 };
+    const struct ledger run = { .decoded[3] = 4, .spilled[3] = 4 };
+    struct ledger_sums s;
+
+    ledger_check(&before, &s);
+    assert_true(s.events_balance);
+    assert_int_equal(ledger_settle_spill(&before, &run, before.committed, 7), 7);
+    assert_int_equal(ledger_settle_spill(&before, &run, before.unaccounted, UINT64_MAX), 2);
+    assert_int_equal(ledger_settle_spill(&before, &run, before.committed, 1), 0);
+    ledger_add(&before, &run);
+    ledger_check(&before, &s);
+    assert_true(s.events_balance);
+    assert_int_equal(s.committed, 7);
+    assert_int_equal(s.unaccounted, 2);
+}
+
 static void what_a_crash_left_unaccounted_must_be_missing_exactly(void **state)
 {
     struct ledger l = balanced();
@@ -157,6 +175,7 @@ int main(void)
         cmocka_unit_test(an_empty_ledger_balances),
         cmocka_unit_test(any_counter_that_is_off_by_one_is_found),
         cmocka_unit_test(a_count_under_the_wrong_type_is_found),
+        cmocka_unit_test(spilled_events_balance_until_and_after_they_are_settled),
         cmocka_unit_test(what_a_crash_left_unaccounted_must_be_missing_exactly),
         cmocka_unit_test(adding_adds_every_counter),
         cmocka_unit_test(names_are_there_and_differ),

@@ -159,8 +159,7 @@ struct pipeline {
     struct ledger ledger_before; /* earlier runs on this directory */
     uint64_t ledger_since_ns;
     struct spill *spill;
-    uint64_t spill_lost_settled;   /* its refusals and damage when it was last empty */
-    uint64_t spill_stored_settled; /* the same for its stored events */
+    uint64_t settled_commits, settled_duplicates; /* of the replay; under snapshot_lock */
     struct timeline timeline;
     _Atomic uint64_t log_events_before;
     uint64_t started_ns; /* monotonic */
@@ -255,7 +254,7 @@ void pipeline_figures(void *arg, sluice_v1_RuleFigures *ret);
  * its own. ret_ports: the driver's part by interface, or NULL. */
 void pipeline_ledger(struct pipeline *p, struct ledger *ret_run,
                      struct xdp_counters ret_ports[XDP_INTERFACES_MAX]);
-/* The same, and also the sum with earlier runs. Settles the account of a spill that is empty. */
+/* The same, and also the sum with earlier runs. Spilled events get their outcomes here. */
 void pipeline_ledger_all(struct pipeline *p, struct ledger *ret_run, struct ledger *ret_all);
 /* Adds the workers' latest refusals to the answer. */
 void pipeline_refusals(struct pipeline *p, sluice_v1_LedgerResponse *r);
