@@ -166,7 +166,7 @@ static char *name_put(char *to, const char *snake)
     if (name->snake != snake) {
         name->snake = snake;
         form_camel(char_put(name->text, '"'), snake);
-        name->bytes = (uint32_t)strlen(strcat(name->text, "\":"));
+        name->bytes = (uint32_t)(stpcpy(strchr(name->text, '\0'), "\":") - name->text);
     }
     if (to[-1] != '{')
         *to++ = ',';
