@@ -7,6 +7,7 @@ import re
 import signal
 import socket
 import subprocess
+import time
 import uuid
 
 import pytest
@@ -14,7 +15,7 @@ import pytest
 from fd_store import Store, stop_for_restart
 from releases import earlier
 from sluice_cluster import Cluster
-from sluice_node import LOOPBACKS, Node, event_key, free_port, trade, wait_until
+from sluice_node import LOOPBACKS, Node, ev, event_key, free_port, trade, wait_until
 
 UDP_SEGMENT = 103
 SOME = 60  # datagrams, which fit the smallest receive buffer
@@ -54,6 +55,36 @@ def test_a_restart_keeps_all_sockets_and_a_stop_closes_them(engine):
     assert store.kinds() == []
     assert_port_is_closed(node)
     assert "datagrams_lost" not in node.stderr(100)
+
+
+def test_waiting_datagrams_keep_their_times_but_never_precede_the_previous_run():
+    def receive_times():
+        return [ev.Event.FromString(raw).enrichment.receive_time_ns for _, _, raw in node.tail()]
+
+    def stop_and_read_time():
+        stop_for_restart(node)
+        assert store.kinds() == ["udp"] * 2
+        return max(int(name.split("-")[2]) for name, _ in store.kept)
+
+    node = new_node()
+    store = Store(node)
+    with node:
+        with node.stream() as s:
+            s.batch([trade("feed", b"by tcp")])
+        (last_block_ns,) = receive_times()
+        assert stop_and_read_time() == last_block_ns
+        node.start(node.wrap)
+        assert stop_and_read_time() == last_block_ns  # a run without events passes the time on
+        send(node)
+        last_block_ns = time.time_ns()  # as if the old process had taken a TCP batch only now
+        store.kept[0] = ("udp-0-%d" % last_block_ns, store.kept[0][1])
+        send(node)
+        started_ns = time.time_ns()
+        node.start(node.wrap)
+        node.settled(2 * SOME)
+        times = sorted(receive_times()[1:])
+        assert times[0] == last_block_ns + 1 < times[SOME] < started_ns
+        assert node.ledger()["log"]["own"] == 2 * SOME
 
 
 def test_more_workers_lose_nothing_and_fewer_count_their_loss():

@@ -152,7 +152,8 @@ def test_headers():
                 sample = tap.next()
                 check(sample, p, reason, data, in_kernel, source)
                 expect_equal(sample.interface, p.s, reason + ": interface")
-                expect_equal(sample.data, data[:256], reason + ": the frame")
+                source_mac = data[6:12] if in_kernel else bytes(6)  # in a ring, it has the time of arrival
+                expect_equal(sample.data, data[:6] + source_mac + data[12:256], reason + ": the frame")
                 expect_equal(sample.frame_bytes, len(data), reason + ": length")
                 node.settled(n + 1)
 
