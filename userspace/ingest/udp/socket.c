@@ -337,7 +337,7 @@ static void node_add(struct udp *u, uint32_t b, unsigned class, uint32_t segment
     slot->nodes++;
 }
 
-static struct datagram datagram_of(const struct udp *u, uint32_t b, uint32_t segment)
+static inline struct datagram datagram_of(const struct udp *u, uint32_t b, uint32_t segment)
 {
     struct slice s = segment_of(u, b, segment);
 
@@ -433,7 +433,8 @@ void udp_on_receive(struct worker *w, uint32_t at, const struct netio_completion
 }
 
 /* Finds the first waiting datagram of a class, or returns false. */
-static bool queue_first(const struct udp *u, unsigned class, uint32_t *ret_b, uint32_t *ret_segment)
+static inline bool queue_first(const struct udp *u, unsigned class, uint32_t *ret_b,
+                               uint32_t *ret_segment)
 {
     uint32_t b = u->queue[class].head;
 
@@ -452,7 +453,7 @@ static bool queue_first(const struct udp *u, unsigned class, uint32_t *ret_b, ui
     return false;
 }
 
-static void queue_take(struct udp *u, unsigned class, uint32_t b, uint32_t segment)
+static inline void queue_take(struct udp *u, unsigned class, uint32_t b, uint32_t segment)
 {
     struct udp_node *node = &u->buffer[b].node[class];
     struct udp_queue *q = &u->queue[class];
@@ -488,14 +489,18 @@ void udp_done(struct worker *w, unsigned class)
         queue_take(w->udp, class, b, segment);
 }
 
-/* The place of a class's first datagram among all that were read. Their times cannot tell, because
- * the datagrams of one buffer share a time, and the clock may be set back. */
-static uint64_t place_of_first(const struct udp *u, unsigned class)
+/* Was the first datagram of one class read before that of the other? Their times cannot tell,
+ * because the datagrams of one buffer share a time, and the clock may be set back. */
+static inline bool is_read_before(const struct udp *u, unsigned class, unsigned other)
 {
-    uint32_t b, segment;
+    uint32_t b = u->queue[class].head, other_b = u->queue[other].head;
+    uint32_t segment = 0, other_segment = 0;
 
-    return queue_first(u, class, &b, &segment) ? u->buffer[b].number * UDP_SEGMENTS_MAX + segment
-                                               : UINT64_MAX;
+    if (b != other_b)
+        return u->buffer[b].number < u->buffer[other_b].number;
+    (void)queue_first(u, class, &b, &segment);
+    (void)queue_first(u, other, &other_b, &other_segment);
+    return segment < other_segment;
 }
 
 struct oldest udp_oldest(const struct worker *w)
@@ -509,8 +514,8 @@ struct oldest udp_oldest(const struct worker *w)
     for (unsigned class = 0; class < WORKER_CLASSES; class ++) {
         const uint32_t b = u->queue[class].head;
 
-        if (b != NONE32 && (oldest.arrival_ns == UINT64_MAX ||
-                            place_of_first(u, class) < place_of_first(u, oldest.class)))
+        if (b != NONE32 &&
+            (oldest.arrival_ns == UINT64_MAX || is_read_before(u, class, oldest.class)))
             oldest = (struct oldest){ u->buffer[b].arrival_ns, class };
     }
     return oldest;
