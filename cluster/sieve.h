@@ -18,12 +18,21 @@ struct sifting {
     bool has_failed; /* a search has failed, so all further trades stay in the file */
 };
 
+/* Which sources of a block have trades with row numbers, and which have trades with long ids. Two
+ * records are not joined if a bit would be in both sets: the count of alike trades (T6) assumes
+ * that the earlier record is stored when the later one is sifted. */
+struct sieve_mix {
+    uint64_t rows, longs;
+};
+
 struct sieve {
     /* Gives VERDICT_DUPLICATE to the block's trades that the log has under other ids, and
      * VERDICT_CONFLICT to those that must stay in the file. If it has searched, it sets the block's
      * fence (net/trades/trade_lease.h), and the next block comes only after this one is answered.
      * It runs on a thread of its own, and may wait. */
     void (*sift)(struct sieve *s, struct sifting *file, struct block *b);
+    /* Adds a record's trades to the mix. It runs on the cluster thread, and may be NULL. */
+    void (*mix)(struct sieve_mix *mix, const struct block_view *record);
 };
 
 /* Borrows the sieve until cluster_halt(). A node that has leases reconciles only with one. */

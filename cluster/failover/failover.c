@@ -436,6 +436,7 @@ static void make_audit(struct cluster *c)
     snprintf(a.result, sizeof a.result,
              "epoch %" PRIu64 " begins with the log of node %u, to index %" PRIu64, f->epoch,
              f->best, f->log.index);
+    f->report.uncertain = a.uncertain;
     if (a.uncertain != 0)
         report_warn("failover_uncertain",
                     "the entries %" PRIu64 " to %" PRIu64 " are kept, but the lost nodes may have "

@@ -9,6 +9,7 @@
  *   rewind.c            freed records come back from the bucket, if the logs part before them
  *   orphan.c            entries that are not in that log, in files of their own (orphan.h)
  *   reconcile.c         offers the events in such files to the cluster again
+ *   reconcile_read.c    joins their records into large blocks for that
  *
  * Entries that are only missing or damaged are for repair (repair/repair.h).
  */
@@ -190,10 +191,13 @@ bool failover_is_done(const struct failover_request *r, struct member *m, unsign
 typedef void reconcile_ask(struct cluster *c, uint64_t epoch, const sluice_v1_NodeRequest *request);
 void reconcile_asked(struct cluster *c, int status, uint64_t index);
 /* All files of this node that were not offered yet. done is called once, perhaps before this
- * returns; not when the node ends first. */
-void reconcile_begin(struct cluster *c, reconcile_ask *ask,
+ * returns; not when the node ends first. Returns false if it was refused at once. */
+bool reconcile_begin(struct cluster *c, reconcile_ask *ask,
                      void (*done)(void *arg, int result, const struct reconcile_report *report),
                      void *arg);
+/* Tells a reconcile that has just begun about the other nodes' files. */
+void reconcile_set_request(struct cluster *c, const sluice_v1_ReconcileRequest *request);
+void reconcile_tell_progress(const struct cluster *c, sluice_v1_NodeStatus *ret);
 int reconcile_turn(struct cluster *c, uint64_t now_ns); /* the work done or a negative errno */
 uint64_t reconcile_deadline_ns(const struct cluster *c, uint64_t now_ns);
 void reconcile_answered(struct cluster *c, struct block *b); /* a block of its is decided */

@@ -581,6 +581,20 @@ int orphan_reader_next(struct orphan_reader *r, struct log_record *ret, const vo
     return 1;
 }
 
+void orphan_reader_name(const struct orphan_reader *r, const struct log_record *last,
+                        char ret[ORPHAN_NAME_BYTES])
+{
+    const bool is_within_frame = r->frame != NULL && r->next <= r->frame->range.last;
+    struct orphan_head h = { .epoch = last->term >> CLUSTER_EPOCH_SHIFT,
+                             .first = r->head.first,
+                             .last = last->index };
+
+    assert(last->index + 1 == r->next);
+    memcpy(h.after, is_within_frame ? r->record[r->next - r->frame->range.first].before : r->digest,
+           SHA256_BYTES);
+    name_of(&h, ret);
+}
+
 const struct orphan_head *orphan_reader_head(const struct orphan_reader *r) { return &r->head; }
 
 void orphan_reader_close(struct orphan_reader *r)

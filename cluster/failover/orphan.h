@@ -98,6 +98,9 @@ int orphan_reader_open(struct orphan_reader **ret, const char *dir, const char *
 /* The next record, its payload borrowed until the next call. Returns 1, 0: there is no more, or a
  * negative errno. */
 int orphan_reader_next(struct orphan_reader *r, struct log_record *ret, const void **ret_payload);
+/* Gives the name that the file would have if it ended with the record that was just read. */
+void orphan_reader_name(const struct orphan_reader *r, const struct log_record *last,
+                        char ret[ORPHAN_NAME_BYTES]);
 const struct orphan_head *orphan_reader_head(const struct orphan_reader *r);
 void orphan_reader_close(struct orphan_reader *r);
 

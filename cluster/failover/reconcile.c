@@ -1,7 +1,7 @@
 /*
  * reconcile.c - offers what this node has set aside (orphan.c) to the cluster again.
  *
- * Each block of a file goes the way of any block of this node, to admission at whoever leads: what
+ * The records of a file are joined into blocks (reconcile_read.h). Each goes the way of any block of this node, to admission at whoever leads: what
  * is in the log again by now, since its producer has sent it again, is a duplicate there, also when
  * it has other bytes (compare.h); what is not enters it; an id that has another event by now is a
  * conflict, and its event stays in the file. So it may be done again, after any interruption, from
@@ -13,7 +13,8 @@
  *
  * A file of which all was offered, and nothing was in conflict, gets another name, once both
  * regions have its events: until then a failover may take them out of the log again, and the file
- * is where they are. None is removed.
+ * is where they are. None is removed. A renamed file covers the files of other nodes that are
+ * a prefix of it. In the same epoch, their owners count and rename these without offering them.
  *
  * Thread: the node's. Memory: BLOCKS blocks and a reader while it runs. Errors: of a file, its
  * result; others are final for the node.
@@ -26,16 +27,16 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/protobuf/event_extra.h"
-#include "base/protobuf/wire.h"
 #include "cluster/log/block_lean.h"
 #include "cluster/log/gaps_head.h"
 #include "cluster/disk/tiers.h"
 #include "cluster/raft/consensus.h"
 #include "cluster/failover/failover.h"
-#include "cluster/sieve.h"
+#include "cluster/failover/reconcile_read.h"
 #include "proto/event.pb.h"
 #include "proto/wire.pb.h"
 
@@ -43,11 +44,15 @@
 #define AGAIN_NS    (100 * NS_PER_MS) /* to one that was refused */
 #define PATIENCE_NS (30 * NS_PER_S)   /* without any that was taken; for the other region */
 #define SAFE_NS     (5 * NS_PER_MS)   /* to look whether that has it */
+#define AHEAD_MAX   8u                /* blocks that one of the regions may lack */
+#define AHEAD_NS    (10 * NS_PER_S)   /* a region that takes longer for a block is not waited for */
+_Static_assert(AHEAD_NS < PATIENCE_NS && BLOCKS <= AHEAD_MAX, "a slow region ends no reconcile");
 
 struct offer {
     struct block block;
     enum {
         OFFER_FREE,
+        OFFER_FILLING,
         OFFER_READY,
         OFFER_SENT,
         OFFER_DOUBTED, /* what is in conflict is to be compared */
@@ -55,9 +60,10 @@ struct offer {
         OFFER_SIFTED, /* the sifter's thread looks for the block's trades in the log */
     } state;
     uint64_t retry_ns, fence;
-    uint32_t taken; /* of its events, while others were refused: they come back as duplicates */
+    uint64_t committed;        /* an index that was committed before the block was first sent */
+    bool is_repeated;          /* an earlier sending may have stored some of its events */
     struct comparison *doubts; /* NULL: there were none yet */
-    uint8_t *payload;          /* as it is in the file: the block's may have been closed up */
+    uint8_t *payload;          /* as it was joined: the block's may have been closed up */
     uint32_t payload_bytes;
 };
 _Static_assert(offsetof(struct offer, block) == 0, "an offer is found by its block");
@@ -65,16 +71,19 @@ _Static_assert(offsetof(struct offer, block) == 0, "an offer is found by its blo
 struct reconcile {
     struct orphan_file file[ORPHANS_MAX];
     int files, at;
-    struct orphan_reader *reader; /* of file[at]; NULL: it is not open */
-    bool ended;                   /* all of it was read */
-    int broken;                   /* or no more of it can be: why */
-    uint64_t conflicts;           /* of this file */
-    uint64_t epoch, last;         /* in which it was opened; the last entry that has any of it */
+    sluice_v1_ReconcileRequest request;
+    struct reconcile_reader reader; /* of file[at]; without a file, it is not open */
+    bool ended;                     /* all of it was read */
+    int broken;                     /* or no more of it can be: why */
+    uint64_t conflicts;             /* of this file */
+    uint64_t epoch, last;           /* in which it was opened; the last entry that has any of it */
     struct offer offer[BLOCKS];
+    struct offer *filling;      /* the one that the next records go to, or NULL */
+    uint64_t stored[AHEAD_MAX]; /* a ring with the indexes of this file's latest blocks */
+    unsigned stored_n;
+    bool is_region_slow; /* AHEAD_MAX does not apply to the rest of this file */
     uint64_t content[BLOCK_EVENTS_MAX];
     sluice_v1_NodeRequest feeds; /* a GAPS_RECONCILED, with the reports that were read */
-    const void *held;            /* further ones in the reader, for which that has no room */
-    size_t held_bytes;
     struct sifting sifting;
     struct offer *sifted; /* is being sifted, or has a fence and no answer yet; reading waits */
     _Atomic bool has_sifted;
@@ -109,7 +118,7 @@ void reconcile_close(struct cluster *c)
 
     if (r == NULL)
         return;
-    orphan_reader_close(r->reader);
+    orphan_reader_close(r->reader.file);
     for (unsigned i = 0; i < BLOCKS; i++) {
         block_fini(&r->offer[i].block);
         free(r->offer[i].payload);
@@ -151,7 +160,7 @@ static bool is_idle(const struct reconcile *r)
     return true;
 }
 
-void reconcile_begin(struct cluster *c, reconcile_ask *ask,
+bool reconcile_begin(struct cluster *c, reconcile_ask *ask,
                      void (*done)(void *arg, int result, const struct reconcile_report *report),
                      void *arg)
 {
@@ -178,7 +187,7 @@ void reconcile_begin(struct cluster *c, reconcile_ask *ask,
         r->arg = arg;
         r->progress_ns = node_now_ns(c);
         if (e == 0)
-            return;
+            return true;
         reconcile_close(c);
     }
     snprintf(no.sentence, sizeof no.sentence, "node %u: %s", c->config.node,
@@ -186,6 +195,31 @@ void reconcile_begin(struct cluster *c, reconcile_ask *ask,
              : e == -EAGAIN ? "its log is not open: see sluice cluster status"
                             : strerror(-e));
     done(arg, e, &no);
+    return false;
+}
+
+void reconcile_set_request(struct cluster *c, const sluice_v1_ReconcileRequest *request)
+{
+    struct reconcile *r = c->reconcile;
+
+    assert(r->at == 0 && r->reader.file == NULL);
+    r->request = *request;
+    r->report.covered = request->covered;
+    r->report.epoch = request->epoch;
+}
+
+void reconcile_tell_progress(const struct cluster *c, sluice_v1_NodeStatus *ret)
+{
+    const struct reconcile *r = c->reconcile;
+
+    ret->reconcile_events = 0;
+    ret->reconcile_read = r != NULL && r->reader.file != NULL ? r->reader.events : 0;
+    for (int i = 0; r != NULL && i < r->files; i++) {
+        if (r->file[i].reconciled || r->file[i].error != 0)
+            continue;
+        ret->reconcile_events += r->file[i].head.events;
+        ret->reconcile_read += i < r->at ? r->file[i].head.events : 0;
+    }
 }
 
 /* --- the reports of collectors ---------------------------------------------------------------- */
@@ -197,13 +231,13 @@ static void gather_reports(struct reconcile *r)
     const size_t at = to->size ?: sizeof head;
 
     assert(r->ask_ns != UINT64_MAX);
-    if (r->held == NULL || at + r->held_bytes > sizeof to->bytes)
+    if (r->reader.reports == NULL || at + r->reader.reports_bytes > sizeof to->bytes)
         return;
     r->feeds.which_body = sluice_v1_NodeRequest_gaps_tag;
     memcpy(to->bytes, &head, sizeof head);
-    memcpy(to->bytes + at, r->held, r->held_bytes);
-    to->size = (pb_size_t)(at + r->held_bytes);
-    r->held = NULL;
+    memcpy(to->bytes + at, r->reader.reports, r->reader.reports_bytes);
+    to->size = (pb_size_t)(at + r->reader.reports_bytes);
+    r->reader.reports = NULL;
 }
 
 void reconcile_asked(struct cluster *c, int status, uint64_t index)
@@ -251,12 +285,13 @@ static int open_next(struct cluster *c)
     const struct orphan_file *f = &r->file[r->at];
     int e;
 
-    assert(r->reader == NULL && r->at < r->files && is_idle(r));
+    assert(r->reader.file == NULL && r->at < r->files && is_idle(r));
     if (f->reconciled) {
         r->at++;
         return 1;
     }
-    e = f->error != 0 ? f->error : orphan_reader_open(&r->reader, c->config.dir, f->name);
+    r->reader = (struct reconcile_reader){ .sieve = c->sieve, .request = &r->request };
+    e = f->error != 0 ? f->error : orphan_reader_open(&r->reader.file, c->config.dir, f->name);
     if (e == 0 && memcmp(f->head.cluster_id, c->state.cluster_id, sizeof f->head.cluster_id) != 0)
         return end(c, -EINVAL, "node %u: %s is of another cluster", c->config.node, f->name);
     if (e < 0)
@@ -268,67 +303,64 @@ static int open_next(struct cluster *c)
     r->conflicts = 0;
     r->epoch = c->state.term >> CLUSTER_EPOCH_SHIFT;
     r->last = 0;
+    r->stored_n = 0;
+    r->is_region_slow = false;
+    if (r->report.epoch != r->epoch)
+        r->report.covered = 0;
+    r->report.epoch = r->epoch;
+    r->reader.is_covered = (r->report.covered & reconcile_name_bit(&r->request, f->name)) != 0;
     r->progress_ns = node_now_ns(c); /* of the one before nothing may have come for long */
     return 1;
 }
 
-/* Do both regions have what was offered, if there are two? One node is none (region.c). */
-static bool is_safe(struct cluster *c)
+/* Do both regions have that entry, if there are two? One node is none (region.c). */
+static bool is_safe(struct cluster *c, uint64_t index)
 {
     struct member m[CLUSTER_MEMBERS_MAX];
     int n = consensus_members(c, m), others = 0;
 
-    assert(c->reconcile != NULL && c->reconcile->ended);
     for (int i = 0; i < n; i++)
         others += m[i].region != c->config.region;
-    return others > 1 && others < n - 1 ? c->engine->region.index >= c->reconcile->last : n > 0;
+    return others > 1 && others < n - 1 ? c->engine->region.index >= index : n > 0;
+}
+
+/* Must the next block wait for the other region? Live events with receipts for `region` queue
+ * behind all blocks that this region still lacks. */
+static bool is_too_far_ahead(struct cluster *c)
+{
+    const struct reconcile *r = c->reconcile;
+    unsigned room = AHEAD_MAX;
+
+    for (unsigned i = 0; i < BLOCKS; i++)
+        room -= r->offer[i].state != OFFER_FREE;
+    return r->stored_n >= room && !r->is_region_slow && c->engine->region.lost_ns == 0 &&
+           !is_safe(c, r->stored[(r->stored_n - room) % AHEAD_MAX]);
 }
 
 static int close_file(struct cluster *c)
 {
     struct reconcile *r = c->reconcile;
     const struct orphan_file *f = &r->file[r->at];
-    const bool safe = is_safe(c);
+    const bool safe = is_safe(c, r->last);
     int e;
 
     assert(r->ended && is_idle(r) && r->at < r->files);
-    orphan_reader_close(r->reader);
-    r->reader = NULL;
+    orphan_reader_close(r->reader.file);
+    r->reader.file = NULL;
     if (r->epoch != c->state.term >> CLUSTER_EPOCH_SHIFT)
         return 1; /* from its beginning: the new log may lack what the one before had */
     r->at++;
     r->report.files++;
     r->report.kept += !safe;
-    e = r->conflicts == 0 && safe ? orphan_mark_reconciled(c->config.dir, f->name) : 0;
+    r->report.others += r->reader.others;
+    r->report.duplicates += r->reader.covered;
+    if (r->conflicts > 0 || !safe)
+        return 1;
+    e = orphan_mark_reconciled(c->config.dir, f->name);
     if (e < 0)
         return end(c, e, "node %u: %s: %s", c->config.node, f->name, strerror(-e));
+    r->report.covered |= r->reader.met;
     return 1;
-}
-
-static bool is_output(const uint8_t *event, uint32_t event_bytes)
-{
-    static const char custom[] = "\x0a\x12" CLUSTER_FLOW_SCHEMA; /* its schema, and no body */
-    struct wire w = wire_init(event, event_bytes);
-    uint32_t number, bytes;
-    const uint8_t *data;
-
-    _Static_assert(sizeof CLUSTER_FLOW_SCHEMA - 1 == 0x12, "the schema's length");
-    while (wire_next_bytes(&w, &number, &data, &bytes)) {
-        if (number == sluice_v1_Event_custom_tag)
-            return bytes == sizeof custom - 1 && memcmp(data, custom, bytes) == 0;
-    }
-    return false;
-}
-
-/* A block from producers names the node that has received it, also if another cluster's rule has
- * sent its outputs. */
-static bool has_only_own_outputs(const struct block_view *v)
-{
-    bool all = v->header->node == 0;
-
-    for (uint32_t i = 0; i < v->header->events && all; i++)
-        all = is_output(v->payload + v->desc[i].offset, v->desc[i].bytes);
-    return all;
 }
 
 void cluster_set_sieve(struct cluster *c, struct sieve *s) { c->sieve = s; }
@@ -344,12 +376,11 @@ static void sifter_main(void *cluster)
     cluster_wake(c);
 }
 
-static void sift_begin(struct cluster *c, struct offer *o, const struct block_view *v)
+static void sift_begin(struct cluster *c, struct offer *o)
 {
     struct reconcile *r = c->reconcile;
 
     assert(r->sifted == NULL && !r->has_sifted);
-    block_fill(&o->block, v, r->content);
     if (memchr(o->block.type, sluice_v1_EventType_TRADE, o->block.events) == NULL)
         return;
     r->sifted = o;
@@ -373,6 +404,9 @@ static void sift_end(struct cluster *c, struct offer *o)
         r->report.conflicts += b->verdict[i] == VERDICT_CONFLICT;
         r->conflicts += b->verdict[i] == VERDICT_CONFLICT;
     }
+    /* A range would close its producer's gap, although some trades stay in the file. */
+    if (memchr(b->verdict, VERDICT_CONFLICT, b->events) != NULL)
+        b->ranges = 0;
     block_seal(b, 0, c->config.region);
     if (b->accepted < b->events && r->last < cluster_commit_index(c))
         r->last = cluster_commit_index(c); /* the stored twins must reach both regions, too */
@@ -383,43 +417,49 @@ static void sift_end(struct cluster *c, struct offer *o)
     r->progress_ns = node_now_ns(c);
 }
 
-/* The next block into a free place. Returns 1; 0: it was no block, or there is none; or -EILSEQ. */
-static int read_block(struct cluster *c, struct offer *o)
+/* Begins the next block in a free place, unless reading has to wait. */
+static void fill_begin(struct cluster *c, struct offer *o, uint64_t now_ns)
 {
     struct reconcile *r = c->reconcile;
-    struct log_record record;
-    struct block_view v;
-    const void *payload;
-    int e;
 
-    assert(o->state == OFFER_FREE && !r->ended && r->reader != NULL);
-    e = orphan_reader_next(r->reader, &record, &payload);
+    assert(o->state == OFFER_FREE);
+    if (r->ended || r->reader.reports != NULL || r->sifted != NULL || r->filling != NULL)
+        return;
+    if (is_too_far_ahead(c)) {
+        r->is_region_slow = is_idle(r) && now_ns >= r->progress_ns + AHEAD_NS;
+        return;
+    }
+    block_reset(&o->block);
+    o->state = OFFER_FILLING;
+    r->filling = o;
+}
 
-    if (e <= 0) {
-        r->ended = e == 0;
-        return e;
-    }
-    if (gaps_has_reports(&record, payload) &&
-        record.payload_bytes <= sizeof r->feeds.body.gaps.bytes) {
-        r->held = (const struct gaps_head *)payload + 1;
-        r->held_bytes = record.payload_bytes - sizeof(struct gaps_head);
-        gather_reports(r);
-    }
-    if (record.type != LOG_EVENTS) {
-        r->report.others += record.type == LOG_SETTING || record.type == LOG_AUDIT;
-        return 0;
-    }
-    if (block_view(&v, payload, record.payload_bytes) < 0)
-        return -EILSEQ;
-    if (has_only_own_outputs(&v))
-        return 0;
-    memcpy(o->payload, payload, record.payload_bytes);
-    o->payload_bytes = record.payload_bytes;
-    o->state = OFFER_READY;
+/* Reads a turn's share of records into the block, and makes it ready if no more can join it. */
+static void fill(struct cluster *c, struct offer *o)
+{
+    struct reconcile *r = c->reconcile;
+    struct block *b = &o->block;
+    const int e = reconcile_read(&r->reader, b);
+
+    assert(o == r->filling && !r->ended);
+    r->progress_ns = node_now_ns(c);
+    gather_reports(r);
+    if (e == RECONCILE_READ_MORE && r->reader.reports == NULL)
+        return;
+    r->broken = MIN(e, 0); /* the records before the damage are still offered */
+    r->ended = e < 0 || e == RECONCILE_READ_END;
+    r->filling = NULL;
+    o->state = b->events > 0 ? OFFER_READY : OFFER_FREE;
+    if (b->events == 0)
+        return;
+    block_seal(b, 0, c->config.region);
+    o->payload_bytes = b->write.record.payload_bytes;
+    memcpy(o->payload, block_payload(b), o->payload_bytes);
     o->retry_ns = o->fence = 0;
+    o->committed = MAX(r->last, cluster_commit_index(c));
+    o->is_repeated = false;
     if (c->sieve != NULL)
-        sift_begin(c, o, &v);
-    return 1;
+        sift_begin(c, o);
 }
 
 static void send_block(struct cluster *c, struct offer *o)
@@ -548,6 +588,19 @@ static int take_answers(struct cluster *c, uint64_t now_ns)
     return done;
 }
 
+/* Counts the duplicates that were missing when the block was first sent. A block whose answer is
+ * late or lost is sent again, and then meets its own events in the log. */
+static uint32_t count_own_duplicates(const struct offer *o)
+{
+    const struct block *b = &o->block;
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; o->is_repeated && i < b->exceptions; i++)
+        n += b->exception[i].reason == sluice_v1_Reason_DUPLICATE &&
+             b->exception[i].first_index > o->committed;
+    return n;
+}
+
 void reconcile_answered(struct cluster *c, struct block *b)
 {
     struct reconcile *r = c->reconcile;
@@ -557,6 +610,9 @@ void reconcile_answered(struct cluster *c, struct block *b)
     assert(r != NULL && b->worker == RECONCILE_WORKER && o->state == OFFER_SENT);
     if (b->index > r->last)
         r->last = b->index;
+    if (b->index != 0)
+        r->stored[r->stored_n++ % AHEAD_MAX] = b->index;
+    o->is_repeated |= b->forward.again || (b->forward.sent && c->lead == LEAD_READY);
     if (b->refuse_reason == sluice_v1_Reason_TRADES_UNCHECKED) {
         /* Ends the reconcile, because the sieve's pairs assume that these trades get stored. */
         r->broken = -ETIMEDOUT;
@@ -565,7 +621,7 @@ void reconcile_answered(struct cluster *c, struct block *b)
         return;
     }
     if (memchr(b->verdict, VERDICT_REFUSED, b->events) != NULL) {
-        o->taken += b->accepted;
+        o->is_repeated = true;
         o->state = OFFER_READY;
         o->retry_ns = node_now_ns(c) + AGAIN_NS;
         return;
@@ -575,17 +631,18 @@ void reconcile_answered(struct cluster *c, struct block *b)
             r->last = b->exception[i].first_index;
     }
     for (uint32_t i = 0; i < b->events; i++) {
-        const bool was_taken = b->verdict[i] == VERDICT_DUPLICATE && o->taken > 0;
-
-        o->taken -= was_taken;
-        r->report.accepted += b->verdict[i] == VERDICT_COMMITTED || was_taken;
-        r->report.duplicates += b->verdict[i] == VERDICT_DUPLICATE && !was_taken;
+        r->report.accepted += b->verdict[i] == VERDICT_COMMITTED;
+        r->report.duplicates += b->verdict[i] == VERDICT_DUPLICATE;
         conflicts += b->verdict[i] == VERDICT_CONFLICT;
         /* An event with the id of a withdrawn one stays in its file, whatever its contents. */
         r->report.conflicts += b->verdict[i] == VERDICT_WITHDRAWN;
         r->conflicts += b->verdict[i] == VERDICT_WITHDRAWN;
     }
-    o->taken = 0;
+    const uint32_t own = count_own_duplicates(o);
+
+    assert(own <= r->report.duplicates);
+    r->report.accepted += own;
+    r->report.duplicates -= own;
     if (conflicts == 0 || !doubt(c, o))
         close_offer(c, o, conflicts);
 }
@@ -597,6 +654,7 @@ static int offers_turn(struct cluster *c, uint64_t now_ns)
 {
     struct reconcile *r = c->reconcile;
     int done = take_answers(c, now_ns);
+    bool has_read = false;
 
     for (unsigned i = 0; i < BLOCKS; i++) {
         struct offer *o = &r->offer[i];
@@ -605,14 +663,12 @@ static int offers_turn(struct cluster *c, uint64_t now_ns)
             sift_end(c, o);
             done++;
         }
-        if (o->state == OFFER_FREE && !r->ended && r->held == NULL && r->sifted == NULL) {
-            int e = read_block(c, o);
-
-            if (e < 0) { /* what was sent is answered first */
-                r->broken = e;
-                r->ended = true;
-            }
-            done += e == 1 || !r->ended;
+        if (o->state == OFFER_FREE && !has_read)
+            fill_begin(c, o, now_ns);
+        if (o->state == OFFER_FILLING) {
+            fill(c, o);
+            has_read = true;
+            done++;
         }
         if (o->state == OFFER_READY && now_ns >= o->retry_ns) {
             send_block(c, o);
@@ -630,9 +686,9 @@ int reconcile_turn(struct cluster *c, uint64_t now_ns)
 
     if (r == NULL || atomic_load(&c->drain_wanted))
         return 0;
-    if (r->reader == NULL && r->at < r->files)
+    if (r->reader.file == NULL && r->at < r->files)
         return open_next(c);
-    if (r->reader == NULL)
+    if (r->reader.file == NULL)
         return end(c, 0,
                    "node %u: %u files offered again: %" PRIu64
                    " events were missing and are in the "
@@ -646,10 +702,10 @@ int reconcile_turn(struct cluster *c, uint64_t now_ns)
         return end(c, r->broken, "node %u: %s %s%s", c->config.node, r->file[r->at].name,
                    r->broken == -ENOKEY ? "needs its key: " : "is damaged",
                    r->broken == -ENOKEY ? tiers_error() : "");
-    if ((r->ended || r->held != NULL) && is_idle(r) && r->feeds.body.gaps.size > 0)
+    if ((r->ended || r->reader.reports != NULL) && is_idle(r) && r->feeds.body.gaps.size > 0)
         return offer_reports(c, now_ns);
     /* Where the other region was not there for one file, it is not waited for again. */
-    if (r->ended && is_idle(r) && !is_safe(c) && r->report.kept == 0 &&
+    if (r->ended && is_idle(r) && !is_safe(c, r->last) && r->report.kept == 0 &&
         now_ns < r->progress_ns + PATIENCE_NS)
         return 0;
     if (r->ended && is_idle(r))
@@ -664,9 +720,9 @@ uint64_t reconcile_deadline_ns(const struct cluster *c, uint64_t now_ns)
     const struct reconcile *r = c->reconcile;
     uint64_t at = r != NULL && is_idle(r) && !atomic_load(&c->drain_wanted) ? now_ns : UINT64_MAX;
 
-    if (at == now_ns && (r->ended || r->held != NULL) && r->reader != NULL)
+    if (at == now_ns && r->reader.file != NULL)
         at = now_ns + SAFE_NS;
-    if (r != NULL && r->has_sifted && !atomic_load(&c->drain_wanted))
+    if (r != NULL && (r->has_sifted || r->filling != NULL) && !atomic_load(&c->drain_wanted))
         return now_ns;
     for (unsigned i = 0; r != NULL && i < BLOCKS; i++) {
         if ((r->offer[i].state == OFFER_READY || r->offer[i].state == OFFER_DOUBTED) &&

@@ -9,7 +9,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-static uint64_t latest_receive_ns(const struct block *b)
+uint64_t block_latest_receive_ns(const struct block *b)
 {
     uint32_t delta_ns = 0;
 
@@ -26,7 +26,7 @@ struct block *block_join_last(struct block *first, uint32_t bytes_max)
 
     assert(bytes_max <= BLOCK_BYTES_MAX);
     for (struct block *b = first; b != NULL; b = b->next) {
-        const uint64_t own_latest_ns = latest_receive_ns(b);
+        const uint64_t own_latest_ns = block_latest_receive_ns(b);
 
         bytes += b->write.record.payload_bytes;
         events += b->events;
@@ -142,4 +142,57 @@ struct block *block_split(struct block *joined, void *scratch)
     assert(first == joined->events && slot == joined->accepted); /* G2 */
     joined->parts = NULL;
     return parts;
+}
+
+/* The bytes of a record's events, which follow its header without gaps. */
+static uint32_t event_bytes(const struct block_view *v)
+{
+    const struct block_desc *last = &v->desc[v->header->events - 1];
+
+    return last->offset + last->bytes - v->desc[0].offset;
+}
+
+bool block_join_fits(const struct block *b, const struct block_view *v)
+{
+    const struct block_header *h = v->header;
+    const uint32_t events = b->events + h->events, ranges = b->ranges + h->ranges;
+    const size_t bytes =
+        b->bytes + event_bytes(v) + ranges * sizeof *b->range + events * sizeof *b->desc;
+
+    assert(b->events > 0);
+    /* The padding needs no room of its own, because the limit is a multiple of 8. */
+    if (bytes > BLOCK_PAYLOAD_MAX || events > BLOCK_EVENTS_MAX || ranges > BLOCK_RANGES_MAX)
+        return false;
+    if (h->receive_time_ns < b->receive_time_ns)
+        return block_latest_receive_ns(b) - h->receive_time_ns <= UINT32_MAX;
+    for (uint32_t i = 0; i < h->events; i++) {
+        if (h->receive_time_ns - b->receive_time_ns > UINT32_MAX - v->desc[i].receive_delta_ns)
+            return false;
+    }
+    return true;
+}
+
+void block_join_record(struct block *b, const struct block_view *v)
+{
+    const struct block_header *h = v->header;
+
+    assert(b->events == 0 || block_join_fits(b, v));
+    if (b->events == 0 || h->receive_time_ns < b->receive_time_ns) {
+        for (uint32_t i = 0; i < b->events; i++)
+            b->desc[i].receive_delta_ns += (uint32_t)(b->receive_time_ns - h->receive_time_ns);
+        b->receive_time_ns = h->receive_time_ns;
+    }
+    for (uint32_t i = 0; i < h->events; i++) {
+        const uint32_t at = b->events++;
+
+        b->desc[at] = v->desc[i];
+        b->desc[at].offset += b->bytes - v->desc[0].offset;
+        b->desc[at].receive_delta_ns += (uint32_t)(h->receive_time_ns - b->receive_time_ns);
+        b->type[at] = v->desc[i].type;
+        b->verdict[at] = VERDICT_COMMITTED;
+    }
+    memcpy(block_payload(b) + b->bytes, v->payload + v->desc[0].offset, event_bytes(v));
+    b->bytes += event_bytes(v);
+    memcpy(b->range + b->ranges, block_ranges(h), h->ranges * sizeof *b->range);
+    b->ranges += h->ranges;
 }

@@ -20,4 +20,14 @@ void block_join(struct block *joined, struct block *parts);
  * scratch: BLOCK_BYTES_MAX. */
 struct block *block_split(struct block *joined, void *scratch);
 
+/* Do the bytes, events, ranges and receive times of a stored record fit beside those of b? */
+bool block_join_fits(const struct block *b, const struct block_view *v);
+
+/* Appends a stored record to b, which is empty or has room for it. The events keep their receive
+ * times. They get no request and no content hash, so b can be sealed, but not submitted. */
+void block_join_record(struct block *b, const struct block_view *v);
+
+/* The Unix time at which the last of the block's events was received. */
+uint64_t block_latest_receive_ns(const struct block *b);
+
 #endif

@@ -27,6 +27,7 @@
 #define NEXT_ENTRY_NS  (2 * NS_PER_MS)  /* under load, the leader's next entry comes sooner */
 #define BARRIER_NS_MAX (200 * NS_PER_MS)
 #define SETTING_NS_MAX (10 * NS_PER_S)
+#define ENDLESS_NS     (NS_PER_S * 86400 * 20) /* for a call that only its progress limits */
 
 /* A request of this process. It is freed by the waiting thread or with the answer, whichever comes
  * later. */
@@ -151,10 +152,35 @@ static bool ask_wait(struct ask *a, uint64_t until_ns)
     return !a->left;
 }
 
-/* Sends a request once. If the wait itself ends with -ETIMEDOUT, a must not be used any more. */
+/* See cluster_ask_node_while(). */
+struct ask_watch {
+    uint64_t look_ns;
+    bool (*goes_on)(void *arg);
+    void *arg;
+};
+
+/* As ask_wait(), for as long as the watch wants. It releases the lock while it calls the watch. */
+static bool ask_wait_watched(struct ask *a, const struct ask_watch *w)
+{
+    struct cluster *c = a->c;
+
+    for (bool goes_on = true;;) {
+        const bool there = ask_wait(a, clock_monotonic_ns() + (goes_on ? w->look_ns : 0));
+
+        if (there || !goes_on || c->interrupted)
+            return there;
+        a->left = false;
+        pthread_mutex_unlock(&c->lock);
+        goes_on = w->goes_on(w->arg);
+        pthread_mutex_lock(&c->lock);
+    }
+}
+
+/* Sends a request once. If the wait itself ends with -ETIMEDOUT, a must not be used any more.
+ * watch may be NULL. */
 static int ask_once(struct cluster *c, uint16_t node, uint64_t epoch,
                     const sluice_v1_NodeRequest *request, uint64_t until_ns,
-                    sluice_v1_NodeReply *ret)
+                    const struct ask_watch *watch, sluice_v1_NodeReply *ret)
 {
     struct ask *a = calloc(1, sizeof *a);
     uint64_t now = clock_monotonic_ns();
@@ -171,7 +197,7 @@ static int ask_once(struct cluster *c, uint16_t node, uint64_t epoch,
         return e;
     }
     pthread_mutex_lock(&c->lock);
-    there = ask_wait(a, until_ns + NS_PER_MS);
+    there = watch != NULL ? ask_wait_watched(a, watch) : ask_wait(a, until_ns + NS_PER_MS);
     over = c->interrupted;
     pthread_mutex_unlock(&c->lock);
     if (!there && over)
@@ -229,7 +255,7 @@ int cluster_ask_in(struct cluster *c, uint64_t epoch, const sluice_v1_NodeReques
         int e;
 
         *ret = (sluice_v1_NodeReply)sluice_v1_NodeReply_init_zero;
-        e = ask_once(c, 0, epoch, request, until, ret);
+        e = ask_once(c, 0, epoch, request, until, NULL, ret);
         if (e != -EAGAIN && e != -ENOTCONN)
             return e;
         if (cluster_is_over(c))
@@ -250,7 +276,18 @@ int cluster_ask_node(struct cluster *c, uint16_t node, const sluice_v1_NodeReque
 {
     *ret = (sluice_v1_NodeReply)sluice_v1_NodeReply_init_zero;
     return ask_once(c, node != 0 ? node : c->config.node, 0, request,
-                    clock_monotonic_ns() + timeout_ns, ret);
+                    clock_monotonic_ns() + timeout_ns, NULL, ret);
+}
+
+int cluster_ask_node_while(struct cluster *c, uint16_t node, const sluice_v1_NodeRequest *request,
+                           uint64_t look_ns, bool (*goes_on)(void *arg), void *arg,
+                           sluice_v1_NodeReply *ret)
+{
+    const struct ask_watch watch = { look_ns, goes_on, arg };
+
+    *ret = (sluice_v1_NodeReply)sluice_v1_NodeReply_init_zero;
+    return ask_once(c, node != 0 ? node : c->config.node, 0, request,
+                    clock_monotonic_ns() + ENDLESS_NS, &watch, ret);
 }
 
 /* A follower learns of a commit with the leader's next message, which on a quiet log is only its
@@ -272,7 +309,7 @@ int cluster_wait_receipted(struct cluster *c, uint64_t index, uint64_t timeout_n
     if (cluster_wait(c, index, NEXT_ENTRY_NS) == 0)
         return 0;
     (void)ask_once(c, 0, cluster_epoch(c, 0), &barrier, MIN(until_ns, now_ns + BARRIER_NS_MAX),
-                   &reply);
+                   NULL, &reply);
     now_ns = clock_monotonic_ns();
     return cluster_wait(c, index, until_ns - MIN(now_ns, until_ns));
 }

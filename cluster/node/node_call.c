@@ -203,6 +203,7 @@ void node_tell_status(struct cluster *c, sluice_v1_NodeStatus *ret)
     tell_needs(c, ret);
     peers_tell_clones(c->peers, ret);
     ret->events_set_aside = orphan_open_events(c->config.dir);
+    reconcile_tell_progress(c, ret);
     snprintf(ret->note, sizeof ret->note, "%s", node_note(c));
     ret->note_kind = node_note_kind(c);
     if (ret->note[0] == '\0')

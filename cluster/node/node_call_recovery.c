@@ -32,7 +32,8 @@ static void on_failed_over(void *arg, int result, const struct failover_report *
                                                  .leader = r->leader,
                                                  .answering = r->answering,
                                                  .others = r->others,
-                                                 .old_leader = r->old_leader };
+                                                 .old_leader = r->old_leader,
+                                                 .uncertain = r->uncertain };
     node_answer(to, result, &reply);
     free(to);
 }
@@ -203,17 +204,21 @@ static void on_reconciled(void *arg, int result, const struct reconcile_report *
                                                    .duplicates = r->duplicates,
                                                    .conflicts = r->conflicts,
                                                    .others = r->others,
-                                                   .kept = r->kept };
+                                                   .kept = r->kept,
+                                                   .covered = r->covered,
+                                                   .epoch = r->epoch };
     node_answer(to, result, &reply);
     free(to);
 }
 
-static void do_reconcile(const struct node_caller *to)
+static void do_reconcile(const struct node_caller *to, const sluice_v1_ReconcileRequest *q)
 {
     struct node_caller *kept = node_keep_caller(to);
+    const bool has_begun =
+        kept != NULL && reconcile_begin(to->c, ask_for_reconcile, on_reconciled, kept);
 
-    if (kept != NULL)
-        reconcile_begin(to->c, ask_for_reconcile, on_reconciled, kept);
+    if (has_begun)
+        reconcile_set_request(to->c, q);
 }
 
 /* Requests that change something must come from this process, or from a member, as leads()
@@ -239,7 +244,7 @@ void node_do_recovery(const struct node_caller *to, const sluice_v1_NodeRequest 
     default:
         assert(request->which_body == sluice_v1_NodeRequest_reconcile_tag);
         if (may_change(to))
-            do_reconcile(to);
+            do_reconcile(to, &request->body.reconcile);
         break;
     }
 }

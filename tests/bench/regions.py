@@ -17,13 +17,14 @@ how late a receipt for both regions is, what goes over the line, and how long a 
     bench failover_ms N ms                           the active region is killed: from the command to a receipt
     bench rejoin_mb_per_s N MB/s                     what the three nodes of the lost region had missed, each
     bench rejoin_wan_bytes_per_payload_byte N ratio  what crosses the line for that, for one of them
+    bench reconcile_events_per_s N events/s          of the whole command, for events that each have their own record
     bench catch_up_HOW_RATE_mb_per_s N MB/s          a region returns, after a `stop` or a `failover`, over a line of
                                                      RATE Mbit/s: events for each of its nodes, with their starts
     ratio catch_up_HOW_RATE_of_line N                how much of the line's capacity was used in that time
 
 Arguments choose among the parts latency, standby, single, rate, three (the ratios to three nodes), changes (line,
-switchovers and failovers) and catch-up. Numbers are the RATEs (default 100 and 1000). SLUICE_BENCH_EVENTS: those that
-a lost region misses (a million).
+switchovers and failovers), reconcile and catch-up. Numbers are the RATEs (default 100 and 1000). SLUICE_BENCH_EVENTS:
+those that a lost region misses (a million). A twentieth as many are reconciled.
 """
 import glob
 import json
@@ -46,7 +47,7 @@ from measure import BURST_S, LATENCY_S, PAIRS, put, put_bare_rate, put_rate, res
 from region_lab import DELAY_US, RegionCluster, RegionProducer
 from sluice_node import Stream, batch_frame, expect_equal, trade, wire
 
-PARTS = ("latency", "standby", "single", "rate", "three", "changes", "catch-up")
+PARTS = ("latency", "standby", "single", "rate", "three", "changes", "reconcile", "catch-up")
 SWITCHOVERS, FAILOVERS = 5, 3
 MISSED_EVENTS = int(os.environ.get("SLUICE_BENCH_EVENTS", 1000000))
 PACED_BATCH, PACED_PER_S = 100, 200
@@ -273,6 +274,25 @@ def failovers(cluster: RegionCluster) -> None:
         put("rejoin_wan_bytes_per_payload_byte", carried / 3 / r["bytes"], "ratio")
 
 
+def reconcile(cluster: RegionCluster) -> None:
+    """With one event in flight, group commit joins nothing, which is the worst case for a reconcile."""
+    active, events = cluster.cluster_active(), MISSED_EVENTS // 20
+    lost, left = cluster.region(active), cluster.region(3 - active)
+    cluster.together()
+    kill(left)
+    done(cluster.send(cluster.leader(), "--generate", str(events), "--in-flight", "1", "--source", "alone", *SINGLES))
+    kill(lost)
+    launch(left)
+    left[0].cli("cluster", "failover", "--to", str(3 - active), "--yes")
+    launch(lost)
+    left[0].cli("cluster", "rejoin")
+    begun = time.monotonic()
+    report = left[0].json("cluster", "reconcile")
+    took = time.monotonic() - begun
+    expect_equal((report["files"], report["accepted"]), (3, events), "what was reconciled")
+    put("reconcile_events_per_s", events / took, "events/s")
+
+
 def catch_up(cluster: RegionCluster, how: str, mbit_per_s: int) -> None:
     active = cluster.cluster_active()
     away = active if how == "failover" else 3 - active
@@ -334,6 +354,8 @@ def main() -> None:
         line(six)
         pauses(six)
         failovers(six)
+    if "reconcile" in parts:
+        reconcile(six)
     if "catch-up" in parts:
         catch_ups(six, [int(a) for a in sys.argv[1:] if a.isdigit()] or CATCH_UP_RATES)
     six.stop()

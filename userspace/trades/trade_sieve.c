@@ -10,6 +10,7 @@
 #include <sys/param.h>
 
 #include "base/report.h"
+#include "cluster/log/block_join.h"
 #include "net/trades/trade_exchanges.h"
 #include "trades/trade_ask.h"
 #include "trades/trade_pairs.h"
@@ -29,13 +30,14 @@ struct group {
     struct trade_digest paired[];
 };
 
-/* Reads the block's i-th event. Returns true if it is a trade that a ready format may have made,
+/* Reads an event of a block. Returns true if it is a trade that a ready format may have made,
  * which shows in its id of 24 hexadecimal digits, which a generation such as ~2 may follow. */
-static bool candidate_read(struct trade_fields *f, const struct block *b, uint32_t i)
+static bool candidate_read(struct trade_fields *f, const uint8_t *payload,
+                           const struct block_desc *d)
 {
     const struct trade_field *id = &f->event[sluice_v1_Event_id_tag];
-    bool is = (b->desc[i].session_flags & DESC_ARRIVAL) != DESC_HTTP &&
-              trade_fields_read(f, block_payload(b) + b->desc[i].offset, b->desc[i].bytes) &&
+    bool is = (d->session_flags & DESC_ARRIVAL) != DESC_HTTP &&
+              trade_fields_read(f, payload + d->offset, d->bytes) &&
               (id->n == CONTENT_ID_BYTES ||
                (id->n > CONTENT_ID_BYTES + 1 && id->at[CONTENT_ID_BYTES] == '~'));
 
@@ -144,9 +146,9 @@ static enum verdict decide(struct sifting *file, const struct trade_digest *d,
  * all its searches use the lease of the first one. */
 static void search(struct trade_sieve *sieve, struct sifting *file, struct block *b)
 {
+    const uint64_t latest_ms = block_latest_receive_ns(b) / NS_PER_MS; /* T5 */
     const struct trade_span span = { .last_day = UINT16_MAX,
-                                     .until_s = trade_until_s(b->receive_time_ns / NS_PER_MS +
-                                                              KNOWN_FRESH_MS) };
+                                     .until_s = trade_until_s(latest_ms + KNOWN_FRESH_MS) };
     struct trade_search *s = &sieve->search;
     struct trade_holder *h = &sieve->holder;
     int e = 0;
@@ -174,9 +176,10 @@ static void search(struct trade_sieve *sieve, struct sifting *file, struct block
                     s->query.error);
 }
 
-/* Fills the search with the block's trades from event i on, until it is full or the source changes.
- * Returns the first event that is left for the next search. */
-static uint32_t trades_gather(struct trade_search *s, const struct block *b, uint32_t i)
+/* Fills the search with trades of one source from the whole block, and marks them as done. The
+ * sources of a joined block alternate, and a search for each run of trades could outlast the lease. */
+static void trades_gather(struct trade_search *s, const struct block *b,
+                          bool is_done[BLOCK_EVENTS_MAX])
 {
     char *const own = s->query.request.sources[0];
     struct trade_fields f;
@@ -185,18 +188,19 @@ static uint32_t trades_gather(struct trade_search *s, const struct block *b, uin
     s->query.request = (sluice_v1_QueryRequest){ .sources_count = 1,
                                                  .types_count = 1,
                                                  .types = { sluice_v1_EventType_TRADE } };
-    for (s->n = 0; i < b->events && s->n < KNOWN_TRADES_MAX; i++) {
-        if (!candidate_read(&f, b, i) || source->n == 0 ||
-            source->n >= sizeof *s->query.request.sources)
+    s->n = 0;
+    for (uint32_t i = 0; i < b->events && s->n < KNOWN_TRADES_MAX; i++) {
+        is_done[i] = is_done[i] || !candidate_read(&f, block_payload(b), &b->desc[i]);
+        if (is_done[i] || source->n == 0 || source->n >= sizeof *s->query.request.sources)
             continue;
         if (s->n > 0 && (strlen(own) != source->n || memcmp(own, source->at, source->n) != 0))
-            break;
+            continue;
+        is_done[i] = true;
         memcpy(own, source->at, source->n);
         s->trade[s->n] = trade_digest_make(&f);
         s->trade[s->n].place = (uint16_t)i;
         s->n++;
     }
-    return i;
 }
 
 static void verdicts_give(const struct trade_search *s, struct sifting *file, struct block *b)
@@ -208,7 +212,8 @@ static void verdicts_give(const struct trade_search *s, struct sifting *file, st
     for (size_t i = 0; i < s->n; i++) {
         const struct trade_digest *d = &s->trade[i];
 
-        if (!s->is_strict || (candidate_read(&f, b, d->place) && trade_search_is_plain(&f)))
+        if (!s->is_strict ||
+            (candidate_read(&f, block_payload(b), &b->desc[d->place]) && trade_search_is_plain(&f)))
             b->verdict[d->place] = (uint8_t)decide(file, d, &s->known.verdict[i], has_row_numbers);
     }
 }
@@ -217,6 +222,7 @@ static void sift(struct sieve *base, struct sifting *file, struct block *b)
 {
     struct trade_sieve *sieve = (struct trade_sieve *)base;
     struct trade_search *s = &sieve->search;
+    bool is_done[BLOCK_EVENTS_MAX] = { false };
 
     /* Each file begins with a new lease, because the leader may have refused the last one. */
     if (!file->has_begun) {
@@ -224,8 +230,8 @@ static void sift(struct sieve *base, struct sifting *file, struct block *b)
         trade_holder_spend(&sieve->holder);
         sieve->holder.lease.until_s = 0;
     }
-    for (uint32_t i = 0; i < b->events;) {
-        i = trades_gather(s, b, i);
+    for (;;) {
+        trades_gather(s, b, is_done);
         if (s->n == 0)
             break;
         sources_find(s);
@@ -235,11 +241,43 @@ static void sift(struct sieve *base, struct sifting *file, struct block *b)
     }
 }
 
+/* Returns a source's bit in a mix. An exchange's sources share a bit, because they are searched
+ * together. They need none if its files have real trade ids. */
+static uint64_t mix_bit(const struct trade_field *source)
+{
+    char name[pb_membersize(sluice_v1_QueryRequest, sources[0])] = "";
+
+    if (source->n == 0 || source->n >= sizeof name)
+        return 0;
+    memcpy(name, source->at, source->n);
+    const struct trade_exchange *x = trade_exchange_of_source(name);
+
+    if (x != NULL)
+        return x->has_row_numbers ? 1 : 0;
+    return 2ull << trade_source_hash(name, source->n) % 63;
+}
+
+static void mix_add(struct sieve_mix *mix, const struct block_view *record)
+{
+    for (uint32_t i = 0; i < record->header->events; i++) {
+        struct trade_fields f;
+        const bool is_candidate = record->desc[i].type == sluice_v1_EventType_TRADE &&
+                                  candidate_read(&f, record->payload, &record->desc[i]);
+        const unsigned numbering = is_candidate ? trade_digest_make(&f).numbering : NUMBERING_OTHER;
+
+        if (numbering == NUMBERING_ROW)
+            mix->rows |= mix_bit(&f.event[sluice_v1_Event_source_tag]);
+        if (numbering == NUMBERING_LONG)
+            mix->longs |= mix_bit(&f.event[sluice_v1_Event_source_tag]);
+    }
+}
+
 void trade_sieve_init(struct trade_sieve *sieve, const struct trade_node *node)
 {
     uint64_t random;
 
-    *sieve = (struct trade_sieve){ .sieve.sift = sift, .search.node = *node };
+    *sieve =
+        (struct trade_sieve){ .sieve = { .sift = sift, .mix = mix_add }, .search.node = *node };
     sieve->search.node.is_durable = NULL; /* the reconcile itself waits for the other region */
     arc4random_buf(&random, sizeof random);
     trade_holder_init(&sieve->holder, random);

@@ -272,7 +272,7 @@ static int sifted(struct cluster *c)
 static void trades_whose_lease_has_ended_stay_set_aside(void **state)
 {
     static struct trade_leases leases;
-    static struct sieve sieve = { sift };
+    static struct sieve sieve = { .sift = sift };
 
     set_aside_one();
     for (unsigned n = 4; n <= NODES; n++)

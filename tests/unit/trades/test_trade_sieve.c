@@ -59,8 +59,9 @@ static void trade_add(const char *source, const char *trade_id, uint64_t ns, pb_
     e.id.size += (pb_size_t)strlen(id_suffix);
     assert_true(pb_encode(&out, sluice_v1_Event_fields, &e));
     block.verdict[block.events] = VERDICT_COMMITTED;
-    block.desc[block.events++] =
-        (struct block_desc){ .offset = block.bytes, .bytes = (uint16_t)out.bytes_written };
+    block.desc[block.events++] = (struct block_desc){ .type = sluice_v1_EventType_TRADE,
+                                                      .offset = block.bytes,
+                                                      .bytes = (uint16_t)out.bytes_written };
     block.bytes += (uint32_t)out.bytes_written;
 }
 
@@ -135,12 +136,59 @@ static void a_trade_is_searched_in_any_generation_but_not_with_another_suffix(vo
     block_fini(&block);
 }
 
+static void a_joined_block_has_one_search_for_each_source_and_its_latest_horizon(void **state)
+{
+    const uint8_t expected[] = { VERDICT_DUPLICATE, VERDICT_DUPLICATE, VERDICT_COMMITTED,
+                                 VERDICT_COMMITTED };
+    const uint64_t now_s = clock_unix_ns() / NS_PER_S;
+
+    assert_int_equal(block_init(&block, 0), 0);
+    trade_sieve_init(&sieve, &(struct trade_node){ .stop = &stop });
+    file = (struct sifting){ 0 };
+    plan = FINDS;
+    for (uint32_t i = 0; i < 4; i++)
+        trade_add(i % 2 == 0 ? "binance" : "okx", "7", (i + 1) * NS_PER_S, 24, "");
+    block.receive_time_ns = (now_s - 4) * NS_PER_S;
+    block.desc[2].receive_delta_ns = 4 * NS_PER_S;
+    sieve.sieve.sift(&sieve.sieve, &file, &block);
+    assert_memory_equal(block.verdict, expected, sizeof expected);
+    assert_true(sieve.holder.lease.until_s >= now_s + KNOWN_FRESH_MS / 1000);
+    block_fini(&block);
+}
+
+static bool may_share_a_block(const char *with_short_id, const char *with_long_id)
+{
+    struct sieve_mix mix = { 0 };
+    struct block_view v;
+
+    block_reset(&block);
+    trade_add(with_short_id, "7", NS_PER_S, 24, "");
+    trade_add(with_long_id, "2290000000000000001", NS_PER_S, 24, "");
+    block_seal(&block, 1, 1);
+    assert_int_equal(block_view(&v, block_payload(&block), block.write.record.payload_bytes), 0);
+    sieve.sieve.mix(&mix, &v);
+    return (mix.rows & mix.longs) == 0;
+}
+
+static void only_trades_that_may_be_alike_are_kept_apart(void **state)
+{
+    assert_int_equal(block_init(&block, 0), 0);
+    trade_sieve_init(&sieve, &(struct trade_node){ .stop = &stop });
+    assert_false(may_share_a_block("bybit-spot", "bybit"));
+    assert_false(may_share_a_block("mine", "mine"));
+    assert_true(may_share_a_block("binance", "bybit"));
+    assert_true(may_share_a_block("mine", "bybit"));
+    block_fini(&block);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(after_a_failed_search_all_trades_of_the_file_stay_set_aside),
         cmocka_unit_test(one_row_stands_for_both_copies_of_a_trade_and_for_no_other),
         cmocka_unit_test(a_trade_is_searched_in_any_generation_but_not_with_another_suffix),
+        cmocka_unit_test(a_joined_block_has_one_search_for_each_source_and_its_latest_horizon),
+        cmocka_unit_test(only_trades_that_may_be_alike_are_kept_apart),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -105,17 +105,53 @@ static void show_catch_up(struct catch_up *c, const sluice_v1_NodeStatus *n,
             has - before, leader->commit_index - before, time_left_text(&c->left, left));
 }
 
+/* The progress of the member that reconciles. */
+struct bar {
+    uint32_t node;
+    uint64_t due_ns; /* of the next line, if stderr is no terminal */
+    struct time_left left;
+    bool is_drawn; /* the terminal's current line has it */
+};
+
+static void bar_erase(struct bar *b)
+{
+    if (b->is_drawn)
+        fputs("\r\033[K", stderr);
+    b->is_drawn = false;
+}
+
+static void bar_draw(struct bar *b, const sluice_v1_NodeStatus *n)
+{
+    const uint64_t all = n->reconcile_events, done = MIN(n->reconcile_read, all);
+    const uint64_t now_ns = clock_monotonic_ns();
+    char cells[] = "----------------", left[TIME_LEFT_TEXT_BYTES];
+
+    if (b->node != n->node)
+        *b = (struct bar){ .node = n->node };
+    time_left_note(&b->left, now_ns, all - done);
+    b->is_drawn = isatty(STDERR_FILENO);
+    if (!b->is_drawn && now_ns < b->due_ns)
+        return;
+    b->due_ns = now_ns + CATCH_UP_NS;
+    memset(cells, '#', done * (sizeof cells - 1) / all);
+    fprintf(stderr, "node %" PRIu32 " [%s] %" PRIu64 " of %" PRIu64 " events, %s%s", n->node, cells,
+            done, all, done < all ? time_left_text(&b->left, left) : "finishing",
+            b->is_drawn ? "  " : "\n");
+}
+
 /* Prints what the leader waits for if that has changed, or that there is no leader. Also prints
- * the progress of members that are behind; catch_up has an element for each member. */
+ * the progress of members that are behind; catch_up has an element for each member. The bar shows a running reconcile. */
 static void show_progress(const struct cluster_options *o, bool needs_leader, char *shown,
-                          size_t bytes, struct catch_up *catch_up)
+                          size_t bytes, struct catch_up *catch_up, struct bar *bar)
 {
     const struct admin_request r = { .which = ADMIN_CLUSTER_STATUS,
                                      .cluster_status.timeout_ms = LOOK_ANSWER_MS };
     sluice_v1_ClusterStatusResponse *s = cli_alloc(sizeof *s);
+    const int rc = cli_call(&o->common, &r, ADMIN_BODY_CLUSTER_STATUS,
+                            sluice_v1_ClusterStatusResponse_fields, s);
 
-    if (cli_call(&o->common, &r, ADMIN_BODY_CLUSTER_STATUS, sluice_v1_ClusterStatusResponse_fields,
-                 s) != CLI_OK) {
+    bar_erase(bar);
+    if (rc != CLI_OK) {
         free(s);
         return;
     }
@@ -126,6 +162,12 @@ static void show_progress(const struct cluster_options *o, bool needs_leader, ch
     for (pb_size_t i = 0; i < s->members_count && cluster_leader(s) != NULL; i++) {
         if (s->members[i].has_status)
             show_catch_up(&catch_up[i], &s->members[i].status, cluster_leader(s));
+    }
+    for (pb_size_t i = 0; i < s->members_count; i++) {
+        if (s->members[i].status.reconcile_events > 0) {
+            bar_draw(bar, &s->members[i].status);
+            break;
+        }
     }
     free(s);
 }
@@ -138,6 +180,7 @@ int cluster_ask_long(const struct cluster_options *o, const struct admin_request
         (r->which != ADMIN_RECOVERY || r->recovery.kind != sluice_v1_RecoveryRequest_Kind_FAILOVER);
     char shown[sizeof((sluice_v1_NodeStatus *)0)->change] = "";
     struct catch_up catch_up[pb_arraysize(sluice_v1_ClusterStatusResponse, members)] = { 0 };
+    struct bar bar = { 0 };
     struct admin_response response;
     struct admin_client c;
     int rc = cli_ask(&c, &o->common, r);
@@ -145,7 +188,8 @@ int cluster_ask_long(const struct cluster_options *o, const struct admin_request
     *ret = (sluice_v1_ClusterDone)sluice_v1_ClusterDone_init_zero;
     if (rc == CLI_OK) {
         while ((rc = cli_response_in(&c, LOOK_MS, &response)) == -1)
-            show_progress(o, needs_leader, shown, sizeof shown, catch_up);
+            show_progress(o, needs_leader, shown, sizeof shown, catch_up, &bar);
+        bar_erase(&bar);
     }
     if (rc == CLI_OK)
         rc = cli_decode(&response, ADMIN_BODY_CLUSTER_DONE, sluice_v1_ClusterDone_fields, ret);

@@ -28,7 +28,7 @@ static json_t *report_json(const sluice_v1_FailoverReport *r)
     return JSON_MAKE(FIELDS(r, epoch, index, node), MEMBER("knownCommitted", r->committed),
                      FIELDS(r, last_time_ns, silent_ms, leader),
                      MEMBER("nodesAnswering", r->answering), MEMBER("othersAnswering", r->others),
-                     FIELDS(r, old_leader, events));
+                     FIELDS(r, old_leader, events, uncertain));
 }
 
 /* No node here can know what may be lost, so this only says what there is, and since when the other
@@ -90,6 +90,19 @@ static int parse_dead(const struct cluster_options *o, sluice_v1_RecoveryRequest
     return rc;
 }
 
+static void warn_of_uncertain(const sluice_v1_FailoverReport *r)
+{
+    if (r->uncertain == 0)
+        return;
+    fprintf(stderr,
+            "sluice: warning: consumers must go back further than the lost events. The records "
+            "%" PRIu64 " to %" PRIu64
+            " are kept, but the lost nodes may have committed other events "
+            "there. A consumer that read that far from the lost nodes must read again from record "
+            "%" PRIu64 "\n",
+            (uint64_t)r->uncertain, (uint64_t)r->index, (uint64_t)r->uncertain);
+}
+
 static int fail_over(const struct cluster_options *o, sluice_v1_ClusterDone *done)
 {
     struct admin_request r = { .which = ADMIN_RECOVERY };
@@ -119,6 +132,8 @@ static int fail_over(const struct cluster_options *o, sluice_v1_ClusterDone *don
         rc = cluster_ask_long(o, &r, done);
     if (rc == CLI_OK && !o->common.json)
         printf("%s\n", done->sentence);
+    if (rc == CLI_OK)
+        warn_of_uncertain(&done->failover);
     if (rc == CLI_OK && o->yes)
         fputs(LOSES_WITHDRAWALS "\n", stderr);
     return rc;

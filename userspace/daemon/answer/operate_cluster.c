@@ -19,6 +19,7 @@
 #include "base/report.h"
 #include "client/sluice.h"
 #include "daemon/answer/operate_blocked.h"
+#include "daemon/answer/operate_reconcile.h"
 #include "daemon/state/operate.h"
 #include "audit/trail/trail.h"
 
@@ -491,25 +492,11 @@ static void add_orphans(sluice_v1_ClusterDone *ret, const sluice_v1_NodeReply *r
         ret->orphans[ret->orphans_count++] = reply->orphans[i];
 }
 
-static void add_reconciled(sluice_v1_ClusterDone *ret, const sluice_v1_NodeReply *reply)
+/* Asks one member after the other for its files. A member that does not answer is reported. */
+static int list_orphans(struct pipeline *p, sluice_v1_ClusterDone *ret,
+                        char error[ADMIN_ERROR_BYTES])
 {
-    sluice_v1_ReconcileReport *sum = &ret->reconcile;
-
-    ret->has_reconcile = true;
-    sum->files += reply->reconcile.files;
-    sum->accepted += reply->reconcile.accepted;
-    sum->duplicates += reply->reconcile.duplicates;
-    sum->conflicts += reply->reconcile.conflicts;
-    sum->others += reply->reconcile.others;
-    sum->kept += reply->reconcile.kept;
-}
-
-/* Asks one member after the other. A member that does not answer is reported, and may be asked
- * later. If a member fails, the operation ends, and the finished members stay finished. */
-static int ask_members(struct pipeline *p, const sluice_v1_NodeRequest *request,
-                       uint64_t timeout_ns, sluice_v1_ClusterDone *ret,
-                       char error[ADMIN_ERROR_BYTES])
-{
+    const sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_orphans_tag };
     sluice_v1_NodeReply *reply = calloc(1, sizeof *reply);
     sluice_v1_NodeStatus *self = calloc(1, sizeof *self);
     int e = reply != NULL && self != NULL ? cluster_self(p->cluster, self, NULL) : -ENOMEM;
@@ -521,16 +508,14 @@ static int ask_members(struct pipeline *p, const sluice_v1_NodeRequest *request,
     for (pb_size_t i = 0; e == 0 && i < self->members_count; i++) {
         uint32_t node = self->members[i].node;
 
-        e = cluster_ask_node(p->cluster, (uint16_t)node, request, timeout_ns, reply);
-        if (e == -ENOTCONN || (e == -ETIMEDOUT && !reply->has_reconcile)) {
+        e = cluster_ask_node(p->cluster, (uint16_t)node, &request, ORPHANS_NS_MAX, reply);
+        if (e == -ENOTCONN || e == -ETIMEDOUT) {
             ret->silent[ret->silent_count++] = node;
             e = 0;
         } else if (e < 0) {
             refuse(error, e, "%s", reply->sentence[0] != '\0' ? reply->sentence : strerror(-e));
-        } else if (request->which_body == sluice_v1_NodeRequest_orphans_tag) {
-            add_orphans(ret, reply);
         } else {
-            add_reconciled(ret, reply);
+            add_orphans(ret, reply);
         }
     }
     free(reply);
@@ -562,9 +547,8 @@ static bool all_have_come(struct pipeline *p)
 
 static int do_orphans(struct pipeline *p, sluice_v1_ClusterDone *ret, char error[ADMIN_ERROR_BYTES])
 {
-    const sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_orphans_tag };
     const bool complete = all_have_come(p); /* before the files are listed */
-    int e = ask_members(p, &request, ORPHANS_NS_MAX, ret, error);
+    int e = list_orphans(p, ret, error);
 
     if (e == 0 && p->tls != NULL) {
         const bool all = ret->orphans_count < sizeof ret->orphans / sizeof *ret->orphans;
@@ -579,7 +563,6 @@ static int do_orphans(struct pipeline *p, sluice_v1_ClusterDone *ret, char error
 static int do_reconcile(struct pipeline *p, const struct admin_asker *asker,
                         sluice_v1_ClusterDone *ret, char error[ADMIN_ERROR_BYTES])
 {
-    const sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_reconcile_tag };
     const char *command = "offer again what was set aside";
     const sluice_v1_ReconcileReport *sum = &ret->reconcile;
     char sentence[ADMIN_ERROR_BYTES];
@@ -587,7 +570,7 @@ static int do_reconcile(struct pipeline *p, const struct admin_asker *asker,
 
     if (e < 0)
         return e;
-    e = ask_members(p, &request, CHANGE_NS_MAX, ret, error);
+    e = operate_reconcile(p->cluster, ret, error);
     if (e == 0)
         snprintf(
             ret->sentence, sizeof ret->sentence,

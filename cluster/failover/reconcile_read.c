@@ -1,0 +1,118 @@
+/*
+ * reconcile_read.c - see reconcile_read.h.
+ */
+#include "cluster/failover/reconcile_read.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "base/protobuf/wire.h"
+#include "cluster/cluster.h"
+#include "cluster/log/block_join.h"
+#include "cluster/log/gaps_head.h"
+#include "cluster/log/record.h"
+#include "proto/event.pb.h"
+
+#define TURN_BYTES (1u << 20)
+
+static bool is_output(const uint8_t *event, uint32_t event_bytes)
+{
+    static const char custom[] = "\x0a\x12" CLUSTER_FLOW_SCHEMA; /* its schema, and no body */
+    struct wire w = wire_init(event, event_bytes);
+    uint32_t number, bytes;
+    const uint8_t *data;
+
+    _Static_assert(sizeof CLUSTER_FLOW_SCHEMA - 1 == 0x12, "the schema's length");
+    while (wire_next_bytes(&w, &number, &data, &bytes)) {
+        if (number == sluice_v1_Event_custom_tag)
+            return bytes == sizeof custom - 1 && memcmp(data, custom, bytes) == 0;
+    }
+    return false;
+}
+
+/* A block from producers names the node that has received it, also if another cluster's rule has
+ * sent its outputs. */
+static bool has_only_own_outputs(const struct block_view *v)
+{
+    bool all = v->header->node == 0;
+
+    for (uint32_t i = 0; i < v->header->events && all; i++)
+        all = is_output(v->payload + v->desc[i].offset, v->desc[i].bytes);
+    return all;
+}
+
+uint32_t reconcile_name_bit(const sluice_v1_ReconcileRequest *request, const char *name)
+{
+    _Static_assert(sizeof request->names / sizeof *request->names <= 32, "a bit for each name");
+    for (pb_size_t i = 0; i < request->names_count; i++) {
+        if (strcmp(request->names[i], name) == 0)
+            return 1u << i;
+    }
+    return 0;
+}
+
+/* Counts a record, and keeps its events or reports for the caller. Returns 0 or -EILSEQ. */
+static int take_record(struct reconcile_reader *r, const struct log_record *record,
+                       const void *payload)
+{
+    char name[ORPHAN_NAME_BYTES];
+    struct block_view v;
+
+    assert(r->pending.header == NULL);
+    orphan_reader_name(r->file, record, name);
+    r->met |= reconcile_name_bit(r->request, name);
+    r->others += record->type == LOG_SETTING || record->type == LOG_AUDIT;
+    if (!r->is_covered && gaps_has_reports(record, payload) &&
+        record->payload_bytes <= pb_membersize(sluice_v1_NodeRequest_gaps_t, bytes)) {
+        r->reports = (const struct gaps_head *)payload + 1;
+        r->reports_bytes = record->payload_bytes - sizeof(struct gaps_head);
+    }
+    if (record->type != LOG_EVENTS)
+        return 0;
+    if (block_view(&v, payload, record->payload_bytes) < 0)
+        return -EILSEQ;
+    r->events += v.header->events;
+    if (has_only_own_outputs(&v))
+        return 0;
+    if (r->is_covered)
+        r->covered += v.header->events;
+    else
+        r->pending = v;
+    return 0;
+}
+
+/* Moves the pending record into the block, unless it has to begin the next one. */
+static void join_pending(struct reconcile_reader *r, struct block *b)
+{
+    if (b->events == 0)
+        r->mix = (struct sieve_mix){ 0 };
+    if (r->sieve != NULL && r->sieve->mix != NULL)
+        r->sieve->mix(&r->mix, &r->pending);
+    if (b->events > 0 && ((r->mix.rows & r->mix.longs) != 0 || !block_join_fits(b, &r->pending)))
+        return;
+    block_join_record(b, &r->pending);
+    r->pending.header = NULL;
+}
+
+int reconcile_read(struct reconcile_reader *r, struct block *b)
+{
+    assert(r->file != NULL && r->reports == NULL);
+    for (uint32_t bytes = 0; bytes < TURN_BYTES && r->reports == NULL;) {
+        struct log_record record;
+        const void *payload;
+        int e;
+
+        if (r->pending.header != NULL)
+            join_pending(r, b);
+        if (r->pending.header != NULL)
+            return RECONCILE_READ_FULL;
+        e = orphan_reader_next(r->file, &record, &payload);
+        if (e <= 0)
+            return e < 0 ? e : RECONCILE_READ_END;
+        e = take_record(r, &record, payload);
+        if (e < 0)
+            return e;
+        bytes += record_bytes(record.payload_bytes);
+    }
+    return RECONCILE_READ_MORE;
+}
