@@ -39,7 +39,9 @@ def error_us_p99(node: Node, pair: Pair) -> float:
 def swapped_pairs(node: Node, pair: Pair) -> int:
     with pair.udp() as s:
         for first in range(0, BURSTS * BURST, BURST):
-            for event in [(trade if i % 2 else quote)("order", b"%d" % i) for i in range(first, first + BURST)]:
+            burst = [trade("order", b"%d" % i) if i % 2 else quote("order", b"%d" % i)
+                     for i in range(first, first + BURST)]
+            for event in burst:
                 s.send(event)
             time.sleep(0.005)
     node.settled(TIMED + BURSTS * BURST)

@@ -66,7 +66,8 @@ def expect_as_sent(node, sent):
         expect(before - STAMP_UNIT_NS <= e.enrichment.receive_time_ns <= after, before, after, e)
 
 
-@pytest.mark.parametrize("mode, engine", [("socket", "auto"), ("socket", "epoll"), ("native", "auto"), ("generic", "auto")])
+@pytest.mark.parametrize("mode, engine",
+                         [("socket", "auto"), ("socket", "epoll"), ("native", "auto"), ("generic", "auto")])
 def test_time_and_order(mode, engine):
     """datagrams that wait through a stall keep their order and their times, by unicast and by multicast"""
     feeds = {"f": {"a": json.dumps({"group": GROUP + ":5000", "interface": "s0"})}}
@@ -200,4 +201,5 @@ def test_doctor_without_xdp():
         p.server.run("ip link set s0 name later")
         with xdp_node(p.server, [p], "native", ingest__address="[0.0.0.0]") as node:
             p.server.run("ip link set later name s0 up")
-            expect_equal([(level, "sockets" in what) for level, what in doctor_on_xdp(node)], [("note", True)], "the doctor")
+            expect_equal([(level, "sockets" in what) for level, what in doctor_on_xdp(node)], [("note", True)],
+                         "the doctor")
