@@ -198,6 +198,7 @@ target ratio_cluster_thread_tls at-most 1.35
 target ratio_cluster_thread_two_regions at-most 1.9
 target wan_bytes_per_payload_byte at-most 0.5
 target switchover_pause_ms at-most 300
+target reconcile_events_per_s at-least 20000
 target end_to_end_ms_p99.9 at-most 1000
 target steady_20000_running_us_p99 at-most 2000
 target steady_20000_running_us_p99.9 at-most 5000
