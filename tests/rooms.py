@@ -24,8 +24,8 @@ ROOMS = '''
     store/bars/ store/market/ store/answer/ trades/
     archive/bucket/ archive/ audit/tree/ audit/sign/ audit/trail/ archiver/ restore/
     table/columns/ table/parquet/ table/arrow/ table/export/ table/iceberg/ table/
-    ingest/stages/ ingest/xdp/ ingest/netio/ ingest/core/ ingest/transport/ ingest/udp/ ingest/feed/ ingest/blocks/
-    ingest/protocol/ ingest/
+    ingest/stages/ ingest/xdp/ ingest/netio/ ingest/core/ ingest/transport/ ingest/udp/ ingest/feed/ ingest/spill/
+    ingest/blocks/ ingest/protocol/ ingest/
     serve/ deliver/ doctor/ collect/spool/ collect/
     daemon/state/ daemon/answer/ daemon/jobs/ daemon/
     cli/common/ cli/files/ cli/print/ cli/

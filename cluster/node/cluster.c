@@ -15,6 +15,7 @@
 #include <sys/epoll.h>
 
 #include "base/clock.h"
+#include "base/file.h"
 #include "base/job/pool.h"
 #include "base/report.h"
 #include "base/text_fault.h"
@@ -28,6 +29,7 @@
 #include "cluster/node/compare.h"
 #include "cluster/node/clocks.h"
 #include "cluster/node/digests.h"
+#include "cluster/node/genesis.h"
 #include "cluster/node/news.h"
 #include "cluster/node/node_call.h"
 #include "cluster/node/packer.h"
@@ -35,8 +37,10 @@
 #include "cluster/peers/peer.h"
 #include "net/fault.h"
 
-#define DRAIN_NS_MAX (3 * NS_PER_S)
-#define TURNS_NS_MAX (100 * NS_PER_US) /* of turns in a row, without a look at the descriptors */
+#define SPILL_FOLDER   "spill" /* it exists while datagrams wait for a leader */
+#define LEADER_WAIT_NS (2 * NS_PER_S)
+#define DRAIN_NS_MAX   (3 * NS_PER_S)
+#define TURNS_NS_MAX   (100 * NS_PER_US) /* of turns in a row, without a look at the descriptors */
 
 struct cluster_loop {
     uv_loop_t uv;
@@ -48,7 +52,7 @@ struct cluster_loop {
     void (*background_fn)(struct cluster *c);
     void (*background_done)(struct cluster *c, int status);
     uint64_t begun_ns, start_ns; /* when the start began, and how long it took */
-    bool packer_tried;
+    bool packer_tried, genesis_tried;
     bool started;                  /* has led once */
     enum cluster_state told_state; /* the last one that was told */
     struct log_news news;          /* the same, to the jobs */
@@ -136,6 +140,33 @@ static void cluster_arm(struct cluster *c)
                    0);
 }
 
+static bool has_spill(const struct cluster *c)
+{
+    char path[PATH_MAX];
+
+    snprintf(path, sizeof path, "%s/" SPILL_FOLDER, c->config.dir);
+    return file_exists(AT_FDCWD, path);
+}
+
+/* Takes the cluster's key from a genesis that an earlier process has applied, so that the workers
+ * can start in an outage (docs/design/datagram-queue.md#a-start-without-a-leader). Returns true if
+ * it has done so. */
+static bool take_key_without_leader(struct cluster *c)
+{
+    sluice_v1_Genesis genesis;
+
+    if (c->loop->genesis_tried || !c->raft_open || consensus_leader(c) != 0 ||
+        !cluster_writes(c, PEER_VERSION_EDGE) ||
+        (clock_monotonic_ns() < c->loop->begun_ns + LEADER_WAIT_NS && !has_spill(c)))
+        return false;
+    c->loop->genesis_tried = true;
+    c->engine->genesis_index = genesis_read(c, &genesis);
+    if (c->engine->genesis_index == 0)
+        return false;
+    cluster_take_hash_key(c, genesis.hash_key);
+    return true;
+}
+
 /* A cluster of one has started when it takes blocks; others when the node is open. */
 static void cluster_note_state(struct cluster *c)
 {
@@ -151,9 +182,9 @@ static void cluster_note_state(struct cluster *c)
     }
     if (c->state.copied) /* it waits for its members: grow.c */
         return;
-    if (!c->begun && c->have_genesis && (leads || c->peers != NULL)) {
-        c->begun = true;
-        if (c->config.begun != NULL)
+    if (!c->begun && (leads || c->peers != NULL)) {
+        c->begun = c->have_genesis || take_key_without_leader(c);
+        if (c->begun && c->config.begun != NULL)
             c->config.begun(c->config.begun_arg);
     }
     if (!c->loop->started && !leads && c->peers == NULL)

@@ -11,11 +11,10 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include <pb_decode.h>
-
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "cluster/disk/tiers.h"
+#include "cluster/node/genesis.h"
 #include "cluster/node/packer_limits.h"
 #include "cluster/peers/peer.h"
 #include "cluster/read/recent.h"
@@ -25,8 +24,6 @@
 #define LOOK_NS    NS_PER_S
 #define LOOK_SHARE 50u             /* looking takes at most this part of the time */
 #define AGAIN_NS   (10 * NS_PER_S) /* also while a segment waits, since the disk may fill */
-
-#define GENESIS_INDEX_MAX 64u /* only the first entries of failed terms precede it */
 
 struct limits {
     uint64_t log_bytes_max, free_bytes_min;
@@ -72,24 +69,6 @@ bool packer_is_wanted(const struct cluster *c)
                                 c->engine->forget.archived_first > 0));
 }
 
-/* A node that is down and has no checkpoint has not applied its genesis. */
-static bool read_genesis(struct cluster *c, sluice_v1_Genesis *ret)
-{
-    struct log_record r = { 0 };
-    struct log_reader *reader = NULL;
-    const void *payload = NULL;
-    pb_istream_t s;
-    int e = log_reader_open_on(&reader, c->disk);
-
-    for (uint64_t i = 1; e == 0 && r.type != LOG_GENESIS && i <= GENESIS_INDEX_MAX; i++)
-        e = log_reader_get(reader, i, c->read_buf, LOG_RECORD_BYTES_MAX, &r, &payload);
-    log_reader_close(reader);
-    if (e < 0 || r.type != LOG_GENESIS)
-        return false;
-    s = pb_istream_from_buffer(payload, r.payload_bytes);
-    return pb_decode_ex(&s, sluice_v1_Genesis_fields, ret, PB_DECODE_NULLTERMINATED);
-}
-
 /* The end of the segments that may be packed now. A cut can take back any of them. */
 static uint64_t packable(const struct cluster *c)
 {
@@ -123,7 +102,7 @@ bool packer_look(struct cluster *c, struct pack_policy *policy, uint8_t ret_key[
     if (policy->last == 0 || peers_met_older(c->peers, PEER_VERSION_PACKS))
         return false;
     policy->disk_fills = disk_fills(c, free_bytes);
-    if (is_down(c) && (!policy->disk_fills || (!c->have_genesis && !read_genesis(c, &genesis))))
+    if (is_down(c) && (!policy->disk_fills || (!c->have_genesis && genesis_read(c, &genesis) == 0)))
         return false;
     /* A node that is down may not know the settings, but its directory shows that it has packed. */
     genesis.packs = genesis.packs || (is_down(c) && pack_marker_exists(c->disk));

@@ -424,7 +424,7 @@ static struct block *next_submitted(struct cluster *c, uint64_t *pending)
         struct block *b = NULL;
 
         c->engine->next_link = bit + 1;
-        /* The link for rules has one block at a time, so it cannot hold up the first worker. */
+        /* The links of the rules and the spill have few blocks, so they hold up no worker. */
         if (bit + CLUSTER_LINK_BITS < c->config.links)
             b = ring_pop(&c->config.link[bit + CLUSTER_LINK_BITS].submit);
         if (b == NULL)
@@ -475,7 +475,7 @@ int propose_collect(struct cluster *c, uint64_t now_ns)
         b->forward = (struct block_forward){ .arrived_ns = now_ns };
         /* For commit_count(): the clock was set back, or datagrams have waited for the start. Those
          * are later than all blocks of the previous run (R7 of docs/design/restart.md). */
-        if (b->receive_time_ns < c->begun_unix_ns)
+        if (b->receive_time_ns < c->begun_unix_ns && is_of_worker(b))
             c->begun_unix_ns = b->receive_time_ns;
         memset(b->verdict, VERDICT_COMMITTED, b->events);
         group_add(&c->engine->group, b, now_ns);

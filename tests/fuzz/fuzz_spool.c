@@ -6,7 +6,7 @@
 
 #include "base/file.h"
 #include "collect/spool/coverage.h"
-#include "collect/spool/spool.h"
+#include "base/spool/spool.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
 

@@ -13,7 +13,7 @@
 #include "base/thread/thread.h"
 #include "collect/feed.h"
 #include "collect/spool/coverage.h"
-#include "collect/spool/spool.h"
+#include "base/spool/spool.h"
 #include "trades/trade_check.h"
 
 #define FEED_LOG_LINES          16u /* of one kind, in FEED_LOG_NS */

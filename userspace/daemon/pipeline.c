@@ -25,6 +25,7 @@
  *   commit    cluster/raft/commit.c      cluster  the commit index      applied, answered blocks
  *             state/apply.c: apply       cluster  committed entries     settings, dedupe index
  *   answer    blocks/ack.c               worker   answered blocks       receipts; free blocks
+ *   spill     ingest/spill/spill.c       spill    queued datagrams      files; later, blocks
  *   compare   cluster/node/compare.c     compare  events in conflict    duplicates, or conflicts
  *   index     store/dedupe/flush.c       store    frozen tables         runs on disk
  *             store/index/indexer.c      index    sealed segments       their indexes
@@ -90,6 +91,7 @@
 #include "net/tls/tls.h"
 #include "audit/trail/trail.h"
 #include "store/state/marks.h"
+#include "ingest/spill/spill.h"
 #include "ingest/worker_askers.h"
 #include "trades/body_question.h"
 
@@ -146,7 +148,7 @@ static size_t ring_slots(uint32_t blocks)
 
 static int start_links(struct pipeline *p)
 {
-    for (unsigned i = 0; i <= p->workers; i++) {
+    for (unsigned i = 0; i < p->workers + 2; i++) {
         /* The worker's blocks, a late one, and one with queued datagrams. */
         const size_t slots = ring_slots(p->config->pipeline.blocks + 2);
         int e = ring_init(&p->link[i].submit, slots);
@@ -283,7 +285,7 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
         .pack_padded_after_ns = f->log.pack_padded_after_s * NS_PER_S,
         .pack_after_ns = f->log.pack_after_s * NS_PER_S,
         .link = p->link,
-        .links = p->workers + 1,
+        .links = p->workers + 2, /* with those of the rules and the spill */
         .peering = peering_of(p),
         .election_ms = f->peer.election_ms,
         .ignores_sick_disk = !f->peer.disk_handover,
@@ -319,7 +321,7 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
     if (e < 0)
         return text_fail(error, PIPELINE_ERROR_BYTES, e, "%s", sentence);
     e = store_start(p->store) ?: parts_open(&p->parts, p->log_dir, true);
-    return e ?: start_jobs(p, &app, error);
+    return e ?: spill_start(p->spill) ?: start_jobs(p, &app, error);
 }
 
 /* On a worker's thread. */
@@ -433,6 +435,7 @@ static int open_workers(struct pipeline *p, char error[PIPELINE_ERROR_BYTES])
             .limits = &p->limits,
             .memory_bytes = memory.bytes,
             .queue_bytes_max = memory_for_datagram_queue(p->config, memory.bytes),
+            .spill = p->spill,
             .multicast = p->multicast,
             .prefilter = p->prefilter,
             .tls = p->config->ingest.tcp.tls ? p->tls : NULL,
@@ -627,7 +630,7 @@ int pipeline_start(struct pipeline **ret, const struct config *config, const cha
     p->started_ns = clock_monotonic_ns();
     p->workers = config_workers(config);
     assert(p->workers <= CLUSTER_WORKERS_MAX);
-    for (unsigned i = 0; i <= p->workers; i++)
+    for (unsigned i = 0; i < p->workers + 2; i++)
         p->link[i].wake.fd = p->bus_signal.wake.fd = -1;
     init_locked(p);
     snprintf(p->log_dir, sizeof p->log_dir, "%s/log", config->data.dir);
@@ -641,7 +644,7 @@ int pipeline_start(struct pipeline **ret, const struct config *config, const cha
     settings_init(&defaults);
     on_settings(p, &defaults);
     restart_close_unused(p);
-    e = start_links(p);
+    e = start_links(p) ?: pipeline_spill_open(p);
     if (e == 0)
         e = files_open_tls(p, error);
     if (e == 0)

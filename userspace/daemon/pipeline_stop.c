@@ -14,6 +14,7 @@
 #include "cluster/read/recent.h"
 #include "daemon/restart.h"
 #include "daemon/state/operate.h"
+#include "ingest/spill/spill.h"
 #include "ingest/worker_sockets.h"
 #include "net/tls/tls.h"
 
@@ -68,6 +69,7 @@ static void end_ingest(struct pipeline *p, bool keeps_sockets)
         restart_leave(p, keeps_sockets);
         keeper_close_ledger(p);
     }
+    spill_stop(p->spill);
     pipeline_http2_stop(p);
     cluster_halt(p->cluster);
     store_stop(p->store);
@@ -97,6 +99,7 @@ static void stop(struct pipeline *p, bool keeps_sockets)
     cluster_stop(p->cluster);
     for (unsigned i = 0; i < p->workers; i++)
         worker_close(p->worker[i]);
+    spill_close(p->spill);
     exporter_stop(p->exporter);
     readers_close(atomic_load(&p->readers));
     pipeline_http_close(p);
@@ -111,7 +114,7 @@ static void stop(struct pipeline *p, bool keeps_sockets)
     store_fini(p->store);
     bus_close(p->bus);
     wake_close(&p->bus_signal.wake);
-    for (unsigned i = 0; i <= p->workers; i++) {
+    for (unsigned i = 0; i < p->workers + 2; i++) {
         ring_fini(&p->link[i].submit);
         ring_fini(&p->link[i].answer);
         ring_fini(&p->link[i].compare.asked);

@@ -15,7 +15,7 @@
 #include "base/clock.h"
 #include "base/file.h"
 #include "collect/spool/coverage.h"
-#include "collect/spool/spool.h"
+#include "base/spool/spool.h"
 #include "proto/event.pb.h"
 
 #define FIRST        "0000000000000000.v1"

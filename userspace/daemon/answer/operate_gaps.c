@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "daemon/state/operate.h"
+#include "ingest/spill/spill.h"
 #include "daemon/answer/operate_blocked.h"
 #include "store/gaps/list.h"
 
@@ -62,11 +63,13 @@ void pipeline_gaps_feeds(struct pipeline *p, sluice_v1_StatusResponse *ret)
 
 static uint64_t unreported(struct pipeline *p)
 {
+    struct spill_status spill;
     uint64_t n = 0;
 
+    spill_status(p->spill, &spill);
     for (unsigned i = 0; i < p->workers; i++)
         n += worker_unreported(p->worker[i]);
-    return n;
+    return n + spill.unreported;
 }
 
 bool pipeline_gaps_status(struct pipeline *p, sluice_v1_GapsStatus *ret)

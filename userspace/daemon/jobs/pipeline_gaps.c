@@ -12,6 +12,7 @@
 #include "base/report.h"
 #include "cluster/wire/peer_frame.h"
 #include "daemon/state/operate.h"
+#include "ingest/spill/spill.h"
 #include "store/gaps/streams.h"
 
 #define TURN_NS       (50 * NS_PER_MS)
@@ -58,7 +59,7 @@ static void look(void *arg)
     r->counts = g->counts;
 }
 
-/* Returns true if the workers may have more. */
+/* Returns true if the workers or the spill may have more. */
 static bool collect(struct reporter *r)
 {
     for (unsigned i = 0; i < r->p->workers; i++) {
@@ -69,7 +70,10 @@ static bool collect(struct reporter *r)
         if (r->waiting_n == GAPS_ENTRY_RANGES)
             return true;
     }
-    return false;
+    while (r->waiting_n < GAPS_ENTRY_RANGES &&
+           spill_take_range(r->p->spill, &r->waiting[r->waiting_n]))
+        r->waiting_n++;
+    return r->waiting_n == GAPS_ENTRY_RANGES;
 }
 
 /* After a failover, the events of which a range had duplicates may be gone. */

@@ -41,6 +41,7 @@
 #include "ingest/blocks/tracer.h"
 #include "ingest/core/core.h"
 #include "ingest/feed/arbiter.h"
+#include "ingest/spill/spill.h"
 #include "ingest/stages/stages.h"
 #include "ingest/transport/connection.h"
 #include "ingest/transport/refused.h"
@@ -209,13 +210,21 @@ static void finish(struct worker *w, struct block *b)
     free_push(w, b);
 }
 
+/* Do new datagrams go to the disk? One block with the cluster is enough to notice a new leader, and
+ * a crash would lose any others. */
+static bool is_spilling(const struct worker *w)
+{
+    return w->blocks->is_leaderless && datagram_queue_is_on(w) && spill_is_on(w->wc.spill);
+}
+
 /* Should b go directly to the datagram queue? See docs/design/datagram-queue.md#high-rates. */
 static bool bypasses_cluster(const struct worker *w, const struct block *b)
 {
     const struct blocks *s = w->blocks;
 
     return b->requests == 0 && b->events > 0 &&
-           (is_stalled(w) || (s->is_leaderless && s->free_n < s->n / 2 && datagram_queue_is_on(w)));
+           (is_stalled(w) || (is_spilling(w) && s->at_cluster > 0) ||
+            (s->is_leaderless && s->free_n < s->n / 2 && datagram_queue_is_on(w)));
 }
 
 /* Gives the open block to the cluster. A block without events is not for the log, and only waits
@@ -347,7 +356,8 @@ void admit_flush(struct worker *w)
     s->run_n = 0;
     s->run_bytes = 0;
     if (w->stages.late && s->run[0].request == REQUEST_NONE) {
-        late_take_events(w, first);
+        if (!is_spilling(w)) /* the few late blocks would overflow while they await refusals */
+            late_take_events(w, first);
         w->stages.late = false;
     }
 }

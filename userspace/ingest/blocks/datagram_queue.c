@@ -13,9 +13,13 @@
 #include "cluster/freshness.h"
 #include "ingest/blocks/ack.h"
 #include "ingest/blocks/fill.h"
+#include "ingest/spill/spill.h"
 
 #define RETRY_NS       (200 * NS_PER_MS)
-#define CURRENT_MS     3000u /* a node with more lag may have missed a pause */
+#define SPILL_AGE_NS   (500 * NS_PER_MS)
+#define SPILL_POLL_NS  NS_PER_MS
+#define SPILL_RETRY_NS NS_PER_S
+#define SPILL_STOP_NS  (10 * NS_PER_S) /* how long a stop waits for one write */
 #define REPORT_NS      (10 * NS_PER_S)
 #define MALLOC_PADDING 16u /* what the allocator adds to an item */
 
@@ -27,7 +31,7 @@ struct queue_item {
     uint32_t delta_ns_max;               /* the highest receive_delta_ns */
     uint32_t event_bytes;
     uint16_t events, ranges;
-    bool is_submitted;
+    bool is_submitted, is_spilling; /* it has a copy in the retry block; in the spill block */
     struct block_desc desc[];
 };
 
@@ -101,6 +105,7 @@ static void item_free(struct worker *w, struct queue_item *item)
     const size_t bytes = item_bytes(item->events, item->event_bytes, item->ranges);
 
     TAILQ_REMOVE(&q->items, item, link);
+    q->spill.items -= item->is_spilling;
     for (uint32_t i = 0; i < item->events; i++) {
         assert(q->in_flight[item->desc[i].type] > 0); /* Q4 */
         q->in_flight[item->desc[i].type]--;
@@ -127,6 +132,9 @@ void datagram_queue_fini(struct worker *w)
     if (w->queue->retry != NULL)
         block_fini(w->queue->retry);
     free(w->queue->retry);
+    if (w->queue->spill.block != NULL)
+        block_fini(w->queue->spill.block);
+    free(w->queue->spill.block);
 }
 
 /* --- into the queue --------------------------------------------------------------------------- */
@@ -173,7 +181,7 @@ static void select_events(const struct block *b, struct selection *ret)
     }
 }
 
-static int retry_block_open(struct worker *w)
+static int late_block_open(const struct worker *w, struct block **ret)
 {
     struct block *b = ALLOC_ALIGNED(struct block);
 
@@ -182,14 +190,14 @@ static int retry_block_open(struct worker *w)
         return -ENOMEM;
     }
     b->late = true;
-    w->queue->retry = b;
+    *ret = b;
     return 0;
 }
 
 /* Copies the selection into a new item. Returns 0 or -ENOMEM. */
 static int enqueue(struct worker *w, struct block *b, const struct selection *s)
 {
-    const int e = w->queue->retry == NULL ? retry_block_open(w) : 0;
+    const int e = w->queue->retry == NULL ? late_block_open(w, &w->queue->retry) : 0;
     struct queue_item *item =
         e == 0 ? item_alloc(w, item_bytes(s->events, s->event_bytes, s->ranges)) : NULL;
     uint8_t *to;
@@ -285,23 +293,56 @@ static void item_append(const struct worker *w, struct block *b, struct queue_it
     }
 }
 
-/* The first item always fits, because it came from one block. */
-static void submit_oldest(struct worker *w)
+static bool write_is_overdue(const struct worker *w, uint64_t patience_ns)
 {
-    struct datagram_queue *q = w->queue;
-    struct queue_item *item = TAILQ_FIRST(&q->items);
-    struct block *b = q->retry;
+    return w->queue->spill.is_lent && w->now_ns >= w->queue->spill.lent_ns + patience_ns;
+}
 
-    assert(q->submitted == 0);
+/* Returns the first item from this one on that waits neither for the cluster nor for the disk. */
+static struct queue_item *next_idle(const struct worker *w, struct queue_item *item)
+{
+    const bool is_hung = write_is_overdue(w, SPILL_PATIENCE_NS);
+
+    while (item != NULL && (item->is_submitted || (item->is_spilling && !is_hung)))
+        item = TAILQ_NEXT(item, link);
+    return item;
+}
+
+static struct queue_item *oldest_idle(const struct worker *w)
+{
+    return next_idle(w, TAILQ_FIRST(&w->queue->items));
+}
+
+/* Copies the oldest idle items into the retry block or the spill block, and returns their number.
+ * The first item always fits, because it came from one block. */
+static uint32_t copy_oldest(struct worker *w, struct block *b)
+{
+    struct queue_item *item = oldest_idle(w);
+    uint32_t items = 0;
+
+    assert(item != NULL);
     block_reset(b);
     b->opened_ns = item->opened_ns;
     b->receive_time_ns = item->receive_time_ns;
     do {
         item_append(w, b, item);
-        item->is_submitted = true;
-        q->submitted++;
-        item = TAILQ_NEXT(item, link);
+        if (b == w->queue->retry)
+            item->is_submitted = true;
+        else
+            item->is_spilling = true;
+        items++;
+        item = next_idle(w, TAILQ_NEXT(item, link));
     } while (item != NULL && item_fits(w, b, item));
+    return items;
+}
+
+static void submit_oldest(struct worker *w)
+{
+    struct datagram_queue *q = w->queue;
+    struct block *b = q->retry;
+
+    assert(q->submitted == 0);
+    q->submitted = copy_oldest(w, b);
     if (b->events > 0)
         fill_submit(w, b);
     else /* It has only the numbers of empty batches, which ack_block() passes on. */
@@ -332,6 +373,75 @@ void datagram_queue_on_answer(struct worker *w)
     q->is_refused_at_stop = !is_decided && w->draining;
 }
 
+/* --- to the disk ------------------------------------------------------------------------------ */
+
+/* Frees the items that are now on the disk (S1). If the write took so long that an item was
+ * submitted meanwhile, the cluster's answer counts for that item. */
+static void on_written(struct worker *w, int result)
+{
+    struct datagram_queue *q = w->queue;
+
+    for (struct queue_item *item = TAILQ_FIRST(&q->items), *next; q->spill.items > 0; item = next) {
+        next = TAILQ_NEXT(item, link);
+        if (!item->is_spilling)
+            continue;
+        item->is_spilling = false;
+        q->spill.items--;
+        if (result < 0 || item->is_submitted)
+            continue;
+        for (uint32_t i = 0; i < item->events; i++)
+            w->ledger.spilled[item->desc[i].type]++;
+        item_free(w, item);
+    }
+    q->spill.is_lent = false;
+    q->spill.retry_ns = result < 0 ? w->now_ns + SPILL_RETRY_NS : 0;
+}
+
+static void write_oldest(struct worker *w)
+{
+    struct queue_spill *s = &w->queue->spill;
+    const int e = s->block == NULL ? late_block_open(w, &s->block) : 0;
+
+    assert(!s->is_lent && s->items == 0);
+    if (e < 0) {
+        on_written(w, e);
+        return;
+    }
+    s->items = copy_oldest(w, s->block);
+    if (s->block->events == 0) { /* as in submit_oldest() */
+        ack_block(w, s->block);
+        on_written(w, 0);
+        return;
+    }
+    fill_seal(w, s->block);
+    s->is_lent = true;
+    s->lent_ns = w->now_ns;
+    spill_write(w->wc.spill, w->wc.id, s->block);
+}
+
+/* When the next block goes to the spill job, or UINT64_MAX. Items wait until they are worth a sync,
+ * unless the queue is filling up. */
+static uint64_t write_due_ns(const struct worker *w)
+{
+    const struct queue_spill *s = &w->queue->spill;
+    const struct queue_item *item = !s->is_lent && spill_is_on(w->wc.spill) ? oldest_idle(w) : NULL;
+
+    if (item == NULL)
+        return UINT64_MAX;
+    if (atomic_load(&shared(w)->bytes) >= w->wc.queue_bytes_max / 4)
+        return s->retry_ns;
+    return MAX(s->retry_ns, item->opened_ns + SPILL_AGE_NS);
+}
+
+/* Can a stop leave the items to the spill job? */
+static bool disk_takes_items(const struct worker *w)
+{
+    return spill_is_on(w->wc.spill) && w->now_ns >= w->queue->spill.retry_ns &&
+           !write_is_overdue(w, SPILL_STOP_NS);
+}
+
+/* --- turns ------------------------------------------------------------------------------------ */
+
 /* Counts all items as refused, because the node stops and cannot store them (Q7). */
 static void abandon(struct worker *w)
 {
@@ -351,8 +461,10 @@ static bool is_paused(const struct worker *w)
 /* A node that is behind may not know of a pause yet. It waits only while that risks no events. */
 static bool waits_for_log(const struct worker *w)
 {
-    return freshness_of_link(w->link, w->now_ns).lag_ms > CURRENT_MS && !w->draining &&
-           atomic_load(&shared(w)->bytes) < w->wc.queue_bytes_max / 2;
+    if (freshness_of_link(w->link, w->now_ns).lag_ms <= SPILL_LAG_MS_MAX)
+        return false;
+    return w->draining ? disk_takes_items(w)
+                       : atomic_load(&shared(w)->bytes) < w->wc.queue_bytes_max / 2;
 }
 
 /* Waits once more after the node has caught up, because a worker takes new settings only at the
@@ -363,24 +475,41 @@ static void attempt(struct worker *w)
     const bool has_waited = q->waits_for_log;
 
     q->waits_for_log = waits_for_log(w);
-    if (q->waits_for_log || has_waited)
+    if (q->waits_for_log || has_waited || oldest_idle(w) == NULL)
         q->due_ns = w->now_ns + RETRY_NS;
     else
         submit_oldest(w);
 }
 
-void datagram_queue_turn_end(struct worker *w)
+static uint64_t attempt_due_ns(const struct worker *w)
 {
     const struct datagram_queue *q = w->queue;
 
+    return q->submitted > 0 || q->is_refused_at_stop || is_paused(w) ? UINT64_MAX : q->due_ns;
+}
+
+void datagram_queue_turn_end(struct worker *w)
+{
+    const struct datagram_queue *q = w->queue;
+    const int result = q->spill.is_lent ? spill_result(w->wc.spill, w->wc.id) : -EINPROGRESS;
+
     assert(!datagram_queue_is_empty(w));
-    if (q->submitted == 0 && w->draining && (q->is_refused_at_stop || is_paused(w)))
-        abandon(w);
-    else if (w->now_ns >= datagram_queue_deadline_ns(w))
+    if (result != -EINPROGRESS)
+        on_written(w, result);
+    if (w->now_ns >= attempt_due_ns(w))
         attempt(w);
+    if (w->now_ns >= write_due_ns(w))
+        write_oldest(w);
+    if (q->submitted == 0 && w->draining && (q->is_refused_at_stop || is_paused(w)) &&
+        !disk_takes_items(w))
+        abandon(w);
 }
 
 uint64_t datagram_queue_deadline_ns(const struct worker *w)
 {
-    return w->queue->submitted > 0 || is_paused(w) ? UINT64_MAX : w->queue->due_ns;
+    const uint64_t attempt_ns = attempt_due_ns(w);
+    const uint64_t poll_ns = write_is_overdue(w, SPILL_PATIENCE_NS) ? RETRY_NS : SPILL_POLL_NS;
+    const uint64_t disk_ns = w->queue->spill.is_lent ? w->now_ns + poll_ns : write_due_ns(w);
+
+    return MIN(attempt_ns, disk_ns);
 }

@@ -17,8 +17,8 @@
  *
  * Thread:  one appends, one reads, and one syncs and releases.
  */
-#ifndef SLUICE_COLLECT_SPOOL_SPOOL_H
-#define SLUICE_COLLECT_SPOOL_SPOOL_H
+#ifndef SLUICE_BASE_SPOOL_SPOOL_H
+#define SLUICE_BASE_SPOOL_SPOOL_H
 
 #include <pthread.h>
 
@@ -41,6 +41,7 @@ struct spool_mark {
 struct spool {
     int dir, released_fd[2];
     uint64_t bytes_max;
+    bool is_strict; /* spool_open_strict() */
     _Atomic uint64_t released, end;
     _Atomic int disk_error;       /* the last one, until somebody takes it */
     _Atomic bool is_unsaved;      /* spool_save() has failed, so new records stay in memory */
@@ -58,6 +59,11 @@ struct spool {
 /* Makes the folder and locks it. With NULL, all is in memory. -EWOULDBLOCK: it is in use.
  * -EPROTONOSUPPORT: it has another version. It needs spool_close() in every case. */
 int spool_open(struct spool *s, const char *path, uint64_t bytes_max);
+/* The same for a spool that keeps nothing in memory: spool_append() and spool_read() return the
+ * disk's errors. The caller limits its size, and appends with may_exceed. */
+int spool_open_strict(struct spool *s, const char *path, uint64_t segment_bytes);
+/* Removes all files, and the folder if that is then empty. Only spool_close() may follow. */
+int spool_remove(struct spool *s, const char *path);
 void spool_close(struct spool *s);
 uint64_t spool_bytes(const struct spool *s);
 /* The part of them that is only in memory. No other thread may change the spool meanwhile. */
@@ -66,13 +72,14 @@ uint64_t spool_memory_bytes(const struct spool *s);
 /* Returns 0, or -ENOSPC. An empty spool takes a record beyond bytes_max, too. */
 int spool_append(struct spool *s, const void *data, size_t bytes, bool may_exceed);
 /* Adds the record at *at, which is below s->end, to `to`, and moves *at behind it. -EILSEQ: it has
- * skipped damaged bytes instead. After -ENOMEM, *at is unchanged. */
+ * skipped damaged bytes instead. After another error, *at is unchanged. */
 int spool_read(struct spool *s, uint64_t *at, struct buffer *to);
 /* Makes the summary durable. Call it before the cluster hears of its ranges. */
 void spool_save(struct spool *s);
 /* Forgets the records before a position. */
 void spool_release(struct spool *s, uint64_t position);
-void spool_sync(struct spool *s);
+/* After an error, the records since the previous call may not survive a power cut. */
+int spool_sync(struct spool *s);
 /* Sets is_doubtful, also for the next process. */
 void spool_doubt(struct spool *s, bool is_doubtful);
 

@@ -2,7 +2,7 @@
  * spool.c - see spool.h. Nothing is repaired at a start: new records follow a torn one, and the
  * reader finds them by their heads, which are valid only at their own positions.
  */
-#include "collect/spool/spool.h"
+#include "base/spool/spool.h"
 
 #include <assert.h>
 #include <dirent.h>
@@ -38,6 +38,8 @@ struct segment {
     int fd;
     char name[NAME_DIGITS + sizeof NAME_ENDING]; /* "": it is in memory */
 };
+
+static const char *const released_name[] = { "released", "released.2" };
 
 static uint32_t head_crc(uint64_t position, uint32_t bytes)
 {
@@ -128,10 +130,15 @@ static int released_load(struct spool *s, int fd)
     struct spool_mark mark;
     struct seal seal;
     struct head h;
+    int rc;
 
     if (all == NULL)
         return -ENOMEM;
-    (void)file_read(fd, all, bytes, 0);
+    rc = file_read(fd, all, bytes, 0);
+    if (rc < 0 && s->is_strict) {
+        free(all);
+        return rc;
+    }
     memcpy(&mark, all, sizeof mark);
     memcpy(&h, all + sizeof mark, sizeof h);
     if (mark.position == ~mark.complement && h.crc == head_crc(0, h.bytes) && h.bytes <= bytes &&
@@ -153,15 +160,14 @@ static int released_load(struct spool *s, int fd)
 
 static int released_open(struct spool *s)
 {
-    static const char *const name[] = { "released", "released.2" };
     bool is_used = segments(s) > 0;
     int rc = 0;
 
     s->mark.position = is_used ? segment_at(s, 0)->start : 0;
     for (size_t i = 0; i < 2 && rc == 0; i++) {
-        is_used |= file_exists(s->dir, name[i]);
+        is_used |= file_exists(s->dir, released_name[i]);
         s->released_fd[i] =
-            openat(s->dir, name[i], O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
+            openat(s->dir, released_name[i], O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
         rc = s->released_fd[i] < 0 ? -errno : released_load(s, s->released_fd[i]);
     }
     if (rc < 0)
@@ -179,12 +185,14 @@ static int released_open(struct spool *s)
     return rc;
 }
 
-int spool_open(struct spool *s, const char *path, uint64_t bytes_max)
+static int open_as(struct spool *s, const char *path, uint64_t bytes_max, bool is_strict)
 {
     struct dirent **entry;
     int n, rc = 0;
 
-    *s = (struct spool){ .dir = -1, .released_fd = { -1, -1 }, .bytes_max = bytes_max };
+    *s = (struct spool){
+        .dir = -1, .released_fd = { -1, -1 }, .bytes_max = bytes_max, .is_strict = is_strict
+    };
     if (path == NULL)
         return 0;
     if ((s->dir = folder_open(path)) < 0 || flock(s->dir, LOCK_EX | LOCK_NB) < 0 ||
@@ -196,6 +204,38 @@ int spool_open(struct spool *s, const char *path, uint64_t bytes_max)
     }
     free(entry);
     return rc < 0 ? rc : released_open(s);
+}
+
+int spool_open(struct spool *s, const char *path, uint64_t bytes_max)
+{
+    return open_as(s, path, bytes_max, false);
+}
+
+int spool_open_strict(struct spool *s, const char *path, uint64_t segment_bytes)
+{
+    const int rc = open_as(s, path, segment_bytes * SEGMENTS, true);
+
+    assert(path != NULL);
+    /* The last process may have been killed before these syncs. */
+    return rc ?: file_sync_path(s->dir, "..") ?: spool_sync(s);
+}
+
+/* The segments go first, and durably. The next spool in this folder begins at position 0, and must
+ * not find them. */
+int spool_remove(struct spool *s, const char *path)
+{
+    int rc = 0;
+
+    assert(s->is_strict);
+    spool_release(s, s->end); /* or a crash would leave a hole that looks like damage */
+    for (size_t i = 0; i < segments(s) && rc == 0; i++)
+        rc = file_remove(s->dir, segment_at(s, i)->name);
+    rc = rc ?: file_sync_dir(s->dir);
+    for (size_t i = 0; i < 2 && rc == 0; i++)
+        rc = file_remove(s->dir, released_name[i]);
+    if (rc == 0)
+        (void)rmdir(path);
+    return rc;
 }
 
 void spool_close(struct spool *s)
@@ -247,6 +287,9 @@ static int record_write(struct spool *s, bool to_disk)
         (to_disk || was_in_memory)) {
         rc = file_write(last->fd, s->record.at, s->record.bytes, last->end - last->start);
         last->end = rc == 0 ? g.end : last->end;
+        if (rc < 0 &&
+            s->is_strict) /* a part of the record would look like damage after a restart */
+            (void)file_truncate(last->fd, last->end - last->start);
         return rc;
     }
     if ((!to_disk && spool_memory_bytes(s) >= SPOOL_MEMORY_BYTES_MAX) ||
@@ -276,13 +319,13 @@ int spool_append(struct spool *s, const void *data, size_t bytes, bool may_excee
     if (s->record.failed || (used > 0 && used + s->record.bytes > s->bytes_max && !may_exceed))
         return -ENOSPC;
     pthread_mutex_lock(&s->lock);
-    if (s->dir >= 0 && !s->is_unsaved && (rc = record_write(s, true)) < 0)
+    if (s->dir >= 0 && (s->is_strict || !s->is_unsaved) && (rc = record_write(s, true)) < 0)
         s->disk_error = rc;
-    if (rc < 0)
+    if (rc < 0 && !s->is_strict)
         rc = record_write(s, false);
     s->end += rc == 0 ? s->record.bytes : 0;
     pthread_mutex_unlock(&s->lock);
-    return rc < 0 ? -ENOSPC : 0;
+    return rc < 0 && !s->is_strict ? -ENOSPC : rc;
 }
 
 static bool head_fits(const struct head *h, const struct segment *g, uint64_t at)
@@ -291,8 +334,10 @@ static bool head_fits(const struct head *h, const struct segment *g, uint64_t at
            at + sizeof *h + h->bytes <= g->end && h->crc == head_crc(at, h->bytes);
 }
 
-static uint64_t head_search(const struct segment *g, uint64_t at)
+/* Moves *position to the next valid head, or to the segment's end. Returns as spool_read(). */
+static int damage_skip(const struct spool *s, const struct segment *g, uint64_t *position)
 {
+    uint64_t at = MAX(*position + 1, g->start);
     uint8_t part[4096];
     struct head h;
     ssize_t n;
@@ -300,33 +345,37 @@ static uint64_t head_search(const struct segment *g, uint64_t at)
     while ((n = pread(g->fd, part, sizeof part, (off_t)(at - g->start))) >= (ssize_t)sizeof h) {
         for (size_t i = 0; i + sizeof h <= (size_t)n; i++, at++) {
             memcpy(&h, part + i, sizeof h);
-            if (head_fits(&h, g, at))
-                return at;
+            if (head_fits(&h, g, at)) {
+                *position = at;
+                return -EILSEQ;
+            }
         }
     }
-    return g->end;
+    if (n < 0 && s->is_strict)
+        return -errno;
+    *position = g->end;
+    return -EILSEQ;
 }
 
 int spool_read(struct spool *s, uint64_t *at, struct buffer *to)
 {
     const struct segment g = segment_find(s, *at);
     struct head h;
+    int rc = *at >= g.start ? file_read(g.fd, &h, sizeof h, *at - g.start) : -EILSEQ;
 
-    if (*at >= g.start && file_read(g.fd, &h, sizeof h, *at - g.start) == 0 &&
-        head_fits(&h, &g, *at)) {
+    if (rc == 0 && head_fits(&h, &g, *at)) {
         void *data = buffer_room(to, h.bytes);
 
         if (data == NULL)
             return -ENOMEM;
-        if (file_read(g.fd, data, h.bytes, *at - g.start + sizeof h) == 0 &&
-            crc32c(0, data, h.bytes) == h.data_crc) {
+        rc = file_read(g.fd, data, h.bytes, *at - g.start + sizeof h);
+        if (rc == 0 && crc32c(0, data, h.bytes) == h.data_crc) {
             to->bytes += h.bytes;
             *at += sizeof h + h.bytes;
             return 0;
         }
     }
-    *at = head_search(&g, MAX(*at + 1, g.start));
-    return -EILSEQ;
+    return rc < 0 && rc != -EILSEQ && s->is_strict ? rc : damage_skip(s, &g, at);
 }
 
 /* Once the mark has a log, only a release changes it: the next process has to see a change that the
@@ -392,19 +441,22 @@ void spool_release(struct spool *s, uint64_t position)
         spool_save(s);
 }
 
-void spool_sync(struct spool *s)
+int spool_sync(struct spool *s)
 {
     const uint64_t end = s->end;
+    int rc = 0;
 
     if (s->is_unsaved)
         spool_save(s);
     for (s->synced = MAX(s->synced, s->released); s->synced < end && s->dir >= 0;) {
         const struct segment g = segment_find(s, s->synced);
+        const int e = file_sync(g.fd) ?: file_sync_dir(s->dir);
 
-        if (fdatasync(g.fd) < 0 || fsync(s->dir) < 0)
-            s->disk_error = -errno;
+        if (e < 0)
+            s->disk_error = rc = e;
         s->synced = g.end;
     }
+    return rc;
 }
 
 void spool_doubt(struct spool *s, bool is_doubtful)
