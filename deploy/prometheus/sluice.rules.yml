@@ -270,6 +270,25 @@ groups:
         annotations:
           summary: "Not all streams are tracked, so losses may go unnoticed"
           action: "docs/send/gaps.md#streams"
+      - alert: SluiceSpillWaits
+        expr: sluice_spill_age_seconds > 300
+        labels: { severity: warning }
+        annotations:
+          summary: "Datagrams have waited on the disk of {{ $labels.instance }} for {{ $value | humanizeDuration }}"
+          action: "docs/runbook.md#datagrams-are-spilled"
+      - alert: SluiceSpillFillsUp
+        expr: sluice_spill_time_to_full_seconds < 900
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The spill of {{ $labels.instance }} is full in {{ $value | humanizeDuration }}"
+          action: "docs/runbook.md#datagrams-are-spilled"
+      - alert: SluiceSpillLostEvents
+        expr: sluice_spill_damaged_bytes_total > 0 or increase(sluice_spill_events_replayed_total{result="refused"}[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Spilled events of {{ $labels.instance }} were damaged or refused"
+          action: "docs/runbook.md#datagrams-are-spilled"
       - alert: SluiceEventsSetAside
         expr: sluice_events_set_aside > 0
         for: 5m

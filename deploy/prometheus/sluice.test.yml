@@ -249,6 +249,23 @@ tests:
           - { labels: '{alertname="SluiceGap"}', value: 1 }
       - { expr: count(ALERTS), eval_time: 12m, exp_samples: [] }
 
+  - name: a long outage with a damaged spill at a, and only an election at b
+    interval: 1m
+    input_series:
+      - { series: 'sluice_spill_age_seconds{job="sluice", instance="a"}', values: "0+60x8" }
+      - { series: 'sluice_spill_time_to_full_seconds{job="sluice", instance="a"}', values: "1200-60x8" }
+      - { series: 'sluice_spill_damaged_bytes_total{job="sluice", instance="a"}', values: "512x8" }
+      - { series: 'sluice_spill_age_seconds{job="sluice", instance="b"}', values: "0x7 2" }
+      - { series: 'sluice_spill_time_to_full_seconds{job="sluice", instance="b"}', values: "9999x7 100" }
+      - { series: 'sluice_spill_damaged_bytes_total{job="sluice", instance="b"}', values: "0x8" }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - { labels: '{alertname="SluiceSpillWaits", instance="a"}', value: 1 }
+          - { labels: '{alertname="SluiceSpillFillsUp", instance="a"}', value: 1 }
+          - { labels: '{alertname="SluiceSpillLostEvents", instance="a"}', value: 1 }
+
   - name: feeds and collectors that stop, streams that are not tracked, and events that are set aside
     interval: 1m
     input_series:

@@ -19,7 +19,8 @@ static const char about[] =
     "Accounts for every datagram and event that the node has seen since its ledger began:\n"
     "  datagrams  seen = dropped, by reason + delivered\n"
     "  events     decoded = invalid + refused + duplicate + conflict + in flight + committed\n"
-    "             + unaccounted (in flight when an earlier run was killed)\n"
+    "             + unaccounted (in flight when an earlier run was killed, or missing\n"
+    "             from the spill's replay). Events that wait in the spill are in flight\n"
     "  xdp        with XDP: arrived = dropped, by reason + redirected + passed;\n"
     "             redirected = taken + ring full + waiting\n"
     "  log        events in the log that this node accepted in this run = committed. The two may\n"
@@ -52,7 +53,8 @@ static bool ledger_balances(const sluice_v1_LedgerResponse *l)
 static json_t *type_json(const sluice_v1_LedgerType *t)
 {
     return JSON_MAKE(FIELDS(t, type, name, decoded, invalid, refused, duplicate, conflict,
-                            in_flight, committed, unaccounted, balances));
+                            in_flight, committed, unaccounted, balances),
+                     FIELDS(t, spilled));
 }
 
 static json_t *xdp_json(const sluice_v1_XdpLedger *x)
@@ -174,6 +176,9 @@ static void print_events(struct columns *t, const sluice_v1_LedgerResponse *l, b
         type_row(t, &l->types[i], l->types[i].name[0] ? l->types[i].name : "unknown");
     type_row(t, &l->total, "total");
     columns_print(t, stdout, 2);
+    if (l->total.spilled > 0)
+        printf("  %llu of these were spilled to disk, where about %llu still wait\n",
+               (unsigned long long)l->total.spilled, (unsigned long long)l->spill.events);
 }
 
 static void print_counts(struct columns *t, const char *title, const sluice_v1_LedgerDrop *list,

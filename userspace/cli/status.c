@@ -17,6 +17,7 @@
 #include "cli/print/columns.h"
 #include "cli/print/feed_lines.h"
 #include "cli/print/problem_lines.h"
+#include "serve/cluster/datagrams.h"
 #include "store/gaps/gaps_json.h"
 #include "store/gaps/streams.h"
 
@@ -421,6 +422,8 @@ static int show(const struct cli_options *o, bool check, const sluice_v1_StatusR
 
         if (known)
             json_object_set_new(all, "problems", problems_json(&c->problems));
+        if (known && c->self.needs.has_spill)
+            json_object_set_new(all, "spill", datagrams_spill_json(&c->self.needs.spill));
         rc = cli_print_json(all, rc);
     } else {
         print_text(s, list);

@@ -35,10 +35,9 @@ void keeper_open_ledger(struct pipeline *p)
 
 static int save_ledger(struct pipeline *p, bool closed)
 {
-    struct ledger l;
+    struct ledger run, l;
 
-    pipeline_ledger(p, &l, NULL);
-    ledger_add(&l, &p->ledger_before);
+    pipeline_ledger_all(p, &run, &l);
     return ledger_file_save(&p->ledger_file, &l, p->ledger_since_ns, closed);
 }
 

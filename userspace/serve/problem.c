@@ -124,7 +124,7 @@ static const bool is_healthy_with[PROBLEM_KINDS] = {
     [PROBLEM_STREAM_FAILING] = true,    [PROBLEM_DISK_SLOW] = true,
     [PROBLEM_LINK_SLOW] = true,         [PROBLEM_MEMORY_SHORT] = true,
     [PROBLEM_LATEST_UNSAVED] = true,    [PROBLEM_CAP_NEAR] = true,
-    [PROBLEM_DATAGRAMS_SPILLED] = true, [PROBLEM_SPILL_DAMAGED] = true,
+    [PROBLEM_SPILL_DAMAGED] = true,
 };
 
 /* A later release may list a code that this one does not know. */

@@ -260,7 +260,7 @@ static const struct flag flags[] = {
     { "dry-run", NULL, FLAG_BOOL(dry_run), "show what might be lost, and change nothing" },
     { "force", NULL, FLAG_BOOL(force),
       "proceed even if the old node has orphaned events that\n"
-      "`sluice cluster reconcile` has not resubmitted" },
+      "`sluice cluster reconcile` has not resubmitted, or a spill" },
     { "back", NULL, FLAG_BOOL(back), "show the steps of a rollback to the earlier release" },
     { "yes", NULL, FLAG_BOOL(yes), "do not ask for confirmation; required without a terminal" },
     { .name = NULL },

@@ -70,8 +70,7 @@ bool pipeline_answer_blocked(struct pipeline *p, sluice_v1_ClusterStatusResponse
                     "%s; it cannot ask other members for their status", c.unready);
     /* An operator who is about to kill the node must see what that would lose. */
     self->has_needs = true;
-    self->needs.queued_events = cluster_common(p->link)->queued.events;
-    self->needs.queue_dropped = cluster_common(p->link)->queued.dropped;
+    pipeline_waiting_datagrams(p, &self->needs);
     cluster_judge_restart(self, &(struct problem_sink){ &ret->problems });
     return true;
 }

@@ -79,6 +79,7 @@ void pipeline_type_name(const struct settings *s, unsigned type, char *ret, size
         snprintf(ret, bytes, "type %u", type);
 }
 
+/* Events that wait in the spill are shown as in flight, because programs add up these terms. */
 static void ledger_types(struct pipeline *p, const struct ledger *l, const struct ledger_sums *sums,
                          sluice_v1_LedgerResponse *r)
 {
@@ -96,7 +97,8 @@ static void ledger_types(struct pipeline *p, const struct ledger *l, const struc
             .refused = l->refused[t],
             .duplicate = l->duplicate[t],
             .conflict = l->conflict[t],
-            .in_flight = l->in_flight[t],
+            .in_flight = l->in_flight[t] + l->spilled[t] - l->spill_settled[t],
+            .spilled = l->spilled[t],
             .committed = l->committed[t],
             .unaccounted = l->unaccounted[t],
             .balances = sums->type_balances[t],
@@ -113,7 +115,8 @@ static void ledger_types(struct pipeline *p, const struct ledger *l, const struc
         .refused = sums->refused,
         .duplicate = sums->duplicate,
         .conflict = sums->conflict,
-        .in_flight = sums->in_flight,
+        .in_flight = sums->in_flight + sums->spilled - sums->spill_settled,
+        .spilled = sums->spilled,
         .committed = sums->committed,
         .unaccounted = sums->unaccounted,
         .balances = sums->events_balance,
@@ -125,13 +128,15 @@ void pipeline_answer_ledger(void *arg, sluice_v1_LedgerResponse *r)
     struct pipeline *p = arg;
     struct cluster_status before, after;
     struct ledger run, all;
+    sluice_v1_Needs waiting = { 0 };
     struct ledger_sums run_sums, sums;
 
     cluster_status(p->cluster, &before);
-    pipeline_ledger(p, &run, NULL);
+    pipeline_ledger_all(p, &run, &all);
     cluster_status(p->cluster, &after);
-    all = run;
-    ledger_add(&all, &p->ledger_before);
+    pipeline_waiting_datagrams(p, &waiting);
+    r->has_spill = waiting.has_spill;
+    r->spill = waiting.spill;
     ledger_check(&run, &run_sums);
     ledger_check(&all, &sums);
     r->datagrams_seen = all.datagrams_seen;

@@ -4,18 +4,20 @@
  * Thread:  any; the callers take turns.
  */
 #include <string.h>
+#include <sys/param.h>
 
 #include "daemon/state/pipeline_internal.h"
+#include "ingest/spill/spill.h"
 #include "proto/wire.pb.h"
 
-void pipeline_ledger(struct pipeline *p, struct ledger *ret_run,
-                     struct xdp_counters ret_ports[XDP_INTERFACES_MAX])
+/* The caller holds snapshot_lock. */
+static void add_up_run(struct pipeline *p, struct ledger *ret_run,
+                       struct xdp_counters ret_ports[XDP_INTERFACES_MAX])
 {
     struct xdp_counters here[XDP_INTERFACES_MAX], *xdp = ret_ports ? ret_ports : here;
     struct worker_snapshot s;
 
     memset(ret_run, 0, sizeof *ret_run);
-    pthread_mutex_lock(&p->snapshot_lock);
     prefilter_count(p->prefilter, xdp);
     for (unsigned i = 0; i < prefilter_ports(p->prefilter); i++)
         prefilter_ledger(&xdp[i], ret_run);
@@ -23,6 +25,51 @@ void pipeline_ledger(struct pipeline *p, struct ledger *ret_run,
         worker_snapshot(p->worker[i], &s);
         ledger_add(ret_run, &s.ledger);
     }
+}
+
+void pipeline_ledger(struct pipeline *p, struct ledger *ret_run,
+                     struct xdp_counters ret_ports[XDP_INTERFACES_MAX])
+{
+    pthread_mutex_lock(&p->snapshot_lock);
+    add_up_run(p, ret_run, ret_ports);
+    pthread_mutex_unlock(&p->snapshot_lock);
+}
+
+/* Counts spilled events as committed while the replay stores them. Once the spill is empty, the
+ * rest are duplicates, or else unaccounted: damaged, refused, moved away, or replayed just before a
+ * crash. `run` was read before the spill's status, so an empty spill has none of its events. */
+static void settle_spill(struct pipeline *p, const struct ledger *run)
+{
+    struct ledger *l = &p->ledger_before;
+    struct ledger_sums sums;
+    struct spill_status s;
+    uint64_t uncounted;
+
+    if (p->spill == NULL)
+        return;
+    spill_status(p->spill, &s);
+    p->settled_commits +=
+        ledger_settle_spill(l, run, l->committed, s.committed - p->settled_commits);
+    if (!s.is_known || s.bytes > 0)
+        return;
+    p->settled_duplicates +=
+        ledger_settle_spill(l, run, l->duplicate, s.duplicates - p->settled_duplicates);
+    ledger_settle_spill(l, run, l->unaccounted, UINT64_MAX);
+    /* Surplus results, as of a spill from another node, must not settle the next outage's events.
+     * Only the results for written events that a worker has yet to count are kept. */
+    ledger_check(run, &sums);
+    uncounted = MIN(s.written - MIN(sums.spilled, s.written), sums.in_flight);
+    p->settled_commits = s.committed - MIN(s.committed - p->settled_commits, uncounted);
+    p->settled_duplicates = s.duplicates - MIN(s.duplicates - p->settled_duplicates, uncounted);
+}
+
+void pipeline_ledger_all(struct pipeline *p, struct ledger *ret_run, struct ledger *ret_all)
+{
+    pthread_mutex_lock(&p->snapshot_lock);
+    add_up_run(p, ret_run, NULL);
+    settle_spill(p, ret_run);
+    *ret_all = *ret_run;
+    ledger_add(ret_all, &p->ledger_before);
     pthread_mutex_unlock(&p->snapshot_lock);
 }
 

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/date.h"
+#include "serve/cluster/datagrams.h"
 #include "serve/cluster/state.h"
 
 #define CERTIFICATE_DAYS_NOTE 30
@@ -121,24 +122,9 @@ void cluster_judge_clone(const sluice_v1_ClusterStatusResponse *s, uint32_t node
     }
 }
 
-static void judge_datagram_queue(const sluice_v1_NodeStatus *n, const struct problem_sink *to)
-{
-    if (n->needs.queued_events == 0)
-        return;
-    problem_of_node(to, PROBLEM_DATAGRAMS_QUEUED, n->node,
-                    "node %" PRIu32 " has %" PRIu64 " events from datagrams only in its memory, "
-                    "until the cluster can store them: stopping the node may lose them",
-                    n->node, n->needs.queued_events);
-    if (n->needs.queue_dropped > 0)
-        problem_of_node(to, PROBLEM_DATAGRAM_QUEUE_FULL, n->node,
-                        "node %" PRIu32 " has dropped %" PRIu64 " events, because its queue for "
-                        "datagrams is full (ingest.udp.queue_bytes_max)",
-                        n->node, n->needs.queue_dropped);
-}
-
 void cluster_judge_restart(const sluice_v1_NodeStatus *n, const struct problem_sink *to)
 {
-    judge_datagram_queue(n, to);
+    datagrams_judge(n, to);
     if (n->needs.cannot_start)
         problem_of_node(to, PROBLEM_CANNOT_START, n->node,
                         "node %" PRIu32 " would not start with its present configuration, tokens, "

@@ -18,6 +18,7 @@
 #include "net/fault.h"
 #include "serve/health/metrics_edge.h"
 #include "serve/health/metrics_memory.h"
+#include "serve/health/metrics_spill.h"
 #include "serve/health/metrics_writer.h"
 #include "serve/problem.h"
 #include "store/gaps/streams.h"
@@ -430,8 +431,12 @@ static void put_events(struct writer *w, const sluice_v1_LedgerResponse *l)
     put_term(w, l, COUNTER, "events_committed", "Events that were added to the log.",
              TERM(committed));
     put_term(w, l, COUNTER, "events_unaccounted",
-             "Events that were in flight when an earlier run was killed.", TERM(unaccounted));
+             "Events that were in flight when an earlier run was killed, or that the spill lost.",
+             TERM(unaccounted));
     put_term(w, l, GAUGE, "events_in_flight", "Events that are not answered yet.", TERM(in_flight));
+    put_term(w, l, COUNTER, "events_spilled",
+             "Events that were written to the spill. They are in flight until their replay.",
+             TERM(spilled));
 #undef TERM
     family(w, COUNTER, "events_rejected", "Invalid and refused events, by reason.");
     for (unsigned i = 1; i < LEDGER_REASONS; i++) {
@@ -757,6 +762,7 @@ void metrics_write(FILE *out, const struct metrics_of *m, bool open_metrics)
     put_answers(&w, m->http_answers);
     put_datagrams(&w, &m->ledger);
     put_events(&w, &m->ledger);
+    metrics_put_spill(&w, &m->ledger.spill);
     put_streams(&w, &m->ledger);
     put_tokens(&w, &m->ledger);
     put_balance(&w, &m->ledger);

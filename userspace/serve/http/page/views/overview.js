@@ -23,7 +23,7 @@ const ENDS = [
   ['muted', 'duplicates', ['events_duplicate_total']],
   ['bad', 'refused', ['events_invalid_total', 'events_refused_total', 'events_conflict_total']],
   ['warn', 'under way', ['events_in_flight']],
-  ['blue', 'under way at a crash', ['events_unaccounted_total']]
+  ['blue', 'unaccounted', ['events_unaccounted_total']]
 ]
 
 /** The latency below which this part of the recent events was. @param {Metrics} now @param {number} part */
@@ -38,12 +38,17 @@ function latency(now, part) {
 /** @param {Metrics} now */
 function figures(now) {
   const fullIn = now.sum('disk_time_to_full_seconds'), hasRules = now.sum('rules_enabled') > 0
+  const hasSpill = now.sum('spill_bytes') > 0, spillFullIn = now.sum('spill_time_to_full_seconds')
   /** @param {string} name @param {string} view */
   const trouble = (name, view) => link(now.sum(name) > 0 ? bad(short(now.sum(name))) : '0', view)
   return tiles([
     ['Into the log', rate(perSecond('log_events'))],
     ['Refused', rate(perSecond('events_refused_total', 'events_invalid_total'))],
     ['Events committed', short(now.sum('log_events'))],
+    hasSpill && ['Spilled events', bad(`${short(now.sum('spill_events'))} (${bytes(now.sum('spill_bytes'))})`)],
+    hasSpill && ['Age of the spill', seconds(now.sum('spill_age_seconds'))],
+    hasSpill && ['Replay needs', seconds(now.sum('spill_replay_seconds'))],
+    hasSpill && Number.isFinite(spillFullIn) && ['Spill is full in', seconds(spillFullIn)],
     ['Latency, median', latency(now, 0.5)],
     ['Latency, 99 %', latency(now, 0.99)],
     ['Stored', link(bytes(now.sum('tier_bytes')), 'archive')],
