@@ -163,10 +163,8 @@ static void tell_needs(const struct cluster *c, sluice_v1_NodeStatus *ret)
 {
     ret->has_needs = true;
     ret->needs = c->needs;
-    if (c->config.links > 0) {
-        ret->needs.queued_events = cluster_common(c->config.link)->queued.events;
-        ret->needs.queue_dropped = cluster_common(c->config.link)->queued.dropped;
-    }
+    if (c->config.datagrams != NULL)
+        c->config.datagrams(c->config.datagrams_arg, &ret->needs);
 }
 
 void node_tell_status(struct cluster *c, sluice_v1_NodeStatus *ret)

@@ -303,6 +303,8 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
         .grants = removals_answer,
         .access = removals_tell,
         .access_arg = p->auth,
+        .datagrams = pipeline_waiting_datagrams,
+        .datagrams_arg = p,
         .homes = pipeline_home_is_shared(f) ? &p->homes : NULL,
         .leases = &p->leases,
     };

@@ -18,6 +18,7 @@
 #include "cli/cluster/cluster.h"
 #include "cli/common/confirm.h"
 #include "cluster/copy/copy.h"
+#include "serve/cluster/datagrams.h"
 
 #define LOOK_MS        1000 /* between two questions what the change waits for */
 #define LOOK_ANSWER_MS 500u
@@ -243,6 +244,28 @@ static int describe_orphans(const struct cluster_options *o, uint32_t node, char
     return rc;
 }
 
+/* Appends a warning to `what` if the node has spilled events, or cannot be asked. */
+static int describe_spill(const struct cluster_options *o, uint32_t node, char *what, size_t bytes)
+{
+    const struct admin_request r = { .which = ADMIN_CLUSTER_STATUS };
+    sluice_v1_ClusterStatusResponse *s = cli_alloc(sizeof *s);
+    const int rc = cli_call(&o->common, &r, ADMIN_BODY_CLUSTER_STATUS,
+                            sluice_v1_ClusterStatusResponse_fields, s);
+    char warning[DATAGRAMS_TEXT_BYTES] = "";
+    const size_t at = strlen(what);
+
+    for (pb_size_t i = 0; rc == CLI_OK && i < s->members_count; i++) {
+        const sluice_v1_ClusterMember *m = &s->members[i];
+
+        if (m->member.node == node)
+            datagrams_left_behind(warning, node, m->has_status ? &m->status.needs.spill : NULL);
+    }
+    if (warning[0] != '\0')
+        snprintf(what + at, bytes - at, " Warning: %s.", warning);
+    free(s);
+    return rc;
+}
+
 /* Carries out r, which takes that node out, if the operator agrees. Without --force and --dead, the
  * daemon refuses it if that would lose an event. */
 static int take_out(const struct cluster_options *o, const struct admin_request *r, uint32_t node,
@@ -253,7 +276,8 @@ static int take_out(const struct cluster_options *o, const struct admin_request 
     int rc = CLI_OK;
 
     if (o->dry_run || (!o->yes && (o->force || o->dead)))
-        rc = describe_orphans(o, node, what + at, sizeof what - (size_t)at);
+        rc = describe_orphans(o, node, what + at, sizeof what - (size_t)at)
+                 ?: describe_spill(o, node, what, sizeof what);
     if (rc == CLI_OK && o->dry_run && o->common.json)
         return cli_print_json(json_pack("{s:s, s:b}", "result", what, "dryRun", true), CLI_OK);
     if (rc == CLI_OK && o->dry_run) {
@@ -266,7 +290,8 @@ static int take_out(const struct cluster_options *o, const struct admin_request 
     if (rc == CLI_OK)
         cli_error(
             CLI_OK,
-            "stop node %u if it runs: it still serves its events, and learns of no removed tokens",
+            "stop node %u if it runs: it still serves its events, and learns of no removed tokens. "
+            "If its data directory then contains spill/, see docs/runbook.md#move-a-spill",
             node);
     return rc;
 }

@@ -21,6 +21,7 @@
 #include "daemon/answer/operate_blocked.h"
 #include "daemon/answer/operate_reconcile.h"
 #include "daemon/state/operate.h"
+#include "serve/cluster/datagrams.h"
 #include "audit/trail/trail.h"
 
 #define STATUS_NS       (2 * NS_PER_S)  /* unless the request has another value */
@@ -300,20 +301,29 @@ static bool comes_back(struct pipeline *p, uint16_t node, sluice_v1_NodeReply *r
            (reply->status.epoch < c.epoch || strcmp(reply->status.role, "fenced") == 0);
 }
 
+/* Returns the member that the change takes out, or 0. */
+static uint16_t leaving_member(struct pipeline *p, const sluice_v1_MembershipRequest *m)
+{
+    const bool replaced = m->kind == sluice_v1_MembershipRequest_Kind_REPLACE;
+    const uint32_t node = replaced ? m->old : m->node;
+
+    if (!replaced && m->kind != sluice_v1_MembershipRequest_Kind_REMOVE)
+        return 0;
+    return node <= UINT16_MAX && is_member(p, node) ? (uint16_t)node : 0;
+}
+
 /* May the node be taken out? Its events that are set aside would go with it. If it does not answer,
  * the operator has to wait for it, or to declare it dead. */
 static int check_reconciled(struct pipeline *p, const sluice_v1_MembershipRequest *m,
                             char error[ADMIN_ERROR_BYTES])
 {
     const sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_orphans_tag };
-    const bool replaced = m->kind == sluice_v1_MembershipRequest_Kind_REPLACE;
-    const uint32_t node = replaced ? m->old : m->node;
+    const uint32_t node = leaving_member(p, m);
     sluice_v1_NodeReply *reply;
     uint64_t events = 0;
     bool comes;
 
-    if (m->force || m->dead || node == 0 || node > UINT16_MAX ||
-        (!replaced && m->kind != sluice_v1_MembershipRequest_Kind_REMOVE) || !is_member(p, node))
+    if (m->force || m->dead || node == 0)
         return 0;
     reply = calloc(1, sizeof *reply);
     if (reply == NULL)
@@ -340,6 +350,25 @@ static int check_reconciled(struct pipeline *p, const sluice_v1_MembershipReques
                   node, events);
 }
 
+/* Refuses to take out a node that has spilled events. With --force, or if the node does not
+ * respond, the change proceeds, and its result gets the warning. */
+static int check_spill(struct pipeline *p, const sluice_v1_MembershipRequest *m,
+                       sluice_v1_NodeReply *reply, char warning[DATAGRAMS_TEXT_BYTES],
+                       char error[ADMIN_ERROR_BYTES])
+{
+    const sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_status_tag };
+    const uint16_t node = leaving_member(p, m);
+    bool responds;
+
+    if (node == 0)
+        return 0;
+    responds = !m->dead && cluster_ask_node(p->cluster, node, &request, STATUS_NS, reply) == 0;
+    datagrams_left_behind(warning, node, responds ? &reply->status.needs.spill : NULL);
+    if (responds && !m->force && warning[0] != '\0')
+        return refuse(error, -EPERM, "%s: wait for the replay, or add --force", warning);
+    return 0;
+}
+
 /* Is a switchover in the other direction under way? Then this one replaces it. */
 static bool is_other_way(const sluice_v1_MembershipRequest *m, const char *under_way)
 {
@@ -361,6 +390,7 @@ int pipeline_cluster_change(struct pipeline *p, const sluice_v1_MembershipReques
     sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_membership_tag };
     sluice_v1_MembershipRequest *m = &request.body.membership;
     const uint64_t epoch = cluster_epoch(p->cluster, ASK_NS_MAX);
+    char warning[DATAGRAMS_TEXT_BYTES] = "";
     struct cluster_status now;
     sluice_v1_NodeReply *reply;
     int e;
@@ -377,6 +407,11 @@ int pipeline_cluster_change(struct pipeline *p, const sluice_v1_MembershipReques
     reply = calloc(1, sizeof *reply);
     if (reply == NULL)
         return refuse(error, -ENOMEM, "no memory");
+    e = check_spill(p, asked, reply, warning, error);
+    if (e < 0) {
+        free(reply);
+        return e;
+    }
     *m = *asked;
     pipeline_actor(p, asker, m->actor, sizeof m->actor);
     for (;;) {
@@ -391,6 +426,8 @@ int pipeline_cluster_change(struct pipeline *p, const sluice_v1_MembershipReques
         refuse(error, e, "another change is under way: %s", reply->sentence);
     else if (e < 0)
         refuse(error, e, "%s", reply->sentence[0] != '\0' ? reply->sentence : strerror(-e));
+    else if (warning[0] != '\0')
+        snprintf(ret->sentence, sizeof ret->sentence, "%.280s; %s", reply->sentence, warning);
     else
         snprintf(ret->sentence, sizeof ret->sentence, "%s", reply->sentence);
     free(reply);
