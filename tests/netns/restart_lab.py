@@ -37,8 +37,9 @@ class Feed(threading.Thread):
         with contextlib.ExitStack() as stack:
             sockets = [stack.enter_context(self.pair.client.socket(socket.AF_INET, socket.SOCK_DGRAM))
                        for _ in range(SENDERS)]
-            event, begun = trade("feed", b""), time.monotonic()
+            begun = time.monotonic()
             while not self.stops.wait(0.001):
+                event = trade("feed", b"")  # with the current time
                 for _ in range(int((time.monotonic() - begun) * self.per_second) - self.sent):
                     sockets[self.sent % SENDERS].sendto(event, (self.pair.s4, PORT))
                     self.sent += 1

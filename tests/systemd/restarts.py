@@ -51,6 +51,10 @@ def start_without_data(**ingest: Any) -> None:
     systemctl("start")
 
 
+def status() -> Any:
+    return json.loads(inside("sluice", "status", "--json", check=False))
+
+
 def ledger() -> Any:
     return json.loads(inside("sluice", "ledger", "--json"))
 
@@ -67,8 +71,9 @@ def ledger_after(feed: Feed) -> Any:
 
 
 def expect_all_stored(feed: Feed) -> None:
-    expect_equal(drops(ledger_after(feed)), {}, "dropped datagrams")
-    expect_equal(int(inside("sluice", "query", "--source", "feed", "--count")), feed.sent, "events in the log")
+    account = ledger_after(feed)
+    expect_equal(committed(account), feed.sent, f"committed events in {account}")
+    expect_equal(status()["events"], feed.sent, "events in the log")
 
 
 def expect_nothing_kept() -> None:
@@ -103,7 +108,7 @@ def restarts_lose_nothing(interfaces: list[str]) -> None:
         for i in range(RESTARTS):
             configure("epoll" if i % 2 else "auto", xdp=xdp)
             seconds.append(restart(feed))
-            engines.add(json.loads(inside("sluice", "status", "--json", check=False))["ioEngine"])
+            engines.add(status()["ioEngine"])
     print(f"{'XDP' if interfaces else 'sockets'}, {' and '.join(sorted(engines))}: {feed.sent} datagrams during "
           f"{RESTARTS} restarts of {min(seconds):.1f} to {max(seconds):.1f} s")
     expect_all_stored(feed)
