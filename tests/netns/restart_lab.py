@@ -1,4 +1,4 @@
-"""restart_lab.py - a steady feed and the identity of XDP links, for the tests of restarts here and in tests/systemd/."""
+"""restart_lab.py - a steady feed and the ids of XDP links, for the tests of restarts here and in tests/systemd/."""
 import contextlib
 import os
 import re

@@ -41,7 +41,8 @@ def systemctl(*words: str, check: bool = True) -> str:
 def configure(engine: str = "auto", **ingest: Any) -> None:
     (MACHINE / "etc/sluice/sluiced.yaml").write_text(json.dumps({
         "data": {"dir": "/var/lib/sluice"}, "io_engine": engine,
-        "ingest": {"address": [pair.s4], "insecure": True, "workers": 2, "udp": {"allow": [pair.c4 + "/32"]}, **ingest}}))
+        "ingest": {"address": [pair.s4], "insecure": True, "workers": 2, "udp": {"allow": [pair.c4 + "/32"]},
+                   **ingest}}))
 
 
 def start_without_data(**ingest: Any) -> None:
