@@ -134,7 +134,7 @@ static __noinline __u32 rule_look_up(const struct facts *f, __u32 shadow)
     __u32 at = word_slot(f->word, shadow);
     const __u32 *rule;
 
-    if (source_is_martian(&f->source, f->ipv4 != 0) || address_is_ours(&f->source))
+    if (source_is_martian(&f->source, f->ipv4 != 0))
         return SOURCE_DENY;
     if (f->ipv4) {
         struct source_key4 key = { .bits = 32 };
@@ -160,7 +160,9 @@ static __always_inline __u32 source_rule(const struct facts *f, struct xdp_cpu *
 #endif
         cpu->source.half[0] == f->source.half[0] && cpu->ipv4 == f->ipv4)
         return cpu->rule;
-    rule = rule_look_up(f, shadow);
+    /* Two calls in a row, not nested ones: Linux 6.1 rounds each function's stack up to 32 bytes,
+     * and a chain of calls may take 512. */
+    rule = address_is_ours(&f->source) ? SOURCE_DENY : rule_look_up(f, shadow);
     if (!shadow) {
         cpu->source = f->source;
         cpu->word = f->word;
