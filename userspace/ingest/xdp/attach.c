@@ -287,6 +287,14 @@ static const char *reason_text(int rc)
     }
 }
 
+/* With jumbo frames, drivers accept only a program that expects frames in several buffers. But mlx5
+ * may then leave the first buffer empty, so the program would see no datagram at all. Its refusal
+ * is better, because that leads to generic XDP and a note with the remedy. */
+static bool needs_multi_buffer(const struct card *c)
+{
+    return c->mtu > ETH_DATA_LEN && strcmp(c->driver, "mlx5_core") != 0;
+}
+
 static int attach_by(struct prefilter *f, uint32_t i, enum prefilter_mode mode,
                      int (*way)(struct prefilter *, uint32_t, enum prefilter_mode))
 {
@@ -296,8 +304,7 @@ static int attach_by(struct prefilter *f, uint32_t i, enum prefilter_mode mode,
     a->program = open_program(f);
     if (!a->program)
         return errno ? -errno : -ENOMEM;
-    /* With jumbo frames, drivers accept only a program that expects frames in several buffers. */
-    if (mode == PREFILTER_NATIVE && f->port[i].card.mtu > ETH_DATA_LEN)
+    if (mode == PREFILTER_NATIVE && needs_multi_buffer(&f->port[i].card))
         (void)bpf_program__set_flags(a->program->progs.sluice_ingress, BPF_F_XDP_HAS_FRAGS);
     rc = way(f, i, mode);
     if (rc < 0) {
