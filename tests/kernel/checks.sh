@@ -1,15 +1,22 @@
 #!/usr/bin/env bash
-# checks.sh - what run.sh has done on the old kernel: the XDP program under its verifier, and sluiced on veths,
+# checks.sh - what run.sh has done in its machine: the XDP program under its verifier, and sluiced on veths,
 # alone and beside others in libxdp's dispatcher, until the reasons why it is not the best there is.
 #
-#   checks.sh [SECTION...]   unit, alone, dispatcher, fallback; default: all, in this order
+#   checks.sh [SECTION...]   unit, alone, cards, crash, dispatcher, fallback; default: all, in this order
 #
 # The other end of every veth is in the network namespace `far`. No burst is longer than what a veth holds,
 # or than the rings do: nothing can be lost, and every number is exact.
 export SLUICE_PORT=7400 SLUICE_WAIT_S=600 SLUICE_MODE=quick
 # shellcheck source=tests/e2e/lib.sh
 . "$(dirname "$0")/../e2e/lib.sh"
+# shellcheck source=tests/kernel/cards.sh
+. "$(dirname "$0")/cards.sh"
 burst=200
+
+# The pause between two looks at a condition. It is longer than lib.sh asks for, and starts no process, because the
+# looks would otherwise take most of the emulated CPU.
+mkfifo "$work/silence"
+sleep() { read -rt 0.5 <>"$work/silence" || true; }
 
 # flat [FILE]: JSON without spaces as lines of a path and a value: `interfaces 0 name<TAB>va`.
 flat() {
@@ -53,15 +60,17 @@ add_veth() { # add_veth NAME PEER NETWORK
   ip netns exec far ip link set "$2" up
 }
 
-# setup INTERFACES [MODE]: sluiced on them, with fresh data.
+# setup INTERFACES [MODE [ADDRESS]]: sluiced on them, with fresh data.
 setup() {
   rm -rf "$data" "$SLUICE_SOCKET"
   ingest_more="  workers: 1
-  address: [10.9.1.1, 10.9.2.1]
+  address: [${3-10.9.1.1, 10.9.2.1}]
   insecure: true
   udp: { allow: [10.9.0.0/16] }
   xdp: { interfaces: [$1], mode: ${2-auto} }"
-  configure ''
+  configure 'dedupe: { memory_bytes_max: 16MiB }
+log: { segment_bytes: 4MiB }
+pipeline: { blocks: 8 }' # an emulated CPU is slow to clear memory
 }
 
 # --- who is attached -------------------------------------------------------------------------------
@@ -233,6 +242,29 @@ behind() {
   done_with "others come in behind and go while it runs: it stays, and they see what it passes"
 }
 
+# The program stays in the dispatcher, here with jumbo frames, and its policy must not apply to the next node.
+check_crash() {
+  ip link set va mtu 9001
+  ip netns exec far ip link set vp mtu 9001
+  setup va
+  start_node
+  port_is va native dispatcher ""
+  drops va 10.9.1.1
+  exits 0 sluice xdp policy set quote drop
+  kill -KILL "$(detacher)"
+  kill_node
+  setup va socket
+  start_node
+  expect "$(programs va)" sluice_ingress "programs on va after the kill"
+  send_udp 10.9.1.1 $burst
+  until_true "the whole burst has come by the sockets" committed_are $burst
+  stop_node
+  exits 0 xdp-loader unload va --all
+  ip link set va mtu 1500
+  ip netns exec far ip link set vp mtu 1500
+  done_with "killed together with its detacher: the program stays, and drops nothing"
+}
+
 killed() {
   local id
   setup va
@@ -386,9 +418,12 @@ as_user() { # as_user CAPABILITIES KIB
 }
 as=() lock_kib=unlimited
 launch_node() {
+  rm -f "$SLUICE_SOCKET"
   (ulimit -l "$lock_kib" && exec "${as[@]}" "$bin/sluiced" --config "$work/sluiced.yaml") >>"$work/log" 2>&1 &
   node=$!
+  until_true "sluiced has its socket, or has ended" has_socket_or_ended
 }
+has_socket_or_ended() { [ -S "$SLUICE_SOCKET" ] || ! kill -0 "$node"; }
 
 users() {
   local alone="without a dispatcher: it takes CAP_SYS_ADMIN" asks="it asks for CAP_BPF, CAP_PERFMON and CAP_NET_ADMIN"
@@ -430,10 +465,10 @@ ip netns add far
 ip netns exec far ip link set lo up
 add_veth va vp 10.9.1
 add_veth vb wb 10.9.2
-[ $# != 0 ] || set -- unit alone dispatcher fallback
+[ $# != 0 ] || set -- unit alone cards crash dispatcher fallback
 for section; do
   case $section in
-    unit | alone) ;;
+    unit | alone | cards) ;;
     *) grep -q ' /sys/fs/bpf ' /proc/mounts || mount -t bpf bpf /sys/fs/bpf ;;
   esac
   "check_$section"

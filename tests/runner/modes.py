@@ -28,7 +28,7 @@ LONG_FILE_SECONDS = 50  # a file that takes longer gets no plain run if it is dr
 RELEASED = "tests/e2e/test_released.py"
 SHIPPED_FILES = ["deploy/*", "tests/container/*", "userspace/cli/deploy/*"]
 KERNEL_FILES = ["tests/kernel/*", "bpf/*", "userspace/ingest/xdp/*", "userspace/ingest/udp/afxdp*",
-                "userspace/ingest/udp/umem.*"]
+                "userspace/ingest/udp/umem*", "userspace/net/free_bind.*"]
 SYSTEMD_FILES = ["tests/systemd/*", "deploy/systemd/*", "deploy/debian/rules", "deploy/debian/control",
                  "deploy/debian/sluice.*", "userspace/daemon/restart.*", "userspace/daemon/supervisor.*",
                  "userspace/daemon/pipeline_stop.c", "userspace/net/inherited.*"]
@@ -165,9 +165,8 @@ def shipped_image() -> Task:
 
 
 def oldest_kernel() -> Task:
-    """The script links its own unit tests. Their library is built first, so that no two builds write it at once."""
-    library = kinds.test_programs("release", "the tests' library", ["build/release/tests.a"])
-    return step("tests/kernel/run.sh", 600, [library], packages="kernel")
+    """The cards and a crash. The other sections load the program about thirty times, so only `full` runs them."""
+    return step("tests/kernel/run.sh", 600, [programs("release")], packages="kernel")
 
 
 def under_systemd() -> Task:
@@ -309,6 +308,7 @@ def full() -> list[Task]:
     for command, seconds, packages in (
             ("tests/systemd/run.sh", 300, "systemd"), ("tests/container/run.sh", 300, "container"),
             ("tests/kernel/run.sh", 600, "kernel"),
+            ("tests/kernel/run.sh oldest unit alone dispatcher fallback", 900, "kernel"),
             ("tests/distribution/run.sh tests/distribution/node.sh", 600, "distribution"),
             ("make -s fuzz FUZZ_SECONDS=" + os.environ.get("FUZZ_SECONDS", "60"), 600, "lint")):
         tasks.append(step(command, seconds, [programs("release")], compiles=True, packages=packages))
