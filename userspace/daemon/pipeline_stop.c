@@ -67,9 +67,10 @@ static void end_ingest(struct pipeline *p, bool keeps_sockets)
     if (p->ledger_since_ns != 0) { /* the start has opened the workers and the ledger */
         drain_workers(p, keeps_sockets);
         restart_leave(p, keeps_sockets);
-        keeper_close_ledger(p);
     }
     spill_stop(p->spill);
+    if (p->ledger_since_ns != 0)
+        keeper_close_ledger(p);
     pipeline_http2_stop(p);
     cluster_halt(p->cluster);
     store_stop(p->store);

@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/protobuf/event_extra.h"
 #include "cluster/freshness.h"
+#include "cluster/log/block_join.h"
 #include "cluster/log/block_lean.h"
 
 #define POLL_NS      NS_PER_MS
@@ -64,69 +65,26 @@ static int read_record(struct replay *r)
     return 0;
 }
 
-static uint64_t latest_ns(uint64_t base_ns, const struct block_desc *desc, uint32_t events)
-{
-    uint32_t delta_ns = 0;
-
-    for (uint32_t i = 0; i < events; i++)
-        delta_ns = MAX(delta_ns, desc[i].receive_delta_ns);
-    return base_ns + delta_ns;
-}
-
-/* Is there room for the record in b, and can b express its receive times (S2)? */
 static bool record_fits(const struct replay *r, const struct block *b)
 {
-    const struct block_header *h = r->view.header;
-    const size_t used = b->bytes + b->events * sizeof b->desc[0] + b->ranges * sizeof b->range[0];
-    const uint64_t block_ns = latest_ns(b->receive_time_ns, b->desc, b->events);
-    const uint64_t record_ns = latest_ns(h->receive_time_ns, r->view.desc, h->events);
-
-    return b->events + h->events <= MIN(BLOCK_EVENTS_MAX, r->config->events_per_s / BLOCKS_PER_S) &&
-           b->ranges + h->ranges <= BLOCK_RANGES_MAX &&
-           used + r->view.payload_bytes <= BLOCK_PAYLOAD_MAX &&
-           MAX(block_ns, record_ns) - MIN(b->receive_time_ns, h->receive_time_ns) <= UINT32_MAX;
+    return b->events + r->view.header->events <= r->config->events_per_s / BLOCKS_PER_S &&
+           block_join_fits(b, &r->view);
 }
 
 /* Computes the hashes again, because the spill may come from a cluster with another key. */
-static void append_event(struct block *b, const struct block_view *v, uint32_t slot,
-                         const uint8_t *key)
+static void prepare_event(struct block *b, uint32_t i, const uint8_t *key)
 {
-    const uint8_t *event = v->payload + v->desc[slot].offset;
-    const uint32_t at = b->events++;
-    struct block_desc *d = &b->desc[at];
+    struct block_desc *d = &b->desc[i];
+    const uint8_t *event = block_payload(b) + d->offset;
     struct event_extra extra;
 
-    *d = v->desc[slot];
-    d->offset = b->bytes;
-    d->receive_delta_ns += (uint32_t)(v->header->receive_time_ns - b->receive_time_ns);
     (void)block_describe(key, event, d->bytes, d);
     /* A copy that another node has stored meanwhile has another assigned timestamp. */
     if (event_extra_of(&extra, event, d->bytes) && extra.timestamp_assigned)
         d->session_flags |= DESC_RETRY;
-    memcpy(block_payload(b) + b->bytes, event, d->bytes);
-    b->bytes += d->bytes;
-    b->content[at] = hash_content(key, event, d->bytes);
-    b->type[at] = d->type;
-    b->position[at] = (uint16_t)at;
-    b->request_of[at] = 0;
-    b->verdict[at] = VERDICT_COMMITTED;
-}
-
-static void append_record(struct replay *r, struct block *b, const uint8_t *key)
-{
-    const struct block_header *h = r->view.header;
-
-    if (h->receive_time_ns < b->receive_time_ns) { /* it is another worker's */
-        for (uint32_t i = 0; i < b->events; i++)
-            b->desc[i].receive_delta_ns += (uint32_t)(b->receive_time_ns - h->receive_time_ns);
-        b->receive_time_ns = h->receive_time_ns;
-    }
-    for (uint32_t i = 0; i < h->events; i++)
-        append_event(b, &r->view, i, key);
-    memcpy(b->range + b->ranges, block_ranges(h), h->ranges * sizeof b->range[0]);
-    b->ranges += h->ranges;
-    r->record.bytes = 0;
-    r->next = r->record_end;
+    b->content[i] = hash_content(key, event, d->bytes);
+    b->position[i] = (uint16_t)i;
+    b->request_of[i] = 0;
 }
 
 static struct block *block_get(struct replay *r)
@@ -160,11 +118,14 @@ static int submit(struct replay *r, uint64_t now_ns)
         return -ENOMEM;
     block_reset(b);
     b->opened_ns = now_ns;
-    b->receive_time_ns = r->view.header->receive_time_ns;
     do {
-        append_record(r, b, key);
+        block_join_record(b, &r->view);
+        r->record.bytes = 0;
+        r->next = r->record_end;
         e = read_record(r);
     } while (has_record(r) && record_fits(r, b));
+    for (uint32_t i = 0; i < b->events; i++)
+        prepare_event(b, i, key);
     /* With a request, the answer says where the first copy of each duplicate is. */
     b->request[b->requests++] =
         (struct block_request){ .events = (uint16_t)b->events, .positions = (uint16_t)b->events };

@@ -38,9 +38,10 @@ struct spill {
     bool is_open; /* `spool` and `replay` are valid */
     struct spool spool;
     struct replay replay;
-    uint64_t found_end;       /* the spool's end when it was opened */
-    uint64_t appended_events; /* behind found_end */
-    uint64_t release_ns;      /* when the next release is due */
+    uint64_t found_end;                    /* the spool's end when it was opened */
+    uint64_t appended_events;              /* behind found_end */
+    uint64_t release_ns;                   /* when the next release is due */
+    uint64_t running_ns, running_position; /* when and where the replay last stopped waiting */
     struct spill_status status;
 
     pthread_mutex_t lock; /* for the rest; never held during a disk call */
@@ -123,6 +124,8 @@ static int open_files(struct spill *s)
     s->replay = (struct replay){ &s->config, &s->spool, on_decided, s, .next = s->spool.released };
     s->found_end = s->spool.end;
     s->appended_events = 0;
+    s->running_ns = job_now_ns(&s->job);
+    s->running_position = s->spool.released;
     s->is_open = s->status.is_known = true;
     return 0;
 }
@@ -183,6 +186,17 @@ static uint64_t events_from(const struct spill *s, uint64_t position)
     return (uint64_t)events;
 }
 
+/* Uses the measured rate once the replay has run for a second, and the configured one before. */
+static uint64_t left_ms(const struct spill *s, const struct spill_status *now)
+{
+    const uint64_t done_bytes = replay_position(&s->replay) - s->running_position;
+    const uint64_t ran_ms = (job_now_ns(&s->job) - s->running_ns) / NS_PER_MS;
+
+    if (ran_ms < 1000 || done_bytes == 0)
+        return now->events * 1000 / s->config.events_per_s;
+    return (uint64_t)((double)now->bytes * (double)ran_ms / (double)done_bytes);
+}
+
 static void publish(struct spill *s)
 {
     const struct replay *r = &s->replay;
@@ -193,7 +207,7 @@ static void publish(struct spill *s)
         now.room_bytes = room_bytes(s);
         now.events = events_from(s, replay_position(r));
         now.oldest_unix_ns = replay_oldest_ns(r);
-        now.left_ms = now.events * 1000 / s->config.events_per_s;
+        now.left_ms = left_ms(s, &now);
         now.wait = r->wait == SPILL_WAIT_NONE && r->was_refused ? SPILL_WAIT_REFUSED : r->wait;
     }
     pthread_mutex_lock(&s->lock);
@@ -250,6 +264,10 @@ static int replay_and_release(struct spill *s, struct job *j)
     int e = replay_turn(&s->replay, now_ns);
     const uint64_t position = replay_position(&s->replay);
 
+    if (s->replay.wait != SPILL_WAIT_NONE || s->replay.was_refused) {
+        s->running_ns = now_ns;
+        s->running_position = position;
+    }
     s->status.damaged_bytes += s->replay.damaged_bytes - damaged_before;
     if (s->replay.damaged_bytes > damaged_before)
         report_every(&limit, REPORT_NS, REPORT_WARN, "spill_damaged",
