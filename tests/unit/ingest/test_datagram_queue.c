@@ -9,11 +9,17 @@
 #include <cmocka.h>
 
 #include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/file.h"
+#include "base/job/job.h"
+#include "ingest/core/core.h"
+#include "ingest/spill/spill.h"
 #include "store/gaps/feed_producers.h"
 #include "tests/lib/ingest_rig.h"
 
@@ -354,9 +360,215 @@ static void a_node_that_is_behind_submits_only_a_queue_that_fills_up(void **stat
     store_all();
 }
 
+/* --- the spill -------------------------------------------------------------------------------- */
+
+static struct spill *spill;
+static struct fake_cluster replay_cluster; /* at the other end of the job's link */
+static char directory[32], spill_path[40];
+static _Atomic uint64_t spare;
+static _Atomic bool two_regions, sync_hangs, sync_fails;
+static _Atomic unsigned syncs;
+
+static bool always(void *arg) { return true; }
+static bool never(void *arg) { return false; }
+static bool has_two_regions(void *arg) { return two_regions; }
+static uint64_t spare_bytes(void *arg) { return spare; }
+static const uint8_t *hash_key(void *arg) { return r.worker->stages.hash_key; }
+
+static int disk(enum file_op op, int fd)
+{
+    uint64_t deadline_ns = 0;
+
+    if (op != FILE_SYNC)
+        return 0;
+    syncs++;
+    while (sync_hangs)
+        (void)rig_wait_more(&deadline_ns);
+    return sync_fails ? -EIO : 0;
+}
+
+static struct spill_status status(void)
+{
+    struct spill_status s;
+
+    jobs_hurry("spill"); /* the kernel does not know skipped_s, so the job would oversleep */
+    spill_status(spill, &s);
+    return s;
+}
+
+static void open_spill(void)
+{
+    const struct spill_config config = {
+        .path = spill_path,
+        .workers = 1,
+        .region = 1,
+        .bytes_max = 1 << 20,
+        .events_per_s = 1000, /* so a block joins at most 20 events */
+        .link = &replay_cluster.link,
+        .node = { NULL, always, never, has_two_regions, hash_key, spare_bytes },
+    };
+
+    assert_int_equal(spill_open(&spill, &config), 0);
+}
+
+/* Begins an outage: the cluster refuses all blocks, and both links say that the node lags. */
+static int setup_spill(void **state)
+{
+    setup(state);
+    snprintf(spill_path, sizeof spill_path, "%s/spill",
+             mkdtemp(strcpy(directory, "/tmp/spill-XXXXXX")));
+    spare = UINT64_MAX;
+    syncs = 0;
+    two_regions = sync_fails = false;
+    file_fault = disk;
+    behaviour = REFUSES;
+    rig_open(&r);
+    assert_int_equal(fake_cluster_open(&replay_cluster), 0);
+    r.cluster.decide = replay_cluster.decide = decide;
+    r.cluster.link.common.current_ns = replay_cluster.link.common.current_ns = 0;
+    open_spill();
+    r.worker->wc.spill = spill;
+    rig_start(&r);
+    udp = rig_udp(&r, false);
+    return fake_cluster_start(&replay_cluster) ?: spill_start(spill);
+}
+
+/* Fails if the spill has left a file. */
+static int teardown_spill(void **state)
+{
+    sync_hangs = false;
+    spill_stop(spill);
+    fake_cluster_stop(&replay_cluster);
+    teardown(state);
+    spill_close(spill);
+    fake_cluster_close(&replay_cluster);
+    return rmdir(directory);
+}
+
+/* Makes one record of each batch. */
+static void spill_batches(uint32_t batches, uint32_t events)
+{
+    for (uint32_t i = 0; i < batches; i++) {
+        send_batch(events, 1 + i * events, i + 1, false);
+        skipped_s++;
+        RIG_WAIT(&r, l->spilled[TRADE] == (i + 1) * events);
+    }
+}
+
+static void replay_all(void)
+{
+    behaviour = STORES;
+    replay_cluster.link.common.current_ns = UINT64_MAX;
+    RIG_WAIT(&r, status().is_known && status().bytes == 0);
+}
+
+static void a_refused_replay_releases_nothing(void **state)
+{
+    spill_batches(6, 2);
+    assert_int_equal(status().events, 12);
+    replay_cluster.link.common.current_ns = UINT64_MAX;
+    RIG_WAIT(&r, status().wait == SPILL_WAIT_REFUSED || status().bytes == 0);
+    replay_all();
+    assert_int_equal(the_log.n, 12);
+    assert_int_equal(the_log.batches, 0x7e);
+}
+
+/* log_has() compares the contents and the receive times with those of the first attempt. */
+static void replayed_events_are_unchanged_and_report_their_ranges(void **state)
+{
+    struct worker_range range;
+    uint64_t batches = 0;
+
+    behaviour = LOSES_ANSWERS;
+    spill_batches(7, 2);
+    replay_all();
+    assert_int_equal(status().duplicates, 14);
+    while (spill_take_range(spill, &range))
+        batches += range.range.last - range.range.first + 1;
+    assert_int_equal(batches, 7);
+}
+
+static void a_stop_spills_and_damage_costs_only_its_record(void **state)
+{
+    char name[80];
+    int fd;
+
+    spill_batches(2, 10);
+    send_batch(10, 21, 3, false);
+    worker_drain(r.worker);
+    RIG_WAIT(&r, worker_drained(r.worker));
+    spill_stop(spill);
+    spill_close(spill);
+    snprintf(name, sizeof name, "%s/0000000000000000.v1", spill_path);
+    fd = open(name, O_WRONLY);
+    assert_int_equal(file_write(fd, "damage", 6, 100), 0);
+    close(fd);
+    open_spill();
+    assert_int_equal(spill_start(spill), 0);
+    replay_all();
+    assert_true(status().damaged_bytes > 0);
+    assert_int_equal(the_log.n, 20);
+    assert_int_equal(the_log.batches, 1 << 2 | 1 << 3);
+}
+
+static void a_full_or_failing_disk_leaves_the_events_queued(void **state)
+{
+    spill_batches(1, 10);
+    spare = status().bytes;
+    send_batch(10, 11, 0, false);
+    skipped_s++;
+    RIG_WAIT(&r, status().write_error == -ENOSPC);
+    sync_fails = true;
+    spare = UINT64_MAX;
+    RIG_WAIT(&r, status().write_error == -EIO);
+    assert_int_equal(rig_snapshot(&r)->in_flight[TRADE], 10);
+    sync_fails = false;
+    RIG_WAIT(&r, l->spilled[TRADE] == 20);
+    replay_all();
+    assert_int_equal(the_log.n, 20);
+}
+
+static void a_hung_disk_does_not_hold_the_queue(void **state)
+{
+    sync_hangs = true;
+    send_batch(10, 0, 0, false);
+    skipped_s++;
+    RIG_WAIT(&r, syncs > 0);
+    skipped_s += 2;
+    assert_false(status().is_writing);
+    r.cluster.link.common.current_ns = UINT64_MAX;
+    store_all();
+    sync_hangs = false;
+    RIG_WAIT(&r, status().written == 10);
+    replay_all();
+    assert_int_equal(the_log.n, 10);
+    assert_int_equal(r.snap.ledger.spilled[TRADE], 0);
+}
+
+static void blocks_that_the_other_region_lacks_are_replayed_in_a_new_epoch(void **state)
+{
+    struct cluster_common *common = &replay_cluster.link.common;
+
+    two_regions = true;
+    common->region_epoch = FAKE_EPOCH;
+    spill_batches(10, 20);
+    behaviour = STORES;
+    common->current_ns = UINT64_MAX;
+    RIG_WAIT(&r, status().committed == 8 * 20);
+    assert_int_equal(status().events, 200);
+    common->region_epoch = FAKE_EPOCH + 1;
+    RIG_WAIT(&r, status().duplicates > 0);
+    assert_int_equal(status().committed, 8 * 20);
+    common->region_epoch = FAKE_EPOCH;
+    common->region_index = UINT64_MAX;
+    replay_all();
+    assert_int_equal(the_log.n, 200);
+}
+
 int main(void)
 {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+#define TEST(name)       cmocka_unit_test_setup_teardown(name, setup, teardown)
+#define SPILL_TEST(name) cmocka_unit_test_setup_teardown(name, setup_spill, teardown_spill)
     const struct CMUnitTest tests[] = {
         TEST(datagrams_are_in_flight_until_they_are_stored_in_order),
         TEST(a_lost_answer_does_not_double_events_without_ids),
@@ -368,6 +580,12 @@ int main(void)
         TEST(a_stop_stores_the_queue_if_there_is_a_leader),
         TEST(a_pause_holds_the_queue_and_a_stop_counts_it),
         TEST(a_node_that_is_behind_submits_only_a_queue_that_fills_up),
+        SPILL_TEST(a_refused_replay_releases_nothing),
+        SPILL_TEST(replayed_events_are_unchanged_and_report_their_ranges),
+        SPILL_TEST(a_stop_spills_and_damage_costs_only_its_record),
+        SPILL_TEST(a_full_or_failing_disk_leaves_the_events_queued),
+        SPILL_TEST(a_hung_disk_does_not_hold_the_queue),
+        SPILL_TEST(blocks_that_the_other_region_lacks_are_replayed_in_a_new_epoch),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
