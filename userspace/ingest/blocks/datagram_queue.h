@@ -1,6 +1,7 @@
 /*
  * datagram_queue.h - keeps events that have no request while the cluster cannot store them, and
- * submits them again or hands them to the spill job. docs/design/datagram-queue.md has the states and the invariants Q1 to Q8.
+ * submits them again or hands them to the spill job. docs/design/datagram-queue.md has the states
+ * and the invariants Q1 to Q8.
  *
  * Thread:  the worker's. All workers share the counters in cluster_common.queued.
  * Memory:  allocated on demand: worker_config.queue_bytes_max for all workers, and two blocks each.
@@ -53,8 +54,8 @@ bool datagram_queue_take_open(struct worker *w, struct block *b);
 /* Handles the retry block, which has come back from the cluster. */
 void datagram_queue_on_answer(struct worker *w);
 
-/* These two need a queue that is not empty. The first one submits or spills the oldest items when that is
- * due, and the second one returns that time, or UINT64_MAX. */
+/* These two need a queue that is not empty. The first one submits or spills the oldest items when
+ * that is due, and the second one returns that time, or UINT64_MAX. */
 void datagram_queue_turn_end(struct worker *w);
 uint64_t datagram_queue_deadline_ns(const struct worker *w);
 

@@ -52,7 +52,7 @@ struct spill {
 
 /* --- results of the replay -------------------------------------------------------------------- */
 
-/* Keeps the ranges of a block that made no entry, for the job that writes such ranges to the log. */
+/* Keeps the ranges of a block that made no entry, for the job that writes them to the log. */
 static void keep_ranges(struct spill *s, const struct block *b)
 {
     pthread_mutex_lock(&s->lock);
