@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 """availability.py - injects faults into six nodes, and writes the tables of docs/concepts/availability.md. As root.
 
-It needs `make all build/release/wan`. Each row has a process and a cluster of its own, whose messages are saved in
+It needs `make all build/release/wan build/release/bench/bench_tool`.
+Each row has a process and a cluster of its own, whose messages are saved in
 build/bench-page. The tables are made from tests/bench/availability.json, in which a run replaces only its own rows.
 A row that fails keeps its earlier figures, and the exit code is 1. A missed target is reported, and is no failure.
 """
@@ -20,11 +21,12 @@ sys.path[:0] = [os.path.join(here, "..", "netns"), os.path.join(here, "..", "e2e
 
 from availability_run import ROLES, ROWS, Result, measure, measure_datagrams
 from lab import why_impossible
+from outage import measure_outage
 from sluice_node import BIN, ROOT, WORK, at_end, nodes
 
 PAGE, FIGURES = Path(ROOT, "docs/concepts/availability.md"), Path(here, "availability.json")
 LOGS = Path(ROOT, "build/bench-page")
-NAMES = [*ROWS, "datagrams"]
+NAMES = [*ROWS, "datagrams", "outage"]
 KINDS = {"udp": "plain UDP", "udp_receipts": "UDP with receipts", "tcp": "TCP", "tcp_region": "TCP, `region`",
          "http": "HTTP", "subscription": "subscription", "rule": "rule"}
 
@@ -102,6 +104,11 @@ def targets(results: Results) -> str:
         rows.append([f"{r['sent']:,} datagrams without ids reach a standby before a failover (row `datagrams`)",
                      "each stored once", f"{r['lost']:,} lost, {r['doubled']:,} doubled",
                      "**missed**" if r["lost"] or r["doubled"] else "met"])
+    if r := results.get("outage"):
+        rows.append([f"{r['rate']:,} datagrams a second reach a standby for {r['seconds']} s without a leader, and it "
+                     "is restarted once (row `outage`)", "each that it received stored once",
+                     f"{r['received']:,} received, {r['lost']:,} lost, {r['doubled']:,} doubled",
+                     "**missed**" if r["lost"] or r["doubled"] else "met"])
     return table(["fault", "target", "measured", "result"], rows)
 
 
@@ -153,7 +160,10 @@ def child(name: str) -> None:
         sys.stdin.read()
 
     try:
-        print(json.dumps(measure(ROWS[name], barrier) if name in ROWS else measure_datagrams(barrier)))
+        if name == "outage":
+            print(json.dumps(measure_outage(barrier=barrier)))
+        else:
+            print(json.dumps(measure(ROWS[name], barrier) if name in ROWS else measure_datagrams(barrier)))
     finally:
         for node in nodes:
             if node.process:

@@ -57,6 +57,7 @@ benches() {
   echo age
   echo collect
   [ ! -x "$build/wan" ] || echo regions
+  [ ! -x "$build/wan" ] || echo outage
 }
 
 # Two regions take namespaces, and the archive a store, so they are driven from Python.
@@ -193,6 +194,11 @@ target three_over_one at-least 0.5
 target written_over_log_bytes at-most 1.1
 target replicated_latency_p99_over_bare at-most 2.5
 target region_latency_p99_over_round_trip at-most 1.3
+for how in lost doubled; do target outage_events_$how at-most 0; done
+target ratio_outage_memory at-most 1.1
+target outage_kill_loss_s at-most 1
+target outage_replay_events_per_s at-least 100000
+target ratio_outage_receipt_during_replay at-most 3
 target ratio_six_nodes_to_three at-least 0.45
 target ratio_cluster_thread_tls at-most 1.35
 target ratio_cluster_thread_two_regions at-most 1.9
