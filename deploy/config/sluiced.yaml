@@ -164,9 +164,11 @@ ingest:
     # An event takes its size and up to 58 bytes. A node with little memory uses less.
     # Allowed: 1MiB to 64GiB.
     queue_bytes_max: 128MiB
-    # Disk space for datagrams that wait for a leader, used only then.
+    # Disk space for datagrams that wait for a leader, used only then. The spill never takes
+    # the space that the log needs. 0: datagrams wait in memory only. Allowed: 0 to 16384GiB.
     spill_bytes_max: 16GiB
-    # The highest rate at which a node replays its spill into the log.
+    # The highest rate at which a node replays its spill into the log. Live events go first.
+    # Allowed: 100 to 100000000.
     replay_events_per_s: 150000
   xdp:
     # How datagrams are received on the interfaces in ingest.xdp.interfaces. auto: tries

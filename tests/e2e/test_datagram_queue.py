@@ -23,6 +23,10 @@ def in_flight(node: Node) -> int:
     return next(node.ask(admin.AdminRequest(ledger=admin.LedgerRequest()))).ledger.total.in_flight
 
 
+def spilled(node: Node) -> int:
+    return next(node.ask(admin.AdminRequest(ledger=admin.LedgerRequest()))).ledger.total.spilled
+
+
 def send(node: Node, numbers: range) -> None:
     """Sends trades of about 128 bytes without ids, as fast as the node reads them."""
     before = delivered(node)
@@ -77,10 +81,8 @@ def test_a_standby_stores_its_datagrams_after_a_failover() -> None:
     hasty = senders.submit(standby.cli, *without_ids, "hasty", code=1)
     send(standby, range(DATAGRAMS))
     send_feed(port, [1, 2, 3, 5, 6])
-    wait_until(lambda: "has %d events from datagrams" % (DATAGRAMS + 5) in str(standby.cluster_status()["problems"]),
-               "all datagrams are queued, and only one copy of the feed's")
+    wait_until(lambda: spilled(standby) == DATAGRAMS + 5, "all datagrams are spilled, and only one copy of the feed's")
     assert standby.json("ledger")["events"]["total"]["inFlight"] >= DATAGRAMS + 5
-    assert b"only in its memory" in standby.cli("cluster", "ok-to-stop", "4", code=1).stdout
     assert b"--retry forever, which assigns" in hasty.result().stderr
     standby.cli("cluster", "failover", "--to", "2", "--yes")
     patient.result()
@@ -91,7 +93,7 @@ def test_a_standby_stores_its_datagrams_after_a_failover() -> None:
         wait_until(lambda: in_flight(standby) < left, "the queue shrinks")
     standby.ledger()
     cluster.together()
-    assert not lists(standby, "datagrams_queued")
+    wait_until(lambda: not lists(standby, "datagrams_spilled"), "the problem clears")
     assert stored(standby, "udp") == list(range(DATAGRAMS))
     assert stored(standby, "feed") == [1, 2, 3, 5, 6]
     assert len(stored(standby, "patient")) == 10
@@ -116,7 +118,7 @@ def test_a_commit_after_the_refusal_doubles_nothing(release: str | None) -> None
     for follower in followers:
         follower.pause()
     send(standby, range(500))
-    wait_until(lambda: lists(standby, "datagrams_queued"), "datagrams are queued")
+    wait_until(lambda: lists(standby, "datagrams_queued" if release else "datagrams_spilled"), "datagrams wait")
     ledger = subprocess.check_output([leader.binaries + "/sluice", "ledger", "--json", "--socket", standby.socket])
     assert json.loads(ledger)["events"]["total"]["inFlight"] == 500
     for follower in followers:
@@ -127,8 +129,9 @@ def test_a_commit_after_the_refusal_doubles_nothing(release: str | None) -> None
     cluster.stop()
 
 
-def test_a_rejoining_node_obeys_a_pause_and_its_queue_closes_the_gap() -> None:
-    cluster = Cluster("rejoin", 4, tls=False, second_region=4)
+@pytest.mark.parametrize("spill, code", [("0", "datagrams_queued"), ("1GiB", "datagrams_spilled")])
+def test_a_rejoining_node_obeys_a_pause_and_its_queue_closes_the_gap(spill: str, code: str) -> None:
+    cluster = Cluster("rejoin-" + spill, 4, tls=False, second_region=4, ingest__udp__spill_bytes_max=spill)
     *voters, standby = cluster
     started(cluster)
     standby.insist("config", "set", "gaps.producers", "feed")
@@ -144,7 +147,7 @@ def test_a_rejoining_node_obeys_a_pause_and_its_queue_closes_the_gap() -> None:
         voter.kill()
     wait_until(lambda: not any(peer.connected_ns for peer in standby.status().peers), "the standby is alone")
     send_batch(standby, 2)
-    wait_until(lambda: lists(standby, "datagrams_queued"), "the second batch is queued")
+    wait_until(lambda: lists(standby, code), "the second batch is queued")
     standby.pause()
     for voter in voters:
         voter.start()
@@ -161,8 +164,8 @@ def test_a_rejoining_node_obeys_a_pause_and_its_queue_closes_the_gap() -> None:
     cluster.stop()
 
 
-def test_a_full_queue_and_a_stop_report_their_losses() -> None:
-    cluster = Cluster("full", ingest__udp__queue_bytes_max="1MiB")
+def test_without_a_spill_a_full_queue_and_a_stop_report_their_losses() -> None:
+    cluster = Cluster("full", ingest__udp__queue_bytes_max="1MiB", ingest__udp__spill_bytes_max=0)
     node = cluster[2]
     started(cluster)
     cluster[1].kill()

@@ -1,0 +1,276 @@
+"""test_spill.py - datagrams wait on disk through an outage, and the operator sees what waits and what is lost."""
+import json
+import os
+import shutil
+import subprocess
+import tarfile
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import releases
+from sluice_cluster import Cluster
+from sluice_node import ROOT, WORK, Node, ev, free_port, mount_tmpfs, stored as receipt, trade, wait_until
+from test_datagram_queue import lists, send, spilled, started, stored
+from test_hung_disk import metrics
+
+OUTCOMES = ("invalid", "refused", "duplicate", "conflict", "inFlight", "committed", "unaccounted")
+CODES = {"datagrams_spilled", "datagrams_queued", "datagram_queue_full", "spill_full", "spill_failing", "spill_damaged"}
+KEPT = Path(ROOT, "tests/released/24a979bb/spill.tar.xz")  # the trades 0 to 299 of send(), in at least three records
+SLOW = {"ingest.udp.replay_events_per_s": 100}
+
+
+def spill(node: Node) -> dict:
+    return node.json("status", code=None)["spill"]
+
+
+def problems(node: Node) -> set[str]:
+    return {problem["code"] for problem in node.json("status", code=None)["problems"]}
+
+
+def total(node: Node) -> dict:
+    """The ledger's events, which must satisfy the released equation at any time."""
+    events = node.json("ledger")["events"]["total"]
+    assert events["decoded"] == sum(events[term] for term in OUTCOMES)
+    return events
+
+
+def drained(node: Node) -> None:
+    node.ledger()
+    wait_until(lambda: not Path(node.data, "spill").exists(), "the spill is removed")
+
+
+def isolate(node: Node, others: list[Node]) -> None:
+    for other in others:
+        other.kill()
+    wait_until(lambda: sum(peer.connected_ns == 0 for peer in node.status().peers) == len(others), "they are gone")
+
+
+def outage(name: str, keys: dict) -> tuple[Cluster, Node]:
+    """Node 2 has these keys, and is the only one of three that still runs."""
+    cluster = Cluster(name, tls=False)
+    node = cluster[2]
+    node.configure({**node.keys, **keys})
+    started(cluster)
+    cluster.together()
+    isolate(node, [cluster[1], cluster[3]])
+    return cluster, node
+
+
+def recover(cluster: Cluster) -> list[int]:
+    cluster[1].start()
+    cluster[3].start()
+    drained(cluster[2])
+    cluster.together()
+    wait_until(lambda: not CODES & problems(cluster[2]), "the problems clear")
+    return stored(cluster[2], "udp")
+
+
+def give_kept_spill(node: Node) -> None:
+    with tarfile.open(KEPT) as tar:
+        Path(node.data, "spill").mkdir()
+        for member in tar:
+            Path(node.data, member.name).write_bytes(tar.extractfile(member).read())
+
+
+def test_a_stop_and_kills_while_writing_and_replaying_lose_no_spilled_event() -> None:
+    cluster, port = Cluster("kills", 6, tls=False, second_region=4), free_port()
+    node = cluster[4]
+    keys = {**node.keys, "http.listen": "127.0.0.1:%d" % port}
+    node.configure({**keys, **SLOW})
+    started(cluster)
+    cluster.together()
+    isolate(node, [cluster[1], cluster[2], cluster[3]])
+    for first in range(0, 20_000, 200):
+        send(node, range(first, first + 200))
+    node.stop()
+    node.start()
+    assert (total(node)["spilled"], total(node)["inFlight"]) == (20_000, 20_000)
+    wait_until(lambda: "the spill is full in" in str(cluster[5].cluster_status()["problems"]), "other nodes list it")
+    shown = metrics(port)
+    assert shown["spill_bytes"] == spill(node)["bytes"] > 20_000 * 128
+    assert shown["spill_age_seconds"] > 0 and 0 < shown["spill_time_to_full_seconds"] < float("inf")
+    assert 10_000 < shown["spill_events"] < 30_000 and shown["spill_replay_seconds"] > 100
+    send(node, range(20_000, 21_000))
+    wait_until(lambda: spilled(node) == 21_000, "the new process spills, too")
+    send(node, range(21_000, 22_000))  # the kill may lose these
+    node.kill()
+    node.start()
+    last_ns = time.time_ns()
+    node.insist("cluster", "failover", "--to", "2", "--yes")
+    wait_until(lambda: spill(node)["accepted"], "the replay begins")
+    receipt(node.port, [trade("live", b"1")])
+    assert spill(node)["bytes"] > 0, "a live event has waited for the replay"
+    node.kill()
+    node.configure(keys)
+    node.start()
+    drained(node)
+    cluster.together()
+    numbers = stored(node, "udp")
+    assert numbers[:21_000] == list(range(21_000)) and len(set(numbers)) == len(numbers)
+    events = (ev.Event.FromString(raw) for _, _, raw in node.tail())
+    assert all(0 < e.enrichment.receive_time_ns < last_ns for e in events if e.source == "udp")
+    assert total(node)["refused"] == 0
+    cluster.stop()
+
+
+def test_a_full_spill_leaves_the_queue_which_then_drops_and_counts() -> None:
+    cluster, node = outage("limit", {"ingest.udp.spill_bytes_max": "1MiB", "ingest.udp.queue_bytes_max": "1MiB"})
+    send(node, range(1000))
+    wait_until(lambda: spilled(node) == 1000, "the first events are spilled")
+    send(node, range(1000, 20_000))
+    wait_until(lambda: CODES - {"spill_failing", "spill_damaged"} <= problems(node), "all is full")
+    assert spill(node)["bytes"] <= 1 << 20
+    numbers = recover(cluster)
+    assert len(set(numbers)) == len(numbers) == total(node)["committed"] == 20_000 - total(node)["refused"] < 20_000
+    cluster.stop()
+
+
+def test_the_spill_leaves_the_disk_space_that_the_log_needs() -> None:
+    disk = os.path.join(WORK, "small-2", "data")
+    os.makedirs(disk)
+    mount_tmpfs(disk, "64m")
+    cluster, node = outage("small", {"log.disk_free_bytes_min": "8MiB"})
+    filler = Path(disk, "filler")
+    filler.write_bytes(bytes(shutil.disk_usage(disk).free - (12 << 20)))
+    send(node, range(25_000))
+    wait_until(lambda: lists(node, "spill_full"), "the spill is full")
+    assert shutil.disk_usage(disk).free >= 10 << 20 and not node.status().disk_full
+    filler.unlink()
+    assert recover(cluster) == list(range(25_000))
+    cluster.stop()
+
+
+def test_a_spill_that_cannot_be_written_is_listed_until_it_is_repaired() -> None:
+    cluster, node = outage("failing", {})
+    obstacle = Path(node.data, "spill")
+    obstacle.touch()
+    send(node, range(500))
+    wait_until(lambda: lists(node, "spill_failing") and lists(node, "datagrams_queued"), "the failure is listed")
+    assert b"only in its memory" in node.cli("cluster", "ok-to-stop", "2", code=1).stdout
+    obstacle.unlink()
+    wait_until(lambda: spilled(node) == 500 and not lists(node, "spill_failing"), "the events are spilled")
+    assert recover(cluster) == list(range(500))
+    cluster.stop()
+
+
+def test_damage_costs_only_its_record_and_is_counted() -> None:
+    cluster, node = outage("damage", {})
+    for end in 100, 200, 300:
+        send(node, range(end - 100, end))
+        wait_until(lambda: spilled(node) == end, "the events are spilled")
+    node.stop()
+    segment, = Path(node.data, "spill").glob("*.v1")
+    data = bytearray(segment.read_bytes())
+    data[len(data) // 2] ^= 1
+    segment.write_bytes(data)
+    cluster.start()
+    drained(node)
+    cluster.together()
+    lost = set(range(300)) - set(stored(node, "udp"))
+    assert lost and lost <= set(range(100, 200))
+    assert (total(node)["unaccounted"], total(node)["committed"]) == (len(lost), 300 - len(lost))
+    assert spill(node)["damagedBytes"] > 128 * len(lost)
+    wait_until(lambda: "spill_damaged" in problems(cluster[1]), "another node lists the damage")
+    cluster.stop()
+
+
+def test_a_restored_node_replays_the_kept_spill_and_a_second_copy_doubles_nothing() -> None:
+    backup, node = os.path.join(WORK, "backup"), Node("restored")
+    with Node("original") as original:
+        receipt(original.port, [trade("live", b"1")])
+        original.cli("backup", backup)
+        original.cli("restore", "--from", backup, "--to", node.data)
+    for result in "accepted", "duplicates":
+        give_kept_spill(node)
+        node.start()
+        drained(node)
+        assert spill(node)[result] == 300 and stored(node, "udp") == list(range(300))
+        assert total(node)["decoded"] == 0
+        node.stop()
+
+
+def test_no_node_with_a_spill_is_removed_without_a_warning() -> None:
+    cluster = Cluster("remove", 5, tls=False)
+    started(cluster)
+    asked = cluster.lead(cluster[1])
+    asked.insist("cluster", "pause")
+    cluster.together()
+    for node in cluster[4], cluster[5]:
+        node.stop()
+        give_kept_spill(node)
+        node.start()
+        wait_until(lambda: spill(node)["waitsFor"] == "resume", "the replay obeys the pause")
+    wait_until(lambda: asked.cli("cluster", "ok-to-stop", "4", code=None).returncode == 0, "a spill allows a stop")
+    for change in ("remove", "4"), ("replace", "4", cluster.member(7).place):
+        assert b"node 4 has about" in asked.cli("cluster", *change, "--dry-run").stdout
+        assert b"wait for the replay, or add --force" in asked.cli("cluster", *change, "--yes", code=4).stderr
+    assert b"spill" not in asked.cli("cluster", "remove", "3", "--dry-run").stdout
+    cluster[5].kill()
+    assert b"look for spill/" in asked.cli("cluster", "remove", "5", "--dry-run").stdout
+    assert b"look for spill/" in asked.insist("cluster", "remove", "5", "--dead", "--yes").stdout
+    assert b"node 4 has about" in asked.insist("cluster", "remove", "4", "--force", "--yes").stdout
+    assert stored(asked, "udp") == []
+    cluster.stop()
+
+
+def test_an_election_a_switchover_and_a_rolling_restart_leave_no_file_and_no_problem() -> None:
+    cluster, sent = Cluster("ordinary", 6, tls=False, second_region=4), 0
+
+    def feed() -> None:
+        nonlocal sent
+        for node in cluster.running():
+            send(node, range(sent, sent + 20))
+            sent += 20
+
+    started(cluster)
+    leader = cluster.leader()
+    leader.kill()
+    feed()
+    leader.start()
+    cluster.healthy()
+    with ThreadPoolExecutor() as operator:
+        switchover = operator.submit(cluster[4].insist, "cluster", "switchover", "--to", "2")
+        wait_until(lambda: feed() or switchover.done(), "the switchover ends")
+        switchover.result()
+    for node in cluster:
+        feed()
+        node.stop()
+        feed()
+        node.start()
+    for node in cluster:
+        drained(node)
+    cluster.healthy()
+    assert not CODES & problems(leader)
+    cluster.together()
+    assert stored(leader, "udp") == list(range(sent))
+    cluster.stop()
+
+
+@releases.needs_releases
+def test_an_unfinished_upgrade_spills_nothing_and_the_earlier_release_reads_the_ledger() -> None:
+    cluster, old = Cluster("upgrade", tls=False), releases.earlier("0.6")
+    node, new = cluster[2], cluster[2].binaries
+    cluster[1].binaries = cluster[3].binaries = old
+    started(cluster)
+    isolate(node, [cluster[1], cluster[3]])
+    send(node, range(500))
+    wait_until(lambda: lists(node, "datagrams_queued"), "the events wait in memory")
+    assert recover(cluster) == list(range(500)) and spilled(node) == 0
+    node.stop()
+    node.binaries = old
+    node.start()
+    assert total(node)["decoded"] == 500
+    cluster.stop()
+    for member in cluster:
+        member.binaries = new
+    cluster.start()
+    cluster.healthy()
+    node.insist("cluster", "upgrade", "finish")
+    cluster.together()
+    isolate(node, [cluster[1], cluster[3]])
+    send(node, range(500, 600))
+    wait_until(lambda: spilled(node) == 100, "the finished upgrade allows a spill")
+    command = [releases.earlier("0.6", "sluice") + "/sluice", "ledger", "--json", "--socket", node.socket]
+    assert json.loads(subprocess.check_output(command))["events"]["total"]["inFlight"] == 100
+    cluster.stop()
