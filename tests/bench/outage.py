@@ -38,6 +38,7 @@ RECEIPTS, RECEIPT_PACE_S = 20, 0.005  # between two looks at the spill
 PADDING, MARK, DIGITS = 59, b"number=", 10  # a trade has about 128 bytes, and carries its number in the padding
 SETTINGS: dict[str, Any] = {
     "log__segment_bytes": "64MiB", "dedupe__memory_bytes_max": "256MiB",
+    "peer__insecure": "true", "ingest__insecure": "true",
     "ingest__udp__enabled": "true", "ingest__udp__allow": "[10.77.0.0/16]"}
 
 
