@@ -19,6 +19,7 @@ SIMULATOR_FIRST_SEEDS = [1, 46, 316]
 TRADES_FIRST_SEED = 5000000  # of the runs with trades, as in tests/sim/trades.h
 WITHDRAWALS_FIRST_SEED = 6000000  # as in tests/sim/withdrawals.h
 SICK_FIRST_SEED = 7000000  # as in tests/sim/sick.c; ten seeds in a row have each lasting fault
+SPILLS_FIRST_SEED = 8000000  # as in tests/sim/spills.h
 NEW_FIRST_SEED = 10 ** 9  # the simulator's seeds in the mode `full` begin here, above those ranges
 NEW_SEEDS, NEW_SEEDS_PER_TASK = 20000, 250
 PLANTED_MAX = 5
@@ -73,6 +74,7 @@ def quick() -> list[Task]:
             simulator("release", "-s %d -n 4" % WITHDRAWALS_FIRST_SEED, 5),
             simulator("release", "-s %d -n 10" % SICK_FIRST_SEED, 8),
             simulator("release", "-s 7000207 -n 1", 1),  # a former leader's old block waits for a later write
+            simulator("release", "-s %d -n 8" % SPILLS_FIRST_SEED, 2),
             simulator("release", "-s %d -n 6 -r" % TRADES_FIRST_SEED, 3)]
 
 
@@ -301,6 +303,7 @@ def full() -> list[Task]:
               simulator("release", "-s %d -n 100 -r -j %d" % (TRADES_FIRST_SEED, PROCESSORS), 60),
               simulator("release", "-s %d -n 300 -j %d" % (WITHDRAWALS_FIRST_SEED, PROCESSORS), 300),
               simulator("release", "-s %d -n 1000 -j %d" % (SICK_FIRST_SEED, PROCESSORS), 400),
+              simulator("release", "-s %d -n 1000 -r -j %d" % (SPILLS_FIRST_SEED, PROCESSORS), 240),
               *kinds.mutants(), shipped_image(), kinds.runner_tests()]
     tasks += [simulator("release", "-s %d -n %d" % (seed, NEW_SEEDS_PER_TASK), 600)
               for seed in range(first, first + NEW_SEEDS, NEW_SEEDS_PER_TASK)]

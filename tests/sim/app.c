@@ -3,6 +3,7 @@
  * file does its work, a step now and then, and late when the disk is slow. Most tables are small,
  * so that a run has many files, merges and waits for room.
  */
+#include "tests/sim/spills.h"
 #include "tests/sim/trades.h"
 #include "tests/sim/withdrawals.h"
 #include "tests/sim/bucket.h"
@@ -110,6 +111,7 @@ static void note_events(struct history *h, const struct log_record *r, const voi
         if (trades_has_twin(h, e.number))
             violation("the trade of event %u is stored a second time, at %" PRIu64, e.number,
                       r->index);
+        spills_check_stored(h, &v, i);
         retention_put(
             h, e.number,
             &(struct accepted){ .place = { r->index, (uint16_t)i }, .version = e.version });

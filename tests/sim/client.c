@@ -86,7 +86,8 @@ static struct sim_event draw_event(void)
         sim.again[at] = sim.again[--sim.agains];
         return e;
     }
-    if (sim.number > 0 && !sim.has_trades && chance(15)) {
+    /* A repeat of a datagram's event would hide its loss. */
+    if (sim.number > 0 && !sim.has_trades && !sim.has_spills && chance(15)) {
         uint64_t back = chance(80) && sim.number > 300 ? 300 : sim.number;
 
         e.number = sim.number - (uint32_t)draw(back);
@@ -102,11 +103,26 @@ static struct sim_event draw_event(void)
     return e;
 }
 
+void client_block_add(const struct cluster *c, struct block *b, uint32_t bytes)
+{
+    const uint8_t *key = c->genesis_hash_key, *event = block_payload(b) + b->bytes;
+    const uint32_t i = b->events;
+
+    b->desc[i] = (struct block_desc){ .offset = b->bytes, .bytes = (uint16_t)bytes };
+    if (!block_describe(key, event, bytes, &b->desc[i]))
+        violation("event %u of a block is none", i);
+    b->content[i] = hash_content(key, event, bytes);
+    b->type[i] = b->desc[i].type;
+    b->position[i] = (uint16_t)i;
+    b->request_of[i] = 0;
+    b->by_type[b->type[i]]++;
+    b->bytes += bytes;
+    b->events++;
+}
+
 /* Fills a block with one request, of which the worker may have refused an event. */
 static void fill_block(const struct cluster *c, struct block *b, struct sent *sent)
 {
-    const uint8_t *key = c->genesis_hash_key;
-
     block_reset(b);
     if (sent->batch != NULL)
         b->receive_time_ns = SIM_UNIX_NS + sim.now_ns;
@@ -125,16 +141,7 @@ static void fill_block(const struct cluster *c, struct block *b, struct sent *se
             bytes = trades_write(to, sent->event[i].number);
         else
             client_event_write(to, sent->event[i]);
-        b->desc[i] = (struct block_desc){ .offset = b->bytes, .bytes = (uint16_t)bytes };
-        if (!block_describe(key, to, bytes, &b->desc[i]))
-            violation("event %u is none", sent->event[i].number);
-        b->content[i] = hash_content(key, to, bytes);
-        b->type[i] = b->desc[i].type;
-        b->position[i] = (uint16_t)i;
-        b->request_of[i] = 0;
-        b->by_type[b->type[i]]++;
-        b->bytes += bytes;
-        b->events++;
+        client_block_add(c, b, bytes);
     }
     memset(b->verdict, VERDICT_COMMITTED, b->events);
     block_seal(b, c->config.node, c->config.region);
@@ -194,7 +201,7 @@ bool client_send_fenced(struct sim_node *n, const struct sent *sent, uint64_t fe
         n->block[i]->fence = fence;
         n->block[i]->is_grouped = true;
         n->block[i]->late = chance(20);
-        if (!cluster_link_submit(&n->link, n->block[i]))
+        if (!cluster_link_submit(n->link, n->block[i]))
             assert(!"the ring holds all blocks");
         n->turn_ns = sim.now_ns;
         return true;
@@ -209,8 +216,9 @@ void client_send(void)
     sim.client_ns = sim.now_ns + between(NS_PER_MS, 20 * NS_PER_MS);
     if (sim.has_trades)
         trades_deliver();
-    /* A run with trades reconciles while they are sent. To be quick, it has few other events. */
-    if (sim.has_trades && !sim.healing) {
+    /* Runs with trades or spills reconcile during the faults. To be quick, they have few other
+     * events. */
+    if ((sim.has_trades || sim.has_spills) && !sim.healing) {
         if (sim.fails_over && sim.newest != NULL && chance(3))
             (void)failover_reconciled();
         if (chance(95))
@@ -254,7 +262,7 @@ void client_send(void)
         fill_block(n->c, n->block[i], sent);
         n->block[i]->is_grouped = sent->events < EVENTS_MAX - 2; /* the others count as full */
         n->block[i]->late = chance(20);
-        if (!cluster_link_submit(&n->link, n->block[i]))
+        if (!cluster_link_submit(n->link, n->block[i]))
             assert(!"the ring holds all blocks");
         n->turn_ns = sim.now_ns;
         return;

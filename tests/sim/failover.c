@@ -8,6 +8,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "cluster/log/block_join.h"
+
 #define LEADERLESS_NS (5 * NS_PER_S)
 
 static void ended(void *arg, int result, const struct failover_report *r)
@@ -196,6 +198,13 @@ void failover_ask(void)
 
 /* --- what was set aside, offered again ----------------------------------------------------------
  */
+
+/* The checks expect at most EVENTS_MAX events in an entry. */
+WRAP(block_join_fits);
+bool __wrap_block_join_fits(const struct block *b, const struct block_view *v)
+{
+    return b->events + v->header->events <= EVENTS_MAX && __real_block_join_fits(b, v);
+}
 
 static void reconciled(void *arg, int result, const struct reconcile_report *r)
 {

@@ -268,6 +268,11 @@ struct job *fibers_job(struct sim_node *n, const char *name)
     violation("node %u has no job %s", number_of(n), name);
 }
 
+bool fiber_is_job(const char *name)
+{
+    return running != NULL && running->job != NULL && strcmp(running->job->kind->name, name) == 0;
+}
+
 /* --- the runner's driver ---------------------------------------------------------------------- */
 
 static uint64_t drive_now_ns(const struct job *j)

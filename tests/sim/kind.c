@@ -2,6 +2,7 @@
  * kind.c - draws the features of a run and the kinds of its faults. A run that lacks some faults
  * gets further with the others than one that has them all.
  */
+#include "tests/sim/spills.h"
 #include "tests/sim/trades.h"
 #include "tests/sim/withdrawals.h"
 
@@ -192,10 +193,13 @@ void kind_draw(void)
 {
     sim.has_trades = trades_are_in(sim.seed);
     sim.is_sick = sick_is_in(sim.seed);
+    sim.has_spills = spills_are_in(sim.seed);
     if (sim.has_trades) {
         draw_trades();
     } else if (sim.is_sick) {
         sick_draw();
+    } else if (sim.has_spills) {
+        spills_draw();
     } else {
         draw_features();
         draw_faults();

@@ -5,6 +5,7 @@
  * which is started again by its supervisor. A machine that is lost never comes back: another one
  * takes its place, with a new number and an empty disk, which the operator has to add. A machine is
  * only lost while a majority of the nodes that know the newest members remains, with good disks.
+ * Runs with spills lose no machine, because a spill has no second copy.
  *
  * With two regions, two machines of one region may be lost at the same time, if the third one has
  * all their entries. The operator declares the two dead, and continues with two new ones.
@@ -96,7 +97,7 @@ static bool may_lose(const struct sim_node *n)
     int members = newest_members(m);
 
     if (sim.healing || sim.two || sim.twin_ns != 0 || plan_runs() || sim.nodes == NODES ||
-        sim.rotten != 0 || n->gone)
+        sim.rotten != 0 || n->gone || sim.has_spills)
         return false;
     for (unsigned i = 1; i <= sim.nodes; i++) {
         const struct sim_node *other = &sim.node[i];
@@ -202,9 +203,10 @@ static bool are_founders(void)
 
 static bool may_survive(unsigned i, unsigned ret_dead[2])
 {
-    return sim.fails_over && !sim.healing && sim.declared.survivor == 0 && sim.lost == 0 &&
-           sim.rotten == 0 && sim.nodes + 2 <= NODES && region_of(i) == sim.spare_region &&
-           are_founders() && may_be_left(&sim.node[i], ret_dead);
+    return sim.fails_over && !sim.has_spills && !sim.healing && sim.declared.survivor == 0 &&
+           sim.lost == 0 && sim.rotten == 0 && sim.nodes + 2 <= NODES &&
+           region_of(i) == sim.spare_region && are_founders() &&
+           may_be_left(&sim.node[i], ret_dead);
 }
 
 static void lose_others(unsigned i, const unsigned dead[2])

@@ -2,6 +2,7 @@
  * machine.c - a node on its disk: its time, power cuts and starts, and checks that have to hold at
  * any time.
  */
+#include "tests/sim/spills.h"
 #include "tests/sim/trades.h"
 
 #include <assert.h>
@@ -108,11 +109,31 @@ void machine_make(struct sim_node *n)
         return;
     if (sim.drift > 0)
         n->drift = (int64_t)draw(2 * sim.drift + 1) - (int64_t)sim.drift;
-    if (ring_init(&n->link.submit, BLOCKS) < 0 || ring_init(&n->link.answer, BLOCKS) < 0 ||
-        wake_open(&n->link.wake) < 0)
-        violation("no memory");
+    for (unsigned i = 0; i < LINKS; i++) {
+        struct cluster_link *l = &n->link[i];
+
+        l->number = i;
+        if (ring_init(&l->submit, BLOCKS) < 0 || ring_init(&l->answer, BLOCKS) < 0 ||
+            wake_open(&l->wake) < 0)
+            violation("no memory");
+    }
     for (unsigned j = 1; j <= NODES; j++)
         sim.link[number_of(n)][j].tail = &sim.link[number_of(n)][j].head;
+}
+
+void machine_free(struct sim_node *n)
+{
+    test_disk_free(n->disk);
+    free(n->old.bytes);
+    for (unsigned b = 0; b < BLOCKS; b++) {
+        block_fini(n->block[b]);
+        free(n->block[b]);
+    }
+    for (struct cluster_link *l = n->link; l < n->link + LINKS; l++) {
+        ring_fini(&l->submit);
+        ring_fini(&l->answer);
+        wake_close(&l->wake);
+    }
 }
 
 /* Messages take their entries at once here. So every entry that a member has not confirmed counts
@@ -141,8 +162,8 @@ void machine_start(struct sim_node *n)
         .group = { .interval_ns = sim.seed % 3 == 0 ? 20 * NS_PER_MS : 0,
                    .bytes_max = LOG_HEADER_BYTES + EVENTS_MAX * block_event_cost(EVENT_BYTES) },
         .disk = n->disk,
-        .link = &n->link,
-        .links = 1,
+        .link = n->link,
+        .links = sim.has_spills ? LINKS : 1,
         .bootstrap = number_of(n) <= sim.founders ? &sim.bootstrap : NULL,
         .join_cluster_id = number_of(n) > sim.founders ? sim.bootstrap.cluster_id : NULL,
         .join_epoch = n->join_epoch != 0 ? n->join_epoch : 1,
@@ -161,7 +182,7 @@ void machine_start(struct sim_node *n)
 
     n->applied = n->changing = n->region_known = n->greeted = 0;
     n->led = n->fetching = n->opened = false;
-    n->fiber_ns = UINT64_MAX;
+    n->fiber_ns = n->workers_ns = UINT64_MAX;
     machine_enter(n);
     archive_open(n);
     rot_at_start(n);
@@ -194,6 +215,7 @@ void machine_start(struct sim_node *n)
     tables_start(n);
     retainer_start(n);
     trades_start(n);
+    spills_start(n);
 }
 
 /* After a crash, the disk is read while the node still has its keys. */
@@ -204,6 +226,7 @@ static void end(struct sim_node *n, bool has_crashed)
 
     machine_enter(n);
     fibers_kill(n);
+    spills_stop(n);
     trades_stop(n);
     retainer_stop(n);
     tables_stop(n);
@@ -218,6 +241,7 @@ static void end(struct sim_node *n, bool has_crashed)
     readback_close(n->c);
     node_free(n->c);
     n->c = NULL;
+    spills_close(n);
     app_stop(n);
     retainer_close(n);
     if (has_crashed) {
@@ -265,7 +289,7 @@ void machine_crash(struct sim_node *n)
     }
     end(n, true);
     operator_crashed(n);
-    while (ring_pop(&n->link.submit) != NULL || ring_pop(&n->link.answer) != NULL) {
+    while (ring_pop(&n->link[0].submit) != NULL || ring_pop(&n->link[0].answer) != NULL) {
     }
     client_lost(n);
     n->fails_at = 0;
@@ -388,7 +412,7 @@ static void take_answers(struct sim_node *n)
 {
     struct block *b;
 
-    while ((b = ring_pop(&n->link.answer)) != NULL) {
+    while ((b = ring_pop(&n->link[0].answer)) != NULL) {
         unsigned at = 0;
 
         while (n->block[at] != b)

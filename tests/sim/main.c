@@ -19,7 +19,10 @@
  * They have rare paths of their own, for which -r takes no further seeds.
  * The seeds from 6000000 to 6999999 are runs with withdrawals (withdrawals.h).
  * The seeds from 7000000 to 7999999 are runs with one lasting fault (sick.c). Do not use -r there.
+ * The seeds from 8000000 to 8999999 are runs with spills (spills.h); the odd ones have failovers.
+ * They have rare paths of their own, too.
  */
+#include "tests/sim/spills.h"
 #include "tests/sim/trades.h"
 
 #include <inttypes.h>
@@ -32,7 +35,9 @@
 
 #include "base/report.h"
 
-#define PATHS ((unsigned)RARES + TRADE_PATHS) /* enum rare, and then enum trade_path */
+/* The paths are numbered in this order: enum rare, enum trade_path, enum spill_path. */
+#define FIRST_SPILL_PATH ((unsigned)RARES + TRADE_PATHS)
+#define PATHS            (FIRST_SPILL_PATH + SPILL_PATHS)
 
 static _Atomic uint64_t *reached;              /* by so many runs; all processes share it */
 static unsigned paths_from, paths_end = RARES; /* the paths that the chosen seeds should reach */
@@ -47,6 +52,7 @@ static void path_count(unsigned path)
 
 void reach(enum rare path) { path_count(path); }
 void trades_reach(enum trade_path path) { path_count(RARES + (unsigned)path); }
+void spills_reach(enum spill_path path) { path_count(FIRST_SPILL_PATH + (unsigned)path); }
 
 static bool has_missed(void)
 {
@@ -61,6 +67,7 @@ static void say_reached(void)
 {
 #define RARE_TEXT(name, text) text,
     static const char *const text[] = { RARE_PATHS(RARE_TEXT) };
+    static const char *const spill_text[] = { SPILL_RARE_PATHS(RARE_TEXT) };
     static const char *const trade_text[] = {
         [PATH_DUPLICATE] = "a sender finds a trade's twin",
         [PATH_LEASE_REFUSED] = "a lease's fence is refused",
@@ -69,7 +76,9 @@ static void say_reached(void)
 
     for (unsigned i = paths_from; i < paths_end; i++) {
         printf("%6" PRIu64 " runs: %s\n", (uint64_t)reached[i],
-               i < RARES ? text[i] : trade_text[i - RARES]);
+               i < RARES              ? text[i]
+               : i < FIRST_SPILL_PATH ? trade_text[i - RARES]
+                                      : spill_text[i - FIRST_SPILL_PATH]);
     }
 }
 
@@ -155,6 +164,9 @@ int main(int argc, char **argv)
         seeds = given ? 1 : 100;
     if (trades_are_in(first)) {
         paths_from = RARES;
+        paths_end = FIRST_SPILL_PATH;
+    } else if (spills_are_in(first)) {
+        paths_from = FIRST_SPILL_PATH;
         paths_end = PATHS;
     }
     const bool may_go_on = needs_all && !trades_are_in(first);

@@ -134,7 +134,7 @@ void proofs_start(struct sim_node *n)
                                                           .consumers = n->consumers,
                                                           .is_on = is_on,
                                                           .arg = n,
-                                                          .common = &n->link.common,
+                                                          .common = &n->link[0].common,
                                                           .access = n->access }) < 0 ||
         tree_start(p->tree) < 0)
         violation("node %u cannot start its tree", number_of(n));

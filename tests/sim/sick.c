@@ -126,7 +126,7 @@ static void block_on(const struct disk *d, bool saves_term)
     trace("node %u is blocked by its disk", number_of(n));
     sick.blocked_ns = sim.now_ns;
     sick.saves_term = saves_term;
-    sick.blocked_pulse = n->link.common.pulse;
+    sick.blocked_pulse = n->link[0].common.pulse;
     n->stopped_ns = FAULTS_NS;
     for (unsigned i = 1; i <= sim.nodes; i++)
         sim.link[number_of(n)][i].blocked_ns = FAULTS_NS;
@@ -201,8 +201,8 @@ static void check_dismissal(struct sim_node *n, struct patient *p)
 
     if (sim.now_ns < n->stopped_ns && !is_blocked)
         return; /* the workers are starved, too */
-    dismisses = pulse_dismisses(is_blocked ? &sick.blocked_pulse : &n->link.common.pulse, &p->watch,
-                                machine_monotonic_ns(n));
+    dismisses = pulse_dismisses(is_blocked ? &sick.blocked_pulse : &n->link[0].common.pulse,
+                                &p->watch, machine_monotonic_ns(n));
     if (dismisses && !was_leader && !is_stalled && !(is_blocked && sick.fault == FOLLOWER_HANGS))
         violation("node %u dismisses its producers without need", number_of(n));
     if (!dismisses && was_leader && sim.now_ns > due_ns)

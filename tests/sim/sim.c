@@ -38,7 +38,6 @@
  * that are under way. Checkpoints and dedupe indexes are files of the real file system (in
  * /dev/shm) and do not break; but an index is removed now and then.
  */
-#include <assert.h>
 #include <errno.h>
 #include <ftw.h>
 #include <inttypes.h>
@@ -52,6 +51,7 @@
 #include "cluster/write/log_private.h"
 #include "cluster/repair/repair.h"
 #include "tests/lib/test_disk.h"
+#include "tests/sim/spills.h"
 #include "tests/sim/trades.h"
 
 #define DIRS "/dev/shm/sluice-sim-%d-%u" /* process, node */
@@ -195,6 +195,8 @@ static void chaos(void)
     n = victim();
     what = draw(100);
     sim.chaos_ns = sim.now_ns + between(20 * NS_PER_MS, 800 * NS_PER_MS);
+    if (sim.has_spills && chance(65)) /* such a run has faults of its own */
+        return;
     if (chance(10) && sim.now_ns > sim.most_ns)
         rot_running(n);
     bucket_fault();
@@ -297,6 +299,7 @@ static uint64_t node_next(const struct sim_node *n)
     if (n->scrub_ns < at)
         at = n->scrub_ns;
     at = earlier(at, earlier(n->pack_ns, n->fiber_ns));
+    at = earlier(at, n->workers_ns);
     for (unsigned i = 1; i <= sim.nodes; i++) {
         const struct link *l = &sim.link[i][number_of(n)];
 
@@ -323,6 +326,10 @@ static void node_work(struct sim_node *n)
     }
     if (n->store_ns <= sim.now_ns) {
         app_work(n);
+        return;
+    }
+    if (n->workers_ns <= sim.now_ns) {
+        datagrams_turn(n);
         return;
     }
     if (n->scrub_ns <= sim.now_ns) {
@@ -378,6 +385,7 @@ void sim_step(void)
     twin_step();
     deposed_step();
     sick_step();
+    spills_step();
 }
 
 /* --- a run ------------------------------------------------------------------------------------ */
@@ -474,6 +482,7 @@ static void check_end(void)
         app_check_end(&sim.node[m[i].node], &sim.node[m[0].node]);
     }
     history_check_end();
+    spills_check_end();
     if (sim.archives) {
         archive_check_end(&sim.node[m[draw((uint64_t)n)].node]);
         restore_check(m, n);
@@ -537,15 +546,7 @@ static void sim_close(void)
             test_disk_stall(n->disk, false);
             machine_end(n);
         }
-        test_disk_free(n->disk);
-        free(n->old.bytes);
-        for (unsigned b = 0; b < BLOCKS; b++) {
-            block_fini(n->block[b]);
-            free(n->block[b]);
-        }
-        ring_fini(&n->link.submit);
-        ring_fini(&n->link.answer);
-        wake_close(&n->link.wake);
+        machine_free(n);
     }
     bucket_free();
     twin_end();
@@ -764,6 +765,7 @@ void sim_run(uint64_t seed)
     sim.client_ns = UINT64_MAX;
     (void)step_until(3, all_reconciled); /* another epoch may have the members of before */
     sim.operator.next_ns = UINT64_MAX;
+    (void)step_until(3, spills_are_drained);
     (void)step_until(3, all_together);
     await_jobs();
     stretches = (unsigned)later(4, sim.now_ns / HEAL_NS + 1);

@@ -14,6 +14,7 @@
  * rule_checks.c checks of the rules' places and dead letters
  * trades.h   files, streams and HTTP bodies bring the same trades under different ids
  * withdrawals.h the operator withdraws loads, and undoes that
+ * spills.h   datagrams arrive during an outage, and are spilled and replayed
  * sick.c     one fault lasts, and the cluster has to stay in service meanwhile
  * retention.c moves the log's beginning, and knows what is forgotten
  * retainer.c the daemon's job that does so by age or size
@@ -62,8 +63,10 @@
 
 #define NODES        9 /* at most, with the replacements of lost nodes */
 #define FOUNDERS     3
-#define JOINERS      2  /* more events, from the beginning of the log; or none */
-#define BLOCKS       16 /* of a node's workers; more than are forwarded at a time */
+#define JOINERS      2             /* more events, from the beginning of the log; or none */
+#define BLOCKS       16            /* of a node's workers; more than are forwarded at a time */
+#define WORKERS      2u            /* of datagrams.c, on each node */
+#define LINKS        (WORKERS + 2) /* of a node: for client.c, those workers, and the spill */
 #define INDEX_MAX    20000
 #define TERMS_MAX    20000
 #define NUMBERS_MAX  100000 /* events */
@@ -220,7 +223,8 @@ struct sim_node {
     unsigned lookups;
     uint64_t lookups_in_row; /* that any leader's store has made for its blocks that are not late */
     struct disk *disk;
-    struct cluster_link link;
+    struct cluster_link link[LINKS];
+    uint64_t workers_ns; /* the next turn of datagrams.c */
     struct block *block[BLOCKS];
     struct sent sent[BLOCKS];
     uint64_t last_block, last_block_term; /* the last one in the log: where, and by whose term */
@@ -406,6 +410,7 @@ struct sim {
     bool signs, has_trail;     /* in this run */
     bool has_table;            /* in this run */
     bool has_trades;           /* in this run */
+    bool has_spills;           /* in this run */
     bool is_sick;              /* this is a run of sick.c */
     bool table_is_apart;       /* from the archive */
     bool stalls_requests;      /* of jobs, across a failover */
@@ -484,6 +489,8 @@ void client_lost(struct sim_node *n);
 /* Writes an event's EVENT_BYTES bytes, and reads them back. */
 void client_event_write(uint8_t *to, struct sim_event e);
 struct sim_event client_event_read(const uint8_t *from);
+/* Adds the event of that size which was written at the block's end. */
+void client_block_add(const struct cluster *c, struct block *b, uint32_t bytes);
 uint64_t client_event_time(struct sim_event e);
 void split(void);
 
@@ -644,6 +651,7 @@ void fibers_tell(struct sim_node *n);           /* it has had a turn */
 void fibers_kill(struct sim_node *n);           /* before its jobs are stopped */
 const char *fibers_problem(struct sim_node *n); /* of a job that fails or stalls, or NULL */
 struct job *fibers_job(struct sim_node *n, const char *name);
+bool fiber_is_job(const char *name); /* is that job the caller? */
 /* Lets time pass, if a fiber calls it. Returns false if its node has crashed. */
 bool fiber_pause(uint64_t ns);
 bool fiber_await(uint64_t until_ns); /* the same, at most until fibers_tell() */
@@ -763,6 +771,7 @@ void deliver(unsigned from, unsigned to);
 /* machine.c */
 void machine_make_blocks(void); /* once, for all runs: each has a copy of what it writes to */
 void machine_make(struct sim_node *n);
+void machine_free(struct sim_node *n);
 unsigned number_of(const struct sim_node *n);
 void sim_random(void *arg, void *ret, size_t bytes);
 uint64_t machine_monotonic_ns(void *node);

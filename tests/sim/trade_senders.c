@@ -400,7 +400,7 @@ static uint64_t source_history(void *n) { return ((struct sim_node *)n)->epoch; 
 
 void trades_start(struct sim_node *n)
 {
-    static struct sieve sieve = { sift };
+    static struct sieve sieve = { .sift = sift };
     struct trading_node *t = &trading[number_of(n)];
 
     if (!sim.has_trades)
@@ -410,6 +410,7 @@ void trades_start(struct sim_node *n)
     t->node =
         (struct trade_node){ .log = &t->log, .cluster = n->c, .store = n->store, .stop = &t->stop };
     trade_sieve_init(&t->sieve, &t->node);
+    sieve.mix = t->sieve.sieve.mix;
     n->c->config.leases = &t->leases;
     cluster_set_sieve(n->c, &sieve);
     for (enum origin o = 0; o < ORIGINS; o++) {
