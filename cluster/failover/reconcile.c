@@ -1,7 +1,9 @@
 /*
  * reconcile.c - offers what this node has set aside (orphan.c) to the cluster again.
  *
- * The records of a file are joined into blocks (reconcile_read.h). Each goes the way of any block of this node, to admission at whoever leads: what
+ * The records of a file are joined into blocks (reconcile_read.h).
+ *
+ * Each such block goes the way of any block of this node, to admission at whoever leads: what
  * is in the log again by now, since its producer has sent it again, is a duplicate there, also when
  * it has other bytes (compare.h); what is not enters it; an id that has another event by now is a
  * conflict, and its event stays in the file. So it may be done again, after any interruption, from

@@ -31,7 +31,7 @@ struct reconcile_reader {
 enum { RECONCILE_READ_MORE, RECONCILE_READ_FULL, RECONCILE_READ_END };
 
 /* Appends the next records to b, which is not sealed. Returns one of the values above, or a
- * negative errno. It returns RECONCILE_READ_MORE after a turn's share, and when it meets reports. */
+ * negative errno. It returns RECONCILE_READ_MORE after a turn's share, and at reports. */
 int reconcile_read(struct reconcile_reader *r, struct block *b);
 
 /* Returns the bit that stands for this file in `covered`, or 0 if the request does not name it. */

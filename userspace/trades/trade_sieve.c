@@ -177,7 +177,7 @@ static void search(struct trade_sieve *sieve, struct sifting *file, struct block
 }
 
 /* Fills the search with trades of one source from the whole block, and marks them as done. The
- * sources of a joined block alternate, and a search for each run of trades could outlast the lease. */
+ * sources of a joined block alternate, and a search for each run could outlast the lease. */
 static void trades_gather(struct trade_search *s, const struct block *b,
                           bool is_done[BLOCK_EVENTS_MAX])
 {

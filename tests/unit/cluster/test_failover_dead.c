@@ -209,7 +209,7 @@ static uint64_t uncertain_at(unsigned n)
     sluice_v1_Audit audit;
 
     assert_true(pb_decode_ex(&in, sluice_v1_Audit_fields, &audit, PB_DECODE_NULLTERMINATED));
-    assert_int_equal(regions_outcome[n].report.uncertain, audit.uncertain);
+    assert_int_equal(f->report.uncertain, audit.uncertain);
     return audit.uncertain;
 }
 

@@ -273,6 +273,35 @@ static void what_is_set_aside_is_read_back_as_it_was_in_the_log(void **state)
 }
 
 /* The log is what it was, and it may be done again: from another place, or the same. */
+static void a_packed_file_gives_its_prefixes_the_same_names_as_a_plain_one(void **state)
+{
+    char plain_name[ORPHAN_NAME_BYTES] = "", packed_name[ORPHAN_NAME_BYTES];
+    struct orphan_reader *plain, *packed;
+    struct log_record record;
+    const void *payload;
+
+    make_one();
+    assert_int_equal(orphan_reader_open(&plain, t.dir, name), 0);
+    const struct orphan_head *h = orphan_reader_head(plain);
+
+    assert_int_equal(remove(path_of(name)), 0);
+    assert_int_equal(orphan_create(t.c, h->first, h->last, h->into), 0);
+    t.c->recovery->orphan.head.version = ORPHAN_VERSION_PACKED;
+    assert_int_equal(orphan_write(t.c), 0);
+    assert_int_equal(orphan_reader_open(&packed, t.dir, name), 0);
+    for (uint64_t i = h->first; i <= h->last; i++) {
+        assert_string_not_equal(plain_name, name);
+        assert_int_equal(orphan_reader_next(plain, &record, &payload), 1);
+        orphan_reader_name(plain, &record, plain_name);
+        assert_int_equal(orphan_reader_next(packed, &record, &payload), 1);
+        orphan_reader_name(packed, &record, packed_name);
+        assert_string_equal(packed_name, plain_name);
+    }
+    assert_string_equal(plain_name, name);
+    orphan_reader_close(plain);
+    orphan_reader_close(packed);
+}
+
 static void files_are_listed_by_name_and_nothing_else_is(void **state)
 {
     struct orphan_file *f = listed;
@@ -733,6 +762,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(those_known_as_committed_are_counted),
         TEST(what_is_set_aside_is_read_back_as_it_was_in_the_log),
+        TEST(a_packed_file_gives_its_prefixes_the_same_names_as_a_plain_one),
         TEST(files_are_listed_by_name_and_nothing_else_is),
         TEST(a_directory_that_is_not_there_has_none),
         TEST(a_file_has_its_name_only_when_all_of_it_is_there),

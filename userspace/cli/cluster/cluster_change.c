@@ -141,7 +141,8 @@ static void bar_draw(struct bar *b, const sluice_v1_NodeStatus *n)
 }
 
 /* Prints what the leader waits for if that has changed, or that there is no leader. Also prints
- * the progress of members that are behind; catch_up has an element for each member. The bar shows a running reconcile. */
+ * the progress of members that are behind; catch_up has an element for each member.
+ * The bar shows a running reconcile. */
 static void show_progress(const struct cluster_options *o, bool needs_leader, char *shown,
                           size_t bytes, struct catch_up *catch_up, struct bar *bar)
 {
