@@ -34,7 +34,7 @@ static struct spill_disk {
     char path[80];
     struct spill_file file[FILES_MAX]; /* the oldest first */
     unsigned files;
-    bool may_be_torn, has_failed;
+    bool may_be_torn;
 } disks[NODES + 1];
 
 static struct {
@@ -58,7 +58,6 @@ const char *spill_disk_path(const struct sim_node *n)
 }
 
 bool spill_disk_may_be_torn(const struct sim_node *n) { return disks[number_of(n)].may_be_torn; }
-bool spill_disk_has_failed(const struct sim_node *n) { return disks[number_of(n)].has_failed; }
 
 /* --- the durable copies ----------------------------------------------------------------------- */
 
@@ -247,7 +246,7 @@ static int begin_call(struct spill_disk *d, const char *what)
     if (!happens(per_mille.failures))
         return 0;
     trace("node %u: the spill's %s fails", number_of(sim.current), what);
-    d->may_be_torn = d->has_failed = true;
+    d->may_be_torn = true;
     spills_reach(SPILL_PATH_CALL_FAILS);
     return -EIO;
 }
@@ -277,7 +276,6 @@ int __wrap_file_read(int fd, void *buf, size_t bytes, uint64_t offset)
 {
     const bool fails = callers_disk() != NULL && happens(per_mille.failures);
 
-    disks[number_of(sim.current)].has_failed |= fails;
     if (fails)
         trace("node %u: the spill's read fails", number_of(sim.current));
     return fails ? -EIO : __real_file_read(fd, buf, bytes, offset);

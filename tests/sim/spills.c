@@ -5,7 +5,7 @@
  *   - an event that the job has synced, or the cluster has decided, is in the newest log in the end
  *   - a stored event has its original bytes and receive time (app.c checks that it is stored once)
  *   - any other event is still with its worker, or is counted as refused
- *   - the job reports damage, or leaves its directory behind, only after a fault of its files
+ *   - the job reports damage only after a fault of its files, and leaves no directory behind
  */
 #include "tests/sim/spills.h"
 
@@ -253,12 +253,11 @@ void spills_step(void)
 
 /* --- the end ---------------------------------------------------------------------------------- */
 
-/* A failed call may leave a directory without events, which the next start removes. */
 static bool is_drained(const struct sim_node *n, struct spill_status *ret)
 {
     spill_status(n->c != NULL ? spillers[number_of(n)].spill : NULL, ret);
     return n->c != NULL && ret->is_known && ret->bytes == 0 && datagrams_held(n) == 0 &&
-           (spill_disk_has_failed(n) || !file_exists(AT_FDCWD, spill_disk_path(n)));
+           !file_exists(AT_FDCWD, spill_disk_path(n));
 }
 
 bool spills_are_drained(void)

@@ -81,6 +81,5 @@ void spill_disk_draw(void);
 const char *spill_disk_path(const struct sim_node *n);
 void spill_disk_cut_power(const struct sim_node *n);
 bool spill_disk_may_be_torn(const struct sim_node *n); /* by any power cut or failed call so far */
-bool spill_disk_has_failed(const struct sim_node *n);  /* in any call so far */
 
 #endif

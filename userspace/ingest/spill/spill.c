@@ -119,6 +119,7 @@ static int open_files(struct spill *s)
     assert(!s->is_open);
     if (e < 0) {
         spool_close(&s->spool);
+        s->status.is_known = false; /* so a later step finds a half-made spool, and removes it */
         return e;
     }
     s->replay = (struct replay){ &s->config, &s->spool, on_decided, s, .next = s->spool.released };
@@ -297,7 +298,7 @@ static int step(void *arg, struct job *j)
         e = replay_and_release(s, j);
     if (!s->is_open && cluster_common(s->config.link)->queued.events == 0)
         s->status.write_error = 0;
-    if (s->status.write_error < 0)
+    if (s->status.write_error < 0 || !s->status.is_known)
         job_due(j, job_now_ns(j) + NS_PER_S);
     s->status.read_error = e;
     publish(s);
