@@ -370,7 +370,7 @@ static void count_pack(const char *dir)
     report("pack_check", range.events);
 }
 
-/* What `sluice tail --json` makes of a node's responses, for the mix of `sluice send --generate`. */
+/* What `sluice tail --json` makes of a node's responses, for generated events. */
 static void count_tail(void)
 {
     static uint8_t event[GENERATE_EVENT_BYTES_MAX], frame[2 * sizeof event];

@@ -178,9 +178,6 @@ static void operate(struct sim_node *n)
 
 static void chaos(void)
 {
-    struct sim_node *n;
-    uint64_t what;
-
     if (lie_goes_on() || loss_awaits_most())
         return;
     if (sim.cut != NULL) {
@@ -192,8 +189,9 @@ static void chaos(void)
     }
     if (twin_begins())
         return;
-    n = victim();
-    what = draw(100);
+    struct sim_node *n = victim();
+    const uint64_t what = draw(100);
+
     sim.chaos_ns = sim.now_ns + between(20 * NS_PER_MS, 800 * NS_PER_MS);
     if (sim.has_spills && chance(65)) /* such a run has faults of its own */
         return;

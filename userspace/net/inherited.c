@@ -89,6 +89,7 @@ int inherited_adopt_socket(const struct in6_addr *ip, uint16_t port, uint32_t *r
 
         if (fd < 0)
             return -errno;
+        assert(d->kind == INHERITED_SOCKET);
         d->is_adopted = true;
         *ret_drops_seen = d->drops_seen;
         return fd;

@@ -17,7 +17,7 @@
 
 /* Fills in r->host_drops, if the node receives datagrams from other hosts. It lists the interfaces
  * that the configuration names and the host's cards, or, if there are none, as in a container, all
- * interfaces. `root` has proc/ and sys/, and is "" outside of tests. */
+ * interfaces. `root` goes before every path, and is "" outside of tests. */
 void host_drops_read(const char *root, const struct config *c, sluice_v1_LedgerResponse *r);
 
 #endif

@@ -38,6 +38,8 @@ uint64_t ledger_settle_spill(struct ledger *before, const struct ledger *run,
 {
     uint64_t left = events;
 
+    assert(outcome == before->committed || outcome == before->duplicate ||
+           outcome == before->unaccounted);
     for (unsigned t = 0; t < LEDGER_TYPES; t++) {
         const uint64_t spilled = before->spilled[t] + run->spilled[t];
         const uint64_t n = MIN(spilled - MIN(before->spill_settled[t], spilled), left);

@@ -287,8 +287,8 @@ static int record_write(struct spool *s, bool to_disk)
         (to_disk || was_in_memory)) {
         rc = file_write(last->fd, s->record.at, s->record.bytes, last->end - last->start);
         last->end = rc == 0 ? g.end : last->end;
-        if (rc < 0 &&
-            s->is_strict) /* a part of the record would look like damage after a restart */
+        /* A part of the record would look like damage after a restart. */
+        if (rc < 0 && s->is_strict)
             (void)file_truncate(last->fd, last->end - last->start);
         return rc;
     }
@@ -321,6 +321,7 @@ int spool_append(struct spool *s, const void *data, size_t bytes, bool may_excee
     pthread_mutex_lock(&s->lock);
     if (s->dir >= 0 && (s->is_strict || !s->is_unsaved) && (rc = record_write(s, true)) < 0)
         s->disk_error = rc;
+    assert(s->dir >= 0 || !s->is_strict);
     if (rc < 0 && !s->is_strict)
         rc = record_write(s, false);
     s->end += rc == 0 ? s->record.bytes : 0;

@@ -46,7 +46,7 @@ static int event_decode(sluice_v1_Event **ret, const uint8_t *event, size_t byte
  * writes at `to`, and returns the end of what it wrote.
  *
  * A byte of an event becomes at most this many bytes of JSON. A field has at least two bytes, which
- * pay for its name, punctuation and a number or an enum's name. A byte of text becomes up to six. */
+ * pay for its name, punctuation and a number or an enum's name. A byte of text takes up to six. */
 #define JSON_GROWTH_MAX FORM_NAME_BYTES_MAX
 /* A copy of fixed size is quicker, and may write up to this many bytes past the end. */
 #define JSON_SLACK_BYTES 64u

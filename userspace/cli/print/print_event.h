@@ -4,8 +4,8 @@
  * The JSON is protobuf's own mapping (lowerCamelCase, 64-bit integers and enums as strings, bytes
  * as base64), so `sluice send --json` and any protobuf library read it back. That mapping has no
  * name for a type of the users' own: it is a number there, and a name only in the line to read.
- * Output is buffered by the FILE and never flushed here. Thread: one at a time; allocates and frees one
- * decoded event (about 50 KiB) and its line a call.
+ * Output is buffered by the FILE and never flushed here. Thread: one at a time; allocates and
+ * frees one decoded event (about 50 KiB) and its line a call.
  * Errors:  -EBADMSG: the bytes are no Event (nothing is printed), -ENOMEM, -EIO: the FILE refused.
  */
 #ifndef SLUICE_CLI_PRINT_PRINT_EVENT_H

@@ -91,7 +91,7 @@ struct worker {
     struct stages stages;     /* with the open block */
     uint32_t block_bytes_max; /* of a payload */
     char fallback[160];       /* worker_note() */
-    /* The latest receive_time_ns of a block that this worker or an earlier process has submitted. */
+    /* The latest receive_time_ns of a block that this worker or an earlier process submitted. */
     uint64_t block_time_ns_max;
 
     /* The parts. Each has its struct in the header of that name. */

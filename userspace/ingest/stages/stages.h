@@ -22,7 +22,7 @@ size_t batch_run(struct stages *s, struct event *ev, size_t n);
 #define BATCH_SPAN_NS 4000000000ull
 
 /* Returns desc.receive_delta_ns for the next event of b, which was received at that Unix time. It
- * moves b->receive_time_ns if necessary. If the times do not fit, the earliest ones become later. */
+ * moves b->receive_time_ns if necessary. If the times do not fit, the earliest become later. */
 uint32_t batch_place_time(struct block *b, uint64_t receive_time_ns);
 
 /* Runs all four, and measures their time. Returns the number of events that entered the block. */

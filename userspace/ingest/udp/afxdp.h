@@ -24,7 +24,7 @@ int afxdp_open(struct worker *w);
 void afxdp_close(struct worker *w);
 /* Must be called in each turn before datagrams are taken, if there are rings. */
 void afxdp_turn_begin(struct worker *w);
-/* Finds the oldest datagram of one of the card's queues. The queues take turns: a sender uses one. */
+/* Finds the oldest datagram of one receive queue. The queues take turns: a sender uses one. */
 struct oldest afxdp_oldest(struct worker *w);
 /* As afxdp_next(), for the datagram that afxdp_oldest() has found. Returns false if it was invalid,
  * and has been dropped. */

@@ -13,8 +13,8 @@
  * such a ring has fewer frames of full size.
  *
  * Thread:  any.
- * Limits:  large rings take at most one part in CARD_MEMORY_PARTS of the node's memory, and no rings
- *          take more than half of it.
+ * Limits:  large rings take at most one part in CARD_MEMORY_PARTS of the node's memory, and no
+ *          rings take more than half of it.
  */
 #include "ingest/udp/umem_size.h"
 

@@ -45,8 +45,8 @@ struct umem_total umem_total(const struct umem_cards *cards, uint32_t ring, bool
 /* Returns the next value of ingest.xdp.ring to try when memory is short. */
 uint32_t umem_smaller(uint32_t ring);
 
-/* Returns `ring`, or as much as a node with `memory_bytes` can afford; 0 if that is too little. Sets
- * `ret_limit` to the reason only if the result is smaller. */
+/* Returns `ring`, or as much as a node with `memory_bytes` can afford; 0 if that is too little.
+ * Sets `ret_limit` to the reason only if the result is smaller. */
 uint32_t umem_fit(const struct umem_cards *cards, uint32_t ring, bool small, uint64_t memory_bytes,
                   const char **ret_limit);
 
