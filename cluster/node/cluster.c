@@ -164,9 +164,6 @@ static bool take_key_without_leader(struct cluster *c)
     if (c->engine->genesis_index == 0)
         return false;
     cluster_take_hash_key(c, genesis.hash_key);
-    report_warn("settings_not_applied",
-                "no node leads, and this one has no checkpoint yet: until there is a leader, it "
-                "admits events by the default settings, without the cluster's types and policy");
     return true;
 }
 

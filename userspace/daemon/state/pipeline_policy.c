@@ -14,6 +14,7 @@
 #include "event/event_envelope.h"
 #include "import/mapping/mapping_set.h"
 #include "ingest/xdp/bypass.h"
+#include "store/state/settings_ahead.h"
 
 /* With policy_lock. */
 static void versions_free_unseen(struct pipeline *p)
@@ -65,6 +66,7 @@ static uint64_t withdrawn_last(const struct pipeline *p)
 
 int policy_publish(struct pipeline *p, const struct settings *settings)
 {
+    const struct settings *ahead = p->store != NULL ? settings_ahead_get(p->store) : NULL;
     struct policy_version *v = calloc(1, sizeof *v);
 
     if (v == NULL || (v->mappings = mappings_of(p)) == NULL) {
@@ -72,7 +74,7 @@ int policy_publish(struct pipeline *p, const struct settings *settings)
         return -1;
     }
     envelope_defaults_set(settings);
-    admission_init(&v->admission, settings, &p->config->ingest.udp.allow);
+    admission_init(&v->admission, ahead ?: settings, &p->config->ingest.udp.allow);
     v->admission.mappings = v->mappings;
     v->admission.withdrawn_last = withdrawn_last(p);
     pthread_mutex_lock(&p->policy_lock);

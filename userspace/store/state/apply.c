@@ -249,13 +249,26 @@ static void store_close(void *arg)
     cluster_gaps_clear(s->gaps);
     tell_rules(s);
     s->loaded_index = s->content_index = s->log_first = s->lost = s->event_ns_max = 0;
+    s->applied_index = 0;
     s->have_hash_key = s->settings_told = false;
+}
+
+/* Gives admission the settings at the log's end, unless it still has those from before a close. */
+static void look_ahead(struct store *s)
+{
+    const bool was_ahead = settings_ahead_get(s) != NULL;
+
+    settings_ahead_read(s);
+    if (s->settings_told && (was_ahead || settings_ahead_get(s) != NULL))
+        tell_settings(s);
 }
 
 static void store_opened(void *arg)
 {
     struct store *s = arg;
 
+    if (!atomic_load(&s->opened)) /* a store that is kept through a failover has lost nothing */
+        look_ahead(s);
     atomic_store(&s->opened, true);
     wake_up(&s->wake);
     wake_up(&s->look_up_wake);
@@ -460,6 +473,11 @@ static int store_apply(void *arg, const struct log_record *r, const void *payloa
     if (e == 0 && !s->settings_told && r->index >= s->log_end)
         tell_settings(s); /* what was in force has been rolled back, and there was no other */
     if (e == 0) {
+        const bool has_caught_up = settings_ahead_expire(s, r->index, r->term);
+
+        if (has_caught_up)
+            tell_settings(s);
+        s->applied_index = r->index;
         atomic_store_explicit(&s->expiry.record_ns, r->time_ns, memory_order_relaxed);
         if (r->index > s->loaded_index) {
             s->event_ns_max = saved_event_ns_max(s->event_ns_max, r, payload);

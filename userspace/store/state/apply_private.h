@@ -1,5 +1,5 @@
 /*
- * apply_private.h - struct store, for apply.c and apply_threads.c.
+ * apply_private.h - struct store, for apply.c, apply_threads.c and settings_ahead.c.
  */
 #ifndef SLUICE_STORE_STATE_APPLY_PRIVATE_H
 #define SLUICE_STORE_STATE_APPLY_PRIVATE_H
@@ -8,6 +8,7 @@
 #include "store/state/apply.h"
 #include "store/dedupe/archived.h"
 #include "store/state/learn.h"
+#include "store/state/settings_ahead.h"
 
 struct store {
     struct store_config config;
@@ -15,6 +16,8 @@ struct store {
     uint8_t hash_key[HASH_KEY_BYTES];
     bool have_hash_key;
     struct settings settings;
+    struct settings_ahead ahead;
+    uint64_t applied_index;
     struct expiry_now expiry;
     struct withdrawn *lists; /* all that expiry.withdrawn has pointed to, the newest first */
     bool settings_told;      /* since the index was closed; the workers start with the defaults */
