@@ -15,9 +15,9 @@
 #include <sys/epoll.h>
 
 #include "base/clock.h"
-#include "base/file.h"
 #include "base/job/pool.h"
 #include "base/report.h"
+#include "base/spool/spill_directory.h"
 #include "base/text_fault.h"
 #include "base/thread/thread.h"
 #include "cluster/raft/consensus.h"
@@ -37,7 +37,6 @@
 #include "cluster/peers/peer.h"
 #include "net/fault.h"
 
-#define SPILL_FOLDER   "spill" /* it exists while datagrams wait for a leader */
 #define LEADER_WAIT_NS (2 * NS_PER_S)
 #define DRAIN_NS_MAX   (3 * NS_PER_S)
 #define TURNS_NS_MAX   (100 * NS_PER_US) /* of turns in a row, without a look at the descriptors */
@@ -140,14 +139,6 @@ static void cluster_arm(struct cluster *c)
                    0);
 }
 
-static bool has_spill(const struct cluster *c)
-{
-    char path[PATH_MAX];
-
-    snprintf(path, sizeof path, "%s/" SPILL_FOLDER, c->config.dir);
-    return file_exists(AT_FDCWD, path);
-}
-
 /* Takes the cluster's key from a genesis that an earlier process has applied, so that the workers
  * can start in an outage (docs/design/datagram-queue.md#a-start-without-a-leader). Returns true if
  * it has done so. */
@@ -157,7 +148,8 @@ static bool take_key_without_leader(struct cluster *c)
 
     if (c->loop->genesis_tried || !c->raft_open || consensus_leader(c) != 0 ||
         !cluster_writes(c, PEER_VERSION_EDGE) ||
-        (clock_monotonic_ns() < c->loop->begun_ns + LEADER_WAIT_NS && !has_spill(c)))
+        (clock_monotonic_ns() < c->loop->begun_ns + LEADER_WAIT_NS &&
+         !spill_directory_exists(c->config.dir)))
         return false;
     c->loop->genesis_tried = true;
     c->engine->genesis_index = genesis_read(c, &genesis);

@@ -180,7 +180,9 @@ def test_a_restored_node_replays_the_kept_spill_and_a_second_copy_doubles_nothin
     with Node("original") as original:
         receipt(original.port, [trade("live", b"1")])
         original.cli("backup", backup)
-        original.cli("restore", "--from", backup, "--to", node.data)
+        assert b"spill" not in original.cli("restore", "--from", backup, "--to", node.data).stderr
+    give_kept_spill(original)
+    assert b"#move-a-spill" in original.cli("restore", "--from", original.data, "--to", node.data + "-2").stderr
     for result in "accepted", "duplicates":
         give_kept_spill(node)
         node.start()

@@ -13,6 +13,7 @@
 #include "archiver/holdings/places.h"
 #include "base/clock.h"
 #include "base/hex.h"
+#include "base/spool/spill_directory.h"
 #include "cli/common/cli.h"
 #include "cli/common/incomplete.h"
 #include "cli/files/bucket_dir.h"
@@ -25,6 +26,7 @@
 #include "restore/from_bucket.h"
 #include "restore/time_back.h"
 #include "cluster/disk/tiers.h"
+#include "cluster/failover/orphan.h"
 
 static const char about[] =
     "sluice restore --from DIR --to NEW_DIR [--at POINT] [--verify]\n"
@@ -554,6 +556,21 @@ int restore_rehearse(const char *url, const char *config, const struct pack_visi
     return rc;
 }
 
+/* A restore copies only the log, but a node's data directory may have events beside it. */
+static void warn_of_events_left(const char *from)
+{
+    if (spill_directory_exists(from))
+        cli_error(CLI_OK,
+                  "warning: the spilled datagrams in %s/" SPILL_DIRECTORY " are not restored: see "
+                  "docs/runbook.md#move-a-spill",
+                  from);
+    if (orphan_open_events(from) > 0)
+        cli_error(CLI_OK,
+                  "warning: the events that a failover has set aside in %s/orphans are not "
+                  "restored: see docs/runbook.md#events-were-set-aside",
+                  from);
+}
+
 static int run(struct restore *o)
 {
     int rc =
@@ -567,6 +584,8 @@ static int run(struct restore *o)
         rc = open_source(o);
     if (rc == CLI_OK)
         rc = copy(o) ?: print(o, &o->copied);
+    if (rc == CLI_OK)
+        warn_of_events_left(o->from);
     restore_fini(o);
     return rc;
 }

@@ -12,9 +12,9 @@
 #define SLUICE_INGEST_SPILL_SPILL_H
 
 #include "base/clock.h"
+#include "base/spool/spill_directory.h"
 #include "ingest/spill/spill_config.h"
 
-#define SPILL_DIRECTORY   "spill"        /* in the data directory */
 #define SPILL_PATIENCE_NS (2 * NS_PER_S) /* a longer write counts as hung */
 
 struct spill;
