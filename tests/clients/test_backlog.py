@@ -13,6 +13,7 @@ from tcp_relay import Relay
 PATTERN = '{"source": ["backlog"]}'
 HANDLER_MS = 100
 SMALL_EVENTS = 200
+PROBED_BATCHES = 30  # they take so long that every client probes its connection
 LARGE_EVENTS, LARGE_EVENT_BYTES = 1200, 15_000  # more than a client and the buffers of its connection hold
 
 
@@ -53,26 +54,34 @@ def test_a_blocking_handler_can_be_stopped(programs: Programs, node: Node) -> No
     programs.run(scenario)
 
 
-@pytest.mark.parametrize("fault, commits", [("restart", True), ("restart", False), ("release", True)])
-def test_a_replaced_consumer_drops_its_backlog(programs: Programs, node: Node, fault: str, commits: bool) -> None:
+@pytest.mark.parametrize("fault, commits", [("restart", "always"), ("restart", "once"), ("release", "always"),
+                                            ("kill", "never"), ("release", "never")])
+def test_a_replaced_consumer_drops_its_backlog(programs: Programs, node: Node, fault: str, commits: str) -> None:
     """The consumer is suspended while a standby takes over, so that it cannot win its name back first."""
     def scenario(p: Program) -> None:
         options = {"addresses": addresses(node), "pattern": PATTERN, "batch_events": 1, "wait": True}
         first = p.open_consumer(**options, unread_max=1)
         assert ids(read(first, 1)) == ["first"]
-        first.call("commit")
+        if commits != "never":
+            first.call("commit")
         p.together(lambda: store_small(node))
         p.together(lambda: store_large(node))
         read(first, 1)
+        if commits == "never":
+            for _ in range(PROBED_BATCHES):
+                time.sleep(HANDLER_MS / 1000)  # the program's work
+                read(first, 1)
         first.process.send_signal(signal.SIGSTOP)
         if fault == "release":
             node.cli("subscription", "release", p.source)
         else:
-            p.together(node.stop)
+            p.together(node.kill if fault == "kill" else node.stop)
             p.together(node.start)
 
         standby = p.open_consumer(**options)
-        read(standby, 1)
+        resumed_at = ids(read(standby, 1))[0]
+        if commits == "never":
+            assert resumed_at == "first", "a probe has moved the name's position"
         p.close(standby)
         wait_until(lambda: not node.json("subscription", "show", p.source)[0]["held"], "the name is free")
         node.cli("subscription", "seek", p.source, "--to", "now")  # as if the standby had processed the backlog
@@ -85,7 +94,7 @@ def test_a_replaced_consumer_drops_its_backlog(programs: Programs, node: Node, f
             batches += 1
             assert batches < SMALL_EVENTS / 2, "the consumer goes on without its name"
             time.sleep(HANDLER_MS / 1000)  # the program's work
-            if commits:
+            if commits == "always":
                 first.call("commit")
     stored(node.port, [trade("backlog", b"first")])
     programs.run(scenario)

@@ -86,6 +86,10 @@ struct request {
     uint8_t data[];
 };
 
+/* No log reaches this position, so a node ignores its Ack. A named reader sends it as a probe:
+ * behind a backlog, only a write reveals that the node has closed the connection. */
+#define PROBE_POSITION "1-9223372036854775807-0"
+
 /* What a named reader does with the input that it has not passed on yet. */
 enum backlog {
     BACKLOG_LIVE,    /* the connection works, as far as the reader knows */
@@ -106,7 +110,7 @@ struct connection {
     bool knows_feeds;
     bool has_subscribed;
     enum backlog backlog;
-    bool has_acked;                /* an Ack was sent on it, or is being sent */
+    bool has_acked;                /* an Ack other than a probe was sent, or is being sent */
     bool has_heartbeats;           /* the welcome had `freshness` */
     sluice_v1_Freshness freshness; /* of the welcome, or of the last heartbeat */
     bool useful;                   /* it has brought an answer, so the next back-off starts anew */

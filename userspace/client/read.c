@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <pb_decode.h>
 #include <poll.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -31,10 +32,10 @@ struct reading {
     bool is_over;
     bool has_begun, has_ended; /* on this connection; acknowledging may take longer */
     bool by_hand, waits;
+    bool probe_due;
     /* Under the client's mutex. */
     char ack[sizeof((sluice_v1_Ack *)0)->position];
     bool ack_due;
-    bool ack_is_current;        /* the program has given `ack` during this connection */
     struct sluice_event *event; /* of one frame */
     size_t events_max;
 };
@@ -115,7 +116,7 @@ int sluice_ack(struct sluice_client *c, const char *position)
         return -EINVAL;
     pthread_mutex_lock(&c->mutex);
     memcpy(r->ack, position, bytes + 1);
-    r->ack_due = r->ack_is_current = true;
+    r->ack_due = true;
     pthread_mutex_unlock(&c->mutex);
     client_wake(c);
     return 0;
@@ -134,9 +135,9 @@ bool reading_ack(struct sluice_client *c, char ret[sizeof((sluice_v1_Ack *)0)->p
     if (!r->has_begun) /* a node refuses an Ack until it has granted the name */
         return false;
     pthread_mutex_lock(&c->mutex);
-    due = r->ack_due;
-    r->ack_due = false;
-    memcpy(ret, r->ack, sizeof(r->ack));
+    due = r->ack_due || r->probe_due;
+    snprintf(ret, sizeof(r->ack), "%s", r->ack_due ? r->ack : PROBE_POSITION);
+    r->ack_due = r->probe_due = false;
     pthread_mutex_unlock(&c->mutex);
     return due;
 }
@@ -147,7 +148,7 @@ uint64_t reading_connected(struct sluice_client *c)
     const bool has_heartbeats = c->connection.has_heartbeats;
     struct reading *r = c->reading;
 
-    r->has_ended = r->has_begun = r->is_stale = false;
+    r->has_ended = r->has_begun = r->is_stale = r->probe_due = false;
     r->has_drained = true;
     r->request.heartbeat_ms = has_heartbeats ? MIN(HEARTBEAT_MS, silence_ms / 3) : 0;
     if (!has_heartbeats || has_name(r)) /* a backlog hides the lack of heartbeats */
@@ -179,16 +180,6 @@ static void begin(struct sluice_client *c)
     r->waits = true; /* a standby program may take the name while this one reconnects */
     pthread_mutex_lock(&c->mutex);
     r->ack_due = r->ack[0] != '\0';
-    r->ack_is_current = false;
-    pthread_mutex_unlock(&c->mutex);
-}
-
-/* Repeats the last Ack for a program that seldom acknowledges. Behind a backlog, only a write
- * reveals that the node has closed the connection. */
-static void ack_repeat(struct sluice_client *c)
-{
-    pthread_mutex_lock(&c->mutex);
-    c->reading->ack_due |= c->reading->ack_is_current;
     pthread_mutex_unlock(&c->mutex);
 }
 
@@ -306,7 +297,7 @@ int reading_take(struct sluice_client *c, const struct frame *f)
     if (has_name(r) && !r->by_hand && r->request.after[0] != '\0')
         (void)sluice_ack(c, r->request.after);
     else if (has_name(r) && n > 0)
-        ack_repeat(c);
+        r->probe_due = true;
     r->has_ended = is_end != 0;
     if (!is_end || has_name(r)) /* the server waits for the last Ack, and ends the connection */
         return 0;

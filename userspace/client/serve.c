@@ -255,7 +255,7 @@ static int acks_write(struct sluice_client *c)
 
     while ((rc = control_write(conn)) == 0 && reading_ack(c, position)) {
         conn->control_bytes = (size_t)frame_put_ack(conn->control, sizeof(conn->control), position);
-        conn->has_acked = true;
+        conn->has_acked |= strcmp(position, PROBE_POSITION) != 0;
     }
     return rc == -EAGAIN ? 1 : rc;
 }

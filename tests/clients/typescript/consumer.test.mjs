@@ -108,7 +108,7 @@ test('a slow program stops the reading, and that is no silence of the node', asy
   advance(60_000);
   (await consumer.next()).commit();
   await consumer.close();
-  assert.deepEqual(await acks(peer), ['1-1000-0']);
+  assert.deepEqual([...new Set(await acks(peer))], ['1-9223372036854775807-0', '1-1000-0']); // probes, then the commit
 });
 
 test('a rollback follows the earlier events, and voids their commits', async (t) => {

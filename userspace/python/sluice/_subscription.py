@@ -22,7 +22,8 @@ T = TypeVar("T")
 Outcome = str | RollbackError | RetentionError  # the position after a frame, or an error that moves the position
 POLL_S = 0.25  # so soon a loop notices close(), and its thread that it was cancelled
 ACK_S = 0.1
-PROBE_S = 2.0  # a loop that gets events without committing repeats its last Ack so often
+PROBE_S = 2.0  # a loop that gets events without committing probes its connection so often
+PROBE_POSITION = "1-9223372036854775807-0"  # no log reaches it, so a node ignores its Ack
 TURN_S, REST_S = 0.05, 0.001  # after each turn, an async loop rests so that other tasks, timers and signals run
 BEHIND_S = 0.02
 FINISH_S = 2.0
@@ -245,6 +246,7 @@ class Reader(abc.ABC, Generic[T]):
         if self.claim.name:  # a backlog hides the lack of heartbeats
             connection.limit_retransmission(SILENCE_S_MAX)
         self.is_stale = self.keeps_backlog = False
+        self.acked_at = time.monotonic()
         return connection
 
     def check_silence(self, connection: Connection) -> None:
@@ -308,9 +310,9 @@ class Reader(abc.ABC, Generic[T]):
         """
         if not self.claim.name or not self.connection or self.keeps_backlog:
             return False
-        if self.acked and time.monotonic() - self.acked_at > PROBE_S:  # only a write reveals a closed connection
+        if self.acked is not None and time.monotonic() - self.acked_at > PROBE_S:
             self.acked_at = time.monotonic()
-            self.connection.send(5, pb.text(1, self.acked))
+            self.connection.send(5, pb.text(1, PROBE_POSITION))  # only a write reveals a closed connection
         if not self.connection.is_broken():
             return False
         error = self.connection.final_error()

@@ -11,6 +11,8 @@ import { Finder } from './finder.js';
 /** Nodes before 0.6 send no heartbeats. A quiet log then looks like a dead node, and only a reconnect can tell. */
 const QUIET_MS_MAX = 30_000;
 const PROBE_MS = 2000;
+/** No log reaches this position, so a node ignores its Ack. */
+const PROBE_POSITION = '1-9223372036854775807-0';
 
 export class Stream {
   /** The node has accepted the subscription, and has granted its name. */
@@ -21,7 +23,7 @@ export class Stream {
   /** The positions of the latest frame and of the latest Ack. */
   #told = '';
   #acked: string | undefined;
-  #ackedMs = 0;
+  #ackedMs = performance.now();
   #hasSkipped = false;
 
   constructor(
@@ -54,12 +56,14 @@ export class Stream {
   acknowledge(position: string | undefined): void {
     if (!position || position === this.#acked || !this.request.name || !this.connection.isOpen) return;
     if (comparePositions(position, this.request.after ?? '') < 0 || comparePositions(position, this.#told) > 0) return;
-    this.#sendAck(position);
+    this.#acked = position;
+    this.#sendAck(parsePosition(position).id);
   }
 
-  /** Repeats the last Ack now and then. While the socket is paused, only a write reveals a closed connection. */
+  /** Sends a no-op Ack now and then. While the socket is paused, only a write reveals a closed connection. */
   probe(): void {
-    if (this.#acked && performance.now() - this.#ackedMs >= PROBE_MS) this.#sendAck(this.#acked);
+    if (!this.request.name || !this.hasBegun) return; // the node would refuse an Ack
+    if (performance.now() - this.#ackedMs >= PROBE_MS) this.#sendAck(PROBE_POSITION);
   }
 
   /** Does the node have this commit? An Ack on a connection that broke may have been lost. */
@@ -67,10 +71,9 @@ export class Stream {
     return position === this.#acked && (this.connection.isOpen || this.hasEnded);
   }
 
-  #sendAck(position: string): void {
-    this.#acked = position;
+  #sendAck(ingestionId: string): void {
     this.#ackedMs = performance.now();
-    this.connection.send({ ack: { position: parsePosition(position).id } });
+    this.connection.send({ ack: { position: ingestionId } });
   }
 
   #takeFrame(frame: pb.IEvents): ReceivedEvent[] {

@@ -28,6 +28,8 @@ final class Subscription {
     // Nodes before release 0.6 send no heartbeats, so only a new connection tells a quiet log from a hung node.
     private static final int QUIET_MS = 30_000;
     private static final long PROBE_NS = 2_000_000_000L;
+    // No log reaches this position, so a node ignores its Ack.
+    private static final String PROBE_POSITION = "1-9223372036854775807-0";
 
     /** An Events frame. {@code header} has all fields except the events. */
     record Frame(Events header, List<StoredEvent> events, Position position) {
@@ -53,7 +55,7 @@ final class Subscription {
     private final Position seen;
     private Position received; // null before the first frame
     private Position acked = Position.START;
-    private long ackedAt;
+    private long ackedAt = System.nanoTime();
     private boolean hasSkipped;
     private boolean hasDrained = true; // since the previous heartbeat
 
@@ -128,21 +130,21 @@ final class Subscription {
             return false;
         }
         if (position.isAfter(acked)) {
-            sendAck(position);
+            sendAck(position.ingestionId());
+            acked = position;
         }
         return true;
     }
 
-    /** Repeats the last Ack now and then. While the inbox is full, only a write reveals a closed connection. */
+    /** Sends a no-op Ack now and then. While the inbox is full, only a write reveals a closed connection. */
     void probe() throws IOException {
-        if (acked.isAfter(Position.START) && System.nanoTime() - ackedAt >= PROBE_NS) {
-            sendAck(acked);
+        if (!request.getName().isEmpty() && received != null && System.nanoTime() - ackedAt >= PROBE_NS) {
+            sendAck(PROBE_POSITION);
         }
     }
 
-    private void sendAck(Position position) throws IOException {
-        connection.write(ClientFrame.newBuilder().setAck(Ack.newBuilder().setPosition(position.ingestionId())).build());
-        acked = position;
+    private void sendAck(String ingestionId) throws IOException {
+        connection.write(ClientFrame.newBuilder().setAck(Ack.newBuilder().setPosition(ingestionId)).build());
         ackedAt = System.nanoTime();
     }
 
