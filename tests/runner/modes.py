@@ -175,6 +175,7 @@ def under_systemd() -> Task:
     """The package gets the programs of build/release, which saves a whole build. They have no debug symbols."""
     task = step("tests/systemd/run.sh", 300, [programs("release")], packages="systemd")
     task.env = {"SLUICE_PREBUILT": os.path.abspath("build/release"), "DEB_BUILD_OPTIONS": "noautodbgsym"}
+    task.weight = 2 * PROCESSORS + 2  # it runs alone, because its feed overflows the buffers of a starved restart
     return task
 
 
