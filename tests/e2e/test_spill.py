@@ -17,7 +17,7 @@ from test_hung_disk import metrics
 OUTCOMES = ("invalid", "refused", "duplicate", "conflict", "inFlight", "committed", "unaccounted")
 CODES = {"datagrams_spilled", "datagrams_queued", "datagram_queue_full", "spill_full", "spill_failing", "spill_damaged"}
 KEPT = Path(ROOT, "tests/released/24a979bb/spill.tar.xz")  # the trades 0 to 299 of send(), in at least three records
-SLOW = {"ingest.udp.replay_events_per_s": 100}
+SLOW = {"ingest.udp.replay_events_per_s": "100"}
 
 
 def spill(node: Node) -> dict:
@@ -70,7 +70,9 @@ def give_kept_spill(node: Node) -> None:
     with tarfile.open(KEPT) as tar:
         Path(node.data, "spill").mkdir()
         for member in tar:
-            Path(node.data, member.name).write_bytes(tar.extractfile(member).read())
+            content = tar.extractfile(member)
+            assert content
+            Path(node.data, member.name).write_bytes(content.read())
 
 
 def test_a_stop_and_kills_while_writing_and_replaying_lose_no_spilled_event() -> None:
@@ -233,7 +235,12 @@ def test_an_election_a_switchover_and_a_rolling_restart_leave_no_file_and_no_pro
     cluster.healthy()
     with ThreadPoolExecutor() as operator:
         switchover = operator.submit(cluster[4].insist, "cluster", "switchover", "--to", "2")
-        wait_until(lambda: feed() or switchover.done(), "the switchover ends")
+
+        def feed_until_done() -> bool:
+            feed()
+            return switchover.done()
+
+        wait_until(feed_until_done, "the switchover ends")
         switchover.result()
     for node in cluster:
         feed()
