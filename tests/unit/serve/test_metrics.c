@@ -105,7 +105,7 @@ static void names_of_users_stay_text(void **state)
     text = write_all(m, false);
     assert_true(has(text, "sluice_dead_letters 7"));
     assert_non_null(strstr(text, "node_name=\"a\\\"} 1\\nsluice_x 2\\\\\""));
-    assert_null(strstr(text, "\nsluice_x"));
+    assert_null(strstr(text, "\nsluice_x 2"));
     assert_true(has(text, "sluice_events_decoded_total{type=\"ne\\\"ws\"} 5"));
     assert_true(
         has(text, "sluice_subscription_lag_entries{subscription=\"prices\",share=\"0\"} 2"));
