@@ -220,8 +220,7 @@ def main() -> None:
     names = args.rows or NAMES
     light = [name for name in ROWS if name in names]
     batches = [light[i:i + args.jobs] for i in range(0, len(light), args.jobs)]
-    if "datagrams" in names:  # this row fills the CPUs, so it runs alone
-        batches.append(["datagrams"])
+    batches += [[name] for name in names if name not in ROWS]  # these rows fill the CPUs, so each runs alone
     at_once = "one cluster" if len(batches[0]) == 1 else f"up to {len(batches[0])} clusters"
     new: Results = {}
     for batch in batches:
