@@ -60,7 +60,9 @@ class Writers(Cluster):
         away.rename(self.bucket)
 
     def objects(self):
-        return {p: p.stat().st_mtime_ns for p in self.bucket.rglob("*") if p.is_file() and p.name != "probe"}
+        """Leaves out what is no part of a history: the probe, and the id that each start notes."""
+        return {p: p.stat().st_mtime_ns for p in self.bucket.rglob("*")
+                if p.is_file() and p.name != "probe" and p.parent.name != "_runs"}
 
 
 @pytest.mark.parametrize("kind", ["archive", "table"])

@@ -400,7 +400,7 @@ def test_hole_at_the_end(holed):
     """a bucket whose last pack is lost restores what lies before it, and no reader calls that complete"""
     node, records = holed[0], holed[2]
     bucket = pathlib.Path(shutil.copytree(holed[1], WORK + "/short-bucket"))
-    for path in bucket.glob("*/0*-0*"):
+    for path in bucket.glob("[a-z]*/0*-0*"):
         if int(path.name.split("-")[0]) > records["lost"]:
             path.unlink()
     said = node.json("restore", "--from", str(bucket), "--to", WORK + "/short", code=1)

@@ -299,7 +299,7 @@ def test_pruned_beginning():
             freed(node, send(node, "to-%d" % events))
         (bucket / "first.json").unlink(missing_ok=True)
         expect_equal(count(), "%d\n" % events, "without the note")
-    for file in bucket.glob("*/*-*"):
+    for file in bucket.glob("[a-z]*/*-*"):
         if int(file.name.split("-")[0]) <= second:
             file.unlink()
     incomplete("beginning", "query", "--dir", str(bucket))
@@ -333,7 +333,7 @@ def test_newest_pack_without_state():
     cluster.stop()
     packs = packs_of(bucket)
     newest = next(b for a, b in zip(packs, packs[1:]) if a[0] < b[0] <= a[1] < b[1])
-    for file in bucket.glob("*/*-*"):
+    for file in bucket.glob("[a-z]*/*-*"):
         if int(file.name.split("-")[1]) > newest[1]:
             file.unlink()
 
