@@ -455,7 +455,7 @@ def test_several_nodes(lan):
     wait_until(lambda: one.status().role != "leader", "no node leads")
     lan.send(A4, d := batch(21, ids=False))
     lan.send(B4, d)
-    wait_until(lambda: "has 3 events from datagrams" in str(one.cluster_status()), "the first copy is queued")
+    wait_until(lambda: "about 3 events from datagrams" in str(one.cluster_status()), "the first copy is spilled")
     two.start()
     wait_until(lambda: stored(one) == wanted + [210, 211, 212], "the queued copy is stored")
     expect_equal(one.ledger()["events"]["total"]["refused"], 0, "refused events")
