@@ -54,6 +54,7 @@ def outage(name: str, keys: dict) -> tuple[Cluster, Node]:
     started(cluster)
     cluster.together()
     isolate(node, [cluster[1], cluster[3]])
+    wait_until(lambda: node.status().role != "leader", "it appends no datagram to its log")
     return cluster, node
 
 
@@ -137,7 +138,8 @@ def test_the_spill_leaves_the_disk_space_that_the_log_needs() -> None:
     filler.write_bytes(bytes(shutil.disk_usage(disk).free - (12 << 20)))
     send(node, range(25_000))
     wait_until(lambda: lists(node, "spill_full"), "the spill is full")
-    assert shutil.disk_usage(disk).free >= 10 << 20 and not node.status().disk_full
+    assert spill(node)["bytes"] <= 1 << 20, "half of the space above the reserve and two segments"
+    assert not node.status().disk_full
     filler.unlink()
     assert recover(cluster) == list(range(25_000))
     cluster.stop()
