@@ -82,11 +82,16 @@ static void segment_remove(const struct spool *s, const struct segment *g)
     close(g->fd);
 }
 
+static bool is_segment_name(const char *name)
+{
+    return strspn(name, "0123456789abcdef") == NAME_DIGITS && name[0] == '0';
+}
+
 static int segment_load(struct spool *s, const char *name)
 {
     struct segment g = { .start = strtoull(name, NULL, 16) };
 
-    if (strspn(name, "0123456789abcdef") != NAME_DIGITS || name[0] != '0')
+    if (!is_segment_name(name))
         return 0;
     if (strcmp(name + NAME_DIGITS, NAME_ENDING) != 0)
         return -EPROTONOSUPPORT;
@@ -220,17 +225,33 @@ int spool_open_strict(struct spool *s, const char *path, uint64_t segment_bytes)
     return rc ?: file_sync_path(s->dir, "..") ?: spool_sync(s);
 }
 
+/* Lists the folder, because a segment whose removal has failed is no longer in s->segments. */
+static int segments_remove_all(const struct spool *s, const char *path)
+{
+    struct dirent **entry;
+    const int n = scandir(path, &entry, NULL, alphasort);
+    int rc = 0;
+
+    if (n < 0)
+        return -errno;
+    for (int i = 0; i < n; i++) {
+        if (rc == 0 && is_segment_name(entry[i]->d_name))
+            rc = file_remove(s->dir, entry[i]->d_name);
+        free(entry[i]);
+    }
+    free(entry);
+    return rc;
+}
+
 /* The segments go first, and durably. The next spool in this folder begins at position 0, and must
  * not find them. */
 int spool_remove(struct spool *s, const char *path)
 {
-    int rc = 0;
+    int rc;
 
     assert(s->is_strict);
     spool_release(s, s->end); /* or a crash would leave a hole that looks like damage */
-    for (size_t i = 0; i < segments(s) && rc == 0; i++)
-        rc = file_remove(s->dir, segment_at(s, i)->name);
-    rc = rc ?: file_sync_dir(s->dir);
+    rc = segments_remove_all(s, path) ?: file_sync_dir(s->dir);
     for (size_t i = 0; i < 2 && rc == 0; i++)
         rc = file_remove(s->dir, released_name[i]);
     if (rc == 0)
