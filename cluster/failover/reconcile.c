@@ -682,6 +682,22 @@ static int offers_turn(struct cluster *c, uint64_t now_ns)
     return done;
 }
 
+/* Starts over if a failover has set aside another file during this reconcile, which would otherwise
+ * report success without it. Returns 0 if there is no new file. */
+static int list_again(struct cluster *c)
+{
+    struct reconcile *r = c->reconcile;
+    const int files = orphan_list(c->config.dir, r->file, ORPHANS_MAX);
+
+    if (files < 0)
+        return end(c, files, "node %u: %s", c->config.node, strerror(-files));
+    if (files <= r->files)
+        return 0;
+    r->files = files;
+    r->at = 0;
+    return 1;
+}
+
 int reconcile_turn(struct cluster *c, uint64_t now_ns)
 {
     struct reconcile *r = c->reconcile;
@@ -690,6 +706,10 @@ int reconcile_turn(struct cluster *c, uint64_t now_ns)
         return 0;
     if (r->reader.file == NULL && r->at < r->files)
         return open_next(c);
+    const int listed = r->reader.file == NULL ? list_again(c) : 0;
+
+    if (listed != 0)
+        return listed;
     if (r->reader.file == NULL)
         return end(c, 0,
                    "node %u: %u files offered again: %" PRIu64

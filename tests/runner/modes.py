@@ -76,6 +76,7 @@ def quick() -> list[Task]:
             simulator("release", "-s 7000207 -n 1", 1),  # a former leader's old block waits for a later write
             simulator("release", "-s %d -n 8" % SPILLS_FIRST_SEED, 2),
             simulator("release", "-s 8000089 -n 1", 1),  # the removal of a spill's segment fails
+            simulator("release", "-s 8000153 -n 1", 1),  # a failover sets entries aside during a reconcile
             simulator("release", "-s %d -n 6 -r" % TRADES_FIRST_SEED, 3)]
 
 
