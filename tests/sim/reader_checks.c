@@ -353,9 +353,7 @@ void reader_checks_missed(struct program *p, const struct record_source *log,
                           const struct ingestion_id *resume)
 {
     const uint32_t missed = lacks(p, resume->index);
-    struct expiry x;
-
-    log->expiry(log->arg, &x);
+    const struct expiry x = p->node_expiry;
     const bool have_expired = missed != 0 && (missed & ~expired(p, &x, resume->index) &
                                               ~p->was_hidden[resume->index]) == 0;
 

@@ -207,6 +207,13 @@ static void take_error(struct program *p, const struct record_source *log,
     if (error->code == CODE(TAKEN_BACK)) {
         reader_checks_taken_back(p, log, &resume);
     } else if (error->code == CODE(LOG_BEGINS_LATER)) {
+        /* A subscription reports this one frame after it found it. If the node was fenced in
+         * between, the report is about the log that the program has been reading. */
+        if (p->log == NULL && p->reads)
+            p->log = p->read_from;
+        if (p->log == NULL)
+            violation("node %u has no log, but tells reader %u that it has missed events",
+                      number_of(p->node), p->number);
         reader_checks_missed(p, log, &resume);
         p->epoch = p->welcome_epoch;
     } else if (error->code == CODE(SUBSCRIPTION)) {
@@ -363,6 +370,8 @@ static void turn(struct program *p, struct sim_node *n)
 
     p->node = n;
     p->log = has_log ? history_of(n, n->c->state.term) : NULL;
+    if (has_log)
+        source_expiry(n, &p->node_expiry);
     if (!has_log && source_last(n) > 0) /* the simulator does not know which log that is */
         disconnect(p);
     else if (p->subscription == NULL)

@@ -30,6 +30,7 @@ struct program {
     struct history *read_from;  /* the log of its last position */
     struct ingestion_id floor;  /* it is not owed any event up to there */
     struct expiry not_expected; /* nor those that had expired by this one */
+    struct expiry node_expiry;  /* the node's retention when it last had a log */
     bool has_undone, was_told;
     uint64_t checked;        /* it has all of the entries in front of this one */
     uint32_t has[INDEX_MAX]; /* a bit for each event that it has got, or was told to have missed */
