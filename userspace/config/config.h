@@ -164,6 +164,7 @@ struct config_udp {
     uint64_t queue_bytes_max;
     uint64_t spill_bytes_max; /* 0: nothing is spilled */
     uint32_t replay_events_per_s;
+    uint32_t moderation_us; /* 0: off */
 };
 
 enum config_xdp_mode { CONFIG_XDP_AUTO, CONFIG_XDP_NATIVE, CONFIG_XDP_GENERIC, CONFIG_XDP_SOCKET };

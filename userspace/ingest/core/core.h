@@ -52,6 +52,7 @@ struct auth_view;
 struct doubts;
 struct flood;
 struct hold;
+struct moderation;
 struct range_queue;
 struct reports;
 struct receive;
@@ -111,6 +112,7 @@ struct worker {
     struct udp *udp;     /* socket.h */
     struct rings *rings; /* afxdp.h */
     struct flood *flood;
+    struct moderation *moderation;
     struct tap *tap;
     struct arbiter *arbiter; /* NULL: there are no feeds */
     struct tracer *tracer;   /* tracer.h; NULL: off */

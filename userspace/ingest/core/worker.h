@@ -111,6 +111,7 @@ struct worker_snapshot {
     struct ledger ledger;
     struct refusals refusals;
     struct latency latency; /* of all events that were answered in this run */
+    uint64_t rests;         /* of busy datagram queues, by ingest.udp.moderation_us */
     uint32_t connections, blocks_free, blocks;
     /* How long the worker, or the log, may pause at the present rate before a datagram is lost;
      * UINT32_MAX: no datagrams come. */
