@@ -405,8 +405,9 @@ RUNNER  := $(DESTDIR)$(PREFIX)/share/sluice/runner
 DOC     := $(DESTDIR)$(PREFIX)/share/doc/sluice
 # The manual links to these, so they are installed at the same paths beside it.
 DOC_LINKED := deploy/config/sluiced.yaml deploy/examples/python/spreads.py proto/event.proto proto/wire.proto \
-  userspace/client/sluice.h $(wildcard userspace/store/bars/*.yaml deploy/examples/producers/*) \
-              $(wildcard deploy/examples/typescript/*.mts deploy/examples/java/*.java)
+  tests/released/pages.txt userspace/client/sluice.h $(wildcard userspace/store/bars/*.yaml deploy/examples/producers/*) \
+  deploy/demo/consumer.py tests/bench/report.py tests/released/make.py \
+  $(wildcard deploy/examples/typescript/*.mts deploy/examples/java/*.java)
 
 install: all ## install under PREFIX (/usr/local) and /etc/sluice, or all of it under DESTDIR
 	install -D -m755 $(OUT)/sluice $(DESTDIR)$(BINDIR)/sluice
@@ -432,7 +433,8 @@ install: all ## install under PREFIX (/usr/local) and /etc/sluice, or all of it 
 	install -D -m644 deploy/systemd/sysusers.conf $(DESTDIR)$(PREFIX)/lib/sysusers.d/sluice.conf
 	install -D -m644 deploy/systemd/tmpfiles.conf $(DESTDIR)$(PREFIX)/lib/tmpfiles.d/sluice.conf
 	install -D -m644 -t $(DOC) README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md STYLE.md LICENSE deploy/systemd/xdp.conf deploy/container/seccomp.json
-	for d in docs/ docs/*/ docs/*/*/; do install -D -m644 -t $(DOC)/$$d $$d*.* || exit 1; done
+	for d in $(sort $(dir $(wildcard docs/*.md docs/*/*.md docs/*/*/*.md))); do install -D -m644 -t $(DOC)/$$d $$d*.* || exit 1; done
+	deploy/docs/moved.py $(DOC)
 	install -D -m644 -t $(DOC) deploy/config/multicast.yaml deploy/config/prod.yaml
 	install -D -m644 -t $(DOC)/prometheus deploy/prometheus/prometheus.yml deploy/prometheus/sluice.rules.yml
 	install -D -m644 -t $(DOC)/rules deploy/rules/*.yaml
@@ -467,7 +469,7 @@ docs: $(OUT)/sluice $(OUT)/sluiced ## update the generated reference in docs/
 .PHONY: docs-site
 docs-site: ## install MkDocs, and build the manual as a searchable site in build/site
 	@deploy/deps.sh site
-	@deploy/docs/build_site.py build/site
+	@/usr/bin/python3 -B deploy/docs/build_site.py build/site
 
 tidy: ## check style, layout and dependency direction
 	@tests/tidy.sh

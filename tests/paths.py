@@ -5,11 +5,16 @@
 - Pages and comments may name a source file or a folder by the end of its path: `raft/guard.c`, or `guard.c`.
 - A page that is named anywhere else, as in a --help text or a test, must exist, too.
 - docs/README.md must link to every page.
-- A page that has moved leaves a pointer for the releases that name it. Only tests/released/pages.txt names a pointer.
+- A page or heading that a release names must exist, or have its new place in tests/released/pages.txt.
+
+With the directory of an installed manual as its argument, the script checks the links there, and that the old places
+of tests/released/pages.txt exist, too.
 
 Prints one line for each mistake, and then exits with 1.
 """
 import fnmatch
+import functools
+import glob
 import os
 import re
 import subprocess
@@ -32,6 +37,7 @@ RELEASED_PAGES = 'tests/released/pages.txt'
 LINK = re.compile(r'\]\((?!\w+:)([^)#\s]*)(?:#([^)\s]*))?\)')
 FENCE = re.compile(r'^ *```.*?^ *```$', re.S | re.M)
 PAGE = re.compile(r'(?<![\w.-])(docs/[\w/-]+\.md)(?:#([\w-]+))?')
+OLD_PLACE = re.compile(r'^docs/\S+(?=[ \t]+\S)', re.M)  # the first of two columns
 BEGIN = r'(?<![\w./*$~<{}:%-])'
 SOURCE = re.compile(BEGIN + r'\w[\w./*-]*\.(?:c|h|\[ch\]|py|sh|md|proto|options|awk)(?![\w(/-]|\.\w)')
 FOLDER = re.compile(BEGIN + r'(?:[a-z][\w-]+/)+(?=[\s`,:;)]|\.\s|$)')
@@ -45,14 +51,11 @@ def read(path: str) -> str:
         return f.read()
 
 
-def has_moved(path: str) -> bool:
-    return path.endswith('.md') and read(path).startswith('# This page has moved\n')
-
-
 def blank(match: re.Match[str]) -> str:
     return re.sub(r'[^\n]', ' ', match[0])
 
 
+@functools.cache
 def anchors(page: str) -> set[str]:
     """The anchors of a page's headings, as GitHub makes them."""
     headings = re.findall(r'^#+ (.*)', FENCE.sub('', read(page)), re.M)
@@ -74,7 +77,7 @@ def endings(files: list[str]) -> set[str]:
     return {''.join(p[i:j]) for p in split for i in range(len(p)) for j in range(i + 1, len(p) + 1)}
 
 
-def mistakes(path: str, text: str, known: set[str]) -> Iterator[tuple[int, str]]:
+def broken_links(path: str, text: str) -> Iterator[tuple[int, str]]:
     links = [(m.start(), m[1], m[2]) for m in PAGE.finditer(text)]
     if path.endswith('.md'):
         links += [(m.start(), os.path.normpath(os.path.join(os.path.dirname(path), m[1])) if m[1] else path, m[2])
@@ -82,10 +85,14 @@ def mistakes(path: str, text: str, known: set[str]) -> Iterator[tuple[int, str]]
     for at, target, anchor in links:
         if not os.path.exists(target):
             yield at, f'there is no {target}'
-        elif path != RELEASED_PAGES and has_moved(target):
-            yield at, f'{target} has moved'
         elif anchor and anchor not in anchors(target):
             yield at, f'{target} has no heading #{anchor}'
+
+
+def mistakes(path: str, text: str, known: set[str]) -> Iterator[tuple[int, str]]:
+    if path == RELEASED_PAGES:
+        text = OLD_PLACE.sub(blank, text)
+    yield from broken_links(path, text)
     for at, part in prose(path, text):
         for m in (m for kind in (SOURCE, FOLDER, ROOTED) for m in kind.finditer(part)):
             name = m[0]
@@ -94,7 +101,13 @@ def mistakes(path: str, text: str, known: set[str]) -> Iterator[tuple[int, str]]
                 yield at + m.start(), f'there is no {name}'
 
 
-def main() -> int:
+def check_installed(directory: str) -> list[str]:
+    os.chdir(directory)
+    return [f'{path}: {what}' for path in ['README.md', RELEASED_PAGES, *glob.glob('docs/**/*.md', recursive=True)]
+            for _, what in broken_links(path, read(path))]
+
+
+def check_source() -> list[str]:
     os.chdir(os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'))
     listed = subprocess.run(['git', 'ls-files', '-z'], capture_output=True, text=True, check=True).stdout
     files = [path for path in listed.split('\0') if os.path.isfile(path)]
@@ -108,7 +121,12 @@ def main() -> int:
             found.append(f'{path}:{line}: {what}')
     contents = {'docs/' + m[1] for m in LINK.finditer(read('docs/README.md'))} | {'docs/README.md'}
     found += [f'docs/README.md does not link to {page}' for page in fnmatch.filter(files, 'docs/*.md')
-              if page not in contents and not has_moved(page)]
+              if page not in contents]
+    return found
+
+
+def main() -> int:
+    found = check_installed(sys.argv[1]) if sys.argv[1:] else check_source()
     for mistake in found:
         print(mistake)
     return 1 if found else 0

@@ -21,14 +21,8 @@ grep -q '^ExecStart=/usr/sbin/sluiced ' "$tree/usr/lib/systemd/system/sluiced.se
 ! grep -rn '@[A-Z]*@' "$tree/usr/lib/systemd" "$tree/usr/lib/pkgconfig" || fail 'a placeholder is left'
 done_with 'make install puts everything where the unit expects it'
 
-for page in README.md docs/README.md docs/read/bars.md docs/send/python.md; do
-  page=$tree/usr/share/doc/sluice/$page
-  links=$(grep -oP '\]\(\K[^)#:]+(?=[)#])' "$page") || fail "$page has no links"
-  for link in $links; do
-    [ -s "$(dirname "$page")/$link" ] || fail "$link is not installed, and $page links to it"
-  done
-done
-done_with 'the links of the installed README and of the table of contents work'
+exits 0 "$root/tests/paths.py" "$tree/usr/share/doc/sluice"
+done_with 'all links of the installed manual work, and it has every page and heading that a release names'
 
 spared=$(grep -P '^\tdh_compress' "$root/deploy/debian/rules" | grep -oP ' -X\K\S+')
 expect "$(cd "$tree/usr/share/doc" && find . -type f ! -name '*.png' | grep -vF "$spared")" '' 'what the package may compress'
