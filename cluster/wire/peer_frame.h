@@ -56,6 +56,7 @@
 #define PEER_VERSION_GAP_ROOM  13u /* knows GAPS_WIDEN and GAPS_EXPIRE */
 #define PEER_VERSION_NARROW    13u /* knows withdrawals with a scope */
 #define PEER_VERSION_EDGE      14u /* release 0.7: takes over the sockets that systemd has kept */
+#define PEER_VERSION_GROUPS    14u /* knows consumer groups in a LOG_POSITIONS */
 /* Formats up to this version, that of release 0.2, need no finished upgrade. */
 #define PEER_VERSION_UNASKED 5u
 
