@@ -17,6 +17,7 @@ from sluice_cluster import Cluster
 from sluice_node import Node, free_port, stored, trade, wait_until
 
 RUNBOOK, INSTALL = "docs/runbook.md", "docs/operate/install.md"
+REPAIRS = "docs/reference/repairs.md"
 ONE, TWO = (1, 2, 3), (4, 5, 6)  # the nodes of each region
 
 
@@ -132,7 +133,7 @@ def test_single_survivor(cluster: Cluster) -> None:
     """node 6 fails over with two new nodes, and a replay of a stopped node's log recovers the lost event"""
     before = datetime.now(timezone.utc).strftime("%Y-%m-%d %-H:%M")
     lose_region_1(cluster, (6,))
-    text = section(RUNBOOK, "Two survivors are missing")
+    text = section(REPAIRS, "Fail over with a single node")
     for node in cluster.member(7), cluster.member(8):
         node.start()
         text = text.replace(f"node{node.number}:7401", node.peer)
@@ -141,7 +142,7 @@ def test_single_survivor(cluster: Cluster) -> None:
     stored(cluster[6].port, [trade("new", b"1")])
     assert not events_of(cluster[6], "lost")
 
-    text = section(RUNBOOK, "A node cannot rejoin").replace("node6.example.org:7400", f"127.0.0.1:{cluster[6].port}")
+    text = section(REPAIRS, "A node cannot rejoin").replace("node6.example.org:7400", f"127.0.0.1:{cluster[6].port}")
     text = text.replace("/var/lib/sluice", cluster[1].data).replace("/etc/sluice", cluster[1].home)
     [replay] = command_words(text.replace("2026-12-24 9:00", before))
     cluster[1].cli(*replay)

@@ -47,7 +47,7 @@ def test_the_guides_name_only_commands_and_options_that_exist() -> None:
     helps, unknown = dict(sluice_helps(Path(BIN, "sluice"))), []
     guides = [page for folder in ("operate", "send", "collect", "read", "rules")
               for page in Path(ROOT, "docs", folder).glob("*.md")]
-    for page in [Path(ROOT, "docs/runbook.md"), *guides]:
+    for page in [Path(ROOT, "docs/runbook.md"), Path(ROOT, "docs/reference/repairs.md"), *guides]:
         text = page.read_text("utf-8").replace("\\\n", "")
         script = "".join(blocks(text, "sh"))
         for command in (re.findall(r"`(sluice\s[^`|;&]*)", text) +
