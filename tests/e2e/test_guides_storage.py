@@ -29,14 +29,15 @@ def run(node: Node, script: str) -> str:
     """Runs a page's commands with this node's port, configuration and bucket."""
     script = script.replace("sluice send", f"sluice send --address 127.0.0.1:{node.port}")
     script = script.replace("/etc/sluice/sluiced.yaml", node.config).replace("--timeout 30", f"--timeout {WAIT_S:.0f}")
-    script = script.replace("s3://ticks/prod", node.keys["archive.url"]).replace("/var/lib/sluice", "./from-bucket")
+    script = script.replace("s3://ticks/prod", node.keys["archive.url"]).replace("runuser -u sluice -- ", "")
     exports = f"export SLUICE_SOCKET={node.socket} SLUICE_KEYS_FILE={node.keys['encryption.keys_file']}\n"
     return shell(exports + script, node.home, [])
 
 
 def example(node: Node, page: str, title: str) -> str:
     """Runs the first commands of a section, and compares their output with the first output that the section shows."""
-    text = section(f"docs/{page}.md", title)
+    text = section(f"docs/{page}.md", title).replace("/mnt/backup", "./backup")
+    text = text.replace("/var/lib/sluice", "./" + title.replace(" ", "-"))  # each restore needs an empty directory
     output = run(node, blocks(text, "sh")[0])
     for shown in blocks(text, "text")[:1]:
         expect_shown(shown, output)
