@@ -47,6 +47,7 @@ def test_the_guides_name_only_commands_and_options_that_exist() -> None:
     helps, unknown = dict(sluice_helps(Path(BIN, "sluice"))), []
     guides = [page for folder in ("operate", "send", "collect", "read", "rules")
               for page in Path(ROOT, "docs", folder).glob("*.md")]
+    guides += [Path(ROOT, "docs/reference", name + ".md") for name in ("archive", "delivery", "retention", "targets")]
     for page in [Path(ROOT, "docs/runbook.md"), Path(ROOT, "docs/reference/repairs.md"), *guides]:
         text = page.read_text("utf-8").replace("\\\n", "")
         script = "".join(blocks(text, "sh"))
