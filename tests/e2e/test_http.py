@@ -189,7 +189,7 @@ def test_many_at_once():
 def test_the_page():
     """the commands in docs/send/http-send.md work as they are written"""
     with open(os.path.join(ROOT, "docs/send/http-send.md"), encoding="utf-8") as f:
-        page = f.read().split("\n## PutEvents\n")[0]
+        page = f.read()
     home = os.path.join(WORK, "page")
     os.mkdir(home)
     with open(os.path.join(home, "trades.ndjson"), "w", encoding="utf-8") as f:

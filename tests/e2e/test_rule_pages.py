@@ -1,10 +1,11 @@
 """test_rule_pages.py - the commands and files on the pages about rules, dead letters and alarms work as written."""
 import json
 import os
+from pathlib import Path
 
 import pytest
 
-from pages import blocks, section, shell
+from pages import blocks, expect_shown, section, shell
 from rule_rig import reaches
 from sluice_node import ROOT, WORK, Node, expect, expect_equal
 from target_servers import Webhook
@@ -58,6 +59,19 @@ def test_json_file():
     wrong = text.replace('"target"', '"tarket"')
     said = node.cli("rule", "set", "wide", "--file", "-", text=wrong.encode(), code=2).stderr.decode()
     expect(":1:%d: " % (wrong.index('"tarket"') + 1) in said, said)
+
+
+def test_a_field_of_your_own() -> None:
+    """each query of the recipe selects one of the two trades, and the rule posts the hedge's fee"""
+    page, fees = Path(ROOT, "docs/send/custom-fields.md").read_text("utf-8"), Webhook()
+    with Node("fields") as own:
+        script = "".join(blocks(page, "sh")).replace("localhost:8080", f"127.0.0.1:{fees.port}")
+        script = script.replace("sluice send", f"sluice send --address 127.0.0.1:{own.port}")
+        printed = shell(f"export SLUICE_SOCKET={own.socket}\n{script}", own.home, ["hedges is set"])
+        expect_shown(page, printed)
+        expect_equal(printed.count('"strategy"'), 2, "events in the results")
+        reaches(own, "hedges", delivered=1)
+    expect_equal(fees.events(), [json.loads(body) for body in blocks(page, "json")], "delivered")
 
 
 @pytest.mark.needs("test_rules")

@@ -1,7 +1,7 @@
 /*
  * groups.h - decides which multicast groups are lines of one feed, and gives only their datagrams
  * to the sequencer. No datagram names its market, so the first group with a message of a protocol
- * is a line, and each other group has to agree with the lines. See docs/design/multicast.md.
+ * is a line, and each other group has to agree with the lines. See docs/design/gap-tables.md.
  *
  * Thread:  that of its sequencer.
  * Limits:  GROUPS_MAX groups that carry ITCH or IEX.
