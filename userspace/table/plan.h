@@ -1,6 +1,6 @@
 /*
  * plan.h - decides which files of the table are removed, and which are written again.
- * docs/design/table.md has the reasons for the numbers.
+ * docs/design/query-index.md has the reasons for the numbers.
  *
  * Thread:  any; the functions are pure.
  */

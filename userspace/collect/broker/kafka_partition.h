@@ -1,7 +1,7 @@
 /*
  * kafka_partition.h - the place of a reader in one partition: decides which skipped offsets are
  * lost, and whether the partition still has the history that was read. It calls no library.
- * docs/design/brokers.md has the states and their reasons.
+ * docs/design/spool.md has the states and their reasons.
  *
  * Thread:  the feed's reader.
  */

@@ -1,7 +1,7 @@
 /*
  * nats_consumer.h - finds or creates the durable consumer of a feed. A feed acknowledges the
  * messages of other subjects, too, so only feeds with the same subjects may share a consumer. A
- * claim in the consumer's description says whose it is: see docs/design/brokers.md.
+ * claim in the consumer's description says whose it is: see docs/design/spool.md.
  *
  * Thread:  the feed's reader.
  */

@@ -46,7 +46,7 @@ void exchange_limit_refused(const struct exchange_channel *c, long status, uint6
 /* How long to wait after so many failures, of which the last had this status of HTTP. */
 uint64_t exchange_pause_ns(unsigned failures, long status, uint64_t retry_after_s);
 
-/* --- quotas (docs/design/exchange-rest.md#quotas) --------------------------------------------- */
+/* --- quotas (docs/design/collect.md#quotas) --------------------------------------------------- */
 
 struct quota_amount {
     uint64_t connections, subscriptions;
