@@ -79,7 +79,7 @@ def test_field_ids_and_manual():
     nested += ["attributes.key_value.key", "attributes.key_value.value"]
     expect_equal(query("parquet", "--limit", "1").ids,
                  {**{n: i + 1 for i, n in enumerate(NAMES)}, **{n: i + 201 for i, n in enumerate(nested)}}, "ids")
-    with open(os.path.join(ROOT, "docs/read/export.md"), encoding="utf-8") as page:
+    with open(os.path.join(ROOT, "docs/reference/queries.md"), encoding="utf-8") as page:
         described = {name for line in page if line.startswith("| `") for name in re.findall(r"\w+", line.split("|")[1])}
     expect_equal(set(NAMES) - described, set(), "columns that the manual does not have")
 

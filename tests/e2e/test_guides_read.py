@@ -37,7 +37,7 @@ def node() -> Iterator[Node]:
 
 
 @pytest.mark.parametrize("page", ["query", "market-state", "bars", "subscriptions", "export", "http-read", "risk",
-                                  "table"])
+                                  "table", "replay", "../operate/health-checks"])
 def test_output(node: Node, page: str) -> None:
     """each command succeeds on the sample data, and prints the output that follows it on the page"""
     examples = EXAMPLE.findall(Path(ROOT, "docs/read", page + ".md").read_text(encoding="utf-8"))

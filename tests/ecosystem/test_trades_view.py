@@ -1,4 +1,4 @@
-"""test_trades_view.py - the view of read/engines.md that applies cancels and corrections, in DuckDB. It has to give the
+"""test_trades_view.py - the view of iceberg-table.md that applies cancels and corrections, in DuckDB. It has to give the
 model's trades, and the volumes of the node's own bars."""
 import collections
 import json
@@ -16,7 +16,7 @@ from bar_model import DAY, Tick, amended
 from pages import blocks, section
 from sluice_node import SEED, WAIT_S, WORK, Node, ev, expect, expect_equal, free_port, stored
 
-PAGE = section("docs/read/engines.md", "Cancels and corrections")
+PAGE = section("docs/reference/iceberg-table.md", "Cancels and corrections")
 CATALOG = "127.0.0.1:%d" % free_port()
 ASK = """
 import json

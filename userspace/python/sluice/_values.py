@@ -115,7 +115,7 @@ def text(value: Any) -> bytes:
 
 
 def zone(name: str) -> tzinfo:
-    """One of the zones of docs/read/query.md."""
+    """One of the zones of docs/reference/queries.md."""
     try:
         if parts := re.fullmatch(r"([+-])(\d\d):?([0-5]\d)", name):
             return timezone(int(parts[1] + "1") * timedelta(hours=int(parts[2]), minutes=int(parts[3])), name)
