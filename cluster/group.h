@@ -1,6 +1,6 @@
 /*
  * group.h - group commit: holds the workers' small blocks until their group is due, and joins them
- * into one block. docs/design/group-commit.md has the rules and invariants.
+ * into one block. docs/design/raft.md has the rules and invariants.
  *
  * Thread:  the cluster thread's. The workers use only struct cluster_schedule and group_is_small().
  * Memory:  group_init() maps GROUP_JOINED_MAX blocks, which take memory from their first use on.

@@ -1,6 +1,6 @@
 /*
  * file_list.h - the names in the log's directory, read from the directory or from a list that the
- * threads of a node share. inotify keeps that list current: see docs/design/file-list.md.
+ * threads of a node share. inotify keeps that list current: see docs/design/log.md.
  *
  * Thread:  any.
  * Memory:  about 32 bytes for each file.

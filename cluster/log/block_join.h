@@ -1,6 +1,6 @@
 /*
  * block_join.h - copies several sealed blocks of one node (the parts) into one block, and its
- * result back into them. See docs/design/group-commit.md.
+ * result back into them. See docs/design/raft.md.
  *
  * Thread: the owner of all these blocks. Nothing here allocates.
  */

@@ -1,6 +1,6 @@
 /*
  * recent.h - a cache of the newest committed records, so that readers that keep up with the log do
- * not read it back from the disk (docs/design/recent-records.md).
+ * not read it back from the disk (docs/design/log.md).
  *
  * A record is cached as it is on the disk, without its padding. Any record may be missing, and the
  * caller then reads the disk. Every function accepts NULL, which is a cache that has nothing.

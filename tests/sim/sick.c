@@ -1,6 +1,6 @@
 /*
  * sick.c - runs in which one fault lasts for over 30 s, and liveness is checked meanwhile.
- * docs/design/liveness.md lists the faults and the checks. The seed's last digit chooses the fault.
+ * docs/design/liveness.md describes the checks. The seed's last digit chooses the fault.
  *
  * The simulator cannot suspend a node within a call. So a synchronous write to a hung disk stops
  * the node after its turn, drops its messages from that write on, and freezes its pulse.

@@ -6,7 +6,7 @@
  * receipt or it has BLOCK_WORTH_EVENTS, at the end of a turn while fewer than BLOCKS_AHEAD of this
  * worker's are with the cluster: so batches grow by themselves when the log is slower than the
  * network. Small blocks also keep BLOCKS_APART_NS between them, in case the log is not. A small
- * block that is ready by these rules then waits for its group (docs/design/group-commit.md).
+ * block that is ready by these rules then waits for its group (docs/design/raft.md).
  *
  * The blocks are also the buffer for a slow or stalled disk. So only half of them are handed over
  * before they are full, each class leaves some to the class above it, and connections, which can
