@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# run.sh - the image, and the files for compose and Kubernetes, as operate/install.md and operate/deploy.md have them.
+# run.sh - the image, and the files for compose and Kubernetes, as install.md and deployments.md have them.
 #
 # podman.sh builds the image, and isolates the containers.
 # Exit: 0, 1, or 77 with a reason when a capability is missing, and with SLUICE_MODE=quick.

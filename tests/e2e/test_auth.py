@@ -351,9 +351,9 @@ def test_no_keys():
 
 
 def check_issuer(name, keys, usual, cases, identities=None, **header):
-    """Starts a node with the lines that operate/auth.md has for this issuer. A case is the claims that differ from the
+    """Starts a node with the lines that operate/jwt.md has for this issuer. A case is the claims that differ from the
     usual ones, with None for one that is missing, and the statuses. The first of the keys signs."""
-    with open(os.path.join(ROOT, "docs/operate/auth.md"), encoding="utf-8") as f:
+    with open(os.path.join(ROOT, "docs/operate/jwt.md"), encoding="utf-8") as f:
         block = re.search(r"```yaml\n# %s\n(.*?)```" % name, f.read(), re.DOTALL).group(1)
     rules = dict(re.findall(r"^(\w+): (.*?)(?: +#.*)?$", block, re.M))
     (key, jwk), *others = keys

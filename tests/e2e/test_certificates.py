@@ -1,7 +1,7 @@
 """test_certificates.py - certificates, keys and tokens are taken over by nodes that run.
 
 The commands of two pages of documentation are run as they are written there, at other places: the change of the
-CA in docs/runbook.md, on three nodes that take events all the time, and OpenSSL's in docs/operate/tls.md.
+CA in docs/runbook.md, on three nodes that take events all the time, and OpenSSL's in docs/reference/credentials.md.
 """
 import os
 import re
@@ -139,7 +139,7 @@ def test_signal_without_files():
 
 
 def test_openssl():
-    """operate/tls.md: a node's certificate by OpenSSL, of a CA below a root; the first end in the chain is reported"""
+    """credentials.md: a node's certificate by OpenSSL, of a CA below a root; the first end in the chain is reported"""
     where = os.path.join(WORK, "company")
     os.mkdir(where)
     shell("""
@@ -148,7 +148,7 @@ openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=is
 printf 'basicConstraints=critical,CA:TRUE\\nkeyUsage=keyCertSign\\n' >i.ext
 openssl x509 -req -in i.csr -CA root.crt -CAkey root.key -CAcreateserial -extfile i.ext -out issuing.crt
 """, where)
-    commands = blocks(page("docs/operate/tls.md", "Certificates of another CA"))
+    commands = blocks(page("docs/reference/credentials.md", "Certificates of another CA"))
     expect_equal(len(commands), 1, "blocks of commands")
     shell(commands[0], where)
     node = Node("company-node", ingest__tcp__tls="true",

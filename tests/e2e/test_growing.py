@@ -1,5 +1,5 @@
 """test_growing.py - a single node becomes three, and three become 3 + 3 in two regions: with the commands of
-docs/operate/cluster.md, and under load while nodes are killed. No receipt is lost, and no event is stored twice.
+docs/reference/clusters.md, and under load while nodes are killed. No receipt is lost, and no event is stored twice.
 """
 import os
 import subprocess
@@ -49,10 +49,10 @@ def start_alone(node):
 
 
 def test_page():
-    """the commands of docs/operate/cluster.md, with their configuration"""
-    commands_of("docs/operate/cluster.md", r"\b74(?=[56][1-6$])", "grow", "grow6.yaml",
+    """the commands of docs/reference/clusters.md, with their configuration"""
+    commands_of("docs/reference/clusters.md", r"\b74(?=[56][1-6$])", "grow", "grow6.yaml",
                 ("node 2 is a voter, node 3 is a voter\n", "node 6 is a standby\n", " generate/"),
-                title="Grow from one node")
+                title="Growth from one node")
 
 
 @pytest.mark.prepares

@@ -35,7 +35,7 @@ def run_loop(node: Node, text: str) -> str:
 def test_first_steps(tmp_path: Path) -> None:
     """the configuration for a small machine passes the check, and its node passes the runbook's first steps"""
     node = Node()
-    [small] = blocks(section(INSTALL, "System requirements"), "yaml")
+    [small] = blocks(section("docs/operate/memory.md", "Run on a small machine"), "yaml")
     node.configure({key: value for key, value in node.keys.items() if key != "ingest.port"})
     with open(node.config, "a", encoding="utf-8") as config:
         config.write(small.replace("ingest: {", f"ingest: {{ port: {node.port},"))
@@ -102,6 +102,7 @@ def test_maintenance(cluster: Cluster) -> None:
 def test_failover_and_reconcile(cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """the sample profile reaches both regions and fails over; the runbook then recovers the event that was set aside"""
     text, profile = section("docs/operate/deploy.md", "Profiles"), tmp_path / "sluice/prod"
+    text += section("docs/reference/deployments.md", "The profile file")
     profile.mkdir(parents=True)
     files = cluster.pki.client("admin", "operator")
     for key, name in ("ca", "ca.crt"), ("cert", "client.crt"), ("key", "client.key"):

@@ -71,7 +71,7 @@ def test_little_is_asked_for():
     node.launch(wrap=["prlimit", "--data=%d" % (200 << 20)])
     expect_equal(node.ended(), 1, "exit code with 200 MiB that may be written")
     expect("memory" in node.stderr(), "the cause is not said:", node.stderr())
-    node.start(wrap=["prlimit", "--data=%d" % (640 << 20)])  # the budget of docs/operate/install.md
+    node.start(wrap=["prlimit", "--data=%d" % (640 << 20)])  # the budget of docs/operate/memory.md
     node.cli("send", "--generate", "10000", "--address", "127.0.0.1:%d" % node.port, "--quiet")
     node.stop()
 

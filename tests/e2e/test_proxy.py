@@ -60,7 +60,7 @@ def restart(*keys):
 
 
 def start_nginx():
-    with open(os.path.join(ROOT, "docs/operate/auth.md"), encoding="utf-8") as page:
+    with open(os.path.join(ROOT, "docs/operate/proxy.md"), encoding="utf-8") as page:
         location = re.search(r"```nginx\n(.*?)```", page.read(), re.S).group(1)
     for old, new in ((":7480", ":%d" % port), ("/etc/sluice", PKI), ("node1.example.org", "localhost")):
         location = location.replace(old, new)
