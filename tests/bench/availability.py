@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""availability.py - injects faults into six nodes, and writes the tables of docs/concepts/availability.md. As root.
+"""availability.py - injects faults into six nodes, and writes docs/reference/fault-measurements.md. As root.
 
 It needs `make all build/release/wan build/release/bench/bench_tool`.
 Each row has a process and a cluster of its own, whose messages are saved in
@@ -24,7 +24,7 @@ from lab import why_impossible
 from outage import measure_outage
 from sluice_node import BIN, ROOT, WORK, at_end, nodes
 
-PAGE, FIGURES = Path(ROOT, "docs/concepts/availability.md"), Path(here, "availability.json")
+PAGE, FIGURES = Path(ROOT, "docs/reference/fault-measurements.md"), Path(here, "availability.json")
 LOGS = Path(ROOT, "build/bench-page")
 NAMES = [*ROWS, "datagrams", "outage"]
 KINDS = {"udp": "plain UDP", "udp_receipts": "UDP with receipts", "tcp": "TCP", "tcp_region": "TCP, `region`",
@@ -113,6 +113,7 @@ def targets(results: Results) -> str:
 
 
 def conditions(results: Results) -> str:
+    results = {name: r for name, r in results.items() if name in ROWS}  # the page has only these rows
     paragraphs = []
     for text in dict.fromkeys(r["conditions"] for r in results.values()):
         busy = {f"`{name}`": r["busy_percent"] for name, r in results.items() if r["conditions"] == text}
@@ -129,7 +130,7 @@ def save(new: Results) -> Results:
     FIGURES.write_text("{\n" + ",\n".join(f'"{name}": {json.dumps(r)}' for name, r in results.items()) + "\n}\n",
                        encoding="utf-8")
     text = PAGE.read_text(encoding="utf-8")
-    for part in pauses, losses, targets, conditions:
+    for part in pauses, losses, conditions:
         begin, end = f"<!-- availability.py: {part.__name__} -->\n", "<!-- end -->\n"
         before, rest = text.split(begin)
         text = f"{before}{begin}\n{part(results)}\n\n{rest[rest.index(end):]}"

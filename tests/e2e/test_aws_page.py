@@ -43,7 +43,7 @@ def test_the_example_and_the_steps_of_a_move():
     for name in ("start.sh", "sluiced.yaml"):
         with open(os.path.join(where, name), "w", encoding="utf-8") as f:
             f.write(moved(read(EXAMPLE, name)))
-    page = read(ROOT, "docs/concepts/aws.md")
+    page = read(ROOT, "docs/operate/migrate-from-aws.md")
     said = shell(BEFORE + moved("".join(blocks(page, "sh")) + AFTER), where, "".join(blocks(page, "text")).splitlines())
 
     expect("\n3\n" in said, "the count of step 4", said)

@@ -1,4 +1,4 @@
-# One node that stands in for the whole design. docs/concepts/aws.md explains it, and start.sh starts it.
+# One node that stands in for the whole design. docs/operate/migrate-from-aws.md explains it, and start.sh starts it.
 ingest:
   port: 7400
 http:
