@@ -11,6 +11,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "archiver/holdings/places.h"
+#include "audit/tree/note.h"
 #include "base/json/json_check.h"
 #include "base/protobuf/event_extra.h"
 #include "net/auth/identities.h"
@@ -20,6 +22,7 @@
 #include "config/settings/settings.h"
 #include "deliver/definition.h"
 #include "cli/send/send.h"
+#include "cluster/failover/orphan.h"
 #include "cluster/wire/member.h"
 #include "ingest/core/core.h"
 #include "proto/entry.pb.h"
@@ -31,6 +34,8 @@
 #include "serve/task.h"
 #include "store/state/positions.h"
 #include "store/query/query.h"
+#include "store/dedupe/manifest.h"
+#include "store/rules/formats.h"
 #include "store/rules/rules.h"
 
 #define PAGE "docs/reference/limits.md"
@@ -113,10 +118,8 @@ static void page_check(struct limit *l, size_t n)
 }
 
 #define RULE_LIMITS                                                                                \
-    { "rules and alarms", CLUSTER_RULES_MAX, "", 0, false },                                       \
-        { "a rule's name", RULE_NAME_MAX, "characters", 0, false },                                \
+    { "a rule's name", RULE_NAME_MAX, "characters", 0, false },                                    \
         { "a rule as JSON", RULE_DEFINITION_BYTES - 1, "bytes", 0, false },                        \
-        { "all rules as JSON", CLUSTER_RULES_TEXT_BYTES, "bytes", 0, false },                      \
         { "a file of rules", YAML_BYTES_MAX, "bytes", 0, false },                                  \
         { "the file of a state machine", FLOW_DEFINITION_BYTES_MAX, "bytes", 0, false },           \
         { "targets in a flow's `tasks`", RULE_TASKS_MAX, "", 0, false },                           \
@@ -131,11 +134,27 @@ static void page_check(struct limit *l, size_t n)
 #define BATCH_LIMITS                                                                               \
     { "events of a batch", BATCH_EVENTS_MAX, "", 0, false },                                       \
     { "events of a batch of `sluice send`", SEND_BATCH_EVENTS_MAX, "", 0, false },                 \
-    { "`ingest.feeds`", CONFIG_LINES_MAX, "lines", 0, false },                                     \
-    { "gaps", CLUSTER_NARROW_GAPS_MAX, "", 0, false },                                             \
-    { "withdrawals", WITHDRAWN_MAX, "", 0, false },                                                \
-    { "runs of tracked producers", CLUSTER_RUNS_MAX, "", 0, false },                               \
-    { "streams of collectors", CLUSTER_STREAMS_MAX, "", 0, false }
+    { "`ingest.feeds`", CONFIG_LINES_MAX, "lines", 0, false }
+
+#define CAP_LIMITS                                                                                 \
+    { "tracked producer runs (`producer_runs`)", CLUSTER_RUNS_MAX, "", 0, false },                 \
+    { "streams of collectors (`streams`)", CLUSTER_STREAMS_MAX, "", 0, false },                    \
+    { "open and permanent gaps (`gaps`)", CLUSTER_NARROW_GAPS_MAX, "", 0, false },                 \
+    { "feeds of collectors (`feeds`)", CLUSTER_FEEDS_MAX, "", 0, false },                          \
+    { "shares of named subscriptions (`subscriptions`)", CLUSTER_POSITIONS_MAX, "", 0, false },    \
+    { "withdrawals (`withdrawals`)", WITHDRAWN_MAX, "", 0, false },                                \
+    { "rules and alarms (`rules`)", CLUSTER_RULES_MAX, "", 0, false },                             \
+    { "all rules as JSON (`rule_bytes`)", CLUSTER_RULES_TEXT_BYTES, "bytes", 0, false },           \
+    { "groups of dead letters (`dead_letter_groups`)", CLUSTER_LETTER_ROWS_MAX, "", 0, false },    \
+    { "your own mappings (`mappings`)", FORMATS_MAX, "", 0, false },                               \
+    { "all mappings (`mapping_bytes`)", CLUSTER_FORMATS_BYTES, "bytes", 0, false },                \
+    { "your own types (`types`)", SETTINGS_TYPES - SETTINGS_CUSTOM_MIN, "", 0, false },            \
+    { "networks in the policy (`networks`)", SETTINGS_SOURCES_MAX, "", 0, false },                 \
+    { "nodes of a cluster (`members`)", CLUSTER_MEMBERS_MAX, "", 0, false },                       \
+    { "signing keys ever used (`signing_keys`)", NOTE_KEYS_MAX, "", 0, false },                    \
+    { "a node's orphan files (`orphan_files`)", ORPHANS_MAX, "", 0, false },                       \
+    { "buckets in use (`buckets`)", PLACES_MAX, "", 0, false },                                    \
+    { "a node's dedupe files (`dedupe_files`)", MANIFEST_RUNS_MAX, "", 0, false }
 /* clang-format on */
 
 static void every_figure_on_the_page_is_the_codes(void **state)
@@ -193,18 +212,15 @@ static void every_figure_on_the_page_is_the_codes(void **state)
         { "`shares` without a name", SUBSCRIPTION_SHARES_MAX, "", 0, false },
         { "`shares` with a name", POSITIONS_SHARES_MAX, "", 0, false },
         { "a subscription's name", POSITIONS_NAME_MAX, "characters", 0, false },
-        { "named subscriptions, each share counted", CLUSTER_POSITIONS_MAX, "", 0, false },
         RULE_LIMITS,
-        { "types of your own", SETTINGS_TYPES - SETTINGS_CUSTOM_MIN, "", 0, false },
+        CAP_LIMITS,
         { "a type's name", SETTINGS_NAME_BYTES - 1, "characters", 0, false },
-        { "networks in the policy (`source.*`)", SETTINGS_SOURCES_MAX, "", 0, false },
         { "a setting's value", TEXT(sluice_v1_Setting, value), "bytes", 0, false },
         { "`ingest.udp.allow`", CONFIG_NETWORKS_MAX, "networks", 0, false },
         { "`ingest.address`", CONFIG_ADDRESSES_MAX, "addresses", 0, false },
         { "`admin.uids`", CONFIG_UIDS_MAX, "users", 0, false },
         { "`ingest.xdp.interfaces`", CONFIG_INTERFACES_MAX, "interfaces", 0, false },
         { "receive queues of an interface with XDP", XDP_QUEUES_MAX, "", 0, false },
-        { "nodes of a cluster", CLUSTER_MEMBERS_MAX, "", 0, false },
     };
 
     page_check(l, sizeof l / sizeof *l);

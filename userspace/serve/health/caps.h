@@ -1,6 +1,6 @@
 /*
  * caps.h - the tables of a fixed size that fill up over time: how full each one is, its metrics,
- * and the problem cap_near (docs/operate/caps.md).
+ * and the problem cap_near (docs/reference/limits.md).
  *
  * In a table that evicts by itself, only the rows that cannot give way count as used. To add a cap,
  * give it a row in caps.c and on that page, and count it in caps_count.c or operate_caps.c.
