@@ -1,4 +1,4 @@
-"""test_trades_view.py - the view of iceberg-table.md that applies cancels and corrections, in DuckDB. It has to give the
+"""test_trades_view.py - the view of iceberg-table.md that applies cancels and corrections, in DuckDB. It must give the
 model's trades, and the volumes of the node's own bars."""
 import collections
 import json
