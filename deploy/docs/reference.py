@@ -13,6 +13,7 @@ import re
 import subprocess
 import sys
 import textwrap
+from collections import Counter
 from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Any
@@ -40,6 +41,10 @@ def markdown(text: str) -> str:
     """Escapes plain text outside its code spans, and turns the paths of pages into links."""
     text = re.sub(r"(`[^`]*`)|[*<]", lambda m: m[1] or {"*": r"\*", "<": "&lt;"}[m[0]], text)
     return re.sub(r"docs/([\w/-]+)\.md(#[\w-]+)?", r"[\1](../\1.md\2)", text).replace("|", r"\|")
+
+
+def anchor(heading: str) -> str:
+    return re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
 
 
 def fence(text: str, language: str = "text") -> str:
@@ -80,6 +85,29 @@ def sluice_helps(sluice: Path) -> dict[str, str]:
     return helps
 
 
+def shared_options(helps: dict[str, str]) -> dict[str, str]:
+    """Returns the lines of help that many commands have, by the name under which a command refers to them."""
+    def lines(command: str, flag: str) -> str:
+        return str(re.findall(rf"^  {flag} .*\n(?:    .*\n)*", helps[command], re.M)[0])
+
+    connection = "  --socket " + between(helps["sluice status"], "\n  --socket ", "  --help ")
+    return {"[connection](#connection-options)": connection, "`--yes`": lines("sluice cluster failover", "--yes"),
+            **{f"`{flag}`": lines("sluice why", flag) for flag in ("--barrier", "--max-lag-s", "--json", "--help")}}
+
+
+def command_help(usage: str, shared: dict[str, str], exit_codes: str) -> str:
+    """Leaves out the shared options and the usual exit codes. A line that differs from the shared one stays."""
+    taken = []
+    for name, lines in shared.items():
+        usage, count = re.subn(rf"^{re.escape(lines)}(?!    )", "", usage, flags=re.M)
+        if count and name != "`--help`":
+            taken.append(name)
+    usage = re.sub(r"^(Common o|O)ptions:\n\n", "", usage.replace(exit_codes, ""), flags=re.M)
+    others = re.escape(exit_codes.partition("finding, ")[2])
+    usage = re.sub(rf"Exit codes: 0 ok, 1 (.*),\s{others}", r"Exit code 1: \1.", usage, flags=re.S)
+    return fence(usage) + (f"Shared options: {', '.join(taken)}.\n\n" if taken else "")
+
+
 def commands(programs: Path, part: str) -> str:
     def links(names: Iterable[str], prefix: str) -> str:
         return ",\n".join(f"[{name.removeprefix(prefix)}](#{name.replace(' ', '-')})" for name in names)
@@ -87,17 +115,18 @@ def commands(programs: Path, part: str) -> str:
     helps = sluice_helps(programs / "sluice")
     helps["sluiced"] = output(programs / "sluiced", "--help")
     helps["sluice-runner"] = output(sys.executable, ROOT / "userspace/runner/sluice_runner.py", "--help")
-    shared = "  --socket " + between(helps["sluice status"], "\n  --socket ", "\n  --help ")
+    shared = shared_options(helps)
+    connection, *others = shared.values()
+    exit_codes = helps["sluice why"].splitlines()[-1]
     parents = [name for name in helps if name.count(" ") < 2]
     text = links(parents, "sluice ")
-    text += "\n\n## Connection options\n\n" + fence(shared)
+    text += "\n\n## Shared options and exit codes\n\n" + fence("".join(others) + "\n" + exit_codes)
+    text += "### Connection options\n\n" + fence(connection)
     for name, usage in helps.items():
         text += f"{'##' if name in parents else '###'} {name}\n\n"
         if subs := subcommands(usage):
             text += links((f"{name} {sub}" for sub in subs), name + " ") + "\n\n"
-        text += fence(usage.replace(shared + "\n", ""))
-        if shared in usage:
-            text += "This command also takes the [connection options](#connection-options).\n\n"
+        text += command_help(usage, shared, exit_codes)
     return text
 
 
@@ -120,6 +149,23 @@ def configuration(programs: Path, part: str) -> str:
                    for name, rows in sections.items())
 
 
+def factor_out(title: str, headings: list[str], tables: list[list[list[str]]]) -> tuple[str, list[str]]:
+    """Returns a section with the rows that several tables share, and each table without those rows.
+
+    A table refers to a shared row by its first cell, so only the most frequent row with that cell is shared.
+    """
+    shared: dict[str, list[str]] = {}
+    for cells, count in Counter(tuple(row) for rows in tables for row in rows).most_common():
+        if count > 1:
+            shared.setdefault(cells[0], list(cells))
+    texts = []
+    for rows in tables:
+        names = ", ".join(row[0] for row in rows if row in shared.values())
+        reference = f"[{title}](#{anchor(title)}): {names}.\n\n" if names else ""
+        texts.append(table(headings, (row for row in rows if row not in shared.values())) + reference)
+    return f"## {title}\n\n" + table(headings, sorted(shared.values())), texts
+
+
 def http_api(programs: Path, part: str) -> str:
     api = json.loads(read("userspace/serve/http/openapi.json"))
 
@@ -137,19 +183,22 @@ def http_api(programs: Path, part: str) -> str:
         return [f"`{p['name']}`", p["in"] + (", required" if p.get("required") else ""), ", ".join(values),
                 markdown(p.get("description", ""))]
 
-    index, text = [], ""
-    for path, methods in api["paths"].items():
-        for method, route in methods.items():
-            name = f"{method.upper()} {path}"
-            anchor = re.sub(r"[^\w -]", "", name.lower()).replace(" ", "-")
-            index.append([f"[`{name}`](#{anchor})", markdown(route["summary"])])
-            text += f"## `{name}`\n\n"
-            if body := route.get("requestBody"):
-                text += "Request body: " + ", ".join(f"`{kind}`" for kind in body["content"]) + ".\n\n"
-            text += table(["parameter", "in", "values", "meaning"], map(parameter, map(resolve, route["parameters"])))
-            text += table(["status", "response"], ([status, markdown(resolve(response)["description"])]
-                                                   for status, response in route["responses"].items()))
-    return table(["route", "purpose"], index) + text
+    routes = {f"`{method.upper()} {path}`": route
+              for path, methods in api["paths"].items() for method, route in methods.items()}
+    shared_parameters, parameters = factor_out("Shared parameters", ["parameter", "in", "values", "meaning"], [
+        [parameter(resolve(p)) for p in route["parameters"]] for route in routes.values()])
+    shared_statuses, statuses = factor_out("Shared statuses", ["status", "response"], [
+        [[status, markdown(resolve(response)["description"])] for status, response in route["responses"].items()]
+        for route in routes.values()])
+    text = table(["route", "purpose"], ([f"[{name}](#{anchor(name)})", markdown(route["summary"])]
+                                        for name, route in routes.items()))
+    text += shared_parameters + shared_statuses
+    for (name, route), its_parameters, its_statuses in zip(routes.items(), parameters, statuses):
+        text += f"## {name}\n\n"
+        if body := route.get("requestBody"):
+            text += "Request body: " + ", ".join(f"`{kind}`" for kind in body["content"]) + ".\n\n"
+        text += its_parameters + its_statuses
+    return text
 
 
 def settings(programs: Path, part: str) -> str:

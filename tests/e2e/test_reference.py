@@ -10,7 +10,7 @@ from pages import blocks
 from sluice_node import BIN, ROOT
 
 sys.path.insert(0, os.path.join(ROOT, "deploy/docs"))
-from reference import PAGES, generated_part, merge, read, rows_of, sluice_helps, updated
+from reference import PAGES, factor_out, generated_part, merge, read, rows_of, sluice_helps, updated
 
 OPTION = re.compile(r"--[a-z][a-z-]*")
 
@@ -40,6 +40,21 @@ def test_a_table_follows_the_source_and_keeps_what_was_written() -> None:
     head = "| name | number | text |\n|---|---|---|\n"
     merged = merge(head + "| `gone` | 1 | x |\n| `a.NAME` | 2 | y \\| z |\n", {"new": {}, "a.": {"number": "3"}})
     assert merged == head + "| `new` |  |  |\n| `a.NAME` | 3 | y \\| z |\n\n"
+
+
+def test_a_row_is_shared_only_where_it_has_the_same_meaning() -> None:
+    head = "| status | text |\n|---|---|\n"
+    shared, own = factor_out("Usual", ["status", "text"], [[["404", "no event"]]] * 3 + [[["404", "no rule"]]] * 2)
+    assert shared == "## Usual\n\n" + head + "| 404 | no event |\n\n"
+    assert own == ["[Usual](#usual): 404.\n\n"] * 3 + [head + "| 404 | no rule |\n\n"] * 2
+
+
+def test_each_command_keeps_all_its_flags_on_the_page() -> None:
+    _, *parts = re.split(r"^##+ (.*)\n", generated_part("docs/reference/commands.md"), flags=re.MULTILINE)
+    sections = dict(zip(parts[::2], parts[1::2]))
+    for name, usage in sluice_helps(Path(BIN, "sluice")).items():
+        text = sections[name].replace("#connection-options", sections["Connection options"])
+        assert set(OPTION.findall(text)) | {"--help"} == set(OPTION.findall(usage)) | {"--help"}, name
 
 
 def test_the_guides_name_only_commands_and_options_that_exist() -> None:
