@@ -18,12 +18,13 @@ from ._errors import (AccessError, BarWarning, CutWarning, DataError, DateWarnin
                       RetentionError, RollbackError, SendResult, StaleWarning, TLSError, UnavailableError, UpgradeError,
                       WindowFullError)
 from ._event import Event, Level
+from ._producer import Producer
 from ._subscription import Batches, Subscription
 
 __version__ = "0.7.0"
 __all__ = ["AccessError", "Answer", "BarWarning", "Batch", "Batches", "Client", "CutWarning", "DataError",
            "DateWarning", "Error", "Event", "GapWarning", "HiddenRowsWarning", "IncompleteError", "InUseError", "Level",
-           "LoadRange", "PrecisionWarning", "Refusal", "RefusedError", "RequestError", "RetentionError",
+           "LoadRange", "PrecisionWarning", "Producer", "Refusal", "RefusedError", "RequestError", "RetentionError",
            "RollbackError", "SendResult", "StaleWarning", "Subscription", "TLSError", "UnavailableError",
            "UpgradeError", "WindowFullError"]
 

@@ -17,11 +17,12 @@ from ._credentials import Path, TokenFile
 from ._errors import RequestError, SendResult
 from ._event import DETAILS, EPOCH
 from ._input import is_table, length
-from ._network import Cluster, Pool, parse
+from ._network import RETRY_S, Cluster, Pool, parse
+from ._producer import Outbox, Producer
 from ._progress import Progress
 from ._rows import Rules
 from ._send import QUORUM, REGION, Sender
-from ._send_async import Call, Courier
+from ._send_async import WINDOW_ROWS, Call, Courier
 from ._subscription import Claim, Subscription
 
 Names = str | Iterable[str] | None
@@ -35,7 +36,6 @@ JSON_NAMES = {name: re.sub("_(.)", lambda letter: letter[1].upper(), name)
               for detail in DETAILS.values() for name in detail.names}
 UNITS_S = {"s": 1, "sec": 1, "second": 1, "m": 60, "min": 60, "minute": 60, "h": 3600, "hour": 3600, "d": 86400,
            "day": 86400, "w": 604800, "week": 604800}
-RETRY_S = 120.0
 DURABILITIES = {"quorum": QUORUM, "region": REGION}
 
 
@@ -152,6 +152,21 @@ class Client:
                     self._couriers.pop(other, None)
             self._couriers[key] = Courier(self._cluster, self._pool, history, DURABILITIES[durability])
         return await Call(self._couriers[key], rules).send(data, check)
+
+    def producer(self, *, source: str | None = None, symbol: str | None = None, type: str | None = None,
+                 time_zone: str | None = None, rename: Mapping[str, str] | None = None,
+                 other_columns: Literal["refuse", "skip", "keep"] = "refuse",
+                 ids: Literal["content", "random"] = "content", durability: Literal["quorum", "region"] = "quorum",
+                 history: bool = False, check: bool = True, generation: int | None = None,
+                 window: int = WINDOW_ROWS) -> Producer:
+        """Opens a producer, whose `put` takes one event and does not wait for the receipt.
+
+        At most `window` events or 16 MiB lack their receipts. The other arguments are those of `send`.
+        """
+        if not 1 <= window:
+            raise RequestError("window must be at least 1")
+        rules = send_rules(None, source, symbol, type, time_zone, rename, other_columns, ids, durability, generation)
+        return Producer(Outbox(self._cluster, rules, history, DURABILITIES[durability], window), check)
 
     def subscribe(self, name: str | None = None, where: Pattern = None, *, start: Time = None, after: str | None = None,
                   end: Time = None, time_zone: str | None = None, share: int | Literal["any"] | None = None,

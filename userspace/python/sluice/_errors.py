@@ -80,7 +80,7 @@ class RefusedError(Error):
 
 
 class WindowFullError(Error):
-    """Too many calls of `send_async` are waiting for receipts. This call has sent nothing."""
+    """Too many calls of `send_async`, or events of `put`, are waiting for receipts. This call has sent nothing."""
 
 
 def with_epoch(position: str, epoch: int) -> str:

@@ -5,12 +5,13 @@ sends them. Ctrl-C reaches only the first one, and cannot leave a batch half sen
 """
 import contextlib
 import itertools
+import operator
 import os
 import queue
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import Any, NamedTuple
+from typing import Any
 
 from ._errors import DataError, require
 from ._event import Event
@@ -20,15 +21,13 @@ LINGER_S = 0.1  # of a slow iterator, a batch takes the events of so long
 CHUNK_EVENTS = 4096
 AHEAD_ROWS = 16384  # that the caller's thread takes before it waits for the other one
 
-
-class Piece(NamedTuple):
-    """An encoded event, a table, or a batch of an Arrow stream. The batches of one stream have the same kind."""
-    kind: object
-    value: Any
+# A kind and a value: an encoded "event", a "table", or a batch of an Arrow stream. The batches of one stream have the
+# same kind. A named tuple would take a tenth of an event's time.
+Piece = tuple[object, Any]
 
 
 def is_event(data: Any) -> bool:
-    return isinstance(data, (Event, Mapping, bytes))
+    return isinstance(data, (dict, Event, Mapping, bytes))
 
 
 def is_table(data: Any) -> bool:
@@ -71,13 +70,13 @@ def length(data: Any) -> int | None:
 
 def piece_of(item: Any, rules: Rules) -> Piece:
     """An event is encoded at once, since an iterator may change it for the next one."""
-    return Piece("event", encode_event(item, rules)) if is_event(item) else Piece("table", item)
+    return ("event", encode_event(item, rules)) if is_event(item) else ("table", item)
 
 
 def chunks(pieces: Iterable[Piece], rules: Rules, row: int = 0) -> Iterator[Chunk]:
     """A "pause" gives an empty chunk. `row` is the number of the first row."""
-    for kind, group in itertools.groupby(pieces, lambda piece: piece.kind):
-        values = (piece.value for piece in group)
+    for kind, group in itertools.groupby(pieces, operator.itemgetter(0)):
+        values = map(operator.itemgetter(1), group)
         if kind == "pause":
             yield Chunk([], [], [])
         elif kind == "event":
@@ -112,6 +111,10 @@ class Handover:
     def take(self, items: Iterable[Any], stream: object = None) -> None:
         for item, number in zip(items, self.numbers):
             try:
+                if type(item) is dict and self.ahead < AHEAD_ROWS - 1 and not self.error:  # saves five calls
+                    self.queue.put((number, ("event", encode_event(item, self.rules))))
+                    self.ahead += 1
+                    continue
                 piece = self.put(number, item, stream)
             except (KeyboardInterrupt, SystemExit):  # the item has left its iterator, so it must not stay here
                 self.put(number, item, stream)
@@ -127,22 +130,22 @@ class Handover:
 
     def pace(self, rows: int, piece: Piece) -> None:
         self.ahead += rows
-        if self.ahead >= AHEAD_ROWS or piece.kind == "table":  # the iterator may change a table afterwards
+        if self.ahead >= AHEAD_ROWS or piece[0] == "table":  # the iterator may change a table afterwards
             self.ahead = 0
-            self.queue.put((next(self.numbers), Piece("wait", None)))
+            self.queue.put((next(self.numbers), ("wait", None)))
             self.caught_up.get()
 
     def put(self, number: int, item: Any, stream: object) -> Piece | None:
         """None: the item is a stream, whose batches are to be taken."""
         if not is_event(item) and is_stream(item):
             return None
-        piece = Piece(stream, item) if stream else piece_of(item, self.rules)
+        piece = (stream, item) if stream else piece_of(item, self.rules)
         self.queue.put((number, piece))
         return piece
 
     def finish(self, seconds: float | None) -> bool:
         """Has the thread ended within this time?"""
-        self.queue.put((next(self.numbers), Piece("end", None)))
+        self.queue.put((next(self.numbers), ("end", None)))
         return self.has_ended.wait(seconds)
 
     # --- the sending thread ------------------------------------------------------------------------------------------
@@ -162,13 +165,13 @@ class Handover:
             number, piece = self.queue.get()
             until = time.monotonic() + LINGER_S
             with contextlib.suppress(queue.Empty):
-                while piece.kind not in ("wait", "end"):
+                while piece[0] not in ("wait", "end"):
                     if number > last:  # after Ctrl-C, one may come twice
                         yield piece
                     last = number
-                    number, piece = self.queue.get(timeout=max(until - time.monotonic(), 0))
-            if piece.kind == "end":
+                    number, piece = self.queue.get(True, max(until - time.monotonic(), 0) if self.queue.empty() else 0)
+            if piece[0] == "end":
                 return
-            yield Piece("pause", None)
-            if piece.kind == "wait":
+            yield "pause", None
+            if piece[0] == "wait":
                 self.caught_up.put(None)

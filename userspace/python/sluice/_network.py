@@ -23,6 +23,7 @@ from ._errors import (AccessError, Error, InUseError, RequestError, RetentionErr
 T = TypeVar("T")
 EVENTS_PORT, HTTP_PORT = 7400, 7480
 CONNECT_S = 5.0
+RETRY_S = 120.0
 # A dead machine does not answer a connect. If there are other servers, each timeout selects the next of these limits.
 CONNECT_LIMITS_S = (0.25, 1.0, CONNECT_S)
 TIMEOUTS_KEPT_S = 300.0  # a later outage begins with the shortest limit again

@@ -4,18 +4,15 @@ Writers leave out a field that has its default value. Readers raise ValueError f
 """
 from typing import Any
 
-_SHORT = [bytes([n]) for n in range(128)]
+_BYTES = [bytes([n]) for n in range(256)]
+SHORT = _BYTES[:128] + [low + high for high in _BYTES[1:128] for low in _BYTES[128:]]  # the varints below 16384
+_CONTINUED = [low + high for high in _BYTES[128:] for low in _BYTES[128:]]  # 14 bits of a longer varint
 
 
 def varint(n: int) -> bytes:
-    if n < 128:
-        return _SHORT[n]
-    out = bytearray()
-    while n > 127:
-        out.append(n & 127 | 128)
-        n >>= 7
-    out.append(n)
-    return bytes(out)
+    if n < 16384:
+        return SHORT[n]
+    return _CONTINUED[n & 16383] + (SHORT[n >> 14] if n < 1 << 28 else varint(n >> 14))
 
 
 def number(field: int, value: int) -> bytes:

@@ -1,8 +1,9 @@
 """Turns one row into an event of proto/event.proto, and makes ids for rows that have none.
 
-All rules for rows are here. _frames.py is a faster way for usual rows, which must give the same bytes.
+All rules for rows are here. _frames.py and _shapes.py are faster ways for usual rows, which must give the same bytes.
 """
 import base64
+import contextlib
 import dataclasses
 import functools
 import hashlib
@@ -16,7 +17,8 @@ from typing import Any, NamedTuple
 from . import _protobuf as pb, _values as values
 from ._errors import DataError, Refusal
 from ._event import CUSTOM, DETAILS, KINDS, OTHER, TYPE_NAMES, Detail, Event, read_event
-from ._hidden import HiddenBars
+from ._hidden import BAR_HEAD, HiddenBars
+from ._shapes import Encoder, Parts, compile_shape, decline
 
 ATTRIBUTE = "attributes."
 # Before the name of an attribute that does not count for an id. Release 0.3 dropped these columns, and a row that it
@@ -36,6 +38,7 @@ SIDES = {"buy": 1, "b": 1, "1": 1, "sell": 2, "s": 2, "2": 2, "n": 0}
 ROUGH = "rough_"  # before the name of a time: a second column for it, which may have only microseconds
 TYPE_TAG, SOURCE_TAG, ID_TAG, ENRICHMENT_TAG = 0x08, 0x12, 0x1a, 0x7a
 ID_DISTANCE = 1 << 18
+SHAPES_MAX = 256
 NO_SYMBOL = 'give symbol="NAME" or rename={"COLUMN": "symbol"}, or symbol="" for events that have none'
 DROPPED_BEFORE = ('. Release 0.3 skipped %s by itself: if it has stored these rows, give "skip", because rename would '
                   "store rows without an id a second time")
@@ -82,10 +85,26 @@ class Rules:
 
     def __post_init__(self) -> None:
         self.salt = secrets.token_bytes(16) if self.random_ids else b""
-        self.members = functools.lru_cache(256)(self.find_members)
+        self.members = functools.lru_cache(SHAPES_MAX)(self.find_members)
+        self.encoders: dict[tuple[Any, ...], Encoder] = {}  # by the keys of a dict
         self.heads: set[bytes] = set()  # Encoded.head of the rows so far, until these have several sources
         self.sources: set[bytes] = set()
         self.rewind()
+
+    def set_own_types(self, types: Mapping[str, int]) -> None:
+        self.own_types, self.encoders = types, {}
+
+    def add_encoder(self, shape: tuple[Any, ...]) -> Encoder:
+        encoder: Encoder = decline
+        with contextlib.suppress(ValueError):  # the general path reports wrong columns
+            members = self.members(shape)
+            kind = self.default_type(members)
+            if type(kind) is str and kind not in self.own_types:
+                encoder = compile_shape(kind, members, self.defaults, self.zone)
+        if len(self.encoders) >= SHAPES_MAX:
+            self.encoders.clear()
+        self.encoders[shape] = encoder
+        return encoder
 
     def note_head(self, head: bytes) -> None:
         """Finds out whether all rows have one source, so that a receipt need not look at each of its events."""
@@ -356,11 +375,7 @@ def split_serialized(data: bytes, rules: Rules) -> Encoded | str:
     return Serialized(head, first.get(ID_TAG, b""), b"".join(rest), b"")
 
 
-def encode_event(event: Event | Mapping[str, Any] | bytes, rules: Rules) -> Encoded | str:
-    """A text says why it is invalid."""
-    if isinstance(event, bytes):
-        return split_serialized(event, rules)
-    given = {name: v for name, v in event.to_dict().items() if name not in ADDED} if isinstance(event, Event) else event
+def encode_mapping(given: Mapping[str, Any], rules: Rules) -> Encoded | str:
     cells = list(given.values())
     try:
         return encode({name: cells[at] for name, at in rules.members(tuple(given)).items()}, rules)
@@ -368,17 +383,31 @@ def encode_event(event: Event | Mapping[str, Any] | bytes, rules: Rules) -> Enco
         return str(e)
 
 
-def chunk_of(events: Iterable[Encoded | str], first_row: int, rules: Rules) -> Chunk:
-    chunk = Chunk([], [], [])
+def encode_event(event: Event | Mapping[str, Any] | bytes, rules: Rules) -> Parts | str:
+    """A text says why it is invalid."""
+    if type(event) is dict:
+        shape = tuple(event)
+        return (rules.encoders.get(shape) or rules.add_encoder(shape))(event) or encode_mapping(event, rules)
+    if isinstance(event, bytes):
+        return split_serialized(event, rules)
+    if isinstance(event, Event):
+        return encode_event({name: v for name, v in event.to_dict().items() if name not in ADDED}, rules)
+    return encode_mapping(event, rules)
+
+
+def chunk_of(events: Iterable[Parts | str], first_row: int, rules: Rules) -> Chunk:
+    rows, fields, invalid = chunk = Chunk([], [], [])
     for number, event in enumerate(events, first_row):
         if isinstance(event, str):
-            chunk.invalid.append(Refusal(number, "INVALID", event))
+            invalid.append(Refusal(number, "INVALID", event))
             continue
         head, ident, rest, apart = event
-        chunk.rows.append(number)
-        ident = ident or rules.ids([head + rest])[0].encode()
-        chunk.events.append(pb.message(1, head + pb.text(3, ident + rules.id_suffix) + rest + apart))
-        rules.note_head(head)
-        if rules.hidden and not isinstance(event, Serialized):
+        ident = (ident or rules.ids([head + rest])[0].encode()) + rules.id_suffix
+        data = b"".join((head, b"\x1a", pb.varint(len(ident)), ident, rest, apart))
+        rows.append(number)
+        fields.append(b"\x0a" + pb.varint(len(data)) + data)
+        if head not in rules.heads:
+            rules.note_head(head)
+        if rules.hidden and head.startswith(BAR_HEAD) and not isinstance(event, Serialized):
             rules.hidden.check([(number, head, rest)])
     return chunk

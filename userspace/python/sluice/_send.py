@@ -348,7 +348,7 @@ class Sender(Tally, Pipeline):
 
     def run(self, data: Any, rules: Rules) -> None:
         connection = self.connect()
-        rules.own_types = connection.type_numbers()
+        rules.set_own_types(connection.type_numbers())
         if is_at_hand(items := items_of(data)):
             self.deliver(chunks((piece_of(item, rules) for item in items), rules), connection)
         else:

@@ -9,6 +9,7 @@ import collections
 import contextlib
 import itertools
 import math
+import operator
 import threading
 import time
 from collections.abc import AsyncIterable, Callable, Iterable, Iterator
@@ -85,6 +86,13 @@ class Round(Pipeline):
             return
         exceptions = {e.get(1, 0): e for e in (dict(pb.fields(value)) for field, value in fields if field == 11)}
         epoch = receipt.get(2) or node_epoch
+        if not exceptions and not unconfirmed:  # all rows were accepted, so each call is told only once
+            for call, group in itertools.groupby(map(self.rows.__getitem__, batch.rows), operator.attrgetter("call")):
+                rows, sources = list(group), call.rules.sources.copy()  # a table's thread may add to the set
+                for source in sources if len(sources) == 1 else {source_of(row.event) for row in rows}:
+                    call.load.add(source, (epoch, receipt.get(4, 0)))
+                call.count_stored(len(rows), 0, receipt)
+            return
         for at, row in enumerate(self.rows[number] for number in batch.rows):
             exception = exceptions.get(at)
             if exception is None:
@@ -118,6 +126,12 @@ class Courier:
         self.queue.setdefault(call, []).extend(rows)
         self.account(rows, 1)
         self.schedule()
+
+    def append(self, row: Row) -> None:
+        """As add(), but faster, for a call that is in the queue already."""
+        self.queue[row.call].append(row)
+        self.rows += 1
+        self.bytes += len(row.event)
 
     def account(self, rows: list[Row], sign: int) -> None:
         self.rows += sign * len(rows)
@@ -215,7 +229,8 @@ class Call(Tally):
         else:
             await asyncio.sleep(0)  # earlier calls that have just got the types queue their rows first
         self.raise_error()
-        self.rules.own_types, self.has_types = self.courier.types, True
+        self.rules.set_own_types(self.courier.types)
+        self.has_types = True
 
     def raise_error(self) -> None:
         if isinstance(self.error, Error):  # each call gets an exception of its own
@@ -262,7 +277,14 @@ class Call(Tally):
 
     async def take(self, item: Any) -> None:
         if is_event(item):
-            await self.queue(chunk_of([encode_event(item, self.rules)], self.taken, self.rules))
+            chunk = chunk_of([encode_event(item, self.rules)], self.taken, self.rules)
+            if chunk.rows and self in self.courier.queue:
+                self.courier.append(Row(self, self.taken, chunk.events[0]))
+                self.taken += 1
+                if self.courier.is_full():
+                    await self.wait_while(self.courier.is_full)
+            else:
+                await self.queue(chunk)
             if self.taken % TURN_ROWS == 0:
                 await asyncio.sleep(0)
             return
@@ -283,10 +305,10 @@ class Call(Tally):
 
 def table_chunks(table: Any, rules: Rules, first_row: int) -> Iterator[Chunk]:
     """Each batch of an Arrow stream is followed by a pause, so that no rows are held while the stream waits."""
-    pieces: Iterable[Piece] = [Piece("table", table)]
+    pieces: Iterable[Piece] = [("table", table)]
     if is_stream(table):
         require("sending a table", "pyarrow", "numpy")
         import pyarrow
-        pieces = itertools.chain.from_iterable((Piece("stream", batch), Piece("pause", None))
+        pieces = itertools.chain.from_iterable((("stream", batch), ("pause", None))
                                                for batch in pyarrow.RecordBatchReader.from_stream(table))
     yield from chunks(pieces, rules, first_row)

@@ -13,8 +13,9 @@ from typing import Generic, NamedTuple, TypeVar
 
 from . import _protobuf as pb
 from ._batches import Batch, Commits, Position
+from ._decode import read_events
 from ._errors import GapWarning, HasPosition, InUseError, RequestError, RetentionError, RollbackError, StaleWarning
-from ._event import Event, read_event
+from ._event import Event
 from ._finder import Finder, Freshness
 from ._network import REFUSALS, Cluster, Connection, Patience, log
 
@@ -89,6 +90,10 @@ class Batches:
 
     def __aiter__(self) -> AsyncGenerator[Batch, None]:
         return read_async(self._open)
+
+
+def position_of(event: Event, epoch: int) -> Position:
+    return Position(event.ingestion_id or "", epoch)
 
 
 def read(open_reader: Callable[[], "Reader[T]"]) -> Generator[T, None, None]:
@@ -174,19 +179,20 @@ class Reader(abc.ABC, Generic[T]):
             self.is_idle = frame is None
             if frame is not None:
                 self.refusal_patience.reset()
+            top = dict(frame or ())
             if frame is None:
                 self.check_silence(self.connection)
-            elif 7 in dict(frame):
-                self.take_heartbeat(self.connection, Freshness.read(dict(frame)[7]))
+            elif 7 in top:
+                self.take_heartbeat(self.connection, Freshness.read(top[7]))
             else:
-                self.has_begun, self.has_ended = True, bool(dict(frame).get(3))
+                self.has_begun, self.has_ended = True, bool(top.get(3))
                 self.patience, self.busy_attempts = Patience(self.cluster.events, math.inf), 0
                 types, self.acked = self.connection.types, self.acked or ""
-                position, self.epoch = dict(frame).get(2, b"").decode(), dict(frame).get(4, 0)
-                if warning := dict(frame).get(6):
+                position, self.epoch = top.get(2, b"").decode(), top.get(4, 0)
+                if warning := top.get(6):
                     warnings.warn(warning.decode(), GapWarning)
                 self.has_ended = self.has_ended and not self.ends_too_early(position)
-                return [read_event(data, types) for field, data in frame if field == 1], position
+                return read_events([data for field, data in frame if field == 1], types), position
         except (RollbackError, RetentionError) as e:
             e.epoch = self.resume_position().epoch  # after a rollback, the events that are kept may still be in doubt
             if isinstance(e, RetentionError) and self.connection and self.connection.epoch:
@@ -387,7 +393,7 @@ class BatchReader(Reader[Batch]):
         super().__init__(subscription)
         self.size, self.wait_s = size, wait_s
         self.lock = threading.Lock()
-        self.buffer: collections.deque[tuple[Event, Position, float]] = collections.deque()  # with the time it is due
+        self.buffer: collections.deque[tuple[Event, int, float]] = collections.deque()  # its epoch, and when it is due
         self.received = self.delivered()
         # A node begins at the name's stored position, which may be before the events that the program already has.
         self.is_catching_up = bool(self.claim.name and self.received.text)
@@ -447,7 +453,7 @@ class BatchReader(Reader[Batch]):
                 return
             self.try_acknowledge()  # for a commit that has found the lock taken
             taken = [self.buffer.popleft() for _ in range(min(self.size, len(self.buffer)))]
-            yield self.commits.deliver([event for event, _, _ in taken], taken[-1][1])
+            yield self.commits.deliver([event for event, _, _ in taken], position_of(*taken[-1][:2]))
             if self.of._is_closed:
                 return
         if not self.buffer:
@@ -476,11 +482,11 @@ class BatchReader(Reader[Batch]):
         if self.is_behind(end):
             return
         due = time.monotonic() + self.wait_s
-        for event in events:
-            if not self.has_received(event):
-                self.buffer.append((event, Position(event.ingestion_id or "", end.epoch), due))
+        if self.is_catching_up:
+            events = [event for event in events if not self.has_received(event)]
+        self.buffer.extend([(event, end.epoch, due) for event in events])
         if self.buffer and not (self.received.text or self.of._start or self.claim.name):
-            self.commits.skip_to(self.buffer[0][1].previous())  # another loop must not begin at a later "now"
+            self.commits.skip_to(position_of(*self.buffer[0][:2]).previous())  # or another loop has a later "now"
         self.received, self.is_catching_up = end, False
 
     def is_batch_due(self) -> bool:

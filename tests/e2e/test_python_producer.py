@@ -1,0 +1,172 @@
+"""test_python_producer.py - Python's put(): its order and its window, and that each failure reaches the program."""
+import asyncio
+import contextlib
+import os
+import subprocess
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+import sluice
+from sluice import _producer
+from sluice_node import ROOT, WAIT_S, Node, free_port, wait_until
+
+NOW = time.time_ns()
+
+
+@pytest.fixture(scope="module", autouse=True)
+def shared():
+    global node, client
+    with Node("producer") as node, connect() as client:
+        yield
+    assert not _producer.unclosed
+
+
+def connect(**options):
+    return sluice.Client("127.0.0.1:%d" % node.port, **options)
+
+
+def trade(n, **more):
+    return {"id": n, "time": NOW, "symbol": "A", "price": 1, "size": 1, **more}
+
+
+def stored(source):
+    return [int(event.id) for event in client.subscribe(where={"source": [source]}, start="first", end="now")]
+
+
+@contextlib.contextmanager
+def paused():
+    node.cli("cluster", "pause")
+    try:
+        yield
+    finally:
+        node.cli("cluster", "resume")
+
+
+def test_threads_keep_their_order():
+    def feed(first):
+        row = trade(0)
+        for row["id"] in range(first, 900, 3):  # put has finished with the dict when it returns
+            yield producer.put(row)
+    with client.producer(source="threads", window=50) as producer, ThreadPoolExecutor(3) as threads:
+        assert sorted(sum(threads.map(list, map(feed, range(3))), [])) == list(range(900))
+        assert (producer.flush().accepted, producer.flush().accepted) == (900, 0)
+    assert sorted(stored("threads"), key=lambda n: n % 3) == sorted(range(900), key=lambda n: n % 3)
+    with pytest.raises(sluice.RequestError, match="closed"):
+        producer.put(trade(0))
+
+
+def test_events_go_out_without_a_flush_and_outlast_a_restart():
+    with client.producer(source="lone") as producer:
+        producer.put(trade(0))
+        wait_until(lambda: stored("lone"), "the event is stored")
+        node.stop()
+        producer.put(trade(1))
+        node.start()
+    assert stored("lone") == [0, 1]
+
+
+def test_refusals_are_logged_at_once_and_raised_once(caplog):
+    with pytest.raises(sluice.RefusedError, match="row 3: price is missing"), client.producer(source="bad") as producer:
+        producer.put(trade(0))
+        producer.put(trade(1, time=NOW + 10 ** 15))
+        wait_until(lambda: "row 1 was refused" in caplog.text, "the refusal is logged")
+        with pytest.raises(sluice.RefusedError, match="TIMESTAMP_FUTURE"):
+            producer.flush()
+        with pytest.raises(sluice.DataError, match="not list"):
+            producer.put([trade(9)])
+        producer.put(trade(2))
+        assert producer.flush() == sluice.SendResult(accepted=1)
+        producer.put(trade(3, price=None))
+    assert stored("bad") == [0, 2]
+
+
+@pytest.mark.parametrize("window, window_bytes", [(2, 1000), (1000, 40)])
+def test_a_full_window_holds_the_caller(window, window_bytes, monkeypatch):
+    monkeypatch.setattr(_producer, "WINDOW_BYTES", window_bytes)
+    with client.producer(source=f"w{window}", window=window) as producer, ThreadPoolExecutor(1) as thread, paused():
+        assert [producer.put(trade(n), timeout=0) for n in range(2)] == [0, 1]
+        waiting = thread.submit(producer.put, trade(2))
+        with pytest.raises(sluice.WindowFullError):
+            producer.put(trade(9), timeout=0.01)
+        with pytest.raises(sluice.UnavailableError, match="time is over"):
+            producer.flush(0.01)
+        assert not waiting.done()
+    assert stored(f"w{window}") == [0, 1, 2]
+
+
+def test_tasks_keep_their_order_and_cancelled_calls_are_bounded():
+    async def run():
+        async with client.producer(source="tasks", window=3) as producer:
+            with paused():
+                tasks = [asyncio.create_task(producer.put_async(trade(n))) for n in range(7)]
+                with pytest.raises(sluice.WindowFullError):
+                    await tasks[6]
+                assert tasks[1].done() and tasks[2].cancel()
+            assert await asyncio.gather(*tasks[3:6]) == [3, 4, 5]
+            assert (await producer.flush_async()).accepted == 6
+            await producer.put_async(trade(6))
+            asyncio.current_task().cancel()
+            await asyncio.Event().wait()
+    with pytest.raises(asyncio.CancelledError):
+        asyncio.run(run())
+    assert stored("tasks") == list(range(7))
+
+
+def test_the_deadline_fails_every_later_call():
+    producer = connect(retry=0.05).producer(source="late", window=1)
+    with paused():
+        producer.put(trade(0))
+        for call in (lambda: producer.put(trade(1)), lambda: asyncio.run(producer.put_async(trade(1))), producer.flush,
+                     producer.close, producer.close):
+            with pytest.raises(sluice.UnavailableError, match="paused.* 1 events from row 0 on may not be stored"):
+                call()
+    with pytest.raises(sluice.UnavailableError, match="no node answers"):
+        sluice.Client("127.0.0.1:%d" % free_port()).producer().put(trade(0))
+
+
+def test_ctrl_c_goes_on_and_the_loss_is_logged(caplog):
+    hasty = connect()
+    with paused(), pytest.raises(KeyboardInterrupt), hasty.producer(source="interrupted") as producer:
+        hasty._cluster.timeout = 0.05
+        producer.put(trade(0))
+        raise KeyboardInterrupt
+    assert "1 events from row 0 on may not be stored" in caplog.text
+
+
+def test_a_receipt_of_a_later_epoch_is_reported_beside_the_refusals(monkeypatch, caplog):
+    count = _producer.Outbox.count
+    with client.producer(source="epochs", check=False) as producer:
+        producer.put(trade(0))
+        producer.flush()
+        monkeypatch.setattr(_producer.Outbox, "count", lambda box, batch, fields: count(box, batch, fields + [(2, 2)]))
+        producer.put(trade(1))
+        producer.put({})
+        with pytest.raises(sluice.RollbackError) as raised:
+            producer.flush()
+    assert raised.value.__cause__.result.refused == 1 and "has taken over" in caplog.text
+
+
+EXITING = """
+import logging, multiprocessing, os, sys, time, sluice
+logging.disable()
+def feed():
+    producer = sluice.Client(sys.argv[1]).producer(source=sys.argv[2])
+    for n in range(100):
+        producer.put({"id": n, "time": time.time_ns(), "symbol": "A", "price": 1, "size": 1})
+    producer.put({})
+    return producer
+"""
+
+
+@pytest.mark.parametrize("source, ending, also", [
+    ("exit", "feed()", ""), ("crash", "feed(); 1 / 0", "ZeroDivisionError"),
+    ("child", "multiprocessing.get_context('fork').Process(target=feed).start()", ""),
+    ("fork", "p = feed(); os.wait() if os.fork() else p.put({})", "belongs to the parent")])
+def test_an_exit_without_close_stores_the_events_and_prints_the_refusal(source, ending, also):
+    said = subprocess.run([sys.executable, "-B", "-c", EXITING + ending, "127.0.0.1:%d" % node.port, source], text=True,
+                          cwd=os.path.join(ROOT, "userspace/python"), capture_output=True, timeout=WAIT_S).stderr
+    assert said.count("1 of 101 rows were refused") == 1 and also in said, said
+    assert stored(source) == list(range(100))

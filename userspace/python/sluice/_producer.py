@@ -1,0 +1,375 @@
+"""Takes single events without waiting for their receipts, for programs that get their feed through callbacks.
+
+Callers encode their events, and append them to the queue of an Outbox. The outbox's thread takes the whole queue, and
+sends it until each event has a result. Events that arrive meanwhile form the next round. A failure is logged when it
+happens, and is kept until flush(), close() or the exit of the program reports it.
+"""
+import asyncio
+import atexit
+import contextlib
+import functools
+import math
+import os
+import sys
+import threading
+import time
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any
+
+from ._errors import (DataError, Error, RefusedError, RequestError, RollbackError, SendResult, UnavailableError,
+                      WindowFullError)
+from ._event import Event
+from ._input import is_event
+from ._network import RETRY_S, WARN_EVERY_S, Cluster, log
+from ._progress import Progress
+from ._rows import Rules, chunk_of, encode_event
+from ._send import Batch, Sender
+from ._send_async import TURN_ROWS, WINDOW_BYTES
+from ._shapes import Parts
+
+Given = Event | Mapping[str, Any] | bytes
+ROLLBACK = ("the other region has taken over, and may lack events that had a receipt: send recent events again, or use "
+            'durability="region"')
+unclosed: set["Producer"] = set()
+
+
+class Outbox(Sender):
+    """The state of a producer, and its thread. `lock` guards the queue, the counters and the tally."""
+
+    def __init__(self, cluster: Cluster, rules: Rules, history: bool, durability: int, window: int) -> None:
+        super().__init__(cluster, None, history, durability, Progress("", False))
+        self.rules, self.sources, self.window = rules, rules.sources, window
+        self.make_locks()
+        self.queue: list[Parts | str] = []
+        self.started = self.settled = 0  # the events that have left the queue, and those of the finished rounds
+        self.queue_bytes = self.round_bytes = 0
+        self.has_types = self.is_closed = False
+        self.error: BaseException | None = None  # why the producer has stopped permanently
+        self.logged_at: dict[str, float] = {}  # by the reason of a refusal
+        self.logged_epoch = 0
+
+    def make_locks(self) -> None:
+        self.lock = threading.RLock()  # a signal handler may call close() in the middle of put()
+        self.changed = threading.Condition(self.lock)
+        self.wakers: dict[Callable[[], object], None] = {}  # of the waiting tasks, in their order
+
+    def taken(self) -> int:
+        with self.lock:
+            return self.started + len(self.queue)
+
+    def has_room(self, windows: int = 1) -> bool:
+        return (self.started + len(self.queue) - self.settled < windows * self.window
+                and self.queue_bytes + self.round_bytes < windows * WINDOW_BYTES)
+
+    def add(self, event: Given, seconds: float | None, windows: int) -> int:
+        if type(event) is not dict and not is_event(event):
+            raise DataError(f"put takes a dict, an Event or bytes, and not {type(event).__name__}")
+        encoded = encode_event(event, self.rules)
+        with self.lock:
+            if not self.has_room(windows):
+                self.wait(lambda: self.has_room(windows) or self.is_closed, seconds)
+                self.check_open()
+                if not self.has_room(windows):
+                    raise WindowFullError("too many events are waiting for receipts, so this event was not taken")
+            if self.is_closed:
+                self.check_open()
+            if not self.queue:  # before the append, so that Ctrl-C cannot leave an event with a sleeping thread
+                self.changed.notify_all()
+            self.queue.append(encoded)
+            self.queue_bytes += len(encoded if isinstance(encoded, str) else b"".join(encoded))
+            if self.is_closed and self.queue:  # a signal handler has closed the producer just before the append
+                self.queue.clear()
+                self.check_open()
+            return self.started + len(self.queue) - 1
+
+    def check_open(self) -> None:
+        if self.error:
+            raise self.failure()
+        if self.is_closed:
+            raise RequestError("the producer is closed, so this event was not taken")
+
+    def failure(self) -> Error:
+        """Each caller gets an exception of its own."""
+        text = f"the producer has stopped: {self.error}"
+        if lacking := self.taken() - self.settled:
+            text += f". {lacking:,} events from row {self.settled} on may not be stored"
+        error = type(self.error)(text) if isinstance(self.error, Error) else Error(text)
+        error.__cause__ = self.error
+        return error
+
+    def wait(self, condition: Callable[[], bool], seconds: float | None) -> None:
+        """Also returns when the producer has failed, or the time is over."""
+        with self.lock:
+            self.changed.wait_for(lambda: self.error or condition(), None if seconds == math.inf else seconds)
+
+    async def wait_async(self, condition: Callable[[], bool], seconds: float | None = None) -> None:
+        if seconds is not None:
+            with contextlib.suppress(asyncio.TimeoutError):
+                await asyncio.wait_for(self.wait_async(condition), seconds)
+            return
+        changed = asyncio.Event()
+        waker = functools.partial(asyncio.get_running_loop().call_soon_threadsafe, changed.set)
+        try:
+            while True:
+                with self.lock:
+                    if self.error or condition():
+                        return
+                    self.wakers[waker] = None
+                await changed.wait()
+                changed.clear()
+        finally:
+            with self.lock:
+                self.wakers.pop(waker, None)
+
+    def wake(self) -> None:
+        self.changed.notify_all()
+        wakers, self.wakers = self.wakers, {}
+        for waker in wakers:
+            with contextlib.suppress(RuntimeError):  # the event loop is closed
+                waker()
+
+    def begin_flush(self, closes: bool) -> Callable[[], bool]:
+        """Returns the condition that all events up to now have their results."""
+        with self.lock:
+            self.is_closed |= closes
+            self.changed.notify_all()
+            taken = self.taken()
+        return lambda: self.settled >= taken
+
+    def stop(self, error: BaseException) -> None:
+        with self.lock:
+            self.error = self.error or error
+            self.is_closed = self.is_abandoned = True
+            self.wake()
+
+    def report(self, check: bool) -> SendResult:
+        """Gives the results since the last report. Of several errors, the gravest has the others as its causes."""
+        with self.lock:
+            errors = [self.failure()] if self.error else []
+            if self.epoch_at_risk not in (0, self.epoch):
+                errors.append(RollbackError(ROLLBACK))
+                self.epoch_at_risk = self.epoch
+            result = self.conclude(self.rules, False)
+            if result.refused and (check or errors):
+                errors.append(self.refused_error(self.rules))
+            self.result = SendResult()
+        for error, cause in zip(errors, errors[1:]):
+            error.__cause__ = cause
+        if errors:
+            raise errors[0]
+        return result
+
+    # --- the sending thread ------------------------------------------------------------------------------------------
+
+    def serve(self) -> None:
+        try:
+            connection = self.connect()
+            self.rules.set_own_types(connection.type_numbers())
+            while events := self.next_round():
+                self.deliver([chunk_of(events, self.settled, self.rules)], connection)
+                if self.connection and self.connection is not connection:
+                    connection = self.connection
+                    self.rules.set_own_types(connection.type_numbers())
+        except BaseException as e:
+            if not self.is_abandoned:
+                self.stop(e)
+                if self.has_types:  # otherwise no event was taken, and the first call raises the error
+                    log.error("%s", self.failure())
+        finally:
+            if self.connection:
+                self.connection.close()
+
+    def next_round(self) -> list[Parts | str]:
+        """Finishes the last round, and waits for events. Returns none when the producer is closed."""
+        with self.lock:
+            assert not self.waiting and not self.sent
+            self.settled, self.round_bytes, self.has_types = self.started, 0, True
+            self.wake()
+            while not (self.queue or self.is_closed):
+                self.changed.wait(1)  # a signal handler that flushes in the middle of add() uses up its notification
+            events = self.queue.copy()
+            self.queue.clear()
+            self.started += len(events)
+            self.round_bytes, self.queue_bytes = self.queue_bytes, 0
+        return events
+
+    def count(self, batch: Batch, fields: list[tuple[int, Any]]) -> None:
+        with self.lock:
+            super().count(batch, fields)
+            is_in_doubt = self.epoch_at_risk not in (0, self.epoch)
+        if is_in_doubt and self.logged_epoch != self.epoch:
+            self.logged_epoch = self.epoch
+            log.error(ROLLBACK)
+
+    def refuse(self, row: int, reason: str, message: str) -> None:
+        with self.lock:
+            super().refuse(row, reason, message)
+            refused = self.result.refused
+        if time.monotonic() - self.logged_at.get(reason, -math.inf) >= WARN_EVERY_S:
+            self.logged_at[reason] = time.monotonic()
+            log.error("row %d was refused: %s (%s). Refusals since the last flush: %d", row, message, reason, refused)
+
+
+class Producer:
+    """Sends events in the background. Threads and tasks may share it.
+
+    `with` and `async with` wait for the first connection, and close the producer at their end.
+    """
+
+    def __init__(self, outbox: Outbox, check: bool) -> None:
+        self._outbox, self._check = outbox, check
+        threading.Thread(target=outbox.serve, name="sluice-send", daemon=True).start()
+        unclosed.add(self)
+        watch_child_exit(os.getpid())
+
+    def put(self, event: Given, timeout: float | None = None) -> int:
+        """Queues one event, and returns its row number. The caller may change the dict afterwards.
+
+        The call waits only while the window is full, and raises WindowFullError after `timeout` seconds of that.
+        An invalid or refused event is logged, and makes the next `flush` or `close` raise RefusedError.
+        """
+        if not self._outbox.has_types:
+            self._outbox.wait(self._has_types, timeout)
+            self._check_start()
+        return self._outbox.add(event, timeout, 1)
+
+    async def put_async(self, event: Given) -> int:
+        """As `put`, for asyncio. It queues the event first, and then waits while the window is full."""
+        outbox = self._outbox
+        if not outbox.has_types:
+            await self.__aenter__()
+        row = outbox.add(event, 0, 2)  # the second window is for the events of waiting and cancelled calls
+        if not outbox.has_room():
+            await outbox.wait_async(outbox.has_room)
+        elif row % TURN_ROWS == 0:
+            await asyncio.sleep(0)
+        return row
+
+    def flush(self, timeout: float | None = None) -> SendResult:
+        """Waits for the receipts of all earlier events, and returns the results since the last flush.
+
+        After `timeout` seconds, the call raises UnavailableError, and the producer keeps sending.
+        """
+        is_done = self._outbox.begin_flush(closes=False)
+        self._outbox.wait(is_done, timeout)
+        return self._end_flush(is_done())
+
+    async def flush_async(self, timeout: float | None = None) -> SendResult:
+        is_done = self._outbox.begin_flush(closes=False)
+        await self._outbox.wait_async(is_done, timeout)
+        return self._end_flush(is_done())
+
+    def close(self, timeout: float | None = None) -> SendResult:
+        """As `flush`, and ends the producer. After `timeout` seconds, it gives up the events without a receipt."""
+        is_done = self._outbox.begin_flush(closes=True)
+        self._outbox.wait(is_done, timeout)
+        return self._end_close(is_done())
+
+    async def close_async(self, timeout: float | None = None) -> SendResult:
+        is_done = self._outbox.begin_flush(closes=True)
+        await self._outbox.wait_async(is_done, timeout)
+        return self._end_close(is_done())
+
+    def __enter__(self) -> "Producer":
+        self._outbox.wait(self._has_types, None)
+        self._check_start()
+        return self
+
+    async def __aenter__(self) -> "Producer":
+        await self._outbox.wait_async(self._has_types)
+        self._check_start()
+        return self
+
+    def __exit__(self, _: object, error: BaseException | None, __: object) -> None:
+        with self._leaving(error) as seconds:
+            self.close(seconds)
+
+    async def __aexit__(self, _: object, error: BaseException | None, __: object) -> None:
+        with self._leaving(error) as seconds:
+            await self.close_async(seconds)
+
+    @contextlib.contextmanager
+    def _leaving(self, error: BaseException | None) -> Iterator[float | None]:
+        """Gives the time for closing. Ctrl-C and a cancellation must go on, so a failure is then only logged."""
+        try:
+            yield None if error is None or isinstance(error, Exception) else self._outbox.cluster.timeout
+        except Error as e:
+            if not isinstance(error, (KeyboardInterrupt, asyncio.CancelledError)):
+                raise
+            log.error("%s", described(e))
+
+    def _has_types(self) -> bool:
+        return self._outbox.has_types or self._outbox.is_closed
+
+    def _check_start(self) -> None:
+        if self._outbox.error and not self._outbox.has_types:  # the error is raised here, and no event is lost
+            unclosed.discard(self)
+        self._outbox.check_open()
+        if not self._outbox.has_types:
+            raise WindowFullError("the producer has no connection yet, so this event was not taken")
+
+    def _overdue(self) -> UnavailableError:
+        return UnavailableError(f"the time is over, and {self._outbox.trouble or 'receipts are missing'}")
+
+    def _end_flush(self, is_done: bool) -> SendResult:
+        if not (is_done or self._outbox.error):
+            raise self._overdue()
+        return self._outbox.report(self._check)
+
+    def _end_close(self, is_done: bool) -> SendResult:
+        if not is_done:
+            self._outbox.stop(self._overdue())
+        with self._outbox.lock:
+            self._outbox.is_abandoned = True  # the thread may still be trying its first connection
+            self._outbox.wake()
+        unclosed.discard(self)
+        return self._outbox.report(self._check)
+
+
+def described(error: BaseException) -> str:
+    """The error of a report, with the rollback or the refusals among its causes."""
+    cause = error.__cause__
+    return f"{error}\n{described(cause)}" if isinstance(cause, (RollbackError, RefusedError)) else str(error)
+
+
+@atexit.register
+def close_all() -> None:
+    """Closes the producers that the program has left open. It prints failures, because logging may be off by now."""
+    until = time.monotonic() + RETRY_S
+    for producer in list(unclosed):
+        producer._check = True
+        try:
+            try:
+                producer.close(max(until - time.monotonic(), 0))
+            except KeyboardInterrupt:
+                until = 0
+                producer.close(0)
+        except Error as e:
+            print(f"sluice: a producer was not closed, and has failed: {described(e)}", file=sys.stderr, flush=True)
+
+
+@functools.cache
+def watch_child_exit(pid: int) -> None:
+    """A child of multiprocessing skips atexit, but waits for its threads. This runs once for each `pid`."""
+    if "multiprocessing" in sys.modules and sys.modules["multiprocessing"].parent_process():
+        threading.Thread(target=close_after_threads, name="sluice-exit", daemon=False).start()
+
+
+def close_after_threads() -> None:
+    while others := [thread for thread in threading.enumerate()
+                     if thread.is_alive() and not thread.daemon and thread is not threading.current_thread()]:
+        others[0].join()
+    close_all()
+
+
+def disown_all() -> None:
+    """After a fork, the child has no sending threads. The parent sends the queued events, and reports their results."""
+    while unclosed:
+        outbox = unclosed.pop()._outbox
+        outbox.make_locks()
+        outbox.settled, outbox.result = outbox.taken(), SendResult()
+        outbox.stop(RequestError("it belongs to the parent process, so open another one after a fork"))
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=disown_all)
