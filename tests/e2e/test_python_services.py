@@ -123,7 +123,7 @@ def test_a_rollback_voids_batches_and_commits_nothing():
 def test_a_failover_while_known_events_are_skipped():
     """the reader leaves its connection, so that a node verifies the position again, with its earliest epoch"""
     reader = _subscription.BatchReader(named("skips", after="1-5-0"), 1, 0)
-    reader.connection = mock.Mock(epoch=1, **{"receive.return_value": [(2, b"2-6-0"), (4, 2)]})
+    reader.connection = mock.Mock(epoch=1, types={}, **{"receive.return_value": [(2, b"2-6-0"), (4, 2)]})
     with mock.patch.object(reader.cluster.events, "leave"):
         assert reader.poll() == ([], "")
     assert (reader.connection, str(reader.resume_position())) == (None, "1-5-0@1")

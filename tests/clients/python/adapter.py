@@ -1,8 +1,10 @@
 """adapter.py - executes the commands of ../README.md with the public API of the Python package."""
 import asyncio
 import json
+import os
 import signal
 import sys
+import threading
 import time
 from collections.abc import AsyncGenerator, AsyncIterator
 from decimal import Decimal
@@ -18,10 +20,12 @@ KINDS = {sluice.AccessError: "Auth", sluice.TLSError: "Auth", sluice.Unavailable
 
 
 def describe(error: Exception) -> Json:
-    response = {"error": next((kind for cls, kind in KINDS.items() if isinstance(error, cls)), "Other"),
-                "message": str(error) or repr(error)}
+    response: Json = {"error": next((kind for cls, kind in KINDS.items() if isinstance(error, cls)), "Other"),
+                      "message": str(error) or repr(error)}
     if isinstance(error, (sluice.RollbackError, sluice.RetentionError)):
         response["position"] = error.position_with_epoch
+    if isinstance(error, sluice.RetentionError) and error.shares:
+        response["shares"] = error.shares
     return response
 
 
@@ -36,20 +40,84 @@ def generated(number: int) -> Json:
             "price": Decimal(18700 + number % 100).scaleb(-2)}
 
 
+def client_of(command: Json) -> sluice.Client:
+    options = {key: command[key] for key in ("profile", "ca", "cert", "key", "token_file") if key in command}
+    if "deadline_ms" in command:
+        options["retry"] = command["deadline_ms"] / 1000
+    return sluice.Client(command.get("addresses", []), **options)
+
+
+def limits_of(command: Json) -> Json:
+    limits = {"size": command["batch_events"]} if "batch_events" in command else {}
+    if "batch_ms" in command:
+        limits["wait"] = command["batch_ms"] / 1000
+    return limits
+
+
+class Member(threading.Thread):
+    """A member of a group, which reads with `for` or with `async for`."""
+
+    def __init__(self, command: Json, is_async: bool) -> None:
+        super().__init__(daemon=True)
+        self.command, self.is_async = command, is_async
+        self.last: sluice.Batch | None = None
+        self.subscription = client_of(command).subscribe(
+            command.get("name"), command.get("pattern"), start="first" if command.get("from_first") else None,
+            group=True, on_assign=self.on_assign, on_revoke=self.on_revoke,
+            on_missed=lambda error: note(command, describe(error)),
+            **{key: command[key] for key in ("shares", "stall_s") if key in command})
+
+    def on_assign(self, assignment: sluice.Assignment) -> None:
+        self.last = None
+        note(self.command, {"assign": assignment.generation, "shares": assignment.shares,
+                            "granted": [granted._asdict() for granted in assignment.granted]})
+
+    def on_revoke(self, assignment: sluice.Assignment) -> None:
+        note(self.command, {"revoke": assignment.generation})
+        if self.last and self.command.get("commit") == "revoke":
+            self.last.commit()
+
+    def handle(self, batch: sluice.Batch) -> None:
+        note(self.command, {"events": [{"share": event.share, "id": event.id} for event in batch]})
+        while os.path.exists(self.command["journal"] + ".block"):
+            time.sleep(0.02)  # the program's work
+        self.last = batch
+        if self.command.get("commit", "batch") == "batch":
+            batch.commit()
+
+    async def read(self) -> None:
+        batches = self.subscription.batches(**limits_of(self.command))
+        if self.is_async:
+            async for batch in batches:
+                self.handle(batch)
+        else:
+            for batch in batches:
+                self.handle(batch)
+
+    def run(self) -> None:
+        try:
+            asyncio.run(self.read())
+        except Exception as e:
+            note(self.command, describe(e))
+
+
+def note(command: Json, line: Json) -> None:
+    with open(command["journal"], "a") as journal:
+        journal.write(json.dumps(line) + "\n")
+
+
 class Adapter:
     """Each method op_NAME is a command."""
 
     def __init__(self) -> None:
         self.client = sluice.Client()
+        self.members: dict[str, Member] = {}
         self.reading: AsyncGenerator[sluice.Batch, None] | None = None
 
     async def op_producer(self, command: Json) -> Json:
-        options = {key: command[key] for key in ("profile", "ca", "cert", "key", "token_file") if key in command}
-        if "deadline_ms" in command:
-            options["retry"] = command["deadline_ms"] / 1000
         self.durability = command.get("durability", "quorum")
         try:
-            self.client = sluice.Client(command.get("addresses", []), **options)
+            self.client = client_of(command)
         except sluice.RequestError as e:
             return describe(e) | {"error": "Config"}
         return {}
@@ -103,10 +171,7 @@ class Adapter:
             command.get("name"), command.get("pattern"), start="first" if command.get("from_first") else None,
             wait_for_name=command.get("wait", False),
             **{key: command[key] for key in ("after", "share", "shares") if key in command})
-        limits = {"size": command["batch_events"]} if "batch_events" in command else {}
-        if "batch_ms" in command:
-            limits["wait"] = command["batch_ms"] / 1000
-        self.batches = self.subscription.batches(**limits)
+        self.batches = self.subscription.batches(**limits_of(command))
         return {}
 
     async def op_read(self, command: Json) -> Json:
@@ -136,6 +201,21 @@ class Adapter:
             handled += len(batch)
             batch.commit()
         return {"handled": handled}
+
+    async def op_join(self, command: Json) -> Json:
+        try:
+            self.members[command["journal"]] = member = Member(command, is_async=len(self.members) % 2 == 1)
+            member.start()
+        except sluice.Error as e:
+            note(command, describe(e))
+        return {}
+
+    async def op_leave(self, command: Json) -> Json:
+        member = self.members.pop(command["journal"], None)
+        if member:
+            member.subscription.close()
+            member.join()
+        return {}
 
     async def op_close(self, command: Json) -> Json:
         if self.reading:

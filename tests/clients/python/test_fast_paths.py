@@ -82,8 +82,8 @@ class Rows(random.Random):
         return dict(self.sample([*row.items()], len(row))) if self.random() < 0.2 else row
 
     def rules(self) -> _rows.Rules:
-        defaults = {name: value for name, value, chance in (
-            ("source", "feed", 0.5), ("symbol", "IBM", 0.5), ("type", self.choice(KINDS), 0.1)) if self.random() < chance}
+        chances = ("source", "feed", 0.5), ("symbol", "IBM", 0.5), ("type", self.choice(KINDS), 0.1)
+        defaults = {name: value for name, value, chance in chances if self.random() < chance}
         return _rows.Rules(defaults, self.choice([{}, {}, {"px": "price"}, {"price": "size", "size": "price"}]),
                            self.choice(["refuse", "skip", "keep"]), self.choice([None, timezone.utc]), False,
                            needs_symbol=self.random() < 0.8, own_types={self.choice([*KINDS, *"abcdefghijk"]): 64})
@@ -182,19 +182,18 @@ def test_valid_and_damaged_events_are_decoded_alike() -> None:
         return repr(vars(event)), event.raw
 
     rows, fast = Rows(SEED), []
-    general: list[None] = []
-    with mock.patch.object(_decode, "read_event", lambda *given: general.append(None) or _event.read_event(*given)):
+    with mock.patch.object(_decode, "read_event", wraps=_event.read_event) as general:
         for kind in KINDS * (ROWS // 6):
             if not (valid := rows.stored(rows.row(kind))):
                 continue
             at, types = rows.randrange(len(valid)), {64: kind if rows.random() < 0.03 else "news"}
             for data in (valid, rows.rearranged(valid), rows.rearranged(valid), valid[:at],
                          valid[:at] + bytes([valid[at] ^ 1 << rows.randrange(8)]) + valid[at + 1:]):
-                general.clear()
+                calls = general.call_count
                 with decimal.localcontext(decimal.Context(prec=2)):
                     assert (outcome(lambda: shown(_decode.read_events([data], types)[0]))
                             == outcome(lambda: shown(_event.read_event(data, types)))), data.hex()
-                if data is valid and not general:
+                if data is valid and general.call_count == calls:
                     fast.append((kind, data))
     assert all(collections.Counter(kind for kind, _ in fast)[kind] > ROWS / 20 for kind in KINDS)
     for data in dict(fast).values():

@@ -18,15 +18,16 @@ from ._errors import (AccessError, BarWarning, CutWarning, DataError, DateWarnin
                       RetentionError, RollbackError, SendResult, StaleWarning, TLSError, UnavailableError, UpgradeError,
                       WindowFullError)
 from ._event import Event, Level
+from ._group import Assignment, GrantedShare
 from ._producer import Producer
 from ._subscription import Batches, Subscription
 
 __version__ = "0.7.0"
-__all__ = ["AccessError", "Answer", "BarWarning", "Batch", "Batches", "Client", "CutWarning", "DataError",
-           "DateWarning", "Error", "Event", "GapWarning", "HiddenRowsWarning", "IncompleteError", "InUseError", "Level",
-           "LoadRange", "PrecisionWarning", "Producer", "Refusal", "RefusedError", "RequestError", "RetentionError",
-           "RollbackError", "SendResult", "StaleWarning", "Subscription", "TLSError", "UnavailableError",
-           "UpgradeError", "WindowFullError"]
+__all__ = ["AccessError", "Answer", "Assignment", "BarWarning", "Batch", "Batches", "Client", "CutWarning", "DataError",
+           "DateWarning", "Error", "Event", "GapWarning", "GrantedShare", "HiddenRowsWarning", "InUseError",
+           "IncompleteError", "Level", "LoadRange", "PrecisionWarning", "Producer", "Refusal", "RefusedError",
+           "RequestError", "RetentionError", "RollbackError", "SendResult", "StaleWarning", "Subscription", "TLSError",
+           "UnavailableError", "UpgradeError", "WindowFullError"]
 
 # protoc writes a program's own classes to sluice.v1, which this package must not hide.
 __path__ = pkgutil.extend_path(__path__, __name__)

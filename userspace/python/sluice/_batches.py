@@ -28,6 +28,7 @@ class Position(NamedTuple):
 
 class Batch(list[Event]):
     """A list of events in the order of the log. `position` follows the last event, and includes the epoch."""
+    generation = ""  # in a group: that of the batch's assignment
 
     def __init__(self, events: Iterable[Event], position: str, commit: Callable[[], None]) -> None:
         super().__init__(events)
@@ -73,9 +74,13 @@ class Commits:
             if number <= self.settled:
                 return
             if self.has_ended:
-                raise RequestError("the loop has ended, so this batch will be delivered again: commit inside the loop")
+                self.refuse_late_commit()
+                return
             self.settled, self.has_uncommitted = number, number < self.batches
             self.move(position if self.has_uncommitted else self.delivered)
+
+    def refuse_late_commit(self) -> None:
+        raise RequestError("the loop has ended, so this batch will be delivered again: commit inside the loop")
 
     def skip_to(self, position: Position) -> None:
         """Notes that there are no wanted events between `delivered` and this position."""

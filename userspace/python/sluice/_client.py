@@ -14,8 +14,9 @@ from . import _profile, _protobuf as pb, _values as values
 from ._answer import Answer
 from ._batches import Position
 from ._credentials import Path, TokenFile
-from ._errors import RequestError, SendResult
+from ._errors import RequestError, RetentionError, SendResult
 from ._event import DETAILS, EPOCH
+from ._group import Assignment, GroupSubscription, Membership
 from ._input import is_table, length
 from ._network import RETRY_S, Cluster, Pool, parse
 from ._producer import Outbox, Producer
@@ -170,7 +171,11 @@ class Client:
 
     def subscribe(self, name: str | None = None, where: Pattern = None, *, start: Time = None, after: str | None = None,
                   end: Time = None, time_zone: str | None = None, share: int | Literal["any"] | None = None,
-                  shares: int = 0, after_epoch: int = 0, wait_for_name: bool = False) -> Subscription:
+                  shares: int = 0, after_epoch: int = 0, wait_for_name: bool = False, group: bool = False,
+                  on_assign: Callable[[Assignment], object] | None = None,
+                  on_revoke: Callable[[Assignment], object] | None = None,
+                  on_missed: Callable[[RetentionError], object] | None = None,
+                  stall_s: float | None = None) -> Subscription:
         """The events that match a pattern, as they are committed.
 
         name            The cluster keeps the position under this name, so `start` and `after` count only once.
@@ -180,6 +185,11 @@ class Client:
         after_epoch     The subscription's `epoch` at that position. The node checks it against failovers.
         share, shares   Takes this share of the symbols, counted from 0. With a name, "any" waits for a free share.
         wait_for_name   Waits while another program reads the name, and then takes over.
+        group           Joins the consumer group `name`, whose members divide its `shares` (16) among themselves.
+        on_assign       Gets each Assignment before its events. With `async for`, the callbacks may be async.
+        on_revoke       Gets an Assignment that ends, and may still commit its batches.
+        on_missed       Gets each RetentionError, so that the member continues instead of raising the error.
+        stall_s         A member loses its shares if it takes longer for a batch. The default is 300 seconds.
         """
         def moment(given: Time, word: str, field: int) -> bytes:
             if given is None or given == word:
@@ -192,6 +202,14 @@ class Client:
             except ValueError as e:
                 raise RequestError(str(e)) from None
 
+        membership = Membership(on_assign, on_revoke, on_missed, stall_s)
+        begin = moment(None if start == "now" else start, "first", 3)
+        if group:
+            claim = group_claim(name, shares, stall_s, after=after, after_epoch=after_epoch or None, end=end,
+                                share=share)
+            return GroupSubscription(self._cluster, claim, pb.text(1, pattern(where)), begin, membership)
+        if any(given is not None for given in membership):
+            raise RequestError("on_assign, on_revoke, on_missed and stall_s need group=True")
         if after and start:
             raise RequestError("give either start or after")
         if after == "" and not start:
@@ -208,8 +226,7 @@ class Client:
         elif min(share, shares) < 0:
             raise RequestError("a share cannot be negative")
         claim = Claim(name or "", None if isinstance(share, str) else share, shares, wait_for_name or share == "any")
-        return Subscription(self._cluster, claim, pb.text(1, pattern(where)) + moment(end, "now", 5),
-                            moment(None if start == "now" else start, "first", 3),
+        return Subscription(self._cluster, claim, pb.text(1, pattern(where)) + moment(end, "now", 5), begin,
                             position_of(after or "", after_epoch), end == "now")
 
     def query(self, symbol: Names = None, *, type: Names = None, source: Names = None, start: Time = None,
@@ -269,6 +286,17 @@ def send_rules(data: object, source: str | None, symbol: str | None, type: str |
     defaults = {name: value for name, value in (("source", source), ("symbol", symbol), ("type", type)) if value}
     return Rules(defaults, rename or {}, other_columns, zone, ids == "random", is_table(data), symbol != "",
                  id_suffix=f"~{generation}".encode() if generation else b"")
+
+
+def group_claim(name: str | None, shares: int, stall_s: float | None, **excluded: object) -> Claim:
+    if not name:
+        raise RequestError("a group needs a name")
+    for argument, value in excluded.items():
+        if value is not None:
+            raise RequestError(f"a member of a group takes no {argument}")
+    if not 0 <= shares < 2 ** 32 or not (stall_s is None or 1 <= stall_s <= 2 ** 32 - 1):
+        raise RequestError("shares cannot be negative, and stall_s is a finite number from 1 on")
+    return Claim(name, None, shares, False)
 
 
 def position_of(after: str, epoch: int) -> Position:

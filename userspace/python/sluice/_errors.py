@@ -103,6 +103,7 @@ class RollbackError(Error, HasPosition):
 
 class RetentionError(Error, HasPosition):
     """Retention has removed events that the subscription wanted. The remaining ones follow `position`."""
+    shares: tuple[int, ...] = ()  # in a group: the shares that may lack events
 
 
 class GapWarning(UserWarning):

@@ -20,17 +20,27 @@ class Level(NamedTuple):
 
 
 class Received:
-    """Keeps an event's bytes in a slot, so that vars() and dataclasses.asdict() show only the event's fields."""
-    __slots__ = ("_raw",)
+    """Keeps an event's bytes and share in slots, so that vars() and dataclasses.asdict() show only its fields."""
+    __slots__ = ("_raw", "_share")
     _raw: bytes
+    _share: int
 
     @property
     def raw(self) -> bytes | None:
         """The serialized sluice.v1.Event as it was received. None if the program has built the event."""
         return getattr(self, "_raw", None)
 
+    @property
+    def share(self) -> int | None:
+        """The event's share, if a member of a group has received the event."""
+        return vars(self).get("share", getattr(self, "_share", None))
+
+    @share.setter
+    def share(self, value: Any) -> None:  # programs from before there were groups may set an attribute of this name
+        vars(self)["share"] = value
+
     def __getstate__(self) -> object:  # the oldest protocols of pickle do not save slots without it
-        return vars(self), {"_raw": self.raw}
+        return vars(self), {"_raw": self.raw} | ({"_share": self._share} if hasattr(self, "_share") else {})
 
 
 @dataclasses.dataclass(kw_only=True, repr=False)

@@ -290,8 +290,8 @@ class Call(Tally):
             return
         slices = table_chunks(item, self.rules, self.taken)
         self.is_in_table = True
-        while not self.error and (chunk := await asyncio.to_thread(lambda: next(slices, None))):
-            await self.queue(chunk)
+        while not self.error and (rows := await asyncio.to_thread(lambda: next(slices, None))):
+            await self.queue(rows)
         self.is_in_table = False
 
     async def queue(self, chunk: Chunk) -> None:

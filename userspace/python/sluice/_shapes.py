@@ -20,8 +20,8 @@ from ._values import DIGITS_MAX, EARLIEST_NS, POWERS, SCALE_MAX
 Parts = tuple[bytes, bytes, bytes, bytes]  # as _rows.Encoded
 Encoder = Callable[[dict[Any, Any]], Parts | None]
 
-TENS = [10 ** n for n in range(SCALE_MAX + 1)]
-ONE: int = TENS[SCALE_MAX]  # the number 1 in units
+TENS: list[int] = [10 ** n for n in range(SCALE_MAX + 1)]
+ONE = TENS[SCALE_MAX]  # the number 1 in units
 UNITS = TENS[::-1]  # of the last digit, by the scale
 FLOAT_FACTORS = [float(unit) for unit in UNITS]
 # The smallest scale that holds some numbers, by the greatest common divisor of their units and ONE.
@@ -38,14 +38,13 @@ class Unusual(Exception):
 
 def units(value: Any) -> int:
     """The number of _values.scaled(), as a multiple of 10 ** -SCALE_MAX."""
-    kind = type(value)
-    if kind is float:
+    if type(value) is float:
         magnitude = bisect_right(POWERS, value)
         if magnitude:
             return round(value * FLOAT_FACTORS[magnitude]) * TENS[magnitude]
-    elif kind is int:
+    elif type(value) is int:
         return value * ONE
-    elif kind is str or kind is Decimal:
+    elif type(value) is str or type(value) is Decimal:
         whole, _, fraction = str(value).partition(".")
         written = whole + fraction
         if written.isdecimal():

@@ -3,18 +3,20 @@ import abc
 import asyncio
 import collections
 import concurrent.futures
+import inspect
 import math
 import secrets
 import threading
 import time
 import warnings
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Generator, Iterator
-from typing import Generic, NamedTuple, TypeVar
+from typing import Any, Generic, NamedTuple, TypeVar
 
 from . import _protobuf as pb
 from ._batches import Batch, Commits, Position
 from ._decode import read_events
-from ._errors import GapWarning, HasPosition, InUseError, RequestError, RetentionError, RollbackError, StaleWarning
+from ._errors import (AccessError, GapWarning, HasPosition, InUseError, RequestError, RetentionError, RollbackError,
+                      StaleWarning, TLSError)
 from ._event import Event
 from ._finder import Finder, Freshness
 from ._network import REFUSALS, Cluster, Connection, Patience, log
@@ -40,6 +42,12 @@ class Claim(NamedTuple):
     waits: bool
 
 
+class Callback(NamedTuple):
+    """A function of the program's for the loop to call. An async loop awaits its result."""
+    function: Callable[[Any], object]
+    argument: object
+
+
 class Subscription(HasPosition):
     """Events in the order of the log, for `for` and `async for`.
 
@@ -53,9 +61,8 @@ class Subscription(HasPosition):
         self.position, self.epoch = after
         self.share = claim.share
         self._cluster, self._claim, self._start, self._ends_now = cluster, claim, start, ends_now
-        self._request = request + pb.number(8, claim.shares)
-        if claim.name:
-            self._request += pb.text(9, claim.name) + pb.fixed(10, secrets.randbits(64) | 1)
+        self._request = request + pb.number(8, claim.shares) + pb.text(9, claim.name)
+        self._session = secrets.randbits(64) | 1 if claim.name else 0
         self._interrupted: Commits | None = None  # of a loop over batches that a rollback or retention has ended
         self._is_closed = False
 
@@ -73,17 +80,23 @@ class Subscription(HasPosition):
         return Batches(self, int(size), wait)
 
     def __iter__(self) -> Iterator[Event]:
-        return read(lambda: EventReader(self))
+        return read(self._read_events)
 
     def __aiter__(self) -> AsyncIterator[Event]:
-        return read_async(lambda: EventReader(self))
+        return read_async(self._read_events)
+
+    def _read_events(self) -> "Loop[Event]":
+        return EventReader(self)
+
+    def _read_batches(self, size: int, wait_s: float) -> "Loop[Batch]":
+        return BatchReader(self, size, wait_s)
 
 
 class Batches:
     """The batches of a subscription, for `for` and `async for`."""
 
     def __init__(self, subscription: Subscription, size: int, wait_s: float) -> None:
-        self._open = lambda: BatchReader(subscription, size, wait_s)
+        self._open = lambda: subscription._read_batches(size, wait_s)
 
     def __iter__(self) -> Generator[Batch, None, None]:
         return read(self._open)
@@ -96,28 +109,40 @@ def position_of(event: Event, epoch: int) -> Position:
     return Position(event.ingestion_id or "", epoch)
 
 
-def read(open_reader: Callable[[], "Reader[T]"]) -> Generator[T, None, None]:
+def read(open_reader: Callable[[], "Loop[T]"]) -> Generator[T, None, None]:
     reader = open_reader()
     try:
         while reader.goes_on():
-            yield from reader.deliver(*reader.poll())
+            for item in reader.fetch():
+                if not isinstance(item, Callback):
+                    yield item
+                    continue
+                result = item.function(item.argument)
+                if inspect.iscoroutine(result):
+                    result.close()
+                    raise RequestError("an async callback needs `async for`")
     finally:
         reader.close()
 
 
-async def read_async(open_reader: Callable[[], "Reader[T]"]) -> AsyncGenerator[T, None]:
+async def read_async(open_reader: Callable[[], "Loop[T]"]) -> AsyncGenerator[T, None]:
     reader = open_reader()
-    thread = concurrent.futures.ThreadPoolExecutor(1, "sluice")  # one, so that close() comes after a poll()
+    thread = concurrent.futures.ThreadPoolExecutor(1, "sluice")  # one, so that close() comes after a fetch()
     try:
         while reader.goes_on():
-            polled = await asyncio.wrap_future(thread.submit(reader.poll))
+            items = await asyncio.wrap_future(thread.submit(reader.fetch))
             rested_at = time.monotonic()
-            for item in reader.deliver(*polled):
+            for item in items:
+                if isinstance(item, Callback):
+                    result = item.function(item.argument)
+                    if inspect.isawaitable(result):
+                        await result
+                    continue
                 if time.monotonic() - rested_at > TURN_S:  # the previous item counts as finished by now
                     await asyncio.sleep(REST_S)
                     rested_at = time.monotonic()
                     if reader.of._is_closed:
-                        return
+                        break
                 yield item
     finally:
         closed = thread.submit(reader.close)
@@ -125,135 +150,71 @@ async def read_async(open_reader: Callable[[], "Reader[T]"]) -> AsyncGenerator[T
         await asyncio.shield(asyncio.wrap_future(closed))
 
 
-class Reader(abc.ABC, Generic[T]):
-    """The connections of one loop. Only poll() and close() wait."""
+class Loop(abc.ABC, Generic[T]):
+    """The connections of one loop, and the watch over their nodes. Only fetch() and close() wait."""
 
     def __init__(self, subscription: Subscription) -> None:
-        self.of, self.cluster, self.claim = subscription, subscription._cluster, subscription._claim
-        subscription._interrupted = None
-        self.asked_share = subscription.share or 0
-        self.share = subscription.share  # the positions belong to this share, and must not be sent for another
-        self.busy_attempts = 0  # that have found the name in use, in a row
+        self.of, self.cluster = subscription, subscription._cluster
         self.refusal_patience = Patience(self.cluster.events, self.cluster.retry)
-        self.is_idle = False  # the last poll() has found no frame
+        self.is_idle = False  # the last next_frame() has found no frame
         self.connection: Connection | None = None
         self.patience = Patience(self.cluster.events, self.cluster.retry)
         self.finder: Finder | None = None
         self.is_stale = False  # as the logger was last told on this connection
         self.silence_s = min(max(self.cluster.timeout, SILENCE_S_MIN), SILENCE_S_MAX)
-        self.acked_at = self.in_use_since = 0.0
-        self.acked: str | None = None  # on this connection; None before its first frame
+        self.better: Connection | None = None  # from the finder, until the loop subscribes on it
         self.has_begun = self.has_ended = False
-        self.keeps_backlog = False  # the connection is broken, but its events lead up to an error for the program
-        self.written = self.cluster.written if subscription._ends_now else (0, 0)
-        self.behind_since = 0.0
-        self.epoch = 0  # of the last frame
 
     @abc.abstractmethod
-    def resume_position(self) -> Position:
-        """Where a new connection continues."""
-
-    @abc.abstractmethod
-    def processed(self) -> str:
-        """The position to acknowledge."""
-
-    @abc.abstractmethod
-    def forget_positions(self) -> None:
-        """Prepares for another share."""
-
-    @abc.abstractmethod
-    def deliver(self, events: list[Event], position: Outcome) -> Iterator[T]:
-        """Takes the result of poll(), on the program's thread."""
-
     def goes_on(self) -> bool:
-        return not (self.has_ended or self.of._is_closed)
+        """Is fetch() to be called again?"""
 
-    def poll(self, seconds: float = POLL_S) -> tuple[list[Event], Outcome]:
-        """The events of the next frame, and the position after them; nothing if none comes soon.
+    @abc.abstractmethod
+    def fetch(self) -> Iterator[T | Callback]:
+        """Waits briefly for the node, on any thread. The iterator then runs on the program's thread."""
 
-        An error that moves the position is left to deliver(), so that a cancelled task does not miss it.
-        """
-        try:
-            self.connection = self.connect()
-            frame = self.connection.receive(5, seconds)
-            self.is_idle = frame is None
-            if frame is not None:
-                self.refusal_patience.reset()
-            top = dict(frame or ())
-            if frame is None:
-                self.check_silence(self.connection)
-            elif 7 in top:
-                self.take_heartbeat(self.connection, Freshness.read(top[7]))
-            else:
-                self.has_begun, self.has_ended = True, bool(top.get(3))
-                self.patience, self.busy_attempts = Patience(self.cluster.events, math.inf), 0
-                types, self.acked = self.connection.types, self.acked or ""
-                position, self.epoch = top.get(2, b"").decode(), top.get(4, 0)
-                if warning := top.get(6):
-                    warnings.warn(warning.decode(), GapWarning)
-                self.has_ended = self.has_ended and not self.ends_too_early(position)
-                return read_events([data for field, data in frame if field == 1], types), position
-        except (RollbackError, RetentionError) as e:
-            e.epoch = self.resume_position().epoch  # after a rollback, the events that are kept may still be in doubt
-            if isinstance(e, RetentionError) and self.connection and self.connection.epoch:
-                e.epoch = self.connection.epoch
-            self.leave()
-            return [], e
-        except InUseError as e:
-            self.leave()
-            self.wait_for_name(e)
-        except REFUSALS as e:
-            self.leave()
-            self.cluster.note_refusal(e, reads=True)
-            self.refusal_patience.wait(e)
-        except OSError as e:
-            if self.has_begun and self.patience.since is None:
-                log.warning("the subscription connects again: %s", e)
-            self.leave()
-            self.patience.wait(e)
-        return [], ""
+    @abc.abstractmethod
+    def close(self) -> None:
+        """Sends the last commit, and closes the connection."""
 
-    def wait_for_name(self, error: InUseError) -> None:
-        """Every loop waits for `timeout`, because the name of a program that has ended becomes free after a moment."""
+    def subscribe(self, connection: Connection, fields: bytes) -> None:
+        heartbeat_ms = int(min(HEARTBEAT_S, self.silence_s / 3) * 1000)
+        connection.send(4, self.of._request + fields + pb.number(13, heartbeat_ms))
+        self.is_stale = False
+
+    def next_frame(self, connection: Connection, seconds: float) -> list[tuple[int, Any]] | None:
+        """None after a heartbeat, or if no frame comes within this time."""
+        frame = connection.receive(5, seconds)
+        self.is_idle = frame is None
+        if frame is None:
+            self.check_silence(connection)
+            return None
         self.refusal_patience.reset()
-        if self.busy_attempts == 0:
-            self.in_use_since = time.monotonic()
-            (log.warning if self.has_begun else log.info)("the subscription waits for its name: %s", error)
-        self.busy_attempts += 1
-        if self.claim.waits:  # a spare outlasts outages, as a running loop does
-            self.patience = Patience(self.cluster.events, math.inf)
-        elif not self.has_begun and time.monotonic() - self.in_use_since > self.cluster.timeout:
-            raise error
-        if self.claim.share is None:
-            self.asked_share = (self.asked_share + 1) % self.claim.shares
-            if self.busy_attempts < self.claim.shares:
-                return
-        time.sleep(POLL_S)
+        heartbeat = dict(frame).get(7)
+        if heartbeat is not None:
+            self.take_heartbeat(connection, Freshness.read(heartbeat))
+            return None
+        self.has_begun, self.patience = True, Patience(self.cluster.events, math.inf)
+        return frame
 
-    def adopt_share(self, position: Outcome) -> None:
-        """Switches to the share that was asked for, if the last poll() shows that the node has granted it."""
-        if self.share != self.asked_share and (position or self.acked is not None):
-            self.forget_positions()
-            self.of.share = self.share = self.asked_share
+    def recover(self, error: Exception) -> None:
+        """Leaves the node, and pauses before the next attempt. Raises an error if there is to be none."""
+        self.leave()
+        if isinstance(error, REFUSALS):
+            self.cluster.note_refusal(error, reads=True)
+            self.refusal_patience.wait(error)
+            return
+        if self.has_begun and self.patience.since is None:
+            log.warning("the subscription connects again: %s", error)
+        self.patience.wait(error)
 
-    def connect(self) -> Connection:
-        """Returns the connection to read from. It subscribes again if there is none, or a better node was found."""
+    def leave_for_better_node(self) -> bool:
         better = self.finder.take() if self.finder else None
         if better:
             log.warning("the subscription moves to %s, because its node is behind the cluster", better.address)
             self.leave()
-        if self.connection:
-            return self.connection
-        connection = better or self.cluster.events.first(lambda at: Connection(self.cluster, at, reads=True))
-        after = self.resume_position() if self.share == self.asked_share else Position()
-        start = (pb.text(2, after.text) or self.of._start) + pb.number(7, self.asked_share)
-        heartbeat_ms = int(min(HEARTBEAT_S, self.silence_s / 3) * 1000)
-        connection.send(4, self.of._request + start + pb.number(11, after.epoch) + pb.number(13, heartbeat_ms))
-        if self.claim.name:  # a backlog hides the lack of heartbeats
-            connection.limit_retransmission(SILENCE_S_MAX)
-        self.is_stale = self.keeps_backlog = False
-        self.acked_at = time.monotonic()
-        return connection
+            self.better = better
+        return better is not None
 
     def check_silence(self, connection: Connection) -> None:
         """Without heartbeats, a quiet log looks like a hanging node, so the loop then reconnects without a warning."""
@@ -286,6 +247,122 @@ class Reader(abc.ABC, Generic[T]):
         if self.finder:
             self.finder.stop()
         self.finder = None
+
+    def leave(self) -> None:
+        self.stop_finder()
+        if self.connection:
+            self.cluster.events.leave(self.connection.address)
+            self.connection.close()
+        self.connection = None
+
+
+class Reader(Loop[T]):
+    """A loop that is no member of a group."""
+
+    def __init__(self, subscription: Subscription) -> None:
+        super().__init__(subscription)
+        self.claim = subscription._claim
+        subscription._interrupted = None
+        self.asked_share = subscription.share or 0
+        self.share = subscription.share  # the positions belong to this share, and must not be sent for another
+        self.busy_attempts = 0  # that have found the name in use, in a row
+        self.acked_at = self.in_use_since = 0.0
+        self.acked: str | None = None  # on this connection; None before its first frame
+        self.keeps_backlog = False  # the connection is broken, but its events lead up to an error for the program
+        self.written = self.cluster.written if subscription._ends_now else (0, 0)
+        self.behind_since = 0.0
+        self.epoch = 0  # of the last frame
+
+    @abc.abstractmethod
+    def resume_position(self) -> Position:
+        """Where a new connection continues."""
+
+    @abc.abstractmethod
+    def processed(self) -> str:
+        """The position to acknowledge."""
+
+    @abc.abstractmethod
+    def forget_positions(self) -> None:
+        """Prepares for another share."""
+
+    @abc.abstractmethod
+    def deliver(self, events: list[Event], position: Outcome) -> Iterator[T]:
+        """Takes the result of poll(), on the program's thread."""
+
+    def goes_on(self) -> bool:
+        return not (self.has_ended or self.of._is_closed)
+
+    def fetch(self) -> Iterator[T]:
+        return self.deliver(*self.poll())
+
+    def poll(self, seconds: float = POLL_S) -> tuple[list[Event], Outcome]:
+        """The events of the next frame, and the position after them; nothing if none comes soon.
+
+        An error that moves the position is left to deliver(), so that a cancelled task does not miss it.
+        """
+        try:
+            self.connection = self.connect()
+            frame = self.next_frame(self.connection, seconds)
+            if frame is not None:
+                top = dict(frame)
+                self.has_ended, self.busy_attempts = bool(top.get(3)), 0
+                types, self.acked = self.connection.types, self.acked or ""
+                position, self.epoch = top.get(2, b"").decode(), top.get(4, 0)
+                if warning := top.get(6):
+                    warnings.warn(warning.decode(), GapWarning)
+                self.has_ended = self.has_ended and not self.ends_too_early(position)
+                return read_events([data for field, data in frame if field == 1], types), position
+        except (RollbackError, RetentionError) as e:
+            e.epoch = self.resume_position().epoch  # after a rollback, the events that are kept may still be in doubt
+            if isinstance(e, RetentionError) and self.connection and self.connection.epoch:
+                e.epoch = self.connection.epoch
+            self.leave()
+            return [], e
+        except InUseError as e:
+            self.leave()
+            self.wait_for_name(e)
+        except (OSError, AccessError, TLSError) as e:
+            self.recover(e)
+        return [], ""
+
+    def wait_for_name(self, error: InUseError) -> None:
+        """Every loop waits for `timeout`, because the name of a program that has ended becomes free after a moment."""
+        self.refusal_patience.reset()
+        if self.busy_attempts == 0:
+            self.in_use_since = time.monotonic()
+            (log.warning if self.has_begun else log.info)("the subscription waits for its name: %s", error)
+        self.busy_attempts += 1
+        if self.claim.waits:  # a spare outlasts outages, as a running loop does
+            self.patience = Patience(self.cluster.events, math.inf)
+        elif not self.has_begun and time.monotonic() - self.in_use_since > self.cluster.timeout:
+            raise error
+        if self.claim.share is None:
+            self.asked_share = (self.asked_share + 1) % self.claim.shares
+            if self.busy_attempts < self.claim.shares:
+                return
+        time.sleep(POLL_S)
+
+    def adopt_share(self, position: Outcome) -> None:
+        """Switches to the share that was asked for, if the last poll() shows that the node has granted it."""
+        if self.share != self.asked_share and (position or self.acked is not None):
+            self.forget_positions()
+            self.of.share = self.share = self.asked_share
+
+    def connect(self) -> Connection:
+        """Returns the connection to read from. It subscribes again if there is none, or a better node was found."""
+        self.leave_for_better_node()
+        if self.connection:
+            return self.connection
+        connection = self.better or self.cluster.events.first(lambda at: Connection(self.cluster, at, reads=True))
+        self.better = None
+        after = self.resume_position() if self.share == self.asked_share else Position()
+        start = (pb.text(2, after.text) or self.of._start) + pb.number(7, self.asked_share)
+        self.subscribe(connection, start + pb.fixed(10, self.of._session) + pb.number(11, after.epoch))
+        if self.claim.name:  # a backlog hides the lack of heartbeats
+            connection.limit_retransmission(SILENCE_S_MAX)
+        self.keeps_backlog = False
+        self.acked_at = time.monotonic()
+        return connection
 
     def ends_too_early(self, position: str) -> bool:
         """For a follower, "now" may be before the events that this client has sent. Then the loop asks again."""
@@ -330,11 +407,8 @@ class Reader(abc.ABC, Generic[T]):
         return not self.keeps_backlog
 
     def leave(self) -> None:
-        self.stop_finder()
-        if self.connection:
-            self.cluster.events.leave(self.connection.address)
-            self.connection.close()
-        self.acked = self.connection = None
+        super().leave()
+        self.acked = None
 
     def close(self) -> None:
         self.stop_finder()
