@@ -1,14 +1,21 @@
 #!/usr/bin/python3
-"""clients.py - acknowledged events per second at one node, for each client and relative to libsluice.
+"""clients.py [producers | consumers | release TREE] - the clients' events per second at one node.
 
-`make bench-clients` runs it, and SLUICE_CLIENTS selects the languages. The adapters of tests/clients build each trade
-within the measured time. libsluice gets trades from a handwritten serializer, at the best of several batch sizes. The
-other clients use their ordinary API and their defaults. After a warm-up, the clients take turns, and each run has a new
-node. Each figure is printed once for each round.
+`make bench-clients` runs the first two parts, and SLUICE_CLIENTS selects the languages. After a warm-up, the clients
+take turns. Each figure is printed once for each round, and the medians of ratios go to stderr.
+
+producers   Acknowledged events, also relative to libsluice. The adapters of tests/clients build each trade within the
+            measured time. libsluice gets trades from a handwritten serializer, at the best of several batch sizes. The
+            other clients use their ordinary API and their defaults. Each run has a new node.
+consumers   A named subscription, and the only member of a group, read a backlog of trades and commit each batch. The
+            time begins after the first batch. All clients but libsluice decode the trades.
+release     Python and TypeScript, relative to the clients in the source tree of an earlier release.
 """
+import itertools
 import os
 import shutil
 import statistics
+import subprocess
 import sys
 import tempfile
 import time
@@ -19,13 +26,22 @@ sys.dont_write_bytecode = True
 sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", f) for f in ("e2e", "clients")]
 from adapters import LANGUAGES, Adapter, Pool
 from measure import put
-from sluice_node import WORK, Node, at_end, expect_equal, read_proc
+from sluice_node import ROOT, WORK, Failed, Node, at_end, expect_equal, read_proc
 
 ROUNDS = int(os.environ.get("SLUICE_BENCH_PAIRS", 5))
 RUN_S = float(os.environ.get("SLUICE_BENCH_BURST_S", 1.5))
 WARM_UP_EVENTS, WARM_UP_CPU_S = 2_000_000, 6  # either is enough for the JVM to compile the client
 BATCH_SIZES = (64, 128, 256, 512, 1024)
 TARGETS = {"java": 0.5, "typescript": 0.2}
+BACKLOG_EVENTS, RELEASE_BACKLOG_EVENTS = 2_000_000, 250_000
+UNCOUNTED_EVENTS = 20_000  # of a backlog, for the first and the last batch
+RELEASE_RUN_S = RUN_S / 2
+# The way of sending, the kind of events, and the target.
+RELEASE_FEEDS = [("generator", "trades", 5), ("generator", "quotes", 5), ("generator", "books", 3),
+                 ("put", "trades", 5), ("put", "quotes", 5), ("put", "books", 3), ("put_async", "trades", 5)]
+RELEASE_CONSUMERS = {"python": 2.5, "typescript": 1.4}
+MEMBER_TARGET = 0.9
+names = ("run%d" % n for n in itertools.count())
 
 
 class Run(NamedTuple):
@@ -62,8 +78,7 @@ def warm_up(adapter: Adapter, batch: int) -> int:
     return count
 
 
-def main() -> None:
-    os.environ["SLUICE_BENCH"] = "1"
+def producers() -> None:
     with Node("limits") as node, node.stream() as stream:
         sizes = [size for size in BATCH_SIZES if size <= stream.welcome.batch_events_max]
     adapters, counts = {}, {}
@@ -85,6 +100,99 @@ def main() -> None:
         if language in TARGETS:
             print("%s: the median ratio is %.3f, and the target is %.1f"
                   % (language, statistics.median(ratios), TARGETS[language]), file=sys.stderr)
+
+
+def program(language: str, tree: str = ROOT) -> Adapter:
+    if language == "typescript":
+        subprocess.run([os.path.join(tree, "userspace/typescript/build.sh")], check=True, stdout=sys.stderr)
+    started = Adapter([os.path.join(ROOT, "tests/bench/client_programs/run.sh"), language, os.path.abspath(tree),
+                       tempfile.mkdtemp(dir=WORK)])
+    at_end(started.kill)
+    return started
+
+
+class Job:
+    """A command for one of client_programs/. Each run has a new source or subscription."""
+
+    def __init__(self, runner: Adapter, node: Node, op: str, **fields: str) -> None:
+        self.runner, self.op, self.fields = runner, op, {"address": "127.0.0.1:%d" % node.port, **fields}
+
+    def run(self, count: int) -> Run:
+        cpu_before = cpu_s(self.runner)
+        try:
+            response = self.runner.call(self.op, name=next(names), count=count, **self.fields)
+        except Failed:
+            sys.stderr.writelines(self.runner.log)
+            raise
+        return Run(response["events_per_s"], max(cpu_s(self.runner) - cpu_before, 0.01) * 1e9 / count)
+
+    def warm_up(self, seconds: float, backlog: int | None) -> int:
+        """Returns the number of events that take about so long. A consumer's runtime may have to compile it first."""
+        count = 500
+        for _ in range(3 if backlog else 2):
+            count = int(self.run(count if backlog else count // 2).events_per_s * seconds)
+            count = min(count, backlog - UNCOUNTED_EVENTS) if backlog else count
+        return count
+
+
+def compare(name: str, jobs: tuple[Job, Job], target: float, seconds: float, backlog: int | None = None) -> list[Run]:
+    """Prints the ratios of the first job to the second, and returns the second job's runs."""
+    counts, pairs = {job: job.warm_up(seconds, backlog) for job in jobs}, []
+    for turn in range(ROUNDS):
+        runs = {job: job.run(counts[job]) for job in (jobs[::-1] if turn % 2 else jobs)}
+        pairs.append((runs[jobs[0]], runs[jobs[1]]))
+    ratios = [first.events_per_s / second.events_per_s for first, second in pairs]
+    for ratio in ratios:
+        put(name, ratio, "ratio")
+    by_cpu = statistics.median(second.cpu_ns_per_event / first.cpu_ns_per_event for first, second in pairs)
+    rates = " over ".join("%.0f" % statistics.median(run.events_per_s for run in side) for side in zip(*pairs))
+    print("%s: the median ratio is %.2f (%s events/s; %.2f by the client's CPU time), and the target is %g"
+          % (name, statistics.median(ratios), rates, by_cpu, target), file=sys.stderr)
+    return [second for _, second in pairs]
+
+
+def consumers() -> None:
+    filler = Pool("c", Path(tempfile.mkdtemp(dir=WORK))).get()
+    at_end(filler.kill)
+    with Node("consumers") as node:
+        filler.call("producer", addresses=["127.0.0.1:%d" % node.port])
+        filler.call("bench", source="backlog", count=BACKLOG_EVENTS, batch=256)
+        filler.call("close")
+        for language in LANGUAGES:
+            runner = program(language)
+            jobs = Job(runner, node, "member"), Job(runner, node, "consumer")
+            for run in compare("client_%s_member_over_consumer" % language, jobs, MEMBER_TARGET, RUN_S, BACKLOG_EVENTS):
+                put("client_%s_consumer" % language, run.events_per_s, "events/s")
+                put("client_%s_consumer_cpu" % language, run.cpu_ns_per_event, "ns/event")
+            runner.kill()
+        node.kill()
+
+
+def release(tree: str) -> None:
+    with Node("release") as node:
+        Job(program("python"), node, "generator", kind="trades").run(RELEASE_BACKLOG_EVENTS)
+        for language in sorted(RELEASE_CONSUMERS.keys() & LANGUAGES, reverse=True):
+            new, old = program(language), program(language, tree)
+            jobs = Job(new, node, "consumer"), Job(old, node, "consumer")
+            compare("client_%s_consumer_over_release" % language, jobs, RELEASE_CONSUMERS[language], RELEASE_RUN_S,
+                    RELEASE_BACKLOG_EVENTS)
+            for way, kind, target in RELEASE_FEEDS if language == "python" else ():
+                jobs = Job(new, node, way, kind=kind), Job(old, node, way, kind=kind)
+                compare("client_python_%s_%s_over_release" % (way, kind), jobs, target, RELEASE_RUN_S)
+        node.kill()
+
+
+def main() -> None:
+    os.environ["SLUICE_BENCH"] = "1"
+    words = sys.argv[1:]
+    if len(words) == 2 and words[0] == "release":
+        release(words[1])
+    elif words not in ([], ["producers"], ["consumers"]):
+        sys.exit(__doc__)
+    if words in ([], ["producers"]):
+        producers()
+    if words in ([], ["consumers"]):
+        consumers()
 
 
 if __name__ == "__main__":
