@@ -3,7 +3,8 @@ import { DataError } from '../errors.js';
 import { type Int64, toBigInt, toInt64 } from '../protobuf.js';
 import { invalid } from './values.js';
 
-const SCALE_MAX = 18;
+export const SCALE_MAX = 18;
+const READ_SCALE_MAX = 1000; // only a damaged event exceeds SCALE_MAX, and its text could fill the memory
 const DOUBLE_DIGITS = 15; // a double preserves every decimal with this many significant digits
 const DOUBLE_UNITS_LIMIT = 10 ** DOUBLE_DIGITS;
 const SYNTAX = /^([+-]?)(?=\.?\d)(\d{0,100})(?:\.(\d{0,100}))?(?:e([+-]?\d{1,3}))?$/i;
@@ -95,7 +96,17 @@ function unitsAt(decimal: Decimal, scale: number): Int64 {
 export function formatDecimal(units: Int64 | null | undefined, scale: number | null | undefined): string {
   const value = toBigInt(units);
   if (!scale) return String(value);
+  if (scale > READ_SCALE_MAX) throw new Error(`an event has the scale ${scale}`);
   const digits = String(value < 0n ? -value : value).padStart(scale + 1, '0');
   const fraction = digits.slice(-scale).replace(/0+$/, '');
   return `${value < 0n ? '-' : ''}${digits.slice(0, -scale)}${fraction && '.'}${fraction}`;
+}
+
+/** Gives the same text as `formatDecimal` for a safe integer, without the cost of a bigint. */
+export function formatSmallDecimal(units: number, scale: number): string {
+  if (units < 0) return `-${formatSmallDecimal(-units, scale)}`;
+  for (; scale > 0 && units % 10 === 0; scale--) units /= 10;
+  if (scale === 0) return String(units);
+  const digits = String(units).padStart(scale + 1, '0');
+  return `${digits.slice(0, -scale)}.${digits.slice(-scale)}`;
 }

@@ -5,15 +5,18 @@ import { isRecord } from '../options.js';
 import { asBuffer, pb, toBigInt } from '../protobuf.js';
 import { formatDecimal } from './decimal.js';
 import { MARKET_TYPES, type TypeNames } from './encode.js';
+import { decodeFast } from './fast.js';
 import { formatPosition } from './position.js';
 import type { Bar, Cancel, Detail, MarketFields, OrderBook, Quote, ReceivedEvent, Trade } from './types.js';
-import { formatId, formatTraceparent } from './values.js';
-
-const SIDES = [undefined, 'buy', 'sell'] as const;
-const SESSIONS = [undefined, 'closed', 'pre_market', 'regular', 'post_market'] as const;
+import { formatId, formatTraceparent, SESSIONS, SIDES } from './values.js';
 
 export function decodeEvent(serialized: Uint8Array, epoch: number, typeNames: TypeNames): ReceivedEvent {
   const bytes = Buffer.from(serialized); // a copy, so that a program that keeps one event does not keep its frame
+  return decodeFast(bytes, epoch) ?? decodeGeneral(bytes, epoch, typeNames);
+}
+
+/** Decodes any event, and throws if it is malformed. The result takes `bytes`. */
+export function decodeGeneral(bytes: Buffer, epoch: number, typeNames: TypeNames): ReceivedEvent {
   const event = pb.Event.decode(bytes);
   const added = event.enrichment;
   if (!added?.ingestionId) throw new Error('an event has no ingestion id');

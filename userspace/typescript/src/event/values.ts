@@ -6,7 +6,10 @@ import { DataError, messageOf } from '../errors.js';
 import { isRecord } from '../options.js';
 import { asBuffer, type Int64, toInt64 } from '../protobuf.js';
 
-const ID_PREFIX = /^(hex|base64|text):/;
+export const ID_PREFIX = /^(hex|base64|text):/;
+/** The names of enum values, by number. */
+export const SIDES = [undefined, 'buy', 'sell'] as const;
+export const SESSIONS = [undefined, 'closed', 'pre_market', 'regular', 'post_market'] as const;
 const TRACEPARENT = /^00-([\da-f]{32})-([\da-f]{16})-([\da-f]{2})$/;
 
 export function invalid(field: string, value: unknown, expected: string): DataError {
