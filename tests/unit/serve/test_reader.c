@@ -124,7 +124,7 @@ static void ask(struct program *p, const sluice_v1_Subscribe *q)
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fd), 0);
     assert_int_equal(reader_open(&p->reader, fd[0], NULL,
                                  &(struct identity){ .roles = ROLE_READER, .until_s = INT64_MAX },
-                                 f.body, f.body_bytes, holds),
+                                 f.body, f.body_bytes, holds, NULL),
                      0);
     p->fd = fd[1];
     p->bytes = 0;

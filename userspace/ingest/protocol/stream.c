@@ -85,6 +85,7 @@ static void send_welcome(struct worker *w, struct connection *c, const sluice_v1
     m.knows_cancels = m.knows_feeds = true;
     m.epoch = atomic_load_explicit(&cluster_common(w->link)->region_epoch, memory_order_relaxed);
     m.withdrawn_last = w->stages.admission->withdrawn_last;
+    m.knows_groups = true;
     m.compares_rows = w->config->ingest.tcp.readers_max > 0;
     m.has_freshness = hello->reads;
     m.freshness = freshness_of_link(w->link, w->now_ns);

@@ -238,7 +238,7 @@ void tail_begin(struct admin_answerer *a, struct admin_connection *c,
     }
 }
 
-static int selects(void *arg, const struct block_view *view, uint32_t slot)
+static int selects(void *arg, uint64_t index, const struct block_view *view, uint32_t slot)
 {
     return filter_wants(&((struct admin_connection *)arg)->tail.filter->filter, view, slot);
 }

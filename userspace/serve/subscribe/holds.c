@@ -279,8 +279,8 @@ static void written(struct holds *h)
     }
 }
 
-/* Asks the leader, and waits until this node knows the result. */
-static int write_changes(struct holds *h, uint64_t epoch, char *ret_sentence, size_t bytes)
+int holds_write(struct cluster *c, uint64_t epoch, const sluice_v1_PositionChange *change,
+                size_t *n, char *ret_sentence, size_t bytes)
 {
     sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_positions_tag };
     sluice_v1_NodeReply *reply = calloc(1, sizeof *reply);
@@ -290,12 +290,10 @@ static int write_changes(struct holds *h, uint64_t epoch, char *ret_sentence, si
     if (reply == NULL)
         return -ENOMEM;
     request.body.positions.size = (pb_size_t)positions_encode(
-        epoch, h->change, &h->n, request.body.positions.bytes, sizeof request.body.positions.bytes);
-    e = cluster_ask_in(h->config.cluster, epoch, &request, ASK_NS, reply);
+        epoch, change, n, request.body.positions.bytes, sizeof request.body.positions.bytes);
+    e = cluster_ask_in(c, epoch, &request, ASK_NS, reply);
     if (e == 0)
-        e = cluster_wait(h->config.cluster, reply->index, ASK_NS);
-    if (e == 0)
-        e = cluster_call(h->config.cluster, look_up, h);
+        e = cluster_wait(c, reply->index, ASK_NS);
     if (e == -EOPNOTSUPP && fault_of_reply(reply) == FAULT_KIND(UNKNOWN_REQUEST))
         snprintf(ret_sentence, bytes,
                  "the leader is of an earlier release, which knows no named subscriptions");
@@ -325,7 +323,8 @@ static bool speak(struct holds *h)
     n = h->n;
     if (n > 0) {
         pthread_mutex_unlock(&h->thread.lock);
-        e = write_changes(h, status.epoch, sentence, sizeof sentence);
+        e = holds_write(c, status.epoch, h->change, &h->n, sentence, sizeof sentence);
+        e = e ?: cluster_call(c, look_up, h);
         pthread_mutex_lock(&h->thread.lock);
         not_written(h, e < 0 ? 0 : h->n, n);
         if (e < 0)

@@ -38,6 +38,11 @@ int holds_open(struct holds **ret, const struct holds_config *config);
  * caller has released all holds. Safe on NULL. */
 void holds_close(struct holds *h);
 
+/* Asks the leader of this epoch for an entry with as many of the *n changes as fit, and waits until
+ * this node has applied it. Returns 0, or a negative errno and a sentence that may be empty. */
+int holds_write(struct cluster *c, uint64_t epoch, const sluice_v1_PositionChange *change,
+                size_t *n, char *ret_sentence, size_t bytes);
+
 /* Asks for the name and share of a Subscribe, for the program at this address. begin: the place
  * where a new subscription of that name begins. history: of the log that has this place. Returns
  * NULL without memory. */

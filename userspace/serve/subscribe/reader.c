@@ -22,11 +22,12 @@
 #include "net/frame.h"
 #include "net/keep_alive.h"
 #include "serve/output.h"
+#include "serve/subscribe/member_stream.h"
 #include "trades/row_search.h"
 
 #define FRAME_BODY_MAX (256u * 1024)
-#define HEAD_ROOM      16u /* a frame's head is written last, before its body */
-#define ACK_MAX        64u /* the frame of an Ack */
+#define HEAD_ROOM      16u  /* a frame's head is written last, before its body */
+#define ACK_MAX        128u /* the frame of an Ack */
 
 _Static_assert(FRAME_BODY_MAX >= SUBSCRIPTION_ROOM_MIN, "the largest event fits into a frame");
 
@@ -46,6 +47,9 @@ struct reader {
     struct subscription *subscription;
     struct search_task *search; /* takes the place of the subscription, or is NULL */
     bool has_searched;
+    struct roster *roster;
+    struct member_stream *member; /* takes the place of the subscription, or is NULL */
+    bool is_stopped;              /* the node stops */
     struct holds *holds;
     struct hold *hold;   /* of a subscription with a name */
     uint64_t watch_ns;   /* when watch_holder() looks next */
@@ -103,7 +107,8 @@ static struct search_task *search_make(const sluice_v1_TradesQuestion *q)
 }
 
 int reader_open(struct reader **ret, int fd, struct tls *tls, const struct identity *who,
-                const uint8_t *body, uint32_t body_bytes, struct holds *holds)
+                const uint8_t *body, uint32_t body_bytes, struct holds *holds,
+                struct roster *roster)
 {
     pb_istream_t in = pb_istream_from_buffer(body, body_bytes);
     struct reader *r = calloc(1, sizeof *r);
@@ -119,6 +124,7 @@ int reader_open(struct reader **ret, int fd, struct tls *tls, const struct ident
     r->tls = tls;
     r->who = *who;
     r->holds = holds;
+    r->roster = roster;
     if (!pb_decode(&in, sluice_v1_Subscribe_fields, r->request) || r->request->has_known) {
         r->search = in.errmsg == NULL ? search_make(&r->request->known) : NULL;
         free(r->request);
@@ -147,6 +153,7 @@ void reader_give_back(struct reader *r)
     if (r->search != NULL)
         task_leave(&r->search->task);
     hold_release(r->hold);
+    member_stream_close(r->member, r->is_stopped || (r->closing && !r->broken));
     subscription_close(r->subscription);
     free(r->request);
     free(r);
@@ -163,6 +170,8 @@ static bool has_output(const struct reader *r)
 {
     return r->out_at < r->out_bytes || output_waits(&r->output, r->tls);
 }
+
+static bool has_name(const struct reader *r) { return r->hold != NULL || r->member != NULL; }
 
 static void put_error(struct reader *r, sluice_v1_Error *error)
 {
@@ -207,29 +216,11 @@ static void name_address(int fd, char ret[INET6_ADDRSTRLEN + 8])
              ntohs(peer.sin6_port)); /* the port is at the same place in both */
 }
 
-/* Checks the rules for a name, in addition to those of subscription_open(). */
-static const char *check_name(const sluice_v1_Subscribe *q)
-{
-    if (!positions_name_is_good(q->name))
-        return "a name has 1 to 64 letters, digits, '.', '_' and '-'";
-    if (q->session == 0)
-        return "a subscription with a name needs a session: a random number, made once by each run "
-               "of the program";
-    return q->shares <= POSITIONS_SHARES_MAX
-               ? NULL
-               : "a subscription with a name is divided among 64 programs at most";
-}
-
 static void ask_for_name(struct reader *r, const struct record_source *log)
 {
-    const char *wrong = check_name(r->request);
     char address[INET6_ADDRSTRLEN + 8];
     struct ingestion_id begin;
 
-    if (wrong != NULL) {
-        put_code(r, sluice_v1_ErrorCode_ERROR_SUBSCRIPTION, wrong);
-        return;
-    }
     keep_alive_watch(r->fd);
     name_address(r->fd, address);
     subscription_begun(r->subscription, &begin);
@@ -380,6 +371,31 @@ static void wait_for_name(struct reader *r, const struct record_source *log, uin
         put_heartbeat(r, log, now_ns);
 }
 
+static void join_group(struct reader *r, const struct record_source *log, uint64_t now_ns)
+{
+    char address[INET6_ADDRSTRLEN + 8];
+    sluice_v1_Error error;
+
+    keep_alive_watch(r->fd);
+    name_address(r->fd, address);
+    if (member_stream_open(&r->member, r->roster, log, r->request, address, now_ns, &error) != 0)
+        put_error(r, &error);
+    free(r->request);
+    r->request = NULL;
+}
+
+static void make_member_frame(struct reader *r, const struct record_source *log, uint64_t now_ns)
+{
+    sluice_v1_Error error;
+    size_t bytes;
+
+    if (member_stream_fill(r->member, log, now_ns, r->out + HEAD_ROOM, FRAME_BODY_MAX, &bytes,
+                           &error) != 0)
+        put_error(r, &error);
+    else if (bytes > 0)
+        put_head(r, bytes);
+}
+
 static void make_frame(struct reader *r, const struct record_source *log, uint64_t now_ns)
 {
     sluice_v1_Error error;
@@ -388,6 +404,14 @@ static void make_frame(struct reader *r, const struct record_source *log, uint64
     if (r->search != NULL) {
         if (search_is_due(r))
             search_work(r, log);
+        return;
+    }
+    if (r->request != NULL && r->request->has_group) {
+        join_group(r, log, now_ns);
+        return;
+    }
+    if (r->member != NULL) {
+        make_member_frame(r, log, now_ns);
         return;
     }
     if ((r->subscription == NULL || r->request != NULL) && !open_subscription(r, log)) {
@@ -425,13 +449,17 @@ static void send_some(struct reader *r)
 
 /* Takes an Ack. One for a place that another connection has given, or that a failover has taken
  * back, changes nothing. Returns false for any other frame. */
-static bool take_ack(struct reader *r, const struct record_source *log, const struct frame *f)
+static bool take_ack(struct reader *r, const struct record_source *log, const struct frame *f,
+                     uint64_t now_ns)
 {
     struct ingestion_id at;
     sluice_v1_Ack ack;
 
-    if (f->kind != CLIENT_ACK || frame_get_ack(&ack, f) < 0 ||
-        ingestion_id_parse(&at, ack.position) < 0)
+    if (f->kind != CLIENT_ACK || frame_get_ack(&ack, f) < 0)
+        return false;
+    if (r->member != NULL)
+        return member_stream_ack(r->member, log, &ack, now_ns);
+    if (ingestion_id_parse(&at, ack.position) < 0)
         return false;
     if (!subscription_ack(r->subscription, log, &at))
         return true;
@@ -442,12 +470,12 @@ static bool take_ack(struct reader *r, const struct record_source *log, const st
 
 /* Takes Acks, in pieces of any size. */
 static bool take_bytes(struct reader *r, const struct record_source *log, const uint8_t *from,
-                       size_t n)
+                       size_t n, uint64_t now_ns)
 {
     struct frame f;
     int e = -EAGAIN;
 
-    if (r->hold == NULL || r->request != NULL)
+    if (!has_name(r) || r->request != NULL)
         return n == 0;
     while (n > 0) {
         size_t room = sizeof r->in - r->in_bytes, piece = n < room ? n : room, at = 0;
@@ -458,7 +486,7 @@ static bool take_bytes(struct reader *r, const struct record_source *log, const 
         n -= piece;
         while ((e = frame_parse_client(&f, r->in + at, r->in_bytes - at,
                                        ACK_MAX - FRAME_LENGTH_BYTES_MAX)) == 0) {
-            if (!take_ack(r, log, &f))
+            if (!take_ack(r, log, &f, now_ns))
                 return false;
             at += f.frame_bytes;
         }
@@ -472,7 +500,7 @@ static bool take_bytes(struct reader *r, const struct record_source *log, const 
 
 /* Takes the client's input. A client with a name acknowledges. All others only close the
  * connection. */
-static void take_input(struct reader *r, const struct record_source *log)
+static void take_input(struct reader *r, const struct record_source *log, uint64_t now_ns)
 {
     uint8_t buf[1024];
     ssize_t n = recv(r->fd, buf, sizeof buf, MSG_DONTWAIT);
@@ -487,17 +515,17 @@ static void take_input(struct reader *r, const struct record_source *log)
         return;
     }
     if (r->tls == NULL) {
-        good = take_bytes(r, log, buf, (size_t)n);
+        good = take_bytes(r, log, buf, (size_t)n, now_ns);
     } else { /* or a close_notify, or the renewal of a key */
         (void)tls_feed(r->tls, buf, (size_t)n);
         while (good && (n = tls_read(r->tls, buf, sizeof buf)) > 0)
-            good = take_bytes(r, log, buf, (size_t)n);
+            good = take_bytes(r, log, buf, (size_t)n, now_ns);
         r->broken |= n <= 0 && n != -EAGAIN;
     }
     if (!good && !has_output(r))
         put_code(r, sluice_v1_ErrorCode_ERROR_MALFORMED_FRAME,
-                 r->hold == NULL ? "a client that has subscribed sends nothing more"
-                                 : "this is no Ack with a position");
+                 !has_name(r) ? "a client that has subscribed sends nothing more"
+                              : "this is no Ack with a position");
     else
         r->broken |= !good;
 }
@@ -523,7 +551,7 @@ static void watch_holder(struct reader *r, uint64_t now_ns)
     struct tcp_info info = { 0 };
     socklen_t bytes = sizeof info;
 
-    if (r->hold == NULL || now_ns < r->watch_ns)
+    if (!has_name(r) || now_ns < r->watch_ns)
         return;
     r->watch_ns = now_ns + NS_PER_S / 2;
     (void)getsockopt(r->fd, IPPROTO_TCP, TCP_INFO, &info, &bytes);
@@ -532,14 +560,17 @@ static void watch_holder(struct reader *r, uint64_t now_ns)
 
 /* Ends the connection of a reader that has lost its name while its socket is full. An error would
  * wait behind the backlog, which the program would process beside the new holder. */
-static void drop_if_replaced(struct reader *r)
+static void drop_if_replaced(struct reader *r, uint64_t now_ns)
 {
+    if (r->member != NULL && has_output(r) && member_stream_has_ended(r->member, now_ns))
+        r->broken = true;
     if (r->hold != NULL && !r->closing && has_output(r) && hold_state(r->hold) == HOLD_REFUSED)
         r->broken = true;
 }
 
 void reader_stop(struct reader *r)
 {
+    r->is_stopped = true;
     if (r->broken || r->closing || has_output(r))
         return;
     put_code(r, sluice_v1_ErrorCode_ERROR_STOPPING, "the server is stopping");
@@ -549,11 +580,11 @@ void reader_stop(struct reader *r)
 bool reader_work(struct reader *r, const struct record_source *log, struct auth_view *auth,
                  uint64_t now_ns)
 {
-    take_input(r, log);
+    take_input(r, log, now_ns);
     watch_holder(r, now_ns);
-    drop_if_replaced(r);
+    drop_if_replaced(r, now_ns);
     if (!r->broken && !r->closing && !has_output(r) &&
-        (r->request != NULL || r->subscription != NULL))
+        (r->request != NULL || r->subscription != NULL || r->member != NULL))
         look(r, auth);
     if (!r->broken && !r->closing && !has_output(r))
         make_frame(r, log, now_ns);
@@ -562,7 +593,7 @@ bool reader_work(struct reader *r, const struct record_source *log, struct auth_
         if (r->tls != NULL && tls_close_notify(r->tls) == 0)
             send_some(r);
         /* With an Ack unread, a close alone would reset the connection instead of ending it. */
-        if (r->hold != NULL)
+        if (has_name(r))
             (void)shutdown(r->fd, SHUT_WR);
         return false;
     }
@@ -575,6 +606,8 @@ bool reader_is_due(const struct reader *r, const struct record_source *log, uint
         return false;
     if (r->search != NULL)
         return search_is_due(r);
+    if (r->member != NULL)
+        return member_stream_is_due(r->member, log, now_ns);
     if (r->hold != NULL && hold_state(r->hold) != HOLD_HELD)
         return hold_state(r->hold) == HOLD_REFUSED ||
                subscription_heartbeat_is_due(r->subscription, now_ns);

@@ -11,16 +11,18 @@
 #include "net/tls/tls.h"
 #include "serve/subscribe/holds.h"
 #include "serve/subscribe/readers.h"
+#include "serve/subscribe/roster.h"
 #include "serve/subscribe/subscription.h"
 #include "serve/task.h"
 
 struct reader;
 
 /* Owns fd and tls, which may be NULL. Copies who.
- * body: of the Subscribe frame. Borrows holds. Returns 0 or
+ * body: of the Subscribe frame. Borrows holds and roster. Returns 0 or
  * -ENOMEM, and then fd and tls stay the caller's. */
 int reader_open(struct reader **ret, int fd, struct tls *tls, const struct identity *who,
-                const uint8_t *body, uint32_t body_bytes, struct holds *holds);
+                const uint8_t *body, uint32_t body_bytes, struct holds *holds,
+                struct roster *roster);
 void reader_close(struct reader *r);
 /* The same, but the caller owns fd and tls again. */
 void reader_give_back(struct reader *r);

@@ -7,6 +7,7 @@
 #include "base/alloc.h"
 #include "serve/loop.h"
 #include "serve/subscribe/reader.h"
+#include "serve/subscribe/roster_writer.h"
 #include "store/follow/committed.h"
 
 /* One thread and its readers. */
@@ -27,6 +28,8 @@ struct readers {
     _Atomic unsigned connections, next;
     struct holds *holds; /* of those with names */
     bool holds_open;
+    struct roster *roster; /* of the members of groups */
+    struct roster_writer *roster_writer;
     struct serving serving[READERS_THREADS_MAX];
 };
 
@@ -114,6 +117,9 @@ static void serving_stop(struct readers *r, struct serving *s)
 int readers_open(struct readers **ret, const struct readers_config *config)
 {
     struct readers *r = ALLOC_ALIGNED(struct readers);
+    const struct holds_config names = {
+        .cluster = config->cluster, .store = config->store, .decided = on_decided, .arg = r
+    };
     int e = 0;
 
     assert(config->threads > 0 && config->threads <= READERS_THREADS_MAX);
@@ -123,11 +129,10 @@ int readers_open(struct readers **ret, const struct readers_config *config)
     for (unsigned i = 0; i < config->threads && e == 0; i++)
         e = serving_start(r, &r->serving[i]);
     if (e == 0)
-        e = holds_open(&r->holds, &(struct holds_config){ .cluster = config->cluster,
-                                                          .store = config->store,
-                                                          .decided = on_decided,
-                                                          .arg = r });
+        e = holds_open(&r->holds, &names);
     r->holds_open = e == 0 && r->holds != NULL;
+    if (e == 0)
+        e = roster_writer_start(&r->roster_writer, &r->roster, &names);
     if (e < 0) {
         readers_close(r);
         return e;
@@ -145,6 +150,8 @@ void readers_stop(struct readers *r)
     if (r->holds_open) /* a worker may still look at r->holds, and then sees the stop */
         holds_close(r->holds);
     r->holds_open = false;
+    roster_writer_stop(r->roster_writer);
+    r->roster_writer = NULL;
 }
 
 void readers_close(struct readers *r)
@@ -167,7 +174,7 @@ int readers_take(struct readers *r, int fd, struct tls *tls, const struct identi
 
     if (!loop_reserve(l))
         return -ENOSPC;
-    if (reader_open(&reader, fd, tls, who, subscribe, subscribe_bytes, r->holds) == 0)
+    if (reader_open(&reader, fd, tls, who, subscribe, subscribe_bytes, r->holds, r->roster) == 0)
         reader_search_in(reader, &s->tasks, &r->config);
     e = loop_take(l, fd, reader);
     if (e == -ESHUTDOWN)

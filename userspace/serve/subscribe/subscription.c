@@ -19,6 +19,7 @@
 #include "store/answer/live.h"
 #include "store/follow/follower.h"
 #include "store/query/filter.h"
+#include "store/state/groups.h"
 
 #define CODE(name)           sluice_v1_ErrorCode_ERROR_##name
 #define RECORDS_PER_FILL     64u
@@ -27,6 +28,8 @@
 #define RECEIPTED_NS         (2 * NS_PER_S) /* the longest wait for events that have a receipt */
 #define EVENT_HEAD_BYTES_MAX 4u             /* tag, and the length of 64 KiB */
 #define END_BYTES_MAX        64u            /* position, end and epoch */
+#define FRAME_EVENTS_DEFAULT 1000u          /* for a member of a group */
+#define FRAME_EVENTS_MAX     4096u
 
 _Static_assert(POSITION_TEXT_BYTES == sizeof((sluice_v1_Error *)0)->position &&
                    sizeof((struct follow_fault *)0)->message ==
@@ -39,7 +42,17 @@ struct body {
     uint32_t events;
 };
 
+/* The part of a subscription that only the member of a group has. */
+struct membership {
+    struct assigned_shares shares;
+    struct expiry expiry_at_open;
+    uint32_t frame_events_max;
+    uint8_t selected;                      /* the share of the event that was selected last */
+    uint8_t event_share[FRAME_EVENTS_MAX]; /* of each event in the frame */
+};
+
 struct subscription {
+    struct membership *member; /* NULL outside a group */
     struct matcher matcher;
     uint32_t share, shares;
     bool has_name, has_after;
@@ -63,10 +76,9 @@ struct subscription {
 
 /* --- errors ----------------------------------------------------------------------------------- */
 
-__attribute__((format(printf, 3, 4))) static unsigned fail(sluice_v1_Error *ret, unsigned code,
-                                                           const char *format, ...)
+unsigned subscription_fail(sluice_v1_Error *ret, unsigned code, const char *format, ...)
 {
-    ret->code = (sluice_v1_ErrorCode)code;
+    *ret = (sluice_v1_Error){ .code = (sluice_v1_ErrorCode)code };
     FORMAT_REST(ret->message, sizeof ret->message, format);
     return code;
 }
@@ -79,18 +91,23 @@ static unsigned tell_fault(const struct subscription *s, sluice_v1_Error *ret)
         [FOLLOW_INVALID] = CODE(SUBSCRIPTION),    [FOLLOW_TAKEN_BACK] = CODE(TAKEN_BACK),
         [FOLLOW_PRUNED] = CODE(LOG_BEGINS_LATER), [FOLLOW_EXPIRED] = CODE(LOG_BEGINS_LATER),
     };
+    char position[POSITION_TEXT_BYTES] = "";
 
     *ret = (sluice_v1_Error)sluice_v1_Error_init_zero;
     if (s->fault.code == FOLLOW_OK)
         return 0;
     if (s->fault.resume.index != 0)
-        position_text(ret->position, &s->fault.resume);
+        position_text(position, &s->fault.resume);
     if (s->fault.code == FOLLOW_TAKEN_BACK)
-        return fail(ret, CODE(TAKEN_BACK),
-                    "%s has removed events: subscribe again after %s, and drop the later events "
-                    "that you have",
-                    position_cause_text(s->fault.cause), ret->position);
-    return fail(ret, code[s->fault.code], "%s", s->fault.message);
+        subscription_fail(
+            ret, CODE(TAKEN_BACK),
+            "%s has removed events: subscribe again after %s, and drop the later events "
+            "that you have",
+            position_cause_text(s->fault.cause), position);
+    else
+        subscription_fail(ret, code[s->fault.code], "%s", s->fault.message);
+    memcpy(ret->position, position, sizeof position);
+    return ret->code;
 }
 
 /* --- opening ---------------------------------------------------------------------------------- */
@@ -98,16 +115,60 @@ static unsigned tell_fault(const struct subscription *s, sluice_v1_Error *ret)
 static unsigned check_request(const sluice_v1_Subscribe *r, sluice_v1_Error *ret_error)
 {
     if ((r->after[0] != '\0') + (r->from_time_ns != 0) + r->from_first > 1)
-        return fail(ret_error, CODE(SUBSCRIPTION),
-                    "only one of after, from_time_ns and from_first can be the beginning");
+        return subscription_fail(
+            ret_error, CODE(SUBSCRIPTION),
+            "only one of after, from_time_ns and from_first can be the beginning");
     if (r->to_time_ns != 0 && r->to_now)
-        return fail(ret_error, CODE(SUBSCRIPTION),
-                    "only one of to_time_ns and to_now can be the end");
+        return subscription_fail(ret_error, CODE(SUBSCRIPTION),
+                                 "only one of to_time_ns and to_now can be the end");
     if (r->to_time_ns != 0 && r->from_time_ns >= r->to_time_ns)
-        return fail(ret_error, CODE(SUBSCRIPTION), "from_time_ns is not before to_time_ns");
+        return subscription_fail(ret_error, CODE(SUBSCRIPTION),
+                                 "from_time_ns is not before to_time_ns");
     if (r->shares > SUBSCRIPTION_SHARES_MAX || (r->share != 0 && r->share >= r->shares))
-        return fail(ret_error, CODE(SUBSCRIPTION),
-                    "share must be below shares, which is %u at most", SUBSCRIPTION_SHARES_MAX);
+        return subscription_fail(ret_error, CODE(SUBSCRIPTION),
+                                 "share must be below shares, which is %u at most",
+                                 SUBSCRIPTION_SHARES_MAX);
+    return 0;
+}
+
+static unsigned check_name(const sluice_v1_Subscribe *r, sluice_v1_Error *ret_error)
+{
+    const char *wrong = NULL;
+
+    if (!positions_name_is_good(r->name))
+        wrong = "a name has 1 to 64 letters, digits, '.', '_' and '-'";
+    else if (r->session == 0)
+        wrong = "a subscription with a name needs a session: a random number, made once by each "
+                "run of the program";
+    else if (r->shares > POSITIONS_SHARES_MAX)
+        wrong = "a subscription with a name is divided among 64 programs at most";
+    return wrong == NULL ? 0 : subscription_fail(ret_error, CODE(SUBSCRIPTION), "%s", wrong);
+}
+
+static unsigned open_membership(struct subscription *s, const struct record_source *log,
+                                const sluice_v1_Subscribe *r, sluice_v1_Error *ret_error)
+{
+    const char *wrong = NULL;
+
+    if (!s->has_name)
+        wrong = "a group needs a name";
+    else if (s->has_after)
+        wrong = "a group takes no `after`: move it with `sluice subscription seek`";
+    else if (r->share != 0)
+        wrong = "a group takes no `share`, because the nodes divide the shares";
+    else if (r->to_now || r->to_time_ns != 0)
+        wrong = "a group takes no end";
+    else if (r->shares > POSITIONS_SHARES_MAX)
+        wrong = "a group has at most 64 shares";
+    if (wrong != NULL)
+        return subscription_fail(ret_error, CODE(SUBSCRIPTION), "%s", wrong);
+    s->member = calloc(1, sizeof *s->member);
+    if (s->member == NULL)
+        return subscription_fail(ret_error, CODE(NOT_READY), "no memory for the subscription");
+    s->shares = r->shares ?: GROUP_SHARES_DEFAULT;
+    s->member->frame_events_max =
+        MIN(r->group.frame_events ?: FRAME_EVENTS_DEFAULT, FRAME_EVENTS_MAX);
+    log->expiry(log->arg, &s->member->expiry_at_open);
     return 0;
 }
 
@@ -117,16 +178,17 @@ static unsigned open_pattern(struct subscription *s, const char *text, sluice_v1
     const int e = matcher_init(&s->matcher, text, error);
 
     if (e == -ENOMEM)
-        return fail(ret_error, CODE(NOT_READY), "no memory for the pattern");
+        return subscription_fail(ret_error, CODE(NOT_READY), "no memory for the pattern");
     s->follower.wants_risk = matcher_asks_for_risk(&s->matcher);
-    return e == 0 ? 0 : fail(ret_error, CODE(SUBSCRIPTION), "%s", error);
+    return e == 0 ? 0 : subscription_fail(ret_error, CODE(SUBSCRIPTION), "%s", error);
 }
 
 /* Such a node would take its last applied record for "now", or for the record of any later time. */
 static unsigned fail_unconfirmed(sluice_v1_Error *ret_error)
 {
-    return fail(ret_error, CODE(NOT_READY),
-                "this node has restarted, and no leader has confirmed the end of its log yet");
+    return subscription_fail(
+        ret_error, CODE(NOT_READY),
+        "this node has restarted, and no leader has confirmed the end of its log yet");
 }
 
 /* A rollback would not help here: the name does not deliver those events again, and the consumer
@@ -170,7 +232,8 @@ static unsigned open_place(struct subscription *s, const struct record_source *l
             &s->fault);
         s->begun = f->at;
     } else if (ingestion_id_parse(&s->begun, r->after) < 0) {
-        return fail(ret_error, CODE(SUBSCRIPTION), "a position is <epoch>-<index>-<slot>");
+        return subscription_fail(ret_error, CODE(SUBSCRIPTION),
+                                 "a position is <epoch>-<index>-<slot>");
     } else {
         if (follower_start_after(f, log, &s->begun, &s->fault) == FOLLOW_OK && r->after_epoch == 0)
             (void)position_is_in_doubt(log, &s->begun, &f->name, &s->warning);
@@ -194,17 +257,21 @@ unsigned subscription_open(struct subscription **ret, const struct record_source
     *ret_error = (sluice_v1_Error)sluice_v1_Error_init_zero;
     if (budget_is_spent(0)) {
         budget_count_refusal(BUDGET_DOWNLOADS);
-        return fail(ret_error, CODE(NOT_READY), BUDGET_REFUSAL);
+        return subscription_fail(ret_error, CODE(NOT_READY), BUDGET_REFUSAL);
     }
     s = calloc(1, sizeof *s);
     if (s == NULL)
-        return fail(ret_error, CODE(NOT_READY), "no memory for the subscription");
+        return subscription_fail(ret_error, CODE(NOT_READY), "no memory for the subscription");
     s->share = request->share;
     s->shares = request->shares;
     s->heartbeat_interval_ns = heartbeat_interval_ns(request->heartbeat_ms);
     s->has_name = request->name[0] != '\0';
     s->has_after = request->after[0] != '\0';
-    code = check_request(request, ret_error);
+    code = request->has_group ? open_membership(s, log, request, ret_error) : 0;
+    if (code == 0)
+        code = check_request(request, ret_error);
+    if (code == 0 && s->has_name)
+        code = check_name(request, ret_error);
     if (code == 0)
         code = open_pattern(s, request->pattern, ret_error);
     if (code == 0)
@@ -274,11 +341,24 @@ unsigned subscription_resume(struct subscription *s, const struct record_source 
     return tell_fault(s, ret_error);
 }
 
+/* Is a position between the start and the last frame one of this log? A member's follower restarts
+ * after missed events, and then no longer knows the epochs that it has passed. */
+static bool has_passed(const struct subscription *s, const struct record_source *log,
+                       const struct ingestion_id *at)
+{
+    struct follow_fault fault;
+
+    if (follower_has_passed(&s->follower, log, at))
+        return true;
+    return s->member != NULL && s->follower.history == log->history(log->arg) &&
+           (position_check(log, at, &fault) == FOLLOW_OK || fault.code == FOLLOW_PRUNED);
+}
+
 bool subscription_ack(struct subscription *s, const struct record_source *log,
                       const struct ingestion_id *at)
 {
     if (s->told_ns == 0 || position_is_after(&s->begun, at) || position_is_after(at, &s->told) ||
-        !follower_has_passed(&s->follower, log, at))
+        !has_passed(s, log, at))
         return false;
     s->acked = *at;
     return true;
@@ -327,6 +407,7 @@ void subscription_close(struct subscription *s)
         return;
     matcher_fini(&s->matcher);
     follower_fini(&s->follower);
+    free(s->member);
     free(s);
 }
 
@@ -336,7 +417,7 @@ static void put_varint(struct body *b, uint64_t value) { b->at = wire_put_varint
 
 static void put_tag(struct body *b, uint32_t tag, unsigned type) { put_varint(b, tag << 3 | type); }
 
-static int selects(void *arg, const struct block_view *view, uint32_t slot)
+static int selects(void *arg, uint64_t index, const struct block_view *view, uint32_t slot)
 {
     const struct subscription *s = arg;
 
@@ -365,6 +446,35 @@ static int take(void *arg, const struct event_out *event)
     return 0;
 }
 
+/* One follower reads from the earliest start, so each share skips the events up to its own. */
+static int selects_assigned(void *arg, uint64_t index, const struct block_view *view, uint32_t slot)
+{
+    const struct subscription *s = arg;
+    const struct ingestion_id event = { .index = index, .slot = slot };
+    struct membership *m = s->member;
+
+    m->selected = (uint8_t)(view->desc[slot].symbol_hash % s->shares);
+    return (m->shares.mask & share_bit(m->selected)) != 0 &&
+           position_is_after(&event, &m->shares.after[m->selected]);
+}
+
+/* Has the follower just passed the first expired events of an assignment? The member is told before
+ * it gets a later event, whose commit would hide the loss from the share's next holder. */
+static bool has_first_expired(const struct subscription *s)
+{
+    return s->follower.is_untold && s->follower.expired > 0;
+}
+
+static int take_assigned(void *arg, const struct event_out *event)
+{
+    struct subscription *s = arg;
+
+    if (s->body.events == s->member->frame_events_max || has_first_expired(s))
+        return RECEIVER_PAUSE;
+    s->member->event_share[s->body.events] = s->member->selected;
+    return take(arg, event);
+}
+
 static void put_text(struct body *b, uint32_t tag, const char *text)
 {
     put_tag(b, tag, WIRE_LENGTH);
@@ -377,6 +487,11 @@ static void put_end(struct subscription *s)
     char position[POSITION_TEXT_BYTES];
     struct body *b = &s->body;
 
+    if (s->member != NULL && b->events > 0) {
+        put_tag(b, sluice_v1_Events_event_shares_tag, WIRE_LENGTH);
+        put_varint(b, b->events);
+        b->at = mempcpy(b->at, s->member->event_share, b->events);
+    }
     if (s->follower.at.index != 0)
         put_text(b, sluice_v1_Events_position_tag, position_text(position, &s->follower.at));
     if (subscription_has_ended(s)) {
@@ -438,8 +553,10 @@ bool subscription_is_due(const struct subscription *s, const struct record_sourc
 unsigned subscription_fill(struct subscription *s, const struct record_source *log, uint64_t now_ns,
                            uint8_t *to, size_t room, size_t *ret_bytes, sluice_v1_Error *ret_error)
 {
-    const struct receiver receiver = { s, selects, s->matcher.pattern != NULL ? matches : NULL,
-                                       take };
+    const struct receiver receiver = { .arg = s,
+                                       .selects = s->member != NULL ? selects_assigned : selects,
+                                       .matches = s->matcher.pattern != NULL ? matches : NULL,
+                                       .take = s->member != NULL ? take_assigned : take };
 
     assert(room >= SUBSCRIPTION_ROOM_MIN && !subscription_has_ended(s));
     *ret_bytes = 0;
@@ -450,10 +567,13 @@ unsigned subscription_fill(struct subscription *s, const struct record_source *l
         s->give_up_ns = s->give_up_ns ?: now_ns + RECEIPTED_NS;
         if (now_ns < s->give_up_ns)
             return 0;
-        return fail(ret_error, CODE(NOT_READY),
-                    "this node does not have the newest events yet, so it cannot read up to now");
+        return subscription_fail(
+            ret_error, CODE(NOT_READY),
+            "this node does not have the newest events yet, so it cannot read up to now");
     }
     s->body = (struct body){ .at = to, .end = to + room - END_BYTES_MAX };
+    if (s->member != NULL)
+        s->body.end -= EVENT_HEAD_BYTES_MAX + FRAME_EVENTS_MAX; /* for the events' shares */
     if (s->told_ns == 0 && s->warning.code != FOLLOW_OK)
         put_text(&s->body, sluice_v1_Events_warning_tag, s->warning.message);
     else if (s->told_ns == 0 && ends_at_stale_node(s, log, now_ns))
@@ -503,4 +623,71 @@ size_t subscription_heartbeat(struct subscription *s, const struct record_source
     assert(fits);
     s->heartbeat_ns = now_ns;
     return out.bytes_written;
+}
+
+/* --- members of groups ------------------------------------------------------------------------ */
+
+static void keep_expiry_at_open(struct subscription *s)
+{
+    if (s->member->shares.is_new)
+        s->follower.known = s->member->expiry_at_open;
+}
+
+void subscription_assign(struct subscription *s, const struct record_source *log,
+                         const struct assigned_shares *shares)
+{
+    struct subscription_name earliest = { .at.index = UINT64_MAX };
+    sluice_v1_Error ignored; /* subscription_fill() reports the fault */
+
+    assert(s->member != NULL && shares->mask != 0);
+    for (uint32_t k = 0; k < s->shares; k++) {
+        if ((shares->mask & share_bit(k)) != 0 &&
+            position_is_after(&earliest.at, &shares->after[k]))
+            earliest.at = shares->after[k];
+    }
+    s->member->shares = *shares;
+    s->given = s->acked = s->told = (struct ingestion_id){ 0 };
+    s->told_ns = 0;
+    s->follower.is_untold = true;
+    (void)subscription_resume(s, log, &earliest, &ignored);
+    keep_expiry_at_open(s);
+}
+
+uint32_t subscription_frame_events(const struct subscription *s) { return s->body.events; }
+
+bool subscription_has_missed(const struct subscription *s, bool assignment_ends)
+{
+    if (s->fault.code != FOLLOW_OK)
+        return s->fault.code == FOLLOW_PRUNED || s->fault.code == FOLLOW_EXPIRED;
+    return has_first_expired(s) || (assignment_ends && s->follower.expired > 0);
+}
+
+void subscription_pass_missed(struct subscription *s, const struct record_source *log,
+                              uint64_t now_ns, sluice_v1_Events *frame)
+{
+    const struct assigned_shares *assigned = &s->member->shares;
+    sluice_v1_Missed *missed = &frame->missed;
+    struct follower *f = &s->follower;
+
+    if (s->fault.code == FOLLOW_OK) {
+        const struct ingestion_id paused = { f->epoch, f->next, f->next_slot - 1 };
+
+        (void)fault_expired(&s->fault, f->next_slot > 0 ? &paused : &f->at, f->expired);
+    }
+    frame->has_missed = true;
+    snprintf(missed->message, sizeof missed->message, "%s", s->fault.message);
+    /* A report of expired events also stands for later ones, which may be of any share. */
+    for (uint32_t k = 0; k < s->shares; k++) {
+        if ((assigned->mask & share_bit(k)) != 0 &&
+            (s->fault.code == FOLLOW_EXPIRED ||
+             position_is_after(&s->fault.resume, &assigned->after[k])))
+            missed->shares.bytes[missed->shares.size++] = (uint8_t)k;
+    }
+    s->told = s->fault.resume;
+    s->told_ns = now_ns;
+    position_text(frame->position, &s->told);
+    f->is_untold = f->is_untold && s->fault.code != FOLLOW_EXPIRED;
+    s->fault.code = FOLLOW_OK;
+    (void)follower_start_after(f, log, &s->told, &s->fault);
+    keep_expiry_at_open(s);
 }

@@ -19,6 +19,7 @@
 #include "proto/entry.pb.h"
 #include "proto/wire.pb.h"
 #include "store/follow/position.h"
+#include "store/state/positions.h"
 
 #define SUBSCRIPTION_SHARES_MAX 1024u
 /* The least room that subscription_fill() needs: for the largest event, and the fields around
@@ -26,6 +27,10 @@
 #define SUBSCRIPTION_ROOM_MIN (72u * 1024)
 
 struct subscription;
+
+/* Fills in an error, and returns its code. */
+__attribute__((format(printf, 3, 4))) unsigned
+subscription_fail(sluice_v1_Error *ret, unsigned code, const char *format, ...);
 
 /* 0 or an ErrorCode; then ret_error is filled in, but for `closing`. */
 unsigned subscription_open(struct subscription **ret, const struct record_source *log,
@@ -88,5 +93,25 @@ size_t subscription_heartbeat(struct subscription *s, const struct record_source
 
 /* Did the last frame say that the subscription has ended? */
 bool subscription_has_ended(const struct subscription *s);
+
+/* --- for a member of a consumer group (member_stream.h) --------------------------------------- */
+
+struct assigned_shares {
+    uint64_t mask; /* one bit for each share */
+    struct ingestion_id after[POSITIONS_SHARES_MAX];
+    bool is_new; /* this request has made the name, so it expects no events that had expired */
+};
+
+/* Reads these shares from now on, each from its own position. There is at least one. */
+void subscription_assign(struct subscription *s, const struct record_source *log,
+                         const struct assigned_shares *shares);
+/* The number of events in the frame that subscription_fill() has just made. */
+uint32_t subscription_frame_events(const struct subscription *s);
+/* Must the member be told now that it has missed events? A report that could otherwise wait for
+ * later events is due when the assignment ends. */
+bool subscription_has_missed(const struct subscription *s, bool assignment_ends);
+/* Puts that report into a frame, and continues after the missed events. */
+void subscription_pass_missed(struct subscription *s, const struct record_source *log,
+                              uint64_t now_ns, sluice_v1_Events *frame);
 
 #endif

@@ -177,7 +177,7 @@ enum follow_code follower_start_after(struct follower *f, const struct record_so
     enum follow_code code = go_after(f, log, *at, ret_fault);
 
     f->known = (struct expiry){ 0 };
-    if (code != FOLLOW_OK || f->counts_expired || !may_be_told(&f->at, &f->expiry))
+    if (code != FOLLOW_OK || f->counts_expired || f->is_untold || !may_be_told(&f->at, &f->expiry))
         return code;
 #ifdef PLANT_TOLD_FOR_EVER
     f->known = f->expiry;
@@ -282,7 +282,8 @@ static int offer(struct follower *f, const struct record_source *log, const stru
 {
     const bool has_expired = follower_has_expired(f, slot);
     struct event_out event;
-    int e = has_expired || to->take != NULL ? to->selects(to->arg, &f->view, slot) : 0;
+    int e =
+        has_expired || to->take != NULL ? to->selects(to->arg, f->record.index, &f->view, slot) : 0;
 
     if (e != 1)
         return e;

@@ -26,6 +26,7 @@ struct follower {
     uint64_t to_ns;      /* it ends in front of the first record from that time on; 0: no end */
     bool wants_risk;     /* events get their risk scores */
     bool counts_expired; /* wanted events that have expired are no fault, and are all counted */
+    bool is_untold;      /* whatever its position, it has not been told of expired events yet */
     struct reader_name name;
 
     /* It may look at these. */
@@ -82,8 +83,8 @@ enum {
 /* Each function may return a negative errno, which becomes the fault's error. */
 struct receiver {
     void *arg;
-    /* The cheap part of the reader's filter. Returns 1 or 0. */
-    int (*selects)(void *arg, const struct block_view *view, uint32_t slot);
+    /* The cheap part of the reader's filter, for an event of the record `index`. Returns 1 or 0. */
+    int (*selects)(void *arg, uint64_t index, const struct block_view *view, uint32_t slot);
     /* The part that needs the whole event. Returns 1 or 0. NULL: all events match. */
     int (*matches)(void *arg, const struct event_out *event);
     /* Borrows a wanted event during the call. Returns 0 to go on. NULL: only the expired events

@@ -252,7 +252,7 @@ bool query_parts_doubt(struct parts *p, uint64_t last, const struct query_cursor
 
 /* --- the receiver ----------------------------------------------------------------------------- */
 
-static int selects(void *arg, const struct block_view *view, uint32_t slot)
+static int selects(void *arg, uint64_t index, const struct block_view *view, uint32_t slot)
 {
     struct scan *s = arg;
     int e = run_count(&s->run);

@@ -9,6 +9,8 @@
 #include <pb_encode.h>
 #include <string.h>
 
+#include "store/state/groups.h"
+
 #define KIND(name) sluice_v1_PositionChange_Kind_##name
 
 _Static_assert(sizeof((sluice_v1_PositionChange *)0)->name ==
@@ -72,18 +74,30 @@ const sluice_v1_NamedPosition *positions_find(const struct positions *p, const c
     return i < p->n && strcmp(p->at[i].name, name) == 0 ? &p->at[i] : NULL;
 }
 
-static bool is_before(const sluice_v1_NamedPosition *at, uint64_t index, uint32_t slot)
-{
-    return at->index < index || (at->index == index && at->slot < slot);
-}
-
-static void move(sluice_v1_NamedPosition *at, const struct applying *a,
-                 const sluice_v1_PositionChange *c)
+void position_move(sluice_v1_NamedPosition *at, const struct log_record *r,
+                   const sluice_v1_PositionChange *c)
 {
     at->epoch = c->epoch;
     at->index = c->index;
     at->slot = c->slot;
-    at->moved_ns = a->record->time_ns;
+    at->moved_ns = r->time_ns;
+}
+
+void position_hold(sluice_v1_NamedPosition *at, const struct log_record *r,
+                   const sluice_v1_PositionChange *c)
+{
+    const size_t pattern_bytes = strlen(c->pattern);
+
+    at->continued = at->session == c->session;
+    if (!at->continued || at->holder[0] == '\0')
+        at->held_ns = r->time_ns;
+    at->session = c->session;
+    at->renewed_ns = r->time_ns;
+    memcpy(at->holder, c->holder, sizeof at->holder);
+    at->pattern_cut = pattern_bytes >= sizeof at->pattern;
+    memset(at->pattern, 0, sizeof at->pattern);
+    if (!at->pattern_cut)
+        memcpy(at->pattern, c->pattern, pattern_bytes);
 }
 
 /* Replaces the `had` positions of a name at i with room for `shares` positions. */
@@ -106,13 +120,14 @@ static bool begin(const struct applying *a, uint32_t i, uint32_t had,
     sluice_v1_NamedPosition first = { .shares = c->shares };
 
     if (had == 0)
-        move(&first, a, c);
+        position_move(&first, a->record, c);
     for (uint32_t k = 0; k < had; k++) {
-        if (k == 0 || !is_before(&first, p->at[i + k].index, p->at[i + k].slot))
+        if (k == 0 || !position_is_before(&first, p->at[i + k].index, p->at[i + k].slot))
             first = p->at[i + k];
     }
     if (!make_room(p, i, had, c->shares))
         return false;
+    group_forget(&first);
     first.shares = c->shares;
     first.session = first.held_ns = first.renewed_ns = 0;
     memset(first.holder, 0, sizeof first.holder);
@@ -129,7 +144,6 @@ static void hold(const struct applying *a, uint32_t i, uint32_t had,
 {
     uint64_t now_ns = a->record->time_ns;
     sluice_v1_NamedPosition *at;
-    size_t pattern_bytes;
 
     if (had != c->shares) {
         for (uint32_t k = 0; k < had; k++) {
@@ -142,17 +156,8 @@ static void hold(const struct applying *a, uint32_t i, uint32_t had,
     at = &a->p->at[i + c->share];
     if (at->session != c->session && position_is_held(at, now_ns))
         return;
-    at->continued = at->session == c->session;
-    if (!at->continued || at->holder[0] == '\0')
-        at->held_ns = now_ns;
-    at->session = c->session;
-    at->renewed_ns = now_ns;
-    memcpy(at->holder, c->holder, sizeof at->holder);
-    pattern_bytes = strlen(c->pattern);
-    at->pattern_cut = pattern_bytes >= sizeof at->pattern;
-    memset(at->pattern, 0, sizeof at->pattern);
-    if (!at->pattern_cut)
-        memcpy(at->pattern, c->pattern, pattern_bytes);
+    group_forget(at);
+    position_hold(at, a->record, c);
 }
 
 /* Moves a position, if the program still holds it. A change by an earlier holder comes too late. */
@@ -168,9 +173,9 @@ static void go_on(const struct applying *a, sluice_v1_NamedPosition *at,
 #ifdef PLANT_POSITION_BACK
     if (c->index != 0)
 #else
-    if (c->index != 0 && is_before(at, c->index, c->slot))
+    if (c->index != 0 && position_is_before(at, c->index, c->slot))
 #endif
-        move(at, a, c);
+        position_move(at, a->record, c);
 }
 
 /* An operator's change, for all shares. */
@@ -186,10 +191,30 @@ static void seek_or_remove(const struct applying *a, uint32_t i, uint32_t had,
         return;
     }
     for (uint32_t k = 0; k < had; k++) {
-        move(&a->p->at[i + k], a, c);
-        a->p->at[i + k].session = 0;
+        position_move(&a->p->at[i + k], a->record, c);
+        a->p->at[i + k].session = a->p->at[i + k].generation = 0;
         memset(a->p->at[i + k].holder, 0, sizeof a->p->at[i + k].holder);
     }
+}
+
+/* A member's change. It makes the name, or divides it anew while nobody uses it. */
+static void change_group(const struct applying *a, uint32_t i, uint32_t had,
+                         const sluice_v1_PositionChange *c)
+{
+    sluice_v1_NamedPosition *first = &a->p->at[i];
+
+    if (c->holder[0] == '\0' || c->pattern_digest == 0)
+        return;
+    if (had != 0)
+        group_age(first, a->record, c);
+    if (had != c->shares) {
+        const bool may_begin = had != 0 ? !group_is_in_use(first) : c->generation == 0;
+
+        if (c->kind == KIND(LEAVE) || !may_begin || !begin(a, i, had, c))
+            return;
+    }
+    if (!group_has_other_pattern(first, c->pattern_digest))
+        group_apply(first, a->record, c);
 }
 
 static void apply_change(const struct applying *a, const sluice_v1_PositionChange *c)
@@ -211,6 +236,8 @@ static void apply_change(const struct applying *a, const sluice_v1_PositionChang
         hold(a, i, had, c);
     else if ((c->kind == KIND(MOVE) || c->kind == KIND(RELEASE)) && had == c->shares)
         go_on(a, &a->p->at[i + c->share], c);
+    else if (c->kind == KIND(WANT) || c->kind == KIND(JOIN) || c->kind == KIND(LEAVE))
+        change_group(a, i, had, c);
 }
 
 /* Called for each change in the entry. */

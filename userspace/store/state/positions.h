@@ -8,13 +8,14 @@
  *
  * A name is read by one program at a time, or divided among `shares` programs, each of which has a
  * position of its own. The program's node renews its hold every few seconds. After
- * POSITIONS_HOLD_NS without that, another program may take over.
+ * POSITIONS_HOLD_NS without that, another program may take over. The members of a consumer group
+ * hold shares, too (groups.h).
  *
  * A position only moves forward, with two exceptions: an operator's POSITIONS_SEEK, and a new
  * number of shares. Then all shares begin at the earliest position, so that no event is missed.
  *
  * Thread:  one at a time.
- * Memory:  350 KiB.
+ * Memory:  380 KiB.
  * Limits:  CLUSTER_POSITIONS_MAX positions, counting each share.
  */
 #ifndef SLUICE_STORE_STATE_POSITIONS_H
@@ -57,5 +58,18 @@ static inline bool position_is_held(const sluice_v1_NamedPosition *at, uint64_t 
 {
     return at->holder[0] != '\0' && at->renewed_ns + POSITIONS_HOLD_NS > time_ns;
 }
+
+static inline bool position_is_before(const sluice_v1_NamedPosition *at, uint64_t index,
+                                      uint32_t slot)
+{
+    return at->index < index || (at->index == index && at->slot < slot);
+}
+
+/* Two steps of applying a change of this record. The first stores the change's place, and the
+ * second makes the change's program the holder. */
+void position_move(sluice_v1_NamedPosition *at, const struct log_record *r,
+                   const sluice_v1_PositionChange *c);
+void position_hold(sluice_v1_NamedPosition *at, const struct log_record *r,
+                   const sluice_v1_PositionChange *c);
 
 #endif

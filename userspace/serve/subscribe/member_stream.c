@@ -1,0 +1,350 @@
+/*
+ * member_stream.c - see member_stream.h.
+ */
+#include "serve/subscribe/member_stream.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <pb_encode.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "cluster/log/epoch.h"
+
+#define CODE(name) sluice_v1_ErrorCode_ERROR_##name
+
+#define LOG_CHANGED     "the log of this node has changed: join again"
+#define STALL_S_DEFAULT 300u
+/* A generation's text is its epoch and index, padded so that programs can compare it as text. */
+#define EPOCH_DIGITS     14
+#define INDEX_DIGITS     16
+#define GENERATION_BYTES (EPOCH_DIGITS + 1 + INDEX_DIGITS + 1)
+
+_Static_assert(GENERATION_BYTES == sizeof((sluice_v1_Ack *)0)->generation, "wire.options");
+
+struct member_stream {
+    struct subscription *subscription;
+    struct group_member *member;
+    uint64_t epoch, history; /* of the log when the member connected */
+    uint32_t shares, stall_s;
+
+    uint64_t grants;                   /* the number of the last assignment that was sent */
+    char generation[GENERATION_BYTES]; /* of that assignment; "": it has ended, or has no shares */
+    bool has_sent_revoke;
+    uint64_t sent, finished; /* frames with events */
+    uint64_t awaited_ns;     /* since when the program has made no progress, while it owes some */
+    bool has_stalled;
+    bool made_heartbeat; /* in the last turn */
+};
+
+/* --- joining ---------------------------------------------------------------------------------- */
+
+/* Gives the position at the end of the entry that granted the generation. */
+static bool generation_parse(struct ingestion_id *ret, const char *text)
+{
+    const char *digits = "0123456789";
+
+    if (strspn(text, digits) != EPOCH_DIGITS || text[EPOCH_DIGITS] != '-' ||
+        strspn(text + EPOCH_DIGITS + 1, digits) != INDEX_DIGITS)
+        return false;
+    *ret =
+        (struct ingestion_id){ strtoull(text, NULL, 10),
+                               strtoull(text + EPOCH_DIGITS + 1, NULL, 10), POSITION_RECORD_END };
+    return ret->epoch != 0 && ret->epoch <= UINT64_MAX >> CLUSTER_EPOCH_SHIFT && ret->index != 0;
+}
+
+/* The failover that ended this generation may also have removed the whole group. The group then
+ * begins again where the two logs part, because "now" would skip events. */
+static unsigned begin_before_failover(struct member_request *m, const struct record_source *log,
+                                      const struct ingestion_id *granted,
+                                      sluice_v1_Error *ret_error)
+{
+    const struct reader_name reader = { .epoch = granted->epoch };
+    struct follow_fault fault;
+
+    if (granted->epoch > m->epoch && !epoch_restore_between(granted->epoch, m->epoch))
+        return subscription_fail(ret_error, CODE(NOT_READY),
+                                 "this node has not heard of a failover yet");
+    if (!m->subscribe->from_first && m->subscribe->from_time_ns == 0 &&
+        position_check_reader(log, granted, &reader, &fault) == FOLLOW_TAKEN_BACK)
+        m->begin = fault.resume;
+    return 0;
+}
+
+/* Takes the last commit of an earlier connection. A commit from another epoch does not count,
+ * because this log may have other events at its index. */
+static unsigned take_last_commit(struct member_request *m, const struct record_source *log,
+                                 sluice_v1_Error *ret_error)
+{
+    const sluice_v1_Membership *g = &m->subscribe->group;
+    struct ingestion_id granted, committed = { 0 };
+    struct follow_fault fault;
+    enum follow_code code;
+
+    if (g->generation[0] == '\0' && g->committed[0] == '\0')
+        return 0;
+    if (!generation_parse(&granted, g->generation) ||
+        (g->committed[0] != '\0' && ingestion_id_parse(&committed, g->committed) < 0))
+        return subscription_fail(ret_error, CODE(SUBSCRIPTION),
+                                 "group.generation or group.committed is not as a node gave it");
+    if (granted.epoch != m->epoch)
+        return begin_before_failover(m, log, &granted, ret_error);
+    code = committed.index != 0 ? position_check(log, &committed, &fault) : FOLLOW_OK;
+    if (code == FOLLOW_NOT_READY || code == FOLLOW_AHEAD)
+        return subscription_fail(ret_error, CODE(NOT_READY), "%s", fault.message);
+    if (code == FOLLOW_OK || code == FOLLOW_PRUNED) {
+        m->generation = granted.index;
+        m->committed = committed;
+    }
+    return 0;
+}
+
+unsigned member_stream_open(struct member_stream **ret, struct roster *roster,
+                            const struct record_source *log, const sluice_v1_Subscribe *request,
+                            const char *address, uint64_t now_ns, sluice_v1_Error *ret_error)
+{
+    const uint64_t history = log->history(log->arg);
+    struct member_request m = { .subscribe = request,
+                                .address = address,
+                                .epoch = position_last_epoch(log) };
+    struct member_stream *s = malloc(sizeof *s);
+    unsigned code;
+
+    assert(request->has_group);
+    if (s == NULL)
+        return subscription_fail(ret_error, CODE(NOT_READY), "no memory for the subscription");
+    *s = (struct member_stream){ .epoch = m.epoch,
+                                 .history = history,
+                                 .shares = request->shares ?: GROUP_SHARES_DEFAULT,
+                                 .stall_s = request->group.stall_s ?: STALL_S_DEFAULT };
+    code = subscription_open(&s->subscription, log, request, ret_error);
+    if (code == 0) {
+        subscription_begun(s->subscription, &m.begin);
+        subscription_start_heartbeats(s->subscription, now_ns);
+        code = take_last_commit(&m, log, ret_error);
+    }
+    s->member = code == 0 ? member_add(roster, &m, now_ns) : NULL;
+    if (s->member == NULL) {
+        member_stream_close(s, true);
+        return code ?: subscription_fail(ret_error, CODE(NOT_READY), "no memory for the member");
+    }
+    *ret = s;
+    return 0;
+}
+
+void member_stream_close(struct member_stream *s, bool is_by_node)
+{
+    if (s == NULL)
+        return;
+    member_remove(s->member, is_by_node && !s->has_stalled);
+    subscription_close(s->subscription);
+    free(s);
+}
+
+/* --- frames ----------------------------------------------------------------------------------- */
+
+static bool awaits_program(const struct member_stream *s)
+{
+    return s->sent > s->finished || s->has_sent_revoke;
+}
+
+static void await_program(struct member_stream *s, uint64_t now_ns)
+{
+    if (!awaits_program(s))
+        s->awaited_ns = now_ns;
+}
+
+static bool is_stalled(const struct member_stream *s, uint64_t now_ns)
+{
+    return awaits_program(s) && now_ns >= s->awaited_ns + s->stall_s * NS_PER_S;
+}
+
+bool member_stream_has_ended(const struct member_stream *s, uint64_t now_ns)
+{
+    return is_stalled(s, now_ns) || member_status(s->member).state == MEMBER_REFUSED;
+}
+
+enum step {
+    STEP_NONE,
+    STEP_REFUSED,
+    STEP_STALLED,
+    STEP_LOG_CHANGED,
+    STEP_HEARTBEAT,
+    STEP_ASSIGNMENT,
+    STEP_MISSED,
+    STEP_REVOKE,
+    STEP_EVENTS,
+};
+
+static enum step next_step(const struct member_stream *s, const struct record_source *log,
+                           uint64_t now_ns)
+{
+    const struct member_status m = member_status(s->member);
+    const bool is_heartbeat_due = subscription_heartbeat_is_due(s->subscription, now_ns);
+    const enum step idle = is_heartbeat_due ? STEP_HEARTBEAT : STEP_NONE;
+
+    if (m.state == MEMBER_REFUSED)
+        return STEP_REFUSED;
+    if (is_stalled(s, now_ns))
+        return STEP_STALLED;
+    if (log->history(log->arg) != s->history)
+        return STEP_LOG_CHANGED;
+    /* Heartbeats take at most every other turn, so events still flow if turns are seconds apart. */
+    if ((is_heartbeat_due && !s->made_heartbeat) || now_ns >= m.leased_ns)
+        return idle;
+    if (m.grants != s->grants)
+        return STEP_ASSIGNMENT;
+    if (s->generation[0] == '\0' || s->has_sent_revoke)
+        return idle;
+    if (subscription_has_missed(s->subscription, m.state == MEMBER_REVOKING))
+        return STEP_MISSED;
+    if (m.state == MEMBER_REVOKING)
+        return STEP_REVOKE;
+    if (s->sent - s->finished >= MEMBER_FRAMES_MAX)
+        return idle;
+    return subscription_is_due(s->subscription, log, now_ns) ? STEP_EVENTS : idle;
+}
+
+bool member_stream_is_due(const struct member_stream *s, const struct record_source *log,
+                          uint64_t now_ns)
+{
+    return next_step(s, log, now_ns) != STEP_NONE;
+}
+
+static void assign(struct member_stream *s, const struct record_source *log,
+                   sluice_v1_Assignment *ret)
+{
+    struct member_grant g;
+    char text[64];
+
+    assert(s->generation[0] == '\0');
+    member_grant(s->member, &g);
+    s->grants = g.number;
+    ret->shares = s->shares;
+    if (g.shares.mask == 0)
+        return;
+    snprintf(text, sizeof text, "%0*" PRIu64 "-%0*" PRIu64, EPOCH_DIGITS, s->epoch, INDEX_DIGITS,
+             g.generation);
+    assert(strlen(text) + 1 == GENERATION_BYTES);
+    memcpy(s->generation, text, GENERATION_BYTES);
+    memcpy(ret->generation, text, GENERATION_BYTES);
+    for (uint32_t k = 0; k < s->shares; k++) {
+        if ((g.shares.mask & share_bit(k)) == 0)
+            continue;
+        sluice_v1_GrantedShare *granted = &ret->granted[ret->granted_count++];
+
+        granted->share = k;
+        granted->rollback = (g.rollback & share_bit(k)) != 0;
+        position_text(granted->after, &g.shares.after[k]);
+    }
+    if (g.failed_over)
+        snprintf(ret->warning, sizeof ret->warning,
+                 "a failover or a restore may have removed events that this group has processed: "
+                 "reading repeats from the last commits that the log has kept");
+    subscription_assign(s->subscription, log, &g.shares);
+}
+
+/* Writes a frame without events, and returns its length. */
+static size_t put_notice(struct member_stream *s, enum step step, const struct record_source *log,
+                         uint64_t now_ns, uint8_t *to, size_t room)
+{
+    sluice_v1_Events frame = { .epoch = s->epoch };
+    pb_ostream_t out = pb_ostream_from_buffer(to, room);
+    bool fits;
+
+    if (step == STEP_ASSIGNMENT) {
+        frame.has_assignment = true;
+        assign(s, log, &frame.assignment);
+    } else if (step == STEP_MISSED) {
+        subscription_pass_missed(s->subscription, log, now_ns, &frame);
+    } else {
+        await_program(s, now_ns);
+        s->has_sent_revoke = frame.revoke = true;
+    }
+    fits = pb_encode(&out, sluice_v1_Events_fields, &frame);
+    assert(fits);
+    return out.bytes_written;
+}
+
+static unsigned put_events(struct member_stream *s, const struct record_source *log,
+                           uint64_t now_ns, uint8_t *to, size_t room, size_t *ret_bytes,
+                           sluice_v1_Error *ret_error)
+{
+    const unsigned code =
+        subscription_fill(s->subscription, log, now_ns, to, room, ret_bytes, ret_error);
+
+    /* The next step tells the member of missed events, and the next assignment of a rollback. */
+    if (code == CODE(LOG_BEGINS_LATER))
+        return 0;
+    if (code == CODE(TAKEN_BACK))
+        return subscription_fail(ret_error, CODE(NOT_READY), LOG_CHANGED);
+    if (code == 0 && *ret_bytes > 0 && subscription_frame_events(s->subscription) > 0) {
+        await_program(s, now_ns);
+        s->sent++;
+    }
+    return code;
+}
+
+unsigned member_stream_fill(struct member_stream *s, const struct record_source *log,
+                            uint64_t now_ns, uint8_t *to, size_t room, size_t *ret_bytes,
+                            sluice_v1_Error *ret_error)
+{
+    const enum step step = next_step(s, log, now_ns);
+
+    *ret_bytes = 0;
+    s->made_heartbeat = step == STEP_HEARTBEAT;
+    switch (step) {
+    case STEP_NONE:
+        return 0;
+    case STEP_REFUSED:
+        member_refusal(s->member, ret_error);
+        return ret_error->code;
+    case STEP_STALLED:
+        s->has_stalled = true;
+        return subscription_fail(
+            ret_error, CODE(MEMBER_STALLED),
+            "this member has finished no batch for %u s (stall_s), so it has lost its shares",
+            s->stall_s);
+    case STEP_LOG_CHANGED:
+        return subscription_fail(ret_error, CODE(NOT_READY), LOG_CHANGED);
+    case STEP_HEARTBEAT:
+        *ret_bytes = subscription_heartbeat(s->subscription, log, now_ns, to, room);
+        return 0;
+    case STEP_EVENTS:
+        return put_events(s, log, now_ns, to, room, ret_bytes, ret_error);
+    default:
+        *ret_bytes = put_notice(s, step, log, now_ns, to, room);
+        return 0;
+    }
+}
+
+bool member_stream_ack(struct member_stream *s, const struct record_source *log,
+                       const sluice_v1_Ack *ack, uint64_t now_ns)
+{
+    const bool is_commit = ack->position[0] != '\0';
+    struct ingestion_id at = { 0 };
+
+    if (ack->finished > s->sent || ((is_commit || ack->revoked) && ack->generation[0] == '\0') ||
+        (is_commit && ingestion_id_parse(&at, ack->position) < 0))
+        return false;
+    if (ack->finished > s->finished) {
+        s->finished = ack->finished;
+        s->awaited_ns = now_ns;
+    }
+    if (s->generation[0] == '\0' || strcmp(ack->generation, s->generation) != 0)
+        return true;
+    if (is_commit && subscription_ack(s->subscription, log, &at)) {
+        /* A program that commits single events of a long frame is slow, but not stalled. */
+        if (member_commit(s->member, &at))
+            s->awaited_ns = now_ns;
+    }
+    if (ack->revoked && s->has_sent_revoke) {
+        s->has_sent_revoke = false;
+        s->generation[0] = '\0';
+        s->finished = s->sent;
+        member_revoked(s->member);
+    }
+    return true;
+}
