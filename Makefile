@@ -404,7 +404,7 @@ VERSION := $(shell sed -n 's/^\#define SLUICE_VERSION "\(.*\)"/\1/p' userspace/c
 RUNNER  := $(DESTDIR)$(PREFIX)/share/sluice/runner
 DOC     := $(DESTDIR)$(PREFIX)/share/doc/sluice
 # The manual links to these, so they are installed at the same paths beside it.
-DOC_LINKED := deploy/config/sluiced.yaml deploy/examples/python/spreads.py proto/event.proto proto/wire.proto \
+DOC_LINKED := deploy/config/sluiced.yaml $(wildcard deploy/examples/python/*.py) proto/event.proto proto/wire.proto \
   tests/released/pages.txt userspace/client/sluice.h $(wildcard userspace/store/bars/*.yaml deploy/examples/producers/*) \
   deploy/demo/consumer.py tests/bench/report.py tests/released/make.py \
   $(wildcard deploy/examples/typescript/*.mts deploy/examples/java/*.java)

@@ -95,13 +95,13 @@ def test_oldest_is_what_the_wheel_allows():
 
 
 def test_examples():
-    """the example of send/python.md, and the notebook, run as they are written, but for the ports"""
+    """the example of send/dataframes.md, and the notebook, run as they are written, but for the ports"""
     def printed(program):
         assert program.count('"localhost"') == 1
         return run(PYTHON, "-c", program.replace('"localhost"', '"127.0.0.1:%d,http://%s"' % (node.port, http)))
     http = "127.0.0.1:%d" % free_port()
     with Node("examples", http__listen=http) as node:
-        manual = blocks(pathlib.Path(ROOT, "docs/send/python.md").read_text(), "python")[0]
+        manual = blocks(pathlib.Path(ROOT, "docs/send/dataframes.md").read_text(), "python")[0]
         assert printed(manual).count("+00:00 AAPL 187.5\n") == 2
         notebook = pathlib.Path(ROOT, "deploy/examples/python/spreads.py").read_text()
         for result in "accepted=20000, duplicates=0", "accepted=0, duplicates=20000":
