@@ -13,6 +13,8 @@
 #include "cli/print/event_line.h"
 #include "cli/query/query.h"
 #include "cli/tail_follow.h"
+#include "cli/tail_group.h"
+#include "client/sluice.h"
 #include "store/follow/position.h"
 
 static const char about[] =
@@ -22,18 +24,24 @@ static const char about[] =
     "\n"
     "With a profile, the command switches to another node if its node fails, does not respond\n"
     "for 10 s, or is 15 s behind the cluster. Without a profile, an unresponsive node causes\n"
-    "exit code 3. A lagging node causes a warning, or exit code 4 with --max-lag-s.\n";
+    "exit code 3. A lagging node causes a warning, or exit code 4 with --max-lag-s.\n"
+    "\n"
+    "With --group, the command reads from the ingest port, commits what it has written, and\n"
+    "keeps trying through outages. If it has warned of expired events or a rollback, its exit\n"
+    "code is 1.\n";
 
 static const char examples[] = "Examples:\n"
                                "  sluice tail\n"
                                "  sluice tail --type trade --symbol AAPL --count 10\n"
                                "  sluice tail --from first --no-follow --json >events.jsonl\n"
                                "  sluice tail --from 10:00 --to 10:05 --symbol AAPL\n"
+                               "  sluice tail --group export --from first --json >>events.jsonl\n"
                                "  sluice tail --after 1-42-7 --where '{\"price\": [{\"numeric\": "
                                "[\">\", 187.5]}]}'\n" CLI_EXIT_HELP;
 
 struct tail_options {
     struct query_options query; /* which events */
+    struct tail_group_options group;
     const char *from;
     bool no_follow;
     bool node_ends_it;               /* the node knows TailRequest.follow_ns */
@@ -68,6 +76,15 @@ static const struct flag flags[] = {
       "only this symbol; --type, --source and --symbol may be repeated" },
     { "where", "PATTERN", FLAG_TEXT(query.where),
       "only events that match this pattern: a file, or JSON (docs/reference/patterns.md)" },
+    { "group", "NAME", FLAG_TEXT(group.name, .in_full = true),
+      "join this consumer group, and print this member's part of the events.\n"
+      "Goes with --where, --count and `--from first`" },
+    { "shares", "N", FLAG_NUMBER(group.shares, 1, SLUICE_SHARES_MAX, .in_full = true),
+      "the group's number of shares (default: 16)" },
+    { "stall-s", "N", FLAG_NUMBER(group.stall_s, 1, UINT32_MAX, .in_full = true),
+      "give the shares up if the output blocks for N seconds (default: 300)" },
+    { "token-file", "FILE", FLAG_TEXT(group.token_file, .in_full = true),
+      "with --group: a reader's token for the ingest port" },
     { .name = NULL },
 };
 
@@ -296,6 +313,9 @@ int tail_main(int argc, char **argv)
     /* A larger buffer saves system calls. tail_follow() flushes it before it waits for events. */
     if (!isatty(STDOUT_FILENO))
         setvbuf(stdout, output, _IOFBF, sizeof output);
+    rc = tail_group_check(&o.group, &o.query.common);
+    if (rc != CLI_OK || o.group.name != NULL)
+        return rc ?: tail_group_run(&o.group, &o.query, o.from);
     take_after(&o);
     rc = take_from(&o, &index);
     if (rc == CLI_OK)

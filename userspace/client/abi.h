@@ -10,6 +10,9 @@
  * SLUICE_SYMBOL, and add the previous suffix to abi.c. sluice_receipt belongs to the library, and
  * can simply grow at its end. Callers index arrays of sluice_outcome and sluice_event, so these two
  * never change: add a parallel array to the receipt, or a function such as sluice_epoch().
+ *
+ * sluice_join() has its own suffix, which must change when sluice_options or sluice_member grows.
+ * sluice_assignment and sluice_batch can grow at their ends, and sluice_share never changes.
  * tests/e2e/test_released_headers.py enforces these rules.
  */
 #ifndef SLUICE_CLIENT_ABI_H

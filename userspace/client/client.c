@@ -23,6 +23,7 @@
 #include "base/clock.h"
 #include "base/protobuf/wire.h"
 #include "base/thread/thread.h"
+#include "client/group.h"
 #include "client/ids.h"
 #include "client/waiting.h"
 #include "net/frame.h"
@@ -211,12 +212,13 @@ void client_say(struct sluice_client *c, int connected, const char *format, ...)
     char sentence[CLIENT_SENTENCE_MAX];
     va_list args;
 
-    if (!c->options.on_state)
-        return;
     va_start(args, format);
     vsnprintf(sentence, sizeof(sentence), format, args);
     va_end(args);
-    c->options.on_state(c->options.arg, connected, sentence);
+    if (c->group && !connected)
+        strcpy(c->failure, sentence);
+    if (c->options.on_state)
+        c->options.on_state(c->options.arg, connected, sentence);
 }
 
 void client_wake(struct sluice_client *c)
@@ -553,6 +555,7 @@ static void client_free(struct sluice_client *c)
     pthread_mutex_destroy(&c->mutex);
     tls_context_free(c->tls);
     reading_free(c->reading);
+    free(c->group);
     free(c->connection.input);
     free(c->outcome);
     free(c->bucket);
@@ -573,9 +576,10 @@ static int start_thread(struct sluice_client *c)
     return rc;
 }
 
-/* Owns `reading`, which is NULL for a client that sends. */
+/* Owns `reading`, which is NULL for a client that sends. `member` may be NULL. */
 static int client_open(struct sluice_client **ret, const struct sluice_options *options,
-                       struct reading *reading, const char *format)
+                       struct reading *reading, const struct sluice_member *member,
+                       const char *format)
 {
     struct sluice_client *c = calloc(1, sizeof(*c));
     int rc;
@@ -591,7 +595,8 @@ static int client_open(struct sluice_client **ret, const struct sluice_options *
     c->wake_fd = -1;
     c->frame_bytes_max = CLIENT_FRAME_BYTES_MAX;
     c->batch_events_max = UINT32_MAX;
-    rc = options_copy(c, options);
+    c->group = member ? sluice_group_new(member) : NULL;
+    rc = member && !c->group ? -ENOMEM : options_copy(c, options);
     if (rc < 0)
         goto fail;
     c->assigns_ids = c->options.retry_ms_max == SLUICE_RETRY_FOREVER;
@@ -622,13 +627,13 @@ fail:
 
 int sluice_open(struct sluice_client **ret, const struct sluice_options *options)
 {
-    return client_open(ret, options, NULL, NULL);
+    return client_open(ret, options, NULL, NULL, NULL);
 }
 
 int sluice_open_for_format(struct sluice_client **ret, const struct sluice_options *options,
                            const char *name)
 {
-    return client_open(ret, options, NULL, name);
+    return client_open(ret, options, NULL, NULL, name);
 }
 
 const char *sluice_format_mapping(struct sluice_client *c)
@@ -685,9 +690,25 @@ int sluice_ask_trades(struct sluice_client **ret, const struct sluice_options *o
                       sluice_refusal_fn on_refusal)
 {
     struct reading *reading;
-    int rc = reading_new(&reading, how, q, on_refusal);
+    int rc =
+        how->on_events && how->on_reading ? reading_new(&reading, how, q, on_refusal) : -EINVAL;
 
-    return rc < 0 ? rc : client_open(ret, options, reading, NULL);
+    return rc < 0 ? rc : client_open(ret, options, reading, NULL, NULL);
+}
+
+int sluice_join(struct sluice_client **ret, const struct sluice_options *options,
+                const struct sluice_member *m)
+{
+    const struct sluice_subscription s = { .name = m->name,
+                                           .pattern = m->pattern,
+                                           .shares = m->shares,
+                                           .from_first = m->from_first,
+                                           .from_time_ns = m->from_time_ns };
+    struct reading *reading;
+
+    if (!m->name || !m->name[0] || !m->on_batch || !m->on_error || m->shares > SLUICE_SHARES_MAX)
+        return -EINVAL;
+    return reading_new(&reading, &s, NULL, NULL) ?: client_open(ret, options, reading, m, NULL);
 }
 
 void sluice_close(struct sluice_client *c)

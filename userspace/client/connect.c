@@ -16,6 +16,7 @@
 
 #include "base/clock.h"
 #include "client/format.h"
+#include "client/group.h"
 
 #define BACKOFF_MS_MIN   20u
 #define DEADLINE_NEVER_S 3600u /* the end wakes the thread; this only bounds one wait */
@@ -111,6 +112,8 @@ static int connection_run(struct sluice_client *c)
         finder_take(c);
     else
         rc = connect_open(c);
+    if (rc == 0 && c->group)
+        rc = sluice_group_check_node(c);
     if (rc == 0) {
         pthread_mutex_lock(&c->mutex);
         c->unsent = c->head; /* all requests without a receipt are sent again, oldest first */
@@ -125,6 +128,8 @@ static int connection_run(struct sluice_client *c)
         c->stats.disconnects++;
         pthread_mutex_unlock(&c->mutex);
     }
+    if (c->group)
+        sluice_group_revoke(c);
     connect_close(conn);
     if (!finder_has_found(c) || rc != -ECONNABORTED)
         finder_stop(c);
@@ -214,6 +219,13 @@ void connect_thread(void *arg)
             break;
         }
         next_address(c);
+        const bool lacks_groups = c->group && sluice_group_give_up(c);
+
+        if (lacks_groups) {
+            reading_failed(c, -EINVAL);
+            wait_for_close(c);
+            break;
+        }
         if (c->connection.useful)
             c->failures = 0;
         backoff_wait(c);

@@ -28,9 +28,6 @@ struct finder {
     _Atomic bool has_found;  /* the thread no longer uses client.connection */
 };
 
-static void ignore_events(void *arg, const struct sluice_event *event, size_t n, const char *at) {}
-static void ignore_reading(void *arg, int status, const char *at) {}
-
 static bool is_better(struct finder *f)
 {
     const struct connection *conn = &f->client.connection;
@@ -66,8 +63,7 @@ static void finder_main(void *arg)
 
 static void finder_start(struct sluice_client *reader)
 {
-    const struct sluice_subscription nothing = { .on_events = ignore_events,
-                                                 .on_reading = ignore_reading };
+    const struct sluice_subscription nothing = { 0 };
     struct finder *f = calloc(1, sizeof(*f));
     struct sluice_client *c;
     int rc;

@@ -10,6 +10,7 @@
  * reply.c    takes the frames of the server
  * retry.c    requests that are sent again later, since the server cannot take them now
  * read.c     a client that reads events, in place of sending them
+ * group.c    a reader that is a member of a consumer group
  * finder.c   looks for a better node while a reader's own node is stale
  * feed_report.c  the reports of a collector
  * abi.c      entry points for objects of earlier headers
@@ -90,12 +91,13 @@ struct request {
  * behind a backlog, only a write reveals that the node has closed the connection. */
 #define PROBE_POSITION "1-9223372036854775807-0"
 
-/* What a named reader does with the input that it has not passed on yet. */
+/* Decides whether a named reader still delivers the frames that it has received. Once the
+ * connection has broken, another consumer may be reading the same events. */
 enum backlog {
     BACKLOG_LIVE,    /* the connection works, as far as the reader knows */
-    BACKLOG_KEPT,    /* it is broken, but its input leads up to a rollback or to removed events */
-    BACKLOG_STALE,   /* it is broken, so a standby may have the name: no event is passed on */
-    BACKLOG_DROPPED, /* an event was dropped, so later positions are void, too */
+    BACKLOG_KEPT,    /* broken, but delivered: a rollback or retention error follows the frames */
+    BACKLOG_STALE,   /* broken: frames with events are dropped */
+    BACKLOG_DROPPED, /* an event was dropped, so later positions must be ignored, too */
 };
 
 /* The thread's own. */
@@ -108,9 +110,10 @@ struct connection {
     bool welcome;
     bool knows_cancels; /* as the welcome said */
     bool knows_feeds;
+    bool knows_groups;
     bool has_subscribed;
     enum backlog backlog;
-    bool has_acked;                /* an Ack other than a probe was sent, or is being sent */
+    bool has_acked;                /* a commit was sent, or is being sent */
     bool has_heartbeats;           /* the welcome had `freshness` */
     sluice_v1_Freshness freshness; /* of the welcome, or of the last heartbeat */
     bool useful;                   /* it has brought an answer, so the next back-off starts anew */
@@ -126,12 +129,14 @@ struct connection {
 };
 
 struct finder;
+struct membership;
 struct reading;
 
 enum report_stage { REPORT_SETTLED, REPORT_QUEUED, REPORT_SENT };
 
 struct sluice_client {
-    struct reading *reading; /* NULL: it sends events */
+    struct reading *reading;  /* NULL: it sends events */
+    struct membership *group; /* NULL: it is no member of a group */
 
     /* Does not change after sluice_open(). */
     bool assigns_ids; /* ids.h; sluice_retry_on() does not set it, so a feed keeps `idAssigned` */
@@ -195,6 +200,7 @@ struct sluice_client {
     _Atomic uint64_t withdrawn_last; /* of the last welcome */
     uint64_t stray_ns; /* since when no server could take anything; 0: the last one did */
     uint64_t random;
+    char failure[CLIENT_SENTENCE_MAX]; /* a member's last reason to end a connection */
     /* A welcome resets these two to 0. */
     _Atomic uint64_t refused_attempts; /* failed connections since credentials were first refused */
     uint64_t all_refused_ns;           /* when all servers had refused the credentials */
@@ -299,8 +305,8 @@ bool reading_is_moved_by(const sluice_v1_Error *error);
 uint64_t reading_connected(struct sluice_client *c);
 /* The server has closed the connection. Was that the end of the subscription? */
 bool reading_ended(struct sluice_client *c);
-/* The next position to acknowledge on this connection; false: none. */
-bool reading_ack(struct sluice_client *c, char ret[sizeof((sluice_v1_Ack *)0)->position]);
+/* The next Ack for this connection; false: none. */
+bool reading_ack(struct sluice_client *c, sluice_v1_Ack *ret);
 /* Is there no reason to connect again? */
 bool reading_is_over(const struct reading *r);
 /* The client has ended for good. */

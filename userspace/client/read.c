@@ -17,6 +17,7 @@
 
 #include "base/alloc.h"
 #include "base/protobuf/wire.h"
+#include "client/group.h"
 #include "net/heartbeat.h"
 #include "net/keep_alive.h"
 
@@ -53,11 +54,8 @@ static int text_copy(char *to, size_t room, const char *from)
 int reading_new(struct reading **ret, const struct sluice_subscription *s,
                 const sluice_v1_TradesQuestion *q, sluice_refusal_fn on_refusal)
 {
-    struct reading *r;
+    struct reading *r = calloc(1, sizeof(*r));
 
-    if (!s->on_events || !s->on_reading)
-        return -EINVAL;
-    r = calloc(1, sizeof(*r));
     if (!r)
         return -ENOMEM;
     r->request.has_known = q != NULL;
@@ -112,7 +110,7 @@ int sluice_ack(struct sluice_client *c, const char *position)
     struct reading *r = c->reading;
     size_t bytes = strlen(position);
 
-    if (!r || !has_name(r) || bytes == 0 || bytes >= sizeof(r->ack))
+    if (!r || c->group || !has_name(r) || bytes == 0 || bytes >= sizeof(r->ack))
         return -EINVAL;
     pthread_mutex_lock(&c->mutex);
     memcpy(r->ack, position, bytes + 1);
@@ -127,16 +125,19 @@ uint64_t sluice_epoch(const struct sluice_client *c)
     return c->reading ? c->reading->request.after_epoch : 0;
 }
 
-bool reading_ack(struct sluice_client *c, char ret[sizeof((sluice_v1_Ack *)0)->position])
+bool reading_ack(struct sluice_client *c, sluice_v1_Ack *ret)
 {
     struct reading *r = c->reading;
     bool due;
 
+    if (c->group)
+        return sluice_group_ack(c, ret);
     if (!r->has_begun) /* a node refuses an Ack until it has granted the name */
         return false;
     pthread_mutex_lock(&c->mutex);
     due = r->ack_due || r->probe_due;
-    snprintf(ret, sizeof(r->ack), "%s", r->ack_due ? r->ack : PROBE_POSITION);
+    *ret = (sluice_v1_Ack){ 0 };
+    strcpy(ret->position, r->ack_due ? r->ack : PROBE_POSITION);
     r->ack_due = r->probe_due = false;
     pthread_mutex_unlock(&c->mutex);
     return due;
@@ -150,6 +151,8 @@ uint64_t reading_connected(struct sluice_client *c)
 
     r->has_ended = r->has_begun = r->is_stale = r->probe_due = false;
     r->has_drained = true;
+    if (c->group)
+        sluice_group_connected(c, &r->request);
     r->request.heartbeat_ms = has_heartbeats ? MIN(HEARTBEAT_MS, silence_ms / 3) : 0;
     if (!has_heartbeats || has_name(r)) /* a backlog hides the lack of heartbeats */
         keep_alive_client(c->connection.fd, silence_ms);
@@ -159,7 +162,10 @@ uint64_t reading_connected(struct sluice_client *c)
 static void end(struct sluice_client *c, int status, const char *position)
 {
     c->reading->is_over = true;
-    c->reading->on_reading(c->options.arg, status, position);
+    if (c->group)
+        sluice_group_failed(c, status);
+    else
+        c->reading->on_reading(c->options.arg, status, position);
 }
 
 bool reading_ended(struct sluice_client *c)
@@ -260,6 +266,25 @@ static void heartbeat_take(struct sluice_client *c)
     c->reading->has_drained = false;
 }
 
+static int invalid_events(struct sluice_client *c)
+{
+    client_say(c, 0, "%s: sent events that are not valid", c->connection.peer);
+    return -EBADMSG;
+}
+
+static int member_take(struct sluice_client *c, const struct frame *f, size_t n,
+                       const char *position)
+{
+    const int rc = c->connection.has_subscribed
+                       ? sluice_group_take(c, f, c->reading->event, n, position)
+                       : -EBADMSG;
+
+    note_backlog(c, f);
+    if (rc == -ECANCELED)
+        end(c, rc, "");
+    return rc == -EBADMSG ? invalid_events(c) : 0;
+}
+
 int reading_take(struct sluice_client *c, const struct frame *f)
 {
     char position[sizeof(c->reading->request.after)] = "";
@@ -271,13 +296,13 @@ int reading_take(struct sluice_client *c, const struct frame *f)
     r->frame_epoch = 0;
     r->frame_is_heartbeat = false;
     while (wire_left(&w) > 0) {
-        if (!field_take(c, &w, &n, position, sizeof(position), &is_end)) {
-            client_say(c, 0, "%s: sent events that are not valid", c->connection.peer);
-            return -EBADMSG;
-        }
+        if (!field_take(c, &w, &n, position, sizeof(position), &is_end))
+            return invalid_events(c);
     }
     c->connection.useless = 0;
     c->connection.useful = true;
+    if (c->group && (!r->frame_is_heartbeat || n > 0))
+        return member_take(c, f, n, position);
     if (c->connection.backlog == BACKLOG_STALE && n > 0)
         c->connection.backlog = BACKLOG_DROPPED;
     if (c->connection.backlog == BACKLOG_DROPPED)
@@ -320,6 +345,8 @@ int reading_refused(struct sluice_client *c, const sluice_v1_Error *error, int s
 {
     /* The position of such an error would skip the dropped events. A new connection repeats it. */
     if (c->connection.backlog == BACKLOG_DROPPED && reading_is_moved_by(error))
+        return status;
+    if (c->group && reading_is_moved_by(error)) /* only an assignment can move a member */
         return status;
     switch (error->code) {
     case sluice_v1_ErrorCode_ERROR_TAKEN_BACK:

@@ -266,6 +266,7 @@ static int welcome_take(struct sluice_client *c, const struct frame *f)
     pthread_mutex_unlock(&c->mutex);
     c->connection.knows_cancels = welcome.knows_cancels;
     c->connection.knows_feeds = welcome.knows_feeds;
+    c->connection.knows_groups = welcome.knows_groups;
     c->connection.has_heartbeats = welcome.has_freshness;
     c->connection.freshness = welcome.freshness;
     c->connection.welcome = true;

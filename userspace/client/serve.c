@@ -26,6 +26,7 @@
 
 #include "base/clock.h"
 #include "base/protobuf/wire.h"
+#include "client/group.h"
 #include "proto/wire.pb.h"
 
 #define WRITE_REQUESTS_MAX 16
@@ -250,12 +251,12 @@ static void ping_start(struct sluice_client *c)
 static int acks_write(struct sluice_client *c)
 {
     struct connection *conn = &c->connection;
-    char position[sizeof((sluice_v1_Ack *)0)->position];
+    sluice_v1_Ack ack;
     int rc;
 
-    while ((rc = control_write(conn)) == 0 && reading_ack(c, position)) {
-        conn->control_bytes = (size_t)frame_put_ack(conn->control, sizeof(conn->control), position);
-        conn->has_acked |= strcmp(position, PROBE_POSITION) != 0;
+    while ((rc = control_write(conn)) == 0 && reading_ack(c, &ack)) {
+        conn->control_bytes = (size_t)frame_put_ack(conn->control, sizeof(conn->control), &ack);
+        conn->has_acked |= strcmp(ack.position, PROBE_POSITION) != 0;
     }
     return rc == -EAGAIN ? 1 : rc;
 }
@@ -283,6 +284,14 @@ static void acks_finish(struct sluice_client *c)
         if (blocked)
             blocked = acks_write(c);
     }
+}
+
+static int reader_leave(struct sluice_client *c)
+{
+    if (c->group)
+        sluice_group_revoke(c);
+    acks_finish(c);
+    return -ECANCELED;
 }
 
 /* --- input ---------------------------------------------------------------------------------- */
@@ -329,12 +338,11 @@ static enum backlog backlog_judge(struct connection *conn, size_t at)
 static int reader_check(struct sluice_client *c, size_t at)
 {
     struct connection *conn = &c->connection;
-    struct pollfd broken = { .fd = conn->fd }; /* reports only POLLERR and POLLHUP */
+    /* POLLERR and POLLHUP are always reported. For a member, an orderly close counts too. */
+    struct pollfd broken = { .fd = conn->fd, .events = c->group ? POLLRDHUP : 0 };
 
-    if (client_is_closing(c)) {
-        acks_finish(c);
-        return -ECANCELED;
-    }
+    if (client_is_closing(c) || reading_is_over(c->reading))
+        return reader_leave(c);
     if (reading_request(c->reading)->name[0] == '\0' || conn->backlog != BACKLOG_LIVE)
         return 0;
     const bool is_broken = poll(&broken, 1, 0) > 0 || acks_write(c) < 0;
@@ -544,10 +552,8 @@ int serve_reading(struct sluice_client *c)
         int revents =
             client_poll(c, c->connection.fd, blocked ? POLLIN | POLLOUT : POLLIN, deadline_ns);
 
-        if (client_is_closing(c)) {
-            acks_finish(c);
-            return -ECANCELED;
-        }
+        if (client_is_closing(c))
+            return reader_leave(c);
         if (revents & ~POLLOUT) {
             rc = serve_read(c);
             heard_ns = clock_monotonic_ns(); /* after the callbacks, whose time is no silence */

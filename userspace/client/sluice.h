@@ -249,6 +249,76 @@ uint64_t sluice_epoch(const struct sluice_client *c);
  * -EINVAL: on_events has not given this position, or there is no name. */
 int sluice_ack(struct sluice_client *c, const char *position);
 
+/* --- consumer groups ----------------------------------------------------------------------------
+ *
+ * All programs that join the same name divide its events among them, by symbol. The nodes move the
+ * group's shares when a member joins, leaves or stalls. Delivery is at least once; for more, see
+ * docs/read/exactly-once.md. A member connects and changes nodes like any other reader.
+ *
+ * The callbacks run on the client's thread with options.arg, and must not call sluice_close().
+ * Their arguments are valid during the call.
+ */
+
+#define SLUICE_SHARES_MAX 64u
+
+struct sluice_share {
+    uint32_t share;
+    int rollback;      /* not 0: undo this share's results after that position */
+    const char *after; /* the share's events follow this position, "EPOCH-INDEX-SLOT" */
+};
+
+/* The shares that a member reads, until a rebalance or the end of its connection. */
+struct sluice_assignment {
+    struct sluice_client *client;
+    const char *generation; /* at most 31 bytes; a share's later one is greater by strcmp() */
+    uint32_t shares;        /* of the whole group */
+    size_t n;               /* 0: the member is a spare, and the generation is empty */
+    const struct sluice_share *granted;
+};
+
+struct sluice_batch {
+    const struct sluice_assignment *assignment;
+    size_t n;                         /* at least 1 */
+    const struct sluice_event *event; /* in the order of the log */
+    const uint8_t *share;             /* of each event */
+    const char *position;             /* at most 40 bytes; commits the whole batch */
+};
+
+/* name, on_batch and on_error are required. NULL and 0 choose the other members' defaults. */
+struct sluice_member {
+    const char *name;
+    const char *pattern;   /* the same in all members of the group */
+    uint32_t shares;       /* the same in all members; default 16 */
+    int from_first;        /* where a new group starts; default: at new events */
+    uint64_t from_time_ns; /* instead of from_first */
+    uint32_t stall_s;      /* a member that is blocked for so long loses its shares; default 300 */
+    uint32_t batch_events; /* the most events in a batch; default 1000 */
+    int commit_by_hand;    /* not 0: only sluice_commit() commits, not the return of on_batch */
+    /* Returns 0. Any other result ends the member without on_revoke, and commits nothing. */
+    int (*on_batch)(void *arg, const struct sluice_batch *batch);
+    /* -ENOENT: retention has removed events, `shares` has bit i set if share i may lack some, and
+     * the member continues. Any other status is the member's end, so call sluice_close() on another
+     * thread. -EINVAL: the nodes have no groups, or refuse this member; -EACCES, -EPROTO: the client
+     * is refused; -ECANCELED: a callback has ended the member. */
+    void (*on_error)(void *arg, int status, const char *message, uint64_t shares);
+    /* Precedes the batches of an assignment, and returns as on_batch. Without it, a rollback is
+     * only a warning to on_state. */
+    int (*on_assign)(void *arg, const struct sluice_assignment *assignment);
+    /* The last chance to commit in an assignment that has shares. sluice_close() calls it, too. */
+    void (*on_revoke)(void *arg, const struct sluice_assignment *assignment);
+};
+
+/* As sluice_subscribe(), for a member. sluice_close() leaves the group. */
+int sluice_join(struct sluice_client **ret, const struct sluice_options *options,
+                const struct sluice_member *member) __asm__("sluice_join_0_7");
+
+/* Reports that the member has dealt with all events of an assignment up to the position of a batch
+ * or an event. Any thread; does not wait. -ESTALE: the assignment has ended, so its uncommitted
+ * events are delivered again. -EINVAL: c is no member, or has not reached this position. */
+int sluice_commit(struct sluice_client *c, const char *generation, const char *position);
+
+/* --- all clients ------------------------------------------------------------------------------ */
+
 /* The time for which no server has sent anything while a request waits for its receipt; 0: none
  * waits. */
 uint64_t sluice_silence_ms(struct sluice_client *c);

@@ -498,14 +498,10 @@ ssize_t frame_put_hello(uint8_t *buf, size_t buf_bytes, const sluice_v1_Hello *h
                      &(struct message){ sluice_v1_Hello_fields, hello }, 0);
 }
 
-ssize_t frame_put_ack(uint8_t *buf, size_t buf_bytes, const char *position)
+ssize_t frame_put_ack(uint8_t *buf, size_t buf_bytes, const sluice_v1_Ack *ack)
 {
-    sluice_v1_Ack ack = sluice_v1_Ack_init_zero;
-
-    assert(strlen(position) < sizeof ack.position);
-    memcpy(ack.position, position, strlen(position));
     return frame_put(buf, buf_bytes, CLIENT_ACK, message_body,
-                     &(struct message){ sluice_v1_Ack_fields, &ack }, 0);
+                     &(struct message){ sluice_v1_Ack_fields, ack }, 0);
 }
 
 ssize_t frame_put_subscribe(uint8_t *buf, size_t buf_bytes, const sluice_v1_Subscribe *subscribe)

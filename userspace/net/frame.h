@@ -78,7 +78,7 @@ int frame_get_batch(struct frame_batch *ret, const struct frame *f);
 
 ssize_t frame_put_hello(uint8_t *buf, size_t buf_bytes, const sluice_v1_Hello *hello);
 ssize_t frame_put_subscribe(uint8_t *buf, size_t buf_bytes, const sluice_v1_Subscribe *subscribe);
-ssize_t frame_put_ack(uint8_t *buf, size_t buf_bytes, const char *position);
+ssize_t frame_put_ack(uint8_t *buf, size_t buf_bytes, const sluice_v1_Ack *ack);
 ssize_t frame_put_feed_report(uint8_t *buf, size_t buf_bytes, const sluice_v1_FeedReport *report);
 ssize_t frame_put_ping(uint8_t *buf, size_t buf_bytes, uint64_t nonce);
 /* Everything of a batch frame but the batch, whose batch_bytes bytes must follow. */
