@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Writes the corpora of fuzz_datagram, fuzz_event_meaning, fuzz_event_json, fuzz_packet, fuzz_frame, fuzz_risk,
-fuzz_columns, fuzz_positions, fuzz_rule_entry, and requests of fuzz_admin, with Google's protobuf for Python.
+fuzz_columns, fuzz_positions, fuzz_rule_entry, fuzz_member, and requests of fuzz_admin,
+with Google's protobuf for Python.
 
 usage: tests/fuzz/make_corpus.py        (in the source tree's root)
 
@@ -330,3 +331,17 @@ write("risk", "two_symbols", saved)
 write("risk", "with_origin", varints(2, 1, 8192) + saved)
 write("risk", "none", varints(0, 16, 0, 0, 0, 0, 0, 0))
 write("risk", "unknown", varints(1, 65536, 100, 100, 100, 100, 0, 0))
+
+# What a node sends to a member of a group.
+member_frames = [
+    {"assignment": {"shares": 16}},
+    {"assignment": {"generation": "a", "shares": 16, "warning": "undo",
+                    "granted": [{"share": 3, "after": "0-0-0"}, {"share": 5, "after": "1-2-3", "rollback": True}]}},
+    {"events": [{"enrichment": {"ingestion_id": "1-4-0"}}], "event_shares": b"\3", "position": "1-5-9"},
+    {"heartbeat": {"lag_ms": 1}},
+    {"position": "1-6-0"},
+    {"missed": {"message": "gone", "shares": b"\3\5"}, "position": "1-9-0"},
+    {"revoke": True},
+]
+write("member", "life", b"".join(varints(f.ByteSize()) + f.SerializeToString()
+                                 for f in (wire.ServerFrame(events=body) for body in member_frames)))
