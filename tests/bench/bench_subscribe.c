@@ -3,7 +3,8 @@
  * cost its ingest. Readers, producer and daemon share the machine; events are trades of 128 bytes.
  *
  *   readers   one reads the whole log, then READERS do at a time: events a second of all, and the
- *             daemon's processor time for each
+ *             daemon's processor time for each. Then a group's only member and a named subscription
+ *             take turns: subscribe_member_ratio is the ratio of their rates
  *   beside    PACE events a second are sent, then as many as go, by turns without and with a live
  *             reader and an index. The ratio of what was taken: kept_ratio_*. Without an index
  *             means: with segments so large that none is complete before the end.
@@ -109,6 +110,56 @@ static void measure_readers(unsigned readers, const char *name, uint64_t events)
         fail("a reader got another number of events than there are");
     printf("bench %s %.0f events/s\n", name, (double)sum * 1e9 / (double)start_ns);
     printf("bench subscribe_cpu_ns_per_event_%u %.0f ns\n", readers, (double)cpu_ns / (double)sum);
+}
+
+static int on_batch(void *arg, const struct sluice_batch *b)
+{
+    on_events(arg, b->event, b->n, b->position);
+    return 0;
+}
+
+static void on_error(void *arg, int status, const char *message, uint64_t shares) { fail(message); }
+
+/* Returns the nanoseconds from the first event of the log to the last, under a new name. */
+static double read_by_name(bool is_member)
+{
+    static unsigned names;
+    char address[32], name[32];
+    const struct sluice_subscription s = {
+        .name = name, .from_first = 1, .on_events = on_events, .on_reading = on_reading
+    };
+    const struct sluice_member m = {
+        .name = name, .from_first = 1, .on_batch = on_batch, .on_error = on_error
+    };
+    struct reader r = { .client = NULL };
+    struct sluice_options o;
+
+    snprintf(address, sizeof address, "127.0.0.1:%u", sluiced.port);
+    snprintf(name, sizeof name, "bench-%u", names++);
+    sluice_options_init(&o);
+    o.addresses = address;
+    o.arg = &r;
+    if ((is_member ? sluice_join(&r.client, &o, &m) : sluice_subscribe(&r.client, &o, &s)) < 0)
+        fail("a named reader cannot start");
+    while (r.events == 0)
+        rest();
+    const uint64_t start_ns = clock_monotonic_ns();
+
+    while (r.events < EVENTS)
+        rest();
+    const uint64_t ns = clock_monotonic_ns() - start_ns;
+
+    sluice_close(r.client);
+    return (double)ns;
+}
+
+static void measure_member(void)
+{
+    double ratio[PAIRS];
+
+    for (unsigned i = 0; i < PAIRS; i++)
+        ratio[i] = read_by_name(false) / read_by_name(true);
+    printf("bench subscribe_member_ratio %.3f ratio\n", median(ratio, PAIRS));
 }
 
 /* --- ingest ----------------------------------------------------------------------------------- */
@@ -217,6 +268,7 @@ int main(void)
         lanes_close(lane);
         measure_readers(1, "subscribe_events_per_s", EVENTS);
         measure_readers(READERS, "subscribe_events_per_s_10", EVENTS);
+        measure_member();
         daemon_close(&sluiced);
     }
     if (only == NULL || strcmp(only, "beside") == 0) {
