@@ -81,6 +81,7 @@ add_set() {
     clients)
       add nodejs npm default-jdk-headless protobuf-compiler libprotobuf-java
       add junit5 checkstyle libgoogle-gson-java # the checks and the adapter of the Java package
+      add libsqlite3-dev                        # the exactly-once example in C
       ;;
     peers) add_set test; add etcd-server libsqlite3-dev libpq-dev postgresql clickhouse-server influxdb ;;
     site) add mkdocs mkdocs-material ;;

@@ -124,6 +124,7 @@ class Pool:
         script = os.path.join(ROOT, "tests", "clients", language, "adapter.sh")
         subprocess.run([script, "build", PACKAGES, directory], check=True)
         self.language, self.command = language, [script, "run", PACKAGES, str(directory)]
+        self.example = [script, "example", PACKAGES, str(directory)]
         self.idle: list[Adapter] = []
 
     def get(self) -> Adapter:

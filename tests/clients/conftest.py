@@ -3,7 +3,7 @@ from collections.abc import Iterator
 
 import pytest
 
-pytest.register_assert_rewrite("programs_rig")
+pytest.register_assert_rewrite("programs_rig", "group_rig", "example_rig")
 
 from adapters import LANGUAGES, Pool
 from programs_rig import Programs

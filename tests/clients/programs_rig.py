@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 
 from adapters import Adapter, ClientError, Json, Pool, parse, serialize
+from sluice_cluster import Cluster
 from sluice_node import Node, ev, expect, stored, wait_until
 
 serials = itertools.count()
@@ -28,6 +29,12 @@ def single_node(**settings: Any) -> Iterator[Node]:
 
 def addresses(*servers: Any) -> list[str]:
     return ["%s:%d" % (server.host, server.port) for server in servers]
+
+
+def by_region(cluster: Cluster) -> tuple[list[Node], list[Node], str]:
+    """The nodes of the active region, those of the standby region, and the standby region's number."""
+    nodes = list(cluster)
+    return (nodes[:3], nodes[3:], "2") if cluster.leader().number <= 3 else (nodes[3:], nodes[:3], "1")
 
 
 def ids(events: Iterable[Json]) -> list[str]:

@@ -32,6 +32,7 @@ class Relay:
         self.host, self.port = self.listener.getsockname()
         self.sockets: set[socket.socket] = set()  # both sides of the open connections
         self.connections = 0  # how many have reached the node
+        self.bytes_from_node = 0
         self.muted: set[socket.socket] = set()  # the relay discards what it receives on these
         self.node_sides: set[socket.socket] = set()
         self.has_vanished = False
@@ -69,6 +70,8 @@ class Relay:
         with contextlib.suppress(OSError):
             target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             while (data := source.recv(1 << 16)) and not self.has_vanished:
+                if source in self.node_sides:
+                    self.bytes_from_node += len(data)
                 if source not in self.muted:
                     target.sendall(data)
         if not self.has_vanished:

@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from programs_rig import Program, Programs, expect_next, fails, place, place_of
+from group_rig import Feed, Fleet
+from programs_rig import Program, Programs, by_region, expect_next, fails, place, place_of
 from sluice_cluster import ELECTION_MS, Cluster
 from sluice_node import BIN, WORK, Node, wait_until
 
@@ -56,12 +57,6 @@ def six(deployed: Cluster) -> Cluster:
     return deployed
 
 
-def by_region(cluster: Cluster) -> tuple[list[Node], list[Node], str]:
-    """The nodes of the active region, those of the standby region, and the standby region's number."""
-    nodes = list(cluster)
-    return (nodes[:3], nodes[3:], "2") if cluster.leader().number <= 3 else (nodes[3:], nodes[:3], "1")
-
-
 def test_a_profile_has_only_its_own_rights(programs: Programs, six: Cluster) -> None:
     """New clients fail although their profiles have `retry: forever`."""
     def scenario(p: Program) -> None:
@@ -77,6 +72,21 @@ def test_a_profile_has_only_its_own_rights(programs: Programs, six: Cluster) -> 
         assert error.value.response["reason"] == "SOURCE_NOT_PERMITTED"
         p.close(p.producer, has_failed_events=True)
     programs.run(scenario)
+
+
+def test_a_reader_joins_groups_with_its_profile(programs: Programs, six: Cluster) -> None:
+    def send(p: Program) -> None:
+        p.open_producer(**PRODUCER)
+        p.send(p.trades(1, source="client-group", id=p.language))
+
+    programs.run(send)
+    languages, pattern = sorted(pool.language for pool in programs.pools), '{"source": ["client-group"]}'
+    with Fleet(programs.pools, Feed([])) as fleet:
+        members = fleet.join(**READER, addresses=None, pattern=pattern)
+        wait_until(lambda: all(sorted(m.ids()) == languages for m in members), "each group has read the trades")
+    tail = six[1].cli("tail", "--profile", str(READER["profile"]), "--group", "tail", "--from", "first",
+                      "--where", pattern, "--count", str(len(languages)), "--json")
+    assert sorted(json.loads(line)["id"] for line in tail.stdout.splitlines()) == languages
 
 
 def test_a_killed_leader(programs: Programs, six: Cluster) -> None:

@@ -7,6 +7,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <jansson.h>
+#include <limits.h>
 #include <poll.h>
 #include <pthread.h>
 #include <sodium.h>
@@ -15,6 +16,7 @@
 #include <string.h>
 #include <sys/param.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "base/protobuf/wire.h"
 #include "client/sluice.h"
@@ -418,6 +420,129 @@ static json_t *op_work(json_t *command)
     return json_pack("{sI}", "handled", state.handled);
 }
 
+struct member {
+    struct member *next;
+    struct sluice_client *client;
+    json_t *command;
+    FILE *journal;
+    char position[64]; /* of the assignment's last batch */
+};
+
+static struct member *members;
+
+static void journal_write(struct member *m, json_t *line)
+{
+    json_dumpf(line, m->journal, JSON_COMPACT);
+    fputc('\n', m->journal);
+    fflush(m->journal);
+    json_decref(line);
+}
+
+static bool commits_at(const struct member *m, const char *when)
+{
+    return strcmp(text(m->command, "commit") ?: "batch", when) == 0;
+}
+
+static int on_assign(void *arg, const struct sluice_assignment *a)
+{
+    json_t *granted = json_array();
+    struct member *m = arg;
+
+    for (const struct sluice_share *s = a->granted; s < a->granted + a->n; s++)
+        json_array_append_new(granted, json_pack("{si ss sb}", "share", s->share, "after", s->after,
+                                                 "rollback", s->rollback));
+    journal_write(m, json_pack("{ss si so}", "assign", a->generation, "shares", a->shares,
+                               "granted", granted));
+    m->position[0] = '\0';
+    return 0;
+}
+
+static int on_batch(void *arg, const struct sluice_batch *b)
+{
+    json_t *events = json_array();
+    struct member *m = arg;
+    char block[PATH_MAX];
+
+    for (size_t i = 0; i < b->n; i++) {
+        const struct wire id = wire_find(wire_init(b->event[i].data, b->event[i].bytes), 3);
+
+        json_array_append_new(
+            events, json_pack("{si ss%}", "share", b->share[i], "id", id.at, wire_left(&id)));
+    }
+    journal_write(m, json_pack("{so}", "events", events));
+    snprintf(block, sizeof block, "%s.block", text(m->command, "journal"));
+    while (access(block, F_OK) == 0)
+        poll(NULL, 0, 20);
+    snprintf(m->position, sizeof m->position, "%s", b->position);
+    return 0;
+}
+
+static void on_revoke(void *arg, const struct sluice_assignment *a)
+{
+    struct member *m = arg;
+
+    if (commits_at(m, "revoke") && m->position[0] != '\0')
+        sluice_commit(a->client, a->generation, m->position);
+    journal_write(m, json_pack("{ss}", "revoke", a->generation));
+}
+
+static void on_member_error(void *arg, int status, const char *message, uint64_t shares)
+{
+    json_t *error, *list = json_array();
+
+    pthread_mutex_lock(&mutex);
+    error = error_of(status);
+    pthread_mutex_unlock(&mutex);
+    for (unsigned i = 0; i < SLUICE_SHARES_MAX; i++) {
+        if (shares >> i & 1)
+            json_array_append_new(list, json_integer(i));
+    }
+    json_object_set_new(error, "message", json_string(message));
+    json_object_set_new(error, "shares", list);
+    journal_write(arg, error);
+}
+
+static json_t *op_join(json_t *command)
+{
+    struct sluice_options o = options_of(command);
+    struct member *m = malloc(sizeof *m);
+
+    *m = (struct member){ .next = members,
+                          .command = json_incref(command),
+                          .journal = fopen(text(command, "journal"), "a") };
+    const struct sluice_member member = {
+        .name = text(command, "name"),
+        .pattern = text(command, "pattern"),
+        .from_first = json_is_true(json_object_get(command, "from_first")),
+        .shares = number(command, "shares"),
+        .stall_s = number(command, "stall_s"),
+        .batch_events = number(command, "batch_events"),
+        .commit_by_hand = !commits_at(m, "batch"),
+        .on_batch = on_batch,
+        .on_error = on_member_error,
+        .on_assign = on_assign,
+        .on_revoke = on_revoke,
+    };
+
+    o.arg = members = m;
+    return opened(sluice_join(&m->client, &o, &member));
+}
+
+static json_t *op_leave(json_t *command)
+{
+    struct member **link = &members, *m;
+
+    while (strcmp(text((*link)->command, "journal"), text(command, "journal")) != 0)
+        link = &(*link)->next;
+    m = *link;
+    *link = m->next;
+    sluice_close(m->client);
+    fclose(m->journal);
+    json_decref(m->command);
+    free(m);
+    return json_object();
+}
+
 static json_t *execute(json_t *command)
 {
     static const struct {
@@ -427,7 +552,8 @@ static json_t *execute(json_t *command)
         { "producer", op_producer }, { "send", op_send },   { "flood", op_flood },
         { "taken", op_taken },       { "drain", op_drain }, { "bench", op_bench },
         { "consumer", op_consumer }, { "read", op_read },   { "commit", op_commit },
-        { "close", op_close },       { "work", op_work },
+        { "close", op_close },       { "work", op_work },   { "join", op_join },
+        { "leave", op_leave },
     };
 
     for (size_t i = 0; i < sizeof(ops) / sizeof(ops[0]); i++) {

@@ -1,0 +1,199 @@
+"""test_group_node.py - consumer groups at one node: stalls, the operator's commands, old data and bad input."""
+import json
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+import archive_rig
+import releases
+from group_rig import SHARES, Feed, Fleet, Member, blocked
+from programs_rig import Program, Programs, addresses, ids, single_node
+from sluice_cluster import Cluster
+from sluice_node import BIN, Node, wait_until
+from tcp_relay import Relay
+
+
+@pytest.fixture(scope="module")
+def node() -> Iterator[Node]:
+    with single_node() as started:
+        yield started
+
+
+def expect_refusal(members: list[Member], cause: str) -> None:
+    for member in members:
+        error = member.next_error()
+        assert error["error"] == "Request" and cause in error["message"], member.journal.name
+        member.leave()
+        assert not member.errors and not member.ids()
+
+
+def wait_until_released(node: Node) -> None:
+    wait_until(lambda: not any(s["held"] for s in node.json("subscription", "list")), "no share is held")
+
+
+def test_a_blocked_member_gets_two_batches_and_loses_its_shares(programs: Programs, node: Node) -> None:
+    feed = Feed([node])
+    with Fleet(programs.pools, feed) as fleet:
+        relays = [Relay(node).open() for _ in fleet.groups]
+        slow = [group.join(addresses=addresses(relay), stall_s=2) for group, relay in zip(fleet.groups, relays)]
+        fleet.balance()
+        with blocked(slow):
+            before = [relay.bytes_from_node for relay in relays]
+            feed.store(1000)
+            wait_until(lambda: all(member.ids() for member in slow), "the members are in their handlers")
+            connections = [relay.connections for relay in relays]
+            others = fleet.join()
+            wait_until(lambda: all(len(member.ids()) == 1000 for member in others), "the other members take over")
+            event_bytes = max(len(raw) for _, _, raw in node.tail(source=feed.source))
+            assert all(r.bytes_from_node - n < 3 * 20 * event_bytes for r, n in zip(relays, before))
+            assert [relay.connections for relay in relays] == connections, "a blocked member does not join again"
+        with feed.flowing():
+            fleet.balance()
+        fleet.check(repeats_max=2 * 20)
+
+
+def test_uncommitted_events_go_to_the_next_member(programs: Programs, node: Node) -> None:
+    feed = Feed([node])
+    with Fleet(programs.pools, feed) as fleet:
+        fleet.join(commit="never")
+        feed.store(50)
+        Feed([node]).store(1)  # the position of a skipped event must not count as a commit
+        fleet.check()
+        fleet.leave()
+        successors = fleet.join()
+        wait_until(lambda: all(sorted(m.ids()) == sorted(feed.places) for m in successors), "all trades come again")
+
+
+def test_list_release_and_seek(programs: Programs, node: Node) -> None:
+    feed = Feed([node])
+    with Fleet(programs.pools, feed) as fleet:
+        members = fleet.join()
+        feed.store(50)
+        fleet.check()
+        listed = node.json("subscription", "list")
+        for group in fleet.groups:
+            assert [s["held"] for s in listed if s["name"] == group.name] == SHARES * [True]
+            node.cli("subscription", "release", group.name)
+        wait_until(lambda: all(m.update().assignments[0].is_revoked for m in members), "the assignments end")
+        fleet.balance()
+        feed.store(50)
+        fleet.check(repeats_max=50)
+
+        fleet.leave()
+        wait_until_released(node)
+        for group in fleet.groups:
+            node.cli("subscription", "seek", group.name, "--to", "first")
+        members, log = fleet.join(), list(feed.log())
+        wait_until(lambda: all(member.ids() == log for member in members), "all trades come again")
+
+
+def test_members_replace_fixed_consumers_one_by_one(programs: Programs, node: Node) -> None:
+    def scenario(p: Program) -> None:
+        options = {"addresses": addresses(node), "shares": 2, "name": p.source,
+                   "pattern": json.dumps({"source": [p.source]})}
+        sent, got, members = p.store(node, 40), [], []
+        fixed = [p.open_consumer(**options, share=share) for share in range(2)]
+        for consumer in fixed:
+            got += ids(consumer.call("read")["events"])
+            consumer.call("commit")
+        for share, consumer in enumerate(fixed):
+            sent += p.store(node, 40)
+            p.close(consumer)
+            members.append(Member(p.adapter(), **options))
+            wait_until(lambda: [len(m.update().held()) for m in members] == [1] * len(members), "each has one share")
+            assert set().union(*(m.held() for m in members)) == set(range(share + 1))
+        wait_until(lambda: len(got) + sum(len(m.ids()) for m in members) >= len(sent), "all trades are read")
+        for member in members:
+            member.leave()
+            got += member.ids()
+        assert sorted(got) == sorted(ids(sent))
+    programs.run(scenario)
+
+
+def test_another_pattern_or_number_of_shares_is_refused(programs: Programs, node: Node) -> None:
+    feed = Feed([node])
+    with Fleet(programs.pools, feed) as fleet:
+        fleet.join(pattern=json.dumps({"source": [feed.source], "type": ["trade"]}))
+        fleet.balance()
+        same = json.dumps({"type": ["trade"], "source": [feed.source]}, indent=1)
+        expect_refusal(fleet.join(), "pattern")
+        expect_refusal(fleet.join(pattern=same, shares=8), "shares")
+        with feed.flowing():
+            fleet.join(pattern=same, shares=SHARES)
+            fleet.balance()
+        fleet.check()
+
+
+def test_retention_names_the_shares_and_reading_continues(programs: Programs, node: Node) -> None:
+    feed = Feed([node])
+    with Fleet(programs.pools, feed) as fleet:
+        fleet.join()
+        feed.store(50)
+        fleet.check()
+        fleet.leave()
+        wait_until_released(node)
+        feed.store(50)
+        feed.store(50)
+        node.cli("log", "prune", "--before", str(feed.last_index), "--yes")
+        for group, member in zip(fleet.groups, fleet.join()):
+            error = member.next_error()
+            assert error["error"] == "Retention" and set(error["shares"]) >= set(group.results()[0]), group.name
+            wait_until(lambda: member.ids() == list(map(str, range(100, 150))), group.name + " reads the rest")
+
+
+def test_a_restore_tells_running_members_what_to_undo(programs: Programs, tmp_path: Path) -> None:
+    with single_node() as node, Fleet(programs.pools, feed := Feed([node])) as fleet:
+        fleet.join()
+        fleet.join()
+        fleet.balance()
+        feed.store(50)
+        fleet.check()
+        node.cli("backup", str(tmp_path / "backup"), "--config", node.config)
+        feed.store(50)
+        fleet.check()
+        node.stop()
+        shutil.rmtree(node.data)
+        node.cli("restore", "--from", str(tmp_path / "backup"), "--to", node.data)
+        node.start()
+        feed.store(50)
+        assert len(feed.log()) == 100
+        fleet.check()
+
+
+def test_an_archived_backlog(programs: Programs, tmp_path: Path) -> None:
+    with Node("archived", **archive_rig.EAGER, archive__url="file://%s" % tmp_path) as node:
+        feed = Feed([node])
+        feed.store(1000)
+        archive_rig.archived(node, feed.last_index)
+        archive_rig.freed(node, feed.last_index)
+        with Fleet(programs.pools, feed) as fleet:
+            with feed.flowing():
+                fleet.join()
+                fleet.join()
+                fleet.balance()
+            fleet.check()
+
+
+def test_groups_need_a_finished_upgrade(programs: Programs) -> None:
+    three = Cluster("upgraded", tls=False)
+    for node in three:
+        node.binaries = releases.earlier("0.6")
+    three.start()
+    three.init()
+    feed = Feed(three)
+    feed.store(50)
+    with Fleet(programs.pools, feed) as fleet:
+        expect_refusal(fleet.join(), "0.7")
+        for node in three:
+            node.stop()
+            node.binaries = BIN
+            node.start()
+            three.together()
+            expect_refusal(fleet.join(), "upgrade")
+        three.leader().insist("cluster", "upgrade", "finish")
+        three.together()
+        fleet.join()
+        fleet.check()
+    three.stop()

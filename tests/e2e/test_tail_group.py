@@ -1,0 +1,86 @@
+"""test_tail_group.py - `sluice tail --group`, and with it libsluice, as members of a consumer group at one node."""
+import json
+import os
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from sluice_node import BIN, WAIT_S, Node, at_end, stored, trade, wait_until
+
+
+@pytest.fixture(scope="module")
+def node() -> Iterator[Node]:
+    with Node(dedupe__memory_bytes_max="16MiB") as started:
+        yield started
+
+
+def store(node: Node, source: str, numbers: range) -> None:
+    stored(node.port, [trade(source, b"%d" % n, n) for n in numbers])
+
+
+def tail(name: str) -> list[str]:
+    """The group reads the source of the same name."""
+    return ["tail", "--group", name, "--from", "first", "--where", json.dumps({"source": [name]}), "--json"]
+
+
+def numbers_in(output: bytes) -> list[int]:
+    return [int(json.loads(line)["id"]) for line in output.split(b"\n")[:-1]]
+
+
+class Tail:
+    def __init__(self, node: Node, name: str, output: Path, log: Path) -> None:
+        self.output, self.log = output, log
+        with output.open("wb") as out, log.open("wb") as err:
+            self.process = subprocess.Popen([os.path.join(BIN, "sluice"), *tail(name), "--socket", node.socket],
+                                            stdout=out, stderr=err)
+        at_end(self.process.kill)
+
+    def numbers(self) -> list[int]:
+        return numbers_in(self.output.read_bytes())
+
+    def stop(self) -> None:
+        self.process.terminate()
+        assert self.process.wait(WAIT_S) == 0, self.log.read_text()
+
+
+def test_two_tails_print_each_event_once_through_a_restart_and_an_exit(node: Node, tmp_path: Path) -> None:
+    def expect_printed(count: int) -> None:
+        store(node, "pair", range(count - 100, count))
+        wait_until(lambda: len({*a.numbers(), *b.numbers()}) == count, "all events are printed")
+        assert sorted(a.numbers() + b.numbers()) == list(range(count))
+
+    a, b = (Tail(node, "pair", tmp_path / name, tmp_path / (name + ".log")) for name in "ab")
+    wait_until(lambda: all(t.log.read_text().endswith("8 of 16 shares\n") for t in (a, b)), "each has half")
+    expect_printed(100)
+    assert a.numbers() and b.numbers()
+    refusal = node.cli(*tail("pair"), "--shares", "4", code=4).stderr
+    assert len([line for line in refusal.splitlines() if b"shares" in line]) == 1
+    node.stop()
+    node.start()
+    expect_printed(200)
+    a.stop()
+    expect_printed(300)
+    b.stop()
+
+
+def test_only_written_events_are_committed(node: Node, tmp_path: Path) -> None:
+    store(node, "written", range(10))
+    assert numbers_in(node.cli(*tail("written"), "--count", "3").stdout) == [0, 1, 2]
+    full = Tail(node, "written", Path("/dev/full"), tmp_path / "log")
+    assert full.process.wait(WAIT_S) == 4 and "cannot be written" in full.log.read_text()
+    assert sorted(numbers_in(node.cli(*tail("written"), "--count", "7").stdout)) == list(range(3, 10))
+
+
+def test_expired_events_cause_a_warning_and_exit_code_1(node: Node) -> None:
+    store(node, "expired", range(2))
+    node.cli(*tail("expired"), "--count", "1")
+    node.cli("log", "prune", "--before", str(stored(node.port, [trade("expired", b"2")]).index), "--yes")
+    done = node.cli(*tail("expired"), "--count", "1", code=1)
+    assert numbers_in(done.stdout) == [2] and b"warning" in done.stderr
+
+
+@pytest.mark.parametrize("option", ["--after=1-2-3", "--to=10:00", "--no-follow", "--from=7", "--symbol=AAPL"])
+def test_options_that_a_group_would_ignore_are_refused(node: Node, option: str) -> None:
+    assert option.partition("=")[0] in node.cli("tail", "--group", "g", option, code=2).stderr.decode()
