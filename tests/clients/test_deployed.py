@@ -3,6 +3,7 @@ import json
 import os
 import secrets
 import subprocess
+from base64 import b64decode
 from pathlib import Path
 
 import pytest
@@ -86,7 +87,7 @@ def test_a_reader_joins_groups_with_its_profile(programs: Programs, six: Cluster
         wait_until(lambda: all(sorted(m.ids()) == languages for m in members), "each group has read the trades")
     tail = six[1].cli("tail", "--profile", str(READER["profile"]), "--group", "tail", "--from", "first",
                       "--where", pattern, "--count", str(len(languages)), "--json")
-    assert sorted(json.loads(line)["id"] for line in tail.stdout.splitlines()) == languages
+    assert sorted(b64decode(json.loads(line)["id"]).decode() for line in tail.stdout.splitlines()) == languages
 
 
 def test_a_killed_leader(programs: Programs, six: Cluster) -> None:

@@ -80,16 +80,23 @@ def test_feeds(tmp_path: Path) -> None:
 
 
 def test_libsluice(node: Node, tmp_path: Path) -> None:
-    """the C++ producer compiles, and stores its trade"""
+    """the C++ producer compiles, and stores its trade; the member in C reads"""
     library = Path(BIN, "libsluice.a").read_bytes()
     sanitizers = "".join(" -fsanitize=" + names for mark, names in SANITIZERS.items() if mark in library)
-    text = section("docs/send/producers.md", "libsluice").replace("/usr/share/sluice", ROOT)
+    text = section("docs/send/c.md", "Send").replace("/usr/share/sluice", ROOT)
     (tmp_path / "include").symlink_to(Path(ROOT, "userspace/client"))
     package = Path(ROOT, "deploy/sluice.pc.in").read_text().replace("-lsluice", "-lsluice" + sanitizers)
     (tmp_path / "sluice.pc").write_text(package.replace("@PREFIX@", str(tmp_path)).replace("@LIBDIR@", BIN))
     (tmp_path / "producer.cc").write_text(blocks(text, "cpp")[0].replace("7400", str(node.port)))
     run(text, tmp_path)
     assert node.json("get", "41", "--source", "my-feed")["trade"]["price"] == "18750"
+    program = blocks(section("docs/send/c.md", "Read"), "c")[0]
+    (tmp_path / "member.c").write_text(program.replace("7400", str(node.port)))
+    run("```sh\ncc -o member member.c $(pkg-config --cflags --libs sluice)\n```\n", tmp_path)
+    with subprocess.Popen([tmp_path / "member"], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as member:
+        assert member.stdout and member.stdout.readline().endswith(b" events\n")
+        member.communicate()
+    assert member.returncode == 0
 
 
 def test_gap_of_a_producer(node: Node) -> None:

@@ -26,7 +26,7 @@ def tail(name: str) -> list[str]:
 
 
 def numbers_in(output: bytes) -> list[int]:
-    return [int(json.loads(line)["id"]) for line in output.split(b"\n")[:-1]]
+    return [int(json.loads(line)["trade"].get("sequence", 0)) for line in output.split(b"\n")[:-1]]
 
 
 class Tail:
@@ -76,7 +76,7 @@ def test_only_written_events_are_committed(node: Node, tmp_path: Path) -> None:
 def test_expired_events_cause_a_warning_and_exit_code_1(node: Node) -> None:
     store(node, "expired", range(2))
     node.cli(*tail("expired"), "--count", "1")
-    node.cli("log", "prune", "--before", str(stored(node.port, [trade("expired", b"2")]).index), "--yes")
+    node.cli("log", "prune", "--before", str(stored(node.port, [trade("expired", b"2", 2)]).index), "--yes")
     done = node.cli(*tail("expired"), "--count", "1", code=1)
     assert numbers_in(done.stdout) == [2] and b"warning" in done.stderr
 

@@ -1,4 +1,4 @@
-"""Finds and reads a profile, in the subset of YAML that docs/design/clients.md defines."""
+"""Finds and reads a profile, in the subset of YAML that docs/reference/clients.md defines."""
 import json
 import os
 import pathlib

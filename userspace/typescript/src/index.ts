@@ -1,4 +1,4 @@
-// The public API of the package. docs/send/typescript.md is its guide, and docs/design/clients.md its contract.
+// The public API of the package. docs/send/typescript.md is its guide, and docs/reference/clients.md its contract.
 /// <reference lib="esnext.disposable" preserve="true" />
 export {
   AbortError, AuthError, ClosedError, ConfigError, DataError, FlushError, InUseError, RefusedError, RequestError,

@@ -1,4 +1,4 @@
-// Finds and parses a profile. docs/design/clients.md defines the subset of YAML, and anything else is an error.
+// Finds and parses a profile. docs/reference/clients.md defines the subset of YAML, and anything else is an error.
 import { readFileSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, resolve } from 'node:path';

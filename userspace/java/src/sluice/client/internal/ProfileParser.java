@@ -8,7 +8,7 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import sluice.client.errors.ConfigException;
 
-/** Parses the subset of YAML that docs/design/clients.md allows in a profile. Other syntax is a ConfigException. */
+/** Parses the subset of YAML that docs/reference/clients.md allows in a profile. Other syntax is a ConfigException. */
 final class ProfileParser {
     private static final Pattern BLANK = Pattern.compile("[ \\t]*(#.*)?$");
     private static final Pattern INDENT = Pattern.compile(" *");

@@ -1,8 +1,8 @@
 /*
- * store_trades.c - stores each trade exactly once in SQLite. Run any number of copies.
+ * exactly_once.c - stores each trade exactly once in SQLite. Run any number of copies.
  *
- *   cc -o store_trades store_trades.c $(pkg-config --cflags --libs sluice sqlite3)
- *   ./store_trades 127.0.0.1:7400 GROUP trades.db [STALL_S]
+ *   cc -o exactly_once exactly_once.c $(pkg-config --cflags --libs sluice sqlite3)
+ *   ./exactly_once 127.0.0.1:7400 GROUP trades.db [STALL_S]
  *
  * docs/read/exactly-once.md explains the steps. Any failure ends the process, which rolls the open
  * transaction back and hands the shares to the other copies.
@@ -171,7 +171,7 @@ int main(int argc, char **argv)
     int received;
 
     if (argc != 4 && argc != 5)
-        errx(2, "usage: store_trades ADDRESSES GROUP DATABASE [STALL_S]");
+        errx(2, "usage: exactly_once ADDRESSES GROUP DATABASE [STALL_S]");
     const struct sluice_member member = {
         .name = argv[2],
         .pattern = "{\"type\": [\"trade\"]}",
