@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """Writes the corpora of fuzz_datagram, fuzz_event_meaning, fuzz_event_json, fuzz_packet, fuzz_frame, fuzz_risk,
-fuzz_columns, fuzz_positions, fuzz_rule_entry, fuzz_member, and requests of fuzz_admin,
+fuzz_columns, fuzz_positions, fuzz_rule_entry, fuzz_member, fuzz_group, and requests of fuzz_admin,
 with Google's protobuf for Python.
 
 usage: tests/fuzz/make_corpus.py        (in the source tree's root)
@@ -276,6 +276,20 @@ stored = [
 ]
 write("positions", "life", b"".join(bytes([len(m), 16]) + m for m in stored))
 write("positions", "at_once", b"".join(bytes([len(m), 0]) + m for m in stored))
+grouped = [changed("JOIN", holder="::1", wanted=3, pattern_digest=5),
+           changed("WANT", holder="::2", session=8, wanted=2, pattern_digest=5),
+           changed("LEAVE", holder="::1", generation=1001, index=9, pattern_digest=5), *stored]
+write("positions", "group", b"".join(bytes([len(m), 4]) + m for m in grouped))
+
+# Two members of fuzz_group join, and the first one commits, hands over, and reconnects.
+GENERATION = "00000000000001-0000000000000012"
+spoken = [(0, wire.Subscribe(name="g", session=1, from_first=True, pattern='{"type": ["trade"]}',
+                             group={"frame_events": 3, "stall_s": 9})),
+          (21, wire.Subscribe(name="g", session=2, pattern='{"type":["trade"]}', heartbeat_ms=1, group={"stall_s": 1})),
+          (20, wire.Ack(position="1-1-2", generation=GENERATION, finished=2, revoked=True)),
+          (20, wire.Ack(finished=99)),
+          (20, wire.Subscribe(name="g", session=1, group={"generation": GENERATION, "committed": "1-2-0"}))]
+write("group", "rebalance", b"".join(bytes([m.ByteSize(), head]) + m.SerializeToString() for head, m in spoken))
 
 
 # Each entry of fuzz_rule_entry: its length, the hours since the last one, and the message. The first has index 1.

@@ -683,9 +683,9 @@ static void one_error_does_not_cover_events_that_expire_later(void **state)
 /* Opens a subscription with a name that is at `name_at`, and reads it to its end. */
 static struct subscription *read_by_name(const char *after, const char *name_at)
 {
-    sluice_v1_Subscribe q = { .name = "n",
-                              .to_now = true,
-                              .pattern = "{\"ingestionId\": [\"1-2-0\"]}" };
+    sluice_v1_Subscribe q = {
+        .name = "n", .session = 1, .to_now = true, .pattern = "{\"ingestionId\": [\"1-2-0\"]}"
+    };
     struct subscription_name name = { .continued = true };
     static uint8_t buf[FRAME_MAX];
     struct subscription *s;
@@ -704,7 +704,7 @@ static struct subscription *read_by_name(const char *after, const char *name_at)
 /* Reconnects after 1-2-0, in front of expired events. Returns whether the name moves past them. */
 static bool skips_after_a_reconnect(struct ingestion_id name_at)
 {
-    sluice_v1_Subscribe q = { .name = "n", .after = "1-2-0" };
+    sluice_v1_Subscribe q = { .name = "n", .session = 1, .after = "1-2-0" };
     const struct subscription_name name = { .continued = true, .at = name_at };
     struct subscription *s = subscribe(&q);
     static uint8_t buf[FRAME_MAX];

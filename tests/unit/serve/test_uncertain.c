@@ -86,6 +86,7 @@ static const char *sent_back(const char *after, const char *name)
 
     strcpy(q.after, after);
     strcpy(q.name, name);
+    q.session = 1;
     q.after_epoch = after_epoch;
     code = subscription_open(&s, &source, &q, &error);
     if (code == 0)
@@ -233,6 +234,7 @@ static bool is_warned(const char *after, uint64_t read_in_epoch, const char *nam
 
     strcpy(q.after, after);
     strcpy(q.name, name);
+    q.session = 1;
     if (subscription_open(&s, &source, &q, &error) != 0) {
         assert_int_equal(error.code, sluice_v1_ErrorCode_ERROR_TAKEN_BACK);
         strcpy(q.after, error.position);
