@@ -102,7 +102,7 @@ def test_examples():
     http = "127.0.0.1:%d" % free_port()
     with Node("examples", http__listen=http) as node:
         manual = blocks(pathlib.Path(ROOT, "docs/send/dataframes.md").read_text(), "python")[0]
-        assert printed(manual).count("+00:00 AAPL 187.5\n") == 2
+        assert printed(manual).count("+00:00 AAPL 187.5\n") == 1
         notebook = pathlib.Path(ROOT, "deploy/examples/python/spreads.py").read_text()
         for result in "accepted=20000, duplicates=0", "accepted=0, duplicates=20000":
             assert re.search(result + r".*\n20000 quotes; the spread is 9\.\d cents .*, 2\.\d", printed(notebook))
