@@ -170,6 +170,10 @@ ingest:
     # The highest rate at which a node replays its spill into the log. Live events go first.
     # Allowed: 100 to 100000000.
     replay_events_per_s: 150000
+    # How long datagrams may wait in a busy socket or XDP ring before they wake the worker.
+    # This saves CPU time above 10,000 datagrams a second, while no producer asks for
+    # receipts. 0, or any value below 100: off. Allowed: 0 to 2000.
+    moderation_us: 500
   xdp:
     # How datagrams are received on the interfaces in ingest.xdp.interfaces. auto: tries
     # native XDP in the driver, then generic XDP, then sockets. auto skips generic XDP on

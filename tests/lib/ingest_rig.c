@@ -77,6 +77,7 @@ void rig_open(struct rig *r)
         .traces = r->traces,
         .queue_bytes_max = r->queue_bytes_max,
         .feed_producers = r->feed_producers,
+        .prefilter = r->prefilter,
     };
     struct settings settings;
     char error[AUTH_ERROR_BYTES];

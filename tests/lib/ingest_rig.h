@@ -29,6 +29,7 @@ struct rig {
     struct auth *auth;                     /* of the worker; NULL: the config names no tokens */
     uint64_t queue_bytes_max;              /* of the worker; 0: it queues no datagrams */
     struct feed_producers *feed_producers; /* of the worker; NULL: no producer is tracked */
+    struct prefilter *prefilter;           /* of the worker; NULL: no XDP */
     struct worker_snapshot snap;           /* of the last rig_snapshot() */
     uint16_t udp_port, tcp_port;
 };

@@ -195,6 +195,10 @@ const struct config_key config_keys[] = {
     { "ingest.udp.replay_events_per_s", TYPE_NUMBER, AT(ingest.udp.replay_events_per_s), 100,
       100000000, "150000",
       "The highest rate at which a node replays its spill into the log. Live events go first." },
+    { "ingest.udp.moderation_us", TYPE_NUMBER, AT(ingest.udp.moderation_us), 0, 2000, "500",
+      "How long datagrams may wait in a busy socket or XDP ring before they wake the worker. This "
+      "saves CPU time above 10,000 datagrams a second, while no producer asks for receipts. 0, or "
+      "any value below 100: off." },
     { "ingest.xdp.mode", TYPE_CHOICE, AT_CHOICE(ingest.xdp.mode, xdp_modes), NONE, "auto",
       "How datagrams are received on the interfaces in ingest.xdp.interfaces. auto: tries native "
       "XDP in the driver, then generic XDP, then sockets. auto skips generic XDP on virtual "

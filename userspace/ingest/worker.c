@@ -18,6 +18,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/random.h>
 #include <unistd.h>
 
@@ -36,6 +37,7 @@
 #include "ingest/blocks/doubt.h"
 #include "ingest/transport/endpoint.h"
 #include "ingest/udp/flood.h"
+#include "ingest/udp/moderation.h"
 #include "ingest/stages/enrich.h"
 #include "ingest/netio/netio_open.h"
 #include "ingest/protocol/http.h"
@@ -99,6 +101,7 @@ struct whole {
     struct udp udp;
     struct rings rings;
     struct flood flood;
+    struct moderation moderation;
     struct tap tap;
     struct refusals refusals;
 };
@@ -214,6 +217,7 @@ static void snapshot_fill(struct worker *w, struct worker_snapshot *ret)
         l->in_flight[t] += w->doubts->in_flight[t] + w->queue->in_flight[t];
     blocks_count(w, l->in_flight);
     late_count(w, l->in_flight);
+    ret->rests = w->moderation->rests;
     ret->connections = w->tcp->connections;
     ret->blocks_free = w->blocks->free_n;
     ret->blocks = w->blocks->n;
@@ -240,10 +244,13 @@ static void control(struct worker *w)
             !(w->stages.admission && w->stages.admission->shadow_number == next->shadow_number))
             ledger_forget_shadow(&w->ledger);
         w->stages.admission = next;
+        moderation_configure(w->moderation, w->config->ingest.udp.moderation_us,
+                             &next->policy[POLICY_ACTIVE]);
         atomic_store_explicit(&w->loop->admission_seen, next, memory_order_release);
     }
     if (atomic_load_explicit(&w->loop->drain, memory_order_acquire) && !w->draining) {
         w->draining = true;
+        moderation_suspend(w->moderation, UINT64_MAX);
         w->udp->drain_until_ns = w->now_ns + (w->loop->restarts ? RESTART_DRAIN_NS : DRAIN_NS);
         if (w->loop->restarts)
             udp_release(w, w->udp->lines_at);
@@ -304,6 +311,8 @@ static uint64_t deadline_ns(const struct worker *w)
         at = w->flood->next_ns;
     if (w->arbiter != NULL && arbiter_deadline_ns(w) < at)
         at = arbiter_deadline_ns(w);
+    if (w->udp->rests_until_ns < at)
+        at = w->udp->rests_until_ns;
     if (http_deadline_ns(w) < at)
         at = http_deadline_ns(w);
     if (listen_due_ns(w) < at)
@@ -317,13 +326,19 @@ static uint64_t deadline_ns(const struct worker *w)
 /* Submits, and sleeps if there is nothing to do. */
 static void submit(struct worker *w)
 {
-    uint64_t at, now, sleep_ns;
+    uint64_t at, rings_ns, now, sleep_ns;
+    bool has_begun_rest, has_ended_rest;
 
     if (netio_completed(w->io) > 0 || work_waiting(w)) {
         netio_submit(w->io);
         return;
     }
-    afxdp_arm(w);
+    has_begun_rest = udp_begin_rests(w);
+    if (has_begun_rest) {
+        netio_submit(w->io);
+        return;
+    }
+    rings_ns = afxdp_arm(w);
     wake_prepare(&w->link->wake);
     if (work_waiting(w)) {
         wake_done(&w->link->wake);
@@ -331,10 +346,14 @@ static void submit(struct worker *w)
         return;
     }
     at = deadline_ns(w);
+    at = MIN(at, rings_ns);
     now = clock_monotonic_ns();
     sleep_ns = at == UINT64_MAX ? SLEEP_NS_MAX : at > now ? at - now : 0;
     netio_wait(w->io, connection_send_can_wait(w) ? 2 : 1, sleep_ns);
     wake_done(&w->link->wake);
+    has_ended_rest = udp_end_rests(w);
+    if (has_ended_rest) /* so that the next turn finds the datagrams that have waited */
+        netio_submit(w->io);
 }
 
 /* TCP goes first, because its frames are already here. But while there are too few blocks for both,
@@ -467,6 +486,7 @@ static struct worker *parts_open(void)
         .udp = &p->udp,
         .rings = &p->rings,
         .flood = &p->flood,
+        .moderation = &p->moderation,
         .tap = &p->tap,
         .refusals = &p->refusals,
         .stages.calendars = &p->calendars,

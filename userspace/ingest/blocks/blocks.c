@@ -46,10 +46,12 @@
 #include "ingest/transport/connection.h"
 #include "ingest/transport/refused.h"
 #include "ingest/udp/flood.h"
+#include "ingest/udp/moderation.h"
 
 #define BLOCKS_AHEAD        2u
 #define BLOCKS_APART_NS     (200 * NS_PER_US)
 #define BLOCK_WORTH_EVENTS  128u
+#define BLOCK_LARGE_EVENTS  1024u /* moderation does not hold such a block back */
 #define CLASS_RESERVE_PARTS 16u /* a class leaves one such part of the blocks to each higher one */
 #define DATAGRAMS_RECENT_NS NS_PER_S
 #define STALL_NS            (500 * NS_PER_MS)
@@ -240,6 +242,8 @@ static void hand_over(struct worker *w)
     s->open_classes = (struct class_bytes){ { 0 } };
     if (!b || (b->events == 0 && b->requests == 0 && b->ranges == 0))
         return;
+    if (b->requests > 0)
+        moderation_suspend(w->moderation, w->now_ns + MODERATION_AFTER_REQUEST_NS);
     w->stages.open = NULL;
     is_queued = bypasses_cluster(w, b) && datagram_queue_take_open(w, b);
     if (is_queued) {
@@ -460,6 +464,18 @@ static bool open_is_used(const struct worker *w)
     return b && (b->events > 0 || b->requests > 0 || b->ranges > 0);
 }
 
+/* While datagrams are moderated, the open block collects those of several rests, which saves writes
+ * and wake-ups of the cluster thread. Returns its distance from the previous block, or 0. */
+static uint64_t open_moderated_ns(const struct worker *w)
+{
+    const struct block *b = w->stages.open;
+
+    if (b->requests > 0 || b->events >= BLOCK_LARGE_EVENTS || w->blocks->open_classes.of[0] > 0 ||
+        w->flood->urgent || w->flood->interval_ns != 0)
+        return 0;
+    return moderation_blocks_apart_ns(w->moderation, w->now_ns);
+}
+
 /* A fast disk would write a block for every other single event. So if events come faster than they
  * are answered, a small block keeps its distance from the one before. A client that waits for each
  * receipt is not delayed. */
@@ -469,6 +485,8 @@ static uint64_t open_wanted_ns(const struct worker *w)
 
     if (s->at_cluster >= BLOCKS_AHEAD || !open_is_wanted(w))
         return UINT64_MAX;
+    if (open_moderated_ns(w) > 0)
+        return s->handed_ns + open_moderated_ns(w);
     return s->open_overlaps && w->stages.open->events < BLOCK_WORTH_EVENTS
                ? s->handed_ns + BLOCKS_APART_NS
                : 0;

@@ -31,6 +31,7 @@
 #include "ingest/udp/afxdp.h"
 #include "ingest/udp/datagram.h"
 #include "ingest/udp/flood.h"
+#include "ingest/udp/moderation.h"
 #include "ingest/transport/endpoint.h"
 #include "ingest/transport/sender.h"
 #include "ingest/udp/socket.h"
@@ -140,8 +141,10 @@ static enum admit serve_batch(struct worker *w, const struct datagram *d)
     }
     deliver(w);
     w->turn_events += walk.events;
-    if (walk.receipt_wanted)
+    if (walk.receipt_wanted) {
         request = request_of(w, d, &walk);
+        moderation_suspend(w->moderation, w->now_ns + MODERATION_AFTER_DATAGRAM_REQUEST_NS);
+    }
     sender_begin_datagram(w, datagram_sender(d), walk.events);
     sequence_admit(w, &batch, walk.events, walk.receipt_wanted ? &request : NULL);
     return ADMIT_OK;

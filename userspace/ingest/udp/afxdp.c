@@ -31,6 +31,7 @@
 #include "ingest/udp/datagram.h"
 #include "ingest/udp/flood.h"
 #include "ingest/udp/meter.h"
+#include "ingest/udp/moderation.h"
 #include "ingest/udp/umem.h"
 #include "ingest/xdp/prefilter.h"
 
@@ -48,11 +49,11 @@
  * read in order. */
 #define FETCH_BYTES 256u
 /* Waking a sleeping worker for every datagram takes several times as long as handling the datagram.
- * So if a ring had a datagram a short time ago, it is checked again after MODERATION_NS, as a
+ * So if a ring had a datagram a short time ago, it is checked again after LOOK_AGAIN_NS, as a
  * network card waits before it interrupts. A datagram that comes later than BUSY_NS after the last
- * one wakes the worker at once. */
-#define MODERATION_NS 50000u
-#define BUSY_NS       (4 * MODERATION_NS)
+ * one wakes the worker at once. A ring that stays busy may rest for longer: see moderation.h. */
+#define LOOK_AGAIN_NS 50000u
+#define BUSY_NS       (4 * LOOK_AGAIN_NS)
 /* How long a datagram waits for an earlier one of its queue to appear: oldest_after_gap(). */
 #define GAP_WAIT_NS (500 * NS_PER_US)
 
@@ -64,7 +65,9 @@ struct class_ring {
     bool armed, broken;
     uint64_t took_ns, look_ns;        /* time of the last datagram taken; no poll before look_ns */
     uint64_t full_seen, dropped_seen; /* the kernel's counters so far */
-    struct meter taken;               /* descriptors */
+    uint64_t rests_until_ns;          /* neither poll nor timer before this time */
+    struct queue_pace pace;
+    struct meter taken; /* descriptors */
 };
 
 struct afxdp {
@@ -562,11 +565,16 @@ bool afxdp_waiting(const struct worker *w, unsigned class)
     return false;
 }
 
-static void moderate(struct class_ring *r, uint64_t now_ns)
+/* Decides when to look again at a ring from which this turn has taken datagrams. */
+static void moderate(struct worker *w, struct class_ring *r, unsigned class)
 {
-    if (now_ns < r->took_ns + BUSY_NS)
-        r->look_ns = now_ns + MODERATION_NS;
-    r->took_ns = now_ns;
+    if (w->now_ns < r->took_ns + BUSY_NS)
+        r->look_ns = w->now_ns + LOOK_AGAIN_NS;
+    r->took_ns = w->now_ns;
+    if (class == 0)
+        return;
+    moderation_count(&r->pace, r->done, w->now_ns);
+    r->rests_until_ns = moderation_begin_rest(w->moderation, &r->pace, r->rx.size, w->now_ns);
 }
 
 /* No datagram of this turn is in use any more. */
@@ -581,7 +589,7 @@ void afxdp_turn_end(struct worker *w)
             q->ring[c].taken.count += q->ring[c].done;
             if (q->ring[c].done > 0) {
                 xsk_ring_cons__release(&q->ring[c].rx, q->ring[c].done);
-                moderate(&q->ring[c], w->now_ns);
+                moderate(w, &q->ring[c], c);
             }
             q->ring[c].done = 0;
         }
@@ -596,7 +604,7 @@ static void arm_timer(struct worker *w, uint32_t queue)
 {
     if (w->rings->at[queue].timer)
         return;
-    netio_timer(w->io, queue, MODERATION_NS);
+    netio_timer(w->io, queue, LOOK_AGAIN_NS);
     w->rings->at[queue].timer = true;
 }
 
@@ -604,13 +612,19 @@ static void arm_timer(struct worker *w, uint32_t queue)
  * checks the ring when the poll starts, so no datagram is missed. A ring with datagrams gets no
  * poll, because that would return at once, again and again. Those datagrams wait for a block, and
  * the cluster wakes the worker for that. */
-void afxdp_arm(struct worker *w)
+uint64_t afxdp_arm(struct worker *w)
 {
+    uint64_t wake_ns = UINT64_MAX;
+
     for (uint32_t i = 0; i < w->rings->n * WORKER_CLASSES; i++) {
         struct class_ring *r = &w->rings->at[i / WORKER_CLASSES].ring[i % WORKER_CLASSES];
 
         if (r->armed || r->broken || ring_waits(r))
             continue;
+        if (w->now_ns < r->rests_until_ns) {
+            wake_ns = MIN(wake_ns, r->rests_until_ns);
+            continue;
+        }
         if (w->now_ns < r->look_ns) {
             arm_timer(w, i / WORKER_CLASSES);
             continue;
@@ -618,6 +632,7 @@ void afxdp_arm(struct worker *w)
         netio_poll(w->io, i, xsk_socket__fd(r->socket));
         r->armed = true;
     }
+    return wake_ns;
 }
 
 void afxdp_on_timer(struct worker *w, uint32_t queue) { w->rings->at[queue].timer = false; }

@@ -33,7 +33,8 @@ bool afxdp_next(struct worker *w, unsigned class, struct datagram *ret);
 void afxdp_done(struct worker *w, unsigned class);
 bool afxdp_waiting(const struct worker *w, unsigned class);
 void afxdp_turn_end(struct worker *w);
-void afxdp_arm(struct worker *w);
+/* Prepares a sleep. Returns when the first resting ring must be read again, or UINT64_MAX. */
+uint64_t afxdp_arm(struct worker *w);
 void afxdp_on_timer(struct worker *w, uint32_t queue);
 void afxdp_on_poll(struct worker *w, uint32_t index, int res);
 /* Counts the datagrams that the kernel has dropped since the last call. */

@@ -19,6 +19,7 @@
 #include <netinet/udp.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "base/text_fault.h"
@@ -39,6 +40,10 @@
 /* For a buffer, Linux charges its bytes with the headers, rounded up to a power of two or to the
  * card's buffer, and its own bookkeeping. */
 #define CHARGED_BYTES 832u
+/* The charge for a datagram of an Ethernet frame's size. */
+#define CHARGED_FRAME_BYTES (2048u + CHARGED_BYTES)
+/* A socket with more than this in its kernel buffer has a backlog, and does not rest. */
+#define REST_UNREAD_BYTES_MAX (32u << 10)
 
 #ifndef UDP_GRO
 #define UDP_GRO 104
@@ -59,8 +64,9 @@ static int ask_for_address(int fd, const struct in6_addr *ip)
     return rc < 0 ? -errno : 0;
 }
 
-static int socket_options(struct worker *w, int fd)
+static int socket_options(struct worker *w, uint32_t at)
 {
+    const int fd = w->udp->at[at].fd;
     int bytes = (int)w->config->ingest.udp.receive_buffer_bytes, one = 1, got = 0;
     socklen_t len = sizeof got;
 
@@ -74,6 +80,7 @@ static int socket_options(struct worker *w, int fd)
     /* The kernel reports twice the size that was asked for. */
     if (getsockopt(fd, SOL_SOCKET, SO_RCVBUF, &got, &len) == 0 && got / 2 < bytes)
         worker_note(w, "UDP receive buffer is %d of %d bytes (net.core.rmem_max)", got / 2, bytes);
+    w->udp->rest[at] = (struct udp_rest){ .capacity = (uint32_t)got / CHARGED_FRAME_BYTES };
     if (setsockopt(fd, IPPROTO_UDP, UDP_GRO, &one, sizeof one) < 0)
         w->udp->gro = false;
     return 0;
@@ -106,6 +113,7 @@ int udp_open(struct worker *w, char error[256])
     uint16_t port = (uint16_t)w->config->ingest.port;
     int rc;
 
+    u->rests_until_ns = UINT64_MAX;
     if (!w->config->ingest.udp.enabled)
         return 0;
     u->gro = true;
@@ -122,7 +130,7 @@ int udp_open(struct worker *w, char error[256])
             return fd;
         u->at[u->n++] = (struct listener){ .fd = fd, .ip = *ip, .drops_seen = drops_seen };
         port = endpoint_port(fd); /* port 0: the same one everywhere */
-        rc = socket_options(w, fd);
+        rc = socket_options(w, i);
         if (rc == 0)
             rc = ask_for_address(fd, &u->at[i].ip);
         /* Else each worker would get a copy of the datagrams to a group with this port. */
@@ -160,7 +168,7 @@ void udp_set_line(struct worker *w, uint32_t line, int fd)
     l->fd = fd;
     l->drops_seen = 0;
     if (fd >= 0)
-        (void)socket_options(w, fd); /* they have worked for the addresses */
+        (void)socket_options(w, i); /* they have worked for the addresses */
 }
 
 static uint8_t *buffer_at(const struct udp *u, uint32_t b)
@@ -203,8 +211,10 @@ void udp_close(struct worker *w)
 
 static void udp_arm(struct worker *w)
 {
+    if (w->udp->published == 0) /* a receive would fail at once */
+        return;
     for (uint32_t i = w->udp->released; i < w->udp->n; i++) {
-        if (w->udp->at[i].armed || w->udp->at[i].fd < 0)
+        if (w->udp->at[i].armed || w->udp->at[i].fd < 0 || w->udp->rest[i].is_resting)
             continue;
         netio_datagrams(w->io, i, w->udp->at[i].fd);
         w->udp->at[i].armed = true;
@@ -416,6 +426,7 @@ void udp_on_receive(struct worker *w, uint32_t at, const struct netio_completion
     }
     flags = buffer_parse(w, at, b, (uint32_t)done->result);
     u->received.count++;
+    u->rest[at].taken++;
     u->charged.count += CHARGED_BYTES + slot->bytes + (slot->bytes > 192 ? slot->bytes : 0);
     if (slot->segment_bytes == 0 || slot->segment_bytes > slot->bytes)
         slot->segment_bytes = slot->bytes;
@@ -605,6 +616,71 @@ bool udp_may_delay(const struct worker *w, unsigned class)
             meter_lasts_ms(&u->received, w->now_ns, used) < FLOOD_DELAY_MS);
 }
 
+static bool is_nearly_empty(int fd)
+{
+    uint32_t info[SK_MEMINFO_VARS];
+    socklen_t len = sizeof info;
+
+    return getsockopt(fd, SOL_SOCKET, SO_MEMINFO, info, &len) == 0 &&
+           info[SK_MEMINFO_RMEM_ALLOC] <= REST_UNREAD_BYTES_MAX;
+}
+
+/* The system call comes last, so that a socket which cannot rest does not pay for it. */
+static bool may_rest(const struct worker *w, uint32_t at)
+{
+    const struct udp_rest *r = &w->udp->rest[at];
+
+    return r->was_read && !r->is_resting && w->udp->at[at].armed &&
+           moderation_allows(w->moderation, &r->pace, w->now_ns) &&
+           moderation_rest_ns(w->moderation, r->capacity) > 0 && is_nearly_empty(w->udp->at[at].fd);
+}
+
+bool udp_begin_rests(struct worker *w)
+{
+    struct udp *u = w->udp;
+    bool has_begun = false;
+
+    /* A rest's datagrams may fill the whole pool, and that must not look like an overload. */
+    if (u->free_n < u->low_water)
+        return false;
+    for (uint32_t i = u->released; i < u->n; i++) {
+        struct udp_rest *r = &u->rest[i];
+        uint64_t until_ns;
+
+        if (!may_rest(w, i))
+            continue;
+        until_ns = moderation_begin_rest(w->moderation, &r->pace, r->capacity, w->now_ns);
+        assert(until_ns > w->now_ns);
+        u->rests_until_ns = MIN(u->rests_until_ns, until_ns);
+        netio_cancel(w->io, NETIO_DATAGRAMS, i);
+        r->is_resting = has_begun = true;
+    }
+    return has_begun;
+}
+
+bool udp_end_rests(struct worker *w)
+{
+    struct udp *u = w->udp;
+
+    if (u->rests_until_ns == UINT64_MAX)
+        return false;
+    u->rests_until_ns = UINT64_MAX;
+    for (uint32_t i = 0; i < u->n; i++)
+        u->rest[i].is_resting = false;
+    udp_arm(w);
+    return true;
+}
+
+static void count_paces(struct worker *w)
+{
+    for (struct udp_rest *r = w->udp->rest; r < w->udp->rest + w->udp->n; r++) {
+        r->was_read = r->taken > 0;
+        if (r->was_read)
+            moderation_count(&r->pace, r->taken, w->now_ns);
+        r->taken = 0;
+    }
+}
+
 void udp_turn_end(struct worker *w)
 {
     if (w->udp->n == 0)
@@ -615,7 +691,10 @@ void udp_turn_end(struct worker *w)
     meter_turn(&w->udp->received, w->now_ns);
     meter_turn(&w->udp->charged, w->now_ns);
     udp_provide(w);
-    if (w->udp->published > 0) /* else a receive would fail at once */
+    count_paces(w);
+    if (w->now_ns >= w->udp->rests_until_ns) /* other work has kept the worker from sleeping */
+        (void)udp_end_rests(w);
+    else
         udp_arm(w);
 }
 

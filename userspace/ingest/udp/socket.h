@@ -9,6 +9,7 @@
 #include "ingest/udp/datagram.h"
 #include "ingest/transport/endpoint.h"
 #include "ingest/udp/meter.h"
+#include "ingest/udp/moderation.h"
 #include "ingest/transport/reserve.h"
 
 #define UDP_SEGMENTS_MAX 256u /* the kernel joins at most 128 datagrams */
@@ -34,8 +35,19 @@ struct udp_queue {
     uint32_t head, tail;
 };
 
+/* What moderation needs to know about a socket. */
+struct udp_rest {
+    struct queue_pace pace;
+    uint32_t capacity; /* of its kernel buffer, in datagrams */
+    uint32_t taken;    /* buffers, in this turn */
+    bool was_read;     /* in the turn that has just ended */
+    bool is_resting;   /* its receive is cancelled */
+};
+
 struct udp {
     struct listener at[CONFIG_ADDRESSES_MAX + CONFIG_LINES_MAX];
+    struct udp_rest rest[CONFIG_ADDRESSES_MAX + CONFIG_LINES_MAX];
+    uint64_t rests_until_ns; /* when all resting sockets are read again; UINT64_MAX: none rests */
     uint32_t n;
     uint32_t lines_at; /* the sockets of lines follow those of addresses; they may be closed (-1) */
     uint8_t line_of[CONFIG_LINES_MAX];
@@ -75,6 +87,11 @@ bool udp_waiting(const struct worker *w, unsigned class);
 /* May the datagrams of a class stay in their buffers for now? flood.h has the limits. */
 bool udp_may_delay(const struct worker *w, unsigned class);
 void udp_turn_end(struct worker *w);
+/* Before a sleep: cancels the receives of the sockets that may rest. Returns true if there is one.
+ * The worker then needs another turn, or the cancellation's completion would end its sleep. */
+bool udp_begin_rests(struct worker *w);
+/* After a sleep: requests the receives of the resting sockets. Returns true if there is one. */
+bool udp_end_rests(struct worker *w);
 void udp_count_kernel_drops(struct worker *w);
 /* How long no datagram is lost at the present rate while none is served, or METER_FOREVER.
  * `running`: the worker still receives. */
