@@ -363,7 +363,7 @@ bench: ## measure: lines of "bench NAME VALUE UNIT"
 	@tests/bench/run.sh build/release
 
 RELEASE ?= $(lastword $(file <tests/released/releases.txt))
-bench-page: clients ## measure for docs/reference/performance.md and the README, and write them (40 minutes, root; PARTS renews some)
+bench-page: clients ## measure for docs/reference/performance.md and the README, and write them (as root; PARTS renews some)
 	@deploy/deps.sh test
 	@$(MAKE) -s -j$$(nproc) BUILD=release all benches peers build/release/wan build/commit-$(RELEASE)/build/release/sluiced
 	@SLUICE_BENCH_RELEASE=build/commit-$(RELEASE)/build/release tests/bench/report.py --run $(PARTS)

@@ -5,6 +5,9 @@ Without an argument:
   backlog_*_two_threads_ratio     the time for a backlog of the index, the tree, the packs or the table, with
                                   jobs.threads 2 over that with 1
 
+With `all_on`, from a single run:
+  all_on_cpu_us                   the busiest node's processor time for an event, as in release_all_on_cpu_ratio
+
 With the directory of another build's sluiced, which `make bench-release` passes; this build over that one:
   release_tree_cpu_ratio          a node's processor time to make its tree again
   release_all_on_cpu_ratio        three nodes with a bucket and a table: processor time until the events are freed
@@ -105,7 +108,8 @@ def one_node(binaries: str, reads: list[float]) -> dict:
     return {"release_tree_cpu": tree_ns / EVENTS}
 
 
-def three_nodes(binaries: str) -> dict:
+def all_on(binaries: str) -> list[float]:
+    """Returns each node's nanoseconds for an event."""
     cluster = Cluster("all/node", tls=False, archive__url=WORK + "/all/bucket", archive__local_days=0,
                       archive__delay_s_max=10, table__url=WORK + "/all/lake", table__delay_s_max=10,
                       # These are the defaults of sluiced.
@@ -119,21 +123,23 @@ def three_nodes(binaries: str) -> dict:
     for node in cluster:
         wait(node, has_tree, lambda n: n.status().archive.first_local_index > last)
     wait(cluster.leader(), has_table)
-    spent = sum(map(cpu_ns, cluster))
+    spent = [cpu_ns(node) / EVENTS for node in cluster]
     cluster.stop()
     shutil.rmtree(WORK + "/all")
-    return {"release_all_on_cpu": spent / EVENTS}
+    return spent
 
 
 def release(earlier: str) -> None:
     reads: dict[str, list[float]] = {earlier: [], BIN: []}
     print_ratios(lambda binaries: one_node(binaries, reads[binaries]), earlier, BIN)
     print("bench disk_read_by_log_ratio %.2f ratio" % statistics.median(reads[BIN]))
-    print_ratios(three_nodes, earlier, BIN)
+    print_ratios(lambda binaries: {"release_all_on_cpu": sum(all_on(binaries))}, earlier, BIN)
 
 
 if __name__ == "__main__":
-    if len(sys.argv) > 1:
+    if sys.argv[1:] == ["all_on"]:
+        print("bench all_on_cpu_us %.2f us" % (max(all_on(BIN)) / 1000))
+    elif len(sys.argv) > 1:
         release(os.path.abspath(sys.argv[1]))
     else:
         backlogs()

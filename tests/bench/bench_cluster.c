@@ -12,12 +12,14 @@
  *             sustained. A lone node, three nodes, three with TLS and bare writers take turns.
  *             commit_overhead_ns_per_event is the processor time of three daemons for an event
  *             until they rest, less that of the lone one.
+ *   lone      only the lone node of `rate`; it runs only if it is named
  *   bytes     the same with batches near the 64 KiB that a frame may have, of large events and of
  *             small ones (replicated_mb_per_s_3 and _128: 10^6 bytes of events)
  *   single    one event a message, SINGLE_WINDOW messages in flight on each of LANES connections
  *             (replicated_events_per_s_3_single)
  *   latency   at 20,000 events/s, beside three bare writers; `latency-tls` is the same with TLS
- *   curve     the latency of one node and of three at rising rates, until they cannot keep up
+ *   curve     the latency of one node and of three at rising rates, until they cannot keep up.
+ *             Each point waits for a calm disk, and has POINT_RUNS runs.
  *   kill      leader_kill_gap_ms: under load (LANES connections with KILL_WINDOW batches of 10) the
  *             leader is killed (SIGKILL); from then to the first receipt of an event that was first
  *             sent after it. The producers dial the other nodes as their connection breaks, and
@@ -40,31 +42,37 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 #include "base/clock.h"
+#include "tests/lib/bare.h"
 #include "tests/lib/lane.h"
 #include "tests/lib/measure.h"
 #include "tests/lib/median.h"
 #include "tests/lib/trio.h"
 
-#define EVENT_BYTES   128u
-#define LANES         4u
-#define WINDOW        64u
-#define BATCH         200u
-#define LARGE_BATCH   480u
-#define LARGE_EVENT   4096u
-#define LARGE_EVENTS  15u
-#define SINGLE_WINDOW 2048u
-#define PACE_BATCH    10u
-#define PACE_PER_S    2000u
-#define KILL_WINDOW   16u
-#define KILLS         7u
-#define KILLS_MAX     100u
-#define KILL_SETTLE_S 0.5
-#define CATCHUP_MB    1000u
-#define DOWN_PAIRS    3u
-#define RETURN_NS_MAX (120 * NS_PER_S)
-#define OVERLOADED_US 100000 /* a median above this ends a curve */
+#define EVENT_BYTES     128u
+#define LANES           4u
+#define WINDOW          64u
+#define BATCH           200u
+#define LARGE_BATCH     480u
+#define LARGE_EVENT     4096u
+#define LARGE_EVENTS    15u
+#define SINGLE_WINDOW   2048u
+#define PACE_BATCH      10u
+#define PACE_PER_S      2000u
+#define KILL_WINDOW     16u
+#define KILLS           7u
+#define KILLS_MAX       100u
+#define KILL_SETTLE_S   0.5
+#define CATCHUP_MB      1000u
+#define DOWN_PAIRS      3u
+#define RETURN_NS_MAX   (120 * NS_PER_S)
+#define OVERLOADED_US   100000 /* a median above this ends a curve */
+#define POINT_RUNS      3u
+#define STALL_US        30000
+#define CALM_S          3u /* before a curve */
+#define CALM_WAIT_S_MAX 20u
 
 static struct trio trio;
 static struct daemon lone;
@@ -205,6 +213,17 @@ static void measure_rates(void)
     }
 }
 
+static void measure_lone(void)
+{
+    const struct lane_kind kind = { EVENT_BYTES, BATCH, WINDOW, .custom = false };
+
+    printf("note A burst lasts %g s.\n", measure_burst_s());
+    for (unsigned run = 0; run < measure_pairs(); run++) {
+        measure_print_rate("log_events_per_s_durable", burst_at_one(&kind).rate);
+        (void)measure_bare_rate(1);
+    }
+}
+
 static void print_bytes(const char *name, const struct lane_kind *kind, bool tls)
 {
     const struct measured_rate r = burst_at_three(kind, tls).rate;
@@ -239,32 +258,72 @@ static void measure_receipts(const char *name, bool tls)
     trio_close(&trio);
 }
 
-static void print_curve(const struct daemon *node, unsigned nodes, unsigned leader)
+/* A disk may stall for a while after large files were written or removed. Waits until bare writers
+ * have had so many seconds in a row without a stall, and returns their latency in the last one. */
+static struct measured_latency await_calm_disk(unsigned writers, unsigned calm_s)
 {
-    static const unsigned rates[] = { 10000,  20000,  50000,   100000,  200000,  300000,
-                                      500000, 700000, 1000000, 1500000, 2000000, 3000000 };
+    static uint64_t ns[PACE_PER_S];
     struct measured_latency l = { 0 };
-    uint64_t events = 0;
+    unsigned in_a_row = 0;
 
-    for (size_t i = 0; i < sizeof rates / sizeof *rates && l.p50_us < OVERLOADED_US; i++) {
-        const unsigned batch = MIN(rates[i] / PACE_PER_S, BATCH);
-
-        (void)measure_rest(node, nodes);
-        l = measure_paced(&node[leader], batch, rates[i] / batch, seconds(), &events);
-        printf("bench curve_%u_p50_%u %.0f us\n", nodes, rates[i], l.p50_us);
-        printf("bench curve_%u_second_p99_%u %.0f us\n", nodes, rates[i], l.second_p99_us);
+    sync();
+    for (unsigned waited_s = 0; in_a_row < calm_s && waited_s < CALM_WAIT_S_MAX; waited_s++) {
+        bare_run_paced(writers, PACE_PER_S, PACE_PER_S, ns);
+        l = measure_quantiles(ns, PACE_PER_S, 1);
+        in_a_row = l.max_us < STALL_US ? in_a_row + 1 : 0;
     }
+    if (in_a_row < calm_s)
+        printf("note For some points, the disk was not calm after %u s.\n", CALM_WAIT_S_MAX);
+    return l;
 }
 
+/* Returns false, and prints nothing, if most runs overload the nodes. */
+static bool print_point(const struct daemon *node, unsigned nodes, unsigned leader, unsigned rate)
+{
+    const unsigned batch = MIN(rate / PACE_PER_S, BATCH);
+    const struct measured_latency bare = await_calm_disk(nodes, 1);
+    struct measured_latency l[POINT_RUNS];
+    unsigned overloads = 0;
+    uint64_t events = 0;
+
+    for (unsigned run = 0; run < POINT_RUNS; run++) {
+        l[run] = measure_paced(&node[leader], batch, rate / batch, seconds(), &events);
+        overloads += l[run].p50_us >= OVERLOADED_US;
+        if (overloads > POINT_RUNS / 2)
+            return false;
+        (void)measure_rest(node, nodes);
+    }
+    for (unsigned run = 0; run < POINT_RUNS; run++) {
+        printf("bench curve_%u_p50_%u %.0f us\n", nodes, rate, l[run].p50_us);
+        printf("bench curve_%u_p99_%u %.0f us\n", nodes, rate, l[run].p99_us);
+    }
+    printf("bench curve_%u_bare_p50 %.0f us\n", nodes, bare.p50_us);
+    printf("bench curve_%u_bare_p99 %.0f us\n", nodes, bare.p99_us);
+    return true;
+}
+
+static void print_curve(const struct daemon *node, unsigned nodes, unsigned leader)
+{
+    static const unsigned rates[] = { 20000, 100000, 300000, 600000, 1000000, 2000000, 3000000 };
+    bool keeps_up = true;
+
+    (void)await_calm_disk(nodes, CALM_S);
+    for (size_t i = 0; i < sizeof rates / sizeof *rates && keeps_up; i++)
+        keeps_up = print_point(node, nodes, leader, rates[i]);
+}
+
+/* The logs of the three nodes are removed last, because that may stall the disk. */
 static void measure_curves(void)
 {
-    printf("note Each point is one run of %u s on rested nodes.\n", seconds());
+    printf("note A run lasts %u s.\n", seconds());
     trio_open(&trio, false);
     print_curve(trio.node, TRIO_NODES, trio_leader(&trio));
-    trio_close(&trio);
+    for (unsigned i = 0; i < TRIO_NODES; i++)
+        daemon_kill(&trio.node[i]);
     daemon_open(&lone);
     print_curve(&lone, 1, 0);
     daemon_close(&lone);
+    trio_close(&trio);
 }
 
 static double pace_p99_us(uint64_t *events)
@@ -424,6 +483,8 @@ int main(void)
         measure_curves();
     if (is_wanted("rate"))
         measure_rates();
+    else if (is_wanted("lone"))
+        measure_lone();
     if (is_wanted("bytes")) {
         measure_bytes(false);
         measure_bytes(true);

@@ -144,6 +144,8 @@ def main() -> None:
         sys.exit(77)
     given = [int(word) for word in sys.argv[1:]]
     seconds, rate = given + [SECONDS, RATE][len(given):]
+    print(f"note For the spill, a standby gets {rate:,} datagrams a second for {seconds} s, while six nodes in two "
+          "regions have no leader. The default `ingest.udp.replay_events_per_s` limits the replay.")
     r = measure_outage(seconds, rate)
     for name in "received", "unreceived", "lost", "doubled":
         put("outage_events_" + name, r[name], "events")

@@ -22,8 +22,8 @@ how late a receipt for both regions is, what goes over the line, and how long a 
                                                      RATE Mbit/s: events for each of its nodes, with their starts
     ratio catch_up_HOW_RATE_of_line N                how much of the line's capacity was used in that time
 
-Arguments choose among the parts latency, standby, single, rate, three (the ratios to three nodes), changes (line,
-switchovers and failovers), reconcile and catch-up. Numbers are the RATEs (default 100 and 1000). SLUICE_BENCH_EVENTS:
+Arguments choose among the parts latency, standby, single, rate, three (the ratios to three nodes), line, changes
+(switchovers and failovers), reconcile and catch-up. Numbers are the RATEs (default 100 and 1000). SLUICE_BENCH_EVENTS:
 those that a lost region misses (a million). A twentieth as many are reconciled.
 """
 import glob
@@ -47,7 +47,7 @@ from measure import BURST_S, LATENCY_S, PAIRS, put, put_bare_rate, put_rate, res
 from region_lab import DELAY_US, RegionCluster, RegionProducer
 from sluice_node import Stream, batch_frame, expect_equal, trade, wire
 
-PARTS = ("latency", "standby", "single", "rate", "three", "changes", "reconcile", "catch-up")
+PARTS = ("latency", "standby", "single", "rate", "three", "line", "changes", "reconcile", "catch-up")
 SWITCHOVERS, FAILOVERS = 5, 3
 MISSED_EVENTS = int(os.environ.get("SLUICE_BENCH_EVENTS", 1000000))
 PACED_BATCH, PACED_PER_S = 100, 200
@@ -192,8 +192,7 @@ def p99_of_parts(values: list[float], parts: int) -> list[float]:
 
 
 def latency(cluster: RegionCluster) -> None:
-    print(f"note Latencies are of {LATENCY_S} s on rested nodes, with batches of {PACED_BATCH}, and the ratio's runs "
-          "are parts of that time. The bare writer's are for two of three files, without a round trip.")
+    print(f"note Latencies are of {LATENCY_S} s on rested nodes, with batches of {PACED_BATCH}.")
     rest(cluster)
     us = receipts_us(cluster.leader())
     put("region_latency_us_p50", quantile(us, 0.5), "us")
@@ -350,8 +349,9 @@ def main() -> None:
         bursts(six)
     if "three" in parts:
         beside_three(six)
-    if "changes" in parts:
+    if "line" in parts:
         line(six)
+    if "changes" in parts:
         pauses(six)
         failovers(six)
     if "reconcile" in parts:

@@ -251,6 +251,10 @@ done
 for mode in default unchecked verify at drill; do target release_restore_${mode}_speed_ratio at-least 0.9; done
 target release_new_voter_bytes_ratio at-most 1.1
 target release_repeated_query_ratio at-most 1.25
+for by in afxdp socket; do
+  target release_paced_cpu_ratio_$by at-most 1.1
+  target release_subscriber_rise_us_$by at-most 700
+done
 target release_cluster_sustained_ratio at-least 0.95
 target release_cluster_burst_ratio at-least 0.95
 exit $rc

@@ -3,6 +3,7 @@
 
 It makes the table from a log of: `real`, the ticks of SLUICE_TICKS in bulk; `real_20000`, the same sent singly at
 20,000 a second; `generated` events; and `history`, which has 4,000 days for one symbol after the other.
+The argument `generated` leaves out the history.
 
   table_bytes_*          of data files for each event
   table_files_*          their number, before compaction
@@ -51,5 +52,6 @@ if __name__ == "__main__":
         writer("real", "--history", "--csv", "-", text=ticks)
         writer("real_20000", "--history", "--csv", "-", "--rate", "20000", "--batch", "1", text=ticks)
     writer("generated", "--generate", "2000000")
-    writer("history", "--history", "--csv", "-", "--source", "daily", "--row-ids", "--type", "trade",
-           "--time-unit", "s", text=history())
+    if sys.argv[1:] != ["generated"]:
+        writer("history", "--history", "--csv", "-", "--source", "daily", "--row-ids", "--type", "trade",
+               "--time-unit", "s", text=history())

@@ -50,7 +50,7 @@ def test_a_renewed_part_has_its_own_machine_and_spread_and_the_others_stay(tree:
     page, readme, _ = texts(tree)
     for text in page, readme:
         assert " ".join(text.split()).count("2 cores (Some CPU, 3 GHz) with Linux 6.1 and ext4") == 1
-    assert re.search(r"killed \| 1\.0 s \(0\.45 to 12\) \|  \| 3 \| `kill`, machine \d \|", page)
+    assert re.search(r"killed \| 1\.0 s \(0\.45 to 12\) \| 3 \| `kill`, machine \d \|", page)
     rows = [line.split(", machine")[0] for line in before[0].splitlines() if re.match(r"\| .*\d", line)]
     assert all(row in page for row in rows if "killed" not in row)
     assert "Three were killed." in " ".join(page.split()) and "receipts for 1.0 s." in " ".join(readme.split())
@@ -75,18 +75,36 @@ ratio NAME_sustained_nats_sync 247
     assert "in a burst | 1,200,000 events/s | 3,000,000 events/s | 1 |" in page
     assert "sustained | 460,000 events/s |" in page and "| NATS with sync | 1,800 events/s |" in page
     assert "| batches of 200 | 460,000 events/s | 1,200,000 events/s | 1,800 events/s | 800,000 events/s |" in readme
-    assert re.search("sustain 250 times .* 670 times in a burst.* version 9.9", " ".join(readme.split()))
+    assert re.search("sustain 250 times .* version 9.9", " ".join(readme.split()))
 
 
 def test_a_comparison_with_the_last_release_is_only_printed(tree: pathlib.Path) -> None:
-    done = renew(tree, "throttled", MACHINE + """bench throttled_us_p50 77000 us
-bench throttled_us_second_p99 88000 us
-bench release_throttled_p99_ratio 0.31 ratio
-bench release_throttled_p50_rise_us -5 us
-""")
+    done = renew(tree, "paced", MACHINE + "".join(f"""bench paced_cpu_us_{path} 77 us
+bench paced_subscriber_us_{path} 88000 us
+bench release_paced_cpu_ratio_{path} 0.31 ratio
+bench release_subscriber_rise_us_{path} -5 us
+""" for path in ("afxdp", "socket")))
     page, _, figures = texts(tree)
-    assert done.returncode == 0 and re.search("release_throttled_p99_ratio +0.31", done.stdout)
-    assert "single events, p50 | 77 ms |" in page and "release_" not in figures
+    assert done.returncode == 0 and re.search("release_paced_cpu_ratio_socket +0.31", done.stdout)
+    assert "with sockets | 77 µs |" in page and "release_" not in figures
+
+
+def test_notes_neither_repeat_nor_contradict_each_other(tree: pathlib.Path) -> None:
+    output = MACHINE + "note It rained.\nnote A run lasts %d s.\nbench %s\n"
+    assert renew(tree, "rules", output % (44, "rule_deliver_events_per_s_http 1 events/s")).returncode == 0
+    assert renew(tree, "flows", output % (66, "flow_executions_per_s 1 executions/s")).returncode == 0
+    page = " ".join(texts(tree)[0].split())
+    assert "It rained. Part `rules`: A run lasts 44 s. Part `flows`: A run lasts 66 s." in page
+
+
+def test_the_plot_the_table_and_the_readme_show_the_same_latency(tree: pathlib.Path) -> None:
+    runs = [f"bench curve_3_{quantile}_20000 {us * factor} us\n"
+            for quantile, factor in (("p50", 1), ("p99", 10)) for us in (900, 1000, 18000)]
+    assert renew(tree, "curve", MACHINE + "".join(runs)).returncode == 0
+    page, readme, _ = texts(tree)
+    assert "p50 | 1.0 ms (0.90 to 18) | 3 |" in page and "p99 | 10 ms (9.0 to 180) | 3 |" in page
+    assert "1.0 ms at the median and 10 ms at p99" in " ".join(readme.split())
+    assert re.findall(r">(\S+) ms<", (tree / "docs/reference/latency.svg").read_text()) == ["1", "10"]
 
 
 def test_the_plot_has_each_point_on_logarithmic_axes(tree: pathlib.Path) -> None:
@@ -110,22 +128,22 @@ def test_unusable_output_is_named_and_changes_nothing(tree: pathlib.Path, output
 
 
 def test_a_part_that_fails_loses_nothing_and_can_be_repeated_alone(tree: pathlib.Path) -> None:
-    (tree / "output").write_text(KILLS + "bench itch_ns_per_message 77000 ns\n")
+    (tree / "output").write_text(KILLS + "bench tree_ns_per_event 77000 ns\n")
     runner = tree / "tests/bench/run.sh"
     runner.write_text(f'#!/bin/sh\ncd "{tree}"\necho $SLUICE_BENCHES >>ran\ncat output\n[ ! -e $SLUICE_BENCHES.fails ]')
     runner.chmod(0o755)
-    (tree / "itch.fails").touch()
-    done, page = call(tree, "--run", "itch", "kill"), texts(tree)[0]
-    assert done.returncode == 1 and "PARTS='itch'" in done.stderr
-    assert "(0.45 to 12)" in page and "`itch`" in page and "77,000 ns" not in page
-    (tree / "itch.fails").unlink()
-    assert call(tree, "--run", "itch").returncode == 0 and "77,000 ns" in texts(tree)[0]
-    assert (tree / "ran").read_text().split() == ["itch", "cluster", "itch"]
+    (tree / "tree.fails").touch()
+    done, page = call(tree, "--run", "tree", "kill"), texts(tree)[0]
+    assert done.returncode == 1 and "PARTS='tree'" in done.stderr
+    assert "(0.45 to 12)" in page and "`tree`" in page and "77,000 ns" not in page
+    (tree / "tree.fails").unlink()
+    assert call(tree, "--run", "tree").returncode == 0 and "77,000 ns" in texts(tree)[0]
+    assert (tree / "ran").read_text().split() == ["tree", "cluster", "tree"]
 
 
 def test_a_part_that_hangs_is_stopped_and_the_next_one_starts(tree: pathlib.Path) -> None:
     runner = tree / "tests/bench/run.sh"
     runner.write_text("#!/bin/sh\nexec tail -f /dev/null")
     runner.chmod(0o755)
-    done = call(tree, "--timeout", "0", "--run", "itch", "kill")
-    assert done.returncode == 1 and done.stderr.count("timed out") == 2 and "PARTS='itch kill'" in done.stderr
+    done = call(tree, "--timeout", "0", "--run", "tree", "kill")
+    assert done.returncode == 1 and done.stderr.count("timed out") == 2 and "PARTS='tree kill'" in done.stderr

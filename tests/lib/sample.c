@@ -145,6 +145,9 @@ static void event_grow(sluice_v1_Event *e, ptrdiff_t bytes)
         rest = string_grow(t->trade_id, sizeof t->trade_id, rest);
         rest = string_grow(t->conditions, sizeof t->conditions, rest);
         assert(rest == 0);
+    } else if (e->which_detail == sluice_v1_Event_quote_tag) {
+        assert(bytes > 0);
+        (void)string_grow(e->source, sizeof e->source, (size_t)bytes);
     } else {
         assert(e->which_detail == sluice_v1_Event_custom_tag);
         e->detail.custom.body.size = (pb_size_t)(e->detail.custom.body.size + bytes);
