@@ -1,7 +1,10 @@
 // Translates the conformance suite's commands into calls of the installed package; see tests/clients/README.md.
+import { appendFileSync, existsSync } from 'node:fs';
 import { createInterface } from 'node:readline';
-import { Consumer, FlushError, Producer, SluiceError, UdpSender } from '@sluice/client';
+import { setTimeout } from 'node:timers/promises';
+import { AbortError, Consumer, FlushError, Producer, SluiceError, UdpSender } from '@sluice/client';
 
+const members = new Map();
 let client;
 let batch;
 let flood;
@@ -37,6 +40,33 @@ async function generate(source, progress) {
     if (client.isFull) await client.ready();
   }
   await client.flush();
+}
+
+async function runMember(command, signal) {
+  const { journal, name, pattern, shares, batch_events: batchEvents, batch_ms: batchMs, commit = 'batch' } = command;
+  const write = (line) => appendFileSync(journal, `${JSON.stringify(line)}\n`);
+  let last;
+  try {
+    const member = await Consumer.connect({
+      ...connectOptions(command), name, pattern, shares, batchEvents, batchMs, signal,
+      group: true,
+      from: command.from_first ? 'first' : undefined,
+      stallMs: command.stall_s && command.stall_s * 1000,
+      onAssign: ({ generation, ...rest }) => write({ assign: generation, ...rest }),
+      onRetention: (error) => write({ ...describe(error), shares: error.shares }),
+      onRevoke({ generation }) {
+        write({ revoke: generation });
+        if (commit === 'revoke') last?.commit();
+      },
+    });
+    for await (last of member) {
+      write({ events: last.events.map(({ share, id }) => ({ share, id })) });
+      while (existsSync(`${journal}.block`)) await setTimeout(20);
+      if (commit === 'batch') last.commit();
+    }
+  } catch (error) {
+    if (!(error instanceof AbortError)) write(describe(error));
+  }
 }
 
 const commands = {
@@ -119,6 +149,17 @@ const commands = {
       handled += events.length;
     });
     return { handled };
+  },
+
+  join(command) {
+    const stop = new AbortController();
+    members.set(command.journal, { stop, ended: runMember(command, stop.signal) });
+  },
+
+  leave({ journal }) {
+    const { stop, ended } = members.get(journal);
+    stop.abort();
+    return ended;
   },
 
   close: () => client?.close(),

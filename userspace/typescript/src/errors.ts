@@ -85,8 +85,11 @@ export class RollbackError extends SluiceError {
 export class RetentionError extends SluiceError {
   override name = 'RetentionError';
 
-  /** @param position Reading continues after this position. */
-  constructor(message: string, readonly position: string) {
+  /**
+   * @param position Reading continues after this position.
+   * @param shares In a group: the shares that may lack events.
+   */
+  constructor(message: string, readonly position: string, readonly shares: readonly number[] = []) {
     super(message);
   }
 }

@@ -8,7 +8,7 @@ export { comparePositions } from './event/position.js';
 export type * from './event/types.js';
 export type { Abortable, ConnectOptions } from './options.js';
 export { Consumer } from './read/consumer.js';
-export type { Batch, ConsumerOptions } from './read/types.js';
+export type { Assignment, Batch, ConsumerOptions, GrantedShare } from './read/types.js';
 export { Producer } from './send/producer.js';
 export type { ProducerOptions, Receipt } from './send/types.js';
 export { UdpSender, type UdpOptions } from './send/udp.js';

@@ -1,4 +1,5 @@
 // Time and waiting: a clock that ignores pauses of the process, back-off, and waits that a signal can end.
+import { setImmediate } from 'node:timers/promises';
 import { AbortError } from './errors.js';
 
 export const TICK_MS = 100;
@@ -84,6 +85,12 @@ export function sleep(ms: number, signal: AbortSignal): Promise<void> {
   });
 }
 
+/** Lets the event loop read its sockets. A single turn can end before that phase. */
+export async function readSockets(): Promise<void> {
+  await setImmediate();
+  await setImmediate();
+}
+
 /** A condition variable. A caller tests its condition again after each `wait`. */
 export class Condition {
   readonly #waiters = new Set<() => void>();
@@ -100,6 +107,11 @@ export class Condition {
       this.#waiters.add(wake);
     });
     throwIfAborted(signal);
+  }
+
+  waitAtMost(ms: number, signal?: AbortSignal): Promise<void> {
+    const timer = setTimeout(() => this.notify(), ms);
+    return this.wait(signal).finally(() => clearTimeout(timer));
   }
 
   notify(): void {

@@ -8,6 +8,7 @@ const COMMON: (keyof CommonFields)[] = [
 ];
 const ADDED: (keyof AddedFields)[] = [
   'ingestionId', 'position', 'receiveTime', 'recordTime', 'node', 'region', 'session', 'idAssigned', 'risk', 'bytes',
+  'share',
 ];
 const MARKET = ['currency', 'sequence', 'venueTimestamp'] as const;
 const TRADE = [...MARKET, 'price', 'size', 'venue', 'conditions', 'tradeId', 'aggressor'] as const;

@@ -169,6 +169,8 @@ export interface AddedFields {
   risk: number | undefined;
   /** The serialized `sluice.v1.Event`, including your own protobuf fields. */
   bytes: Uint8Array;
+  /** The event's share, if the consumer is a member of a group. */
+  share?: number | undefined;
 }
 
 /** The fields of every received event. */

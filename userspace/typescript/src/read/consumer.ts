@@ -1,13 +1,12 @@
-// The consumer's public API. A Subscription fills the Inbox, from which this class takes batches.
-import { setImmediate } from 'node:timers/promises';
-import { ClosedError, ConfigError, RetentionError, RollbackError } from '../errors.js';
+// The consumer's public API.
+import { ClosedError, ConfigError } from '../errors.js';
 import { Cluster } from '../net/cluster.js';
 import { type Abortable, signalOf } from '../options.js';
-import type { pb } from '../protobuf.js';
-import { onAbort, throwIfAborted } from '../wait.js';
-import { Inbox } from './inbox.js';
+import { onAbort, readSockets, throwIfAborted } from '../wait.js';
+import { Member } from './member.js';
+import type { Reader } from './reader.js';
 import { baseRequest, warnOfCancelType } from './request.js';
-import { isInterruption, Subscription } from './subscription.js';
+import { SingleReader } from './single.js';
 import type { Batch, ConsumerOptions } from './types.js';
 
 /** Buffered batches need no I/O, so after this time the consumer lets timers, signals and sockets have their turn. */
@@ -17,16 +16,14 @@ const TURN_MS = 10;
  * Reads batches of events in the order of the log, and reconnects by itself.
  *
  * @example
- * const consumer = await Consumer.connect({ profile: 'prod', name: 'billing', from: 'first' });
+ * const consumer = await Consumer.connect({ profile: 'prod', name: 'billing', group: true, from: 'first' });
  * for await (const batch of consumer) {
  *   await insert(batch.events);
  *   batch.commit();
  * }
  */
 export class Consumer implements AsyncIterable<Batch>, AsyncDisposable {
-  readonly #options: ConsumerOptions;
-  readonly #inbox: Inbox;
-  readonly #subscription: Subscription;
+  readonly #reader: Reader;
   readonly #forgetSignal: () => void;
   #isLooping = false;
   #isWaiting = false;
@@ -39,15 +36,12 @@ export class Consumer implements AsyncIterable<Batch>, AsyncDisposable {
     const request = baseRequest(options);
     const cluster = new Cluster(options, { producer: 'typescript', reads: true });
     warnOfCancelType(request, cluster.warn);
-    const connection = await cluster.connect(options.signal);
-    const consumer = new Consumer(cluster, request, { ...options });
-    const subscription = consumer.#subscription;
+    const reader = options.group
+      ? new Member(cluster, request, { ...options })
+      : new SingleReader(cluster, await cluster.connect(options.signal), request, { ...options });
+    const consumer = new Consumer(reader, options.signal);
     try {
-      subscription.start(connection);
-      while (!subscription.hasBegun) {
-        if (subscription.error) throw subscription.error;
-        await subscription.changed.wait(options.signal);
-      }
+      await reader.begin(options.signal);
       return consumer;
     } catch (error) {
       await consumer.close();
@@ -55,16 +49,14 @@ export class Consumer implements AsyncIterable<Batch>, AsyncDisposable {
     }
   }
 
-  private constructor(cluster: Cluster, request: pb.ISubscribe, options: ConsumerOptions) {
-    this.#options = options;
-    this.#inbox = new Inbox(options.after ?? undefined, options.batchEvents ?? 1000);
-    this.#subscription = new Subscription(cluster, this.#inbox, request, options);
-    this.#forgetSignal = onAbort(options.signal, () => this.stop());
+  private constructor(reader: Reader, signal: AbortSignal | undefined) {
+    this.#reader = reader;
+    this.#forgetSignal = onAbort(signal, () => this.stop());
   }
 
-  /** The share that the consumer reads. With `share: 'any'`, it can change after an outage. */
+  /** The share that a consumer without a group reads. With `share: 'any'`, it can change after an outage. */
   get share(): number {
-    return this.#subscription.share;
+    return this.#reader.share;
   }
 
   /** Yields batches, which you commit by hand. Leaving the loop in any way closes the consumer. */
@@ -109,14 +101,14 @@ export class Consumer implements AsyncIterable<Batch>, AsyncDisposable {
   /** Ends the loop or `run` after the current batch, which can still be committed. Use it for a graceful shutdown. */
   stop(): void {
     this.#isStopped = true;
-    this.#subscription.changed.notify();
+    this.#reader.changed.notify();
   }
 
   /** Sends the last commit, and closes the connection. It does not wait for a running handler; `stop` does. */
   close(): Promise<void> {
     this.stop();
     this.#forgetSignal();
-    return this.#closing ??= this.#subscription.close();
+    return this.#closing ??= this.#reader.close();
   }
 
   /** Closes the consumer at the end of an `await using` block. */
@@ -125,48 +117,16 @@ export class Consumer implements AsyncIterable<Batch>, AsyncDisposable {
   }
 
   async #nextBatch(signal: AbortSignal | undefined): Promise<Batch | undefined> {
-    const subscription = this.#subscription;
     if (performance.now() - this.#yieldedMs >= TURN_MS) {
-      await setImmediate();
+      await readSockets();
       this.#yieldedMs = performance.now();
       throwIfAborted(signal);
     }
     while (!this.#isStopped) {
-      subscription.start();
-      const { oldestMs } = this.#inbox;
-      if (oldestMs !== undefined) {
-        const leftMs = oldestMs + (this.#options.batchMs ?? 0) - performance.now();
-        if (leftMs <= 0 || this.#inbox.hasFullBatch || !subscription.isFlowing) return this.#takeBatch();
-        const timer = setTimeout(() => subscription.changed.notify(), leftMs);
-        await subscription.changed.wait(signal).finally(() => clearTimeout(timer));
-      } else if (subscription.error) {
-        await this.#report(subscription.error);
-      } else if (subscription.hasEnded) {
-        break;
-      } else {
-        await subscription.changed.wait(signal);
-      }
+      const result = await this.#reader.step(signal);
+      if (result === 'end') break;
+      if (result) return result;
     }
     return undefined;
-  }
-
-  #takeBatch(): Batch {
-    const { events, mark } = this.#inbox.take();
-    this.#subscription.sync();
-    const commit = () => {
-      if (!this.#options.name) return;
-      if (this.#closing) throw new ClosedError('the consumer is closed; commit before the loop ends');
-      this.#inbox.commit(mark);
-      this.#subscription.sync();
-    };
-    return { events, position: mark.position, commit };
-  }
-
-  async #report(error: unknown): Promise<void> {
-    const { onRollback, onRetention } = this.#options;
-    if (isInterruption(error)) this.#subscription.pass(error);
-    if (error instanceof RollbackError && onRollback) await onRollback(error);
-    else if (error instanceof RetentionError && onRetention) await onRetention(error);
-    else throw error;
   }
 }

@@ -9,7 +9,7 @@ import { comparePositions } from '../event/position.js';
 import type { ReceivedEvent } from '../event/types.js';
 
 const READ_AHEAD_BYTES = 256 * 1024;
-const BATCH_BYTES_MAX = 16 * 1024 * 1024;
+export const BATCH_BYTES_MAX = 16 * 1024 * 1024;
 
 /** Identifies a delivered batch. */
 export interface Mark {

@@ -11,6 +11,9 @@ import {
 import type { pb } from '../protobuf.js';
 import type { ConsumerOptions } from './types.js';
 
+export const BATCH_EVENTS = 1000;
+const STALL_MS = 300_000;
+const GROUP_SHARES_MAX = 64;
 const HEARTBEAT_MS = 3000;
 const PATTERN_BYTES_MAX = 16384;
 
@@ -23,6 +26,10 @@ const TIME: Rule = [
 const RULES: Rules<ConsumerOptions> = {
   ...CONNECT_RULES,
   name: NAME,
+  group: FLAG,
+  stallMs: integer(1),
+  onAssign: FUNCTION,
+  onRevoke: FUNCTION,
   pattern: either(TEXT, ['an object', isRecord]),
   from: either(word('first'), word('now'), TIME),
   after: [
@@ -43,7 +50,10 @@ const RULES: Rules<ConsumerOptions> = {
 export function baseRequest(options: ConsumerOptions): pb.ISubscribe {
   checkOptions(options, RULES);
   const { name, from, to, shares, share } = options;
-  if ((share === undefined) !== (shares === undefined)) throw new ConfigError("give 'share' and 'shares' together");
+  const group = membership(options);
+  if (!group && (share === undefined) !== (shares === undefined)) {
+    throw new ConfigError("give 'share' and 'shares' together");
+  }
   if (share === 'any' && (!name || options.after !== undefined)) {
     throw new ConfigError("share: 'any' needs a 'name', and cannot be combined with 'after'");
   }
@@ -51,7 +61,7 @@ export function baseRequest(options: ConsumerOptions): pb.ISubscribe {
     const pattern = json(options.pattern, 'pattern', false) ?? '';
     if (Buffer.byteLength(pattern) > PATTERN_BYTES_MAX) throw new Error(`pattern exceeds ${PATTERN_BYTES_MAX} bytes`);
     return {
-      name, pattern, shares,
+      name, pattern, shares, group,
       session: name ? randomInt(1, 2 ** 48) : undefined,
       fromFirst: from === 'first' || (from === undefined && options.after === null),
       fromTimeNs: typeof from === 'string' ? undefined : time(from, 'from'),
@@ -62,6 +72,19 @@ export function baseRequest(options: ConsumerOptions): pb.ISubscribe {
   } catch (error) {
     throw new ConfigError(messageOf(error));
   }
+}
+
+function membership(options: ConsumerOptions): pb.IMembership | undefined {
+  const { group, name, shares = 0, stallMs = STALL_MS, batchMs = 0, batchEvents = BATCH_EVENTS } = options;
+  const excluded: (keyof ConsumerOptions)[] =
+    group ? ['after', 'to', 'share', 'waitForName', 'onRollback'] : ['stallMs', 'onAssign', 'onRevoke'];
+  const wrong = excluded.find((option) => options[option] !== undefined && options[option] !== false);
+  if (wrong) throw new ConfigError(`'${wrong}' ${group ? 'cannot be combined with' : 'needs'} 'group'`);
+  if (!group) return undefined;
+  if (!name) throw new ConfigError("'group' needs a 'name'");
+  if (shares > GROUP_SHARES_MAX) throw new ConfigError(`a group has at most ${GROUP_SHARES_MAX} shares`);
+  if (batchMs >= stallMs) throw new ConfigError("'batchMs' must be less than 'stallMs'");
+  return { stallS: Math.ceil(stallMs / 1000), frameEvents: batchEvents };
 }
 
 /** Only this package calls a cancel's type 'cancel'. A user's own type may have that name, so this is no error. */

@@ -5,8 +5,19 @@ import type { ConnectOptions } from '../options.js';
 
 /** The options of `Consumer.connect`. `signal` cancels the connecting, and later acts like `stop`. */
 export interface ConsumerOptions extends ConnectOptions {
-  /** The cluster stores the committed position under this name. Only one program at a time can read a name. */
+  /** The cluster stores the committed position under this name. Without `group`, one program at a time reads it. */
   name?: string | undefined;
+  /** Joins the group `name`, whose running members divide the symbols among them. */
+  group?: boolean | undefined;
+  /** A member loses its shares if a batch takes this long. Rounded up to seconds. Default: 300,000. */
+  stallMs?: number | undefined;
+  /** Gets a member's new shares before their first batch. If the function throws, the member leaves the group. */
+  onAssign?: ((assignment: Assignment) => unknown) | undefined;
+  /**
+   * Is called when a member gives up its shares, and is the last chance to commit their batches. `close` calls it too,
+   * even if a handler has failed or is still running, so commit only finished batches.
+   */
+  onRevoke?: ((assignment: Assignment) => unknown) | undefined;
   /** Selects events, as an object or as JSON text: `{ type: ['trade'], symbol: ['AAPL'] }`. Default: all events. */
   pattern?: string | object | undefined;
   /** Where to begin without `after` or a stored position. A time refers to `recordTime`. Default: `'now'`. */
@@ -18,7 +29,7 @@ export interface ConsumerOptions extends ConnectOptions {
   after?: string | null | undefined;
   /** Where to end. Default: never. */
   to?: 'now' | TimeInput | undefined;
-  /** Divides the symbols among this many consumers. */
+  /** Divides the symbols into this many shares. A group has 16 by default, and at most 64. */
   shares?: number | undefined;
   /** This consumer's share, from 0. With a name, `'any'` waits for a free share. */
   share?: number | 'any' | undefined;
@@ -34,6 +45,25 @@ export interface ConsumerOptions extends ConnectOptions {
   onRetention?: ((error: RetentionError) => unknown) | undefined;
 }
 
+/** The shares that a member of a group reads until the next rebalance or reconnect. */
+export interface Assignment {
+  /** A later assignment of a share has a greater generation, compared as text. Empty for a spare. */
+  readonly generation: string;
+  /** The number of shares of the whole group. */
+  readonly shares: number;
+  /** Empty for a spare, which waits for a share. */
+  readonly granted: readonly GrantedShare[];
+}
+
+/** One share of an assignment. */
+export interface GrantedShare {
+  readonly share: number;
+  /** The share's events follow this position. `0-0-0` is the start of the log. */
+  readonly after: string;
+  /** A failover or a restore has happened: undo this share's results after the position `after`. */
+  readonly rollback: boolean;
+}
+
 /** Consecutive events of a subscription. */
 export interface Batch {
   /** At least one event, in the order of the log. */
@@ -42,7 +72,8 @@ export interface Batch {
   readonly position: string;
   /**
    * Marks this batch and all earlier batches as processed, without waiting for the cluster. Has no effect without a
-   * name, or after a rollback. Throws a `ClosedError` if a consumer with a name is already closed.
+   * name, after a rollback, or after the end of the batch's assignment, which causes a warning.
+   * Throws a `ClosedError` if a consumer with a name is already closed.
    */
   commit(): void;
 }
