@@ -46,6 +46,7 @@ public final class Adapter {
     private static final Map<String, Object> OK = Map.of();
 
     private final AtomicLong taken = new AtomicLong();
+    private final Map<String, JournalMember> members = new HashMap<>();
     private SluiceProducer producer;
     private SluiceConsumer consumer;
     private Batch lastBatch;
@@ -81,6 +82,8 @@ public final class Adapter {
             case "commit" -> commit();
             case "handle" -> handle(text(command, "fail_at"));
             case "work" -> work(command);
+            case "join" -> join(command);
+            case "leave" -> leave(text(command, "journal"));
             case "close" -> close();
             default -> throw new IllegalArgumentException("unknown command: " + command);
         };
@@ -181,6 +184,27 @@ public final class Adapter {
     }
 
     private Map<String, Object> openConsumer(JsonObject command) throws InterruptedException {
+        consumer = consumerOptions(command).subscribe();
+        return OK;
+    }
+
+    private Map<String, Object> join(JsonObject command) {
+        String journal = text(command, "journal");
+        members.put(journal, new JournalMember(() -> {
+            SluiceConsumer.Builder builder = consumerOptions(command).group(text(command, "name"));
+            option(command, "shares", value -> builder.group(text(command, "name"), Integer.parseInt(value)));
+            option(command, "stall_s", value -> builder.stallTimeout(Duration.ofSeconds(Long.parseLong(value))));
+            return builder;
+        }, Path.of(journal), text(command, "commit")));
+        return OK;
+    }
+
+    private Map<String, Object> leave(String journal) throws InterruptedException {
+        members.get(journal).leave();
+        return OK;
+    }
+
+    private static SluiceConsumer.Builder consumerOptions(JsonObject command) {
         SluiceConsumer.Builder builder = SluiceConsumer.builder();
         configure(builder, command);
         option(command, "name", builder::name);
@@ -199,8 +223,7 @@ public final class Adapter {
         } else if (command.has("share")) {
             builder.share(command.get("share").getAsInt(), command.get("shares").getAsInt());
         }
-        consumer = builder.subscribe();
-        return OK;
+        return builder;
     }
 
     private Map<String, Object> read() throws InterruptedException {
@@ -281,7 +304,7 @@ public final class Adapter {
             "hex", HexFormat.of().formatHex(stored.toByteArray()));
     }
 
-    private static Map<String, Object> error(Throwable thrown) {
+    static Map<String, Object> error(Throwable thrown) {
         Throwable e = thrown instanceof CompletionException ? thrown.getCause() : thrown;
         Map<String, Object> error = new HashMap<>(Map.of("error", "Other", "message", e.toString()));
         if (e instanceof SluiceException typed) {

@@ -26,7 +26,7 @@ import sluice.client.internal.WireProto.Welcome;
 /** A node on the loopback interface whose every frame is scripted by the test. It has one connection at a time. */
 final class FakeNode implements AutoCloseable {
     static final Welcome WELCOME = Welcome.newBuilder().setProtocol(1).setFrameBytesMax(65_536).setBatchEventsMax(1024)
-        .setKnowsCancels(true).setEpoch(1).setFreshness(Freshness.getDefaultInstance()).build();
+        .setKnowsCancels(true).setKnowsGroups(true).setEpoch(1).setFreshness(Freshness.getDefaultInstance()).build();
 
     private final ServerSocket listener;
     private Socket socket = new Socket();
@@ -114,6 +114,10 @@ final class FakeNode implements AutoCloseable {
         }
         socket.close();
         return position;
+    }
+
+    void disconnect() throws IOException {
+        socket.close();
     }
 
     @Override

@@ -6,7 +6,7 @@ import java.util.List;
 
 /** The events of one {@link SluiceConsumer#poll}, in the order of the log. */
 public final class Batch implements Iterable<StoredEvent> {
-    final Object generation; // of the Inbox
+    final Object generation; // of the Inbox, or a Member's Progress
     final long delivered; // the number of events in this batch and all earlier batches
 
     private final List<StoredEvent> events;

@@ -26,7 +26,7 @@ import sluice.client.internal.WireProto.Hello;
 import sluice.client.internal.WireProto.Subscribe;
 
 /** A consumer's I/O thread. It fills the Inbox, sends the commits, and decides when and where to subscribe again. */
-final class Fetcher {
+final class Fetcher implements Reader {
     private static final long CLOSE_MS = 5000;
     // The name of a program that has just ended is still in use for up to two seconds.
     private static final long IN_USE_GRACE_NS = 3 * AwakeClock.SECOND;
@@ -36,7 +36,7 @@ final class Fetcher {
 
     private final Cluster cluster;
     private final Plan plan;
-    private final Inbox inbox;
+    private final Inbox inbox = new Inbox();
     private final Dialer dialer;
     private final Backoff backoff = new Backoff();
     private final Thread thread = Threads.create("consumer", this::run);
@@ -52,16 +52,15 @@ final class Fetcher {
     private Long refusedSince; // null while the credentials work
     private String lastWarning = "";
 
-    Fetcher(Cluster cluster, Plan plan, Inbox inbox) {
+    Fetcher(Cluster cluster, Plan plan) {
         this.cluster = cluster;
         this.plan = plan;
-        this.inbox = inbox;
         dialer = new Dialer(cluster, Hello.newBuilder().setReads(true));
         askedShare = plan.request().getShare();
     }
 
-    /** Returns once a node has accepted the subscription, or the consumer is waiting for its name. */
-    void start() throws InterruptedException {
+    @Override
+    public void start() throws InterruptedException {
         connection = dialer.connectFirst();
         startedAt = System.nanoTime();
         thread.start();
@@ -75,12 +74,37 @@ final class Fetcher {
         }
     }
 
-    OptionalInt share() {
+    @Override
+    public Batch poll(int eventsMax, long lingerNs, long timeoutNs) throws InterruptedException {
+        return inbox.poll(eventsMax, lingerNs, timeoutNs);
+    }
+
+    @Override
+    public boolean commit(Batch batch) {
+        if (isClosing()) {
+            return false;
+        }
+        inbox.commit(batch);
+        return true;
+    }
+
+    @Override
+    public boolean hasEnded() {
+        return inbox.hasEnded();
+    }
+
+    @Override
+    public void stop() {
+        inbox.close();
+    }
+
+    @Override
+    public OptionalInt share() {
         return heldShare < 0 ? OptionalInt.empty() : OptionalInt.of(heldShare);
     }
 
-    /** Sends the last commit, and disconnects. The wait is short, so it ignores interrupts. */
-    void close() {
+    @Override
+    public void close() {
         closing.countDown();
         boolean isLate = hasCommits() && !finished.completeOnTimeout(false, CLOSE_MS, TimeUnit.MILLISECONDS).join();
         if ((isLate || owesCommit()) && !isAborted) {
@@ -89,7 +113,7 @@ final class Fetcher {
         abort();
     }
 
-    boolean isClosing() {
+    private boolean isClosing() {
         return closing.getCount() == 0;
     }
 
@@ -164,11 +188,12 @@ final class Fetcher {
         try (Finder finder = new Finder(cluster)) {
             return follow(subscription, finder);
         } catch (NodeError e) {
+            if (e.refusesRequest()) {
+                throw new RequestException(e.frame().getMessage());
+            }
             switch (e.frame().getCode()) {
                 case ERROR_TAKEN_BACK, ERROR_LOG_BEGINS_LATER -> onGap(subscription.toGap(e.frame()));
                 case ERROR_SUBSCRIPTION_IN_USE -> onInUse(e.frame().getMessage());
-                case ERROR_SUBSCRIPTION, ERROR_MALFORMED_FRAME, ERROR_FRAME_TOO_LARGE ->
-                    throw new RequestException(e.frame().getMessage());
                 default -> throw e;
             }
             return null;

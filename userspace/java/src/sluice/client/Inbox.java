@@ -19,7 +19,7 @@ import sluice.client.internal.AwakeClock;
  * rollback or a change of share starts a new <i>generation</i>, which makes the commits of earlier batches void.
  */
 final class Inbox {
-    private static final int READ_AHEAD_BYTES = 4 << 20;
+    static final int READ_AHEAD_BYTES = 4 << 20;
 
     /** A committed position, and the number of events up to that position. */
     record Commit(Position position, long events) { }
@@ -163,10 +163,6 @@ final class Inbox {
     /** Returns whether a new connection has nothing to fetch: after the end, or until poll() has thrown the error. */
     synchronized boolean isBlocked() {
         return hasEnd || error != null;
-    }
-
-    synchronized boolean isClosed() {
-        return isClosed;
     }
 
     /** Ends the delivery of events. Commits remain possible. */

@@ -16,6 +16,7 @@ import sluice.client.errors.RequestException;
 import sluice.client.errors.RetentionException;
 import sluice.client.errors.RollbackException;
 import sluice.client.errors.SluiceException;
+import sluice.client.internal.AwakeClock;
 import sluice.client.internal.Options;
 import sluice.client.internal.Values;
 import sluice.client.internal.WireProto.Subscribe;
@@ -25,7 +26,7 @@ import sluice.client.internal.WireProto.Subscribe;
  * position, and a restarted program continues there. Delivery is at least once.
  *
  * <pre>{@code
- * try (var consumer = SluiceConsumer.builder().profile("prod").name("prices").subscribe()) {
+ * try (var consumer = SluiceConsumer.builder().profile("prod").group("prices").subscribe()) {
  *     consumer.run(batch -> database.insert(batch.events()));
  * }
  * }</pre>
@@ -46,18 +47,18 @@ public final class SluiceConsumer implements AutoCloseable {
         void handle(Batch batch) throws X;
     }
 
-    private final Inbox inbox = new Inbox();
-    private final Fetcher fetcher;
+    private final Reader reader;
     private final int maxBatchEvents;
     private final long maxBatchWaitNs;
     private final ReentrantLock running = new ReentrantLock(); // held during run()
+    private volatile boolean isStopped;
     private Batch unhandled; // whose handler has thrown
 
     private SluiceConsumer(Builder options) throws InterruptedException {
         maxBatchEvents = options.maxBatchEvents;
         maxBatchWaitNs = options.maxBatchWaitNs;
-        fetcher = new Fetcher(options.cluster(), options.plan(), inbox);
-        fetcher.start();
+        reader = options.isGroup ? options.member() : new Fetcher(options.cluster(), options.plan());
+        reader.start();
     }
 
     /** Returns a builder with the default options. */
@@ -78,27 +79,27 @@ public final class SluiceConsumer implements AutoCloseable {
         }
         Batch again = unhandled;
         unhandled = null;
-        return again != null && !inbox.isClosed() ? again
-            : inbox.poll(maxBatchEvents, maxBatchWaitNs, Options.nanos("timeout", timeout));
+        return again != null && !isStopped && reader.mayRepeat() ? again
+            : reader.poll(maxBatchEvents, maxBatchWaitNs, Options.nanos("timeout", timeout));
     }
 
     /**
      * Marks a batch <b>and all earlier batches</b> as processed, without waiting for the cluster. Has no effect if the
-     * consumer has no name, or if the batch is from before a rollback.
+     * consumer has no name, or if the batch is from before a rollback. In a group, a commit after the end of the
+     * batch's assignment only logs a warning.
      *
      * @throws ClosedException if the consumer is closed
      */
     public void commit(Batch batch) {
-        if (fetcher.isClosing()) {
+        if (!reader.commit(batch)) {
             throw new ClosedException("the consumer is closed", false);
         }
-        inbox.commit(batch);
     }
 
     /**
      * Calls the handler for each batch on this thread, and commits the batch when the handler returns. Runs until the
      * consumer is closed or has ended. Throws the exceptions of {@link #poll} and of the handler. If the handler
-     * throws, the next call of {@code run} or {@code poll} gets the same batch.
+     * throws, the next call of {@code run} or {@code poll} gets the same batch, unless a member has lost its shares.
      */
     public <X extends Exception> void run(Handler<X> handler) throws X, InterruptedException {
         running.lockInterruptibly();
@@ -107,12 +108,15 @@ public final class SluiceConsumer implements AutoCloseable {
                 unhandled = batch;
                 handler.handle(batch);
                 unhandled = null;
-                inbox.commit(batch);
+                reader.commit(batch);
             }
         } finally {
-            running.unlock();
-            if (inbox.isClosed()) {
-                fetcher.close();
+            try {
+                if (isStopped) {
+                    reader.close();
+                }
+            } finally {
+                running.unlock();
             }
         }
     }
@@ -122,7 +126,7 @@ public final class SluiceConsumer implements AutoCloseable {
         try {
             return poll(ChronoUnit.FOREVER.getDuration());
         } catch (ClosedException e) {
-            if (inbox.isClosed()) {
+            if (isStopped && e.getCause() == null) {
                 return null;
             }
             throw e;
@@ -131,12 +135,12 @@ public final class SluiceConsumer implements AutoCloseable {
 
     /** Returns whether all events up to {@link Builder#untilNow} or {@link Builder#until} were delivered. */
     public boolean hasEnded() {
-        return inbox.hasEnded() && unhandled == null;
+        return reader.hasEnded() && unhandled == null;
     }
 
-    /** Returns the share that the consumer got last. The result is empty while a new consumer waits for its name. */
+    /** Returns the share that the consumer got last. It is empty in a group, and during the wait for a name. */
     public OptionalInt share() {
-        return fetcher.share();
+        return reader.share();
     }
 
     /**
@@ -145,9 +149,10 @@ public final class SluiceConsumer implements AutoCloseable {
      */
     @Override
     public void close() {
-        inbox.close();
+        isStopped = true;
+        reader.stop();
         if (running.isHeldByCurrentThread()) {
-            return; // run() closes the fetcher after the handler
+            return; // run() closes the reader after the handler
         }
         try {
             if (running.tryLock(HANDLER_WAIT_S, TimeUnit.SECONDS)) {
@@ -156,12 +161,14 @@ public final class SluiceConsumer implements AutoCloseable {
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
         }
-        fetcher.close();
+        reader.close();
     }
 
     /** The options of a consumer. By default, a consumer starts with the next new event, and has no end. */
     public static final class Builder extends ClientBuilder<Builder> {
         private static final Pattern NAME = Pattern.compile("[\\w.-]{1,64}");
+        private static final int GROUP_SHARES_MAX = 64;
+        private static final long STALL_NS = 300 * AwakeClock.SECOND;
 
         private final Subscribe.Builder request = Subscribe.newBuilder();
         private Position after;
@@ -169,6 +176,11 @@ public final class SluiceConsumer implements AutoCloseable {
         private boolean takesAnyShare;
         private int maxBatchEvents = 500;
         private long maxBatchWaitNs;
+        private boolean isGroup;
+        private int groupShares; // 0: the node's default
+        private long stallNs = STALL_NS;
+        private Assignment.Listener onAssign;
+        private Assignment.Listener onRevoke;
 
         private Builder() { }
 
@@ -178,6 +190,42 @@ public final class SluiceConsumer implements AutoCloseable {
                 throw new ConfigException("a name has 1 to 64 letters, digits, '.', '_' and '-'");
             }
             request.setName(value);
+            return this;
+        }
+
+        /** Joins a group with 16 shares. Its running members divide the symbols among them. */
+        public Builder group(String name) {
+            isGroup = true;
+            groupShares = 0;
+            return name(name);
+        }
+
+        /** Joins a group with 1 to 64 shares. All members need the same number of shares, and the same pattern. */
+        public Builder group(String name, int shares) {
+            group(name);
+            groupShares = Options.range("shares", shares, 1, GROUP_SHARES_MAX);
+            return this;
+        }
+
+        /** A member loses its shares if a batch takes this long. The default is 300 seconds. */
+        public Builder stallTimeout(Duration value) {
+            stallNs = Options.nanos("stallTimeout", value);
+            return this;
+        }
+
+        /** Sets the callback that gets a member's new shares before their first batch. */
+        public Builder onAssign(Assignment.Listener callback) {
+            onAssign = Objects.requireNonNull(callback);
+            return this;
+        }
+
+        /**
+         * Sets the callback for the end of an assignment, which is the last chance to commit its batches.
+         * {@code close} calls it too, even if a handler has failed or is still running, so commit only
+         * finished batches.
+         */
+        public Builder onRevoke(Assignment.Listener callback) {
+            onRevoke = Objects.requireNonNull(callback);
             return this;
         }
 
@@ -261,7 +309,28 @@ public final class SluiceConsumer implements AutoCloseable {
             return new SluiceConsumer(this);
         }
 
+        private Member member() {
+            boolean hasEnd = request.getToNow() || request.getToTimeNs() != 0;
+            if (after != null && !after.equals(Position.START) || hasEnd || request.getShares() != 0 || waitsForName) {
+                throw new ConfigException("group() cannot be combined with after(), until(), untilNow(), share(), "
+                    + "anyShare() or waitForName()");
+            }
+            if (maxBatchWaitNs >= stallNs) {
+                throw new ConfigException("stallTimeout must be longer than maxBatchWait");
+            }
+            Subscribe.Builder join = request.clone().setShares(groupShares);
+            if (after != null) {
+                join.clearFromTimeNs().setFromFirst(true);
+            }
+            join.setSession(new SecureRandom().nextLong() | 1).getGroupBuilder().setFrameEvents(maxBatchEvents)
+                .setStallS((int) Math.ceil((double) stallNs / AwakeClock.SECOND));
+            return new Member(cluster(), join.build(), onAssign, onRevoke);
+        }
+
         private Fetcher.Plan plan() {
+            if (onAssign != null || onRevoke != null || stallNs != STALL_NS) {
+                throw new ConfigException("onAssign(), onRevoke() and stallTimeout() need group()");
+            }
             boolean waits = waitsForName || takesAnyShare;
             if (!request.getName().isEmpty()) {
                 request.setSession(new SecureRandom().nextLong() | 1);

@@ -19,10 +19,12 @@ public final class StoredEvent {
     private final Event event;
     private final EventProto.Enrichment enrichment;
     private final Position position;
+    private final int share;
 
-    StoredEvent(ByteString bytes, long readEpoch) throws IOException {
+    StoredEvent(ByteString bytes, long readEpoch, int share) throws IOException {
         EventProto.Event message = EventBytes.parseStored(bytes);
         this.bytes = bytes;
+        this.share = share;
         event = Event.of(message.toBuilder().clearEnrichment().build());
         enrichment = message.getEnrichment();
         position = Position.fromWire(enrichment.getIngestionId(), readEpoch);
@@ -39,6 +41,11 @@ public final class StoredEvent {
     /** Returns the event's position in the log. */
     public Position position() {
         return position;
+    }
+
+    /** Returns the event's share, or -1 if the consumer is no member of a group. */
+    public int share() {
+        return share;
     }
 
     /** Returns when a node received the event. */

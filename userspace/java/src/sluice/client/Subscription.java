@@ -22,7 +22,7 @@ import sluice.client.internal.WireProto.Events;
 import sluice.client.internal.WireProto.ServerFrame;
 import sluice.client.internal.WireProto.Subscribe;
 
-/** One Subscribe request on one connection: decodes its frames, and sends its Acks. Only the Fetcher uses it. */
+/** One Subscribe request on one connection: decodes its frames, and sends the Fetcher's Acks. One thread uses it. */
 final class Subscription {
     private static final int HEARTBEAT_MS = 3000;
     // Nodes before release 0.6 send no heartbeats, so only a new connection tells a quiet log from a hung node.
@@ -42,8 +42,10 @@ final class Subscription {
             ByteString body = ByteString.copyFrom(bodies);
             Events header = Events.parseFrom(Fields.without(body, Events.EVENTS_FIELD_NUMBER));
             List<StoredEvent> events = new ArrayList<>();
+            ByteString shares = header.getEventShares();
             for (ByteString event : Fields.get(body, Events.EVENTS_FIELD_NUMBER)) {
-                events.add(new StoredEvent(event, header.getEpoch()));
+                int share = events.size() < shares.size() ? Byte.toUnsignedInt(shares.byteAt(events.size())) : -1;
+                events.add(new StoredEvent(event, header.getEpoch(), share));
             }
             return new Frame(header, events, Position.fromWire(header.getPosition(), header.getEpoch()));
         }

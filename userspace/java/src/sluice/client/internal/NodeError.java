@@ -21,6 +21,12 @@ public final class NodeError extends IOException {
         return frame;
     }
 
+    /** Returns whether the node has refused a subscription in a way that no retry cures. */
+    public boolean refusesRequest() {
+        return EnumSet.of(ErrorCode.ERROR_SUBSCRIPTION, ErrorCode.ERROR_MALFORMED_FRAME,
+            ErrorCode.ERROR_FRAME_TOO_LARGE).contains(frame.getCode());
+    }
+
     /** Returns whether a connection failed because one side did not accept the other side's credentials. */
     public static boolean isAuth(Exception e) {
         if (e instanceof NodeError error) {
