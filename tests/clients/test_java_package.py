@@ -15,6 +15,7 @@ from pages import blocks, section
 from sluice_node import BIN, ROOT, WAIT_S
 
 GUIDE = "docs/send/java.md"
+REFERENCE = "docs/reference/java.md"
 # The variables and methods that the guide's fragments assume.
 FRAGMENTS = """
 import java.time.*;
@@ -113,7 +114,8 @@ def test_the_guides_programs_work_against_six_secure_nodes(project: Project) -> 
 
 
 def test_the_guides_fragments_and_the_fixture_work(project: Project) -> None:
-    fragments = [block for block in blocks(Path(ROOT, GUIDE).read_text(), "java") if not block.startswith("import")]
+    text = Path(ROOT, GUIDE).read_text() + Path(ROOT, REFERENCE).read_text()
+    fragments = [block for block in blocks(text, "java") if not block.startswith("import")]
     (project.path / "Fragments.java").write_text(FRAGMENTS % tuple(fragments))
     assert project.run("java Fragments.java") == "1000 NVDA\n0\n"
 

@@ -6,6 +6,7 @@ import json
 import os
 import shutil
 import signal
+import sqlite3
 import subprocess
 import tempfile
 import threading
@@ -19,6 +20,7 @@ import pages
 from sluice_node import BIN, ROOT, WAIT_S, wait_until
 
 GUIDE = "docs/send/typescript.md"
+REFERENCE = "docs/reference/typescript.md"
 TOOLS = Path(ROOT, "userspace/typescript/node_modules")
 EXAMPLES = {"send": "Send events", "many": "Send many events", "consume": "Consume events", "udp": "Send over UDP",
             "fixture": "Test your program"}
@@ -27,7 +29,8 @@ Json = dict[str, Any]
 
 
 def block(title: str, language: str) -> str:
-    (text,) = pages.blocks(pages.section(GUIDE, title), language)
+    page = GUIDE if f"## {title}\n" in Path(ROOT, GUIDE).read_text() else REFERENCE
+    (text,) = pages.blocks(pages.section(page, title), language)
     return text
 
 
@@ -83,7 +86,7 @@ def project() -> Iterator[Path]:
         (where / "package.json").write_text("{}")
         run(where, block("Install", "sh"))
         (where / "node_modules/.bin").mkdir(exist_ok=True)
-        for tool in ".bin/esbuild", ".bin/tsc", "@types":
+        for tool in ".bin/esbuild", ".bin/tsc", "@types", "libsql":
             (where / "node_modules" / tool).symlink_to(TOOLS / tool)
         for name, title in EXAMPLES.items():
             (where / f"{name}.mjs").write_text(block(title, "js"))
@@ -169,6 +172,15 @@ def test_the_examples_continue_after_a_restart(project: Path, single: Json) -> N
     for trade in "T-1", "T-2":
         run(project, f"echo {trade},{now},IBM,1.50,2 >>trades.csv; node out/producer.mjs <trades.csv", single)
         assert first_lines(project, "node out/consumer.mjs", single) == [f"{trade} IBM 1.5 2"]
+
+
+def test_the_guides_commands_run_the_exactly_once_example(project: Path, single: Json) -> None:
+    build, start = block("Process each event exactly once", "sh").splitlines()
+    run(project, f"{build}; node send.mjs", single)
+    with (contextlib.closing(Background(project, start.replace("127.0.0.1:7400", single["nodes"][0]["ingest"]))),
+          contextlib.closing(sqlite3.connect(project / "trades.db", timeout=WAIT_S)) as database):
+        for query in "SELECT 1 FROM sqlite_master WHERE name = 'trades'", "SELECT 1 FROM trades WHERE symbol = 'AAPL'":
+            wait_until(lambda: database.execute(query).fetchall(), query)
 
 
 def has_connection(pid: int) -> bool:

@@ -1,5 +1,5 @@
 // An AWS Lambda function that stores its input in the cluster of $SLUICE_PROFILE, and returns the receipt.
-// docs/send/typescript.md shows how to bundle it.
+// docs/reference/typescript.md shows how to bundle it.
 import { type EventInput, Producer, type Receipt } from '@sluice/client';
 
 let producer: Producer | undefined; // is reused by later invocations
