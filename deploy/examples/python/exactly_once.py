@@ -1,7 +1,7 @@
 """exactly_once.py ADDRESSES GROUP DATABASE [STALL_S] - stores each trade exactly once in SQLite.
 
 Run any number of copies. The table `shares` has each share's generation and the position of its last stored trade,
-and changes in the same transaction as the table `trades`. docs/reference/group-protocol.md explains the steps.
+and changes in the same transaction as the table `trades`. docs/read/exactly-once.md explains the steps.
 """
 import signal
 import sqlite3

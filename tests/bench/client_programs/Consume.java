@@ -21,9 +21,11 @@ public final class Consume {
 
     private static double eventsPerSecond(JsonObject command) throws InterruptedException {
         SluiceConsumer.Builder builder = SluiceConsumer.builder().addresses(command.get("address").getAsString())
-            .name(command.get("name").getAsString()).fromFirst();
+            .fromFirst();
         if (command.get("op").getAsString().equals("member")) {
-            builder.group();
+            builder.group(command.get("name").getAsString());
+        } else {
+            builder.name(command.get("name").getAsString());
         }
         try (SluiceConsumer consumer = builder.subscribe()) {
             consumer.commit(consumer.poll(WAIT));
