@@ -10,7 +10,7 @@ from pathlib import Path
 
 from adapters import Pool
 from programs_rig import addresses, serials
-from sluice_node import WAIT_S, WORK, Node, at_end, wait_until
+from sluice_node import WAIT_S, WORK, Node, admin, at_end, wait_until
 
 STALL_S = 3
 
@@ -18,7 +18,7 @@ STALL_S = 3
 class Example:
     def __init__(self, pool: Pool, nodes: list[Node]) -> None:
         self.name, self.is_text = "example-%s-%d" % (pool.language, next(serials)), pool.language == "java"
-        self.database = Path(WORK, self.name + ".db")
+        self.node, self.database = nodes[0], Path(WORK, self.name + ".db")
         self.command = [*pool.example, ",".join(addresses(*nodes)), self.name, str(self.database), str(STALL_S)]
         self.replicas: list[subprocess.Popen[bytes]] = []
 
@@ -38,8 +38,10 @@ class Example:
             return db.execute("SELECT * FROM " + table).fetchall() if exists else []
 
     def holders(self) -> int:
-        """The number of assignments that have claimed shares in the database."""
-        return len({row[2] for row in self.rows("shares")})
+        """The number of replicas that hold shares, or 0 while a share is free."""
+        response = next(self.node.ask(admin.AdminRequest(subscription={"kind": "LIST", "name": self.name})))
+        shares = response.subscriptions.subscriptions
+        return len({s.position.session for s in shares}) if all(s.held for s in shares) else 0
 
     @contextlib.contextmanager
     def locked(self) -> Iterator[None]:

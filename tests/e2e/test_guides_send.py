@@ -2,6 +2,7 @@
 import json
 import re
 import socket
+import subprocess
 import time
 from collections.abc import Iterator
 from datetime import datetime
