@@ -38,6 +38,7 @@ class Member:
             self.process = subprocess.Popen(command, stdout=out, stderr=err, preexec_fn=net.join)
 
     def shares(self) -> int:
+        expect_equal(self.process.poll(), None, self.log.read_text())
         return int(["0", *re.findall(r"reads (\d+) of", self.log.read_text())][-1])
 
     def symbols_of(self, source: str) -> set[str]:

@@ -39,7 +39,7 @@ class Example:
 
     def holders(self) -> int:
         """The number of replicas that hold shares, or 0 while a share is free."""
-        response = next(self.node.ask(admin.AdminRequest(subscription={"kind": "LIST", "name": self.name})))
+        response = next(self.node.ask(admin.AdminRequest(subscriptions={"name": self.name, "positions_only": True})))
         shares = response.subscriptions.subscriptions
         return len({s.position.session for s in shares}) if all(s.held for s in shares) else 0
 

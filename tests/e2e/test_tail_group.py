@@ -1,12 +1,15 @@
 """test_tail_group.py - `sluice tail --group`, and with it libsluice, as members of a consumer group at one node."""
 import json
 import os
+import shutil
+import socket
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
+from sluice_cluster import Pki
 from sluice_node import BIN, WAIT_S, Node, at_end, stored, trade, wait_until
 
 
@@ -79,6 +82,38 @@ def test_expired_events_cause_a_warning_and_exit_code_1(node: Node) -> None:
     node.cli("log", "prune", "--before", str(stored(node.port, [trade("expired", b"2", 2)]).index), "--yes")
     done = node.cli(*tail("expired"), "--count", "1", code=1)
     assert numbers_in(done.stdout) == [2] and b"warning" in done.stderr
+
+
+def test_a_rollback_causes_a_warning_and_exit_code_1(tmp_path: Path) -> None:
+    with Node("restored", dedupe__memory_bytes_max="16MiB") as node:
+        store(node, "undone", range(2))
+        node.cli(*tail("undone"), "--count", "1")
+        node.cli("backup", str(tmp_path / "backup"), "--config", node.config)
+    shutil.rmtree(node.data)
+    node.cli("restore", "--from", str(tmp_path / "backup"), "--to", node.data)
+    with node:
+        assert b"failover or restore" in node.cli(*tail("undone"), "--count", "1", code=1).stderr
+
+
+def test_a_certificate_for_the_ingest_port_goes_with_the_admin_socket() -> None:
+    pki = Pki("pki")
+    files = {"tls__" + key: path for key, path in pki.node(1).items()}
+    with Node("tls", dedupe__memory_bytes_max="16MiB", ingest__tcp__tls="true", **files) as node:
+        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
+            udp.sendto(trade("tls", b"7", 7), (node.host, node.port))
+        assert b"--cert" in node.cli(*tail("tls"), code=2).stderr
+        reader = ["--%s=%s" % item for item in pki.client("reader", "tail").items()]
+        assert numbers_in(node.cli(*tail("tls"), *reader, "--count", "1").stdout) == [7]
+
+
+def test_a_token_for_the_ingest_port(tmp_path: Path) -> None:
+    token = tmp_path / "token"
+    token.write_text("the-token-of-this-test\n")
+    with Node("token", dedupe__memory_bytes_max="16MiB", ingest__tcp__tokens_file=token) as node:
+        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
+            udp.sendto(trade("token", b"7", 7), (node.host, node.port))
+        assert b"token" in node.cli(*tail("token"), code=4).stderr
+        assert numbers_in(node.cli(*tail("token"), "--token-file", str(token), "--count", "1").stdout) == [7]
 
 
 @pytest.mark.parametrize("option", ["--after=1-2-3", "--to=10:00", "--no-follow", "--from=7", "--symbol=AAPL"])

@@ -163,11 +163,14 @@ static int address_of_node(struct group_tail *t, const struct cli_options *o, st
     return cli_error(CLI_REFUSED, "--group needs a node of release 0.7 with a TCP port for ingest");
 }
 
-static int find_nodes(struct group_tail *t, const struct cli_options *o, struct sluice_options *to)
+static int find_nodes(struct group_tail *t, struct cli_options *o, struct sluice_options *to)
 {
     struct tls_files tls = o->tls;
-    int rc = cli_status(o, &t->status);
+    int rc;
 
+    if (o->profile == NULL && o->address == NULL) /* the admin socket refuses files for TLS */
+        o->tls = (struct tls_files){ 0 };
+    rc = cli_status(o, &t->status);
     to->addresses = t->address;
     if (rc == CLI_OK && o->profile != NULL && o->address == NULL)
         rc = reach_ingest(o, "address", &to->addresses, &tls);

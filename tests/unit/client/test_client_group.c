@@ -16,13 +16,13 @@
 #include "tests/lib/client_rig.h"
 
 static struct sluice_client *client;
-static sem_t in_batch, has_error;
+static sem_t in_batch, has_error, is_warned;
 static struct program {
     _Atomic int batches, revokes, status;
     _Atomic uint64_t missed;
     /* Set before the member joins. */
     int failing_batch; /* counted from 1 */
-    bool fails_assign, waits_for_close, by_hand;
+    bool lacks_assign, fails_assign, waits_for_close, by_hand;
     const char *commits_at_revoke;
 } program;
 
@@ -53,19 +53,27 @@ static void on_error(void *arg, int status, const char *message, uint64_t shares
     sem_post(&has_error);
 }
 
+static void on_state(void *arg, int connected, const char *sentence)
+{
+    if (strcmp(sentence, "warning: undo") == 0)
+        sem_post(&is_warned);
+}
+
 static void start(struct program how, const char *addresses)
 {
     const struct sluice_member m = { .name = "risk",
                                      .commit_by_hand = how.by_hand,
                                      .on_batch = on_batch,
                                      .on_error = on_error,
-                                     .on_assign = on_assign,
+                                     .on_assign = how.lacks_assign ? NULL : on_assign,
                                      .on_revoke = on_revoke };
     struct sluice_options o = options_make();
 
     program = how;
     sem_init(&in_batch, 0, 0);
     sem_init(&has_error, 0, 0);
+    sem_init(&is_warned, 0, 0);
+    o.on_state = on_state;
     o.addresses = addresses;
     assert_int_equal(sluice_join(&client, &o, &m), 0);
 }
@@ -120,6 +128,7 @@ static void send_assignment(char generation)
         (sluice_v1_Events){ .has_assignment = true,
                             .assignment = { .generation = { generation },
                                             .shares = 16,
+                                            .warning = "undo",
                                             .granted_count = 1,
                                             .granted = { { .share = 3, .after = "0-0-0" } } } });
 }
@@ -238,6 +247,14 @@ static void a_failed_on_assign_ends_the_member(void **state)
     assert_int_equal(program.revokes, 0);
 }
 
+static void a_rollback_without_on_assign_is_a_warning(void **state)
+{
+    join((struct program){ .lacks_assign = true });
+    send_event(2, 3);
+    expect_ack("1-2-9", 1, false);
+    assert_int_equal(sem_trywait(&is_warned), 0);
+}
+
 static void an_event_of_another_share_ends_the_connection(void **state)
 {
     struct frame f;
@@ -279,6 +296,7 @@ int main(void)
                                   leave),
         cmocka_unit_test_teardown(a_failed_batch_is_not_committed, leave),
         cmocka_unit_test_teardown(a_failed_on_assign_ends_the_member, leave),
+        cmocka_unit_test_teardown(a_rollback_without_on_assign_is_a_warning, leave),
         cmocka_unit_test_teardown(an_event_of_another_share_ends_the_connection, leave),
         cmocka_unit_test_teardown(a_node_without_groups_gets_no_subscription, leave),
         cmocka_unit_test_teardown(a_node_without_groups_is_passed_over, leave),
