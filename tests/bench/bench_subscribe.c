@@ -10,6 +10,7 @@
  *             means: with segments so large that none is complete before the end.
  *
  * SLUICE_BENCH_SUBSCRIBE_ONLY=readers or beside leaves the other out.
+ * `member` gives only that ratio.
  */
 #include <stdatomic.h>
 #include <stdio.h>
@@ -256,7 +257,7 @@ int main(void)
 
     setvbuf(stdout, NULL, _IOLBF, 0);
     daemon_close_at_exit(&sluiced);
-    if (only == NULL || strcmp(only, "readers") == 0) {
+    if (only == NULL || strcmp(only, "beside") != 0) {
         struct lane *lane[LANES];
 
         daemon_open(&sluiced);
@@ -266,8 +267,10 @@ int main(void)
         while (lanes_turn(lane, LANES, 1000)) {
         }
         lanes_close(lane);
-        measure_readers(1, "subscribe_events_per_s", EVENTS);
-        measure_readers(READERS, "subscribe_events_per_s_10", EVENTS);
+        if (only == NULL || strcmp(only, "readers") == 0) {
+            measure_readers(1, "subscribe_events_per_s", EVENTS);
+            measure_readers(READERS, "subscribe_events_per_s_10", EVENTS);
+        }
         measure_member();
         daemon_close(&sluiced);
     }

@@ -2,8 +2,8 @@
 """groups.py - how long a consumer group's shares stay unread after a member joins, exits, crashes or vanishes.
 
 Three nodes and each member have their own network namespace, so this needs root. The members are `sluice tail --group`,
-at two followers. A producer sends trades of 50 symbols every 50 ms. Each time runs from the change until the members have
-the expected shares, and have printed trades of all symbols that were sent after that. It is printed once for each round.
+at two followers. A producer sends trades of 50 symbols every 50 ms. Each time runs from the change until the members
+have the expected shares, and have printed trades of all symbols that were sent after that.
 """
 import contextlib
 import itertools

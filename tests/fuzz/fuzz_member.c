@@ -1,6 +1,6 @@
 /*
- * fuzz_member.c - any bytes as a node's frames to a member of a group in libsluice. The program gets
- * only events of shares that it holds, and each Ack can be sent.
+ * fuzz_member.c - any bytes as a node's frames to a member of a group in libsluice. The program
+ * gets only events of shares that it holds, and each Ack can be sent.
  */
 #include <string.h>
 

@@ -298,8 +298,8 @@ struct sluice_member {
     int (*on_batch)(void *arg, const struct sluice_batch *batch);
     /* -ENOENT: retention has removed events, `shares` has bit i set if share i may lack some, and
      * the member continues. Any other status is the member's end, so call sluice_close() on another
-     * thread. -EINVAL: the nodes have no groups, or refuse this member; -EACCES, -EPROTO: the client
-     * is refused; -ECANCELED: a callback has ended the member. */
+     * thread. -EINVAL: the nodes have no groups, or refuse this member; -EACCES, -EPROTO: the
+     * client is refused; -ECANCELED: a callback has ended the member. */
     void (*on_error)(void *arg, int status, const char *message, uint64_t shares);
     /* Precedes the batches of an assignment, and returns as on_batch. Without it, a rollback is
      * only a warning to on_state. */

@@ -500,6 +500,7 @@ ssize_t frame_put_hello(uint8_t *buf, size_t buf_bytes, const sluice_v1_Hello *h
 
 ssize_t frame_put_ack(uint8_t *buf, size_t buf_bytes, const sluice_v1_Ack *ack)
 {
+    assert(strnlen(ack->position, sizeof ack->position) < sizeof ack->position);
     return frame_put(buf, buf_bytes, CLIENT_ACK, message_body,
                      &(struct message){ sluice_v1_Ack_fields, ack }, 0);
 }
