@@ -30,7 +30,7 @@
 #define CLUSTER_ELECTION_MS   300u
 #define CLUSTER_TRAILING      65536u /* costs no memory */
 #define CLUSTER_FORWARD_MS    5000u  /* until a block without a leader's word is refused */
-#define CLUSTER_SETTINGS_MAX  1278u  /* in a checkpoint */
+#define CLUSTER_SETTINGS_MAX  2046u  /* in a checkpoint */
 #define CLUSTER_POSITIONS_MAX 1000u  /* in a checkpoint, and of named subscriptions in all */
 #define CLUSTER_LOOKUPS_MAX   32u    /* blocks that the app may have at once: cluster_app.admit */
 
@@ -585,6 +585,10 @@ void cluster_interrupt(struct cluster *c);
  * asked again, at any of them, until it returns 0; otherwise sentence says what is in the way. */
 int cluster_found(struct cluster *c, const sluice_v1_Member *member, unsigned members,
                   char sentence[LOG_ERROR_BYTES]);
+
+/* New code asks one of the next two functions before it writes a new format: cluster_writes() to
+ * choose a format, and cluster_lacking() to refuse a request with a reason. The questions about
+ * versions in peer.h and upgrade.h are for the cluster's own use. */
 
 /* Has the operator finished the upgrade that brought the formats of this version
  * (cluster/wire/peer_frame.h)? From PEER_VERSION_FINISH on, all members read them then. Cheap; any

@@ -239,6 +239,8 @@ static void note_withdrawal(struct orphan_withdrawals *w, const struct log_recor
         !pb_decode_ex(&in, sluice_v1_Setting_fields, &s, PB_DECODE_NULLTERMINATED) ||
         !withdrawn_is_key(s.key))
         return;
+    for (size_t n = strlen(s.value); n > 0 && s.value[n - 1] == ' '; n--)
+        s.value[n - 1] = '\0'; /* a padded value would not fit */
     utf8_make_plain(s.value);
     if (s.value[0] == '\0')
         strcpy(s.value, "(undone)");

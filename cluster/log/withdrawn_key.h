@@ -9,7 +9,9 @@
 #include <string.h>
 
 #define WITHDRAWN_KEY "withdrawn."
-#define WITHDRAWN_MAX 256u /* in force at one time */
+#define WITHDRAWN_MAX 1024u /* in force at one time */
+/* The limit of releases 0.5 and 0.6, which holds until the upgrade is finished. */
+#define WITHDRAWN_OLD_MAX 256u
 
 static inline bool withdrawn_is_key(const char *key)
 {

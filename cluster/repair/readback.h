@@ -1,6 +1,6 @@
 /*
  * readback.h - reads applied entries for nodes that lag, without blocking the cluster thread.
- * docs/design/readback.md has the states and invariants.
+ * docs/design/peers.md has the states and invariants.
  *
  * Thread:  the node's, except for readback_read().
  * Memory:  up to 28 MiB of pieces and a log reader, only while a node lags.

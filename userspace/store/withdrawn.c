@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <xxhash.h>
 
 #include "base/protobuf/event_extra.h"
@@ -17,6 +18,9 @@
 
 #define WIDE_BYTES_MAX 127u /* the longest value that release 0.5 decodes */
 #define SCOPE_BYTES    256u /* for the longest result of write_scope() */
+#define EXTRA_BYTES    384u /* the shortest value that release 0.6 cannot decode */
+
+_Static_assert(EXTRA_BYTES + 1 == pb_membersize(sluice_v1_Setting, value), "entry.options");
 
 /* --- the setting ------------------------------------------------------------------------------ */
 
@@ -80,6 +84,7 @@ static bool read_narrow(const char *text, struct withdrawal *w)
 {
     struct withdrawal_scope *s = &w->scope;
 
+    w->is_extra = strlen(text) == EXTRA_BYTES;
     text = take_range(take_words(text, "narrow "), w);
     text = take_name(take_words(text, "source("), w->source, WITHDRAWN_SOURCE_BYTES);
     s->by_symbol = take_words(text, " symbol(") != NULL;
@@ -88,8 +93,8 @@ static bool read_narrow(const char *text, struct withdrawal *w)
     text = take_types(take_words(text, " types="), s);
     text = take_words(take_number(take_words(text, " from="), &s->from_ns, ' '), "to=");
     text = text != NULL ? text_number(text, &s->to_ns) : NULL;
-    return text != NULL && text[strspn(text, " ")] == '\0' && withdrawal_is_narrow(w) &&
-           s->from_ns <= withdrawal_last_ns(w);
+    return text != NULL && text[strspn(text, " ")] == '\0' &&
+           (withdrawal_is_narrow(w) || w->is_extra) && s->from_ns <= withdrawal_last_ns(w);
 }
 
 static bool read_setting(const sluice_v1_Setting *s, struct withdrawal *w)
@@ -120,6 +125,7 @@ static size_t write_scope(char ret[SCOPE_BYTES], const struct withdrawal_scope *
 
 bool withdrawal_to_setting(const struct withdrawal *w, sluice_v1_Setting *ret)
 {
+    const size_t bytes_min = w->is_extra ? EXTRA_BYTES : WIDE_BYTES_MAX + 1;
     char range[4 * 21], scope[SCOPE_BYTES];
     size_t bytes;
 
@@ -128,15 +134,17 @@ bool withdrawal_to_setting(const struct withdrawal *w, sluice_v1_Setting *ret)
     snprintf(ret->key, sizeof ret->key, WITHDRAWN_KEY "%" PRIu32, w->number);
     snprintf(range, sizeof range, "%" PRIu64 "-%" PRIu64 " %" PRIu64 "-%" PRIu64, w->first_epoch,
              w->first, w->last_epoch, w->last);
-    if (!withdrawal_is_narrow(w))
-        return snprintf(ret->value, sizeof ret->value, "%s %s", range, w->source) <=
-               (int)WIDE_BYTES_MAX;
+    if (!withdrawal_is_narrow(w)) {
+        bytes = (size_t)snprintf(ret->value, sizeof ret->value, "%s %s", range, w->source);
+        if (!w->is_extra || bytes > WIDE_BYTES_MAX)
+            return bytes <= WIDE_BYTES_MAX;
+    }
     write_scope(scope, &w->scope);
     bytes = (size_t)snprintf(ret->value, sizeof ret->value, "narrow %s source(%zu)=%s %s", range,
                              strlen(w->source), w->source, scope);
-    if (bytes <= WIDE_BYTES_MAX)
-        memset(ret->value + bytes, ' ', WIDE_BYTES_MAX + 1 - bytes);
-    return bytes < sizeof ret->value;
+    if (bytes < bytes_min)
+        memset(ret->value + bytes, ' ', bytes_min - bytes);
+    return bytes < EXTRA_BYTES;
 }
 
 /* --- the list --------------------------------------------------------------------------------- */
@@ -146,7 +154,8 @@ static void append(struct withdrawn *list, struct withdrawal w)
 {
     const uint64_t facts[] = { withdrawn_digest(list), w.first, w.last };
 
-    assert(list->n < WITHDRAWN_MAX);
+    assert(list->n < list->room);
+    w.is_extra = list->n >= WITHDRAWN_OLD_MAX;
     w.digest = XXH3_64bits_withSeed(w.source, w.source_bytes, XXH3_64bits(facts, sizeof facts));
     if (withdrawal_is_narrow(&w)) {
         char scope[SCOPE_BYTES];
@@ -154,50 +163,95 @@ static void append(struct withdrawn *list, struct withdrawal w)
 
         w.digest = XXH3_64bits_withSeed(scope, bytes, w.digest);
     }
+    list->last = MAX(list->last, w.last);
+    list->last_ns = MAX(list->last_ns, withdrawal_last_ns(&w));
     list->at[list->n++] = w;
+}
+
+/* Reads the withdrawal that a setting adds, or only the number of the one that it undoes. Returns
+ * false if the setting changes nothing. */
+static bool read_change(const struct withdrawn *list, const sluice_v1_Setting *setting,
+                        uint64_t index, struct withdrawal *w)
+{
+    const bool adds = setting->value[0] != '\0';
+    sluice_v1_Setting saved;
+    uint64_t number = 0;
+
+    if (!withdrawn_is_key(setting->key) ||
+        take_number(setting->key + strlen(WITHDRAWN_KEY), &number, '\0') == NULL || number == 0 ||
+        number > UINT32_MAX || adds == (withdrawn_by_number(list, number) != NULL))
+        return false;
+    *w = (struct withdrawal){ .number = (uint32_t)number };
+    if (!adds)
+        return true;
+    if (!read_setting(setting, w) || w->last >= index)
+        return false;
+    /* An addition that release 0.6 has skipped must stay without effect. */
+    if (!w->is_extra)
+        return withdrawn_count(list) < WITHDRAWN_OLD_MAX;
+    /* After an undo it may no longer be extra, so it has to fit the shorter form, too. */
+    return withdrawn_count(list) < WITHDRAWN_MAX && withdrawal_to_setting(w, &saved);
+}
+
+/* Copies a list without the withdrawal of this number, and leaves room for additions. */
+static struct withdrawn *copy_without(const struct withdrawn *list, uint32_t number)
+{
+    const uint32_t n = withdrawn_count(list), room = MIN(n + n / 8 + 4, WITHDRAWN_MAX);
+    struct withdrawn *copy = malloc(sizeof *copy + room * sizeof *copy->own);
+
+    if (copy == NULL)
+        return NULL;
+    *copy = (struct withdrawn){ .room = room, .at = copy->own };
+    for (uint32_t i = 0; i < n; i++) {
+        if (list->at[i].number != number)
+            append(copy, list->at[i]);
+    }
+    return copy;
 }
 
 int withdrawn_change(const struct withdrawn *list, const sluice_v1_Setting *setting, uint64_t index,
                      struct withdrawn **ret)
 {
     const bool adds = setting->value[0] != '\0';
-    const uint32_t n = withdrawn_count(list);
-    struct withdrawal added = { 0 };
-    struct withdrawn *next;
-    uint64_t number = 0;
+    /* Readers of `list` never look past its end, so an addition can use the same array. */
+    const bool shares = adds && list != NULL && list->n < list->room;
+    struct withdrawal w;
 
-    if (!withdrawn_is_key(setting->key) ||
-        take_number(setting->key + strlen(WITHDRAWN_KEY), &number, '\0') == NULL || number == 0 ||
-        number > UINT32_MAX || adds == (withdrawn_by_number(list, number) != NULL))
+    if (!read_change(list, setting, index, &w))
         return -EINVAL;
-    if (adds && (n == WITHDRAWN_MAX || !read_setting(setting, &added) || added.last >= index))
-        return -EINVAL;
-    added.number = (uint32_t)number;
-    next = calloc(1, sizeof *next + (n + 1) * sizeof *next->at);
+    struct withdrawn *next = shares ? malloc(sizeof *next) : copy_without(list, w.number);
+
     if (next == NULL)
         return -ENOMEM;
-    for (uint32_t i = 0; i < n; i++) {
-        if (list->at[i].number != number)
-            append(next, list->at[i]);
-    }
+    if (shares)
+        *next = *list;
     if (adds)
-        append(next, added);
+        append(next, w);
     *ret = next;
     return 0;
 }
 
 int withdrawn_replace(struct withdrawn **list, const sluice_v1_Setting *setting, uint64_t index)
 {
-    struct withdrawn *before = *list;
-    const int e = withdrawn_change(before, setting, index, list);
+    struct withdrawn *next;
+    const int e = withdrawn_change(*list, setting, index, &next);
 
-    if (e == 0)
-        free(before);
-    return e;
+    if (e < 0)
+        return e;
+    if (*list != NULL && next->at == (*list)->at) {
+        **list = *next;
+        free(next);
+    } else {
+        free(*list);
+        *list = next;
+    }
+    return 0;
 }
 
 bool withdrawn_meets(const struct withdrawn *list, uint64_t first, uint64_t last)
 {
+    if (list == NULL || first > list->last)
+        return false;
     for (uint32_t i = 0; i < withdrawn_count(list); i++) {
         if (withdrawal_meets(&list->at[i], first, last))
             return true;
@@ -249,18 +303,6 @@ bool withdrawal_covers(const struct withdrawal *w, const struct withdrawal *othe
            (!a->by_symbol || (b->by_symbol && strcmp(a->symbol, b->symbol) == 0));
 }
 
-const struct withdrawal *withdrawn_find(const struct withdrawn *list, uint64_t first, uint64_t last,
-                                        const void *source, size_t source_bytes)
-{
-    for (uint32_t i = 0; i < withdrawn_count(list); i++) {
-        const struct withdrawal *w = &list->at[i];
-
-        if (withdrawal_meets(w, first, last) && withdrawal_has_source(w, source, source_bytes))
-            return w;
-    }
-    return NULL;
-}
-
 /* The fields of an event that a withdrawal tests. */
 struct tested {
     const uint8_t *source, *symbol;
@@ -301,7 +343,8 @@ static const struct withdrawal *find_event(const struct withdrawn *list, uint64_
 {
     struct tested t;
 
-    if (!withdrawn_meets(list, first, last) || !read_event(&t, event, bytes))
+    if (!withdrawn_meets(list, first, last) || !read_event(&t, event, bytes) ||
+        (!at_any_time && t.time_ns > list->last_ns))
         return NULL;
     for (const struct withdrawal *w = list->at; w < list->at + list->n; w++) {
         if (withdrawal_meets(w, first, last) &&

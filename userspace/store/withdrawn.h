@@ -14,6 +14,9 @@
  * Spaces pad that value to at least 128 bytes. Release 0.5 cannot decode such a long value, and
  * reports an error. It would silently skip a shorter one, and show the events.
  *
+ * Release 0.6 would likewise skip a withdrawal beyond its limit of 256. Such an "extra" withdrawal
+ * always has the second form, and is padded to 384 bytes, which 0.6 cannot decode.
+ *
  * Thread:  any, because a list never changes. NULL is an empty list.
  * Memory:  about 300 bytes for each withdrawal.
  */
@@ -43,6 +46,7 @@ struct withdrawal {
     uint64_t first_epoch, last_epoch;
     uint64_t digest; /* of the list up to and including this withdrawal */
     uint32_t number;
+    bool is_extra; /* at least WITHDRAWN_OLD_MAX withdrawals precede it in the list */
     uint8_t source_bytes;
     char source[WITHDRAWN_SOURCE_BYTES + 1];
     struct withdrawal_scope scope;
@@ -54,8 +58,10 @@ struct withdrawal {
 
 struct withdrawn {
     struct withdrawn *older; /* lets the owner keep earlier lists, which readers may still use */
-    uint32_t n;
-    struct withdrawal at[]; /* in the order in which they were added */
+    uint64_t last, last_ns;  /* no later record, and no later timestamp, is hidden */
+    uint32_t n, room;
+    struct withdrawal *at; /* in the order of addition; it is `own` of this or an earlier list */
+    struct withdrawal own[];
 };
 
 static inline uint32_t withdrawn_count(const struct withdrawn *list)
@@ -92,7 +98,9 @@ bool withdrawal_covers(const struct withdrawal *w, const struct withdrawal *othe
 
 /* Makes the list that follows from a setting in the record at `index`. The caller frees it. Returns
  * 0, -ENOMEM, or -EINVAL if the setting changes nothing: it is malformed, its number is taken or
- * unknown, the list is full, or the range reaches the record itself. */
+ * unknown, the list is full, or the range reaches the record itself.
+ *
+ * The new list may share the array of `list`, which must outlive it and not be changed again. */
 int withdrawn_change(const struct withdrawn *list, const sluice_v1_Setting *setting, uint64_t index,
                      struct withdrawn **ret);
 /* The same for a list that nobody else uses, which it replaces. */
@@ -105,9 +113,6 @@ bool withdrawn_meets(const struct withdrawn *list, uint64_t first, uint64_t last
 
 /* The following functions return NULL if there is no such withdrawal. */
 const struct withdrawal *withdrawn_by_number(const struct withdrawn *list, uint64_t number);
-/* Finds a withdrawal of the source that has one of these records, whatever its scope. */
-const struct withdrawal *withdrawn_find(const struct withdrawn *list, uint64_t first, uint64_t last,
-                                        const void *source, size_t source_bytes);
 /* Finds a withdrawal that would hide a serialized event in one of these records. The event is
  * parsed only if a range has such a record. */
 const struct withdrawal *withdrawn_find_event(const struct withdrawn *list, uint64_t first,

@@ -1,7 +1,7 @@
 /*
  * ask.h - asks a node to add, undo or list withdrawals.
  *
- * Memory:  an answer has about 90 KiB.
+ * Memory:  an answer has about 360 KiB.
  */
 #ifndef SLUICE_CLI_WITHDRAW_ASK_H
 #define SLUICE_CLI_WITHDRAW_ASK_H

@@ -231,6 +231,7 @@ static int make_next(const struct withdrawn *list, const sluice_v1_Withdrawal *a
                       "a scope has types up to %u, times that do not end before they begin, and a "
                       "symbol only with by_symbol",
                       WITHDRAWN_TYPE_LAST);
+    w->is_extra = withdrawn_count(list) >= WITHDRAWN_OLD_MAX;
     w->number = 1;
     for (uint32_t i = 0; i < withdrawn_count(list); i++)
         w->number = MAX(w->number, list->at[i].number + 1);
@@ -249,6 +250,17 @@ static int make_next(const struct withdrawn *list, const sluice_v1_Withdrawal *a
             "withdraw list` shows as removed, or replace neighbours by one with a wider range",
             WITHDRAWN_MAX);
     return 0;
+}
+
+static int check_extra(struct pipeline *p, const struct withdrawal *w,
+                       char error[ADMIN_ERROR_BYTES])
+{
+    const int lacking = w->is_extra ? cluster_lacking(p->cluster, PEER_VERSION_LONG_LIST) : 0;
+
+    if (lacking <= 0)
+        return lacking;
+    return refuse(error, -E2BIG, "%s: earlier releases have a limit of %u withdrawals",
+                  cluster_lack((uint32_t)lacking).text, WITHDRAWN_OLD_MAX);
 }
 
 /* A client that ignores scopes must not conclude that the whole source is hidden, so it gets a
@@ -294,8 +306,8 @@ static int prepare(struct pipeline *p, const sluice_v1_WithdrawRequest *r,
         put_withdrawal(answer, undone);
         return 0;
     }
-    e = make_next(x.withdrawn, &r->withdrawal, &added, error)
-            ?: check_log(p, r, &added, &answer->head.closed_gaps, error);
+    e = make_next(x.withdrawn, &r->withdrawal, &added, error) ?: check_extra(p, &added, error);
+    e = e ?: check_log(p, r, &added, &answer->head.closed_gaps, error);
     if (e < 0)
         return e;
     put_withdrawal(answer, &added);

@@ -96,10 +96,10 @@ struct admin_asker {
     const _Atomic bool *wanted;        /* false: no client waits for it, or it was replaced */
 };
 
-/* An encoded RuleResponse, ProofResponse or WhyResponse. */
+/* An encoded RuleResponse, ProofResponse, WhyResponse or WithdrawResponse. */
 struct admin_rule_answer {
     size_t bytes;
-    uint8_t data[256u * 1024u];
+    uint8_t data[400u * 1024u];
 };
 
 /* In a row, it stands for the message of an answer that its handler encodes. */
