@@ -56,19 +56,30 @@ static bool generation_parse(struct ingestion_id *ret, const char *text)
 }
 
 /* The failover that ended this generation may also have removed the whole group. The group then
- * begins again where the two logs part, because "now" would skip events. */
+ * begins again where the two logs part, because "now" would skip events.
+ *
+ * If this log has never had the generation's epoch, two failovers have competed. The stored
+ * positions may then be past results of the other history, which no rollback would undo. */
 static unsigned begin_before_failover(struct member_request *m, const struct record_source *log,
                                       const struct ingestion_id *granted,
                                       sluice_v1_Error *ret_error)
 {
     const struct reader_name reader = { .epoch = granted->epoch };
     struct follow_fault fault;
+    enum follow_code code;
 
     if (granted->epoch > m->epoch && !epoch_restore_between(granted->epoch, m->epoch))
         return subscription_fail(ret_error, CODE(NOT_READY),
                                  "this node has not heard of a failover yet");
-    if (!m->subscribe->from_first && m->subscribe->from_time_ns == 0 &&
-        position_check_reader(log, granted, &reader, &fault) == FOLLOW_TAKEN_BACK)
+    code = position_check_reader(log, granted, &reader, &fault);
+    if (code == FOLLOW_NOT_READY || code == FOLLOW_AHEAD)
+        return subscription_fail(ret_error, CODE(NOT_READY), "%s", fault.message);
+    if (code == FOLLOW_INVALID && fault.cause == FOLLOW_CAUSE_FAILOVER)
+        return subscription_fail(ret_error, CODE(SUBSCRIPTION),
+                                 "this member has read another history, which a forced failover "
+                                 "has given up: rebuild the group's results, and start it again");
+    if ((code == FOLLOW_TAKEN_BACK || code == FOLLOW_PRUNED) && !m->subscribe->from_first &&
+        m->subscribe->from_time_ns == 0)
         m->begin = fault.resume;
     return 0;
 }
@@ -89,6 +100,10 @@ static unsigned take_last_commit(struct member_request *m, const struct record_s
         (g->committed[0] != '\0' && ingestion_id_parse(&committed, g->committed) < 0))
         return subscription_fail(ret_error, CODE(SUBSCRIPTION),
                                  "group.generation or group.committed is not as a node gave it");
+#ifdef PLANT_GROUP_OLD_EPOCH
+    m->generation = granted.index;
+    m->committed = committed;
+#endif
     if (granted.epoch != m->epoch)
         return begin_before_failover(m, log, &granted, ret_error);
     code = committed.index != 0 ? position_check(log, &committed, &fault) : FOLLOW_OK;
@@ -189,11 +204,17 @@ static enum step next_step(const struct member_stream *s, const struct record_so
         return STEP_REFUSED;
     if (is_stalled(s, now_ns))
         return STEP_STALLED;
-    if (log->history(log->arg) != s->history)
+    /* A failover that cuts nothing from this node's log changes only the epoch. */
+    if (log->history(log->arg) != s->history ||
+        record_source_freshness(log, now_ns).epoch > s->epoch)
         return STEP_LOG_CHANGED;
     /* Heartbeats take at most every other turn, so events still flow if turns are seconds apart. */
-    if ((is_heartbeat_due && !s->made_heartbeat) || now_ns >= m.leased_ns)
+    if (is_heartbeat_due && !s->made_heartbeat)
         return idle;
+#ifndef PLANT_GROUP_NO_LEASE
+    if (now_ns >= m.leased_ns)
+        return idle;
+#endif
     if (m.grants != s->grants)
         return STEP_ASSIGNMENT;
     if (s->generation[0] == '\0' || s->has_sent_revoke)
@@ -202,8 +223,10 @@ static enum step next_step(const struct member_stream *s, const struct record_so
         return STEP_MISSED;
     if (m.state == MEMBER_REVOKING)
         return STEP_REVOKE;
+#ifndef PLANT_GROUP_NO_CREDIT
     if (s->sent - s->finished >= MEMBER_FRAMES_MAX)
         return idle;
+#endif
     return subscription_is_due(s->subscription, log, now_ns) ? STEP_EVENTS : idle;
 }
 
@@ -333,8 +356,12 @@ bool member_stream_ack(struct member_stream *s, const struct record_source *log,
         s->finished = ack->finished;
         s->awaited_ns = now_ns;
     }
-    if (s->generation[0] == '\0' || strcmp(ack->generation, s->generation) != 0)
+    if (s->generation[0] == '\0')
         return true;
+#ifndef PLANT_GROUP_OLD_COMMIT
+    if (strcmp(ack->generation, s->generation) != 0)
+        return true;
+#endif
     if (is_commit && subscription_ack(s->subscription, log, &at)) {
         /* A program that commits single events of a long frame is slow, but not stalled. */
         if (member_commit(s->member, &at))

@@ -450,6 +450,9 @@ static int take(void *arg, const struct event_out *event)
 static int selects_assigned(void *arg, uint64_t index, const struct block_view *view, uint32_t slot)
 {
     const struct subscription *s = arg;
+#ifdef PLANT_GROUP_SCOUT_INDEX
+    index = s->follower.record.index;
+#endif
     const struct ingestion_id event = { .index = index, .slot = slot };
     struct membership *m = s->member;
 
@@ -462,6 +465,9 @@ static int selects_assigned(void *arg, uint64_t index, const struct block_view *
  * it gets a later event, whose commit would hide the loss from the share's next holder. */
 static bool has_first_expired(const struct subscription *s)
 {
+#ifdef PLANT_GROUP_TOLD_LATE
+    return false;
+#endif
     return s->follower.is_untold && s->follower.expired > 0;
 }
 

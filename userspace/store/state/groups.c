@@ -74,7 +74,9 @@ static void enter_term(sluice_v1_NamedPosition *at, const struct log_record *r)
     if (at->term >> CLUSTER_EPOCH_SHIFT != r->term >> CLUSTER_EPOCH_SHIFT) {
         end_hold(at);
         end_want(at);
+#ifndef PLANT_GROUP_OLD_EPOCH
         at->generation = 0;
+#endif
         at->rollback = at->failed_over = true;
     } else if (at->holder[0] != '\0') {
         at->renewed_ns = r->time_ns;
@@ -150,6 +152,9 @@ static void join(sluice_v1_NamedPosition *at, const struct log_record *r,
         return;
     }
     end_want(at);
+#ifdef PLANT_GROUP_ROLLBACK_ONCE
+    at->rollback = at->rollback && at->generation == 0;
+#endif
     at->generation = r->index;
     position_hold(at, r, c);
 }
