@@ -3,6 +3,7 @@
  * file does its work, a step now and then, and late when the disk is slow. Most tables are small,
  * so that a run has many files, merges and waits for room.
  */
+#include "tests/sim/groups.h"
 #include "tests/sim/spills.h"
 #include "tests/sim/trades.h"
 #include "tests/sim/withdrawals.h"
@@ -150,6 +151,8 @@ static int app_apply(void *arg, const struct log_record *r, const void *payload,
         e->chain = h->entry[r->index - 1].chain * 0x9e3779b97f4a7c15ull + r->term + r->time_ns +
                    crc32c(0, e->sha256, sizeof e->sha256);
         withdrawals_note(h, r, payload);
+        if (sim.has_groups)
+            group_entries_note(n, h, r, payload);
         twin_note(h, r->index);
         proofs_note(e, r, payload);
         trails_note(e, r, payload);

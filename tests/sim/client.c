@@ -61,6 +61,13 @@ void client_event_write(uint8_t *to, struct sim_event e)
     to[BYTES_AT] = 0x5a; /* traceparent */
     to[BYTES_AT + 1] = EVENT_BYTES - VERSION_AT;
     to[VERSION_AT] = e.version;
+    if (sim.has_groups) { /* the symbol decides the event's share */
+        const uint8_t symbol[] = { 0x2a, 2, (uint8_t)('A' + e.number % 23),
+                                   (uint8_t)('A' + e.number % 7) };
+
+        to[BYTES_AT + 1] -= sizeof symbol;
+        memcpy(to + EVENT_BYTES - sizeof symbol, symbol, sizeof symbol);
+    }
 }
 
 struct sim_event client_event_read(const uint8_t *from)
@@ -224,6 +231,8 @@ void client_send(void)
         if (chance(95))
             return;
     }
+    if (sim.has_groups && chance(80)) /* such a run is longer */
+        return;
     if (!sim.has_hole && !twin_is_behind())
         readers_step();
     if (sim.has_rules && chance(10)) {

@@ -2,6 +2,7 @@
  * kind.c - draws the features of a run and the kinds of its faults. A run that lacks some faults
  * gets further with the others than one that has them all.
  */
+#include "tests/sim/groups.h"
 #include "tests/sim/spills.h"
 #include "tests/sim/trades.h"
 #include "tests/sim/withdrawals.h"
@@ -22,7 +23,7 @@ uint64_t draw_aside(uint64_t below)
 static void draw_archive(void)
 {
     archive_draw();
-    if (!sim.two && chance(40))
+    if (!sim.two && !sim.has_groups && chance(40))
         sim.twin_ns = between(4 * NS_PER_S, 10 * NS_PER_S);
     else if (sim.two && chance(40))
         sim.cuts_uploads = true;
@@ -108,6 +109,8 @@ static void draw_features(void)
                             between(3 * NS_PER_S, 15 * NS_PER_S); /* a day ends during the faults */
     sim.backs_up = chance(33);
     sim.two = chance(sim.archives ? 55 : 20) && !sim.grows;
+    if (sim.has_groups)
+        groups_draw();
     sim.founders = sim.two ? 2 * FOUNDERS : sim.grows ? 1 : FOUNDERS;
     sim.nodes = sim.two ? 2 * FOUNDERS + chance(50) : chance(70) ? FOUNDERS + JOINERS : FOUNDERS;
     sim.spare_region = (uint8_t)between(1, 2);
@@ -129,6 +132,8 @@ static void draw_faults(void)
         if (chance(75))
             sim.fetch_bytes_per_s = between(100 << 10, 500 << 10);
     }
+    if (sim.has_groups && !sim.packs) /* its log grows more slowly */
+        sim.segment_age_ns *= 4;
     sim.fails_over = sim.cuts_uploads || (sim.two && chance(sim.archives ? 90 : 60));
     if (sim.cuts_uploads || (sim.fails_over && chance(sim.archives ? 60 : 20)))
         sim.most_ns = between(4 * NS_PER_S, (sim.cuts_uploads ? 7 : 12) * NS_PER_S);
@@ -155,13 +160,14 @@ static void draw_additions(void)
                              : sim.fails_over                                 ? 45
                                                                               : 12;
 
-    sim.has_table = draw_aside(100) < percent && sim.twin_ns == 0;
+    sim.has_table = draw_aside(100) < percent && sim.twin_ns == 0 && !sim.has_groups;
     sim.table_is_apart = draw_aside(2) == 0 || !sim.archives || sim.move_ns != 0;
     if (sim.has_table && !sim.archives)
         sim.bucket_faults = (unsigned)draw_aside(1u << BUCKET_DAMAGES_WRITES);
     if (sim.has_table && draw_aside(2) == 0)
         sim.bucket_faults |= 1u << BUCKET_LOSES_ANSWERS;
     sim.stalls_requests = draw_aside(100) < 60 && sim.fails_over && !sim.cuts_uploads;
+    sim.stalls_requests &= !sim.has_groups;
     sim.has_trail |= sim.stalls_requests && !sim.signs; /* some job has to make requests */
     sim.loses_stubs = draw_aside(100) < 50 && sim.move_ns != 0 && !sim.fails_over;
     if (sim.loses_stubs) { /* the nodes free entries, and the faults begin with the move */
@@ -194,6 +200,7 @@ void kind_draw(void)
     sim.has_trades = trades_are_in(sim.seed);
     sim.is_sick = sick_is_in(sim.seed);
     sim.has_spills = spills_are_in(sim.seed);
+    sim.has_groups = groups_are_in(sim.seed);
     if (sim.has_trades) {
         draw_trades();
     } else if (sim.is_sick) {
@@ -226,6 +233,8 @@ void kind_schedule(void)
     if (sim.most_ns != 0)
         sim.operator.next_ns = sim.failover_ns = sim.cuts_uploads ? FAULTS_NS
                                                                   : sim.most_ns + MOST_WAIT_NS;
+    if (sim.has_groups && sim.seed % 4 == 0) /* some connections have to outlast a hold */
+        sim.chaos_ns = FAULTS_NS - 5 * NS_PER_S;
     if (sim.has_plan)
         plan_begin();
     if (sim.deposes)

@@ -16,6 +16,7 @@
 #include "proto/wire.pb.h"
 #include "cluster/repair/repair.h"
 #include "cluster/read/recent.h"
+#include "tests/sim/groups.h"
 #include "tests/sim/readback.h"
 #include "tests/lib/test_disk.h"
 
@@ -282,6 +283,7 @@ void machine_crash(struct sim_node *n)
         trace("node %u: power cut while it repairs its log", number_of(n));
     }
     readers_lost(n);
+    groups_lost(n);
     test_disk_power_cut(n->disk);
     for (unsigned i = 1; i <= sim.nodes; i++) {
         link_break(number_of(n), i);

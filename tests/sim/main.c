@@ -21,7 +21,9 @@
  * The seeds from 7000000 to 7999999 are runs with one lasting fault (sick.c). Do not use -r there.
  * The seeds from 8000000 to 8999999 are runs with spills (spills.h); the odd ones have failovers.
  * They have rare paths of their own, too.
+ * The seeds from 9000000 to 9999999 are runs with a consumer group (groups.h), and its rare paths.
  */
+#include "tests/sim/groups.h"
 #include "tests/sim/spills.h"
 #include "tests/sim/trades.h"
 
@@ -35,9 +37,10 @@
 
 #include "base/report.h"
 
-/* The paths are numbered in this order: enum rare, enum trade_path, enum spill_path. */
+/* The paths are numbered in the order of the enums rare, trade_path, spill_path and group_path. */
 #define FIRST_SPILL_PATH ((unsigned)RARES + TRADE_PATHS)
-#define PATHS            (FIRST_SPILL_PATH + SPILL_PATHS)
+#define FIRST_GROUP_PATH (FIRST_SPILL_PATH + SPILL_PATHS)
+#define PATHS            (FIRST_GROUP_PATH + GROUP_PATHS)
 
 static _Atomic uint64_t *reached;              /* by so many runs; all processes share it */
 static unsigned paths_from, paths_end = RARES; /* the paths that the chosen seeds should reach */
@@ -53,6 +56,21 @@ static void path_count(unsigned path)
 void reach(enum rare path) { path_count(path); }
 void trades_reach(enum trade_path path) { path_count(RARES + (unsigned)path); }
 void spills_reach(enum spill_path path) { path_count(FIRST_SPILL_PATH + (unsigned)path); }
+void groups_reach(enum group_path path) { path_count(FIRST_GROUP_PATH + (unsigned)path); }
+
+static void choose_paths(uint64_t first)
+{
+    if (trades_are_in(first)) {
+        paths_from = RARES;
+        paths_end = FIRST_SPILL_PATH;
+    } else if (spills_are_in(first)) {
+        paths_from = FIRST_SPILL_PATH;
+        paths_end = FIRST_GROUP_PATH;
+    } else if (groups_are_in(first)) {
+        paths_from = FIRST_GROUP_PATH;
+        paths_end = PATHS;
+    }
+}
 
 static bool has_missed(void)
 {
@@ -68,6 +86,7 @@ static void say_reached(void)
 #define RARE_TEXT(name, text) text,
     static const char *const text[] = { RARE_PATHS(RARE_TEXT) };
     static const char *const spill_text[] = { SPILL_RARE_PATHS(RARE_TEXT) };
+    static const char *const group_text[] = { GROUP_RARE_PATHS(RARE_TEXT) };
     static const char *const trade_text[] = {
         [PATH_DUPLICATE] = "a sender finds a trade's twin",
         [PATH_LEASE_REFUSED] = "a lease's fence is refused",
@@ -78,7 +97,8 @@ static void say_reached(void)
         printf("%6" PRIu64 " runs: %s\n", (uint64_t)reached[i],
                i < RARES              ? text[i]
                : i < FIRST_SPILL_PATH ? trade_text[i - RARES]
-                                      : spill_text[i - FIRST_SPILL_PATH]);
+               : i < FIRST_GROUP_PATH ? spill_text[i - FIRST_SPILL_PATH]
+                                      : group_text[i - FIRST_GROUP_PATH]);
     }
 }
 
@@ -162,13 +182,7 @@ int main(int argc, char **argv)
     fibers_open();
     if (seeds == 0)
         seeds = given ? 1 : 100;
-    if (trades_are_in(first)) {
-        paths_from = RARES;
-        paths_end = FIRST_SPILL_PATH;
-    } else if (spills_are_in(first)) {
-        paths_from = FIRST_SPILL_PATH;
-        paths_end = PATHS;
-    }
+    choose_paths(first);
     const bool may_go_on = needs_all && !trades_are_in(first);
 
     for (uint64_t seed = first;

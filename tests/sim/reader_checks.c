@@ -18,9 +18,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#define ID         "%" PRIu64 "-%" PRIu64 "-%" PRIu32
 #define TERMS_KEPT 64u /* by a base */
-#define ID_OF(at)  (at)->epoch, (at)->index, (at)->slot
 
 _Static_assert(EVENTS_MAX < 32, "a bit for each event of an entry");
 
@@ -34,14 +32,6 @@ static bool is_in(const struct history *h, const struct ingestion_id *at)
 {
     return at->index == 0 || epoch_at(h, at->index) == at->epoch ||
            (at->slot == POSITION_RECORD_END && epoch_at(h, at->index + 1) == at->epoch);
-}
-
-/* The slots of an entry up to a position, a bit for each. */
-static uint32_t slots_to(const struct ingestion_id *at, uint64_t index)
-{
-    if (index != at->index)
-        return index < at->index ? UINT32_MAX : 0;
-    return at->slot < EVENTS_MAX ? (2u << at->slot) - 1 : UINT32_MAX;
 }
 
 static uint32_t wanted(const struct program *p, uint64_t index)
@@ -65,8 +55,7 @@ static uint32_t lacks(const struct program *p, uint64_t index)
            ~expired(p, &p->not_expected, index);
 }
 
-/* The last event of the log up to an entry; index 0: there is none. */
-static struct ingestion_id last_event(const struct history *h, uint64_t index)
+struct ingestion_id reader_checks_last_event(const struct history *h, uint64_t index)
 {
     for (; index > 0; index--)
         if (h->entry[index].events > 0)
@@ -231,7 +220,7 @@ void reader_checks_event(struct program *p, const struct ingestion_id *id, uint3
 
 bool reader_checks_has_all(const struct program *p)
 {
-    const struct ingestion_id last = last_event(sim.newest, sim.newest->committed);
+    const struct ingestion_id last = reader_checks_last_event(sim.newest, sim.newest->committed);
 
     return p->read_from == sim.newest && !position_is_after(&last, &p->after);
 }
@@ -304,7 +293,7 @@ void reader_checks_refused(struct program *p, const struct record_source *log)
 static void check_pruned(struct program *p, const struct expiry *x,
                          const struct ingestion_id *resume)
 {
-    const struct ingestion_id last = last_event(p->log, resume->index);
+    const struct ingestion_id last = reader_checks_last_event(p->log, resume->index);
 
     if (!is_in(p->log, &p->after) && !has_forgotten(p->log, p->after.epoch, resume->index + 1) &&
         !position_is_same(&p->after, &p->taken_back_to))
@@ -365,6 +354,7 @@ void reader_checks_missed(struct program *p, const struct record_source *log,
     if (!have_expired)
         violation("reader %u is told that events up to " ID " have expired, but lacks %x there",
                   p->number, ID_OF(resume), missed);
+    change_log(p, &p->after); /* the report may be the first thing that it gets from this log */
     p->has[resume->index] |= missed;
     if (p->was_told)
         pass_expired(p, &x, resume);
@@ -386,7 +376,7 @@ void reader_checks_skips(const struct program *p, const struct record_source *lo
 void reader_checks_lag(const struct program *p, const struct record_source *log)
 {
     const uint64_t first = log->first(log->arg), last = log->last(log->arg);
-    struct ingestion_id event = last_event(p->log, last);
+    struct ingestion_id event = reader_checks_last_event(p->log, last);
     struct last_event found = { .searched = 0 };
     uint64_t lag;
 
@@ -405,7 +395,7 @@ struct ingestion_id reader_checks_roll_back(struct program *p)
 
     if (p->read_from == NULL || p->after.index <= p->floor.index + back)
         return p->after;
-    to = last_event(p->read_from, p->after.index - back);
+    to = reader_checks_last_event(p->read_from, p->after.index - back);
     if (to.index <= p->floor.index)
         return p->after;
     to.slot = (uint32_t)draw(to.slot + 1);

@@ -17,6 +17,7 @@
 #include <string.h>
 
 #include "base/protobuf/wire.h"
+#include "cluster/freshness.h"
 #include "cluster/read/recent.h"
 #include "event/event_view.h"
 
@@ -86,9 +87,14 @@ static int source_epoch_end(void *arg, uint64_t epoch, uint64_t later, struct ep
 
 static uint64_t source_epoch(void *arg) { return ((struct sim_node *)arg)->epoch; }
 
+static sluice_v1_Freshness source_freshness(void *arg, uint64_t now_ns)
+{
+    return freshness_of_cluster(((struct sim_node *)arg)->c, now_ns);
+}
+
 static const char *(*source_type_names(void *arg))(unsigned type) { return NULL; }
 
-static struct record_source source_of(struct sim_node *n)
+struct record_source readers_source(struct sim_node *n)
 {
     return (struct record_source){ .arg = n,
                                    .get = source_get,
@@ -97,11 +103,12 @@ static struct record_source source_of(struct sim_node *n)
                                    .last = source_last,
                                    .history = source_history,
                                    .epoch = source_epoch,
+                                   .freshness = source_freshness,
                                    .epoch_end = source_epoch_end,
                                    .type_names = source_type_names };
 }
 
-static void source_close(void)
+void readers_source_close(void)
 {
     log_reader_close(log_reader);
     log_reader = NULL;
@@ -109,11 +116,11 @@ static void source_close(void)
 
 void readers_note_beginning(struct sim_node *leader, sluice_v1_Begins *b)
 {
-    const struct record_source log = source_of(leader);
+    const struct record_source log = readers_source(leader);
 
     if (chance(90)) /* a leader of an earlier release does not */
         position_note_last_event(&log, b);
-    source_close();
+    readers_source_close();
 }
 
 /* --- names ------------------------------------------------------------------------------------ */
@@ -231,7 +238,7 @@ static void take_error(struct program *p, const struct record_source *log,
     disconnect(p);
 }
 
-static void take_event(struct program *p, const uint8_t *event, uint32_t bytes)
+struct ingestion_id readers_event_id(const uint8_t *event, uint32_t bytes)
 {
     static struct event_view view;
     char text[POSITION_TEXT_BYTES];
@@ -239,11 +246,18 @@ static void take_event(struct program *p, const uint8_t *event, uint32_t bytes)
     struct value v;
 
     if (event_view_init(&view, event, bytes, NULL, 0, NULL) < 0)
-        violation("reader %u gets an event that cannot be read", p->number);
+        violation("a reader gets an event that cannot be read");
     v = event_value(&view, (unsigned)event_member_find("ingestionId", strlen("ingestionId")));
     snprintf(text, sizeof text, "%.*s", (int)v.bytes, v.text);
     if (ingestion_id_parse(&id, text) < 0)
-        violation("reader %u gets an event with the id '%s'", p->number, text);
+        violation("a reader gets an event with the id '%s'", text);
+    return id;
+}
+
+static void take_event(struct program *p, const uint8_t *event, uint32_t bytes)
+{
+    const struct ingestion_id id = readers_event_id(event, bytes);
+
     reader_checks_event(p, &id, client_event_read(event).number);
     p->after = id;
 }
@@ -365,7 +379,7 @@ static void wait_for_name(struct program *p, const struct record_source *log)
 
 static void turn(struct program *p, struct sim_node *n)
 {
-    const struct record_source log = source_of(n);
+    const struct record_source log = readers_source(n);
     const bool has_log = n->opened && !n->c->fenced;
 
     p->node = n;
@@ -384,7 +398,7 @@ static void turn(struct program *p, struct sim_node *n)
         read_frames(p, &log);
     if (p->reads && has_log && chance(20))
         reader_checks_lag(p, &log);
-    source_close();
+    readers_source_close();
 }
 
 /* --- all of them ------------------------------------------------------------------------------ */
@@ -451,4 +465,12 @@ bool readers_finish(void)
     for (unsigned i = 0; i < PROGRAMS && all; i++)
         disconnect(&programs[i]);
     return all;
+}
+
+void readers_say_counts(void)
+{
+    trace("readers got %" PRIu64 " events, and were told of %" PRIu64 " take-backs, %" PRIu64
+          " prunes and %" PRIu64 " expiries; %" PRIu64 " positions stood for two events",
+          sim.reader_events, sim.reader_take_backs, sim.reader_prunes, sim.reader_expiries,
+          sim.reader_twins);
 }

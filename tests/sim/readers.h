@@ -4,9 +4,22 @@
 #ifndef SLUICE_TESTS_SIM_READERS_H
 #define SLUICE_TESTS_SIM_READERS_H
 
+#include <inttypes.h>
+
 #include "serve/subscribe/subscription.h"
 #include "store/follow/position.h"
 #include "tests/sim/sim.h"
+
+#define ID        "%" PRIu64 "-%" PRIu64 "-%" PRIu32
+#define ID_OF(at) (at)->epoch, (at)->index, (at)->slot
+
+/* The slots of an entry up to a position, a bit for each. */
+static inline uint32_t slots_to(const struct ingestion_id *at, uint64_t index)
+{
+    if (index != at->index)
+        return index < at->index ? UINT32_MAX : 0;
+    return at->slot < EVENTS_MAX ? (2u << at->slot) - 1 : UINT32_MAX;
+}
 
 struct program {
     unsigned number;
@@ -37,6 +50,13 @@ struct program {
     uint32_t was_hidden[INDEX_MAX]; /* and for each that was withdrawn while this connection read */
 };
 
+/* A node's log for one turn, which ends with readers_source_close(). */
+struct record_source readers_source(struct sim_node *n);
+void readers_source_close(void);
+struct ingestion_id readers_event_id(const uint8_t *event, uint32_t bytes);
+
+/* The last event of the log up to an entry; index 0: there is none. */
+struct ingestion_id reader_checks_last_event(const struct history *h, uint64_t index);
 /* The node has accepted the program's position. */
 void reader_checks_same_term(const struct program *p);
 void reader_checks_opened(struct program *p, const struct record_source *log);

@@ -51,6 +51,7 @@
 #include "cluster/write/log_private.h"
 #include "cluster/repair/repair.h"
 #include "tests/lib/test_disk.h"
+#include "tests/sim/groups.h"
 #include "tests/sim/spills.h"
 #include "tests/sim/trades.h"
 
@@ -193,7 +194,7 @@ static void chaos(void)
     const uint64_t what = draw(100);
 
     sim.chaos_ns = sim.now_ns + between(20 * NS_PER_MS, 800 * NS_PER_MS);
-    if (sim.has_spills && chance(65)) /* such a run has faults of its own */
+    if ((sim.has_spills || sim.has_groups) && chance(65)) /* such a run has faults of its own */
         return;
     if (chance(10) && sim.now_ns > sim.most_ns)
         rot_running(n);
@@ -384,6 +385,7 @@ void sim_step(void)
     deposed_step();
     sick_step();
     spills_step();
+    groups_step();
 }
 
 /* --- a run ------------------------------------------------------------------------------------ */
@@ -650,14 +652,6 @@ static bool step_until(unsigned stretches, bool (*is_so)(void))
     return is_so();
 }
 
-static void say_readers(void)
-{
-    trace("readers got %" PRIu64 " events, and were told of %" PRIu64 " take-backs, %" PRIu64
-          " prunes and %" PRIu64 " expiries; %" PRIu64 " positions stood for two events",
-          sim.reader_events, sim.reader_take_backs, sim.reader_prunes, sim.reader_expiries,
-          sim.reader_twins);
-}
-
 static void say_counts(void)
 {
     trace("%u events, %" PRIu64 " duplicates, %" PRIu64 " conflicts, %" PRIu64
@@ -668,7 +662,7 @@ static void say_counts(void)
           sim.number, sim.duplicates, sim.conflicts, sim.withdrawn, sim.waits, sim.rebuilds,
           sim.store_works, sim.positions, sim.beginnings, sim.pruned, sim.adopted, sim.forgotten,
           sim.newest->formers);
-    say_readers();
+    readers_say_counts();
     trace("%" PRIu64 " packs were made; archived entries were freed %" PRIu64 " times", sim.packed,
           sim.freed);
     trace("rules moved on %" PRIu64 " times, with %" PRIu64 " dead letters", sim.rule_moves,
@@ -764,7 +758,9 @@ void sim_run(uint64_t seed)
     (void)step_until(3, all_reconciled); /* another epoch may have the members of before */
     sim.operator.next_ns = UINT64_MAX;
     (void)step_until(3, spills_are_drained);
-    (void)step_until(3, all_together);
+    if (sim.has_groups)
+        groups_finish();
+    (void)step_until(sim.has_groups ? 6 : 3, all_together);
     await_jobs();
     stretches = (unsigned)later(4, sim.now_ns / HEAL_NS + 1);
     if (together() && !step_until(stretches, readers_finish))

@@ -15,6 +15,7 @@
  * trades.h   files, streams and HTTP bodies bring the same trades under different ids
  * withdrawals.h the operator withdraws loads, and undoes that
  * spills.h   datagrams arrive during an outage, and are spilled and replayed
+ * groups.h   programs read as a consumer group, and store their results exactly once
  * sick.c     one fault lasts, and the cluster has to stay in service meanwhile
  * retention.c moves the log's beginning, and knows what is forgotten
  * retainer.c the daemon's job that does so by age or size
@@ -73,8 +74,8 @@
 #define AGAIN_MAX    4096
 #define LINK_MAX     4096 /* messages under way on one link */
 #define DURABLE_MAX  4096
-#define CHAOS_NS     (20ull * NS_PER_S) /* of random faults; a lasting one gets twice as long */
-#define FAULTS_NS    (sim.is_sick ? 2 * CHAOS_NS : CHAOS_NS)
+#define CHAOS_NS     (20ull * NS_PER_S) /* of random faults; some runs have twice as long */
+#define FAULTS_NS    (sim.is_sick || sim.has_groups ? 2 * CHAOS_NS : CHAOS_NS)
 #define SIM_UNIX_NS  (sim.bootstrap.time_ns + 3600 * NS_PER_S) /* by a right clock, at first */
 #define HEAL_NS      (30ull * NS_PER_S)
 #define MOST_WAIT_NS (4ull * NS_PER_S) /* for a moment at which most of a region may be lost */
@@ -285,6 +286,8 @@ struct committed_entry {
     uint32_t of_second_source;       /* withdrawals.c: a bit for each such event */
     uint32_t early;                  /* withdrawals.c: the same for those before its fixed time */
     struct withdrawals *withdrawals; /* those in force once this entry is applied */
+    const struct group_state *group; /* groups.h: once this entry is applied, or NULL */
+    uint8_t share[EVENTS_MAX];       /* groups.h: of each event */
     bool known;
     bool has_positions;
     uint8_t positions[SHA256_BYTES]; /* of all named subscriptions there */
@@ -410,11 +413,11 @@ struct sim {
     bool signs, has_trail;     /* in this run */
     bool has_table;            /* in this run */
     bool has_trades;           /* in this run */
-    bool has_spills;           /* in this run */
-    bool is_sick;              /* this is a run of sick.c */
-    bool table_is_apart;       /* from the archive */
-    bool stalls_requests;      /* of jobs, across a failover */
-    bool loses_stubs;          /* a node, during the move */
+    bool has_spills, has_groups;        /* in this run */
+    bool is_sick;                       /* this is a run of sick.c */
+    bool table_is_apart;                /* from the archive */
+    bool stalls_requests;               /* of jobs, across a failover */
+    bool loses_stubs;                   /* a node, during the move */
     bool backs_up, has_one_wrong_clock; /* in this run */
     uint64_t most_ns;         /* from then on, most of a region is to be lost; 0: only by chance */
     struct sim_node *current; /* whose code runs; node 0 is the operator's machine */
@@ -505,6 +508,7 @@ void readers_step(void);
 void readers_lost(const struct sim_node *n);
 /* Lets all programs read on at one member. Do they have all events? */
 bool readers_finish(void);
+void readers_say_counts(void);
 /* Completes an entry that moves the log's beginning, as a daemon does. */
 void readers_note_beginning(struct sim_node *leader, sluice_v1_Begins *b);
 

@@ -1,0 +1,167 @@
+/*
+ * groups.h - runs in which programs read as one consumer group (docs/design/groups.md), through the
+ * real roster and member_stream. Their faults last twice as long, so that holds expire.
+ *
+ * groups.c         the nodes' connections and writers, the operator, and the end of a run
+ * group_members.c  the programs, which follow docs/reference/group-protocol.md
+ * group_results.c  their shared database, and its comparison with the log
+ * group_entries.c  checks of the group's entries
+ * group_frames.c   checks of the frames that the nodes send
+ *
+ * The numbers of invariants are those of the design page.
+ */
+#ifndef SLUICE_TESTS_SIM_GROUPS_H
+#define SLUICE_TESTS_SIM_GROUPS_H
+
+#include "serve/subscribe/member_stream.h"
+#include "tests/sim/readers.h"
+
+#define GROUPS_FIRST_SEED 9000000u
+#define GROUPS_SEEDS      1000000u
+#define GROUP_NAME        READER_NAME "group"
+#define GROUP_ACKS_MAX    64u /* under way on one connection */
+
+#define GROUP_RARE_PATHS(X)                                                                        \
+    X(SPARE, "a member is a spare")                                                                \
+    X(STALLED, "a member stalls")                                                                  \
+    X(HOLD_EXPIRED, "a hold expires")                                                              \
+    X(LEASE_ENDED, "a node has not renewed a reading member for 15 s")                             \
+    X(LATE_ENTRY, "an entry is committed after its writer gave it up")                             \
+    X(LATE_COMMIT, "a commit comes after its assignment")                                          \
+    X(COMMIT_BROUGHT, "a member brings its commit to another connection")                          \
+    X(OUTDATED, "the database refuses an outdated member")                                         \
+    X(UNDONE, "a rollback deletes results")                                                        \
+    X(PRUNED, "a member is told of pruned events")                                                 \
+    X(EXPIRED, "a member is told of expired events")                                               \
+    X(SEEK, "the operator moves the group")
+
+#define GROUP_PATH_NAME(name, text) GROUP_PATH_##name,
+enum group_path { GROUP_RARE_PATHS(GROUP_PATH_NAME) GROUP_PATHS };
+
+static inline bool groups_are_in(uint64_t seed)
+{
+    return seed >= GROUPS_FIRST_SEED && seed < GROUPS_FIRST_SEED + GROUPS_SEEDS;
+}
+
+/* All members of a run subscribe with these. */
+struct group_options {
+    uint32_t shares;
+    bool trades_only, from_first;
+};
+
+extern struct group_options group_options;
+
+/* A share once an entry is applied. */
+struct share_state {
+    struct ingestion_id at;
+    struct ingestion_id floor; /* the group began there, or an operator has skipped to there */
+    uint64_t session, generation;
+    uint64_t renewed_ns, term; /* of the holder's last change, and of the group's last entry */
+    unsigned connection;       /* of the holder; 0: the share is free */
+    bool is_wanted, needs_rollback;
+};
+
+struct group_state {
+    uint64_t seek_index, seek_term; /* of the entry with the last seek, or 0 */
+    struct share_state share[];
+};
+
+struct assignment {
+    sluice_v1_Assignment message;
+    struct history *log;
+    uint64_t generation, mask;
+    const struct group_state *granted;
+
+    struct ingestion_id sent; /* the position of its last frame */
+    bool was_told;            /* of expired events */
+    bool awaits_report;       /* its frames have passed further expired events since */
+    uint64_t next_report;     /* the next report of expired events must reach this entry */
+    struct assignment *older; /* of any member */
+};
+
+struct group_event {
+    struct ingestion_id id;
+    bool is_missed; /* the frame has passed it, because retention has removed it */
+};
+
+struct group_frame {
+    enum { GROUP_ASSIGNMENT, GROUP_EVENTS, GROUP_POSITION, GROUP_REVOKE } kind;
+    struct assignment *assignment; /* NULL: the member is a spare */
+    struct ingestion_id position;
+    struct group_event *event;
+    size_t events;
+    struct group_frame *next;
+};
+
+struct group_commit {
+    const struct assignment *assignment; /* NULL: there is none */
+    struct ingestion_id at;
+};
+
+struct group_connection {
+    unsigned number; /* from 1; it is also the member's address */
+    uint64_t session;
+    uint32_t stall_s, frame_events;
+    struct sim_node *node;
+    struct member_stream *stream; /* NULL: the node has closed it */
+    unsigned error;               /* with which the node did so, or 0 */
+    uint64_t closes_ns;         /* when the node notices that the program has gone; 0: it has not */
+    struct group_frame *frames; /* under way */
+    sluice_v1_Ack ack[GROUP_ACKS_MAX];
+    unsigned acks;
+
+    /* The checks' knowledge of the node's side. Times are those of the node. */
+    struct history *log;
+    uint64_t history;
+    struct assignment *assignment; /* NULL: it has none, or the program has ended it */
+    struct group_commit commit;    /* the last one that has reached the node */
+    uint64_t sent, finished;       /* frames with events */
+    bool is_revoking, is_expected_back, has_made_name;
+    uint64_t renewed_ns, silent_ns;
+    uint64_t quotes_at_open_ns; /* older quotes had expired when it connected */
+    struct group_connection *next_open;
+};
+
+/* main.c */
+void groups_reach(enum group_path path);
+
+/* groups.c */
+void groups_draw(void); /* changes the features of an ordinary run */
+void groups_step(void);
+void groups_lost(const struct sim_node *n);
+/* Runs until the group is balanced and has read the whole log, and then checks the database. */
+void groups_finish(void);
+/* Returns NULL if the node does not respond. The connection stays valid for the whole run. */
+struct group_connection *groups_connect(struct sim_node *n, const sluice_v1_Subscribe *request,
+                                        const struct group_commit *last);
+struct group_connection *groups_connection(const char *address);
+
+/* group_members.c */
+void group_members_step(void);
+/* Says why the running programs do not read even parts of all shares, or returns NULL. */
+const char *group_members_imbalance(const struct group_state *state);
+
+/* group_results.c. The first two are the transactions. They return false for an outdated member. */
+bool group_results_assign(const struct assignment *a);
+bool group_results_store(const struct group_frame *f);
+void group_results_check_end(const struct group_state *state);
+
+/* group_entries.c */
+/* The node has applied an entry that no node knew to be committed. */
+void group_entries_note(const struct sim_node *n, struct history *h, const struct log_record *r,
+                        const void *payload);
+void group_entries_check_prepared(const sluice_v1_PositionChange *change);
+/* Does the group's pattern match this event? */
+bool group_wants(const struct committed_entry *e, uint32_t slot);
+/* Is the first history the second one, or has it followed from it by failovers? */
+bool group_log_continues(const struct history *h, const struct history *earlier);
+
+/* group_frames.c */
+/* Checks a frame that the node has just made, and sends it. */
+void group_frames_send(struct group_connection *c, const struct record_source *log,
+                       const uint8_t *body, size_t bytes);
+void group_frames_note_ack(struct group_connection *c, const sluice_v1_Ack *ack);
+/* Checks the code that member_stream_fill() has returned, which may be 0. */
+void group_frames_check_code(struct group_connection *c, unsigned code);
+
+#endif
