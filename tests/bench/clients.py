@@ -33,9 +33,10 @@ RUN_S = float(os.environ.get("SLUICE_BENCH_BURST_S", 1.5))
 WARM_UP_EVENTS, WARM_UP_CPU_S = 2_000_000, 6  # either is enough for the JVM to compile the client
 BATCH_SIZES = (64, 128, 256, 512, 1024)
 TARGETS = {"java": 0.5, "typescript": 0.2}
-BACKLOG_EVENTS, RELEASE_BACKLOG_EVENTS = 2_000_000, 250_000
+BACKLOG_EVENTS, RELEASE_BACKLOG_EVENTS = 100_000 * max(round(14 * RUN_S), 1), 250_000
+CONSUMER_WARM_UP_CPU_S = 2
 UNCOUNTED_EVENTS = 20_000  # of a backlog, for the first and the last batch
-RELEASE_RUN_S = RUN_S / 2
+RELEASE_RUN_S = 0.4 * RUN_S
 # The way of sending, the kind of events, and the target.
 RELEASE_FEEDS = [("generator", "trades", 5), ("generator", "quotes", 5), ("generator", "books", 3),
                  ("put", "trades", 5), ("put", "quotes", 5), ("put", "books", 3), ("put_async", "trades", 5)]
@@ -128,10 +129,14 @@ class Job:
 
     def warm_up(self, seconds: float, backlog: int | None) -> int:
         """Returns the number of events that take about so long. A consumer's runtime may have to compile it first."""
-        count = 500
-        for _ in range(3 if backlog else 2):
-            count = int(self.run(count if backlog else count // 2).events_per_s * seconds)
+        count, used_s = 500, 0.0
+        for _ in range(5):
+            run = self.run(count)
+            used_s += count * run.cpu_ns_per_event / 1e9
+            count = int(max(run.events_per_s, 1e9 / run.cpu_ns_per_event) * seconds)
             count = min(count, backlog - UNCOUNTED_EVENTS) if backlog else count
+            if used_s >= (CONSUMER_WARM_UP_CPU_S if backlog else seconds / 4):
+                break
         return count
 
 
@@ -156,7 +161,8 @@ def consumers() -> None:
     at_end(filler.kill)
     with Node("consumers") as node:
         filler.call("producer", addresses=["127.0.0.1:%d" % node.port])
-        filler.call("bench", source="backlog", count=BACKLOG_EVENTS, batch=256)
+        for _ in range(BACKLOG_EVENTS // 100_000):
+            filler.call("bench", source=next(names), count=100_000, batch=256)
         filler.call("close")
         for language in LANGUAGES:
             runner = program(language)
