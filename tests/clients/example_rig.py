@@ -12,18 +12,18 @@ from adapters import Pool
 from programs_rig import addresses, serials
 from sluice_node import WAIT_S, WORK, Node, admin, at_end, wait_until
 
-STALL_S = 3
+SHORT_STALL_S = 3
 
 
 class Example:
     def __init__(self, pool: Pool, nodes: list[Node]) -> None:
         self.name, self.is_text = "example-%s-%d" % (pool.language, next(serials)), pool.language == "java"
         self.node, self.database = nodes[0], Path(WORK, self.name + ".db")
-        self.command = [*pool.example, ",".join(addresses(*nodes)), self.name, str(self.database), str(STALL_S)]
+        self.command = [*pool.example, ",".join(addresses(*nodes)), self.name, str(self.database)]
         self.replicas: list[subprocess.Popen[bytes]] = []
 
-    def start(self) -> None:
-        self.replicas.append(subprocess.Popen(self.command, stdin=subprocess.DEVNULL))
+    def start(self, stall_s: int = 300) -> None:
+        self.replicas.append(subprocess.Popen([*self.command, str(stall_s)], stdin=subprocess.DEVNULL))
         at_end(self.replicas[-1].wait)
         at_end(self.replicas[-1].kill)
 
@@ -38,10 +38,16 @@ class Example:
             return db.execute("SELECT * FROM " + table).fetchall() if exists else []
 
     def holders(self) -> int:
-        """The number of replicas that hold shares, or 0 while a share is free."""
+        """The number of replicas that hold shares."""
         response = next(self.node.ask(admin.AdminRequest(subscriptions={"name": self.name, "positions_only": True})))
-        shares = response.subscriptions.subscriptions
-        return len({s.position.session for s in shares}) if all(s.held for s in shares) else 0
+        return len({s.position.session for s in response.subscriptions.subscriptions if s.held})
+
+    def supervise_second(self) -> bool:
+        """Keeps a second replica with a short stall_s running. A busy machine can stall it, and it may then exit as
+        outdated. Returns whether both replicas have shares."""
+        if len(self.replicas) == 1 or self.replicas[-1].poll() is not None:
+            self.start(SHORT_STALL_S)
+        return self.holders() == 2
 
     @contextlib.contextmanager
     def locked(self) -> Iterator[None]:
@@ -57,8 +63,10 @@ class Example:
 
     def freeze(self) -> None:
         """Call it within locked(), because a replica that is frozen in a transaction would block the others."""
-        self.replicas[0].send_signal(signal.SIGSTOP)
-        os.waitid(os.P_PID, self.replicas[0].pid, os.WSTOPPED)
+        second = self.replicas[-1]
+        second.send_signal(signal.SIGSTOP)
+        if second.returncode is None:
+            os.waitid(os.P_PID, second.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def check(self, log: dict[str, str]) -> None:
         wait_until(lambda: {row[3] for row in self.rows("trades")} == set(log), self.name + " has the log's trades")

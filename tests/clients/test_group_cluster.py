@@ -91,10 +91,8 @@ def test_a_killed_leader(programs: Programs, six: Cluster, feed: Feed) -> None:
     six.healthy()
 
 
-def check_examples(examples: list[Example], feed: Feed, holders: int = 0) -> None:
-    with feed.flowing():
-        for e in examples if holders else []:
-            wait_until(lambda: e.holders() == holders, "%d replicas of %s have shares" % (holders, e.name))
+def check_examples(examples: list[Example], feed: Feed) -> None:
+    feed.store(50)
     log = feed.log()
     for e in examples:
         e.check(log)
@@ -102,9 +100,11 @@ def check_examples(examples: list[Example], feed: Feed, holders: int = 0) -> Non
 
 def kill_and_freeze_replicas(examples: list[Example], feed: Feed) -> None:
     """Leaves one replica of each example."""
-    for e in 2 * examples:
+    for e in examples:
         e.start()
-    check_examples(examples, feed, holders=2)
+    check_examples(examples, feed)
+    wait_until(lambda: all([e.supervise_second() for e in examples]), "two replicas of each example have shares")
+    check_examples(examples, feed)
     with contextlib.ExitStack() as locks:
         for e in examples:
             locks.enter_context(e.locked())
@@ -112,17 +112,22 @@ def kill_and_freeze_replicas(examples: list[Example], feed: Feed) -> None:
         feed.log()  # meanwhile, the replicas begin the batch that they will finish too late
         for e in examples:
             e.freeze()
-    check_examples(examples, feed, holders=1)
+    check_examples(examples, feed)
     for e in examples:
-        e.replicas[0].send_signal(signal.SIGCONT)
+        e.replicas[-1].send_signal(signal.SIGCONT)
     for e in examples:
-        wait_until(lambda: e.holders() == 2 or e.replicas[0].poll() is not None, e.name + " joins again, or gives up")
+        wait_until(lambda: e.holders() == 2 or e.replicas[-1].poll() is not None, e.name + " joins again, or gives up")
+    repeat_after = "%d-%d-0" % (feed.nodes[0].status().epoch, feed.last_index)
+    check_examples(examples, feed)
     feed.store(500)
     for e in examples:
         while e.replicas:
             e.replicas.pop().kill()
+    for e in examples:  # a kill rarely falls between a transaction and its commit, so a seek causes the repeats
+        wait_until(lambda: e.holders() == 0, e.name + " has no members")
+        e.node.insist("subscription", "seek", e.name, "--to", repeat_after)
         e.start()
-    check_examples(examples, feed, holders=1)
+    check_examples(examples, feed)
 
 
 def test_results_are_exact_after_a_freeze_kills_and_a_failover(programs: Programs, six: Cluster, feed: Feed) -> None:
