@@ -407,7 +407,7 @@ DOC     := $(DESTDIR)$(PREFIX)/share/doc/sluice
 DOC_LINKED := deploy/config/sluiced.yaml $(wildcard deploy/examples/python/*.py) proto/event.proto proto/wire.proto \
   tests/released/pages.txt userspace/client/sluice.h $(wildcard userspace/store/bars/*.yaml deploy/examples/producers/*) \
   deploy/demo/consumer.py tests/bench/report.py tests/released/make.py \
-  $(wildcard deploy/examples/typescript/*.mts deploy/examples/java/*.java deploy/examples/c/*.c) deploy/examples/python/exactly_once.py
+  $(wildcard deploy/examples/typescript/*.mts deploy/examples/java/*.java deploy/examples/c/*.c)
 
 install: all ## install under PREFIX (/usr/local) and /etc/sluice, or all of it under DESTDIR
 	install -D -m755 $(OUT)/sluice $(DESTDIR)$(BINDIR)/sluice

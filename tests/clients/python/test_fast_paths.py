@@ -95,8 +95,12 @@ class Rows(random.Random):
         added = ev.Enrichment(ingestion_id="1-%d-0" % self.getrandbits(20), receive_time_ns=self.getrandbits(63),
                               record_time_ns=self.getrandbits(63), node=self.randrange(135), region=self.randrange(3),
                               session=self.randrange(6), id_assigned=self.random() < 0.2)
-        is_valid = encoded and isinstance(encoded, list)
-        return pb.fields(encoded[0])[0][1] + pb.message(15, added.SerializeToString()) if is_valid else b""
+        if not encoded or isinstance(encoded, str):
+            return b""
+        fields = [field for _, field in pb.split(pb.fields(encoded[0])[0][1])]
+        ident = self.choice([fields.pop(2)] * 4 + [pb.message(3, self.randbytes(3)), pb.message(3, b"hex:1")])
+        fields.insert(self.choice([2, len(fields)]), ident)
+        return b"".join(fields) + pb.message(15, added.SerializeToString())
 
     def rearranged(self, message: bytes) -> bytes:
         """A valid message in which one field, at any depth, is added, repeated, moved or removed."""

@@ -1,4 +1,4 @@
-"""The fast path for received trades, quotes and order books, whose fields are in the order of their numbers.
+"""The fast path for received trades, quotes and order books in the layouts that the clients write.
 
 It gives the same Event as _event.read_event(). For any other layout it raises ValueError or LookupError, and the event
 takes that general path.
@@ -10,7 +10,7 @@ from decimal import Context, Decimal
 from typing import Any
 
 from . import _protobuf as pb
-from ._event import DETAILS, KINDS, SESSIONS, SIDES, Event, Level, read_event
+from ._event import DETAILS, KINDS, READABLE_ID, SESSIONS, SIDES, Event, Level, read_event
 
 Members = dict[str, Any]
 TIME_AND_SYMBOL = struct.Struct("<BQBB")  # a tag and the time, and a tag and the symbol's length
@@ -112,27 +112,32 @@ STARTS = {pb.number(1, DETAILS[kind].type) + b"\x12":
 
 def read_usual(data: bytes) -> Event:
     blank, detail_tag, read_detail = STARTS[data[:3]]
-    id_at = 6 + data[3]
-    time_at = id_at + data[id_at - 1]
+    source_end = 4 + data[3]
+    time_at = source_end + 2 + data[source_end + 1] if data[source_end] == 0x1a else source_end
     time_tag, time_ns, symbol_tag, symbol_bytes = TIME_AND_SYMBOL.unpack_from(data, time_at)
-    at = time_at + 11 + symbol_bytes
-    if (data[id_at - 2] != 0x1a or time_tag != 0x21 or symbol_tag != 0x2a or data[at] != detail_tag
-            or data[3] | data[id_at - 1] | symbol_bytes > 127):
+    symbol_end = time_at + 11 + symbol_bytes
+    length, at = data[symbol_end + 1], symbol_end + 2
+    if length > 127:
+        length, at = pb.read_varint(data, at - 1)
+    id_at, id_end, end = source_end, time_at, at + length
+    if id_at == id_end:  # the TypeScript client, and a node that assigns the id, write it after the detail
+        id_at = end
+        id_end = end = id_at + 2 + data[id_at + 1]
+    if (data[id_at] != 0x1a or time_tag != 0x21 or symbol_tag != 0x2a or data[symbol_end] != detail_tag
+            or data[3] | data[id_at + 1] | symbol_bytes > 127):
         raise ValueError
-    ident = data[id_at:time_at].decode()
-    if not ident.isprintable() or (":" in ident and ident.startswith(("hex:", "text:", "base64:"))):
-        raise ValueError
+    ident = data[id_at + 2:id_end].decode("utf-8", "surrogateescape")
+    if (":" in ident or not ident.isprintable()) and not READABLE_ID.fullmatch(ident):
+        ident = "hex:" + data[id_at + 2:id_end].hex()
     out = blank.copy()
-    out["source"], out["id"], out["time_ns"] = data[4:id_at - 2].decode(), ident, time_ns
-    out["symbol"] = data[time_at + 11:at].decode() or None
+    out["source"], out["id"], out["time_ns"] = data[4:source_end].decode(), ident, time_ns
+    out["symbol"] = data[time_at + 11:symbol_end].decode() or None
 
-    length, at = (data[at + 1], at + 2) if data[at + 1] < 128 else pb.read_varint(data, at + 1)
-    end = at + length
     added_tag, added_bytes, position_tag, position_bytes = data[end:end + 4]
     added = ENRICHMENT.fullmatch(data, end + 4 + position_bytes)
     if not (added and added_tag == 0x7a and position_tag == 0x0a and len(data) - end - 2 == added_bytes < 128):
         raise ValueError
-    unknown = read_detail(data, at, end, out)
+    unknown = read_detail(data, at, at + length, out)
     if unknown:
         raise ValueError
 
