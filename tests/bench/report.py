@@ -197,7 +197,7 @@ SECTIONS = [
                  for path in ("afxdp", "socket"))),
     ]),
     Section("Outages", """
-        [Availability](../concepts/availability.md) covers failovers and other faults.""", [
+        Failovers and other faults have [their own measurements](fault-measurements.md).""", [
         Part("kill", "cluster SLUICE_BENCH_CLUSTER_ONLY=kill SLUICE_BENCH_CLUSTER_KILLS=5", [
             Row("leader_kill_gap_ms", "pause of receipts under load, when the leader of three is killed", MS_AS_S),
         ]),
