@@ -1,10 +1,12 @@
 """test_memory.py - the memory budget. The key memory.bytes_max sets the limit, so no cgroup is needed."""
 import contextlib
 import http.client
+import re
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
-from sluice_node import WAIT_S, Node, expect, expect_equal, free_port, wait_until
+from sluice_node import WAIT_S, Node, ev, expect, expect_equal, free_port, trade, wait_until
 
 MIB = 1 << 20
 
@@ -69,11 +71,31 @@ def test_a_segment_that_cannot_fit_is_a_problem() -> None:
         expect_equal(int(node.cli("query", "--count").stdout), 100, "events")
 
 
-def test_doctor_counts_symbols() -> None:
-    with Node("symbols", log__segment_bytes="1MiB") as node:
-        send(node, 12000, "--symbols", "10000")
+def doctor(node: Node) -> str:
+    return node.cli("doctor", "--config", node.config, code=None).stdout.decode()
 
-        def has_counted() -> bool:
-            node.cli("wait", "--for", "indexed")  # hurries the job that saves the symbols
-            return b"symbols, which take about" in node.cli("doctor", "--config", node.config, code=None).stdout
-        wait_until(has_counted, "the doctor counts the symbols")
+
+def test_doctor_counts_the_symbols_of_all_segments() -> None:
+    """Each symbol occurs twice. The first round stays in the open segment, and the second fills several."""
+    def event(n: int) -> bytes:
+        e = ev.Event.FromString(trade("feed", b"%d" % n, padding=100))
+        e.symbol = "S%d" % (n // 2)
+        return e.SerializeToString()
+
+    with Node("symbols", log__segment_bytes="1MiB") as node:
+        for first, end in ((0, 3000), (3000, 24000)):
+            with node.stream() as stream:
+                for start in range(first, end, 200):
+                    expect_equal(stream.batch([event(n) for n in range(start, start + 200)]).accepted, 200, "accepted")
+            node.cli("wait", "--for", "indexed")
+            found = wait_until(lambda: re.search(r"about (\d+) symbols", doctor(node)), "the doctor has read all")
+            expect(abs(int(found[1]) - end // 2) < 20, found[0])
+
+
+def test_doctor_counts_archived_packs() -> None:
+    node = Node("packs")
+    log = Path(node.data, "log")
+    log.mkdir(parents=True)
+    for index in range(1, 3001):
+        (log / f"{index:016x}-{index:016x}-{1:016x}.stub").touch()
+    expect("3000 archived packs, which take about 2 MiB more" in doctor(node), doctor(node))

@@ -58,6 +58,18 @@ static void load_as_changes(const uint8_t *data, size_t size)
     free(r);
 }
 
+static void count_symbol(void *count, uint32_t hash) { ++*(size_t *)count; }
+
+static int list_symbols(const uint8_t *data, size_t size)
+{
+    size_t count = 0;
+    const int e =
+        risk_list_saved_symbols(data, size, &(struct symbol_sink){ count_symbol, &count });
+
+    assert((e == 0 || e == -EILSEQ) && count <= size);
+    return e;
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const uint8_t digest[SHA256_BYTES] = { 1 };
@@ -69,12 +81,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     assert(e == 0 || e == -EILSEQ);
     load_as_changes(data, size);
+    (void)list_symbols(data, size);
     if (e < 0)
         return 0;
     r = extremes();
     e = risk_take(risk, &r->record, r->payload, scores);
     assert(e == 0);
-    e = risk_save(risk, &saved, &bytes);
+    e = risk_save(risk, &saved, &bytes) ?: list_symbols(saved, bytes);
     assert(e == 0);
     risk_close(risk);
     e = risk_load(&risk, NEXT + 1, digest, saved, bytes);

@@ -11,7 +11,8 @@
 
 #include "cli/common/cli.h"
 
-#define ANSWER_MS 10000
+#define ANSWER_MS  10000
+#define MEMBERS_MS 100 /* only the list of members matters, and not their answers */
 
 static const char about[] =
     "sluice doctor [--config FILE] [--json]\n"
@@ -63,19 +64,43 @@ static bool has_rings(const sluice_v1_XdpStatusResponse *s, const char *name)
     return false;
 }
 
+/* Returns whether the node has answered with this kind of body. */
+static bool ask(struct admin_client *c, const struct admin_request *q, unsigned body,
+                const pb_msgdesc_t *fields, void *ret)
+{
+    struct admin_response r;
+    const int e = admin_client_send(c, q) ?: admin_client_next(c, ANSWER_MS, &r);
+
+    if (e != 0 || r.which != body)
+        return false;
+    pb_istream_t in = pb_istream_from_buffer(r.body, r.body_bytes);
+
+    return pb_decode(&in, fields, ret);
+}
+
+/* The members of a second region would not vote. */
+static bool ask_for_one_region(struct admin_client *c)
+{
+    const struct admin_request q = { .which = ADMIN_CLUSTER_STATUS,
+                                     .cluster_status.timeout_ms = MEMBERS_MS };
+    sluice_v1_ClusterStatusResponse *s = cli_alloc(sizeof *s);
+    bool all_vote =
+        ask(c, &q, ADMIN_BODY_CLUSTER_STATUS, sluice_v1_ClusterStatusResponse_fields, s) &&
+        s->members_count > 0;
+
+    for (pb_size_t i = 0; all_vote && i < s->members_count; i++)
+        all_vote = s->members[i].member.voter;
+    free(s);
+    return all_vote;
+}
+
 static struct doctor_xdp ask_for_xdp(struct admin_client *c, const struct config_xdp *config)
 {
+    const struct admin_request q = { .which = ADMIN_XDP_STATUS };
     sluice_v1_XdpStatusResponse *s = cli_alloc(sizeof *s);
     struct doctor_xdp x = { 0 };
-    struct admin_response r;
-    const int e = admin_client_send(c, &(struct admin_request){ .which = ADMIN_XDP_STATUS })
-                      ?: admin_client_next(c, ANSWER_MS, &r);
 
-    if (e == 0 && r.which == ADMIN_BODY_XDP_STATUS) {
-        pb_istream_t in = pb_istream_from_buffer(r.body, r.body_bytes);
-
-        x.is_known = pb_decode(&in, sluice_v1_XdpStatusResponse_fields, s);
-    }
+    x.is_known = ask(c, &q, ADMIN_BODY_XDP_STATUS, sluice_v1_XdpStatusResponse_fields, s);
     x.is_bypassed = x.is_known && s->bypassed;
     for (uint32_t i = 0; x.is_known && i < config->interfaces.n; i++)
         x.ports_with_rings |= (uint32_t)has_rings(s, config->interfaces.at[i]) << i;
@@ -83,7 +108,7 @@ static struct doctor_xdp ask_for_xdp(struct admin_client *c, const struct config
     return x;
 }
 
-/* Finds the process at the other end of the admin socket, and asks it whether XDP works. */
+/* Finds the process at the other end of the admin socket, and asks it about XDP and regions. */
 static void find_node(struct doctor *d)
 {
     char path[CONFIG_PATH_BYTES];
@@ -99,6 +124,8 @@ static void find_node(struct doctor *d)
     d->node = node.pid;
     if (d->config->ingest.xdp.interfaces.n > 0)
         d->xdp = ask_for_xdp(&c, &d->config->ingest.xdp);
+    if (d->config->peer.listen.port != 0)
+        d->has_one_region = ask_for_one_region(&c);
     admin_client_close(&c);
 }
 

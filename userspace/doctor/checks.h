@@ -55,6 +55,9 @@ void doctor_encryption(struct doctor *d, const char *directory);
 /* sys: where sysfs is mounted */
 void doctor_judge_encryption(struct doctor *d, const char *sys, const struct doctor_mount *m);
 
+/* spare_bytes: the memory that the lowered configuration leaves of the limit. */
+void doctor_log_growth(struct doctor *d, uint64_t spare_bytes);
+
 void doctor_network(struct doctor *d);
 void doctor_judge_buffers(struct doctor *d, uint64_t rmem_max);
 /* name: tcp_rmem or tcp_wmem; values: the three numbers of that sysctl. */

@@ -4,19 +4,13 @@
 #include "doctor/doctor.h"
 
 #include <assert.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/format_rest.h"
 #include "doctor/checks.h"
 #include "doctor/memory.h"
 #include "doctor/memory_plan.h"
-#include "store/index/journal.h"
-
-/* Measured with a million symbols: the copies of the risk score's state, indexes and `latest`. */
-#define SYMBOL_BYTES UINT64_C(1024)
 
 void doctor_say(struct doctor *d, enum doctor_level level, const char *subject, const char *format,
                 ...)
@@ -52,39 +46,6 @@ static void check_config(struct doctor *d)
                d->config->file[0] != '\0' ? d->config->file : "the default configuration");
 }
 
-/* Returns a lower bound of the symbols in the node's log; 0 if there is no log to read. */
-static uint32_t count_symbols(const struct config *c)
-{
-    char path[CONFIG_PATH_BYTES + sizeof "/log"];
-    uint32_t symbols;
-    int dir;
-
-    snprintf(path, sizeof path, "%s/log", c->data.dir);
-    dir = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (dir < 0)
-        return 0;
-    symbols = journal_count_symbols(dir);
-    close(dir);
-    return symbols;
-}
-
-/* spare: the memory that the lowered configuration leaves of the limit. */
-static void check_symbols(struct doctor *d, uint64_t spare)
-{
-    const uint32_t symbols = count_symbols(d->config);
-    const uintmax_t mib = symbols * SYMBOL_BYTES >> 20;
-    const bool fits = mib << 20 <= spare;
-
-    if (mib == 0)
-        return;
-    doctor_say(d, fits ? DOCTOR_GOOD : DOCTOR_DANGER, "memory",
-               "the log has at least %u symbols, which take about %ju MiB more", symbols, mib);
-    if (fits)
-        return;
-    doctor_cost(d, "indexing may fail, and queries may be refused");
-    doctor_mend(d, "raise the memory limit by %ju MiB", mib - (spare >> 20));
-}
-
 /* The sentence names the settings that fit. */
 static void check_memory(struct doctor *d)
 {
@@ -113,7 +74,7 @@ static void check_memory(struct doctor *d)
                            : "the node may be unable to index or archive a full segment");
         doctor_mend(d, "raise the limit, or lower the keys that the sentence names");
     }
-    check_symbols(d, fits ? plan.budget.limit_bytes - plan.least_bytes : 0);
+    doctor_log_growth(d, fits ? plan.budget.limit_bytes - plan.least_bytes : 0);
 }
 
 void doctor_examine(struct doctor *d)

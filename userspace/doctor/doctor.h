@@ -5,6 +5,7 @@
  * checks, and each other file those of one subject:
  *
  *   doctor.c        the order; the configuration, and the memory that it takes
+ *   log_growth.c    the memory for the log's symbols and archived packs
  *   kernel.c        version, io_uring, huge pages, limits of a process
  *   clock.c         is the clock set by others?
  *   disk.c          the file system of data.dir: kind, space, speed
@@ -46,7 +47,7 @@ struct doctor_finding {
     char remedy[256];    /* a command, or what to change */
 };
 
-/* What a running node says about its XDP program. */
+/* The state of the XDP program, as the running node reports it. */
 struct doctor_xdp {
     bool is_known, is_bypassed;
     uint32_t ports_with_rings; /* a bit for each of ingest.xdp.interfaces that delivers by AF_XDP */
@@ -58,6 +59,7 @@ struct doctor {
     pid_t node;               /* of the node that runs with this configuration; 0: none does */
     const char *units_root;   /* where the units of systemd are looked for; NULL: under / */
     struct doctor_xdp xdp;
+    bool has_one_region; /* the running node has confirmed that there is no standby region */
     unsigned n;
     struct doctor_finding at[DOCTOR_FINDINGS_MAX];
 };

@@ -74,22 +74,28 @@ void doctor_judge_buffers(struct doctor *d, uint64_t rmem_max)
     doctor_mend(d, "sysctl -w net.core.rmem_max=%ju", (uintmax_t)wanted);
 }
 
-/* Only the configuration of a node in region 2 shows that the cluster has two regions. */
+/* The configuration of a member in region 1 does not show whether there is a second region. */
+static bool may_have_two_regions(const struct doctor *d)
+{
+    return d->config->node.region == 2 || (d->config->peer.listen.port != 0 && !d->has_one_region);
+}
+
 void doctor_judge_tcp_buffer(struct doctor *d, const char *name, const char *values)
 {
     const uintmax_t wanted = 16u << 20;
     uintmax_t least, initial, most;
 
-    if (d->config->node.region != 2 ||
-        sscanf(values, "%ju %ju %ju", &least, &initial, &most) != 3 || most >= wanted)
+    if (!may_have_two_regions(d) || sscanf(values, "%ju %ju %ju", &least, &initial, &most) != 3 ||
+        most >= wanted)
         return;
     doctor_say(d, DOCTOR_NOTE, "network", "net.ipv4.%s limits a TCP buffer to %ju bytes", name,
                most);
     /* The kernel uses up to half of a buffer for its own data. */
     doctor_cost(d, "a connection to a region that is 60 ms away may be limited to %ju Mbit/s",
                 most / 2 * 8 / 60000);
-    doctor_mend(d, "sysctl -w net.ipv4.%s='%ju %ju %ju', in both regions", name, least, initial,
-                wanted);
+    doctor_mend(d,
+                "sysctl -w net.ipv4.%s='%ju %ju %ju', on all nodes of a cluster with two regions",
+                name, least, initial, wanted);
 }
 
 static void check_buffers(struct doctor *d)

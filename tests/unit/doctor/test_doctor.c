@@ -97,6 +97,13 @@ static void limits_of_the_host_are_found(void **state)
     assert_int_equal(d.n, 0);
     doctor_judge_tcp_buffer(&d, "tcp_wmem", "4096\t16384\t4194304");
     only(DOCTOR_NOTE, "tcp_wmem limits a TCP buffer to 4194304");
+    config.node.region = 1;
+    config.peer.listen.port = 7401;
+    doctor_judge_tcp_buffer(&d, "tcp_wmem", "4096\t16384\t4194304");
+    only(DOCTOR_NOTE, "tcp_wmem limits");
+    d.has_one_region = true;
+    doctor_judge_tcp_buffer(&d, "tcp_wmem", "4096\t16384\t4194304");
+    assert_int_equal(d.n, 0);
 }
 
 static void a_clock_that_nobody_sets_is_found(void **state)

@@ -64,15 +64,22 @@ const struct journal_entry *journal_find(const struct journal *j, uint64_t next)
     return i > 0 && j->at[i - 1].next == next ? &j->at[i - 1] : NULL;
 }
 
+/* Reads and checks an entry's bytes. data: NULL if it could not be allocated. */
+static int read_state(const struct journal *j, const struct journal_entry *entry, uint64_t offset,
+                      uint8_t *data)
+{
+    const int e = data != NULL ? file_read(j->file, data, entry->bytes, offset) : -ENOMEM;
+
+    return e == -EIO || (e == 0 && crc32c(0, data, entry->bytes) != entry->bytes_crc) ? -EILSEQ : e;
+}
+
 /* Loads the whole state if *risk is NULL, and changes otherwise. */
 static int load_one(const struct journal *j, const struct journal_entry *entry, uint64_t offset,
                     struct risk **risk)
 {
     uint8_t *data = malloc(entry->bytes + 1ull);
-    int e = data != NULL ? file_read(j->file, data, entry->bytes, offset) : -ENOMEM;
+    int e = read_state(j, entry, offset, data);
 
-    if (e == -EIO || (e == 0 && crc32c(0, data, entry->bytes) != entry->bytes_crc))
-        e = -EILSEQ;
     if (e == 0)
         e = *risk == NULL
                 ? risk_load(risk, entry->next, entry->digest, data, entry->bytes)
@@ -179,15 +186,22 @@ int journal_save(int dir, struct risk *r, const uint8_t digest[SHA256_BYTES])
     return e;
 }
 
-uint32_t journal_count_symbols(int dir)
+uint64_t journal_list_symbols(int dir, const struct symbol_sink *to)
 {
+    uint64_t offset = 0, next = 0;
     struct journal j;
-    uint32_t symbols = 0;
-    uint8_t head[128];
+    int e = journal_open(&j, dir);
 
-    if (journal_open(&j, dir) == 0 && j.n > 0 && j.at[0].bytes >= sizeof head &&
-        file_read(j.file, head, sizeof head, sizeof *j.at) == 0)
-        symbols = risk_saved_symbols(head, sizeof head);
+    for (uint32_t i = 0; e == 0 && i < j.n; i++) {
+        const struct journal_entry *entry = &j.at[i];
+        uint8_t *data = malloc(entry->bytes + 1ull);
+
+        e = read_state(&j, entry, offset + sizeof *entry, data)
+                ?: risk_list_saved_symbols(data, entry->bytes, to);
+        free(data);
+        offset += sizeof *entry + entry->bytes;
+        next = e == 0 ? entry->next : next;
+    }
     journal_close(&j);
-    return symbols;
+    return next;
 }

@@ -52,8 +52,9 @@ const struct journal_entry *journal_find(const struct journal *j, uint64_t next)
 /* Loads the entry's state, with a mark at its place. */
 int journal_load(const struct journal *j, const struct journal_entry *entry, struct risk **ret);
 
-/* A lower bound of the symbols in the file's last state, for which no state is loaded. */
-uint32_t journal_count_symbols(int dir);
+/* Lists the file's symbols without loading a state. Returns the first record that they do not
+ * cover, or 0 if nothing can be read. */
+uint64_t journal_list_symbols(int dir, const struct symbol_sink *to);
 
 /* Makes this state the last one in the file, and marks it. digest: the chain's at its place.
  * -EEXIST: the file has a state for that place that knows more of the log, and keeps it. */

@@ -259,12 +259,28 @@ static bool is_full(const struct risk_usual *u, const struct risk_weights *w)
     return u->prices >> w->memory != 0 || u->sides >> w->memory != 0;
 }
 
+#define NAME_DIGEST_BYTES (1 + sizeof(XXH128_hash_t))
+
+/* A long symbol goes by its hash, after a NUL, which no symbol has. */
+static inline void shorten_name(const uint8_t **name, uint32_t *bytes,
+                                uint8_t digest[NAME_DIGEST_BYTES])
+{
+    if (*bytes <= RISK_SYMBOL_BYTES)
+        return;
+    const XXH128_hash_t all = XXH3_128bits(*name, *bytes);
+
+    digest[0] = 0;
+    memcpy(digest + 1, &all, sizeof all);
+    *name = digest;
+    *bytes = NAME_DIGEST_BYTES;
+}
+
 int risk_take_event(struct risk *r, const struct index_fields *f)
 {
     const uint8_t *name = f->symbol;
     struct risk_sight sight;
     uint32_t name_bytes = f->symbol_bytes, hash;
-    uint8_t digest[1 + sizeof(XXH128_hash_t)];
+    uint8_t digest[NAME_DIGEST_BYTES];
     struct known *k;
     unsigned score;
     bool is_known;
@@ -274,15 +290,7 @@ int risk_take_event(struct risk *r, const struct index_fields *f)
     risk_sight_of(&sight, f);
     if (name_bytes == 0 || (!sight.has_price && !sight.has_sides))
         return 0;
-    /* A long symbol goes by its hash, after a NUL, which no symbol has. */
-    if (name_bytes > RISK_SYMBOL_BYTES) {
-        const XXH128_hash_t all = XXH3_128bits(name, name_bytes);
-
-        digest[0] = 0;
-        memcpy(digest + 1, &all, sizeof all);
-        name = digest;
-        name_bytes = sizeof digest;
-    }
+    shorten_name(&name, &name_bytes, digest);
     hash = hash_name(name, name_bytes);
     k = find(r, name, name_bytes, hash);
     if (k == NULL)
@@ -438,19 +446,6 @@ int risk_save(const struct risk *r, uint8_t **ret, size_t *ret_bytes)
     return save(r, 0, ret, ret_bytes);
 }
 
-uint32_t risk_saved_symbols(const uint8_t *data, size_t bytes)
-{
-    const unsigned head_numbers = 11; /* as save() writes them; the last one is the count */
-    struct wire w = wire_init(data, bytes);
-    uint64_t n = 0;
-
-    for (unsigned i = 0; i < head_numbers; i++) {
-        if (!wire_varint(&w, &n) || (i == 0 && n != SAVED_FORM))
-            return 0;
-    }
-    return n <= RISK_SYMBOLS_MAX ? (uint32_t)n : 0;
-}
-
 void risk_mark(struct risk *r)
 {
     r->marked_next = r->next;
@@ -586,4 +581,49 @@ int risk_load(struct risk **ret, uint64_t next, const uint8_t digest[SHA256_BYTE
     else
         *ret = r;
     return e;
+}
+
+/* --- symbols, without a state ----------------------------------------------------------------- */
+
+int risk_list_saved_symbols(const uint8_t *data, size_t bytes, const struct symbol_sink *to)
+{
+    const unsigned head_numbers = 11; /* as save() writes them */
+    struct wire w = wire_init(data, bytes);
+    struct risk_usual usual;
+    uint64_t number;
+
+    for (unsigned i = 0; i < head_numbers; i++) {
+        if (!wire_varint(&w, &number) || (i == 0 && number != SAVED_FORM))
+            return -EILSEQ;
+    }
+    while (wire_left(&w) > 0) {
+        uint32_t name_bytes;
+
+        if (!take_number(&w, RISK_SYMBOL_BYTES, &name_bytes) || name_bytes == 0 ||
+            name_bytes > wire_left(&w))
+            return -EILSEQ;
+        to->each(to->arg, hash_name(w.at, name_bytes));
+        w.at += name_bytes;
+        if (!wire_varint(&w, &number) || !take_usual(&w, &usual))
+            return -EILSEQ;
+    }
+    return 0;
+}
+
+void risk_list_record_symbols(const struct log_record *record, const void *payload,
+                              const struct symbol_sink *to)
+{
+    struct block_view view;
+
+    if (record->type != LOG_EVENTS || block_view(&view, payload, record->payload_bytes) < 0)
+        return;
+    for (uint32_t i = 0; i < view.header->events; i++) {
+        uint8_t digest[NAME_DIGEST_BYTES];
+        struct index_fields f;
+
+        index_fields_at(&f, &view, i);
+        shorten_name(&f.symbol, &f.symbol_bytes, digest);
+        if (f.symbol_bytes > 0)
+            to->each(to->arg, hash_name(f.symbol, f.symbol_bytes));
+    }
 }

@@ -47,9 +47,6 @@ struct risk_lookup *risk_lookup_of(const struct risk *r); /* NULL: it has a stat
 
 void risk_close(struct risk *r); /* safe on NULL */
 
-/* The number of symbols in a saved state, of which the first 128 bytes suffice. 0: not readable. */
-uint32_t risk_saved_symbols(const uint8_t *data, size_t bytes);
-
 /* Takes the next record, and returns the scores of its events, if it has some. scores: has room for
  * BLOCK_EVENTS_MAX. */
 int risk_take(struct risk *r, const struct log_record *record, const void *payload,
@@ -92,5 +89,18 @@ int risk_save_changes(const struct risk *r, uint8_t **ret, size_t *ret_bytes);
 /* Moves a state that is at that mark to the place where the changes were saved. */
 int risk_load_changes(struct risk *r, uint64_t next, const uint8_t digest[SHA256_BYTES],
                       const uint8_t *data, size_t bytes);
+
+/* --- symbols, without a state ----------------------------------------------------------------- */
+
+/* Gets a hash of each symbol, possibly several times. */
+struct symbol_sink {
+    void (*each)(void *arg, uint32_t hash);
+    void *arg;
+};
+
+/* data: a saved state, or saved changes. */
+int risk_list_saved_symbols(const uint8_t *data, size_t bytes, const struct symbol_sink *to);
+void risk_list_record_symbols(const struct log_record *record, const void *payload,
+                              const struct symbol_sink *to);
 
 #endif
