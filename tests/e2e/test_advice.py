@@ -80,6 +80,8 @@ CASES = [
     ("52200.0,4,7,3,20000,1", "FILE --format lobster", f"--symbol A {DAY}", {"timestamp": "2024-01-02T19:30"}),
     ("52200.0,4,7,3,20000,1", "--csv FILE --format lobster", f"--symbol A {DAY}", {"timestamp": "2024-01-02T19:30"}),
     ("[[1704205800,1,3,1,2,5]]", "FILE --format coinbase", "--symbol A --bar-length 1m", {"symbol": "A", "close": 2}),
+    ('{"symbol":"A","bars":[{"t":"%s","o":1,"h":3,"l":1,"c":2,"v":5,"vw":2}]}' % AT, "FILE --format alpaca",
+     "--bar-length 5m", {"lengthNs": 300 * 10**9}),
     ('{"e":"depthUpdate","E":%s,"s":"A","u":6,"b":[],"a":[["3","1"]]}\n{"lastUpdateId":7,"bids":[["1","2"]],"asks":[]}'
      % MS, "FILE", "--symbol A", {"symbol": "A", "isSnapshot": True}),
     (f"{TARDIS},a,b\nx,A,{MS}000,1,7,buy,2,5,1,1", "FILE", "--format tardis-trades"),

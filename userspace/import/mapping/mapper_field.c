@@ -325,7 +325,7 @@ __attribute__((always_inline)) static inline int field_take(struct mapper *x,
     }
     if (rc == 0 && (level != NULL ? f->member != ORDERS && !f->may_lack
                                   : mapping_field_is_required(f, x->draft->event.seen))) {
-        const bool lacks_length = f->member == LENGTH && strncmp(member, "$file.", 6) == 0;
+        const bool lacks_length = f->member == LENGTH;
 
         rc = mapper_refuse(x, member, "is missing, and the event needs it for its %s%s", f->name,
                            lacks_length ? "; --bar-length gives one" : "");
