@@ -76,6 +76,20 @@ def give_kept_spill(node: Node) -> None:
             Path(node.data, member.name).write_bytes(content.read())
 
 
+def test_the_status_has_true_figures_during_an_outage_and_after_a_restart() -> None:
+    _, node = outage("figures", {})
+    send(node, range(1))
+    wait_until(lambda: spilled(node) == 1, "the first record has one event, unlike the others")
+    for first in range(1, 3001, 500):
+        send(node, range(first, first + 500))
+        text = node.cli("status", code=None).stdout + node.cli("cluster", "status", code=None).stdout
+        assert b"node 0" not in text and b"4294967295" not in text
+    node.stop()
+    node.start()
+    assert wait_until(lambda: spill(node)["events"], "the node has read its spill") == 3001
+    node.stop()
+
+
 def test_a_stop_and_kills_while_writing_and_replaying_lose_no_spilled_event() -> None:
     cluster, port = Cluster("kills", 6, tls=False, second_region=4), free_port()
     node = cluster[4]
@@ -93,7 +107,7 @@ def test_a_stop_and_kills_while_writing_and_replaying_lose_no_spilled_event() ->
     shown = metrics(port)
     assert shown["spill_bytes"] == spill(node)["bytes"] > 20_000 * 128
     assert shown["spill_age_seconds"] > 0 and 0 < shown["spill_time_to_full_seconds"] < float("inf")
-    assert 10_000 < shown["spill_events"] < 30_000 and shown["spill_replay_seconds"] > 100
+    assert shown["spill_events"] == 20_000 and shown["spill_replay_seconds"] > 100
     send(node, range(20_000, 21_000))
     wait_until(lambda: spilled(node) == 21_000, "the new process spills, too")
     send(node, range(21_000, 22_000))  # the kill may lose these

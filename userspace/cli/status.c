@@ -172,6 +172,19 @@ static void row_role(struct columns *t, const sluice_v1_StatusResponse *s)
                 (uint64_t)s->epoch);
 }
 
+/* The disk has no figure while no blocks are filled, as during an outage. */
+static void row_pauses(struct columns *t, const sluice_v1_PauseTolerance *p)
+{
+    if (p->disk_ms == UINT32_MAX)
+        columns_row(t, "pauses", "a worker may pause for %" PRIu32 " ms before datagrams are lost",
+                    p->worker_ms);
+    else
+        columns_row(t, "pauses",
+                    "the disk may pause for %" PRIu32 " ms and a worker for %" PRIu32
+                    " ms before datagrams are lost",
+                    p->disk_ms, p->worker_ms);
+}
+
 static void row_peers(struct columns *t, const sluice_v1_StatusResponse *s)
 {
     char text[48];
@@ -375,10 +388,7 @@ static void print_text(const sluice_v1_StatusResponse *s, const struct status_li
                      s->workers[i].connections, s->workers[i].blocks_free, s->workers[i].blocks);
     }
     if (s->has_pause)
-        columns_row(t, "pauses",
-                    "the disk may pause for %" PRIu32 " ms and a worker for %" PRIu32
-                    " ms before datagrams are lost",
-                    s->pause.disk_ms, s->pause.worker_ms);
+        row_pauses(t, &s->pause);
     for (i = 0; i < list->notes_count; i++)
         columns_pair(t, "note", list->notes[i].text);
     columns_close(t);

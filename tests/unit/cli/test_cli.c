@@ -189,6 +189,10 @@ static void only_a_follower_that_stands_still_fails_the_plain_status(void **stat
     x->fake.still_ns = 7 * NS_PER_S;
     x->fake.leader = 8;
     assert_int_equal(sluice(x, "status"), 1);
+    x->fake.leader = 0;
+    assert_int_equal(sluice(x, "status"), 1);
+    has("and it knows of no leader");
+    has_not("node 0");
     x->fake.leader = 7;
     assert_int_equal(sluice(x, "status"), 0);
     has("has finished no write for 7 s");

@@ -57,9 +57,6 @@ static int read_record(struct replay *r)
             r->damaged_bytes += new_bytes;
             r->record.bytes = 0;
             r->next = end;
-        } else if (new_bytes > 0) {
-            r->read_bytes += new_bytes;
-            r->read_events += r->view.header->events;
         }
     }
     return 0;

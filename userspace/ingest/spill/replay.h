@@ -34,7 +34,7 @@ struct replay {
     struct block_view view; /* of `record` */
     uint64_t record_end;
     uint64_t read_end; /* the highest position read, so that a retry counts nothing twice */
-    uint64_t read_events, read_bytes, damaged_bytes;
+    uint64_t damaged_bytes;
 
     struct replay_part window[REPLAY_WINDOW]; /* the oldest first */
     unsigned parts;

@@ -13,6 +13,7 @@
 #include "base/report.h"
 #include "ingest/core/worker.h"
 #include "ingest/spill/replay.h"
+#include "ingest/spill/survey.h"
 
 #define SEGMENT_BYTES_MAX (64u << 20)
 #define SEGMENTS_MIN      16u /* of a full spill, so that a replay frees space as it goes */
@@ -39,6 +40,7 @@ struct spill {
     struct spool spool;
     struct replay replay;
     uint64_t found_end;                    /* the spool's end when it was opened */
+    struct survey found;                   /* the events before found_end */
     uint64_t appended_events;              /* behind found_end */
     uint64_t release_ns;                   /* when the next release is due */
     uint64_t running_ns, running_position; /* when and where the replay last stopped waiting */
@@ -124,6 +126,7 @@ static int open_files(struct spill *s)
     }
     s->replay = (struct replay){ &s->config, &s->spool, on_decided, s, .next = s->spool.released };
     s->found_end = s->spool.end;
+    survey_init(&s->found, &s->spool);
     s->appended_events = 0;
     s->running_ns = job_now_ns(&s->job);
     s->running_position = s->spool.released;
@@ -172,15 +175,12 @@ static int append(struct spill *s, const struct block *b)
     return e;
 }
 
-/* Estimates the waiting events. The records of an earlier process are not all read yet. */
+/* Estimates the waiting events. */
 static uint64_t events_from(const struct spill *s, uint64_t position)
 {
-    const struct replay *r = &s->replay;
     const uint64_t end = s->spool.end, own_from = MAX(position, s->found_end);
-    double events = 0.5;
+    double events = 0.5 + survey_events_from(&s->found, position);
 
-    if (r->read_bytes > 0)
-        events += (double)(own_from - position) * (double)r->read_events / (double)r->read_bytes;
     if (end > s->found_end)
         events +=
             (double)(end - own_from) * (double)s->appended_events / (double)(end - s->found_end);

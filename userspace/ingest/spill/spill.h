@@ -24,7 +24,7 @@ struct worker_range;
 struct spill_status {
     bool is_known;           /* the directory has been read; until then, events may be waiting */
     uint64_t bytes;          /* that wait for the replay */
-    uint64_t events;         /* in these bytes, estimated from the records seen so far */
+    uint64_t events;         /* an estimate for these bytes */
     uint64_t oldest_unix_ns; /* the receive time of the first waiting record, or 0 */
     uint64_t left_ms;        /* the estimated duration of the remaining replay */
     uint64_t room_bytes;     /* by which it may still grow; 0 while there are no files */

@@ -269,6 +269,11 @@ const char *cluster_log_problem(char ret[CLUSTER_PROBLEM_BYTES], uint32_t node, 
                  "the disk of the leader, node %" PRIu32 ", has finished no write for %" PRIu64
                  " s, so receipts wait: if that lasts and there are other voters, kill the node",
                  node, still_ms / 1000);
+    else if (still_ms >= STILL_MS_MAX && leader == 0)
+        snprintf(ret, CLUSTER_PROBLEM_BYTES,
+                 "node %" PRIu32 " does not follow any more: for %" PRIu64
+                 " s its log has ended at index %" PRIu64 ", and it knows of no leader",
+                 node, still_ms / 1000, last_index);
     else if (still_ms >= STILL_MS_MAX)
         snprintf(ret, CLUSTER_PROBLEM_BYTES,
                  "node %" PRIu32 " does not follow any more: for %" PRIu64
