@@ -202,6 +202,7 @@ def test_lost_by_kill():
     files = as_json(2, "orphans")["orphans"]
     expect_equal(sorted(f["node"] for f in files), [1, 2, 3], "who has set something aside")
     expect_equal({(f["events"], f["epoch"], f["into"], f["reconciled"]) for f in files}, {(30, 1, 2, False)}, "what")
+    expect_equal([f["eventsCommitted"] for f in files], [30] * 3, "committed events, although the nodes have restarted")
     text = asked(4, "orphans")
     expect("30 events" in text and "of epoch 1" in text, text)
     expect_equal((text.count("all committed there"), text.count("may have receipts")), (3, 3), "warnings in " + text)

@@ -296,8 +296,8 @@ static void print_withdrawals(const sluice_v1_Orphan *o)
                o->withdrawals - named);
 }
 
-/* Orphan.committed is only a lower bound: a restart forgets the commit index, and a follower learns
- * it after the receipts have left. So the text never suggests that an entry had no receipt. */
+/* Orphan.committed is only a lower bound while the files of other nodes are missing. So the text
+ * never suggests that an entry had no receipt. */
 static void print_orphan(const sluice_v1_Orphan *o)
 {
     char first[CLI_TIME_BYTES], last[CLI_TIME_BYTES], bytes[CLI_BYTES_BYTES];

@@ -24,6 +24,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -141,15 +142,34 @@ struct loss {
     uint64_t least, most;     /* events */
     uint64_t first_time_ns, last_time_ns;
     unsigned files, reconciled;
-    uint64_t on[CLUSTER_MEMBERS_MAX]; /* events in the files of the voters, most first */
-    unsigned votes, voters;           /* number of these voters, and of all there were */
+    uint64_t on[CLUSTER_MEMBERS_MAX];   /* events in the files of the voters, most first */
+    uint64_t ends[CLUSTER_MEMBERS_MAX]; /* the last indexes of those files, highest first */
+    unsigned votes, voters;             /* number of these voters, and of all there were */
 };
 
-static uint64_t committed_events(const struct loss *l)
+/* The highest value that a majority of the voters has reached, or 0. */
+static uint64_t of_majority(const struct loss *l, const uint64_t *descending)
 {
     const unsigned needed = l->voters / 2 + 1;
 
-    return l->votes >= needed && l->on[needed - 1] > l->least ? l->on[needed - 1] : l->least;
+    return l->votes >= needed ? descending[needed - 1] : 0;
+}
+
+static uint64_t committed_events(const struct loss *l)
+{
+    return MAX(of_majority(l, l->on), l->least);
+}
+
+static uint64_t committed_index(const struct loss *l)
+{
+    return MAX(of_majority(l, l->ends), l->committed);
+}
+
+static void insert(uint64_t *descending, unsigned n, uint64_t value)
+{
+    for (; n > 0 && descending[n - 1] < value; n--)
+        descending[n] = descending[n - 1];
+    descending[n] = value;
 }
 
 static struct loss *loss_of(struct loss *l, unsigned *n, const sluice_v1_Orphan *o)
@@ -184,15 +204,46 @@ static void add_file(struct loss *l, const sluice_v1_Orphan *o)
     }
     l->files++;
     if (o->voters > 0 && l->votes < CLUSTER_MEMBERS_MAX) {
-        unsigned at = l->votes++;
-
-        for (; at > 0 && l->on[at - 1] < o->events; at--)
-            l->on[at] = l->on[at - 1];
-        l->on[at] = o->events;
+        insert(l->on, l->votes, o->events);
+        insert(l->ends, l->votes, o->last);
+        l->votes++;
     }
     l->reconciled += o->reconciled;
     if (o->voters > l->voters)
         l->voters = o->voters;
+}
+
+/* Returns false if it had to leave out a file. */
+static bool add_files(struct loss loss[LOSSES_MAX], unsigned *n, const sluice_v1_ClusterDone *done)
+{
+    bool has_all = true;
+
+    for (pb_size_t i = 0; i < done->orphans_count; i++) {
+        const sluice_v1_Orphan *o = &done->orphans[i];
+        struct loss *l = o->error[0] == '\0' ? loss_of(loss, n, o) : NULL;
+
+        if (l != NULL)
+            add_file(l, o);
+        else
+            has_all = false;
+    }
+    return has_all;
+}
+
+void manifest_count_committed(sluice_v1_ClusterDone *done)
+{
+    struct loss loss[LOSSES_MAX];
+    unsigned n = 0;
+
+    (void)add_files(loss, &n, done);
+    for (sluice_v1_Orphan *o = done->orphans; o < done->orphans + done->orphans_count; o++) {
+        const struct loss *l = o->error[0] == '\0' ? loss_of(loss, &n, o) : NULL;
+
+        if (l == NULL || committed_index(l) < o->first)
+            continue;
+        o->events_committed = MIN(committed_events(l), o->events);
+        o->committed = MAX(o->committed, MIN(committed_index(l), o->last));
+    }
 }
 
 int manifest_of_losses(struct pipeline *p, bool complete, sluice_v1_ClusterDone *done)
@@ -204,15 +255,7 @@ int manifest_of_losses(struct pipeline *p, bool complete, sluice_v1_ClusterDone 
 
     if (t == NULL)
         return -ENOMEM;
-    for (pb_size_t i = 0; i < done->orphans_count; i++) {
-        const sluice_v1_Orphan *o = &done->orphans[i];
-        struct loss *l = o->error[0] == '\0' ? loss_of(loss, &n, o) : NULL;
-
-        if (l != NULL)
-            add_file(l, o);
-        else
-            complete = false;
-    }
+    complete &= add_files(loss, &n, done);
     begin(t, p, "losses");
     add(t, ", \"complete\": %s, \"losses\": [", complete ? "true" : "false");
     for (unsigned i = 0; i < n; i++) {

@@ -594,6 +594,7 @@ static int do_orphans(struct pipeline *p, sluice_v1_ClusterDone *ret, char error
         if (e < 0)
             refuse(error, e, "the loss manifest cannot be made: %s", strerror(-e));
     }
+    manifest_count_committed(ret); /* last, because the manifest also has the files' own figures */
     return e;
 }
 

@@ -142,6 +142,9 @@ int pipeline_view(void *arg, const char *path, const char *query, FILE *out,
 int manifest_of_failover(struct pipeline *p, const sluice_v1_RecoveryRequest *asked,
                          sluice_v1_ClusterDone *done);
 int manifest_of_losses(struct pipeline *p, bool complete, sluice_v1_ClusterDone *done);
+/* Raises the committed part of each of done->orphans to what all files together show, as the
+ * manifest counts it. A file's own figure is too low if its node had restarted before the cut. */
+void manifest_count_committed(sluice_v1_ClusterDone *done);
 /* Waits for the records that this node's receipts have named; with an index, only for that one.
  * Returns false if they do not come in time. */
 static inline bool pipeline_await_receipts(struct pipeline *p, uint64_t index)
