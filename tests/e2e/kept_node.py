@@ -9,8 +9,10 @@ import hashlib
 import json
 import os
 
+import sluice
 from sluice_cluster import Cluster
-from sluice_node import WORK, Node, batch_bytes, client_frame, ev, expect, field, number_field, trade, wait_until, wire
+from sluice_node import (WORK, Node, admin, batch_bytes, client_frame, ev, expect, field, number_field, trade,
+                         wait_until, wire)
 
 
 def events_of(node, count=None):
@@ -104,6 +106,19 @@ def acknowledge(node, name, count=0, **more):
             wait_until(lambda: b'"%s"' % place.encode() in node.cli("subscription", "show", name, "--json").stdout,
                        "the position is stored")
     wait_until(lambda: b"127." not in node.cli("subscription", "show", name, "--json").stdout, "nobody reads it")
+
+
+def feed_member(node: Node, name: str) -> sluice.Subscription:
+    """A member of a consumer group that reads the source `feed`."""
+    client = sluice.Client("%s:%d" % (node.host, node.port))
+    return client.subscribe(name, {"source": ["feed"]}, group=True, shares=4, start="first")
+
+
+def shares_of(node: Node) -> list[str]:
+    """All stored fields of each share of the named subscriptions."""
+    answer = next(node.ask(admin.AdminRequest(subscriptions=admin.SubscriptionsRequest(positions_only=True))))
+    return [" ".join("%d=%s" % (key.number, value) for key, value in entry.position.ListFields())
+            for entry in answer.subscriptions.subscriptions]
 
 
 def kept_node(home, number, settings=None):

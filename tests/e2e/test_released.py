@@ -4,6 +4,7 @@ tests/released/ has a directory for each commit that counts as released, and for
 of which only data directories are kept. make.py there says what is in them.
 """
 import contextlib
+import itertools
 import json
 import os
 import shutil
@@ -21,8 +22,8 @@ import released_commands
 import released_requests
 from flow_rig import execution
 from job_rig import reached
-from kept_node import (KeptCluster, answers_of, dedupe_versions, events_of, gaps_of, kept_node, market_of,
-                       read_to_end, saved_answers_of, send_numbered, subscribed, with_bucket)
+from kept_node import (KeptCluster, answers_of, dedupe_versions, events_of, feed_member, gaps_of, kept_node, market_of,
+                       read_to_end, saved_answers_of, send_numbered, shares_of, subscribed, with_bucket)
 from report_rig import collected, commit_streams, covered
 from rule_rig import ids, in_file, lines, put, reaches
 from sluice_node import (BIN, ROOT, WAIT_S, WORK, Stream, client_frame, ev, expect, expect_equal, frames, free_port,
@@ -245,6 +246,25 @@ def test_subscriptions(commit):
             expect_equal([read(s) for s in wanted], list(wanted.values()), "the events of each")
         node.stop()
         node.verify()
+
+
+@released("groups.tar.xz")
+@pytest.mark.parametrize("has_checkpoint", (True, False))
+def test_groups(commit: str, has_checkpoint: bool) -> None:
+    """the shares of consumer groups have the same state as before, and a new member continues after their positions"""
+    home, expected = unpacked(commit, "groups")
+    node = kept_node(home, 1)
+    if not has_checkpoint:
+        shutil.rmtree(os.path.join(node.data, "checkpoint"))
+    node.start()
+    expect(not has_checkpoint or node.status().checkpoint_index > 0, "it has not read its checkpoint")
+    holds(node, expected)
+    expect_equal(shares_of(node), expected["shares"], "the shares")
+    for name, committed in (("early", 4), ("late", 13)):
+        node.cli("subscription", "release", name)
+        with contextlib.closing(feed_member(node, name)) as member:
+            expect_equal([int(e.id) for e in itertools.islice(member, 20 - committed)], list(range(committed, 20)),
+                         "the events of " + name)
 
 
 @released("rules.tar.xz")
@@ -535,6 +555,7 @@ def test_regions(commit):
         holds(m, expected)
     files = json.loads(cluster[4].cli("cluster", "orphans", "--json").stdout)["orphans"]
     expect_equal([(f["events"], f["reconciled"]) for f in files], 3 * [(30, False)], "what is set aside")
+    expect_equal([f["eventsCommitted"] for f in files], [30] * 3, "committed events, which the nodes had forgotten")
     r = json.loads(cluster[4].cli("cluster", "reconcile", "--json").stdout)
     expect_equal((r["accepted"], r["duplicates"], r["conflicts"]), (30, 60, 0), "reconciled")
     cluster.together()

@@ -14,6 +14,7 @@ No event in them expires, and they have no certificates, so they do not age.
     restored       two directories restored to the middle of a backup: a node has run on one, and none on the other
     rules          rules, an alarm and dead letters, of which some are in a checkpoint, and the others only in the log
     subscriptions  named subscriptions, with positions in a checkpoint and after it
+    groups         a consumer group in a checkpoint, whose member has left, and one after it with held shares
     flows          a mapping, events with further members, and a flow with an output, a dead letter and their traces
     gaps           open, recovered and accepted gaps, some of them in a checkpoint and a pack, and others after both
     streams        gaps of streams and rows of feeds, before and after a checkpoint, and a collector's spool
@@ -58,6 +59,7 @@ from typing import Any
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "e2e"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "userspace/python"))
 
 import archive_rig
 import flow_rig
@@ -66,8 +68,8 @@ import released_commands
 import released_requests
 import report_rig
 import rule_rig
-from kept_node import (KeptCluster, acknowledge, answers_of, dedupe_versions, events_of, gaps_of, kept_node,
-                       market_of, saved_answers_of, send_numbered, with_bucket)
+from kept_node import (KeptCluster, acknowledge, answers_of, dedupe_versions, events_of, feed_member, gaps_of,
+                       kept_node, market_of, saved_answers_of, send_numbered, shares_of, with_bucket)
 from sluice_node import BIN, ROOT, WORK, Node, ev, expect, expect_equal, stored, trade, wait_until
 from wrong_clock import wrong_clock
 
@@ -237,6 +239,33 @@ def subscriptions(target: str) -> None:
     expected = contents(node)
     node.kill()
     pack("subscriptions", home, expected, target)
+
+
+def groups(target: str) -> None:
+    home = os.path.join(WORK, "groups")
+    node = kept_node(home, 1, {"node.id": 1})
+
+    def commit(name: str, batch: Any) -> None:
+        batch.commit()
+        wait_until(lambda: node.json("subscription", "show", name)[0]["position"] != "first", "the commit is stored")
+
+    node.start()
+    keep_events(node)
+    with node.stream() as s:
+        s.batch([trade("feed", b"%d" % n, n) for n in range(20)])
+    for batch in feed_member(node, "early").batches(size=4):
+        commit("early", batch)
+        break
+    wait_until(lambda: not node.json("subscription", "show", "early")[0]["held"], "the member has left")
+    fill_until_checkpoint(node)
+    for batch in feed_member(node, "late").batches(size=13):
+        commit("late", batch)
+        node.kill()
+        break
+    node.start()
+    expected = {**contents(node), "shares": shares_of(node)}
+    node.kill()
+    pack("groups", home, expected, target)
 
 
 def rules(target: str) -> None:
@@ -716,7 +745,8 @@ def make(target: str, *parts: str) -> None:
     os.makedirs(target, exist_ok=True)
     for write in (one, upgraded, pruned, restored, rules, subscriptions, flows, gaps, archived, lost, table, audit,
                   editions, saved, claims, three, regions, packed_regions, secret_regions, commands, cluster_commands,
-                  requests, streams, wide, homes, grants, unfinished, withdrawn, narrow, protocol, configuration):
+                  requests, streams, wide, homes, grants, unfinished, withdrawn, narrow, groups, protocol,
+                  configuration):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions)):
             write(target)
 
