@@ -14,6 +14,7 @@
 #include <jansson.h>
 
 #include "net/status_list.h"
+#include "serve/health/shares.h"
 
 /* The ClusterStatusRequest for the list. A silent member delays the answer by its timeout. */
 #define PROBLEMS_REQUEST                                                                           \
@@ -72,6 +73,7 @@ enum problem_kind {
     PROBLEM_DEAD_LETTERS,
     PROBLEM_GAPS,
     PROBLEM_RULE_BEHIND,
+    PROBLEM_GROUP_UNREAD,
     PROBLEM_SUBSCRIPTION_STALLED,
     PROBLEM_NODE_ARCHIVE,
     PROBLEM_NODE_JOB,
@@ -153,10 +155,11 @@ void problems_check_node(const struct problem_sink *to, const sluice_v1_StatusRe
                          const struct problem_limits *limits, uint64_t now_ns);
 void problems_check_rule(const struct problem_sink *to, const sluice_v1_RuleState *r,
                          uint64_t letters, uint64_t now_ns);
-/* Has it not moved for so long that its lag decides whether it is a problem? */
-bool problems_is_still(const sluice_v1_NamedPosition *at, uint64_t now_ns);
-void problems_check_subscription(const struct problem_sink *to,
-                                 const sluice_v1_SubscriptionEntry *e, uint64_t now_ns);
+/* Has a share not moved for so long that its lag decides whether it is a problem? */
+bool problems_is_still(struct shares s, uint64_t now_ns);
+/* node_lag_ns: how far this node may be behind its cluster; UINT64_MAX: not known. */
+void problems_check_subscription(const struct problem_sink *to, struct shares s, uint64_t now_ns,
+                                 uint64_t node_lag_ns);
 /* The figures are those of the last minute. */
 void problems_check_refusals(const struct problem_sink *to, double refused, double taken);
 

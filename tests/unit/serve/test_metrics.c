@@ -96,9 +96,9 @@ static void names_of_users_stay_text(void **state)
     m->ledger.types_count = 1;
     strcpy(m->ledger.types[0].name, "ne\"ws");
     m->ledger.types[0].decoded = 5;
-    m->subscriptions.subscriptions_count = 1;
-    strcpy(m->subscriptions.subscriptions[0].position.name, "prices");
-    m->subscriptions.subscriptions[0].position.index = 40;
+    m->shares_count = 1;
+    strcpy(m->shares[0].position.name, "prices");
+    m->shares[0].position.index = 40;
     m->last_event.index = 42;
     m->status.commit_index = 50; /* entries without events */
     m->status.rules.letters = 7;

@@ -175,18 +175,78 @@ static void rules_and_subscriptions_stall_after_a_minute(void **state)
 
     e.position.moved_ns = AGO(1); /* it catches up */
     problems_check_rule(&to, &r, 0, AGO(0));
-    problems_check_subscription(&to, &e, AGO(0));
+    problems_check_subscription(&to, (struct shares){ &e, 1 }, AGO(0), 0);
     problems_check_refusals(&to, 99, 0);
     problems_check_refusals(&to, 100, 10000);
     assert_string_equal(found(), "");
     r.health.waiting_ns = e.position.moved_ns = AGO(61);
     problems_check_refusals(&to, 100, 9900);
-    problems_check_subscription(&to, &e, AGO(0));
+    problems_check_subscription(&to, (struct shares){ &e, 1 }, AGO(0), 0);
     problems_check_rule(&to, &r, 0, AGO(0));
     assert_string_equal(found(), "rule_behind subscription_stalled many_refusals");
     r.enabled = false;
     problems_check_rule(&to, &r, 1, AGO(0));
     assert_string_equal(found(), "dead_letters");
+}
+
+static sluice_v1_SubscriptionEntry group[64];
+
+/* Makes a group with a backlog, whose only member was last there so many seconds ago. */
+static void make_group(uint64_t seen_s)
+{
+    for (uint32_t k = 0; k < 64; k++) {
+        group[k] = (sluice_v1_SubscriptionEntry){ .held = seen_s < 15,
+                                                  .lag_events = 1 + k,
+                                                  .lag_ns = 900 * NS_PER_S };
+        group[k].position = (sluice_v1_NamedPosition){
+            .name = "risk", .pattern_digest = 1, .renewed_ns = AGO(seen_s), .moved_ns = AGO(seen_s)
+        };
+    }
+}
+
+static void check_group(uint64_t node_lag_ns)
+{
+    problems_check_subscription(&to, (struct shares){ group, 64 }, AGO(0), node_lag_ns);
+}
+
+static void a_group_has_each_problem_once(void **state)
+{
+    make_group(61);
+    check_group(0);
+    assert_string_equal(list.problems[0].text,
+                        "nobody has read shares 0-63 of the consumer group risk for 1 min");
+    assert_false(problem_is_unhealthy(&list.problems[0]));
+    assert_int_equal(problem_bars(PROBLEM_GROUP_UNREAD), PROBLEM_BARS_NONE);
+    assert_string_equal(found(), "group_unread");
+
+    group[1].position.renewed_ns = group[2].position.renewed_ns = group[62].position.renewed_ns =
+        AGO(1);
+    check_group(0);
+    assert_non_null(strstr(list.problems[0].text, " shares 0,3-61,63 of "));
+    assert_non_null(
+        strstr(list.problems[1].text, " shares 1-2,62 for 1 min, and is up to 63 events"));
+    assert_string_equal(found(), "group_unread subscription_stalled");
+}
+
+static void ordinary_operations_leave_no_share_unread(void **state)
+{
+    make_group(45); /* a member has vanished, or a fixed consumer is being replaced */
+    group[0].position.pattern_digest = 0;
+    group[1].position.renewed_ns = 0; /* a new share */
+    check_group(0);
+    assert_string_equal(found(), "");
+
+    make_group(600);
+    check_group(595 * NS_PER_S); /* there is no leader, or the node is catching up */
+    check_group(UINT64_MAX);     /* the node has just restarted */
+    assert_string_equal(found(), "");
+
+    for (uint32_t k = 0; k < 64; k++) { /* the next holder is finishing a long batch */
+        group[k].position.wanted_ns = AGO(5);
+        group[k].lag_events = 0;
+    }
+    check_group(0);
+    assert_string_equal(found(), "");
 }
 
 static void a_full_list_keeps_each_code_as_valid_text(void **state)
@@ -240,6 +300,8 @@ int main(void)
         cmocka_unit_test_setup(earlier_releases_are_not_compared, two_healthy_regions),
         cmocka_unit_test_setup(feeds_of_collectors_are_watched, two_healthy_regions),
         cmocka_unit_test(rules_and_subscriptions_stall_after_a_minute),
+        cmocka_unit_test(a_group_has_each_problem_once),
+        cmocka_unit_test(ordinary_operations_leave_no_share_unread),
         cmocka_unit_test(a_full_list_keeps_each_code_as_valid_text),
         cmocka_unit_test(the_timeline_keeps_the_last_hour),
     };

@@ -408,7 +408,7 @@ int cli_settings_each(const struct cli_options *o, bool history,
 }
 
 int cli_subscriptions_each(const struct cli_options *o, struct admin_request *q,
-                           int (*each)(void *arg, const sluice_v1_SubscriptionEntry *e), void *arg)
+                           int (*each)(void *arg, struct shares s), void *arg)
 {
     sluice_v1_SubscriptionsResponse *r = cli_alloc(sizeof *r);
     bool more = true;
@@ -416,8 +416,9 @@ int cli_subscriptions_each(const struct cli_options *o, struct admin_request *q,
 
     while (more) {
         rc = cli_call(o, q, ADMIN_BODY_SUBSCRIPTIONS, sluice_v1_SubscriptionsResponse_fields, r);
-        for (pb_size_t i = 0; rc == CLI_OK && i < r->subscriptions_count; i++)
-            rc = each(arg, &r->subscriptions[i]);
+        for (struct shares s = { 0 };
+             rc == CLI_OK && shares_next(&s, r->subscriptions, r->subscriptions_count);)
+            rc = each(arg, s);
         more = rc == CLI_OK && r->more && r->subscriptions_count > 0;
         if (more)
             memcpy(q->subscriptions.after,

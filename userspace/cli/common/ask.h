@@ -11,6 +11,7 @@
 #include "cli/common/options.h"
 #include "net/admin_frame.h"
 #include "net/status_list.h"
+#include "serve/health/shares.h"
 
 #define ASK_MS_MAX    20000           /* a daemon that is silent for so long does not answer */
 #define ASK_DATA_HERE "./sluice-data" /* the default of data.dir */
@@ -75,6 +76,6 @@ int cli_settings_each(const struct cli_options *o, bool history,
                       int (*each)(void *arg, const sluice_v1_SettingEntry *e), void *arg);
 /* Calls each() for every subscription in the answer to q, and asks again until the list ends. */
 int cli_subscriptions_each(const struct cli_options *o, struct admin_request *q,
-                           int (*each)(void *arg, const sluice_v1_SubscriptionEntry *e), void *arg);
+                           int (*each)(void *arg, struct shares s), void *arg);
 
 #endif

@@ -17,7 +17,7 @@
 #include "serve/health/state_json.h"
 #include "store/event_out.h"
 #include "store/follow/position.h"
-#include "store/state/positions.h"
+#include "store/state/groups.h"
 
 static const char about[] =
     "sluice subscription SUBCOMMAND [options]\n"
@@ -57,22 +57,17 @@ static const struct command_line command = {
 
 /* --- what is printed -------------------------------------------------------------------------- */
 
-static int add_json(void *list, const sluice_v1_SubscriptionEntry *e)
+static int add_json(void *list, struct shares s)
 {
-    json_array_append_new(list, subscription_json(e));
+    subscription_add_json(list, s);
     return CLI_OK;
 }
 
-static int add_row(void *table, const sluice_v1_SubscriptionEntry *e)
+static void add_position_and_lag(struct columns *t, const sluice_v1_SubscriptionEntry *e)
 {
-    struct columns *t = table;
     const sluice_v1_NamedPosition *at = &e->position;
     char text[64], bytes[CLI_BYTES_BYTES], time[CLI_TIME_BYTES];
 
-    if (at->shares > 1)
-        columns_text(t, "%s %" PRIu32 "/%" PRIu32, at->name, at->share, at->shares);
-    else
-        columns_text(t, "%s", at->name);
     columns_text(t, "%s", subscription_position_text(at, text));
     if (e->lag_events == UINT64_MAX) {
         for (int i = 0; i < 3; i++)
@@ -83,7 +78,66 @@ static int add_row(void *table, const sluice_v1_SubscriptionEntry *e)
         columns_text(t, "%.1f s", (double)e->lag_ns / 1e9);
     }
     columns_text(t, "%s", cli_time(time, at->moved_ns));
+}
+
+static void add_fixed_row(struct columns *t, const sluice_v1_SubscriptionEntry *e)
+{
+    const sluice_v1_NamedPosition *at = &e->position;
+
+    if (at->shares > 1)
+        columns_text(t, "%s %" PRIu32 "/%" PRIu32, at->name, at->share, at->shares);
+    else
+        columns_text(t, "%s", at->name);
+    add_position_and_lag(t, e);
     columns_text(t, "%s", e->held ? at->holder : "-");
+}
+
+/* Returns the set of shares that have the same reader and position as e, and so the same lag. */
+static uint64_t shares_like(struct shares s, const sluice_v1_SubscriptionEntry *e)
+{
+    uint64_t set = 0;
+
+    for (uint32_t k = 0; k < s.n; k++) {
+        const sluice_v1_NamedPosition *at = &s.at[k].position;
+
+        if (s.at[k].held == e->held && (!e->held || at->session == e->position.session) &&
+            at->index == e->position.index && at->slot == e->position.slot)
+            set |= share_bit(k);
+    }
+    return set;
+}
+
+/* Adds one row for all shares that are alike, if `share` is the lowest of them. */
+static void add_group_row(struct columns *t, struct shares s, uint32_t share)
+{
+    const sluice_v1_SubscriptionEntry *e = &s.at[share];
+    const uint64_t set = shares_like(s, e);
+    const uint32_t member = shares_member(s, share);
+    char text[SHARES_TEXT_BYTES];
+
+    if ((set & (share_bit(share) - 1)) != 0)
+        return;
+    columns_text(t, "%s", e->position.name);
+    add_position_and_lag(t, e);
+    shares_text(text, set);
+    if (member != 0)
+        columns_text(t, "member %" PRIu32 " (%s): %s", member, e->position.holder, text);
+    else if (e->held)
+        columns_text(t, "fixed consumer (%s): %s", e->position.holder, text);
+    else
+        columns_text(t, "nobody: %s", text);
+}
+
+static int add_rows(void *table, struct shares s)
+{
+    const bool is_group = shares_are_group(s);
+
+    for (uint32_t k = 0; k < s.n; k++) {
+        if (is_group)
+            add_group_row(table, s, k);
+        else
+            add_fixed_row(table, &s.at[k]);
+    }
     return CLI_OK;
 }
 
@@ -106,7 +160,7 @@ static int ask_and_print(const struct subscription_options *o, struct admin_requ
     if (o->common.json)
         return print_json(&o->common, q);
     t = columns_open("llrrrll", true, "name|position|events behind|bytes|time|last moved|read by");
-    rc = cli_subscriptions_each(&o->common, q, add_row, t);
+    rc = cli_subscriptions_each(&o->common, q, add_rows, t);
     if (rc == CLI_OK)
         columns_print(t, stdout, 0);
     columns_fini(t);
@@ -210,7 +264,10 @@ static const struct subscription_command {
         .summary = "lists the named subscriptions",
         .about = "Lists the named subscriptions with their position, lag and consumer. The lag\n"
                  "counts all events, including those that do not match the subscription's\n"
-                 "pattern.\n",
+                 "pattern or share.\n"
+                 "\n"
+                 "In a consumer group, the shares with the same member and position have one row.\n"
+                 "Members without a share are not listed. JSON has an object for each share.\n",
         .examples = "  sluice subscription list\n" },
       list },
     { { .name = "show",
@@ -244,7 +301,9 @@ static const struct subscription_command {
         .about = "Frees all shares of a subscription from a hung consumer, so that another\n"
                  "consumer can take over. The position stays, so unacknowledged events are\n"
                  "delivered again. The old consumer may receive events for 10 more seconds, but\n"
-                 "its acknowledgements no longer count.\n",
+                 "its acknowledgements no longer count.\n"
+                 "\n"
+                 "The running members of a consumer group join again, and divide the shares.\n",
         .examples = "  sluice subscription release risk\n",
         .exits = SUBCOMMAND_EXITS("there is no such subscription") },
       release },

@@ -82,9 +82,8 @@ static int rule_take(void *arg, const sluice_v1_RuleListed *rule)
 }
 
 /* The cluster keeps only short patterns. One that it does not have may want every type. */
-static int subscription_take(void *s, const sluice_v1_SubscriptionEntry *e)
+static int share_take(struct suggestion *s, const sluice_v1_NamedPosition *at)
 {
-    const sluice_v1_NamedPosition *at = &e->position;
     struct pattern *p = NULL;
     struct text_fault fault;
     int rc;
@@ -93,6 +92,15 @@ static int subscription_take(void *s, const sluice_v1_SubscriptionEntry *e)
         (void)pattern_compile(&p, at->pattern, strlen(at->pattern), PATTERN_OF_EVENTS, &fault);
     rc = wishes_add(s, p, at->name, false);
     pattern_free(p);
+    return rc;
+}
+
+static int subscription_take(void *s, struct shares shares)
+{
+    int rc = CLI_OK;
+
+    for (uint32_t k = 0; rc == CLI_OK && k < shares.n; k++)
+        rc = share_take(s, &shares.at[k].position);
     return rc;
 }
 

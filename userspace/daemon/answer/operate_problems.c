@@ -22,22 +22,24 @@ struct gathered {
 
 struct checking {
     struct problem_sink to;
-    uint64_t now_ns;
+    uint64_t now_ns, node_lag_ns;
+    bool has_any;   /* there is a named subscription */
     bool has_still; /* a subscription has not moved for a while */
 };
 
-static void note_still(void *arg, const sluice_v1_SubscriptionEntry *e)
+static void note_still(void *arg, struct shares s)
 {
     struct checking *c = arg;
 
-    c->has_still |= problems_is_still(&e->position, c->now_ns);
+    c->has_any = true;
+    c->has_still |= problems_is_still(s, c->now_ns);
 }
 
-static void check_subscription(void *arg, const sluice_v1_SubscriptionEntry *e)
+static void check_subscription(void *arg, struct shares s)
 {
     const struct checking *c = arg;
 
-    problems_check_subscription(&c->to, e, c->now_ns);
+    problems_check_subscription(&c->to, s, c->now_ns, c->node_lag_ns);
 }
 
 static void check_refusals(struct timeline *t, const struct problem_sink *to)
@@ -81,11 +83,12 @@ int pipeline_problems(struct pipeline *p, sluice_v1_ClusterStatusResponse *clust
 
         problems_check_rule(&c.to, r, rules_letters(&g->rules, r->id, &redriving), c.now_ns);
     }
+    c.node_lag_ns = g->status.lag_ns;
     if (e == 0 && g->status.commit_index > 0)
         e = pipeline_subscriptions_each(p, false, note_still, &c, error);
     /* Lags need an index of the log's end, which is too much work for every scrape. */
-    if (e == 0 && c.has_still)
-        e = pipeline_subscriptions_each(p, true, check_subscription, &c, error);
+    if (e == 0 && c.has_any)
+        e = pipeline_subscriptions_each(p, c.has_still, check_subscription, &c, error);
     status_list_fini(&g->list);
     alloc_sparse_free(g, sizeof *g);
     return e;

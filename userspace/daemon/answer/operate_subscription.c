@@ -2,6 +2,7 @@
  * operate_subscription.c - named subscriptions, for operators: tells their positions and how far
  * they are behind; moves, releases and removes them. On threads of their own, several at a time.
  */
+#include <assert.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,6 +15,7 @@
 #include "store/follow/committed.h"
 #include "store/follow/follower.h"
 #include "store/query/backlog.h"
+#include "store/state/groups.h"
 
 #define CHANGE_NS (10 * NS_PER_S)
 
@@ -142,8 +144,8 @@ int pipeline_subscriptions(struct pipeline *p, const sluice_v1_SubscriptionsRequ
 }
 
 int pipeline_subscriptions_each(struct pipeline *p, bool with_lag,
-                                void (*each)(void *arg, const sluice_v1_SubscriptionEntry *e),
-                                void *arg, char error[ADMIN_ERROR_BYTES])
+                                void (*each)(void *arg, struct shares s), void *arg,
+                                char error[ADMIN_ERROR_BYTES])
 {
     sluice_v1_SubscriptionsResponse *r = malloc(sizeof *r);
     sluice_v1_SubscriptionsRequest request = { .positions_only = !with_lag };
@@ -152,9 +154,9 @@ int pipeline_subscriptions_each(struct pipeline *p, bool with_lag,
     for (bool more = true; e == 0 && more; more = r->more && r->subscriptions_count > 0) {
         memset(r, 0, sizeof *r);
         e = pipeline_subscriptions(p, &request, &(struct admin_asker){ .name = "" }, r, error);
-        for (pb_size_t i = 0; i < r->subscriptions_count; i++) {
-            each(arg, &r->subscriptions[i]);
-            memcpy(request.after, r->subscriptions[i].position.name, sizeof request.after);
+        for (struct shares s = { 0 }; shares_next(&s, r->subscriptions, r->subscriptions_count);) {
+            each(arg, s);
+            memcpy(request.after, s.at->position.name, sizeof request.after);
         }
     }
     free(r);
@@ -220,24 +222,27 @@ static int check_free(const struct positions *positions, const char *name,
         if (!position_is_held(&at[i], clock_unix_ns()))
             continue;
         holds_say_in_use(&at[i], sentence);
-        return refuse(error, -EBUSY, "%s: end that program first", sentence);
+        return refuse(error, -EBUSY, "%s: %s first", sentence,
+                      share_is_of_group(&at[i]) ? "stop all members of the group"
+                                                : "end that program");
     }
     return 0;
 }
 
-/* Writes the change to the log; *ret_known is the result. */
-static int change(struct pipeline *p, uint64_t epoch, const sluice_v1_PositionChange *c,
+/* Writes n changes to the log in one entry; *ret_known is the result. */
+static int change(struct pipeline *p, uint64_t epoch, const sluice_v1_PositionChange *c, size_t n,
                   struct known **ret_known, char error[ADMIN_ERROR_BYTES])
 {
     sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_positions_tag };
     sluice_v1_NodeReply *reply = calloc(1, sizeof *reply);
-    size_t n = 1;
+    size_t encoded = n;
     int e;
 
     if (reply == NULL)
         return refuse(error, -ENOMEM, "no memory");
     request.body.positions.size = (pb_size_t)positions_encode(
-        epoch, c, &n, request.body.positions.bytes, sizeof request.body.positions.bytes);
+        epoch, c, &encoded, request.body.positions.bytes, sizeof request.body.positions.bytes);
+    assert(encoded == n); /* a release takes less than 200 bytes for each share */
     e = cluster_ask_in(p->cluster, epoch, &request, CHANGE_NS, reply);
     if (e == 0)
         e = cluster_wait(p->cluster, reply->index, CHANGE_NS);
@@ -275,7 +280,7 @@ int pipeline_subscription_set(struct pipeline *p, const sluice_v1_SubscriptionSe
     if (e == 0 && !request->remove)
         e = find_place(p, request, &c, error);
     if (e == 0)
-        e = change(p, epoch, &c, &known, error);
+        e = change(p, epoch, &c, 1, &known, error);
     if (e < 0)
         return e;
     if (!is_done(&known->positions, &c))
@@ -287,11 +292,10 @@ int pipeline_subscription_set(struct pipeline *p, const sluice_v1_SubscriptionSe
     return e;
 }
 
-/* Writes the entry that the holder's node would write if the program had ended, so all releases
+/* Makes the change that the holder's node would write if the program had ended, so all releases
  * apply it alike. It changes nothing if another program has taken the share meanwhile. It repeats
  * the position, because releases before 0.6 list an operator's entry as a seek to there. */
-static int release_share(struct pipeline *p, uint64_t epoch, const sluice_v1_NamedPosition *at,
-                         const struct admin_asker *asker, char error[ADMIN_ERROR_BYTES])
+static sluice_v1_PositionChange release_of(const sluice_v1_NamedPosition *at)
 {
     sluice_v1_PositionChange c = { .kind = sluice_v1_PositionChange_Kind_RELEASE,
                                    .share = at->share,
@@ -300,15 +304,28 @@ static int release_share(struct pipeline *p, uint64_t epoch, const sluice_v1_Nam
                                    .epoch = at->epoch,
                                    .index = at->index,
                                    .slot = at->slot };
-    struct known *known = NULL;
-    int e;
 
     memcpy(c.name, at->name, sizeof c.name);
     memcpy(c.holder, at->holder, sizeof c.holder);
-    pipeline_actor(p, asker, c.actor, sizeof c.actor);
-    e = change(p, epoch, &c, &known, error);
-    free(known);
-    return e;
+    return c;
+}
+
+/* Only the first change names the operator, so that the audit trail lists the command once. */
+static int release_shares(struct pipeline *p, uint64_t epoch, const sluice_v1_NamedPosition *first,
+                          const struct admin_asker *asker, struct known **ret_known,
+                          char error[ADMIN_ERROR_BYTES])
+{
+    sluice_v1_PositionChange changes[POSITIONS_SHARES_MAX];
+    size_t n = 0;
+
+    for (uint32_t k = 0; first != NULL && k < first->shares; k++) {
+        if (first[k].holder[0] != '\0')
+            changes[n++] = release_of(&first[k]);
+    }
+    if (n == 0)
+        return take_known(p, ret_known, error);
+    pipeline_actor(p, asker, changes[0].actor, sizeof changes[0].actor);
+    return change(p, epoch, changes, n, ret_known, error);
 }
 
 int pipeline_subscription_release(struct pipeline *p,
@@ -324,11 +341,7 @@ int pipeline_subscription_release(struct pipeline *p,
     const sluice_v1_NamedPosition *at =
         e == 0 ? positions_find(&before->positions, request->name) : NULL;
 
-    for (uint32_t i = 0; e == 0 && at != NULL && i < at->shares; i++) {
-        if (at[i].holder[0] != '\0')
-            e = release_share(p, epoch, &at[i], asker, error);
-    }
-    e = e ?: take_known(p, &after, error);
+    e = e ?: release_shares(p, epoch, at, asker, &after, error);
     e = e ?: tell_one(p, &after->positions, request->name, ret, error);
     free(before);
     free(after);

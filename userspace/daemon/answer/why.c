@@ -220,6 +220,7 @@ static void tell_stored(struct why *w, const struct withdrawn *list,
 
     (void)event_names_find(&names, w->block.payload + d->offset, d->bytes);
     set_names(w, names.source, names.source_bytes, names.id, names.id_bytes);
+    w->symbol_hash = d->symbol_hash;
     w->withdrawal = withdrawn_find_event(list, w->at.index, w->at.index,
                                          w->block.payload + d->offset, d->bytes);
     if (w->withdrawal != NULL)

@@ -28,6 +28,7 @@ struct why {
     char place[64]; /* the same as text */
     struct log_record record;
     struct block_view block;
+    uint32_t symbol_hash;
     const struct withdrawal *withdrawal; /* that hides it, or NULL */
 
     /* Of the last question to all members. */

@@ -9,6 +9,7 @@
 #include "base/alloc.h"
 #include "daemon/answer/why.h"
 #include "deliver/report/rule_report.h"
+#include "store/state/positions.h"
 
 #define OUTCOME(name) sluice_v1_RuleStep_Outcome_##name
 #define STEPS_MAX     128u /* so that the answer has room for them */
@@ -141,39 +142,51 @@ void why_rules(struct why *w, const struct admin_asker *asker)
 
 /* --- subscriptions ---------------------------------------------------------------------------- */
 
+struct subscriptions_told {
+    const struct why *w;
+    char passed[WHY_LIST_BYTES], waiting[WHY_LIST_BYTES];
+    json_t *all;
+};
+
+static void tell_share(struct subscriptions_told *t, const sluice_v1_NamedPosition *at)
+{
+    const struct ingestion_id *event = &t->w->at;
+    const bool has_passed =
+        at->epoch >= event->epoch && !position_is_before(at, event->index, event->slot);
+    char *list = has_passed ? t->passed : t->waiting;
+
+    if (at->shares > 1)
+        why_list_add(list, "%s (share %u)", at->name, at->share);
+    else
+        why_list_add(list, "%s", at->name);
+    json_array_append_new(t->all, json_pack("{s:s, s:i, s:b}", "name", at->name, "share",
+                                            (int)at->share, "passed", has_passed));
+}
+
+/* Of a consumer group, it lists only the share that has the event's symbol. */
+static void tell_subscription(void *arg, struct shares s)
+{
+    struct subscriptions_told *t = arg;
+    const uint32_t share = t->w->symbol_hash % s.n;
+    const bool is_group = shares_are_group(s);
+
+    for (uint32_t k = 0; k < s.n; k++) {
+        if (!is_group || k == share)
+            tell_share(t, &s.at[k].position);
+    }
+}
+
 void why_subscriptions(struct why *w)
 {
-    sluice_v1_SubscriptionsRequest request = { .positions_only = true };
-    sluice_v1_SubscriptionsResponse *r = malloc(sizeof *r);
-    char list[2][WHY_LIST_BYTES] = { "" }, error[ADMIN_ERROR_BYTES] = "no memory";
-    json_t *all = json_array();
-    bool is_known = r != NULL;
+    struct subscriptions_told t = { .w = w, .all = json_array() };
+    char error[ADMIN_ERROR_BYTES] = "no memory";
+    const int e = pipeline_subscriptions_each(w->p, false, tell_subscription, &t, error);
 
-    for (bool more = is_known; more; more = is_known && r->more && r->subscriptions_count > 0) {
-        memset(r, 0, sizeof *r);
-        is_known = pipeline_subscriptions(w->p, &request, &(struct admin_asker){ .name = "" }, r,
-                                          error) == 0;
-        for (pb_size_t i = 0; is_known && i < r->subscriptions_count; i++) {
-            const sluice_v1_NamedPosition *at = &r->subscriptions[i].position;
-            const bool has_passed =
-                at->epoch >= w->at.epoch &&
-                (at->index > w->at.index || (at->index == w->at.index && at->slot >= w->at.slot));
-
-            if (at->shares > 1)
-                why_list_add(list[has_passed], "%s (share %u)", at->name, at->share);
-            else
-                why_list_add(list[has_passed], "%s", at->name);
-            json_array_append_new(all, json_pack("{s:s, s:i, s:b}", "name", at->name, "share",
-                                                 (int)at->share, "passed", has_passed));
-            memcpy(request.after, at->name, sizeof request.after);
-        }
-    }
-    if (list[true][0] != '\0')
-        why_say(w, "subscription", "the saved position is after it for %s", list[true]);
-    if (list[false][0] != '\0')
-        why_say(w, "subscription", "the saved position is still before it for %s", list[false]);
-    if (!is_known)
+    if (t.passed[0] != '\0')
+        why_say(w, "subscription", "the saved position is after it for %s", t.passed);
+    if (t.waiting[0] != '\0')
+        why_say(w, "subscription", "the saved position is still before it for %s", t.waiting);
+    if (e < 0)
         why_say(w, "subscription", "not known: %s", error);
-    why_set(w, "subscriptions", all);
-    free(r);
+    why_set(w, "subscriptions", t.all);
 }

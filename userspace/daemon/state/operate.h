@@ -9,6 +9,7 @@
 
 #include "base/format_rest.h"
 #include "daemon/state/pipeline_internal.h"
+#include "serve/health/shares.h"
 #include "store/gaps/gaps.h"
 
 /* Writes the sentence, and returns the code. */
@@ -73,8 +74,8 @@ void pipeline_endpoints(const struct pipeline *p, sluice_v1_StatusResponse *r);
 
 /* operate_subscription.c: lists the named subscriptions. */
 int pipeline_subscriptions_each(struct pipeline *p, bool with_lag,
-                                void (*each)(void *arg, const sluice_v1_SubscriptionEntry *e),
-                                void *arg, char error[ADMIN_ERROR_BYTES]);
+                                void (*each)(void *arg, struct shares s), void *arg,
+                                char error[ADMIN_ERROR_BYTES]);
 
 /* operate_retention.c: what the log does not keep any more. */
 #define RETENTION_MEMBERS_NS (2 * NS_PER_S) /* until the others have answered */

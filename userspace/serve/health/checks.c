@@ -5,17 +5,20 @@
  */
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/output/bytes_text.h"
 #include "net/fault.h"
 #include "serve/cluster/state.h"
 #include "store/gaps/streams.h"
+#include "store/state/groups.h"
 
 #define BEHIND_S       10u  /* of a node or a region */
 #define BEHIND_ENTRIES 100u /* fewer may be on their way, after a quiet time of any length */
 #define STALLED_S      60u  /* of a rule or a subscription */
 #define FLOW_STALLED_S 600u /* an execution may take five minutes by default */
+#define UNREAD_S       60u  /* a group replaces even a vanished member sooner */
 #define NOTICE_S       86400u
 #define UNTRACKED_S    3600u
 #define DISK_FULL_S    (6u * 3600u)
@@ -289,28 +292,90 @@ void problems_check_rule(const struct problem_sink *to, const sluice_v1_RuleStat
                     r->name, behind_s);
 }
 
-bool problems_is_still(const sluice_v1_NamedPosition *at, uint64_t now_ns)
+bool problems_is_still(struct shares s, uint64_t now_ns)
 {
-    return age_s(at->moved_ns, now_ns) > STALLED_S;
+    for (uint32_t k = 0; k < s.n; k++) {
+        if (age_s(s.at[k].position.moved_ns, now_ns) > STALLED_S)
+            return true;
+    }
+    return false;
 }
 
-void problems_check_subscription(const struct problem_sink *to,
-                                 const sluice_v1_SubscriptionEntry *e, uint64_t now_ns)
+static bool is_stalled(const sluice_v1_SubscriptionEntry *e, uint64_t now_ns)
+{
+    return e->lag_events != 0 && e->lag_events != UINT64_MAX && e->lag_ns / NS_PER_S > STALLED_S &&
+           age_s(e->position.moved_ns, now_ns) > STALLED_S;
+}
+
+static void check_fixed_share(const struct problem_sink *to, const sluice_v1_SubscriptionEntry *e,
+                              uint64_t now_ns)
 {
     const sluice_v1_NamedPosition *at = &e->position;
-    const uint64_t still_s = age_s(at->moved_ns, now_ns);
     char share[48] = "";
 
-    if (e->lag_events == 0 || e->lag_events == UINT64_MAX || e->lag_ns / NS_PER_S <= STALLED_S ||
-        !problems_is_still(at, now_ns))
+    if (!is_stalled(e, now_ns))
         return;
     if (at->shares > 1)
         snprintf(share, sizeof share, " (share %" PRIu32 "/%" PRIu32 ")", at->share, at->shares);
     problem_say(to, PROBLEM_SUBSCRIPTION_STALLED, at->name,
                 "the subscription %s%s has not moved for %" PRIu64 " min, and is %" PRIu64
                 " event%s behind: %s",
-                at->name, share, still_s / 60, e->lag_events, plural(e->lag_events),
+                at->name, share, age_s(at->moved_ns, now_ns) / 60, e->lag_events,
+                plural(e->lag_events),
                 e->held ? "its program acknowledges nothing" : "no program reads it");
+}
+
+/* The seconds since a consumer last held or wanted the share. A wanted share is part of a
+ * rebalance. A share that nobody has ever held counts from when it got its position. */
+static uint64_t unread_s(const sluice_v1_NamedPosition *at, uint64_t known_ns)
+{
+    const uint64_t held_ns = at->renewed_ns ?: at->moved_ns;
+
+    return age_s(MAX(held_ns, at->wanted_ns), known_ns);
+}
+
+/* Lists each kind of problem once for the whole group. known_ns: this node has applied the log up
+ * to that time. Later renewals may not have reached the node, or may be waiting for a leader. */
+static void check_group(const struct problem_sink *to, struct shares s, uint64_t known_ns)
+{
+    const char *name = s.at->position.name;
+    uint64_t unread = 0, stalled = 0, shortest_unread_s = UINT64_MAX, moved_ns = 0, events = 0;
+    char text[SHARES_TEXT_BYTES];
+
+    for (uint32_t k = 0; k < s.n; k++) {
+        const sluice_v1_SubscriptionEntry *e = &s.at[k];
+        const uint64_t for_s = unread_s(&e->position, known_ns);
+
+        if (for_s > UNREAD_S) {
+            unread |= share_bit(k);
+            shortest_unread_s = MIN(shortest_unread_s, for_s);
+        } else if (is_stalled(e, known_ns)) {
+            stalled |= share_bit(k);
+            moved_ns = MAX(moved_ns, e->position.moved_ns);
+            events = MAX(events, e->lag_events);
+        }
+    }
+    if (unread != 0)
+        problem_say(to, PROBLEM_GROUP_UNREAD, name,
+                    "nobody has read %s of the consumer group %s for %" PRIu64 " min",
+                    shares_text(text, unread), name, shortest_unread_s / 60);
+    if (stalled != 0)
+        problem_say(to, PROBLEM_SUBSCRIPTION_STALLED, name,
+                    "the consumer group %s has committed nothing in %s for %" PRIu64
+                    " min, and is up to %" PRIu64 " event%s behind",
+                    name, shares_text(text, stalled), age_s(moved_ns, known_ns) / 60, events,
+                    plural(events));
+}
+
+void problems_check_subscription(const struct problem_sink *to, struct shares s, uint64_t now_ns,
+                                 uint64_t node_lag_ns)
+{
+    if (shares_are_group(s)) {
+        check_group(to, s, now_ns - MIN(node_lag_ns, now_ns));
+        return;
+    }
+    for (uint32_t k = 0; k < s.n; k++)
+        check_fixed_share(to, &s.at[k], now_ns);
 }
 
 void problems_check_refusals(const struct problem_sink *to, double refused, double taken)

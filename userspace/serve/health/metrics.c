@@ -19,6 +19,7 @@
 #include "serve/health/metrics_edge.h"
 #include "serve/health/metrics_memory.h"
 #include "serve/health/metrics_spill.h"
+#include "serve/health/metrics_subscriptions.h"
 #include "serve/health/metrics_writer.h"
 #include "serve/problem.h"
 #include "store/gaps/streams.h"
@@ -287,44 +288,14 @@ static void put_workers(struct writer *w, const struct metrics_of *m)
         sample_numbered(w, "worker", s->workers[i].worker, s->workers[i].blocks_free);
     family(w, GAUGE, "pause_tolerance_seconds",
            "How long a pause may last at the present rate before a datagram is lost.");
-    sample_seconds(w, "of", "disk", s->has_pause ? s->pause.disk_ms * NS_PER_MS : UINT64_MAX);
+    sample_seconds(w, "of", "disk",
+                   s->has_pause && s->pause.disk_ms != UINT32_MAX ? s->pause.disk_ms * NS_PER_MS
+                                                                  : UINT64_MAX);
     sample_seconds(w, "of", "worker", s->has_pause ? s->pause.worker_ms * NS_PER_MS : UINT64_MAX);
     one(w, GAUGE, "reader_connections", "Programs that read events by a subscription over TCP.",
         s->readers);
     one(w, GAUGE, "http_connections", "HTTP connections, without those that send events.",
         m->http_connections);
-}
-
-static void sample_subscription(struct writer *w, const sluice_v1_NamedPosition *at, uint64_t n)
-{
-    char share[16];
-
-    snprintf(share, sizeof share, "%" PRIu32, at->share);
-    fprintf(w->out, "sluice_%s{", w->name);
-    put_label(w->out, "subscription", at->name);
-    fputc(',', w->out);
-    put_label(w->out, "share", share);
-    fprintf(w->out, "} %" PRIu64 "\n", n);
-}
-
-/* Entries are counted, and not events, because that needs no index. */
-static void put_subscriptions(struct writer *w, const struct metrics_of *m)
-{
-    const sluice_v1_SubscriptionsResponse *s = &m->subscriptions;
-
-    family(w, GAUGE, "subscription_lag_entries",
-           "Log entries from the position of a named subscription to the last event, of up to 256 "
-           "KiB of events each. It is 0 when all events are acknowledged.");
-    for (pb_size_t i = 0; i < s->subscriptions_count; i++) {
-        const sluice_v1_NamedPosition *name = &s->subscriptions[i].position;
-        const struct ingestion_id at = { name->epoch, name->index, name->slot };
-
-        sample_subscription(w, name,
-                            position_lag_entries(&at, &m->last_event, m->status.first_index));
-    }
-    family(w, GAUGE, "subscription_read", "1 if a program reads the subscription now.");
-    for (pb_size_t i = 0; i < s->subscriptions_count; i++)
-        sample_subscription(w, &s->subscriptions[i].position, s->subscriptions[i].held);
 }
 
 static void put_gaps(struct writer *w, const sluice_v1_GapsStatus *s,
@@ -751,7 +722,7 @@ void metrics_write(FILE *out, const struct metrics_of *m, bool open_metrics)
     put_dedupe(&w, &m->status);
     caps_put_metrics(&w, &m->caps);
     put_workers(&w, m);
-    put_subscriptions(&w, m);
+    metrics_put_subscriptions(&w, m);
     if (!is_blocked) {
         put_gaps(&w, &m->status.gaps, &m->gaps);
         put_collectors(&w, &m->status);

@@ -16,6 +16,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 
+#include "cluster/cluster.h"
 #include "net/status_list.h"
 #include "serve/health/caps.h"
 #include "store/follow/position.h"
@@ -36,10 +37,11 @@ struct metrics_of {
     const sluice_v1_ProblemList *problems; /* NULL: not known */
     sluice_v1_LedgerResponse ledger;
     sluice_v1_XdpStatusResponse xdp;
-    sluice_v1_SubscriptionsResponse subscriptions; /* the first ones, without their lag */
-    struct ingestion_id last_event;                /* of the log, if there are any */
-    sluice_v1_GapsResponse gaps;                   /* the first runs with open gaps */
-    unsigned http_connections;                     /* of this server */
+    sluice_v1_SubscriptionEntry shares[CLUSTER_POSITIONS_MAX]; /* without their lag */
+    uint32_t shares_count;
+    struct ingestion_id last_event; /* of the log, if there are any */
+    sluice_v1_GapsResponse gaps;    /* the first runs with open gaps */
+    unsigned http_connections;      /* of this server */
     const struct http_answers *http_answers;
 };
 

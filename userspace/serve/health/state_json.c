@@ -73,7 +73,7 @@ const char *subscription_position_text(const sluice_v1_NamedPosition *at, char r
     return ret;
 }
 
-json_t *subscription_json(const sluice_v1_SubscriptionEntry *e)
+static json_t *share_json(const sluice_v1_SubscriptionEntry *e)
 {
     const sluice_v1_NamedPosition *at = &e->position;
     char text[64];
@@ -90,4 +90,19 @@ json_t *subscription_json(const sluice_v1_SubscriptionEntry *e)
         MEMBER("movedTimeNs", at->moved_ns), MEMBER_IF(e->held, "holder", at->holder),
         MEMBER_IF(e->held, "heldTimeNs", at->held_ns),
         MEMBER_IF(!at->pattern_cut, "pattern", at->pattern));
+}
+
+void subscription_add_json(json_t *list, struct shares s)
+{
+    const bool is_group = shares_are_group(s);
+
+    for (uint32_t k = 0; k < s.n; k++) {
+        const uint32_t member = shares_member(s, k);
+        json_t *o = share_json(&s.at[k]);
+
+        JSON_ADD(o, MEMBER_IF(is_group, "group", json_true()),
+                 MEMBER_IF(member != 0, "member", member),
+                 MEMBER_IF(member != 0, "generation", s.at[k].position.generation));
+        json_array_append_new(list, o);
+    }
 }

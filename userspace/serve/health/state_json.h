@@ -10,6 +10,7 @@
 
 #include "base/clock.h"
 #include "proto/admin.pb.h"
+#include "serve/health/shares.h"
 
 /* A node with more lag than this adds the note to its lists of replicated state. */
 #define STATE_BEHIND_NS   (2 * NS_PER_S)
@@ -24,6 +25,7 @@ json_t *table_status_json(const sluice_v1_TableStatus *s);
 
 /* Returns ret, or "first". */
 const char *subscription_position_text(const sluice_v1_NamedPosition *at, char ret[64]);
-json_t *subscription_json(const sluice_v1_SubscriptionEntry *e);
+/* Appends an object for each share. */
+void subscription_add_json(json_t *list, struct shares s);
 
 #endif

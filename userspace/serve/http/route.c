@@ -25,16 +25,27 @@
 
 /* --- figures and health ----------------------------------------------------------------------- */
 
-static void take_subscriptions(const struct admin_source *ask, sluice_v1_SubscriptionsResponse *ret)
+static void take_subscriptions(const struct admin_source *ask, struct metrics_of *m)
 {
-    const struct admin_request request = { .which = ADMIN_SUBSCRIPTIONS,
-                                           .subscriptions.positions_only = true };
+    struct admin_request request = { .which = ADMIN_SUBSCRIPTIONS,
+                                     .subscriptions.positions_only = true };
     union admin_operation_answer *answer = calloc(1, sizeof *answer);
     const struct admin_asker asker = { .name = "" };
     char error[ADMIN_ERROR_BYTES];
 
-    if (answer != NULL && ask->operate(ask->arg, &request, &asker, answer, error) == 0)
-        *ret = answer->subscriptions;
+    for (bool more = answer != NULL; more;) {
+        const sluice_v1_SubscriptionsResponse *page = &answer->subscriptions;
+        const int e = ask->operate(ask->arg, &request, &asker, answer, error);
+        const uint32_t n = page->subscriptions_count;
+
+        if (e != 0 || n == 0 || m->shares_count + n > CLUSTER_POSITIONS_MAX)
+            break;
+        memcpy(&m->shares[m->shares_count], page->subscriptions, n * sizeof *m->shares);
+        m->shares_count += n;
+        memcpy(request.subscriptions.after, page->subscriptions[n - 1].position.name,
+               sizeof request.subscriptions.after);
+        more = page->more;
+    }
     free(answer);
 }
 
@@ -67,8 +78,8 @@ static void finish_metrics(struct task_answer *t, struct http_connection *c)
         if (ask->caps != NULL)
             ask->caps(ask->arg, &m->caps);
         ask->xdp_status(ask->arg, false, &m->xdp);
-        take_subscriptions(ask, &m->subscriptions);
-        if (m->subscriptions.subscriptions_count > 0)
+        take_subscriptions(ask, m);
+        if (m->shares_count > 0)
             m->last_event = find_last_event(a, m->status.commit_index);
         if (m->status.gaps.gaps > 0)
             (void)http_ask_gaps(ask, &with_gaps, &m->gaps);

@@ -47,10 +47,7 @@ static int view_history(struct view_asked *v)
     return put(v, o);
 }
 
-static void add_subscription(void *list, const sluice_v1_SubscriptionEntry *e)
-{
-    json_array_append_new(list, subscription_json(e));
-}
+static void add_subscription(void *list, struct shares s) { subscription_add_json(list, s); }
 
 static int view_subscriptions(struct view_asked *v)
 {

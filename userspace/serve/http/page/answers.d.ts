@@ -37,7 +37,7 @@ interface Execution {
 }
 interface Subscription {
   name: string, position: string, held: boolean, share?: number, shares?: number, holder?: string, pattern?: string
-  lagEvents: number | null, lagBytes: number | null, lagSeconds: number | null, movedTime?: string
+  lagEvents: number | null, lagBytes: number | null, lagSeconds: number | null, movedTime?: string, group?: boolean, member?: number
 }
 interface Sender { transport: string, address: string, identity: string, reason: string, member: string, message: string, source: string }
 interface Refusal extends Sender { last: string, count: number }

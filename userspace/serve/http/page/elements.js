@@ -71,7 +71,7 @@ export function button(text, action) {
 const TONES = Object.entries({
   good: /^(ok|stored|succeeded|delivered|redriven|leader|receiving|connected|live)$/,
   bad: /^(critical|fail|breaker|not saving|alarm|dead letter|refused|silent|down|cut|disconnected|unheard)/,
-  warn: /^(warning|wait|running|paused|redriving|started)/
+  warn: /^(warning|wait|running|paused|redriving|started|unread)/
 })
 
 /** A state, in the colour of its meaning. @param {string} state */

@@ -1,0 +1,84 @@
+/*
+ * shares.c - see shares.h.
+ */
+#include "serve/health/shares.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "store/state/groups.h"
+
+_Static_assert(sizeof "shares" + 3 * POSITIONS_SHARES_MAX <= SHARES_TEXT_BYTES, "any set fits");
+
+bool shares_next(struct shares *s, const sluice_v1_SubscriptionEntry *listing, size_t entries)
+{
+    s->at = s->at != NULL ? s->at + s->n : listing;
+    s->n = 0;
+    while (s->at + s->n < listing + entries && s->n < POSITIONS_SHARES_MAX &&
+           strcmp(s->at[s->n].position.name, s->at->position.name) == 0)
+        s->n++;
+    return s->n > 0;
+}
+
+bool shares_are_group(struct shares s)
+{
+    for (uint32_t k = 0; k < s.n; k++) {
+        if (share_is_of_group(&s.at[k].position))
+            return true;
+    }
+    return false;
+}
+
+uint32_t shares_member(struct shares s, uint32_t share)
+{
+    uint64_t sessions[POSITIONS_SHARES_MAX + 1] = { 0 }; /* by the member's number */
+    uint32_t members = 0, member = 0;
+
+    assert(share < s.n);
+    for (uint32_t k = 0; k <= share; k++) {
+        const uint64_t session = s.at[k].held ? share_member(&s.at[k].position) : 0;
+
+        member = 0;
+        while (member <= members && sessions[member] != session)
+            member++;
+        if (member > members)
+            sessions[++members] = session;
+    }
+    return member;
+}
+
+uint32_t shares_count_members(struct shares s)
+{
+    uint32_t members = 0;
+
+    for (uint32_t k = 0; k < s.n; k++) {
+        const uint32_t member = shares_member(s, k);
+
+        members = MAX(members, member);
+    }
+    return members;
+}
+
+static bool has(uint64_t set, uint32_t share)
+{
+    return share < POSITIONS_SHARES_MAX && (set & share_bit(share)) != 0;
+}
+
+const char *shares_text(char ret[SHARES_TEXT_BYTES], uint64_t set)
+{
+    char *to = stpcpy(ret, __builtin_popcountll(set) == 1 ? "share" : "shares");
+    char separator = ' ';
+
+    for (uint32_t k = 0; k < POSITIONS_SHARES_MAX; k++) {
+        const bool continues_range = k > 0 && has(set, k - 1);
+
+        if (!has(set, k) || (continues_range && has(set, k + 1)))
+            continue;
+        to += snprintf(to, (size_t)(ret + SHARES_TEXT_BYTES - to), "%c%u",
+                       continues_range ? '-' : separator, k);
+        separator = ',';
+    }
+    return ret;
+}
