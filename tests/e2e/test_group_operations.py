@@ -108,6 +108,21 @@ def test_release_seek_and_delete_apply_to_all_shares() -> None:
         assert node.json("subscription", "list") == []
 
 
+def test_a_seek_warns_if_it_moves_a_pending_rollback() -> None:
+    backup, restored = str(Path(WORK, "backup")), Node("restored")
+    with Node("original") as node:
+        send(node, range(5))
+        with consumer([node], "risk"):
+            settled(node, "risk", {1})
+        settled(node, "risk", {None})
+        assert node.cli("subscription", "seek", "risk", "--to", "now").stderr == b""
+        node.cli("backup", backup)
+    node.cli("restore", "--from", backup, "--to", restored.data)
+    with restored:
+        send(restored, range(5, 10))
+        assert b"not yet undone" in restored.cli("subscription", "seek", "risk", "--to", "now").stderr
+
+
 def test_only_a_group_without_members_is_a_problem() -> None:
     cluster, later = Cluster("unread", tls=False), Path(WORK, "later")
     nodes, clock = list(cluster), wrong_clock(120, str(later))
