@@ -157,6 +157,7 @@ for mib in 256 640; do target memory_${mib}_oom_kills at-most 0; done
 target table_ingest_ratio at-least 0.95
 target withdraw_large_ratio at-most 2
 target withdraw_bars_ratio at-most 1.2
+target replace_growth_ratio at-most 12
 target tree_ingest_ratio at-least 0.95
 target tree_lanes_ratio at-most 0.75
 target tree_bytes_per_event at-most 1

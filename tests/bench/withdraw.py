@@ -5,19 +5,23 @@
                          for the large load over one of 1,000 events
   withdraw_bars_ratio    the minute bars of a day with 100 withdrawals, over none. The withdrawn loads have other
                          sources and an earlier day, and lie between the day's trades in the log
+  replace_growth_ratio   the node's CPU time for `sluice send --replace` of one row, in a file of 100,000 option trades
+                         over one of 10,000: the highest ratio of several orders of rows
 """
 import os
+import random
 import statistics
 import sys
 import time
 from typing import Callable
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
-from sluice_node import Node, expect_equal  # noqa: E402
+from sluice_node import WORK, Node, expect_equal  # noqa: E402
 
 DAY_MS = 86400 * 1000
 BEGIN_MS = 19000 * DAY_MS  # 2022-01-08
 ROUNDS, LOADS = 9, 100
+ORDERS = "by_time", "reversed", "by_symbol", "shuffled", "one_symbol_shuffled", "one_time"
 
 
 def send(node: Node, source: str, times_ms: range) -> tuple[str, str, str]:
@@ -72,9 +76,38 @@ def bars_ratio(events: int) -> float:
         return median_ms(bars) / without_ms
 
 
+def replacing_ms(order: str, rows: int) -> float:
+    """Returns the node's CPU time for a replacement, as the median of three."""
+    chance, path = random.Random(1), os.path.join(WORK, f"{order}-{rows}.csv")
+    trades = [[BEGIN_MS + chance.randrange(DAY_MS) * (order != "one_time"), n // 5 * ("one_symbol" not in order), n + 1]
+              for n in range(rows)]
+    trades.sort(key=lambda t: (t[1] * (order == "by_symbol"), t[0]), reverse=order == "reversed")
+    if "shuffled" in order:
+        chance.shuffle(trades)
+    with Node(f"{order}-{rows}") as node:
+        clock = ~node.process.pid << 3 | 2  # what clock_getcpuclockid() returns on Linux
+        took = []
+        for _ in range(4):  # the first round loads the file
+            trades[rows // 2][2] += rows
+            with open(path, "w", encoding="ascii") as f:
+                f.write("time,symbol,size,price\n" + "".join("%d,OPT%d,%d,1.5\n" % tuple(t) for t in trades))
+            begun = time.clock_gettime(clock)
+            node.cli("send", path, "--replace", "--address", "127.0.0.1:%d" % node.port)
+            took.append(time.clock_gettime(clock) - begun)
+        expect_equal(int(node.cli("query", "--count").stdout), rows, "visible events")
+        return 1000 * statistics.median(took[1:])
+
+
+def growth_ratio(order: str) -> float:
+    short_ms, long_ms = replacing_ms(order, 10**4), replacing_ms(order, 10**5)
+    print("bench replace_%s %.1f ms" % (order, long_ms))
+    return long_ms / short_ms
+
+
 if __name__ == "__main__":
     size = int(sys.argv[1]) if len(sys.argv) > 1 else 10**7
     small_ms, large_ms = withdrawing_ms("small", 1000), withdrawing_ms("large", size)
     print("bench withdraw_large %.1f ms" % large_ms)
     print("ratio withdraw_large_ratio %.2f" % (large_ms / small_ms))
     print("ratio withdraw_bars_ratio %.2f" % bars_ratio(size))
+    print("ratio replace_growth_ratio %.2f" % max(map(growth_ratio, ORDERS)))

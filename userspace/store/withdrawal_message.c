@@ -64,13 +64,13 @@ sluice_v1_Withdrawal withdrawal_to_message(const struct withdrawal *w)
     return m;
 }
 
-static char *put_type(char *to, uint32_t type)
+char *withdrawal_put_type(char *to, uint32_t type)
 {
     static const char *const built_in[] = { "0", "trade", "quote", "orderbook", "bar" };
 
     if (type < sizeof built_in / sizeof *built_in)
         return stpcpy(to, built_in[type]);
-    return to + snprintf(to, sizeof "4294967295", "%" PRIu32, type);
+    return to + snprintf(to, WITHDRAWAL_TYPE_TEXT_BYTES, "%" PRIu32, type);
 }
 
 static char *put_bound(char *to, const char *word, uint64_t ns)
@@ -94,7 +94,7 @@ const char *withdrawal_scope_text(char ret[WITHDRAWAL_SCOPE_TEXT_BYTES],
         to = stpcpy(stpcpy(stpcpy(to, " symbol "), s->symbol[0] != '\0' ? s->symbol : "(none)"),
                     ",");
     for (pb_size_t i = 0; i < s->types_count; i++)
-        to = stpcpy(put_type(stpcpy(to, i == 0 ? " type " : ""), s->types[i]), ",");
+        to = stpcpy(withdrawal_put_type(stpcpy(to, i == 0 ? " type " : ""), s->types[i]), ",");
     to = put_bound(put_bound(to, " from ", s->from_ns), " before ", s->to_ns);
     *(to > conditions ? to - 1 : ret) = '\0';
     utf8_make_plain(ret);

@@ -21,4 +21,8 @@ sluice_v1_Withdrawal withdrawal_to_message(const struct withdrawal *w);
 const char *withdrawal_scope_text(char ret[WITHDRAWAL_SCOPE_TEXT_BYTES],
                                   const sluice_v1_WithdrawalScope *s);
 
+#define WITHDRAWAL_TYPE_TEXT_BYTES sizeof "4294967295"
+/* Writes the name of a built-in type, or the number of another. Returns the end of the text. */
+char *withdrawal_put_type(char *to, uint32_t type);
+
 #endif

@@ -27,7 +27,7 @@ static void each_cap_is_a_problem_from_its_threshold(void **state)
 
         caps.of[cap] = (struct cap_use){ 819, 1024 };
         if (cap == CAP_WITHDRAWALS)
-            caps.of[cap] = (struct cap_use){ 199, 256 };
+            caps.of[cap] = (struct cap_use){ 511, 1024 };
         if (cap == CAP_MEMBERS)
             caps.of[cap] = (struct cap_use){ 7, 8 };
         assert_int_equal(problems(&caps), 0);

@@ -34,6 +34,11 @@ struct cover {
     struct digest_map places; /* of the series, counted from 1 */
 };
 
+/* The ways in which the files have moved, if they are a window such as the last 30 days. */
+struct cover_motion {
+    bool is_forward, is_backward;
+};
+
 /* Identifies the series of a row. */
 uint64_t cover_series_key(const struct row_fields *f);
 /* Files are numbered from 1. Without memory the program ends, as with cli_alloc(). */
@@ -49,6 +54,16 @@ void cover_fini(struct cover *c);
 const struct cover_span *cover_find(const struct cover *c, const struct row_fields *f);
 /* Returns the position of the first span after `span` that has another source. */
 size_t cover_source_end(const struct cover *c, size_t span);
+
+static inline uint64_t cover_series_first_ns(const struct cover *c, const struct cover_series *s)
+{
+    return c->span[s->span].first_ns;
+}
+
+static inline uint64_t cover_series_last_ns(const struct cover *c, const struct cover_series *s)
+{
+    return c->span[s->span + s->spans - 1].last_ns;
+}
 
 static inline const struct cover_series *cover_series_of(const struct cover *c, size_t span)
 {

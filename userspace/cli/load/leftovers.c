@@ -41,9 +41,53 @@ static void ranges_join(struct leftovers *l, uint64_t distance)
     l->n = kept + 1;
 }
 
-int leftovers_count(struct leftovers *l, struct row_check *c, const struct cover *cover,
-                    uint64_t from_ns, uint64_t *ret)
+/* Asks about the question's spans, adds their events to *sum, and empties the question. */
+static int spans_count(struct row_check *c, const char *source, struct rows_question *q,
+                       uint64_t *sum)
 {
+    const int e = q->n > 0 ? row_check_ask(c, source, q) : 0;
+
+    for (size_t i = 0; e == 0 && i < q->n; i++)
+        *sum += c->known.events[i];
+    q->n = 0;
+    return e;
+}
+
+/* A series may have a shorter window than the whole cover, for example because of other holidays.
+ * This counts the events within `all` that the series of one source have left behind. */
+static int behind_count(struct row_check *c, const struct cover *cover, size_t from,
+                        struct cover_motion motion, struct rows_span all, uint64_t *sum)
+{
+    struct rows_question q = { .kind = ROWS_COUNT };
+    int e = 0;
+
+    for (const size_t end = cover_source_end(cover, from); e == 0 && from < end;) {
+        const struct cover_series *s = cover_series_of(cover, from);
+
+        all.type = s->type;
+        strcpy(all.symbol, s->symbol);
+        if (motion.is_forward && s->symbol[0] != '\0' &&
+            cover_series_first_ns(cover, s) > all.first_ns) {
+            q.span[q.n] = all;
+            q.span[q.n++].last_ns = cover_series_first_ns(cover, s) - 1;
+        }
+        if (motion.is_backward && s->symbol[0] != '\0' &&
+            cover_series_last_ns(cover, s) < all.last_ns) {
+            q.span[q.n] = all;
+            q.span[q.n++].first_ns = cover_series_last_ns(cover, s) + 1;
+        }
+        from += s->spans;
+        if (from == end || q.n + 2u > KNOWN_SPANS_MAX)
+            e = spans_count(c, s->source, &q, sum);
+    }
+    return e;
+}
+
+int leftovers_count(struct leftovers *l, struct row_check *c, const struct cover *cover,
+                    struct cover_motion motion, uint64_t *ret)
+{
+    struct rows_span all = { .first_ns = INT64_MAX, .type = l->type };
+    uint64_t events = 0, behind = 0;
     struct rows_question q = { .kind = ROWS_COUNT };
     int e = 0;
 
@@ -52,17 +96,23 @@ int leftovers_count(struct leftovers *l, struct row_check *c, const struct cover
     /* Other traffic scatters a load. The closest ranges are joined until one question has all. */
     for (uint64_t distance = 1; distance == 1 || l->n > KNOWN_SPANS_MAX; distance *= 2)
         ranges_join(l, distance);
-    for (; q.n < l->n; q.n++)
-        q.span[q.n] = (struct rows_span){ .first_ns = from_ns,
-                                          .last_ns = INT64_MAX,
-                                          .first = l->range[q.n].first,
-                                          .last = l->range[q.n].last };
-    *ret = 0;
-    for (size_t from = 0; e == 0 && from < cover->spans; from = cover_source_end(cover, from)) {
-        e = row_check_ask(c, cover_series_of(cover, from)->source, &q);
-        for (size_t i = 0; e == 0 && i < q.n; i++)
-            *ret += c->known.events[i];
+    strcpy(all.symbol, l->symbol);
+    all.first = l->range[0].first;
+    all.last = l->range[l->n - 1].last;
+    for (size_t i = 0; i < cover->spans; i++) {
+        all.first_ns = motion.is_forward ? MIN(all.first_ns, cover->span[i].first_ns) : 0;
+        all.last_ns = motion.is_backward ? MAX(all.last_ns, cover->span[i].last_ns) : INT64_MAX;
     }
+    for (size_t from = 0; e == 0 && from < cover->spans; from = cover_source_end(cover, from)) {
+        for (; q.n < l->n; q.n++) {
+            q.span[q.n] = all;
+            q.span[q.n].first = l->range[q.n].first;
+            q.span[q.n].last = l->range[q.n].last;
+        }
+        e = spans_count(c, cover_series_of(cover, from)->source, &q, &events)
+                ?: behind_count(c, cover, from, motion, all, &behind);
+    }
+    *ret = events - MIN(events, behind);
     return e;
 }
 

@@ -16,13 +16,17 @@ struct leftovers {
         uint64_t first, last;
     } * range;
     size_t n, room;
+    /* Loads that ran at the same time share records, so only this type and symbol count. */
+    uint8_t type;                    /* 0: all */
+    char symbol[KNOWN_SYMBOL_BYTES]; /* "": all */
 };
 
 void leftovers_add(struct leftovers *l, uint64_t first, uint64_t last);
-/* Counts the visible events of the cover's sources in these records, from from_ns on. Fails as
+/* Counts the visible events of the cover's sources in these records, except those that the
+ * motion has left behind. Fails as
  * row_check_count() does. */
 int leftovers_count(struct leftovers *l, struct row_check *c, const struct cover *cover,
-                    uint64_t from_ns, uint64_t *ret);
+                    struct cover_motion motion, uint64_t *ret);
 void leftovers_fini(struct leftovers *l);
 
 struct tie_order {

@@ -10,14 +10,6 @@
 #include <sys/param.h>
 #include <xxhash.h>
 
-/* A row that needs a question. */
-struct asked_row {
-    struct row_digest digest;
-    uint64_t source; /* its hash */
-    const struct row_fields *fields;
-    struct row_verdict *verdict;
-};
-
 int row_check_ask(struct row_check *c, const char *source, const struct rows_question *rows)
 {
     sluice_v1_TradesQuestion q = { .index = c->known.barrier };
@@ -50,22 +42,21 @@ bool row_text_is(struct trade_field f, const char *text)
     return strlen(text) == f.n && memcmp(text, f.at, f.n) == 0;
 }
 
-/* Limits the question to the rows' symbols, if it can name all of them. */
-static void symbols_list(struct rows_question *q, const struct asked_row *row)
+/* Names the symbols of the first rows in a zeroed question. Returns how many rows that covers. */
+static size_t symbols_list(struct rows_question *q, const struct asked_row *row, size_t n)
 {
-    for (size_t i = 0; i < q->n; i++) {
-        const struct trade_field symbol = row[i].fields->symbol;
+    for (size_t i = 0; i < n; i++) {
+        const struct trade_field symbol = row[i].symbol;
         size_t at = 0;
 
         while (at < q->symbols && !row_text_is(symbol, q->symbol[at]))
             at++;
-        if (at == KNOWN_SYMBOLS_MAX || symbol.n == 0) {
-            q->symbols = 0;
-            return;
-        }
+        if (at == KNOWN_SYMBOLS_MAX || symbol.n == 0)
+            return i;
         if (at == q->symbols)
             memcpy(q->symbol[q->symbols++], symbol.at, symbol.n);
     }
+    return n;
 }
 
 /* Asks about sorted rows of one source. */
@@ -80,16 +71,17 @@ static int rows_ask(struct row_check *c, enum rows_kind kind, const char *source
     q.n = (uint16_t)n;
     q.durability = (uint32_t)c->via->options->durability;
     q.as_of = c->as_of;
-    memcpy(own, row->fields->source.at, row->fields->source.n);
-    symbols_list(&q, row);
+    memcpy(own, row->source.at, row->source.n);
+    if (symbols_list(&q, row, n) < n)
+        q.symbols = 0;
     for (size_t i = 0; i < n; i++)
         q.row[i] = row[i].digest;
     const int e = row_check_ask(c, source ?: own, &q);
 
     if (e < 0 && e != -EACCES)
         return e;
-    *digest_map_add(&c->withdrawn_last, row->source) = e == 0 ? c->known.withdrawn_last : 0;
-    c->empty.source = row->source;
+    *digest_map_add(&c->withdrawn_last, row->source_hash) = e == 0 ? c->known.withdrawn_last : 0;
+    c->empty.source = row->source_hash;
     strcpy(c->empty.symbol, q.symbols == 1 ? q.symbol[0] : "");
     c->empty.from_ns = row->digest.ns;
     c->empty.to_ns = e == 0 ? c->known.empty_to_ns : UINT64_MAX;
@@ -101,20 +93,20 @@ static int rows_ask(struct row_check *c, enum rows_kind kind, const char *source
 static bool needs_question(const struct row_check *c, enum rows_kind kind,
                            const struct asked_row *row)
 {
-    const uint64_t *withdrawn_last = digest_map_find(&c->withdrawn_last, row->source);
-    const struct row_fields *f = row->fields;
+    const uint64_t *withdrawn_last = digest_map_find(&c->withdrawn_last, row->source_hash);
+    const uint64_t ns = row->digest.ns;
 
     if (kind == ROWS_FIND_IF_WITHDRAWN && withdrawn_last != NULL && *withdrawn_last == 0)
         return false;
-    return row->source != c->empty.source || f->ns < c->empty.from_ns || f->ns >= c->empty.to_ns ||
-           (c->empty.symbol[0] != '\0' && !row_text_is(f->symbol, c->empty.symbol));
+    return row->source_hash != c->empty.source || ns < c->empty.from_ns || ns >= c->empty.to_ns ||
+           (c->empty.symbol[0] != '\0' && !row_text_is(row->symbol, c->empty.symbol));
 }
 
 static int asked_compare(const void *left, const void *right)
 {
     const struct asked_row *a = left, *b = right;
 
-    return (a->source > b->source) - (a->source < b->source)
+    return (a->source_hash > b->source_hash) - (a->source_hash < b->source_hash)
                ?: row_digest_compare(&a->digest, &b->digest);
 }
 
@@ -126,11 +118,55 @@ static int sources_ask(struct row_check *c, enum rows_kind kind, const char *sou
 
     qsort(row, n, sizeof *row, asked_compare);
     for (size_t from = 0, end = 0; e == 0 && from < n; from = end) {
-        while (end < n && row[end].source == row[from].source)
+        while (end < n && row[end].source_hash == row[from].source_hash)
             end++;
         e = rows_ask(c, kind, source, row + from, end - from);
     }
     return e;
+}
+
+/* Asks about all rows at once, or with by_symbol in groups whose symbols fit into a question. */
+static int groups_ask(struct row_check *c, enum rows_kind kind, const char *source,
+                      struct asked_row *row, size_t n, bool by_symbol)
+{
+    int e = 0;
+
+    for (size_t group; e == 0 && n > 0; row += group, n -= group) {
+        struct rows_question names = { 0 };
+
+        group = by_symbol && row->symbol.n > 0 ? symbols_list(&names, row, n) : n;
+        e = sources_ask(c, kind, source, row, group);
+    }
+    return e;
+}
+
+/* Do the rows come symbol by symbol, each beginning at an earlier time again? A question without
+ * symbols would then read all events of the file's times. */
+static bool is_sorted_by_symbol(const struct asked_row *row, size_t n)
+{
+    size_t changes = 0, restarts = 0;
+
+    for (size_t i = 1; i < n; i++) {
+        const struct trade_field a = row[i - 1].symbol, b = row[i].symbol;
+        const bool differs = a.n != b.n || (a.n > 0 && memcmp(a.at, b.at, a.n) != 0);
+
+        changes += differs;
+        restarts += differs && row[i].digest.ns < row[i - 1].digest.ns;
+    }
+    return 2 * changes <= n && 2 * restarts > changes;
+}
+
+int row_check_find_digests(struct row_check *c, struct asked_row *row, size_t n, bool by_symbol)
+{
+    size_t waiting = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        *row[i].verdict = (struct row_verdict){ 0 };
+        row[i].source_hash = XXH3_64bits(row[i].source.at, row[i].source.n);
+        if (needs_question(c, ROWS_FIND, &row[i]))
+            row[waiting++] = row[i];
+    }
+    return groups_ask(c, ROWS_FIND, NULL, row, waiting, by_symbol);
 }
 
 int row_check_find(struct row_check *c, enum rows_kind kind, const char *source,
@@ -146,8 +182,10 @@ int row_check_find(struct row_check *c, enum rows_kind kind, const char *source,
 
         if (row[i].id.n == 0)
             continue;
-        a->source = XXH3_64bits(row[i].source.at, row[i].source.n);
-        a->fields = &row[i];
+        a->source_hash = XXH3_64bits(row[i].source.at, row[i].source.n);
+        a->source = row[i].source;
+        a->symbol = row[i].symbol;
+        a->digest.ns = row[i].ns;
         a->verdict = &ret[i];
         if (!needs_question(c, kind, a))
             continue;
@@ -157,9 +195,10 @@ int row_check_find(struct row_check *c, enum rows_kind kind, const char *source,
             continue;
         waiting = (waiting + 1) % KNOWN_ROWS_MAX;
         if (waiting == 0)
-            e = sources_ask(c, kind, source, asked, KNOWN_ROWS_MAX);
+            e = groups_ask(c, kind, source, asked, KNOWN_ROWS_MAX,
+                           is_sorted_by_symbol(asked, KNOWN_ROWS_MAX));
     }
-    return waiting > 0 ? sources_ask(c, kind, source, asked, waiting) : e;
+    return e ?: groups_ask(c, kind, source, asked, waiting, is_sorted_by_symbol(asked, waiting));
 }
 
 uint64_t row_check_withdrawn_last(const struct row_check *c, const struct row_fields *row)

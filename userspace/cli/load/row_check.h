@@ -26,12 +26,23 @@ struct row_check {
     struct rows_known known; /* the last answer */
 };
 
+/* What a question needs of a row. */
+struct asked_row {
+    struct row_digest digest;
+    struct trade_field source, symbol;
+    struct row_verdict *verdict;
+    uint64_t source_hash; /* the check sets it */
+};
+
 /* Asks one question. The response is in c->known. */
 int row_check_ask(struct row_check *c, const char *source, const struct rows_question *rows);
 /* Gives each row a verdict; one without an id is new. The node searches in the row's own source,
  * or with ROWS_FIND_LEGACY in `source`. A source that the sender may not write counts as empty. */
 int row_check_find(struct row_check *c, enum rows_kind kind, const char *source,
                    const struct row_fields *row, size_t n, struct row_verdict *ret);
+/* The same with ROWS_FIND for up to KNOWN_ROWS_MAX rows, whose array it overwrites. With by_symbol,
+ * each question has so few symbols that it can name them. */
+int row_check_find_digests(struct row_check *c, struct asked_row *row, size_t n, bool by_symbol);
 /* Returns the highest withdrawn record in the source of a row that has been checked, or 0. */
 uint64_t row_check_withdrawn_last(const struct row_check *c, const struct row_fields *row);
 /* Counts the visible events of a sorted cover, or if `source` is not NULL, those of the same

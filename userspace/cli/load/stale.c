@@ -12,12 +12,17 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "base/clock.h"
 #include "base/utf8.h"
 #include "cli/withdraw/ask.h"
+#include "cluster/wire/peer_frame.h"
 #include "store/follow/position.h"
 
-#define READ_MS_MAX 3600000u
-#define TEXT_BYTES  400u
+#define READ_MS_MAX     3600000u
+#define TEXT_BYTES      400u
+#define FEW_WITHDRAWALS 8u                     /* a source that needs more gets advice */
+#define NAMED_MAX       5u                     /* series that the advice names */
+#define ZONE_NS_MAX     (20 * 3600 * NS_PER_S) /* how far a wrong time zone moves a load */
 
 struct log_place {
     uint64_t epoch, index;
@@ -37,10 +42,14 @@ struct stale_scan {
     struct extent all;      /* what one withdrawal has to hide */
     struct extent *of_span; /* the same for each span of the cover */
     uint64_t outside_index; /* the first record from all.first on with an event outside the cover */
+    struct cover outside;   /* the events outside the cover that `all` encloses */
+    struct cover_motion motion;
     bool has_warned;
 
     const sluice_v1_Withdrawal *noted;
     uint64_t noted_events, noted_stale;
+    bool is_file_type[KNOWN_TYPES], is_noted_type[KNOWN_TYPES];
+    struct extent other_types; /* the noted events of types that the files lack */
 };
 
 static void extent_add(struct extent *x, uint64_t ns, struct log_place at)
@@ -68,43 +77,94 @@ static const char *withdrawal_text(char ret[TEXT_BYTES], const sluice_v1_Withdra
     return ret;
 }
 
-/* Plans a withdrawal of the extent's records. With a scope, it is limited to the extent's times. */
+static int on_cluster_status(void *plan, const struct admin_response *r)
+{
+    sluice_v1_ClusterStatusResponse *status = cli_alloc(sizeof *status);
+    const int rc =
+        cli_decode(r, ADMIN_BODY_CLUSTER_STATUS, sluice_v1_ClusterStatusResponse_fields, status);
+    struct stale_plan *p = plan;
+
+    p->limit =
+        status->self.writes_version >= PEER_VERSION_LONG_LIST ? WITHDRAWN_MAX : WITHDRAWN_OLD_MAX;
+    free(status);
+    return rc;
+}
+
+/* Checks that the list has room for further withdrawals, so that no replacement stops halfway. */
+static int room_check(struct stale_plan *p, size_t further)
+{
+    const struct admin_request status = { .which = ADMIN_CLUSTER_STATUS };
+    const size_t total = p->used + p->n + further;
+
+    if (total < WITHDRAWN_OLD_MAX / 2)
+        return CLI_OK;
+    if (p->used > WITHDRAWN_OLD_MAX)
+        p->limit = WITHDRAWN_MAX;
+    const int rc =
+        p->limit == 0 ? withdraw_answer_in_turn(p->admin, &status, on_cluster_status, p) : CLI_OK;
+
+    if (rc != CLI_OK || total <= p->limit)
+        return rc;
+    p->lacks_room = further <= FEW_WITHDRAWALS;
+    return cli_error(
+        CLI_REFUSED,
+        "the cluster has room for only %u more withdrawals, and this replacement needs more. %s",
+        p->limit - p->used,
+        p->limit < WITHDRAWN_MAX
+            ? "A finished upgrade to 0.7 raises the limit (`sluice cluster upgrade finish`)"
+            : "`sluice withdraw list` shows those in use");
+}
+
+/* Makes a withdrawal of the extent's records. With a scope, it is limited to the extent's times. */
+static sluice_v1_Withdrawal withdrawal_make(const struct stale_scan *s, const struct extent *x,
+                                            const sluice_v1_WithdrawalScope *scope)
+{
+    sluice_v1_Withdrawal w = { .first_epoch = x->first.epoch,
+                               .first = x->first.index,
+                               .last_epoch = x->last.epoch,
+                               .last = x->last.index,
+                               .has_scope = scope != NULL };
+
+    assert(x->first.index > 0 && x->last.index <= s->plan->last);
+    strcpy(w.source, s->source);
+    if (scope != NULL) {
+        w.scope = *scope;
+        w.scope.from_ns = x->first_ns;
+        w.scope.to_ns = x->last_ns + 1;
+    }
+    return w;
+}
+
 static int withdrawal_plan(struct stale_scan *s, const struct extent *x,
                            const sluice_v1_WithdrawalScope *scope)
 {
-    struct stale_plan *p = s->plan;
+    const int rc = room_check(s->plan, 1);
 
-    if (p->n == p->room)
-        return cli_error(CLI_REFUSED,
-                         "the cluster has room for only %u more withdrawals, and this replacement "
-                         "needs more. Give all files of the load in one command, or make room: see "
-                         "`sluice withdraw list`",
-                         p->room);
-    sluice_v1_Withdrawal *w = &p->withdrawal[p->n++];
+    if (rc == CLI_OK)
+        s->plan->withdrawal[s->plan->n++] = withdrawal_make(s, x, scope);
+    return rc;
+}
 
-    assert(x->first.index > 0 && x->last.index <= p->last);
-    *w = (sluice_v1_Withdrawal){ .first_epoch = x->first.epoch,
-                                 .first = x->first.index,
-                                 .last_epoch = x->last.epoch,
-                                 .last = x->last.index,
-                                 .has_scope = scope != NULL };
-    strcpy(w->source, s->source);
-    if (scope != NULL) {
-        w->scope = *scope;
-        w->scope.from_ns = x->first_ns;
-        w->scope.to_ns = x->last_ns + 1;
-    }
+static int withdrawal_suggest(struct stale_scan *s, const struct extent *x,
+                              const sluice_v1_WithdrawalScope *scope)
+{
+    const sluice_v1_Withdrawal w = withdrawal_make(s, x, scope);
+
+    s->plan->suggest(s->plan->arg, &w);
     return CLI_OK;
 }
 
 /* --- reading ---------------------------------------------------------------------------------- */
 
-static bool is_planned(const struct stale_scan *s, uint64_t index)
+static bool is_planned(const struct stale_scan *s, uint64_t index, uint8_t type)
 {
     for (unsigned i = 0; i < s->plan->noted; i++) {
         const sluice_v1_Withdrawal *w = &s->plan->withdrawal[i];
+        bool has_type = !w->has_scope;
 
-        if (w->first <= index && index <= w->last && strcmp(w->source, s->source) == 0)
+        for (pb_size_t t = 0; t < w->scope.types_count; t++)
+            has_type |= w->scope.types[t] == type;
+        if (has_type && w->first <= index && index <= w->last && strcmp(w->source, s->source) == 0)
             return true;
     }
     return false;
@@ -129,7 +189,7 @@ static int on_response(void *scan, const struct admin_response *r)
     if (admin_event_decode(&event, r->body, r->body_bytes) < 0 ||
         !row_fields_read(&f, event.event, event.event_bytes))
         return cli_unreadable();
-    return is_planned(s, event.index)
+    return is_planned(s, event.index, f.type)
                ? CLI_OK
                : s->each(s, &f, (struct log_place){ event.epoch, event.index });
 }
@@ -176,12 +236,32 @@ static uint64_t *row_find(const struct file_rows *rows, const struct row_fields 
 static int on_noted(struct stale_scan *s, const struct row_fields *f, struct log_place at)
 {
     /* After a failover, the end of the range may have other events, of a later epoch. */
-    if (at.epoch <= s->noted->last_epoch) {
-        extent_add(&s->all, f->ns, at);
-        s->noted_events++;
-        s->noted_stale += row_find(s->plan->rows, f) == NULL;
-    }
+    if (at.epoch > s->noted->last_epoch)
+        return CLI_OK;
+    extent_add(s->is_file_type[f->type] ? &s->all : &s->other_types, f->ns, at);
+    s->is_noted_type[f->type] = true;
+    s->noted_events++;
+    s->noted_stale += s->is_file_type[f->type] && row_find(s->plan->rows, f) == NULL;
     return CLI_OK;
+}
+
+/* Plans to hide the noted types that the files have, or suggests that for those that they lack. */
+static int types_hide(struct stale_scan *s, bool of_files)
+{
+    sluice_v1_WithdrawalScope scope = { 0 };
+    int rc = CLI_OK;
+
+    for (uint32_t type = 0; rc == CLI_OK && type < KNOWN_TYPES; type++) {
+        if (s->is_noted_type[type] && s->is_file_type[type] == of_files)
+            scope.types[scope.types_count++] = type;
+        if (scope.types_count == WITHDRAWN_TYPES_MAX ||
+            (scope.types_count > 0 && type + 1 == KNOWN_TYPES)) {
+            rc = of_files ? withdrawal_plan(s, &s->all, &scope)
+                          : withdrawal_suggest(s, &s->other_types, &scope);
+            scope.types_count = 0;
+        }
+    }
+    return rc;
 }
 
 int stale_plan_noted(struct stale_plan *p, const sluice_v1_Withdrawal *range, uint64_t events,
@@ -193,9 +273,16 @@ int stale_plan_noted(struct stale_plan *p, const sluice_v1_Withdrawal *range, ui
     assert(p->n == p->noted);
     if (range->last < p->first || range->first > p->last)
         return CLI_OK;
+    for (size_t i = 0; i < p->rows->cover.series_n; i++)
+        s.is_file_type[p->rows->cover.series[i].type] = true;
     int rc = records_read(&s, range->first, range->last);
 
-    if (rc != CLI_OK || (is_open ? s.noted_events : s.noted_stale) == 0)
+    if (rc == CLI_OK && s.other_types.first.index > 0) {
+        cli_error(CLI_OK, "these files were also loaded as another type of event, and those events "
+                          "stay. Only if that type was a mistake, run:");
+        rc = types_hide(&s, false);
+    }
+    if (rc != CLI_OK || s.all.first.index == 0 || (!is_open && s.noted_stale == 0))
         return rc;
     if (is_open)
         return cli_error(CLI_REFUSED,
@@ -211,7 +298,7 @@ int stale_plan_noted(struct stale_plan *p, const sluice_v1_Withdrawal *range, ui
                          (uintmax_t)events, withdrawal_text(text, range),
                          (uintmax_t)s.noted_events);
     p->events += s.noted_stale;
-    rc = withdrawal_plan(&s, &s.all, NULL);
+    rc = s.other_types.first.index > 0 ? types_hide(&s, true) : withdrawal_plan(&s, &s.all, NULL);
     p->noted = p->n;
     return rc;
 }
@@ -281,10 +368,15 @@ static int on_enclosed(struct stale_scan *s, const struct row_fields *f, struct 
 static int on_neighbour(struct stale_scan *s, const struct row_fields *f, struct log_place at)
 {
     const struct cover *cover = &s->plan->rows->cover;
+    const uint64_t *place = digest_map_find(&cover->places, cover_series_key(f));
     char time[CLI_TIME_BYTES];
 
-    if (s->has_warned || cover_find(cover, f) != NULL ||
-        digest_map_find(&cover->places, cover_series_key(f)) == NULL)
+    if (s->has_warned || place == NULL || cover_find(cover, f) != NULL)
+        return CLI_OK;
+    const struct cover_series *series = &cover->series[*place - 1];
+
+    if ((s->motion.is_forward && f->ns < cover_series_first_ns(cover, series)) ||
+        (s->motion.is_backward && f->ns > cover_series_last_ns(cover, series)))
         return CLI_OK;
     s->has_warned = true;
     return cli_error(CLI_OK,
@@ -340,6 +432,44 @@ static int scope_read(struct stale_scan *s, const sluice_v1_WithdrawalScope *sco
     return events_read(s, &q);
 }
 
+static int on_outside(struct stale_scan *s, const struct row_fields *f, struct log_place at)
+{
+    if (s->all.first.index <= at.index && at.index <= s->all.last.index &&
+        cover_find(&s->plan->rows->cover, f) == NULL)
+        cover_add(&s->outside, f, 1);
+    return CLI_OK;
+}
+
+/* Names the events that keep the plan from using one withdrawal. Only the user knows whether the
+ * vendor has dropped them, or the files are only a part of the load. */
+static int outside_warn(struct stale_scan *s, const sluice_v1_WithdrawalScope *scope, size_t needed)
+{
+    char names[NAMED_MAX * (KNOWN_SYMBOL_BYTES + 4)] = "", *end = names;
+    uint64_t events = 0;
+
+    s->each = on_outside;
+    int rc = scope_read(s, scope);
+
+    for (size_t i = 0; i < s->outside.spans; i++) {
+        events += s->outside.span[i].rows;
+        if (i < NAMED_MAX)
+            end += snprintf(end, KNOWN_SYMBOL_BYTES + 4, "%s\"%s\"", i > 0 ? ", " : "",
+                            cover_series_of(&s->outside, i)->symbol);
+    }
+    utf8_make_plain(names);
+    if (rc == CLI_OK) {
+        cli_error(CLI_OK,
+                  "warning: the files lack %ju stored event%s of %s%s. Keeping them takes %zu "
+                  "withdrawals instead of one. If they are right, include their rows in the files. "
+                  "If they are wrong, run this, and then repeat the replacement:",
+                  (uintmax_t)events, events == 1 ? "" : "s", names,
+                  s->outside.spans > NAMED_MAX ? " and others" : "", needed);
+        rc = withdrawal_suggest(s, &s->all, scope);
+    }
+    cover_fini(&s->outside);
+    return rc;
+}
+
 static int source_plan(struct stale_scan *s, size_t from, size_t end)
 {
     sluice_v1_WithdrawalScope scope = scope_make(s, from, end, false);
@@ -349,6 +479,12 @@ static int source_plan(struct stale_scan *s, size_t from, size_t end)
 
     if (rc != CLI_OK || s->all.first.index == 0)
         return rc;
+    /* A window whose rows have all changed, as adjusted prices do, differs from a corrected time
+     * zone only by how far it has moved. */
+    if (!s->plan->has_copies)
+        s->motion =
+            (struct cover_motion){ .is_forward = scope.to_ns - 1 > s->all.last_ns + ZONE_NS_MAX,
+                                   .is_backward = scope.from_ns + ZONE_NS_MAX < s->all.first_ns };
     s->each = on_neighbour;
     rc = records_read(s, s->all.first.index, s->all.first.index)
              ?: records_read(s, s->all.last.index, s->all.last.index);
@@ -358,6 +494,12 @@ static int source_plan(struct stale_scan *s, size_t from, size_t end)
     rc = rc ?: scope_read(s, &scope);
     if (rc == CLI_OK && s->outside_index > s->all.last.index) /* L2 */
         return withdrawal_plan(s, &s->all, &scope);
+    size_t needed = 0;
+
+    for (size_t i = from; i < end; i++)
+        needed += s->of_span[i].first.index > 0;
+    if (rc == CLI_OK && needed > FEW_WITHDRAWALS)
+        rc = outside_warn(s, &scope, needed) ?: room_check(s->plan, needed);
     for (size_t i = from; rc == CLI_OK && i < end; i++) {
         if (s->of_span[i].first.index == 0)
             continue;
@@ -378,7 +520,8 @@ int stale_plan_cover(struct stale_plan *p)
     for (size_t from = 0, end; rc == CLI_OK && from < cover->spans; from = end) {
         struct stale_scan s = { .plan = p,
                                 .source = cover_series_of(cover, from)->source,
-                                .of_span = of_span };
+                                .of_span = of_span,
+                                .motion = p->motion };
 
         end = cover_source_end(cover, from);
         rc = source_plan(&s, from, end);
@@ -389,10 +532,16 @@ int stale_plan_cover(struct stale_plan *p)
 
 /* --- other requests --------------------------------------------------------------------------- */
 
+static int on_read_point(void *point, const struct admin_response *r)
+{
+    return cli_decode(r, ADMIN_BODY_READ_POINT, sluice_v1_ReadPoint_fields, point);
+}
+
 int stale_begin(struct stale_plan *p, const uint8_t cluster[16])
 {
     const struct admin_request barrier = { .which = ADMIN_READ_POINT, .read_point.barrier = true };
-    const sluice_v1_WithdrawRequest list = { .kind = sluice_v1_WithdrawRequest_Kind_LIST };
+    const sluice_v1_WithdrawRequest list = { .kind = sluice_v1_WithdrawRequest_Kind_LIST,
+                                             .while_running = true };
     sluice_v1_ReadPoint point = sluice_v1_ReadPoint_init_zero;
     sluice_v1_StatusResponse *status = cli_alloc(sizeof *status);
     struct withdraw_answer *answer = cli_alloc(sizeof *answer);
@@ -402,13 +551,11 @@ int stale_begin(struct stale_plan *p, const uint8_t cluster[16])
         rc =
             cli_error(CLI_USAGE,
                       "the admin interface belongs to another cluster than the address for events");
-    rc = rc
-             ?: cli_call(p->admin, &barrier, ADMIN_BODY_READ_POINT, sluice_v1_ReadPoint_fields,
-                         &point);
+    rc = rc ?: withdraw_answer_in_turn(p->admin, &barrier, on_read_point, &point);
     rc = rc ?: withdraw_ask(p->admin, &list, answer);
     p->first = answer->head.first_index;
     p->last = point.applied_index;
-    p->room = WITHDRAWN_MAX - answer->withdrawals_count;
+    p->used = answer->withdrawals_count;
     free(answer);
     free(status);
     return rc;

@@ -26,12 +26,20 @@ static inline uint64_t file_rows_variant(const struct row_fields *f)
     return cover_series_key(f) ^ row_variant(f);
 }
 
-/* It begins as zeros, `admin` and `rows`. */
+/* It begins as zeros and the members up to `arg`. */
 struct stale_plan {
     const struct cli_options *admin;
     struct file_rows *rows;
+    struct cover_motion motion;
+    bool has_copies; /* of any rows; otherwise `motion` is not known */
+    /* Prints the command for a withdrawal that the plan leaves to the user. */
+    void (*suggest)(void *arg, const sluice_v1_Withdrawal *w);
+    void *arg;
+
     uint64_t first, last; /* the log's records that the plan considers */
-    unsigned room;        /* free places in the cluster's list of withdrawals */
+    unsigned used;        /* places in the cluster's list of withdrawals */
+    unsigned limit;       /* of that list; 0: it was not asked for, because the list stays short */
+    bool lacks_room;      /* the list is too full even for a plan of the usual size */
     uint64_t events;      /* stale events that were found */
     unsigned n, noted;    /* withdrawals; the first `noted` are those of noted ranges */
     sluice_v1_Withdrawal withdrawal[WITHDRAWN_MAX];
@@ -40,7 +48,7 @@ struct stale_plan {
 /* Checks that the admin interface belongs to this cluster, and waits until its node is current. */
 int stale_begin(struct stale_plan *p, const uint8_t cluster[16]);
 /* Plans to hide a noted range, in which a run has stored `events`, unless it has only copies of the
- * rows. With is_open, the run may have stored more events after the range. */
+ * rows. Types that the files lack stay visible. With is_open, the run may have stored more events after the range. */
 int stale_plan_noted(struct stale_plan *p, const sluice_v1_Withdrawal *range, uint64_t events,
                      bool is_open);
 /* Plans to hide the cover's stale events. Call it once, after all noted ranges. */

@@ -574,6 +574,8 @@ int send_replace_begin(struct send_run *r);
 int send_replace_finish(struct send_run *r);
 /* Gives a suffix to the batch's rows whose ids are withdrawn, after send_compare_find(). */
 int send_replace_rename(struct send_run *r);
+/* Sets the verdicts of the batch's rows. Fails as row_check_find() does. */
+int send_replace_find(struct send_run *r);
 /* Prints the lines or JSON members of the summary. */
 void send_replace_print(const struct send_run *r);
 void send_replace_close(struct send_replace *p);

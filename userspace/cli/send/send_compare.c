@@ -120,9 +120,11 @@ int send_compare_find(struct send_run *r)
         c->verdict[i] = (struct row_verdict){ 0 };
         c->is_elsewhere[i] = false;
     }
-    if (r->replace != NULL || send_tcp_withdrawn_last(r->tcp) > 0)
-        e = row_check_find(&c->check, r->replace != NULL ? ROWS_FIND : ROWS_FIND_IF_WITHDRAWN, NULL,
-                           c->row, r->batch->n, c->verdict);
+    if (r->replace != NULL)
+        e = send_replace_find(r);
+    else if (send_tcp_withdrawn_last(r->tcp) > 0)
+        e = row_check_find(&c->check, ROWS_FIND_IF_WITHDRAWN, NULL, c->row, r->batch->n,
+                           c->verdict);
     return e == 0 && send_compare_is_legacy(&r->events) ? legacy_find(r) : e;
 }
 

@@ -23,6 +23,7 @@
 #include <pthread.h>
 
 #include "cli/send/send.h"
+#include "proto/admin.pb.h"
 
 #define LOAD_SOURCES_MAX  255u /* of a run; this number stands for all further ones */
 #define LOAD_SOURCE_BYTES 65u
@@ -141,9 +142,13 @@ void send_load_range_save(struct send_load *l, struct load_range *range);
 void send_load_path_ranges(const struct send_load *l,
                            void (*each)(void *arg, const struct load_range *range), void *arg);
 
-/* --- send_load_print.c; all but the first accept NULL --- */
+/* --- send_load_print.c; all but the first three accept NULL --- */
 /* Returns, for free(), the noted ranges in which other options have stored the run's files. */
 struct load_range *send_load_other_meanings(const struct send_load *l, size_t *ret_n);
+/* Prints on stderr the command that adds a withdrawal with a scope. */
+void send_load_print_withdrawal(const struct send_load *l, const sluice_v1_Withdrawal *w);
+/* Prints on stderr this run's command without --replace. */
+void send_load_print_plain(const struct send_load *l);
 /* The lines or members of the summary. */
 void send_load_print(const struct send_load *l);
 void send_load_print_json(const struct send_load *l);

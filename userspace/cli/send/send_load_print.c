@@ -17,6 +17,7 @@
 #include "base/clock.h"
 #include "base/text.h"
 #include "cli/common/cli.h"
+#include "store/withdrawal_message.h"
 
 #define INCOMPLETE                                                                                 \
     "events may lie outside these records, since a run was killed, receipts were lost or there "   \
@@ -115,31 +116,73 @@ static bool can_replace(const struct send_load *l)
 
 /* --- commands ------------------------------------------------------------------------------- */
 
-static void withdraw_print(FILE *out, const struct send_load *l, const struct load_range *r)
+/* Prints the option only if it has a value. */
+static void option_print(FILE *out, const char *name, const char *value)
+{
+    if (value == NULL)
+        return;
+    fprintf(out, "--%s ", name);
+    send_word_print(out, value);
+    fputc(' ', out);
+}
+
+/* Prints the end of a command `sluice withdraw add`. */
+static void range_print(FILE *out, const struct send_load *l, const struct load_range *r)
 {
     const struct send_options *o = l->options;
 
-    fputs("sluice withdraw add ", out);
-    if (r->run != l->run) /* it may be withdrawn or pruned by now */
-        fputs("--if-needed ", out);
-    if (o->profile != NULL) {
-        fputs("--profile ", out);
-        send_word_print(out, o->profile);
-        fputc(' ', out);
-    }
+    option_print(out, "profile", o->profile);
+    option_print(out, "socket", o->admin.socket);
+    option_print(out, "config", o->admin.config);
     fputs(r->source[0] == '-' ? "-- " : "", out);
     send_word_print(out, r->source);
     fprintf(out, " %ju-%ju %ju-%ju", (uintmax_t)r->first.epoch, (uintmax_t)r->first.index,
             (uintmax_t)r->last.epoch, (uintmax_t)r->last.index);
 }
 
-/* Prints this run's command with --replace or another generation, for the whole files.
- * Of an option that is given twice, the last value counts. */
-static void send_print(FILE *out, const struct send_load *l)
+static void withdraw_print(FILE *out, const struct send_load *l, const struct load_range *r)
 {
-    const struct send_options *o = l->options;
-    static const char option[] = "--generation";
+    fputs("sluice withdraw add ", out);
+    if (r->run != l->run) /* it may be withdrawn or pruned by now */
+        fputs("--if-needed ", out);
+    range_print(out, l, r);
+}
 
+/* Prints the command, and its count as a comment of the shell. */
+static void withdraw_print_line(FILE *out, const struct send_load *l, const struct load_range *r)
+{
+    withdraw_print(out, l, r);
+    fprintf(out, "  # %ju event%s\n", (uintmax_t)r->events, r->events == 1 ? "" : "s");
+}
+
+void send_load_print_withdrawal(const struct send_load *l, const sluice_v1_Withdrawal *w)
+{
+    struct load_range r = { .first = { w->first_epoch, w->first },
+                            .last = { w->last_epoch, w->last } };
+    char from[TEXT_TIME_BYTES_MAX], to[TEXT_TIME_BYTES_MAX], type[WITHDRAWAL_TYPE_TEXT_BYTES];
+
+    strcpy(r.source, w->source);
+    text_time_put(from, w->scope.from_ns);
+    text_time_put(to, w->scope.to_ns);
+    fputs("  sluice withdraw add", stderr);
+    for (pb_size_t i = 0; i < w->scope.types_count; i++) {
+        withdrawal_put_type(type, w->scope.types[i]);
+        fprintf(stderr, "%s%s", i == 0 ? " --type " : ",", type);
+    }
+    fprintf(stderr, " --from %s --to %s ", from, to);
+    option_print(stderr, "symbol", w->scope.by_symbol ? w->scope.symbol : NULL);
+    range_print(stderr, l, &r);
+    fputc('\n', stderr);
+}
+
+static bool is_option(const char *word, const char *option)
+{
+    return strncmp(word, option, strlen(option)) == 0;
+}
+
+/* Prints this run's command without a generation, and with is_plain also without --replace. */
+static void words_print(FILE *out, const struct send_options *o, bool is_plain)
+{
     fputs("sluice send", out);
     for (unsigned i = o->from == SEND_FROM_FILES ? 0 : 1; i < o->files_n; i++) {
         fputs(o->files[i][0] == '-' && o->files[i][1] != '\0' ? " ./" : " ", out);
@@ -148,19 +191,38 @@ static void send_print(FILE *out, const struct send_load *l)
     for (unsigned i = 0; i < o->words_n; i++) {
         const char *word = o->words[i];
 
-        if (strncmp(word, option, strlen(option)) == 0) {
-            i += word[strlen(option)] != '=';
+        if (is_plain && is_option(word, "--replace"))
+            continue;
+        if (is_option(word, "--generation") ||
+            (is_plain && (is_option(word, "--socket") || is_option(word, "--config")))) {
+            i += strchr(word, '=') == NULL;
         } else if (i + 1 < o->words_n || strcmp(word, "--") != 0) {
             fputc(' ', out);
             send_word_print(out, word);
         }
     }
+}
+
+void send_load_print_plain(const struct send_load *l)
+{
+    fputs("  ", stderr);
+    words_print(stderr, l->options, true);
+    fputc('\n', stderr);
+}
+
+/* Prints this run's command with --replace or another generation, for the whole files.
+ * Of an option that is given twice, the last value counts. */
+static void send_print(FILE *out, const struct send_load *l)
+{
+    const struct send_options *o = l->options;
+
+    words_print(out, o, false);
     fprintf(out, "%s%s", o->from_line > 1 ? " --from-line 1" : "",
             o->count > 0 && o->files_n > 0 ? " --count 0" : "");
     if (can_replace(l))
         fputs(" --replace", out);
     else
-        fprintf(out, " %s %ju", option, (uintmax_t)generation_choose(l));
+        fprintf(out, " --generation %ju", (uintmax_t)generation_choose(l));
 }
 
 /* Prints the command that withdraws a range, or with NULL the one that sends, as a JSON text. */
@@ -189,11 +251,11 @@ static void checks_print(FILE *out, const struct send_load *l, const struct choi
 {
     if (c->n == 0)
         return;
-    fputs("  (`withdraw` should count at most ", out);
-    for (size_t i = 0; i < c->n; i++)
-        fprintf(out, "%s%ju", i > 0 ? ", then " : "", (uintmax_t)c->range[i].events);
-    fputs("; any more may be of a simultaneous load or feed, and get hidden, too)\n", out);
-    if (l->options->is_address_given)
+    fputs(
+        "  (if `withdraw` counts more events, it would also hide those of another load or feed)\n",
+        out);
+    if (l->options->is_address_given && l->options->admin.socket == NULL &&
+        l->options->admin.config == NULL)
         fprintf(out, "  (`withdraw` asks %s: make sure that it is of the cluster at %s)\n",
                 l->options->profile != NULL ? "a node of the profile" : "your default node",
                 l->options->address);
@@ -251,8 +313,7 @@ static void withdrawals_print(const struct send_load *l, const struct choice *c)
 {
     for (size_t i = 0; i < c->n; i++) {
         fputs("  ", stderr);
-        withdraw_print(stderr, l, &c->range[i]);
-        fputc('\n', stderr);
+        withdraw_print_line(stderr, l, &c->range[i]);
     }
 }
 
@@ -296,8 +357,7 @@ void send_load_print(const struct send_load *l)
 
     for (size_t i = 0; i < c.n; i++) {
         printf("%-12s", i == 0 ? "to undo" : "");
-        withdraw_print(stdout, l, &c.range[i]);
-        putchar('\n');
+        withdraw_print_line(stdout, l, &c.range[i]);
     }
     checks_print(stdout, l, &c);
     if (c.n > 0 && l->has_foreign)

@@ -2,7 +2,7 @@
  * send_replace.c - the steps of `sluice send --replace`: compare, withdraw, send and verify
  * (docs/design/loads.md). Each step but the second reads the files from their beginning.
  *
- * Memory:  an entry of a digest_map for each row.
+ * Memory:  an entry of a digest_map and of a row_list for each row.
  * Errors:  an enum send_exit, after a message on stderr.
  */
 #include <errno.h>
@@ -10,6 +10,7 @@
 #include <sys/param.h>
 
 #include "cli/load/leftovers.h"
+#include "cli/load/row_list.h"
 #include "cli/load/stale.h"
 #include "cli/send/send_load.h"
 #include "cli/send/send_tcp.h"
@@ -28,16 +29,17 @@ struct comparison {
     uint64_t id_bytes_max;
     uint64_t kept;        /* copies in the rows' own sources that are older than this run */
     uint64_t first_index; /* the first record with such a copy */
-    uint64_t shown_from_ns, shown_to_ns, missing_from_ns;
+    uint64_t shown_from_ns, shown_to_ns, missing_from_ns, missing_to_ns;
 };
 
 struct send_replace {
     struct file_rows rows;
+    struct row_list list;
     struct comparison found;
     uint64_t missing; /* rows that had no copy before the replacement */
     uint64_t before;  /* the log's end after the first comparison; 0 until then */
     struct leftovers earlier;
-    uint64_t earlier_from_ns; /* leftovers before this time get no warning */
+    uint64_t path_run; /* the last noted run that has stored events from the files' paths */
     struct tie_order ties;
     struct cli_options admin;
     char socket[pb_membersize(struct rows_known, admin_socket)];
@@ -69,15 +71,33 @@ void send_replace_close(struct send_replace *p)
     if (p == NULL)
         return;
     rows_fini(&p->rows);
+    row_list_fini(&p->list);
     leftovers_fini(&p->earlier);
     tie_order_fini(&p->ties);
     free(p);
 }
 
-static void pass_begin(struct send_run *r)
+/* Renews the verdicts of all rows, and rewinds the files. */
+static int pass_begin(struct send_run *r)
 {
+    struct row_list *list = &r->replace->list;
+    int e = 0;
+
     send_files_rewind(&r->events);
     send_compare_reset(r->compare);
+    for (size_t at = 0; e == 0 && at < list->n;) {
+        if (send_is_interrupted())
+            return SEND_INTERRUPTED;
+        e = row_list_ask(list, &r->compare->check, &at);
+    }
+    return e < 0 ? send_compare_fail(r, e) : 0;
+}
+
+int send_replace_find(struct send_run *r)
+{
+    struct send_compare *c = r->compare;
+
+    return row_list_find(&r->replace->list, &c->check, c->row, r->batch->n, c->verdict);
 }
 
 /* --- comparing -------------------------------------------------------------------------------- */
@@ -115,6 +135,7 @@ static void verdict_take(struct send_replace *p, const struct row_fields *f,
 
     if (v->state < ROW_COPIED) {
         found->missing_from_ns = MIN(found->missing_from_ns ?: f->ns, f->ns);
+        found->missing_to_ns = MAX(found->missing_to_ns, f->ns);
         return;
     }
     uint64_t *row = digest_map_find(&p->rows.contents, row_digest_make(f).name);
@@ -161,30 +182,58 @@ static int member_compare(struct send_run *r)
     return 0;
 }
 
-/* Reads all files, and sets `rows` and `found`. */
-static int files_compare(struct send_run *r)
+/* Adds the rows to the list. It leaves it to member_compare() to refuse those without an id. */
+static int member_list(struct send_run *r)
 {
-    struct send_replace *p = r->replace;
-    struct send_events *e = &r->events;
-    int rc = 0;
+    struct send_batch *b = r->batch;
+    struct row_fields f;
+    int more = 1;
 
-    pass_begin(r);
-    rows_fini(&p->rows);
-    tie_order_fini(&p->ties);
-    p->found = (struct comparison){ 0 };
+    while (more > 0 && !send_is_interrupted()) {
+        b->n = b->bytes = 0;
+        more = send_events_next(&r->events, b);
+        if (more > 0 && row_fields_read(&f, b->event[0], b->event_bytes[0]) && f.id.n > 0)
+            row_list_add(&r->replace->list, &f);
+    }
+    if (send_is_interrupted())
+        return SEND_INTERRUPTED;
+    return more < 0 ? send_error(SEND_BAD_INPUT, "%s: %s", r->events.name, r->events.error) : 0;
+}
+
+/* Calls each() for every file, or member of an archive, and sends nothing. */
+static int files_read(struct send_run *r, int (*each)(struct send_run *r))
+{
+    struct send_events *e = &r->events;
+    int rc = pass_begin(r);
+
+    if (rc != 0)
+        return rc;
     e->only_reads = true;
     int more = send_file_next(e);
 
     while (rc == 0 && more > 0) {
         more = send_member_next(e);
         if (more > 0)
-            rc = member_compare(r);
+            rc = each(r);
         else if (more == 0)
             more = send_file_next(e);
     }
     e->only_reads = false;
-    if (rc != 0 || more < 0)
-        return rc ?: send_error(SEND_BAD_INPUT, "%s: %s", e->name, e->error);
+    return rc == 0 && more < 0 ? send_error(SEND_BAD_INPUT, "%s: %s", e->name, e->error) : rc;
+}
+
+/* Reads all files, and sets `rows` and `found`. */
+static int files_compare(struct send_run *r)
+{
+    struct send_replace *p = r->replace;
+
+    rows_fini(&p->rows);
+    tie_order_fini(&p->ties);
+    p->found = (struct comparison){ 0 };
+    int rc = files_read(r, member_compare);
+
+    if (rc != 0)
+        return rc;
     cover_sort(&p->rows.cover);
     rc = row_check_count(&r->compare->check, &p->rows.cover, NULL, &p->found.events);
     return rc < 0 ? send_compare_fail(r, rc) : 0;
@@ -198,24 +247,81 @@ static bool has_stale(const struct comparison *found)
 /* --- leftovers -------------------------------------------------------------------------------- */
 
 /* A later load from the same path may have left no copy, for example if it has added one row. */
-static void on_path_range(void *replace, const struct load_range *range)
+static void on_path_range(void *run, const struct load_range *range)
 {
-    struct send_replace *p = replace;
+    const struct send_run *r = run;
+    struct send_replace *p = r->replace;
 
+    if (range->meaning == r->load->meaning)
+        p->path_run = MAX(p->path_run, range->run);
     if (range->first.index > 0 && range->last.index >= p->found.first_index)
         leftovers_add(&p->earlier, range->first.index, MIN(range->last.index, p->before));
+}
+
+/* Finds out whether the files are a moving window (docs/design/loads.md#leftovers). */
+static struct cover_motion motion_find(const struct send_run *r)
+{
+    const struct send_replace *p = r->replace;
+    const struct comparison *found = &p->found;
+    const bool adds_rows = p->rows.contents.n - found->elsewhere > found->events;
+    bool is_repeat = false; /* the last load had these very files, as on a holiday */
+
+    for (size_t i = 0; i < r->load->ranges; i++)
+        is_repeat |= r->load->range[i].run == p->path_run;
+    is_repeat &= p->missing == 0 && !has_stale(found);
+    return (struct cover_motion){
+        .is_forward = is_repeat || found->missing_to_ns > found->shown_to_ns,
+        .is_backward = adds_rows && found->missing_from_ns < found->shown_from_ns,
+    };
 }
 
 static void earlier_find(struct send_run *r)
 {
     struct send_replace *p = r->replace;
+    const struct cover *cover = &p->rows.cover;
+    bool has_one_symbol = r->options->table.symbol != NULL,
+         has_one_type = r->options->table.type != NULL;
 
     p->before = r->compare->check.known.last;
-    if (p->earlier.n > 0)
-        send_load_path_ranges(r->load, on_path_range, p);
-    /* A file that only adds later rows may be a moving window, such as the last 30 days. */
-    if (p->found.missing_from_ns > p->found.shown_to_ns && !has_stale(&p->found))
-        p->earlier_from_ns = p->found.shown_from_ns;
+    p->plan.has_copies = p->earlier.n > 0;
+    if (!p->plan.has_copies)
+        return;
+    send_load_path_ranges(r->load, on_path_range, r);
+    p->plan.motion = motion_find(r);
+    for (size_t i = 1; i < cover->series_n; i++) {
+        has_one_symbol &= strcmp(cover->series[i].symbol, cover->series[0].symbol) == 0;
+        has_one_type &= cover->series[i].type == cover->series[0].type;
+    }
+    strcpy(p->earlier.symbol, has_one_symbol ? cover->series[0].symbol : "");
+    p->earlier.type = has_one_type ? cover->series[0].type : 0;
+}
+
+/* Reports the events of the earlier load that exceed the `expected` ones. */
+static void earlier_report(struct send_run *r, uint64_t expected)
+{
+    struct send_replace *p = r->replace;
+    struct row_check *check = &r->compare->check;
+    uint64_t all = 0, events = 0;
+    int e = leftovers_count(&p->earlier, check, &p->rows.cover, (struct cover_motion){ 0 }, &all);
+
+    if (e == 0 && all > expected)
+        e = leftovers_count(&p->earlier, check, &p->rows.cover, p->plan.motion, &events);
+    if (e < 0)
+        send_error(0, "warning: cannot check what is left of the earlier load: %s",
+                   check->via->error);
+    else if (events > expected)
+        send_error(
+            0,
+            "warning: the earlier load's records, from %ju to %ju, keep %ju event%s outside the "
+            "files' symbols and times. That is fine if the files are only a part of the data. If "
+            "the correction has removed or moved such rows, they "
+            "still count: hide that load with `sluice withdraw add`, and repeat this command",
+            (uintmax_t)p->earlier.range[0].first,
+            (uintmax_t)p->earlier.range[p->earlier.n - 1].last, (uintmax_t)(events - expected),
+            events - expected == 1 ? "" : "s");
+    else if (all > expected && !r->options->quiet)
+        send_error(
+            0, "the files look like a moving window: the stored events outside their times stay");
 }
 
 /* `planned` events are still visible, but would be hidden. */
@@ -224,22 +330,9 @@ static void leftovers_warn(struct send_run *r, uint64_t planned)
     struct send_replace *p = r->replace;
     struct row_check *check = &r->compare->check;
     char time[CLI_TIME_BYTES];
-    uint64_t events = 0;
 
-    if (p->earlier.n > 0 &&
-        leftovers_count(&p->earlier, check, &p->rows.cover, p->earlier_from_ns, &events) < 0)
-        send_error(0, "warning: cannot check what is left of the earlier load: %s",
-                   check->via->error);
-    else if (events > p->found.kept + planned)
-        send_error(
-            0,
-            "warning: the earlier load's records, from %ju to %ju, keep %ju event%s outside the "
-            "files' symbols and times. If the correction has removed or moved such rows, they "
-            "still count: hide that load with `sluice withdraw add`, and repeat this command",
-            (uintmax_t)p->earlier.range[0].first,
-            (uintmax_t)p->earlier.range[p->earlier.n - 1].last,
-            (uintmax_t)(events - p->found.kept - planned),
-            events - p->found.kept - planned == 1 ? "" : "s");
+    if (p->earlier.n > 0)
+        earlier_report(r, p->found.kept + planned);
     if (planned == 0) {
         shifted_find(&r->compare->shifted, check, p->before);
         shifted_warn(&r->compare->shifted, &p->rows.cover);
@@ -281,6 +374,35 @@ static int admin_begin(struct send_run *r)
                                          "cluster: see --profile, --socket and --config");
 }
 
+static void on_suggestion(void *load, const sluice_v1_Withdrawal *w)
+{
+    send_load_print_withdrawal(load, w);
+}
+
+/* Once half of the list of withdrawals is used, says how this job can do with fewer. */
+static void room_warn(const struct send_run *r, unsigned used)
+{
+    const struct send_replace *p = r->replace;
+    bool has_only_bars = true;
+
+    if (p->plan.limit == 0 || used < p->plan.limit / 2)
+        return;
+    for (size_t i = 0; i < p->rows.cover.spans; i++)
+        has_only_bars &= p->rows.cover.span[i].bar_ns != 0;
+    send_error(0,
+               "warning: %u of the cluster's %u withdrawals are used, and --replace fails when "
+               "none is left. One command for all files of a job normally takes only one: `sluice "
+               "send FILE... --replace`%s",
+               used, p->plan.limit,
+               r->options->table.symbol != NULL ? ", with a column of symbols in place of --symbol"
+                                                : "");
+    if (has_only_bars) {
+        send_error(0, "revised bars without ids of their own need no withdrawal, because queries "
+                      "for bars take the last revision. Send them with:");
+        send_load_print_plain(r->load);
+    }
+}
+
 static int plan_make(struct send_run *r)
 {
     struct send_replace *p = r->replace;
@@ -304,6 +426,8 @@ static int plan_make(struct send_run *r)
     free(noted);
     if (rc == 0 && has_stale(&p->found))
         rc = stale_plan_cover(&p->plan);
+    if (rc == 0 || p->plan.lacks_room)
+        room_warn(r, p->plan.used + (rc == 0 ? p->plan.n : 0));
     return exit_of(rc);
 }
 
@@ -329,8 +453,12 @@ int send_replace_begin(struct send_run *r)
                                              "release, or takes no readers; " UNCHANGED);
     p->plan.admin = &p->admin;
     p->plan.rows = &p->rows;
-    int rc = files_compare(r);
+    p->plan.suggest = on_suggestion;
+    p->plan.arg = r->load;
+    int rc = files_read(r, member_list);
 
+    row_list_sort(&p->list);
+    rc = rc ?: files_compare(r);
     strcpy(p->socket, r->compare->check.known.admin_socket);
     p->missing = p->rows.contents.n - p->found.shown;
     earlier_find(r);
@@ -388,10 +516,9 @@ int send_replace_rename(struct send_run *r)
 /* Sends the files, and waits for all receipts. */
 static int files_send(struct send_run *r, struct send_totals *ret)
 {
-    pass_begin(r);
     r->noted_files = 0;
     r->ended = false;
-    const int rc = send_run_all(r);
+    const int rc = pass_begin(r) ?: send_run_all(r);
 
     send_run_totals(r, ret);
     return rc == 0 && send_is_interrupted() ? SEND_INTERRUPTED : rc;

@@ -31,8 +31,10 @@ static void count_replicated(void *arg)
     caps_count_rules(c->caps, store_rules(store));
     caps_count_settings(c->caps, store_settings(store));
     store_expiry(store, &expiry);
-    c->caps->of[CAP_WITHDRAWALS] =
-        (struct cap_use){ withdrawn_count(expiry.withdrawn), WITHDRAWN_MAX };
+    c->caps->of[CAP_WITHDRAWALS] = (struct cap_use){
+        withdrawn_count(expiry.withdrawn),
+        cluster_writes(c->p->cluster, PEER_VERSION_LONG_LIST) ? WITHDRAWN_MAX : WITHDRAWN_OLD_MAX
+    };
     c->caps->of[CAP_SUBSCRIPTIONS] =
         (struct cap_use){ store_positions(store)->n, CLUSTER_POSITIONS_MAX };
 }

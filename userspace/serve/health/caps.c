@@ -5,7 +5,6 @@
 
 #include <sys/param.h>
 
-#include "cluster/wire/member.h"
 #include "serve/health/metrics_writer.h"
 #include "serve/problem.h"
 
@@ -18,7 +17,7 @@
 
 static const struct cap_kind {
     const char *name, *unit, *when_full, *remedy;
-    uint32_t near; /* the problem begins at this use; 0: at NEAR_PERCENT */
+    uint32_t near_percent; /* the problem begins at this use; 0: at NEAR_PERCENT */
 } kinds[CAPS] = {
     [CAP_PRODUCER_RUNS] = { .name = "producer_runs",
                             "producer runs that are active or have gaps",
@@ -41,8 +40,10 @@ static const struct cap_kind {
     [CAP_WITHDRAWALS] = { .name = "withdrawals",
                           "withdrawals",
                           "no load can be withdrawn or replaced",
-                          "undo those whose records `sluice withdraw list` shows as removed",
-                          .near = 200 },
+                          "give all files of a nightly job to one `sluice send --replace`, send "
+                          "revised bars without it, and undo what `sluice withdraw list` shows as "
+                          "removed",
+                          .near_percent = 50 },
     [CAP_RULES] = { .name = "rules", "rules and alarms", "new rules are refused", DELETE_RULES },
     [CAP_RULE_BYTES] = { .name = "rule_bytes",
                          "bytes of rules",
@@ -74,7 +75,7 @@ static const struct cap_kind {
                       "members",
                       "no node can be added",
                       "take out unused nodes with `sluice cluster remove`",
-                      .near = CLUSTER_MEMBERS_MAX },
+                      .near_percent = 100 },
     [CAP_SIGNING_KEYS] = { .name = "signing_keys",
                            "signing keys",
                            "the oldest keys are no longer listed",
@@ -100,7 +101,7 @@ void caps_check(const struct problem_sink *to, const struct caps *caps)
         const struct cap_kind *k = &kinds[cap];
         const struct cap_use *u = &caps->of[cap];
 
-        if (u->limit > 0 && u->used >= (k->near ?: howmany(u->limit * NEAR_PERCENT, 100)))
+        if (u->limit > 0 && u->used >= howmany(u->limit * (k->near_percent ?: NEAR_PERCENT), 100))
             problem_say(to, PROBLEM_CAP_NEAR, k->name,
                         "there are %" PRIu32 " %s, and at the limit of %" PRIu32 " %s: %s", u->used,
                         k->unit, u->limit, k->when_full, k->remedy);

@@ -1,0 +1,132 @@
+"""test_nightly.py - a nightly `sluice send --replace` keeps good data, and prints only advice that works."""
+import itertools
+import os
+import pathlib
+import random
+import re
+import subprocess
+from collections import Counter
+from typing import Iterable, Iterator
+
+import pytest
+
+from sluice_node import BIN, WAIT_S, Node
+from test_loads import Row, Source
+
+BARS = "date,symbol,open,high,low,close,volume\n"
+
+
+@pytest.fixture(scope="module", name="node")
+def shared() -> Iterator[Node]:
+    with Node("nightly") as node:
+        yield node
+
+
+def bars(days: Iterable[int], symbol: str = "A", volume: int = 7) -> str:
+    return "".join(f"2024-01-{day:02},{symbol},1,1,1,1,{volume}\n" for day in days)
+
+
+def market(symbols: Iterable[int], volume: int) -> str:
+    return BARS + "".join(bars([2], f"S{n}", volume) for n in symbols)
+
+
+def count(source: Source, *words: str) -> int:
+    return int(source.node.cli("query", "--source", source.name, "--count", *words).stdout)
+
+
+def follow(node: Node, said: str) -> None:
+    """Runs the one command that a message suggests."""
+    [command] = re.findall(r"^  (sluice .*)", said, re.M)
+    subprocess.run(["bash", "-c", command.replace("withdraw add", "withdraw add --yes --while-running")], check=True,
+                   env=dict(os.environ, SLUICE_SOCKET=node.socket, XDG_STATE_HOME=os.path.dirname(node.data),
+                            PATH=os.path.abspath(BIN) + ":" + os.environ["PATH"]), timeout=WAIT_S)
+
+
+@pytest.mark.parametrize("step, is_adjusted", itertools.product([1, -1], [False, True]))
+def test_a_moving_window_keeps_its_history_without_a_warning(node: Node, step: int, is_adjusted: bool) -> None:
+    source = Source(node)
+    path = pathlib.Path(source.file(""))
+    for night in range(15, 15 + 3 * step, step):
+        path.write_text(BARS + "".join(
+            bars(range(night - days * step, night, step), symbol, night if is_adjusted else 7) +
+            bars([night], symbol, 1) for symbol, days in (("A", 5), ("B", 3))))
+        assert "warning" not in source.send(path, "--replace")["said"]
+    assert step < 0 or "warning" not in source.send(path, "--replace")["said"]  # a holiday
+    assert (count(source), source.withdrawals()) == (14, 4 if is_adjusted else 2)  # one for both would hide B's history
+
+
+@pytest.mark.parametrize("right", [bars([3, 4, 5]), bars([2], volume=1) + bars([3]) + bars([2, 3], "B")])
+def test_rows_that_no_window_has_left_behind_get_a_warning(node: Node, right: str) -> None:
+    source = Source(node)
+    source.send(BARS + bars([2, 3, 4]) + bars([2, 3], "B"))
+    assert "keep 1 event outside" in source.send(BARS + right, "--replace")["said"]
+
+
+@pytest.mark.parametrize("first, second", itertools.permutations(["trade", "quote", "bar"], 2))
+def test_replacing_one_type_of_a_growing_file_keeps_the_other(node: Node, first: str, second: str) -> None:
+    source, text = Source(node), "time,symbol,price,size,bid,ask,open,high,low,close,volume\n"
+    path = pathlib.Path(source.file(""))
+
+    def replace(kind: str) -> str:
+        summary = source.send(path, "--replace", "--type", kind, *["--bar-length", "1m"] * (kind == "bar"))
+        assert "warning: the earlier" not in summary["said"] and summary["withdrawals"] == 0
+        return summary["said"]
+
+    advice = []
+    for minute in 1, 2:
+        text += f"2024-03-05T14:3{minute}:00Z,A,2,5,1,3,2,2,2,2,5\n"
+        path.write_text(text)
+        advice += [replace(first), replace(second)]
+        assert count(source, "--type", first) == count(source, "--type", second) == minute
+    follow(node, advice[1])
+    assert (count(source, "--type", first), count(source, "--type", second)) == (1, 2)
+
+
+def test_a_wrong_zone_is_repaired_for_each_type_by_itself(node: Node) -> None:
+    source = Source(node)
+    path = pathlib.Path(source.file("time,symbol,price,size,bid,ask\n2024-03-05 09:30:00,A,2,5,1,3\n"))
+    for zone, kind in itertools.product(["UTC", "America/New_York"], ["trade", "quote"]):
+        source.send(path, "--replace", "--type", kind, "--time-zone", zone)
+    assert count(source) == count(source, "--from", "2024-03-05T14:00:00Z") == 2
+
+
+@pytest.mark.parametrize("symbols, code", [(12, 0), (1600, 1)])
+def test_symbols_that_are_gone_stay_until_the_user_hides_them(node: Node, symbols: int, code: int) -> None:
+    source, restated = Source(node), market(set(range(symbols)) - {3, 5}, 2)
+    source.send(market(range(symbols), 1))
+    said = source.send(restated, "--replace", code=code)["said"]
+    assert '2 stored events of "S3", "S5"' in said and count(source) == symbols
+    follow(node, said)
+    summary = source.send(restated, "--replace")
+    assert (summary["withdrawals"], count(source)) == (0, symbols - 2) and "warning" not in summary["said"]
+
+
+def test_rows_are_found_in_any_order(node: Node) -> None:
+    source, rows = Source(node), [Row(second, f"S{n}") for n in range(400) for second in range(3)]
+    source.send(rows)
+    rows[0], rows[-1] = rows[0]._replace(price=2), rows[-1]._replace(price=2)
+    assert source.send(random.Random(1).sample(rows, len(rows)), "--replace")["stale"] == 2
+    assert source.send(rows)["duplicates"] == len(rows) and Counter(source.shown()) == Counter(rows)
+
+
+def test_parallel_replacements_of_different_symbols_all_succeed(node: Node) -> None:
+    source = Source(node)
+    for volume in 1, 2:
+        text = BARS.replace("symbol,", "") + (bars([2]) + bars([3], volume=volume)).replace("A,", "")
+        for process in [source.start(text, "--replace", "--symbol", f"S{n}") for n in range(32)]:
+            said = process.communicate(timeout=WAIT_S)[1]
+            assert process.returncode == 0 and "warning" not in said, said
+    assert (count(source), source.withdrawals()) == (64, 32)
+
+
+def test_half_of_the_list_brings_a_command_that_needs_no_withdrawal() -> None:
+    with Node("half") as node:
+        source = Source(node)
+        source.send(market(range(512), 1))
+        assert "are used" not in source.send(market(range(1, 512), 2), "--replace")["said"]
+        path = pathlib.Path(source.file(market([0], 2)))
+        said = source.send(path, "--replace", "--socket", node.socket)["said"]
+        assert "512 of the cluster's 1024" in said
+        path.write_text(market([0], 345))
+        follow(node, said)
+        assert b"345" in node.cli("query", "--bars", "1d", "--symbol", "S0").stdout and source.withdrawals() == 512
