@@ -20,6 +20,7 @@ import proof_rig
 import archive_rig
 import released_commands
 import released_requests
+import releases
 from flow_rig import execution
 from job_rig import reached
 from kept_node import (KeptCluster, answers_of, dedupe_versions, events_of, feed_member, gaps_of, kept_node, market_of,
@@ -101,6 +102,46 @@ def test_narrow(commit: str) -> None:
         for where in (), ("--dir", node.data):
             rows = node.cli("query", "--source", "file", "--format", "json", *where).stdout.splitlines()
             expect_equal([json.loads(row)["id"] for row in rows], ["A0", "B0", "B1"], "the events")
+
+
+@released("long_list.tar.xz")
+def test_long_list(commit: str) -> None:
+    """more than 256 withdrawals, in a checkpoint and after it, hide their events, with a node and without one"""
+    home, expected = unpacked(commit, "long_list")
+    with kept_node(home, 1) as node:
+        expect_equal(node.json("withdraw", "list"), expected["list"], "the list")
+        for where in (), ("--dir", node.data):
+            rows = node.cli("query", "--format", "json", *where).stdout.splitlines()
+            expect_equal({json.loads(row)["source"] for row in rows}, {"s260", "filler"}, "the sources")
+
+
+@releases.needs_releases
+def test_release_0_6_refuses_a_long_list() -> None:
+    """it fails, and does not show the events that the 257th withdrawal hides"""
+    node = kept_node(unpacked("e99c9f4e", "long_list")[0], 1)
+    done = subprocess.run([releases.earlier("0.6", "sluice") + "/sluice", "query", "--dir", node.data],
+                          capture_output=True, timeout=WAIT_S, check=False)
+    expect(done.returncode == 1 and not done.stdout and b"Bad message" in done.stderr, done)
+
+
+def test_a_long_list_waits_for_the_upgrade() -> None:
+    """a node that can still go back to release 0.6 takes 256 withdrawals, and no replacement stops halfway"""
+    home = unpacked("2f537ea1", "narrow")[0]  # it has two withdrawals
+    with kept_node(home, 1) as node:
+        def replace(symbols: int, price: int, code: int = 0) -> bytes:
+            with open(home + "/day.csv", "w", encoding="ascii") as f:
+                f.write("time,symbol,price,size\n")
+                f.writelines(f"2024-01-02T10:00:00Z,S{n},{price},1\n" for n in range(symbols))
+            return node.cli("send", f.name, "--replace", "--address", f"{node.host}:{node.port}", code=code).stderr
+
+        replace(256, 1)
+        expect(b"nothing was changed" in replace(255, 2, code=1), "one too many")
+        replace(254, 2)
+        record = "1-%d" % stored(node.port, [trade("x", b"1")], host=node.host).index
+        add = "withdraw", "add", "x", record, record, "--yes"
+        expect(b"sluice cluster upgrade finish" in node.cli(*add, code=4).stderr, "the remedy")
+        node.cli("cluster", "upgrade", "finish")
+        node.cli(*add)
 
 
 def test_narrow_withdrawals_wait_for_the_upgrade() -> None:

@@ -308,10 +308,10 @@ def test_closed_gaps() -> None:
 
 
 def test_a_full_list() -> None:
-    """256 withdrawals outlast a prune and a restart, and one whose records are removed makes room for the next"""
+    """1,024 withdrawals outlast a prune and a restart, and one whose records are removed makes room for the next"""
     with Node("full", **SMALL) as node:
-        index = stored(node.port, [trade("s%d" % n, b"1") for n in range(256)]).index
-        for n in range(256):
+        index = stored(node.port, [trade("s%d" % n, b"1") for n in range(1024)]).index
+        for n in range(1024):
             asked = {"source": "s%d" % n, "first_epoch": 1, "first": index, "last_epoch": 1, "last": index}
             answer = next(node.ask(admin.AdminRequest(withdraw={"kind": "ADD", "withdrawal": asked})))
             expect_equal(answer.error, "", asked)
@@ -319,7 +319,7 @@ def test_a_full_list() -> None:
         expect("the limit" in refusal(node, "add", "new", "1-1", "1-%d" % last, "--yes"), "one more")
         node.insist("log", "prune", "--before", str(last), "--yes")
     with node:
-        expect_equal([w["removed"] for w in node.json("withdraw", "list")], 256 * [True], "the list")
+        expect_equal([w["removed"] for w in node.json("withdraw", "list")], 1024 * [True], "the list")
         expect(b"these records shows them again." in node.cli("withdraw", "undo", "1").stderr, "a word on backups")
         pruned = node.json("withdraw", "add", "s0", "1-%d" % index, "1-%d" % index, "--if-needed")
         expect_equal((pruned["number"], pruned["removed"]), (0, True), "a pruned load needs no withdrawal")

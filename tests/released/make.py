@@ -556,6 +556,19 @@ def narrow(target: str) -> None:
     pack("narrow", home, {"list": expected}, target)
 
 
+def long_list(target: str) -> None:
+    home = os.path.join(WORK, "long_list")
+    with kept_node(home, 1, {"node.id": 1}) as node:
+        keep_events(node)
+        record = "1-%d" % stored(node.port, [trade("s%d" % n, b"1") for n in range(261)], host=node.host).index
+        for n in range(260):
+            node.cli("withdraw", "add", "s%d" % n, record, record, "--yes", *["--type", "trade"] * (n % 2))
+            if n == 257:
+                fill_until_checkpoint(node)
+        expected = node.json("withdraw", "list")
+    pack("long_list", home, {"list": expected}, target)
+
+
 def claims(target: str) -> None:
     home = os.path.join(WORK, "claims")
     os.makedirs(home + "/warehouse")
@@ -745,7 +758,7 @@ def make(target: str, *parts: str) -> None:
     os.makedirs(target, exist_ok=True)
     for write in (one, upgraded, pruned, restored, rules, subscriptions, flows, gaps, archived, lost, table, audit,
                   editions, saved, claims, three, regions, packed_regions, secret_regions, commands, cluster_commands,
-                  requests, streams, wide, homes, grants, unfinished, withdrawn, narrow, groups, protocol,
+                  requests, streams, wide, homes, grants, unfinished, withdrawn, narrow, groups, long_list, protocol,
                   configuration):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions)):
             write(target)

@@ -72,6 +72,38 @@ static void a_malformed_scope_changes_nothing(void **state)
     }
 }
 
+static void only_a_padded_value_passes_the_old_limit_and_earlier_lists_stay(void **state)
+{
+    struct withdrawn *list[WITHDRAWN_MAX + 2] = { NULL };
+    sluice_v1_Setting s;
+    size_t copied = 0;
+
+    for (uint32_t n = 0; n <= WITHDRAWN_MAX; n++) {
+        struct withdrawal w = { n + 1, n + 1, .number = n + 1, .source = "f",
+                                .scope.to_ns = n % 2 };
+
+        assert_true(withdrawal_to_setting(&w, &s));
+        if (n >= WITHDRAWN_OLD_MAX) {
+            assert_int_equal(withdrawn_change(list[n], &s, 9999, &list[n + 1]), -EINVAL);
+            w.is_extra = true;
+            assert_true(withdrawal_to_setting(&w, &s) && strlen(s.value) > 383);
+        }
+        assert_int_equal(withdrawn_change(list[n], &s, 9999, &list[n + 1]),
+                         n < WITHDRAWN_MAX ? 0 : -EINVAL);
+    }
+    s = (sluice_v1_Setting){ .key = "withdrawn.1" };
+    assert_int_equal(withdrawn_change(list[WITHDRAWN_MAX], &s, 9999, &list[0]), 0);
+    assert_false(withdrawn_meets(list[0], 1, 1) || list[0]->at[WITHDRAWN_OLD_MAX - 1].is_extra);
+    for (uint32_t n = WITHDRAWN_MAX; n > 0; n--) {
+        assert_true(withdrawn_meets(list[n], 1, 1) && withdrawn_meets(list[n], n, n));
+        assert_false(withdrawn_meets(list[n], n + 1, 9999));
+        copied += list[n]->at == list[n]->own ? n : 0;
+        free(list[n]);
+    }
+    free(list[0]);
+    assert_true(copied < 10 * WITHDRAWN_MAX);
+}
+
 static void a_repeat_with_an_assigned_time_may_be_hidden_at_any_time(void **state)
 {
     uint8_t event[64] = { 0x08, 1, 0x12, 1, 'f', 0x21, 9 }; /* a trade of "f" at the time 9 */
@@ -104,6 +136,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_scope_has_its_own_digest_and_covers_no_other),
         cmocka_unit_test(a_malformed_scope_changes_nothing),
+        cmocka_unit_test(only_a_padded_value_passes_the_old_limit_and_earlier_lists_stay),
         cmocka_unit_test(a_repeat_with_an_assigned_time_may_be_hidden_at_any_time),
         cmocka_unit_test_setup_teardown(repeated_counts_and_bars_read_no_events, model_begin,
                                         model_end),
