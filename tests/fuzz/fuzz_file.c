@@ -2,7 +2,7 @@
  * fuzz_file.c - any bytes as a file of `sluice send FILE`: they are unpacked, their layout and
  * their columns are found, and their records are read as planned.
  *
- * Each refusal has a sentence, each reader ends, and the mapping of a plan can be printed. JSON
+ * Each refusal has a sentence, each doubt names an option, each reader ends, and the mapping of a plan can be printed. JSON
  * without a fault gives the same mapped events with and without the shortcut for whole lines.
  */
 #include <assert.h>
@@ -26,6 +26,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
 static struct form form;
 static struct plan plan;
 
+static void on_doubt(void *arg, enum csv_notice notice, const char *sentence)
+{
+    (void)arg;
+    assert(notice != 0 && strstr(sentence, " --") != NULL);
+}
+
 static void plan_try(struct layout *l)
 {
     static FILE *nowhere;
@@ -35,6 +41,8 @@ static void plan_try(struct layout *l)
     plan.unit = FORM_TIME_NS;
     plan.keeps_ids = true;
     assert(plan_settle(&plan, l) == 0 || plan.error[0] != '\0');
+    if (plan.error[0] == '\0')
+        plan_doubts_find(&plan, l, &(struct table_options){ 0 }, on_doubt, NULL);
     plan_mapping_print(&plan, l, "s", nowhere);
     form.time_unit = plan.unit;
 }

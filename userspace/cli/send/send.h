@@ -238,8 +238,10 @@ struct send_events {
     uint64_t members, footers, filtered; /* in the whole run */
     struct send_hidden *hidden;
     bool compares_all; /* send_hidden_check() wants every event, and not only bars */
-    bool uuid_said, source_said, left_out_said, ticks_said;
-    unsigned notices_said; /* enum csv_notice */
+    bool uuid_said, left_out_said;
+    unsigned notices_said;   /* enum csv_notice */
+    uint64_t doubt_said[32]; /* the digests of the first sentences of send_doubts_say() */
+    unsigned doubts_said;
     char error[2048];
     uint64_t place; /* place of the event that was read last */
 };
@@ -375,6 +377,8 @@ void send_uuid_say(struct send_events *e);
 void send_source_say(struct send_events *e, const char *source, size_t bytes);
 /* Warns once a run about each enum csv_notice of the row that was read last. */
 void send_notices_say(struct send_events *e, unsigned of_row);
+/* Warns once a run about each doubtful choice of a plan. */
+void send_doubts_say(struct send_events *e);
 /* Warns once a run about a recognised file with a count of ticks beside a volume of 0. */
 void send_ticks_say(struct send_events *e);
 /* A number has shown that earlier ones may have been misread. Removes the first of them that was

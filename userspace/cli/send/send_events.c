@@ -197,6 +197,17 @@ static int form_read(struct send_events *e, struct send_batch *batch)
     return rc;
 }
 
+/* A plan's mapping cannot tell an empty volume from a missing column, but the plan can. */
+static unsigned mapped_notices(const struct send_events *e)
+{
+    const unsigned notices = e->mapped->notices;
+
+    if ((notices & CSV_NOTICE_EMPTY_VOLUME) != 0 && e->is_planned &&
+        plan_column(e->plan, "volume") == NULL && e->plan->options.volume_column == 0)
+        return (notices & ~(unsigned)CSV_NOTICE_EMPTY_VOLUME) | CSV_NOTICE_NO_VOLUME;
+    return notices;
+}
+
 static int event_append(struct send_events *e, struct send_batch *batch)
 {
     if (e->generate)
@@ -227,10 +238,7 @@ static int event_append(struct send_events *e, struct send_batch *batch)
         if (e->tcp != NULL && !e->only_reads)
             send_trades_note(e, batch->data + batch->bytes, e->mapped_bytes);
         if (e->mapped->notices != 0)
-            send_notices_say(e, e->is_planned && plan_column(e->plan, "volume") == NULL &&
-                                        e->plan->options.volume_column == 0
-                                    ? CSV_NOTICE_NO_VOLUME
-                                    : e->mapped->notices);
+            send_notices_say(e, mapped_notices(e));
         if (*send_market_suffix(e->market) != '\0')
             e->mapped_bytes = send_market_rename(
                 e->market, batch->data + batch->bytes, e->mapped_bytes,

@@ -258,6 +258,7 @@ void send_hidden_check(struct send_events *e, const void *data, size_t bytes)
     const struct wire symbol = wire_find(event, sluice_v1_Event_symbol_tag);
 
     h->has_warned = true;
+    e->notices_said |= CSV_NOTICE_SHARED_SYMBOL;
     fprintf(stderr,
             "sluice send: %s: line %ju: warning: this row and one in line %ju%s have the same time "
             "and the symbol \"",

@@ -9,6 +9,7 @@
 #include <inttypes.h>
 #include <stdarg.h>
 #include <string.h>
+#include <xxhash.h>
 
 #include "base/text.h"
 
@@ -78,9 +79,10 @@ void send_source_say(struct send_events *e, const char *source, size_t bytes)
     const char *given = e->options->source;
     const bool is_table = !e->is_json && !e->mapped;
 
-    if (!given || e->source_said || (strlen(given) == bytes && memcmp(given, source, bytes) == 0))
+    if (!given || (e->notices_said & CSV_NOTICE_OTHER_SOURCE) != 0 ||
+        (strlen(given) == bytes && memcmp(given, source, bytes) == 0))
         return;
-    e->source_said = true;
+    e->notices_said |= CSV_NOTICE_OTHER_SOURCE;
     fprintf(stderr, "sluice send: %s: line %" PRIu64 ": warning: the source \"", e->name, e->place);
     text_plain_print(stderr, source, bytes);
     fprintf(stderr, "\" overrides --source %s, which is only for events that have none%s%s\n",
@@ -88,64 +90,79 @@ void send_source_say(struct send_events *e, const char *source, size_t bytes)
             is_table ? send_advice_end(e) : "");
 }
 
+static const struct {
+    enum csv_notice notice;
+    bool names_option;
+    const char *text;
+} notices[] = {
+    { CSV_NOTICE_OTHER_TYPE, true,
+      "the type column overrides --type, which is only for rows that "
+      "have none; --map COLUMN=- leaves it out" },
+    { CSV_NOTICE_OTHER_SYMBOL, true,
+      "the symbol column overrides --symbol, which is only for rows "
+      "that have none; --map COLUMN=- leaves it out" },
+    { CSV_NOTICE_OTHER_DAY, true,
+      "the day column overrides --date, which is only for rows that have "
+      "none; --map COLUMN=- leaves it out" },
+    { CSV_NOTICE_NO_SIZE, true,
+      "no column gives the size, so trades are stored with size 0; --map "
+      "COLUMN=size names one" },
+    { CSV_NOTICE_NO_QUOTE_SIZE, true,
+      "no column gives the size of a bid or an ask, so it is stored as 0; --map "
+      "COLUMN=bid_size and --map COLUMN=ask_size name them" },
+    { CSV_NOTICE_NO_VOLUME, true,
+      "no column gives the volume, so bars are stored with volume 0; "
+      "--map COLUMN=volume names one" },
+    { CSV_NOTICE_EMPTY_VOLUME, false,
+      "this bar has no volume, and such bars are stored with volume 0" },
+    { CSV_NOTICE_SWAPPED, false,
+      "the volume and its worth have changed places in this row, as its "
+      "prices show; rows get the volume from the other column until one "
+      "shows the usual order" },
+    { CSV_NOTICE_OTHER_UNIT, false,
+      "this time has another unit than the first one; each time is read "
+      "in the unit that gives a year from 1980 until now" },
+    { CSV_NOTICE_NEARLY_ZERO, false,
+      "a price without a point counts the format's small units, and this one is nearly 0; if "
+      "a program has dropped the points, send the original file" },
+    { CSV_NOTICE_FRACTION, true,
+      "this price has decimals, and is read as a count of the format's small units like the "
+      "others; if the file has plain prices, this format stores them too small" },
+    { CSV_NOTICE_BOOK_UNBEGUN, false,
+      "no clear or whole snapshot comes before this order. Such books are left out and are "
+      "doubtful until they get one, but their trades are stored. New files of Databento have "
+      "whole books if they begin at midnight UTC" },
+    { CSV_NOTICE_CONSOLIDATED, false,
+      "the trades of cmbp-1 and tcbbo have no sequence numbers, so they are not taken for "
+      "duplicates of those in Databento's other schemas. If you also load trades, tbbo, mbp or "
+      "mbo of the same symbols and time, each trade counts twice" },
+    { CSV_NOTICE_BOOK_BROKEN, false,
+      "this record contradicts its book, reports a gap or cannot be read. Such books are left "
+      "out and are doubtful until their next clear or snapshot, but their trades are stored" },
+    { CSV_NOTICE_BOOK_CUT, false,
+      "the file ends within a snapshot or a message of the venue, so the book of this record "
+      "is doubtful from here" },
+    { CSV_NOTICE_GUARD, false,
+      "a text begins with an apostrophe, as if guarded for spreadsheets, and is stored with "
+      "it; only Sluice's own CSV, with its column ingestionId, loses such guards" },
+    { CSV_NOTICE_32NDS, true,
+      "a price like 110'165 is read as 110165, but may count 32nds: write such prices as decimals, "
+      "or confirm the reading with --thousands \"'\"" },
+    { CSV_NOTICE_SHORT_CLOCK, true,
+      "a time like 34200 is read as 03:42:00, but may count from midnight: --time-unit, or `unit` "
+      "in a mapping, says so, and a zero in front confirms the reading" },
+    { CSV_NOTICE_TIME_PART, true,
+      "the format reads only a date, but the row also has a time of day: --map COLUMN=timestamp "
+      "reads that without a format, and so does a mapping with `date`; a mapping's `ignore` says "
+      "that it is no time" },
+    { CSV_NOTICE_RIVAL_COLUMN, true,
+      "the record has different values under two names for one field, such as size and qty, and "
+      "the format reads the one that it lists first: --format with a mapping of your own says "
+      "which" },
+};
+
 void send_notices_say(struct send_events *e, unsigned of_row)
 {
-    static const struct {
-        enum csv_notice notice;
-        bool names_option;
-        const char *text;
-    } notices[] = {
-        { CSV_NOTICE_OTHER_TYPE, true,
-          "the type column overrides --type, which is only for rows that "
-          "have none; --map COLUMN=- leaves it out" },
-        { CSV_NOTICE_OTHER_SYMBOL, true,
-          "the symbol column overrides --symbol, which is only for rows "
-          "that have none; --map COLUMN=- leaves it out" },
-        { CSV_NOTICE_OTHER_DAY, true,
-          "the day column overrides --date, which is only for rows that have "
-          "none; --map COLUMN=- leaves it out" },
-        { CSV_NOTICE_NO_SIZE, true,
-          "no column gives the size, so trades are stored with size 0; --map "
-          "COLUMN=size names one" },
-        { CSV_NOTICE_NO_QUOTE_SIZE, true,
-          "no column gives the size of a bid or an ask, so it is stored as 0; --map "
-          "COLUMN=bid_size and --map COLUMN=ask_size name them" },
-        { CSV_NOTICE_NO_VOLUME, true,
-          "no column gives the volume, so bars are stored with volume 0; "
-          "--map COLUMN=volume names one" },
-        { CSV_NOTICE_EMPTY_VOLUME, false,
-          "this bar has no volume, and such bars are stored with volume 0" },
-        { CSV_NOTICE_SWAPPED, false,
-          "the volume and its worth have changed places in this row, as its "
-          "prices show; rows get the volume from the other column until one "
-          "shows the usual order" },
-        { CSV_NOTICE_OTHER_UNIT, false,
-          "this time has another unit than the first one; each time is read "
-          "in the unit that gives a year from 1980 until now" },
-        { CSV_NOTICE_NEARLY_ZERO, false,
-          "a price without a point counts the format's small units, and this one is nearly 0; if "
-          "a program has dropped the points, send the original file" },
-        { CSV_NOTICE_FRACTION, true,
-          "this price has decimals, and is read as a count of the format's small units like the "
-          "others; if the file has plain prices, this format stores them too small" },
-        { CSV_NOTICE_BOOK_UNBEGUN, false,
-          "no clear or whole snapshot comes before this order. Such books are left out and are "
-          "doubtful until they get one, but their trades are stored. New files of Databento have "
-          "whole books if they begin at midnight UTC" },
-        { CSV_NOTICE_CONSOLIDATED, false,
-          "the trades of cmbp-1 and tcbbo have no sequence numbers, so they are not taken for "
-          "duplicates of those in Databento's other schemas. If you also load trades, tbbo, mbp or "
-          "mbo of the same symbols and time, each trade counts twice" },
-        { CSV_NOTICE_BOOK_BROKEN, false,
-          "this record contradicts its book, reports a gap or cannot be read. Such books are left "
-          "out and are doubtful until their next clear or snapshot, but their trades are stored" },
-        { CSV_NOTICE_BOOK_CUT, false,
-          "the file ends within a snapshot or a message of the venue, so the book of this record "
-          "is doubtful from here" },
-        { CSV_NOTICE_GUARD, false,
-          "a text begins with an apostrophe, as if guarded for spreadsheets, and is stored with "
-          "it; only Sluice's own CSV, with its column ingestionId, loses such guards" },
-    };
     unsigned unsaid = of_row & ~e->notices_said;
 
     e->notices_said |= unsaid;
@@ -153,6 +170,26 @@ void send_notices_say(struct send_events *e, unsigned of_row)
         if (unsaid & notices[i].notice)
             fprintf(stderr, "sluice send: %s: line %" PRIu64 ": warning: %s%s\n", e->name, e->place,
                     notices[i].text, notices[i].names_option ? send_advice_end(e) : "");
+}
+
+static void on_doubt(void *events, enum csv_notice notice, const char *sentence)
+{
+    struct send_events *e = events;
+    const uint64_t digest = XXH3_64bits(sentence, strlen(sentence));
+
+    for (unsigned i = 0; i < e->doubts_said; i++) {
+        if (e->doubt_said[i] == digest)
+            return;
+    }
+    if (e->doubts_said < sizeof e->doubt_said / sizeof *e->doubt_said)
+        e->doubt_said[e->doubts_said++] = digest;
+    e->notices_said |= notice;
+    send_error(0, "%s: warning: %s%s", e->name, sentence, send_advice_end(e));
+}
+
+void send_doubts_say(struct send_events *e)
+{
+    plan_doubts_find(e->plan, &e->layout, &e->options->table, on_doubt, e);
 }
 
 void send_ticks_say(struct send_events *e)
@@ -172,10 +209,10 @@ void send_ticks_say(struct send_events *e)
         else
             return;
     }
-    if (ticks == NULL || !has_zeros || e->ticks_said ||
+    if (ticks == NULL || !has_zeros || (e->notices_said & CSV_NOTICE_ONLY_TICKS) != 0 ||
         (e->is_planned ? plan_column(p, "volume") == ticks : e->mapping_name == NULL))
         return;
-    e->ticks_said = true;
+    e->notices_said |= CSV_NOTICE_ONLY_TICKS;
     send_error(0, "%s: warning: the first bars only count ticks, and are stored with volume 0%s%s",
                e->name, e->is_planned ? "; --map COLUMN=volume takes the ticks instead" : "",
                e->is_planned ? send_advice_end(e) : "");

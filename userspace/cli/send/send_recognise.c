@@ -287,11 +287,13 @@ static void guessed_length_check(struct send_events *e, unsigned column)
         fitting_gaps += day != last && abs(day - last) <= days;
         last = day;
     }
-    if (2 * long_gaps > gaps || (gaps >= 3 && fitting_gaps == 0))
+    if (2 * long_gaps > gaps || (gaps >= 3 && fitting_gaps == 0)) {
+        e->notices_said |= CSV_NOTICE_BAR_LENGTH;
         send_error(0,
                    "%s: warning: the bars are taken to have the length %s, but most dates lie "
                    "further apart; --bar-length gives the length (1d, 1w, 1mo)%s",
                    e->name, length, send_advice_end(e));
+    }
 }
 
 /* A holiday's file has only its header. */
@@ -617,6 +619,8 @@ int send_recognise(struct send_events *e)
             send_advice_end(e));
     if (rc > 0)
         send_ticks_say(e);
+    if (rc > 0 && e->is_planned)
+        send_doubts_say(e);
     e->keeps_old_ids = *suffix != '\0' || (e->is_planned && plan_id_lacks_volume(e->plan));
     return rc;
 }

@@ -115,6 +115,7 @@ static void files_print(const struct send_run *r, const struct send_totals *t)
 static void summary_json(const struct send_run *r, const struct send_totals *t, double s)
 {
     const char *comma = "";
+    char warnings[CSV_NOTICE_JSON_BYTES];
 
     printf("{\"sent\":%" PRIu64 ",\"batches\":%" PRIu64 ",\"bytes\":%" PRIu64
            ",\"accepted\":%" PRIu64 ",\"duplicates\":%" PRIu64 ",\"refused\":%" PRIu64
@@ -151,6 +152,8 @@ static void summary_json(const struct send_run *r, const struct send_totals *t, 
         send_replace_print(r);
     }
     send_load_print_json(r->load);
+    csv_notice_json_put(warnings, sizeof warnings, r->events.notices_said);
+    fputs(warnings, stdout);
     printf(",\"interrupted\":%s", send_is_interrupted() ? "true" : "false");
     printf("}\n");
 }

@@ -39,7 +39,7 @@ const struct flag send_table_flags[] = {
       "the unit of whole prices; with --numbers scaled, of all prices" },
     { "decimal-comma", NULL, FLAG_CALL_ALL(take), "read 187,50 as 187.50" },
     { "thousands", "CHAR", FLAG_CALL_ALL(take),
-      "the thousands separator: \",\" for 1,234 or \".\" for 1.234" },
+      "the thousands separator: \",\" for 1,234, \".\" for 1.234 or \"'\" for 1'234" },
     { "bar-length", "LENGTH", FLAG_CALL_ALL(take),
       "of bars that have none: 1s, 5m, 1h, 1d, 1w, 1mo" },
     { "time-zone", "ZONE", FLAG_CALL_ALL(take),

@@ -232,6 +232,8 @@ static int styled_set(struct csv_values *v, struct form *f, const struct form_fi
     if (n < 0)
         return form_fail(f, "\"%.*s\" is ambiguous; " NUMBER_STYLE_ADVICE, SHOWN(text, bytes));
     number[n] = '\0';
+    if ((size_t)n < bytes && field->kind == FORM_SINT64)
+        v->notices |= number_price_note(&v->numbers, text, bytes) ? CSV_NOTICE_32NDS : 0;
     return field->kind == FORM_SINT64 && v->options->price_decimals
                ? units_set(v, f, field, message, number, (size_t)n)
                : form_set(f, field, message, number, (size_t)n);

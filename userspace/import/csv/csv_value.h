@@ -15,27 +15,8 @@
 #define SLUICE_IMPORT_CSV_CSV_VALUE_H
 
 #include "import/csv/csv_header.h"
+#include "import/csv/csv_notice.h"
 #include "import/csv/local_time.h"
-
-/* Facts about a row that its sender may not expect. */
-enum csv_notice {
-    CSV_NOTICE_OTHER_TYPE = 1,     /* a cell overrides --type, */
-    CSV_NOTICE_OTHER_SYMBOL = 2,   /* --symbol, */
-    CSV_NOTICE_OTHER_DAY = 4,      /* or --date */
-    CSV_NOTICE_NO_SIZE = 8,        /* no column gives the size of this trade, */
-    CSV_NOTICE_NO_QUOTE_SIZE = 16, /* or of a side of this quote */
-    CSV_NOTICE_GUARD = 32, /* a text looks guarded for spreadsheets, and the table is no export */
-    CSV_NOTICE_NO_VOLUME = 64,      /* no column gives the volume of this bar, */
-    CSV_NOTICE_EMPTY_VOLUME = 128,  /* or its cell has none, */
-    CSV_NOTICE_SWAPPED = 256,       /* or has the turnover */
-    CSV_NOTICE_OTHER_UNIT = 512,    /* of a time */
-    CSV_NOTICE_NEARLY_ZERO = 1024,  /* a price in whole_unit */
-    CSV_NOTICE_BOOK_UNBEGUN = 2048, /* these three say why a book of single orders is interrupted */
-    CSV_NOTICE_BOOK_BROKEN = 4096,
-    CSV_NOTICE_BOOK_CUT = 8192,
-    CSV_NOTICE_CONSOLIDATED = 16384, /* the table has Databento's schema cmbp-1 or tcbbo */
-    CSV_NOTICE_FRACTION = 32768,     /* a count of small units has decimals */
-};
 
 struct csv_values {
     const struct table_options *options;

@@ -289,6 +289,59 @@ static bool abbreviation_take(const struct local_time *l, struct clock c, int64_
     return false;
 }
 
+/* Interactive Brokers writes old names, which some systems keep in a package of their own. */
+static const char *zone_name_renew(const char *name)
+{
+    static const struct {
+        const char *old, *current;
+    } names[] = { { "US/Eastern", "America/New_York" },
+                  { "US/Central", "America/Chicago" },
+                  { "US/Mountain", "America/Denver" },
+                  { "US/Pacific", "America/Los_Angeles" } };
+
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        if (strcmp(name, names[i].old) == 0)
+            return names[i].current;
+    }
+    return name;
+}
+
+/* Reads a zone's name with a slash, such as " US/Eastern". Returns as local_time_read() does. The
+ * thread remembers the last offset, so that it need not open the zone for every row. */
+static int zone_name_read(struct clock c, int64_t local_s, int *ret_s)
+{
+    static _Thread_local struct {
+        char name[64];
+        struct zone_span span;
+    } last;
+    const size_t bytes = (size_t)(c.end - c.at);
+    char name[sizeof last.name], error[ZONE_ERROR_BYTES];
+    struct zone *zone;
+
+    if (bytes > sizeof name || *c.at != ' ' || memchr(c.at, '/', bytes) == NULL ||
+        memchr(c.at, '\0', bytes) != NULL)
+        return 0;
+    *(char *)mempcpy(name, c.at + 1, bytes - 1) = '\0';
+    int64_t unix_s = local_s - last.span.offset_s;
+
+    if (strcmp(name, last.name) != 0 || unix_s - DAY_S < last.span.from_s ||
+        unix_s + DAY_S >= last.span.until_s) {
+        if (zone_open(&zone, zone_name_renew(name), error) < 0)
+            return 0;
+        const int e = zone_unix_s(zone, local_s, &unix_s);
+
+        if (e == 0) {
+            strcpy(last.name, name);
+            last.span = zone_span(zone, unix_s);
+        }
+        zone_close(zone);
+        if (e < 0)
+            return -EINVAL;
+    }
+    *ret_s = last.span.offset_s;
+    return 1;
+}
+
 static bool is_in_range(int64_t unix_s)
 {
     return unix_s >= 0 && (uint64_t)unix_s < UINT64_MAX / NS_PER_S;
@@ -338,9 +391,25 @@ bool local_is_half_day(const char *text, size_t bytes)
     return bytes == 3 && (strncasecmp(text, "-AM", 3) == 0 || strncasecmp(text, "-PM", 3) == 0);
 }
 
+int local_hour_find(const char *text, size_t bytes)
+{
+    const char *colon = memchr(text, ':', bytes), *at = colon;
+    unsigned hour, minute;
+
+    if (colon == NULL || digits_read(colon + 1, text + bytes, 2, &minute) != 2 || minute > 59)
+        return -1;
+    while (at > text && isdigit((unsigned char)at[-1]))
+        at--;
+    return digits_read(at, colon, 2, &hour) > 0 && hour < 24 ? (int)hour : -1;
+}
+
 int local_clock_read(const struct local_time *l, int32_t day, const char *text, size_t bytes,
                      uint64_t *ret_ns)
 {
+    if (bytes > 4 && text[1] == 'D' && text[0] == '0' && text[4] == ':') { /* kdb+: 0 days */
+        text += 2;
+        bytes -= 2;
+    }
     struct clock c = { .at = text, .end = text + bytes };
     const size_t digits = digits_read(text, c.end, 2, &c.hour);
     const bool has_colon =
@@ -360,7 +429,11 @@ int local_clock_read(const struct local_time *l, int32_t day, const char *text, 
         return 0;
     if (c.at == c.end)
         return local_moment(l, day, (uint64_t)clock_s * NS_PER_S + c.ns, ret_ns) < 0 ? -EINVAL : 1;
-    if (!abbreviation_take(l, c, (int64_t)day * DAY_S + clock_s, &offset_s) &&
+    const int named = zone_name_read(c, (int64_t)day * DAY_S + clock_s, &offset_s);
+
+    if (named < 0)
+        return named;
+    if (named == 0 && !abbreviation_take(l, c, (int64_t)day * DAY_S + clock_s, &offset_s) &&
         !offset_take(&c, &offset_s))
         return 0;
     unix_s = (int64_t)day * DAY_S + clock_s - offset_s;
@@ -412,6 +485,8 @@ int local_time_ns(const struct local_time *l, const char *text, size_t bytes, ui
         return l->date != NULL ? local_clock_read(l, own_day(l), text, bytes, ret_ns) : 0;
     if (used == 5 && used < bytes && (text[5] == '.' || text[5] == ','))
         return fraction_read(l, day, text + 6, text + bytes, ret_ns);
+    if (used + 2 < bytes && text[used + 1] == ' ' && (text[used] == ' ' || text[used] == ','))
+        return local_clock_read(l, day, text + used + 2, bytes - used - 2, ret_ns);
     if (used < bytes)
         return memchr("T D-", text[used], 4) != NULL
                    ? local_clock_read(l, day, text + used + 1, bytes - used - 1, ret_ns)

@@ -6,6 +6,8 @@
  *   2026-12-21, 20261221 (the beginning of that day)
  *   12/21/2026 9:30, 12/21/2026 2:30:00 PM                           and an order of days
  *   21.12.2026 10:00:00.500 GMT+0100                                 with that order alone
+ *   20261221 10:00:00 US/Eastern (Interactive Brokers)               with nothing more
+ *   0D10:00:00.5 (kdb+)                                              with a zone and a date
  *   10:00:00.5, 100000.5, 100000500000000 (HHMMSS and decimals)      and a date
  *   36000500 (milliseconds since midnight)                           and a date and a unit
  *
@@ -87,6 +89,9 @@ int64_t local_days_after(const struct local_time *l, uint64_t unix_ns);
 bool local_is_packed(const char *text, size_t bytes, int32_t *ret_day);
 /* Does the name of a column say that its times are in UTC? */
 bool local_name_has_utc(const char *name);
+
+/* Returns the hour of the H:MM or HH:MM at the text's first colon, or -1. */
+int local_hour_find(const char *text, size_t bytes);
 
 /* Is it the end of an hour such as 08-PM? */
 bool local_is_half_day(const char *text, size_t bytes);

@@ -132,6 +132,21 @@ int number_respell(struct number_style *s, const char *text, size_t bytes, char 
     return (int)bytes;
 }
 
+bool number_price_note(struct number_style *s, const char *text, size_t bytes)
+{
+    const char *plain = memchr(text, '\'', bytes), *curly = memmem(text, bytes, "\u2019", 3);
+
+    if (plain == NULL && curly == NULL)
+        return false;
+    const char *digits = plain != NULL ? plain + 1 : curly + 3;
+
+    /* Options on Treasuries count 64ths. */
+    const bool may_be_fraction = text + bytes - digits == 3 && memcmp(digits, "64", 2) < 0;
+
+    s->has_apostrophes |= !may_be_fraction;
+    return !s->has_apostrophes;
+}
+
 /* A small m may be milli. */
 static const char letters[] = "KkMBT";
 static const char *const powers[] = { "e3", "e3", "e6", "e9", "e12" };

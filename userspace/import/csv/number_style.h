@@ -28,9 +28,10 @@ enum number_look {
 };
 
 struct number_style {
-    bool on;           /* numbers are respelled */
-    char mark;         /* '.' or ','; 0: the first number that shows it decides */
-    bool doubts_point; /* until then 1.234 is refused, as 1,234 always is */
+    bool on;              /* numbers are respelled */
+    char mark;            /* '.' or ','; 0: the first number that shows it decides */
+    bool doubts_point;    /* until then 1.234 is refused, as 1,234 always is */
+    bool has_apostrophes; /* between thousands, as the user has said or a price has shown */
 };
 
 enum number_look number_look(const char *text, size_t bytes);
@@ -39,6 +40,10 @@ enum number_look number_look(const char *text, size_t bytes);
  * many. Other texts are copied. Returns -EDOM if the number is of the other style, and -EINVAL if
  * it needs a style and none is known yet. */
 int number_respell(struct number_style *s, const char *text, size_t bytes, char *to);
+
+/* Notes a price that number_respell() has shortened. Returns true if it is like 110'165, which is
+ * read as 110165, but is 110 and 16.5/32 for Treasuries. */
+bool number_price_note(struct number_style *s, const char *text, size_t bytes);
 
 /* A size may end with K, M, B or T, as 188.96K does. Returns the bytes before that, or all. */
 size_t number_size_bytes(const char *text, size_t bytes);

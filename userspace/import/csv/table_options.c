@@ -84,9 +84,11 @@ static const char *separator_set(struct table_options *o, const char *text)
 
 static const char *thousands_set(struct table_options *o, const char *text)
 {
-    if (strcmp(text, ",") != 0 && strcmp(text, ".") != 0)
-        return "is neither \",\" nor \".\"";
-    o->numbers = (struct number_style){ .on = true, .mark = *text == ',' ? '.' : ',' };
+    if (strcmp(text, ",") != 0 && strcmp(text, ".") != 0 && strcmp(text, "'") != 0)
+        return "is neither \",\" nor \".\", nor an apostrophe";
+    o->numbers = (struct number_style){ .on = true,
+                                        .mark = *text == '.' ? ',' : '.',
+                                        .has_apostrophes = *text == '\'' };
     return NULL;
 }
 

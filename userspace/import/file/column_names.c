@@ -91,6 +91,57 @@ unsigned column_name_rank(const char *name, const char *field)
     return csv_name_is(key, field);
 }
 
+/* Writes the next word of a name like TIME_M, ExecTime or bid1 between two blanks, in small letters.
+ * Returns the rest of the name. */
+static const char *word_take(const char *name, char ret[KEY_BYTES])
+{
+    const unsigned char *at = (const unsigned char *)name;
+    size_t n = 1;
+
+    while (*at != '\0' && !isalnum(*at))
+        at++;
+    for (ret[0] = ' '; isalnum(*at) && n < KEY_BYTES - 2; at++) {
+        if (n > 1 && ((isupper(*at) && (islower(at[-1]) || islower(at[1]))) ||
+                      !isdigit(*at) != !isdigit(at[-1])))
+            break;
+        ret[n++] = (char)tolower(*at);
+    }
+    strcpy(ret + n, " ");
+    return (const char *)at;
+}
+
+bool column_name_has(const char *name, const char *words)
+{
+    char word[KEY_BYTES];
+
+    while (*name != '\0') {
+        name = word_take(name, word);
+        if (word[1] != ' ' && strstr(words, word) != NULL)
+            return true;
+    }
+    return false;
+}
+
+unsigned column_name_rank_loosely(const char *name, const char *field)
+{
+    /* pandas appends .1, _x and _y to repeated names. */
+    static const char open_words[] =
+        " trade traded trd exec executed execution fill filled deal done match matched transaction "
+        "last sale avg average net gross unit actual real raw clean dirty best nbbo base local usd "
+        "eur 1 x y ";
+    const unsigned rank = column_name_rank(name, field);
+    char word[KEY_BYTES], rest[2 * KEY_BYTES] = "";
+
+    if (rank > 0 || strchr(name, '%') != NULL)
+        return rank;
+    while (*name != '\0' && strlen(rest) < KEY_BYTES) {
+        name = word_take(name, word);
+        if (strstr(open_words, word) == NULL)
+            strcat(rest, word);
+    }
+    return column_name_rank(rest, field);
+}
+
 bool column_name_is_known(const char *name)
 {
     for (size_t i = 0; i < sizeof usual / sizeof *usual; i++) {

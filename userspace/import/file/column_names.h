@@ -13,6 +13,10 @@
 /* Returns 0 unless the name usually means this field. Of two columns for one field, that with the
  * lower rank is the likelier one. */
 unsigned column_name_rank(const char *name, const char *field);
+/* Likewise, but also without words that leave the meaning open, as in "Exec Price" or "Bid 1". */
+unsigned column_name_rank_loosely(const char *name, const char *field);
+/* Is a word of the name among these, which are in small letters and have blanks around them? */
+bool column_name_has(const char *name, const char *words);
 bool column_name_is_known(const char *name);
 
 #define COLUMN_RANK_SYNONYM 2u /* of a name that means nothing but the field */

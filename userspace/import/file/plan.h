@@ -13,6 +13,7 @@
 #ifndef SLUICE_IMPORT_FILE_PLAN_H
 #define SLUICE_IMPORT_FILE_PLAN_H
 
+#include "import/csv/csv_notice.h"
 #include "import/csv/table_options.h"
 #include "import/file/survey.h"
 
@@ -52,6 +53,12 @@ bool plan_id_lacks_volume(const struct plan *p);
 
 /* plan_volume.c: sets options.volume_column and turnover_column, of the columns that are free. */
 void plan_volume_find(struct plan *p);
+
+/* plan_doubts.c: reports each choice of a settled plan that may be wrong, unless the user's own
+ * options (`given`) have settled it. The function borrows the sentence. */
+typedef void (*plan_doubt_fn)(void *arg, enum csv_notice notice, const char *sentence);
+void plan_doubts_find(const struct plan *p, const struct layout *l,
+                      const struct table_options *given, plan_doubt_fn on_doubt, void *arg);
 
 /* plan_mapping.c: prints the mapping that reads the file as planned. */
 void plan_mapping_print(const struct plan *p, const struct layout *l, const char *source,

@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <xxhash.h>
 
 #include "base/clock.h"
 #include "base/json/json_tree.h"
@@ -35,7 +36,7 @@ static unsigned order_of(const char *text)
 
 static bool has_zone(const char *colon)
 {
-    return strpbrk(colon, "Zz+-") != NULL || strstr(colon, "UTC") != NULL ||
+    return strpbrk(colon, "Zz+-/") != NULL || strstr(colon, "UTC") != NULL ||
            strstr(colon, "GMT") != NULL;
 }
 
@@ -53,7 +54,7 @@ static unsigned time_kind(const char *text, enum form_time_unit *ret_unit)
     if (colon != NULL && digits == 8 && text[8] == '-') /* FIX */
         return has_zone(colon) ? SURVEY_ZONED : SURVEY_LOCAL;
     if (colon != NULL)
-        return colon == text + digits && digits <= 2
+        return (colon == text + digits && digits <= 2) || strncmp(text, "0D", 2) == 0
                    ? SURVEY_CLOCK
                    : order_of(text) | (has_zone(colon) ? SURVEY_ZONED : SURVEY_LOCAL);
     if (digits == 8 && (*text == '1' || *text == '2') && strchr(" T", text[8]) != NULL)
@@ -94,6 +95,64 @@ static void changes_count(struct survey_column *c, const char *text)
     }
 }
 
+static bool is_short_stamp(const char *text, size_t bytes)
+{
+    char full[16] = "20";
+    int32_t day;
+
+    if (bytes != 10 && bytes != 12)
+        return false;
+    memcpy(full + 2, text, bytes);
+    return memcmp(text + 6, "24", 2) < 0 && text[8] < '6' && text[10] < '6' &&
+           local_is_packed(full, bytes + 2, &day);
+}
+
+/* Notes the hour of a time of day. Returns SURVEY_AFTER_MIDNIGHT or 0. */
+static unsigned hour_add(struct survey_column *c, const char *text, size_t bytes)
+{
+    const int hour = local_hour_find(text, bytes);
+
+    if (hour < 0)
+        return 0;
+    const char *rest = strchr(text, ':');
+
+    c->has_hour_wrapped |= c->last_hour >= 9 && c->last_hour <= 12 && hour >= 1 && hour <= 5;
+    c->last_hour = hour;
+    c->hours |= 1u << hour;
+    return hour > 0 || isdigit((unsigned char)rest[strspn(rest, "0:.")]) ? SURVEY_AFTER_MIDNIGHT
+                                                                         : 0;
+}
+
+/* Notes what plan_doubts.c needs to know of a value. Returns its kinds, with those added. */
+static unsigned evidence_add(struct survey_column *c, const char *text, enum number_look look,
+                             unsigned kinds)
+{
+    const size_t bytes = strlen(text);
+    const uint64_t digest = XXH3_64bits(text, bytes);
+
+    if (look == NUMBER_NONE)
+        kinds |= hour_add(c, text, bytes);
+    else if (text[bytes - 1] == 'K' || text[bytes - 1] == 'k')
+        kinds |= SURVEY_K;
+    else if (text[bytes - 1] == 'M' && look == NUMBER_WHOLE)
+        kinds |= SURVEY_WHOLE_M;
+    else if ((kinds & SURVEY_EPOCH) != 0 && is_short_stamp(text, bytes))
+        kinds |= SURVEY_SHORT_STAMP;
+    if (look != NUMBER_NONE && c->values < SURVEY_NUMBERS_MAX) {
+        const double number = number_roughly((struct number_style){ 0 }, text, bytes);
+
+        c->falls += number < c->last_number;
+        c->sum += number;
+        c->last_number = number;
+    }
+    c->common_kinds = c->values == 0 ? kinds : c->common_kinds & kinds;
+    c->runs += digest != c->last_digest;
+    c->last_digest = digest;
+    c->digest = 31 * c->digest + digest;
+    c->values++;
+    return kinds;
+}
+
 static void value_add(struct survey_column *c, const char *value, size_t bytes)
 {
     char text[SURVEY_VALUE_BYTES];
@@ -121,6 +180,7 @@ static void value_add(struct survey_column *c, const char *value, size_t bytes)
         kinds |= SURVEY_SET;
     if (look != NUMBER_NONE && text[strspn(text, DIGITS ".-+eE")] != '\0')
         kinds |= SURVEY_ADORNED;
+    kinds = evidence_add(c, text, look, kinds);
     utf8_make_plain(text);
     if (c->longest == 0) {
         strcpy(c->first, text);

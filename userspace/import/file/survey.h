@@ -12,6 +12,7 @@
 
 #define SURVEY_NAME_BYTES  128u
 #define SURVEY_VALUE_BYTES 48u
+#define SURVEY_NUMBERS_MAX 64u
 
 /* Kinds of values, as bits. A value may be of several. */
 enum survey_kind {
@@ -23,15 +24,19 @@ enum survey_kind {
     SURVEY_NEEDS_ORDER = 32, /* a date that ends with its year, */
     SURVEY_DAY_FIRST = 64,   /* and can only begin with its day */
     SURVEY_MONTH_FIRST = 128,
-    SURVEY_TYPE = 256,         /* the name or number of an event's type */
-    SURVEY_BOOK_SIDE = 512,    /* bid or ask */
-    SURVEY_SIDE = 1024,        /* a word for the buyer, the seller or neither */
-    SURVEY_NESTED = 2048,      /* an object or a list */
-    SURVEY_SET = 4096,         /* neither 0 nor false */
-    SURVEY_ADORNED = 8192,     /* a number with separators or a currency */
-    SURVEY_SERIAL = 16384,     /* a number that is a spreadsheet's date since 1980, */
-    SURVEY_FRACTION = 32768,   /* with a time of day */
-    SURVEY_SHORT_YEAR = 65536, /* a date of numbers whose year has two digits */
+    SURVEY_TYPE = 256,               /* the name or number of an event's type */
+    SURVEY_BOOK_SIDE = 512,          /* bid or ask */
+    SURVEY_SIDE = 1024,              /* a word for the buyer, the seller or neither */
+    SURVEY_NESTED = 2048,            /* an object or a list */
+    SURVEY_SET = 4096,               /* neither 0 nor false */
+    SURVEY_ADORNED = 8192,           /* a number with separators or a currency */
+    SURVEY_SERIAL = 16384,           /* a number that is a spreadsheet's date since 1980, */
+    SURVEY_FRACTION = 32768,         /* with a time of day */
+    SURVEY_SHORT_YEAR = 65536,       /* a date of numbers whose year has two digits */
+    SURVEY_AFTER_MIDNIGHT = 1 << 17, /* it has a time of day with colons, other than 00:00 */
+    SURVEY_SHORT_STAMP = 1 << 18, /* a SURVEY_EPOCH that is also YYMMDDhhmm, or that with seconds */
+    SURVEY_WHOLE_M = 1 << 19,     /* like 25M */
+    SURVEY_K = 1 << 20,           /* like 1.5K */
 };
 
 struct survey_column {
@@ -46,6 +51,16 @@ struct survey_column {
     /* Of dates like 13-Mar-24: the two numbers of the last one, and how often each has changed. */
     int outer[2];
     unsigned changes[2];
+
+    /* The rest is for plan_doubts.c. */
+    unsigned common_kinds;        /* of every value */
+    unsigned values, runs;        /* a run is a stretch of equal values */
+    uint64_t digest, last_digest; /* of all values; of the last one */
+    double sum, last_number;      /* of the first SURVEY_NUMBERS_MAX values */
+    unsigned falls;               /* how many of those are below the one before */
+    uint32_t hours;               /* of its times of day, as bits */
+    int last_hour;
+    bool has_hour_wrapped; /* an hour from 1 to 5 has followed one from 9 to 12 */
 };
 
 struct survey {

@@ -426,5 +426,9 @@ int mapper_fields_take(struct mapper *x, const struct mapping_case *k)
         if (x->left_out.sentence[0] == '\0')
             x->left_out = x->fault;
     }
+    if (x->checked_input != x->input && !x->context->is_planned) {
+        x->checked_input = x->input;
+        x->draft->notices |= mapper_doubts_find(x, k);
+    }
     return 0;
 }

@@ -82,6 +82,7 @@ struct mapper {
     bool has_lost_row;
     uint64_t cases_off_path;    /* those whose `path` the file does not fit, as bits */
     struct order_books *orders; /* NULL before the input's first order */
+    uint64_t checked_input;     /* `input`, once mapper_doubts_find() has seen its first event */
     uint64_t swapped_input; /* `input`, while its bars have the volume in the place of its worth */
     /* In a recording, an event without a time takes the newest one so far. The objects before the
      * first time are only searched for one, and wait. */
@@ -150,6 +151,9 @@ int mapper_refuse(struct mapper *x, const char *member, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* Applies the mapping to a row, or to an object or list of x->tree. */
 void mapper_record(struct mapper *x, const struct json_node *root);
+
+/* mapper_doubts.c: returns bits of enum csv_notice, for a record whose fields are taken. */
+unsigned mapper_doubts_find(struct mapper *x, const struct mapping_case *k);
 
 /* mapper_path.c */
 bool mapper_has_name(const struct json_node *n, const struct mapping_step *s);

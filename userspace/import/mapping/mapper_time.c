@@ -5,6 +5,7 @@
 #include <errno.h>
 
 #include "base/clock.h"
+#include "import/csv/csv_notice.h"
 #include "import/event_form_private.h"
 #include "import/mapping/mapper_private.h"
 #include "import/undefined.h"
@@ -76,9 +77,10 @@ static int count_read(const struct field_value *r, uint64_t *ret)
 }
 
 /* Spreadsheets drop the zero before 9 o'clock, and all but one of midnight's. */
-static int digits_or_clock_read(const struct local_time *l, int32_t day, struct text v,
-                                uint64_t *ret)
+static int digits_or_clock_read(const struct field_value *r, const struct local_time *l,
+                                int32_t day, uint64_t *ret)
 {
+    struct text v = r->v;
     char padded[16] = "0";
     uint64_t number;
 
@@ -86,6 +88,10 @@ static int digits_or_clock_read(const struct local_time *l, int32_t day, struct 
         v = mapping_text("000000");
     if (v.bytes % 3 == 2 && v.bytes < sizeof padded && v.at[0] != '0' &&
         text_uint64(v.at, v.bytes, &number) == 0) {
+        /* 34200 may also count seconds, unless a vendor is known to write HHMMSS. */
+        if (v.bytes >= 5 && memcmp(v.at, "86400", 5) < 0 && r->x->mapping != NULL &&
+            r->x->mapping->recognise == NULL)
+            r->x->draft->notices |= CSV_NOTICE_SHORT_CLOCK;
         memcpy(padded + 1, v.at, v.bytes);
         v = (struct text){ padded, v.bytes + 1 };
     }
@@ -119,7 +125,7 @@ static int time_of_day_read(const struct field_value *r, uint64_t *ret)
                                            : "is not a date such as 2026-12-21");
     mapper_use(r->x, n);
     if (r->f->unit == MAPPING_UNIT_UNSAID)
-        rc = digits_or_clock_read(&l, day, r->v, ret);
+        rc = digits_or_clock_read(r, &l, day, ret);
     else if (l.zone != NULL && count_read(r, &ns) == 0)
         rc = local_moment(&l, day, ns, ret) < 0 ? -EINVAL : 1;
     else

@@ -262,6 +262,9 @@ static int number_read(const struct field_value *r, struct decimal *ret)
     } else if ((bytes = ((BIT(r->f->member) & PRICES) == 0 ? number_respell_size : number_respell)(
                     c->numbers, r->v.at, r->v.bytes, text)) >= 0) {
         respelled.v.bytes = (uint32_t)bytes;
+        if (respelled.v.bytes < r->v.bytes && (BIT(r->f->member) & PRICES) != 0)
+            r->x->draft->notices |=
+                number_price_note(c->numbers, r->v.at, r->v.bytes) ? CSV_NOTICE_32NDS : 0;
     } else {
         return mapper_misfit(r, "is ambiguous, or not spelled like the other numbers of the file; "
                                 "--thousands , or --decimal-comma says what a comma is");

@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "base/text.h"
-#include "import/csv/csv_value.h"
+#include "import/csv/csv_notice.h"
 #include "net/frame.h"
 #include "net/http/http_response.h"
 #include "telemetry/ledger.h"
@@ -119,33 +119,6 @@ static uint8_t source_note(struct http_notes *notes, struct slice name)
     return i;
 }
 
-/* Writes the member `warnings` for a mapping's notices, and returns its length. */
-static uint32_t warnings_note(struct http_notes *notes, unsigned notices)
-{
-    static const struct {
-        unsigned notices;
-        char code[24];
-    } all[] = {
-        { CSV_NOTICE_FRACTION, "price-fraction" },
-        { CSV_NOTICE_NEARLY_ZERO, "price-nearly-zero" },
-        { CSV_NOTICE_EMPTY_VOLUME, "volume-missing" },
-        { CSV_NOTICE_SWAPPED, "volume-swapped" },
-        { CSV_NOTICE_BOOK_UNBEGUN | CSV_NOTICE_BOOK_BROKEN | CSV_NOTICE_BOOK_CUT,
-          "book-interrupted" },
-    };
-    char *at = notes->warnings;
-
-    _Static_assert(sizeof all + sizeof ",\"warnings\":[]" <= sizeof notes->warnings, "all fit");
-    for (size_t i = 0; notices != 0 && i < sizeof all / sizeof *all; i++) {
-        if ((notices & all[i].notices) == 0)
-            continue;
-        at = at == notes->warnings ? PUT(at, ",\"warnings\":[\"") : PUT(at - 1, ",\"");
-        at = PUT(stpcpy(at, all[i].code), "\"]");
-    }
-    *at = '\0';
-    return (uint32_t)(at - notes->warnings);
-}
-
 uint32_t http_reply_prepare(const struct http_events *e, const struct slice *events,
                             uint8_t *ret_ids, struct http_notes *ret_notes)
 {
@@ -167,7 +140,8 @@ uint32_t http_reply_prepare(const struct http_events *e, const struct slice *eve
     }
     for (unsigned i = 0; i < ret_notes->sources; i++)
         bytes += 6u * ret_notes->source[i].bytes + 3; /* escaped, in quotes, and with a comma */
-    bytes += warnings_note(ret_notes, e->notices);
+    bytes +=
+        (uint32_t)csv_notice_json_put(ret_notes->warnings, sizeof ret_notes->warnings, e->notices);
     if (e->unreadable != NULL)
         end = PUT(put_error(PUT(end, ",\"firstUnreadable\":{"), e->unreadable), "}");
     *end = '\0';

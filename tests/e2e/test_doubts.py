@@ -1,0 +1,201 @@
+"""test_doubts.py - a doubtful guess about a file gets a warning, the option that the warning names settles it, and
+clean files get none."""
+import datetime
+import http.client
+import json
+import re
+import shlex
+import subprocess
+from pathlib import Path
+from typing import Iterator
+
+import pytest
+
+from sluice_node import BIN, ROOT, WAIT_S, Node, free_port
+
+A, B, C = (f"2024-03-05T14:30:0{i}Z" for i in range(3))
+DAY, BAR = "2024-03-05", "10,12,9,11"
+
+
+@pytest.fixture(scope="module", name="node")
+def shared_node() -> Iterator[Node]:
+    with Node("doubts", http__listen=f"127.0.0.1:{free_port()}") as node:
+        yield node
+
+
+@pytest.fixture(autouse=True)
+def own_state_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
+
+
+def send(path: Path, text: str, *options: str) -> subprocess.CompletedProcess[str]:
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(text + "\n")
+    return subprocess.run([f"{BIN}/sluice", "send", str(path), *options], capture_output=True, text=True,
+                          timeout=WAIT_S)
+
+
+def trades(names: str, *rows: str) -> str:
+    """A table with these columns, and with a price and a size."""
+    return f"{names},Price,Size" + "".join(f"\n{row},10.{i + 1},{i + 3}" for i, row in enumerate(rows))
+
+
+def usual(folder: Path) -> list[str]:
+    return ["--symbol", folder.name[-16:], "--time-zone", "UTC", "--bar-length", "1m"]
+
+
+DOUBTFUL = {
+    "time-incomplete": [
+        *(trades(f"Date,{name}", f"{DAY},{first}", f"{DAY},{second}") for name, first, second in [
+            ("TIME_M", "9:30:00.25", "9:31:00.5"), ("Trader's Time (ET)", "09:30", "09:31"), ("X", "34200", "34207"),
+            ("X", "093000250", "093001000"), ("X", "09.30.15", "09.30.16"), ("X", "0D09:30:00.1", "0D09:30:00.2"),
+            ("Hour", "9", "10"), ("When", A, B), ("SipTime", "1709649000000", "1709649000001")]),
+        trades("Date,X", f"{DAY} 00:00:00,09:30:00"),
+        trades("Time,Millis", f"{A},250"),
+        trades("Date,Time,TIME_M_NANO", f"{DAY},09:30:00.123456,789"),
+        trades("Date,Time,Half", f"{DAY},02:30:00,PM"),
+        f"Date,Uhrzeit,Open,High,Low,Close,Volume\n{DAY},09:30,{BAR},5",
+        f'{{"date": "{DAY}", "at": "09:30:00", "price": 1.5, "size": 2}}'],
+    "column-ambiguous": [
+        *(trades(f"Time,{name}", f"{A},77", f"{B},55") for name in
+          ["Last", "Exec Price", "Price.1", "Volume", "Qty", "FilledQty", "Amount"]),
+        trades("Time,ExchangeTime", f"{B},{A}"),
+        trades("Timestamp,Time", f"{A},2024-03-05T14:30:00.25Z"),
+        trades("Date,Time", f"{DAY},1430001234"),
+        trades("Date,Time,Exec Date", f"{DAY},09:30:00,2024-03-04"),
+        trades("Time,Symbol,Ticker", f"{A},AAA,BBB"),
+        trades("Time,Symbol,Contract", f"{A},ES,ESH4", f"{B},ES,ESM4"),
+        trades("Time,TradeId,ExecId", f"{A},1,2"),
+        trades("Time,Taker Side,Aggressor", f"{A},buy,sell"),
+        trades("Time,Venue,Exchange", f"{A},N,Q"),
+        f"Time,Bid Price,Best Bid,Ask,Bid Size,Ask Size\n{A},1.5,1.6,1.7,1,1",
+        f"Time,Open,High,Low,Close,Volume,Real Volume\n{A},{BAR},5,700",
+        f'{{"time": "{A}", "price": 1.5, "size": 2, "qty": 9}}'],
+    "value-ambiguous": [
+        f"Time,Price,Size\n{A},110'165,1",
+        f'{{"time": "{A}", "price": "110\'165", "size": 2}}',
+        f"Time\tPrice\tSize\n{A}\t1.234\t5",
+        f"Time,Price,Size\n{A},99.5,25M",
+        f"Time,Price,Amount (USD)\n{A},99.5,25",
+        trades("Time", "1701130930", "1701130931"),
+        trades("Date,Time", f"{DAY},12:59:58", f"{DAY},01:00:03"),
+        trades("Time,TradeId", f"{A},1.23457E+11"),
+        trades("Time,Type,Side", f"{A},trade,bid")]}
+
+
+@pytest.mark.parametrize("code, text", [pytest.param(code, text, id=f"{code}-{i}")
+                                        for code, texts in DOUBTFUL.items() for i, text in enumerate(texts)])
+def test_doubt(node: Node, tmp_path: Path, code: str, text: str) -> None:
+    """a doubt is in the summary, and its last option confirms the reading without changing an event"""
+    options = ["--address", f"127.0.0.1:{node.port}", "--json-summary", "--source", tmp_path.name,
+               *usual(tmp_path)[2 * ("Symbol" in text):]]
+    first = send(tmp_path / "file", text, *options)
+    assert first.returncode == 0 and json.loads(first.stdout).get("warnings") == [code], first.stderr
+    [warning] = re.findall("warning: (.*). This run", first.stderr)
+    again = send(tmp_path / "file", text, *options, *shlex.split(warning[warning.rindex(" --"):])[:2])
+    summary = json.loads(again.stdout)
+    assert "warning" not in again.stdout + again.stderr and summary["duplicates"] == summary["sent"] > 0, again.stderr
+
+
+@pytest.mark.parametrize("text, option, shown", [
+    (trades("Date,TIME_M", f"{DAY},9:30:00.25"), "TIME_M=timestamp", "T09:30:00.25"),
+    (trades("Time,Last", f"{A},77"), "Last=price", '"price":77')])
+def test_the_first_option_reads_the_other_column(tmp_path: Path, text: str, option: str, shown: str) -> None:
+    assert f"--map {option} reads" in send(tmp_path / "file", text, "--dry-run", *usual(tmp_path)).stderr
+    done = send(tmp_path / "file", text, "--dry-run", "--map", option, *usual(tmp_path))
+    assert shown in done.stdout and not done.stderr
+
+
+@pytest.mark.parametrize("text", [
+    trades("Time,Amount,Volume", f"{A},30.3,103", f"{B},40.8,107", f"{C},51.5,112"),  # money paid, and a running total
+    trades("Time,Last,Limit Price,Order Qty,Latency ms,Note", f"{A},10.1,11,500,12,NYSE:A"),
+    trades("Time,Received,Settle Date,Trade Date,Order", f"{A},{B},2024-03-07,2024-03-06,1609649000"),
+    trades("Unix,Date", "1709649000250,2024-03-05 09:30:00"),
+    trades("Date,Order Id,Fee", f"{DAY},1001,0.25", f"{DAY},1002,0.35"),
+    trades("Date,Time", f"{DAY},12:59:58 PM", f"{DAY},01:00:03 PM"),
+    f"Date,Open,High,Low,Close,Last,Prev Close,Volume,High Time\n{DAY},{BAR},10,9,2M,10:15",
+    f"Time,Bid,Ask,Bid Size,Ask Size,Bid 2,Bid Size 2\n{A},1.234,1.235,1,1,1.233,7",
+    f"Time,Price,Size\n{A},1'234.5,1'000\n{B},1'235,2",
+    f'{{"time": "{A}", "price": 1.5, "size": 2}}\n{{"time": "{B}", "price": 1.5, "qty": 9}}'])
+def test_ordinary_files_that_resemble_a_doubt_get_no_warning(tmp_path: Path, text: str) -> None:
+    done = send(tmp_path / "file", text, "--dry-run", *usual(tmp_path))
+    assert (done.returncode, done.stderr) == (0, "")
+
+
+@pytest.mark.parametrize("row", [
+    *(f"{A},{price},1" for price in ["110-16", "110-16+", "110'16", "110:16", "99 1/2", "1.5K", "12.5p", '"1,234"']),
+    *(f"{A},1.5,{size}" for size in ["5m", "5MM"]),
+    *(f"{time},1.5,1" for time in ["03/04/2024 09:30", "13/03/24 09:30", f"{DAY} 09:30 CST", f"{DAY} 09:30 IST",
+                                   "93000", "20231105 01:30:00 US/Eastern", "20230905 09:30:00 No/Where"])])
+def test_other_ambiguous_spellings_are_refused(tmp_path: Path, row: str) -> None:
+    assert send(tmp_path / "file", "Time,Price,Size\n" + row, "--dry-run", *usual(tmp_path)).returncode == 4
+
+
+@pytest.mark.parametrize("text, zone, times", [
+    (trades("Date", "20220905  00:00:00"), "+02:00", ["2022-09-04T22:00:00.000"]),
+    (trades("Date", "20230905 09:30:00 US/Eastern", "20231205 09:30:00 US/Eastern", "20231205 09:30:00 Asia/Tokyo"), "",
+     ["2023-09-05T13:30:00.000", "2023-12-05T14:30:00.000", "2023-12-05T00:30:00.000"]),
+    (trades("Date", "20230905 09:30:00 US/Eastern"), "+02:00", ["2023-09-05T13:30:00.000"]),
+    (trades("Time", '"01/13/2017, 18:31:44"'), "UTC", ["2017-01-13T18:31:44.000"]),
+    (trades("date,time", "2024.03.05,0D08:00:00.009"), "UTC", ["2024-03-05T08:00:00.009"])])
+def test_brokers_times_are_read_with_and_without_a_mapping(tmp_path: Path, text: str, zone: str,
+                                                           times: list[str]) -> None:
+    plain = send(tmp_path / "file", text, "--dry-run", "--symbol", "A", *(["--time-zone", zone] if zone else []))
+    (tmp_path / "saved.yaml").write_text(plain.stdout)
+    for done in plain, send(tmp_path / "file", text, "--dry-run", "--format", str(tmp_path / "saved.yaml")):
+        assert re.findall('"timestamp":"(.{23})', done.stdout)[:len(times)] == times and not done.stderr, done.stderr
+
+
+def warnings_of(node: Node, query: str, body: str) -> list[str]:
+    c = http.client.HTTPConnection(node.keys["http.listen"], timeout=WAIT_S)
+    c.request("POST", "/ingest?format=" + query, body.encode())
+    answer = json.load(c.getresponse())
+    c.close()
+    assert "success" in answer, answer
+    return list(answer.get("warnings", []))
+
+
+def test_a_response_has_the_doubts_of_a_format(node: Node, tmp_path: Path) -> None:
+    day = str(datetime.date.today() - datetime.timedelta(days=2))  # HTTP takes no history
+    for time, more, value, codes in [("from: d", "", "09:30:00", ["time-incomplete"]),
+                                     ("from: d", "ignore: [t]", "09:30:00", []),
+                                     ("from: t, date: d", "", "34200", ["value-ambiguous"]),
+                                     ("from: t, date: d", "", "034200", []),
+                                     ("from: t, date: d, unit: s", "", "34200", [])]:
+        path = tmp_path / "own.yaml"
+        path.write_text(f"fields: {{type: {{value: trade}}, price: p, timestamp: {{{time}, zone: UTC}}}}\n{more}")
+        node.cli("format", "set", "own", str(path))
+        assert warnings_of(node, "own", json.dumps({"d": day, "t": value, "p": 1})) == codes
+    bars = f"Date,Time,Open,High,Low,Close,Adj Close,Volume\n{day},09:30,{BAR},11,5\n"
+    assert warnings_of(node, "yahoo&symbol=A", bars) == ["time-incomplete"]
+    assert "also has a time of day" in send(tmp_path / "A.csv", bars, "--dry-run", "--format", "yahoo").stderr
+    for qty, codes in (2, []), (3, ["column-ambiguous"]):
+        assert warnings_of(node, "open", json.dumps({"type": "trade", "price": 1, "size": 2, "qty": qty})) == codes
+
+
+def samples() -> Iterator[tuple[str, str, list[str]]]:
+    """The file's name, the text and the options of each sample of the formats, the manual and the examples."""
+    root = Path(ROOT)
+    flags = {"symbol": "--symbol", "date": "--date", "zone": "--time-zone", "length": "--bar-length"}
+    for head, text in re.findall(r"^=== (.*)\n((?:[^>\n].*\n)+)", (root / "tests/unit/data/formats.txt").read_text(),
+                                 re.M):
+        keys = dict(re.findall(r"(\w+)=(\S+)", head))
+        yield keys.get("file", "file"), text, ["--format", head.split()[0],
+                                               *(f"{flags[k]}={v}" for k, v in keys.items() if k in flags)]
+    for page in root / "README.md", *root.glob("docs/**/*.md"):
+        for _, text in re.findall(r"\.(?:csv|jsonl?) <<'?(\w+)'?\n(.*?)\n\1\n", page.read_text(), re.S):
+            yield "file", text, ["--time-zone", "UTC"]
+    for name, form in ("producers", "open"), ("export", "dynamodb"), ("replay", "eventbridge"):
+        for line in (root / f"deploy/examples/aws/{name}.jsonl").read_text().splitlines():
+            yield "file", line, ["--format", form]
+
+
+def test_the_projects_samples_get_no_warning(tmp_path: Path) -> None:
+    read, warnings = 0, []
+    for i, (name, text, options) in enumerate(samples()):
+        done = send(tmp_path / str(i) / name.lstrip("/"), text, "--dry-run", *options)
+        read += done.returncode == 0
+        warnings += [(options[1], said) for said in re.findall("warning: (.*)", done.stderr)]
+    without_volume = "mt5-bars", "histdata-bars"  # these samples really lack it
+    assert [said for form, said in warnings if form not in without_volume or "with volume 0" not in said] == []
+    assert read >= 75  # the others show refusals

@@ -1,0 +1,93 @@
+/*
+ * mapper_doubts.c - finds values of a record that a mapping passes over, although they seem to
+ * belong in a field. A mapping names its columns, so it leaves fewer doubts than a plan does
+ * (file/plan_doubts.c).
+ */
+#include "import/csv/csv_notice.h"
+#include "import/mapping/mapper_private.h"
+
+static bool is_named(const struct mapper *x, const struct json_node *n)
+{
+    const struct mapping *m = x->mapping;
+
+    for (const struct mapping_path *p = m->path; p < &m->path[m->paths]; p++) {
+        if (x->is_table ? x->cell_of[p->number] == n
+                        : p->step != p->end && mapper_has_name(n, p->step))
+            return true;
+    }
+    return false;
+}
+
+static bool is_unused_clock(const struct mapper *x, const struct json_node *n)
+{
+    return n->value.kind == VALUE_TEXT && local_hour_find(n->value.text, n->value.bytes) >= 0 &&
+           !is_named(x, n);
+}
+
+/* Is the timestamp a date alone, in a record that also has a time of day? */
+static bool lacks_clock(struct mapper *x, const struct mapping_field *f)
+{
+    const struct json_node *record = x->scope.record, *date;
+    bool needs_order, has_clock = false;
+    int32_t day;
+
+    if (f->date.at != NULL || f->unit != MAPPING_UNIT_UNSAID ||
+        mapper_try(x, record, f->from, &date) == NULL || mapper_is_nested(date))
+        return false;
+    const struct text v = mapper_scalar(date);
+
+    if (memchr(v.at, ':', v.bytes) != NULL)
+        return false;
+    const size_t date_bytes = local_day_read(DATE_ORDER_UNSAID, v.at, v.bytes, &day, &needs_order);
+
+    if (date_bytes != v.bytes && !needs_order)
+        return false;
+    for (unsigned i = 1; x->is_table && i <= x->columns; i++)
+        has_clock |= is_unused_clock(x, &x->cell[i]);
+    if (!x->is_table && record->value.kind == VALUE_OBJECT) {
+        JSON_EACH (n, &x->tree, record)
+            has_clock |= is_unused_clock(x, n);
+    }
+    return has_clock;
+}
+
+/* Do two of the field's paths lead to different values? */
+static bool has_rival(struct mapper *x, const struct mapping_field *f)
+{
+    struct text first = { NULL, 0 };
+
+    for (const struct mapping_path *p = f->from.at; p != f->from.end; p++) {
+        const struct json_node *n =
+            (p->bit & x->names) != 0 ? mapper_follow(x, x->scope.record, p) : NULL;
+
+        if (!mapper_has_value(n) || mapper_is_nested(n))
+            continue;
+        const struct text v = mapper_scalar(n);
+
+        if (first.at != NULL && (v.bytes != first.bytes || memcmp(v.at, first.at, v.bytes) != 0))
+            return true;
+        first = v;
+    }
+    return false;
+}
+
+unsigned mapper_doubts_find(struct mapper *x, const struct mapping_case *k)
+{
+    /* The paths of a format for anybody's objects, such as `open`, are guesses. Other mappings list
+     * theirs by preference, and so does `open` for the venue of a quote's side. */
+    const uint64_t guessed = x->mapping->stores_invalid
+                                 ? x->draft->event.seen & ~(BIT(BID_VENUE) | BIT(ASK_VENUE) |
+                                                            BIT(ID) | BIT(TIMESTAMP) | BIT(SOURCE))
+                                 : 0;
+    unsigned notices = 0;
+
+    for (uint32_t i = 1; i < k->fields; i++) {
+        const struct mapping_field *f = k->field[i];
+
+        if (f->member == TIMESTAMP && lacks_clock(x, f))
+            notices |= CSV_NOTICE_TIME_PART;
+        if ((guessed & BIT(f->member)) != 0 && f->from.end - f->from.at > 1 && has_rival(x, f))
+            notices |= CSV_NOTICE_RIVAL_COLUMN;
+    }
+    return notices;
+}
