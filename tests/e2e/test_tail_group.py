@@ -93,6 +93,7 @@ def test_a_rollback_causes_a_warning_and_exit_code_1(tmp_path: Path) -> None:
     node.cli("restore", "--from", str(tmp_path / "backup"), "--to", node.data)
     with node:
         assert b"failover or restore" in node.cli(*tail("undone"), "--count", "1", code=1).stderr
+        assert b"warning" not in node.cli("tail", "--group", "new", "--from", "first", "--count", "1").stderr
 
 
 def test_a_certificate_for_the_ingest_port_goes_with_the_admin_socket() -> None:

@@ -85,7 +85,7 @@ static int on_assign(void *arg, const struct sluice_assignment *a)
     }
     cli_error(CLI_OK, "this member reads %zu of %u shares", a->n, a->shares);
     for (const struct sluice_share *s = a->granted; s < a->granted + a->n; s++) {
-        if (s->rollback)
+        if (s->rollback && a->warning[0] != '\0')
             t->code = cli_error(CLI_NEGATIVE,
                                 "warning: after a failover or restore, share %u starts again after "
                                 "%s; later events that were printed before may be lost",

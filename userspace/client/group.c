@@ -151,7 +151,7 @@ static void assignment_begin(struct sluice_client *c, const sluice_v1_Assignment
 
     assert(g->held == 0);
     g->assignment = (struct sluice_assignment){
-        .client = c, .generation = "", .shares = a->shares, .granted = g->share
+        .client = c, .generation = "", .shares = a->shares, .granted = g->share, .warning = ""
     };
     if (a->granted_count == 0)
         return;
@@ -167,6 +167,7 @@ static void assignment_begin(struct sluice_client *c, const sluice_v1_Assignment
     g->owes_revoked = false;
     pthread_mutex_unlock(&c->mutex);
     g->assignment.generation = g->granted.generation;
+    g->assignment.warning = g->granted.warning;
     g->assignment.n = a->granted_count;
 }
 
@@ -183,6 +184,7 @@ static int assignment_take(struct sluice_client *c, struct wire message)
         if (s->share >= a.shares || !position_read(&start, s->after, strlen(s->after)))
             return -EBADMSG;
     }
+    utf8_make_plain(a.warning);
     sluice_group_revoke(c);
     assignment_begin(c, &a);
     if (g->member.on_assign != NULL) {
@@ -190,7 +192,6 @@ static int assignment_take(struct sluice_client *c, struct wire message)
 
         return result == 0 ? 0 : callback_failed(c, "on_assign");
     }
-    utf8_make_plain(a.warning);
     if (a.warning[0] != '\0')
         client_say(c, 1, "warning: %s", a.warning);
     return 0;

@@ -274,6 +274,7 @@ struct sluice_assignment {
     uint32_t shares;        /* of the whole group */
     size_t n;               /* 0: the member is a spare, and the generation is empty */
     const struct sluice_share *granted;
+    const char *warning; /* about a rollback; empty without one, or if it is only a precaution */
 };
 
 struct sluice_batch {

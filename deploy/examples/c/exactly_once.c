@@ -119,8 +119,8 @@ static int on_assign(void *arg, const struct sluice_assignment *a)
     return 0;
 }
 
-/* Stores a trade, unless it is a repeat. Returns false if a newer member has the share. */
-static bool store(const struct sluice_assignment *a, uint32_t share, struct bytes event)
+/* Stores a trade, unless it is a repeat. */
+static void store(const struct sluice_assignment *a, uint32_t share, struct bytes event)
 {
     const struct bytes at = field(field(event, EVENT_ENRICHMENT), ENRICHMENT_INGESTION_ID);
     char position[64];
@@ -131,27 +131,23 @@ static bool store(const struct sluice_assignment *a, uint32_t share, struct byte
     r.id = field(event, EVENT_ID);
     r.symbol = field(event, EVENT_SYMBOL);
     if (!run("SELECT 1 FROM shares WHERE share = :share AND generation = :generation", &r))
-        return false;
+        errx(1, "a newer member has taken share %u", share);
     if (run("SELECT 1 FROM shares WHERE share = :share AND (log_index, slot) < (:index, :slot)",
             &r)) {
         run("INSERT INTO trades VALUES (:share, :index, :slot, :id, :symbol)", &r);
         set_position(&r);
     }
-    return true;
 }
 
 static int on_batch(void *arg, const struct sluice_batch *b)
 {
     const struct sluice_assignment *a = b->assignment;
-    bool is_current = true;
 
     execute("BEGIN IMMEDIATE");
     for (size_t i = 0; i < b->n; i++)
-        is_current &= store(a, b->share[i], (struct bytes){ b->event[i].data, b->event[i].bytes });
+        store(a, b->share[i], (struct bytes){ b->event[i].data, b->event[i].bytes });
     execute("COMMIT");
-    if (is_current)
-        sluice_commit(a->client, a->generation, b->position);
-    return 0;
+    return 0; /* commits the batch to Sluice */
 }
 
 static void on_error(void *arg, int status, const char *message, uint64_t shares)
@@ -177,7 +173,6 @@ int main(int argc, char **argv)
         .pattern = "{\"type\": [\"trade\"]}",
         .from_first = 1,
         .stall_s = argc == 5 ? (uint32_t)atoi(argv[4]) : 0,
-        .commit_by_hand = 1,
         .on_assign = on_assign,
         .on_batch = on_batch,
         .on_error = on_error,
