@@ -20,6 +20,7 @@ TRADES_FIRST_SEED = 5000000  # of the runs with trades, as in tests/sim/trades.h
 WITHDRAWALS_FIRST_SEED = 6000000  # as in tests/sim/withdrawals.h
 SICK_FIRST_SEED = 7000000  # as in tests/sim/sick.c; ten seeds in a row have each lasting fault
 SPILLS_FIRST_SEED = 8000000  # as in tests/sim/spills.h
+GROUPS_FIRST_SEED = 9000000  # as in tests/sim/groups.h
 NEW_FIRST_SEED = 10 ** 9  # the simulator's seeds in the mode `full` begin here, above those ranges
 NEW_SEEDS, NEW_SEEDS_PER_TASK = 20000, 250
 PLANTED_MAX = 5
@@ -77,6 +78,7 @@ def quick() -> list[Task]:
             simulator("release", "-s %d -n 8" % SPILLS_FIRST_SEED, 2),
             simulator("release", "-s 8000089 -n 1", 1),  # the removal of a spill's segment fails
             simulator("release", "-s 8000153 -n 1", 1),  # a failover sets entries aside during a reconcile
+            simulator("release", "-s %d -n 4" % GROUPS_FIRST_SEED, 5),
             simulator("release", "-s %d -n 6 -r" % TRADES_FIRST_SEED, 3)]
 
 
@@ -247,6 +249,7 @@ def ci() -> list[Task]:
     corpora = [] if any(task.part == FUZZING for task in checks) else kinds.corpora("asan")
     return [*end_to_end_in_ci(sample), *long_cases_in_turn(sample), *unit_runs,
             simulator_range(SIMULATOR_FIRST_SEEDS[0]), simulator("asan", "-s 1 -n 5", 30), *corpora,
+            simulator("release", "-s %d -n 10 -r" % (GROUPS_FIRST_SEED + 4), 20),
             step("tests/instructions/check.sh", 60, [counters]), clients(), step("make -s docs-site", 20, []), *checks,
             *extras(planted_sample(sample, changed))]
 
@@ -307,6 +310,7 @@ def full() -> list[Task]:
               simulator("release", "-s %d -n 300 -j %d" % (WITHDRAWALS_FIRST_SEED, PROCESSORS), 300),
               simulator("release", "-s %d -n 1000 -j %d" % (SICK_FIRST_SEED, PROCESSORS), 400),
               simulator("release", "-s %d -n 1000 -r -j %d" % (SPILLS_FIRST_SEED, PROCESSORS), 240),
+              simulator("release", "-s %d -n 500 -r -j %d" % (GROUPS_FIRST_SEED, PROCESSORS), 400),
               *kinds.mutants(), shipped_image(), kinds.runner_tests()]
     tasks += [simulator("release", "-s %d -n %d" % (seed, NEW_SEEDS_PER_TASK), 600)
               for seed in range(first, first + NEW_SEEDS, NEW_SEEDS_PER_TASK)]

@@ -19,7 +19,7 @@ struct consumer_program {
     uint64_t session; /* 0: it does not run */
     uint64_t wakes_ns;
     unsigned speed_percent;  /* of the turns, in which it handles a frame */
-    unsigned commit_percent; /* of the batches, which it commits immediately */
+    unsigned commit_percent; /* of its commits, which it does not put off */
     bool is_steady;          /* it has no faults of its own */
 
     struct group_connection *connection;
@@ -59,7 +59,7 @@ static void commit(struct consumer_program *p, const struct assignment *a, struc
 
 static void on_revoke(struct consumer_program *p)
 {
-    if (chance(70))
+    if (chance(p->commit_percent))
         commit(p, p->assignment, p->stored);
     else
         p->late = (struct group_commit){ p->assignment, p->stored };
@@ -104,7 +104,7 @@ static void start_program(struct consumer_program *p)
 
     p->session = draw(9) * 1000 + ++sessions; /* in no order, because sessions break ties */
     p->speed_percent = chance(30) ? 5 : 80;
-    p->commit_percent = chance(30) ? 5 : 80;
+    p->commit_percent = chance(40) ? 1 : 80;
     p->is_steady = chance(25);
 }
 
@@ -184,9 +184,15 @@ static void take_frame(struct consumer_program *p)
 static void disturb(struct consumer_program *p)
 {
     const struct group_frame *f = p->connection != NULL ? p->connection->frames : NULL;
-    const uint64_t what = draw(f != NULL && f->kind == GROUP_ASSIGNMENT ? 100 : 4000);
+    const bool is_assigned = f != NULL && f->kind == GROUP_ASSIGNMENT && f->assignment != NULL;
+    const uint64_t what = draw(is_assigned ? 100 : 4000);
 
-    if (what < 2) {
+    if (is_assigned && f->assignment->message.granted[0].rollback &&
+        p->connection->stream != NULL && chance(30)) {
+        trace("member %" PRIu64 " freezes before a rollback, and loses its connection", p->session);
+        p->connection->closes_ns = sim.now_ns;
+        p->wakes_ns = sim.now_ns + between(2 * NS_PER_S, 6 * NS_PER_S);
+    } else if (what < 2) {
         on_revoke(p);
         end_program(p, false);
     } else if (what < 5) {
@@ -212,7 +218,7 @@ static void turn(struct consumer_program *p)
         disconnect(p, false);
     } else if (sim.healing && chance(5) && !is_in_cluster(c->node)) {
         disconnect(p, false); /* a client learns from the heartbeats that its node is stale */
-    } else if (p->late.assignment != NULL && chance(5)) {
+    } else if (p->late.assignment != NULL && chance(p->late.assignment == p->assignment ? 1 : 5)) {
         commit(p, p->late.assignment, p->late.at);
         p->late.assignment = NULL;
     } else if (c->frames != NULL) {

@@ -56,7 +56,7 @@ static void check_share(const struct history *h, const struct group_state *state
     row->checked = s->at.index;
 }
 
-/* These are the two limits of a rollback that docs/design/groups.md lists. */
+/* A competing failover and a lost seek are limits that docs/design/groups.md lists. */
 static bool is_beyond_repair(const struct share_row *row, const struct history *h)
 {
     return (row->assignment != NULL && !group_log_continues(h, row->assignment->log)) ||

@@ -2,8 +2,8 @@
  * groups.c - the nodes' side of a run with a consumer group (groups.h).
  *
  * Each node has one roster. This file serves its connections as serve/subscribe/reader.c does, and
- * writes its entries as serve/subscribe/roster_writer.c does. Some entries are lost, some lose their
- * answer, and some reach the leader long after their writer has given them up.
+ * writes its entries as serve/subscribe/roster_writer.c does. Some entries are lost, some lose
+ * their answer, and some reach the leader long after their writer has given them up.
  */
 #include "tests/sim/groups.h"
 
@@ -49,7 +49,7 @@ static struct request *under_way, *arrived;
 static struct group_connection *connections[CONNECTIONS_MAX], *open_connections;
 static uint64_t turn_ns = UINT64_MAX;
 
-/* Three runs in four have no jobs, which makes them quick. */
+/* Odd seeds have two regions. Three runs in four have no jobs, which makes them quick. */
 void groups_draw(void)
 {
     static const uint32_t shares[] = { 2, 3, 5, 8, GROUP_SHARES_DEFAULT, POSITIONS_SHARES_MAX };

@@ -134,7 +134,8 @@ static void draw_faults(void)
     }
     if (sim.has_groups && !sim.packs) /* its log grows more slowly */
         sim.segment_age_ns *= 4;
-    sim.fails_over = sim.cuts_uploads || (sim.two && chance(sim.archives ? 90 : 60));
+    sim.fails_over =
+        sim.cuts_uploads || (sim.two && chance(sim.archives || sim.has_groups ? 90 : 60));
     if (sim.cuts_uploads || (sim.fails_over && chance(sim.archives ? 60 : 20)))
         sim.most_ns = between(4 * NS_PER_S, (sim.cuts_uploads ? 7 : 12) * NS_PER_S);
     if (sim.most_ns != 0) /* it needs a moment at which all nodes are well */

@@ -405,7 +405,7 @@ static void turn(struct program *p, struct sim_node *n)
 
 void readers_begin(void)
 {
-    sim.quotes_kept = chance(50) ? between(10, 300) : 0;
+    sim.quotes_kept = chance(50) ? between(10, sim.has_groups ? 30 : 300) : 0;
     for (unsigned i = 0; i < PROGRAMS; i++) {
         struct program *p = &programs[i];
 

@@ -370,6 +370,9 @@ void sluice_group_connected(struct sluice_client *c, sluice_v1_Subscribe *reques
 
 int sluice_group_check_node(struct sluice_client *c)
 {
+#ifdef PLANT_GROUP_OLD_NODE
+    return 0;
+#endif
     if (c->connection.knows_groups) {
         c->group->has_met_new_node = true;
         return 0;
