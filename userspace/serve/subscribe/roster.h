@@ -100,7 +100,8 @@ void member_grant(struct group_member *m, struct member_grant *ret);
 /* Gives the reason for MEMBER_REFUSED. */
 void member_refusal(struct group_member *m, sluice_v1_Error *ret);
 
-/* The program has dealt with the events of its assignment up to there. Returns whether that is further than before. */
+/* The program has dealt with the events of its assignment up to there. Returns whether that is
+ * further than before. */
 bool member_commit(struct group_member *m, const struct ingestion_id *at);
 /* The program has ended its assignment. */
 void member_revoked(struct group_member *m);
