@@ -309,7 +309,7 @@ def test_the_count_shows_a_simultaneous_load_in_the_range():
         wait_until(lambda: len(stored("R")) > before, "the slow load has gone on")
         slow.send_signal(signal.SIGINT)
         summary = json.loads(slow.communicate(timeout=WAIT_S)[0])
-    assert "  # 3 events\n" in out and f"the cluster at 127.0.0.1:{node.port}" in out
+    assert "  (3 events)\n" in out and f"the cluster at 127.0.0.1:{node.port}" in out
     load, = summary["withdraw"]
     counted = json.loads(run(load["command"] + " --dry-run --json --while-running")[0])
     assert load["events"] == summary["accepted"] == counted["events"] - 3

@@ -148,11 +148,12 @@ static void withdraw_print(FILE *out, const struct send_load *l, const struct lo
     range_print(out, l, r);
 }
 
-/* Prints the command, and its count as a comment of the shell. */
+/* Prints the command, and its count below it, so that users can append options to the command. */
 static void withdraw_print_line(FILE *out, const struct send_load *l, const struct load_range *r)
 {
     withdraw_print(out, l, r);
-    fprintf(out, "  # %ju event%s\n", (uintmax_t)r->events, r->events == 1 ? "" : "s");
+    fprintf(out, "\n%*s(%ju event%s)\n", out == stdout ? 14 : 4, "", (uintmax_t)r->events,
+            r->events == 1 ? "" : "s");
 }
 
 void send_load_print_withdrawal(const struct send_load *l, const sluice_v1_Withdrawal *w)
