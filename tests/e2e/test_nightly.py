@@ -123,7 +123,8 @@ def test_half_of_the_list_brings_a_command_that_needs_no_withdrawal() -> None:
     with Node("half") as node:
         source = Source(node)
         source.send(market(range(512), 1))
-        assert "are used" not in source.send(market(range(1, 512), 2), "--replace")["said"]
+        restated = source.file(market(range(1, 512), 2))  # cli() waits long enough for its 511 withdrawals
+        assert b"are used" not in node.cli("send", restated, "--replace", *source.words).stderr
         path = pathlib.Path(source.file(market([0], 2)))
         said = source.send(path, "--replace", "--socket", node.socket)["said"]
         assert "512 of the cluster's 1024" in said
