@@ -55,7 +55,7 @@ public final class SluiceConsumer implements AutoCloseable {
     private Batch unhandled; // whose handler has thrown
 
     private SluiceConsumer(Builder options) throws InterruptedException {
-        maxBatchEvents = options.maxBatchEvents;
+        maxBatchEvents = options.batchEvents();
         maxBatchWaitNs = options.maxBatchWaitNs;
         reader = options.isGroup ? options.member() : new Fetcher(options.cluster(), options.plan());
         reader.start();
@@ -174,7 +174,7 @@ public final class SluiceConsumer implements AutoCloseable {
         private Position after;
         private boolean waitsForName;
         private boolean takesAnyShare;
-        private int maxBatchEvents = 500;
+        private int maxBatchEvents; // 0: the default
         private long maxBatchWaitNs;
         private boolean isGroup;
         private int groupShares; // 0: the node's default
@@ -286,7 +286,7 @@ public final class SluiceConsumer implements AutoCloseable {
             return this;
         }
 
-        /** Limits the events of a batch. The default is 500. */
+        /** Limits the events of a batch. The default is 500, and 1000 in a group. */
         public Builder maxBatchEvents(int value) {
             maxBatchEvents = Options.positive("maxBatchEvents", value);
             return this;
@@ -309,6 +309,11 @@ public final class SluiceConsumer implements AutoCloseable {
             return new SluiceConsumer(this);
         }
 
+        /** A member reads only two batches ahead, so it needs larger batches for the same throughput. */
+        private int batchEvents() {
+            return maxBatchEvents != 0 ? maxBatchEvents : isGroup ? 1000 : 500;
+        }
+
         private Member member() {
             boolean hasEnd = request.getToNow() || request.getToTimeNs() != 0;
             if (after != null && !after.equals(Position.START) || hasEnd || request.getShares() != 0 || waitsForName) {
@@ -322,7 +327,7 @@ public final class SluiceConsumer implements AutoCloseable {
             if (after != null) {
                 join.clearFromTimeNs().setFromFirst(true);
             }
-            join.setSession(new SecureRandom().nextLong() | 1).getGroupBuilder().setFrameEvents(maxBatchEvents)
+            join.setSession(new SecureRandom().nextLong() | 1).getGroupBuilder().setFrameEvents(batchEvents())
                 .setStallS((int) Math.ceil((double) stallNs / AwakeClock.SECOND));
             return new Member(cluster(), join.build(), onAssign, onRevoke);
         }
