@@ -48,7 +48,8 @@ struct stale_plan {
 /* Checks that the admin interface belongs to this cluster, and waits until its node is current. */
 int stale_begin(struct stale_plan *p, const uint8_t cluster[16]);
 /* Plans to hide a noted range, in which a run has stored `events`, unless it has only copies of the
- * rows. Types that the files lack stay visible. With is_open, the run may have stored more events after the range. */
+ * rows. Types that the files lack stay visible. With is_open, the run may have stored more events
+ * after the range. */
 int stale_plan_noted(struct stale_plan *p, const sluice_v1_Withdrawal *range, uint64_t events,
                      bool is_open);
 /* Plans to hide the cover's stale events. Call it once, after all noted ranges. */

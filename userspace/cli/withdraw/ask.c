@@ -12,7 +12,7 @@
 #define TURN_NS_MAX  (30 * NS_PER_S)
 #define PAUSE_NS_MAX (200 * NS_PER_MS)
 
-/* Returns an exit code, or with may_repeat -EAGAIN if the first response says that the node is busy. */
+/* Returns an exit code, or with may_repeat -EAGAIN if the node is busy. */
 static int ask_once(const struct cli_options *o, const struct admin_request *r, cli_take take,
                     void *arg, bool may_repeat)
 {
