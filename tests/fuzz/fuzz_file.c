@@ -2,8 +2,9 @@
  * fuzz_file.c - any bytes as a file of `sluice send FILE`: they are unpacked, their layout and
  * their columns are found, and their records are read as planned.
  *
- * Each refusal has a sentence, each doubt names an option, each reader ends, and the mapping of a plan can be printed. JSON
+ * Each refusal has a sentence, each reader ends, and the mapping of a plan can be printed. JSON
  * without a fault gives the same mapped events with and without the shortcut for whole lines.
+ * Each doubt about a plan names an option.
  */
 #include <assert.h>
 #include <errno.h>

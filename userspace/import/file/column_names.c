@@ -91,8 +91,8 @@ unsigned column_name_rank(const char *name, const char *field)
     return csv_name_is(key, field);
 }
 
-/* Writes the next word of a name like TIME_M, ExecTime or bid1 between two blanks, in small letters.
- * Returns the rest of the name. */
+/* Writes the next word of a name like TIME_M, ExecTime or bid1 between two blanks, in small
+ * letters. Returns the rest of the name. */
 static const char *word_take(const char *name, char ret[KEY_BYTES])
 {
     const unsigned char *at = (const unsigned char *)name;
@@ -130,14 +130,14 @@ unsigned column_name_rank_loosely(const char *name, const char *field)
         "last sale avg average net gross unit actual real raw clean dirty best nbbo base local usd "
         "eur 1 x y ";
     const unsigned rank = column_name_rank(name, field);
-    char word[KEY_BYTES], rest[2 * KEY_BYTES] = "";
+    char word[KEY_BYTES], rest[2 * KEY_BYTES] = "", *end = rest;
 
     if (rank > 0 || strchr(name, '%') != NULL)
         return rank;
-    while (*name != '\0' && strlen(rest) < KEY_BYTES) {
+    while (*name != '\0' && end < rest + KEY_BYTES) {
         name = word_take(name, word);
         if (strstr(open_words, word) == NULL)
-            strcat(rest, word);
+            end = stpcpy(end, word);
     }
     return column_name_rank(rest, field);
 }
