@@ -14,7 +14,7 @@
 #include <jansson.h>
 
 #include "net/status_list.h"
-#include "serve/health/shares.h"
+#include "serve/shares.h"
 
 /* The ClusterStatusRequest for the list. A silent member delays the answer by its timeout. */
 #define PROBLEMS_REQUEST                                                                           \

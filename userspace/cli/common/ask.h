@@ -11,7 +11,7 @@
 #include "cli/common/options.h"
 #include "net/admin_frame.h"
 #include "net/status_list.h"
-#include "serve/health/shares.h"
+#include "serve/shares.h"
 
 #define ASK_MS_MAX    20000           /* a daemon that is silent for so long does not answer */
 #define ASK_DATA_HERE "./sluice-data" /* the default of data.dir */

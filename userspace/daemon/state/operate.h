@@ -9,7 +9,7 @@
 
 #include "base/format_rest.h"
 #include "daemon/state/pipeline_internal.h"
-#include "serve/health/shares.h"
+#include "serve/shares.h"
 #include "store/gaps/gaps.h"
 
 /* Writes the sentence, and returns the code. */

@@ -3,7 +3,7 @@
  */
 #include "serve/health/metrics_subscriptions.h"
 
-#include "serve/health/shares.h"
+#include "serve/shares.h"
 
 static void sample_subscription(struct writer *w, const sluice_v1_NamedPosition *at, uint64_t n)
 {

@@ -10,7 +10,7 @@
 
 #include "base/clock.h"
 #include "proto/admin.pb.h"
-#include "serve/health/shares.h"
+#include "serve/shares.h"
 
 /* A node with more lag than this adds the note to its lists of replicated state. */
 #define STATE_BEHIND_NS   (2 * NS_PER_S)

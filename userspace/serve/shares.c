@@ -1,7 +1,7 @@
 /*
  * shares.c - see shares.h.
  */
-#include "serve/health/shares.h"
+#include "serve/shares.h"
 
 #include <assert.h>
 #include <stdio.h>

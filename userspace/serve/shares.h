@@ -3,8 +3,8 @@
  *
  * Thread:  any; no state.
  */
-#ifndef SLUICE_SERVE_HEALTH_SHARES_H
-#define SLUICE_SERVE_HEALTH_SHARES_H
+#ifndef SLUICE_SERVE_SHARES_H
+#define SLUICE_SERVE_SHARES_H
 
 #include "proto/admin.pb.h"
 
