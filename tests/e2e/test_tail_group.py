@@ -48,6 +48,20 @@ class Tail:
         assert self.process.wait(WAIT_S) == 0, self.log.read_text()
 
 
+def first_words(node: Node, name: str, *options: str) -> str:
+    """Runs a member until it has all shares, and returns what it has said."""
+    said = ""
+    with subprocess.Popen([os.path.join(BIN, "sluice"), "tail", "--group", name, "--socket", node.socket, *options],
+                          stderr=subprocess.PIPE, text=True) as member:
+        assert member.stderr
+        while "16 of 16 shares" not in said:
+            line = member.stderr.readline()
+            assert line, said
+            said += line
+        member.terminate()
+    return said
+
+
 def test_two_tails_print_each_event_once_through_a_restart_and_an_exit(node: Node, tmp_path: Path) -> None:
     def expect_printed(count: int) -> None:
         store(node, "pair", range(count - 100, count))
@@ -94,6 +108,33 @@ def test_a_rollback_causes_a_warning_and_exit_code_1(tmp_path: Path) -> None:
     with node:
         assert b"failover or restore" in node.cli(*tail("undone"), "--count", "1", code=1).stderr
         assert b"warning" not in node.cli("tail", "--group", "new", "--from", "first", "--count", "1").stderr
+        assert "this group is new" in first_words(node, "maybe-lost")
+        assert "warning" not in first_words(node, "maybe-lost")
+
+
+def test_a_running_member_ends_if_one_restore_replaces_another(tmp_path: Path) -> None:
+    def restore() -> None:
+        node.stop()
+        shutil.rmtree(node.data)
+        node.cli("restore", "--from", str(tmp_path / "backup"), "--to", node.data)
+        node.start()
+
+    with Node("twice", dedupe__memory_bytes_max="16MiB") as node:
+        member = Tail(node, "twice", tmp_path / "out", tmp_path / "log")
+        store(node, "twice", range(1))
+        wait_until(member.numbers, "the member reads")
+        node.cli("backup", str(tmp_path / "backup"), "--config", node.config)
+        restore()
+        store(node, "twice", range(1, 2))
+        wait_until(lambda: 1 in member.numbers(), "the member reads on after one restore")
+        restore()
+        assert member.process.wait(WAIT_S) == 4 and "another history" in member.log.read_text()
+
+
+def test_only_the_member_that_changes_a_pattern_is_warned(node: Node) -> None:
+    warned = ["warning" in first_words(node, "changed", "--where", pattern)
+              for pattern in ('{"symbol":["A"]}', '{"symbol": ["A"]}', '{"symbol":["B"]}', '{"symbol":["B"]}')]
+    assert warned == [False, False, True, False]
 
 
 def test_a_certificate_for_the_ingest_port_goes_with_the_admin_socket() -> None:

@@ -25,7 +25,7 @@
 struct group_tail {
     sluice_v1_StatusResponse status; /* of the node that the options name */
     char address[PROFILE_ADDRESS_MAX + 1];
-    bool json;
+    bool json, has_joined;
     uint64_t events_left;
     int code;
     char failure[CLI_ERROR_BYTES]; /* of the last connection; not printed yet */
@@ -77,12 +77,14 @@ static int on_assign(void *arg, const struct sluice_assignment *a)
     struct group_tail *t = arg;
     uint8_t cluster[sizeof t->status.cluster_id.bytes];
 
-    /* Outside a node's container, its port number can belong to another node. */
-    if (t->address[0] != '\0' && sluice_cluster_id(a->client, cluster) == 0 &&
+    /* Outside a node's container, its port number can belong to another node. Only the first
+     * assignment is checked, because a restore gives the cluster a new id. */
+    if (!t->has_joined && t->address[0] != '\0' && sluice_cluster_id(a->client, cluster) == 0 &&
         memcmp(cluster, t->status.cluster_id.bytes, t->status.cluster_id.size) != 0) {
         t->code = cli_error(CLI_REFUSED, "another cluster has %s: use a profile", t->address);
         return 1;
     }
+    t->has_joined = true;
     cli_error(CLI_OK, "this member reads %zu of %u shares", a->n, a->shares);
     for (const struct sluice_share *s = a->granted; s < a->granted + a->n; s++) {
         if (s->rollback && a->warning[0] != '\0')

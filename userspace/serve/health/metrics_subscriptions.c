@@ -21,8 +21,8 @@ static void sample_subscription(struct writer *w, const sluice_v1_NamedPosition 
 static void put_shares(struct writer *w, const struct metrics_of *m)
 {
     family(w, GAUGE, "subscription_lag_entries",
-           "Log entries from the position of a named subscription to the last event, of up to 256 "
-           "KiB of events each. It is 0 when all events are acknowledged.");
+           "Log entries from the position of a named subscription to the last event. An entry has "
+           "up to 256 KiB of events. It is 0 when all events are acknowledged.");
     for (uint32_t i = 0; i < m->shares_count; i++) {
         const sluice_v1_NamedPosition *name = &m->shares[i].position;
         const struct ingestion_id at = { name->epoch, name->index, name->slot };

@@ -29,6 +29,7 @@ struct member_stream {
     struct group_member *member;
     uint64_t epoch, history; /* of the log when the member connected */
     uint32_t shares, stall_s;
+    bool begins_now; /* a group that this member creates would begin at the end of the log */
 
     uint64_t grants;                   /* the number of the last assignment that was sent */
     char generation[GENERATION_BYTES]; /* of that assignment; "": it has ended, or has no shares */
@@ -58,8 +59,9 @@ static bool generation_parse(struct ingestion_id *ret, const char *text)
 /* The failover that ended this generation may also have removed the whole group. The group then
  * begins again where the two logs part, because "now" would skip events.
  *
- * If this log has never had the generation's epoch, two failovers have competed. The stored
- * positions may then be past results of the other history, which no rollback would undo. */
+ * If this log has never had the generation's epoch, two failovers have competed, or one restore has
+ * replaced another. The stored positions may then be past results of the other history, which no
+ * rollback would undo. */
 static unsigned begin_before_failover(struct member_request *m, const struct record_source *log,
                                       const struct ingestion_id *granted,
                                       sluice_v1_Error *ret_error)
@@ -74,10 +76,13 @@ static unsigned begin_before_failover(struct member_request *m, const struct rec
     code = position_check_reader(log, granted, &reader, &fault);
     if (code == FOLLOW_NOT_READY || code == FOLLOW_AHEAD)
         return subscription_fail(ret_error, CODE(NOT_READY), "%s", fault.message);
-    if (code == FOLLOW_INVALID && fault.cause == FOLLOW_CAUSE_FAILOVER)
+    if (code == FOLLOW_INVALID &&
+        (fault.cause == FOLLOW_CAUSE_FAILOVER ||
+         (fault.cause == FOLLOW_CAUSE_RESTORE && epoch_restore_between(1, granted->epoch))))
         return subscription_fail(ret_error, CODE(SUBSCRIPTION),
-                                 "this member has read another history, which a forced failover "
-                                 "has given up: rebuild the group's results, and start it again");
+                                 "this member has read another history, which %s has given up: "
+                                 "rebuild the group's results, and start it again",
+                                 position_cause_text(fault.cause));
     if ((code == FOLLOW_TAKEN_BACK || code == FOLLOW_PRUNED) && !m->subscribe->from_first &&
         m->subscribe->from_time_ns == 0)
         m->begin = fault.resume;
@@ -138,7 +143,11 @@ unsigned member_stream_open(struct member_stream **ret, struct roster *roster,
     if (code == 0) {
         subscription_begun(s->subscription, &m.begin);
         subscription_start_heartbeats(s->subscription, now_ns);
+        const struct ingestion_id asked = m.begin;
+
         code = take_last_commit(&m, log, ret_error);
+        s->begins_now = !request->from_first && request->from_time_ns == 0 &&
+                        position_is_same(&asked, &m.begin);
     }
     s->member = code == 0 ? member_add(roster, &m, now_ns) : NULL;
     if (s->member == NULL) {
@@ -236,14 +245,32 @@ bool member_stream_is_due(const struct member_stream *s, const struct record_sou
     return next_step(s, log, now_ns) != STEP_NONE;
 }
 
-static void assign(struct member_stream *s, const struct record_source *log,
-                   sluice_v1_Assignment *ret)
+/* Returns a warning if the member's start may skip events that the group was meant to read, or "".
+ * The log cannot tell a new group from one whose creation a failover has removed. */
+static const char *start_warning(const struct member_stream *s, const struct member_grant *g)
 {
+    if (g->changes_pattern)
+        return "this member changes the group's pattern, so the group skips unread events that "
+               "match only the old one. If that is a mistake, stop the member, and use `sluice "
+               "subscription seek`";
+    if (g->shares.is_new && s->begins_now && s->epoch > 1)
+        return "this group is new, and begins now. If it existed before a failover or restore, it "
+               "skips the events since then: stop its members, and use `sluice subscription seek`";
+    return "";
+}
+
+static void assign(struct member_stream *s, const struct record_source *log,
+                   sluice_v1_Events *frame)
+{
+    sluice_v1_Assignment *ret = &frame->assignment;
     struct member_grant g;
     char text[64];
 
     assert(s->generation[0] == '\0');
     member_grant(s->member, &g);
+    if (s->grants == 0)
+        snprintf(frame->warning, sizeof frame->warning, "%s", start_warning(s, &g));
+    frame->has_assignment = true;
     s->grants = g.number;
     ret->shares = s->shares;
     if (g.shares.mask == 0)
@@ -278,8 +305,7 @@ static size_t put_notice(struct member_stream *s, enum step step, const struct r
     bool fits;
 
     if (step == STEP_ASSIGNMENT) {
-        frame.has_assignment = true;
-        assign(s, log, &frame.assignment);
+        assign(s, log, &frame);
     } else if (step == STEP_MISSED) {
         subscription_pass_missed(s->subscription, log, now_ns, &frame);
     } else {

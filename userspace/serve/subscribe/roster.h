@@ -94,6 +94,7 @@ struct member_grant {
     struct assigned_shares shares;
     uint64_t rollback; /* one bit for each share */
     bool failed_over;
+    bool changes_pattern; /* the group had stopped with another pattern than this member's */
 };
 /* Gives the latest assignment. */
 void member_grant(struct group_member *m, struct member_grant *ret);
