@@ -51,6 +51,7 @@ DOUBTFUL = {
             ("X", "093000250", "093001000"), ("X", "09.30.15", "09.30.16"), ("X", "0D09:30:00.1", "0D09:30:00.2"),
             ("Hour", "9", "10"), ("When", A, B), ("SipTime", "1709649000000", "1709649000001")]),
         trades("Date,X", f"{DAY} 00:00:00,09:30:00"),
+        trades("Time,UpdateMillisec", f"{A},250"),
         trades("Time,Millis", f"{A},250"),
         trades("Date,Time,TIME_M_NANO", f"{DAY},09:30:00.123456,789"),
         trades("Date,Time,Half", f"{DAY},02:30:00,PM"),
@@ -59,6 +60,12 @@ DOUBTFUL = {
     "column-ambiguous": [
         *(trades(f"Time,{name}", f"{A},77", f"{B},55") for name in
           ["Last", "Exec Price", "Price.1", "Volume", "Qty", "FilledQty", "Amount"]),
+        f"Time,Price,X,Amount\n{A},200,0.5,100\n{B},210,3,630",
+        f"Time,Price,X,Volume\n{A},20,5,705\n{B},21,3,708",
+        f"Time,Bid,X,Bid Size\n{A},1.5,1.6,1",
+        trades("Time,Filled", f"{A},2"),
+        trades("Time,X", f"{A},Trade", f"{B},Trade Busted"),
+        trades("Time,TR_CORR", f"{A},00", f"{B},12"),
         trades("Time,ExchangeTime", f"{B},{A}"),
         trades("Timestamp,Time", f"{A},2024-03-05T14:30:00.25Z"),
         trades("Date,Time", f"{DAY},1430001234"),
@@ -71,10 +78,12 @@ DOUBTFUL = {
         f"Time,Bid Price,Best Bid,Ask,Bid Size,Ask Size\n{A},1.5,1.6,1.7,1,1",
         f"Time,Open,High,Low,Close,Volume,Real Volume\n{A},{BAR},5,700",
         f'{{"time": "{A}", "price": 1.5, "size": 2, "qty": 9}}'],
+    "symbol-shared": [trades("Time,Symbol,Suffix", f"{A},AA,", f"{B},BB,", f"{C},AA,W")],
     "value-ambiguous": [
         f"Time,Price,Size\n{A},110'165,1",
         f'{{"time": "{A}", "price": "110\'165", "size": 2}}',
         f"Time\tPrice\tSize\n{A}\t1.234\t5",
+        f"Time,Price,Size\n{A},110 165,1",
         f"Time,Price,Size\n{A},99.5,25M",
         f"Time,Price,Amount (USD)\n{A},99.5,25",
         trades("Time", "1701130930", "1701130931"),
@@ -110,6 +119,10 @@ def test_the_first_option_reads_the_other_column(tmp_path: Path, text: str, opti
     trades("Time,Amount,Volume", f"{A},30.3,103", f"{B},40.8,107", f"{C},51.5,112"),  # money paid, and a running total
     trades("Time,Last,Limit Price,Order Qty,Latency ms,Note", f"{A},10.1,11,500,12,NYSE:A"),
     trades("Time,Received,Settle Date,Trade Date,Order", f"{A},{B},2024-03-07,2024-03-06,1609649000"),
+    trades("Time,Status,Corr,Filled,Strike,Days to Expiry", f"{A},Filled,00,3.0,50,9", f"{B},Done,00,4.0,50,8"),
+    f"Time,Price,Size,Cost\n{A},1.001,100,100.1",
+    f"Time,Price,Size\n{A},110 165,1\n{B},110 900,1",
+    f"Time,Bid,Ask,Bid Size,Ask Size\n{A},1.5,1.6,2M,750K",
     trades("Unix,Date", "1709649000250,2024-03-05 09:30:00"),
     trades("Date,Order Id,Fee", f"{DAY},1001,0.25", f"{DAY},1002,0.35"),
     trades("Date,Time", f"{DAY},12:59:58 PM", f"{DAY},01:00:03 PM"),
@@ -137,6 +150,9 @@ def test_other_ambiguous_spellings_are_refused(tmp_path: Path, row: str) -> None
      ["2023-09-05T13:30:00.000", "2023-12-05T14:30:00.000", "2023-12-05T00:30:00.000"]),
     (trades("Date", "20230905 09:30:00 US/Eastern"), "+02:00", ["2023-09-05T13:30:00.000"]),
     (trades("Time", '"01/13/2017, 18:31:44"'), "UTC", ["2017-01-13T18:31:44.000"]),
+    (trades("Date", "20230905 15:30:00 America/Chicago"), "", ["2023-09-05T20:30:00.000"]),
+    (trades("Time", "20240305;093100", "2024-03-05 2:31:00\u202fPM", '"2024-03-05,15:00:00"'), "UTC",
+     ["2024-03-05T09:31:00.000", "2024-03-05T14:31:00.000", "2024-03-05T15:00:00.000"]),
     (trades("date,time", "2024.03.05,0D08:00:00.009"), "UTC", ["2024-03-05T08:00:00.009"])])
 def test_brokers_times_are_read_with_and_without_a_mapping(tmp_path: Path, text: str, zone: str,
                                                            times: list[str]) -> None:
@@ -144,6 +160,13 @@ def test_brokers_times_are_read_with_and_without_a_mapping(tmp_path: Path, text:
     (tmp_path / "saved.yaml").write_text(plain.stdout)
     for done in plain, send(tmp_path / "file", text, "--dry-run", "--format", str(tmp_path / "saved.yaml")):
         assert re.findall('"timestamp":"(.{23})', done.stdout)[:len(times)] == times and not done.stderr, done.stderr
+
+
+@pytest.mark.parametrize("day", [DAY, "2024-03-06"])
+def test_a_date_option_that_hides_other_days_gets_a_warning(tmp_path: Path, day: str) -> None:
+    text = trades("Date,Time", f"{DAY} 00:00:00,09:30:00", f"{day} 00:00:00,09:31:00")
+    done = send(tmp_path / "file", text, "--dry-run", "--date", DAY, *usual(tmp_path))
+    assert done.returncode == 0 and ("has other days" in done.stderr) == (day != DAY)
 
 
 def warnings_of(node: Node, query: str, body: str) -> list[str]:

@@ -93,6 +93,16 @@ static bool is_since_midnight(const struct number *n, enum form_time_unit unit, 
            *ret_ns < FORM_DAY_NS;
 }
 
+/* Says how to complete a number that may be a clock without its seconds or its first zero. */
+static const char *clock_advice(const struct number *n)
+{
+    const size_t digits = strspn(n->text, "0123456789");
+
+    if (digits == 3 || digits == 4)
+        return "; if it is HHMM, write it as HH:MM";
+    return digits > 4 && digits % 3 == 2 ? "; if it is HMMSS, put a zero in front" : "";
+}
+
 /* Names the unit that makes a time of this day of the number, if there is one. */
 static int not_of_the_day(const struct csv_values *v, struct form *f, const struct number *n)
 {
@@ -110,9 +120,9 @@ static int not_of_the_day(const struct csv_values *v, struct form *f, const stru
                      form_time_unit_name(unit), clock + strlen("1970-01-01T"));
         }
     }
-    return form_fail(f, "\"%.*s\" is no time of %s: neither as HHMMSS, nor in %s since %s1970%s",
+    return form_fail(f, "\"%.*s\" is no time of %s: neither as HHMMSS, nor in %s since %s1970%s%s",
                      SHOWN(n->text, n->bytes), v->local.date, form_time_unit_name(f->time_unit),
-                     v->options->has_time_unit ? "midnight or " : "", advice);
+                     v->options->has_time_unit ? "midnight or " : "", advice, clock_advice(n));
 }
 
 /* 1: it is a count, and *ret_ns is the time of day. 0: it is not. */

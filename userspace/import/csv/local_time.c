@@ -222,11 +222,16 @@ static bool colons_take(struct clock *c, size_t hour_digits)
     if (char_take(c, ':') && (!two_digits_take(c, &c->second) ||
                               ((char_take(c, '.') || char_take(c, ',')) && !decimals_take(c))))
         return false;
-    if (c->at == c->end)
+    struct clock half = *c;
+
+    if (c->at == c->end || word_take(&half, " America/")) /* which begins like AM */
         return true;
-    is_pm = word_take(c, " PM") || word_take(c, "PM");
-    if (!is_pm && !word_take(c, " AM") && !word_take(c, "AM"))
+    if (!char_take(&half, ' '))
+        word_take(&half, "\u202f");
+    is_pm = word_take(&half, "PM");
+    if (!is_pm && !word_take(&half, "AM"))
         return true;
+    c->at = half.at;
     if (c->hour < 1 || c->hour > 12)
         return false;
     c->hour = c->hour % 12 + (is_pm ? 12 : 0);
@@ -488,7 +493,7 @@ int local_time_ns(const struct local_time *l, const char *text, size_t bytes, ui
     if (used + 2 < bytes && text[used + 1] == ' ' && (text[used] == ' ' || text[used] == ','))
         return local_clock_read(l, day, text + used + 2, bytes - used - 2, ret_ns);
     if (used < bytes)
-        return memchr("T D-", text[used], 4) != NULL
+        return memchr("T D-;,", text[used], 6) != NULL
                    ? local_clock_read(l, day, text + used + 1, bytes - used - 1, ret_ns)
                    : 0;
     /* Beside a date, eight digits are milliseconds, and 9.05.15 may be a time of day. Some days

@@ -369,7 +369,14 @@ static void times_settle(struct plan *p)
         ((time->first_kinds & SURVEY_CLOCK) != 0 ||
          ((time->first_kinds & TIMES) == 0 && time->looks != NUMBER_NONE && !o->has_time_unit));
 
-    if (lacks_date)
+    const int dates = survey_find(&p->survey, "date");
+
+    if (lacks_date && dates >= 0 && (p->survey.column[dates].first_kinds & TIMES) != 0)
+        need(p,
+             "\"%s\" has no date, and \"%s\" has more than dates: cut that column to YYYY-MM-DD in "
+             "the file, or give --date if all rows are of one day",
+             time->first, p->survey.column[dates].name);
+    else if (lacks_date)
         need(p, "\"%s\" has no date: --date YYYY-MM-DD gives it%s%s", time->first,
              time->looks != NUMBER_NONE ? ", and --time-unit the unit of a count since midnight"
                                         : "",

@@ -1,10 +1,11 @@
 /*
  * plan_doubts.c - finds the choices of a settled plan that may be wrong.
  *
- * There are three kinds: an unused column has a part of the time, an unused column (a rival) fits a
- * field as well as the chosen one, or a column's values have a second reading. A doubt never
- * changes the plan, because the ids of rows that are loaded already depend on it. Each sentence
- * names the options that settle its doubt. It quotes no value, so it is the same for similar files.
+ * There are four kinds: an unused column has a part of the time, it changes what a row means, an
+ * unused column (a rival) fits a field as well as the chosen one, or a column's values have a
+ * second reading. A doubt never changes the plan, because the ids of rows that are loaded already
+ * depend on it. Each sentence names the options that settle its doubt. It quotes no value, so it is
+ * the same for similar files.
  */
 #include <math.h>
 #include <stdlib.h>
@@ -27,10 +28,16 @@
     " sec secs second seconds ms msec msecs milli millis millisec millisecond milliseconds us "    \
     "usec micro micros microsec microsecond microseconds ns nsec nano nanos nanosec nanosecond "   \
     "nanoseconds frac fraction fractional subsec subsecond subseconds "
+#define DURATION_WORDS " latency delay duration elapsed lag age interval length delta offset "
 #define OTHER_TIME_WORDS                                                                           \
-    " latency delay duration elapsed lag age interval length delta offset recv receive received "  \
-    "receipt arrival local ingested updated update modified close end high low expiry expiration " \
-    "expires maturity settle settlement "
+    DURATION_WORDS "recv receive received "                                                        \
+                   "receipt arrival local ingested updated update modified close end high low "    \
+                   "expiry expiration "                                                            \
+                   "expires maturity settle settlement "
+#define SYMBOL_PART_WORDS                                                                          \
+    " suffix sfx class series expiry expiration exp exdate maturity tenor strike right put cp "
+#define OTHER_AMOUNT_WORDS                                                                         \
+    " id no number seq sequence count trades fee fees commission multiplier rate index unnamed "
 
 struct search {
     const struct plan *plan;
@@ -186,7 +193,9 @@ static bool may_refine_time(const struct survey_column *c)
            (c->looks != NUMBER_NONE && c->longest <= strlen("59.123456789") &&
             (c->longest <= 9 || (c->kinds & SURVEY_EPOCH) == 0) &&
             column_name_has(c->name, FRACTION_WORDS) &&
-            !column_name_has(c->name, OTHER_TIME_WORDS " id price "));
+            (!column_name_has(c->name, OTHER_TIME_WORDS " id price ") ||
+             (c->longest <= 3 && column_name_has(c->name, " update ") &&
+              !column_name_has(c->name, DURATION_WORDS))));
 }
 
 /* Programs also write dates as 2026-12-21 00:00:00, or as the Unix time of that moment. Real Unix
@@ -200,6 +209,25 @@ static bool has_only_midnights(const struct search *s, const struct survey_colum
            first_ns(s, time) % FORM_DAY_NS == 0;
 }
 
+/* Does the column have other days than that of --date, for times that have no day of their own? */
+static bool has_other_days(const struct search *s, const struct survey_column *c,
+                           const struct survey_column *time)
+{
+    const struct local_time local = { .order = s->plan->options.date_order };
+    char date[LOCAL_DATE_BYTES];
+    bool needs_order;
+
+    if ((time->first_kinds & (SURVEY_LOCAL | SURVEY_ZONED | SURVEY_EPOCH)) != 0 ||
+        column_name_has(c->name, OTHER_TIME_WORDS SYMBOL_PART_WORDS) ||
+        (c->looks != NUMBER_NONE && !column_name_has(c->name, " date day dt ")))
+        return false;
+    const bool is_read =
+        local_date_read(&local, c->first, strlen(c->first), date, &needs_order) > 0;
+
+    return (is_read && memcmp(date, s->given->date, sizeof date) != 0) ||
+           ((is_read || needs_order) && c->runs > 1 && (c->kinds & SURVEY_AFTER_MIDNIGHT) == 0);
+}
+
 /* Returns true if the unused column seems to have a part of the time. */
 static bool time_part_check(const struct search *s, const struct survey_column *c)
 {
@@ -210,14 +238,23 @@ static bool time_part_check(const struct search *s, const struct survey_column *
     const bool is_date = s->plan->options.day_is_time ||
                          ((time->first_kinds & SURVEY_DAY) != 0 && time->looks == NUMBER_NONE);
 
-    if (is_date && may_be_clock(s, c, time))
+    const bool is_one_unit =
+        c->looks != NUMBER_NONE && c->longest <= 2; /* hours or minutes alone */
+
+    if (s->given->date != NULL && column_of(s, "day") == NULL && has_other_days(s, c, time))
+        doubt(s, CSV_NOTICE_TIME_PART,
+              "all rows get the day of --date, but \"%s\" has other days: %s reads them if they "
+              "have no time of day, and %s confirms --date",
+              c->name, MAP(c, "day"), MAP(c, field_of(s, c)));
+    else if (is_date && !is_one_unit && may_be_clock(s, c, time))
         doubt(s, CSV_NOTICE_TIME_PART,
               "the rows are stored at midnight of \"%s\", but \"%s\" may have their time of day: "
               "%s reads it%s, and %s says that it is no time",
               time->name, c->name, MAP(c, "timestamp"),
               s->plan->options.day_is_time ? "" : " if the date is mapped to the field day",
               MAP(c, field_of(s, c)));
-    else if (may_refine_time(c) || (has_only_midnights(s, time, c) && may_be_clock(s, c, time)))
+    else if (may_refine_time(c) ||
+             ((is_date || has_only_midnights(s, time, c)) && may_be_clock(s, c, time)))
         doubt(s, CSV_NOTICE_TIME_PART,
               "the time is read from \"%s\", but \"%s\" may have a further part of it: join the "
               "two in the file, or accept the time as it is with %s",
@@ -263,17 +300,47 @@ static double first_number(const struct search *s, const struct survey_column *c
     return number_roughly(s->plan->options.numbers, c->first, strlen(c->first));
 }
 
+/* Compares without signs, and allows for rounding and fees. */
+static bool is_near(double a, double b) { return fabs(fabs(a) - fabs(b)) < 0.01 * fabs(b); }
+
+static bool is_running_total(const struct search *s, const struct survey_column *total,
+                             const struct survey_column *parts)
+{
+    const double added = parts->sum - first_number(s, parts);
+
+    return total->falls == 0 &&
+           fabs(total->last_number - first_number(s, total) - added) < 1e-6 * added;
+}
+
 /* Is the column what was paid for the size, or the running total of the sizes? */
 static bool follows_from_size(const struct search *s, const struct survey_column *c,
                               const struct survey_column *size)
 {
     const struct survey_column *price = column_of(s, "price") ?: column_of(s, "close");
     const double worth = price != NULL ? first_number(s, price) * first_number(s, size) : 0;
-    const double added = size->sum - first_number(s, size);
 
     return fabs(first_number(s, c) - worth) < 0.02 * worth ||
-           (c->values > 2 && c->falls == 0 &&
-            fabs(c->last_number - first_number(s, c) - added) < 1e-6 * added);
+           (c->values > 2 && is_running_total(s, c, size));
+}
+
+/* Is the chosen size the column's worth, its running total, or the order that it has filled? */
+static bool may_be_true_size(const struct search *s, const struct survey_column *c,
+                             const struct survey_column *size)
+{
+    const struct survey_column *price = column_of(s, "price") ?: column_of(s, "close");
+
+    if (c->looks == NUMBER_NONE || c->name[0] == '\0' ||
+        column_name_has(c->name, OTHER_AMOUNT_WORDS) || c->sum == size->sum)
+        return false;
+    if (survey_is_among(c->name, " filled executed traded done matched ") &&
+        fabs(c->sum) < fabs(size->sum))
+        return true;
+    /* At a price near 1, the money paid cannot be told from the size. */
+    if (price != NULL && !is_near(first_number(s, price), 1) &&
+        is_near(first_number(s, price) * first_number(s, c), first_number(s, size)) &&
+        is_near(price->last_number * c->last_number, size->last_number))
+        return true;
+    return c->runs > 1 && is_running_total(s, size, c);
 }
 
 static bool is_rival(const struct search *s, const struct survey_column *c,
@@ -285,6 +352,9 @@ static bool is_rival(const struct search *s, const struct survey_column *c,
         return false;
     if (strcmp(field, "timestamp_ns") == 0)
         return is_rival_time(s, c, chosen);
+    if ((chosen == column_of(s, "size") || chosen == column_of(s, "volume")) &&
+        may_be_true_size(s, c, chosen))
+        return true;
     const unsigned rank = column_name_rank_loosely(c->name, field);
 
     if (rank == 0 || (plan_is_amount(field) && c->looks == NUMBER_NONE))
@@ -325,7 +395,84 @@ static void rivals_check(const struct search *s, const struct survey_column *c)
     }
 }
 
+/* --- what a row means ----------------------------------------------------------------------- */
+
+/* A quote's missing price is likely in a column whose values lie near those of the other side. */
+static void missing_side_check(const struct search *s, const struct survey_column *c)
+{
+    const struct survey_column *bid = column_of(s, "bid_price"), *ask = column_of(s, "ask_price");
+
+    if ((bid == NULL) == (ask == NULL) || c->looks == NUMBER_NONE ||
+        column_name_is_known(c->name) || column_name_has(c->name, OTHER_AMOUNT_WORDS " size qty "))
+        return;
+    const double low = first_number(s, bid ?: c), high = first_number(s, ask ?: c);
+    const char *field = bid == NULL ? "bid_price" : "ask_price";
+
+    if ((low <= high && high <= 2 * low) ||
+        column_name_has(c->name, bid == NULL ? " bid " : " ask ofr offer "))
+        doubt(s, CSV_NOTICE_RIVAL_COLUMN,
+              "the quotes have no %s, but \"%s\" may have it: %s reads it, and %s says that it "
+              "does not",
+              field, c->name, MAP(c, field), MAP(c, field_of(s, c)));
+}
+
+static void no_trade_check(const struct search *s, const struct survey_column *c)
+{
+    const bool is_flag = c->longest <= 5 && strchr(c->first, '.') == NULL &&
+                         column_name_has(c->name, " corr corrected cxl canc deleted void voided ");
+    const bool has_word =
+        (c->kinds & SURVEY_NO_TRADE) != 0 &&
+        !column_name_has(c->name, " name description tif force fee currency asset ");
+
+    if ((is_flag || has_word) && column_of(s, "price") != NULL &&
+        s->given->rest == TABLE_REST_REFUSE &&
+        (column_of(s, "type") == NULL || column_of(s, "bid_price") == NULL))
+        doubt(s, CSV_NOTICE_RIVAL_COLUMN,
+              "\"%s\" may mark rows that are cancelled, corrected or no trades, but they are read "
+              "as trades: leave them out with a mapping, or accept them with %s",
+              c->name, MAP(c, field_of(s, c)));
+}
+
+/* symbol: NULL if all rows have that of --symbol. */
+static bool varies_within_symbol(const struct search *s, const struct survey_column *c,
+                                 const struct survey_column *symbol)
+{
+    for (unsigned i = 0; i < s->plan->survey.records && i < SURVEY_NUMBERS_MAX; i++) {
+        for (unsigned k = 0; k < i; k++) {
+            if (c->record_digest[i] != c->record_digest[k] &&
+                (symbol == NULL || symbol->record_digest[i] == symbol->record_digest[k]))
+                return true;
+        }
+    }
+    return c->runs > (symbol != NULL ? symbol->runs : 1);
+}
+
+/* Warns if the unused column seems to tell instruments of one symbol apart. Bars of several
+ * instruments share their times, so send_hidden.c finds those. */
+static void symbol_part_check(const struct search *s, const struct survey_column *c)
+{
+    if (column_of(s, "open") != NULL || s->given->symbol_parts > 0 ||
+        !column_name_has(c->name, SYMBOL_PART_WORDS) ||
+        column_name_has(c->name, " to days trade order ratio volume ") ||
+        !varies_within_symbol(s, c, column_of(s, "symbol")))
+        return;
+    doubt(s, CSV_NOTICE_SHARED_SYMBOL,
+          "\"%s\" varies within one symbol, and may tell instruments apart: --add-to-symbol adds "
+          "such columns to the symbol, and %s says that it does not",
+          c->name, MAP(c, field_of(s, c)));
+}
+
 /* --- spellings ------------------------------------------------------------------------------ */
+
+/* Where a size has K for a thousand, M is a million. */
+static bool has_size_with_k(const struct search *s)
+{
+    for (unsigned i = 0; i < s->plan->survey.columns; i++) {
+        if ((s->plan->survey.column[i].kinds & SURVEY_K) != 0 && plan_is_size(s->plan->field[i]))
+            return true;
+    }
+    return false;
+}
 
 /* Returns the rest of a sentence about the values of a chosen column, or NULL. */
 static const char *second_reading(const struct search *s, const struct survey_column *c)
@@ -340,8 +487,12 @@ static const char *second_reading(const struct search *s, const struct survey_co
                "the file";
     if (is_time && (c->common_kinds & SURVEY_SHORT_STAMP) != 0 && !s->given->has_time_unit)
         return "is read as Unix time, but may be YYMMDDhhmm: add the century in the file";
-    if (is_size && c != column_of(s, "volume") &&
-        (c->kinds & (SURVEY_WHOLE_M | SURVEY_K)) == SURVEY_WHOLE_M)
+    if (!is_size && (c->common_kinds & SURVEY_SPACED) != 0 && plan_is_amount(field_of(s, c)) &&
+        !s->given->numbers.on)
+        return "has prices like 110 165, which is read as 110165, but may count 32nds: write them "
+               "as decimals";
+    if (is_size && c != column_of(s, "volume") && (c->kinds & SURVEY_WHOLE_M) != 0 &&
+        !has_size_with_k(s))
         return "has sizes with M, which is read as a million, but means a thousand for bonds: "
                "write the numbers in full";
     if (is_size &&
@@ -395,5 +546,8 @@ void plan_doubts_find(const struct plan *p, const struct layout *l,
 
         if (!is_time_part)
             rivals_check(&s, c);
+        missing_side_check(&s, c);
+        no_trade_check(&s, c);
+        symbol_part_check(&s, c);
     }
 }

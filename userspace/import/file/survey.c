@@ -15,8 +15,12 @@
 #include "import/csv/csv_value.h"
 #include "import/csv/number_style.h"
 #include "import/event_form_private.h"
+#include "import/file/column_names.h"
 
 #define DIGITS "0123456789"
+#define NO_TRADE_WORDS                                                                             \
+    " cancel canceled cancelled cancellation cxl bust busted corrected correction rejected "       \
+    "expired deleted void voided failed unfilled working quote "
 
 static unsigned order_of(const char *text)
 {
@@ -57,7 +61,7 @@ static unsigned time_kind(const char *text, enum form_time_unit *ret_unit)
         return (colon == text + digits && digits <= 2) || strncmp(text, "0D", 2) == 0
                    ? SURVEY_CLOCK
                    : order_of(text) | (has_zone(colon) ? SURVEY_ZONED : SURVEY_LOCAL);
-    if (digits == 8 && (*text == '1' || *text == '2') && strchr(" T", text[8]) != NULL)
+    if (digits == 8 && (*text == '1' || *text == '2') && strchr(" T;", text[8]) != NULL)
         return text[8] == '\0' ? SURVEY_DAY : has_zone(text) ? SURVEY_ZONED : SURVEY_LOCAL;
     if (digits == 5 && strchr(".,", text[5]) != NULL && atoi(text) >= LOCAL_SERIAL_1970 + 3652 &&
         (uint64_t)(atoi(text) - LOCAL_SERIAL_1970) * FORM_DAY_NS <
@@ -138,6 +142,12 @@ static unsigned evidence_add(struct survey_column *c, const char *text, enum num
         kinds |= SURVEY_WHOLE_M;
     else if ((kinds & SURVEY_EPOCH) != 0 && is_short_stamp(text, bytes))
         kinds |= SURVEY_SHORT_STAMP;
+    if (isalpha((unsigned char)*text) && digest != c->last_digest &&
+        column_name_has(text, NO_TRADE_WORDS))
+        kinds |= SURVEY_NO_TRADE;
+    if (look == NUMBER_WHOLE && bytes > 4 && strchr(text, ' ') == text + bytes - 4 &&
+        isdigit((unsigned char)*text) && memcmp(text + bytes - 3, "32", 2) < 0)
+        kinds |= SURVEY_SPACED;
     if (look != NUMBER_NONE && c->values < SURVEY_NUMBERS_MAX) {
         const double number = number_roughly((struct number_style){ 0 }, text, bytes);
 
@@ -153,7 +163,7 @@ static unsigned evidence_add(struct survey_column *c, const char *text, enum num
     return kinds;
 }
 
-static void value_add(struct survey_column *c, const char *value, size_t bytes)
+static void value_add(struct survey_column *c, unsigned record, const char *value, size_t bytes)
 {
     char text[SURVEY_VALUE_BYTES];
     enum form_time_unit unit = FORM_TIME_NS;
@@ -181,6 +191,8 @@ static void value_add(struct survey_column *c, const char *value, size_t bytes)
     if (look != NUMBER_NONE && text[strspn(text, DIGITS ".-+eE")] != '\0')
         kinds |= SURVEY_ADORNED;
     kinds = evidence_add(c, text, look, kinds);
+    if (record < SURVEY_NUMBERS_MAX)
+        c->record_digest[record] = (uint16_t)(c->last_digest | 1);
     utf8_make_plain(text);
     if (c->longest == 0) {
         strcpy(c->first, text);
@@ -243,7 +255,7 @@ int survey_table(struct survey *s, struct layout *l, const char *names)
         if (s->columns == 0)
             s->columns = row->cells;
         for (unsigned i = 0; i < row->cells && i < s->columns; i++)
-            value_add(&s->column[i], row->text + row->cell[i].at, row->cell[i].bytes);
+            value_add(&s->column[i], s->records, row->text + row->cell[i].at, row->cell[i].bytes);
         s->records++;
     }
     return 0;
@@ -261,12 +273,12 @@ int survey_find(const struct survey *s, const char *name)
     return found;
 }
 
-static void node_add(struct survey_column *c, const struct json_node *node)
+static void node_add(struct survey_column *c, unsigned record, const struct json_node *node)
 {
     if (node->value.kind >= VALUE_LIST)
         c->kinds |= SURVEY_NESTED;
     else if (node->value.kind >= VALUE_NUMBER)
-        value_add(c, node->value.text, node->value.bytes);
+        value_add(c, record, node->value.text, node->value.bytes);
 }
 
 /* Makes a column of each name, in place of the members of the objects before the first list. */
@@ -291,7 +303,7 @@ static void list_add(struct survey *s, const struct json_tree *tree, const char 
         places_name(s, names);
     JSON_EACH (value, tree, &tree->node[1]) {
         if (s->is_by_place && place < s->columns)
-            node_add(&s->column[place], value);
+            node_add(&s->column[place], s->records, value);
         place++;
     }
     s->list_values = s->list_values ?: place;
@@ -307,7 +319,7 @@ static void member_add(struct survey *s, const struct json_node *member)
         return;
     if (c == s->column + s->columns)
         strcpy(s->column[s->columns++].name, member->name);
-    node_add(c, member);
+    node_add(c, s->records, member);
 }
 
 void survey_json(struct survey *s, const struct layout *l, size_t at, const char *names)

@@ -2,7 +2,7 @@
  * survey.h - what the first records of a file have in each column, or in each member of an object.
  *
  * Thread:  one survey, one thread.
- * Memory:  the struct, about 100 KiB.
+ * Memory:  the struct, about 130 KiB.
  */
 #ifndef SLUICE_IMPORT_FILE_SURVEY_H
 #define SLUICE_IMPORT_FILE_SURVEY_H
@@ -37,6 +37,8 @@ enum survey_kind {
     SURVEY_SHORT_STAMP = 1 << 18, /* a SURVEY_EPOCH that is also YYMMDDhhmm, or that with seconds */
     SURVEY_WHOLE_M = 1 << 19,     /* like 25M */
     SURVEY_K = 1 << 20,           /* like 1.5K */
+    SURVEY_NO_TRADE = 1 << 21,    /* it has a word such as cancelled or quote */
+    SURVEY_SPACED = 1 << 22,      /* like 110 165, which may count 32nds */
 };
 
 struct survey_column {
@@ -61,6 +63,8 @@ struct survey_column {
     uint32_t hours;               /* of its times of day, as bits */
     int last_hour;
     bool has_hour_wrapped; /* an hour from 1 to 5 has followed one from 9 to 12 */
+                           /* Of the values in the first records; 0: the record has none. */
+    uint16_t record_digest[SURVEY_NUMBERS_MAX];
 };
 
 struct survey {
