@@ -82,6 +82,50 @@ def test_replacing_one_type_of_a_growing_file_keeps_the_other(node: Node, first:
     assert (count(source, "--type", first), count(source, "--type", second)) == (1, 2)
 
 
+def test_interleaved_jobs_get_no_warning_and_a_lost_symbol_gets_a_command(node: Node) -> None:
+    source = Source(node)
+    path = pathlib.Path(source.file(BARS + bars([2, 3]) + bars([2], "B")))
+    source.send(path, "--replace")
+    path.write_text(BARS + bars([2, 3]))
+    summary = source.send(path, "--replace")
+    follow(node, summary["said"])
+    assert (summary["leftovers"], count(source), count(source, "--symbol", "B")) == (1, 2, 0)
+    paths = [pathlib.Path(source.file(BARS + bars([2, 3], a) + bars([2, 3], b))) for a, b in ("WX", "YZ")]
+    for _ in range(2):
+        for process in [source.start(path, "--replace", "--rate", "5", "--batch", "1") for path in paths]:
+            said = process.communicate(timeout=WAIT_S)[1]
+            assert process.returncode == 0 and "warning" not in said and "withdraw" not in said, said
+
+
+def test_a_wide_file_keeps_other_columns_and_a_wrong_symbol_is_repaired(node: Node) -> None:
+    source = Source(node)
+    path = pathlib.Path(source.file("time,AAPL,MSFT\n2024-02-01T15:00:00Z,180,400\n"))
+    for symbol, column in ("AAPL", "AAPL"), ("TYPO", "MSFT"), ("MSFT", "MSFT"):
+        said = source.send(path, "--replace", "--symbol", symbol, "--map", column + "=price")["said"]
+    assert sorted(row.symbol for row in source.shown()) == ["AAPL", "MSFT"]
+    follow(node, said)
+    assert [row.symbol for row in source.shown()] == ["MSFT"]
+
+
+def test_the_commands_for_a_wrong_type_come_once_and_include_corrections(node: Node) -> None:
+    source = Source(node)
+    path = pathlib.Path(source.file(""))
+    for price, kind in (2, "trade"), (3, "trade"), (3, "quote"):
+        path.write_text("time,symbol,price,size,bid,ask\n" + "".join(
+            f"2024-03-05T14:3{n}:00Z,A,{each},5,1,3\n" for n, each in enumerate([2, price, 2])))
+        said = source.send(path, "--replace", "--type", kind)["said"]
+    assert "mistake" not in source.send(path, "--replace", "--type", "quote")["said"]
+    for line in re.findall(r"  sluice .*", said):
+        follow(node, line)
+    assert (count(source, "--type", "trade"), count(source)) == (0, 3)
+
+
+def test_each_file_is_described_once(node: Node) -> None:
+    source = Source(node)
+    path = source.file(BARS + bars([2]))
+    assert source.send([Row(1)], path, "--replace")["said"].count(path) == 1
+
+
 def test_a_wrong_zone_is_repaired_for_each_type_by_itself(node: Node) -> None:
     source = Source(node)
     path = pathlib.Path(source.file("time,symbol,price,size,bid,ask\n2024-03-05 09:30:00,A,2,5,1,3\n"))

@@ -83,6 +83,26 @@ static int behind_count(struct row_check *c, const struct cover *cover, size_t f
     return e;
 }
 
+int leftovers_count_series(struct row_check *c, const struct cover *cover, struct rows_span all,
+                           uint64_t *sum)
+{
+    struct rows_question q = { .kind = ROWS_COUNT };
+    int e = 0;
+
+    for (size_t at = 0; e == 0 && at < cover->spans;) {
+        const struct cover_series *s = cover_series_of(cover, at);
+
+        all.type = s->type;
+        strcpy(all.symbol, s->symbol);
+        q.span[q.n++] = all;
+        at += s->spans;
+        if (at == cover->spans || q.n == KNOWN_SPANS_MAX ||
+            strcmp(cover_series_of(cover, at)->source, s->source) != 0)
+            e = spans_count(c, s->source, &q, sum);
+    }
+    return e;
+}
+
 int leftovers_count(struct leftovers *l, struct row_check *c, const struct cover *cover,
                     struct cover_motion motion, uint64_t *ret)
 {
@@ -103,8 +123,12 @@ int leftovers_count(struct leftovers *l, struct row_check *c, const struct cover
         all.first_ns = motion.is_forward ? MIN(all.first_ns, cover->span[i].first_ns) : 0;
         all.last_ns = motion.is_backward ? MAX(all.last_ns, cover->span[i].last_ns) : INT64_MAX;
     }
+    l->first_ns = all.first_ns;
+    l->last_ns = all.last_ns;
+    if (l->only_series)
+        e = leftovers_count_series(c, cover, all, &events);
     for (size_t from = 0; e == 0 && from < cover->spans; from = cover_source_end(cover, from)) {
-        for (; q.n < l->n; q.n++) {
+        for (; !l->only_series && q.n < l->n; q.n++) {
             q.span[q.n] = all;
             q.span[q.n].first = l->range[q.n].first;
             q.span[q.n].last = l->range[q.n].last;

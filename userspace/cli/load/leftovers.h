@@ -19,6 +19,8 @@ struct leftovers {
     /* Loads that ran at the same time share records, so only this type and symbol count. */
     uint8_t type;                    /* 0: all */
     char symbol[KNOWN_SYMBOL_BYTES]; /* "": all */
+    bool only_series;                /* of the cover */
+    uint64_t first_ns, last_ns;      /* the times of the last count */
 };
 
 void leftovers_add(struct leftovers *l, uint64_t first, uint64_t last);
@@ -27,6 +29,9 @@ void leftovers_add(struct leftovers *l, uint64_t first, uint64_t last);
  * row_check_count() does. */
 int leftovers_count(struct leftovers *l, struct row_check *c, const struct cover *cover,
                     struct cover_motion motion, uint64_t *ret);
+/* Adds to *sum the events of the cover's series within the records and times of `all`. */
+int leftovers_count_series(struct row_check *c, const struct cover *cover, struct rows_span all,
+                           uint64_t *sum);
 void leftovers_fini(struct leftovers *l);
 
 struct tie_order {

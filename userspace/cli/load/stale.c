@@ -49,7 +49,17 @@ struct stale_scan {
     const sluice_v1_Withdrawal *noted;
     uint64_t noted_events, noted_stale;
     bool is_file_type[KNOWN_TYPES], is_noted_type[KNOWN_TYPES];
-    struct extent other_types; /* the noted events of types that the files lack */
+    struct extent other_types; /* the noted events of types, or of a symbol, that the files lack */
+    char symbol[KNOWN_SYMBOL_BYTES]; /* of the first noted event */
+    bool has_symbols;                /* further ones */
+
+    const struct leftovers *leftovers;
+    struct {
+        uint64_t key;
+        sluice_v1_WithdrawalScope scope;
+        struct extent extent;
+    } group[NAMED_MAX];
+    size_t groups;
 };
 
 static void extent_add(struct extent *x, uint64_t ns, struct log_place at)
@@ -240,7 +250,9 @@ static int on_noted(struct stale_scan *s, const struct row_fields *f, struct log
         return CLI_OK;
     extent_add(s->is_file_type[f->type] ? &s->all : &s->other_types, f->ns, at);
     s->is_noted_type[f->type] = true;
-    s->noted_events++;
+    if (s->noted_events++ == 0)
+        memcpy(s->symbol, f->symbol.at, f->symbol.n);
+    s->has_symbols |= !row_text_is(f->symbol, s->symbol);
     s->noted_stale += s->is_file_type[f->type] && row_find(s->plan->rows, f) == NULL;
     return CLI_OK;
 }
@@ -248,9 +260,10 @@ static int on_noted(struct stale_scan *s, const struct row_fields *f, struct log
 /* Plans to hide the noted types that the files have, or suggests that for those that they lack. */
 static int types_hide(struct stale_scan *s, bool of_files)
 {
-    sluice_v1_WithdrawalScope scope = { 0 };
+    sluice_v1_WithdrawalScope scope = { .by_symbol = !of_files && !s->has_symbols };
     int rc = CLI_OK;
 
+    strcpy(scope.symbol, scope.by_symbol ? s->symbol : "");
     for (uint32_t type = 0; rc == CLI_OK && type < KNOWN_TYPES; type++) {
         if (s->is_noted_type[type] && s->is_file_type[type] == of_files)
             scope.types[scope.types_count++] = type;
@@ -264,6 +277,35 @@ static int types_hide(struct stale_scan *s, bool of_files)
     return rc;
 }
 
+/* Divides the noted events into those that the files replace, and those that stay. */
+static int noted_read(struct stale_scan *s)
+{
+    const struct stale_plan *p = s->plan;
+    const struct cover *cover = &p->rows->cover;
+
+    if (s->noted->last < p->first || s->noted->first > p->last)
+        return CLI_OK;
+    for (size_t i = 0; i < cover->series_n; i++)
+        s->is_file_type[cover->series[i].type] = true;
+    const int rc = records_read(s, s->noted->first, s->noted->last);
+
+    if (s->all.first.index > 0 && !s->has_symbols &&
+        strcmp(s->symbol, cover->series[0].symbol) != 0 && p->keeps_symbol(p->arg, s->symbol)) {
+        extent_add(&s->other_types, s->all.first_ns, s->all.first);
+        extent_add(&s->other_types, s->all.last_ns, s->all.last);
+        s->all = (struct extent){ 0 };
+        memset(s->is_file_type, 0, sizeof s->is_file_type);
+    }
+    return rc;
+}
+
+int stale_suggest_kept(struct stale_plan *p, const sluice_v1_Withdrawal *range)
+{
+    struct stale_scan s = { .plan = p, .source = range->source, .each = on_noted, .noted = range };
+
+    return noted_read(&s) ?: types_hide(&s, false);
+}
+
 int stale_plan_noted(struct stale_plan *p, const sluice_v1_Withdrawal *range, uint64_t events,
                      bool is_open)
 {
@@ -271,17 +313,9 @@ int stale_plan_noted(struct stale_plan *p, const sluice_v1_Withdrawal *range, ui
     char text[TEXT_BYTES];
 
     assert(p->n == p->noted);
-    if (range->last < p->first || range->first > p->last)
-        return CLI_OK;
-    for (size_t i = 0; i < p->rows->cover.series_n; i++)
-        s.is_file_type[p->rows->cover.series[i].type] = true;
-    int rc = records_read(&s, range->first, range->last);
+    int rc = noted_read(&s);
 
-    if (rc == CLI_OK && s.other_types.first.index > 0) {
-        cli_error(CLI_OK, "these files were also loaded as another type of event, and those events "
-                          "stay. Only if that type was a mistake, run:");
-        rc = types_hide(&s, false);
-    }
+    p->has_kept = s.other_types.first.index > 0;
     if (rc != CLI_OK || s.all.first.index == 0 || (!is_open && s.noted_stale == 0))
         return rc;
     if (is_open)
@@ -527,6 +561,64 @@ int stale_plan_cover(struct stale_plan *p)
         rc = source_plan(&s, from, end);
     }
     free(of_span);
+    return rc;
+}
+
+/* --- leftovers -------------------------------------------------------------------------------- */
+
+/* Groups the events by series, and by the spans before them, so that no group encloses a row. */
+static int on_leftover(struct stale_scan *s, const struct row_fields *f, struct log_place at)
+{
+    const struct cover *cover = &s->plan->rows->cover;
+    const struct leftovers *l = s->leftovers;
+    const uint64_t *place = digest_map_find(&cover->places, cover_series_key(f));
+    uint64_t before = 0;
+    size_t i = 0;
+
+    if (place != NULL) {
+        const struct cover_series *series = &cover->series[*place - 1];
+
+        while (before < series->spans && cover->span[series->span + before].last_ns < f->ns)
+            before++;
+        if (cover_find(cover, f) != NULL || (s->motion.is_forward && before == 0) ||
+            (s->motion.is_backward && before == series->spans))
+            return CLI_OK;
+    } else if (l->only_series || l->symbol[0] != '\0' || (l->type != 0 && l->type != f->type) ||
+               f->ns < l->first_ns || f->ns > l->last_ns) {
+        return CLI_OK;
+    }
+    const uint64_t key = cover_series_key(f) + before * KNOWN_TYPES;
+
+    while (i < s->groups && s->group[i].key != key)
+        i++;
+    if (i == NAMED_MAX)
+        return CLI_OK;
+    s->groups = MAX(s->groups, i + 1);
+    s->group[i].key = key;
+    s->group[i].scope =
+        (sluice_v1_WithdrawalScope){ .by_symbol = true, .types_count = 1, .types = { f->type } };
+    memcpy(s->group[i].scope.symbol, f->symbol.at, f->symbol.n);
+    extent_add(&s->group[i].extent, f->ns, at);
+    return CLI_OK;
+}
+
+int stale_suggest_leftovers(struct stale_plan *p, const struct leftovers *l)
+{
+    const struct cover *cover = &p->rows->cover;
+    int rc = CLI_OK;
+
+    for (size_t from = 0; from < cover->spans; from = cover_source_end(cover, from)) {
+        struct stale_scan s = { .plan = p,
+                                .source = cover_series_of(cover, from)->source,
+                                .each = on_leftover,
+                                .motion = p->motion,
+                                .leftovers = l };
+
+        for (size_t i = 0; rc == CLI_OK && i < l->n; i++)
+            rc = records_read(&s, l->range[i].first, l->range[i].last);
+        for (size_t i = 0; rc == CLI_OK && i < s.groups; i++)
+            rc = withdrawal_suggest(&s, &s.group[i].extent, &s.group[i].scope);
+    }
     return rc;
 }
 

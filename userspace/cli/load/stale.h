@@ -8,7 +8,7 @@
 #define SLUICE_CLI_LOAD_STALE_H
 
 #include "cli/common/cli.h"
-#include "cli/load/cover.h"
+#include "cli/load/leftovers.h"
 #include "store/withdrawn.h"
 
 /* The low bits of a value in file_rows.contents. */
@@ -34,11 +34,14 @@ struct stale_plan {
     bool has_copies; /* of any rows; otherwise `motion` is not known */
     /* Prints the command for a withdrawal that the plan leaves to the user. */
     void (*suggest)(void *arg, const sluice_v1_Withdrawal *w);
+    /* Is a noted load under this symbol, which the files lack, a load of other data? */
+    bool (*keeps_symbol)(void *arg, const char *symbol);
     void *arg;
 
     uint64_t first, last; /* the log's records that the plan considers */
     unsigned used;        /* places in the cluster's list of withdrawals */
     unsigned limit;       /* of that list; 0: it was not asked for, because the list stays short */
+    bool has_kept;        /* the last noted range has events that stay */
     bool lacks_room;      /* the list is too full even for a plan of the usual size */
     uint64_t events;      /* stale events that were found */
     unsigned n, noted;    /* withdrawals; the first `noted` are those of noted ranges */
@@ -52,6 +55,10 @@ int stale_begin(struct stale_plan *p, const uint8_t cluster[16]);
  * after the range. */
 int stale_plan_noted(struct stale_plan *p, const sluice_v1_Withdrawal *range, uint64_t events,
                      bool is_open);
+/* Suggests withdrawals for the events that stale_plan_noted() would keep in this range. */
+int stale_suggest_kept(struct stale_plan *p, const sluice_v1_Withdrawal *range);
+/* Suggests a withdrawal for each of the first few series of leftovers. */
+int stale_suggest_leftovers(struct stale_plan *p, const struct leftovers *l);
 /* Plans to hide the cover's stale events. Call it once, after all noted ranges. */
 int stale_plan_cover(struct stale_plan *p);
 /* Adds the withdrawals to the cluster, or only has them checked, and names each on stderr. */

@@ -184,6 +184,7 @@ struct send_events {
     struct send_tcp *tcp; /* NULL until it is connected, and over UDP */
     struct generate *generate;
     uint64_t next;
+    unsigned passes; /* over the files that --replace has begun */
     bool only_reads; /* the events are compared, and not sent */
 
     const char *path; /* of the open file */

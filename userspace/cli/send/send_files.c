@@ -185,7 +185,7 @@ static void kind_say(struct send_events *e)
     static char said[sizeof e->kind];
 
     if (e->kind[0] != '\0' && strcmp(said, e->kind) != 0 && !e->options->quiet &&
-        !e->options->dry_run)
+        !e->options->dry_run && e->passes <= 1)
         fprintf(stderr, "sluice send: %s: %s\n", e->name, e->kind);
     strcpy(said, e->kind);
 }
@@ -202,7 +202,7 @@ int send_member_next(struct send_events *e)
         if (rc <= 0)
             return rc < 0 ? refuse(e, "%s", u->error) : 0;
         rc = is_document(u->member) ? 0 : member_open(e);
-        if (rc == 0 && !e->options->quiet)
+        if (rc == 0 && !e->options->quiet && e->passes <= 1)
             fprintf(stderr, "sluice send: %s: is %s, and left out\n", e->name,
                     is_document(u->member) ? "a document" : "empty");
     } while (rc == 0);
@@ -230,6 +230,7 @@ void send_file_close(struct send_events *e)
 void send_files_rewind(struct send_events *e)
 {
     send_file_close(e);
+    e->passes++;
     e->files = 0;
     e->named_day = 0;
     e->next = e->options->start;

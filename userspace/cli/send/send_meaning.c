@@ -56,8 +56,8 @@ const char *send_advice_end(const struct send_events *e)
 {
     return e->options->dry_run ? ""
                                : ". This run stores the rows as they are: a load with other "
-                                 "options does not replace them, and may store them a second time, "
-                                 "unless you withdraw this one first";
+                                 "options may store them a second time, "
+                                 "unless it has --replace, or you withdraw this one first";
 }
 
 void send_uuid_say(struct send_events *e)

@@ -39,7 +39,10 @@ struct send_replace {
     uint64_t missing; /* rows that had no copy before the replacement */
     uint64_t before;  /* the log's end after the first comparison; 0 until then */
     struct leftovers earlier;
-    uint64_t path_run; /* the last noted run that has stored events from the files' paths */
+    struct load_range path_load; /* the last noted run with the files' paths and options */
+    bool has_same_series;
+    const struct load_range *noted; /* the range that is being planned */
+    uint64_t leftovers;             /* events that a warning has reported */
     struct tie_order ties;
     struct cli_options admin;
     char socket[pb_membersize(struct rows_known, admin_socket)];
@@ -246,14 +249,44 @@ static bool has_stale(const struct comparison *found)
 
 /* --- leftovers -------------------------------------------------------------------------------- */
 
+static int admin_begin(struct send_run *r);
+
+static void on_path_load(void *run, const struct load_range *range)
+{
+    const struct send_run *r = run;
+    struct load_range *last = &r->replace->path_load;
+
+    if (range->meaning != r->load->meaning || range->is_open)
+        return;
+    if (range->run > last->run) {
+        *last = *range;
+    } else if (range->run == last->run) {
+        last->first.index = MIN(last->first.index, range->first.index);
+        last->last.index = MAX(last->last.index, range->last.index);
+        last->events += range->events;
+    }
+}
+
+/* Has the last load from the files' paths stored only series that the files still have? */
+static bool has_same_series(struct send_run *r)
+{
+    const struct load_range *last = &r->replace->path_load;
+    const struct rows_span all = { .last_ns = INT64_MAX,
+                                   .first = last->first.index,
+                                   .last = last->last.index };
+    uint64_t events = 0;
+
+    return last->run != 0 &&
+           leftovers_count_series(&r->compare->check, &r->replace->rows.cover, all, &events) == 0 &&
+           events >= last->events;
+}
+
 /* A later load from the same path may have left no copy, for example if it has added one row. */
 static void on_path_range(void *run, const struct load_range *range)
 {
     const struct send_run *r = run;
     struct send_replace *p = r->replace;
 
-    if (range->meaning == r->load->meaning)
-        p->path_run = MAX(p->path_run, range->run);
     if (range->first.index > 0 && range->last.index >= p->found.first_index)
         leftovers_add(&p->earlier, range->first.index, MIN(range->last.index, p->before));
 }
@@ -267,7 +300,7 @@ static struct cover_motion motion_find(const struct send_run *r)
     bool is_repeat = false; /* the last load had these very files, as on a holiday */
 
     for (size_t i = 0; i < r->load->ranges; i++)
-        is_repeat |= r->load->range[i].run == p->path_run;
+        is_repeat |= r->load->range[i].run == p->path_load.run;
     is_repeat &= p->missing == 0 && !has_stale(found);
     return (struct cover_motion){
         .is_forward = is_repeat || found->missing_to_ns > found->shown_to_ns,
@@ -283,17 +316,36 @@ static void earlier_find(struct send_run *r)
          has_one_type = r->options->table.type != NULL;
 
     p->before = r->compare->check.known.last;
+    send_load_path_ranges(r->load, on_path_load, r);
     p->plan.has_copies = p->earlier.n > 0;
     if (!p->plan.has_copies)
         return;
     send_load_path_ranges(r->load, on_path_range, r);
     p->plan.motion = motion_find(r);
+    p->has_same_series = has_same_series(r);
     for (size_t i = 1; i < cover->series_n; i++) {
         has_one_symbol &= strcmp(cover->series[i].symbol, cover->series[0].symbol) == 0;
         has_one_type &= cover->series[i].type == cover->series[0].type;
     }
     strcpy(p->earlier.symbol, has_one_symbol ? cover->series[0].symbol : "");
     p->earlier.type = has_one_type ? cover->series[0].type : 0;
+}
+
+static void leftovers_print(struct send_run *r)
+{
+    struct send_replace *p = r->replace;
+
+    send_error(0,
+               "warning: the earlier load's records keep %ju event%s outside the files' symbols "
+               "and times. That is fine if they belong to other files. If the correction has "
+               "removed or moved such rows, they still count",
+               (uintmax_t)p->leftovers, p->leftovers == 1 ? "" : "s");
+    if ((p->socket[0] == '\0' && cli_names_no_node(&r->options->admin)) || admin_begin(r) != 0)
+        return;
+    send_error(0,
+               "these commands hide them, for the first few symbols. Run only those for rows that "
+               "these files have had; `sluice query` with the same options shows the events:");
+    (void)stale_suggest_leftovers(&p->plan, &p->earlier);
 }
 
 /* Reports the events of the earlier load that exceed the `expected` ones. */
@@ -306,19 +358,20 @@ static void earlier_report(struct send_run *r, uint64_t expected)
 
     if (e == 0 && all > expected)
         e = leftovers_count(&p->earlier, check, &p->rows.cover, p->plan.motion, &events);
+    const bool has_others = events > expected;
+
+    if (e == 0 && has_others && p->has_same_series) {
+        p->earlier.only_series = true;
+        e = leftovers_count(&p->earlier, check, &p->rows.cover, p->plan.motion, &events);
+    }
+    p->leftovers = e == 0 && events > expected ? events - expected : 0;
     if (e < 0)
         send_error(0, "warning: cannot check what is left of the earlier load: %s",
                    check->via->error);
-    else if (events > expected)
-        send_error(
-            0,
-            "warning: the earlier load's records, from %ju to %ju, keep %ju event%s outside the "
-            "files' symbols and times. That is fine if the files are only a part of the data. If "
-            "the correction has removed or moved such rows, they "
-            "still count: hide that load with `sluice withdraw add`, and repeat this command",
-            (uintmax_t)p->earlier.range[0].first,
-            (uintmax_t)p->earlier.range[p->earlier.n - 1].last, (uintmax_t)(events - expected),
-            events - expected == 1 ? "" : "s");
+    else if (p->leftovers > 0)
+        leftovers_print(r);
+    else if (has_others)
+        send_error(0, "the stored events of symbols and types that the files lack stay");
     else if (all > expected && !r->options->quiet)
         send_error(
             0, "the files look like a moving window: the stored events outside their times stay");
@@ -374,9 +427,73 @@ static int admin_begin(struct send_run *r)
                                          "cluster: see --profile, --socket and --config");
 }
 
-static void on_suggestion(void *load, const sluice_v1_Withdrawal *w)
+static void on_suggestion(void *run, const sluice_v1_Withdrawal *w)
 {
-    send_load_print_withdrawal(load, w);
+    send_load_print_withdrawal(((struct send_run *)run)->load, w);
+}
+
+/* Returns the digest that this run's options would have with another --symbol, or without one. */
+static uint64_t meaning_with_symbol(struct send_run *r, const char *symbol)
+{
+    struct send_options other = *r->options;
+
+    other.table.symbol = symbol;
+    r->events.options = &other;
+    const uint64_t meaning = send_meaning_digest(&r->events);
+
+    r->events.options = r->options;
+    return meaning;
+}
+
+/* A load that differs in more than --symbol may have read another column of a wide file. */
+static bool keeps_symbol(void *run, const char *symbol)
+{
+    struct send_run *r = run;
+    const uint64_t meaning = r->replace->noted->meaning;
+
+    return r->options->table.symbol != NULL && r->replace->rows.cover.series_n == 1 &&
+           meaning != meaning_with_symbol(r, symbol) && meaning != meaning_with_symbol(r, NULL);
+}
+
+static sluice_v1_Withdrawal withdrawal_of(const struct load_range *range)
+{
+    sluice_v1_Withdrawal w = { .first_epoch = range->first.epoch,
+                               .first = range->first.index,
+                               .last_epoch = range->last.epoch,
+                               .last = range->last.index };
+
+    strcpy(w.source, range->source);
+    return w;
+}
+
+/* The rows of a corrected file lie in the loads of all its versions, which only its path joins. */
+static void on_kept_range(void *replace, const struct load_range *range)
+{
+    struct send_replace *p = replace;
+    const sluice_v1_Withdrawal w = withdrawal_of(range);
+
+    if (range->meaning == p->noted->meaning && range->run < p->noted->run && !range->is_open &&
+        strcmp(range->source, p->noted->source) == 0)
+        (void)stale_suggest_kept(&p->plan, &w);
+}
+
+/* Explains the first of n ranges, unless a later one does, or this job has run before. */
+static void kept_print(struct send_run *r, const struct load_range *noted, size_t n)
+{
+    struct send_replace *p = r->replace;
+    const sluice_v1_Withdrawal w = withdrawal_of(noted);
+
+    if (p->path_load.run != 0)
+        return;
+    for (size_t i = 1; i < n; i++) {
+        if (noted[i].meaning == noted->meaning && noted[i].run > noted->run &&
+            strcmp(noted[i].source, noted->source) == 0)
+            return;
+    }
+    send_error(0, "these files were also loaded as another type of event or another symbol, and "
+                  "those events stay. Only if that was a mistake, run:");
+    send_load_path_ranges(r->load, on_kept_range, p);
+    (void)stale_suggest_kept(&p->plan, &w);
 }
 
 /* Once half of the list of withdrawals is used, says how this job can do with fewer. */
@@ -415,13 +532,12 @@ static int plan_make(struct send_run *r)
     n = 0;
 #endif
     for (size_t i = 0; rc == 0 && may_hide && i < n; i++) {
-        sluice_v1_Withdrawal range = { .first_epoch = noted[i].first.epoch,
-                                       .first = noted[i].first.index,
-                                       .last_epoch = noted[i].last.epoch,
-                                       .last = noted[i].last.index };
+        const sluice_v1_Withdrawal range = withdrawal_of(&noted[i]);
 
-        strcpy(range.source, noted[i].source);
+        p->noted = &noted[i];
         rc = stale_plan_noted(&p->plan, &range, noted[i].events, noted[i].is_open);
+        if (rc == 0 && p->plan.has_kept)
+            kept_print(r, noted + i, n - i);
     }
     free(noted);
     if (rc == 0 && has_stale(&p->found))
@@ -454,7 +570,8 @@ int send_replace_begin(struct send_run *r)
     p->plan.admin = &p->admin;
     p->plan.rows = &p->rows;
     p->plan.suggest = on_suggestion;
-    p->plan.arg = r->load;
+    p->plan.keeps_symbol = keeps_symbol;
+    p->plan.arg = r;
     int rc = files_read(r, member_list);
 
     row_list_sort(&p->list);
@@ -581,6 +698,8 @@ void send_replace_print(const struct send_run *r)
 {
     const struct send_replace *p = r->replace;
 
+    if (r->options->json_summary && p->leftovers > 0)
+        printf("\"leftovers\":%ju,", (uintmax_t)p->leftovers);
     if (r->options->json_summary)
         printf("\"rows\":%zu,\"missing\":%ju,\"stale\":%ju,\"withdrawals\":%u", p->rows.contents.n,
                (uintmax_t)p->missing, (uintmax_t)p->plan.events, p->plan.n);
