@@ -74,6 +74,9 @@ CASES = [
      "--map n=volume", {"volume": 5}),
     (f"Date,Ticker,{OHLC},tick_volume,real_volume\n2024-01-02,A,{BAR},5000,0", "FILE", "--map tick_volume=volume",
      {"volume": 5000}),
+    ("Date," + HEAD + "2024-01-02 00:00:00,14:30:00,A,2,5", f"FILE {UTC}", DAY),
+    ("On," + HEAD + "2024-01-02,14:30:00,A,2,5", f"FILE {UTC} --date 2024-01-01", "--map On=day ~--date"),
+    ("Class," + HEAD + f"X,{MS},A,2,5\nY,{MS},A,2,5", "FILE", "--add-to-symbol Class", {"symbol": "A_Y"}),
     # Formats.
     (MT5 + "2024.01.02\t14:30:00\t1\t3\t1\t2\t5\t0\t3", "FILE", f"--symbol A {UTC} --bar-length 1m",
      {"timestamp": AT[:-1], "symbol": "A", "lengthNs": 60 * 10**9}),
