@@ -77,6 +77,11 @@ CASES = [
     ("Date," + HEAD + "2024-01-02 00:00:00,14:30:00,A,2,5", f"FILE {UTC}", DAY),
     ("On," + HEAD + "2024-01-02,14:30:00,A,2,5", f"FILE {UTC} --date 2024-01-01", "--map On=day ~--date"),
     ("Class," + HEAD + f"X,{MS},A,2,5\nY,{MS},A,2,5", "FILE", "--add-to-symbol Class", {"symbol": "A_Y"}),
+    ((HEAD + f"{MS},A,1.234,5").replace(",", "\t"), "FILE", "--thousands .", {"price": 1234}),
+    (HEAD + f"{MS},A,110'165,5", "FILE", "--thousands '", {"price": 110165}),
+    ('{"date":"2024-01-02","time":52200,"symbol":"A","price":2}', f"FILE {UTC}", "--time-unit s"),
+    (f"Date,Time,{OHLC},Adj Close,Volume\n2024-01-02,14:30,{BAR},2,5",
+     f"FILE --symbol A {UTC} --bar-length 1m --format yahoo", "~--format --map Time=timestamp", {"timestamp": AT[:-1]}),
     # Formats.
     (MT5 + "2024.01.02\t14:30:00\t1\t3\t1\t2\t5\t0\t3", "FILE", f"--symbol A {UTC} --bar-length 1m",
      {"timestamp": AT[:-1], "symbol": "A", "lengthNs": 60 * 10**9}),
