@@ -107,6 +107,14 @@ def test_a_wide_file_keeps_other_columns_and_a_wrong_symbol_is_repaired(node: No
     assert [row.symbol for row in source.shown()] == ["MSFT"]
 
 
+def test_a_wrong_symbol_and_a_wrong_zone_are_repaired_together(node: Node) -> None:
+    source = Source(node)
+    path = pathlib.Path(source.file("time,price,size\n2024-02-01 15:00:00,180,4\n"))
+    for symbol, zone in ("TYPO", "UTC"), ("AAPL", "America/New_York"):
+        source.send(path, "--replace", "--symbol", symbol, "--time-zone", zone)
+    assert [row.symbol for row in source.shown()] == ["AAPL"]
+
+
 def test_the_commands_for_a_wrong_type_come_once_and_include_corrections(node: Node) -> None:
     source = Source(node)
     path = pathlib.Path(source.file(""))

@@ -445,13 +445,17 @@ static uint64_t meaning_with_symbol(struct send_run *r, const char *symbol)
     return meaning;
 }
 
-/* A load that differs in more than --symbol may have read another column of a wide file. */
+/* If this run selects a part of the file, a load that differs in more than --symbol may have read
+ * another part, such as another column of a wide file. */
 static bool keeps_symbol(void *run, const char *symbol)
 {
     struct send_run *r = run;
+    const struct send_options *o = r->options;
     const uint64_t meaning = r->replace->noted->meaning;
+    const bool selects =
+        o->table.maps > 0 || o->table.columns != NULL || o->list != NULL || o->format != NULL;
 
-    return r->options->table.symbol != NULL && r->replace->rows.cover.series_n == 1 &&
+    return selects && o->table.symbol != NULL && r->replace->rows.cover.series_n == 1 &&
            meaning != meaning_with_symbol(r, symbol) && meaning != meaning_with_symbol(r, NULL);
 }
 
