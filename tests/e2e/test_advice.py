@@ -171,6 +171,8 @@ NO_ADVICE = [
     "sent with --restart, mends",  # [test_trade_twins.py]
     "--replace", "--generation", " --from-line 1", " --count 0", "--profile ", "--if-needed",
     "query --order log",  # [test_replace.py]
+    " --from %s --to %s ", "--socket", "--config", "in place of --symbol",  # [test_nightly.py]
+    "under two names for one field",  # [test_doubts.py]
     "needs an admin's access",  # [test_loads.py]
     "--date names only one",
     "%s--group ", "has several feeds", "If that is another market",  # [test_exchange_multicast.py: two markets]

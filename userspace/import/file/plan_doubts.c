@@ -238,8 +238,8 @@ static bool time_part_check(const struct search *s, const struct survey_column *
     const bool is_date = s->plan->options.day_is_time ||
                          ((time->first_kinds & SURVEY_DAY) != 0 && time->looks == NUMBER_NONE);
 
-    const bool is_one_unit =
-        c->looks != NUMBER_NONE && c->longest <= 2; /* hours or minutes alone */
+    /* Hours or minutes alone cannot be mapped to the timestamp. */
+    const bool is_one_unit = c->looks != NUMBER_NONE && c->longest <= 2;
 
     if (s->given->date != NULL && column_of(s, "day") == NULL && has_other_days(s, c, time))
         doubt(s, CSV_NOTICE_TIME_PART,
