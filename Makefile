@@ -407,6 +407,8 @@ DOC     := $(DESTDIR)$(PREFIX)/share/doc/sluice
 DOC_LINKED := deploy/config/sluiced.yaml $(wildcard deploy/examples/python/*.py) proto/event.proto proto/wire.proto \
   tests/released/pages.txt userspace/client/sluice.h $(wildcard userspace/store/bars/*.yaml deploy/examples/producers/*) \
   deploy/demo/consumer.py tests/bench/report.py tests/released/make.py \
+  $(addprefix userspace/typescript/src/,options.ts send/types.ts read/types.ts) \
+  $(addprefix userspace/java/src/sluice/client/,ClientBuilder.java SluiceProducer.java SluiceConsumer.java) \
   $(wildcard deploy/examples/typescript/*.mts deploy/examples/java/*.java deploy/examples/c/*.c)
 
 install: all ## install under PREFIX (/usr/local) and /etc/sluice, or all of it under DESTDIR

@@ -95,6 +95,7 @@ WAYS = [
     Way("sluice log"),
     Way("sluice log prune", codes=(1,), says="nothing to remove"),
     Way("sluice tail", add="--no-follow"),
+    Way("sluice tail --group", add="--count 1"),
     Way("sluice replay"),
     Way("sluice replay --from 10:00", add="--same-cluster"),
     Way("sluice subscription"),
