@@ -96,13 +96,13 @@ def test_release_seek_and_delete_apply_to_all_shares() -> None:
             assert node.cli("log", "audit", node.data).stdout.count(b"subscription release") == 1
             send(node, range(50, 100))
             settled(node, name, {1})
-            assert [int(e.id) for e in events] == list(range(100))
+            assert [int(str(e.id)) for e in events] == list(range(100))
         settled(node, name, {None})
         moved = node.cli("subscription", "seek", name, "--to", "first").stdout
         assert re.search(rb" 100 .* nobody: shares 0-63\n", moved)
         with consumer([node], name, shares=64) as events:
             settled(node, name, {1})
-            assert [int(e.id) for e in events] == list(range(100))
+            assert [int(str(e.id)) for e in events] == list(range(100))
         settled(node, name, {None})
         node.cli("subscription", "delete", name)
         assert node.json("subscription", "list") == []

@@ -90,7 +90,7 @@ def test_interleaved_jobs_get_no_warning_and_a_lost_symbol_gets_a_command(node: 
     summary = source.send(path, "--replace")
     follow(node, summary["said"])
     assert (summary["leftovers"], count(source), count(source, "--symbol", "B")) == (1, 2, 0)
-    paths = [pathlib.Path(source.file(BARS + bars([2, 3], a) + bars([2, 3], b))) for a, b in ("WX", "YZ")]
+    paths = [pathlib.Path(source.file(BARS + bars([2, 3], job + "1") + bars([2, 3], job + "2"))) for job in "XY"]
     for _ in range(2):
         for process in [source.start(path, "--replace", "--rate", "5", "--batch", "1") for path in paths]:
             said = process.communicate(timeout=WAIT_S)[1]

@@ -304,8 +304,8 @@ def test_groups(commit: str, has_checkpoint: bool) -> None:
     for name, committed in (("early", 4), ("late", 13)):
         node.cli("subscription", "release", name)
         with contextlib.closing(feed_member(node, name)) as member:
-            expect_equal([int(e.id) for e in itertools.islice(member, 20 - committed)], list(range(committed, 20)),
-                         "the events of " + name)
+            expect_equal([int(str(e.id)) for e in itertools.islice(member, 20 - committed)],
+                         list(range(committed, 20)), "the events of " + name)
 
 
 @released("rules.tar.xz")

@@ -113,7 +113,7 @@ def test_a_rollback_causes_a_warning_and_exit_code_1(tmp_path: Path) -> None:
 
 
 def test_a_running_member_ends_if_one_restore_replaces_another(tmp_path: Path) -> None:
-    def restore() -> None:
+    def restore(node: Node) -> None:
         node.stop()
         shutil.rmtree(node.data)
         node.cli("restore", "--from", str(tmp_path / "backup"), "--to", node.data)
@@ -124,10 +124,10 @@ def test_a_running_member_ends_if_one_restore_replaces_another(tmp_path: Path) -
         store(node, "twice", range(1))
         wait_until(member.numbers, "the member reads")
         node.cli("backup", str(tmp_path / "backup"), "--config", node.config)
-        restore()
+        restore(node)
         store(node, "twice", range(1, 2))
         wait_until(lambda: 1 in member.numbers(), "the member reads on after one restore")
-        restore()
+        restore(node)
         assert member.process.wait(WAIT_S) == 4 and "another history" in member.log.read_text()
 
 

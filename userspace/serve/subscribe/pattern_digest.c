@@ -44,7 +44,7 @@ static uint64_t digest_of_list(json_t *list)
 /* 5.0 has the digest of 5. */
 static uint64_t digest_of_real(double real)
 {
-    if (real > -0x1p63 && real < 0x1p63 && real == (double)(int64_t)real)
+    if (real > (double)INT64_MIN && real < -(double)INT64_MIN && real == (double)(int64_t)real)
         return mix((uint64_t)(int64_t)real, '0');
     return XXH64(&real, sizeof real, '.');
 }
