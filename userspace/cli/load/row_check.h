@@ -26,7 +26,7 @@ struct row_check {
     struct rows_known known; /* the last answer */
 };
 
-/* What a question needs of a row. */
+/* The fields of a row that a question to the node uses. */
 struct asked_row {
     struct row_digest digest;
     struct trade_field source, symbol;

@@ -35,7 +35,7 @@ struct udp_queue {
     uint32_t head, tail;
 };
 
-/* What moderation needs to know about a socket. */
+/* Moderation uses these facts about a socket. */
 struct udp_rest {
     struct queue_pace pace;
     uint32_t capacity; /* of its kernel buffer, in datagrams */
