@@ -35,6 +35,13 @@ def total(node: Node) -> dict:
     return events
 
 
+def confirmed(node: Node) -> int:
+    """The events that the node knows to be stored. If the answer to an attempt is lost, as can happen during an
+    election, the next attempt counts the events as duplicates."""
+    events = total(node)
+    return events["committed"] + events["duplicate"]
+
+
 def drained(node: Node) -> None:
     node.ledger()
     wait_until(lambda: not Path(node.data, "spill").exists(), "the spill is removed")
@@ -139,7 +146,9 @@ def test_a_full_spill_leaves_the_queue_which_then_drops_and_counts() -> None:
     wait_until(lambda: CODES - {"spill_failing", "spill_damaged"} <= problems(node), "all is full")
     assert spill(node)["bytes"] <= 1 << 20
     numbers = recover(cluster)
-    assert len(set(numbers)) == len(numbers) == total(node)["committed"] == 20_000 - total(node)["refused"] < 20_000
+    assert confirmed(node) + total(node)["refused"] == 20_000
+    # An event whose answer is lost while the queue is full counts as refused, but may be stored.
+    assert confirmed(node) <= len(set(numbers)) == len(numbers) < 20_000
     cluster.stop()
 
 
@@ -187,7 +196,7 @@ def test_damage_costs_only_its_record_and_is_counted() -> None:
     cluster.together()
     lost = set(range(300)) - set(stored(node, "udp"))
     assert lost and lost <= set(range(100, 200))
-    assert (total(node)["unaccounted"], total(node)["committed"]) == (len(lost), 300 - len(lost))
+    assert (total(node)["unaccounted"], confirmed(node)) == (len(lost), 300 - len(lost))
     assert spill(node)["damagedBytes"] > 128 * len(lost)
     wait_until(lambda: "spill_damaged" in problems(cluster[1]), "another node lists the damage")
     cluster.stop()
