@@ -15,6 +15,7 @@ from pathlib import Path
 
 import rule_rig
 from job_rig import reached
+from preload import preload
 from sluice_cluster import Cluster
 from sluice_node import BIN, WORK, Node, at_end, expect, expect_equal, free_port, stored, trade, wait_until
 
@@ -132,14 +133,12 @@ class AgingCluster:
     def __init__(self, name: str, **settings: object) -> None:
         self.home = Path(WORK, name)
         self.home.mkdir()
-        library, shared = self.home / "age.so", self.home / "shared"
-        subprocess.run(["gcc", "-shared", "-fPIC", "-o", library, "-x", "c", "-"], input=LIBRARY.encode(), check=True)
+        shared = self.home / "shared"
         shared.write_bytes(bytes(16))
         with shared.open("r+b") as file:
             memory = mmap.mmap(file.fileno(), 0)
         self.shift_s, self.stubs_listed = (ctypes.c_int64.from_buffer(memory, at) for at in (0, 8))
-        self.wrap = ["env", f"LD_PRELOAD={library}", f"AGE_FILE={shared}",
-                     "ASAN_OPTIONS=" + os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"]
+        self.wrap = [*preload("age", LIBRARY), f"AGE_FILE={shared}"]
         self.events = 0
         self.cluster = Cluster(name, tls=False, **{
             "archive__url": self.home / "bucket", "archive__local_days": 0, "table__url": self.home / "table",

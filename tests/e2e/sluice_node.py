@@ -635,6 +635,7 @@ class Node:
         rings = x["rings"]
         expect_equal(x["redirected"], rings["taken"] + rings["full"] + rings["waiting"], "redirected")
         expect(rings["agree"], "rings agree", x)
+        expect_equal(d["drops"]["fill_empty"], 0, "datagrams for which the driver had no frame")
 
 
 def frames(s):

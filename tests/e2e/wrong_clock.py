@@ -1,10 +1,6 @@
 """wrong_clock.py - runs a program whose clock for Unix time is wrong. Its durations are real."""
-import os
-import subprocess
+from preload import preload
 
-from sluice_node import WORK
-
-LIBRARY = os.path.join(WORK, "shifted.so")
 SHIFT = """
 #define _GNU_SOURCE
 #include <stdlib.h>
@@ -27,7 +23,4 @@ int clock_gettime(clockid_t id, struct timespec *t)
 def wrong_clock(shift_s, once=None):
     """The words to put before a command, so that its clock is ahead by so many seconds. With `once`, it jumps there
     when that file is created."""
-    if not os.path.exists(LIBRARY):
-        subprocess.run(["gcc", "-shared", "-fPIC", "-o", LIBRARY, "-x", "c", "-"], input=SHIFT.encode(), check=True)
-    return ["env", "LD_PRELOAD=" + LIBRARY, "SHIFT_S=%d" % shift_s, *(["SHIFT_ONCE=" + once] if once else []),
-            "ASAN_OPTIONS=" + os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"]
+    return [*preload("shifted", SHIFT), "SHIFT_S=%d" % shift_s, *(["SHIFT_ONCE=" + once] if once else [])]

@@ -350,7 +350,8 @@ def test_busy():
         holder.socket.close()
         wait_until(node.serves, "the node serves")
         expect_equal(node.interface(p.s)["frames"], "copied", "the frames")
-        expect_equal(node.seen(both(p, 20))["xdp"]["redirected"], 40, "redirected")
+        account = node.seen(both(p, 20))
+        expect_equal((account["xdp"]["redirected"], committed(account)), (40, 40), "redirected and committed")
         node.stop()
         holder = Holder(p)
         with node:

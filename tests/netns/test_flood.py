@@ -16,9 +16,28 @@ import pytest
 from lab import (FULL, PORT, SOL_UDP, UDP_SEGMENT, Background, Ids, batch_bytes, batch_frame, book, client_frame,
                  committed, custom, drops, expect, expect_equal, idle, lab, quote, thread_halted, trade, wait_until,
                  wire, xdp_node)
+from preload import preload
 
 ids = Ids()
 TRAIN = 50  # datagrams of one system call
+BIND_BEFORE_LINUX_6_6 = """
+#include <errno.h>
+#include <linux/if_xdp.h>
+#include <sys/socket.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+int bind(int fd, const struct sockaddr *to, socklen_t bytes)
+{
+    const int use_sg = 1 << 4;
+
+    if (to->sa_family == AF_XDP && (((const struct sockaddr_xdp *)to)->sxdp_flags & use_sg) != 0) {
+        errno = EINVAL;
+        return -1;
+    }
+    return (int)syscall(SYS_bind, fd, to, bytes);
+}
+"""
 
 
 def flood_of(p, make):
@@ -182,6 +201,23 @@ def test_long_datagrams():
         expect_equal((a["xdp"]["redirected"], drops(a)), (len(sent), {}), "redirected, and drops")
         stored = [event for _, _, event in node.tail()]
         expect(len(stored) == len(sent) and all(b.startswith(a) for a, b in zip(sent, stored)), "the events differ")
+
+
+def test_each_datagram_has_its_own_frame_after_the_kernel_refuses_small_frames():
+    with lab() as (p,):
+        node = xdp_node(p.server, [p], "native", ingest__xdp__ring=65536)
+        node.wrap = preload("old_bind", BIND_BEFORE_LINUX_6_6)
+        with node, p.udp() as s:
+            sent = 0
+            for _ in range(6):  # these bursts use every frame
+                halt(node)
+                for _ in range(4000):
+                    s.send(trade("old", ids()))
+                    sent += 1
+                node.process.send_signal(signal.SIGCONT)
+                arrived = sent - p.lost()
+                a = node.seen(arrived)
+                expect_equal((a["xdp"]["redirected"], committed(a)), (arrived, arrived), "redirected and committed")
 
 
 def test_one_by_one():

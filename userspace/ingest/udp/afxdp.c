@@ -171,6 +171,7 @@ static void refill(struct afxdp *q)
     for (uint32_t i = 0; i < n; i++)
         *xsk_ring_prod__fill_addr(&q->fill, at + i) = q->free[i];
     xsk_ring_prod__submit(&q->fill, n);
+    assert(*q->fill.producer == at + n); /* the kernel reads the entries that were written */
     q->free_n = 0;
 }
 
@@ -189,11 +190,14 @@ static int queue_bind(struct afxdp *q, struct umem_shape shape)
 {
     int rc;
 
+    /* libxdp does not reset the position that an earlier attempt has left in this structure. */
+    q->fill = (struct xsk_ring_prod){ 0 };
     q->free_n = 0;
     q->shape = shape;
     rc = umem_open(q);
     if (rc == 0) {
         refill(q);
+        assert(q->free_n == 0);
         rc = sockets_open(q);
     }
     if (rc < 0)
