@@ -58,13 +58,14 @@ function generator(random, rarity = Infinity) {
   ];
   const enrichment = nested([
     (field) => delimited(field, Buffer.from(isOdd() ? '' : `1-${random(2 ** 32)}-7`)),
-    ...[time, below(7), below(3), below(6), time, below(2), odd(message(below(101))), odd(below(2))].map(optional),
+    ...[time, below(7), below(3), below(6), time, below(2), message(below(101)), odd(below(2))].map(optional),
   ]);
-  const extra = message((field) => delimited(field, Buffer.from('{"a":1}')));
+  const json = (field) => delimited(field, Buffer.from(pick(['{"a":1}', '{"é":[]}', '[1]'])));
+  const extra = message(json, below(2), text, json, below(2));
   return (type) => Buffer.from(fields([
     integer(() => type, () => random(70)), ...[text, pick([text, text, binary]), time, text].map(optional),
     ...details.map((detail, i) => i + 1 === type ? detail : odd(detail)), odd(message(text, binary)),
-    repeated(message(text, text), 3), optional(binary), odd(extra), odd(binary), odd(() => text(3)), enrichment,
+    repeated(message(text, text), 3), optional(binary), optional(extra), odd(binary), odd(() => text(3)), enrichment,
   ]));
 }
 
@@ -95,6 +96,7 @@ test("the events of this package's producer take the fast path", () => {
   const added = pb.Event.encode({ enrichment: { ingestionId: '1-2-3' } }).finish();
   for (const event of [
     trade(1, { attributes: { desk: 'a' }, venue: 'XNAS', sequence: 7n }),
+    trade(2, { extra: '{"a":1}' }),
     { type: 'quote', source: 's', id: Buffer.of(255), bidPrice: '-1.5', bidSize: 2 },
     { type: 'orderbook', source: 's', bids: [{ price: '1.5', size: 2 }], asks: [] },
   ]) {

@@ -1,10 +1,10 @@
 // Converts a serialized event from the log into a ReceivedEvent. Fields without a value are undefined.
 // The rules for `extra`, `bar`, `cancels` and `corrects`: docs/reference/upgrade-notes.md#own-fields-with-low-numbers
 import { isUtf8 } from 'node:buffer';
-import { isRecord } from '../options.js';
 import { asBuffer, pb, toBigInt } from '../protobuf.js';
 import { formatDecimal } from './decimal.js';
 import { MARKET_TYPES, type TypeNames } from './encode.js';
+import { readExtra } from './extra.js';
 import { decodeFast } from './fast.js';
 import { formatPosition } from './position.js';
 import type { Bar, Cancel, Detail, MarketFields, OrderBook, Quote, ReceivedEvent, Trade } from './types.js';
@@ -53,19 +53,6 @@ export function amendsTrade(bytes: Uint8Array): boolean {
     return amendedId(pb.Event.decode(bytes).trade ?? {}) !== undefined;
   } catch {
     return false; // the node refuses a malformed event
-  }
-}
-
-/** Returns undefined if the field is absent, or holds a producer's own data. */
-function readExtra(bytes: Uint8Array): pb.Extra | undefined {
-  if (bytes.length === 0) return undefined;
-  try {
-    const extra = pb.Extra.decode(bytes);
-    if (!extra.json) return extra.isWhole || extra.type || extra.envelope ? undefined : extra;
-    const hasObjects = isRecord(JSON.parse(extra.json)) && isRecord(JSON.parse(extra.envelope || '{}'));
-    return hasObjects && (extra.isWhole || !extra.type) ? extra : undefined;
-  } catch {
-    return undefined;
   }
 }
 

@@ -1,11 +1,12 @@
 // Decodes usual trades, quotes and order books in one pass, without protobufjs's intermediate objects.
 //
-// An event is usual if its fields are known and in order, and its varints fit into 53 bits. It has no `extra` and no
-// risk score, and amends no trade. The result equals that of `decodeGeneral`, which also reports all errors;
+// An event is usual if its fields are known and in order, its varints fit into 53 bits, and it amends no trade.
+// The result equals that of `decodeGeneral`, which also reports all errors;
 // tests/clients/typescript/decode.test.mjs compares the two. The field numbers are those of proto/event.proto.
 import { pb } from '../protobuf.js';
 import { Cursor } from './cursor.js';
 import { formatSmallDecimal, SCALE_MAX } from './decimal.js';
+import { readExtra } from './extra.js';
 import { formatPosition } from './position.js';
 import type { OrderBook, Quote, ReceivedEvent, ReceivedFields, Trade } from './types.js';
 import { formatId, formatTraceparent, ID_PREFIX, SESSIONS, SIDES } from './values.js';
@@ -23,6 +24,7 @@ export function decodeFast(bytes: Buffer, epoch: number): ReceivedEvent | undefi
   const detail = cursor.has(6) ? readTrade(cursor) : cursor.has(7) ? readQuote(cursor) : readBook(cursor);
   const attributes = readAttributes(cursor);
   const traceparent = cursor.bytes(11);
+  const extraBytes = cursor.bytes(12);
   id ||= readId(cursor); // this package's producer writes the id last
 
   const end = cursor.enter(15);
@@ -33,16 +35,19 @@ export function decodeFast(bytes: Buffer, epoch: number): ReceivedEvent | undefi
   const session = SESSIONS[cursor.unsigned(5, UINT32_MAX)];
   const recordTime = cursor.fixed64(6);
   const idAssigned = cursor.unsigned(7, 1) === 1;
+  const risk = readRisk(cursor);
   cursor.leave(end);
   cursor.leave(end); // the event itself
   if (!cursor.isUsual || !ingestionId) return undefined;
 
+  const extra = readExtra(extraBytes);
   return Object.assign({
     type: detail.type, source, id, timestamp, symbol, attributes,
     traceparent: traceparent && formatTraceparent(traceparent),
-    extra: undefined, extraIsWhole: undefined, envelope: undefined, timestampAssigned: undefined,
+    extra: extra?.json || undefined, extraIsWhole: extra?.isWhole || undefined,
+    envelope: extra?.envelope || undefined, timestampAssigned: extra?.timestampAssigned || undefined,
     ingestionId, position: formatPosition(ingestionId, epoch), receiveTime, recordTime, node, region, session,
-    idAssigned, risk: undefined, bytes,
+    idAssigned, risk, bytes,
   }, detail);
 }
 
@@ -65,6 +70,14 @@ function readAttributes(cursor: Cursor): ReceivedFields['attributes'] {
     cursor.leave(end);
   }
   return attributes;
+}
+
+function readRisk(cursor: Cursor): number | undefined {
+  if (!cursor.has(8)) return undefined;
+  const end = cursor.enter(8);
+  const score = cursor.unsigned(1, UINT32_MAX);
+  cursor.leave(end);
+  return score;
 }
 
 function readSequence(cursor: Cursor, field: number): bigint | undefined {
