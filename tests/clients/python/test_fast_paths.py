@@ -160,7 +160,8 @@ def test_each_odd_value_is_encoded_alike_in_each_member() -> None:
             assert compare_encoding(common | detail, rules) == "fast"
             for name in *common, *_event.DETAILS[kind].names:
                 compare_encoding(common | detail | {name: odd}, rules)
-        for level in odd, (odd, 1), (1, odd), (1, 1, odd), {"price": 1, "size": 1, "orders": odd}:
+        named = [{"price": 1, "size": 1, key: odd} for key in ("orders", "count")]
+        for level in odd, (odd, 1), (1, odd), (1, 1, odd), *named:
             compare_encoding(common | {"asks": [level]}, rules)
 
 
@@ -168,6 +169,19 @@ def test_levels_from_an_iterator_are_left_for_the_general_path() -> None:
     row, levels = {"source": "s", "symbol": "A", "time": NOW, "sequence": "7"}, [(1, 2), (3, 4)]
     assert (_rows.encode_event(row | {"bids": iter(levels)}, plain_rules())
             == _rows.encode_mapping(row | {"bids": levels}, plain_rules()))
+
+
+def test_no_part_of_a_level_is_misread_or_dropped_silently() -> None:
+    def encoded(bids: Any) -> tuple[Any, list[str]]:
+        row = {"source": "s", "symbol": "A", "time": NOW, "bids": bids}
+        return outcome(lambda: _rows.encode_event(row, plain_rules()))
+
+    for bids in ["12"], [b"12"], [bytearray(b"12")], [memoryview(b"12")], {b"101": b"5"}:
+        assert encoded(bids) == ("bids: a level is (price, size) or (price, size, orders)", [])
+    event, _ = encoded([(1, 2)])
+    assert encoded([{"price": 1, "size": 2, "orders": 0}]) == (event, [])
+    assert encoded([{"price": 1, "size": 2, "count": 3}]) == (
+        event, ["a level has only price, size and orders, so its key 'count' is not stored"])
 
 
 def test_the_shapes_that_are_kept_are_limited() -> None:

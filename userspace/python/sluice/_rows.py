@@ -10,13 +10,14 @@ import hashlib
 import json
 import re
 import secrets
+import warnings
 from collections.abc import Callable, Iterable, Mapping
 from datetime import tzinfo
 from typing import Any, NamedTuple
 
 from . import _protobuf as pb, _values as values
 from ._errors import DataError, Refusal
-from ._event import CUSTOM, DETAILS, KINDS, OTHER, TYPE_NAMES, Detail, Event, read_event
+from ._event import CUSTOM, DETAILS, KINDS, OTHER, TYPE_NAMES, Detail, Event, Level, read_event
 from ._hidden import BAR_HEAD, HiddenBars
 from ._shapes import Encoder, Parts, compile_shape, decline
 
@@ -196,8 +197,11 @@ def levels(given: Iterable[Any]) -> list[tuple[tuple[int, int], tuple[int, int],
     out = []
     for level in given:
         if isinstance(level, Mapping):
+            unknown = sorted(map(repr, level.keys() - Level._fields))
             level = level["price"], level["size"], level.get("orders")
-        if isinstance(level, str) or len(level) not in (2, 3):
+            if unknown:
+                warnings.warn(f"a level has only price, size and orders, so its key {unknown[0]} is not stored")
+        if isinstance(level, (str, bytes, bytearray, memoryview)) or len(level) not in (2, 3):
             raise ValueError("a level is (price, size) or (price, size, orders)")
         orders = 0 if len(level) == 2 or values.is_missing(level[2]) else values.count(level[2])
         out.append((values.scaled(level[0]), values.scaled(level[1]), orders))

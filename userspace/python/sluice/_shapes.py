@@ -144,7 +144,7 @@ def book(zone: tzinfo | None, cells: tuple[Any, ...]) -> bytes:
         raise Unusual
     levels = [*bids, *asks]
     kinds = set(map(type, levels))
-    if kinds == {dict}:
+    if kinds == {dict} and set().union(*levels).issubset(Level._fields):
         levels = [(level["price"], level["size"], level.get("orders", 0)) for level in levels]
     elif not kinds <= SEQUENCES:
         raise Unusual
