@@ -7,6 +7,7 @@ import re
 import resource
 import socket
 import subprocess
+import time
 
 import pytest
 
@@ -322,6 +323,44 @@ def test_interfaces_come_and_go(lan):
         wait_until(lambda: problems()[1] == "there is no interface e1", "the interface is gone")
         lan.plug(lan.host, 2, "e1")
         receives(3)
+
+
+def replace_interface_in_a_stall(lan: Lan, node: Node, datagrams: list[tuple[str, bytes]]) -> None:
+    """The node finds a new e0 before it has read the datagrams from the old one."""
+    node.pause()
+    check_is_due = time.monotonic() + 1
+    with lan.listener(A4, 5001) as witness:
+        for group, datagram in datagrams:
+            lan.send(group, datagram)
+            lan.send(A4, b"", 5001)
+            witness.recv(1)
+    wait_until(lambda: time.monotonic() > check_is_due, "the next check of the lines is due")
+    lan.host.run("ip link del e0")
+    lan.plug(lan.host, 1)
+    node.resume()
+
+
+@pytest.mark.parametrize("engine", ["auto", "epoll"])
+def test_full_socket_of_a_replaced_interface(lan: Lan, engine: str) -> None:
+    """its datagrams are stored, and those that did not fit are counted once"""
+    with lan.node(TWO_LINES, io_engine=engine, ingest__udp__buffers=16,
+                  ingest__udp__receive_buffer_bytes="64KiB") as node:
+        replace_interface_in_a_stall(lan, node, [(A4, trade("feed", b"", n)) for n in range(400)])
+        kept = 400 - drops(node.seen(400))["kernel"]
+        expect(kept > 2 * 16, "more than the worker's buffers have held:", kept)
+        wait_until(lambda: lines(node)["a"].problem == "", "the line is up")
+        lan.send(A4, trade("feed", b"", 400))
+        node.seen(401)
+        expect_equal(stored(node), [*range(kept), 400], "the log")
+
+
+def test_ring_of_a_replaced_interface(lan: Lan) -> None:
+    """its frames still belong to their lines, so events without ids are stored once"""
+    events = [trade("feed", b"", n) for n in range(20)]
+    with lan.node(TWO_LINES, "native") as node:
+        replace_interface_in_a_stall(lan, node, [(group, e) for e in events for group in (A4, B4)])
+        expect_equal(node.seen(40)["xdp"]["redirected"], 40, "datagrams through AF_XDP")
+        expect_equal(stored(node), list(range(20)), "the log")
 
 
 def test_xdp_interface_comes_late(lan):

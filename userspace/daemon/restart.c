@@ -6,7 +6,6 @@
 #include <assert.h>
 #include <errno.h>
 #include <net/if.h>
-#include <poll.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -115,11 +114,6 @@ static void close_originals(void)
     list->n = 0;
 }
 
-static bool has_datagrams(int fd)
-{
-    return poll(&(struct pollfd){ .fd = fd, .events = POLLIN }, 1, 0) == 1;
-}
-
 void restart_catch_up(const struct pipeline *p)
 {
     const struct inherited_list *list = inherited_of_process();
@@ -131,7 +125,8 @@ void restart_catch_up(const struct pipeline *p)
         if (!d->is_adopted)
             continue;
         /* New datagrams in the AF_XDP rings would overtake the older ones in the socket. */
-        while (p->prefilter != NULL && has_datagrams(d->fd) && clock_monotonic_ns() < until_ns)
+        while (p->prefilter != NULL && unread_has_datagrams(d->fd) &&
+               clock_monotonic_ns() < until_ns)
             nanosleep(&pause, NULL);
         drops += unread_drops(d->fd, d->drops_seen);
     }

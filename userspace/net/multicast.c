@@ -53,9 +53,14 @@ static int bind_group(int fd, const struct config_line *l, uint32_t ifindex)
     return 0;
 }
 
+static int level_of(const struct config_line *l)
+{
+    return IN6_IS_ADDR_V4MAPPED(&l->group.ip) ? IPPROTO_IP : IPPROTO_IPV6;
+}
+
 static int add_memberships(int fd, const struct config_line *l, uint32_t ifindex)
 {
-    const int level = IN6_IS_ADDR_V4MAPPED(&l->group.ip) ? IPPROTO_IP : IPPROTO_IPV6;
+    const int level = level_of(l);
     struct group_source_req one = { .gsr_interface = ifindex };
     struct group_req any = { .gr_interface = ifindex };
 
@@ -97,4 +102,14 @@ int multicast_join(const struct config_line *l, uint32_t ifindex, char why[MULTI
         return text_fail(why, MULTICAST_WHY_BYTES, e,
                          "another program has bound port %u without SO_REUSEADDR", l->group.port);
     return text_fail(why, MULTICAST_WHY_BYTES, e, "%s", strerror(-e));
+}
+
+/* The option also removes all sources. It fails only if the membership has ended already. */
+void multicast_leave(int fd, const struct config_line *l, uint32_t ifindex)
+{
+    struct group_req group = { .gr_interface = ifindex };
+
+    assert(fd >= 0 && ifindex != 0);
+    (void)config_socket_address(&l->group.ip, 0, &group.gr_group);
+    (void)setsockopt(fd, level_of(l), MCAST_LEAVE_GROUP, &group, sizeof group);
 }

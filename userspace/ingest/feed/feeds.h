@@ -30,6 +30,8 @@ struct line_counts {
 
 struct feed_line {
     _Atomic uint32_t ifindex; /* where its group is joined; 0: it is not */
+    /* The last interface with XDP where it has left its group. Frames may still wait there. */
+    _Atomic uint32_t left_ifindex;
     /* With the lock. */
     char problem[MULTICAST_WHY_BYTES];
     uint64_t join_failures;

@@ -6,7 +6,8 @@
  * window in its cache. With XDP, the socket still holds the membership, but a datagram goes to the
  * worker of its queue.
  *
- * A membership lasts while its interface is down, but not if that is deleted and made again.
+ * A membership lasts while its interface is down, but not if that is deleted and made again. The
+ * line then needs a new socket, which it gets when the worker has emptied the old one.
  *
  * Counts:  join_failures.
  */
@@ -19,6 +20,7 @@
 #include "base/report.h"
 #include "ingest/feed/feeds.h"
 #include "ingest/udp/socket.h"
+#include "ingest/udp/unread.h"
 
 _Static_assert(CONFIG_LINES_MAX *CONFIG_ADDRESSES_MAX <= XDP_GROUPS_MAX, "every source has a key");
 
@@ -61,6 +63,22 @@ static void report_change(struct feeds *f, uint32_t line, const char *problem, b
     pthread_mutex_unlock(&f->lock);
 }
 
+/* A renamed interface still receives, so the socket would never become empty without this. */
+static void leave_group(struct worker *w, uint32_t line)
+{
+    const struct config_line *c = &w->wc.multicast->config->line[line];
+    struct feed_line *l = &w->wc.multicast->line[line];
+    const uint32_t ifindex = l->ifindex;
+
+    multicast_leave(udp_line_socket(w, line), c, ifindex);
+    tell_driver(w, c, ifindex, false);
+    for (uint32_t i = 0; i < prefilter_ports(w->wc.prefilter); i++) {
+        if (prefilter_port(w->wc.prefilter, i)->ifindex == ifindex)
+            l->left_ifindex = ifindex;
+    }
+    l->ifindex = 0; /* last, so that other workers always find one of the two */
+}
+
 static void check_line(struct worker *w, uint32_t line)
 {
     struct feeds *f = w->wc.multicast;
@@ -72,9 +90,13 @@ static void check_line(struct worker *w, uint32_t line)
     const uint32_t ifindex = multicast_interface(w->udp->at[0].fd, c->interface, &is_up);
     int fd = 0;
 
-    if (joined == 0 || joined != ifindex) {
-        if (joined != 0)
-            tell_driver(w, c, joined, false);
+    if (joined != 0 && joined != ifindex)
+        leave_group(w, line);
+    if (f->line[line].ifindex == 0) {
+        if (unread_has_datagrams(udp_line_socket(w, line))) {
+            report_change(f, line, "datagrams of the previous interface are still unread", false);
+            return;
+        }
         fd = multicast_join(c, ifindex, problem);
         udp_set_line(w, line, fd >= 0 ? fd : -1);
         f->line[line].ifindex = fd >= 0 ? ifindex : 0;
@@ -106,6 +128,7 @@ uint32_t membership_line_of(const struct worker *w, const struct datagram *d)
 {
     const struct feeds *f = w->wc.multicast;
     const struct packet *p = d->packet;
+    uint32_t left = NONE32;
 
     if (p == NULL)
         return d->socket >= w->udp->lines_at ? w->udp->line_of[d->socket - w->udp->lines_at]
@@ -113,10 +136,13 @@ uint32_t membership_line_of(const struct worker *w, const struct datagram *d)
     for (uint32_t i = 0; (p->mac[0] & 1) != 0 && i < f->config->lines; i++) {
         const struct config_line *l = &f->config->line[i];
 
-        if (memcmp(&l->group.ip, &p->destination, sizeof p->destination) == 0 &&
-            l->group.port == ntohs(p->port) && f->line[i].ifindex == d->ifindex &&
-            config_line_has_source(l, datagram_sender(d)))
+        if (memcmp(&l->group.ip, &p->destination, sizeof p->destination) != 0 ||
+            l->group.port != ntohs(p->port) || !config_line_has_source(l, datagram_sender(d)))
+            continue;
+        if (f->line[i].ifindex == d->ifindex)
             return i;
+        if (f->line[i].left_ifindex == d->ifindex)
+            left = i;
     }
-    return NONE32;
+    return left;
 }

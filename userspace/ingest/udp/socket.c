@@ -29,6 +29,7 @@
 #include "ingest/udp/flood.h"
 #include "ingest/transport/reserve.h"
 #include "ingest/udp/socket.h"
+#include "ingest/udp/unread.h"
 #include "net/inherited.h"
 #include "ingest/xdp/bypass.h"
 #include "net/multicast.h"
@@ -148,23 +149,39 @@ int udp_open(struct worker *w, char error[256])
     return 0;
 }
 
-void udp_set_line(struct worker *w, uint32_t line, int fd)
+/* Returns the index of a line's socket, or u->n if the line has none yet. */
+static uint32_t index_of_line(const struct udp *u, uint32_t line)
 {
-    struct udp *u = w->udp;
     uint32_t i = u->lines_at;
-    struct listener *l;
 
     while (i < u->n && u->line_of[i - u->lines_at] != line)
         i++;
-    l = &u->at[i];
+    return i;
+}
+
+int udp_line_socket(const struct worker *w, uint32_t line)
+{
+    const uint32_t i = index_of_line(w->udp, line);
+
+    return i < w->udp->n ? w->udp->at[i].fd : -1;
+}
+
+void udp_set_line(struct worker *w, uint32_t line, int fd)
+{
+    struct udp *u = w->udp;
+    const uint32_t i = index_of_line(u, line);
+    struct listener *l = &u->at[i];
+
     if (i == u->n) {
         u->line_of[u->n++ - u->lines_at] = (uint8_t)line;
         *l = (struct listener){ .fd = -1, .ip = w->config->ingest.feeds.line[line].group.ip };
     }
     if (l->fd >= 0 && l->armed)
         netio_cancel(w->io, NETIO_DATAGRAMS, i);
-    if (l->fd >= 0)
+    if (l->fd >= 0) {
+        datagram_count(w, DROP_KERNEL, (uint32_t)unread_discard(l->fd, l->drops_seen));
         close(l->fd);
+    }
     l->fd = fd;
     l->drops_seen = 0;
     if (fd >= 0)
@@ -278,7 +295,8 @@ static uint64_t arrival_read(const struct cmsghdr *c)
 }
 
 /* Copies the data that the kernel wrote in front of the payload into the buffer's slot. Returns
- * the flags of recvmsg(). */
+ * the flags of recvmsg(). A line's buffer may be from its previous socket, which had another
+ * counter of drops, so only udp_count_kernel_drops() counts those of lines. */
 static uint32_t buffer_parse(struct worker *w, uint32_t at, uint32_t b, uint32_t bytes)
 {
     struct udp *u = w->udp;
@@ -300,7 +318,7 @@ static uint32_t buffer_parse(struct worker *w, uint32_t at, uint32_t b, uint32_t
         memcpy(&value, CMSG_DATA(c), sizeof value);
         if (c->cmsg_level == SOL_SOCKET && c->cmsg_type == SCM_TIMESTAMPNS)
             slot->arrival_ns = arrival_read(c);
-        else if (c->cmsg_level == SOL_SOCKET && c->cmsg_type == SO_RXQ_OVFL)
+        else if (c->cmsg_level == SOL_SOCKET && c->cmsg_type == SO_RXQ_OVFL && at < u->lines_at)
             kernel_drops(w, &u->at[at], value);
         else if (c->cmsg_level == IPPROTO_UDP && c->cmsg_type == UDP_GRO)
             slot->segment_bytes = value;

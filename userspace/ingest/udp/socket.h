@@ -73,8 +73,11 @@ struct udp {
 int udp_open(struct worker *w, char error[256]);
 /* Lends free buffers to the worker's netio, as many as its pool takes. */
 void udp_provide(struct worker *w);
-/* Takes the socket of a feed's line, or -1, in place of the one that it had. */
+/* Takes the socket of a feed's line, or -1, in place of the one that it had. Datagrams that are
+ * still in that one count as DROP_KERNEL. */
 void udp_set_line(struct worker *w, uint32_t line, int fd);
+/* Returns the socket of a feed's line, or -1. */
+int udp_line_socket(const struct worker *w, uint32_t line);
 void udp_close(struct worker *w);
 void udp_on_receive(struct worker *w, uint32_t at, const struct netio_completion *done);
 /* The first waiting datagram of a class. udp_done() removes it. Its bytes stay until the turn's

@@ -5,6 +5,7 @@
 
 #include <linux/sock_diag.h>
 #include <netinet/udp.h>
+#include <poll.h>
 #include <string.h>
 
 #include "ingest/netio/netio.h"
@@ -18,6 +19,11 @@ static uint32_t meminfo(int fd, unsigned which)
 
     (void)getsockopt(fd, SOL_SOCKET, SO_MEMINFO, info, &bytes);
     return info[which];
+}
+
+bool unread_has_datagrams(int fd)
+{
+    return poll(&(struct pollfd){ .fd = fd, .events = POLLIN }, 1, 0) == 1;
 }
 
 uint32_t unread_drops(int fd, uint32_t drops_seen)

@@ -1,12 +1,16 @@
 /*
- * unread.h - counts the datagrams in a UDP socket that no worker reads, at a stop or a restart.
+ * unread.h - counts the unread datagrams of a UDP socket, before it is closed or at a restart.
  *
  * Thread:  any.
  */
 #ifndef SLUICE_INGEST_UDP_UNREAD_H
 #define SLUICE_INGEST_UDP_UNREAD_H
 
+#include <stdbool.h>
 #include <stdint.h>
+
+/* Does a datagram wait in the socket? False for -1. */
+bool unread_has_datagrams(int fd);
 
 /* The datagrams that the kernel has dropped since the socket's counter had the value drops_seen. */
 uint32_t unread_drops(int fd, uint32_t drops_seen);
