@@ -10,10 +10,12 @@
 
 #include <arpa/inet.h>
 #include <bpf/libbpf.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "bpf/stamp.h"
 #include "ingest/udp/moderation.h"
 #include "ingest/xdp/prefilter.h"
 #include "tests/lib/capability.h"
@@ -273,6 +275,105 @@ static void a_resting_queue_loses_neither_a_burst_nor_the_last_datagrams(void **
     stop();
 }
 
+/* Two sockets whose datagrams take the same way as the events, but do not go to the worker. */
+struct witness {
+    int sender, receiver;
+};
+
+static struct witness witness_open(void)
+{
+    struct witness w = { .receiver = socket(AF_INET, SOCK_DGRAM, 0) };
+    struct sockaddr_in at;
+    socklen_t bytes = sizeof at;
+    const int one = 1;
+
+    assert_int_equal(setsockopt(w.receiver, SOL_SOCKET, SO_TIMESTAMPNS, &one, sizeof one), 0);
+    assert_int_equal(getpeername(fd, (struct sockaddr *)&at, &bytes), 0);
+    at.sin_port = 0;
+    assert_int_equal(bind(w.receiver, (struct sockaddr *)&at, bytes), 0);
+    assert_int_equal(getsockname(w.receiver, (struct sockaddr *)&at, &bytes), 0);
+    if (uses_xdp)
+        veth_enter(veth.sender);
+    w.sender = socket(AF_INET, SOCK_DGRAM, 0);
+    if (uses_xdp)
+        veth_enter(veth.daemon);
+    assert_int_equal(connect(w.sender, (struct sockaddr *)&at, bytes), 0);
+    return w;
+}
+
+/* Returns a time by which all earlier datagrams have arrived, which may be after send() returns.
+ * Returns 0 while the kernel stamps datagrams only when they are read, as it does at first. */
+static uint64_t await_arrival(struct witness w)
+{
+    _Alignas(struct cmsghdr) uint8_t control[CMSG_SPACE(sizeof(struct timespec))];
+    struct msghdr m = { .msg_control = control, .msg_controllen = sizeof control };
+    struct pollfd p = { .fd = w.receiver, .events = POLLIN };
+    struct timespec stamp;
+    uint64_t ns;
+
+    rig_send(w.sender, "w", 1);
+    assert_int_equal(poll(&p, 1, RIG_DEADLINE_S * 1000), 1);
+    ns = clock_unix_ns();
+    assert_int_equal(recvmsg(w.receiver, &m, 0), 0);
+    assert_int_equal(m.msg_controllen, sizeof control);
+    memcpy(&stamp, control + CMSG_LEN(0), sizeof stamp);
+    return (uint64_t)stamp.tv_sec * NS_PER_S + (uint64_t)stamp.tv_nsec <= ns ? ns : 0;
+}
+
+static _Atomic uint64_t receive_time_ns[ROUND]; /* by the event's id, which begins at 1 */
+
+static void note_receive_times(void *arg, struct block *b)
+{
+    for (const struct block_desc *d = b->desc; d < b->desc + b->events; d++) {
+        const uint32_t id = rig_event_number(block_payload(b) + d->offset, d->bytes);
+
+        receive_time_ns[(id - 1) % ROUND] = b->receive_time_ns + d->receive_delta_ns;
+    }
+}
+
+static void send_round_and_check_times(struct witness w)
+{
+    uint64_t before_ns[ROUND], after_ns[ROUND];
+    uint8_t event[512];
+
+    for (unsigned i = 0; i < ROUND; i++, sent++) {
+        const size_t bytes = rig_event(event, sizeof event, QUOTE, 1, i + 1);
+
+        before_ns[i] = clock_unix_ns() - (1u << STAMP_UNIT_BITS); /* XDP rounds down */
+        rig_send(fd, event, bytes);
+        after_ns[i] = await_arrival(w);
+    }
+    await_cluster();
+    for (unsigned i = 0; i < ROUND; i++)
+        assert_in_range(receive_time_ns[i], before_ns[i], after_ns[i]);
+}
+
+static void a_rest_changes_no_receive_time(void **state)
+{
+    uint64_t deadline_ns = 0;
+    struct witness w;
+
+    configure();
+    start();
+    r.cluster.decide = note_receive_times;
+    w = witness_open();
+    while (await_arrival(w) == 0)
+        assert_true(rig_wait_more(&deadline_ns));
+    /* The checked rounds may be too slow to make the queue busy, so others do that. */
+    for (uint64_t rests = 0; rests < 5;) {
+        assert_true(rig_wait_more(&deadline_ns));
+        send_until_a_rest();
+        const uint64_t before = r.snap.rests;
+
+        send_round_and_check_times(w);
+        (void)rig_snapshot(&r);
+        rests += r.snap.rests - before;
+    }
+    close(w.sender);
+    close(w.receiver);
+    stop();
+}
+
 static void a_datagram_that_wants_a_receipt_ends_the_rests(void **state)
 {
     uint8_t bytes[1024];
@@ -328,6 +429,7 @@ int main(void)
     };
     const struct CMUnitTest worker[] = {
         cmocka_unit_test(a_resting_queue_loses_neither_a_burst_nor_the_last_datagrams),
+        cmocka_unit_test(a_rest_changes_no_receive_time),
         cmocka_unit_test(a_datagram_that_wants_a_receipt_ends_the_rests),
         cmocka_unit_test(the_setting_turns_rests_off),
         cmocka_unit_test(a_small_queue_never_rests),
