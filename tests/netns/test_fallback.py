@@ -11,6 +11,7 @@ import struct
 
 from lab import (BIN, FULL, PORT, WORK, Ids, batch_bytes, committed, drops, expect, expect_equal, frame, idle, lab,
                  trade, wait_until, xdp_node)
+from preload import preload
 
 ids = Ids()
 OURS = os.path.join(BIN, "bpf", "ingress.bpf.o")
@@ -329,6 +330,40 @@ class Holder:
 
 AF_XDP, SOL_XDP, XDP_COPY = 44, 283, 2
 XDP_RX_RING, XDP_UMEM_REG, XDP_UMEM_FILL_RING, XDP_UMEM_COMPLETION_RING = 2, 4, 5, 6
+
+
+FAIL_FIRST_POLLS = """
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/epoll.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+int epoll_ctl(int epoll, int op, int fd, struct epoll_event *event)
+{
+    static int polls;
+
+    if (event != NULL && (event->events & EPOLLONESHOT) != 0) {
+        if (++polls <= 20) {
+            errno = ENOMEM;
+            return -1;
+        }
+        mkdir(getenv("POLLED"), 0700);
+    }
+    return (int)syscall(SYS_epoll_ctl, epoll, op, fd, event);
+}
+"""
+
+
+def test_a_ring_is_polled_again_after_a_poll_has_failed():
+    with lab() as (p,):
+        node = xdp_node(p.server, [p], "native", io_engine="epoll", ingest__workers=1)
+        polled = os.path.join(node.home, "polled")
+        node.wrap = [*preload("failing_polls", FAIL_FIRST_POLLS), "POLLED=" + polled]
+        with node:
+            wait_until(lambda: os.path.exists(polled), "the worker tries until a poll works")
+            expect_equal(committed(node.seen(send(p, 10))), 10, "committed")
 
 
 def test_busy():

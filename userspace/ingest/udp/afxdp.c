@@ -56,6 +56,8 @@
 #define BUSY_NS       (4 * LOOK_AGAIN_NS)
 /* How long a datagram waits for an earlier one of its queue to appear: oldest_after_gap(). */
 #define GAP_WAIT_NS (500 * NS_PER_US)
+/* The pause after a poll has failed, for example because the kernel was short of memory. */
+#define POLL_AGAIN_NS NS_PER_MS
 
 struct class_ring {
     struct xsk_socket *socket;
@@ -646,8 +648,12 @@ void afxdp_on_poll(struct worker *w, uint32_t index, int res)
     struct class_ring *r = &w->rings->at[index / WORKER_CLASSES].ring[index % WORKER_CLASSES];
 
     r->armed = false;
+    if (res < 0) {
+        r->rests_until_ns = w->now_ns + POLL_AGAIN_NS;
+        return;
+    }
     /* The interface is gone: no frame will ever arrive, and every poll would return at once. */
-    if (res < 0 || (res & (POLLERR | POLLHUP | POLLNVAL)) != 0)
+    if ((res & (POLLERR | POLLHUP | POLLNVAL)) != 0)
         r->broken = true;
 }
 
