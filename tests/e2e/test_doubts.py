@@ -2,6 +2,7 @@
 clean files get none."""
 import datetime
 import http.client
+import itertools
 import json
 import re
 import shlex
@@ -15,6 +16,7 @@ from sluice_node import BIN, ROOT, WAIT_S, Node, free_port
 
 A, B, C = (f"2024-03-05T14:30:0{i}Z" for i in range(3))
 DAY, BAR = "2024-03-05", "10,12,9,11"
+BOND = "110.27 110.28 110.295 110.3 110.31 111 111.01 111.025 111.04"
 
 
 @pytest.fixture(scope="module", name="node")
@@ -40,6 +42,17 @@ def trades(names: str, *rows: str) -> str:
     return f"{names},Price,Size" + "".join(f"\n{row},10.{i + 1},{i + 3}" for i, row in enumerate(rows))
 
 
+def prices(values: str, *symbols: str) -> str:
+    """A table with these prices, whose rows take turns with the symbols."""
+    turns = itertools.cycle(symbols or ["ZN"])
+    return "Time,Symbol,Price,Size" + "".join(f"\n{A},{next(turns)},{price},1" for price in values.split())
+
+
+def in_seconds(*values: str) -> str:
+    """Trades of three seconds, with these values in an unknown column."""
+    return trades("Time,X", *(f"{time},{x}" for time, of_time in zip((A, B, C), values) for x in of_time.split()))
+
+
 def usual(folder: Path) -> list[str]:
     return ["--symbol", folder.name[-16:], "--time-zone", "UTC", "--bar-length", "1m"]
 
@@ -52,6 +65,8 @@ DOUBTFUL = {
             ("Hour", "9", "10"), ("When", A, B), ("SipTime", "1709649000000", "1709649000001")]),
         trades("Date,X", f"{DAY} 00:00:00,09:30:00"),
         trades("Time,UpdateMillisec", f"{A},250"),
+        in_seconds("12 340 610 955", "88 120 700 701", "5 250 490 830"),
+        in_seconds("0.9 0.6 0.3 0.1", "0.8 0.7 0.2 0.1", "0.8 0.4 0.2 0.05"),
         trades("Time,Millis", f"{A},250"),
         trades("Date,Time,TIME_M_NANO", f"{DAY},09:30:00.123456,789"),
         trades("Date,Time,Half", f"{DAY},02:30:00,PM"),
@@ -63,6 +78,14 @@ DOUBTFUL = {
         f"Time,Price,X,Amount\n{A},200,0.5,100\n{B},210,3,630",
         f"Time,Price,X,Volume\n{A},20,5,705\n{B},21,3,708",
         f"Time,Bid,X,Bid Size\n{A},1.5,1.6,1",
+        f"Time,Bid,Ask,X,Bid Size,Ask Size\n{A},1.5,,1.6,1,",
+        f"Time,Price,X,Size\n{A},0,1.6,1",
+        f"Time,Price,X,Volume\n{A},20.5,300,0",
+        f"Time,Open,High,Low,Close,Volume,X\n{A},{BAR},0,700",
+        f'{{"time": "{A}", "price": 1.5, "x": 200}}',
+        f'{{"time": "{A}", "bid": 1.5, "ask": 1.6, "bid_size": 3, "asize": 200}}',
+        trades("Time,Type", f"{A},BID", f"{B},ASK"),
+        trades("Time,X", f"{A},TRADE", f"{B},BEST_ASK"),
         trades("Time,Filled", f"{A},2"),
         trades("Time,X", f"{A},Trade", f"{B},Trade Busted"),
         trades("Time,TR_CORR", f"{A},00", f"{B},12"),
@@ -84,6 +107,11 @@ DOUBTFUL = {
         f'{{"time": "{A}", "price": "110\'165", "size": 2}}',
         f"Time\tPrice\tSize\n{A}\t1.234\t5",
         f"Time,Price,Size\n{A},110 165,1",
+        prices(BOND),
+        prices(BOND).replace(",", ";").replace(".", ","),
+        prices("110.16 111.05 111.22 112.09 111.27 110.12 110.03 109.25"),
+        prices("99.16 101.05 97.22 112.09 88.27 100.12 93.03 104.25", *"ABCDEFGH"),
+        trades("Date,Time", f"{DAY},034200", f"{DAY},034215"),
         f"Time,Price,Size\n{A},99.5,25M",
         f"Time,Price,Amount (USD)\n{A},99.5,25",
         trades("Time", "1701130930", "1701130931"),
@@ -120,6 +148,23 @@ def test_the_first_option_reads_the_other_column(tmp_path: Path, text: str, opti
     trades("Time,Last,Limit Price,Order Qty,Latency ms,Note", f"{A},10.1,11,500,12,NYSE:A"),
     trades("Time,Received,Settle Date,Trade Date,Order", f"{A},{B},2024-03-07,2024-03-06,1609649000"),
     trades("Time,Status,Corr,Filled,Strike,Days to Expiry", f"{A},Filled,00,3.0,50,9", f"{B},Done,00,4.0,50,8"),
+    prices(BOND + " 111.32"),
+    prices(" ".join(f"110.{i:02}" for i in range(32))),  # a narrow range
+    prices("110.02 110.11 110.19 110.28 111.05 111.09 111.17 111.25"),  # and a gap overnight
+    prices("110.00 95.11 110.02 95.12 110.30 95.14 110.31 95.15", "A", "B"),
+    prices("110 110.25 111 111.25 112 112.25 113 113.125 114"),
+    trades("Date,Time", f"{DAY},040000", f"{DAY},080001"),
+    trades("Date,Time", f"{DAY},034200", f"{DAY},093000"),
+    trades("Date,Time", "13-Mar-24,09:30:00"),
+    trades("Time", f"{DAY} 03:45", f"{DAY} 06:10", f"{DAY} 09:59", "2024-03-06 03:45"),  # India in UTC
+    trades("Date,X", f"{DAY},700", f"{DAY},300", "2024-03-06,400", "2024-03-06,500"),
+    in_seconds("1 2 3 4", "1 2 3 4", "1 2 3 4"),
+    in_seconds("10 20 30 40", "150 260 370 480", "590 610 720 830"),
+    in_seconds("12 610 340 955", "88 120 700 701", "5 250 490 830"),
+    trades("Time,Tape,Hit", f"{A},A,Bid", f"{B},B,Mid"),
+    trades("Time,TradeId,Type", f"{A},1,bid", f"{B},2,ask"),
+    f"Time,Price,Volume,Mid,Spread,Change\n{A},20.5,0,20.4,2,0.3",
+    f"Time,Open,High,Low,Close,Volume,RSI,Signal,OpenInt\n{A},{BAR},0,55.2,1,7000",
     f"Time,Price,Size,Cost\n{A},1.001,100,100.1",
     f"Time,Price,Size\n{A},110 165,1\n{B},110 900,1",
     f"Time,Bid,Ask,Bid Size,Ask Size\n{A},1.5,1.6,2M,750K",
@@ -131,8 +176,63 @@ def test_the_first_option_reads_the_other_column(tmp_path: Path, text: str, opti
     f"Time,Price,Size\n{A},1'234.5,1'000\n{B},1'235,2",
     f'{{"time": "{A}", "price": 1.5, "size": 2}}\n{{"time": "{B}", "price": 1.5, "qty": 9}}'])
 def test_ordinary_files_that_resemble_a_doubt_get_no_warning(tmp_path: Path, text: str) -> None:
-    done = send(tmp_path / "file", text, "--dry-run", *usual(tmp_path))
+    done = send(tmp_path / "file", text, "--dry-run", *usual(tmp_path)[2 * ("Symbol" in text):])
     assert (done.returncode, done.stderr) == (0, "")
+
+
+def test_padded_counts_are_read_with_their_unit(tmp_path: Path) -> None:
+    text = trades("Date,X", f"{DAY},034200")
+    options = ["--dry-run", "--map", "X=timestamp", *usual(tmp_path)]
+    first = send(tmp_path / "file", text, *options)
+    assert "T03:42:00" in first.stdout and "--time-unit, or confirm the reading with --format" in first.stderr
+    (tmp_path / "saved.yaml").write_text(first.stdout)
+    assert not send(tmp_path / "file", text, "--dry-run", "--format", str(tmp_path / "saved.yaml")).stderr
+    for table in text, trades("Date,X", f"{DAY},034110", f"{DAY},034175", f"{DAY},034200"):
+        done = send(tmp_path / "file", table, *options, "--time-unit", "s")
+        assert "T09:30:00" in done.stdout and not done.stderr
+
+
+@pytest.mark.parametrize("time, options, codes", [
+    (f"{DAY}D09:30:00.5", [], ["source-guessed"]), (f"{DAY}D09:30:00.5", ["--source", "bitmex"], None),
+    (f"{DAY}D09:30:00.5", ["--format", "bybit-trades"], None), ("1709649000.5", [], None), (A, [], None)])
+def test_bitmex_is_not_silently_taken_for_bybit(node: Node, tmp_path: Path, time: str, options: list[str],
+                                                codes: list[str] | None) -> None:
+    text = ("timestamp,symbol,side,size,price,tickDirection,trdMatchID,grossValue\n"
+            f"{time},ETHUSD,Buy,1,3,PlusTick,{tmp_path.name[-4:]},3")
+    done = send(tmp_path / "file", text, "--address", f"127.0.0.1:{node.port}", "--json-summary", *options)
+    assert done.returncode == 0 and json.loads(done.stdout).get("warnings") == codes, done.stderr
+
+
+@pytest.mark.parametrize("is_json", [False, True])
+@pytest.mark.parametrize("name, late, said", [
+    ("Size", "25M", "sizes with M"), ("Size", "25M 500K", ""), ("Time", "01:00:03", "24-hour clock"),
+    ("Time", "13:00:03", ""), ("Status", "Cancelled", "may mark rows"), ("Status", "Confirmed", ""),
+    ("Correction", "8", "may mark rows"), ("Side", "bid", "maker_side"), ("TradeId", "1.23457E+11", "last digits"),
+    ("Date", "24-Mar-14", "--date-order ymd"), ("Date", "25-Mar-13", ""), ("Millis", "250", "further part"),
+    ("Price", "111.01", "32nds"), ("Price", "110.55 111.01", "")])
+def test_a_single_late_value_is_judged_too(tmp_path: Path, is_json: bool, name: str, late: str, said: str) -> None:
+    rows = [{"Date": "24-Mar-13", "Time": "12:59:58", "Price": f"110.{i % 32:02}", "Size": "250", "Side": "buy",
+             "Status": "Completed", "Correction": "0", "TradeId": str(10**10 + i), "Millis": "", "Note": "x" * 400}
+            for i in range(700)]
+    rows += [rows[-1] | {name: value} for value in late.split()]
+    table = [",".join(rows[0]), *(",".join(row.values()) for row in rows)]
+    lines = [json.dumps(row) for row in rows] if is_json else table
+    assert len("".join(lines[:650])) > 256 * 1024
+    done = send(tmp_path / "file", "\n".join(lines), "--dry-run", *usual(tmp_path))
+    assert done.returncode == 0 and said in done.stderr and done.stderr.count("\n") == bool(said), done.stderr
+
+
+def test_an_open_pipe_warns_about_a_late_value(node: Node) -> None:
+    command = ["timeout", str(WAIT_S), f"{BIN}/sluice", "send", "-", "--symbol", "PIPE", "--history", "--json-summary",
+               "--address", f"127.0.0.1:{node.port}"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+                          text=True) as p:
+        assert p.stdin and p.stderr
+        print(trades("Time", A), file=p.stdin, flush=True)
+        assert "CSV with commas" in p.stderr.readline()
+        print(f"{B},10.5,25M", file=p.stdin, flush=True)
+        assert "sizes with M" in p.stderr.readline()
+        assert json.loads(p.communicate()[0])["warnings"] == ["value-ambiguous"]
 
 
 @pytest.mark.parametrize("row", [

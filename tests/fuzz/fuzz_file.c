@@ -33,6 +33,12 @@ static void on_doubt(void *arg, enum csv_notice notice, const char *sentence)
     assert(notice != 0 && strstr(sentence, " --") != NULL);
 }
 
+static void doubts_find(const struct layout *l)
+{
+    if (plan.error[0] == '\0')
+        plan_doubts_find(&plan, l, &(struct table_options){ 0 }, on_doubt, NULL);
+}
+
 static void plan_try(struct layout *l)
 {
     static FILE *nowhere;
@@ -42,8 +48,7 @@ static void plan_try(struct layout *l)
     plan.unit = FORM_TIME_NS;
     plan.keeps_ids = true;
     assert(plan_settle(&plan, l) == 0 || plan.error[0] != '\0');
-    if (plan.error[0] == '\0')
-        plan_doubts_find(&plan, l, &(struct table_options){ 0 }, on_doubt, NULL);
+    doubts_find(l);
     plan_mapping_print(&plan, l, "s", nowhere);
     form.time_unit = plan.unit;
 }
@@ -61,9 +66,12 @@ static void table_read(struct layout *l, struct input *in)
     rc = read_csv_init(&r, in, &plan.options) == 0 ? 1 : 0;
     for (unsigned i = 0; i < RECORDS_MAX && (rc > 0 || rc == -EINVAL); i++) {
         rc = read_csv_next(&r, &form);
+        if (rc > 0)
+            survey_late_row(&plan.survey, plan.survey.records, &r.row);
         if (rc == -EINVAL)
             layout_is_footer(r.row.lines.record, r.row.lines.record_bytes, l->separator);
     }
+    doubts_find(l);
     read_csv_fini(&r);
 }
 
@@ -87,6 +95,8 @@ static uint64_t mapped_read(const struct layout *l, bool has_shortcut)
     f.json.line_read = has_shortcut ? f.json.line_read : NULL;
     for (unsigned i = 0; i < RECORDS_MAX && n != 0; i++) {
         n = mapped_file_next(&f, event, sizeof event);
+        if (n > 0)
+            survey_late_json(&plan.survey, plan.survey.records, mapper_tree(f.mapper));
         digest = n < 0 || digest == 0 ? 0 : XXH3_64bits_withSeed(event, (size_t)n, digest + f.line);
     }
     mapped_file_close(&f);
@@ -98,12 +108,14 @@ static void json_read(struct layout *l, struct input *in)
 {
     static uint8_t event[60000];
     struct read_json r;
-    const uint64_t general = mapped_read(l, false), quick = mapped_read(l, true);
     int rc = 1;
 
-    assert(general == 0 || general == quick);
     survey_json(&plan.survey, l, l->lists > 0 ? l->list[0].at + 1 : 0, NULL);
     plan_try(l);
+    const uint64_t general = mapped_read(l, false), quick = mapped_read(l, true);
+
+    assert(general == 0 || general == quick);
+    doubts_find(l);
     in->is_stream = true;
     in->has_list_records = l->has_list_records;
     in->list_at = l->lists > 0 ? l->list[0].at : 0;

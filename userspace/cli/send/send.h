@@ -240,9 +240,11 @@ struct send_events {
     struct send_hidden *hidden;
     bool compares_all; /* send_hidden_check() wants every event, and not only bars */
     bool uuid_said, left_out_said;
-    unsigned notices_said;   /* enum csv_notice */
-    uint64_t doubt_said[32]; /* the digests of the first sentences of send_doubts_say() */
+    unsigned notices_said;    /* enum csv_notice */
+    uint64_t doubt_said[256]; /* the digests of the first sentences of send_doubts_say() */
     unsigned doubts_said;
+    unsigned row_notices_said; /* those of notices_said that send_notices_say() has printed */
+    uint64_t records;          /* that were read of a planned member, good or bad */
     char error[2048];
     uint64_t place; /* place of the event that was read last */
 };
@@ -380,6 +382,10 @@ void send_source_say(struct send_events *e, const char *source, size_t bytes);
 void send_notices_say(struct send_events *e, unsigned of_row);
 /* Warns once a run about each doubtful choice of a plan. */
 void send_doubts_say(struct send_events *e);
+/* Looks for further doubts in a planned member. rc: the reader's result for its next record. */
+void send_doubts_follow(struct send_events *e, int rc);
+/* Warns once a run about a file of BitMEX that was recognised as Bybit's. */
+void send_vendor_say(struct send_events *e);
 /* Warns once a run about a recognised file with a count of ticks beside a volume of 0. */
 void send_ticks_say(struct send_events *e);
 /* A number has shown that earlier ones may have been misread. Removes the first of them that was

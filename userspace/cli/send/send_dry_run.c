@@ -94,15 +94,17 @@ static bool events_print(struct send_events *e, struct send_batch *batch)
     return is_good;
 }
 
-/* Reads on, so that send_hidden.c sees more than the first rows. It does not wait for a pipe. */
+/* Reads on, so that the warnings cover more than the first rows. It does not wait for a pipe. */
 static void rest_compare(struct send_events *e, struct send_batch *batch, unsigned *compared)
 {
     int rc = 1;
 
-    while (send_hidden_is_watching(e) && (rc > 0 || rc == -EINVAL) && !send_is_interrupted()) {
+    while ((e->is_planned || send_hidden_is_watching(e)) && (rc > 0 || rc == -EINVAL) &&
+           !send_is_interrupted()) {
         if (*compared == ROWS_COMPARED_MAX || !send_events_ready(e)) {
-            printf("# Rows after line %ju were not checked for a repeated symbol and time.\n",
-                   (uintmax_t)e->place);
+            printf("# Rows after line %ju were not checked.\n", (uintmax_t)e->place);
+            if (e->is_planned)
+                send_doubts_say(e);
             return;
         }
         ++*compared;

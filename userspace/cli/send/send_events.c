@@ -182,6 +182,8 @@ static int form_read(struct send_events *e, struct send_batch *batch)
                        : read_csv_next(&e->csv, &e->form);
         if (is_cut(e) || (rc < 0 && send_is_interrupted()))
             return -ECANCELED;
+        if (e->is_planned)
+            send_doubts_follow(e, rc);
         if (rc != 0)
             e->place = e->mapped ? e->mapped->line
                        : json    ? e->json.line_number

@@ -163,7 +163,7 @@ static int member_open(struct send_events *e)
     e->numbers.mark = o->table.decimal_comma ? ',' : e->numbers.mark;
     full_name_make(e);
     e->kind[0] = '\0';
-    e->place = 0;
+    e->place = e->records = 0;
     if (unpack_look(&e->unpack, o->recognises) < 0)
         return refuse(e, "%s", e->unpack.error);
     const int captured = send_capture_open(e);

@@ -163,8 +163,9 @@ static const struct {
 
 void send_notices_say(struct send_events *e, unsigned of_row)
 {
-    unsigned unsaid = of_row & ~e->notices_said;
+    unsigned unsaid = of_row & ~e->row_notices_said;
 
+    e->row_notices_said |= unsaid;
     e->notices_said |= unsaid;
     for (size_t i = 0; unsaid && i < sizeof notices / sizeof *notices; i++)
         if (unsaid & notices[i].notice)
@@ -190,6 +191,38 @@ static void on_doubt(void *events, enum csv_notice notice, const char *sentence)
 void send_doubts_say(struct send_events *e)
 {
     plan_doubts_find(e->plan, &e->layout, &e->options->table, on_doubt, e);
+}
+
+/* A file is judged again at its end, when all evidence is there. A pipe may never end. */
+void send_doubts_follow(struct send_events *e, int rc)
+{
+    struct survey *s = &e->plan->survey;
+    bool is_new = false;
+
+    if (rc > 0)
+        is_new = e->is_json ? survey_late_json(s, e->records, mapper_tree(e->mapped->mapper))
+                            : survey_late_row(s, e->records, &e->csv.row);
+    e->records++;
+    if (rc == 0 || (is_new && !e->unpack.is_file))
+        send_doubts_say(e);
+}
+
+/* Only BitMEX writes times like 2024-01-02D09:30:00, calls bitcoin XBT, or has a column trdType. */
+void send_vendor_say(struct send_events *e)
+{
+    bool is_bitmex = false;
+
+    if (e->options->format != NULL || e->options->source != NULL || e->mapping_name == NULL ||
+        strcmp(e->mapping_name, "bybit-trades") != 0)
+        return;
+    SURVEY_EACH (c, &e->plan->survey)
+        is_bitmex |= (c->hours != 0 && strchr(c->first, 'D') != NULL) ||
+                     strncmp(c->first, "XBT", 3) == 0 || strcmp(c->name, "trdType") == 0;
+    if (is_bitmex)
+        on_doubt(e, CSV_NOTICE_OTHER_VENDOR,
+                 "the trades get the source bybit-trades, but seem to come from BitMEX, which has "
+                 "the same columns: --source bitmex keeps them apart, and --format bybit-trades "
+                 "confirms the source");
 }
 
 void send_ticks_say(struct send_events *e)

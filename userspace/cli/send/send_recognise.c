@@ -617,8 +617,10 @@ int send_recognise(struct send_events *e)
     else if (e->market == SEND_MARKET_UNKNOWN)
         say(e, "; if these are futures, --source NAME keeps them apart from spot%s",
             send_advice_end(e));
-    if (rc > 0)
+    if (rc > 0) {
         send_ticks_say(e);
+        send_vendor_say(e);
+    }
     if (rc > 0 && e->is_planned)
         send_doubts_say(e);
     e->keeps_old_ids = *suffix != '\0' || (e->is_planned && plan_id_lacks_volume(e->plan));

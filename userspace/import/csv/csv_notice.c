@@ -26,6 +26,7 @@ static const struct {
       "option-overridden" },
     { CSV_NOTICE_OTHER_UNIT, "time-unit-changed" },
     { CSV_NOTICE_BAR_LENGTH, "bar-length-guessed" },
+    { CSV_NOTICE_OTHER_VENDOR, "source-guessed" },
     { CSV_NOTICE_SHARED_SYMBOL, "symbol-shared" },
     { CSV_NOTICE_CONSOLIDATED, "trades-consolidated" },
     { CSV_NOTICE_GUARD, "text-guarded" },

@@ -142,7 +142,7 @@ static int count_read(struct csv_values *v, struct form *f, const struct number 
         return form_fail(
             f, "\"%.*s\" is not %s, as the times above it are", SHOWN(n->text, n->bytes),
             v->clock_width ? "HHMMSS with the same decimals" : "a time since midnight");
-    if (is_clock && n->text[0] == '0' && !v->counts_seen)
+    if (is_clock && n->text[0] == '0' && !v->counts_seen && !v->options->has_padded_counts)
         return form_fail(
             f,
             "\"%.*s\" may be HHMMSS or count %s since midnight. Without --time-unit it "

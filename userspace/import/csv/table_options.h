@@ -53,6 +53,7 @@ struct table_options {
     enum table_rest rest;
     int price_decimals; /* whole prices are in units of 10^-price_decimals; 0: they are prices */
     bool has_time_unit; /* the user has named form.time_unit */
+    bool has_padded_counts; /* with that unit, 034200 counts from midnight despite its zero */
     bool decimal_comma;
     bool row_ids;      /* rows without an id get one that is made of what they say */
     bool unended_last; /* from a pipe, too, the last row needs no end of its line */

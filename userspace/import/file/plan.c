@@ -156,36 +156,45 @@ static void maps_take(struct plan *p)
     }
 }
 
-/* Is there a free column with one of these words in its name, and a value that is set? */
-static const char *flag_find(const struct plan *p, const char *const *words)
+/* Returns the name of a free column that has a fitting name and a value that is set, or NULL. */
+static const char *flag_find(const struct plan *p, bool (*fits)(const char *name))
 {
-    for (; *words != NULL; words++) {
-        for (unsigned i = 0; i < p->survey.columns; i++) {
-            const struct survey_column *c = &p->survey.column[i];
+    for (unsigned i = 0; i < p->survey.columns; i++) {
+        const struct survey_column *c = &p->survey.column[i];
 
-            if ((p->field[i] == NULL || p->field[i] == p->attribute[i]) &&
-                (c->kinds & SURVEY_SET) != 0 && strcasestr(c->name, *words) != NULL)
-                return c->name;
-        }
+        if ((p->field[i] == NULL || p->field[i] == p->attribute[i]) &&
+            (c->kinds & SURVEY_SET) != 0 && fits(c->name))
+            return c->name;
     }
     return NULL;
+}
+
+static bool may_mark_levels(const char *name)
+{
+    return strcasestr(name, "snapshot") != NULL || strcasestr(name, "update") != NULL ||
+           strcasestr(name, "level") != NULL;
 }
 
 /* The rows of an order book or of a feed of orders have a price and a size, too. */
 static bool may_be_book(const struct plan *p)
 {
-    static const char *const words[] = { "snapshot", "update", "level", NULL };
     int equal;
     const int side = column_find(p, "aggressor", &equal);
 
-    return side >= 0 &&
-           ((p->survey.column[side].kinds & SURVEY_BOOK_SIDE) != 0 || flag_find(p, words) != NULL);
+    return side >= 0 && ((p->survey.column[side].kinds & SURVEY_BOOK_SIDE) != 0 ||
+                         flag_find(p, may_mark_levels) != NULL);
+}
+
+bool plan_may_mark_cancels(const char *name)
+{
+    return strcasestr(name, "cancel") != NULL || strcasestr(name, "correction") != NULL ||
+           strcasestr(name, "bust") != NULL;
 }
 
 static void cancels_check(struct plan *p)
 {
-    static const char *const words[] = { "cancel", "correction", "bust", NULL };
-    const char *name = p->options.rest == TABLE_REST_REFUSE ? flag_find(p, words) : NULL;
+    const char *name =
+        p->options.rest == TABLE_REST_REFUSE ? flag_find(p, plan_may_mark_cancels) : NULL;
 
     if (name != NULL && plan_column(p, "price") != NULL)
         need(p,
@@ -363,6 +372,7 @@ static void times_settle(struct plan *p)
         o->date_order = DATE_ORDER_SERIAL;
     if (time != NULL && (time->first_kinds & SURVEY_EPOCH) != 0 && !o->has_time_unit)
         p->unit = time->unit;
+    o->has_padded_counts = time != NULL && survey_has_padded_counts(time);
     const bool lacks_date =
         time != NULL && time->longest > 0 && day == NULL && o->date == NULL &&
         o->date_order != DATE_ORDER_SERIAL &&
@@ -604,6 +614,21 @@ static void length_settle(struct plan *p, struct layout *l)
 
 /* --- the whole ------------------------------------------------------------------------------ */
 
+/* Spares survey_late.c the columns in which no later value can raise a doubt. */
+static void shapes_limit(struct plan *p)
+{
+    for (unsigned i = 0; i < p->survey.columns; i++) {
+        struct survey_column *c = &p->survey.column[i];
+        const bool is_decimal =
+            (c->kinds & SURVEY_NO_32NDS) != 0 && p->options.numbers.mark != '\0';
+
+        c->ignores_shapes =
+            survey_is_among(p->field[i],
+                            " type source symbol venue conditions sequence currency ") ||
+            (is_decimal && plan_is_amount(p->field[i]) && !plan_is_size(p->field[i]));
+    }
+}
+
 int plan_settle(struct plan *p, struct layout *l)
 {
     static const char *const usual[] = { "symbol",    "price",      "size",      "bid_price",
@@ -647,6 +672,7 @@ int plan_settle(struct plan *p, struct layout *l)
     times_settle(p);
     numbers_settle(p, l);
     length_settle(p, l);
+    shapes_limit(p);
     p->options.row_ids |= !p->keeps_ids && plan_column(p, "id") == NULL;
     p->options.separator = l->separator;
     p->options.is_planned = true;

@@ -7,7 +7,7 @@
  * so a later row that contradicts them is refused as it would be with the user's own.
  *
  * Thread:  one plan, one thread.
- * Memory:  the struct, about 180 KiB. It borrows the texts of the user's options.
+ * Memory:  the struct, about 450 KiB. It borrows the texts of the user's options.
  * Errors:  -EINVAL and plan.error, which goes on from the file's name.
  */
 #ifndef SLUICE_IMPORT_FILE_PLAN_H
@@ -47,6 +47,8 @@ const struct survey_column *plan_column(const struct plan *p, const char *field)
 /* Is this field a price or a size, and is it a size? */
 bool plan_is_amount(const char *field);
 bool plan_is_size(const char *field);
+/* May a column with this name mark cancelled trades? */
+bool plan_may_mark_cancels(const char *name);
 
 /* Do the ids come from all of a bar but its volume? */
 bool plan_id_lacks_volume(const struct plan *p);
@@ -54,7 +56,7 @@ bool plan_id_lacks_volume(const struct plan *p);
 /* plan_volume.c: sets options.volume_column and turnover_column, of the columns that are free. */
 void plan_volume_find(struct plan *p);
 
-/* plan_doubts.c: reports each choice of a settled plan that may be wrong, unless the user's own
+/* doubts.c: reports each choice of a settled plan that may be wrong, unless the user's own
  * options (`given`) have settled it. The function borrows the sentence. */
 typedef void (*plan_doubt_fn)(void *arg, enum csv_notice notice, const char *sentence);
 void plan_doubts_find(const struct plan *p, const struct layout *l,

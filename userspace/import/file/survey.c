@@ -7,7 +7,6 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <xxhash.h>
 
 #include "base/clock.h"
 #include "base/json/json_tree.h"
@@ -15,12 +14,8 @@
 #include "import/csv/csv_value.h"
 #include "import/csv/number_style.h"
 #include "import/event_form_private.h"
-#include "import/file/column_names.h"
 
 #define DIGITS "0123456789"
-#define NO_TRADE_WORDS                                                                             \
-    " cancel canceled cancelled cancellation cxl bust busted corrected correction rejected "       \
-    "expired deleted void voided failed unfilled working quote "
 
 static unsigned order_of(const char *text)
 {
@@ -79,7 +74,7 @@ static unsigned time_kind(const char *text, enum form_time_unit *ret_unit)
 bool survey_is_among(const char *text, const char *words)
 {
     const size_t bytes = strlen(text);
-    const char *at = strcasestr(words, text);
+    const char *at = strcasestr(words + 1, text);
 
     while (at != NULL && (at[-1] != ' ' || at[bytes] != ' ') && at[1] != '\0')
         at = strcasestr(at + 1, text);
@@ -99,71 +94,7 @@ static void changes_count(struct survey_column *c, const char *text)
     }
 }
 
-static bool is_short_stamp(const char *text, size_t bytes)
-{
-    char full[16] = "20";
-    int32_t day;
-
-    if (bytes != 10 && bytes != 12)
-        return false;
-    memcpy(full + 2, text, bytes);
-    return memcmp(text + 6, "24", 2) < 0 && text[8] < '6' && text[10] < '6' &&
-           local_is_packed(full, bytes + 2, &day);
-}
-
-/* Notes the hour of a time of day. Returns SURVEY_AFTER_MIDNIGHT or 0. */
-static unsigned hour_add(struct survey_column *c, const char *text, size_t bytes)
-{
-    const int hour = local_hour_find(text, bytes);
-
-    if (hour < 0)
-        return 0;
-    const char *rest = strchr(text, ':');
-
-    c->has_hour_wrapped |= c->last_hour >= 9 && c->last_hour <= 12 && hour >= 1 && hour <= 5;
-    c->last_hour = hour;
-    c->hours |= 1u << hour;
-    return hour > 0 || isdigit((unsigned char)rest[strspn(rest, "0:.")]) ? SURVEY_AFTER_MIDNIGHT
-                                                                         : 0;
-}
-
-/* Notes what plan_doubts.c needs to know of a value. Returns its kinds, with those added. */
-static unsigned evidence_add(struct survey_column *c, const char *text, enum number_look look,
-                             unsigned kinds)
-{
-    const size_t bytes = strlen(text);
-    const uint64_t digest = XXH3_64bits(text, bytes);
-
-    if (look == NUMBER_NONE)
-        kinds |= hour_add(c, text, bytes);
-    else if (text[bytes - 1] == 'K' || text[bytes - 1] == 'k')
-        kinds |= SURVEY_K;
-    else if (text[bytes - 1] == 'M' && look == NUMBER_WHOLE)
-        kinds |= SURVEY_WHOLE_M;
-    else if ((kinds & SURVEY_EPOCH) != 0 && is_short_stamp(text, bytes))
-        kinds |= SURVEY_SHORT_STAMP;
-    if (isalpha((unsigned char)*text) && digest != c->last_digest &&
-        column_name_has(text, NO_TRADE_WORDS))
-        kinds |= SURVEY_NO_TRADE;
-    if (look == NUMBER_WHOLE && bytes > 4 && strchr(text, ' ') == text + bytes - 4 &&
-        isdigit((unsigned char)*text) && memcmp(text + bytes - 3, "32", 2) < 0)
-        kinds |= SURVEY_SPACED;
-    if (look != NUMBER_NONE && c->values < SURVEY_NUMBERS_MAX) {
-        const double number = number_roughly((struct number_style){ 0 }, text, bytes);
-
-        c->falls += number < c->last_number;
-        c->sum += number;
-        c->last_number = number;
-    }
-    c->common_kinds = c->values == 0 ? kinds : c->common_kinds & kinds;
-    c->runs += digest != c->last_digest;
-    c->last_digest = digest;
-    c->digest = 31 * c->digest + digest;
-    c->values++;
-    return kinds;
-}
-
-static void value_add(struct survey_column *c, unsigned record, const char *value, size_t bytes)
+void survey_value_add(struct survey_column *c, unsigned record, const char *value, size_t bytes)
 {
     char text[SURVEY_VALUE_BYTES];
     enum form_time_unit unit = FORM_TIME_NS;
@@ -190,9 +121,7 @@ static void value_add(struct survey_column *c, unsigned record, const char *valu
         kinds |= SURVEY_SET;
     if (look != NUMBER_NONE && text[strspn(text, DIGITS ".-+eE")] != '\0')
         kinds |= SURVEY_ADORNED;
-    kinds = evidence_add(c, text, look, kinds);
-    if (record < SURVEY_NUMBERS_MAX)
-        c->record_digest[record] = (uint16_t)(c->last_digest | 1);
+    kinds = survey_evidence_add(c, record, text, look, kinds);
     utf8_make_plain(text);
     if (c->longest == 0) {
         strcpy(c->first, text);
@@ -231,6 +160,16 @@ static bool has_digit(const struct csv_row *row)
     return false;
 }
 
+void survey_row_add(struct survey *s, const struct csv_row *row)
+{
+    for (unsigned i = 0; i < row->cells && i < s->columns; i++) {
+        const char *text = row->text + row->cell[i].at; /* a reader may have cut off its blanks */
+
+        survey_value_add(&s->column[i], s->records, text, strnlen(text, row->cell[i].bytes));
+    }
+    s->records++;
+}
+
 int survey_table(struct survey *s, struct layout *l, const char *names)
 {
     struct csv_row *row = layout_rows(l);
@@ -254,9 +193,7 @@ int survey_table(struct survey *s, struct layout *l, const char *names)
             continue;
         if (s->columns == 0)
             s->columns = row->cells;
-        for (unsigned i = 0; i < row->cells && i < s->columns; i++)
-            value_add(&s->column[i], s->records, row->text + row->cell[i].at, row->cell[i].bytes);
-        s->records++;
+        survey_row_add(s, row);
     }
     return 0;
 }
@@ -278,7 +215,7 @@ static void node_add(struct survey_column *c, unsigned record, const struct json
     if (node->value.kind >= VALUE_LIST)
         c->kinds |= SURVEY_NESTED;
     else if (node->value.kind >= VALUE_NUMBER)
-        value_add(c, record, node->value.text, node->value.bytes);
+        survey_value_add(c, record, node->value.text, node->value.bytes);
 }
 
 /* Makes a column of each name, in place of the members of the objects before the first list. */

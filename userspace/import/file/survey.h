@@ -2,17 +2,22 @@
  * survey.h - what the first records of a file have in each column, or in each member of an object.
  *
  * Thread:  one survey, one thread.
- * Memory:  the struct, about 130 KiB.
+ * Memory:  the struct, about 400 KiB.
  */
 #ifndef SLUICE_IMPORT_FILE_SURVEY_H
 #define SLUICE_IMPORT_FILE_SURVEY_H
 
+#include "import/csv/number_style.h"
 #include "import/event_form.h"
 #include "import/file/layout.h"
 
 #define SURVEY_NAME_BYTES  128u
 #define SURVEY_VALUE_BYTES 48u
 #define SURVEY_NUMBERS_MAX 64u
+#define SURVEY_STEPS_MAX   512u
+#define SURVEY_SHAPE_SLOTS 128u
+
+struct json_tree;
 
 /* Kinds of values, as bits. A value may be of several. */
 enum survey_kind {
@@ -39,7 +44,15 @@ enum survey_kind {
     SURVEY_K = 1 << 20,           /* like 1.5K */
     SURVEY_NO_TRADE = 1 << 21,    /* it has a word such as cancelled or quote */
     SURVEY_SPACED = 1 << 22,      /* like 110 165, which may count 32nds */
+    SURVEY_NO_32NDS = 1 << 23,    /* a number other than 0 that survey_bond_price() refuses */
+    SURVEY_PADDED = 1 << 24,      /* like 034200, which may count from midnight, */
+    SURVEY_NO_CLOCK = 1 << 25,    /* and like 034275, which cannot be HHMMSS */
+    SURVEY_BID_OR_ASK = 1 << 26,  /* such a word in full */
+    SURVEY_EXPONENT = 1 << 27,    /* like 1.2E+11 */
 };
+
+/* How a value compares with the one before it. A text that changes counts as rising. */
+enum survey_step { SURVEY_NO_STEP, SURVEY_STAYS, SURVEY_RISES, SURVEY_FALLS };
 
 struct survey_column {
     char name[SURVEY_NAME_BYTES];
@@ -54,17 +67,28 @@ struct survey_column {
     int outer[2];
     unsigned changes[2];
 
-    /* The rest is for plan_doubts.c. */
+    /* The rest is for doubts.c. */
     unsigned common_kinds;        /* of every value */
     unsigned values, runs;        /* a run is a stretch of equal values */
     uint64_t digest, last_digest; /* of all values; of the last one */
     double sum, last_number;      /* of the first SURVEY_NUMBERS_MAX values */
-    unsigned falls;               /* how many of those are below the one before */
     uint32_t hours;               /* of its times of day, as bits */
     int last_hour;
-    bool has_hour_wrapped; /* an hour from 1 to 5 has followed one from 9 to 12 */
-                           /* Of the values in the first records; 0: the record has none. */
-    uint16_t record_digest[SURVEY_NUMBERS_MAX];
+    bool has_hour_wrapped; /* an hour from 1 to 5 has followed one near noon */
+
+    /* Of the values in the first records. */
+    uint16_t record_digest[SURVEY_NUMBERS_MAX]; /* 0: the record has none */
+    uint8_t step[SURVEY_STEPS_MAX];             /* enum survey_step */
+    double lowest, highest, previous;
+
+    /* Of prices like 110.16. */
+    uint32_t hundredths; /* as bits */
+    uint64_t wholes;     /* as bits, modulo 64 */
+    unsigned last_whole, whole_runs;
+
+    uint32_t shape[SURVEY_SHAPE_SLOTS]; /* a hash set of survey_late.c; 0: a free slot */
+    unsigned shapes;
+    bool ignores_shapes; /* they are too many, or the plan has no use for them */
 };
 
 struct survey {
@@ -75,14 +99,35 @@ struct survey {
     bool is_by_place;     /* the columns are the places in such lists */
 };
 
+#define SURVEY_EACH(c, s)                                                                          \
+    for (const struct survey_column *c = (s)->column; c < (s)->column + (s)->columns; c++)
+
 /* names: those of the columns, with commas, or NULL. Returns 0, or -EINVAL with l->error. */
 int survey_table(struct survey *s, struct layout *l, const char *names);
 /* at: as for layout_record(). The names are for records that are lists. */
 void survey_json(struct survey *s, const struct layout *l, size_t at, const char *names);
+/* The steps of these two. Records count from 0. */
+void survey_row_add(struct survey *s, const struct csv_row *row);
+void survey_value_add(struct survey_column *c, unsigned record, const char *value, size_t bytes);
 /* Returns the place of the column with this name, or else with a name like it, or -1. */
 int survey_find(const struct survey *s, const char *name);
 
 /* Is it one of these words, which have blanks around them? Letter case does not count. */
 bool survey_is_among(const char *text, const char *words);
+
+/* survey_evidence.c */
+/* Notes a value that is not empty. Returns its kinds, with those that only the doubts need. */
+unsigned survey_evidence_add(struct survey_column *c, unsigned record, const char *text,
+                             enum number_look look, unsigned kinds);
+unsigned survey_steps(const struct survey_column *c, enum survey_step step);
+/* Do times like 034200 seem to count from midnight, and not to be HHMMSS? */
+bool survey_has_padded_counts(const struct survey_column *c);
+/* Returns 11016 for a bond's price like 110.16 or 110.165, or 0 if it cannot count 32nds. */
+unsigned survey_bond_price(const char *text, size_t bytes);
+
+/* survey_late.c: for each record that has become an event, with its number in the file. These add
+ * no columns. They return true if a value has a new shape. */
+bool survey_late_row(struct survey *s, uint64_t record, const struct csv_row *row);
+bool survey_late_json(struct survey *s, uint64_t record, const struct json_tree *tree);
 
 #endif

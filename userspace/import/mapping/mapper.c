@@ -225,6 +225,8 @@ static unsigned input_begin(struct mapper *x, const struct mapping *m,
     return file_parts_find(x);
 }
 
+const struct json_tree *mapper_tree(const struct mapper *x) { return &x->tree; }
+
 int mapper_begin(struct mapper *x, const struct mapping *m, const struct mapping_context *c,
                  struct mapping_fault *fault)
 {

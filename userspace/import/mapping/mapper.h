@@ -155,4 +155,7 @@ struct mapping_sample {
 /* Does the mapping's `recognise` claim the file? It ends the mapper's input. */
 bool mapper_recognises(struct mapper *x, const struct mapping *m, const struct mapping_sample *s);
 
+/* The JSON record that was mapped last. */
+const struct json_tree *mapper_tree(const struct mapper *x);
+
 #endif

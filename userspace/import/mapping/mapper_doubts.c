@@ -1,7 +1,7 @@
 /*
  * mapper_doubts.c - finds values of a record that a mapping passes over, although they seem to
  * belong in a field. A mapping names its columns, so it leaves fewer doubts than a plan does
- * (file/plan_doubts.c).
+ * (file/doubts.c).
  */
 #include "import/csv/csv_notice.h"
 #include "import/mapping/mapper_private.h"
@@ -31,8 +31,7 @@ static bool lacks_clock(struct mapper *x, const struct mapping_field *f)
     bool needs_order, has_clock = false;
     int32_t day;
 
-    if (f->date.at != NULL || f->unit != MAPPING_UNIT_UNSAID ||
-        mapper_try(x, record, f->from, &date) == NULL || mapper_is_nested(date))
+    if (mapper_try(x, record, f->from, &date) == NULL || mapper_is_nested(date))
         return false;
     const struct text v = mapper_scalar(date);
 
@@ -73,20 +72,16 @@ static bool has_rival(struct mapper *x, const struct mapping_field *f)
 
 unsigned mapper_doubts_find(struct mapper *x, const struct mapping_case *k)
 {
-    /* The paths of a format for anybody's objects, such as `open`, are guesses. Other mappings list
-     * theirs by preference, and so does `open` for the venue of a quote's side. */
-    const uint64_t guessed = x->mapping->stores_invalid
-                                 ? x->draft->event.seen & ~(BIT(BID_VENUE) | BIT(ASK_VENUE) |
-                                                            BIT(ID) | BIT(TIMESTAMP) | BIT(SOURCE))
-                                 : 0;
     unsigned notices = 0;
 
-    for (uint32_t i = 1; i < k->fields; i++) {
-        const struct mapping_field *f = k->field[i];
+    for (uint64_t rest = k->doubted_fields; rest != 0; rest &= rest - 1) {
+        const struct mapping_field *f = k->field[__builtin_ctzll(rest)];
+        const uint64_t names = f->rival_bits & x->names;
 
         if (f->member == TIMESTAMP && lacks_clock(x, f))
             notices |= CSV_NOTICE_TIME_PART;
-        if ((guessed & BIT(f->member)) != 0 && f->from.end - f->from.at > 1 && has_rival(x, f))
+        if ((names & (names - 1)) != 0 && (x->draft->event.seen & BIT(f->member)) != 0 &&
+            has_rival(x, f))
             notices |= CSV_NOTICE_RIVAL_COLUMN;
     }
     return notices;

@@ -507,6 +507,33 @@ static uint64_t bits_of(const struct mapping *m, const struct mapping_field *f)
                : bits;
 }
 
+/* The paths of a format for anybody's objects, such as `open`, are guesses. Other mappings list
+ * theirs by preference, and so does `open` for the venue of a quote's side. */
+static uint64_t rival_bits_of(const struct mapping *m, const struct mapping_field *f)
+{
+    const uint64_t preferred =
+        BIT(TYPE) | BIT(SOURCE) | BIT(ID) | BIT(TIMESTAMP) | BIT(BID_VENUE) | BIT(ASK_VENUE);
+    uint64_t bits = 0;
+
+    if (!m->stores_invalid || (BIT(f->member) & preferred) != 0 || f->from.end - f->from.at < 2)
+        return 0;
+    for (const struct mapping_path *p = f->from.at; p != f->from.end; p++)
+        bits |= (bits & p->bit) != 0 ? UINT64_MAX : p->bit; /* two names may share a bit */
+    return bits;
+}
+
+static void doubted_fields_find(struct mapping_case *k)
+{
+    _Static_assert(MAPPING_CASE_FIELDS_MAX <= 64, "each field has a bit");
+    for (uint32_t i = 0; i < k->fields; i++) {
+        const struct mapping_field *f = k->field[i];
+        const bool may_be_date = f->member == TIMESTAMP && f->from.at != NULL &&
+                                 f->date.at == NULL && f->unit == MAPPING_UNIT_UNSAID;
+
+        k->doubted_fields |= (uint64_t)(may_be_date || f->rival_bits != 0) << i;
+    }
+}
+
 /* Is this part of the file's name all that the paths have? */
 static bool is_only(struct mapping_paths paths, const char *part)
 {
@@ -517,10 +544,13 @@ void compiler_fields_finish(struct mapping *m)
 {
     for (struct mapping_field *f = m->field; f < &m->field[m->fields]; f++) {
         f->bits = bits_of(m, f);
+        f->rival_bits = rival_bits_of(m, f);
         if (f->member == TYPE && f->from.at == NULL && f->parts.at == NULL)
             f->type = (uint8_t)mapping_type_find(m, f->fallback);
         m->needs_zone |= !f->optional && f->date.at != NULL && f->local.zone == NULL;
     }
+    for (uint32_t i = 0; i < m->cases; i++)
+        doubted_fields_find(&m->kase[i]);
     /* The fields of a case may not be needed for an input at all. */
     for (uint32_t i = 0; i < m->kase[0].fields; i++) {
         const struct mapping_field *f = m->kase[0].field[i];

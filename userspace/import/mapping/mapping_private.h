@@ -82,6 +82,7 @@ struct mapping_field {
     struct mapping_paths from;  /* the first one that has a value counts */
     struct mapping_paths parts; /* if none has */
     uint64_t bits;              /* an object without any of these names gives it nothing to do */
+    uint64_t rival_bits;        /* an object with two of these names may have two values for it */
     const char *separator;      /* of joined parts or codes; NULL: the usual one */
     struct text fallback;       /* the constant or the default */
     bool keeps_blanks, upper;
@@ -134,6 +135,7 @@ struct mapping_order {
 struct mapping_case {
     const struct mapping_test *test, *tests_end;
     struct mapping_paths each;
+    uint64_t doubted_fields;    /* those that mapper_doubts_find() checks, as bits */
     const char *skip;           /* why its records are left out, or NULL */
     const char *refuse;         /* why an input with such a record is not of this format, or NULL */
     struct mapping_words path;  /* patterns, of which the file's path has to fit one */

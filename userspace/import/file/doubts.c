@@ -1,0 +1,113 @@
+/*
+ * doubts.c - finds the choices of a settled plan that may be wrong.
+ *
+ *   doubts_time.c      an unused column has a part of the time
+ *   doubts_rivals.c    it fits a field as well as the chosen column does
+ *   doubts_empty.c     it has a price or a size that the events lack
+ *   doubts_rows.c      it changes what a row means
+ *   doubts_spelling.c  the values of a chosen column have a second reading
+ *
+ * A doubt never changes the plan, because the ids of rows that are loaded already depend on it.
+ * Each sentence names the options that settle its doubt. It quotes no value, so it is the same for
+ * similar files.
+ */
+#include <string.h>
+
+#include "base/format_rest.h"
+#include "base/utf8.h"
+#include "import/csv/csv_header.h"
+#include "import/file/doubts_private.h"
+
+void doubts_say(const struct doubts *d, enum csv_notice notice, const char *format, ...)
+{
+    char sentence[4 * OPTION_BYTES];
+
+    FORMAT_REST(sentence, sizeof sentence, format);
+    utf8_make_plain(sentence);
+    d->on_doubt(d->arg, notice, sentence);
+}
+
+const char *doubts_map_put(char ret[OPTION_BYTES], const struct survey_column *c, const char *field)
+{
+    static const char plain[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.=";
+    char word[2 * SURVEY_NAME_BYTES + 12];
+
+    snprintf(word, sizeof word, "%s=%s", c->name, field);
+    const char *quote = word[strspn(word, plain)] != '\0' ? "'" : "";
+    char *to = stpcpy(stpcpy(ret, "--map "), quote);
+
+    for (const char *at = word; *at != '\0'; at++)
+        to = *at == '\'' ? stpcpy(to, "'\\''") : mempcpy(to, at, 1);
+    strcpy(to, quote);
+    return ret;
+}
+
+const char *doubts_field(const struct doubts *d, const struct survey_column *c)
+{
+    return d->field[c - d->plan->survey.column];
+}
+
+const struct survey_column *doubts_column(const struct doubts *d, const char *field)
+{
+    for (unsigned i = 0; i < d->plan->survey.columns; i++) {
+        if (strcmp(d->field[i], field) == 0)
+            return &d->plan->survey.column[i];
+    }
+    return NULL;
+}
+
+bool doubts_is_said(const struct doubts *d, const struct survey_column *c)
+{
+    const struct survey *survey = &d->plan->survey;
+    char name[SURVEY_NAME_BYTES];
+
+    for (const struct table_map *m = d->given->map; m < d->given->map + d->given->maps; m++) {
+        snprintf(name, sizeof name, "%.*s", (int)m->column_bytes, m->column);
+        if (survey_find(survey, name) == c - survey->column)
+            return true;
+    }
+    for (unsigned i = 0; i < d->given->symbol_parts; i++) {
+        if (survey_find(survey, d->given->symbol_part[i]) == c - survey->column)
+            return true;
+    }
+    return false;
+}
+
+double doubts_first_number(const struct doubts *d, const struct survey_column *c)
+{
+    return number_roughly(d->plan->options.numbers, c->first, strlen(c->first));
+}
+
+static void unused_check(const struct doubts *d, const struct survey_column *c)
+{
+    const bool is_explained = doubts_time_check(d, c) || doubts_rivals_check(d, c);
+
+    if (!is_explained)
+        doubts_empty_check(d, c);
+    doubts_rows_check(d, c);
+}
+
+void plan_doubts_find(const struct plan *p, const struct layout *l,
+                      const struct table_options *given, plan_doubt_fn on_doubt, void *arg)
+{
+    struct doubts d = { .plan = p, .layout = l, .given = given, .on_doubt = on_doubt, .arg = arg };
+
+    for (unsigned i = 0; i < p->survey.columns; i++) {
+        const bool is_attribute = strncasecmp(p->field[i], "attributes.", 11) == 0;
+
+        d.field[i] = is_attribute ? "" : csv_name_field(p->field[i]) ?: "";
+    }
+    d.time = doubts_column(&d, "timestamp_ns");
+    d.day = doubts_column(&d, "day");
+    d.symbol = doubts_column(&d, "symbol");
+    d.price = doubts_column(&d, "price") ?: doubts_column(&d, "close");
+    d.has_bars = doubts_column(&d, "open") != NULL;
+    SURVEY_EACH (c, &p->survey) {
+        if (*doubts_field(&d, c) != '\0')
+            doubts_spelling_check(&d, c);
+        else if ((c->kinds & SURVEY_SET) != 0 && !doubts_is_said(&d, c))
+            unused_check(&d, c);
+    }
+    doubts_numbers_check(&d);
+}

@@ -1,0 +1,65 @@
+/*
+ * doubts_private.h - what the checks behind plan_doubts_find() share.
+ *
+ * Each check looks at one column, and reports by doubts_say(). Lists of words are for
+ * column_name_has().
+ */
+#ifndef SLUICE_IMPORT_FILE_DOUBTS_PRIVATE_H
+#define SLUICE_IMPORT_FILE_DOUBTS_PRIVATE_H
+
+#include "import/file/column_names.h"
+#include "import/file/plan.h"
+
+#define OPTION_BYTES (8 * SURVEY_NAME_BYTES + 64)
+
+#define SYMBOL_PART_WORDS                                                                          \
+    " suffix sfx class series expiry expiration exp exdate maturity tenor strike right put cp "
+#define OTHER_AMOUNT_WORDS                                                                         \
+    " id no number seq sequence count trades fee fees commission multiplier rate index unnamed "
+
+struct doubts {
+    const struct plan *plan;
+    const struct layout *layout;
+    const struct table_options *given;
+    plan_doubt_fn on_doubt;
+    void *arg;
+    /* Each column's field as event.proto names it, or "" if it is an attribute or left out. */
+    const char *field[CSV_COLUMNS_MAX];
+    const struct survey_column *time, *day, *symbol; /* NULL: there is none */
+    const struct survey_column *price;               /* of a trade, or a bar's close; or NULL */
+    bool has_bars;
+};
+
+/* doubts.c */
+void doubts_say(const struct doubts *d, enum csv_notice notice, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* Writes the option --map, quoted for a shell, and returns ret. */
+const char *doubts_map_put(char ret[OPTION_BYTES], const struct survey_column *c,
+                           const char *field);
+#define MAP(c, field) doubts_map_put((char[OPTION_BYTES]){ "" }, c, field)
+/* The option that repeats the plan's choice for a column, and so changes no event. */
+#define CONFIRM(d, c) MAP(c, (d)->plan->field[(c) - (d)->plan->survey.column])
+
+const char *doubts_field(const struct doubts *d, const struct survey_column *c);
+/* Returns the column that is this field, or NULL. */
+const struct survey_column *doubts_column(const struct doubts *d, const char *field);
+/* Has the user said what the column is? */
+bool doubts_is_said(const struct doubts *d, const struct survey_column *c);
+double doubts_first_number(const struct doubts *d, const struct survey_column *c);
+
+/* For an unused column. The first two return true if they have reported a doubt. */
+bool doubts_time_check(const struct doubts *d, const struct survey_column *c);
+bool doubts_rivals_check(const struct doubts *d, const struct survey_column *c);
+void doubts_empty_check(const struct doubts *d, const struct survey_column *c);
+void doubts_rows_check(const struct doubts *d, const struct survey_column *c);
+/* For a column that has a field. */
+void doubts_spelling_check(const struct doubts *d, const struct survey_column *c);
+/* For all prices and sizes together. */
+void doubts_numbers_check(const struct doubts *d);
+
+/* doubts_time.c: has the unused column other times or days than the chosen one? */
+bool doubts_is_rival_time(const struct doubts *d, const struct survey_column *c,
+                          const struct survey_column *chosen);
+bool doubts_is_rival_day(const struct doubts *d, const struct survey_column *c);
+
+#endif

@@ -1,0 +1,134 @@
+/*
+ * doubts_spelling.c - finds chosen columns whose values have a second reading that traders use.
+ */
+#include <string.h>
+
+#include "import/file/doubts_private.h"
+
+/* Where a size has K for a thousand, M is a million. */
+static bool has_size_with_k(const struct doubts *d)
+{
+    for (unsigned i = 0; i < d->plan->survey.columns; i++) {
+        if ((d->plan->survey.column[i].kinds & SURVEY_K) != 0 && plan_is_size(d->plan->field[i]))
+            return true;
+    }
+    return false;
+}
+
+/* Returns the rest of a sentence about the values of a chosen column, or NULL. */
+static const char *second_reading(const struct doubts *d, const struct survey_column *c)
+{
+    const bool is_time = c == d->time;
+    const bool is_size = plan_is_size(doubts_field(d, c));
+    const uint32_t hours_1_to_12 = 0x1ffe;
+
+    if (is_time && c->has_hour_wrapped && (c->hours & ~hours_1_to_12) == 0 &&
+        strpbrk(strchr(c->first, ':') ?: "", "MmZ+") == NULL)
+        return "is read as a 24-hour clock, but seems to start again after noon: add AM and PM in "
+               "the file";
+    if (is_time && (c->common_kinds & SURVEY_SHORT_STAMP) != 0 && !d->given->has_time_unit)
+        return "is read as Unix time, but may be YYMMDDhhmm: add the century in the file";
+    if (is_time && survey_has_padded_counts(c) && !d->given->has_time_unit)
+        return "is read as HHMMSS, but may count from midnight, as 034200 does for 09:30: give its "
+               "unit with --time-unit";
+    if (!is_size && (c->common_kinds & SURVEY_SPACED) != 0 && plan_is_amount(doubts_field(d, c)) &&
+        !d->given->numbers.on)
+        return "has prices like 110 165, which is read as 110165, but may count 32nds: write them "
+               "as decimals";
+    if (is_size && c != doubts_column(d, "volume") && (c->kinds & SURVEY_WHOLE_M) != 0 &&
+        !has_size_with_k(d))
+        return "has sizes with M, which is read as a million, but means a thousand for bonds: "
+               "write the numbers in full";
+    if ((c == doubts_column(d, "id") || c == doubts_column(d, "trade_id")) &&
+        (c->kinds & SURVEY_EXPONENT) != 0)
+        return "has ids whose last digits a spreadsheet may have dropped: send the original file";
+    return NULL;
+}
+
+/* Likewise, if the column may be another field. */
+static const char *second_meaning(const struct doubts *d, const struct survey_column *c)
+{
+    if (plan_is_size(doubts_field(d, c)) &&
+        (strchr(c->name, '$') != NULL || column_name_has(c->name, " usd usdt usdc eur gbp jpy ")))
+        return "is read as a quantity, but may be the money paid: map another column to the field";
+    if (c == doubts_column(d, "aggressor") && (c->kinds & SURVEY_BOOK_SIDE) != 0 &&
+        column_name_rank(c->name, "aggressor") > COLUMN_RANK_SYNONYM)
+        return "has bid and ask, which are read as buy and sell, but a trade at the bid is a sale: "
+               "map the column to maker_side for that";
+    return NULL;
+}
+
+void doubts_spelling_check(const struct doubts *d, const struct survey_column *c)
+{
+    const bool is_said = doubts_is_said(d, c);
+    const char *reading = second_reading(d, c) ?: is_said ? NULL : second_meaning(d, c);
+
+    /* A column with an unknown name needs --map to be read at all, so that confirms no spelling. */
+    if (reading != NULL && !(is_said && (column_name_is_known(c->name) || c->name[0] == '\0')))
+        doubts_say(d, CSV_NOTICE_SPELLING, "\"%s\" %s, or confirm the reading with %s", c->name,
+                   reading,
+                   is_said ? "--format and the mapping that --dry-run prints" : CONFIRM(d, c));
+    /* The plan refuses such dates if the file's beginning shows them. */
+    if (c == (d->day ?: d->time) && c->changes[1] > c->changes[0] &&
+        d->plan->options.date_order == DATE_ORDER_UNSAID)
+        doubts_say(
+            d, CSV_NOTICE_SPELLING,
+            "dates like 24-Mar-13 are read with the day first, but their last number changes more "
+            "often: "
+            "--date-order ymd reads the year first, and --date-order dmy confirms the reading");
+}
+
+/* Decimal prices stay below .32 only on a coarse grid, or within one whole number. So 32nds show
+ * by many fractions, and by a symbol's price that skips the rest on its way to the next whole
+ * number. A single skip may be a gap overnight, unless the fractions reach both of their ends. */
+static bool shows_32nds(const struct doubts *d, const struct survey_column *c)
+{
+    const unsigned symbol_runs = d->symbol != NULL && d->symbol->runs > 0 ? d->symbol->runs : 1;
+    const bool reaches_ends = (c->hundredths & 3) != 0 && c->hundredths >> 30 != 0;
+
+    return __builtin_popcount(c->hundredths) >= 8 &&
+           (c->whole_runs >= symbol_runs + (reaches_ends ? 1 : 3) ||
+            __builtin_popcountll(c->wholes) >= 8);
+}
+
+/* Does a column of prices show 32nds, and none contradict it? */
+static bool has_32nds(const struct doubts *d)
+{
+    bool is_shown = false;
+
+    SURVEY_EACH (c, &d->plan->survey) {
+        if (!plan_is_amount(doubts_field(d, c)) || plan_is_size(doubts_field(d, c)))
+            continue;
+        if ((c->kinds & SURVEY_NO_32NDS) != 0)
+            return false;
+        is_shown |= shows_32nds(d, c);
+    }
+    return is_shown;
+}
+
+/* Tables with tabs or bars come with either decimal mark. Without a sign of one, it is a point. */
+static bool is_mark_guessed(const struct doubts *d)
+{
+    unsigned looks = 0;
+
+    SURVEY_EACH (c, &d->plan->survey)
+        looks |= plan_is_amount(doubts_field(d, c)) ? c->looks : 0;
+    return d->layout->kind == LAYOUT_TABLE && d->layout->separator != ',' &&
+           d->plan->options.numbers.mark == '\0' &&
+           (looks & (NUMBER_MAY_POINT | NUMBER_POINT | NUMBER_COMMA)) == NUMBER_MAY_POINT;
+}
+
+void doubts_numbers_check(const struct doubts *d)
+{
+    if (!d->given->numbers.on && has_32nds(d))
+        doubts_say(
+            d, CSV_NOTICE_SPELLING,
+            "prices like 110.16 are read as decimals, but no fraction is above .31, so they may "
+            "count 32nds: convert them in the file, or confirm the reading with --thousands %c",
+            d->plan->options.numbers.mark == ',' ? '.' : ',');
+    if (is_mark_guessed(d))
+        doubts_say(
+            d, CSV_NOTICE_SPELLING,
+            "numbers like 1.234 are read with a decimal point, but it may separate thousands: "
+            "--thousands . says that it does, and --thousands , confirms the reading");
+}

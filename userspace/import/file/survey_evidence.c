@@ -1,0 +1,171 @@
+/*
+ * survey_evidence.c - notes those facts about a column's values that only the doubts need.
+ */
+#include <ctype.h>
+#include <stdlib.h>
+#include <string.h>
+#include <xxhash.h>
+
+#include "import/csv/local_time.h"
+#include "import/file/column_names.h"
+#include "import/file/survey.h"
+
+#define DIGITS "0123456789"
+#define NO_TRADE_WORDS                                                                             \
+    " cancel canceled cancelled cancellation cxl bust busted corrected correction rejected "       \
+    "expired deleted void voided failed unfilled working quote "
+#define BID_OR_ASK_WORDS " bid ask offer bids asks bestbid bestask best_bid best_ask "
+#define BOND_PRICE_MIN   40 /* percent of the face value */
+#define BOND_PRICE_MAX   250
+
+/* --- times ---------------------------------------------------------------------------------- */
+
+static bool is_short_stamp(const char *text, size_t bytes)
+{
+    char full[16] = "20";
+    int32_t day;
+
+    if (bytes != 10 && bytes != 12)
+        return false;
+    memcpy(full + 2, text, bytes);
+    return memcmp(text + 6, "24", 2) < 0 && text[8] < '6' && text[10] < '6' &&
+           local_is_packed(full, bytes + 2, &day);
+}
+
+/* Notes the hour of a time of day. Returns SURVEY_AFTER_MIDNIGHT or 0. */
+static unsigned hour_add(struct survey_column *c, const char *text, size_t bytes)
+{
+    const int hour = local_hour_find(text, bytes);
+
+    if (hour < 0)
+        return 0;
+    const char *rest = strchr(text, ':');
+    /* In UTC, an Asian market's day passes 6 and 7 o'clock, and is over before noon. */
+    const bool is_near_noon =
+        c->last_hour == 12 || (c->last_hour >= 9 && c->last_hour < 12 && (c->hours & 3u << 6) == 0);
+
+    c->has_hour_wrapped |= is_near_noon && hour >= 1 && hour <= 5;
+    c->last_hour = hour;
+    c->hours |= 1u << hour;
+    return hour > 0 || isdigit((unsigned char)rest[strspn(rest, "0:.")]) ? SURVEY_AFTER_MIDNIGHT
+                                                                         : 0;
+}
+
+/* Returns the kinds of a number like 034200 or 034200250, or 0 if it is no count within a day. */
+static unsigned padded_kinds(const char *text)
+{
+    const size_t digits = strspn(text, DIGITS);
+
+    if (digits < 6 || digits % 3 != 0 || memcmp(text, "086400", 6) >= 0)
+        return 0;
+    return SURVEY_PADDED | (text[2] > '5' || text[4] > '5' ? SURVEY_NO_CLOCK : 0);
+}
+
+/* Most counts are no valid HHMMSS, so a long column shows them by such a value. A short one shows
+ * them if it begins at a half hour as markets do, but at an odd minute as HHMMSS. */
+bool survey_has_padded_counts(const struct survey_column *c)
+{
+    char digits[7] = "";
+    const int first = atoi(memcpy(digits, c->first, 6));
+
+    return (c->common_kinds & SURVEY_PADDED) != 0 &&
+           ((c->kinds & SURVEY_NO_CLOCK) != 0 ||
+            (c->runs <= 60 && first % 1800 < 60 && first / 100 % 5 != 0));
+}
+
+/* --- numbers -------------------------------------------------------------------------------- */
+
+unsigned survey_bond_price(const char *text, size_t bytes)
+{
+    const char *end = text + bytes;
+    unsigned whole = 0, fraction = 0;
+
+    for (; text < end && isdigit((unsigned char)*text) && whole <= BOND_PRICE_MAX; text++)
+        whole = 10 * whole + (unsigned)(*text - '0');
+    if (whole < BOND_PRICE_MIN || whole > BOND_PRICE_MAX ||
+        (text < end && *text != '.' && *text != ','))
+        return 0;
+    for (int i = 1; i <= 2; i++)
+        fraction = 10 * fraction + (i < end - text ? (unsigned)(text[i] - '0') : 0);
+    return fraction < 32 ? 100 * whole + fraction : 0;
+}
+
+/* Notes a number that is not 0. Returns SURVEY_NO_32NDS or 0. */
+static unsigned bond_price_add(struct survey_column *c, const char *text, size_t bytes)
+{
+    const unsigned price = survey_bond_price(text, bytes), whole = price / 100;
+
+    if (price == 0)
+        return SURVEY_NO_32NDS;
+    c->hundredths |= 1u << price % 100;
+    c->wholes |= UINT64_C(1) << whole % 64;
+    c->whole_runs += whole != c->last_whole;
+    c->last_whole = whole;
+    return 0;
+}
+
+static unsigned number_kinds(const char *text, size_t bytes, enum number_look look)
+{
+    if (text[bytes - 1] == 'K' || text[bytes - 1] == 'k')
+        return SURVEY_K;
+    if (text[bytes - 1] == 'M' && look == NUMBER_WHOLE)
+        return SURVEY_WHOLE_M;
+    if (look == NUMBER_WHOLE && bytes > 4 && strchr(text, ' ') == text + bytes - 4 &&
+        isdigit((unsigned char)*text) && memcmp(text + bytes - 3, "32", 2) < 0)
+        return SURVEY_SPACED;
+    return strstr(text, "E+") != NULL ? SURVEY_EXPONENT : padded_kinds(text);
+}
+
+static void number_add(struct survey_column *c, unsigned record, double number)
+{
+    if (c->values > 0 && number < c->previous)
+        c->step[record] = SURVEY_FALLS;
+    c->previous = number;
+    c->lowest = c->values == 0 || number < c->lowest ? number : c->lowest;
+    c->highest = c->values == 0 || number > c->highest ? number : c->highest;
+    if (c->values < SURVEY_NUMBERS_MAX) {
+        c->sum += number;
+        c->last_number = number;
+    }
+}
+
+unsigned survey_steps(const struct survey_column *c, enum survey_step step)
+{
+    unsigned steps = 0;
+
+    for (unsigned i = 0; i < SURVEY_STEPS_MAX; i++)
+        steps += c->step[i] == step;
+    return steps;
+}
+
+/* --- any value ------------------------------------------------------------------------------ */
+
+unsigned survey_evidence_add(struct survey_column *c, unsigned record, const char *text,
+                             enum number_look look, unsigned kinds)
+{
+    const size_t bytes = strlen(text);
+    const uint64_t digest = XXH3_64bits(text, bytes);
+
+    kinds |= look == NUMBER_NONE ? hour_add(c, text, bytes) : number_kinds(text, bytes, look);
+    if (look != NUMBER_NONE && (kinds & SURVEY_SET) != 0)
+        kinds |= bond_price_add(c, text, bytes);
+    if ((kinds & SURVEY_EPOCH) != 0 && is_short_stamp(text, bytes))
+        kinds |= SURVEY_SHORT_STAMP;
+    if (isalpha((unsigned char)*text) && digest != c->last_digest &&
+        column_name_has(text, NO_TRADE_WORDS))
+        kinds |= SURVEY_NO_TRADE;
+    if (strchr("AaBbOo", *text) != NULL && survey_is_among(text, BID_OR_ASK_WORDS))
+        kinds |= SURVEY_BID_OR_ASK;
+    if (record < SURVEY_NUMBERS_MAX)
+        c->record_digest[record] = (uint16_t)(digest | 1);
+    if (record < SURVEY_STEPS_MAX && c->values > 0)
+        c->step[record] = digest == c->last_digest ? SURVEY_STAYS : SURVEY_RISES;
+    if (record < SURVEY_STEPS_MAX && look != NUMBER_NONE)
+        number_add(c, record, number_roughly((struct number_style){ 0 }, text, bytes));
+    c->common_kinds = c->values == 0 ? kinds : c->common_kinds & kinds;
+    c->runs += digest != c->last_digest;
+    c->last_digest = digest;
+    c->digest = 31 * c->digest + digest;
+    c->values++;
+    return kinds;
+}
