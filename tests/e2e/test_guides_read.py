@@ -3,6 +3,7 @@ import os
 import re
 import subprocess
 import sys
+import time
 from pathlib import Path
 from typing import Iterator
 
@@ -63,6 +64,16 @@ def test_consumer() -> None:
             finally:
                 consumer.kill()
     expect_equal(printed.read_text(), "AAPL 187.51 100\nAAPL 187.49 300\nAAPL 187.6 200\n", "the trades")
+
+
+def test_silent_symbol() -> None:
+    """the query for a silent symbol ignores a quote that is a minute old, and counts a current one"""
+    [query] = blocks(section("docs/rules/alarms.md", "Detect a silent symbol"), "sh")
+    quote = '{"type": "quote", "source": "s", "symbol": "AAPL", "bidPrice": 1, "bidSize": 1, "timestamp": %d}'
+    with Node("silent") as own:
+        for age_s, count in ((60, "0\n"), (0, "1\n")):
+            run(own, "echo '%s' | sluice send -" % (quote % (time.time_ns() - age_s * 10**9)))
+            expect_equal(run(own, query), count, query)
 
 
 def test_rule_commands() -> None:

@@ -1,6 +1,7 @@
 """test_production.py - operate/production.md as it is written, on six hosts. Each case continues the one before."""
 import json
 import os
+import shlex
 import subprocess
 
 import pytest
@@ -164,6 +165,13 @@ def test_a_wiped_host_replaces_itself(m):
     has_everywhere(m, 40)
 
 
+def restore_from(m: Machines, source: str) -> None:
+    restore, begin = blocks(section("docs/operate/deploy.md", "Restore"), "sh")
+    m.run(restore.replace("--from s3://ticks/prod", "--from " + source))
+    m.run("sluice deploy prod.yaml\n" + "".join(map(install, HOSTS)) + begin)
+    has_everywhere(m, 40)
+
+
 def test_all_disks_are_lost(m):
     count = "ssh fra1.example.org sluice query --dir s3://ticks/prod --count --config /etc/sluice/sluiced.yaml"
     wait_until(lambda: m.attempt(count).stdout == "40\n", "all events are in the bucket")
@@ -171,6 +179,21 @@ def test_all_disks_are_lost(m):
     m.run("".join(f"ssh {host} 'systemctl stop sluiced; rm -r /var/lib/sluice'\n" for host in reversed(HOSTS)))
     m.run("".join(map(install, HOSTS)))
     wait_until(lambda: "already holds a cluster" in m.attempt("sluice cluster status --node 2").stdout, "they wait")
-    restore, begin = blocks(section("docs/operate/deploy.md", "Restore"), "sh")
-    m.run(restore + "sluice deploy prod.yaml\n" + "".join(map(install, HOSTS)) + begin)
-    has_everywhere(m, 40)
+    restore_from(m, "s3://ticks/prod")
+
+
+def test_only_a_backup_is_left(m):
+    """the bucket is empty too, so the new hosts form an empty cluster before the restore"""
+    m.run("ssh ams1.example.org 'install -d -o sluice /var/lib/backup && "
+          "runuser -u sluice -- sluice backup /var/lib/backup --config /etc/sluice/sluiced.yaml'")
+    m.run("".join(f"ssh {host} 'systemctl stop sluiced; rm -r /var/lib/sluice'\n" for host in reversed(HOSTS)))
+    m.store.objects.clear()
+    m.run("".join(map(install, HOSTS)))
+    has_everywhere(m, 0)
+    restore_from(m, "/var/lib/backup")
+
+
+def test_the_runbook_measures_the_disk_and_the_network(m):
+    [commands] = blocks(section("docs/runbook.md", "Receipts are slow"), "sh")
+    said = m.run("ssh ams1.example.org " + shlex.quote(commands))
+    assert "a durable write takes" in said and " rtt:" in said

@@ -436,6 +436,12 @@ const tests = {
       }).then(answer => answer.status, error => error.name), [node.url, token, trade(id)])
     }
     assert.equal(await send('127.0.0.1', 'allowed'), 200)
+    // The guide's reader with a token, made to begin at the event that was just sent.
+    const guide = fs.readFileSync(path.join(__dirname, '../../docs/read/http-read.md'), 'utf8')
+    const follow = /```js\n(async function follow.*?)```/s.exec(guide)[1].replace('format:', 'from: "first", format:')
+    const first = bearer => other.evaluate(`new Promise((got, failed) => (${follow})('${node.url}', '${bearer}', got).then(failed, failed))`)
+    assert.equal((await first(token)).id, 'allowed')
+    await assert.rejects(first('wrong'), /token/)
     assert.equal(await send('localhost', 'stranger'), 'TypeError')
     site.close()
     await other.close()
