@@ -7,6 +7,8 @@
                          sources and an earlier day, and lie between the day's trades in the log
   replace_growth_ratio   the node's CPU time for `sluice send --replace` of one row, in a file of 100,000 option trades
                          over one of 10,000: the highest ratio of several orders of rows
+
+`withdraw.py growth` measures only the last ratio.
 """
 import os
 import random
@@ -21,7 +23,7 @@ from sluice_node import WORK, Node, expect_equal  # noqa: E402
 DAY_MS = 86400 * 1000
 BEGIN_MS = 19000 * DAY_MS  # 2022-01-08
 ROUNDS, LOADS = 9, 100
-ORDERS = "by_time", "reversed", "by_symbol", "shuffled", "one_symbol_shuffled", "one_time"
+ORDERS = "by_time", "reversed", "by_symbol", "shuffled", "one_symbol_shuffled", "one_time", "one_symbol_one_time"
 
 
 def send(node: Node, source: str, times_ms: range) -> tuple[str, str, str]:
@@ -79,8 +81,8 @@ def bars_ratio(events: int) -> float:
 def replacing_ms(order: str, rows: int) -> float:
     """Returns the node's CPU time for a replacement, as the median of three."""
     chance, path = random.Random(1), os.path.join(WORK, f"{order}-{rows}.csv")
-    trades = [[BEGIN_MS + chance.randrange(DAY_MS) * (order != "one_time"), n // 5 * ("one_symbol" not in order), n + 1]
-              for n in range(rows)]
+    trades = [[BEGIN_MS + chance.randrange(DAY_MS) * ("one_time" not in order), n // 5 * ("one_symbol" not in order),
+               n + 1] for n in range(rows)]
     trades.sort(key=lambda t: (t[1] * (order == "by_symbol"), t[0]), reverse=order == "reversed")
     if "shuffled" in order:
         chance.shuffle(trades)
@@ -100,14 +102,19 @@ def replacing_ms(order: str, rows: int) -> float:
 
 def growth_ratio(order: str) -> float:
     short_ms, long_ms = replacing_ms(order, 10**4), replacing_ms(order, 10**5)
+    print("bench replace_%s_short %.1f ms" % (order, short_ms))
     print("bench replace_%s %.1f ms" % (order, long_ms))
     return long_ms / short_ms
 
 
-if __name__ == "__main__":
-    size = int(sys.argv[1]) if len(sys.argv) > 1 else 10**7
+def withdrawals_print(size: int) -> None:
     small_ms, large_ms = withdrawing_ms("small", 1000), withdrawing_ms("large", size)
     print("bench withdraw_large %.1f ms" % large_ms)
     print("ratio withdraw_large_ratio %.2f" % (large_ms / small_ms))
     print("ratio withdraw_bars_ratio %.2f" % bars_ratio(size))
+
+
+if __name__ == "__main__":
+    if sys.argv[1:] != ["growth"]:
+        withdrawals_print(int(sys.argv[1]) if len(sys.argv) > 1 else 10**7)
     print("ratio replace_growth_ratio %.2f" % max(map(growth_ratio, ORDERS)))

@@ -24,7 +24,8 @@ enum unpacked_kind {
     UNPACKED_FRAME_KEYS,
     UNPACKED_SPANS,
     UNPACKED_VISIBLE_COUNTS, /* these two: store/query/visible.h */
-    UNPACKED_VISIBLE_BARS
+    UNPACKED_VISIBLE_BARS,
+    UNPACKED_TIES /* trades/row_search.c */
 };
 
 struct unpacked_key {

@@ -10,16 +10,34 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "base/alloc.h"
 #include "base/clock.h"
+#include "base/job/budget.h"
 #include "store/query/keep_up.h"
+#include "store/unpacked.h"
 
 #define PASSED_MAX 500u               /* after so many unrelated events, a new query skips ahead */
 #define AHEAD_NS   (86400 * NS_PER_S) /* how far the search looks past the rows for an empty time */
+#define TIES_MIN   64u                /* so many rows of one time suggest that more will follow */
+#define TIES_MAX   (1u << 20)         /* 32 MiB of the cache */
 #define TIMEOUT_NS (60 * NS_PER_S)
 
 _Static_assert(KNOWN_SYMBOLS_MAX <= QUERY_NAMES_MAX &&
                    KNOWN_SYMBOL_BYTES == sizeof(struct query_name),
                "the symbols of a question fit into a query");
+
+/* A stored event under one of its names: its id, or its id without the suffix. */
+struct stored_row {
+    uint64_t name, contents, index;
+    uint32_t slot;
+    bool is_hidden, has_same_id;
+};
+
+/* The stored events of one time, while they are gathered. */
+struct ties {
+    struct stored_row *row;
+    size_t n, room;
+};
 
 /* The state of one answer. */
 struct searching {
@@ -29,8 +47,9 @@ struct searching {
     struct expiry expiry;
     const struct withdrawn *withdrawn;
     struct query query;
-    size_t at;     /* the first row that the query has not passed */
-    size_t passed; /* consecutive events that had the time of no row */
+    size_t at;         /* the first row that the query has not passed */
+    size_t passed;     /* consecutive events that had the time of no row */
+    struct ties *ties; /* if not NULL, it takes the events, and no row is judged */
     uint64_t hidden_last[KNOWN_ROWS_MAX];
 };
 
@@ -47,12 +66,9 @@ static int events_each(const struct searching *s, const struct query *q,
 /* --- finding rows ----------------------------------------------------------------------------- */
 
 /* Updates the verdicts of the rows that have the time and the name of a stored event. */
-static void rows_judge(struct searching *s, const struct event_out *event, struct row_digest stored,
-                       bool has_same_id)
+static void rows_judge(struct searching *s, uint64_t ns, const struct stored_row *event)
 {
-    const struct row_digest *row = s->question->row;
-    const bool is_hidden =
-        withdrawn_has(s->withdrawn, event->index, event->event, event->event_bytes);
+    const struct row_digest *row = s->question->row, stored = { ns, event->name, event->contents };
     size_t i = s->at;
 
     for (size_t end = s->question->n; i < end;) {
@@ -65,13 +81,13 @@ static void rows_judge(struct searching *s, const struct event_out *event, struc
     }
     for (; i < s->question->n && row_digest_compare(&row[i], &stored) == 0; i++) {
         struct row_verdict *v = &s->known->verdict[i];
-        enum row_state state = has_same_id ? ROW_NEW : ROW_DIFFERS;
+        enum row_state state = event->has_same_id ? ROW_NEW : ROW_DIFFERS;
 
-        if (is_hidden) {
-            state = has_same_id ? ROW_HIDDEN : ROW_NEW;
+        if (event->is_hidden) {
+            state = event->has_same_id ? ROW_HIDDEN : ROW_NEW;
             s->hidden_last[i] = MAX(s->hidden_last[i], event->index);
         } else if (row[i].contents == stored.contents) {
-            state = has_same_id ? ROW_IDENTICAL : ROW_COPIED;
+            state = event->has_same_id ? ROW_IDENTICAL : ROW_COPIED;
         }
         if (state == ROW_COPIED && v->copies < UINT16_MAX)
             v->copies++;
@@ -81,6 +97,31 @@ static void rows_judge(struct searching *s, const struct event_out *event, struc
         if (v->state == ROW_HIDDEN)
             v->index = s->hidden_last[i];
     }
+}
+
+static int event_take(struct searching *s, const struct event_out *event, struct row_digest digest,
+                      bool has_same_id)
+{
+    const struct stored_row stored = {
+        .name = digest.name,
+        .contents = digest.contents,
+        .index = event->index,
+        .slot = event->slot,
+        .is_hidden = withdrawn_has(s->withdrawn, event->index, event->event, event->event_bytes),
+        .has_same_id = has_same_id,
+    };
+    struct ties *t = s->ties;
+
+    if (t == NULL) {
+        rows_judge(s, digest.ns, &stored);
+        return 0;
+    }
+    if (t->n == t->room && (t->n >= TIES_MAX || budget_check(2 * t->room * sizeof stored) < 0))
+        return -ENOMEM;
+    if (!ALLOC_GROW(t->row, t->room, t->n + 1))
+        return -ENOMEM;
+    t->row[t->n++] = stored;
+    return 0;
 }
 
 /* Returns 1 to end the query, if the next row is far ahead. */
@@ -96,21 +137,96 @@ static int on_event(void *searching, const struct event_out *event)
     s->passed = q->row[s->at].ns > event->time_ns ? s->passed + 1 : 0;
     if (s->passed > 0 || !row_fields_read(&f, event->event, event->event_bytes))
         return s->passed > PASSED_MAX;
-    if (q->kind == ROWS_FIND_LEGACY) {
-        if (row_legacy_digest(&f, true, &stored))
-            rows_judge(s, event, stored, false);
-        return 0;
-    }
-    if (q->kind == ROWS_FIND_VALUES) {
-        rows_judge(s, event, row_values_digest(&f), false);
-        return 0;
-    }
+    if (q->kind == ROWS_FIND_LEGACY)
+        return row_legacy_digest(&f, true, &stored) ? event_take(s, event, stored, false) : 0;
+    if (q->kind == ROWS_FIND_VALUES)
+        return event_take(s, event, row_values_digest(&f), false);
     stored = row_digest_make(&f);
-    rows_judge(s, event, stored, true);
+    const int e = event_take(s, event, stored, true);
+
     stored.name = row_stem_name(&f);
-    if (stored.name != 0)
-        rows_judge(s, event, stored, false);
-    return 0;
+    return e == 0 && stored.name != 0 ? event_take(s, event, stored, false) : e;
+}
+
+static int stored_compare(const void *left, const void *right)
+{
+    const struct stored_row *a = left, *b = right;
+
+    if (a->name != b->name)
+        return a->name < b->name ? -1 : 1;
+    return (a->index > b->index) - (a->index < b->index)
+               ?: (a->slot > b->slot) - (a->slot < b->slot);
+}
+
+/* Retention and the repair of a pack also change a query's events, so a key lasts only a minute. */
+static struct unpacked_key ties_key(const struct searching *s, const struct query *q)
+{
+    const uint64_t inputs[] = { q->history, q->from_ns, s->expiry.first,
+                                withdrawn_digest(s->withdrawn),
+                                clock_monotonic_ns() / (60 * NS_PER_S) };
+    const struct query_name names[] = { q->source[0], q->symbol[0] };
+    uint8_t digest[SHA256_BYTES];
+
+    assert(q->symbols <= 1 && q->to_ns == q->from_ns + 1);
+    sha256(digest, inputs, sizeof inputs, names, sizeof names);
+    return unpacked_key(q->last, digest, UNPACKED_TIES, q->symbols);
+}
+
+/* Returns the query's events as a cached array in the order of stored_compare(), or NULL. */
+static struct unpacked *ties_get(struct searching *s, const struct query *q)
+{
+    const struct unpacked_key key = ties_key(s, q);
+    struct unpacked *cached = unpacked_get(key);
+    struct ties t = { 0 };
+
+    if (cached != NULL)
+        return cached;
+    s->ties = &t;
+    const int e = events_each(s, q, on_event, s);
+
+    s->ties = NULL;
+    if (e < 0 || t.n == 0) {
+        free(t.row);
+        return NULL;
+    }
+    qsort(t.row, t.n, sizeof *t.row, stored_compare);
+    return unpacked_add(key, t.row, t.n * sizeof *t.row, free);
+}
+
+/* No index divides the events of one symbol and time, so each question about them would read them
+ * all. This judges such rows by cached digests of the records up to as_of, which a sender keeps
+ * for all its questions. Returns the first record that is still to be searched, or 0 for all. */
+static uint64_t ties_judge(struct searching *s)
+{
+    const struct rows_question *q = s->question;
+    struct query earlier = s->query;
+
+    if (q->kind > ROWS_FIND_IF_WITHDRAWN || q->n < TIES_MIN || q->symbols > 1 ||
+        q->row[0].ns != q->row[q->n - 1].ns)
+        return 0;
+    earlier.from_ns = q->row[0].ns;
+    earlier.last = MIN(q->as_of ?: UINT64_MAX, earlier.last);
+    struct unpacked *cached = ties_get(s, &earlier);
+
+    if (cached == NULL)
+        return 0;
+    const struct stored_row *stored = cached->data;
+    const size_t n = cached->bytes / sizeof *stored;
+
+    for (size_t i = 0, at = 0; i < q->n; i++) {
+        for (size_t end = n; at < end;) {
+            const size_t middle = (at + end) / 2;
+
+            if (stored[middle].name < q->row[i].name)
+                at = middle + 1;
+            else
+                end = middle;
+        }
+        for (; at < n && stored[at].name == q->row[i].name; at++)
+            rows_judge(s, q->row[i].ns, &stored[at]);
+    }
+    unpacked_put(cached);
+    return earlier.last + 1;
 }
 
 static int on_first_event(void *ret_ns, const struct event_out *event)
@@ -124,6 +240,7 @@ static void empty_time_find(struct searching *s)
 {
     struct query ahead = s->query;
 
+    ahead.first = 0;
     ahead.last = MIN(s->question->as_of ?: UINT64_MAX, ahead.last);
     ahead.symbols = ahead.symbols == 1;
     ahead.from_ns = s->question->row[0].ns;
@@ -141,6 +258,7 @@ static int rows_find(struct searching *s)
     for (; s->query.symbols < q->symbols; s->query.symbols++)
         strcpy(s->query.symbol[s->query.symbols].text, q->symbol[s->query.symbols]);
     s->query.to_ns = q->row[q->n - 1].ns + 1;
+    s->query.first = ties_judge(s);
     do {
         s->query.from_ns = q->row[s->at].ns;
         s->passed = 0;
@@ -182,45 +300,37 @@ static int on_counted(void *counting, const struct event_out *event)
     return 0;
 }
 
-static int on_any(void *events, const struct event_out *event)
-{
-    ++*(uint64_t *)events;
-    return 0;
-}
-
-static int records_count(const struct searching *s, const struct rows_span *span, uint64_t *ret)
-{
-    struct query q = s->query;
-
-    q.first = span->first;
-    q.last = MIN(span->last, q.last);
-    *ret = 0;
-    return q.first <= q.last ? events_each(s, &q, on_any, ret) : 0;
-}
-
-static int span_count(struct searching *s, const struct rows_span *span, uint64_t *ret)
+static int span_count(const struct searching *s, const struct rows_span *span, uint64_t *ret)
 {
     struct counting counting = { .span = span };
     struct query_result result = { 0 };
     struct query_count *groups = NULL;
-    struct query *q = &s->query;
+    struct query own = s->query, *q = &own;
+    struct expiry expiry = s->expiry;
     size_t n;
 
     q->last = MIN(s->question->as_of ?: UINT64_MAX, q->last);
+    q->last = span->first > 0 ? MIN(span->last, q->last) : q->last;
+    /* A count applies q->first only to whole parts, but the log's beginning to each record. */
+    q->first = span->first;
+    expiry.first = MAX(expiry.first, span->first);
+    q->expiry = &expiry;
     q->from_ns = span->first_ns;
     q->to_ns = span->last_ns + 1;
     q->types = span->type != 0;
     q->type[0] = span->type;
     q->symbols = span->symbol[0] != '\0';
     strcpy(q->symbol[0].text, span->symbol);
-    if (span->first > 0)
-        return records_count(s, span, ret);
+    *ret = 0;
+    if (q->first > q->last)
+        return 0;
     int e = query_counts(s->parts, q, GROUP_NONE, &groups, &n, &result);
 
     free(groups);
     if (e < 0 || result.late)
         return e < 0 ? e : -ETIME;
-    if (q->types > q->symbols || (span->bar_ns != 0 && result.events > span->rows))
+    if ((q->types > q->symbols && span->first == 0) ||
+        (span->bar_ns != 0 && result.events > span->rows))
         e = events_each(s, q, on_counted, &counting);
     else
         counting.events = result.events;

@@ -15,7 +15,8 @@
 
 struct listed_row {
     struct row_digest digest;
-    uint64_t series; /* its place in row_list.names, counted from 1 */
+    uint32_t position; /* in the files */
+    uint32_t series;   /* its place in row_list.names, counted from 1 */
     struct row_verdict verdict;
 };
 
@@ -24,7 +25,8 @@ static struct listed_row listed_make(const struct row_list *l, const struct row_
     const uint64_t *series = digest_map_find(&l->names.places, cover_series_key(f));
 
     return (struct listed_row){ .digest = row_digest_make(f),
-                                .series = series != NULL ? *series : 0 };
+                                .position = (uint32_t)l->n,
+                                .series = series != NULL ? (uint32_t)*series : 0 };
 }
 
 void row_list_add(struct row_list *l, const struct row_fields *f)
@@ -37,7 +39,7 @@ void row_list_add(struct row_list *l, const struct row_fields *f)
 
 static int number_compare(uint64_t a, uint64_t b) { return (a > b) - (a < b); }
 
-static int listed_compare(const void *left, const void *right)
+static int time_compare(const void *left, const void *right)
 {
     const struct listed_row *a = left, *b = right;
     const int order =
@@ -46,10 +48,26 @@ static int listed_compare(const void *left, const void *right)
     return order ?: memcmp(&a->digest, &b->digest, sizeof a->digest);
 }
 
+static int series_compare(const void *left, const void *right)
+{
+    const struct listed_row *a = left, *b = right;
+
+    return number_compare(a->series, b->series) ?: time_compare(a, b);
+}
+
+/* The stored events probably have the files' order. If the order of time jumps about in the files,
+ * the node would read another record for each event. A symbol's index has its events together. */
 void row_list_sort(struct row_list *l)
 {
+    size_t jumps = 0;
+
     if (l->n > 0)
-        qsort(l->row, l->n, sizeof *l->row, listed_compare);
+        qsort(l->row, l->n, sizeof *l->row, time_compare);
+    for (size_t i = 1; i < l->n; i++)
+        jumps += llabs((int64_t)l->row[i].position - l->row[i - 1].position) > KNOWN_ROWS_MAX;
+    l->is_by_series = jumps > l->n / 2;
+    if (l->is_by_series)
+        qsort(l->row, l->n, sizeof *l->row, series_compare);
 }
 
 static struct trade_field field_of(const char *text)
@@ -62,6 +80,7 @@ int row_list_ask(struct row_list *l, struct row_check *c, size_t *at)
     assert(*at < l->n);
     struct listed_row *row = &l->row[*at];
     const size_t left = l->n - *at, n = MIN(left, KNOWN_ROWS_MAX);
+    const bool has_ties = left > TIES_MAX && row[TIES_MAX].digest.ns == row->digest.ns;
     struct asked_row asked[KNOWN_ROWS_MAX];
 
     for (size_t i = 0; i < n; i++) {
@@ -73,8 +92,7 @@ int row_list_ask(struct row_list *l, struct row_check *c, size_t *at)
                                        .verdict = &row[i].verdict };
     }
     *at += n;
-    return row_check_find_digests(c, asked, n,
-                                  left > TIES_MAX && row[TIES_MAX].digest.ns == row->digest.ns);
+    return row_check_find_digests(c, asked, n, l->is_by_series || has_ties);
 }
 
 int row_list_find(const struct row_list *l, struct row_check *c, const struct row_fields *row,
@@ -86,7 +104,8 @@ int row_list_find(const struct row_list *l, struct row_check *c, const struct ro
         if (row[i].id.n > 0 && l->n > 0) {
             const struct listed_row key = listed_make(l, &row[i]);
 
-            found = bsearch(&key, l->row, l->n, sizeof key, listed_compare);
+            found = bsearch(&key, l->row, l->n, sizeof key,
+                            l->is_by_series ? series_compare : time_compare);
         }
         if (found == NULL)
             return row_check_find(c, ROWS_FIND, NULL, row, n, ret);

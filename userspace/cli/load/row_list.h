@@ -1,5 +1,5 @@
 /*
- * row_list.h - asks about all rows of a replacement in the order of time, and keeps the verdicts.
+ * row_list.h - asks about all rows of a replacement by time or by series, and keeps the verdicts.
  * The node then reads each stored event about once, however the files are sorted. A list begins as
  * zeros, takes rows, and is then sorted once.
  *
@@ -15,6 +15,7 @@ struct row_list {
     struct cover names; /* has the rows' series */
     struct listed_row *row;
     size_t n, room;
+    bool is_by_series; /* otherwise the rows are sorted by time */
 };
 
 void row_list_add(struct row_list *l, const struct row_fields *f);
