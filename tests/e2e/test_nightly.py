@@ -11,7 +11,7 @@ from typing import Iterable, Iterator
 import pytest
 
 from sluice_node import BIN, WAIT_S, Node
-from test_loads import Row, Source
+from test_loads import Row, Source, table
 
 BARS = "date,symbol,open,high,low,close,volume\n"
 
@@ -73,13 +73,14 @@ def test_replacing_one_type_of_a_growing_file_keeps_the_other(node: Node, first:
         return summary["said"]
 
     advice = []
-    for minute in 1, 2:
+    for minute in 1, 2, 3:
         text += f"2024-03-05T14:3{minute}:00Z,A,2,5,1,3,2,2,2,2,5\n"
         path.write_text(text)
         advice += [replace(first), replace(second)]
         assert count(source, "--type", first) == count(source, "--type", second) == minute
+    assert ["mistake" in said for said in advice] == [False, True, True, False, False, False]
     follow(node, advice[1])
-    assert (count(source, "--type", first), count(source, "--type", second)) == (1, 2)
+    assert (count(source, "--type", first), count(source, "--type", second)) == (2, 3)
 
 
 def test_interleaved_jobs_get_no_warning_and_a_lost_symbol_gets_a_command(node: Node) -> None:
@@ -107,22 +108,63 @@ def test_a_wide_file_keeps_other_columns_and_a_wrong_symbol_is_repaired(node: No
     assert [row.symbol for row in source.shown()] == ["MSFT"]
 
 
-def test_a_wrong_symbol_and_a_wrong_zone_are_repaired_together(node: Node) -> None:
-    source = Source(node)
-    path = pathlib.Path(source.file("time,price,size\n2024-02-01 15:00:00,180,4\n"))
-    for symbol, zone in ("TYPO", "UTC"), ("AAPL", "America/New_York"):
-        source.send(path, "--replace", "--symbol", symbol, "--time-zone", zone)
+@pytest.mark.parametrize("words", [(), ("--map", "price=price")])
+def test_a_wrong_symbol_source_and_zone_are_repaired_together(node: Node, words: tuple[str, ...]) -> None:
+    wrong, right = Source(node), Source(node)
+    path = pathlib.Path(wrong.file("time,price,size\n2024-02-01 15:00:00,180,4\n"))
+    for source, symbol, zone in (wrong, "TYPO", "UTC"), (right, "AAPL", "America/New_York"):
+        source.send(path, "--replace", "--symbol", symbol, "--time-zone", zone, *words)
+    assert (count(wrong), count(right)) == (0, 1)
+
+
+def test_a_load_that_stays_gets_a_warning_until_it_is_hidden(node: Node) -> None:
+    source, right = Source(node), ("--symbol", "AAPL", "--map", "b=price")
+    path = pathlib.Path(source.file("time,a,b,size\n2024-02-01T15:00:00Z,180,400,4\n"))
+    source.send(path, "--symbol", "TYPO", "--map", "a=price")
+    source.send(path, *right)
+    for _ in range(2):
+        said = source.send(path, "--replace", *right)["said"]
+        assert "warning: these files were also loaded" in said
+    follow(node, said)
+    assert "also loaded" not in source.send(path, "--replace", *right)["said"]
     assert [row.symbol for row in source.shown()] == ["AAPL"]
 
 
-def test_the_commands_for_a_wrong_type_come_once_and_include_corrections(node: Node) -> None:
+def test_a_wrong_zone_is_repaired_after_a_part_of_its_load_was_withdrawn(node: Node) -> None:
+    source = Source(node)
+    path = pathlib.Path(source.file("time,symbol,price,size\n2024-02-01 15:00:00,A,1,4\n2024-02-01 15:00:00,B,1,4\n"))
+    [load] = source.send(path, "--time-zone", "UTC")["withdraw"]
+    follow(node, f"  {load['command']} --symbol A")
+    source.send(path, "--replace", "--time-zone", "America/New_York")
+    assert count(source) == count(source, "--from", "2024-02-01T16:00:00Z") == 2
+
+
+def test_a_repeated_id_late_in_a_known_file_changes_nothing(node: Node) -> None:
+    source, rows = Source(node), [Row(n % 60, id=f"t{n}") for n in range(600)]
+    path = pathlib.Path(source.file(rows))
+    source.send(path)
+    path.write_text(table(rows + [rows[0]._replace(price=2)]))
+    summary = source.send(path, "--replace", code=None)
+    assert summary["code"] > 0 and "nothing was changed" in summary["said"] and count(source) == 600
+
+
+def test_many_rows_of_one_symbol_and_time_are_corrected_and_restored(node: Node) -> None:
+    source, first = Source(node), [Row(1, price=n + 1) for n in range(1200)]
+    source.send(first)
+    for rows in first[:700] + [Row(1, price=5000)] + first[701:], first:
+        plan = source.send(rows, "--replace", "--dry-run")
+        assert (plan["missing"], plan["stale"]) == (1, 1)
+        source.send(rows, "--replace")
+        assert source.send(rows)["duplicates"] == len(rows) and source.shown() == rows
+
+
+def test_the_commands_for_a_wrong_type_include_corrections(node: Node) -> None:
     source = Source(node)
     path = pathlib.Path(source.file(""))
     for price, kind in (2, "trade"), (3, "trade"), (3, "quote"):
         path.write_text("time,symbol,price,size,bid,ask\n" + "".join(
             f"2024-03-05T14:3{n}:00Z,A,{each},5,1,3\n" for n, each in enumerate([2, price, 2])))
         said = source.send(path, "--replace", "--type", kind)["said"]
-    assert "mistake" not in source.send(path, "--replace", "--type", "quote")["said"]
     for line in re.findall(r"  sluice .*", said):
         follow(node, line)
     assert (count(source, "--type", "trade"), count(source)) == (0, 3)
@@ -159,6 +201,15 @@ def test_rows_are_found_in_any_order(node: Node) -> None:
     rows[0], rows[-1] = rows[0]._replace(price=2), rows[-1]._replace(price=2)
     assert source.send(random.Random(1).sample(rows, len(rows)), "--replace")["stale"] == 2
     assert source.send(rows)["duplicates"] == len(rows) and Counter(source.shown()) == Counter(rows)
+
+
+def test_symbols_that_lie_far_apart_in_a_file_are_found(node: Node) -> None:
+    source = Source(node)
+    for size in 1, 2:
+        text = "time,symbol,price,size\n" + "".join(
+            f"{1704200000 + n % 600 * 3 + n // 600},S{n // 20},1,{size if n == 900 else 1}\n" for n in range(1800))
+        summary = source.send(text, "--replace")
+    assert (summary["missing"], summary["stale"], count(source)) == (1, 1, 1800)
 
 
 def test_parallel_replacements_of_different_symbols_all_succeed(node: Node) -> None:

@@ -314,6 +314,9 @@ def test_the_count_shows_a_simultaneous_load_in_the_range():
     counted = json.loads(run(load["command"] + " --dry-run --json --while-running")[0])
     assert load["events"] == summary["accepted"] == counted["events"] - 3
     assert "simultaneous load" in run(sending(ticks("R", 5000) + " --source moved --replace"), 1)[1]
+    run(load["command"] + " --symbol R --yes --while-running")
+    assert "partly withdrawn" in run(sending(ticks("R", 5000) + " --source moved --replace"))[1]
+    assert (len(stored("R")), len(stored("MEANWHILE"))) == (5000, 3)
 
 
 def test_a_replacement_says_what_it_cannot_know():

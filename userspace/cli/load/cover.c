@@ -98,14 +98,26 @@ static int time_compare(const void *time, const void *element)
     return (ns > span->last_ns) - (ns < span->first_ns);
 }
 
-const struct cover_span *cover_find(const struct cover *c, const struct row_fields *f)
+const struct cover_series *cover_find_series(const struct cover *c, const struct row_fields *f)
 {
     const uint64_t *place = digest_map_find(&c->places, cover_series_key(f));
 
-    if (place == NULL)
-        return NULL;
-    const struct cover_series *s = &c->series[*place - 1];
+    return place != NULL ? &c->series[*place - 1] : NULL;
+}
 
+bool cover_has_left(const struct cover *c, const struct cover_series *s, struct cover_motion motion,
+                    uint64_t ns)
+{
+    return (motion.is_forward && ns < cover_series_first_ns(c, s)) ||
+           (motion.is_backward && ns > cover_series_last_ns(c, s));
+}
+
+const struct cover_span *cover_find(const struct cover *c, const struct row_fields *f)
+{
+    const struct cover_series *s = cover_find_series(c, f);
+
+    if (s == NULL)
+        return NULL;
     assert(s->spans > 0);
     return bsearch(&f->ns, c->span + s->span, s->spans, sizeof *c->span, time_compare);
 }

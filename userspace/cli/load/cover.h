@@ -50,6 +50,11 @@ void cover_fini(struct cover *c);
 
 /* The following functions need a sorted cover. */
 
+/* Returns the event's series, or NULL. */
+const struct cover_series *cover_find_series(const struct cover *c, const struct row_fields *f);
+/* Has a moving window of the series left this time behind? */
+bool cover_has_left(const struct cover *c, const struct cover_series *s, struct cover_motion motion,
+                    uint64_t ns);
 /* Returns the span that has the event, or NULL. */
 const struct cover_span *cover_find(const struct cover *c, const struct row_fields *f);
 /* Returns the position of the first span after `span` that has another source. */

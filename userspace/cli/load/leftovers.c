@@ -95,6 +95,7 @@ int leftovers_count_series(struct row_check *c, const struct cover *cover, struc
         all.type = s->type;
         strcpy(all.symbol, s->symbol);
         q.span[q.n++] = all;
+        assert(s->spans > 0); /* the cover is sorted */
         at += s->spans;
         if (at == cover->spans || q.n == KNOWN_SPANS_MAX ||
             strcmp(cover_series_of(cover, at)->source, s->source) != 0)

@@ -25,8 +25,7 @@ struct leftovers {
 
 void leftovers_add(struct leftovers *l, uint64_t first, uint64_t last);
 /* Counts the visible events of the cover's sources in these records, except those that the
- * motion has left behind. Fails as
- * row_check_count() does. */
+ * motion has left behind. Fails as row_check_count() does. */
 int leftovers_count(struct leftovers *l, struct row_check *c, const struct cover *cover,
                     struct cover_motion motion, uint64_t *ret);
 /* Adds to *sum the events of the cover's series within the records and times of `all`. */

@@ -9,7 +9,7 @@
 
 #include "cli/common/cli.h"
 #include "cli/load/leftovers.h"
-#include "store/withdrawn.h"
+#include "cli/withdraw/ask.h"
 
 /* The low bits of a value in file_rows.contents. */
 enum { FILE_ROW_SHOWN = 1, FILE_ROW_MATCHED = 2, FILE_ROW_FLAGS = 3 };
@@ -38,13 +38,13 @@ struct stale_plan {
     bool (*keeps_symbol)(void *arg, const char *symbol);
     void *arg;
 
-    uint64_t first, last; /* the log's records that the plan considers */
-    unsigned used;        /* places in the cluster's list of withdrawals */
-    unsigned limit;       /* of that list; 0: it was not asked for, because the list stays short */
-    bool has_kept;        /* the last noted range has events that stay */
-    bool lacks_room;      /* the list is too full even for a plan of the usual size */
-    uint64_t events;      /* stale events that were found */
-    unsigned n, noted;    /* withdrawals; the first `noted` are those of noted ranges */
+    uint64_t first, last;        /* the log's records that the plan considers */
+    struct withdraw_answer list; /* the cluster's withdrawals */
+    unsigned limit;              /* of that list; 0: not asked for, as the list stays short */
+    bool has_kept;               /* the last noted range has events that stay */
+    bool lacks_room;             /* the list is too full even for a plan of the usual size */
+    uint64_t events;             /* stale events that were found */
+    unsigned n, noted;           /* withdrawals; the first `noted` are those of noted ranges */
     sluice_v1_Withdrawal withdrawal[WITHDRAWN_MAX];
 };
 

@@ -19,7 +19,7 @@
  * send_midnight.c warns about daily bars whose dates queries cannot tell
  * send_load*.c    finds and prints what to withdraw; see send_load.h
  * send_compare.c  compares rows with the cluster
- * send_replace.c  the steps of --replace
+ * send_replace*.c the steps of --replace; see send_replace.h
  * send_table.c    the options of tables
  * send_tcp.c      libsluice
  * send_udp.c      datagrams, sendmmsg
@@ -576,7 +576,7 @@ void send_compare_early(struct send_run *r);
 /* Sets load->other_rows, after the last receipt of a plain send. */
 void send_compare_end(struct send_run *r);
 
-/* --- send_replace.c; an int is 0, or an exit code after a message on stderr --- */
+/* --- send_replace*.c; an int is 0, or an exit code after a message on stderr --- */
 /* Returns the rest of a sentence that says why this input cannot be replaced, or NULL. */
 const char *send_replace_obstacle(const struct send_options *o);
 /* Compares the files with the cluster, and withdraws the stale events. */

@@ -1,0 +1,232 @@
+/*
+ * stale_cover.c - plans the withdrawals of the cover's stale events (stale.h). Each source is read
+ * twice: first to find them, and then to see what else one withdrawal around them would hide.
+ *
+ * Memory:  48 bytes for each span of the cover.
+ */
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "base/utf8.h"
+#include "cli/load/stale_scan.h"
+
+struct cover_search {
+    struct stale_scan scan;
+    struct stale_extent all;      /* what one withdrawal has to hide */
+    struct stale_extent *of_span; /* the same for each span of the cover */
+    uint64_t outside_index; /* the first record from all.first on with an event outside the cover */
+    struct cover outside;   /* the events outside the cover that `all` encloses */
+    struct cover_motion motion;
+    bool has_warned;
+};
+
+static int variant_refuse(const struct cover_series *series, uint64_t ns)
+{
+    char text[STALE_TEXT_BYTES], time[CLI_TIME_BYTES];
+
+    snprintf(text, sizeof text, "the source \"%s\" has an event of \"%s\" at %s", series->source,
+             series->symbol, cli_time(time, ns));
+    utf8_make_plain(text);
+    return cli_error(
+        CLI_REFUSED,
+        "%s with a venue, bar length or type that these files lack. Add that event's "
+        "file to the command, or hide the event with `sluice withdraw add` if it is wrong",
+        text);
+}
+
+static int on_covered(void *search, const struct row_fields *f, struct log_place at)
+{
+    struct cover_search *s = search;
+    const struct file_rows *rows = s->scan.plan->rows;
+    const struct cover_span *span = cover_find(&rows->cover, f);
+    struct row_digest legacy;
+
+    if (span == NULL)
+        return CLI_OK;
+    uint64_t *row = stale_row_find(rows, f);
+
+    if (row != NULL && (*row & FILE_ROW_MATCHED) == 0) {
+        *row |= FILE_ROW_MATCHED;
+        return CLI_OK;
+    }
+    if (digest_map_find(&rows->variants, file_rows_variant(f)) == NULL &&
+        !row_legacy_digest(f, true, &legacy))
+        return variant_refuse(&rows->cover.series[span->series], f->ns);
+    s->scan.plan->events++;
+    stale_extent_add(&s->all, f->ns, at);
+    stale_extent_add(&s->of_span[span - rows->cover.span], f->ns, at);
+    return CLI_OK;
+}
+
+/* Notes events outside the cover, and extends the withdrawals over later rows of the same times,
+ * which would otherwise come before the rows that are sent again. */
+static int on_enclosed(void *search, const struct row_fields *f, struct log_place at)
+{
+    struct cover_search *s = search;
+    const struct cover *cover = &s->scan.plan->rows->cover;
+    const struct cover_span *span = cover_find(cover, f);
+
+    if (at.index < s->all.first.index)
+        return CLI_OK;
+    if (span == NULL) {
+        s->outside_index = MIN(s->outside_index, at.index);
+    } else if (span->has_ties) {
+        struct stale_extent *own = &s->of_span[span - cover->span];
+
+        stale_extent_add(&s->all, f->ns, at);
+        if (own->first_ns <= f->ns && f->ns <= own->last_ns && at.index > own->last.index)
+            own->last = at;
+    }
+    return CLI_OK;
+}
+
+/* Warns if a record with stale events also has the same series outside the cover. That happens if
+ * the files are a part of the earlier load, but also if that load had a wrong time zone. */
+static int on_neighbour(void *search, const struct row_fields *f, struct log_place at)
+{
+    struct cover_search *s = search;
+    const struct cover *cover = &s->scan.plan->rows->cover;
+    const struct cover_series *series = cover_find_series(cover, f);
+    char time[CLI_TIME_BYTES];
+
+    if (s->has_warned || series == NULL || cover_find(cover, f) != NULL ||
+        cover_has_left(cover, series, s->motion, f->ns))
+        return CLI_OK;
+    s->has_warned = true;
+    return cli_error(CLI_OK,
+                     "warning: the earlier load also has events outside the files' times, such as "
+                     "%s in the record %ju-%ju. They stay; if they are wrong, too, hide them with "
+                     "`sluice withdraw add`",
+                     cli_time(time, f->ns), (uintmax_t)at.epoch, (uintmax_t)at.index);
+}
+
+/* Returns the narrowest scope that has the spans from..end, or only those with stale events. */
+static sluice_v1_WithdrawalScope scope_make(const struct cover_search *s, size_t from, size_t end,
+                                            bool only_stale)
+{
+    const struct cover *cover = &s->scan.plan->rows->cover;
+    sluice_v1_WithdrawalScope scope = { .from_ns = UINT64_MAX, .by_symbol = true };
+    bool has_type[KNOWN_TYPES] = { false };
+    const char *symbol = NULL;
+    size_t types = 0;
+
+    for (size_t i = from; i < end; i++) {
+        const struct cover_series *series = cover_series_of(cover, i);
+
+        if (only_stale && s->of_span[i].first.index == 0)
+            continue;
+        symbol = symbol ?: series->symbol;
+        scope.by_symbol &= strcmp(symbol, series->symbol) == 0;
+        scope.from_ns =
+            MIN(scope.from_ns, only_stale ? s->of_span[i].first_ns : cover->span[i].first_ns);
+        scope.to_ns =
+            MAX(scope.to_ns, 1 + (only_stale ? s->of_span[i].last_ns : cover->span[i].last_ns));
+        if (!has_type[series->type] && types < pb_arraysize(sluice_v1_WithdrawalScope, types))
+            scope.types[types] = series->type;
+        types += !has_type[series->type];
+        has_type[series->type] = true;
+    }
+    assert(symbol != NULL);
+    scope.types_count =
+        types <= pb_arraysize(sluice_v1_WithdrawalScope, types) ? (pb_size_t)types : 0;
+    strcpy(scope.symbol, scope.by_symbol ? symbol : "");
+    return scope;
+}
+
+static int on_outside(void *search, const struct row_fields *f, struct log_place at)
+{
+    struct cover_search *s = search;
+
+    if (s->all.first.index <= at.index && at.index <= s->all.last.index &&
+        cover_find(&s->scan.plan->rows->cover, f) == NULL)
+        cover_add(&s->outside, f, 1);
+    return CLI_OK;
+}
+
+/* Names the events that keep the plan from using one withdrawal. Only the user knows whether the
+ * vendor has dropped them, or the files are only a part of the load. */
+static int outside_warn(struct cover_search *s, const sluice_v1_WithdrawalScope *scope,
+                        size_t needed)
+{
+    char names[STALE_NAMED_MAX * (KNOWN_SYMBOL_BYTES + 4)] = "", *end = names;
+    uint64_t events = 0;
+
+    const int rc = stale_scan_scope(&s->scan, scope, on_outside, s);
+
+    for (size_t i = 0; i < s->outside.spans; i++) {
+        events += s->outside.span[i].rows;
+        if (i < STALE_NAMED_MAX)
+            end += snprintf(end, KNOWN_SYMBOL_BYTES + 4, "%s\"%s\"", i > 0 ? ", " : "",
+                            cover_series_of(&s->outside, i)->symbol);
+    }
+    utf8_make_plain(names);
+    if (rc == CLI_OK) {
+        cli_error(CLI_OK,
+                  "warning: the files lack %ju stored event%s of %s%s. Keeping them takes %zu "
+                  "withdrawals instead of one. If they are right, include their rows in the files. "
+                  "If they are wrong, run this, and then repeat the replacement:",
+                  (uintmax_t)events, events == 1 ? "" : "s", names,
+                  s->outside.spans > STALE_NAMED_MAX ? " and others" : "", needed);
+        stale_scan_suggest(&s->scan, &s->all, scope);
+    }
+    cover_fini(&s->outside);
+    return rc;
+}
+
+static int source_plan(struct cover_search *s, size_t from, size_t end)
+{
+    sluice_v1_WithdrawalScope scope = scope_make(s, from, end, false);
+    int rc = stale_scan_scope(&s->scan, &scope, on_covered, s);
+
+    if (rc != CLI_OK || s->all.first.index == 0)
+        return rc;
+    /* A window whose rows have all changed, as adjusted prices do, differs from a corrected time
+     * zone only by how far it has moved. */
+    if (!s->scan.plan->has_copies)
+        s->motion = (struct cover_motion){
+            .is_forward = scope.to_ns - 1 > s->all.last_ns + STALE_ZONE_NS_MAX,
+            .is_backward = scope.from_ns + STALE_ZONE_NS_MAX < s->all.first_ns
+        };
+    rc = stale_scan_records(&s->scan, s->all.first.index, s->all.first.index, on_neighbour, s)
+             ?: stale_scan_records(&s->scan, s->all.last.index, s->all.last.index, on_neighbour, s);
+    scope = scope_make(s, from, end, true);
+    s->outside_index = UINT64_MAX;
+    rc = rc ?: stale_scan_scope(&s->scan, &scope, on_enclosed, s);
+    if (rc == CLI_OK && s->outside_index > s->all.last.index) /* L2 */
+        return stale_scan_plan(&s->scan, &s->all, &scope);
+    size_t needed = 0;
+
+    for (size_t i = from; i < end; i++)
+        needed += s->of_span[i].first.index > 0;
+    if (rc == CLI_OK && needed > STALE_FEW_WITHDRAWALS)
+        rc = outside_warn(s, &scope, needed) ?: stale_room_check(s->scan.plan, needed);
+    for (size_t i = from; rc == CLI_OK && i < end; i++) {
+        if (s->of_span[i].first.index == 0)
+            continue;
+        scope = scope_make(s, i, i + 1, false);
+        assert(scope.from_ns <= s->of_span[i].first_ns &&
+               s->of_span[i].last_ns < scope.to_ns); /* L2 */
+        rc = stale_scan_plan(&s->scan, &s->of_span[i], &scope);
+    }
+    return rc;
+}
+
+int stale_plan_cover(struct stale_plan *p)
+{
+    const struct cover *cover = &p->rows->cover;
+    struct stale_extent *of_span = cli_alloc((cover->spans + 1) * sizeof *of_span);
+    int rc = CLI_OK;
+
+    for (size_t from = 0, end; rc == CLI_OK && from < cover->spans; from = end) {
+        struct cover_search s = { .scan = { p, cover_series_of(cover, from)->source },
+                                  .of_span = of_span,
+                                  .motion = p->motion };
+
+        end = cover_source_end(cover, from);
+        rc = source_plan(&s, from, end);
+    }
+    free(of_span);
+    return rc;
+}

@@ -1,0 +1,85 @@
+/*
+ * send_replace.h - the shared state of `sluice send --replace` (docs/design/loads.md).
+ *
+ *   send_replace.c            the order of the steps, and sending
+ *   send_replace_compare.c    compares the files with the cluster
+ *   send_replace_plan.c       chooses the withdrawals
+ *   send_replace_leftovers.c  warns about the events that a replacement cannot correct
+ *
+ * Memory:  an entry of a digest_map and of a row_list for each row.
+ * Errors:  an enum send_exit, after a message on stderr.
+ */
+#ifndef SLUICE_CLI_SEND_REPLACE_H
+#define SLUICE_CLI_SEND_REPLACE_H
+
+#include "cli/load/row_list.h"
+#include "cli/load/stale.h"
+#include "cli/send/send_load.h"
+#include "cli/send/send_tcp.h"
+
+#define SUFFIX_BYTES 24u
+
+/* The result of one comparison. */
+struct comparison {
+    uint64_t shown;     /* distinct rows with a visible copy */
+    uint64_t elsewhere; /* those of them whose copy has another source */
+    uint64_t events;    /* visible events in the cover */
+    uint64_t id_bytes_max;
+    uint64_t kept;        /* copies in the rows' own sources that are older than this run */
+    uint64_t first_index; /* the first record with such a copy */
+    uint64_t shown_from_ns, shown_to_ns, missing_from_ns, missing_to_ns;
+};
+
+struct send_replace {
+    struct file_rows rows;
+    struct row_list list;
+    struct comparison found;
+    uint64_t missing; /* rows that had no copy before the replacement */
+    uint64_t before;  /* the log's end after the first comparison; 0 until then */
+    struct leftovers earlier;
+    struct load_range path_load; /* the last noted run with the files' paths and options */
+    bool has_same_series;
+    const struct load_range *noted; /* the range that is being planned */
+    uint64_t leftovers;             /* events that a warning has reported */
+    struct tie_order ties;
+    struct cli_options admin;
+    char socket[pb_membersize(struct rows_known, admin_socket)];
+    struct stale_plan plan;
+    bool renames_all; /* every row without a copy gets a suffix */
+    bool checks_ids;  /* unless a visible event has its id */
+    uint8_t renamed[pb_membersize(struct send_batch, data) + SEND_BATCH_EVENTS_MAX * SUFFIX_BYTES];
+};
+
+static inline bool send_replace_has_stale(const struct comparison *found)
+{
+    return found->events != found->shown - found->elsewhere;
+}
+
+static inline int send_replace_exit(int cli_exit)
+{
+    _Static_assert((int)CLI_USAGE == SEND_USAGE && (int)CLI_UNREACHABLE == SEND_UNREACHABLE, "");
+    return cli_exit == CLI_REFUSED ? SEND_SOME_REFUSED : cli_exit;
+}
+
+/* --- send_replace_compare.c --- */
+/* Reads all files into `list`, once before the first comparison. */
+int send_replace_list(struct send_run *r);
+/* Reads all files, and sets `rows` and `found`. */
+int send_replace_compare(struct send_run *r);
+/* Renews the verdicts of all rows, and rewinds the files. */
+int send_replace_pass_begin(struct send_run *r);
+/* Frees the results of a comparison. */
+void send_replace_compare_fini(struct send_replace *p);
+
+/* --- send_replace_plan.c --- */
+/* Connects the plan to the node that an option names, or else to the one that takes the events. */
+int send_replace_admin_begin(struct send_run *r);
+int send_replace_plan(struct send_run *r);
+
+/* --- send_replace_leftovers.c --- */
+/* Finds the records of the earlier load, after the first comparison has succeeded. */
+void send_replace_earlier_find(struct send_run *r);
+/* `planned` events are still visible, but would be hidden. */
+void send_replace_leftovers_warn(struct send_run *r, uint64_t planned);
+
+#endif

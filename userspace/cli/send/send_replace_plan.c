@@ -1,0 +1,201 @@
+/*
+ * send_replace_plan.c - chooses the withdrawals of a replacement, from the notes on earlier loads
+ * and from the comparison: step 2 (send_replace.h).
+ */
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "cli/send/send_replace.h"
+
+static void on_suggestion(void *run, const sluice_v1_Withdrawal *w)
+{
+    send_load_print_withdrawal(((struct send_run *)run)->load, w);
+}
+
+/* Has the noted load read the same columns as this run? A note has only a digest of its options, so
+ * this tries the run's options with the symbols, sources and zones that the load may have had. */
+static bool has_same_columns(struct send_run *r, const char *symbol)
+{
+    const struct load_range *noted = r->replace->noted;
+    struct send_options other = *r->options;
+    const char *const zones[] = { other.table.time_zone, NULL, "UTC" };
+    const char *const sources[] = { other.source, NULL, noted->source };
+    bool is_same = false;
+
+    r->events.options = &other;
+    for (size_t z = 0; z < sizeof zones / sizeof *zones; z++) {
+        for (size_t s = 0; s < sizeof sources / sizeof *sources; s++) {
+            other.table.time_zone = zones[z];
+            other.source = sources[s];
+            other.table.symbol = symbol;
+            is_same |= send_meaning_digest(&r->events) == noted->meaning;
+            other.table.symbol = NULL;
+            is_same |= send_meaning_digest(&r->events) == noted->meaning;
+        }
+    }
+    r->events.options = r->options;
+    return is_same;
+}
+
+/* If this run selects columns, a load under another symbol may have read others of a wide file. */
+static bool keeps_symbol(void *run, const char *symbol)
+{
+    struct send_run *r = run;
+    const struct send_options *o = r->options;
+    const bool selects = o->table.maps > 0 || o->table.columns != NULL || o->format != NULL;
+
+    return selects && o->table.symbol != NULL && r->replace->rows.cover.series_n == 1 &&
+           !has_same_columns(r, symbol);
+}
+
+static sluice_v1_Withdrawal withdrawal_of(const struct load_range *range)
+{
+    sluice_v1_Withdrawal w = { .first_epoch = range->first.epoch,
+                               .first = range->first.index,
+                               .last_epoch = range->last.epoch,
+                               .last = range->last.index };
+
+    strcpy(w.source, range->source);
+    return w;
+}
+
+/* The rows of a corrected file lie in the loads of all its versions, which only its path joins. */
+static void on_kept_range(void *replace, const struct load_range *range)
+{
+    struct send_replace *p = replace;
+    const sluice_v1_Withdrawal w = withdrawal_of(range);
+
+    if (range->meaning == p->noted->meaning && range->run < p->noted->run && !range->is_open &&
+        strcmp(range->source, p->noted->source) == 0)
+        (void)stale_suggest_kept(&p->plan, &w);
+}
+
+/* Follows the loads from the files' paths with this run's options, and with other ones. */
+struct turns {
+    uint64_t own_meaning, other_meaning;
+    uint64_t other_first_run, other_last_run;
+    bool has_own_between;
+};
+
+static void on_other_turn(void *turns, const struct load_range *range)
+{
+    struct turns *t = turns;
+
+    if (range->meaning == t->other_meaning) {
+        t->other_first_run = MIN(t->other_first_run ?: range->run, range->run);
+        t->other_last_run = MAX(t->other_last_run, range->run);
+    }
+}
+
+static void on_own_turn(void *turns, const struct load_range *range)
+{
+    struct turns *t = turns;
+
+    t->has_own_between |= range->meaning == t->own_meaning && t->other_first_run < range->run &&
+                          range->run < t->other_last_run;
+}
+
+/* Options that were used both before and after this run's belong to another job, not a mistake. */
+static bool is_other_job(const struct send_load *l, uint64_t meaning)
+{
+    struct turns t = { .own_meaning = l->meaning, .other_meaning = meaning };
+
+    send_load_path_ranges(l, on_other_turn, &t);
+    send_load_path_ranges(l, on_own_turn, &t);
+    return t.has_own_between;
+}
+
+/* Warns about the first of n ranges, unless the warning about a later one includes it. */
+static void kept_warn(struct send_run *r, const struct load_range *noted, size_t n)
+{
+    struct send_replace *p = r->replace;
+    const sluice_v1_Withdrawal w = withdrawal_of(noted);
+
+    for (size_t i = 1; i < n; i++) {
+        if (noted[i].meaning == noted->meaning && noted[i].run > noted->run &&
+            strcmp(noted[i].source, noted->source) == 0)
+            return;
+    }
+    if (is_other_job(r->load, noted->meaning))
+        return;
+    send_error(0, "warning: these files were also loaded as another type of event or another "
+                  "symbol, and those events stay. Only if that was a mistake, run:");
+    send_load_path_ranges(r->load, on_kept_range, p);
+    (void)stale_suggest_kept(&p->plan, &w);
+}
+
+int send_replace_admin_begin(struct send_run *r)
+{
+    const struct send_options *o = r->options;
+    struct send_replace *p = r->replace;
+    uint8_t cluster[16] = { 0 };
+
+    p->plan.admin = &p->admin;
+    p->plan.rows = &p->rows;
+    p->plan.suggest = on_suggestion;
+    p->plan.keeps_symbol = keeps_symbol;
+    p->plan.arg = r;
+    p->admin = o->admin;
+    if (p->admin.profile != NULL)
+        p->admin.tls = o->tls;
+    else if (cli_names_no_node(&p->admin) && p->socket[0] != '\0')
+        p->admin.socket = p->socket;
+    (void)send_tcp_cluster_id(r->tcp, cluster);
+    const int rc = stale_begin(&p->plan, cluster);
+
+    return rc == CLI_OK ? 0
+                        : send_error(send_replace_exit(rc),
+                                     "hiding the earlier rows needs an admin's access to this "
+                                     "cluster: see --profile, --socket and --config");
+}
+
+/* Once half of the list of withdrawals is used, says how this job can do with fewer. */
+static void room_warn(const struct send_run *r, unsigned used)
+{
+    const struct send_replace *p = r->replace;
+    bool has_only_bars = true;
+
+    if (p->plan.limit == 0 || used < p->plan.limit / 2)
+        return;
+    for (size_t i = 0; i < p->rows.cover.spans; i++)
+        has_only_bars &= p->rows.cover.span[i].bar_ns != 0;
+    send_error(0,
+               "warning: %u of the cluster's %u withdrawals are used, and --replace fails when "
+               "none is left. One command for all files of a job normally takes only one: `sluice "
+               "send FILE... --replace`%s",
+               used, p->plan.limit,
+               r->options->table.symbol != NULL ? ", with a column of symbols in place of --symbol"
+                                                : "");
+    if (has_only_bars) {
+        send_error(0, "revised bars without ids of their own need no withdrawal, because queries "
+                      "for bars take the last revision. Send them with:");
+        send_load_print_plain(r->load);
+    }
+}
+
+int send_replace_plan(struct send_run *r)
+{
+    struct send_replace *p = r->replace;
+    size_t n;
+    struct load_range *noted = send_load_other_meanings(r->load, &n);
+    const bool may_hide = p->rows.contents.n > 0 && (n > 0 || send_replace_has_stale(&p->found));
+    int rc = may_hide ? send_replace_admin_begin(r) : 0;
+
+#ifdef PLANT_REPLACE_IGNORES_NOTES
+    n = 0;
+#endif
+    for (size_t i = 0; rc == 0 && may_hide && i < n; i++) {
+        const sluice_v1_Withdrawal range = withdrawal_of(&noted[i]);
+
+        p->noted = &noted[i];
+        rc = stale_plan_noted(&p->plan, &range, noted[i].events, noted[i].is_open);
+        if (rc == 0 && p->plan.has_kept)
+            kept_warn(r, noted + i, n - i);
+    }
+    free(noted);
+    if (rc == 0 && send_replace_has_stale(&p->found))
+        rc = stale_plan_cover(&p->plan);
+    if (rc == 0 || p->plan.lacks_room)
+        room_warn(r, p->plan.list.withdrawals_count + (rc == 0 ? p->plan.n : 0));
+    return send_replace_exit(rc);
+}
