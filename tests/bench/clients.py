@@ -142,7 +142,9 @@ class Job:
 
 def compare(name: str, jobs: tuple[Job, Job], target: float, seconds: float, backlog: int | None = None) -> list[Run]:
     """Prints the ratios of the first job to the second, and returns the second job's runs."""
-    counts, pairs = {job: job.warm_up(seconds, backlog) for job in jobs}, []
+    # Jobs of one process warm up twice, because the second job makes the JVM discard code that both use.
+    warm_ups = jobs * 2 if jobs[0].runner is jobs[1].runner else jobs
+    counts, pairs = {job: job.warm_up(seconds, backlog) for job in warm_ups}, []
     for turn in range(ROUNDS):
         runs = {job: job.run(counts[job]) for job in (jobs[::-1] if turn % 2 else jobs)}
         pairs.append((runs[jobs[0]], runs[jobs[1]]))

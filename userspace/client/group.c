@@ -15,6 +15,9 @@
 #include "base/utf8.h"
 #include "proto/event.pb.h"
 
+/* Enough to fill a frame. With smaller batches, the node often waits for a fast member's credit. */
+#define BATCH_EVENTS_DEFAULT 4096u
+
 /* All zeros: none, which lies before every event. */
 struct group_position {
     uint64_t index, slot;
@@ -358,7 +361,7 @@ void sluice_group_connected(struct sluice_client *c, sluice_v1_Subscribe *reques
     assert(g->held == 0 && request->after[0] == '\0');
     request->has_group = true;
     request->group.stall_s = g->member.stall_s;
-    request->group.frame_events = g->member.batch_events;
+    request->group.frame_events = g->member.batch_events ?: BATCH_EVENTS_DEFAULT;
     g->finished = 0;
     pthread_mutex_lock(&c->mutex);
     strcpy(request->group.generation, g->granted.generation);

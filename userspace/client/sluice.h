@@ -293,7 +293,7 @@ struct sluice_member {
     int from_first;        /* where a new group starts; default: at new events */
     uint64_t from_time_ns; /* instead of from_first */
     uint32_t stall_s;      /* a member that is blocked for so long loses its shares; default 300 */
-    uint32_t batch_events; /* the most events in a batch; default 1000 */
+    uint32_t batch_events; /* the most events in a batch, which has up to 256 KiB; default 4096 */
     int commit_by_hand;    /* not 0: only sluice_commit() commits, not the return of on_batch */
     /* Returns 0. Any other result ends the member without on_revoke, and commits nothing. */
     int (*on_batch)(void *arg, const struct sluice_batch *batch);
