@@ -1,5 +1,6 @@
 """test_group_node.py - consumer groups at one node: stalls, the operator's commands, old data and bad input."""
 import json
+import re
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
@@ -123,6 +124,29 @@ def test_another_pattern_or_number_of_shares_is_refused(programs: Programs, node
         with feed.flowing():
             fleet.join(pattern=same, shares=SHARES)
             fleet.balance()
+        fleet.check()
+
+
+def test_the_warning_of_a_new_pattern_leads_back_to_the_skipped_events(programs: Programs, node: Node) -> None:
+    feed, other = Feed([node]), Feed([node])
+    with Fleet(programs.pools, feed) as fleet:
+        fleet.join()
+        feed.store(50)
+        fleet.check()
+        fleet.leave()
+        wait_until_released(node)
+        feed.store(50)
+        other.store(1)
+        for group in fleet.groups:
+            for adapter in fleet.adapters.values():
+                adapter.log.clear()
+            mistaken = group.join(pattern=json.dumps({"source": [other.source]}))
+            wait_until(mistaken.ids, "the member has passed the group's trades")
+            advice = wait_until(lambda: re.search(r"seek NAME --to (\S+)`", "".join(mistaken.adapter.log)), "a warning")
+            group.members.pop().leave()
+            wait_until_released(node)
+            node.cli("subscription", "seek", group.name, "--to", advice[1])
+        fleet.join()
         fleet.check()
 
 

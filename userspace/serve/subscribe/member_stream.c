@@ -245,18 +245,24 @@ bool member_stream_is_due(const struct member_stream *s, const struct record_sou
     return next_step(s, log, now_ns) != STEP_NONE;
 }
 
-/* Returns a warning if the member's start may skip events that the group was meant to read, or "".
- * The log cannot tell a new group from one whose creation a failover has removed. */
-static const char *start_warning(const struct member_stream *s, const struct member_grant *g)
+/* Adds a warning if the member's start may skip events that the group was meant to read. The log
+ * cannot tell a new group from one whose creation a failover has removed. */
+static void warn_of_start(const struct member_stream *s, const struct member_grant *g,
+                          sluice_v1_Events *frame)
 {
-    if (g->changes_pattern)
-        return "this member changes the group's pattern, so the group skips unread events that "
-               "match only the old one. If that is a mistake, stop the member, and use `sluice "
-               "subscription seek`";
-    if (g->shares.is_new && s->begins_now && s->epoch > 1)
-        return "this group is new, and begins now. If it existed before a failover or restore, it "
-               "skips the events since then: stop its members, and use `sluice subscription seek`";
-    return "";
+    const struct ingestion_id *read_to = &g->old_pattern.read_to;
+    char text[POSITION_TEXT_BYTES];
+
+    if (g->old_pattern.is_replaced)
+        snprintf(frame->warning, sizeof frame->warning,
+                 "this member changes the group's pattern, and skips events that match only the "
+                 "old one. To go back, stop it and run `sluice subscription seek NAME --to %s`",
+                 read_to->index != 0 ? position_text(text, read_to) : "first");
+    else if (g->shares.is_new && s->begins_now && s->epoch > 1)
+        snprintf(
+            frame->warning, sizeof frame->warning,
+            "this group is new, and begins now. If it existed before a failover or restore, it "
+            "skips the events since then: stop its members, and use `sluice subscription seek`");
 }
 
 static void assign(struct member_stream *s, const struct record_source *log,
@@ -269,7 +275,7 @@ static void assign(struct member_stream *s, const struct record_source *log,
     assert(s->generation[0] == '\0');
     member_grant(s->member, &g);
     if (s->grants == 0)
-        snprintf(frame->warning, sizeof frame->warning, "%s", start_warning(s, &g));
+        warn_of_start(s, &g, frame);
     frame->has_assignment = true;
     s->grants = g.number;
     ret->shares = s->shares;

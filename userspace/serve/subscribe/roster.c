@@ -39,7 +39,7 @@ struct group_member {
     struct ingestion_id committed; /* in grant.generation */
     struct ingestion_id stored;    /* the last commit that is known to be applied */
     bool has_made_name;
-    bool changes_pattern; /* the group had another one while this member was new */
+    struct old_pattern old_pattern;
 
     uint64_t planned; /* the shares that it should have */
     bool is_planned;  /* in this round */
@@ -113,7 +113,7 @@ static const sluice_v1_NamedPosition *group_of(const struct group_member *m,
     const sluice_v1_NamedPosition *first = positions_find(p, m->ask.name);
 
     return first != NULL && first->shares == m->ask.shares &&
-                   !group_has_other_pattern(first, m->ask.pattern_digest)
+                   !group_find_other_pattern(first, m->ask.pattern_digest, GROUP_SHARES_IN_USE)
                ? first
                : NULL;
 }
@@ -259,13 +259,13 @@ static enum urgency urgency_of(const struct group_member *m, const struct roster
     return round->now_ns >= m->written_ns + RENEW_NS / 2 ? DUE_WITH_OTHERS : NOT_DUE;
 }
 
-static bool had_other_pattern(const struct group_member *m, const sluice_v1_NamedPosition *first)
+static void note_old_pattern(struct group_member *m, const sluice_v1_NamedPosition *first)
 {
-    for (uint32_t k = 0; first != NULL && k < first->shares; k++) {
-        if (share_is_of_group(&first[k]) && first[k].pattern_digest != m->ask.pattern_digest)
-            return true;
-    }
-    return false;
+    const sluice_v1_NamedPosition *at =
+        group_find_other_pattern(first, m->ask.pattern_digest, GROUP_SHARES_ALL);
+
+    if (at != NULL)
+        m->old_pattern = (struct old_pattern){ true, { at->epoch, at->index, at->slot } };
 }
 
 static void add_change(struct roster_round *round, struct group_member *m)
@@ -275,7 +275,8 @@ static void add_change(struct roster_round *round, struct group_member *m)
     const bool makes_name = is_active(m) && first == NULL;
     sluice_v1_PositionChange *c = &round->change[round->n];
 
-    m->changes_pattern |= m->state == MEMBER_NEW && had_other_pattern(m, first);
+    if (m->state == MEMBER_NEW && first != NULL)
+        note_old_pattern(m, first);
     round->member[round->n++] = m;
     m->is_last_change = m->is_removed;
     *c = m->ask;
@@ -371,7 +372,7 @@ static void take_grant(struct group_member *m, const sluice_v1_NamedPosition *fi
 
     *g = (struct member_grant){ .number = g->number + 1,
                                 .shares = { .mask = held, .is_new = m->has_made_name },
-                                .changes_pattern = m->changes_pattern };
+                                .old_pattern = m->old_pattern };
     for (uint32_t k = 0; k < first->shares; k++) {
         const sluice_v1_NamedPosition *at = &first[k];
 

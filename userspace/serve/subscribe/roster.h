@@ -88,13 +88,19 @@ struct member_status {
 };
 struct member_status member_status(struct group_member *m);
 
+/* The pattern of a stopped group, if a new member replaces it. */
+struct old_pattern {
+    bool is_replaced;
+    struct ingestion_id read_to; /* in all shares */
+};
+
 struct member_grant {
     uint64_t number; /* as member_status.grants */
     uint64_t generation;
     struct assigned_shares shares;
     uint64_t rollback; /* one bit for each share */
     bool failed_over;
-    bool changes_pattern; /* the group had stopped with another pattern than this member's */
+    struct old_pattern old_pattern;
 };
 /* Gives the latest assignment. */
 void member_grant(struct group_member *m, struct member_grant *ret);

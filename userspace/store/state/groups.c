@@ -34,13 +34,19 @@ bool group_is_in_use(const sluice_v1_NamedPosition *first)
     return false;
 }
 
-bool group_has_other_pattern(const sluice_v1_NamedPosition *first, uint64_t pattern_digest)
+const sluice_v1_NamedPosition *group_find_other_pattern(const sluice_v1_NamedPosition *first,
+                                                        uint64_t digest, enum group_shares among)
 {
+    const sluice_v1_NamedPosition *slowest = NULL;
+
     for (const sluice_v1_NamedPosition *at = first; at < first + first->shares; at++) {
-        if (is_in_use(at) && share_is_of_group(at) && at->pattern_digest != pattern_digest)
-            return true;
+        if (!share_is_of_group(at) || at->pattern_digest == digest ||
+            (among == GROUP_SHARES_IN_USE && !is_in_use(at)))
+            continue;
+        if (slowest == NULL || position_is_before(at, slowest->index, slowest->slot))
+            slowest = at;
     }
-    return false;
+    return slowest;
 }
 
 bool group_has_expired(const sluice_v1_NamedPosition *first, uint64_t time_ns)

@@ -43,8 +43,12 @@ static inline uint64_t share_member(const sluice_v1_NamedPosition *at)
 
 /* Is any share held or wanted? */
 bool group_is_in_use(const sluice_v1_NamedPosition *first);
-/* Is any share held or wanted by a member with another pattern? */
-bool group_has_other_pattern(const sluice_v1_NamedPosition *first, uint64_t pattern_digest);
+
+enum group_shares { GROUP_SHARES_ALL, GROUP_SHARES_IN_USE };
+
+/* Returns the slowest of those shares that have another pattern, or NULL. */
+const sluice_v1_NamedPosition *group_find_other_pattern(const sluice_v1_NamedPosition *first,
+                                                        uint64_t digest, enum group_shares among);
 /* Would a change at this Unix time end a hold or a want? */
 bool group_has_expired(const sluice_v1_NamedPosition *first, uint64_t time_ns);
 

@@ -213,7 +213,7 @@ static void change_group(const struct applying *a, uint32_t i, uint32_t had,
         if (c->kind == KIND(LEAVE) || !may_begin || !begin(a, i, had, c))
             return;
     }
-    if (!group_has_other_pattern(first, c->pattern_digest))
+    if (group_find_other_pattern(first, c->pattern_digest, GROUP_SHARES_IN_USE) == NULL)
         group_apply(first, a->record, c);
 }
 
