@@ -6,6 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, Iterator
 
+import pytest
+
 import sluice
 from sluice_cluster import Cluster
 from sluice_node import WAIT_S, WORK, Node, free_port, stored, trade, wait_until
@@ -108,19 +110,42 @@ def test_release_seek_and_delete_apply_to_all_shares() -> None:
         assert node.json("subscription", "list") == []
 
 
-def test_a_seek_warns_if_it_moves_a_pending_rollback() -> None:
+def test_a_seek_is_refused_only_while_a_rollback_is_pending() -> None:
+    def catch_up(node: Node, name: str) -> None:
+        with consumer([node], name, group=name != "plain"):
+            settled(node, name, {None if name == "plain" else 1})
+        wait_until_free(node)
+
+    def wait_until_free(node: Node) -> None:
+        wait_until(lambda: not any(s["held"] for s in node.json("subscription", "list")), "no share is held")
+
+    def expect_refusals() -> None:
+        for to in "now", "first":
+            assert b"failover or restore" in restored.cli("subscription", "seek", "risk", "--to", to, code=4).stderr
+        assert {share["lagEvents"] for share in shares(restored, "risk")} == {5}
+
     backup, restored = str(Path(WORK, "backup")), Node("restored")
     with Node("original") as node:
         send(node, range(5))
-        with consumer([node], "risk"):
-            settled(node, "risk", {1})
-        settled(node, "risk", {None})
-        assert node.cli("subscription", "seek", "risk", "--to", "now").stderr == b""
+        for name in "risk", "unwanted", "plain":
+            catch_up(node, name)
+    with node:  # a restart begins a term, but no epoch
+        node.insist("subscription", "seek", "risk", "--to", "now")
         node.cli("backup", backup)
     node.cli("restore", "--from", backup, "--to", restored.data)
     with restored:
         send(restored, range(5, 10))
-        assert b"not yet undone" in restored.cli("subscription", "seek", "risk", "--to", "now").stderr
+        expect_refusals()
+        with pytest.raises(ZeroDivisionError):  # the member fails before it has undone anything
+            list(sluice.Client("127.0.0.1:%d" % restored.port).subscribe(
+                "risk", group=True, on_assign=lambda given: given.granted and 1 / 0))
+        wait_until_free(restored)
+        expect_refusals()
+        restored.cli("subscription", "delete", "unwanted")
+        for name in "risk", "new":
+            catch_up(restored, name)
+        for name in "risk", "new", "plain":
+            assert restored.cli("subscription", "seek", name, "--to", "first").stderr == b""
 
 
 def test_only_a_group_without_members_is_a_problem() -> None:

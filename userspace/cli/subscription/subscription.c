@@ -216,27 +216,6 @@ static void warn_of_doubt(const struct subscription_options *o)
         fprintf(stderr, "sluice: warning: %s\n", doubt.warning);
 }
 
-/* A share's rollback begins at its position, so a seek also moves the rollback. The share gets the
- * flag only with the group's first entry in the new epoch. */
-static int warn_of_rollback(void *arg, struct shares s)
-{
-    bool is_pending = false;
-
-    (void)arg;
-    for (uint32_t k = 0; k < s.n; k++) {
-        const sluice_v1_NamedPosition *at = &s.at[k].position;
-
-        is_pending |=
-            at->rollback || (share_is_of_group(at) && at->term >> CLUSTER_EPOCH_SHIFT < at->epoch);
-    }
-    if (is_pending)
-        fprintf(stderr, "sluice: warning: this group has not yet undone its results after a "
-                        "failover or restore. "
-                        "Its members will undo only the results after the new position, so results "
-                        "of removed events may remain\n");
-    return CLI_OK;
-}
-
 static int seek(const struct subscription_options *o)
 {
     struct admin_request q = { .which = ADMIN_SUBSCRIPTION_SET };
@@ -245,13 +224,9 @@ static int seek(const struct subscription_options *o)
     snprintf(q.subscription_set.name, sizeof q.subscription_set.name, "%s", o->name);
     if (rc == CLI_OK)
         rc = ask_and_print(o, &q);
-    if (rc != CLI_OK)
-        return rc;
-    warn_of_doubt(o);
-    q = (struct admin_request){ .which = ADMIN_SUBSCRIPTIONS };
-    snprintf(q.subscriptions.name, sizeof q.subscriptions.name, "%s", o->name);
-    (void)cli_subscriptions_each(&o->common, &q, warn_of_rollback, NULL);
-    return CLI_OK;
+    if (rc == CLI_OK)
+        warn_of_doubt(o);
+    return rc;
 }
 
 static int release(const struct subscription_options *o)

@@ -229,6 +229,22 @@ static int check_free(const struct positions *positions, const char *name,
     return 0;
 }
 
+/* Checks that no share of a group awaits a rollback, which a seek would move along with the
+ * position. A share gets its flag only with the group's first entry in the new epoch. */
+static int check_no_rollback(const sluice_v1_NamedPosition *first, uint64_t epoch,
+                             char error[ADMIN_ERROR_BYTES])
+{
+    for (const sluice_v1_NamedPosition *at = first; at < first + first->shares; at++) {
+        if (at->rollback || (share_is_of_group(at) && at->term >> CLUSTER_EPOCH_SHIFT < epoch))
+            return refuse(error, -EBUSY,
+                          "share %u of '%s' may still have results of events that a failover or "
+                          "restore has removed: run the group until it has committed once, or "
+                          "delete the group and rebuild its results",
+                          at->share, at->name);
+    }
+    return 0;
+}
+
 /* Writes n changes to the log in one entry; *ret_known is the result. */
 static int change(struct pipeline *p, uint64_t epoch, const sluice_v1_PositionChange *c, size_t n,
                   struct known **ret_known, char error[ADMIN_ERROR_BYTES])
@@ -276,6 +292,8 @@ int pipeline_subscription_set(struct pipeline *p, const sluice_v1_SubscriptionSe
     memcpy(c.name, request->name, sizeof c.name);
     pipeline_actor(p, asker, c.actor, sizeof c.actor);
     e = check_free(&known->positions, c.name, error);
+    if (e == 0 && !request->remove)
+        e = check_no_rollback(positions_find(&known->positions, c.name), epoch, error);
     free(known);
     if (e == 0 && !request->remove)
         e = find_place(p, request, &c, error);
