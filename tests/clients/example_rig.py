@@ -2,6 +2,7 @@
 import contextlib
 import fcntl
 import os
+import re
 import signal
 import sqlite3
 import subprocess
@@ -72,7 +73,21 @@ class Example:
         wait_until(lambda: {row[3] for row in self.rows("trades")} == set(log), self.name + " has the log's trades")
         assert sorted(row[3:] for row in self.rows("trades")) == sorted(log.items()), self.name
 
+    def expect_refusal(self, cause: str) -> None:
+        before = self.rows("shares"), self.rows("trades")
+        done = subprocess.run(self.command, capture_output=True, text=True, timeout=WAIT_S, check=False)
+        assert done.returncode != 0 and cause in done.stderr, self.name
+        assert (self.rows("shares"), self.rows("trades")) == before, self.name
+
+    def clear_generations(self) -> None:
+        if self.is_text:
+            self.database.write_text(re.sub(r"\d{14}-\d{16}", "", self.database.read_text()))
+        else:
+            with contextlib.closing(sqlite3.connect(self.database, WAIT_S)) as db, db:
+                db.execute("UPDATE shares SET generation = ''")
+
     def stop(self) -> None:
-        for replica in self.replicas:
+        while self.replicas:
+            replica = self.replicas.pop()
             replica.terminate()
             assert replica.wait(WAIT_S) == 0, self.name

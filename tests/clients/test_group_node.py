@@ -9,6 +9,7 @@ import pytest
 
 import archive_rig
 import releases
+from example_rig import Example
 from group_rig import SHARES, Feed, Fleet, Member, blocked
 from programs_rig import Program, Programs, addresses, ids, single_node
 from sluice_cluster import Cluster
@@ -142,7 +143,7 @@ def test_the_warning_of_a_new_pattern_leads_back_to_the_skipped_events(programs:
                 adapter.log.clear()
             mistaken = group.join(pattern=json.dumps({"source": [other.source]}))
             wait_until(mistaken.ids, "the member has passed the group's trades")
-            advice = wait_until(lambda: re.search(r"seek NAME --to (\S+)`", "".join(mistaken.adapter.log)), "a warning")
+            advice = wait_until(lambda: re.search(r"seek NAME --to (\S+)`", "".join(mistaken.adapter.log)), group.name)
             group.members.pop().leave()
             wait_until_released(node)
             node.cli("subscription", "seek", group.name, "--to", advice[1])
@@ -184,6 +185,37 @@ def test_a_restore_tells_running_members_what_to_undo(programs: Programs, tmp_pa
         feed.store(50)
         assert len(feed.log()) == 100
         fleet.check()
+
+
+def test_stopped_examples_follow_one_restore_but_refuse_its_replacement(programs: Programs, tmp_path: Path) -> None:
+    def run_examples() -> None:
+        feed.store(50)
+        for e in examples:
+            e.start()
+        for e in examples:
+            e.check(feed.log())
+            e.stop()
+        wait_until_released(node)
+
+    def restore(backup: str) -> None:
+        node.stop()
+        shutil.rmtree(node.data)
+        node.cli("restore", "--from", str(tmp_path / backup), "--to", node.data)
+        node.start()
+
+    with single_node() as node:
+        feed, examples = Feed([node]), [Example(pool, [node]) for pool in programs.pools]
+        for backup in "early", "late":
+            run_examples()
+            node.cli("backup", str(tmp_path / backup), "--config", node.config)
+        restore("early")
+        run_examples()
+        restore("late")  # its positions are past trades that the examples have undone
+        for e in examples:
+            e.expect_refusal("another history")
+            e.clear_generations()
+        restore("early")
+        run_examples()
 
 
 def test_an_archived_backlog(programs: Programs, tmp_path: Path) -> None:

@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <pb_decode.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "base/protobuf/wire.h"
@@ -349,7 +350,9 @@ struct membership *sluice_group_new(const struct sluice_member *member)
 
     if (g != NULL) {
         g->member = *member;
-        g->member.name = g->member.pattern = NULL;
+        g->member.name = g->member.pattern = g->member.last_generation = NULL;
+        snprintf(g->granted.generation, sizeof g->granted.generation, "%s",
+                 member->last_generation ?: "");
     }
     return g;
 }

@@ -295,6 +295,9 @@ struct sluice_member {
     uint32_t stall_s;      /* a member that is blocked for so long loses its shares; default 300 */
     uint32_t batch_events; /* the most events in a batch, which has up to 256 KiB; default 4096 */
     int commit_by_hand;    /* not 0: only sluice_commit() commits, not the return of on_batch */
+    /* The greatest generation that is stored with the program's results. The nodes refuse the
+     * member if it is from a history that a failover or restore has given up. */
+    const char *last_generation;
     /* Returns 0. Any other result ends the member without on_revoke, and commits nothing. */
     int (*on_batch)(void *arg, const struct sluice_batch *batch);
     /* -ENOENT: retention has removed events, `shares` has bit i set if share i may lack some, and

@@ -90,6 +90,17 @@ static bool run(const char *sql, const struct row *r)
     return has_row;
 }
 
+static void load_last_generation(char *to, size_t room)
+{
+    const char *sql = "SELECT ifnull(max(generation), '') FROM shares";
+    sqlite3_stmt *s;
+
+    if (sqlite3_prepare_v2(db, sql, -1, &s, NULL) != SQLITE_OK || sqlite3_step(s) != SQLITE_ROW)
+        errx(1, "%s", sqlite3_errmsg(db));
+    snprintf(to, room, "%s", (const char *)sqlite3_column_text(s, 0));
+    sqlite3_finalize(s);
+}
+
 static void set_position(const struct row *r)
 {
     run("UPDATE shares SET log_index = :index, slot = :slot WHERE share = :share", r);
@@ -163,6 +174,7 @@ int main(int argc, char **argv)
 {
     struct sluice_options options;
     struct sluice_client *client;
+    char last_generation[64];
     sigset_t stop;
     int received;
 
@@ -173,6 +185,7 @@ int main(int argc, char **argv)
         .pattern = "{\"type\": [\"trade\"]}",
         .from_first = 1,
         .stall_s = argc == 5 ? (uint32_t)atoi(argv[4]) : 0,
+        .last_generation = last_generation,
         .on_assign = on_assign,
         .on_batch = on_batch,
         .on_error = on_error,
@@ -189,6 +202,7 @@ int main(int argc, char **argv)
             " generation TEXT, log_index INTEGER, slot INTEGER);"
             "CREATE TABLE IF NOT EXISTS trades (share INTEGER, log_index INTEGER, slot INTEGER,"
             " id TEXT, symbol TEXT)");
+    load_last_generation(last_generation, sizeof last_generation);
     sluice_options_init(&options);
     options.addresses = argv[1];
     options.on_state = on_state;

@@ -42,8 +42,10 @@ public class ExactlyOnce {
 
     public static void main(String[] args) throws Exception {
         var database = new ExactlyOnce(Path.of(args[2]));
+        database.load();
+        String last = database.shares.values().stream().map(ShareRow::generation).max(String::compareTo).orElse("");
         var consumer = SluiceConsumer.builder().addresses(args[0]).group(args[1]).fromFirst()
-            .pattern("{\"type\": [\"trade\"]}")
+            .pattern("{\"type\": [\"trade\"]}").lastGeneration(last)
             .stallTimeout(Duration.ofSeconds(args.length > 3 ? Long.parseLong(args[3]) : 300))
             .onAssign(assignment -> database.transaction(() -> database.assign(assignment))).subscribe();
         var onSignal = new Thread(() -> {

@@ -57,10 +57,12 @@ def store(db: sqlite3.Connection, batch: sluice.Batch) -> bool:
 
 def main(addresses: str, group: str, database: str, stall_s: str = "300") -> None:
     db = sqlite3.connect(database, timeout=60, isolation_level=None)
-    trades = sluice.Client(addresses).subscribe(group, {"type": ["trade"]}, start="first", group=True, shares=16,
-                                                stall_s=int(stall_s), on_assign=lambda given: take_over(db, given))
-    signal.signal(signal.SIGTERM, lambda *_: trades.close())
     db.executescript(TABLES)
+    [(generation,)] = db.execute("SELECT max(generation) FROM shares")
+    trades = sluice.Client(addresses).subscribe(group, {"type": ["trade"]}, start="first", group=True, shares=16,
+                                                stall_s=int(stall_s), last_generation=generation,
+                                                on_assign=lambda given: take_over(db, given))
+    signal.signal(signal.SIGTERM, lambda *_: trades.close())
     outdated = None  # a generation with skipped trades, which a later commit would cover
     for batch in trades.batches():
         is_complete = store(db, batch)

@@ -52,12 +52,14 @@ function store({ events }: Batch): void {
   }
 }
 
+const [{ lastGeneration }] = db.prepare("SELECT ifnull(max(generation), '') AS lastGeneration FROM shares")
+  .all([]) as [{ lastGeneration: string }];
 const stop = new AbortController();
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => stop.abort());
 try {
   const consumer = await Consumer.connect({
     addresses, name, group: true, from: 'first', pattern: { type: ['trade'] }, stallMs: 1000 * Number(stallS),
-    signal: stop.signal, onAssign: db.transaction(assign).immediate,
+    lastGeneration, signal: stop.signal, onAssign: db.transaction(assign).immediate,
   });
   await consumer.run(db.transaction(store).immediate); // commits to Sluice after each transaction
 } catch (error) {

@@ -146,7 +146,8 @@ def test_errors_name_their_cause(node: ScriptedNode) -> None:
     node.serve(knows_groups=False)
     with pytest.raises(sluice.RequestError, match="release 0.7"):
         list(node.subscribe())
-    for argument, value in {"after": "1-2-0", "end": "now", "share": 0, "stall_s": 0, "shares": -1}.items():
+    for argument, value in {"after": "1-2-0", "end": "now", "share": 0, "stall_s": 0, "shares": -1,
+                            "last_generation": "1-2-0"}.items():
         with pytest.raises(sluice.RequestError, match=argument):
             node.subscribe(**{argument: value})
     with pytest.raises(sluice.RequestError, match="group=True"):

@@ -128,6 +128,6 @@ test('a node without groups and options that exclude a group are named', async (
   await Promise.all([node.accept(), assert.rejects(connect(), /RequestError: groups need release 0.7/)]);
   for (const wrong of [
     { after: '' }, { to: 'now' }, { share: 0 }, { shares: 65 }, { name: undefined }, { onRollback() {} },
-    { batchMs: 300_000 }, { onAssign() {}, group: false },
+    { batchMs: 300_000 }, { onAssign() {}, group: false }, { lastGeneration: '1-2-0' },
   ]) await assert.rejects(connect(wrong), RegExp(`ConfigError.*${Object.keys(wrong)[0]}`));
 });

@@ -175,7 +175,7 @@ class Client:
                   on_assign: Callable[[Assignment], object] | None = None,
                   on_revoke: Callable[[Assignment], object] | None = None,
                   on_missed: Callable[[RetentionError], object] | None = None,
-                  stall_s: float | None = None) -> Subscription:
+                  stall_s: float | None = None, last_generation: str | None = None) -> Subscription:
         """The events that match a pattern, as they are committed.
 
         name            The cluster keeps the position under this name, so `start` and `after` count only once.
@@ -190,6 +190,7 @@ class Client:
         on_revoke       Gets an Assignment that ends, and may still commit its batches.
         on_missed       Gets each RetentionError, so that the member continues instead of raising the error.
         stall_s         A member loses its shares if it takes longer for a batch. The default is 300 seconds.
+        last_generation The greatest generation in your stored results. It is refused if its history was given up.
         """
         def moment(given: Time, word: str, field: int) -> bytes:
             if given is None or given == word:
@@ -202,14 +203,16 @@ class Client:
             except ValueError as e:
                 raise RequestError(str(e)) from None
 
-        membership = Membership(on_assign, on_revoke, on_missed, stall_s)
+        membership = Membership(on_assign, on_revoke, on_missed, stall_s, last_generation)
         begin = moment(None if start == "now" else start, "first", 3)
+        if last_generation and not re.fullmatch(r"[0-9]{14}-[0-9]{16}", str(last_generation)):
+            raise RequestError("last_generation must be the generation of an Assignment")
         if group:
             claim = group_claim(name, shares, stall_s, after=after, after_epoch=after_epoch or None, end=end,
                                 share=share)
             return GroupSubscription(self._cluster, claim, pb.text(1, pattern(where)), begin, membership)
         if any(given is not None for given in membership):
-            raise RequestError("on_assign, on_revoke, on_missed and stall_s need group=True")
+            raise RequestError("on_assign, on_revoke, on_missed, stall_s and last_generation need group=True")
         if after and start:
             raise RequestError("give either start or after")
         if after == "" and not start:

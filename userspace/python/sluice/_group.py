@@ -52,6 +52,7 @@ class Membership(NamedTuple):
     on_revoke: Callable[[Assignment], object] | None
     on_missed: Callable[[RetentionError], object] | None
     stall_s: float | None
+    last_generation: str | None
 
 
 class Frame(NamedTuple):
@@ -126,7 +127,8 @@ class Member(Loop[T]):
         self.due = 0.0  # when the buffer stops waiting for further events
         self.received = Position()  # after the buffer's events
         self.assignment: Assignment | None = None  # between on_assign and on_revoke; None for a spare
-        self.commits = AssignmentCommits("", self.on_commit)  # of the last assignment with shares
+        # The commits of the last assignment with shares.
+        self.commits = AssignmentCommits(self.membership.last_generation or "", self.on_commit)
         self.begun = self.finished = 0  # this connection's frames with events
         self.acked = b""  # the last Ack on this connection
         self.error: Error | None = None  # ends the loop after on_revoke
@@ -268,7 +270,7 @@ class Member(Loop[T]):
 
     def handle(self, frame: Frame) -> Iterator[Callback]:
         if frame.warning:
-            warnings.warn(frame.warning, GapWarning)
+            warnings.warn(f"{self.of._claim.name}: {frame.warning}", GapWarning)  # Python shows each text only once
         if frame.assignment:
             yield from self.revoke(answers=False)
             yield from self.assign(frame.assignment, frame.rollback_warning)

@@ -81,7 +81,7 @@ static unsigned begin_before_failover(struct member_request *m, const struct rec
          (fault.cause == FOLLOW_CAUSE_RESTORE && epoch_restore_between(1, granted->epoch))))
         return subscription_fail(ret_error, CODE(SUBSCRIPTION),
                                  "this member has read another history, which %s has given up: "
-                                 "rebuild the group's results, and start it again",
+                                 "delete the group and its results, and start it again",
                                  position_cause_text(fault.cause));
     if ((code == FOLLOW_TAKEN_BACK || code == FOLLOW_PRUNED) && !m->subscribe->from_first &&
         m->subscribe->from_time_ns == 0)

@@ -193,5 +193,6 @@ class MemberTest {
             SluiceConsumer.builder().stallTimeout(Duration.ZERO))) {
             assertThrows(ConfigException.class, wrong.addresses(node.address()).group("test")::subscribe);
         }
+        assertThrows(ConfigException.class, () -> SluiceConsumer.builder().lastGeneration("1-2-0"));
     }
 }

@@ -247,8 +247,8 @@ export class Member implements Reader {
 
   #join(connection: Connection): MemberLink {
     const { assignment, committed } = this.#progress ?? {};
-    const group = { ...this.request.group, generation: assignment?.generation, committed };
-    const request = { ...this.request, group };
+    const generation = assignment?.generation ?? this.options.lastGeneration;
+    const request = { ...this.request, group: { ...this.request.group, generation, committed } };
     this.#link = new MemberLink(connection, request, this.cluster, this.#clock, () => this.changed.notify());
     void connection.closed.then(() => this.changed.notify());
     return this.#link;

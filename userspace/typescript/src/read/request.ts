@@ -28,6 +28,7 @@ const RULES: Rules<ConsumerOptions> = {
   name: NAME,
   group: FLAG,
   stallMs: integer(1),
+  lastGeneration: ['a generation', (value) => typeof value === 'string' && /^(\d{14}-\d{16})?$/.test(value)],
   onAssign: FUNCTION,
   onRevoke: FUNCTION,
   pattern: either(TEXT, ['an object', isRecord]),
@@ -76,8 +77,9 @@ export function baseRequest(options: ConsumerOptions): pb.ISubscribe {
 
 function membership(options: ConsumerOptions): pb.IMembership | undefined {
   const { group, name, shares = 0, stallMs = STALL_MS, batchMs = 0, batchEvents = BATCH_EVENTS } = options;
-  const excluded: (keyof ConsumerOptions)[] =
-    group ? ['after', 'to', 'share', 'waitForName', 'onRollback'] : ['stallMs', 'onAssign', 'onRevoke'];
+  const excluded: (keyof ConsumerOptions)[] = group
+    ? ['after', 'to', 'share', 'waitForName', 'onRollback']
+    : ['stallMs', 'lastGeneration', 'onAssign', 'onRevoke'];
   const wrong = excluded.find((option) => options[option] !== undefined && options[option] !== false);
   if (wrong) throw new ConfigError(`'${wrong}' ${group ? 'cannot be combined with' : 'needs'} 'group'`);
   if (!group) return undefined;

@@ -11,6 +11,8 @@ export interface ConsumerOptions extends ConnectOptions {
   group?: boolean | undefined;
   /** A member loses its shares if a batch takes this long. Rounded up to seconds. Default: 300,000. */
   stallMs?: number | undefined;
+  /** The greatest generation in your stored results, or ''. The nodes refuse it if its history was given up. */
+  lastGeneration?: string | undefined;
   /** Gets a member's new shares before their first batch. If the function throws, the member leaves the group. */
   onAssign?: ((assignment: Assignment) => unknown) | undefined;
   /**

@@ -179,6 +179,7 @@ public final class SluiceConsumer implements AutoCloseable {
         private boolean isGroup;
         private int groupShares; // 0: the node's default
         private long stallNs = STALL_NS;
+        private String lastGeneration = "";
         private Assignment.Listener onAssign;
         private Assignment.Listener onRevoke;
 
@@ -210,6 +211,15 @@ public final class SluiceConsumer implements AutoCloseable {
         /** A member loses its shares if a batch takes this long. The default is 300 seconds. */
         public Builder stallTimeout(Duration value) {
             stallNs = Options.nanos("stallTimeout", value);
+            return this;
+        }
+
+        /** Gives the greatest generation in your stored results, or "". It is refused if its history was given up. */
+        public Builder lastGeneration(String value) {
+            if (!value.matches("(\\d{14}-\\d{16})?")) {
+                throw new ConfigException("lastGeneration must be the generation of an Assignment");
+            }
+            lastGeneration = value;
             return this;
         }
 
@@ -328,13 +338,13 @@ public final class SluiceConsumer implements AutoCloseable {
                 join.clearFromTimeNs().setFromFirst(true);
             }
             join.setSession(new SecureRandom().nextLong() | 1).getGroupBuilder().setFrameEvents(batchEvents())
-                .setStallS((int) Math.ceil((double) stallNs / AwakeClock.SECOND));
+                .setStallS((int) Math.ceil((double) stallNs / AwakeClock.SECOND)).setGeneration(lastGeneration);
             return new Member(cluster(), join.build(), onAssign, onRevoke);
         }
 
         private Fetcher.Plan plan() {
-            if (onAssign != null || onRevoke != null || stallNs != STALL_NS) {
-                throw new ConfigException("onAssign(), onRevoke() and stallTimeout() need group()");
+            if (onAssign != null || onRevoke != null || stallNs != STALL_NS || !lastGeneration.isEmpty()) {
+                throw new ConfigException("onAssign(), onRevoke(), stallTimeout() and lastGeneration() need group()");
             }
             boolean waits = waitsForName || takesAnyShare;
             if (!request.getName().isEmpty()) {
