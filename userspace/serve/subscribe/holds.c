@@ -24,7 +24,6 @@
 #define WRITE_NS    NS_PER_S        /* between two entries */
 #define RENEW_NS    (10 * NS_PER_S) /* between two signs of life without news */
 #define JOIN_NS     (5 * NS_PER_S)  /* a hold with older news joins another one's entry */
-#define ASK_NS      (2 * NS_PER_S)  /* for the leader's answer */
 #define PATIENCE_NS (10 * NS_PER_S) /* until a reader is told that there is no leader */
 #define CHANGES_MAX 160u            /* in one entry; more than fit */
 
@@ -280,7 +279,7 @@ static void written(struct holds *h)
 }
 
 int holds_write(struct cluster *c, uint64_t epoch, const sluice_v1_PositionChange *change,
-                size_t *n, char *ret_sentence, size_t bytes)
+                size_t *n, uint64_t wait_ns, char *ret_sentence, size_t bytes)
 {
     sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_positions_tag };
     sluice_v1_NodeReply *reply = calloc(1, sizeof *reply);
@@ -291,9 +290,9 @@ int holds_write(struct cluster *c, uint64_t epoch, const sluice_v1_PositionChang
         return -ENOMEM;
     request.body.positions.size = (pb_size_t)positions_encode(
         epoch, change, n, request.body.positions.bytes, sizeof request.body.positions.bytes);
-    e = cluster_ask_in(c, epoch, &request, ASK_NS, reply);
+    e = cluster_ask_in(c, epoch, &request, wait_ns, reply);
     if (e == 0)
-        e = cluster_wait(c, reply->index, ASK_NS);
+        e = cluster_wait(c, reply->index, wait_ns);
     if (e == -EOPNOTSUPP && fault_of_reply(reply) == FAULT_KIND(UNKNOWN_REQUEST))
         snprintf(ret_sentence, bytes,
                  "the leader is of an earlier release, which knows no named subscriptions");
@@ -323,7 +322,8 @@ static bool speak(struct holds *h)
     n = h->n;
     if (n > 0) {
         pthread_mutex_unlock(&h->thread.lock);
-        e = holds_write(c, status.epoch, h->change, &h->n, sentence, sizeof sentence);
+        e = holds_write(c, status.epoch, h->change, &h->n, HOLDS_WAIT_NS, sentence,
+                        sizeof sentence);
         e = e ?: cluster_call(c, look_up, h);
         pthread_mutex_lock(&h->thread.lock);
         not_written(h, e < 0 ? 0 : h->n, n);

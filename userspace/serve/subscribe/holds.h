@@ -13,6 +13,7 @@
 #ifndef SLUICE_SERVE_SUBSCRIBE_HOLDS_H
 #define SLUICE_SERVE_SUBSCRIBE_HOLDS_H
 
+#include "base/clock.h"
 #include "cluster/cluster.h"
 #include "proto/wire.pb.h"
 #include "serve/subscribe/subscription.h"
@@ -23,6 +24,7 @@ struct hold;
 
 /* "NAME is in use: ADDRESS reads it since TIME". */
 #define HOLDS_SENTENCE_BYTES 200u
+#define HOLDS_WAIT_NS        (2 * NS_PER_S) /* usually enough for holds_write() */
 void holds_say_in_use(const sluice_v1_NamedPosition *at, char ret[HOLDS_SENTENCE_BYTES]);
 
 struct holds_config {
@@ -39,9 +41,10 @@ int holds_open(struct holds **ret, const struct holds_config *config);
 void holds_close(struct holds *h);
 
 /* Asks the leader of this epoch for an entry with as many of the *n changes as fit, and waits until
- * this node has applied it. Returns 0, or a negative errno and a sentence that may be empty. */
+ * this node has applied it, at most wait_ns for each step. Returns 0, or a negative errno and
+ * a sentence that may be empty. */
 int holds_write(struct cluster *c, uint64_t epoch, const sluice_v1_PositionChange *change,
-                size_t *n, char *ret_sentence, size_t bytes);
+                size_t *n, uint64_t wait_ns, char *ret_sentence, size_t bytes);
 
 /* Asks for the name and share of a Subscribe, for the program at this address. begin: the place
  * where a new subscription of that name begins. history: of the log that has this place. Returns

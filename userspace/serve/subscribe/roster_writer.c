@@ -5,13 +5,15 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/thread/thread.h"
 #include "cluster/freshness.h"
 #include "cluster/wire/peer_frame.h"
 #include "net/heartbeat.h"
 
-#define ROUND_NS (100 * NS_PER_MS)
+#define ROUND_NS    (100 * NS_PER_MS)
+#define WAIT_NS_MAX (POSITIONS_HOLD_NS / 2) /* slower entries cannot keep a hold alive */
 
 struct roster_writer {
     struct holds_config config;
@@ -19,6 +21,7 @@ struct roster_writer {
     struct roster *roster;
     struct roster_round round;
     struct positions positions;
+    uint64_t entry_ns; /* the time that the last entry took or was awaited; 0: it was refused */
 };
 
 /* Runs on the cluster thread. */
@@ -51,6 +54,15 @@ static void report_failure(struct roster_writer *w, bool knows_groups, const cha
     roster_failed(w->roster, &w->round, &why);
 }
 
+/* Returns how long to wait for an entry. A short wait finds a new leader soon, but on slow disks it
+ * would confirm no entry, and all groups would stop. */
+static uint64_t wait_ns(struct roster_writer *w)
+{
+    if (thread_stops(&w->thread))
+        return HOLDS_WAIT_NS;
+    return MIN(MAX(3 * w->entry_ns, HOLDS_WAIT_NS), WAIT_NS_MAX);
+}
+
 /* Returns whether the round's entry is applied on this node. */
 static bool write_entry(struct roster_writer *w)
 {
@@ -60,7 +72,10 @@ static bool write_entry(struct roster_writer *w)
     char sentence[HOLDS_SENTENCE_BYTES] = "";
     int e = knows_groups ? 0 : -EOPNOTSUPP;
 
-    e = e ?: holds_write(c, round->epoch, round->change, &round->n, sentence, sizeof sentence);
+    e = e
+            ?: holds_write(c, round->epoch, round->change, &round->n, wait_ns(w), sentence,
+                           sizeof sentence);
+    w->entry_ns = e == 0 || e == -ETIMEDOUT ? clock_monotonic_ns() - round->now_ns : 0;
     e = e ?: cluster_call(c, copy_positions, w);
     if (e == 0 && epoch_of(w) != round->epoch)
         e = -ESTALE;
