@@ -148,6 +148,26 @@ def test_a_seek_is_refused_only_while_a_rollback_is_pending() -> None:
             assert restored.cli("subscription", "seek", name, "--to", "first").stderr == b""
 
 
+def test_the_list_warns_of_a_pruned_backlog() -> None:
+    def warned(*command: str) -> list[bytes]:
+        return re.findall(rb"removed records that (.*) has not read", node.cli("subscription", *command).stderr)
+
+    with Node("pruned") as node, consumer([node], "running"):
+        send(node, range(5))
+        with consumer([node], "stopped"):
+            settled(node, "stopped", {1})
+        settled(node, "stopped", {None})
+        send(node, range(5, 10))
+        settled(node, "running", {1})
+        assert warned("list") == []
+        for policy in "degrade", "wait":  # records without events, after the position of the running group
+            node.cli("config", "set", "region.unreachable", policy)
+        node.cli("log", "prune", "--before", str(node.status().applied_index), "--yes")
+        assert warned("list") == warned("show", "stopped") == [b"stopped (shares 0-15)"]
+        node.cli("subscription", "seek", "stopped", "--to", "first")
+        assert warned("list") == []
+
+
 def test_only_a_group_without_members_is_a_problem() -> None:
     cluster, later = Cluster("unread", tls=False), Path(WORK, "later")
     nodes, clock = list(cluster), wrong_clock(120, str(later))

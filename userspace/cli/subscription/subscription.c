@@ -152,6 +152,26 @@ static int print_json(const struct cli_options *o, struct admin_request *q)
     return rc;
 }
 
+/* The lag counts only the events that are left, so a pruned backlog would look like none. A running
+ * consumer without lag is left out, because its position stays at the last event of a quiet log. */
+static int warn_of_pruned(void *status, struct shares s)
+{
+    const uint64_t first = ((const sluice_v1_StatusResponse *)status)->first_index;
+    char text[SHARES_TEXT_BYTES];
+    uint64_t set = 0;
+
+    for (uint32_t k = 0; k < s.n; k++) {
+        if (s.at[k].position.index + 1 < first && (!s.at[k].held || s.at[k].lag_events > 0))
+            set |= share_bit(k);
+    }
+    if (set != 0)
+        fprintf(stderr,
+                "sluice: warning: retention has removed records that %s (%s) has not read: any "
+                "events in them are missing from the lag\n",
+                s.at->position.name, shares_text(text, set));
+    return CLI_OK;
+}
+
 static int ask_and_print(const struct subscription_options *o, struct admin_request *q)
 {
     struct columns *t;
@@ -170,11 +190,24 @@ static int ask_and_print(const struct subscription_options *o, struct admin_requ
 
 /* --- commands --------------------------------------------------------------------------------- */
 
+static int print_with_warnings(const struct subscription_options *o, struct admin_request *q)
+{
+    sluice_v1_StatusResponse *status = cli_alloc(sizeof *status);
+    int rc = read_point_ask_and_note(&o->common) ?: cli_status(&o->common, status);
+
+    rc = rc ?: ask_and_print(o, q);
+    q->subscriptions.after[0] = '\0';
+    if (rc == CLI_OK && status->first_index > 1)
+        rc = cli_subscriptions_each(&o->common, q, warn_of_pruned, status);
+    free(status);
+    return rc;
+}
+
 static int list(const struct subscription_options *o)
 {
     struct admin_request q = { .which = ADMIN_SUBSCRIPTIONS };
 
-    return read_point_ask_and_note(&o->common) ?: ask_and_print(o, &q);
+    return print_with_warnings(o, &q);
 }
 
 static int show(const struct subscription_options *o)
@@ -182,7 +215,7 @@ static int show(const struct subscription_options *o)
     struct admin_request q = { .which = ADMIN_SUBSCRIPTIONS };
 
     snprintf(q.subscriptions.name, sizeof q.subscriptions.name, "%s", o->name);
-    return read_point_ask_and_note(&o->common) ?: ask_and_print(o, &q);
+    return print_with_warnings(o, &q);
 }
 
 static int read_place(const struct subscription_options *o, sluice_v1_SubscriptionSetRequest *ret)
