@@ -8,7 +8,7 @@
  * It has no thread and no clock: the caller passes in the time, and who leads.
  *
  * Thread:  one owner, which may wait for the disk and the bucket.
- * Memory:  table.memory_bytes_max, and about 1 KiB for each file of the table.
+ * Memory:  table.memory_bytes_max, and about 2 KiB for each file of the table.
  * Errors:  none for the caller. The figures have a sentence, and the writer tries again.
  */
 #ifndef SLUICE_TABLE_WRITER_H
