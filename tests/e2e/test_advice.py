@@ -83,6 +83,7 @@ CASES = [
     ("X,Ticker,Last,Volume\n052200,A,2,5", f"FILE {DAY} {UTC} --map X=timestamp", "--time-unit s"),
     ("Note," + HEAD + f"{'x' * 999},24-Jan-01 14:30,A,2,5\n" * 300 + "x,24-Jan-02 14:30,A,2,5", f"FILE {UTC}",
      "--date-order ymd"),
+    ("TZ," + HEAD + "GMT,2024-01-02 14:30,A,2,5", f"FILE {UTC}", "--map TZ=attributes.TZ"),
     ("Type," + HEAD + f"BID,{MS},A,2,5", "FILE", "--map Type=attributes.Type"),
     ('{"date":"2024-01-02","time":52200,"symbol":"A","price":2}', f"FILE {UTC}", "--time-unit s"),
     (f"Date,Time,{OHLC},Adj Close,Volume\n2024-01-02,14:30,{BAR},2,5",

@@ -67,6 +67,9 @@ DOUBTFUL = {
         trades("Time,UpdateMillisec", f"{A},250"),
         in_seconds("12 340 610 955", "88 120 700 701", "5 250 490 830"),
         in_seconds("0.9 0.6 0.3 0.1", "0.8 0.7 0.2 0.1", "0.8 0.4 0.2 0.05"),
+        trades("Time,Timezone", f"{DAY} 09:30:00,America/New_York"),
+        trades("Date,Time,Time Zone", f"{DAY},09:30:00,UTC", f"{DAY},09:30:01,CET"),
+        trades("Time,UTC Offset", f"{DAY} 09:30:00,-5"),
         trades("Time,Millis", f"{A},250"),
         trades("Date,Time,TIME_M_NANO", f"{DAY},09:30:00.123456,789"),
         trades("Date,Time,Half", f"{DAY},02:30:00,PM"),
@@ -148,6 +151,9 @@ def test_the_first_option_reads_the_other_column(tmp_path: Path, text: str, opti
     trades("Time,Last,Limit Price,Order Qty,Latency ms,Note", f"{A},10.1,11,500,12,NYSE:A"),
     trades("Time,Received,Settle Date,Trade Date,Order", f"{A},{B},2024-03-07,2024-03-06,1609649000"),
     trades("Time,Status,Corr,Filled,Strike,Days to Expiry", f"{A},Filled,00,3.0,50,9", f"{B},Done,00,4.0,50,8"),
+    trades("Time,Timezone,Zone", f"{DAY} 09:30:00,utc,North"),
+    trades("Time,GMT Offset", f"{A},-5"),
+    trades("Time,tz", "1709649000,America/New_York"),
     prices(BOND + " 111.32"),
     prices(" ".join(f"110.{i:02}" for i in range(32))),  # a narrow range
     prices("110.02 110.11 110.19 110.28 111.05 111.09 111.17 111.25"),  # and a gap overnight

@@ -74,8 +74,8 @@ void doubts_spelling_check(const struct doubts *d, const struct survey_column *c
         doubts_say(
             d, CSV_NOTICE_SPELLING,
             "dates like 24-Mar-13 are read with the day first, but their last number changes more "
-            "often: "
-            "--date-order ymd reads the year first, and --date-order dmy confirms the reading");
+            "often: --date-order ymd reads the year first, and --date-order dmy confirms the "
+            "reading");
 }
 
 /* Decimal prices stay below .32 only on a coarse grid, or within one whole number. So 32nds show
