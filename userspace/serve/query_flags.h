@@ -34,7 +34,8 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
     ROW(NOT_BOOK | SUBSCRIBE, "where", "PATTERN", FLAG_TEXT(where), \
         "events that match this pattern: a file, or JSON (docs/reference/patterns.md)") \
     ROW(ANY_QUERY, "as-of", "POINT", FLAG_TEXT(as_of), \
-        "answer as if the log ended at this time, index or event id") \
+        "answer as if the log ended at this time, index or event id;\n" \
+        "with --latest, a time applies to the events' timestamps") \
     HEADING("\nWhat to print:") \
     ROW(NOT_BOOK, "limit", "N", FLAG_NUMBER(request.limit, 1, UINT64_MAX), \
         "only the first N events, groups or bars") \

@@ -33,7 +33,7 @@ const struct flag cli_profile_flags[] = {
       "a remote cluster: ~/.config/sluice/NAME/profile.yaml, or a path\n"
       "with a slash (default: $SLUICE_PROFILE)" },
     { "node", "NODE", FLAG_TEXT(node, .shared = true, .in_full = true),
-      "the profile's node with this name or id (default: any reachable)" },
+      "a name or id from the profile (default: usually the leader)" },
     { .name = NULL },
 };
 
