@@ -206,10 +206,10 @@ def test_rows_are_found_in_any_order(node: Node) -> None:
 def test_symbols_that_lie_far_apart_in_a_file_are_found(node: Node) -> None:
     source = Source(node)
     for size in 1, 2:
-        text = "time,symbol,price,size\n" + "".join(
-            f"{1704200000 + n % 600 * 3 + n // 600},S{n // 20},1,{size if n == 900 else 1}\n" for n in range(1800))
-        summary = source.send(text, "--replace")
-    assert (summary["missing"], summary["stale"], count(source)) == (1, 1, 1800)
+        trades = "time,symbol,price,size\n" + "".join(
+            f"{1704150000 + n % 600 * 900 + n // 600},S{n // 20},1,{size if n == 1700 else 1}\n" for n in range(1800))
+        summary = source.send(trades, source.file(market(range(90), 1)), "--replace")  # two series for each symbol
+    assert (summary["missing"], summary["stale"], count(source)) == (1, 1, 1890)
 
 
 def test_parallel_replacements_of_different_symbols_all_succeed(node: Node) -> None:

@@ -211,10 +211,9 @@ uint64_t row_check_withdrawn_last(const struct row_check *c, const struct row_fi
 
 /* --- counting --------------------------------------------------------------------------------- */
 
-/* Adds the events, or the surplus, of the spans from..end of one source to *sum. A first question
- * about their whole time spares a new load the questions about each span. */
-static int source_count(struct row_check *c, const struct cover *cover, const char *source,
-                        size_t from, size_t end, bool wants_surplus, uint64_t before, uint64_t *sum)
+/* Makes the question that counts all of a source's events during the spans from..end. */
+static struct rows_question whole_time_question(const struct cover *cover, size_t from, size_t end,
+                                                uint64_t before)
 {
     struct rows_question q = {
         .kind = ROWS_COUNT, .n = 1, .as_of = before, .span[0].first_ns = UINT64_MAX
@@ -224,6 +223,31 @@ static int source_count(struct row_check *c, const struct cover *cover, const ch
         q.span[0].first_ns = MIN(q.span[0].first_ns, cover->span[i].first_ns);
         q.span[0].last_ns = MAX(q.span[0].last_ns, cover->span[i].last_ns);
     }
+    return q;
+}
+
+int row_check_has_only(struct row_check *c, const struct cover *cover, uint64_t events)
+{
+    uint64_t sum = 0;
+
+    for (size_t from = 0, end; from < cover->spans; from = end) {
+        end = cover_source_end(cover, from);
+        const struct rows_question q = whole_time_question(cover, from, end, 0);
+        const int e = row_check_ask(c, cover_series_of(cover, from)->source, &q);
+
+        if (e < 0)
+            return e == -EREMOTEIO ? 0 : e;
+        sum += c->known.events[0];
+    }
+    return sum == events;
+}
+
+/* Adds the events, or the surplus, of the spans from..end of one source to *sum. A first question
+ * about their whole time spares a new load the questions about each span. */
+static int source_count(struct row_check *c, const struct cover *cover, const char *source,
+                        size_t from, size_t end, bool wants_surplus, uint64_t before, uint64_t *sum)
+{
+    struct rows_question q = whole_time_question(cover, from, end, before);
     int e = row_check_ask(c, source, &q);
 
     /* An unreadable pack may have only other symbols, or lie between the spans. */

@@ -49,6 +49,9 @@ uint64_t row_check_withdrawn_last(const struct row_check *c, const struct row_fi
  * symbols and times in that source. */
 int row_check_count(struct row_check *c, const struct cover *cover, const char *source,
                     uint64_t *ret);
+/* Returns 1 if the cover's sources have exactly so many visible events, of any series, in its whole
+ * time. Returns 0 if not, or if a pack of that time is unreadable. */
+int row_check_has_only(struct row_check *c, const struct cover *cover, uint64_t events);
 /* Counts by how many events the spans exceed their rows, without revised bars. It skips a source
  * that had no events in the cover's time up to the record `before`; 0 means the log's end. */
 int row_check_surplus(struct row_check *c, const struct cover *cover, uint64_t before,

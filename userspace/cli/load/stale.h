@@ -31,7 +31,8 @@ struct stale_plan {
     const struct cli_options *admin;
     struct file_rows *rows;
     struct cover_motion motion;
-    bool has_copies; /* of any rows; otherwise `motion` is not known */
+    bool has_copies;   /* of any rows; otherwise `motion` is not known */
+    bool is_by_series; /* the cover is read in that order, as a row_list is */
     /* Prints the command for a withdrawal that the plan leaves to the user. */
     void (*suggest)(void *arg, const sluice_v1_Withdrawal *w);
     /* Is a noted load under this symbol, which the files lack, a load of other data? */

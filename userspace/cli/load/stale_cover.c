@@ -18,6 +18,7 @@ struct cover_search {
     struct stale_extent *of_span; /* the same for each span of the cover */
     uint64_t outside_index; /* the first record from all.first on with an event outside the cover */
     struct cover outside;   /* the events outside the cover that `all` encloses */
+    const struct cover_span *read_from, *read_end; /* the spans that on_covered() takes */
     struct cover_motion motion;
     bool has_warned;
 };
@@ -43,7 +44,7 @@ static int on_covered(void *search, const struct row_fields *f, struct log_place
     const struct cover_span *span = cover_find(&rows->cover, f);
     struct row_digest legacy;
 
-    if (span == NULL)
+    if (span == NULL || span < s->read_from || span >= s->read_end)
         return CLI_OK;
     uint64_t *row = stale_row_find(rows, f);
 
@@ -135,6 +136,69 @@ static sluice_v1_WithdrawalScope scope_make(const struct cover_search *s, size_t
     return scope;
 }
 
+/* Limits the query to the scope's times and types, and to its symbol if it has one. */
+static void scope_apply(sluice_v1_QueryRequest *q, const sluice_v1_WithdrawalScope *scope)
+{
+    _Static_assert(sizeof q->types >= sizeof scope->types, "admin.options");
+    q->from_ns = scope->from_ns;
+    q->to_ns = scope->to_ns;
+    q->types_count = scope->types_count;
+    memcpy(q->types, scope->types, sizeof scope->types);
+    if (scope->symbol[0] != '\0') {
+        q->symbols_count = 1;
+        strcpy(q->symbols[0], scope->symbol);
+    }
+}
+
+static int scope_read(struct cover_search *s, const sluice_v1_WithdrawalScope *scope,
+                      stale_each each)
+{
+    sluice_v1_QueryRequest q = sluice_v1_QueryRequest_init_zero;
+
+    scope_apply(&q, scope);
+    return stale_scan_query(&s->scan, &q, each, s);
+}
+
+/* Names the symbols of as many spans as fit into the query, and returns the end of those spans. */
+static size_t symbols_name(sluice_v1_QueryRequest *q, const struct cover *cover, size_t from,
+                           size_t end)
+{
+    for (; from < end; from++) {
+        const char *symbol = cover_series_of(cover, from)->symbol;
+        pb_size_t at = 0;
+
+        while (at < q->symbols_count && strcmp(q->symbols[at], symbol) != 0)
+            at++;
+        if (at == pb_arraysize(sluice_v1_QueryRequest, symbols) || symbol[0] == '\0')
+            break;
+        if (at == q->symbols_count)
+            strcpy(q->symbols[q->symbols_count++], symbol);
+    }
+    return from;
+}
+
+/* Finds the stale events of the spans from..end, with one query or by groups of symbols. */
+static int covered_read(struct cover_search *s, size_t from, size_t end)
+{
+    const struct cover *cover = &s->scan.plan->rows->cover;
+    int rc = CLI_OK;
+
+    for (size_t next; rc == CLI_OK && from < end; from = next) {
+        const bool names =
+            s->scan.plan->is_by_series && cover_series_of(cover, from)->symbol[0] != '\0';
+        sluice_v1_QueryRequest q = sluice_v1_QueryRequest_init_zero;
+
+        next = names ? symbols_name(&q, cover, from, end) : end;
+        const sluice_v1_WithdrawalScope scope = scope_make(s, from, next, false);
+
+        scope_apply(&q, &scope);
+        s->read_from = &cover->span[from];
+        s->read_end = &cover->span[next];
+        rc = stale_scan_query(&s->scan, &q, on_covered, s);
+    }
+    return rc;
+}
+
 static int on_outside(void *search, const struct row_fields *f, struct log_place at)
 {
     struct cover_search *s = search;
@@ -153,7 +217,7 @@ static int outside_warn(struct cover_search *s, const sluice_v1_WithdrawalScope 
     char names[STALE_NAMED_MAX * (KNOWN_SYMBOL_BYTES + 4)] = "", *end = names;
     uint64_t events = 0;
 
-    const int rc = stale_scan_scope(&s->scan, scope, on_outside, s);
+    const int rc = scope_read(s, scope, on_outside);
 
     for (size_t i = 0; i < s->outside.spans; i++) {
         events += s->outside.span[i].rows;
@@ -178,7 +242,7 @@ static int outside_warn(struct cover_search *s, const sluice_v1_WithdrawalScope 
 static int source_plan(struct cover_search *s, size_t from, size_t end)
 {
     sluice_v1_WithdrawalScope scope = scope_make(s, from, end, false);
-    int rc = stale_scan_scope(&s->scan, &scope, on_covered, s);
+    int rc = covered_read(s, from, end);
 
     if (rc != CLI_OK || s->all.first.index == 0)
         return rc;
@@ -193,7 +257,7 @@ static int source_plan(struct cover_search *s, size_t from, size_t end)
              ?: stale_scan_records(&s->scan, s->all.last.index, s->all.last.index, on_neighbour, s);
     scope = scope_make(s, from, end, true);
     s->outside_index = UINT64_MAX;
-    rc = rc ?: stale_scan_scope(&s->scan, &scope, on_enclosed, s);
+    rc = rc ?: scope_read(s, &scope, on_enclosed);
     if (rc == CLI_OK && s->outside_index > s->all.last.index) /* L2 */
         return stale_scan_plan(&s->scan, &s->all, &scope);
     size_t needed = 0;

@@ -118,8 +118,8 @@ static int on_response(void *reading, const struct admin_response *r)
                : by->each(by->arg, &f, (struct log_place){ event.epoch, event.index });
 }
 
-static int events_read(const struct stale_scan *s, const sluice_v1_QueryRequest *query,
-                       stale_each each, void *arg)
+int stale_scan_query(const struct stale_scan *s, const sluice_v1_QueryRequest *query,
+                     stale_each each, void *arg)
 {
     struct admin_request r = { .which = ADMIN_QUERY, .query = *query };
 
@@ -138,19 +138,5 @@ int stale_scan_records(const struct stale_scan *s, uint64_t first, uint64_t last
         q.after_index = first - 1;
         q.after_slot = POSITION_RECORD_END;
     }
-    return events_read(s, &q, each, arg);
-}
-
-int stale_scan_scope(const struct stale_scan *s, const sluice_v1_WithdrawalScope *scope,
-                     stale_each each, void *arg)
-{
-    sluice_v1_QueryRequest q = { .from_ns = scope->from_ns,
-                                 .to_ns = scope->to_ns,
-                                 .types_count = scope->types_count,
-                                 .symbols_count = scope->symbol[0] != '\0' };
-
-    _Static_assert(sizeof q.types >= sizeof scope->types, "admin.options");
-    memcpy(q.types, scope->types, sizeof scope->types);
-    strcpy(q.symbols[0], scope->symbol);
-    return events_read(s, &q, each, arg);
+    return stale_scan_query(s, &q, each, arg);
 }

@@ -36,11 +36,11 @@ void stale_extent_add(struct stale_extent *x, uint64_t ns, struct log_place at);
 /* Returns the entry of the row of which the event is a copy, or NULL. */
 uint64_t *stale_row_find(const struct file_rows *rows, const struct row_fields *f);
 
-/* These two pass events to each(), except those of the noted ranges that the plan hides. */
+/* These pass events to each(), except those of the noted ranges that the plan hides. */
+int stale_scan_query(const struct stale_scan *s, const sluice_v1_QueryRequest *query,
+                     stale_each each, void *arg);
 int stale_scan_records(const struct stale_scan *s, uint64_t first, uint64_t last, stale_each each,
                        void *arg);
-int stale_scan_scope(const struct stale_scan *s, const sluice_v1_WithdrawalScope *scope,
-                     stale_each each, void *arg);
 
 /* Plans a withdrawal of the extent's records. With a scope, it is limited to the extent's times. */
 int stale_scan_plan(const struct stale_scan *s, const struct stale_extent *x,

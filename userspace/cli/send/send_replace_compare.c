@@ -175,6 +175,10 @@ int send_replace_compare(struct send_run *r)
     if (rc != 0)
         return rc;
     cover_sort(&p->rows.cover);
-    rc = row_check_count(&r->compare->check, &p->rows.cover, NULL, &p->found.events);
+    /* If the sources have nothing but the copies, no span needs a count of its own. */
+    p->found.events = p->found.shown - p->found.elsewhere;
+    rc = row_check_has_only(&r->compare->check, &p->rows.cover, p->found.events);
+    if (rc == 0)
+        rc = row_check_count(&r->compare->check, &p->rows.cover, NULL, &p->found.events);
     return rc < 0 ? send_compare_fail(r, rc) : 0;
 }

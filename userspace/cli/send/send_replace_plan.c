@@ -132,6 +132,7 @@ int send_replace_admin_begin(struct send_run *r)
 
     p->plan.admin = &p->admin;
     p->plan.rows = &p->rows;
+    p->plan.is_by_series = p->list.is_by_series;
     p->plan.suggest = on_suggestion;
     p->plan.keeps_symbol = keeps_symbol;
     p->plan.arg = r;
