@@ -173,6 +173,8 @@ def consumers() -> None:
                 put("client_%s_consumer" % language, run.events_per_s, "events/s")
                 put("client_%s_consumer_cpu" % language, run.cpu_ns_per_event, "ns/event")
             runner.kill()
+            for name in {share["name"] for share in node.json("subscription", "list")}:  # their number is limited
+                node.insist("subscription", "delete", name)
         node.kill()
 
 
