@@ -113,7 +113,7 @@ def test_a_wrong_symbol_source_and_zone_are_repaired_together(node: Node, words:
     wrong, right = Source(node), Source(node)
     path = pathlib.Path(wrong.file("time,price,size\n2024-02-01 15:00:00,180,4\n"))
     for source, symbol, zone in (wrong, "TYPO", "UTC"), (right, "AAPL", "America/New_York"):
-        source.send(path, "--replace", "--symbol", symbol, "--time-zone", zone, *words)
+        assert "partly" not in source.send(path, "--replace", "--symbol", symbol, "--time-zone", zone, *words)["said"]
     assert (count(wrong), count(right)) == (0, 1)
 
 
@@ -135,7 +135,7 @@ def test_a_wrong_zone_is_repaired_after_a_part_of_its_load_was_withdrawn(node: N
     path = pathlib.Path(source.file("time,symbol,price,size\n2024-02-01 15:00:00,A,1,4\n2024-02-01 15:00:00,B,1,4\n"))
     [load] = source.send(path, "--time-zone", "UTC")["withdraw"]
     follow(node, f"  {load['command']} --symbol A")
-    source.send(path, "--replace", "--time-zone", "America/New_York")
+    assert "it gets hidden, too" in source.send(path, "--replace", "--time-zone", "America/New_York")["said"]
     assert count(source) == count(source, "--from", "2024-02-01T16:00:00Z") == 2
 
 

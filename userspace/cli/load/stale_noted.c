@@ -141,6 +141,12 @@ int stale_plan_noted(struct stale_plan *p, const sluice_v1_Withdrawal *range, ui
                          "%ju. The others may belong to a simultaneous load, so first hide the "
                          "wrong events with `sluice withdraw add`",
                          (uintmax_t)events, stale_text(text, range), (uintmax_t)s.events);
+    if (is_partly_withdrawn(p, range))
+        cli_error(CLI_OK,
+                  "warning: a load of these files with other options is partly withdrawn, so a "
+                  "simultaneous load of the same symbols cannot be told from it. If there was one "
+                  "in %s, it gets hidden, too: send its files again with --replace",
+                  stale_text(text, range));
     p->events += s.stale;
     rc =
         s.kept.first.index > 0 ? types_hide(&s, true) : stale_scan_plan(&s.scan, &s.replaced, NULL);
