@@ -26,7 +26,7 @@ sys.dont_write_bytecode = True
 sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", f) for f in ("e2e", "clients")]
 from adapters import LANGUAGES, Adapter, Pool
 from measure import put
-from sluice_node import ROOT, WORK, Failed, Node, at_end, expect_equal, read_proc
+from sluice_node import ROOT, WORK, Failed, Node, at_end, expect_equal, read_proc, wait_until
 
 ROUNDS = int(os.environ.get("SLUICE_BENCH_PAIRS", 5))
 RUN_S = float(os.environ.get("SLUICE_BENCH_BURST_S", 1.5))
@@ -173,8 +173,9 @@ def consumers() -> None:
                 put("client_%s_consumer" % language, run.events_per_s, "events/s")
                 put("client_%s_consumer_cpu" % language, run.cpu_ns_per_event, "ns/event")
             runner.kill()
+            wait_until(lambda: not any(share["held"] for share in node.json("subscription", "list")), "all are free")
             for name in {share["name"] for share in node.json("subscription", "list")}:  # their number is limited
-                node.insist("subscription", "delete", name)
+                node.cli("subscription", "delete", name)
         node.kill()
 
 
