@@ -159,8 +159,8 @@ def ecosystem_sample(sample: Sample, changed: list[str]) -> Task:
 
 
 def clients() -> Task:
-    """The clients' suite with its long case, which no other task runs. That case mostly waits, and needs little CPU."""
-    task = step("make -s test-clients", 750, [programs("release"), kinds.earlier_releases("0.4")])
+    """The clients' suite with its long cases, which no other task runs. Those mostly wait, and need little CPU."""
+    task = step("make -s test-clients", 1000, [programs("release"), kinds.earlier_releases("0.4")])
     task.env["SLUICE_MODE"] = "full"
     return task
 
