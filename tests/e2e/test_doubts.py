@@ -153,6 +153,7 @@ def test_the_first_option_reads_the_other_column(tmp_path: Path, text: str, opti
     trades("Time,Status,Corr,Filled,Strike,Days to Expiry", f"{A},Filled,00,3.0,50,9", f"{B},Done,00,4.0,50,8"),
     trades("Time,Timezone,Zone", f"{DAY} 09:30:00,utc,North"),
     trades("Time,GMT Offset", f"{A},-5"),
+    *(trades(f"Date,{name}", f"{DAY},3680", f"{DAY},3692") for name in ["TR_SEQNUM", "MsgSeq", "ORDERID", "RECNUM"]),
     trades("Time,tz", "1709649000,America/New_York"),
     prices(BOND + " 111.32"),
     prices(" ".join(f"110.{i:02}" for i in range(32))),  # a narrow range

@@ -66,6 +66,17 @@ static unsigned steps_within(const struct survey_column *c, const struct survey_
     return steps;
 }
 
+/* Names in capitals, such as TR_SEQNUM and ORDERID, do not show where their words end. */
+static bool has_counter_name(const struct survey_column *c)
+{
+    const size_t bytes = strlen(c->name);
+
+    return column_name_has(c->name, " id no nr num number ") ||
+           strcasestr(c->name, "seq") != NULL ||
+           (bytes > 3 && (strcasecmp(c->name + bytes - 2, "id") == 0 ||
+                          strcasecmp(c->name + bytes - 3, "num") == 0));
+}
+
 /* May the column have the times of day, for rows that have got only a date? */
 static bool may_be_clock(const struct doubts *d, const struct survey_column *c,
                          const struct survey_column *day)
@@ -85,7 +96,7 @@ static bool may_be_clock(const struct doubts *d, const struct survey_column *c,
     return !d->has_bars && c->name[0] != '\0' && c->looks != NUMBER_NONE &&
            strspn(c->first, "0123456789") >= 3 && steps_within(c, day, SURVEY_RISES) > 0 &&
            steps_within(c, day, SURVEY_FALLS) == 0 && !column_name_is_known(c->name) &&
-           !column_name_has(c->name, " id no number ");
+           !has_counter_name(c);
 }
 
 /* Under any name, a second's fraction spreads over most of its unit's range, puts the rows of each
@@ -100,7 +111,7 @@ static bool runs_like_fraction(const struct survey_column *c, const struct surve
         range *= 1000;
     if (c->lowest < 0 || c->lowest > range / 4 || c->highest < range / 2 || c->highest >= range ||
         (range > 1 && c->looks != NUMBER_WHOLE) || column_name_is_known(c->name) ||
-        column_name_has(c->name, OTHER_AMOUNT_WORDS))
+        column_name_has(c->name, OTHER_AMOUNT_WORDS) || has_counter_name(c))
         return false;
     return rises + falls >= ORDERED_STEPS_MIN && (rises == 0 || falls == 0) &&
            survey_steps(c, rises == 0 ? SURVEY_RISES : SURVEY_FALLS) >= 2;
