@@ -104,7 +104,10 @@ DOUBTFUL = {
         f"Time,Bid Price,Best Bid,Ask,Bid Size,Ask Size\n{A},1.5,1.6,1.7,1,1",
         f"Time,Open,High,Low,Close,Volume,Real Volume\n{A},{BAR},5,700",
         f'{{"time": "{A}", "price": 1.5, "size": 2, "qty": 9}}'],
-    "symbol-shared": [trades("Time,Symbol,Suffix", f"{A},AA,", f"{B},BB,", f"{C},AA,W")],
+    "symbol-shared": [
+        trades("Time,Symbol,Suffix", f"{A},AA,", f"{B},BB,", f"{C},AA,W"),
+        trades("Time,Symbol,contract_month", f"{A},ES,202403", f"{B},ES,202406"),
+        trades("Time,Symbol,OptionType", f"{A},SPY,C", f"{B},SPY,P")],
     "value-ambiguous": [
         f"Time,Price,Size\n{A},110'165,1",
         f'{{"time": "{A}", "price": "110\'165", "size": 2}}',
@@ -153,6 +156,7 @@ def test_the_first_option_reads_the_other_column(tmp_path: Path, text: str, opti
     trades("Time,Status,Corr,Filled,Strike,Days to Expiry", f"{A},Filled,00,3.0,50,9", f"{B},Done,00,4.0,50,8"),
     trades("Time,Timezone,Zone", f"{DAY} 09:30:00,utc,North"),
     trades("Time,GMT Offset", f"{A},-5"),
+    trades("Time,Symbol,contract_month,Month", f"{A},ES,202403,2", f"{B},CL,202404,2", f"{C},ES,202403,3"),
     *(trades(f"Date,{name}", f"{DAY},3680", f"{DAY},3692") for name in ["TR_SEQNUM", "MsgSeq", "ORDERID", "RECNUM"]),
     trades("Time,tz", "1709649000,America/New_York"),
     prices(BOND + " 111.32"),

@@ -18,6 +18,7 @@
 #include "base/protobuf/wire.h"
 #include "base/text.h"
 #include "cli/common/cli.h"
+#include "import/file/column_names.h"
 
 #define BUCKETS      131072u
 #define NEWEST       3u
@@ -45,23 +46,6 @@ struct send_hidden {
 
 /* --- columns -------------------------------------------------------------------------------- */
 
-static bool is_instrument_name(const char *name)
-{
-    static const char *const names[] = {
-        "series",         "sctysrs",       "expiry",        "expirydt", "expirydate", "expiration",
-        "expirationdate", "expiredate",    "expdate",       "exdate",   "xprydt",     "maturity",
-        "maturitydate",   "contractmonth", "deliverymonth", "strike",   "strikepr",   "strikeprice",
-        "strkpric",       "optiontype",    "optiontyp",     "optntp",   "putcall",    "putorcall",
-        "callput",        "cpflag",        "right",         "isin",     "cusip",
-    };
-
-    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
-        if (csv_name_is(name, names[i]))
-            return true;
-    }
-    return false;
-}
-
 static void suspects_add(struct send_hidden *h, const struct plan *p, bool are_named)
 {
     for (unsigned i = 0; i < p->survey.columns && h->suspects < SUSPECTS_MAX; i++) {
@@ -70,8 +54,8 @@ static void suspects_add(struct send_hidden *h, const struct plan *p, bool are_n
                        strcmp(p->field[i], PLAN_LEFT_OUT) == 0;
         const bool has_texts = c->longest > 0 && c->looks == NUMBER_NONE &&
                                (c->kinds & (SURVEY_CLOCK | SURVEY_LOCAL | SURVEY_ZONED)) == 0;
-        const bool is_named =
-            is_instrument_name(c->name) || (has_texts && survey_is_among(c->first, " call put "));
+        const bool is_named = column_name_is_instrument(c->name) ||
+                              (has_texts && survey_is_among(c->first, " call put "));
 
         for (unsigned k = 0; k < p->options.symbol_parts; k++)
             is_free &= !csv_name_is(p->options.symbol_part[k], c->name);

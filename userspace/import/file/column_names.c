@@ -150,3 +150,20 @@ bool column_name_is_known(const char *name)
     }
     return csv_name_field(name) != NULL;
 }
+
+bool column_name_is_instrument(const char *name)
+{
+    static const char *const names[] = {
+        "series",         "sctysrs",       "expiry",        "expirydt", "expirydate", "expiration",
+        "expirationdate", "expiredate",    "expdate",       "exdate",   "xprydt",     "maturity",
+        "maturitydate",   "contractmonth", "deliverymonth", "strike",   "strikepr",   "strikeprice",
+        "strkpric",       "optiontype",    "optiontyp",     "optntp",   "putcall",    "putorcall",
+        "callput",        "cpflag",        "right",         "isin",     "cusip",
+    };
+
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        if (csv_name_is(name, names[i]))
+            return true;
+    }
+    return false;
+}

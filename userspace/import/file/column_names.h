@@ -20,5 +20,7 @@ bool column_name_has(const char *name, const char *words);
 bool column_name_is_known(const char *name);
 
 #define COLUMN_RANK_SYNONYM 2u /* of a name that means nothing but the field */
+/* Is it a name like Expiry or Strike, whose column tells instruments of one symbol apart? */
+bool column_name_is_instrument(const char *name);
 
 #endif

@@ -57,9 +57,11 @@ static bool varies_within_symbol(const struct doubts *d, const struct survey_col
  * instruments share their times, so send_hidden.c finds those. */
 static void symbol_part_check(const struct doubts *d, const struct survey_column *c)
 {
-    if (d->has_bars || d->given->symbol_parts > 0 || !column_name_has(c->name, SYMBOL_PART_WORDS) ||
-        column_name_has(c->name, " to days trade order ratio volume ") ||
-        !varies_within_symbol(d, c))
+    const bool is_named = column_name_is_instrument(c->name) ||
+                          (column_name_has(c->name, SYMBOL_PART_WORDS) &&
+                           !column_name_has(c->name, " to days trade order ratio volume "));
+
+    if (d->has_bars || d->given->symbol_parts > 0 || !is_named || !varies_within_symbol(d, c))
         return;
     doubts_say(
         d, CSV_NOTICE_SHARED_SYMBOL,
