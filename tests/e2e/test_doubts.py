@@ -76,6 +76,10 @@ DOUBTFUL = {
         f"Date,Uhrzeit,Open,High,Low,Close,Volume\n{DAY},09:30,{BAR},5",
         f'{{"date": "{DAY}", "at": "09:30:00", "price": 1.5, "size": 2}}'],
     "column-ambiguous": [
+        trades("Time,Action", f"{A},Buy", f"{B},Dividend"),
+        trades("Time,Transaction Type", f"{A},Sell", f"{B},Stock Split"),
+        trades("Time,flag", f"{A},T", f"{B},B", f"{C},A"),
+        trades("Time,X", f"{A},T", f"{B},Q"),
         *(trades(f"Time,{name}", f"{A},77", f"{B},55") for name in
           ["Last", "Exec Price", "Price.1", "Volume", "Qty", "FilledQty", "Amount"]),
         f"Time,Price,X,Amount\n{A},200,0.5,100\n{B},210,3,630",
@@ -156,6 +160,8 @@ def test_the_first_option_reads_the_other_column(tmp_path: Path, text: str, opti
     trades("Time,Status,Corr,Filled,Strike,Days to Expiry", f"{A},Filled,00,3.0,50,9", f"{B},Done,00,4.0,50,8"),
     trades("Time,Timezone,Zone", f"{DAY} 09:30:00,utc,North"),
     trades("Time,GMT Offset", f"{A},-5"),
+    trades("Time,Action,Strategy,Fund Type", f"{A},Buy,Dividend,Dividend", f"{B},Sell,Growth,Bond"),
+    trades("Time,flag,Market Center,X", f"{A},A,T,T", f"{B},B,B,B", f"{C},C,A,A", f"{C},C,A,N"),
     trades("Time,Symbol,contract_month,Month", f"{A},ES,202403,2", f"{B},CL,202404,2", f"{C},ES,202403,3"),
     *(trades(f"Date,{name}", f"{DAY},3680", f"{DAY},3692") for name in ["TR_SEQNUM", "MsgSeq", "ORDERID", "RECNUM"]),
     trades("Time,tz", "1709649000,America/New_York"),

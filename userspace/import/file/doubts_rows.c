@@ -6,10 +6,23 @@
 
 #include "import/file/doubts_private.h"
 
+/* Has the column only T for trades, beside B and A or Q for quotes? Venues and conditions have
+ * these letters, too. */
+static bool has_type_letters(const struct survey_column *c)
+{
+    const uint32_t trade = SURVEY_LETTER('T'), sides = SURVEY_LETTER('B') | SURVEY_LETTER('A');
+
+    return (c->letters == (trade | sides) || c->letters == (trade | SURVEY_LETTER('Q'))) &&
+           !column_name_has(c->name,
+                            " ex exch exchange venue market mkt tape cond scond condition ");
+}
+
 /* Does the column say that rows are bids and asks? Trades with ids may have these words for their
  * side, and so may a column that places a trade at the bid, at the ask or in between. */
 static bool marks_quotes(const struct doubts *d, const struct survey_column *c)
 {
+    if (has_type_letters(c))
+        return true;
     if ((c->common_kinds & SURVEY_BID_OR_ASK) != 0)
         return d->given->type == NULL && doubts_column(d, "trade_id") == NULL;
     return (c->kinds & SURVEY_BID_OR_ASK) != 0 &&
@@ -20,8 +33,13 @@ static void no_trade_check(const struct doubts *d, const struct survey_column *c
 {
     const bool is_flag = c->longest <= 5 && strchr(c->first, '.') == NULL &&
                          column_name_has(c->name, " corr corrected cxl canc deleted void voided ");
+    /* A broker's statement lists dividends among the trades, but funds have such names, too. */
+    const bool has_booking =
+        (c->kinds & SURVEY_BOOKING) != 0 &&
+        column_name_has(c->name, " action activity transaction trans type event kind ") &&
+        !column_name_has(c->name, " security instrument fund account ");
     const bool has_word =
-        (c->kinds & SURVEY_NO_TRADE) != 0 &&
+        ((c->kinds & SURVEY_NO_TRADE) != 0 || has_booking) &&
         !column_name_has(c->name, " name description tif force fee currency asset ");
 
     if (marks_quotes(d, c))

@@ -49,7 +49,12 @@ enum survey_kind {
     SURVEY_NO_CLOCK = 1 << 25,    /* and like 034275, which cannot be HHMMSS */
     SURVEY_BID_OR_ASK = 1 << 26,  /* such a word in full */
     SURVEY_EXPONENT = 1 << 27,    /* like 1.2E+11 */
+    SURVEY_BOOKING = 1 << 28,     /* it has a word such as dividend or deposit */
 };
+
+/* The bit of a capital in survey_column.letters, and that of any longer or other value. */
+#define SURVEY_LETTER(capital) (1u << ((capital) - 'A'))
+#define SURVEY_NO_LETTER       (1u << 26)
 
 /* How a value compares with the one before it. A text that changes counts as rising. */
 enum survey_step { SURVEY_NO_STEP, SURVEY_STAYS, SURVEY_RISES, SURVEY_FALLS };
@@ -72,6 +77,7 @@ struct survey_column {
     unsigned values, runs;        /* a run is a stretch of equal values */
     uint64_t digest, last_digest; /* of all values; of the last one */
     double sum, last_number;      /* of the first SURVEY_NUMBERS_MAX values */
+    uint32_t letters;             /* its values that are one letter, as SURVEY_LETTER() */
     uint32_t hours;               /* of its times of day, as bits */
     int last_hour;
     bool has_hour_wrapped; /* an hour from 1 to 5 has followed one near noon */

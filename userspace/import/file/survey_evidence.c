@@ -14,6 +14,8 @@
 #define NO_TRADE_WORDS                                                                             \
     " cancel canceled cancelled cancellation cxl bust busted corrected correction rejected "       \
     "expired deleted void voided failed unfilled working quote "
+#define BOOKING_WORDS                                                                              \
+    " dividend dividends div interest deposit withdrawal transfer split fee tax journal "
 #define BID_OR_ASK_WORDS " bid ask offer bids asks bestbid bestask best_bid best_ask "
 #define BOND_PRICE_MIN   40 /* percent of the face value */
 #define BOND_PRICE_MAX   250
@@ -145,15 +147,17 @@ unsigned survey_evidence_add(struct survey_column *c, unsigned record, const cha
 {
     const size_t bytes = strlen(text);
     const uint64_t digest = XXH3_64bits(text, bytes);
+    const bool is_word = isalpha((unsigned char)*text);
 
     kinds |= look == NUMBER_NONE ? hour_add(c, text, bytes) : number_kinds(text, bytes, look);
     if (look != NUMBER_NONE && (kinds & SURVEY_SET) != 0)
         kinds |= bond_price_add(c, text, bytes);
     if ((kinds & SURVEY_EPOCH) != 0 && is_short_stamp(text, bytes))
         kinds |= SURVEY_SHORT_STAMP;
-    if (isalpha((unsigned char)*text) && digest != c->last_digest &&
-        column_name_has(text, NO_TRADE_WORDS))
-        kinds |= SURVEY_NO_TRADE;
+    if (is_word && digest != c->last_digest)
+        kinds |= (column_name_has(text, NO_TRADE_WORDS) ? SURVEY_NO_TRADE : 0) |
+                 (column_name_has(text, BOOKING_WORDS) ? SURVEY_BOOKING : 0);
+    c->letters |= is_word && bytes == 1 ? SURVEY_LETTER(toupper(*text)) : SURVEY_NO_LETTER;
     if (strchr("AaBbOo", *text) != NULL && survey_is_among(text, BID_OR_ASK_WORDS))
         kinds |= SURVEY_BID_OR_ASK;
     if (record < SURVEY_NUMBERS_MAX)
