@@ -8,7 +8,7 @@ import re
 import shlex
 import subprocess
 from pathlib import Path
-from typing import Iterator
+from typing import Iterable, Iterator
 
 import pytest
 
@@ -46,6 +46,12 @@ def prices(values: str, *symbols: str) -> str:
     """A table with these prices, whose rows take turns with the symbols."""
     turns = itertools.cycle(symbols or ["ZN"])
     return "Time,Symbol,Price,Size" + "".join(f"\n{A},{next(turns)},{price},1" for price in values.split())
+
+
+def volumes(values: Iterable[int], symbols: str = "A") -> str:
+    """A table with these volumes, whose rows take turns with the symbols."""
+    rows = zip(itertools.cycle(symbols), values)
+    return "Time,Symbol,Last,Volume" + "".join(f"\n{A},{symbol},10.5,{volume}" for symbol, volume in rows)
 
 
 def in_seconds(*values: str) -> str:
@@ -113,6 +119,9 @@ DOUBTFUL = {
         trades("Time,Symbol,contract_month", f"{A},ES,202403", f"{B},ES,202406"),
         trades("Time,Symbol,OptionType", f"{A},SPY,C", f"{B},SPY,P")],
     "value-ambiguous": [
+        volumes(7000 + i // 2 * 100 for i in range(30)),
+        volumes(range(9000, 7000, -100)),
+        volumes((i + i % 2 * 5000 for i in range(1, 30)), "AB"),
         f"Time,Price,Size\n{A},110'165,1",
         f'{{"time": "{A}", "price": "110\'165", "size": 2}}',
         f"Time\tPrice\tSize\n{A}\t1.234\t5",
@@ -160,6 +169,9 @@ def test_the_first_option_reads_the_other_column(tmp_path: Path, text: str, opti
     trades("Time,Status,Corr,Filled,Strike,Days to Expiry", f"{A},Filled,00,3.0,50,9", f"{B},Done,00,4.0,50,8"),
     trades("Time,Timezone,Zone", f"{DAY} 09:30:00,utc,North"),
     trades("Time,GMT Offset", f"{A},-5"),
+    volumes([100] * 30 + [200] * 30),
+    volumes([*range(1, 20), 3]),
+    volumes([100, 200, 300, 500]),
     trades("Time,Action,Strategy,Fund Type", f"{A},Buy,Dividend,Dividend", f"{B},Sell,Growth,Bond"),
     trades("Time,flag,Market Center,X", f"{A},A,T,T", f"{B},B,B,B", f"{C},C,A,A", f"{C},C,A,N"),
     trades("Time,Symbol,contract_month,Month", f"{A},ES,202403,2", f"{B},CL,202404,2", f"{C},ES,202403,3"),

@@ -5,6 +5,8 @@
 
 #include "import/file/doubts_private.h"
 
+#define TOTAL_STEPS_MIN 10u /* fewer sizes may be in order by chance */
+
 /* Where a size has K for a thousand, M is a million. */
 static bool has_size_with_k(const struct doubts *d)
 {
@@ -45,12 +47,34 @@ static const char *second_reading(const struct doubts *d, const struct survey_co
     return NULL;
 }
 
+/* Does the column move only one way within each symbol? A file may have its newest row first. */
+static bool runs_like_total(const struct doubts *d, const struct survey_column *c)
+{
+    unsigned rises = 0, falls = 0;
+
+    for (unsigned i = 1; i < SURVEY_NUMBERS_MAX; i++) {
+        for (unsigned k = i; c->record_digest[i] != 0 && k-- > 0;) {
+            if (c->record_digest[k] == 0 ||
+                (d->symbol != NULL && d->symbol->record_digest[k] != d->symbol->record_digest[i]))
+                continue;
+            rises += c->record_number[i] > c->record_number[k];
+            falls += c->record_number[i] < c->record_number[k];
+            break;
+        }
+    }
+    return rises + falls >= TOTAL_STEPS_MIN && (rises == 0 || falls == 0);
+}
+
 /* Likewise, if the column may be another field. */
 static const char *second_meaning(const struct doubts *d, const struct survey_column *c)
 {
     if (plan_is_size(doubts_field(d, c)) &&
         (strchr(c->name, '$') != NULL || column_name_has(c->name, " usd usdt usdc eur gbp jpy ")))
         return "is read as a quantity, but may be the money paid: map another column to the field";
+    if (c == doubts_column(d, "size") && column_name_has(c->name, " volume vol ") &&
+        runs_like_total(d, c))
+        return "is read as each trade's size, but moves only one way, as a running total does: "
+               "write its differences in the file";
     if (c == doubts_column(d, "aggressor") && (c->kinds & SURVEY_BOOK_SIDE) != 0 &&
         column_name_rank(c->name, "aggressor") > COLUMN_RANK_SYNONYM)
         return "has bid and ask, which are read as buy and sell, but a trade at the bid is a sale: "

@@ -7,7 +7,7 @@
  * so a later row that contradicts them is refused as it would be with the user's own.
  *
  * Thread:  one plan, one thread.
- * Memory:  the struct, about 450 KiB. It borrows the texts of the user's options.
+ * Memory:  the struct, about 550 KiB. It borrows the texts of the user's options.
  * Errors:  -EINVAL and plan.error, which goes on from the file's name.
  */
 #ifndef SLUICE_IMPORT_FILE_PLAN_H

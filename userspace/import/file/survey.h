@@ -2,7 +2,7 @@
  * survey.h - what the first records of a file have in each column, or in each member of an object.
  *
  * Thread:  one survey, one thread.
- * Memory:  the struct, about 400 KiB.
+ * Memory:  the struct, about 500 KiB.
  */
 #ifndef SLUICE_IMPORT_FILE_SURVEY_H
 #define SLUICE_IMPORT_FILE_SURVEY_H
@@ -84,7 +84,8 @@ struct survey_column {
 
     /* Of the values in the first records. */
     uint16_t record_digest[SURVEY_NUMBERS_MAX]; /* 0: the record has none */
-    uint8_t step[SURVEY_STEPS_MAX];             /* enum survey_step */
+    float record_number[SURVEY_NUMBERS_MAX];
+    uint8_t step[SURVEY_STEPS_MAX]; /* enum survey_step */
     double lowest, highest, previous;
 
     /* Of prices like 110.16. */

@@ -122,6 +122,8 @@ static void number_add(struct survey_column *c, unsigned record, double number)
 {
     if (c->values > 0 && number < c->previous)
         c->step[record] = SURVEY_FALLS;
+    if (record < SURVEY_NUMBERS_MAX)
+        c->record_number[record] = (float)number;
     c->previous = number;
     c->lowest = c->values == 0 || number < c->lowest ? number : c->lowest;
     c->highest = c->values == 0 || number > c->highest ? number : c->highest;
