@@ -84,6 +84,8 @@ CASES = [
     ("Note," + HEAD + f"{'x' * 999},24-Jan-01 14:30,A,2,5\n" * 300 + "x,24-Jan-02 14:30,A,2,5", f"FILE {UTC}",
      "--date-order ymd"),
     ("TZ," + HEAD + "GMT,2024-01-02 14:30,A,2,5", f"FILE {UTC}", "--map TZ=attributes.TZ"),
+    (HEAD + "23:58:00,A,2,5\n23:59:00,A,2,5\n00:01:00,A,2,5", f"FILE {DAY} {UTC}", "--map Time=timestamp",
+     {"timestamp": "2024-01-02T00:01"}),
     ("Type," + HEAD + f"BID,{MS},A,2,5", "FILE", "--map Type=attributes.Type"),
     ('{"date":"2024-01-02","time":52200,"symbol":"A","price":2}', f"FILE {UTC}", "--time-unit s"),
     (f"Date,Time,{OHLC},Adj Close,Volume\n2024-01-02,14:30,{BAR},2,5",

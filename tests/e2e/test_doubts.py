@@ -298,6 +298,34 @@ def test_a_date_option_that_hides_other_days_gets_a_warning(tmp_path: Path, day:
     assert done.returncode == 0 and ("has other days" in done.stderr) == (day != DAY)
 
 
+NIGHT = [f"{m // 60 % 24:02}:{m % 60:02}:00" for m in range(22 * 60, 26 * 60, 20)]
+WHOLE_DAY = [f"{m // 60:02}:{m % 60:02}:00" for m in range(140, 24 * 60)]
+
+
+@pytest.mark.parametrize("rows, warns", [
+    ([f"{t},A" for t in NIGHT], True),
+    ([f"{t},A" for t in reversed(NIGHT)], True),
+    ([f"{t},{s}" for t in NIGHT for s in "AB"], True),
+    ([f"{t},{s}" for s in "AB" for t in NIGHT], True),
+    ([f"{t},A" for t in NIGHT for _ in range(5000)], True),  # beyond the first 256 KiB
+    (["11:58:00 PM,A", "11:59:00 PM,A", "12:01:00 AM,A"], True),
+    (["11:58:00 AM,A", "12:59:00 PM,A", "01:01:00 PM,A"], False),
+    ([f"{t},A" for t in reversed(WHOLE_DAY)], False),
+    ([f"{t},S{s}" for s in range(100) for t in WHOLE_DAY], False),
+    ([f"{t},{s}" for s in "AB" for t in reversed(WHOLE_DAY)], False),
+    ([f"{t},A" for t in NIGHT[:6]] + [f"{t},B" for t in NIGHT[6:]], False),
+    ([f"{WHOLE_DAY[i * i * 31 % len(WHOLE_DAY)]},A" for i in range(200)], False),  # in no order
+    (["00:10:00,A", "00:20:00,A", "23:00:00,A"], False)])
+def test_times_of_one_date_that_pass_midnight_get_a_warning(tmp_path: Path, rows: list[str], warns: bool) -> None:
+    text = "Time,Symbol,Price,Size" + "".join(f"\n{row},10.5,1" for row in rows)
+    options = ["--dry-run", "--date", DAY, "--time-zone", "UTC"]
+    done = send(tmp_path / "file", text, *options)
+    assert done.returncode == 0 and done.stderr.count("\n") == warns, done.stderr
+    if warns:
+        assert "past midnight" in done.stderr and "--map Time=timestamp" in done.stderr
+        assert not send(tmp_path / "file", text, *options, "--map", "Time=timestamp").stderr
+
+
 def warnings_of(node: Node, query: str, body: str) -> list[str]:
     c = http.client.HTTPConnection(node.keys["http.listen"], timeout=WAIT_S)
     c.request("POST", "/ingest?format=" + query, body.encode())

@@ -57,6 +57,17 @@ const struct survey_column *doubts_column(const struct doubts *d, const char *fi
     return NULL;
 }
 
+bool doubts_is_symbol_part(const struct doubts *d, const struct survey_column *c)
+{
+    const struct survey *survey = &d->plan->survey;
+
+    for (unsigned i = 0; i < d->given->symbol_parts; i++) {
+        if (survey_find(survey, d->given->symbol_part[i]) == c - survey->column)
+            return true;
+    }
+    return false;
+}
+
 bool doubts_is_said(const struct doubts *d, const struct survey_column *c)
 {
     const struct survey *survey = &d->plan->survey;
@@ -67,11 +78,7 @@ bool doubts_is_said(const struct doubts *d, const struct survey_column *c)
         if (survey_find(survey, name) == c - survey->column)
             return true;
     }
-    for (unsigned i = 0; i < d->given->symbol_parts; i++) {
-        if (survey_find(survey, d->given->symbol_part[i]) == c - survey->column)
-            return true;
-    }
-    return false;
+    return doubts_is_symbol_part(d, c);
 }
 
 double doubts_first_number(const struct doubts *d, const struct survey_column *c)

@@ -43,6 +43,8 @@ const char *doubts_map_put(char ret[OPTION_BYTES], const struct survey_column *c
 const char *doubts_field(const struct doubts *d, const struct survey_column *c);
 /* Returns the column that is this field, or NULL. */
 const struct survey_column *doubts_column(const struct doubts *d, const char *field);
+/* Does --add-to-symbol name the column? */
+bool doubts_is_symbol_part(const struct doubts *d, const struct survey_column *c);
 /* Has the user said what the column is? */
 bool doubts_is_said(const struct doubts *d, const struct survey_column *c);
 double doubts_first_number(const struct doubts *d, const struct survey_column *c);
@@ -61,5 +63,7 @@ void doubts_numbers_check(const struct doubts *d);
 bool doubts_is_rival_time(const struct doubts *d, const struct survey_column *c,
                           const struct survey_column *chosen);
 bool doubts_is_rival_day(const struct doubts *d, const struct survey_column *c);
+/* Do the chosen times of day, which all get the day of --date, run past midnight? */
+bool doubts_passes_midnight(const struct doubts *d);
 
 #endif

@@ -28,6 +28,9 @@ static const char *second_reading(const struct doubts *d, const struct survey_co
         strpbrk(strchr(c->first, ':') ?: "", "MmZ+") == NULL)
         return "is read as a 24-hour clock, but seems to start again after noon: add AM and PM in "
                "the file";
+    if (is_time && doubts_passes_midnight(d))
+        return "seems to run past midnight, but all rows get the day of --date: load each day's "
+               "rows with their own --date";
     if (is_time && (c->common_kinds & SURVEY_SHORT_STAMP) != 0 && !d->given->has_time_unit)
         return "is read as Unix time, but may be YYMMDDhhmm: add the century in the file";
     if (is_time && survey_has_padded_counts(c) && !d->given->has_time_unit)

@@ -255,3 +255,33 @@ bool doubts_is_rival_day(const struct doubts *d, const struct survey_column *c)
 {
     return (c->first_kinds & SURVEY_DAY) != 0 && first_ns(d, c) != first_ns(d, d->day);
 }
+
+/* In a file that is sorted by this column, the clock starts again with each of its values. Values
+ * that take turns change much more often than the clock turns back. */
+static bool explains_restarts(const struct survey_column *c, unsigned restarts, unsigned turns)
+{
+    const unsigned changes = survey_steps(c, SURVEY_RISES) + survey_steps(c, SURVEY_FALLS);
+
+    return restarts < c->runs && changes <= 2 * turns;
+}
+
+bool doubts_passes_midnight(const struct doubts *d)
+{
+    const struct survey_column *time = d->time;
+
+    if (d->given->date == NULL || d->day != NULL || (time->common_kinds & SURVEY_CLOCK) == 0)
+        return false;
+    const bool is_newest_first = time->earlier.plain > time->later.plain;
+    const struct survey_clock_steps *along = is_newest_first ? &time->earlier : &time->later;
+    const struct survey_clock_steps *against = is_newest_first ? &time->later : &time->earlier;
+
+    /* Rows in no order show nothing. */
+    if (along->over_midnight == 0 || along->plain <= 4 * against->plain)
+        return false;
+    SURVEY_EACH (c, &d->plan->survey) {
+        if ((c == d->symbol || doubts_is_symbol_part(d, c)) &&
+            explains_restarts(c, along->over_midnight, along->over_midnight + against->plain))
+            return false;
+    }
+    return true;
+}

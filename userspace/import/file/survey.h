@@ -59,6 +59,12 @@ enum survey_kind {
 /* How a value compares with the one before it. A text that changes counts as rising. */
 enum survey_step { SURVEY_NO_STEP, SURVEY_STAYS, SURVEY_RISES, SURVEY_FALLS };
 
+/* The steps of a time of day in one direction. */
+struct survey_clock_steps {
+    unsigned plain;
+    unsigned over_midnight; /* as from 23:50 to 00:10, for the direction to later times */
+};
+
 struct survey_column {
     char name[SURVEY_NAME_BYTES];
     char first[SURVEY_VALUE_BYTES]; /* the first value, for messages */
@@ -81,6 +87,8 @@ struct survey_column {
     uint32_t hours;               /* of its times of day, as bits */
     int last_hour;
     bool has_hour_wrapped; /* an hour from 1 to 5 has followed one near noon */
+    int last_clock_s;
+    struct survey_clock_steps later, earlier;
 
     /* Of the values in the first records. */
     uint16_t record_digest[SURVEY_NUMBERS_MAX]; /* 0: the record has none */

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <xxhash.h>
 
+#include "base/date.h"
 #include "import/csv/local_time.h"
 #include "import/file/column_names.h"
 #include "import/file/survey.h"
@@ -17,7 +18,8 @@
 #define BOOKING_WORDS                                                                              \
     " dividend dividends div interest deposit withdrawal transfer split fee tax journal "
 #define BID_OR_ASK_WORDS " bid ask offer bids asks bestbid bestask best_bid best_ask "
-#define BOND_PRICE_MIN   40 /* percent of the face value */
+#define NIGHT_S_MAX      (6 * 3600) /* between two rows on either side of midnight */
+#define BOND_PRICE_MIN   40         /* percent of the face value */
 #define BOND_PRICE_MAX   250
 
 /* --- times ---------------------------------------------------------------------------------- */
@@ -34,6 +36,22 @@ static bool is_short_stamp(const char *text, size_t bytes)
            local_is_packed(full, bytes + 2, &day);
 }
 
+/* Counts the step from the previous time of day. `rest` begins at the colon after the hour. */
+static void clock_step_add(struct survey_column *c, int hour, const char *rest)
+{
+    const bool is_pm = strcasestr(rest, "PM") != NULL;
+    const bool is_am = strcasestr(rest, "AM") != NULL && strchr(rest, '/') == NULL;
+    const int clock_s = (is_am || is_pm ? hour % 12 + 12 * is_pm : hour) * 3600 +
+                        atoi(rest + 1) * 60 + (rest[3] == ':' ? atoi(rest + 4) % 60 : 0);
+    const int step_s = c->hours != 0 ? clock_s - c->last_clock_s : 0;
+
+    if (abs(step_s) >= DAY_S - NIGHT_S_MAX)
+        (step_s < 0 ? &c->later : &c->earlier)->over_midnight++;
+    else if (step_s != 0)
+        (step_s > 0 ? &c->later : &c->earlier)->plain++;
+    c->last_clock_s = clock_s;
+}
+
 /* Notes the hour of a time of day. Returns SURVEY_AFTER_MIDNIGHT or 0. */
 static unsigned hour_add(struct survey_column *c, const char *text, size_t bytes)
 {
@@ -47,6 +65,7 @@ static unsigned hour_add(struct survey_column *c, const char *text, size_t bytes
         c->last_hour == 12 || (c->last_hour >= 9 && c->last_hour < 12 && (c->hours & 3u << 6) == 0);
 
     c->has_hour_wrapped |= is_near_noon && hour >= 1 && hour <= 5;
+    clock_step_add(c, hour, rest);
     c->last_hour = hour;
     c->hours |= 1u << hour;
     return hour > 0 || isdigit((unsigned char)rest[strspn(rest, "0:.")]) ? SURVEY_AFTER_MIDNIGHT
