@@ -356,6 +356,25 @@ def test_a_response_has_the_doubts_of_a_format(node: Node, tmp_path: Path) -> No
     assert warnings_of(node, "own", json.dumps({"t": day + "T10:00:00Z", "price": 1, "size": 2, "qty": 3})) == []
 
 
+@pytest.mark.parametrize("text, options, warns", [
+    (trades("Date,TIME_M", f"{DAY},9:30:00.1"), [], True),
+    (f'{{"date": "{DAY}", "at": "09:30:00", "price": 1.5, "size": 2}}', [], True),
+    (trades("Date,TIME_M", f"{DAY},9:30:00.1"), ["--map", "TIME_M=attributes.TIME_M"], False),
+    (trades("Date,TIME_M", f"{DAY},9:30:00.1"), ["--map", "TIME_M=-"], False),
+    (f"Date,Open,High,Low,Close,Volume,High Time,Low Time\n{DAY},{BAR},5,10:15,11:20", [], False)])
+def test_a_dry_run_does_not_confirm_a_time_of_day(node: Node, tmp_path: Path, text: str, options: list[str],
+                                                  warns: bool) -> None:
+    text = text.replace(DAY, str(datetime.date.today() - datetime.timedelta(days=2)))
+    saved = tmp_path / "saved.yaml"
+    direct = send(tmp_path / "file", text, "--dry-run", "--symbol", "A", *options)
+    saved.write_text(direct.stdout)
+    mapped = send(tmp_path / "file", text, "--dry-run", "--format", str(saved))
+    assert (mapped.returncode, bool(direct.stderr), bool(mapped.stderr)) == (0, warns, warns), mapped.stderr
+    assert re.findall("# line .*", mapped.stdout) == re.findall("# line .*", direct.stdout)
+    node.cli("format", "set", "saved", str(saved))
+    assert warnings_of(node, "saved", text + "\n") == ["time-incomplete"] * warns
+
+
 def samples() -> Iterator[tuple[str, str, list[str]]]:
     """The file's name, the text and the options of each sample of the formats, the manual and the examples."""
     root = Path(ROOT)

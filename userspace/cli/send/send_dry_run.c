@@ -210,12 +210,14 @@ static void mapping_print(const struct send_events *e)
                "and the\n# symbols of that format: without it, they are no duplicates of a direct "
                "send.\n" SEND_BASED_ON "%s\n",
                e->mapping_name);
-    if (e->is_planned)
+    if (e->is_planned) {
         plan_mapping_print(e->plan, &e->layout, e->source, stdout);
-    else if (e->mapping_text != NULL)
+        plan_ignore_print(e->plan, &e->options->table, stdout);
+    } else if (e->mapping_text != NULL) {
         fputs(old_comments_skip(e->mapping_text), stdout);
-    else if (e->is_open)
+    } else if (e->is_open) {
         printf("# It needs no mapping.\n");
+    }
 }
 
 int send_dry_run(struct send_events *e)

@@ -24,7 +24,8 @@ void doubts_say(const struct doubts *d, enum csv_notice notice, const char *form
 
     FORMAT_REST(sentence, sizeof sentence, format);
     utf8_make_plain(sentence);
-    d->on_doubt(d->arg, notice, sentence);
+    if (d->on_doubt != NULL)
+        d->on_doubt(d->arg, notice, sentence);
 }
 
 const char *doubts_map_put(char ret[OPTION_BYTES], const struct survey_column *c, const char *field)
@@ -95,21 +96,28 @@ static void unused_check(const struct doubts *d, const struct survey_column *c)
     doubts_rows_check(d, c);
 }
 
+static void columns_find(struct doubts *d)
+{
+    const struct plan *p = d->plan;
+
+    for (unsigned i = 0; i < p->survey.columns; i++) {
+        const bool is_attribute = strncasecmp(p->field[i], "attributes.", 11) == 0;
+
+        d->field[i] = is_attribute ? "" : csv_name_field(p->field[i]) ?: "";
+    }
+    d->time = doubts_column(d, "timestamp_ns");
+    d->day = doubts_column(d, "day");
+    d->symbol = doubts_column(d, "symbol");
+    d->price = doubts_column(d, "price") ?: doubts_column(d, "close");
+    d->has_bars = doubts_column(d, "open") != NULL;
+}
+
 void plan_doubts_find(const struct plan *p, const struct layout *l,
                       const struct table_options *given, plan_doubt_fn on_doubt, void *arg)
 {
     struct doubts d = { .plan = p, .layout = l, .given = given, .on_doubt = on_doubt, .arg = arg };
 
-    for (unsigned i = 0; i < p->survey.columns; i++) {
-        const bool is_attribute = strncasecmp(p->field[i], "attributes.", 11) == 0;
-
-        d.field[i] = is_attribute ? "" : csv_name_field(p->field[i]) ?: "";
-    }
-    d.time = doubts_column(&d, "timestamp_ns");
-    d.day = doubts_column(&d, "day");
-    d.symbol = doubts_column(&d, "symbol");
-    d.price = doubts_column(&d, "price") ?: doubts_column(&d, "close");
-    d.has_bars = doubts_column(&d, "open") != NULL;
+    columns_find(&d);
     SURVEY_EACH (c, &p->survey) {
         if (*doubts_field(&d, c) != '\0')
             doubts_spelling_check(&d, c);
@@ -117,4 +125,17 @@ void plan_doubts_find(const struct plan *p, const struct layout *l,
             unused_check(&d, c);
     }
     doubts_numbers_check(&d);
+}
+
+bool plan_is_other_clock(const struct plan *p, const struct table_options *given,
+                         const struct survey_column *c)
+{
+    struct doubts d = { .plan = p, .given = given };
+
+    columns_find(&d);
+    const bool has_only_dates =
+        d.time != NULL ? (d.time->first_kinds & SURVEY_DAY) != 0 : d.day != NULL;
+
+    return has_only_dates && c->hours != 0 && *doubts_field(&d, c) == '\0' &&
+           (doubts_is_said(&d, c) || !doubts_time_check(&d, c));
 }

@@ -21,7 +21,7 @@ struct doubts {
     const struct plan *plan;
     const struct layout *layout;
     const struct table_options *given;
-    plan_doubt_fn on_doubt;
+    plan_doubt_fn on_doubt; /* NULL: the checks only return their results */
     void *arg;
     /* Each column's field as event.proto names it, or "" if it is an attribute or left out. */
     const char *field[CSV_COLUMNS_MAX];

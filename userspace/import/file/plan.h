@@ -61,9 +61,14 @@ void plan_volume_find(struct plan *p);
 typedef void (*plan_doubt_fn)(void *arg, enum csv_notice notice, const char *sentence);
 void plan_doubts_find(const struct plan *p, const struct layout *l,
                       const struct table_options *given, plan_doubt_fn on_doubt, void *arg);
+/* Has this unused column times of day that are beyond doubt not those of the rows' dates? */
+bool plan_is_other_clock(const struct plan *p, const struct table_options *given,
+                         const struct survey_column *c);
 
 /* plan_mapping.c: prints the mapping that reads the file as planned. */
 void plan_mapping_print(const struct plan *p, const struct layout *l, const char *source,
                         FILE *out);
+/* Adds the key `ignore` for such other clocks, so that the mapping warns only about the rest. */
+void plan_ignore_print(const struct plan *p, const struct table_options *given, FILE *out);
 
 #endif

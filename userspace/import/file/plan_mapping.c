@@ -9,6 +9,11 @@
 #include "import/file/column_names.h"
 #include "import/file/plan.h"
 
+static bool has_usable_name(const struct plan *p, const struct survey_column *c)
+{
+    return !p->survey.is_by_place && c->name[0] != '\0' && utf8_valid(c->name, strlen(c->name));
+}
+
 /* A JSON text is one of YAML, too. */
 static void path_print(FILE *out, const struct plan *p, const struct survey_column *c)
 {
@@ -16,7 +21,7 @@ static void path_print(FILE *out, const struct plan *p, const struct survey_colu
     char path[SURVEY_NAME_BYTES + 8];
     const char quote = strchr(c->name, '\'') != NULL ? '"' : '\'';
 
-    if (p->survey.is_by_place || c->name[0] == '\0' || !utf8_valid(c->name, strlen(c->name)))
+    if (!has_usable_name(p, c))
         snprintf(path, sizeof path, "[%u]", (unsigned)(c - p->survey.column));
     else if (c->name[0] > '9' && c->name[strspn(c->name, plain)] == '\0')
         snprintf(path, sizeof path, "%s", c->name);
@@ -242,4 +247,18 @@ void plan_mapping_print(const struct plan *p, const struct layout *l, const char
         field_print(out, p, o->volume_column - 1, "volume", l->kind == LAYOUT_JSON);
     action_print(out, p);
     fputs("rest: drop\n", out);
+}
+
+void plan_ignore_print(const struct plan *p, const struct table_options *given, FILE *out)
+{
+    bool is_first = true;
+
+    SURVEY_EACH (c, &p->survey) {
+        if (!has_usable_name(p, c) || !plan_is_other_clock(p, given, c))
+            continue;
+        fputs(is_first ? "ignore: [" : ", ", out);
+        path_print(out, p, c);
+        is_first = false;
+    }
+    fputs(is_first ? "" : "]\n", out);
 }

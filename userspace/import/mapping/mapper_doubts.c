@@ -6,13 +6,25 @@
 #include "import/csv/csv_notice.h"
 #include "import/mapping/mapper_private.h"
 
+static bool is_of_attribute(const struct mapping *m, const struct mapping_path *p)
+{
+    for (const struct mapping_field *f = m->field; f < &m->field[m->fields]; f++) {
+        if (f->member == ATTRIBUTES && f->from.at != NULL && p >= f->from.at && p < f->from.end)
+            return true;
+    }
+    return false;
+}
+
+/* Does the mapping say what the value is? An attribute does not, because a dry run makes one of
+ * every column that it does not understand. */
 static bool is_named(const struct mapper *x, const struct json_node *n)
 {
     const struct mapping *m = x->mapping;
 
     for (const struct mapping_path *p = m->path; p < &m->path[m->paths]; p++) {
-        if (x->is_table ? x->cell_of[p->number] == n
-                        : p->step != p->end && mapper_has_name(n, p->step))
+        if ((x->is_table ? x->cell_of[p->number] == n
+                         : p->step != p->end && mapper_has_name(n, p->step)) &&
+            !is_of_attribute(m, p))
             return true;
     }
     return false;
