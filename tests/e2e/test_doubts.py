@@ -351,6 +351,9 @@ def test_a_response_has_the_doubts_of_a_format(node: Node, tmp_path: Path) -> No
     assert "also has a time of day" in send(tmp_path / "A.csv", bars, "--dry-run", "--format", "yahoo").stderr
     for qty, codes in (2, []), (3, ["column-ambiguous"]):
         assert warnings_of(node, "open", json.dumps({"type": "trade", "price": 1, "size": 2, "qty": qty})) == codes
+    for last, codes in ("1.50", []), (None, []), (True, []), (1.6, ["column-ambiguous"]):
+        assert warnings_of(node, "open", json.dumps({"type": "trade", "price": 1.5, "last": last})) == codes
+    assert warnings_of(node, "open", json.dumps({"type": "quote", "bid": 1, "ask": 2, "price": 1, "last": 2})) == []
     path.write_text("fields: {type: {value: trade}, price: price, size: qty, timestamp: t}")
     node.cli("format", "set", "own", str(path))
     assert warnings_of(node, "own", json.dumps({"t": day + "T10:00:00Z", "price": 1, "size": 2, "qty": 3})) == []

@@ -62,7 +62,29 @@ static bool lacks_clock(struct mapper *x, const struct mapping_field *f)
     return has_clock;
 }
 
-/* Do two of the field's paths lead to different values? */
+/* Has the record another price than this one, under a name that the mapping does not read? */
+static bool has_other_price(const struct mapper *x, struct text price)
+{
+    static const char *const names[] = { MAPPING_PRICE_NAMES };
+
+    if (x->is_table || x->scope.record->value.kind != VALUE_OBJECT)
+        return false;
+    price = mapping_text_plain(price);
+    JSON_EACH (n, &x->tree, x->scope.record) {
+        for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+            if (strcmp(n->name, names[i]) != 0 || !mapper_has_value(n) || is_named(x, n) ||
+                (n->value.kind != VALUE_NUMBER && n->value.kind != VALUE_TEXT))
+                continue;
+            const struct text v = mapping_text_plain(mapper_scalar(n));
+
+            if (v.bytes != price.bytes || memcmp(v.at, price.at, v.bytes) != 0)
+                return true;
+        }
+    }
+    return false;
+}
+
+/* Has the record different values under two of the field's names? */
 static bool has_rival(struct mapper *x, const struct mapping_field *f)
 {
     struct text first = { NULL, 0 };
@@ -79,7 +101,7 @@ static bool has_rival(struct mapper *x, const struct mapping_field *f)
             return true;
         first = v;
     }
-    return false;
+    return f->member == PRICE && first.at != NULL && has_other_price(x, first);
 }
 
 unsigned mapper_doubts_find(struct mapper *x, const struct mapping_case *k)

@@ -507,19 +507,39 @@ static uint64_t bits_of(const struct mapping *m, const struct mapping_field *f)
                : bits;
 }
 
+static bool guesses_size(const struct mapping *m)
+{
+    for (const struct mapping_field *f = m->field; f < &m->field[m->fields]; f++) {
+        if (f->member == SIZE && f->from.end - f->from.at > 1)
+            return true;
+    }
+    return false;
+}
+
+/* Two names may share a bit. */
+static uint64_t rival_bit_add(uint64_t bits, uint64_t bit)
+{
+    return (bits & bit) != 0 ? UINT64_MAX : bits | bit;
+}
+
 /* The paths of a format for anybody's objects, such as `open`, are guesses. Other mappings list
  * theirs by preference, and so does `open` for the venue of a quote's side. */
 static uint64_t rival_bits_of(const struct mapping *m, const struct mapping_field *f)
 {
     const uint64_t preferred =
         BIT(TYPE) | BIT(SOURCE) | BIT(ID) | BIT(TIMESTAMP) | BIT(BID_VENUE) | BIT(ASK_VENUE);
-    uint64_t bits = 0;
+    static const char *const names[] = { MAPPING_PRICE_NAMES };
+    const bool has_other_names = f->member == PRICE && guesses_size(m);
+    uint64_t bits = 0, other_bits = 0;
 
-    if (!m->stores_invalid || (BIT(f->member) & preferred) != 0 || f->from.end - f->from.at < 2)
+    if (!m->stores_invalid || (BIT(f->member) & preferred) != 0 ||
+        f->from.end - f->from.at + has_other_names < 2)
         return 0;
     for (const struct mapping_path *p = f->from.at; p != f->from.end; p++)
-        bits |= (bits & p->bit) != 0 ? UINT64_MAX : p->bit; /* two names may share a bit */
-    return bits;
+        bits = rival_bit_add(bits, p->bit);
+    for (size_t i = 0; has_other_names && i < COUNT(names); i++)
+        other_bits |= json_name_bit(names[i], strlen(names[i]));
+    return rival_bit_add(bits, other_bits);
 }
 
 static void doubted_fields_find(struct mapping_case *k)

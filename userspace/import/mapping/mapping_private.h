@@ -106,6 +106,10 @@ struct mapping_field {
     struct mapping_paths same;   /* levels: rows are one book while these stay the same */
 };
 
+/* Other names of a trade's price. A format like `open` does not read them, because that would
+ * change the events of objects without `price`, but it warns if they contradict the price. */
+#define MAPPING_PRICE_NAMES "last", "lastPrice", "last_price", "tradePrice", "trade_price", "px"
+
 /* A size is required if its price is among the members `seen`. */
 static inline bool mapping_field_is_required(const struct mapping_field *f, uint64_t seen)
 {
