@@ -50,6 +50,7 @@ CASES = [
     (HEAD + "2024-01-02 08-PM,A,2,5", "FILE", UTC, {"timestamp": "2024-01-02T20:00:00"}),
     (f"Date,Symbol,{OHLC}\n2024-01-02 12-AM,A,{BAR}", "FILE", f"{UTC} --bar-length 1h",
      {"timestamp": "2024-01-02T00:00:00"}),
+    (HEAD + "2024-01-02 09:30:00 EST,A,2,5", "FILE", "--time-zone -05:00"),
     (HEAD + "52200,A,2,5", "FILE", f"{DAY} --time-unit s {UTC}"),
     (HEAD + "45293.6041666667,A,2,5", "FILE", f"--date-order serial {UTC}"),
     (HEAD + f"{MS},A,1,5\n{MS[:-3]},A,2,5", "FILE --time-unit ms", "~--time-unit"),
@@ -180,6 +181,7 @@ NO_ADVICE = [
     "--replace", "--generation", " --from-line 1", " --count 0", "--profile ", "--if-needed",
     "query --order log",  # [test_replace.py]
     " --from %s --to %s ", "--socket", "--config", "in place of --symbol",  # [test_nightly.py]
+    "ends with an unknown zone",  # [test_doubts.py]
     "under two names for one field",  # [test_doubts.py]
     "needs an admin's access",  # [test_loads.py]
     "--date names only one",
@@ -252,7 +254,7 @@ def advice_in_the_source():
         for literal in re.findall(r'(?:"(?:[^"\\\n]|\\.)*"\s*)+', code):
             text = "".join(re.findall(r'"((?:[^"\\\n]|\\.)*)"', literal)).replace('\\"', '"')
             if not any(words in text for words in NO_ADVICE):
-                yield from (piece for piece in re.split(r"%[-.*\d]*(?:ll|z|j)?[a-z]|\\n", text)
+                yield from (piece for piece in re.split(r"%[-+.*\d]*(?:ll|z|j)?[a-z]|\\n", text)
                             if re.search("--[a-z]", piece))
 
 

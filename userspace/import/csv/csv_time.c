@@ -31,7 +31,6 @@ static int order_unsaid(const struct csv_values *v, struct form *f, const char *
                      lacks_zone ? ", and --time-zone the zone of its clock" : "");
 }
 
-/* A name such as EST counts only in the right zone, so that cannot be tried. */
 static bool lacks_only_zone(const struct csv_values *v, const char *text, size_t bytes)
 {
     struct local_time l = { .order = v->local.order };
@@ -41,7 +40,7 @@ static bool lacks_only_zone(const struct csv_values *v, const char *text, size_t
                          local_time_ns(&l, text, bytes, &ns) != 0;
 
     local_time_close(&l);
-    return is_time || text[bytes - 1] == 'T';
+    return is_time;
 }
 
 static int twice_or_never(struct form *f, const char *text, size_t bytes)
@@ -215,7 +214,7 @@ int csv_time_set(struct csv_values *v, struct form *f, const struct form_field *
                  void *message, const char *text, size_t bytes)
 {
     struct number n = { .text = text, .bytes = bytes, .of_event = message == &f->event };
-    char utc[TEXT_TIME_BYTES_MAX], date[LOCAL_DATE_BYTES];
+    char utc[TEXT_TIME_BYTES_MAX], date[LOCAL_DATE_BYTES], advice[LOCAL_ADVICE_BYTES];
     bool unsaid;
     int rc;
 
@@ -233,6 +232,9 @@ int csv_time_set(struct csv_values *v, struct form *f, const struct form_field *
         rc = other_unit_set(v, f, field, message, text, bytes);
     if (rc < 0 && local_date_read(&v->local, text, bytes, date, &unsaid) == 0 && unsaid)
         return order_unsaid(v, f, text, bytes);
+    if (rc < 0 && (v->local.date || local_date_read(&v->local, text, bytes, date, &unsaid)) &&
+        local_zone_advice(text, bytes, advice))
+        return form_fail(f, "\"%.*s\" %s", SHOWN(text, bytes), advice);
     if (rc < 0 && !v->local.zone && local_date_read(&v->local, text, bytes, date, &unsaid) &&
         !strpbrk(text, "+Zz") && lacks_only_zone(v, text, bytes))
         return form_fail(f,

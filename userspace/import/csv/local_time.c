@@ -273,10 +273,8 @@ static bool offset_take(struct clock *c, int *ret_s)
     return c->at == c->end;
 }
 
-/* Such names mean several things, and people write EST all year. So one counts only if the user's
- * zone has its offset at that time. */
-static bool abbreviation_take(const struct local_time *l, struct clock c, int64_t local_s,
-                              int *ret_s)
+/* Takes the rest of the text if it is a name like " EST", and gives the name's usual offset. */
+static bool abbreviation_find(struct clock c, int *ret_s)
 {
     static const struct {
         const char *name;
@@ -285,13 +283,46 @@ static bool abbreviation_take(const struct local_time *l, struct clock c, int64_
                   { " MDT", -6 }, { " PST", -8 }, { " PDT", -7 }, { " BST", 1 },  { " CET", 1 },
                   { " CEST", 2 }, { " EET", 2 },  { " EEST", 3 }, { " HKT", 8 },  { " JST", 9 } };
 
-    for (size_t i = 0; l->zone != NULL && i < sizeof known / sizeof *known; i++) {
+    for (size_t i = 0; i < sizeof known / sizeof *known; i++) {
         if (word_take(&c, known[i].name)) {
             *ret_s = known[i].hours * 3600;
-            return c.at == c.end && zone_offset_s(l->zone, local_s - *ret_s) == *ret_s;
+            return c.at == c.end;
         }
     }
     return false;
+}
+
+/* Such names mean several things, and people write EST all year. So one counts only if the user's
+ * zone has its offset at that time. */
+static bool abbreviation_take(const struct local_time *l, struct clock c, int64_t local_s,
+                              int *ret_s)
+{
+    return l->zone != NULL && abbreviation_find(c, ret_s) &&
+           zone_offset_s(l->zone, local_s - *ret_s) == *ret_s;
+}
+
+bool local_zone_advice(const char *text, size_t bytes, char ret[LOCAL_ADVICE_BYTES])
+{
+    struct clock name = { .at = text + bytes, .end = text + bytes };
+    int offset_s;
+
+    while (name.at > text && isalpha((unsigned char)name.at[-1]))
+        name.at--;
+    if (name.end - name.at < 3 || name.at == text || name.at[-1] != ' ' ||
+        local_hour_find(text, bytes) < 0)
+        return false;
+    name.at--;
+    if (abbreviation_find(name, &offset_s))
+        snprintf(ret, LOCAL_ADVICE_BYTES,
+                 "needs a zone with this name's offset at that time: give --time-zone %+03d:00 if "
+                 "that is meant, or remove the name and give the clock's zone",
+                 offset_s / 3600);
+    else if (!offset_take(&name, &offset_s))
+        strcpy(ret, "ends with an unknown zone: write one like Europe/Paris or +01:00 there, or "
+                    "remove the name and give --time-zone");
+    else
+        return false;
+    return true;
 }
 
 /* Interactive Brokers writes old names, which some systems keep in a package of their own. */

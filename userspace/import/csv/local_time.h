@@ -26,7 +26,8 @@
 #include "base/text.h"
 #include "base/time/zone.h"
 
-#define LOCAL_DATE_BYTES 10u /* YYYY-MM-DD */
+#define LOCAL_DATE_BYTES   10u /* YYYY-MM-DD */
+#define LOCAL_ADVICE_BYTES 160u
 
 /* The order of an ambiguous date's numbers. A serial date is a spreadsheet's count of
  * days, with the time of day as its fraction: 45293.5 is noon on 2024-01-02. */
@@ -84,6 +85,10 @@ int local_moment(const struct local_time *l, int32_t day, uint64_t day_ns, uint6
 int local_time_of_day(const struct local_time *l, uint64_t day_ns, uint64_t *ret_ns);
 /* How many days the zone's date at that moment is after l->date. */
 int64_t local_days_after(const struct local_time *l, uint64_t unix_ns);
+
+/* If a time ends with a name like EST or MET, writes how it can be read, and returns true. The
+ * advice goes on from the quoted time. */
+bool local_zone_advice(const char *text, size_t bytes, char ret[LOCAL_ADVICE_BYTES]);
 
 /* Is it YYYYMMDDhhmm, or that with seconds or milliseconds? */
 bool local_is_packed(const char *text, size_t bytes, int32_t *ret_day);

@@ -350,6 +350,17 @@ static void order_find(struct plan *p, const struct survey_column *c)
              c->first);
 }
 
+static void zone_need(struct plan *p, const char *time)
+{
+    char advice[LOCAL_ADVICE_BYTES];
+
+    if (local_zone_advice(time, strlen(time), advice))
+        need(p, "\"%s\" %s", time, advice);
+    else
+        need(p, "\"%s\" has no time zone: --time-zone names it (UTC, America/New_York, +03:00)",
+             time);
+}
+
 static void times_settle(struct plan *p)
 {
     const struct survey_column *time = plan_column(p, "timestamp"), *day = plan_column(p, "day");
@@ -399,8 +410,7 @@ static void times_settle(struct plan *p)
     if (o->time_zone == NULL &&
         (day != NULL || o->date != NULL || o->date_order == DATE_ORDER_SERIAL || lacks_date ||
          (time->first_kinds & (SURVEY_LOCAL | SURVEY_CLOCK)) != 0))
-        need(p, "\"%s\" has no time zone: --time-zone names it (UTC, America/New_York, +03:00)",
-             time->first);
+        zone_need(p, time->first);
 }
 
 bool plan_is_amount(const char *field)

@@ -58,6 +58,14 @@ static int local_result(const struct field_value *r, int rc, const uint64_t *ns)
                               : 1;
 }
 
+/* Refuses a time with this sentence, unless the name of its zone is the likelier cause. */
+static int time_misfit(const struct field_value *r, const char *sentence)
+{
+    char advice[LOCAL_ADVICE_BYTES];
+
+    return mapper_misfit(r, local_zone_advice(r->v.at, r->v.bytes, advice) ? advice : sentence);
+}
+
 /* --- times of day ----------------------------------------------------------------------------- */
 
 /* Digits beyond nanoseconds are dropped: they are the noise of floating point. */
@@ -131,7 +139,7 @@ static int time_of_day_read(const struct field_value *r, uint64_t *ret)
     else
         return mapper_misfit(r, "is not a time since midnight in the mapping's unit");
     return rc != 0 ? local_result(r, rc, ret)
-                   : mapper_misfit(r, "is not a time of day, such as 09:30:00.25 or 093000250");
+                   : time_misfit(r, "is not a time of day, such as 09:30:00.25 or 093000250");
 }
 
 /* --- the whole -------------------------------------------------------------------------------- */
@@ -161,8 +169,8 @@ int mapper_time_read(const struct field_value *r, uint64_t *ret)
     if (unsaid)
         return mapper_misfit(r, "needs date_order: dmy or mdy, or --date-order");
     if (!form_time_number(r->v.at, r->v.bytes, &d))
-        return mapper_misfit(r, "is not a time: RFC 3339, a number, or a local time with the "
-                                "mapping's zone and date_order");
+        return time_misfit(r, "is not a time: RFC 3339, a number, or a local time with the "
+                              "mapping's zone and date_order");
     return d.digits == 0 ? 0 : number_time_read(r, &d, ret);
 }
 
