@@ -139,10 +139,6 @@ static void print_row(struct settings_printer *p, const sluice_v1_SettingEntry *
 {
     char time[CLI_TIME_BYTES];
 
-    if (p->table->cells / p->table->columns == COLUMNS_ROWS_MAX) {
-        columns_print(p->table, stdout, 0);
-        print_header(p);
-    }
     if (p->history) {
         columns_number(p->table, e->index);
         columns_text(p->table, "%s", cli_time(time, e->time_ns));

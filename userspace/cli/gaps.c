@@ -131,8 +131,6 @@ static void print_table(const struct gaps_options *o, const json_t *list)
     for (const char *const *name = names; *name != NULL; name++)
         columns_text(t, "%s", *name);
     for (size_t i = 0; i < json_array_size(list); i++) {
-        if ((i + 1) % COLUMNS_ROWS_MAX == 0)
-            columns_print(t, stdout, 0);
         for (const char *const *name = names; *name != NULL; name++)
             put_member(t, json_array_get(list, i), *name);
     }
@@ -156,14 +154,12 @@ static void print_sums(const json_t *gaps)
 {
     struct columns *t = columns_open("lrrll", false, "stream|permanent gaps|missing|from|to");
 
-    for (size_t at = 0, end = 0, rows = 1; at < json_array_size(gaps); at = end, rows++) {
+    for (size_t at = 0, end = 0; at < json_array_size(gaps); at = end) {
         const json_t *stream = json_object_get(json_array_get(gaps, at), "producer");
         double ms = 0;
 
         for (; json_equal(stream, json_object_get(json_array_get(gaps, end), "producer")); end++)
             ms += json_number_value(json_object_get(json_array_get(gaps, end), "batches"));
-        if (rows % COLUMNS_ROWS_MAX == 0)
-            columns_print(t, stdout, 0);
         put_cell(t, stream);
         columns_number(t, end - at);
         columns_text(t, "%.3f s", ms / 1000);

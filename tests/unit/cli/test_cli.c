@@ -423,6 +423,23 @@ static void columns_are_aligned(void **state)
     free(text);
 }
 
+static void a_table_has_room_for_any_number_of_rows(void **state)
+{
+    struct columns t;
+    char *text = NULL;
+    size_t bytes;
+    FILE *f = open_memstream(&text, &bytes);
+
+    columns_init(&t, "r", false, "n");
+    for (unsigned n = 1; n <= 20000; n++)
+        columns_number(&t, n);
+    columns_print(&t, f, 0);
+    fclose(f);
+    assert_int_equal(bytes, 20001 * strlen("20000\n"));
+    assert_string_equal(text + bytes - 12, "19999\n20000\n");
+    free(text);
+}
+
 #define SERVED(f) cmocka_unit_test_setup_teardown(f, admin_fixture_setup, admin_fixture_teardown)
 
 int main(int argc, char **argv)
@@ -444,6 +461,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(a_log_on_disk_is_verified),
         cmocka_unit_test(numbers_get_separators_for_people),
         cmocka_unit_test(columns_are_aligned),
+        cmocka_unit_test(a_table_has_room_for_any_number_of_rows),
     };
 
     if (!cli_rig_find(argv[0]))

@@ -245,10 +245,8 @@ static void packs_print(const struct packs *all)
     for (size_t i = 0; i < all->n; i++) {
         const sluice_v1_ArchivePack *p = &all->at[i].pack;
 
-        if (i % (COLUMNS_ROWS_MAX - 1) == 0) {
-            columns_print(t, stdout, 0);
+        if (i == 0)
             columns_head(t, "first|last|up to|events|size|state|class|on this node");
-        }
         columns_text(t, "%" PRIu64, p->first);
         columns_text(t, "%" PRIu64, p->last);
         columns_text(t, "%s", cli_time(time, p->last_ns));

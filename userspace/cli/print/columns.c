@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
 #include "cli/common/cli.h"
 
 void columns_init(struct columns *t, const char *align, bool separators, const char *heads)
@@ -45,15 +46,17 @@ void columns_fini(struct columns *t)
 
     for (i = 0; i < t->cells; i++)
         free(t->cell[i]);
-    t->cells = 0;
+    free(t->cell);
+    t->cell = NULL;
+    t->cells = t->room = 0;
 }
 
 __attribute__((format(printf, 2, 0))) static void add(struct columns *t, const char *format,
                                                       va_list args)
 {
-    assert(t->cells < t->columns * COLUMNS_ROWS_MAX);
-    if (vasprintf(&t->cell[t->cells], format, args) < 0)
-        t->cell[t->cells] = NULL;
+    if (!ALLOC_GROW(t->cell, t->room, t->cells + 1) ||
+        vasprintf(&t->cell[t->cells], format, args) < 0)
+        exit(cli_error(CLI_REFUSED, "no memory"));
     t->cells++;
 }
 
@@ -134,11 +137,6 @@ static unsigned text_width(const char *text)
     return n;
 }
 
-static const char *cell_text(const struct columns *t, unsigned i)
-{
-    return t->cell[i] ? t->cell[i] : "";
-}
-
 void columns_print(struct columns *t, FILE *f, unsigned indent)
 {
     unsigned width[COLUMNS_MAX] = { 0 }, i;
@@ -146,18 +144,18 @@ void columns_print(struct columns *t, FILE *f, unsigned indent)
 
     assert(t->cells % t->columns == 0);
     for (i = 0; i < t->cells; i++) {
-        unsigned n = text_width(cell_text(t, i)), *w = &width[i % t->columns];
+        unsigned n = text_width(t->cell[i]), *w = &width[i % t->columns];
 
         *w = n > *w ? n : *w;
     }
     for (i = 0; i < t->cells; i++) {
         unsigned column = i % t->columns;
-        int pad = (int)(width[column] - text_width(cell_text(t, i)));
+        int pad = (int)(width[column] - text_width(t->cell[i]));
 
         if (column == 0)
             gap = (int)indent;
-        if (*cell_text(t, i) != '\0') { /* so only the newline follows the last text */
-            fprintf(f, "%*s%s", gap + (t->right[column] ? pad : 0), "", cell_text(t, i));
+        if (*t->cell[i] != '\0') { /* so only the newline follows the last text */
+            fprintf(f, "%*s%s", gap + (t->right[column] ? pad : 0), "", t->cell[i]);
             gap = t->right[column] ? 0 : pad;
         } else {
             gap += pad;

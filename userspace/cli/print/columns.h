@@ -5,8 +5,8 @@
  * get thousands separators.
  *
  * Thread:  one.
- * Memory:  one string a cell; columns_fini() frees them. When memory runs out, the cell is empty.
- * Limits:  COLUMNS_MAX columns, COLUMNS_ROWS_MAX rows; more are a bug in the caller.
+ * Memory:  one string a cell; columns_fini() frees them. Without memory the program ends.
+ * Limits:  COLUMNS_MAX columns; more are a bug in the caller.
  */
 #ifndef SLUICE_CLI_PRINT_COLUMNS_H
 #define SLUICE_CLI_PRINT_COLUMNS_H
@@ -15,20 +15,20 @@
 #include <stdint.h>
 #include <stdio.h>
 
-#define COLUMNS_MAX      16u
-#define COLUMNS_ROWS_MAX 1024u
+#define COLUMNS_MAX 16u
 
 struct columns {
     unsigned columns, cells; /* cells filled */
     bool separators;
     bool right[COLUMNS_MAX];
-    char *cell[COLUMNS_MAX * COLUMNS_ROWS_MAX];
+    char **cell;
+    size_t room;
 };
 
 /* align: one letter a column, 'l' or 'r'. separators: thousands separators in numbers. heads: the
  * first row, as for columns_head(); NULL: there is none. */
 void columns_init(struct columns *t, const char *align, bool separators, const char *heads);
-/* The same on the heap, because a table is too large for a stack. */
+/* The same on the heap. */
 struct columns *columns_open(const char *align, bool separators, const char *heads);
 /* Prints the rows that are left on stdout, and frees the table. */
 void columns_close(struct columns *t);

@@ -40,7 +40,8 @@ static int list_one(void *arg, const char *name)
     const char *word;
     int rc = replay_state_open(&s, name, false);
 
-    if (rc == CLI_OK && replay_state_read(&s) == 0 && ++l->n < COLUMNS_ROWS_MAX) {
+    if (rc == CLI_OK && replay_state_read(&s) == 0) {
+        l->n++;
         word = word_of(&s, &place);
         if (l->columns == NULL) {
             json_array_append_new(l->replays,
@@ -63,7 +64,7 @@ static int list_one(void *arg, const char *name)
 
 int replay_list(const char *name, bool json)
 {
-    static struct columns columns;
+    struct columns columns;
     struct listing l = { .columns = json ? NULL : &columns, .replays = json ? json_array() : NULL };
     int rc;
 

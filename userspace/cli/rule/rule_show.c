@@ -14,12 +14,9 @@
 #include "cli/rule/rule.h"
 #include "store/rules/rules.h"
 
-_Static_assert(CLUSTER_RULES_MAX < COLUMNS_ROWS_MAX, "one table has all rules");
-
 struct printing {
     json_t *list; /* NULL: for people */
     struct columns table;
-    uint64_t n;
 };
 
 /* --- a rule ----------------------------------------------------------------------------------- */
@@ -31,8 +28,6 @@ static int add_row(void *arg, const sluice_v1_RuleListed *l)
 
     if (p->list != NULL)
         return json_array_append_new(p->list, rule_json(l)) == 0 ? CLI_OK : CLI_REFUSED;
-    if (++p->n == COLUMNS_ROWS_MAX) /* rules were deleted and made meanwhile */
-        columns_print(&p->table, stdout, 0);
     columns_text(&p->table, "%s", l->state.name);
     columns_text(&p->table, "%s", rule_state_name(l));
     columns_number(&p->table, l->state.counts.delivered);

@@ -16,7 +16,7 @@
 /* --- get ----------------------------------------------------------------------------------------
  */
 
-#define RULES_MAX (COLUMNS_ROWS_MAX - 1u) /* several times the most settings of a policy */
+#define RULES_MAX 1023u /* several times the most settings of a policy */
 
 /* One setting of the policy. */
 struct rule {
