@@ -36,13 +36,21 @@ static bool is_short_stamp(const char *text, size_t bytes)
            local_is_packed(full, bytes + 2, &day);
 }
 
+/* Returns the two digits after a colon at the text's start, or 0. */
+static int clock_part(const char *text)
+{
+    return text[0] == ':' && isdigit((unsigned char)text[1]) && isdigit((unsigned char)text[2])
+               ? (text[1] - '0') * 10 + text[2] - '0'
+               : 0;
+}
+
 /* Counts the step from the previous time of day. `rest` begins at the colon after the hour. */
 static void clock_step_add(struct survey_column *c, int hour, const char *rest)
 {
     const bool is_pm = strcasestr(rest, "PM") != NULL;
     const bool is_am = strcasestr(rest, "AM") != NULL && strchr(rest, '/') == NULL;
     const int clock_s = (is_am || is_pm ? hour % 12 + 12 * is_pm : hour) * 3600 +
-                        atoi(rest + 1) * 60 + (rest[3] == ':' ? atoi(rest + 4) % 60 : 0);
+                        clock_part(rest) * 60 + clock_part(rest + 3);
     const int step_s = c->hours != 0 ? clock_s - c->last_clock_s : 0;
 
     if (abs(step_s) >= DAY_S - NIGHT_S_MAX)
