@@ -470,6 +470,8 @@ void cluster_wake(struct cluster *c);
 /* A random key that the whole cluster shares (Genesis.hash_key). Constant after begun(). */
 const uint8_t *cluster_hash_key(const struct cluster *c);
 const uint8_t *cluster_id(const struct cluster *c);
+/* The id with which the log began. A restore makes a new cluster, but keeps this id. */
+const uint8_t *cluster_log_id(const struct cluster *c);
 
 /* The following may be called by any thread but workers; they wait for the cluster thread. */
 void cluster_status(struct cluster *c, struct cluster_status *ret);

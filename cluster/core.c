@@ -73,6 +73,8 @@ const uint8_t *cluster_hash_key(const struct cluster *c) { return c->genesis_has
 
 const uint8_t *cluster_id(const struct cluster *c) { return c->state.cluster_id; }
 
+const uint8_t *cluster_log_id(const struct cluster *c) { return state_log_id(&c->state); }
+
 uint64_t cluster_commit_index(const struct cluster *c)
 {
     return atomic_load_explicit(&c->commit_public, memory_order_acquire);

@@ -81,7 +81,7 @@ class Example:
 
     def clear_generations(self) -> None:
         if self.is_text:
-            self.database.write_text(re.sub(r"\d{14}-\d{16}", "", self.database.read_text()))
+            self.database.write_text(re.sub(r"\d{14}-\d{16}-\w{8}", "", self.database.read_text()))
         else:
             with contextlib.closing(sqlite3.connect(self.database, WAIT_S)) as db, db:
                 db.execute("UPDATE shares SET generation = ''")

@@ -218,6 +218,22 @@ def test_stopped_examples_follow_one_restore_but_refuse_its_replacement(programs
         run_examples()
 
 
+def test_the_examples_refuse_the_results_of_another_cluster(programs: Programs) -> None:
+    with single_node() as node:
+        feed, examples = Feed([node]), [Example(pool, [node]) for pool in programs.pools]
+        feed.store(50)
+        for e in examples:
+            e.start()
+            e.check(feed.log())
+            e.stop()
+        node.stop()
+        shutil.rmtree(node.data)
+        node.start()
+        Feed([node]).store(50)  # at the positions that the examples have already passed
+        for e in examples:
+            e.expect_refusal("another cluster")
+
+
 def test_an_archived_backlog(programs: Programs, tmp_path: Path) -> None:
     with Node("archived", **archive_rig.EAGER, archive__url="file://%s" % tmp_path) as node:
         feed = Feed([node])

@@ -282,7 +282,7 @@ grouped = [changed("JOIN", holder="::1", wanted=3, pattern_digest=5),
 write("positions", "group", b"".join(bytes([len(m), 4]) + m for m in grouped))
 
 # Two members of fuzz_group join, and the first one commits, hands over, and reconnects.
-GENERATION = "00000000000001-0000000000000012"
+GENERATION = "00000000000001-0000000000000012-00000000"
 spoken = [(0, wire.Subscribe(name="g", session=1, from_first=True, pattern='{"type": ["trade"]}',
                              group={"frame_events": 3, "stall_s": 9})),
           (21, wire.Subscribe(name="g", session=2, pattern='{"type":["trade"]}', heartbeat_ms=1, group={"stall_s": 1})),

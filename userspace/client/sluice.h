@@ -270,7 +270,7 @@ struct sluice_share {
 /* The shares that a member reads, until a rebalance or the end of its connection. */
 struct sluice_assignment {
     struct sluice_client *client;
-    const char *generation; /* at most 31 bytes; a share's later one is greater by strcmp() */
+    const char *generation; /* at most 40 bytes; a share's later one is greater by strcmp() */
     uint32_t shares;        /* of the whole group */
     size_t n;               /* 0: the member is a spare, and the generation is empty */
     const struct sluice_share *granted;

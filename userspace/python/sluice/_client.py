@@ -205,7 +205,7 @@ class Client:
 
         membership = Membership(on_assign, on_revoke, on_missed, stall_s, last_generation)
         begin = moment(None if start == "now" else start, "first", 3)
-        if last_generation and not re.fullmatch(r"[0-9]{14}-[0-9]{16}", str(last_generation)):
+        if last_generation and not re.fullmatch(r"[0-9]{14}-[0-9]{16}-[0-9a-f]{8}", str(last_generation)):
             raise RequestError("last_generation must be the generation of an Assignment")
         if group:
             claim = group_claim(name, shares, stall_s, after=after, after_epoch=after_epoch or None, end=end,

@@ -11,16 +11,20 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/text.h"
 #include "cluster/log/epoch.h"
 
 #define CODE(name) sluice_v1_ErrorCode_ERROR_##name
 
 #define LOG_CHANGED     "the log of this node has changed: join again"
 #define STALL_S_DEFAULT 300u
-/* A generation's text is its epoch and index, padded so that programs can compare it as text. */
+/* A generation's text is its epoch and index, padded so that programs can compare it as text. The
+ * beginning of the log's id follows, because each new cluster has the same epoch and indexes. */
 #define EPOCH_DIGITS     14
 #define INDEX_DIGITS     16
-#define GENERATION_BYTES (EPOCH_DIGITS + 1 + INDEX_DIGITS + 1)
+#define LOG_ID_DIGITS    8
+#define LOG_ID_AT        (EPOCH_DIGITS + 1 + INDEX_DIGITS + 1)
+#define GENERATION_BYTES (LOG_ID_AT + LOG_ID_DIGITS + 1)
 
 _Static_assert(GENERATION_BYTES == sizeof((sluice_v1_Ack *)0)->generation, "wire.options");
 
@@ -28,6 +32,7 @@ struct member_stream {
     struct subscription *subscription;
     struct group_member *member;
     uint64_t epoch, history; /* of the log when the member connected */
+    char log_id[LOG_ID_DIGITS + 1];
     uint32_t shares, stall_s;
     bool begins_now; /* a group that this member creates would begin at the end of the log */
 
@@ -48,7 +53,8 @@ static bool generation_parse(struct ingestion_id *ret, const char *text)
     const char *digits = "0123456789";
 
     if (strspn(text, digits) != EPOCH_DIGITS || text[EPOCH_DIGITS] != '-' ||
-        strspn(text + EPOCH_DIGITS + 1, digits) != INDEX_DIGITS)
+        strspn(text + EPOCH_DIGITS + 1, digits) != INDEX_DIGITS || text[LOG_ID_AT - 1] != '-' ||
+        strlen(text) + 1 != GENERATION_BYTES)
         return false;
     *ret =
         (struct ingestion_id){ strtoull(text, NULL, 10),
@@ -92,7 +98,7 @@ static unsigned begin_before_failover(struct member_request *m, const struct rec
 /* Takes the last commit of an earlier connection. A commit from another epoch does not count,
  * because this log may have other events at its index. */
 static unsigned take_last_commit(struct member_request *m, const struct record_source *log,
-                                 sluice_v1_Error *ret_error)
+                                 const char *log_id, sluice_v1_Error *ret_error)
 {
     const sluice_v1_Membership *g = &m->subscribe->group;
     struct ingestion_id granted, committed = { 0 };
@@ -105,6 +111,10 @@ static unsigned take_last_commit(struct member_request *m, const struct record_s
         (g->committed[0] != '\0' && ingestion_id_parse(&committed, g->committed) < 0))
         return subscription_fail(ret_error, CODE(SUBSCRIPTION),
                                  "group.generation or group.committed is not as a node gave it");
+    if (strcmp(g->generation + LOG_ID_AT, log_id) != 0)
+        return subscription_fail(ret_error, CODE(SUBSCRIPTION),
+                                 "this member's last generation is from another cluster, whose "
+                                 "positions mean nothing here: start with empty results");
 #ifdef PLANT_GROUP_OLD_EPOCH
     m->generation = granted.index;
     m->committed = committed;
@@ -125,6 +135,7 @@ unsigned member_stream_open(struct member_stream **ret, struct roster *roster,
                             const struct record_source *log, const sluice_v1_Subscribe *request,
                             const char *address, uint64_t now_ns, sluice_v1_Error *ret_error)
 {
+    static const uint8_t no_id[LOG_ID_DIGITS / 2];
     const uint64_t history = log->history(log->arg);
     struct member_request m = { .subscribe = request,
                                 .address = address,
@@ -139,13 +150,14 @@ unsigned member_stream_open(struct member_stream **ret, struct roster *roster,
                                  .history = history,
                                  .shares = request->shares ?: GROUP_SHARES_DEFAULT,
                                  .stall_s = request->group.stall_s ?: STALL_S_DEFAULT };
+    text_hex_put(s->log_id, log->log_id != NULL ? log->log_id(log->arg) : no_id, LOG_ID_DIGITS / 2);
     code = subscription_open(&s->subscription, log, request, ret_error);
     if (code == 0) {
         subscription_begun(s->subscription, &m.begin);
         subscription_start_heartbeats(s->subscription, now_ns);
         const struct ingestion_id asked = m.begin;
 
-        code = take_last_commit(&m, log, ret_error);
+        code = take_last_commit(&m, log, s->log_id, ret_error);
         s->begins_now = !request->from_first && request->from_time_ns == 0 &&
                         position_is_same(&asked, &m.begin);
     }
@@ -281,8 +293,8 @@ static void assign(struct member_stream *s, const struct record_source *log,
     ret->shares = s->shares;
     if (g.shares.mask == 0)
         return;
-    snprintf(text, sizeof text, "%0*" PRIu64 "-%0*" PRIu64, EPOCH_DIGITS, s->epoch, INDEX_DIGITS,
-             g.generation);
+    snprintf(text, sizeof text, "%0*" PRIu64 "-%0*" PRIu64 "-%s", EPOCH_DIGITS, s->epoch,
+             INDEX_DIGITS, g.generation, s->log_id);
     assert(strlen(text) + 1 == GENERATION_BYTES);
     memcpy(s->generation, text, GENERATION_BYTES);
     memcpy(ret->generation, text, GENERATION_BYTES);

@@ -507,6 +507,11 @@ static int source_wait_receipted(void *arg, uint64_t index, uint64_t timeout_ns)
     return cluster_wait_receipted(((const struct committed *)arg)->cluster, index, timeout_ns);
 }
 
+static const uint8_t *source_log_id(void *arg)
+{
+    return cluster_log_id(((const struct committed *)arg)->cluster);
+}
+
 static sluice_v1_Freshness source_freshness(void *arg, uint64_t now_ns)
 {
     return freshness_of_cluster(((const struct committed *)arg)->cluster, now_ns);
@@ -571,6 +576,7 @@ struct record_source committed_source(struct committed *c,
                                    .inherited = source_inherited,
                                    .receipted = source_receipted,
                                    .wait_receipted = source_wait_receipted,
+                                   .log_id = source_log_id,
                                    .freshness = source_freshness,
                                    .kept = source_kept,
                                    .find = source_find,

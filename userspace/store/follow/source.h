@@ -60,6 +60,7 @@ struct record_source {
     uint64_t (*inherited)(void *arg);
     uint64_t (*receipted)(void *arg);
     int (*wait_receipted)(void *arg, uint64_t index, uint64_t timeout_ns);
+    const uint8_t *(*log_id)(void *arg); /* as cluster_log_id(); any thread */
     /* As freshness_of_cluster(). Never waits; any thread. */
     sluice_v1_Freshness (*freshness)(void *arg, uint64_t now_ns);
     /* Retention has given up the records below this one. Never waits; any thread. */

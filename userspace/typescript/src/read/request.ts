@@ -28,7 +28,7 @@ const RULES: Rules<ConsumerOptions> = {
   name: NAME,
   group: FLAG,
   stallMs: integer(1),
-  lastGeneration: ['a generation', (value) => typeof value === 'string' && /^(\d{14}-\d{16})?$/.test(value)],
+  lastGeneration: ['a generation', (value) => typeof value === 'string' && /^(\d{14}-\d{16}-\w{8})?$/.test(value)],
   onAssign: FUNCTION,
   onRevoke: FUNCTION,
   pattern: either(TEXT, ['an object', isRecord]),

@@ -216,7 +216,7 @@ public final class SluiceConsumer implements AutoCloseable {
 
         /** Gives the greatest generation in your stored results, or "". It is refused if its history was given up. */
         public Builder lastGeneration(String value) {
-            if (!value.matches("(\\d{14}-\\d{16})?")) {
+            if (!value.matches("(\\d{14}-\\d{16}-[0-9a-f]{8})?")) {
                 throw new ConfigException("lastGeneration must be the generation of an Assignment");
             }
             lastGeneration = value;
