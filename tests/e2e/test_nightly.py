@@ -55,6 +55,100 @@ def test_a_moving_window_keeps_its_history_without_a_warning(node: Node, step: i
     assert (count(source), source.withdrawals()) == (14, 4 if is_adjusted else 2)  # one for both would hide B's history
 
 
+def test_a_window_that_only_loses_rows_at_a_weekend_gets_no_warning(node: Node) -> None:
+    source = Source(node)
+    path = pathlib.Path(source.file(""))
+    for first, last in (1, 4), (2, 5), (3, 5), (4, 5), (5, 8):
+        path.write_text(BARS + bars(range(first, last + 1)))
+        assert "warning" not in source.send(path, "--replace")["said"]
+    assert count(source) == 8
+
+
+def hours(days: Iterable[int], size: int = 5) -> str:
+    return "time,price,size\n" + "".join(
+        f"2024-01-{day:02} {hour}:00:00,{day}{hour},{size if hour == 12 else 5}\n" for day in days for hour in (10, 12, 14))
+
+
+@pytest.mark.parametrize("versions, symbol, zone, left", [
+    ([hours([2]), hours([2], 6), hours([2], 6)], "A", "America/New_York", 2),
+    ([hours([1, 2, 3]), hours([2, 3, 4]), hours([2, 3, 4])], "A", "America/New_York", 6),
+    ([hours([1, 2, 3]), hours([2, 3, 4]), hours([3, 4, 5])], "A", "America/New_York", 9),
+    ([hours([1, 2, 3]), hours([2, 3, 4]), hours([2, 3, 4])], "B", "UTC", 9)], ids=["edited", "window", "next", "symbol"])
+@pytest.mark.parametrize("is_sent_first", [False, True])
+def test_earlier_versions_with_corrected_options_get_a_command(
+        node: Node, versions: list[str], symbol: str, zone: str, left: int, is_sent_first: bool) -> None:
+    source, right = Source(node), ("--symbol", symbol, "--time-zone", zone)
+    path = pathlib.Path(source.file(""))
+    for text in versions[:-1]:
+        path.write_text(text)
+        source.send(path, "--replace", "--symbol", "A", "--time-zone", "UTC")
+        source.send([Row(1, "OTHER")])
+    path.write_text(versions[-1])
+    if is_sent_first:
+        source.send(path, *right)
+    summary, rows = source.send(path, "--replace", *right), versions[-1].count("\n") - 1
+    assert summary["leftovers"] == left and count(source) == rows + left + 1
+    follow(node, summary["said"])
+    assert count(source) == rows + 1 and count(source, "--symbol", "OTHER") == 1
+
+
+def test_jobs_that_change_their_options_without_a_mistake_get_no_warning(node: Node) -> None:
+    source = Source(node)
+    path = pathlib.Path(source.file(""))
+    for night in 3, 4, 5:  # one path serves two symbols, and the last night adds a harmless option
+        for size, symbol in enumerate("AB"):
+            path.write_text(hours([night - 2]) + hours([night - 1], size + 1)[16:] + hours([night], 9)[16:])
+            said = source.send(path, "--replace", "--symbol", symbol, "--time-zone", "UTC",
+                               *["--map", "price=price"] * (night == 5))["said"]
+            assert "warning" not in said
+    assert count(source) == 2 * 5 * 3
+
+
+@pytest.mark.parametrize("text, option, values", [
+    ("time,price,size\n2024-01-02 16:00:00,1,5\n", "--symbol", ("FUND1", "FUND2")),
+    ("time,symbol,price,size\n09:30:00,A,1,5\n16:00:00,A,1,5\n", "--date", ("2024-01-02", "2024-01-03"))])
+def test_identical_files_in_two_directories_hide_nothing(
+        node: Node, tmp_path: pathlib.Path, text: str, option: str, values: tuple[str, str]) -> None:
+    source, said = Source(node), []
+    text = text.replace(",5\n", f",{source.name[1:]}\n")
+    for rows in text, text + text.splitlines()[-1].replace("16:", "17:") + "\n":
+        for value in values:
+            path = tmp_path / value / "close.csv"
+            path.parent.mkdir(exist_ok=True)
+            path.write_text(rows)
+            said.append(source.send(path, "--replace", "--time-zone", "UTC", option, value)["said"])
+        assert (count(source), source.withdrawals()) == (2 * (rows.count("\n") - 1), 0)
+    assert ["warning" in each for each in said] == [False, True, False, False]
+    follow(node, said[1])
+    assert count(source) == text.count("\n") + 1
+
+
+def test_a_wrong_zone_is_repaired_after_the_file_has_moved(node: Node, tmp_path: pathlib.Path) -> None:
+    source = Source(node)
+    path = pathlib.Path(source.file(hours([2])))
+    source.send(path, "--symbol", "A", "--time-zone", "UTC")
+    moved = tmp_path / path.name
+    moved.write_text(path.read_text())
+    assert "warning" not in source.send(moved, "--replace", "--symbol", "A", "--time-zone", "Asia/Tokyo")["said"]
+    assert count(source) == 3
+
+
+def test_the_zone_of_parallel_loads_is_repaired_for_each_symbol(node: Node) -> None:
+    source = Source(node)
+    paths = {symbol: pathlib.Path(source.file(hours([2]))) for symbol in "ABC"}
+    loads = [source.start(path, "--symbol", symbol, "--time-zone", "UTC", "--rate", "2", "--batch", "1")
+             for symbol, path in paths.items()]
+    assert [process.wait(WAIT_S) for process in loads] == [0, 0, 0]
+    for done, (symbol, path) in enumerate(paths.items(), 1):
+        assert "warning" not in source.send(path, "--replace", "--symbol", symbol, "--time-zone", "Asia/Tokyo")["said"]
+        assert (count(source), count(source, "--to", "2024-01-02T06:00:00Z")) == (9, 3 * done)
+
+
+def test_a_preview_lists_the_doubts_in_its_summary(node: Node) -> None:
+    text = "Date,TIME_M,symbol,price,size\n2024-01-02,09:30:01,A,1,5\n"
+    assert Source(node).send(text, "--replace", "--dry-run")["warnings"] == ["time-incomplete"]
+
+
 @pytest.mark.parametrize("right", [bars([3, 4, 5]), bars([2], volume=1) + bars([3]) + bars([2, 3], "B")])
 def test_rows_that_no_window_has_left_behind_get_a_warning(node: Node, right: str) -> None:
     source = Source(node)
@@ -229,8 +323,9 @@ def test_half_of_the_list_brings_a_command_that_needs_no_withdrawal() -> None:
         restated = source.file(market(range(1, 512), 2))  # cli() waits long enough for its 511 withdrawals
         assert b"are used" not in node.cli("send", restated, "--replace", *source.words).stderr
         path = pathlib.Path(source.file(market([0], 2)))
-        said = source.send(path, "--replace", "--socket", node.socket)["said"]
-        assert "512 of the cluster's 1024" in said
+        summary = source.send(path, "--replace", "--socket", node.socket)
+        said = summary["said"]
+        assert "512 of the cluster's 1024" in said and summary["withdrawals_left"] == 512
         path.write_text(market([0], 345))
         follow(node, said)
         assert b"345" in node.cli("query", "--bars", "1d", "--symbol", "S0").stdout and source.withdrawals() == 512

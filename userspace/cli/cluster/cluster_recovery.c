@@ -397,11 +397,13 @@ static int warn_of_withdrawals(const struct cluster_options *o)
     for (pb_size_t i = 0; rc == CLI_OK && i < done->orphans_count; i++)
         has_any |= !done->orphans[i].reconciled && done->orphans[i].withdrawals > 0;
     if (has_any)
-        fputs("sluice: warning: the failover has lost changes of `sluice withdraw`, which `sluice "
-              "cluster orphans` names. Withdrawn events that were set aside come back in new "
-              "records, so withdraw them again. If `sluice send --replace` made such a change, "
-              "repeat that command instead; until then, its rows may count twice\n",
-              stderr);
+        fputs(
+            "sluice: warning: the failover has lost changes of `sluice withdraw`, which `sluice "
+            "cluster orphans` names. Withdrawn events that were set aside come back in new "
+            "records, so withdraw them again. If `sluice send --replace` made such a change, "
+            "repeat that command with the same files instead, and then any later ones; until then, "
+            "its rows may count twice\n",
+            stderr);
     free(done);
     /* The list is refused if its manifest cannot be made, and that must not keep events out. */
     return rc == CLI_REFUSED ? CLI_OK : rc;

@@ -32,6 +32,7 @@ struct stale_plan {
     struct file_rows *rows;
     struct cover_motion motion;
     bool has_copies;   /* of any rows; otherwise `motion` is not known */
+    bool has_date;     /* an option gives the rows' day */
     bool is_by_series; /* the cover is read in that order, as a row_list is */
     /* Prints the command for a withdrawal that the plan leaves to the user. */
     void (*suggest)(void *arg, const sluice_v1_Withdrawal *w);
@@ -42,7 +43,9 @@ struct stale_plan {
     uint64_t first, last;        /* the log's records that the plan considers */
     struct withdraw_answer list; /* the cluster's withdrawals */
     unsigned limit;              /* of that list; 0: not asked for, as the list stays short */
+    bool is_other_path;          /* the noted range is of identical files in another directory */
     bool has_kept;               /* the last noted range has events that stay */
+    bool hides_other_series;     /* a noted range has none of the files' series */
     bool lacks_room;             /* the list is too full even for a plan of the usual size */
     uint64_t events;             /* stale events that were found */
     unsigned n, noted;           /* withdrawals; the first `noted` are those of noted ranges */
@@ -60,6 +63,10 @@ int stale_plan_noted(struct stale_plan *p, const sluice_v1_Withdrawal *range, ui
 int stale_suggest_kept(struct stale_plan *p, const sluice_v1_Withdrawal *range);
 /* Suggests a withdrawal for each of the first few series of leftovers. */
 int stale_suggest_leftovers(struct stale_plan *p, const struct leftovers *l);
+/* Warns about the events that earlier versions of the files keep in n ranges of one source, and
+ * adds their number to *sum. These ranges are in the log's order, and had wrong options. */
+int stale_warn_versions(struct stale_plan *p, const sluice_v1_Withdrawal *ranges, size_t n,
+                        uint64_t *sum);
 /* Plans to hide the cover's stale events. Call it once, after all noted ranges. */
 int stale_plan_cover(struct stale_plan *p);
 /* Adds the withdrawals to the cluster, or only has them checked, and names each on stderr. */

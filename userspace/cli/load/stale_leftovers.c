@@ -68,3 +68,60 @@ int stale_suggest_leftovers(struct stale_plan *p, const struct leftovers *l)
     }
     return rc;
 }
+
+/* --- earlier versions of the files ------------------------------------------------------------ */
+
+struct version_search {
+    struct stale_scan scan;
+    const sluice_v1_Withdrawal *range;
+    bool is_file_type[KNOWN_TYPES];
+    uint64_t events;
+    struct stale_extent extent;
+    sluice_v1_WithdrawalScope scope; /* has the events' symbol and type if they have only one */
+};
+
+static int on_version(void *search, const struct row_fields *f, struct log_place at)
+{
+    struct version_search *s = search;
+    const struct stale_plan *p = s->scan.plan;
+    const bool is_of_files = p->hides_other_series ? s->is_file_type[f->type]
+                                                   : cover_find_series(&p->rows->cover, f) != NULL;
+
+    if (!is_of_files || at.epoch > s->range->last_epoch || cover_find(&p->rows->cover, f) != NULL)
+        return CLI_OK;
+    if (s->events++ == 0) {
+        s->scope = (sluice_v1_WithdrawalScope){ .by_symbol = true,
+                                                .types_count = 1,
+                                                .types = { f->type } };
+        memcpy(s->scope.symbol, f->symbol.at, f->symbol.n);
+    }
+    s->scope.by_symbol &= row_text_is(f->symbol, s->scope.symbol);
+    s->scope.types_count &= s->scope.types[0] == f->type;
+    stale_extent_add(&s->extent, f->ns, at);
+    return CLI_OK;
+}
+
+int stale_warn_versions(struct stale_plan *p, const sluice_v1_Withdrawal *ranges, size_t n,
+                        uint64_t *sum)
+{
+    struct version_search s = { .scan = { p, ranges->source } };
+    int rc = CLI_OK;
+
+    for (size_t i = 0; i < p->rows->cover.series_n; i++)
+        s.is_file_type[p->rows->cover.series[i].type] = true;
+    for (s.range = ranges; rc == CLI_OK && s.range < ranges + n; s.range++) {
+        if (s.range->last >= p->first && s.range->first <= p->last)
+            rc = stale_scan_records(&s.scan, s.range->first, s.range->last, on_version, &s);
+    }
+    if (rc != CLI_OK || s.events == 0)
+        return rc;
+    cli_error(CLI_OK,
+              "warning: earlier versions of these files were also loaded with the old options, "
+              "and %ju of their events %s. They may be these rows at other times or under another "
+              "name. If they are wrong, run this, and then send any rows that these files lack. "
+              "If `withdraw` counts more events, it would also hide those of another load:",
+              (uintmax_t)s.events, s.events == 1 ? "stays" : "stay");
+    stale_scan_suggest(&s.scan, &s.extent, &s.scope);
+    *sum += s.events;
+    return CLI_OK;
+}

@@ -11,6 +11,10 @@ struct noted_search {
     const sluice_v1_Withdrawal *range;
     uint64_t events, stale;
     uint64_t foreign; /* stale events that a wrong time zone does not explain */
+    struct {          /* the same for the events of the files' series */
+        uint64_t events, stale, foreign;
+        struct stale_extent extent;
+    } own;
     struct stale_extent replaced;
     struct stale_extent kept; /* the events of types, or of a symbol, that the files lack */
     bool is_file_type[KNOWN_TYPES], is_noted_type[KNOWN_TYPES];
@@ -38,9 +42,17 @@ static int on_noted(void *search, const struct row_fields *f, struct log_place a
     if (s->events++ == 0)
         memcpy(s->symbol, f->symbol.at, f->symbol.n);
     s->has_symbols |= !row_text_is(f->symbol, s->symbol);
-    if (s->is_file_type[f->type] && stale_row_find(s->scan.plan->rows, f) == NULL) {
-        s->stale++;
-        s->foreign += is_foreign(&s->scan.plan->rows->cover, f);
+    const struct file_rows *rows = s->scan.plan->rows;
+    const bool is_stale = s->is_file_type[f->type] && stale_row_find(rows, f) == NULL;
+    const bool is_far = is_stale && is_foreign(&rows->cover, f);
+
+    s->stale += is_stale;
+    s->foreign += is_far;
+    if (cover_find_series(&rows->cover, f) != NULL) {
+        s->own.events++;
+        s->own.stale += is_stale;
+        s->own.foreign += is_far;
+        stale_extent_add(&s->own.extent, f->ns, at);
     }
     return CLI_OK;
 }
@@ -67,6 +79,17 @@ static int types_hide(struct noted_search *s, bool of_files)
     return rc;
 }
 
+/* May the noted load have stored other data than the files' rows? Identical files in two
+ * directories can be of two symbols or days, and a wide file has several symbols' columns. */
+static bool may_be_other_data(const struct noted_search *s)
+{
+    const struct stale_plan *p = s->scan.plan;
+
+    return (p->is_other_path && (p->has_date ? s->stale : s->foreign) > 0) ||
+           (!s->has_symbols && strcmp(s->symbol, p->rows->cover.series[0].symbol) != 0 &&
+            p->keeps_symbol(p->arg, s->symbol));
+}
+
 /* Divides the noted events into those that the files replace, and those that stay. */
 static int noted_read(struct noted_search *s)
 {
@@ -79,8 +102,7 @@ static int noted_read(struct noted_search *s)
         s->is_file_type[cover->series[i].type] = true;
     const int rc = stale_scan_records(&s->scan, s->range->first, s->range->last, on_noted, s);
 
-    if (s->replaced.first.index > 0 && !s->has_symbols &&
-        strcmp(s->symbol, cover->series[0].symbol) != 0 && p->keeps_symbol(p->arg, s->symbol)) {
+    if (s->replaced.first.index > 0 && may_be_other_data(s)) {
         stale_extent_add(&s->kept, s->replaced.first_ns, s->replaced.first);
         stale_extent_add(&s->kept, s->replaced.last_ns, s->replaced.last);
         s->replaced = (struct stale_extent){ 0 };
@@ -108,6 +130,35 @@ static bool is_partly_withdrawn(const struct stale_plan *p, const sluice_v1_With
     return false;
 }
 
+/* Do the files' only series and times have exactly the noted events, in records that loads of
+ * other symbols may share? */
+static bool is_one_among_others(const struct noted_search *s, uint64_t events)
+{
+    const struct stale_plan *p = s->scan.plan;
+
+    if (p->is_other_path && p->has_date) /* see may_be_other_data() */
+        return false;
+    return p->rows->cover.series_n == 1 && events > 0 && s->own.events == events &&
+           s->own.foreign == 0 && (s->has_symbols || is_partly_withdrawn(p, s->range));
+}
+
+static int own_series_hide(const struct noted_search *s)
+{
+    struct stale_plan *p = s->scan.plan;
+    const struct cover_series *series = p->rows->cover.series;
+    sluice_v1_WithdrawalScope scope = { .by_symbol = true,
+                                        .types_count = 1,
+                                        .types = { series->type } };
+
+    strcpy(scope.symbol, series->symbol);
+    const int rc = s->own.stale > 0 ? stale_scan_plan(&s->scan, &s->own.extent, &scope) : CLI_OK;
+
+    p->has_kept = false;
+    p->events += s->own.stale;
+    p->noted = p->n;
+    return rc;
+}
+
 int stale_plan_noted(struct stale_plan *p, const sluice_v1_Withdrawal *range, uint64_t events,
                      bool is_open)
 {
@@ -117,6 +168,8 @@ int stale_plan_noted(struct stale_plan *p, const sluice_v1_Withdrawal *range, ui
     assert(p->n == p->noted);
     int rc = noted_read(&s);
 
+    if (rc == CLI_OK && !is_open && is_one_among_others(&s, events))
+        return own_series_hide(&s);
     p->has_kept = s.kept.first.index > 0;
     if (rc != CLI_OK || s.replaced.first.index == 0 || (!is_open && s.stale == 0))
         return rc;
@@ -148,6 +201,7 @@ int stale_plan_noted(struct stale_plan *p, const sluice_v1_Withdrawal *range, ui
                   "in %s, it gets hidden, too: send its files again with --replace",
                   stale_text(text, range));
     p->events += s.stale;
+    p->hides_other_series |= s.own.events == 0;
     rc =
         s.kept.first.index > 0 ? types_hide(&s, true) : stale_scan_plan(&s.scan, &s.replaced, NULL);
     p->noted = p->n;

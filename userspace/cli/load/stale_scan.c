@@ -80,14 +80,16 @@ void stale_scan_suggest(const struct stale_scan *s, const struct stale_extent *x
 
 /* --- reading ---------------------------------------------------------------------------------- */
 
-static bool is_planned(const struct stale_scan *s, uint64_t index, uint8_t type)
+static bool is_planned(const struct stale_scan *s, uint64_t index, const struct row_fields *f)
 {
     for (unsigned i = 0; i < s->plan->noted; i++) {
         const sluice_v1_Withdrawal *w = &s->plan->withdrawal[i];
         bool has_type = !w->has_scope;
 
         for (pb_size_t t = 0; t < w->scope.types_count; t++)
-            has_type |= w->scope.types[t] == type;
+            has_type |= w->scope.types[t] == f->type;
+        if (w->scope.by_symbol && !row_text_is(f->symbol, w->scope.symbol))
+            continue;
         if (has_type && w->first <= index && index <= w->last && strcmp(w->source, s->source) == 0)
             return true;
     }
@@ -113,7 +115,7 @@ static int on_response(void *reading, const struct admin_response *r)
     if (admin_event_decode(&event, r->body, r->body_bytes) < 0 ||
         !row_fields_read(&f, event.event, event.event_bytes))
         return cli_unreadable();
-    return is_planned(by->scan, event.index, f.type)
+    return is_planned(by->scan, event.index, &f)
                ? CLI_OK
                : by->each(by->arg, &f, (struct log_place){ event.epoch, event.index });
 }

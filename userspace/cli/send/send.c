@@ -516,9 +516,7 @@ static int run(const struct send_options *o)
     if (rc == 0 && o->dry_run) {
         rc = send_dry_run(&r->events);
     } else if (rc == 0 && o->only_plans) {
-        fputs(o->json_summary ? "{" : "", stdout);
-        send_replace_print(r);
-        fputs(o->json_summary ? "}\n" : "", stdout);
+        send_replace_print_plan(r);
     } else if (rc == 0) {
         r->start_ns = r->from_ns = r->progress_ns = clock_monotonic_ns();
         rc = o->replaces ? send_replace_finish(r) : send_run_all(r);

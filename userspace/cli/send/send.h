@@ -589,6 +589,8 @@ int send_replace_rename(struct send_run *r);
 int send_replace_find(struct send_run *r);
 /* Prints the lines or JSON members of the summary. */
 void send_replace_print(const struct send_run *r);
+/* Prints the whole summary of a dry run. */
+void send_replace_print_plan(const struct send_run *r);
 void send_replace_close(struct send_replace *p);
 
 /* --- send_summary.c --- */

@@ -138,9 +138,11 @@ void send_load_notes_read(struct send_load *l, const uint8_t cluster[16]);
 /* Takes the lines of a file's note. */
 void send_load_note_parse(struct send_load *l, unsigned file, FILE *in);
 void send_load_range_save(struct send_load *l, struct load_range *range);
-/* Passes the ranges of all noted loads from the files' paths to each(), some of them repeatedly. */
-void send_load_path_ranges(const struct send_load *l,
-                           void (*each)(void *arg, const struct load_range *range), void *arg);
+/* Returns, for free(), the ranges of all noted loads from the files' paths, in the order of
+ * send_load_range_compare(). */
+struct load_range *send_load_path_ranges(const struct send_load *l, size_t *ret_n);
+/* For qsort(): by run, source and part. */
+int send_load_range_compare(const void *left, const void *right);
 
 /* --- send_load_print.c; all but the first three accept NULL --- */
 /* Returns, for free(), the noted ranges in which other options have stored the run's files. */

@@ -177,9 +177,30 @@ static void shorter_loads_read(struct send_load *l, unsigned file, uint64_t seed
     fclose(in);
 }
 
-void send_load_path_ranges(const struct send_load *l,
-                           void (*each)(void *arg, const struct load_range *range), void *arg)
+int send_load_range_compare(const void *left, const void *right)
 {
+    const struct load_range *a = left, *b = right;
+
+    if (a->run != b->run)
+        return a->run < b->run ? -1 : 1;
+    return strcmp(a->source, b->source) ?: (a->part > b->part) - (a->part < b->part);
+}
+
+/* Puts the last state of a range first: a range only gains events, and is then closed. */
+static int state_compare(const void *left, const void *right)
+{
+    const struct load_range *a = left, *b = right;
+
+    return send_load_range_compare(a, b)
+               ?: a->is_open - b->is_open
+               ?: (a->events < b->events) - (a->events > b->events);
+}
+
+struct load_range *send_load_path_ranges(const struct send_load *l, size_t *ret_n)
+{
+    struct load_range *all = NULL;
+    size_t n = 0, room = 0;
+
     for (unsigned i = 0; i < l->options->files_n; i++) {
         FILE *in = note_open(l, l->file[i].path_note);
         char line[512];
@@ -187,13 +208,21 @@ void send_load_path_ranges(const struct send_load *l,
         if (in == NULL)
             continue;
         while (fgets(line, sizeof line, in) != NULL) {
-            struct load_range r = { .file = i };
-
-            if (line_parse(line, &r))
-                each(arg, &r);
+            if (!ALLOC_GROW(all, room, n + 1))
+                exit(send_error(SEND_SOME_REFUSED, "no memory"));
+            all[n] = (struct load_range){ .file = i };
+            n += line_parse(line, &all[n]);
         }
         fclose(in);
     }
+    if (n > 0)
+        qsort(all, n, sizeof *all, state_compare);
+    *ret_n = 0;
+    for (size_t i = 0; i < n; i++) {
+        if (i == 0 || send_load_range_compare(&all[i], &all[*ret_n - 1]) != 0)
+            all[(*ret_n)++] = all[i];
+    }
+    return all;
 }
 
 void send_load_notes_read(struct send_load *l, const uint8_t cluster[16])

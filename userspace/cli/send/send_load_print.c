@@ -55,15 +55,6 @@ static uint64_t generation_choose(const struct send_load *l)
     return is_forgotten ? highest : (highest ?: 1) + 1;
 }
 
-static int range_compare(const void *left, const void *right)
-{
-    const struct load_range *a = left, *b = right;
-
-    if (a->run != b->run)
-        return a->run < b->run ? -1 : 1;
-    return strcmp(a->source, b->source) ?: (a->part > b->part) - (a->part < b->part);
-}
-
 static struct choice choice_make(const struct send_load *l, enum purpose purpose)
 {
     const uint64_t generation = generation_choose(l);
@@ -80,7 +71,7 @@ static struct choice choice_make(const struct send_load *l, enum purpose purpose
                                     : send_load_is_other_form(l, r))
             c.range[chosen++] = *r;
     }
-    qsort(c.range, chosen, sizeof *c.range, range_compare);
+    qsort(c.range, chosen, sizeof *c.range, send_load_range_compare);
     for (size_t i = 0; i < chosen; i++) {
         const struct load_range r = c.range[i];
         struct load_range *before = c.n > 0 ? &c.range[c.n - 1] : NULL;

@@ -29,6 +29,7 @@ void send_replace_close(struct send_replace *p)
     send_replace_compare_fini(p);
     row_list_fini(&p->list);
     leftovers_fini(&p->earlier);
+    free(p->path);
     free(p);
 }
 
@@ -181,6 +182,8 @@ void send_replace_print(const struct send_run *r)
 
     if (r->options->json_summary && p->leftovers > 0)
         printf("\"leftovers\":%ju,", (uintmax_t)p->leftovers);
+    if (r->options->json_summary && p->withdrawals_used > 0)
+        printf("\"withdrawals_left\":%u,", p->plan.limit - p->withdrawals_used);
     if (r->options->json_summary)
         printf("\"rows\":%zu,\"missing\":%ju,\"stale\":%ju,\"withdrawals\":%u", p->rows.contents.n,
                (uintmax_t)p->missing, (uintmax_t)p->plan.events, p->plan.n);
@@ -189,4 +192,16 @@ void send_replace_print(const struct send_run *r)
                "that the files lack)\nwithdrawals %u%s\n",
                (uintmax_t)p->missing, p->rows.contents.n, (uintmax_t)p->plan.events, p->plan.n,
                r->options->only_plans ? " (dry run: " UNCHANGED ")" : "");
+}
+
+void send_replace_print_plan(const struct send_run *r)
+{
+    char warnings[CSV_NOTICE_JSON_BYTES];
+
+    csv_notice_json_put(warnings, sizeof warnings, r->events.notices_said);
+    if (r->options->json_summary)
+        putchar('{');
+    send_replace_print(r);
+    if (r->options->json_summary)
+        printf("%s}\n", warnings);
 }

@@ -25,8 +25,9 @@ struct comparison {
     uint64_t elsewhere; /* those of them whose copy has another source */
     uint64_t events;    /* visible events in the cover */
     uint64_t id_bytes_max;
-    uint64_t kept;        /* copies in the rows' own sources that are older than this run */
-    uint64_t first_index; /* the first record with such a copy */
+    uint64_t kept;           /* copies in the rows' own sources that are older than this run */
+    uint64_t first_index;    /* the first record with such a copy */
+    uint64_t shown_to_index; /* the record with the copy at shown_to_ns */
     uint64_t shown_from_ns, shown_to_ns, missing_from_ns, missing_to_ns;
 };
 
@@ -37,10 +38,13 @@ struct send_replace {
     uint64_t missing; /* rows that had no copy before the replacement */
     uint64_t before;  /* the log's end after the first comparison; 0 until then */
     struct leftovers earlier;
+    struct load_range *path; /* all noted loads from the files' paths, by their runs */
+    size_t paths;
     struct load_range path_load; /* the last noted run with the files' paths and options */
     bool has_same_series;
     const struct load_range *noted; /* the range that is being planned */
     uint64_t leftovers;             /* events that a warning has reported */
+    unsigned withdrawals_used;      /* of the cluster, if a warning has reported them */
     struct tie_order ties;
     struct cli_options admin;
     char socket[pb_membersize(struct rows_known, admin_socket)];
@@ -61,6 +65,23 @@ static inline int send_replace_exit(int cli_exit)
     return cli_exit == CLI_REFUSED ? SEND_SOME_REFUSED : cli_exit;
 }
 
+static inline sluice_v1_Withdrawal load_range_withdrawal(const struct load_range *range)
+{
+    sluice_v1_Withdrawal w = { .first_epoch = range->first.epoch,
+                               .first = range->first.index,
+                               .last_epoch = range->last.epoch,
+                               .last = range->last.index };
+
+    strcpy(w.source, range->source);
+    return w;
+}
+
+/* Have two loads the same options and source? */
+static inline bool load_range_is_same_job(const struct load_range *a, const struct load_range *b)
+{
+    return a->meaning == b->meaning && strcmp(a->source, b->source) == 0;
+}
+
 /* --- send_replace_compare.c --- */
 /* Reads all files into `list`, once before the first comparison. */
 int send_replace_list(struct send_run *r);
@@ -79,6 +100,9 @@ int send_replace_plan(struct send_run *r);
 /* --- send_replace_leftovers.c --- */
 /* Finds the records of the earlier load, after the first comparison has succeeded. */
 void send_replace_earlier_find(struct send_run *r);
+/* A plan that corrects options hides only the loads of these very files, and the cover. Earlier
+ * versions at the same paths had those options, too, but only the user knows if they were wrong. */
+int send_replace_versions_warn(struct send_run *r);
 /* `planned` events are still visible, but would be hidden. */
 void send_replace_leftovers_warn(struct send_run *r, uint64_t planned);
 

@@ -84,7 +84,10 @@ static void verdict_take(struct send_replace *p, const struct row_fields *f,
     found->kept += p->before == 0 || v->index <= p->before;
     found->first_index = MIN(found->first_index ?: v->index, v->index);
     found->shown_from_ns = MIN(found->shown_from_ns ?: f->ns, f->ns);
-    found->shown_to_ns = MAX(found->shown_to_ns, f->ns);
+    if (f->ns >= found->shown_to_ns) {
+        found->shown_to_ns = f->ns;
+        found->shown_to_index = v->index;
+    }
     if (p->before == 0)
         leftovers_add(&p->earlier, v->index, v->index);
     tie_order_add(&p->ties, f, v);

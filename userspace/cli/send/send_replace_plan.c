@@ -48,79 +48,61 @@ static bool keeps_symbol(void *run, const char *symbol)
            !has_same_columns(r, symbol);
 }
 
-static sluice_v1_Withdrawal withdrawal_of(const struct load_range *range)
-{
-    sluice_v1_Withdrawal w = { .first_epoch = range->first.epoch,
-                               .first = range->first.index,
-                               .last_epoch = range->last.epoch,
-                               .last = range->last.index };
-
-    strcpy(w.source, range->source);
-    return w;
-}
-
 /* The rows of a corrected file lie in the loads of all its versions, which only its path joins. */
-static void on_kept_range(void *replace, const struct load_range *range)
+static void kept_versions_suggest(struct send_replace *p)
 {
-    struct send_replace *p = replace;
-    const sluice_v1_Withdrawal w = withdrawal_of(range);
+    for (const struct load_range *v = p->path; v < p->path + p->paths; v++) {
+        const sluice_v1_Withdrawal w = load_range_withdrawal(v);
 
-    if (range->meaning == p->noted->meaning && range->run < p->noted->run && !range->is_open &&
-        strcmp(range->source, p->noted->source) == 0)
-        (void)stale_suggest_kept(&p->plan, &w);
-}
-
-/* Follows the loads from the files' paths with this run's options, and with other ones. */
-struct turns {
-    uint64_t own_meaning, other_meaning;
-    uint64_t other_first_run, other_last_run;
-    bool has_own_between;
-};
-
-static void on_other_turn(void *turns, const struct load_range *range)
-{
-    struct turns *t = turns;
-
-    if (range->meaning == t->other_meaning) {
-        t->other_first_run = MIN(t->other_first_run ?: range->run, range->run);
-        t->other_last_run = MAX(t->other_last_run, range->run);
+        if (load_range_is_same_job(v, p->noted) && v->run < p->noted->run && !v->is_open)
+            (void)stale_suggest_kept(&p->plan, &w);
     }
 }
 
-static void on_own_turn(void *turns, const struct load_range *range)
+/* Has a run between these two loaded the files' paths with this meaning? */
+static bool has_run_between(const struct send_replace *p, uint64_t meaning, uint64_t after,
+                            uint64_t before)
 {
-    struct turns *t = turns;
-
-    t->has_own_between |= range->meaning == t->own_meaning && t->other_first_run < range->run &&
-                          range->run < t->other_last_run;
+    for (const struct load_range *v = p->path; v < p->path + p->paths; v++) {
+        if (v->meaning == meaning && after < v->run && v->run < before)
+            return true;
+    }
+    return false;
 }
 
-/* Options that were used both before and after this run's belong to another job, not a mistake. */
-static bool is_other_job(const struct send_load *l, uint64_t meaning)
+/* Options that were used both before and after this run's belong to another job, not a mistake. So
+ * do those of another directory, if this run's options had been in use before. */
+static bool is_other_job(const struct send_run *r)
 {
-    struct turns t = { .own_meaning = l->meaning, .other_meaning = meaning };
+    const struct send_replace *p = r->replace;
+    uint64_t first_run = 0, last_run = p->noted->run;
 
-    send_load_path_ranges(l, on_other_turn, &t);
-    send_load_path_ranges(l, on_own_turn, &t);
-    return t.has_own_between;
+    for (const struct load_range *v = p->path; v < p->path + p->paths; v++) {
+        if (v->meaning == p->noted->meaning) {
+            first_run = first_run ?: v->run;
+            last_run = MAX(last_run, v->run);
+        }
+    }
+    return has_run_between(p, r->load->meaning, first_run, last_run);
 }
 
 /* Warns about the first of n ranges, unless the warning about a later one includes it. */
 static void kept_warn(struct send_run *r, const struct load_range *noted, size_t n)
 {
     struct send_replace *p = r->replace;
-    const sluice_v1_Withdrawal w = withdrawal_of(noted);
+    const sluice_v1_Withdrawal w = load_range_withdrawal(noted);
 
     for (size_t i = 1; i < n; i++) {
-        if (noted[i].meaning == noted->meaning && noted[i].run > noted->run &&
-            strcmp(noted[i].source, noted->source) == 0)
+        if (load_range_is_same_job(&noted[i], noted) && noted[i].run > noted->run)
             return;
     }
-    if (is_other_job(r->load, noted->meaning))
+    if (is_other_job(r))
         return;
-    send_error(0, "warning: these files were also loaded as another type of event or another "
-                  "symbol, and those events stay. Only if that was a mistake, run:");
-    send_load_path_ranges(r->load, on_kept_range, p);
+    send_error(0, "warning: %s, and those events stay. Only if that was a mistake, run:",
+               p->plan.is_other_path
+                   ? "identical files in another directory were loaded with other options"
+                   : "these files were also loaded as another type of event or another symbol");
+    kept_versions_suggest(p);
     (void)stale_suggest_kept(&p->plan, &w);
 }
 
@@ -132,6 +114,7 @@ int send_replace_admin_begin(struct send_run *r)
 
     p->plan.admin = &p->admin;
     p->plan.rows = &p->rows;
+    p->plan.has_date = o->table.date != NULL;
     p->plan.is_by_series = p->list.is_by_series;
     p->plan.suggest = on_suggestion;
     p->plan.keeps_symbol = keeps_symbol;
@@ -153,11 +136,12 @@ int send_replace_admin_begin(struct send_run *r)
 /* Once half of the list of withdrawals is used, says how this job can do with fewer. */
 static void room_warn(const struct send_run *r, unsigned used)
 {
-    const struct send_replace *p = r->replace;
+    struct send_replace *p = r->replace;
     bool has_only_bars = true;
 
     if (p->plan.limit == 0 || used < p->plan.limit / 2)
         return;
+    p->withdrawals_used = used;
     for (size_t i = 0; i < p->rows.cover.spans; i++)
         has_only_bars &= p->rows.cover.span[i].bar_ns != 0;
     send_error(0,
@@ -167,6 +151,9 @@ static void room_warn(const struct send_run *r, unsigned used)
                used, p->plan.limit,
                r->options->table.symbol != NULL ? ", with a column of symbols in place of --symbol"
                                                 : "");
+    send_error(0,
+               "`sluice withdraw undo NUMBER` frees the place of a withdrawal that `sluice "
+               "withdraw list` marks as removed, but shows its events in backups and the bucket");
     if (has_only_bars) {
         send_error(0, "revised bars without ids of their own need no withdrawal, because queries "
                       "for bars take the last revision. Send them with:");
@@ -186,9 +173,11 @@ int send_replace_plan(struct send_run *r)
     n = 0;
 #endif
     for (size_t i = 0; rc == 0 && may_hide && i < n; i++) {
-        const sluice_v1_Withdrawal range = withdrawal_of(&noted[i]);
+        const sluice_v1_Withdrawal range = load_range_withdrawal(&noted[i]);
 
         p->noted = &noted[i];
+        p->plan.is_other_path =
+            !has_run_between(p, noted[i].meaning, noted[i].run - 1, noted[i].run + 1);
         rc = stale_plan_noted(&p->plan, &range, noted[i].events, noted[i].is_open);
         if (rc == 0 && p->plan.has_kept)
             kept_warn(r, noted + i, n - i);
@@ -196,6 +185,7 @@ int send_replace_plan(struct send_run *r)
     free(noted);
     if (rc == 0 && send_replace_has_stale(&p->found))
         rc = stale_plan_cover(&p->plan);
+    rc = rc ?: send_replace_versions_warn(r);
     if (rc == 0 || p->plan.lacks_room)
         room_warn(r, p->plan.list.withdrawals_count + (rc == 0 ? p->plan.n : 0));
     return send_replace_exit(rc);
