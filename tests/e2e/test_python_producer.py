@@ -5,12 +5,13 @@ import os
 import subprocess
 import sys
 import time
+import warnings
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 import sluice
-from sluice import _producer
+from sluice import _finder, _producer, _send
 from sluice_node import ROOT, WAIT_S, Node, free_port, wait_until
 
 NOW = time.time_ns()
@@ -147,6 +148,50 @@ def test_a_receipt_of_a_later_epoch_is_reported_beside_the_refusals(monkeypatch,
         with pytest.raises(sluice.RollbackError) as raised:
             producer.flush()
     assert raised.value.__cause__.result.refused == 1 and "has taken over" in caplog.text
+
+
+@pytest.fixture(scope="module")
+def restored(tmp_path_factory):
+    """Two stopped nodes with one port, restored from one backup. The first has the higher epoch."""
+    backup = str(tmp_path_factory.mktemp("restored") / "backup")
+    node.cli("backup", backup)
+    port, epochs = free_port(), {}
+    for name in "restored-a", "restored-b":
+        copy = Node(name, port=port)
+        node.cli("restore", "--from", backup, "--to", copy.data)
+        with copy, sluice.Client("127.0.0.1:%d" % port) as probe:
+            copy.insist("config", "set", "region.unreachable", "degrade")
+            epochs[copy] = int(probe.send(trade(0), source="probe").withdraw[0].last.split("-")[0])
+    return sorted(epochs, key=epochs.get, reverse=True)
+
+
+def test_a_restore_to_a_lower_epoch_is_reported_once(restored):
+    high, low = restored
+    own = sluice.Client("127.0.0.1:%d" % high.port)
+    with high:
+        producer = own.producer(source="lower")
+        producer.put(trade(0))
+        producer.flush()
+    with low, own, producer, warnings.catch_warnings():
+        warnings.simplefilter("error", sluice.StaleWarning)
+        assert not list(own.subscribe(where={"source": ["lower"]}, start="first", end="now"))
+        producer.put(trade(1))
+        with pytest.raises(sluice.RollbackError):
+            producer.flush()
+        producer.put(trade(2))
+        last = producer.flush().withdraw[0].last
+        assert "%d-%d" % own._cluster.written == last
+        assert len(list(own.subscribe(where={"source": ["lower"]}, start="first", end="now"))) == 2
+
+
+def test_the_epochs_of_two_restores_have_no_order():
+    high, low, load = 9 << 20, 2 << 20, _send.Load()
+    for record in (high, 7), (low, 5), (low, 6):
+        load.add(b"s", record)
+    assert load.ranges == {b"s": ((low, 5), (low, 6))}
+    assert _finder.Freshness(0, low, 0).is_better(_finder.Freshness(_finder.STALE_MS, high, 0))
+    assert not _finder.Freshness(0, high, 0).is_better(_finder.Freshness(0, low, _finder.STALE_MS))
+    assert not _finder.Freshness(0, 1, 0).is_better(_finder.Freshness(_finder.STALE_MS, low, 0))
 
 
 EXITING = """

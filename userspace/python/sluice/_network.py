@@ -189,7 +189,7 @@ class Cluster:
         self.pem_files, self.retries_credentials = PemFiles(ca, cert, key), retries_credentials
         self.accepted: set[tuple[bool, bool]] = set()  # `history` and `reads` of the hellos that were welcomed
         self.is_refusal_logged = False  # since the last welcome
-        self.written = (0, 0)  # the highest epoch and index of a receipt
+        self.written = (0, 0)  # the epoch and index of the latest record with a receipt
         self.timeouts: dict[Address, tuple[int, float]] = {}  # of recent connects: their count, and the last one's time
 
     def note_refusal(self, error: Error, history: bool = False, reads: bool = False) -> None:

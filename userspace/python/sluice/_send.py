@@ -13,6 +13,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
 from . import _protobuf as pb
+from ._epochs import Record, latest_epoch, latest_record
 from ._errors import HiddenRowsWarning, LoadRange, Refusal, RefusedError, RollbackError, SendResult, UnavailableError
 from ._hidden import HiddenBars
 from ._input import Handover, chunks, is_at_hand, is_iterator, is_table, items_of, piece_of
@@ -62,9 +63,6 @@ class Batch(NamedTuple):
     is_repeated: bool = False  # an earlier attempt may have stored its events
 
 
-Record = tuple[int, int]  # an epoch and an index
-
-
 class Load:
     """The records in which one call has stored events, by their sources."""
 
@@ -77,7 +75,7 @@ class Load:
             self.is_complete = False
             return
         first, last = self.ranges.get(source, (record, record))
-        self.ranges[source] = min(first, record), max(last, record)
+        self.ranges[source] = min(first, record), latest_record(last, record)
 
     def add_original(self, source: bytes, record: Record) -> None:
         """For a duplicate in a repeated batch. Its original is the call's own if it was stored during the call."""
@@ -120,9 +118,9 @@ class Tally:
         self.result.duplicates += duplicates
         self.result.degraded += stored if receipt.get(6) == DEGRADED else 0
         if stored and (epoch := receipt.get(2, 0)):
-            self.epoch = max(self.epoch, epoch)
+            self.epoch = latest_epoch(self.epoch, epoch)
             if receipt.get(6) != REGION:
-                self.epoch_at_risk = min(self.epoch_at_risk or epoch, epoch)
+                self.epoch_at_risk = self.epoch_at_risk if self.epoch_at_risk not in (0, self.epoch) else epoch
 
     def passes(self, data: Any, rules: Rules, is_read_once: bool) -> Iterator[None]:
         """Yields for each pass that the caller must make over the data. A failover during a pass requires another."""
@@ -314,7 +312,7 @@ class Pipeline(abc.ABC):
             self.patience.reset()
             self.stray_s = STRAY_S
         if (receipt.get(7) or receipt.get(8)) and receipt.get(2):
-            self.cluster.written = max(self.cluster.written, (receipt[2], receipt.get(4, 0)))
+            self.cluster.written = latest_record(self.cluster.written, (receipt[2], receipt.get(4, 0)))
         self.count(batch, fields)
 
 

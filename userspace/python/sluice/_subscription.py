@@ -15,6 +15,7 @@ from typing import Any, Generic, NamedTuple, TypeVar
 from . import _protobuf as pb
 from ._batches import Batch, Commits, Position
 from ._decode import read_events
+from ._epochs import are_unordered
 from ._errors import (AccessError, GapWarning, HasPosition, InUseError, RequestError, RetentionError, RollbackError,
                       StaleWarning, TLSError)
 from ._event import Event
@@ -368,6 +369,8 @@ class Reader(Loop[T]):
         """For a follower, "now" may be before the events that this client has sent. Then the loop asks again."""
         if tuple(map(int, position.split("-")[:2])) >= self.written:
             return False
+        if self.connection and are_unordered(self.connection.epoch, self.written[0]):
+            return False  # a restore has replaced the log that had these events
         self.behind_since = self.behind_since or time.monotonic()
         if time.monotonic() - self.behind_since > self.cluster.timeout:
             warnings.warn("the subscription ends before the last events that this client has sent", StaleWarning)
