@@ -194,6 +194,21 @@ def test_the_epochs_of_two_restores_have_no_order():
     assert not _finder.Freshness(0, 1, 0).is_better(_finder.Freshness(_finder.STALE_MS, low, 0))
 
 
+def test_a_restore_threatens_rows_that_both_regions_had(restored, monkeypatch):
+    count = _producer.Outbox.count
+    monkeypatch.setattr(_producer.Outbox, "count",
+                        lambda box, batch, fields: count(box, batch, fields + [(6, _send.REGION)]))
+    with restored[1]:
+        producer = sluice.Client("127.0.0.1:%d" % restored[1].port).producer(source="both")
+        for n in range(3):
+            producer.put(trade(n))
+        producer.flush()
+    with restored[0], pytest.raises(sluice.RollbackError, match="restored from a backup.* rows 0 to 2,") as raised:
+        producer.put(trade(3))
+        producer.close()
+    assert raised.value.rows == range(3) and "region" not in str(raised.value)
+
+
 EXITING = """
 import logging, multiprocessing, os, sys, time, sluice
 logging.disable()

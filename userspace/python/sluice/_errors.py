@@ -98,7 +98,11 @@ class HasPosition:
 
 
 class RollbackError(Error, HasPosition):
-    """A forced failover or a restore has removed the events after `position` from the log."""
+    """A forced failover or a restore has removed the events after `position` from the log.
+
+    When sending, `position` is empty. A producer's error has `rows`, which includes all rows that may be lost.
+    """
+    rows = range(0)
 
 
 class RetentionError(Error, HasPosition):

@@ -23,13 +23,11 @@ from ._input import is_event
 from ._network import RETRY_S, WARN_EVERY_S, Cluster, log
 from ._progress import Progress
 from ._rows import Rules, chunk_of, encode_event
-from ._send import Batch, Sender
+from ._send import Batch, Sender, span
 from ._send_async import TURN_ROWS, WINDOW_BYTES
 from ._shapes import Parts
 
 Given = Event | Mapping[str, Any] | bytes
-ROLLBACK = ("the other region has taken over, and may lack events that had a receipt: send recent events again, or use "
-            'durability="region"')
 unclosed: set["Producer"] = set()
 
 
@@ -97,6 +95,12 @@ class Outbox(Sender):
         error.__cause__ = self.error
         return error
 
+    def rollback(self) -> RollbackError:
+        rows = span(*self.at_risk().values())
+        error = self.rollback_error(f"rows {rows[0]} to {rows[-1]}, which had receipts", "send them again")
+        error.rows = rows
+        return error
+
     def wait(self, condition: Callable[[], bool], seconds: float | None) -> None:
         """Also returns when the producer has failed, or the time is over."""
         with self.lock:
@@ -146,9 +150,9 @@ class Outbox(Sender):
         """Gives the results since the last report. Of several errors, the gravest has the others as its causes."""
         with self.lock:
             errors = [self.failure()] if self.error else []
-            if self.epoch_at_risk not in (0, self.epoch):
-                errors.append(RollbackError(ROLLBACK))
-                self.epoch_at_risk = self.epoch
+            if at_risk := self.at_risk():
+                errors.append(self.rollback())
+                self.receipted = {key: rows for key, rows in self.receipted.items() if key not in at_risk}
             result = self.conclude(self.rules, False)
             if result.refused and (check or errors):
                 errors.append(self.refused_error(self.rules))
@@ -196,10 +200,14 @@ class Outbox(Sender):
     def count(self, batch: Batch, fields: list[tuple[int, Any]]) -> None:
         with self.lock:
             super().count(batch, fields)
-            is_in_doubt = self.epoch_at_risk not in (0, self.epoch)
-        if is_in_doubt and self.logged_epoch != self.epoch:
+        self.log_rollback()
+
+    def log_rollback(self) -> None:
+        with self.lock:
+            error = self.rollback() if self.logged_epoch != self.epoch and self.at_risk() else None
+        if error:
             self.logged_epoch = self.epoch
-            log.error(ROLLBACK)
+            log.error("%s", error)
 
     def refuse(self, row: int, reason: str, message: str) -> None:
         with self.lock:

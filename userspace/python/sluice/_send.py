@@ -9,11 +9,11 @@ import collections
 import functools
 import itertools
 import warnings
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 from . import _protobuf as pb
-from ._epochs import Record, latest_epoch, latest_record
+from ._epochs import Record, is_restore_between, latest_epoch, latest_record
 from ._errors import HiddenRowsWarning, LoadRange, Refusal, RefusedError, RollbackError, SendResult, UnavailableError
 from ._hidden import HiddenBars
 from ._input import Handover, chunks, is_at_hand, is_iterator, is_table, items_of, piece_of
@@ -96,13 +96,19 @@ class Load:
         return f"\nTo withdraw what this call has stored{doubt}:{commands}\n{caution}" if commands else ""
 
 
+def span(*parts: Sequence[int]) -> range:
+    """The shortest range with all rows of these ascending sequences."""
+    return range(min(part[0] for part in parts), max(part[-1] for part in parts) + 1)
+
+
 class Tally:
     """The results of the rows of one call."""
 
     def __init__(self) -> None:
         self.result = SendResult()
         self.load = Load()
-        self.epoch = self.epoch_at_risk = 0  # the latest one, and the first with a receipt from only one region
+        self.epoch = 0  # the latest one
+        self.receipted: dict[tuple[int, bool], range] = {}  # rows, by their epoch and whether both regions have them
 
     def done(self) -> int:
         return self.result.accepted + self.result.duplicates + self.result.refused
@@ -112,32 +118,42 @@ class Tally:
         if len(self.result.refusals) < REFUSALS_MAX:
             self.result.refusals.append(Refusal(row, reason, message))
 
-    def count_stored(self, accepted: int, duplicates: int, receipt: dict[int, Any]) -> None:
+    def count_stored(self, accepted: int, duplicates: int, receipt: dict[int, Any], rows: Sequence[int]) -> None:
         stored = accepted + duplicates
         self.result.accepted += accepted
         self.result.duplicates += duplicates
         self.result.degraded += stored if receipt.get(6) == DEGRADED else 0
         if stored and (epoch := receipt.get(2, 0)):
             self.epoch = latest_epoch(self.epoch, epoch)
-            if receipt.get(6) != REGION:
-                self.epoch_at_risk = self.epoch_at_risk if self.epoch_at_risk not in (0, self.epoch) else epoch
+            key = epoch, receipt.get(6) == REGION
+            self.receipted[key] = span(self.receipted.get(key, rows), rows)
+
+    def at_risk(self) -> dict[tuple[int, bool], range]:
+        """The part of `receipted` that the latest epoch may lack. Only a restore removes what both regions have."""
+        return {(epoch, is_in_both): rows for (epoch, is_in_both), rows in self.receipted.items()
+                if is_restore_between(epoch, self.epoch) or (epoch != self.epoch and not is_in_both)}
+
+    def rollback_error(self, what: str, remedy: str) -> RollbackError:
+        if any(is_restore_between(epoch, self.epoch) for epoch, _ in self.at_risk()):
+            return RollbackError(f"the cluster was restored from a backup, and may lack {what}: {remedy}")
+        return RollbackError(f"the other region has taken over, and may lack {what}: {remedy}, "
+                             'or use durability="region"')
 
     def passes(self, data: Any, rules: Rules, is_read_once: bool) -> Iterator[None]:
-        """Yields for each pass that the caller must make over the data. A failover during a pass requires another."""
+        """Yields for each pass that the caller must make over the data. A rollback during a pass requires another."""
         if is_table(data) or isinstance(data, (list, tuple)):  # a live feed repeats a bar while its period lasts
             rules.hidden = HiddenBars()
         rows_before = 0
         while True:
-            self.result, self.epoch_at_risk = SendResult(), 0
+            self.result, self.receipted = SendResult(), {}
             rules.rewind()
             yield
             is_used_up = self.done() < rows_before  # such as a list of readers, which a second pass finds empty
-            if self.epoch_at_risk in (0, self.epoch) and not is_used_up:
+            if not self.at_risk() and not is_used_up:
                 break
             rows_before = self.done()
             if is_used_up or is_read_once:
-                raise RollbackError("the other region has taken over, and may lack rows that had a receipt: send all "
-                                    'rows again, or use durability="region"')
+                raise self.rollback_error("rows that had a receipt", "send all rows again")
 
     def annotate(self, error: BaseException, lacks_receipts: bool) -> None:
         self.load.is_complete &= not lacks_receipts
@@ -299,7 +315,7 @@ class Pipeline(abc.ABC):
             self.waiting.extendleft(Batch(batch.rows[part], batch.events[part], batch.is_repeated)
                                     for part in (slice(half, None), slice(half)))
             return
-        for at, reason in reasons.items():
+        for at, reason in sorted(reasons.items()):
             if reason in PASSING:
                 again.rows.append(batch.rows[at])
                 again.events.append(batch.events[at])
@@ -378,7 +394,7 @@ class Sender(Tally, Pipeline):
     def count(self, batch: Batch, fields: list[tuple[int, Any]]) -> None:
         receipt = dict(fields)
         self.note_records(batch, fields)
-        self.count_stored(receipt.get(7, 0), receipt.get(8, 0), receipt)
+        self.count_stored(receipt.get(7, 0), receipt.get(8, 0), receipt, batch.rows)
         if not self.trouble:
             self.progress.update(self.done())
 
