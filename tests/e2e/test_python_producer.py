@@ -12,7 +12,8 @@ import pytest
 
 import sluice
 from sluice import _finder, _producer, _send
-from sluice_node import ROOT, WAIT_S, Node, free_port, wait_until
+from sluice.testing import DevCluster
+from sluice_node import BIN, ROOT, WAIT_S, Node, free_port, wait_until
 
 NOW = time.time_ns()
 
@@ -207,6 +208,40 @@ def test_a_restore_threatens_rows_that_both_regions_had(restored, monkeypatch):
         producer.put(trade(3))
         producer.close()
     assert raised.value.rows == range(3) and "region" not in str(raised.value)
+
+
+def test_only_a_forced_failover_is_a_rollback_and_duplicates_reveal_it():
+    command = os.path.join(BIN, "sluice")
+
+    def operate(*words):
+        wait_until(lambda: subprocess.run([command, *words, "--profile", cluster.profile]).returncode == 0, str(words))
+
+    def put_and_flush(n):
+        for producer in moving, staying, both:
+            producer.put(trade(n))
+            producer.flush(WAIT_S)
+
+    with DevCluster(6, command=command) as cluster:
+        everywhere = sluice.Client(*(each["ingest"] for each in cluster.nodes))
+        moving, both = everywhere.producer(source="moving"), everywhere.producer(source="both", durability="region")
+        staying = sluice.Client(cluster.nodes[5]["ingest"]).producer(source="staying")  # its connection survives
+        put_and_flush(0)
+        for n, region in (1, "2"), (2, "1"):
+            operate("cluster", "switchover", "--to", region)
+            put_and_flush(n)
+        operate("dev", "kill", "leader")
+        put_and_flush(3)
+        operate("dev", "kill", "--region", "1")
+        operate("cluster", "failover", "--to", "2", "--yes")
+        operate("config", "set", "region.unreachable", "degrade")
+        for producer in moving, staying:
+            producer.put(trade(0))
+            with pytest.raises(sluice.RollbackError, match="has taken over") as raised:
+                producer.flush(WAIT_S)
+            assert raised.value.rows[:4] == range(4)
+        put_and_flush(4)
+        for producer in moving, staying, both:
+            producer.close()
 
 
 EXITING = """

@@ -3,6 +3,9 @@
 Callers encode their events, and append them to the queue of an Outbox. The outbox's thread takes the whole queue, and
 sends it until each event has a result. Events that arrive meanwhile form the next round. A failure is logged when it
 happens, and is kept until flush(), close() or the exit of the program reports it.
+
+A receipt for nothing but duplicates or refusals has no epoch, and a connection can outlast a failover. If the last
+receipt is of this kind, a flush therefore waits until the thread has read the epoch from a new Welcome.
 """
 import asyncio
 import atexit
@@ -16,11 +19,12 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
+from ._epochs import latest_epoch
 from ._errors import (DataError, Error, RefusedError, RequestError, RollbackError, SendResult, UnavailableError,
                       WindowFullError)
 from ._event import Event
 from ._input import is_event
-from ._network import RETRY_S, WARN_EVERY_S, Cluster, log
+from ._network import RETRY_S, WARN_EVERY_S, Cluster, Connection, log
 from ._progress import Progress
 from ._rows import Rules, chunk_of, encode_event
 from ._send import Batch, Sender, span
@@ -40,6 +44,8 @@ class Outbox(Sender):
         self.make_locks()
         self.queue: list[Parts | str] = []
         self.started = self.settled = 0  # the events that have left the queue, and those of the finished rounds
+        self.flushed = self.checked = 0  # the events that flushes wait for, and the settled ones with a known epoch
+        self.lacks_epoch = False  # the last receipt had none, and no Welcome has come since
         self.queue_bytes = self.round_bytes = 0
         self.has_types = self.is_closed = False
         self.error: BaseException | None = None  # why the producer has stopped permanently
@@ -137,8 +143,8 @@ class Outbox(Sender):
         with self.lock:
             self.is_closed |= closes
             self.changed.notify_all()
-            taken = self.taken()
-        return lambda: self.settled >= taken
+            taken = self.flushed = self.taken()
+        return lambda: self.checked >= taken
 
     def stop(self, error: BaseException) -> None:
         with self.lock:
@@ -185,21 +191,41 @@ class Outbox(Sender):
 
     def next_round(self) -> list[Parts | str]:
         """Finishes the last round, and waits for events. Returns none when the producer is closed."""
-        with self.lock:
-            assert not self.waiting and not self.sent
-            self.settled, self.round_bytes, self.has_types = self.started, 0, True
-            self.wake()
-            while not (self.queue or self.is_closed):
-                self.changed.wait(1)  # a signal handler that flushes in the middle of add() uses up its notification
-            events = self.queue.copy()
-            self.queue.clear()
-            self.started += len(events)
-            self.round_bytes, self.queue_bytes = self.queue_bytes, 0
-        return events
+        assert not self.waiting and not self.sent
+        while True:
+            with self.lock:
+                self.settled, self.round_bytes, self.has_types = self.started, 0, True
+                if not self.lacks_epoch:
+                    self.checked = self.settled
+                self.wake()
+                while not (self.queue or self.is_closed or self.needs_epoch()):
+                    self.changed.wait(1)  # a signal handler that flushes in the middle of add() uses up its wake-up
+                if not self.needs_epoch():
+                    events = self.queue.copy()
+                    self.queue.clear()
+                    self.started += len(events)
+                    self.round_bytes, self.queue_bytes = self.queue_bytes, 0
+                    return events
+            self.ask_epoch()
+
+    def needs_epoch(self) -> bool:
+        return self.checked < min(self.flushed, self.settled)
+
+    def ask_epoch(self) -> None:
+        """Greets the node of the last receipt. If that node is gone, the producer knows as little as an idle one."""
+        assert self.connection
+        self.lacks_epoch = False
+        with contextlib.suppress(OSError, Error):
+            greeted = Connection(self.cluster, self.connection.address, self.history)
+            greeted.close()
+            with self.lock:
+                self.epoch = latest_epoch(self.epoch, greeted.epoch)
+        self.log_rollback()
 
     def count(self, batch: Batch, fields: list[tuple[int, Any]]) -> None:
         with self.lock:
             super().count(batch, fields)
+        self.lacks_epoch = not dict(fields).get(2)
         self.log_rollback()
 
     def log_rollback(self) -> None:

@@ -118,12 +118,14 @@ class Tally:
         if len(self.result.refusals) < REFUSALS_MAX:
             self.result.refusals.append(Refusal(row, reason, message))
 
-    def count_stored(self, accepted: int, duplicates: int, receipt: dict[int, Any], rows: Sequence[int]) -> None:
+    def count_stored(self, accepted: int, duplicates: int, receipt: dict[int, Any], rows: Sequence[int],
+                     node_epoch: int) -> None:
+        """`node_epoch` is that of the connection's Welcome. A receipt for nothing but duplicates has no epoch."""
         stored = accepted + duplicates
         self.result.accepted += accepted
         self.result.duplicates += duplicates
         self.result.degraded += stored if receipt.get(6) == DEGRADED else 0
-        if stored and (epoch := receipt.get(2, 0)):
+        if stored and (epoch := receipt.get(2) or latest_epoch(self.epoch, node_epoch)):
             self.epoch = latest_epoch(self.epoch, epoch)
             key = epoch, receipt.get(6) == REGION
             self.receipted[key] = span(self.receipted.get(key, rows), rows)
@@ -394,7 +396,8 @@ class Sender(Tally, Pipeline):
     def count(self, batch: Batch, fields: list[tuple[int, Any]]) -> None:
         receipt = dict(fields)
         self.note_records(batch, fields)
-        self.count_stored(receipt.get(7, 0), receipt.get(8, 0), receipt, batch.rows)
+        assert self.connection
+        self.count_stored(receipt.get(7, 0), receipt.get(8, 0), receipt, batch.rows, self.connection.epoch)
         if not self.trouble:
             self.progress.update(self.done())
 

@@ -91,7 +91,7 @@ class Round(Pipeline):
                 rows, sources = list(group), call.rules.sources.copy()  # a table's thread may add to the set
                 for source in sources if len(sources) == 1 else {source_of(row.event) for row in rows}:
                     call.load.add(source, (epoch, receipt.get(4, 0)))
-                call.count_stored(len(rows), 0, receipt, [rows[0].number, rows[-1].number])
+                call.count_stored(len(rows), 0, receipt, [rows[0].number, rows[-1].number], node_epoch)
             return
         for at, row in enumerate(self.rows[number] for number in batch.rows):
             exception = exceptions.get(at)
@@ -103,7 +103,8 @@ class Round(Pipeline):
                 index = dict(pb.fields(exception.get(3, b""))).get(1, 0)
                 row.call.load.add_original(source_of(row.event), (epoch, index))
             if not unconfirmed:
-                row.call.count_stored(int(exception is None), int(exception is not None), receipt, [row.number])
+                row.call.count_stored(int(exception is None), int(exception is not None), receipt, [row.number],
+                                      node_epoch)
 
 
 class Courier:
