@@ -5,13 +5,14 @@ import os
 import subprocess
 import sys
 import time
+import types
 import warnings
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 import sluice
-from sluice import _finder, _producer, _send
+from sluice import _finder, _network, _producer, _send
 from sluice.testing import DevCluster
 from sluice_node import BIN, ROOT, WAIT_S, Node, free_port, wait_until
 
@@ -242,6 +243,22 @@ def test_only_a_forced_failover_is_a_rollback_and_duplicates_reveal_it():
         put_and_flush(4)
         for producer in moving, staying, both:
             producer.close()
+
+
+def test_the_error_counts_the_first_wait_for_a_silent_node_and_no_idle_time(monkeypatch):
+    clock = types.SimpleNamespace(now=1000, sleep=time.sleep, monotonic=lambda: clock.now)
+    receive = _network.Connection.receive
+
+    def no_receipt(connection, field, seconds):
+        if field == 1:
+            return receive(connection, field, seconds)
+        clock.now += seconds
+    monkeypatch.setattr(_network, "time", clock)
+    monkeypatch.setattr(_network.Connection, "receive", no_receipt)
+    with pytest.raises(sluice.UnavailableError, match="gave up after 30 s: .* no receipt within 15 s"):
+        with connect(retry=5).producer(source="silent") as producer:
+            clock.now += 3600
+            producer.put(trade(0))
 
 
 EXITING = """

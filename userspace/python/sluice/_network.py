@@ -130,9 +130,17 @@ class Patience:
         self.reset()
 
     def reset(self) -> None:
-        self.since: float | None = None
+        self.since: float | None = None  # of the first failure, from which `seconds` count
+        self.began: float | None = None  # of the first attempt, if the caller notes it
         self.pause_s = 0.01
         self.warn_after_s = WARN_AFTER_S
+
+    def note_attempt(self) -> None:
+        """Makes messages include the first attempt, which takes long if a node is silent."""
+        self.began = self.began or time.monotonic()
+
+    def total_s(self, waited: float) -> float:
+        return time.monotonic() - self.began if self.began else waited
 
     def note_failure(self, why: object) -> float:
         """Returns the seconds since the first failure."""
@@ -142,7 +150,7 @@ class Patience:
         waited = time.monotonic() - self.since
         if self.warn_after_s <= waited < self.seconds:
             self.warn_after_s = waited + WARN_EVERY_S
-            log.warning("still retrying after %.0f s: %s", waited, why)
+            log.warning("still retrying after %.0f s: %s", self.total_s(waited), why)
         return waited
 
     def wait(self, why: object) -> float:
@@ -152,7 +160,7 @@ class Patience:
         waited = self.note_failure(why)
         if waited >= self.seconds:
             kind = type(why) if isinstance(why, REFUSALS) else UnavailableError
-            raise kind(f"gave up after {waited:.0f} s: {why}") from None
+            raise kind(f"gave up after {self.total_s(waited):.0f} s: {why}") from None
         time.sleep(self.pause_s * random.uniform(0.5, 1))
         self.pause_s = min(self.pause_s * 2, 0.5)
         return waited

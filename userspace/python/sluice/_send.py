@@ -225,6 +225,7 @@ class Pipeline(abc.ABC):
 
     def deliver(self, given: Iterable[Chunk], connection: Connection) -> None:
         """The batches keep to the limits of this connection."""
+        self.patience.reset()  # the time since the connect was spent waiting for input
         for chunk in given:
             for refusal in chunk.invalid:
                 self.refuse(*refusal)
@@ -250,6 +251,7 @@ class Pipeline(abc.ABC):
         if self.is_abandoned:
             self.leave()
             raise UnavailableError("the call has ended")
+        self.patience.note_attempt()
         try:
             if not self.connection:
                 self.connection = self.cluster.events.first(lambda at: Connection(self.cluster, at, self.history))
