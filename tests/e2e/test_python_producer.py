@@ -5,6 +5,7 @@ import os
 import subprocess
 import sys
 import time
+import traceback
 import types
 import warnings
 from concurrent.futures import ThreadPoolExecutor
@@ -261,6 +262,22 @@ def test_the_error_counts_the_first_wait_for_a_silent_node_and_no_idle_time(monk
             producer.put(trade(0))
 
 
+@pytest.mark.parametrize("own", [ZeroDivisionError("of the block"), SystemExit("of the block")])
+def test_a_failure_replaces_the_blocks_exception_and_shows_it(own):
+    with pytest.raises(type(own)), client.producer(source="replaced") as producer:
+        producer.put(trade(0))
+        raise own
+    with pytest.raises(sluice.RefusedError) as refused, client.producer(source="replaced") as producer:
+        producer.put({})
+        raise own
+    with paused(), pytest.raises(sluice.UnavailableError) as stopped:
+        with connect(retry=0).producer(source="replaced") as producer:
+            producer.put(trade(1))
+            raise own
+    for error in refused.value, stopped.value:
+        assert error.__context__ is own and ": of the block" in "".join(traceback.format_exception(error))
+
+
 EXITING = """
 import logging, multiprocessing, os, sys, time, sluice
 logging.disable()
@@ -282,3 +299,10 @@ def test_an_exit_without_close_stores_the_events_and_prints_the_refusal(source, 
                           cwd=os.path.join(ROOT, "userspace/python"), capture_output=True, timeout=WAIT_S).stderr
     assert said.count("1 of 101 rows were refused") == 1 and also in said, said
     assert stored(source) == list(range(100))
+
+
+def test_a_forked_child_leaves_the_parents_block_without_an_error():
+    ending = "with feed():\n    print(os.wait()[1]) if os.fork() else sys.exit()"
+    done = subprocess.run([sys.executable, "-B", "-c", EXITING + ending, "127.0.0.1:%d" % node.port, "left"], text=True,
+                          cwd=os.path.join(ROOT, "userspace/python"), capture_output=True, timeout=WAIT_S)
+    assert done.stdout == "0\n" and done.stderr.count("1 of 101 rows were refused") == 1, done.stderr

@@ -48,6 +48,7 @@ class Outbox(Sender):
         self.lacks_epoch = False  # the last receipt had none, and no Welcome has come since
         self.queue_bytes = self.round_bytes = 0
         self.has_types = self.is_closed = False
+        self.is_inherited = False  # this is a forked child's copy
         self.error: BaseException | None = None  # why the producer has stopped permanently
         self.logged_at: dict[str, float] = {}  # by the reason of a refusal
         self.logged_epoch = 0
@@ -324,11 +325,16 @@ class Producer:
 
     @contextlib.contextmanager
     def _leaving(self, error: BaseException | None) -> Iterator[float | None]:
-        """Gives the time for closing. Ctrl-C and a cancellation must go on, so a failure is then only logged."""
+        """Gives the time for closing. A failure replaces the block's `error`, whose handler would not see it.
+
+        Ctrl-C and a cancellation must go on, so a failure is then only logged.
+        """
         try:
             yield None if error is None or isinstance(error, Exception) else self._outbox.cluster.timeout
         except Error as e:
             if not isinstance(error, (KeyboardInterrupt, asyncio.CancelledError)):
+                if error:
+                    show_beneath(e, error)
                 raise
             log.error("%s", described(e))
 
@@ -351,6 +357,8 @@ class Producer:
         return self._outbox.report(self._check)
 
     def _end_close(self, is_done: bool) -> SendResult:
+        if self._outbox.is_inherited:  # the child could not queue any event, so it has no failure
+            return SendResult()
         if not is_done:
             self._outbox.stop(self._overdue())
         with self._outbox.lock:
@@ -364,6 +372,14 @@ def described(error: BaseException) -> str:
     """The error of a report, with the rollback or the refusals among its causes."""
     cause = error.__cause__
     return f"{error}\n{described(cause)}" if isinstance(cause, (RollbackError, RefusedError)) else str(error)
+
+
+def show_beneath(report: BaseException, replaced: BaseException) -> None:
+    """Makes the traceback of a report's error show the exception that it replaces. A cause would hide that."""
+    while isinstance(report.__cause__, (RollbackError, RefusedError)):
+        report = report.__cause__
+    report.__cause__, report.__context__ = None, replaced
+    report.__suppress_context__ = False
 
 
 @atexit.register
@@ -401,6 +417,7 @@ def disown_all() -> None:
     while unclosed:
         outbox = unclosed.pop()._outbox
         outbox.make_locks()
+        outbox.is_inherited = True
         outbox.settled, outbox.result = outbox.taken(), SendResult()
         outbox.stop(RequestError("it belongs to the parent process, so open another one after a fork"))
 
