@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import sluice
-from sluice import _finder, _network, _producer, _send
+from sluice import _network, _producer, _send
 from sluice.testing import DevCluster
 from sluice_node import BIN, ROOT, WAIT_S, Node, free_port, wait_until
 
@@ -192,9 +192,6 @@ def test_the_epochs_of_two_restores_have_no_order():
     for record in (high, 7), (low, 5), (low, 6):
         load.add(b"s", record)
     assert load.ranges == {b"s": ((low, 5), (low, 6))}
-    assert _finder.Freshness(0, low, 0).is_better(_finder.Freshness(_finder.STALE_MS, high, 0))
-    assert not _finder.Freshness(0, high, 0).is_better(_finder.Freshness(0, low, _finder.STALE_MS))
-    assert not _finder.Freshness(0, 1, 0).is_better(_finder.Freshness(_finder.STALE_MS, low, 0))
 
 
 def test_a_restore_threatens_rows_that_both_regions_had(restored, monkeypatch):
@@ -228,6 +225,7 @@ def test_only_a_forced_failover_is_a_rollback_and_duplicates_reveal_it():
         moving, both = everywhere.producer(source="moving"), everywhere.producer(source="both", durability="region")
         staying = sluice.Client(cluster.nodes[5]["ingest"]).producer(source="staying")  # its connection survives
         put_and_flush(0)
+        put_and_flush(0)  # duplicates that both regions have are not at risk
         for n, region in (1, "2"), (2, "1"):
             operate("cluster", "switchover", "--to", region)
             put_and_flush(n)

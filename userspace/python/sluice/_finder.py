@@ -1,13 +1,9 @@
-"""Looks for a better node while a reader's own node is stale, by the rules of userspace/net/heartbeat.h.
-
-In addition, the epochs of two different restores count as equal.
-"""
+"""Looks for a better node while a reader's own node is stale, by the rules of userspace/net/heartbeat.h."""
 import contextlib
 import threading
 from typing import NamedTuple
 
 from . import _protobuf as pb
-from ._epochs import are_unordered
 from ._errors import Error
 from ._network import Address, Cluster, Connection, Port
 
@@ -33,8 +29,7 @@ class Freshness(NamedTuple):
         return self.is_stale() or self.region_silent_ms >= STALE_MS
 
     def is_better(self, own: "Freshness") -> bool:
-        is_tie = self.epoch == own.epoch or are_unordered(self.epoch, own.epoch)
-        return self.lag_ms < CURRENT_MS and (own.is_stale() if is_tie else self.epoch > own.epoch)
+        return self.lag_ms < CURRENT_MS and (self.epoch > own.epoch or (self.epoch == own.epoch and own.is_stale()))
 
 
 class Finder:
