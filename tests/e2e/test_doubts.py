@@ -328,14 +328,15 @@ def test_times_of_one_date_that_pass_midnight_get_a_warning(tmp_path: Path, rows
 
 @pytest.mark.parametrize("form", ["Time,Price,Size\n%s,1.5,2", '{"time": "%s", "price": 1.5, "size": 2}'])
 @pytest.mark.parametrize("name, advice, mended, zone, utc", [
-    ("EST", "--time-zone -05:00 if that is meant, or remove the name and give the clock's zone", "EST", "-05:00", "T14:30"),
+    ("EST", "--time-zone -05:00 if that is meant, or remove the name and give the clock's zone", "EST", "-05:00",
+     "T14:30"),
     ("MET", "like Europe/Paris or +01:00 there, or remove the name and give --time-zone", "Europe/Paris", "UTC",
      "T07:30")])
 def test_the_advice_for_a_zones_name_works(tmp_path: Path, form: str, name: str, advice: str, mended: str, zone: str,
                                            utc: str) -> None:
     options = ["--dry-run", "--symbol", "A"]
-    for given in [], ["--time-zone", "America/New_York"]:
-        done = send(tmp_path / "file", form % f"20230905 09:30:00 {name}", *options, *given)
+    for given in "", "--time-zone America/New_York":
+        done = send(tmp_path / "file", form % f"20230905 09:30:00 {name}", *options, *given.split())
         assert done.returncode == 4 and advice in done.stderr, done.stderr
     done = send(tmp_path / "file", form % f"20230905 09:30:00 {mended}", *options, "--time-zone", zone)
     assert utc in done.stdout and not done.stderr, done.stderr

@@ -66,14 +66,16 @@ def test_a_window_that_only_loses_rows_at_a_weekend_gets_no_warning(node: Node) 
 
 def hours(days: Iterable[int], size: int = 5) -> str:
     return "time,price,size\n" + "".join(
-        f"2024-01-{day:02} {hour}:00:00,{day}{hour},{size if hour == 12 else 5}\n" for day in days for hour in (10, 12, 14))
+        f"2024-01-{day:02} {hour}:00:00,{day}{hour},{size if hour == 12 else 5}\n"
+        for day in days for hour in (10, 12, 14))
 
 
 @pytest.mark.parametrize("versions, symbol, zone, left", [
     ([hours([2]), hours([2], 6), hours([2], 6)], "A", "America/New_York", 2),
     ([hours([1, 2, 3]), hours([2, 3, 4]), hours([2, 3, 4])], "A", "America/New_York", 6),
     ([hours([1, 2, 3]), hours([2, 3, 4]), hours([3, 4, 5])], "A", "America/New_York", 9),
-    ([hours([1, 2, 3]), hours([2, 3, 4]), hours([2, 3, 4])], "B", "UTC", 9)], ids=["edited", "window", "next", "symbol"])
+    ([hours([1, 2, 3]), hours([2, 3, 4]), hours([2, 3, 4])], "B", "UTC", 9)],
+    ids=["edited", "window", "next", "symbol"])
 @pytest.mark.parametrize("is_sent_first", [False, True])
 def test_earlier_versions_with_corrected_options_get_a_command(
         node: Node, versions: list[str], symbol: str, zone: str, left: int, is_sent_first: bool) -> None:

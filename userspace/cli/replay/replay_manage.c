@@ -64,7 +64,7 @@ static int list_one(void *arg, const char *name)
 
 int replay_list(const char *name, bool json)
 {
-    struct columns columns;
+    struct columns columns = { 0 };
     struct listing l = { .columns = json ? NULL : &columns, .replays = json ? json_array() : NULL };
     int rc;
 
