@@ -102,7 +102,7 @@ int send_replace_plan(struct send_run *r);
 void send_replace_earlier_find(struct send_run *r);
 /* A plan that corrects options hides only the loads of these very files, and the cover. Earlier
  * versions at the same paths had those options, too, but only the user knows if they were wrong. */
-int send_replace_versions_warn(struct send_run *r);
+void send_replace_versions_warn(struct send_run *r);
 /* `planned` events are still visible, but would be hidden. */
 void send_replace_leftovers_warn(struct send_run *r, uint64_t planned);
 

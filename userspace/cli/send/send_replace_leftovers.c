@@ -205,7 +205,7 @@ static int job_warn(struct send_run *r, const struct load_range *corrected)
     return rc;
 }
 
-int send_replace_versions_warn(struct send_run *r)
+void send_replace_versions_warn(struct send_run *r)
 {
     const struct stale_plan *plan = &r->replace->plan;
     struct digest_map warned = { 0 };
@@ -223,5 +223,7 @@ int send_replace_versions_warn(struct send_run *r)
             rc = job_warn(r, corrected);
     }
     digest_map_fini(&warned);
-    return rc;
+    if (rc != CLI_OK) /* old loads may be in frozen packs, which the replacement does not need */
+        send_error(0, "warning: cannot check the loads of earlier versions of these files. They "
+                      "had the old options, so their events may still count");
 }

@@ -185,7 +185,8 @@ int send_replace_plan(struct send_run *r)
     free(noted);
     if (rc == 0 && send_replace_has_stale(&p->found))
         rc = stale_plan_cover(&p->plan);
-    rc = rc ?: send_replace_versions_warn(r);
+    if (rc == 0)
+        send_replace_versions_warn(r);
     if (rc == 0 || p->plan.lacks_room)
         room_warn(r, p->plan.list.withdrawals_count + (rc == 0 ? p->plan.n : 0));
     return send_replace_exit(rc);
