@@ -230,9 +230,11 @@ def test_lost_by_kill():
         text = cluster[3].cli("log", "audit", cluster[3].data, "--json").stdout
         return b"0 files: 0 events" in text and text
     audit = [json.loads(line) for line in wait_until(audited, "the last result is on its disk").splitlines()]
-    expect([a["what"] for a in audit if "error" in a][-3:] ==
-           ["fail over to region 2"] + 2 * ["offer again what was set aside"], "who did what:", audit)
-    expect("28 events were missing and are in the log now" in audit[-3]["result"], audit[-3])
+    # If a checkpoint fell due while region 1 was alone, its nodes have recorded that the failover cut it.
+    results = [a for a in audit if "result" in a and not a["what"].startswith("withdraw the signed checkpoint")]
+    expect_equal([a["what"] for a in results[-3:]], ["fail over to region 2"] + 2 * ["offer again what was set aside"],
+                 "the last commands")
+    expect("28 events were missing and are in the log now" in results[-2]["result"], results[-2])
     expect_equal({f["reconciled"] for f in as_json(2, "orphans")["orphans"]}, {True}, "reconciled")
     all_well()
     log = log_of(cluster[3])
