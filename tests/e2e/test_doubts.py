@@ -326,6 +326,33 @@ def test_times_of_one_date_that_pass_midnight_get_a_warning(tmp_path: Path, rows
         assert not send(tmp_path / "file", text, *options, "--map", "Time=timestamp").stderr
 
 
+def digits_of(s: int) -> str:
+    return f"{s // 3600:02}{s // 60 % 60:02}{s % 60:02}"
+
+
+CSV_ROW, JSON_ROW = "%s,A,10.5,1", '{"time": "%s", "symbol": "A", "price": 10.5, "size": 1}'
+NUMBER_CLOCKS = [(digits_of, None), (lambda s: digits_of(s) + ".25", None), (lambda s: digits_of(s) + "250", None),
+                 (lambda s: digits_of(s) + "250000000", None), (str, "s"), (lambda s: f"{s}.25", "s"),
+                 (lambda s: f"{s}250", "ms"), (lambda s: f"{s}250000", "us"), (lambda s: f"{s}250000000", "ns")]
+
+
+@pytest.mark.parametrize("form, spell, unit", [
+    *((form, *clock) for form in (CSV_ROW, JSON_ROW) for clock in NUMBER_CLOCKS),
+    (CSV_ROW, digits_of, "s")])  # a table's first number is too high for a count, so the unit does not apply
+def test_numbers_that_pass_midnight_get_the_warning_too(tmp_path: Path, form: str, spell, unit: str | None) -> None:
+    def warnings(seconds: Iterable[int]) -> list[str]:
+        head = "" if form == JSON_ROW else "Time,Symbol,Price,Size\n"
+        done = send(tmp_path / "file", head + "\n".join(form % spell(s) for s in seconds), "--dry-run", "--date", DAY,
+                    "--time-zone", "UTC", *(["--time-unit", unit] if unit else []))
+        assert done.returncode == 0, done.stderr
+        return done.stderr.splitlines()
+
+    evening = range(17 * 3600 + 77, 24 * 3600)
+    assert not warnings(evening)
+    for seconds in [*evening[::1000], 77, 1077], [*evening, 77]:  # the second has it far beyond the surveyed beginning
+        assert ["past midnight" in line for line in warnings(seconds)] == [True]
+
+
 @pytest.mark.parametrize("form", ["Time,Price,Size\n%s,1.5,2", '{"time": "%s", "price": 1.5, "size": 2}'])
 @pytest.mark.parametrize("name, advice, mended, zone, utc", [
     ("EST", "--time-zone -05:00 if that is meant, or remove the name and give the clock's zone", "EST", "-05:00",

@@ -269,11 +269,12 @@ bool doubts_passes_midnight(const struct doubts *d)
 {
     const struct survey_column *time = d->time;
 
-    if (d->given->date == NULL || d->day != NULL || (time->common_kinds & SURVEY_CLOCK) == 0)
+    if (!time->is_on_given_day || (time->hours != 0 && (time->common_kinds & SURVEY_CLOCK) == 0))
         return false;
-    const bool is_newest_first = time->earlier.plain > time->later.plain;
-    const struct survey_clock_steps *along = is_newest_first ? &time->earlier : &time->later;
-    const struct survey_clock_steps *against = is_newest_first ? &time->later : &time->earlier;
+    const struct survey_clock *clock = &time->clock[time->reading];
+    const bool is_newest_first = clock->earlier.plain > clock->later.plain;
+    const struct survey_clock_steps *along = is_newest_first ? &clock->earlier : &clock->later;
+    const struct survey_clock_steps *against = is_newest_first ? &clock->later : &clock->earlier;
 
     /* Rows in no order show nothing. */
     if (along->over_midnight == 0 || along->plain <= 4 * against->plain)

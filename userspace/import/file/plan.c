@@ -639,6 +639,23 @@ static void shapes_limit(struct plan *p)
     }
 }
 
+/* Tells the survey how times without a day of their own are read. As in csv_time.c, numbers are
+ * counts if the user has named a unit, unless the first one is too high for that. */
+static void clock_reading_choose(struct plan *p)
+{
+    const struct survey_column *time = plan_column(p, "timestamp");
+    const bool has_given_day = p->options.date != NULL && plan_column(p, "day") == NULL;
+
+    for (unsigned i = 0; i < p->survey.columns; i++) {
+        struct survey_column *c = &p->survey.column[i];
+        const bool is_count = p->options.has_time_unit && c->hours == 0 &&
+                              survey_number_clock_s(c->first, strlen(c->first), p->unit) >= 0;
+
+        c->is_on_given_day = c == time && has_given_day;
+        c->reading = is_count ? p->unit : SURVEY_READ_CLOCK;
+    }
+}
+
 int plan_settle(struct plan *p, struct layout *l)
 {
     static const char *const usual[] = { "symbol",    "price",      "size",      "bid_price",
@@ -683,6 +700,7 @@ int plan_settle(struct plan *p, struct layout *l)
     numbers_settle(p, l);
     length_settle(p, l);
     shapes_limit(p);
+    clock_reading_choose(p);
     p->options.row_ids |= !p->keeps_ids && plan_column(p, "id") == NULL;
     p->options.separator = l->separator;
     p->options.is_planned = true;

@@ -65,6 +65,17 @@ struct survey_clock_steps {
     unsigned over_midnight; /* as from 23:50 to 00:10, for the direction to later times */
 };
 
+/* A value may be a time of day in several ways: as a count since midnight in one of the units of
+ * enum form_time_unit, or as a clock with or without colons. */
+enum { SURVEY_READ_CLOCK = FORM_TIME_S + 1, SURVEY_READINGS };
+
+/* The steps of a column's times of day, in one of these readings. */
+struct survey_clock {
+    bool has_begun;
+    int last_s;
+    struct survey_clock_steps later, earlier;
+};
+
 struct survey_column {
     char name[SURVEY_NAME_BYTES];
     char first[SURVEY_VALUE_BYTES]; /* the first value, for messages */
@@ -87,8 +98,7 @@ struct survey_column {
     uint32_t hours;               /* of its times of day, as bits */
     int last_hour;
     bool has_hour_wrapped; /* an hour from 1 to 5 has followed one near noon */
-    int last_clock_s;
-    struct survey_clock_steps later, earlier;
+    struct survey_clock clock[SURVEY_READINGS];
 
     /* Of the values in the first records. */
     uint16_t record_digest[SURVEY_NUMBERS_MAX]; /* 0: the record has none */
@@ -104,6 +114,9 @@ struct survey_column {
     uint32_t shape[SURVEY_SHAPE_SLOTS]; /* a hash set of survey_late.c; 0: a free slot */
     unsigned shapes;
     bool ignores_shapes; /* they are too many, or the plan has no use for them */
+    /* Set by the plan: the values are times on the day of --date, in this reading. */
+    bool is_on_given_day;
+    unsigned reading;
 };
 
 struct survey {
@@ -135,6 +148,9 @@ bool survey_is_among(const char *text, const char *words);
 unsigned survey_evidence_add(struct survey_column *c, unsigned record, const char *text,
                              enum number_look look, unsigned kinds);
 unsigned survey_steps(const struct survey_column *c, enum survey_step step);
+/* Returns the seconds since midnight of a value without colons, or -1 if it has none in this
+ * reading. */
+int survey_number_clock_s(const char *text, size_t bytes, unsigned reading);
 /* Do times like 034200 seem to count from midnight, and not to be HHMMSS? */
 bool survey_has_padded_counts(const struct survey_column *c);
 /* Returns 11016 for a bond's price like 110.16 or 110.165, or 0 if it cannot count 32nds. */

@@ -1,12 +1,14 @@
 /*
  * survey_evidence.c - notes those facts about a column's values that only the doubts need.
  */
+#include <assert.h>
 #include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 #include <xxhash.h>
 
 #include "base/date.h"
+#include "base/decimal.h"
 #include "import/csv/local_time.h"
 #include "import/file/column_names.h"
 #include "import/file/survey.h"
@@ -44,20 +46,61 @@ static int clock_part(const char *text)
                : 0;
 }
 
-/* Counts the step from the previous time of day. `rest` begins at the colon after the hour. */
-static void clock_step_add(struct survey_column *c, int hour, const char *rest)
+/* Returns the seconds since midnight. `rest` begins at the colon after the hour. */
+static int colon_clock_s(int hour, const char *rest)
 {
     const bool is_pm = strcasestr(rest, "PM") != NULL;
     const bool is_am = strcasestr(rest, "AM") != NULL && strchr(rest, '/') == NULL;
-    const int clock_s = (is_am || is_pm ? hour % 12 + 12 * is_pm : hour) * 3600 +
-                        clock_part(rest) * 60 + clock_part(rest + 3);
-    const int step_s = c->hours != 0 ? clock_s - c->last_clock_s : 0;
+
+    return (is_am || is_pm ? hour % 12 + 12 * is_pm : hour) * 3600 + clock_part(rest) * 60 +
+           clock_part(rest + 3);
+}
+
+int survey_number_clock_s(const char *text, size_t bytes, unsigned reading)
+{
+    static const uint64_t per_s[] = { [FORM_TIME_NS] = 1000000000,
+                                      [FORM_TIME_US] = 1000000,
+                                      [FORM_TIME_MS] = 1000,
+                                      [FORM_TIME_S] = 1 };
+    uint64_t number = 0;
+    size_t digits = 0;
+
+    assert(reading < SURVEY_READINGS);
+    for (; digits < bytes && isdigit((unsigned char)text[digits]); digits++)
+        number = 10 * number + (unsigned)(text[digits] - '0');
+    if (digits == 0 || digits > strlen("235959999999999"))
+        return -1;
+    if (reading != SURVEY_READ_CLOCK)
+        return number / per_s[reading] < DAY_S ? (int)(number / per_s[reading]) : -1;
+    if (digits < 6 || digits % 3 != 0)
+        return -1;
+    const int hhmmss = (int)(number / decimal_power((unsigned)digits - 6));
+
+    return hhmmss < 240000 ? hhmmss / 10000 * 3600 + hhmmss / 100 % 100 * 60 + hhmmss % 100 : -1;
+}
+
+/* Counts the step from the previous time of day. */
+static void clock_step_add(struct survey_clock *c, int clock_s)
+{
+    const int step_s = c->has_begun ? clock_s - c->last_s : 0;
 
     if (abs(step_s) >= DAY_S - NIGHT_S_MAX)
         (step_s < 0 ? &c->later : &c->earlier)->over_midnight++;
     else if (step_s != 0)
         (step_s > 0 ? &c->later : &c->earlier)->plain++;
-    c->last_clock_s = clock_s;
+    c->has_begun = true;
+    c->last_s = clock_s;
+}
+
+/* The survey comes before the plan, which chooses the reading, so this notes all of them. */
+static void number_clocks_add(struct survey_column *c, const char *text, size_t bytes)
+{
+    for (unsigned reading = 0; reading < SURVEY_READINGS; reading++) {
+        const int clock_s = survey_number_clock_s(text, bytes, reading);
+
+        if (clock_s >= 0)
+            clock_step_add(&c->clock[reading], clock_s);
+    }
 }
 
 /* Notes the hour of a time of day. Returns SURVEY_AFTER_MIDNIGHT or 0. */
@@ -73,7 +116,7 @@ static unsigned hour_add(struct survey_column *c, const char *text, size_t bytes
         c->last_hour == 12 || (c->last_hour >= 9 && c->last_hour < 12 && (c->hours & 3u << 6) == 0);
 
     c->has_hour_wrapped |= is_near_noon && hour >= 1 && hour <= 5;
-    clock_step_add(c, hour, rest);
+    clock_step_add(&c->clock[SURVEY_READ_CLOCK], colon_clock_s(hour, rest));
     c->last_hour = hour;
     c->hours |= 1u << hour;
     return hour > 0 || isdigit((unsigned char)rest[strspn(rest, "0:.")]) ? SURVEY_AFTER_MIDNIGHT
@@ -179,6 +222,8 @@ unsigned survey_evidence_add(struct survey_column *c, unsigned record, const cha
     const bool is_word = isalpha((unsigned char)*text);
 
     kinds |= look == NUMBER_NONE ? hour_add(c, text, bytes) : number_kinds(text, bytes, look);
+    if (strchr(text, ':') == NULL)
+        number_clocks_add(c, text, bytes);
     if (look != NUMBER_NONE && (kinds & SURVEY_SET) != 0)
         kinds |= bond_price_add(c, text, bytes);
     if ((kinds & SURVEY_EPOCH) != 0 && is_short_stamp(text, bytes))

@@ -20,6 +20,12 @@ static uint32_t char_shape(char c) { return c >= '1' && c <= '9' ? '1' : (uint8_
  * 8, and 250 from 25M, 1.234 and 1.2E+11. A price that may count 32nds adds its whole number. */
 static inline uint32_t shape_of(const struct survey_column *c, const char *text, size_t bytes)
 {
+    if (c->is_on_given_day && c->hours == 0) {
+        const int clock_s = survey_number_clock_s(text, bytes, c->reading);
+
+        if (clock_s >= 0)
+            return (uint32_t)clock_s / 3600 + 1;
+    }
     if (c->looks == NUMBER_NONE) {
         const char *colon = c->hours != 0 ? memchr(text, ':', bytes) : NULL;
 
