@@ -10,6 +10,8 @@ from typing import Iterable, Iterator
 
 import pytest
 
+from archive_rig import in_one_pack, in_store
+from s3_server import KEY, REGION, SECRET, S3Server
 from sluice_node import BIN, WAIT_S, Node
 from test_loads import Row, Source, table
 
@@ -92,6 +94,25 @@ def test_earlier_versions_with_corrected_options_get_a_command(
     assert summary["leftovers"] == left and count(source) == rows + left + 1
     follow(node, summary["said"])
     assert count(source) == rows + 1 and count(source, "--symbol", "OTHER") == 1
+
+
+def test_a_frozen_earlier_version_does_not_stop_a_correction() -> None:
+    with S3Server() as s3:
+        node = Node("frozen", **in_store(s3.endpoint, REGION, KEY, SECRET, "s3://ticks/log"))
+        source, wrong = Source(node), ("--replace", "--symbol", "A", "--time-zone", "UTC")
+        path = pathlib.Path(source.file(hours([1, 2])))
+        with in_one_pack(node):
+            source.send(path, *wrong)
+        node.configure({**node.keys, "archive.delay_s_max": 3600})
+        packs = [v for name, versions in s3.objects.items() if name.endswith(".pack") for v in versions]
+        for pack in packs:
+            pack.thaw = "frozen"
+        with node:
+            path.write_text(hours([22, 23]))
+            source.send(path, *wrong)
+            said = source.send(path, *wrong[:-1], "America/New_York")["said"]
+            assert "cannot check the loads of earlier versions" in said
+            assert (count(source, "--from", "2024-01-20T00:00:00Z"), source.withdrawals()) == (6, 1)
 
 
 def test_jobs_that_change_their_options_without_a_mistake_get_no_warning(node: Node) -> None:
