@@ -151,6 +151,7 @@ struct send_totals {
     uint64_t truncated;      /* UDP receipts that only had counts */
     uint64_t unconfirmed;    /* stored, but the other region has not confirmed them as was wanted */
     uint64_t degraded;       /* of accepted and duplicates: not durable in the other region */
+    uint64_t at_risk;        /* of accepted and duplicates: see send_rollback.h */
     uint64_t read_otherwise; /* of duplicates: stored as release 0.3 read them */
     uint64_t twins;          /* of duplicates: trades that were matched by their trade ids */
     uint64_t lines_bad;

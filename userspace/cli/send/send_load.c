@@ -12,6 +12,7 @@
 #include "cli/common/cli.h"
 #include "cli/send/send_tcp.h"
 #include "client/format.h"
+#include "cluster/log/epoch.h"
 #include "proto/wire.pb.h"
 
 struct send_load *send_load_open(const struct send_events *e)
@@ -130,12 +131,18 @@ static void range_widen(struct load_range *r, struct load_record at)
     r->is_own = r->is_unsaved = true;
 }
 
+/* A second restore of a backup may draw a lower epoch than the first. No range can span the two. */
+static bool is_restored_below(uint64_t before, uint64_t now)
+{
+    return now < before && epoch_restore_between(before, now);
+}
+
 static void stored_take(struct send_load *l, struct load_source *s, struct load_record at)
 {
     l->file[l->open_file].has_stored = l->file[l->open_file].differs = true;
     if (l->begin.index == 0 || is_before(at, l->begin))
         l->begin = at;
-    if (s->range > 0) {
+    if (s->range > 0 && !is_restored_below(l->range[s->range - 1].last.epoch, at.epoch)) {
         range_widen(&l->range[s->range - 1], at);
         return;
     }

@@ -17,6 +17,7 @@
 #include "base/clock.h"
 #include "base/text.h"
 #include "cli/common/cli.h"
+#include "cluster/log/epoch.h"
 #include "store/withdrawal_message.h"
 
 #define INCOMPLETE                                                                                 \
@@ -77,9 +78,10 @@ static struct choice choice_make(const struct send_load *l, enum purpose purpose
         struct load_range *before = c.n > 0 ? &c.range[c.n - 1] : NULL;
 
         c.is_complete &= !r.is_open;
-        c.has_old_epoch |= r.last.epoch < l->epoch;
+        c.has_old_epoch |= r.last.epoch < l->epoch ||
+                           (l->epoch != 0 && epoch_restore_between(r.last.epoch, l->epoch));
         if (before != NULL && before->run == r.run && r.part <= before->part + 1 &&
-            strcmp(before->source, r.source) == 0) {
+            before->last.epoch <= r.first.epoch && strcmp(before->source, r.source) == 0) {
             before->last = r.last;
             before->part = r.part;
             before->file = r.file;

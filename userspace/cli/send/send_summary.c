@@ -131,6 +131,8 @@ static void summary_json(const struct send_run *r, const struct send_totals *t, 
     printf("},\"unconfirmed\":%" PRIu64 ",\"degraded\":%" PRIu64
            ",\"seconds\":%.6f,\"events_per_s\":%.1f",
            t->unconfirmed, t->degraded, s, s > 0 ? (double)t->events / s : 0);
+    if (t->at_risk > 0)
+        printf(",\"at_risk\":%" PRIu64, t->at_risk);
     if (t->latency_ns.n)
         printf(",\"receipt_latency_us\":{\"p50\":%.1f,\"p99\":%.1f,\"p99.9\":%.1f,\"max\":%.1f}",
                (double)histogram_percentile(&t->latency_ns, 500) / 1e3,
@@ -200,6 +202,9 @@ static void summary_text(const struct send_run *r, const struct send_totals *t, 
         puts("  (events with these ids are withdrawn; --replace stores a corrected file)");
     if (t->degraded)
         printf("degraded    %" PRIu64 " (durable in the active region alone)\n", t->degraded);
+    if (t->at_risk)
+        printf("at risk     %" PRIu64 " (a failover or restore may have removed them)\n",
+               t->at_risk);
     if (t->truncated)
         printf("  (%" PRIu64 " receipts had no room for reasons)\n", t->truncated);
     if (t->unanswered)

@@ -101,7 +101,8 @@ static void rejects_write(struct send_tcp *t, const struct pending *p,
 static void receipt_count(struct send_tcp *t, const struct sluice_receipt *r)
 {
     struct pending *p = r->user;
-    uint64_t now_ns = clock_monotonic_ns();
+    const uint64_t welcome_epoch = r->status == 0 && r->epoch == 0 ? send_tcp_epoch(t) : 0;
+    uint64_t now_ns = clock_monotonic_ns(), stored = 0;
 
     if (t->load)
         send_load_receipt(t->load, p, r);
@@ -124,6 +125,7 @@ static void receipt_count(struct send_tcp *t, const struct sluice_receipt *r)
                            p->checked->event[i].known.likeness == TRADE_SAME;
         t->totals.read_otherwise += reason != r->outcome[i].reason;
         if (reason == 0 || reason == sluice_v1_Reason_DUPLICATE) {
+            stored++;
             t->totals.degraded += r->durability == SLUICE_DEGRADED;
             t->totals.scaled += p->scaled[i];
         } else {
@@ -148,6 +150,7 @@ static void receipt_count(struct send_tcp *t, const struct sluice_receipt *r)
         if (sluice_reason_is_transient(reason))
             is_lost_from(t, p->place);
     }
+    t->totals.at_risk += send_rollback_note(&t->rollback, r, welcome_epoch, stored);
     pthread_mutex_unlock(&t->mutex);
     pthread_mutex_lock(&t->files_mutex);
     if (t->receipts)

@@ -11,6 +11,7 @@
 #include "cli/load/row_check.h"
 #include "cli/load/shifted.h"
 #include "cli/send/send.h"
+#include "cli/send/send_rollback.h"
 #include "cli/send/send_times.h"
 #include "trades/trade_check.h"
 
@@ -67,6 +68,7 @@ struct send_tcp {
     uint64_t closed_ns; /* when its writer was first seen to be gone */
     char sentence[512]; /* the last error from the client */
     struct send_totals totals;
+    struct send_rollback rollback;
     TAILQ_HEAD(, pending) in_flight; /* in the order of sending */
     uint64_t handed, first_missing; /* ordinals: after the last batch, and of an event not stored */
 };

@@ -1,0 +1,99 @@
+"""test_load_rollbacks.py - `sluice send` reports a restore or forced failover that may have removed its events."""
+import json
+import pathlib
+import subprocess
+import time
+from typing import Any, Iterable
+
+import pytest
+
+from sluice_cluster import Cluster
+from sluice_node import BIN, WAIT_S, WORK, Node, at_end, free_port, stored, trade, wait_until
+
+NOW_NS = time.time_ns()
+
+
+class Pipe:
+    """A running `sluice send` that reads its events from the test."""
+
+    def __init__(self, source: str, nodes: Iterable[Node], *words: str) -> None:
+        self.source, self.receipts, self.lines = source, pathlib.Path(WORK, source + ".receipts"), 0
+        self.process = subprocess.Popen(
+            [f"{BIN}/sluice", "send", "--json", "-", "--json-summary", "--retry", "forever", "--receipts-file",
+             self.receipts, "--address", ",".join(f"127.0.0.1:{node.port}" for node in nodes), *words],
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+        at_end(self.process.kill)
+
+    def store(self, *ids: int) -> None:
+        for n in ids:
+            print(json.dumps({"type": "trade", "source": self.source, "id": str(n), "symbol": "A", "price": 1,
+                              "size": 1, "timestamp": NOW_NS}), file=self.process.stdin, flush=True)
+        self.lines += len(ids)
+        wait_until(lambda: self.receipts.exists() and self.receipts.read_text().count("\n") == self.lines, "receipts")
+
+    def end(self) -> dict[str, Any]:
+        out, said = self.process.communicate(timeout=WAIT_S)
+        assert self.process.returncode == 0, said
+        return {**json.loads(out), "said": said}
+
+
+@pytest.fixture(scope="module", name="restored")
+def two_restores() -> list[Node]:
+    """Two stopped nodes with one port, restored from one backup. The first has the higher epoch."""
+    port, epochs, backup = free_port(), {}, f"{WORK}/backup"
+    with Node("original") as original:
+        original.cli("backup", backup)
+    for name in "restored-a", "restored-b":
+        copy = Node(name, port=port)
+        original.cli("restore", "--from", backup, "--to", copy.data)
+        with copy:
+            copy.insist("config", "set", "region.unreachable", "degrade")
+            epochs[copy] = stored(port, [trade("probe", b"1", 1)]).epoch
+    return sorted(epochs, key=epochs.__getitem__, reverse=True)
+
+
+@pytest.mark.parametrize("order", [1, -1], ids=["lower", "higher"])
+def test_a_restore_is_reported_and_a_restart_is_not(restored: list[Node], order: int) -> None:
+    before, after = restored[::order]
+    pipe = Pipe(f"restore{order}", [before])
+    with before:
+        pipe.store(1, 2)
+    with before:
+        pipe.store(3)
+    with after:
+        pipe.store(4)
+        summary = pipe.end()
+        assert (summary["accepted"], summary["at_risk"], summary["said"].count("warning")) == (4, 3, 1)
+        assert "restored from a backup, and may lack up to 3 events" in summary["said"]
+        if order == 1:  # no range can span the two logs, and the last one is usable
+            assert [each["events"] for each in summary["withdraw"]] == [3, 1]
+            last = summary["withdraw"][-1]
+            after.insist("withdraw", "add", pipe.source, last["first"], last["last"], "--yes", "--while-running")
+            assert after.cli("query", "--source", pipe.source, "--count", "--barrier").stdout == b"0\n"
+
+
+def test_only_a_forced_failover_threatens_events_that_one_region_had() -> None:
+    cluster = Cluster("regions", 6, second_region=4, tls=False)
+    cluster.start()
+    cluster.init(1)
+    cluster.healthy()
+    moving, both = Pipe("moving", cluster), Pipe("both", cluster, "--durability", "region")
+    staying = Pipe("staying", [cluster[6]])  # its connection may outlive the failover
+    pipes = moving, staying, both
+    for n, region in enumerate([None, "2", "1"]):
+        if region:
+            cluster.leader().insist("cluster", "switchover", "--to", region)
+        for pipe in pipes:
+            pipe.store(n)
+    cluster.together()
+    for n in 1, 2, 3:
+        cluster[n].kill()
+    cluster[4].insist("cluster", "failover", "--to", "2", "--yes")
+    cluster[4].insist("config", "set", "region.unreachable", "degrade")
+    for pipe in pipes:
+        pipe.store(3)
+        pipe.store(3)  # a receipt for a duplicate alone has no epoch
+        pipe.store(4)
+    summaries = [pipe.end() for pipe in pipes]
+    assert [each.get("at_risk") for each in summaries] == [3, 3, None]
+    assert [each["said"].count("the other region has taken over") for each in summaries] == [1, 1, 0]
