@@ -45,6 +45,12 @@ def packs_of(bucket):
     return sorted((*map(int, p.name.split("-")[:2]), p) for p in bucket.glob("packs/*.pack"))
 
 
+def of_first_pack(names):
+    """Those paths or keys that belong to the pack of record 1. The first span of the tree has that number, too, and
+    stays for ever once a checkpoint has been signed."""
+    return [name for name in map(str, names) if "/%020d-" % 1 in name and "/tree/" not in name]
+
+
 @functools.cache
 def crc_of_byte(n):
     for _ in range(8):

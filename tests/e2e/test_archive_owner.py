@@ -5,7 +5,8 @@ import pathlib
 import shutil
 import threading
 
-from archive_rig import EAGER, archived, clone, expect_events, freed, in_one_pack, in_store, problem, send, state, well
+from archive_rig import (EAGER, archived, clone, expect_events, freed, in_one_pack, in_store, of_first_pack, problem,
+                         send, state, well)
 from s3_server import KEY, REGION, SECRET, S3Server
 from sluice_cluster import Cluster
 from sluice_node import WORK, Node, expect, expect_equal, trade, wait_until
@@ -295,7 +296,7 @@ def test_removal_waits():
     expect_equal(node.cli("query", "--dir", restored, "--source", "one", "--count").stdout, b"200\n", "brought back")
     change(node, archive__remove_after_s=1)
     with node:
-        wait_until(lambda: not list(bucket.glob("*/%020d-*" % 1)), "the first pack and its files are removed")
+        wait_until(lambda: not of_first_pack(bucket.glob("*/*")), "the first pack and its files are removed")
 
 
 def test_crash_between_deletes():
@@ -313,7 +314,7 @@ def test_crash_between_deletes():
         node.cli("restore", "--from", "s3://ticks/half", "--to", os.path.join(WORK, "half"), "--config", node.config)
         del s3.fault_for
         with node:
-            wait_until(lambda: not s3.newest("/%020d-" % 1), "nothing of it is left")
+            wait_until(lambda: not of_first_pack(s3.newest()), "nothing of it is left")
 
 
 def test_owner_is_written_again():

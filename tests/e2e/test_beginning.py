@@ -197,7 +197,7 @@ def test_copies():
 
 def test_backup_goes_on():
     """a backup continues although the node has removed every segment that both had"""
-    node = Node("quiet", log__segment_age_s_max=1)
+    node = Node("quiet", log__segment_age_s_max=1, audit__sign_interval_s=3600)  # the test counts the records
     node.start()
     send(node, "old", 100)
     backup = os.path.join(WORK, "quiet-backup")

@@ -31,7 +31,8 @@ KEEPALIVE = 2  # of timers()
 @pytest.fixture(scope="module", autouse=True)
 def shared():
     global node
-    node = Node("http2", http__listen="127.0.0.1:%d" % port, http__tls="true")
+    # Tests compare two responses, which name the log's end, so no checkpoint may come between them.
+    node = Node("http2", http__listen="127.0.0.1:%d" % port, http__tls="true", audit__sign_interval_s=3600)
 
 
 def curl(path, *options, version="--http2", data=None):

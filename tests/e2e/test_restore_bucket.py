@@ -12,8 +12,8 @@ import threading
 
 import pytest
 
-from archive_rig import (EAGER, LARGE, archived, drop_state, expect_events, freed, in_store, packs_of, problem, send,
-                         send_large, state)
+from archive_rig import (EAGER, LARGE, archived, drop_state, expect_events, freed, in_store, of_first_pack, packs_of,
+                         problem, send, send_large, state)
 from s3_server import KEY, REGION, SECRET, S3Server
 from sluice_cluster import Cluster
 from sluice_node import BIN, WORK, Node, expect, expect_equal, stored, stored_again, trade, wait_until
@@ -291,7 +291,7 @@ def test_pruned_beginning():
     node.configure({**node.keys, "archive.delay_s_max": 3600})
     with node:
         node.insist("log", "prune", "--before", str(second), "--yes")
-        wait_until(lambda: not list(bucket.glob("*/%020d-*" % 1)), "the first pack is removed")
+        wait_until(lambda: not of_first_pack(bucket.glob("*/*")), "the first pack is removed")
     expect_equal(count(), "400\n", "before the entry is uploaded")
     node.configure({**node.keys, "archive.delay_s_max": 1})
     for events in 600, 800:  # the entry is in the last pack, and then in the state before it
@@ -299,7 +299,7 @@ def test_pruned_beginning():
             freed(node, send(node, "to-%d" % events))
         (bucket / "first.json").unlink(missing_ok=True)
         expect_equal(count(), "%d\n" % events, "without the note")
-    for file in bucket.glob("[a-z]*/*-*"):
+    for file in bucket.glob("[a-z]*/[0-9]*-*"):
         if int(file.name.split("-")[0]) <= second:
             file.unlink()
     incomplete("beginning", "query", "--dir", str(bucket))
@@ -333,7 +333,7 @@ def test_newest_pack_without_state():
     cluster.stop()
     packs = packs_of(bucket)
     newest = next(b for a, b in zip(packs, packs[1:]) if a[0] < b[0] <= a[1] < b[1])
-    for file in bucket.glob("[a-z]*/*-*"):
+    for file in bucket.glob("[a-z]*/[0-9]*-*"):
         if int(file.name.split("-")[1]) > newest[1]:
             file.unlink()
 

@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from archive_rig import archived, expect_events, freed, in_store, problem, send, state, well
+from archive_rig import archived, expect_events, freed, in_store, of_first_pack, problem, send, state, well
 from s3_server import KEY, REGION, SECRET, SSE, S3Server
 from sluice_node import BIN, Node, expect, expect_equal, wait_until
 
@@ -173,7 +173,8 @@ def test_hidden_packs_are_removed(s3, has_lock):
         s3.add(key, None, {})
     kept = versions_of(s3, wanted)[0]
     with node:
-        wait_until(lambda: not versions_of(s3, "/%020d-" % 1), "nothing of the first pack is left")
+        wait_until(lambda: not any(versions_of(s3, key) for key in of_first_pack(list(s3.objects))),
+                   "nothing of the first pack is left")
     expect(kept in versions_of(s3, wanted), "a version of unpruned events is removed")
 
 
