@@ -13,6 +13,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/alloc.h"
 #include "base/clock.h"
@@ -143,6 +144,7 @@ int consensus_step(struct cluster *c, struct raft_event *event)
 {
     bool stale = is_stale(c, event);
     struct raft_update update;
+    uint64_t save_ms = 0;
     int e;
 
     memset(&update, 0, sizeof update);
@@ -163,6 +165,7 @@ int consensus_step(struct cluster *c, struct raft_event *event)
 #ifndef PLANT_VOTE_UNSAVED
         e = state_write(c);
 #endif
+        save_ms = node_now_ns(c) / NS_PER_MS - event->time;
         if (e < 0 && (update.flags & RAFT_UPDATE_ENTRIES) && event->type == RAFT_RECEIVE)
             raft_free(update.entries.batch[0].batch);
         if (e < 0)
@@ -187,7 +190,9 @@ int consensus_step(struct cluster *c, struct raft_event *event)
     /* While it fetches, the engine speaks of entries that are not here yet. */
     if (!c->fetching && raft_commit_index(&c->raft) > c->commit_index)
         c->commit_index = raft_commit_index(&c->raft);
-    c->engine->raft_timeout_ms = guard_timeout_ms(c, event->time);
+    patience_note(c, event, save_ms);
+    c->engine->raft_timeout_ms =
+        MAX(guard_timeout_ms(c, event->time), c->engine->patience.until_ms);
     return 0;
 }
 

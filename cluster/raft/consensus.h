@@ -7,6 +7,7 @@
  *   consensus.c          events into the engine, updates out (only this file and guard.c call it)
  *   consensus_receive.c  messages of other nodes, into the engine
  *   guard.c              what the host must add so that the engine is safe
+ *   patience.c           longer elections while votes are slow
  *   propose.c            blocks and other entries into the log
  *   aside.c              blocks whose events are looked up on the disk first
  *   forward.c            blocks to the leader, and their results back
@@ -175,6 +176,11 @@ struct liveness {
     uint64_t led_term, led_index;
 };
 
+struct patience {
+    uint64_t until_ms;        /* this node begins no election before then */
+    uint64_t stands_since_ms; /* its first term as a candidate, of those in a row; 0: it is none */
+};
+
 /* What the files of this room keep, beside the engine's own state. */
 struct engine {
     /* consensus.c */
@@ -182,6 +188,7 @@ struct engine {
     uint64_t ticked_ms;     /* RAFT_TIMEOUT was told */
     struct promise promise; /* of a leader: how far everything was committed */
     struct following following;
+    struct patience patience;
     uint64_t lacks;    /* this node had confirmed its log to there, and has less; 0: it does not */
     bool has_started;  /* the engine was, once in this process */
     uint64_t votes_ms; /* from then on this node votes */
@@ -458,6 +465,10 @@ bool region_allows(struct cluster *c, uint8_t region, bool leaves, char *ret_why
  * commit index has grown. Both return what the transport does. */
 int standby_send(struct cluster *c, const struct raft_message *m);
 int standby_committed(struct cluster *c);
+
+/* patience.c */
+/* After each event. save_ms: how long it took to save the term and the vote, if they changed. */
+void patience_note(struct cluster *c, const struct raft_event *event, uint64_t save_ms);
 
 /* guard.c */
 bool guard_votes_in(const struct raft_configuration *members, raft_id node);

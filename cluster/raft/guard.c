@@ -2,7 +2,7 @@
  * guard.c - what the host must add so that the engine (libraft 0.22) is safe; one function a rule.
  *
  * A rule is here with its reason, and test_guard.c has a test that fails without it.
- * docs/design/raft.md lists the rules E1 to E22, also those that other files keep.
+ * docs/design/raft.md lists the rules E1 to E23, also those that other files keep.
  */
 #include <assert.h>
 #include <errno.h>
