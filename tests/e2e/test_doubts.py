@@ -315,6 +315,8 @@ WHOLE_DAY = [f"{m // 60:02}:{m % 60:02}:00" for m in range(140, 24 * 60)]
     ([f"{t},{s}" for s in "AB" for t in reversed(WHOLE_DAY)], False),
     ([f"{t},A" for t in NIGHT[:6]] + [f"{t},B" for t in NIGHT[6:]], False),
     ([f"{WHOLE_DAY[i * i * 31 % len(WHOLE_DAY)]},A" for i in range(200)], False),  # in no order
+    ([f"{h:02}:{m}:00,A" for h in (21, 22, 9, 10, 14) for m in (10, 30, 50)], True),  # a night and a day session
+    ([f"{h:02}:{m}:00,{s}" for s in "AB" for h in range(4, 20) for m in (10, 50)], False),
     (["00:10:00,A", "00:20:00,A", "23:00:00,A"], False)])
 def test_times_of_one_date_that_pass_midnight_get_a_warning(tmp_path: Path, rows: list[str], warns: bool) -> None:
     text = "Time,Symbol,Price,Size" + "".join(f"\n{row},10.5,1" for row in rows)
@@ -324,6 +326,19 @@ def test_times_of_one_date_that_pass_midnight_get_a_warning(tmp_path: Path, rows
     if warns:
         assert "past midnight" in done.stderr and "--map Time=timestamp" in done.stderr
         assert not send(tmp_path / "file", text, *options, "--map", "Time=timestamp").stderr
+
+
+def test_a_day_that_starts_again_for_each_venue_gets_no_warning(tmp_path: Path) -> None:
+    text = "Time,Symbol,Venue,Price,Size" + "".join(f"\n{t},A,{venue},10.5,1" for venue in "XY" for t in WHOLE_DAY)
+    done = send(tmp_path / "file", text, "--dry-run", "--date", DAY, "--time-zone", "UTC")
+    assert (done.returncode, done.stderr) == (0, "")
+
+
+@pytest.mark.parametrize("ms, clock", [(14400000, "04:00:00"), (15110884, "04:11:50.884"), (29990101, "08:19:50.101")])
+def test_a_count_of_eight_digits_is_no_date(tmp_path: Path, ms: int, clock: str) -> None:
+    done = send(tmp_path / "file", f"Time,Symbol,Price,Size\n{ms},A,10.5,1", "--dry-run", "--date", DAY,
+                "--time-zone", "UTC", "--time-unit", "ms")
+    assert (done.returncode, done.stderr) == (0, "") and f"{DAY}T{clock}" in done.stdout
 
 
 def digits_of(s: int) -> str:

@@ -280,7 +280,7 @@ bool doubts_passes_midnight(const struct doubts *d)
     if (along->over_midnight == 0 || along->plain <= 4 * against->plain)
         return false;
     SURVEY_EACH (c, &d->plan->survey) {
-        if ((c == d->symbol || doubts_is_symbol_part(d, c)) &&
+        if ((c == d->symbol || c == doubts_column(d, "venue") || doubts_is_symbol_part(d, c)) &&
             explains_restarts(c, along->over_midnight, along->over_midnight + against->plain))
             return false;
     }

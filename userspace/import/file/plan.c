@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/date.h"
 #include "base/format_rest.h"
 #include "base/json/json_tree.h"
 #include "base/text.h"
@@ -56,10 +57,23 @@ static bool is_serial(const struct survey_column *c)
     return (c->first_kinds & SURVEY_SERIAL) != 0 && strcasestr(c->name, "date") != NULL;
 }
 
-static bool values_fit(const struct survey_column *c, const char *field)
+/* Beside --date and --time-unit, eight digits that are no date count from midnight, as 14400000
+ * does for 04:00. */
+static bool is_count_of_eight_digits(const struct plan *p, const struct survey_column *c)
 {
-    const bool is_day =
-        (c->first_kinds & SURVEY_DAY) != 0 || (is_serial(c) && (c->kinds & SURVEY_FRACTION) == 0);
+    int32_t day;
+    bool needs_order;
+
+    return p->options.date != NULL && p->options.has_time_unit && c->looks == NUMBER_WHOLE &&
+           (local_day_read(DATE_ORDER_UNSAID, c->first, strlen(c->first), &day, &needs_order) ==
+                0 ||
+            day < 0 || day >= date_to_days(2100, 1, 1));
+}
+
+static bool values_fit(const struct plan *p, const struct survey_column *c, const char *field)
+{
+    const bool is_day = ((c->first_kinds & SURVEY_DAY) != 0 && !is_count_of_eight_digits(p, c)) ||
+                        (is_serial(c) && (c->kinds & SURVEY_FRACTION) == 0);
 
     if (strcmp(field, "day") == 0)
         return is_day;
@@ -81,7 +95,7 @@ static unsigned rank_of(const struct plan *p, unsigned i, const char *field)
         rank = i == 0 && c->name[0] == '\0' && (c->first_kinds & (TIMES | SURVEY_DAY)) != 0
                    ? 9
                    : 2 * column_name_rank(c->name, "timestamp");
-    return p->field[i] == NULL && values_fit(c, field) ? rank : 0;
+    return p->field[i] == NULL && values_fit(p, c, field) ? rank : 0;
 }
 
 /* Returns the likeliest free column, or -1. */
@@ -676,7 +690,7 @@ int plan_settle(struct plan *p, struct layout *l)
     /* Above the dates of a wide table stands "Price", the name of its row. */
     if (l->wide.tickers > 0 && p->field[0] == NULL &&
         (p->survey.column[0].first_kinds & (TIMES | SURVEY_DAY)) != 0)
-        p->field[0] = values_fit(&p->survey.column[0], "day") ? "day" : "timestamp";
+        p->field[0] = values_fit(p, &p->survey.column[0], "day") ? "day" : "timestamp";
     type_find(p);
     time_assign(p);
     own_names_assign(p);

@@ -20,8 +20,8 @@
 #define BOOKING_WORDS                                                                              \
     " dividend dividends div interest deposit withdrawal transfer split fee tax journal "
 #define BID_OR_ASK_WORDS " bid ask offer bids asks bestbid bestask best_bid best_ask "
-#define NIGHT_S_MAX      (6 * 3600) /* between two rows on either side of midnight */
-#define BOND_PRICE_MIN   40         /* percent of the face value */
+#define NIGHT_S_MAX      (12 * 3600) /* between two rows on either side of midnight */
+#define BOND_PRICE_MIN   40          /* percent of the face value */
 #define BOND_PRICE_MAX   250
 
 /* --- times ---------------------------------------------------------------------------------- */
