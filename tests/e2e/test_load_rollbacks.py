@@ -24,16 +24,19 @@ class Pipe:
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
         at_end(self.process.kill)
 
-    def store(self, *ids: int) -> None:
+    def write(self, *ids: int) -> None:
         for n in ids:
             print(json.dumps({"type": "trade", "source": self.source, "id": str(n), "symbol": "A", "price": 1,
                               "size": 1, "timestamp": NOW_NS}), file=self.process.stdin, flush=True)
         self.lines += len(ids)
+
+    def store(self, *ids: int) -> None:
+        self.write(*ids)
         wait_until(lambda: self.receipts.exists() and self.receipts.read_text().count("\n") == self.lines, "receipts")
 
-    def end(self) -> dict[str, Any]:
+    def end(self, code: int = 0) -> dict[str, Any]:
         out, said = self.process.communicate(timeout=WAIT_S)
-        assert self.process.returncode == 0, said
+        assert self.process.returncode == code, said
         return {**json.loads(out), "said": said}
 
 
@@ -70,6 +73,39 @@ def test_a_restore_is_reported_and_a_restart_is_not(restored: list[Node], order:
             last = summary["withdraw"][-1]
             after.insist("withdraw", "add", pipe.source, last["first"], last["last"], "--yes", "--while-running")
             assert after.cli("query", "--source", pipe.source, "--count", "--barrier").stdout == b"0\n"
+
+
+def test_an_idle_pipe_learns_of_a_restore_when_it_ends(restored: list[Node]) -> None:
+    before, after = restored
+    pipe = Pipe("idle", [before])
+    with before:
+        pipe.store(1, 2)
+    with after:
+        assert pipe.process.stderr is not None
+        assert any(line.startswith("sluice: connected to") for line in pipe.process.stderr)
+        assert pipe.end()["at_risk"] == 2
+
+
+def test_a_run_that_stops_early_names_no_line_behind_events_at_risk(restored: list[Node]) -> None:
+    before, after = restored
+    pipe = Pipe("early", [before])
+    with before:
+        pipe.store(1, 2)
+    with after:
+        pipe.store(3)
+        print("a bad line", file=pipe.process.stdin)
+        summary = pipe.end(code=4)
+    assert summary["next_line"] == 1 and "--from-line" not in summary["said"]
+    assert "start again from the first line" in summary["said"]
+
+
+def test_a_run_that_gives_up_says_when_its_line_does_not_hold(restored: list[Node]) -> None:
+    pipe = Pipe("outage", restored[:1], "--retry", "1", "--give-up", "1")
+    with restored[0]:
+        pipe.store(1, 2)
+    pipe.write(3)
+    said = pipe.end(code=3)["said"]
+    assert "--from-line 3" in said and "after either, send all of the input again" in said
 
 
 def test_only_a_forced_failover_threatens_events_that_one_region_had() -> None:

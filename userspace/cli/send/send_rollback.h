@@ -1,5 +1,6 @@
 /*
- * send_rollback.h - counts the events whose receipts a forced failover or a restore may have undone.
+ * send_rollback.h - counts the events whose receipts a forced failover or a restore may have
+ * undone, and warns of them on stderr.
  *
  * Both begin a new epoch. A failover keeps what both regions had, and a restore may not.
  *
@@ -8,21 +9,25 @@
 #ifndef SLUICE_CLI_SEND_ROLLBACK_H
 #define SLUICE_CLI_SEND_ROLLBACK_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct sluice_receipt;
 
-/* Begins with zeros. */
+/* Begins with zeros, except for the first member. */
 struct send_rollback {
+    bool may_lack_ids; /* so a second run may double events */
     uint64_t epoch;
     uint64_t in_one_region;   /* events with a receipt of this epoch */
     uint64_t in_both_regions; /* events with a receipt since the last restore */
+    uint64_t at_risk;
 };
 
-/* Notes a receipt for `stored` events, new ones or duplicates. A receipt for nothing but duplicates
- * has no epoch, so that of the connection's Welcome is used. Returns how many earlier events are
- * now at risk, and warns of them on stderr. */
-uint64_t send_rollback_note(struct send_rollback *b, const struct sluice_receipt *r,
-                            uint64_t welcome_epoch, uint64_t stored);
+/* Notes the epoch of the connection's Welcome: for a receipt that has none because it has only
+ * duplicates, and at the end of a run that may have been idle since its last receipt. */
+void send_rollback_welcome(struct send_rollback *b, uint64_t epoch);
+/* Notes a receipt for `stored` events, new ones or duplicates. */
+void send_rollback_receipt(struct send_rollback *b, const struct sluice_receipt *r,
+                           uint64_t stored);
 
 #endif

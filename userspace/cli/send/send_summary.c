@@ -30,6 +30,8 @@ static bool is_whole(const struct send_run *r, const struct send_totals *t)
 
 static uint64_t place_to_go_on(const struct send_run *r, const struct send_totals *t)
 {
+    if (t->at_risk > 0) /* any earlier event may be gone */
+        return r->options->from == SEND_FROM_GENERATOR ? r->options->start : 1;
     return t->lost_place < r->next_place ? t->lost_place : r->next_place;
 }
 
@@ -60,7 +62,12 @@ static void rest_print(const struct send_run *r, const struct send_totals *t)
 
     const char *file = strcmp(r->events.name, "-") == 0 ? "the standard input" : r->events.name;
 
-    if (r->resume.is_saved) {
+    if (t->at_risk > 0 && o->from != SEND_FROM_GENERATOR) {
+        fprintf(stderr,
+                "sluice send: %sstopped in %s; because events are at risk, start again from the "
+                "first line\n",
+                why, file);
+    } else if (r->resume.is_saved) {
         fprintf(stderr, "sluice send: %sa second start goes on where this one has stopped\n", why);
     } else if (t->events == 0) {
         if (*why)
@@ -78,6 +85,11 @@ static void rest_print(const struct send_run *r, const struct send_totals *t)
                 " events are done; to send the rest, add --run %" PRIu64 " --start-id %" PRIu64
                 " --generate %" PRIu64 "\n",
                 why, at - o->start, o->count, o->generate.run, at, o->count - (at - o->start));
+    /* A run that ends in an outage cannot see how that ends. Saved progress checks the epoch. */
+    if (r->tcp != NULL && !r->resume.is_saved && t->accepted + t->duplicates > 0 &&
+        t->at_risk == 0 && t->lost_place != UINT64_MAX)
+        send_error(0, "a forced failover or a restore may remove events that are done: after "
+                      "either, send all of the input again instead of the rest");
 }
 
 /* --- the summary ---------------------------------------------------------------------------- */

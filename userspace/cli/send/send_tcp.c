@@ -150,7 +150,8 @@ static void receipt_count(struct send_tcp *t, const struct sluice_receipt *r)
         if (sluice_reason_is_transient(reason))
             is_lost_from(t, p->place);
     }
-    t->totals.at_risk += send_rollback_note(&t->rollback, r, welcome_epoch, stored);
+    send_rollback_welcome(&t->rollback, welcome_epoch);
+    send_rollback_receipt(&t->rollback, r, stored);
     pthread_mutex_unlock(&t->mutex);
     pthread_mutex_lock(&t->files_mutex);
     if (t->receipts)
@@ -308,7 +309,7 @@ static int client_open(struct send_tcp *t)
     options.producer = o->producer;
     options.durability = o->durability;
     options.requests_in_flight_max = o->requests_in_flight;
-    options.allow_missing_ids = o->allow_missing_ids;
+    options.allow_missing_ids = t->rollback.may_lack_ids = o->allow_missing_ids;
     options.history = t->history;
     options.mark_batches = o->mark_batches;
     options.on_receipt = on_receipt;
@@ -760,8 +761,11 @@ int send_tcp_finish(struct send_tcp *t)
     int rc = send_tcp_settle(t);
 
     trade_check_tend(&t->check, true);
+    const uint64_t welcome_epoch = send_tcp_epoch(t);
+
     sluice_close(t->client);
     t->client = NULL;
+    send_rollback_welcome(&t->rollback, welcome_epoch);
     (void)recalled_send(t, -ECANCELED);
     if (t->receipts_errno != 0) {
         fprintf(stderr, "sluice: %s lacks receipts: %s\n", t->options->receipts_file,
@@ -775,6 +779,7 @@ void send_tcp_totals(struct send_tcp *t, struct send_totals *ret)
 {
     pthread_mutex_lock(&t->mutex);
     *ret = t->totals;
+    ret->at_risk = t->rollback.at_risk;
     pthread_mutex_unlock(&t->mutex);
 }
 
