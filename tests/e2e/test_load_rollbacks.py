@@ -58,8 +58,8 @@ def two_restores() -> list[Node]:
 @pytest.mark.parametrize("order", [1, -1], ids=["lower", "higher"])
 def test_a_restore_is_reported_and_a_restart_is_not(restored: list[Node], order: int) -> None:
     before, after = restored[::order]
-    pipe = Pipe(f"restore{order}", [before])
     with before:
+        pipe = Pipe(f"restore{order}", [before])
         pipe.store(1, 2)
     with before:
         pipe.store(3)
@@ -77,8 +77,8 @@ def test_a_restore_is_reported_and_a_restart_is_not(restored: list[Node], order:
 
 def test_an_idle_pipe_learns_of_a_restore_when_it_ends(restored: list[Node]) -> None:
     before, after = restored
-    pipe = Pipe("idle", [before])
     with before:
+        pipe = Pipe("idle", [before])
         pipe.store(1, 2)
     with after:
         assert pipe.process.stderr is not None
@@ -88,8 +88,8 @@ def test_an_idle_pipe_learns_of_a_restore_when_it_ends(restored: list[Node]) -> 
 
 def test_a_run_that_stops_early_names_no_line_behind_events_at_risk(restored: list[Node]) -> None:
     before, after = restored
-    pipe = Pipe("early", [before])
     with before:
+        pipe = Pipe("early", [before])
         pipe.store(1, 2)
     with after:
         pipe.store(3)
@@ -100,8 +100,8 @@ def test_a_run_that_stops_early_names_no_line_behind_events_at_risk(restored: li
 
 
 def test_a_run_that_gives_up_says_when_its_line_does_not_hold(restored: list[Node]) -> None:
-    pipe = Pipe("outage", restored[:1], "--retry", "1", "--give-up", "1")
     with restored[0]:
+        pipe = Pipe("outage", restored[:1], "--retry", "5", "--give-up", "5", "--connect-timeout", str(WAIT_S))
         pipe.store(1, 2)
     pipe.write(3)
     said = pipe.end(code=3)["said"]
