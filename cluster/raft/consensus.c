@@ -191,8 +191,9 @@ int consensus_step(struct cluster *c, struct raft_event *event)
     if (!c->fetching && raft_commit_index(&c->raft) > c->commit_index)
         c->commit_index = raft_commit_index(&c->raft);
     patience_note(c, event, save_ms);
-    c->engine->raft_timeout_ms =
-        MAX(guard_timeout_ms(c, event->time), c->engine->patience.until_ms);
+    const uint64_t timeout_ms = guard_timeout_ms(c, event->time);
+
+    c->engine->raft_timeout_ms = MAX(timeout_ms, c->engine->patience.until_ms);
     return 0;
 }
 
