@@ -11,6 +11,8 @@
 
 static void epoch_enter(struct send_rollback *b, uint64_t epoch)
 {
+    if (b->epoch == 0) /* the Welcome of an early release names none */
+        b->epoch = epoch;
     if (epoch == 0 || epoch == b->epoch)
         return;
     const bool is_restored = epoch_restore_between(epoch, b->epoch);
