@@ -1,6 +1,7 @@
 """test_load_rollbacks.py - `sluice send` reports a restore or forced failover that may have removed its events."""
 import json
 import pathlib
+import signal
 import subprocess
 import time
 from typing import Any, Iterable
@@ -9,6 +10,7 @@ import pytest
 
 from sluice_cluster import Cluster
 from sluice_node import BIN, WAIT_S, WORK, Node, at_end, free_port, stored, trade, wait_until
+from test_loads import Row, Source
 
 NOW_NS = time.time_ns()
 
@@ -106,6 +108,25 @@ def test_a_run_that_gives_up_says_when_its_line_does_not_hold(restored: list[Nod
     pipe.write(3)
     said = pipe.end(code=3)["said"]
     assert "--from-line 3" in said and "after either, send all of the input again" in said
+
+
+def test_rows_that_a_resumed_run_skips_are_at_risk_too(restored: list[Node]) -> None:
+    before, after = restored
+    source = Source(before)
+    path = source.file([Row(n % 60, price=n + 1) for n in range(2000)])
+    with before:
+        first = source.start(pathlib.Path(path), "--rate", "20", "--batch", "1")
+        wait_until(source.shown, "a row is stored")
+        first.send_signal(signal.SIGINT)
+        skipped = json.loads(first.communicate(timeout=WAIT_S)[0])["accepted"]
+        before.cli("cluster", "pause")  # so the second run gets no receipt from this log
+        second = source.start(pathlib.Path(path), "--retry", "forever")
+        assert second.stderr is not None and any("stored by an earlier run" in line for line in second.stderr)
+    with after:
+        summary = json.loads(second.communicate(timeout=WAIT_S)[0])
+        assert summary["at_risk"] == summary["sent_before"] == skipped > 0
+    with before:
+        before.insist("cluster", "resume")
 
 
 def test_only_a_forced_failover_threatens_events_that_one_region_had() -> None:

@@ -151,7 +151,7 @@ struct send_totals {
     uint64_t truncated;      /* UDP receipts that only had counts */
     uint64_t unconfirmed;    /* stored, but the other region has not confirmed them as was wanted */
     uint64_t degraded;       /* of accepted and duplicates: not durable in the other region */
-    uint64_t at_risk;        /* of accepted and duplicates: see send_rollback.h */
+    uint64_t at_risk;        /* of those and of skipped ones: see send_rollback.h */
     uint64_t read_otherwise; /* of duplicates: stored as release 0.3 read them */
     uint64_t twins;          /* of duplicates: trades that were matched by their trade ids */
     uint64_t lines_bad;
@@ -455,6 +455,8 @@ int send_tcp_settle(struct send_tcp *t);
 int send_tcp_cluster_id(struct send_tcp *t, uint8_t *ret_id);
 /* The same, and closes the connection; then the totals are final. */
 int send_tcp_finish(struct send_tcp *t);
+/* Saved progress makes the run skip these events, so they are at risk like its own. */
+void send_tcp_skipped_add(struct send_tcp *t, uint64_t events);
 void send_tcp_totals(struct send_tcp *t, struct send_totals *ret);
 void send_tcp_close(struct send_tcp *t);
 

@@ -287,6 +287,8 @@ static bool file_begin(struct send_run *r)
         send_load_refuse_resume(r->load);
         return false;
     }
+    if (s->events > 0)
+        send_tcp_skipped_add(r->tcp, s->events);
     if (s->events > 0 && !r->options->quiet)
         fprintf(stderr, "sluice send: %s: %s %" PRIu64 " events were stored by an earlier run%s\n",
                 e->path, s->is_whole ? "all its" : "its first", s->events,
