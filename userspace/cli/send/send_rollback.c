@@ -5,7 +5,7 @@
 
 #include <inttypes.h>
 
-#include "cli/send/send.h"
+#include "cli/send/send_tcp.h"
 #include "client/sluice.h"
 #include "cluster/log/epoch.h"
 
@@ -47,4 +47,15 @@ void send_rollback_receipt(struct send_rollback *b, const struct sluice_receipt 
         return;
     epoch_enter(b, r->epoch);
     *(r->durability == SLUICE_REGION ? &b->in_both_regions : &b->in_one_region) += stored;
+}
+
+void send_tcp_skipped_add(struct send_tcp *t, uint64_t events)
+{
+    const struct sluice_receipt earlier = { .durability = SLUICE_QUORUM };
+    const uint64_t welcome_epoch = send_tcp_epoch(t); /* progress of another epoch is ignored */
+
+    pthread_mutex_lock(&t->mutex);
+    send_rollback_welcome(&t->rollback, welcome_epoch);
+    send_rollback_receipt(&t->rollback, &earlier, events);
+    pthread_mutex_unlock(&t->mutex);
 }

@@ -775,17 +775,6 @@ int send_tcp_finish(struct send_tcp *t)
     return rc;
 }
 
-void send_tcp_skipped_add(struct send_tcp *t, uint64_t events)
-{
-    const struct sluice_receipt earlier = { .durability = SLUICE_QUORUM };
-    const uint64_t welcome_epoch = send_tcp_epoch(t); /* progress of another epoch is ignored */
-
-    pthread_mutex_lock(&t->mutex);
-    send_rollback_welcome(&t->rollback, welcome_epoch);
-    send_rollback_receipt(&t->rollback, &earlier, events);
-    pthread_mutex_unlock(&t->mutex);
-}
-
 void send_tcp_totals(struct send_tcp *t, struct send_totals *ret)
 {
     pthread_mutex_lock(&t->mutex);
