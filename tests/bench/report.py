@@ -102,7 +102,7 @@ METHOD = """\
   The two sides of a comparison run alternately, and a ratio is the median of the pairs' ratios.
 - **Burst** throughput counts until the last receipt of a load that lasts 3 s, unless a section says otherwise.
   **Sustained** throughput counts the same events until the index, the Merkle tree and the merges of all nodes have
-  caught up. Plan with sustained throughput, and mind its [limits](#known-limits).
+  caught up. It leaves out packs, the archive and the table. Plan with it, and mind its [limits](#known-limits).
 - The **bare writer** shows what the disk allows. It only appends the same number of copies to synced files: 1 MiB at a
   time for throughput, and 4 KiB for latency, which ends when a majority of the files has the write.
 - The column **part** names the benchmark, so that you can [repeat it](#measure-your-machine)."""
@@ -299,7 +299,7 @@ END = """
 
 As root, `make bench-page` measures all parts, and compares the build with the last release.
 [report.py](../../tests/bench/report.py) then writes this page. `make bench-page PARTS='lone curve'` measures only those
-parts. NATS with sync needs version 2.10, which Debian 13 has. Otherwise, put a newer `nats-server` into
+parts. NATS before 2.15 syncs every message by itself, and is much slower. Put a current `nats-server` into
 `build/nats/bin`.
 
 `make bench` prints many more figures, as lines `bench NAME VALUE UNIT`. For example, `SLUICE_BENCHES=cluster make
@@ -473,7 +473,8 @@ def headlines(results: Results) -> list[str]:
             for words, kind in (("batches of 200", "batch"), ("single events", "single"))]
     before = f"""At equal durability, three nodes sustain
         {median("nats_batch", "events_per_s_batch_sustained_nats_sync")} times the throughput of NATS JetStream with
-        batches. Sustained throughput includes background jobs, such as indexing."""
+        batches. Sustained throughput includes indexing and the Merkle tree, but leaves out packs, the archive and the
+        table."""
     receipts = ""
     if CURVE.name in results and "curve_3_p99_20000" in results[CURVE.name].figures:
         receipts = f"""At 20,000 events/s, a receipt takes {median("curve", "curve_3_p50_20000")} at the median and
