@@ -8,6 +8,7 @@ import contextlib
 import hashlib
 import json
 import os
+from collections.abc import Iterator
 
 import sluice
 from sluice_cluster import Cluster
@@ -106,6 +107,18 @@ def acknowledge(node, name, count=0, **more):
             wait_until(lambda: b'"%s"' % place.encode() in node.cli("subscription", "show", name, "--json").stdout,
                        "the position is stored")
     wait_until(lambda: b"127." not in node.cli("subscription", "show", name, "--json").stdout, "nobody reads it")
+
+
+@contextlib.contextmanager
+def joined(node: Node, name: str) -> Iterator[None]:
+    """Keeps a member in a consumer group, which holds all shares and commits nothing."""
+    def holds_shares() -> bool:
+        shown = node.cli("subscription", "show", name, "--json", code=None)
+        return shown.returncode == 0 and all("member" in share for share in json.loads(shown.stdout))
+
+    with subscribed(node, name=name, session=1, shares=2, from_first=True, group=wire.Membership()):
+        wait_until(holds_shares, "the member holds the shares")
+        yield
 
 
 def feed_member(node: Node, name: str) -> sluice.Subscription:

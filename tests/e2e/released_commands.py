@@ -1,20 +1,22 @@
 """released_commands.py - runs a script of `sluice` commands, and compares what it prints with an earlier release.
 
 A script has an exit code and the arguments in each line; `0|1` allows both. A line that begins with `until` is repeated
-until it has its exit code, and `kill` and `start` take the numbers of nodes. `>` saves the output in a file. Words with
-@ stand for what differs from run to run: see words_of(). Of the events that `tail` has shown, @id and @quote are the
-places of the first and the last quote, and @last is that of the last one with the source `script`.
+until it has its exit code, and `kill` and `start` take the numbers of nodes. `spilled NODE` waits until that node has a
+spill, and `join NAME` gives that consumer group a member. `>` saves the output in a file. Words with @ stand for what
+differs from run to run: see words_of(). Of the events that `tail` has shown, @id and @quote are the places of the first
+and the last quote, and @last is that of the last one with the source `script`.
 
 Of JSON output the shape is taken: the names of all members, and whether they are text, numbers, truth values, lists or
 objects. Of CSV the columns are taken. A later release may add members and further columns, and take away none.
 """
+import contextlib
 import json
 import os
 import pathlib
 import shlex
 import tempfile
 
-from kept_node import acknowledge
+from kept_node import acknowledge, joined
 from sluice_cluster import Cluster
 from sluice_node import WORK, Node, free_port, wait_until
 
@@ -33,6 +35,8 @@ FILES = {"events.jsonl": EVENTS, "bad.jsonl": "this is no event\n", "events.csv"
          "feed.json": '{"kind": "trade", "n": 1, "s": "A", "p": 1.50, "desk": "x"}',
          "machine.json": '{"StartAt": "A", "States": {"A": {"Type": "Pass", "End": true}}}',
          "bars.csv": '2024-03-01,1,3,1,2,"1,200"\n',
+         "rivals.csv": "time,price,last,size\n2024-03-01T10:00:00Z,1.5,2.5,100\n",
+         "swiss.csv": "time,price,size\n2024-03-01T10:00:00Z,1'234.50,100\n",
          "lists.json": '{"trades": [{"symbol": "L", "price": 1, "size": 2}], "others": [{"a": 1}]}',
          "other.json": '{"symbol": "MSFT"}',
          "feeds.yaml": "metrics: 7490\nfeeds:\n- {from: kraken, symbols: [BTC/USD], silence: 5m}\n",
@@ -142,12 +146,18 @@ def values_in(text):
 
 def run(node, script, cluster=None):
     """Returns a list of (line, is the exit code right, exit code, shape of the output or None, words on stderr)."""
-    done, words = [], words_of(node, cluster)
+    done, words, members = [], words_of(node, cluster), contextlib.ExitStack()
     for line in lines_of(script):
         wanted, rest = line.removeprefix("until ").split(" ", 1)
         if wanted in ("kill", "start"):
             for number in rest.split():
                 getattr(cluster[int(number)], "kill" if wanted == "kill" else "launch")()
+            continue
+        if wanted == "spilled":
+            wait_until(lambda: cluster[int(rest)].json("status", code=None).get("spill", {}).get("events"), line)
+            continue
+        if wanted == "join":
+            members.enter_context(joined(node, rest))
             continue
         for name, value in words.items():
             rest = rest.replace(name, value)
@@ -174,4 +184,5 @@ def run(node, script, cluster=None):
                 own = [v for v in values_in(text) if v["source"] == "script"]
                 words["@last"] = own[-1]["enrichment"]["ingestionId"]
         done.append((line, out.returncode in codes, out.returncode, form, out.stderr.decode(errors="replace")))
+    members.close()
     return done

@@ -2,8 +2,8 @@
 
 A line has the status, the method and the target, then headers and the body of a POST, each after " | ". @now stands for
 the time in nanoseconds, @id for the place of the first event that was sent, and @event for a trade as protobuf. A
-line that begins with `until` is repeated until it has its status. The forms are those of released_commands.py: a later
-release may add to them, and take nothing away.
+line that begins with `until` is repeated until it has its status, and `join NAME` gives that consumer group a member.
+The forms are those of released_commands.py: a later release may add to them, and take nothing away.
 """
 import contextlib
 import gzip
@@ -12,6 +12,7 @@ import json
 import re
 import time
 
+from kept_node import joined
 from released_commands import columns, lines_of, shape
 from sluice_node import WAIT_S, trade, wait_until
 
@@ -52,8 +53,11 @@ def ask(node, *request):
 
 def run(node, script):
     """Returns what released_commands.run() does, with statuses for exit codes."""
-    done, now, place = [], str(time.time_ns()), ""
+    done, now, place, members = [], str(time.time_ns()), "", contextlib.ExitStack()
     for line in lines_of(script):
+        if line.startswith("join "):
+            members.enter_context(joined(node, line.removeprefix("join ")))
+            continue
         first, *headers = line.removeprefix("until ").replace("@now", now).replace("@id", place).split(" | ")
         wanted, method, target = first.split()
         body = headers.pop().encode() if method == "POST" else None
@@ -75,4 +79,5 @@ def run(node, script):
         if method == "POST" and not place:
             place = json.loads(text)["events"][0]["ingestionId"]
         done.append((line, answer.status == int(wanted), answer.status, form, text[:500]))
+    members.close()
     return done

@@ -584,6 +584,23 @@ def test_three(commit):
         m.verify()
 
 
+@released("spilled.tar.xz")
+def test_spilled(commit: str) -> None:
+    """a node replays the spill with which it has stopped, and its ledger then counts the events as stored"""
+    _, expected = unpacked(commit, "spilled")
+    cluster = KeptCluster("spilled", 3)
+    cluster.start()
+    node, count = cluster[2], len(expected["sequences"])
+    wait_until(lambda: not os.path.exists(node.data + "/spill"), "the spill is replayed")
+    cluster.together()
+    events = [ev.Event.FromString(raw) for _, _, raw in node.tail()]
+    expect_equal(sorted(e.trade.sequence for e in events), expected["sequences"], "the events")
+    total = node.ledger()["events"]["total"]
+    # If the answer to an attempt is lost in an election, the next attempt counts duplicates.
+    expect_equal((total["decoded"], total["committed"] + total["duplicate"]), (count, count), "the ledger")
+    cluster.stop()
+
+
 @released("regions.tar.xz")
 def test_regions(commit):
     """two regions after a failover: what was set aside then is offered again now"""
@@ -697,6 +714,14 @@ def test_reader(commit):
                  "the name again: [c] end\nall is acknowledged: [] end\nno pattern: [] refused\n", "its output")
 
 
+@released("member.c")
+def test_member(commit: str) -> None:
+    """a program that joins a consumer group with libsluice builds as it was written, and runs"""
+    expect_equal(output_of(commit, "member"),
+                 "share 0 of 2 after 0-0-0, rollback 0\nshare 1 of 2 after 0-0-0, rollback 0\n"
+                 "trade a\ntrade b\ntrade c\n2 shares are revoked\n", "its output")
+
+
 @released("program.py")
 def test_python_program(commit):
     """a program that uses the Python package runs as it was written"""
@@ -706,7 +731,8 @@ def test_python_program(commit):
                           env={**os.environ, "PYTHONPATH": os.path.join(ROOT, "userspace", "python")}, check=False)
     wanted = {"c889112c": "2 0 1 [(2, 'INVALID')]\n0 2 1 [(2, 'INVALID')]\nTrue ID_CONFLICT\n"
                           "AAPL 187.5 100 True {'desk': 'x'}\nAAPL 187.51 5 True {'desk': 'y'}\n",
-              "905d33d5": "['A'] 1\n['B'] 1\n", "4a20594d": "[1, 2]\n", "93e77925": "3\n[1, 2]\n[3]\n"}
+              "905d33d5": "['A'] 1\n['B'] 1\n", "4a20594d": "[1, 2]\n", "93e77925": "3\n[1, 2]\n[3]\n",
+              "5f1c883c": "0 1 2\n1\n2 [(0, '0-0-0', False), (1, '0-0-0', False)]\n[1, 2, 3] True\n"}
     expect_equal(done.stdout, wanted[commit], done.stderr)
 
 

@@ -69,11 +69,22 @@ def layout_of(header):
     return re.search(r'#name "_(\w+)"', header.read_text())[1]
 
 
+def join_symbol_of(header):
+    """An empty list before release 0.7."""
+    return re.findall(r'"sluice_join_\w+"', header.read_text())
+
+
 @pytest.mark.parametrize("release", COMMITS)
 def test_structs_grow_only_as_abi_h_allows(release):
     header = RELEASED / COMMITS[release] / "sluice.h"
     has_same_symbols = (UNVERSIONED.get(release) or layout_of(header)) == layout_of(CURRENT)
-    growing = {"receipt"} if has_same_symbols else {"receipt", "options", "subscription", "stats"}
+    growing = {"receipt", "assignment", "batch"}
+    if not has_same_symbols:
+        growing |= {"options", "subscription", "stats"}
+    if join_symbol_of(header) == join_symbol_of(CURRENT):
+        growing.discard("options")
+    else:
+        growing.add("member")
     then, now = structs_of(header), structs_of(CURRENT)
     assert "options" in then
     for name, members in then.items():

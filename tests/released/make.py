@@ -31,7 +31,9 @@ No event in them expires, and they have no certificates, so they do not age.
     unfinished     a flow with more unfinished executions than the offsets of its lanes can list
     withdrawn      withdrawals in a checkpoint, and another one and an undo after it
     narrow         a withdrawal by symbol and time in a checkpoint, and one by type and time after it
+    long_list      more than 256 withdrawals, in a checkpoint and after it
     three          three nodes; one of them was killed under load
+    spilled        three nodes; one of them has stopped with a spill, whose events the log lacks
     regions        two regions of three nodes, after a failover: what the lost region had alone is in orphans/
     packed_regions in place of `regions`: the nodes have packs, so their orphans are packed, too
     secret_regions the same with keys, so their orphans are encrypted
@@ -51,6 +53,7 @@ import os
 import pathlib
 import re
 import shutil
+import socket
 import subprocess
 import sys
 import tarfile
@@ -655,6 +658,25 @@ def three(target: str) -> None:
     pack("three", os.path.join(WORK, "three"), expected, target)
 
 
+def spilled(target: str) -> None:
+    cluster = KeptCluster("spilled", 3, write=True)
+    cluster.start()
+    cluster.init()
+    cluster.healthy()
+    keep_events(cluster[1])
+    cluster.lead(cluster[1])
+    cluster.together()
+    for n in (3, 1):
+        cluster[n].kill()
+    node = cluster[2]
+    with socket.socket(type=socket.SOCK_DGRAM) as s:
+        for n in range(20):  # each gets a record of its own, and every second one has no id
+            s.sendto(trade("udp", b"%d" % n if n % 2 else b"", n), (node.host, node.port))
+            wait_until(lambda: node.json("ledger")["events"]["total"]["spilled"] > n, "the event is in the spill")
+    node.stop()
+    pack("spilled", os.path.join(WORK, "spilled"), {"sequences": list(range(20))}, target)
+
+
 def two_regions(target: str, packed: bool, secret: bool = False) -> None:
     more: dict[str, Any] = {"log.pack_padded_after_s": 0} if packed else {}
     if secret:
@@ -758,8 +780,8 @@ def make(target: str, *parts: str) -> None:
     os.makedirs(target, exist_ok=True)
     for write in (one, upgraded, pruned, restored, rules, subscriptions, flows, gaps, archived, lost, table, audit,
                   editions, saved, claims, three, regions, packed_regions, secret_regions, commands, cluster_commands,
-                  requests, streams, wide, homes, grants, unfinished, withdrawn, narrow, groups, long_list, protocol,
-                  configuration):
+                  requests, streams, wide, homes, grants, unfinished, withdrawn, narrow, groups, long_list, spilled,
+                  protocol, configuration):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions)):
             write(target)
 

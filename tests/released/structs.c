@@ -56,6 +56,27 @@ static void subscribe(struct sluice_options *o)
 }
 #endif
 
+#if RELEASE >= 7
+static int on_batch(void *arg, const struct sluice_batch *batch)
+{
+    return 0;
+}
+
+static void on_error(void *arg, int status, const char *message, uint64_t shares) {}
+
+static void join(const struct sluice_options *o)
+{
+    struct sluice_member *m = guarded(sizeof(*m));
+    struct sluice_client *c;
+    int e;
+
+    *m = (struct sluice_member){ .name = "group", .on_batch = on_batch, .on_error = on_error };
+    e = sluice_join(&c, o, m);
+    assert(e == 0);
+    sluice_close(c);
+}
+#endif
+
 int main(int argc, char **argv)
 {
     struct sluice_options *o = guarded(sizeof(*o));
@@ -80,8 +101,11 @@ int main(int argc, char **argv)
     sluice_stats(c, stats);
     assert(stats->connects > 0 && stats->receipts_unknown == 0);
     sluice_close(c);
-#if RELEASE >= 2
     o->addresses = argv[2]; /* no node answers, so the epoch stays as it was given */
+#if RELEASE >= 7
+    join(o);
+#endif
+#if RELEASE >= 2
     subscribe(o);
 #endif
     return 0;
