@@ -604,7 +604,7 @@ def test_guide() -> None:
     """a partly upgraded cluster prints the page's plan, and the page's commands complete the upgrade"""
     page = "docs/operate/upgrade.md"
     cluster, text = Cluster("guide"), section(page, "Install the release")
-    cluster[1].binaries = cluster[3].binaries = earlier("0.6")
+    cluster[1].binaries = cluster[3].binaries = earlier("0.7")
     cluster.start()
     cluster.init()
     cluster.healthy()
