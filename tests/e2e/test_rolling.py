@@ -20,9 +20,11 @@ from recorder import Pacer, Recorder, all_have_receipts, check_receipts, more_re
 from releases import earlier, needs_releases
 from rule_rig import ids, in_file, lines, put, reaches
 from sluice_cluster import Cluster
-from sluice_node import (BIN, WORK, Node, Stream, client_frame, ev, expect, expect_equal, field, fields_of,
+from sluice_node import (BIN, WORK, Node, Stream, admin, client_frame, ev, expect, expect_equal, field, fields_of,
                          free_port, places, stored, trade, wait_until, wire)
+from test_datagram_queue import send, spilled, stored as stored_sequences
 from test_guides_runbook import run_loop
+from test_spill import drained, isolate
 
 LATER = {wire.NOT_LEADER, wire.OVERLOADED, wire.STOPPING, wire.REGION_UNREACHABLE}
 seed, _ = seeded()
@@ -60,9 +62,9 @@ def load(cluster, durabilities, events_a_turn):
     print("%d events have receipts" % sum(receipts(recorders)))
 
 
-def guided(cluster, recorders, binaries, *way, old="0.3"):
+def guided(cluster, recorders, binaries, *way, old="0.3", has_new_formats=True):
     """Gives the nodes these binaries when and as `sluice cluster upgrade` says, and yields each one afterwards.
-    `old` is what it calls the earlier release."""
+    `old` is what it calls the earlier release. Without new formats, there is no upgrade to finish."""
     def plan_when_safe():
         done = cluster[2].cli("cluster", "upgrade", "--json", *way, code=None)
         expect(done.returncode in (0, 1), done)
@@ -84,13 +86,14 @@ def guided(cluster, recorders, binaries, *way, old="0.3"):
         member.start()
         more_receipts(recorders, 10)
         yield member
-    expect_equal((plan["step"], {m.binaries for m in cluster}), ("done" if way else "finish", {binaries}), "the end")
+    last_step = "finish" if has_new_formats and not way else "done"
+    expect_equal((plan["step"], {m.binaries for m in cluster}), (last_step, {binaries}), "the end")
 
 
-def upgrade(cluster, recorders, member):
+def upgrade(cluster, recorders, member, binaries=BIN):
     member.stop()
     more_receipts([r for r in recorders if r.port() != member.port], 10)
-    member.binaries = BIN
+    member.binaries = binaries
     member.start()
     cluster.healthy()
     more_receipts(recorders, 10)
@@ -493,11 +496,18 @@ def test_from_0_4():
         m.verify()
 
 
-@pytest.mark.parametrize("release", ["0.5", "0.6"])
+def peer_version(node):
+    answer = next(node.ask(admin.AdminRequest(cluster_status=admin.ClusterStatusRequest())))
+    return answer.cluster_status.self.peer_version
+
+
+@pytest.mark.parametrize("release", ["0.5", "0.6", "0.7"])
 def test_from_a_recent_release(release):
     """three nodes go to this build and back; no node finishes the upgrade while another one is old"""
     cluster, version = Cluster("from-" + release, 3), release + ".0"
     begin(cluster, release)
+    with Node("new-" + release) as new:
+        has_new_formats = peer_version(new) > peer_version(cluster[1])
 
     def nobody_finishes():
         cluster.healthy()
@@ -506,12 +516,17 @@ def test_from_a_recent_release(release):
             said = m.cli("cluster", "upgrade", "finish", code=4).stderr
             expect(any(name in said for name in old), said)
 
-    nobody_finishes()
+    if has_new_formats:
+        nobody_finishes()
     with load(cluster, {1: 0, 3: 0}, events_a_turn=30) as recorders:
-        for step, _ in enumerate(guided(cluster, recorders, BIN, old=version)):
-            if step < 2:
+        for step, _ in enumerate(guided(cluster, recorders, BIN, old=version, has_new_formats=has_new_formats)):
+            if step < 2 and has_new_formats:
                 nobody_finishes()
-        expect_equal(len(list(guided(cluster, recorders, earlier(release), "--back", old=version))), 3, "restarts")
+        if has_new_formats:
+            expect_equal(len(list(guided(cluster, recorders, earlier(release), "--back", old=version))), 3, "restarts")
+        else:  # `--back` takes the upgrade for finished
+            for member in cluster:
+                upgrade(cluster, recorders, member, earlier(release))
     for m in cluster:
         check_receipts(m, recorders)
         m.ledger()
@@ -520,15 +535,49 @@ def test_from_a_recent_release(release):
         m.verify()
 
 
+def test_groups_and_spills_beside_0_7():
+    """a group continues under a leader of either release, and each release replays the other one's spill"""
+    cluster = Cluster("edge", tls=False)
+    begin(cluster, "0.7")
+    old, new, spilling = cluster
+    upgrade(cluster, [], new)
+
+    def has_left(member):
+        return not any(share["held"] for share in member.json("subscription", "show", "export"))
+
+    for turn, (leader, other) in enumerate(((old, new), (new, old), (old, new))):
+        cluster.lead(leader)
+        numbers = list(range(10 * turn, 10 * turn + 10))
+        stored(other.port, [trade("feed", b"%d" % n, n) for n in numbers])
+        read = lines(other, "tail", "--group", "export", "--from", "first", "--count", "10")
+        expect_equal([int(e["trade"].get("sequence", 0)) for e in read], numbers, "the group's events")
+        wait_until(lambda: all(map(has_left, cluster)), "the member has left")
+
+    for turn, (writer, reader) in enumerate(((earlier("0.7"), BIN), (BIN, earlier("0.7")))):
+        expect_equal(spilling.binaries, writer, "the release that spills")
+        cluster.lead(old)
+        cluster.together()
+        isolate(spilling, [new, old])
+        send(spilling, range(100 * turn, 100 * turn + 100))
+        wait_until(lambda: spilled(spilling) == 100, "the events are in the spill")
+        spilling.stop()
+        spilling.binaries = reader
+        cluster.start()
+        drained(spilling)
+        cluster.together()
+        expect_equal(stored_sequences(spilling, "udp"), list(range(100 * turn + 100)), "the datagrams' events")
+    cluster.stop()
+
+
 def test_a_newer_command_finishes_an_earlier_upgrade():
     node = Node("earlier-upgrade")
-    node.binaries = earlier("0.4")
+    node.binaries = earlier("0.6")
     node.start()
     node.stop()
-    node.binaries = earlier("0.5")
+    node.binaries = earlier("0.7")
     with node:
-        expect(b"the upgrade to 0.5.0 is finished" in node.cli("cluster", "upgrade", "finish").stdout, "its release")
-        expect(b"still runs release 0.5.0" in node.cli("cluster", "upgrade", "finish", code=4).stderr, "the next one")
+        expect(b"the upgrade to 0.7.0 is finished" in node.cli("cluster", "upgrade", "finish").stdout, "its release")
+        expect(b"still runs release 0.7.0" in node.cli("cluster", "upgrade", "finish", code=4).stderr, "the next one")
 
 
 def test_an_early_node_is_asked_for_the_next_step():
