@@ -2,6 +2,7 @@
 
 That takes minutes, so the cases that need them run only with SLUICE_RELEASES=1, and have the mark `needs_releases`.
 As a program it builds the versions in its arguments, or all, so that no test spends its time on that.
+SLUICE_WITHOUT_RELEASE names a version that is not built, and whose cases are skipped.
 """
 import fcntl
 import os
@@ -25,8 +26,9 @@ def why_not_built():
     return ""
 
 
-WHY_SKIPPED = (why_not_built() if os.environ.get("SLUICE_RELEASES") == "1" else
-               "needs the programs of an earlier release, which SLUICE_RELEASES=1 builds")
+NOT_ASKED_FOR = "needs the programs of an earlier release, which SLUICE_RELEASES=1 builds"
+WHY_SKIPPED = why_not_built() if os.environ.get("SLUICE_RELEASES") == "1" else NOT_ASKED_FOR
+LEFT_OUT = os.environ.get("SLUICE_WITHOUT_RELEASE")
 needs_releases = pytest.mark.skipif(bool(WHY_SKIPPED), reason=WHY_SKIPPED)
 
 
@@ -34,6 +36,8 @@ def earlier(version, program="sluiced"):
     """The binaries of a release, such as "0.4"."""
     if WHY_SKIPPED:
         pytest.skip(WHY_SKIPPED)
+    if version == LEFT_OUT:
+        pytest.skip(NOT_ASKED_FOR)
     return build(COMMITS[version], program)
 
 
@@ -55,4 +59,5 @@ def build(commit, program="sluiced"):
 
 if __name__ == "__main__" and not why_not_built():
     for release in sys.argv[1:] or COMMITS:
-        build(COMMITS[release])
+        if release != LEFT_OUT:
+            build(COMMITS[release])

@@ -8,6 +8,7 @@ import kinds
 from kinds import PROCESSORS, end_to_end, programs, simulator, step, units
 from listing import Entry, end_to_end_tests, read_list, unit_tests
 from sample import Sample, changed_files, git
+from skips import EARLIER_RELEASE
 from tasks import Task
 
 # The unit tests of the workers and the real disk, and the end-to-end tests of kills and of full and failing disks.
@@ -25,6 +26,8 @@ NEW_FIRST_SEED = 10 ** 9  # the simulator's seeds in the mode `full` begin here,
 NEW_SEEDS, NEW_SEEDS_PER_TASK = 20000, 250
 PLANTED_MAX = 5
 LONG_CASES_PERIOD = 3  # each long end-to-end case runs with one of so many consecutive seeds
+# Each earlier release takes minutes to build, so CI leaves out one of these, in turn. No case may need two of them.
+RELEASES_IN_TURN = ["0.4", "0.5"]
 TSAN_PERIOD, TSAN_TESTS = 3, 24  # the build costs far more than its tests, so every third seed runs many of them
 LONG_FILE_SECONDS = 50  # a file that takes longer gets no plain run if it is drawn for a run without io_uring
 RELEASED = "tests/e2e/test_released.py"
@@ -162,6 +165,7 @@ def clients() -> Task:
     """The clients' suite with its long cases, which no other task runs. Those mostly wait, and need little CPU."""
     task = step("make -s test-clients", 1000, [programs("release"), kinds.earlier_releases("0.4")])
     task.env["SLUICE_MODE"] = "full"
+    task.defers = [EARLIER_RELEASE]
     return task
 
 
@@ -238,6 +242,8 @@ def ci() -> list[Task]:
     sample, changed = Sample(), changed_files()
     print("SLUICE_SAMPLE=%d repeats these samples" % sample.seed)
     use_seed(sample.number("seed"))
+    left_out = RELEASES_IN_TURN[sample.seed % len(RELEASES_IN_TURN)]
+    print("SLUICE_WITHOUT_RELEASE=" + os.environ.setdefault("SLUICE_WITHOUT_RELEASE", left_out))
     counters = kinds.test_programs("release", "benchmarks", ["benches", "build/release/instructions/count",
                                                              "build/release/instructions/make_log"])
     unit_runs = units_in_ci(sample)
