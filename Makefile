@@ -365,6 +365,7 @@ bench: ## measure: lines of "bench NAME VALUE UNIT"
 RELEASE ?= $(lastword $(file <tests/released/releases.txt))
 bench-page: clients ## measure for docs/reference/performance.md and the README, and write them (as root; PARTS renews some)
 	@deploy/deps.sh test
+	-@tests/bench/fetch_nats.sh
 	@$(MAKE) -s -j$$(nproc) BUILD=release all benches peers build/release/wan build/commit-$(RELEASE)/build/release/sluiced
 	@SLUICE_BENCH_RELEASE=build/commit-$(RELEASE)/build/release tests/bench/report.py --run $(PARTS)
 
@@ -385,6 +386,7 @@ bench-clients: clients ## measure the acknowledged events per second of each cli
 
 bench-peers: ## install databases, NATS, etcd and Valkey (needs micromamba), and measure them beside Sluice
 	@deploy/deps.sh peers
+	-@tests/bench/fetch_nats.sh
 	@[ -d build/valkey ] || ! command -v micromamba >/dev/null || \
 	  micromamba create -y -q -p $(CURDIR)/build/valkey --override-channels -c conda-forge valkey-server=9.1
 	@$(MAKE) -s -j$$(nproc) BUILD=release all peers databases build/release/bench/bench_query
