@@ -6,13 +6,16 @@ Without an argument:
                                   jobs.threads 2 over that with 1
 
 With `all_on`, from a single run:
-  all_on_cpu_us                   the busiest node's processor time for an event, as in release_all_on_cpu_ratio
+  all_on_cpu_us                   three nodes with a bucket and a table: the busiest node's processor time for an
+                                  event, until the events are freed
 
 With the directory of another build's sluiced, which `make bench-release` passes; this build over that one:
   release_tree_cpu_ratio          a node's processor time to make its tree again
-  release_all_on_cpu_ratio        three nodes with a bucket and a table: processor time until the events are freed
   disk_read_by_log_ratio          bytes that this build's single node has read from the disk, over its log's bytes
+  release_all_on_busiest_ratio    all_on_cpu_us
+  release_all_on_cpu_ratio        the same for the sum of all nodes
 
+SLUICE_BENCH_RELEASE_ONLY: `tree` for the first two of these, or `all_on` for the last two.
 SLUICE_BENCH_EVENTS: the events of a run (default 3 million).
 """
 import glob
@@ -122,18 +125,26 @@ def all_on(binaries: str) -> list[float]:
     last = cluster.leader().status().commit_index
     for node in cluster:
         wait(node, has_tree, lambda n: n.status().archive.first_local_index > last)
-    wait(cluster.leader(), has_table)
+    wait_until(lambda: any(map(has_table, cluster)), "a node has written the table", 600)
     spent = [cpu_ns(node) / EVENTS for node in cluster]
     cluster.stop()
     shutil.rmtree(WORK + "/all")
     return spent
 
 
+def all_on_costs(binaries: str) -> dict[str, float]:
+    spent = all_on(binaries)
+    return {"release_all_on_busiest": max(spent), "release_all_on_cpu": sum(spent)}
+
+
 def release(earlier: str) -> None:
-    reads: dict[str, list[float]] = {earlier: [], BIN: []}
-    print_ratios(lambda binaries: one_node(binaries, reads[binaries]), earlier, BIN)
-    print("bench disk_read_by_log_ratio %.2f ratio" % statistics.median(reads[BIN]))
-    print_ratios(lambda binaries: {"release_all_on_cpu": sum(all_on(binaries))}, earlier, BIN)
+    only = os.environ.get("SLUICE_BENCH_RELEASE_ONLY")
+    if only in (None, "tree"):
+        reads: dict[str, list[float]] = {earlier: [], BIN: []}
+        print_ratios(lambda binaries: one_node(binaries, reads[binaries]), earlier, BIN)
+        print("bench disk_read_by_log_ratio %.2f ratio" % statistics.median(reads[BIN]))
+    if only in (None, "all_on"):
+        print_ratios(all_on_costs, earlier, BIN)
 
 
 if __name__ == "__main__":

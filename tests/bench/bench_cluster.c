@@ -13,10 +13,12 @@
  *             commit_overhead_ns_per_event is the processor time of three daemons for an event
  *             until they rest, less that of the lone one.
  *   lone      only the lone node of `rate`; it runs only if it is named
- *   bytes     the same with batches near the 64 KiB that a frame may have, of large events and of
+ *   bytes     a burst with batches near the 64 KiB that a frame may have, of large events and of
  *             small ones (replicated_mb_per_s_3 and _128: 10^6 bytes of events)
  *   single    one event a message, SINGLE_WINDOW messages in flight on each of LANES connections
  *             (replicated_events_per_s_3_single)
+ *   backlog   backlog_s: the time that three nodes need to catch up after a paced load of
+ *             SLUICE_BENCH_RATE (BACKLOG_PER_S) events a second
  *   latency   at 20,000 events/s, beside three bare writers; `latency-tls` is the same with TLS
  *   curve     the latency of one node and of three at rising rates, until they cannot keep up.
  *             Each point waits for a calm disk, and has POINT_RUNS runs.
@@ -59,6 +61,7 @@
 #define LARGE_EVENT     4096u
 #define LARGE_EVENTS    15u
 #define SINGLE_WINDOW   2048u
+#define BACKLOG_PER_S   200000u
 #define PACE_BATCH      10u
 #define PACE_PER_S      2000u
 #define KILL_WINDOW     16u
@@ -106,7 +109,7 @@ static bool is_wanted(const char *part)
     return false;
 }
 
-/* --- rate, single ----------------------------------------------------------------------------- */
+/* --- rate, single, backlog -------------------------------------------------------------------- */
 
 static unsigned lanes_open(struct lane *lane[], const struct lane_kind *kind,
                            const struct daemon *to, unsigned tos, unsigned at)
@@ -120,62 +123,39 @@ static unsigned lanes_open(struct lane *lane[], const struct lane_kind *kind,
     return (unsigned)lanes;
 }
 
-struct burst {
-    uint64_t events;
-    struct measured_rate rate;
-    double written_bytes_per_s; /* by all nodes, until the last receipt */
-    double cpu_ns;              /* of all nodes for an event, until they rest */
-};
-
 /* A closed loop at the leader. */
-static struct burst burst_at(const struct lane_kind *kind, const struct daemon *node,
-                             unsigned nodes, unsigned leader)
+static struct measured_load load_at(const struct lane_kind *kind, const struct daemon *node,
+                                    unsigned nodes, unsigned leader, double load_s)
 {
     struct lane *lane[LANES_MAX];
     const unsigned lanes = lanes_open(lane, kind, &node[leader], 1, 0);
-    double written = 0, cpu_ns = 0;
-    struct burst b;
-    uint64_t ns;
+    const struct measured_load b = measure_load(lane, lanes, node, nodes, load_s);
 
-    (void)measure_rest(node, nodes);
-    for (unsigned i = 0; i < nodes; i++) {
-        written -= (double)measure_written_bytes(&node[i], 0);
-        cpu_ns -= (double)daemon_cpu_ns(&node[i]);
-    }
-    b.events = lanes_run(lane, lanes, measure_burst_s(), &ns);
-    for (unsigned i = 0; i < nodes; i++)
-        written += (double)measure_written_bytes(&node[i], 0);
-    b.rate = measure_rate(node, nodes, b.events, (double)ns / 1e9);
-    for (unsigned i = 0; i < nodes; i++) {
-        cpu_ns += (double)daemon_cpu_ns(&node[i]);
-        if (getenv("BENCH_VERBOSE") != NULL)
-            daemon_print_threads(&node[i]);
-    }
+    for (unsigned i = 0; i < nodes && getenv("BENCH_VERBOSE") != NULL; i++)
+        daemon_print_threads(&node[i]);
     for (unsigned i = 0; i < lanes; i++)
         lane_close(lane[i]);
-    b.written_bytes_per_s = written * 1e9 / (double)ns;
-    b.cpu_ns = cpu_ns / (double)b.events;
     return b;
 }
 
-static struct burst burst_at_one(const struct lane_kind *kind)
+static struct measured_load load_at_one(const struct lane_kind *kind)
 {
-    struct burst b;
+    struct measured_load b;
 
     daemon_open(&lone);
-    b = burst_at(kind, &lone, 1, 0);
+    b = load_at(kind, &lone, 1, 0, measure_sustained_s());
     daemon_close(&lone);
     return b;
 }
 
-static struct burst burst_at_three(const struct lane_kind *kind, bool tls)
+static struct measured_load load_at_three(const struct lane_kind *kind, bool tls, double load_s)
 {
-    struct burst b;
+    struct measured_load b;
 
     trio_open(&trio, tls);
     if (kind->custom)
         trio_set(&trio, "type.signal", "64");
-    b = burst_at(kind, trio.node, TRIO_NODES, trio_leader(&trio));
+    b = load_at(kind, trio.node, TRIO_NODES, trio_leader(&trio), load_s);
     trio_check(&trio, b.events);
     trio_close(&trio);
     return b;
@@ -186,19 +166,19 @@ static void measure_rates(void)
 {
     const struct lane_kind kind = { EVENT_BYTES, BATCH, WINDOW, .custom = false };
 
-    printf("note A burst lasts %g s, with batches of %u.\n", measure_burst_s(), BATCH);
+    measure_print_lengths();
     for (unsigned pair = 0; pair < measure_pairs(); pair++) {
-        struct burst one, three, tls;
+        struct measured_load one, three, tls;
         double bare_bytes_per_s;
 
         if (pair % 2 == 0) {
-            one = burst_at_one(&kind);
-            three = burst_at_three(&kind, false);
-            tls = burst_at_three(&kind, true);
+            one = load_at_one(&kind);
+            three = load_at_three(&kind, false, measure_sustained_s());
+            tls = load_at_three(&kind, true, measure_sustained_s());
         } else {
-            tls = burst_at_three(&kind, true);
-            three = burst_at_three(&kind, false);
-            one = burst_at_one(&kind);
+            tls = load_at_three(&kind, true, measure_sustained_s());
+            three = load_at_three(&kind, false, measure_sustained_s());
+            one = load_at_one(&kind);
         }
         bare_bytes_per_s = measure_bare_rate(TRIO_NODES);
         (void)measure_bare_rate(1);
@@ -217,20 +197,19 @@ static void measure_lone(void)
 {
     const struct lane_kind kind = { EVENT_BYTES, BATCH, WINDOW, .custom = false };
 
-    printf("note A burst lasts %g s.\n", measure_burst_s());
+    measure_print_lengths();
     for (unsigned run = 0; run < measure_pairs(); run++) {
-        measure_print_rate("log_events_per_s_durable", burst_at_one(&kind).rate);
+        measure_print_rate("log_events_per_s_durable", load_at_one(&kind).rate);
         (void)measure_bare_rate(1);
     }
 }
 
 static void print_bytes(const char *name, const struct lane_kind *kind, bool tls)
 {
-    const struct measured_rate r = burst_at_three(kind, tls).rate;
+    const struct measured_rate r = load_at_three(kind, tls, measure_burst_s()).rate;
     const char *suffix = tls ? "_tls" : "";
 
     printf("bench %s%s %.1f MB/s\n", name, suffix, r.burst * kind->event_bytes / 1e6);
-    printf("bench %s%s_sustained %.1f MB/s\n", name, suffix, r.sustained * kind->event_bytes / 1e6);
 }
 
 static void measure_bytes(bool tls)
@@ -246,7 +225,24 @@ static void measure_single(void)
 {
     const struct lane_kind single = { EVENT_BYTES, 1, SINGLE_WINDOW, .custom = false };
 
-    measure_print_rate("replicated_events_per_s_3_single", burst_at_three(&single, false).rate);
+    measure_print_rate("replicated_events_per_s_3_single",
+                       load_at_three(&single, false, measure_sustained_s()).rate);
+}
+
+static void measure_backlogs(void)
+{
+    const unsigned per_s = measure_offered() ?: BACKLOG_PER_S;
+
+    printf("note The paced load is %u events/s for %u s.\n", per_s, measure_backlog_s());
+    for (unsigned run = 0; run < measure_pairs(); run++) {
+        uint64_t events = 0;
+
+        trio_open(&trio, false);
+        printf("bench backlog_s %.2f s\n",
+               measure_backlog(trio.node, TRIO_NODES, trio_leader(&trio), per_s, &events));
+        trio_check(&trio, events);
+        trio_close(&trio);
+    }
 }
 
 /* --- latency, curve, down --------------------------------------------------------------------- */
@@ -491,6 +487,8 @@ int main(void)
     }
     if (is_wanted("single"))
         measure_single();
+    if (is_wanted("backlog"))
+        measure_backlogs();
     if (is_wanted("down"))
         measure_down();
     if (is_wanted("kill"))

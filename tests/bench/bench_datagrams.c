@@ -8,9 +8,9 @@
  *            sender_limit_pps is what that receiver gets of a flood.
  *   flood    What the node stores of a flood, in the burst and sustained (tests/lib/measure.h).
  *            This cannot exceed the sender's limit. bench_netns.c finds the rate without loss.
- *   paced    At PACED_PER_S: the CPU time of all of the node's threads until its jobs rest, and in
- *            a second run the median time from the sender to a subscriber. OLD is the directory of
- *            another sluiced, which then takes turns with this build.
+ *   paced    At PACED_PER_S: the CPU time of all of the node's threads until its jobs rest, the
+ *            datagrams lost, and in a second run the median time from the sender to a subscriber.
+ *            OLD is the directory of another sluiced, which then takes turns with this build.
  */
 #include <poll.h>
 #include <signal.h>
@@ -257,6 +257,7 @@ static double subscriber_p50_us(void)
 
 struct paced {
     double cpu_us, subscriber_us;
+    intmax_t lost; /* datagrams of the first run */
 };
 
 static struct paced paced(const struct path *p, const char *bin)
@@ -270,6 +271,7 @@ static struct paced paced(const struct path *p, const char *bin)
     (void)load_for(&load, &quotes, NULL, measure_burst_s());
     (void)measure_rest(&sluiced, 1);
     r.cpu_us = (double)(daemon_cpu_ns(&sluiced) - cpu_ns) / 1e3 / (double)stored();
+    r.lost = (intmax_t)load_sent(&load, 0) - (intmax_t)stored();
     fprintf(stderr, "# %s, %s: %ju of %ju stored\n", bin, p->name, (uintmax_t)stored(),
             (uintmax_t)load_sent(&load, 0));
     if (getenv("BENCH_VERBOSE") != NULL)
@@ -290,8 +292,10 @@ static void paced_pair(const struct path *p, const char *bin, const char *old_bi
         old = paced(p, old_bin);
     printf("bench paced_cpu_us_%s %.2f us\n", p->name, new.cpu_us);
     printf("bench paced_subscriber_us_%s %.0f us\n", p->name, new.subscriber_us);
+    printf("bench paced_lost_%s %jd datagrams\n", p->name, new.lost);
     if (old_bin == NULL)
         return;
+    printf("bench release_paced_lost_rise_%s %jd datagrams\n", p->name, new.lost - old.lost);
     printf("bench release_paced_cpu_ratio_%s %.3f ratio\n", p->name, new.cpu_us / old.cpu_us);
     printf("bench release_subscriber_rise_us_%s %.0f us\n", p->name,
            new.subscriber_us - old.subscriber_us);

@@ -78,22 +78,27 @@ static void measure_blocks(void)
     rig_close(&r);
 }
 
-static void burst(const char *name, unsigned connections, uint32_t events)
+static void measure_both_rates(const char *name, unsigned connections, uint32_t events)
 {
     const uint16_t port = http_load_daemon(&sluiced, token);
-    const struct http_loaded done = run(port, connections, events, measure_burst_s());
-    const double seconds = (double)done.events / (events * done.requests_per_s);
+    const uint64_t start_ns = clock_monotonic_ns();
+    const struct http_loaded burst = run(port, connections, events, measure_burst_s());
+    const double more_s = measure_sustained_s() - measure_burst_s();
+    const uint64_t more = more_s > 0 ? run(port, connections, events, more_s).events : 0;
+    const double load_s = (double)(clock_monotonic_ns() - start_ns) / 1e9;
+    struct measured_rate rate = measure_rate(&sluiced, 1, burst.events + more, load_s);
 
-    measure_print_rate(name, measure_rate(&sluiced, 1, done.events, seconds));
+    rate.burst = events * burst.requests_per_s;
+    measure_print_rate(name, rate);
     daemon_close(&sluiced);
 }
 
 static void measure_durable(void)
 {
-    printf("note A burst lasts %g s.\n", measure_burst_s());
+    measure_print_lengths();
     for (unsigned i = 0; i < measure_pairs(); i++) {
-        burst("http_events_per_s_durable", BATCH_CONNECTIONS, BATCH_EVENTS);
-        burst("http_events_per_s_single", CONNECTIONS, 1);
+        measure_both_rates("http_events_per_s_durable", BATCH_CONNECTIONS, BATCH_EVENTS);
+        measure_both_rates("http_events_per_s_single", CONNECTIONS, 1);
         (void)measure_bare_rate(1);
     }
 }

@@ -15,10 +15,15 @@
  *          events of a run have their receipts. The load then goes on for two bursts' time, and the
  *          count is repeated half a second after each response. These are runs of their own, on the
  *          disk, because a query changes when the jobs work.
- *   cluster    the burst and the sustained rate of three nodes, without queries.
- *   throttled  the receipts of three nodes at 20,000 single events a second, when each node may
- *          write only 3,000 times a second (tests/lib/throttle.h). It needs root.
- *   throttled_batches  the same in batches of 10.
+ *   cluster    three nodes with batches, without queries: the burst and the sustained rate
+ *          (tests/lib/measure.h), the busiest node's CPU time, and the peak memory of any node.
+ *   cluster_single  the same with single events.
+ *   backlog    the seconds that three nodes need to catch up after a paced load. Its rate is
+ *          SLUICE_BENCH_RATE, or else what OLD sustains in a run of `cluster`.
+ *   latency    the receipts of three nodes at 20,000 single events a second.
+ *   throttled  the same when each node may write only 3,000 times a second
+ *          (tests/lib/throttle.h). It needs root.
+ *   latency_batches, throttled_batches  these two in batches of 10.
  *   pack   segments are packed a day later, so this is a figure of its own: NEW is started again on
  *          its last log and told to pack at once.
  *
@@ -60,6 +65,8 @@ struct runs {
     double thread[NAMES_MAX][MEASURE_PAIRS_MAX];
 };
 
+static const struct lane_kind batched = { .event_bytes = 128, .batch = BATCH_EVENTS, .window = 64 };
+static const struct lane_kind singles = { .event_bytes = 128, .batch = 1, .window = 1024 };
 static struct daemon sluiced;
 static struct trio trio;
 static uint64_t events;
@@ -107,10 +114,8 @@ static void threads_add(struct runs *r, unsigned pair, double sign)
 /* Opens the lanes, each for its share of a run's events. */
 static void lanes_open(struct lane *lane[LANES], const struct daemon *to)
 {
-    const struct lane_kind kind = { .event_bytes = 128, .batch = BATCH_EVENTS, .window = 64 };
-
     for (unsigned i = 0; i < LANES; i++) {
-        lane[i] = lane_open(&kind, to, 1, 0);
+        lane[i] = lane_open(&batched, to, 1, 0);
         lane[i]->wanted = events / BATCH_EVENTS / LANES;
     }
 }
@@ -301,52 +306,105 @@ static void compare_queries(char *const bin[BUILDS])
     }
 }
 
-static struct measured_rate cluster_burst(void)
+static struct measured_load cluster_load(const struct lane_kind *kind)
 {
-    struct measured_rate rate;
     struct lane *lane[LANES];
-    uint64_t sent, ns;
+    struct measured_load l;
 
     trio_open(&trio, false);
-    lanes_open(lane, &trio.node[trio_leader(&trio)]);
-    (void)measure_rest(trio.node, TRIO_NODES);
-    sent = lanes_run(lane, LANES, measure_burst_s(), &ns);
-    rate = measure_rate(trio.node, TRIO_NODES, sent, (double)ns / 1e9);
+    for (unsigned i = 0; i < LANES; i++)
+        lane[i] = lane_open(kind, &trio.node[trio_leader(&trio)], 1, 0);
+    l = measure_load(lane, LANES, trio.node, TRIO_NODES, measure_sustained_s());
+    printf("# %s: %.0f events/s in the burst, %.0f sustained, %.0f ns an event at the busiest node "
+           "and %.0f at all, %.0f MiB\n",
+           getenv("SLUICE_BIN"), l.rate.burst, l.rate.sustained, l.busiest_cpu_ns, l.cpu_ns,
+           l.peak_mib);
     for (unsigned i = 0; i < LANES; i++)
         lane_close(lane[i]);
     trio_close(&trio);
-    return rate;
+    return l;
 }
 
-static void compare_clusters(char *const bin[BUILDS])
+static void compare_clusters(char *const bin[BUILDS], const char *name,
+                             const struct lane_kind *kind)
 {
+    measure_print_lengths();
     for (unsigned pair = 0; pair < pairs; pair++) {
-        struct measured_rate r[BUILDS] = { 0 };
+        struct measured_load l[BUILDS] = { 0 };
 
         for (unsigned i = 0; i < BUILDS; i++) {
             const enum build b = use_build(bin, pair, i);
 
-            r[b] = cluster_burst();
+            l[b] = cluster_load(kind);
         }
-        printf("bench release_cluster_burst_ratio %.3f ratio\n", r[NEW].burst / r[OLD].burst);
-        printf("bench release_cluster_sustained_ratio %.3f ratio\n",
-               r[NEW].sustained / r[OLD].sustained);
+        printf("bench release_%s_burst_ratio %.3f ratio\n", name,
+               l[NEW].rate.burst / l[OLD].rate.burst);
+        printf("bench release_%s_sustained_ratio %.3f ratio\n", name,
+               l[NEW].rate.sustained / l[OLD].rate.sustained);
+        printf("bench release_%s_busiest_cpu_ratio %.3f ratio\n", name,
+               l[NEW].busiest_cpu_ns / l[OLD].busiest_cpu_ns);
+        printf("bench release_%s_memory_ratio %.3f ratio\n", name,
+               l[NEW].peak_mib / l[OLD].peak_mib);
     }
 }
 
-static struct measured_latency throttled_receipts(unsigned batch, unsigned seconds)
+static void compare_backlogs(char *const bin[BUILDS])
+{
+    unsigned per_s = measure_offered();
+
+    if (per_s == 0) {
+        setenv("SLUICE_BIN", bin[OLD], 1);
+        per_s = (unsigned)cluster_load(&batched).rate.sustained;
+    }
+    printf("note The paced load is %u events/s for %u s.\n", per_s, measure_backlog_s());
+    for (unsigned pair = 0; pair < pairs; pair++) {
+        for (unsigned i = 0; i < BUILDS; i++) {
+            const enum build b = use_build(bin, pair, i);
+            uint64_t sent = 0;
+
+            trio_open(&trio, false);
+            printf("bench release_backlog_s_%s %.2f s\n", b == NEW ? "new" : "old",
+                   measure_backlog(trio.node, TRIO_NODES, trio_leader(&trio), per_s, &sent));
+            trio_close(&trio);
+        }
+    }
+}
+
+static struct measured_latency receipts(unsigned batch, unsigned seconds, bool is_throttled)
 {
     struct measured_latency l;
     uint64_t sent = 0;
 
     trio_open(&trio, false);
     (void)measure_rest(trio.node, TRIO_NODES);
-    for (unsigned i = 0; i < TRIO_NODES; i++)
+    for (unsigned i = 0; i < TRIO_NODES && is_throttled; i++)
         throttle_writes(&trio.node[i], WRITES_PER_S);
     l = measure_paced(&trio.node[trio_leader(&trio)], batch, EVENTS_PER_S / batch, seconds, &sent);
     trio_close(&trio);
-    throttle_remove_unused();
+    if (is_throttled)
+        throttle_remove_unused();
     return l;
+}
+
+static void compare_latencies(char *const bin[BUILDS], const char *name, unsigned batch)
+{
+    const unsigned seconds = howmany(measure_latency_s(), pairs);
+
+    printf("note A run lasts %u s.\n", seconds);
+    for (unsigned pair = 0; pair < pairs; pair++) {
+        struct measured_latency l[BUILDS] = { 0 };
+
+        for (unsigned i = 0; i < BUILDS; i++) {
+            const enum build b = use_build(bin, pair, i);
+
+            l[b] = receipts(batch, seconds, false);
+        }
+        measure_print_latency(name, l[NEW]);
+        printf("bench release_%s_p50_ratio %.3f ratio\n", name, l[NEW].p50_us / l[OLD].p50_us);
+        printf("bench release_%s_p99_ratio %.3f ratio\n", name, l[NEW].p99_us / l[OLD].p99_us);
+        printf("bench release_%s_second_p99_ratio %.3f ratio\n", name,
+               l[NEW].second_p99_us / l[OLD].second_p99_us);
+    }
 }
 
 static void compare_throttled(char *const bin[BUILDS], const char *name, unsigned batch)
@@ -364,7 +422,7 @@ static void compare_throttled(char *const bin[BUILDS], const char *name, unsigne
         for (unsigned i = 0; i < BUILDS; i++) {
             const enum build b = use_build(bin, pair, i);
 
-            l[b] = throttled_receipts(batch, seconds);
+            l[b] = receipts(batch, seconds, true);
         }
         measure_print_latency(name, l[NEW]);
         printf("bench release_%s_p99_ratio %.3f ratio\n", name,
@@ -393,12 +451,20 @@ int main(int argc, char **argv)
     setvbuf(stdout, NULL, _IOLBF, 0);
     daemon_close_at_exit(&sluiced);
     setenv("SLUICE_BENCH_DIR", disk, 0);
+    if (disk[0] != '\0' && is_wanted("latency"))
+        compare_latencies(argv + 1, "latency", 1);
+    if (disk[0] != '\0' && is_wanted("latency_batches"))
+        compare_latencies(argv + 1, "latency_batches", 10);
     if (disk[0] != '\0' && is_wanted("throttled"))
         compare_throttled(argv + 1, "throttled", 1);
     if (disk[0] != '\0' && is_wanted("throttled_batches"))
         compare_throttled(argv + 1, "throttled_batches", 10);
     if (disk[0] != '\0' && is_wanted("cluster"))
-        compare_clusters(argv + 1);
+        compare_clusters(argv + 1, "cluster", &batched);
+    if (disk[0] != '\0' && is_wanted("cluster_single"))
+        compare_clusters(argv + 1, "cluster_single", &singles);
+    if (disk[0] != '\0' && is_wanted("backlog"))
+        compare_backlogs(argv + 1);
     if (disk[0] != '\0' && is_wanted("query"))
         compare_queries(argv + 1);
     if (is_wanted("rate")) {

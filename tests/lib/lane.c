@@ -350,7 +350,7 @@ static uint64_t lanes_answered(struct lane *const lane[], unsigned lanes)
     return events;
 }
 
-uint64_t lanes_run(struct lane *const lane[], unsigned lanes, double seconds, uint64_t *ret_ns)
+uint64_t lanes_send_for(struct lane *const lane[], unsigned lanes, double seconds)
 {
     uint64_t before = lanes_answered(lane, lanes), start = clock_monotonic_ns();
     uint64_t until = start + (uint64_t)(seconds * 1e9);
@@ -361,6 +361,14 @@ uint64_t lanes_run(struct lane *const lane[], unsigned lanes, double seconds, ui
     }
     while (clock_monotonic_ns() < until)
         (void)lanes_turn(lane, lanes, 100);
+    return lanes_answered(lane, lanes) - before;
+}
+
+uint64_t lanes_run(struct lane *const lane[], unsigned lanes, double seconds, uint64_t *ret_ns)
+{
+    const uint64_t before = lanes_answered(lane, lanes), start = clock_monotonic_ns();
+
+    (void)lanes_send_for(lane, lanes, seconds);
     /* If a part of a frame was sent, the rest has to follow. */
     for (unsigned i = 0; i < lanes; i++)
         lane[i]->wanted = lane[i]->renewed;

@@ -74,6 +74,9 @@ void lane_receive(struct lane *l, uint64_t *latency_ns);
 /* One round of all lanes: sends up to `wanted` frames of each, waits for an answer, at most
  * timeout_ms, and takes it. Returns false, at once, when all wanted frames are answered. */
 bool lanes_turn(struct lane *const lane[], unsigned lanes, int timeout_ms);
+/* Sends until `seconds` have passed, and returns the events answered meanwhile. Frames stay in
+ * flight, so lanes_run() has to follow. */
+uint64_t lanes_send_for(struct lane *const lane[], unsigned lanes, double seconds);
 /* Sends until `seconds` have passed, and then waits for all answers. Returns the number of events
  * answered, and in *ret_ns the time from the first one sent to the last receipt. */
 uint64_t lanes_run(struct lane *const lane[], unsigned lanes, double seconds, uint64_t *ret_ns);

@@ -4,26 +4,29 @@
 #include "tests/lib/measure.h"
 
 #include <assert.h>
+#include <glob.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "cli/common/ask.h"
 #include "cli/common/cli.h"
 #include "tests/lib/bare.h"
-#include "tests/lib/lane.h"
 #include "tests/lib/median.h"
 
 #define LOOK_MS         50
 #define BUSY_NS         (LOOK_MS * NS_PER_MS / 10) /* of processor time between two looks */
 #define REST_NS         (1100 * NS_PER_MS)         /* some jobs look for work once a second */
-#define CATCH_UP_NS_MAX (120 * NS_PER_S)
+#define CATCH_UP_NS_MAX (600 * NS_PER_S)
 #define PACED_BATCH     10u
 #define PACED_PER_S     2000u
 #define PACED_WINDOW    256u
+#define BACKLOG_BATCH   200u
+#define NODES_MAX       8u
 
 static void check(bool holds, const char *what)
 {
@@ -51,15 +54,33 @@ unsigned measure_pairs(void)
 
 double measure_burst_s(void) { return setting("SLUICE_BENCH_BURST_S", 3, 0.1, 600); }
 
+double measure_sustained_s(void)
+{
+    return MAX(setting("SLUICE_BENCH_SUSTAINED_S", 30, 0.1, 3600), measure_burst_s());
+}
+
 unsigned measure_latency_s(void)
 {
     return (unsigned)setting("SLUICE_BENCH_LATENCY_S", 30, 1, 3600);
 }
 
+unsigned measure_backlog_s(void)
+{
+    return (unsigned)setting("SLUICE_BENCH_BACKLOG_S", 60, 1, 3600);
+}
+
+unsigned measure_offered(void) { return (unsigned)setting("SLUICE_BENCH_RATE", 0, 0, 1e8); }
+
+void measure_print_lengths(void)
+{
+    printf("note A load lasts %g s, and its first %g s are the burst.\n", measure_sustained_s(),
+           measure_burst_s());
+}
+
 /* --- rates ------------------------------------------------------------------------------------ */
 
-/* The processor time of the threads that work off a backlog. It is the only sign of merges, and of
- * the tree of release 0.4, since the status has no position for these. */
+/* The processor time of the threads that work off a backlog. It is a sign of merges, and of the
+ * tree of release 0.4, since the status has no position for these. */
 static uint64_t backlog_cpu_ns(const struct daemon *node, unsigned nodes)
 {
     static const char *const names[] = { "sluice-index", "sluice-tree", "sluice-latest",
@@ -74,6 +95,20 @@ static uint64_t backlog_cpu_ns(const struct daemon *node, unsigned nodes)
         }
     }
     return ns;
+}
+
+/* Is the node writing a run of its dedupe index? A merge that waits for the disk, or pauses between
+ * its steps, takes too little processor time to be noticed by that. */
+static bool is_merging(const struct daemon *d)
+{
+    char pattern[320];
+    glob_t found;
+    int e;
+
+    snprintf(pattern, sizeof pattern, "%s/dedupe/[0-9a-f]*.tmp", d->data);
+    e = glob(pattern, GLOB_NOSORT, NULL, &found);
+    globfree(&found);
+    return e == 0;
 }
 
 static bool job_is_behind(const sluice_v1_JobStatus *job, uint64_t index)
@@ -96,7 +131,7 @@ static bool is_behind(const struct daemon *node, unsigned nodes, uint64_t index)
         snprintf(socket, sizeof socket, "%s/admin.sock", node[i].data);
         check(cli_status_and_list(&(struct cli_options){ .socket = socket }, &s, &list) == CLI_OK,
               "a node gives no status");
-        behind = s.applied_index < index || s.segments_without_index > 0;
+        behind = s.applied_index < index || s.segments_without_index > 0 || is_merging(&node[i]);
         for (size_t k = 0; k < list.jobs_count; k++)
             behind |= job_is_behind(&list.jobs[k], index);
         status_list_fini(&list);
@@ -134,6 +169,63 @@ struct measured_rate measure_rate(const struct daemon *node, unsigned nodes, uin
     fprintf(stderr, "# %ju events in %.2f s, and %.2f s to catch up\n", (uintmax_t)events, burst_s,
             rest_s);
     return (struct measured_rate){ (double)events / burst_s, (double)events / (burst_s + rest_s) };
+}
+
+static double peak_mib(const struct daemon *d)
+{
+    uintmax_t kib = 0;
+    char path[64], line[256];
+    FILE *f;
+
+    snprintf(path, sizeof path, "/proc/%d/status", (int)d->pid);
+    f = fopen(path, "r");
+    check(f != NULL, "a node has ended");
+    while (fgets(line, sizeof line, f) != NULL)
+        (void)sscanf(line, "VmHWM: %ju", &kib);
+    fclose(f);
+    check(kib > 0, "this kernel does not show a process's peak memory");
+    return (double)kib / 1024;
+}
+
+static uint64_t written_by_all(const struct daemon *node, unsigned nodes)
+{
+    uint64_t bytes = 0;
+
+    for (unsigned i = 0; i < nodes; i++)
+        bytes += measure_written_bytes(&node[i], 0);
+    return bytes;
+}
+
+static double seconds_since(uint64_t ns) { return (double)(clock_monotonic_ns() - ns) / 1e9; }
+
+struct measured_load measure_load(struct lane *const lane[], unsigned lanes,
+                                  const struct daemon *node, unsigned nodes, double seconds)
+{
+    uint64_t cpu_ns[NODES_MAX], written, start_ns, tail_ns;
+    struct measured_load l = { 0 };
+    double burst_s;
+
+    assert(nodes <= NODES_MAX);
+    sync(); /* the disk may still be freeing the files of the previous run */
+    (void)measure_rest(node, nodes);
+    for (unsigned i = 0; i < nodes; i++)
+        cpu_ns[i] = daemon_cpu_ns(&node[i]);
+    written = written_by_all(node, nodes);
+    start_ns = clock_monotonic_ns();
+    l.events = lanes_send_for(lane, lanes, MIN(measure_burst_s(), seconds));
+    burst_s = seconds_since(start_ns);
+    l.rate.burst = (double)l.events / burst_s;
+    l.written_bytes_per_s = (double)(written_by_all(node, nodes) - written) / burst_s;
+    l.events += lanes_run(lane, lanes, MAX(seconds - burst_s, 0), &tail_ns);
+    l.rate.sustained = measure_rate(node, nodes, l.events, seconds_since(start_ns)).sustained;
+    for (unsigned i = 0; i < nodes; i++) {
+        const double ns = (double)(daemon_cpu_ns(&node[i]) - cpu_ns[i]) / (double)l.events;
+
+        l.cpu_ns += ns;
+        l.busiest_cpu_ns = MAX(l.busiest_cpu_ns, ns);
+        l.peak_mib = MAX(l.peak_mib, peak_mib(&node[i]));
+    }
+    return l;
 }
 
 void measure_print_rate(const char *name, struct measured_rate r)
@@ -238,6 +330,29 @@ struct measured_latency measure_paced(const struct daemon *to, unsigned batch, u
     l = measure_quantiles(ns, per_s, seconds);
     free(ns);
     return l;
+}
+
+double measure_backlog(const struct daemon *node, unsigned nodes, unsigned leader,
+                       unsigned events_per_s, uint64_t *events)
+{
+    const struct lane_kind kind = { MEASURE_EVENT_BYTES, BACKLOG_BATCH, PACED_WINDOW,
+                                    .custom = false };
+    const unsigned per_s = howmany(events_per_s, BACKLOG_BATCH);
+    const size_t n = (size_t)per_s * measure_backlog_s();
+    struct lane *l = lane_open(&kind, &node[leader], 1, 0);
+    uint64_t *ns = times_new(n);
+    double late_s, rest_s;
+
+    sync(); /* as in measure_load() */
+    (void)measure_rest(node, nodes);
+    (void)lane_run_paced(l, per_s, n, ns);
+    late_s = (double)ns[n - 1] / 1e9;
+    rest_s = measure_rest(node, nodes);
+    fprintf(stderr, "# the last receipt took %.2f s, and the jobs %.2f s more\n", late_s, rest_s);
+    lane_close(l);
+    free(ns);
+    *events += n * BACKLOG_BATCH;
+    return late_s + rest_s;
 }
 
 uint64_t measure_latency(const char *name, const struct daemon *node, unsigned nodes,
