@@ -192,6 +192,9 @@ target websocket_p99_ratio at-most 1.5
 target replicated_events_per_s_3 at-least 500000
 target replicated_mb_per_s_3 at-least 200
 target three_over_one at-least 0.5
+target backlog_s at-most 1
+target ratio_events_per_s_batch_sustained_nats_sync at-least 1.2
+target ratio_events_per_s_batch_sustained_nats_ids at-least 3
 target written_over_log_bytes at-most 1.1
 target replicated_latency_p99_over_bare at-most 2.5
 target region_latency_p99_over_round_trip at-most 1.3
@@ -255,7 +258,16 @@ target release_repeated_query_ratio at-most 1.25
 for by in afxdp socket; do
   target release_paced_cpu_ratio_$by at-most 1.1
   target release_subscriber_rise_us_$by at-most 700
+  target release_paced_lost_rise_$by at-most 0
 done
-target release_cluster_sustained_ratio at-least 0.95
-target release_cluster_burst_ratio at-least 0.95
+for load in cluster cluster_single; do
+  target release_${load}_sustained_ratio at-least 0.95
+  target release_${load}_burst_ratio at-least 0.95
+  target release_${load}_memory_ratio at-most 1.1
+done
+for load in latency latency_batches; do
+  for quantile in p50 second_p99; do target release_${load}_${quantile}_ratio at-most 1.25; done
+done
+target release_all_on_busiest_ratio at-most 1.1
+target release_backlog_s_new at-most 1
 exit $rc

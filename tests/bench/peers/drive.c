@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/random.h>
 #include <sys/socket.h>
@@ -20,11 +21,13 @@
 
 #include "base/clock.h"
 #include "tests/lib/lane.h"
+#include "tests/lib/measure.h"
 
 #define IN_BYTES      (256u << 10)
 #define OUT_BYTES_MAX (256u << 10) /* put ahead of the socket */
 #define SILENT_NS_MAX (30 * NS_PER_S)
 #define TIMES_MAX     (64u << 20)
+#define SERVERS       3u
 
 static uint64_t *times, times_n; /* of the answers */
 static uint64_t heard_ns;
@@ -207,9 +210,8 @@ static bool all_answered(const struct drive_options *o, const struct drive_conne
 }
 
 static void run_closed(const struct drive_options *o, const struct drive_program *p,
-                       struct drive_connection *c)
+                       struct drive_connection *c, uint64_t until)
 {
-    const uint64_t until = clock_monotonic_ns() + (uint64_t)(o->seconds * 1e9);
     uint64_t now;
 
     while ((now = clock_monotonic_ns()) < until) {
@@ -243,10 +245,53 @@ static void run_paced(const struct drive_options *o, const struct drive_program 
     }
 }
 
+/* Reads the processor time that each server has had so far. */
+static void servers_cpu_ns(uint64_t ret[SERVERS])
+{
+    int pid[SERVERS];
+
+    if (sscanf(getenv("PEERS_SERVERS") ?: "", "%d %d %d", &pid[0], &pid[1], &pid[2]) != SERVERS)
+        drive_fail("PEERS_SERVERS must have the process ids of the three servers");
+    for (unsigned i = 0; i < SERVERS; i++) {
+        clockid_t clock;
+
+        if (clock_getcpuclockid(pid[i], &clock) != 0)
+            drive_fail("a server has ended");
+        ret[i] = clock_read(clock);
+    }
+}
+
+static uint64_t busiest_ns_since(const uint64_t before_ns[SERVERS])
+{
+    uint64_t now_ns[SERVERS], most = 0;
+
+    servers_cpu_ns(now_ns);
+    for (unsigned i = 0; i < SERVERS; i++)
+        most = MAX(most, now_ns[i] - before_ns[i]);
+    return most;
+}
+
+static uint64_t messages_answered(const struct drive_options *o, const struct drive_connection *c)
+{
+    uint64_t messages = 0;
+
+    for (unsigned i = 0; i < o->connections; i++)
+        messages += c[i].answered;
+    return messages;
+}
+
+static double events_per_s(const struct drive_options *o, const struct drive_connection *c,
+                           uint64_t start_ns)
+{
+    return (double)messages_answered(o, c) * o->events * 1e9 /
+           (double)(clock_monotonic_ns() - start_ns);
+}
+
 uint64_t drive_run(const struct drive_options *o, const struct drive_program *p,
                    struct drive_connection *c)
 {
-    uint64_t start, ns, messages = 0, skip;
+    uint64_t start, messages, skip, cpu_ns[SERVERS];
+    double burst, sustained, cpu_us;
 
     times = malloc(TIMES_MAX * sizeof *times);
     assert(times != NULL);
@@ -257,20 +302,26 @@ uint64_t drive_run(const struct drive_options *o, const struct drive_program *p,
         c[i].in = malloc(IN_BYTES);
         assert(c[i].due_ns != NULL && c[i].done != NULL && c[i].in != NULL);
     }
+    servers_cpu_ns(cpu_ns);
     start = heard_ns = clock_monotonic_ns();
     if (o->paced)
         run_paced(o, p, c);
     else
-        run_closed(o, p, c);
+        run_closed(o, p, c, start + (uint64_t)(MIN(measure_burst_s(), o->seconds) * 1e9));
+    burst = events_per_s(o, c, start);
+    if (!o->paced)
+        run_closed(o, p, c, start + (uint64_t)(o->seconds * 1e9));
+    for (unsigned i = 0; i < o->connections && p->finish != NULL; i++)
+        p->finish(&c[i]);
     while (!all_answered(o, c))
         drive_turn(o, p, c, clock_monotonic_ns() + 100 * NS_PER_MS);
-    ns = clock_monotonic_ns() - start;
-    for (unsigned i = 0; i < o->connections; i++)
-        messages += c[i].answered;
+    sustained = events_per_s(o, c, start);
+    messages = messages_answered(o, c);
+    cpu_us = (double)busiest_ns_since(cpu_ns) / 1e3 / (double)(messages * o->events);
     /* The first tenth of an open loop is for the server to get warm. */
     skip = o->paced ? times_n / 10 : 0;
-    printf("%.0f %llu %.0f %.0f\n", (double)messages * o->events * 1e9 / (double)ns,
-           (unsigned long long)messages, lane_quantile(times + skip, times_n - skip, 0.5) / 1e3,
-           lane_quantile(times + skip, times_n - skip, 0.99) / 1e3);
+    printf("%.0f %llu %.0f %.0f %.0f %.3f\n", burst, (unsigned long long)messages,
+           lane_quantile(times + skip, times_n - skip, 0.5) / 1e3,
+           lane_quantile(times + skip, times_n - skip, 0.99) / 1e3, sustained, cpu_us);
     return messages;
 }

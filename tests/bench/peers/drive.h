@@ -4,8 +4,10 @@
  * one. What tests/lib/lane.h is for Sluice; the messages here are numbered and may be answered in
  * any order.
  *
- * Output, and nothing else on stdout, one line: `events/s messages p50-us p99-us`; of a closed loop
- * the times are those from the sending.
+ * Output, and nothing else on stdout, one line: `burst messages p50-us p99-us sustained cpu-us`.
+ * The rates are in events a second: of the first measure_burst_s(), and of the whole run until its
+ * last answer. Of a closed loop the times are those from the sending. cpu-us is the processor time
+ * for an event, until the last answer, of the busiest process among the ids in PEERS_SERVERS.
  *
  * Thread:  one.
  * Errors:  a sentence on stderr, and exit(1). A message that is not answered in a while is one.
@@ -45,6 +47,8 @@ struct drive_program {
     void (*put)(struct drive_connection *c, uint64_t n);
     /* May append more, each time before the connection is written. NULL: not needed. */
     void (*flush)(struct drive_connection *c);
+    /* Called when the last message has been put. NULL: not needed. */
+    void (*finish)(struct drive_connection *c);
     /* Takes whole answers from the front of data, calls drive_answered() for each, returns the
      * bytes taken. */
     size_t (*take)(struct drive_connection *c, const uint8_t *data, size_t bytes);

@@ -2,8 +2,9 @@
  * sluice.c - three daemons under the load that drive.h gives to others, by the lanes of
  * tests/lib/lane.h; the same arguments (the ports are not looked at: the daemons are started here,
  * and get ports of their own) and the same line of output. All events have ids and are
- * deduplicated. An open loop has one connection. A closed loop adds the sustained rate
- * (tests/lib/measure.h) to the line, and that of three bare writers.
+ * deduplicated. An open loop has one connection. Its line ends after the quantiles. Of a closed
+ * loop, the sustained rate and the CPU time count until the jobs have caught up
+ * (tests/lib/measure.h), and the rate of three bare writers is added to the line.
  *
  * In the end all three must hold exactly what was acknowledged, with one chain, on their disks.
  */
@@ -24,18 +25,17 @@ static uint64_t run_closed(const struct drive_options *o, const struct lane_kind
                            const struct daemon *to)
 {
     struct lane *lane[LANES_MAX];
-    struct measured_rate rate;
-    uint64_t events, ns;
+    struct measured_load l;
 
     for (unsigned i = 0; i < o->connections; i++)
         lane[i] = lane_open(kind, to, 1, 0);
-    events = lanes_run(lane, o->connections, o->seconds, &ns);
-    rate = measure_rate(trio.node, TRIO_NODES, events, (double)ns / 1e9);
-    printf("%.0f %llu 0 0 %.0f %.0f\n", rate.burst, (unsigned long long)(events / o->events),
-           rate.sustained, bare_bytes_per_s(TRIO_NODES) / TRIO_NODES / DRIVE_EVENT_BYTES);
+    l = measure_load(lane, o->connections, trio.node, TRIO_NODES, o->seconds);
+    printf("%.0f %llu 0 0 %.0f %.3f %.0f\n", l.rate.burst,
+           (unsigned long long)(l.events / o->events), l.rate.sustained, l.busiest_cpu_ns / 1e3,
+           bare_bytes_per_s(TRIO_NODES) / TRIO_NODES / DRIVE_EVENT_BYTES);
     for (unsigned i = 0; i < o->connections; i++)
         lane_close(lane[i]);
-    return events;
+    return l.events;
 }
 
 static uint64_t run_paced(const struct drive_options *o, const struct lane_kind *kind,
