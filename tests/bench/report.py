@@ -48,6 +48,25 @@ class Part(NamedTuple):
     comparisons: tuple[str, ...] = ()  # figures relative to the last release, which are printed but not saved
 
 
+class Contender(NamedTuple):
+    """A program of peers.sh under one load, and the names of its figures."""
+    program: str
+    load: str  # batch or single
+    words: str
+
+    @property
+    def burst(self) -> str:
+        return f"{self.program} events_per_s_{self.load}"
+
+    @property
+    def sustained(self) -> str:
+        return self.burst + "_sustained"
+
+    @property
+    def cpu(self) -> str:
+        return f"{self.program} cpu_us_{self.load}"
+
+
 class Section(NamedTuple):
     title: str
     text: str
@@ -78,6 +97,7 @@ EVENTS = Unit("events/s", 1, "events/s")
 DATAGRAMS = Unit("pps", 1e-6, "million/s")
 US_AS_MS = Unit("us", 1e-3, "ms")
 MS_AS_S = Unit("ms", 1e-3, "s")
+SECONDS = Unit("s", 1, "s")
 MS = Unit("ms", 1, "ms")
 US = Unit("us", 1, "µs")
 NS = Unit("ns", 1, "ns")
@@ -88,21 +108,19 @@ MB_PER_S = Unit("MB/s", 1, "MB/s")
 FIGURES_FILE = "tests/bench/figures.json"
 PLOT_FILE = "latency.svg"
 PLOT_WORDS = "Receipt latency over throughput, for one node and for three"
-NATS = "peers PEERS='nats nats-sync' PEERS_PARTS="
 LAST_RELEASE = (Path(__file__).parents[1] / "released/releases.txt").read_text().split()[-1]
 OLD_BUILD = os.environ.get("SLUICE_BENCH_RELEASE", f"build/commit-{LAST_RELEASE}/build/release")
 RELEASE = (f"release SLUICE_BENCH_ARGUMENTS='{OLD_BUILD} build/release' SLUICE_BENCH_EVENTS=2000000 "
            "SLUICE_BENCH_RELEASE_ONLY=")
 THREE_RUNS = " SLUICE_BENCH_PAIRS=3"
 ONE_RUN = " SLUICE_BENCH_PAIRS=1"
-USUAL_BURST = "A burst lasts 3 s."  # METHOD says so, and no section repeats it
 
 METHOD = """\
 - A figure has two significant digits. It is the median of its runs, with the lowest and the highest in parentheses.
   The two sides of a comparison run alternately, and a ratio is the median of the pairs' ratios.
-- **Burst** throughput counts until the last receipt of a load that lasts 3 s, unless a section says otherwise.
-  **Sustained** throughput counts the same events until the index, the Merkle tree and the merges of all nodes have
-  caught up. It leaves out packs, the archive and the table. Plan with it, and mind its [limits](#known-limits).
+- **Burst** throughput counts the receipts of a load's first seconds. **Sustained** throughput counts the whole load,
+  until the index, the Merkle tree and the merges of all nodes have caught up. It leaves out packs, the archive and the
+  table. Plan with it, and mind its [limits](#known-limits).
 - The **bare writer** shows what the disk allows. It only appends the same number of copies to synced files: 1 MiB at a
   time for throughput, and 4 KiB for latency, which ends when a majority of the files has the write.
 - The column **part** names the benchmark, so that you can [repeat it](#measure-your-machine)."""
@@ -118,10 +136,14 @@ def latency(nodes: int, words: str) -> list[Row]:
             for quantile, label in (("p50", words + " at 20,000 events/s, p50"), ("p99", "the same, p99"))]
 
 
-def beside_nats(name: str, words: str) -> list[Row]:
-    return [*rate("sluice " + name, words + ": Sluice", "bare " + name, EVENTS),
-            Row("nats-sync " + name, "NATS with sync", EVENTS),
-            Row("nats " + name, "NATS without sync", EVENTS)]
+def contender_rows(contenders: list[Contender]) -> list[Row]:
+    rows = []
+    for c in contenders:
+        bare = "bare events_per_s_" + c.load if c.program == "sluice" else ""
+        rows += [Row(c.sustained, f"**{c.words}**, sustained", EVENTS),
+                 Row(c.burst, f"{c.words}, in a burst", EVENTS, bare),
+                 Row(c.cpu, f"{c.words}, CPU time", US)]
+    return rows
 
 
 def disk_load(name: str, words: str) -> list[Row]:
@@ -132,21 +154,43 @@ def disk_load(name: str, words: str) -> list[Row]:
 CLIENTS = {"c": "libsluice", "java": "Java", "typescript": "TypeScript", "python": "Python"}
 CURVE = Part("curve", "cluster SLUICE_BENCH_CLUSTER_ONLY=curve SLUICE_BENCH_CLUSTER_S=2",
              [*latency(3, "three nodes"), *latency(1, "one node")])
+BATCHES = [Contender("sluice", "batch", "Sluice, batches of 200"),
+           Contender("nats-ids", "batch", "NATS, the same job"),
+           Contender("nats-sync", "batch", "NATS, opaque batches"),
+           Contender("nats", "batch", "NATS without sync (less durable), opaque batches")]
+SINGLES = [Contender("sluice", "single", "Sluice, single events"),
+           Contender("nats-sync", "single", "NATS, single events without ids")]
+OVER_SAME_JOB = "events_per_s_batch_sustained_nats_ids"
+OVER_OPAQUE = "events_per_s_batch_sustained_nats_sync"
 
 SECTIONS = [
     Section("Throughput", """
         Three Sluice nodes and three servers of NATS JetStream get the same trades at their leader, over loopback. Each
         of four connections has 64 batches or 1,024 single events in flight. Sluice checks, deduplicates, indexes and
-        hashes each event, and sends its receipt when two nodes have it on disk.
+        hashes each event, and sends its receipt when two nodes have it on disk. CPU time is that of the busiest node,
+        for one event of the whole load.
 
-        For NATS, a batch is one message without an id, and throughput counts until the last acknowledgement. The stream
-        has three replicas and file storage. NATS with sync has `sync_interval: always`, and so the same durability as
-        Sluice. NATS without sync is the default, in which a power failure can lose acknowledged events.""", [
-        Part("nats_batch", NATS + "batch" + THREE_RUNS, [
-            *beside_nats("events_per_s_batch", "**batches of 200**"),
-            Row("events_per_s_batch_sustained_nats_sync", "Sluice's sustained throughput over NATS with sync", RATIO),
+        NATS gets batches in two ways. In **the same job**, each event is a message with its symbol's subject and a
+        `Nats-Msg-Id`, so NATS deduplicates it, and can find it by symbol. One connection sends these messages by fast
+        batch publishing, with 6,400 in flight. An **opaque batch** is one message without an id, which is NATS's
+        fastest way.
+
+        The stream has three replicas and file storage. NATS has `sync_interval: always`, and so the same durability as
+        Sluice. NATS without sync is its default, in which a power failure can lose acknowledged events. For NATS,
+        throughput and CPU time count until the last acknowledgement.""", [
+        Part("nats_batch", "peers PEERS='nats-ids nats-sync nats' PEERS_PARTS=batch" + THREE_RUNS, [
+            *contender_rows(BATCHES),
+            Row(OVER_SAME_JOB, "Sluice's sustained throughput over NATS at the same job", RATIO),
+            Row(OVER_OPAQUE, "Sluice's sustained throughput over NATS with opaque batches", RATIO),
         ]),
-        Part("nats_single", NATS + "single" + THREE_RUNS, beside_nats("events_per_s_single", "**single events**")),
+        Part("nats_single", "peers PEERS=nats-sync PEERS_PARTS=single" + THREE_RUNS, contender_rows(SINGLES)),
+    ]),
+    Section("Backlog", """
+        Three nodes get a steady load in batches of 200. The time counts from when the last batch was due until it has
+        its receipt, and the index, the Merkle tree and the merges of all nodes have caught up.""", [
+        Part("backlog", "cluster SLUICE_BENCH_CLUSTER_ONLY=backlog" + ONE_RUN, [
+            Row("backlog_s", "time to catch up after a paced load", SECONDS),
+        ]),
     ]),
     Section("Latency", """
         A receipt's latency counts from when its batch was due. Before each point of the chart, the benchmark waits
@@ -193,7 +237,7 @@ SECTIONS = [
             Row("paced_cpu_us_afxdp", "CPU time for a datagram at 100,000/s, with XDP", US),
             Row("paced_cpu_us_socket", "the same with sockets", US),
             Row("paced_subscriber_us_afxdp", "from the sender to a subscriber at 100,000/s with XDP, p50", US_AS_MS),
-        ], tuple(f"release_{figure}_{path}" for figure in ("paced_cpu_ratio", "subscriber_rise_us")
+        ], tuple(f"release_{figure}_{path}" for figure in ("paced_cpu_ratio", "subscriber_rise_us", "paced_lost_rise")
                  for path in ("afxdp", "socket"))),
     ]),
     Section("Outages", """
@@ -203,8 +247,7 @@ SECTIONS = [
         ]),
         Part("spill", "outage SLUICE_BENCH_ARGUMENTS=25", [
             Row("outage_replay_events_per_s", "replay of the spill after the failover", EVENTS),
-            Row("outage_kill_loss_s", "part of its feed that a node loses if it is killed while it spills",
-                Unit("s", 1, "s")),
+            Row("outage_kill_loss_s", "part of its feed that a node loses if it is killed while it spills", SECONDS),
         ]),
     ]),
     Section("Two regions", "Six nodes have a round trip of 60 ms between their regions.", [
@@ -232,7 +275,8 @@ SECTIONS = [
     Section("Files", """
         `sluice send` loads generated ticks of an earlier year from a file that zstd has compressed.""", [
         Part("files", "files SLUICE_BENCH_EVENTS=1000000 SLUICE_BENCH_ARGUMENTS=csv" + ONE_RUN, [
-            Row("send_csv_events_per_s_sustained", "Sluice's CSV, sustained", MILLION),
+            Row("send_csv_events_per_s_sustained", "a million rows of Sluice's CSV, until the jobs have caught up",
+                MILLION),
         ]),
     ]),
     Section("Queries", """
@@ -284,8 +328,15 @@ SECTIONS = [
 
 # These parts have no rows. They only compare this build with the last release.
 COMPARISONS = [
-    Part("release_cluster", RELEASE + "cluster", [],
-         ("release_cluster_burst_ratio", "release_cluster_sustained_ratio")),
+    *(Part("release_" + name, RELEASE + name + THREE_RUNS, [],
+           tuple(f"release_{name}_{figure}_ratio" for figure in ("burst", "sustained", "busiest_cpu", "memory")))
+      for name in ("cluster", "cluster_single")),
+    Part("release_backlog", RELEASE + "backlog" + ONE_RUN, [], ("release_backlog_s_old", "release_backlog_s_new")),
+    Part("release_all_on", f"background SLUICE_BENCH_ARGUMENTS={OLD_BUILD} SLUICE_BENCH_RELEASE_ONLY=all_on "
+         "SLUICE_BENCH_EVENTS=2000000", [], ("release_all_on_busiest_ratio", "release_all_on_cpu_ratio")),
+    *(Part("release_" + name, RELEASE + name, [],
+           tuple(f"release_{name}_{quantile}_ratio" for quantile in ("p50", "p99", "second_p99")))
+      for name in ("latency_batches", "latency")),
     Part("recovery", f"recovery SLUICE_BENCH_RELEASE={OLD_BUILD}", [],
          (*(f"release_restore_{mode}_speed_ratio" for mode in ("default", "unchecked", "verify", "at", "drill")),
           "release_new_voter_bytes_ratio", "release_new_voter_time_ratio")),
@@ -299,8 +350,8 @@ END = """
 
 As root, `make bench-page` measures all parts, and compares the build with the last release.
 [report.py](../../tests/bench/report.py) then writes this page. `make bench-page PARTS='lone curve'` measures only those
-parts. NATS before 2.15 syncs every message by itself, and is much slower. Put a current `nats-server` into
-`build/nats/bin`.
+parts. The command downloads the newest NATS that Debian has into `build/nats/bin`, and leaves the system's packages
+alone. On another system, put `nats-server` 2.15 or later there, because earlier versions sync every message by itself.
 
 `make bench` prints many more figures, as lines `bench NAME VALUE UNIT`. For example, `SLUICE_BENCHES=cluster make
 bench` includes the cost of TLS between nodes, and `SLUICE_BENCH_NODE_ONLY=engines` makes `node` compare epoll with
@@ -312,9 +363,10 @@ io_uring. Each file in [tests/bench/](../../tests/bench) describes its figures.
 - **Reading:** `query`, `subscribe`, `market`, `replay`, `export`, and `dataframes`, which needs pandas and pyarrow.
 - **Old events:** `packed`, `archive`, `restore`, and `age` for a cluster after 400 days.
 
-`SLUICE_BENCH_DIR` is the directory for the nodes' data (default `/tmp`). `SLUICE_BENCH_PAIRS`, `SLUICE_BENCH_BURST_S`
-and `SLUICE_BENCH_LATENCY_S` set the number and length of the runs. `SLUICE_TICKS=FILE` adds figures for a CSV file of
-real ticks.
+`SLUICE_BENCH_DIR` is the directory for the nodes' data (default `/tmp`). `SLUICE_BENCH_PAIRS` sets the number of
+runs. `SLUICE_BENCH_SUSTAINED_S`, `SLUICE_BENCH_BURST_S`, `SLUICE_BENCH_BACKLOG_S` and `SLUICE_BENCH_LATENCY_S` set
+their lengths, and `SLUICE_BENCH_RATE` the events a second of the part `backlog`. `SLUICE_TICKS=FILE` adds figures for a
+CSV file of real ticks.
 
 `make bench-release` compares the build with the last release, or with `RELEASE=COMMIT`, also on a throttled disk. `make
 bench-peers` installs NATS, etcd, Valkey and databases, and gives them the same load and queries. `make bench` compares
@@ -322,9 +374,9 @@ with rsyslog and xdp-tools if they are installed.
 
 ## Known limits
 
-- Sustained throughput comes from a short burst into a small log. The open segment, with up to 390,000 events, needs
-  no index yet, and the dedupe index has little to merge. A load of hours [costs more](../operate/sizing.md). On the
-  other hand, a core may be idle while the last job catches up.
+- Sustained throughput comes from a load into an empty log. It includes the merges that this load causes, but the dedupe
+  index makes its larger merges only later. A load of hours [costs more](../operate/sizing.md). On the other hand, a
+  core may be idle while the last job catches up.
 - Each event is hashed with SHA-256 by a worker, and again for the Merkle tree. A CPU without SHA instructions
   takes several times as long for that, and ingest is slower.
 - On a virtual machine, steal time lowers throughput, and `make bench` warns above 5 %. A host that throttles it also
@@ -337,12 +389,6 @@ with rsyslog and xdp-tools if they are installed.
 - An event that comes again in another encoding is compared with the stored one, for which a whole block is read. That
   is far slower in random order than in that of the log. When the queue is full, events are refused as OVERLOADED.
 """
-
-# The columns of the README's table: a heading, and its figure with {} for `batch` or `single`.
-README_COLUMNS = [("Sluice, sustained", "sluice events_per_s_{}_sustained"),
-                  ("Sluice, burst", "sluice events_per_s_{}"),
-                  ("NATS with sync (equal durability)", "nats-sync events_per_s_{}"),
-                  ("NATS without sync (its default)", "nats events_per_s_{}")]
 
 PARTS = {part.name: part for parts in (*(section.parts for section in SECTIONS), COMPARISONS) for part in parts}
 
@@ -425,7 +471,7 @@ def machines_of(names: list[str], results: Results) -> list[str]:
 
 def notes_of(names: list[str], results: Results) -> str:
     """Each note once. Notes that differ only in their numbers would contradict each other, so they name their parts."""
-    notes = [(name, note) for name in names for note in results[name].notes if note != USUAL_BURST]
+    notes = [(name, note) for name in names for note in results[name].notes]
 
     def has_rival(note: str) -> bool:
         return any(other != note and re.sub(r"[\d.,]", "", other) == re.sub(r"[\d.,]", "", note) for _, other in notes)
@@ -454,27 +500,40 @@ def page(results: Results) -> str:
     for section in SECTIONS:
         names = [part.name for part in section.parts if part.name in results]
         rows = [row for name in names for row in rows_of(PARTS[name], results[name], machines)]
-        blocks += ["## " + section.title, paragraphs(section.text + " " + notes_of(names, results))]
         if rows:
-            blocks.append(table(["figure", "measured", "bare writer", "runs", "part"], rows))
+            blocks += ["## " + section.title, paragraphs(section.text + " " + notes_of(names, results)),
+                       table(["figure", "measured", "bare writer", "runs", "part"], rows)]
         if CURVE.name in names:
             blocks.append(f"![{PLOT_WORDS}]({PLOT_FILE})")
     return "\n\n".join(filter(None, blocks)) + "\n" + END
 
 
+def verdicts(figures: dict[str, Figure]) -> str:
+    """A sentence for each measured comparison with NATS, whichever is faster."""
+    sentences = []
+    for name, how in ((OVER_SAME_JOB, "does the same job, with a message and an id for each event"),
+                      (OVER_OPAQUE, "stores each batch as one opaque message, without deduplication")):
+        if name in figures:
+            ratio = figures[name].median
+            verdict = "faster" if ratio >= 1.05 else "slower" if ratio <= 0.95 else "about as fast"
+            sentences.append(f"If NATS {how}, Sluice is {verdict}: it sustains {digits(ratio)} times the throughput.")
+    return " ".join(sentences)
+
+
 def headlines(results: Results) -> list[str]:
     """The paragraphs and the table of the README."""
     def median(part: str, name: str) -> str:
-        return shown(results[part].figures[name]._replace(runs=1), units_of(PARTS[part])[name])
+        figure = results[part].figures.get(name)
+        return shown(figure and figure._replace(runs=1), units_of(PARTS[part])[name])
 
     machines = machines_of([name for name in ("nats_batch", "nats_single", "curve", "kill") if name in results],
                            results)
-    rows = [[words, *(median("nats_" + kind, name.format(kind)) for _, name in README_COLUMNS)]
-            for words, kind in (("batches of 200", "batch"), ("single events", "single"))]
-    before = f"""At equal durability, three nodes sustain
-        {median("nats_batch", "events_per_s_batch_sustained_nats_sync")} times the throughput of NATS JetStream with
-        batches. Sustained throughput includes indexing and the Merkle tree, but leaves out packs, the archive and the
-        table."""
+    head = ["three nodes", "sustained", "burst", "busiest node's CPU time for an event"]
+    rows = [[c.words, *(median("nats_" + c.load, name) for name in (c.sustained, c.burst, c.cpu))]
+            for c in (*BATCHES, *SINGLES) if c.burst in results["nats_" + c.load].figures]
+    before = f"""Sluice and NATS JetStream get the same batches of events, at equal durability.
+        {verdicts(results["nats_batch"].figures)} Sustained throughput includes indexing, the Merkle tree and merges,
+        but leaves out packs, the archive and the table."""
     receipts = ""
     if CURVE.name in results and "curve_3_p99_20000" in results[CURVE.name].figures:
         receipts = f"""At 20,000 events/s, a receipt takes {median("curve", "curve_3_p50_20000")} at the median and
@@ -482,7 +541,7 @@ def headlines(results: Results) -> list[str]:
     after = f"""{receipts} Killing the leader pauses receipts for {median("kill", "leader_kill_gap_ms")}.
         Events have 128 bytes. The producer and all nodes share {", or for some figures ".join(machines)}.
         {notes_of(["nats_batch", "nats_single"], results)}"""
-    return [paragraphs(before), table(["three nodes", *(head for head, _ in README_COLUMNS)], rows), paragraphs(after)]
+    return [paragraphs(before), table(head, rows), paragraphs(after)]
 
 
 def readme(old: str, results: Results) -> str:
@@ -559,7 +618,7 @@ def main() -> None:
     source.add_argument("--run", nargs="*", choices=PARTS, metavar="PART", help=", ".join(PARTS))
     source.add_argument("--saved", nargs="+", choices=PARTS, metavar="PART")
     parser.add_argument("--root", type=Path, default=Path(__file__).resolve().parents[2], help="the source tree")
-    parser.add_argument("--timeout", type=float, default=900, metavar="SECONDS", help="for each part (default 900)")
+    parser.add_argument("--timeout", type=float, default=1800, metavar="SECONDS", help="for each part (default 1800)")
     args = parser.parse_args()
     try:
         write(args.root, load(args.root))

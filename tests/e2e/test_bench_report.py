@@ -1,4 +1,5 @@
 """test_bench_report.py - tests/bench/report.py, with made-up figures and in a copy of the pages. No bench runs."""
+import json
 import pathlib
 import re
 import shutil
@@ -58,24 +59,54 @@ def test_a_renewed_part_has_its_own_machine_and_spread_and_the_others_stay(tree:
     assert readme.split("\n[Performance]")[1] == before[1].split("\n[Performance]")[1]
 
 
-def test_a_rate_is_given_both_ways_beside_the_bare_writer_and_nats(tree: pathlib.Path) -> None:
-    output = MACHINE + """note NATS has version 9.9.
-peer sluice NAME 1234567 events/s
-peer sluice NAME_sustained 456789 events/s
-peer bare NAME 3000000 events/s
-peer nats NAME 800000 events/s
-peer nats-sync NAME 1849 events/s
-ratio NAME_nats 1.543
-ratio NAME_nats_sync 667.7
-ratio NAME_sustained_nats 0.571
-ratio NAME_sustained_nats_sync 247
-""".replace("NAME", "events_per_s_batch")
-    assert renew(tree, "nats_batch", output).returncode == 0
+def batch_output(over_opaque: float) -> str:
+    output = MACHINE + f"""note NATS has version 9.9.
+peer bare events_per_s_batch 3000000 events/s
+ratio events_per_s_batch_sustained_nats_ids 11.4
+ratio events_per_s_batch_sustained_nats_sync {over_opaque}
+"""
+    for program, burst, sustained, cpu in (("sluice", 1234567, 456789, 2.51), ("nats-ids", 41000, 40000, 15),
+                                           ("nats-sync", 320000, 310000, 1.5), ("nats", 810000, 800000, 0.9)):
+        output += f"""peer {program} events_per_s_batch {burst} events/s
+peer {program} events_per_s_batch_sustained {sustained} events/s
+peer {program} cpu_us_batch {cpu} us
+"""
+    return output
+
+
+def test_each_program_has_both_rates_and_its_cpu_time(tree: pathlib.Path) -> None:
+    assert renew(tree, "nats_batch", batch_output(1.47)).returncode == 0
     page, readme, _ = texts(tree)
-    assert "in a burst | 1,200,000 events/s | 3,000,000 events/s | 1 |" in page
-    assert "sustained | 460,000 events/s |" in page and "| NATS with sync | 1,800 events/s |" in page
-    assert "| batches of 200 | 460,000 events/s | 1,200,000 events/s | 1,800 events/s | 800,000 events/s |" in readme
-    assert re.search("sustain 250 times .* version 9.9", " ".join(readme.split()))
+    assert "200, in a burst | 1,200,000 events/s | 3,000,000 events/s | 1 |" in page
+    assert "200**, sustained | 460,000 events/s |" in page and "| NATS, the same job, CPU time | 15 µs |" in page
+    assert "| Sluice, batches of 200 | 460,000 events/s | 1,200,000 events/s | 2.5 µs |" in readme
+    assert "| NATS, the same job | 40,000 events/s | 41,000 events/s | 15 µs |" in readme
+    assert "| NATS, opaque batches | 310,000 events/s | 320,000 events/s | 1.5 µs |" in readme
+    assert "version 9.9" in " ".join(readme.split())
+
+
+@pytest.mark.parametrize("ratio, words", [(1.47, "faster: it sustains 1.5"), (0.67, "slower: it sustains 0.67"),
+                                          (1.02, "about as fast: it sustains 1.0")])
+def test_the_readme_says_who_is_faster_in_both_comparisons(tree: pathlib.Path, ratio: float, words: str) -> None:
+    assert renew(tree, "nats_batch", batch_output(ratio)).returncode == 0
+    readme = " ".join(texts(tree)[1].split())
+    assert "an id for each event, Sluice is faster: it sustains 11 times" in readme
+    assert re.search(f"opaque message[^.]*, Sluice is {words} times[^.]*. Sustained [^.]* leaves out packs", readme)
+
+
+def test_what_is_not_measured_yet_is_left_out(tree: pathlib.Path) -> None:
+    assert renew(tree, "nats_batch", batch_output(1.47)).returncode == 0
+    assert renew(tree, "backlog", MACHINE + "bench backlog_s 0.35 s\n").returncode == 0
+    assert "## Backlog" in texts(tree)[0] and "a paced load | 0.35 s |" in texts(tree)[0]
+    saved = json.loads(texts(tree)[2])
+    figures = saved["nats_batch"]["figures"]
+    saved["nats_batch"]["figures"] = {name: figures[name] for name in figures if not re.search("ids|cpu", name)}
+    del saved["backlog"]
+    (tree / FILES[2]).write_text(json.dumps(saved))
+    assert call(tree).returncode == 0
+    page, readme, _ = texts(tree)
+    assert "## Backlog" not in page and "| NATS, the same job" not in page and "same job" not in readme
+    assert "| NATS, opaque batches | 310,000 events/s | 320,000 events/s |" in readme
 
 
 def test_a_comparison_with_the_last_release_is_only_printed(tree: pathlib.Path) -> None:
@@ -83,6 +114,7 @@ def test_a_comparison_with_the_last_release_is_only_printed(tree: pathlib.Path) 
 bench paced_subscriber_us_{path} 88000 us
 bench release_paced_cpu_ratio_{path} 0.31 ratio
 bench release_subscriber_rise_us_{path} -5 us
+bench release_paced_lost_rise_{path} 0 datagrams
 """ for path in ("afxdp", "socket")))
     page, _, figures = texts(tree)
     assert done.returncode == 0 and re.search("release_paced_cpu_ratio_socket +0.31", done.stdout)
