@@ -135,7 +135,7 @@ static int merge(struct bench *b, struct share *share)
     uint64_t begun_ns = clock_monotonic_ns(), begun_cpu_ns = cpu_ns();
     int r;
 
-    if (share_rests(share, begun_ns))
+    if (share_rests(share, begun_ns) && !dedupe_merges_are_behind(b->d))
         return 0;
     r = dedupe_merge(b->d);
     if (r > 0) {

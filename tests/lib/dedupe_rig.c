@@ -39,6 +39,7 @@ void dedupe_rig_make(struct rig *g)
     assert_non_null(mkdtemp(g->dir));
     g->config.dir = g->dir;
     g->config.memory_bytes_max = DEDUPE_MEMORY_BYTES_MIN;
+    g->config.merges_at_once = true;
 }
 
 void dedupe_rig_open_only(struct rig *g)

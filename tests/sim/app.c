@@ -242,6 +242,7 @@ void app_start(struct sim_node *n, struct cluster_app *ret)
         .dedupe_table_keys_max = sim.remembers ? 0 : TABLE_KEYS,
         .dedupe_run_keys_max = RUN_KEYS,
         .dedupe_filter_bytes_max = FILTER_BYTES,
+        .dedupe_merges_at_once = true,
         .on_settings = on_settings,
         .log_dir = sim.archives ? n->log_dir : NULL,
         .failed = app_failed,

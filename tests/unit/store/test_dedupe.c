@@ -458,6 +458,110 @@ static void the_number_of_runs_stops_growing(void **state)
     dedupe_rig_fini(&g);
 }
 
+/* 100 events make a run, and a full run has up to 192 of those, as by default. */
+static void open_with_wide_merges(struct rig *g)
+{
+    dedupe_rig_make(g);
+    g->config.table_keys_max = 400;
+    g->config.run_keys_max = 19200;
+    g->config.merges_at_once = false;
+    dedupe_rig_open(g);
+}
+
+/* Writes one more run. Keys of different runs share their upper bits, so merges have ties. */
+static void write_run(struct rig *g)
+{
+    int r;
+
+    while (!dedupe_is_due(g->d)) {
+        struct key128 key = dedupe_rig_key(g->count);
+
+        key.lo = dedupe_rig_key(g->count / 2000 * 250 + g->count % 250).lo ^ key.hi % 4;
+        assert_int_equal(dedupe_rig_admit_at(g, key, g->now_ns += 1000, 0), DEDUPE_NEW);
+        dedupe_rig_commit(g, g->index);
+    }
+    while ((r = dedupe_write(g->d)) > 0)
+        continue;
+    assert_int_equal(r, 0);
+}
+
+static void a_busy_node_merges_each_event_once(void **state)
+{
+    uint64_t merged = 0;
+    struct rig g;
+
+    open_with_wide_merges(&g);
+    for (unsigned i = 0; i < 400; i++) {
+        struct dedupe_stats before, after;
+
+        write_run(&g);
+        before = dedupe_rig_stats(&g);
+        dedupe_rig_settle(&g);
+        after = dedupe_rig_stats(&g);
+        if (after.written_bytes > before.written_bytes) {
+            assert_in_range(before.runs - after.runs + 1, 32, 64);
+            merged += before.runs - after.runs + 1;
+        }
+        assert_in_range(after.runs, 1, 64 + 5 + 7); /* waiting, newest, and merged ones */
+    }
+    assert_in_range(merged, 400 - 64 - 5, 400);
+    g.config.verify = true;
+    dedupe_rig_restart(&g);
+    assert_int_equal(dedupe_rig_stats(&g).runs_damaged, 0);
+    dedupe_rig_check_all(&g);
+    dedupe_rig_fini(&g);
+}
+
+/* The caller here rests for ever, unless merges are behind. */
+static void merges_that_rest_say_when_they_are_behind(void **state)
+{
+    struct rig g;
+
+    open_with_wide_merges(&g);
+    for (unsigned i = 0; i < 400; i++) {
+        write_run(&g);
+        do
+            assert_true(dedupe_merge(g.d) >= 0);
+        while (dedupe_merges_are_behind(g.d));
+        assert_in_range(dedupe_rig_stats(&g).runs, 1, 64 + 5 + 7 + 16);
+    }
+    dedupe_rig_settle(&g);
+    for (unsigned i = 0; i < 100; i++) { /* merges that end between two runs may always rest */
+        write_run(&g);
+        assert_false(dedupe_merges_are_behind(g.d));
+        while (dedupe_merge(g.d) > 0)
+            assert_false(dedupe_merges_are_behind(g.d));
+    }
+    dedupe_rig_fini(&g);
+}
+
+static int find_nothing(void *arg, const struct dedupe_question *q, struct entry *ret) { return 0; }
+
+/* The archive takes the oldest run bit by bit. Its file is removed soon, anyway. */
+static void a_small_part_of_the_index_is_not_written_anew_for_the_archive(void **state)
+{
+    uint64_t written;
+    struct rig g;
+
+    dedupe_rig_make(&g);
+    g.config.table_keys_max = 400;
+    g.config.run_keys_max = 500;
+    g.config.find_archived = find_nothing;
+    dedupe_rig_open(&g);
+    for (unsigned i = 0; i < 48; i++) {
+        write_run(&g);
+        dedupe_rig_settle(&g);
+    }
+    written = dedupe_rig_stats(&g).written_bytes;
+    for (uint64_t index = 50; index <= 800; index += 50) {
+        dedupe_archive(g.d, index);
+        dedupe_rig_settle(&g);
+    }
+    assert_int_equal(dedupe_rig_stats(&g).written_bytes, written);
+    assert_int_equal(dedupe_rig_stats(&g).events, g.count - 800);
+    dedupe_rig_fini(&g);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -480,6 +584,9 @@ int main(void)
             when_the_disk_is_full_admission_goes_on_until_the_table_is_and_then_recovers),
         cmocka_unit_test(runs_are_merged_up_to_their_limit),
         cmocka_unit_test(the_number_of_runs_stops_growing),
+        cmocka_unit_test(a_busy_node_merges_each_event_once),
+        cmocka_unit_test(merges_that_rest_say_when_they_are_behind),
+        cmocka_unit_test(a_small_part_of_the_index_is_not_written_anew_for_the_archive),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -67,6 +67,7 @@ static void start(void)
                                           .memory_bytes_max = DEDUPE_MEMORY_BYTES_MIN,
                                           .log_last_index = last,
                                           .table_keys_max = 4000,
+                                          .merges_at_once = true,
                                           .find_archived = find_archived,
                                           .archived_index = base,
                                           .lost_index = lost_last,

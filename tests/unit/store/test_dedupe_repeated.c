@@ -8,6 +8,7 @@
 #include <setjmp.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <cmocka.h>
 
@@ -132,6 +133,18 @@ static void open_with_small_runs(struct rig *g)
     dedupe_rig_open(g);
 }
 
+/* As a node by default: a full run has up to 192 new ones. */
+static void open_with_wide_merges(struct rig *g)
+{
+    dedupe_rig_make(g);
+    told.n = 0;
+    g->config.table_keys_max = 400;
+    g->config.run_keys_max = 19200;
+    g->config.merges_at_once = false;
+    g->config.repeated = on_repeated;
+    dedupe_rig_open(g);
+}
+
 /* The two are in runs that are never merged. */
 static void it_is_found_between_the_largest_runs_too(void **state)
 {
@@ -169,6 +182,23 @@ static void write_all(struct rig *g)
         continue;
 }
 
+static void count_pairs(struct rig *g)
+{
+    while (g->count < 12000) {
+        for (uint64_t n = dedupe_rig_random(g) % 45; n > 0 && g->count < 12000; n--)
+            admit_pair_half(g);
+        write_all(g);
+        if (join_runs(g->d) > 0 && g->count / 1000 % 2 == 1 && g->count % 1000 < 900)
+            continue; /* the pass rests */
+        for (uint64_t n = dedupe_rig_random(g) % 8; n > 0; n--)
+            dedupe_rig_work(g);
+    }
+    for (uint64_t i = 0; i < 100; i++)
+        fill(g, 100000 + i * 100, 100);
+    assert_int_equal(told.n, 6000);
+    dedupe_rig_fini(g);
+}
+
 /* Runs have many sizes here, and merges become due during passes and after them. */
 static void each_pair_counts_once(void **state)
 {
@@ -176,18 +206,75 @@ static void each_pair_counts_once(void **state)
 
     (void)state;
     open_with_small_runs(&g);
-    while (g.count < 12000) {
-        for (uint64_t n = dedupe_rig_random(&g) % 45; n > 0 && g.count < 12000; n--)
-            admit_pair_half(&g);
-        write_all(&g);
-        if (g.d->join.left > 0 && g.count / 1000 % 2 == 1 && g.count % 1000 < 900)
-            continue; /* the pass rests */
-        for (uint64_t n = dedupe_rig_random(&g) % 8; n > 0; n--)
-            dedupe_rig_work(&g);
+    count_pairs(&g);
+    open_with_wide_merges(&g);
+    count_pairs(&g);
+}
+
+/* New events in whole runs. */
+static void fill_runs(struct rig *g, unsigned runs)
+{
+    for (unsigned i = 0; i < runs; i++)
+        fill(g, 1 + g->count, g->d->flush_keys);
+}
+
+/* The log has 30 runs, so there is never a wide merge. */
+static void a_short_retention_does_not_hide_it(void **state)
+{
+    enum { ROUNDS = 10 };
+    struct rig g;
+
+    (void)state;
+    open_with_wide_merges(&g);
+    fill_runs(&g, 30);
+    for (unsigned round = 0; round < ROUNDS + 2; round++) {
+        const struct key128 key = g.log[g.count - 10 * g.d->flush_keys].key;
+
+        if (round < ROUNDS)
+            assert_int_equal(dedupe_rig_admit_at(&g, key, g.now_ns += 1000, 0), DEDUPE_NEW);
+        for (unsigned i = 0; i < 11; i++) {
+            fill_runs(&g, 1);
+            dedupe_forget(g.d, g.index - 30 * g.d->flush_keys);
+        }
     }
-    for (uint64_t i = 0; i < 60; i++)
-        fill(&g, 100000 + i * 100, 100);
-    assert_int_equal(told.n, 6000);
+    assert_int_equal(told.n, ROUNDS);
+    assert_int_equal(dedupe_rig_stats(&g).written_bytes, dedupe_rig_stats(&g).written_first_bytes);
+    dedupe_rig_fini(&g);
+}
+
+/* Stores an id twice in runs that wait for a wide merge, and are too few for a pass. */
+static void repeat_in_waiting_runs(struct rig *g)
+{
+    const struct key128 key = dedupe_rig_key(1ull << 40);
+
+    open_with_wide_merges(g);
+    fill_runs(g, 66);
+    assert_int_equal(dedupe_rig_admit_at(g, key, g->now_ns += 1000, 5), DEDUPE_NEW);
+    fill_runs(g, 10);
+    assert_int_equal(dedupe_rig_admit_at(g, key, g->now_ns += 1000, 6), DEDUPE_NEW);
+    fill_runs(g, 7);
+    assert_int_equal(told.n, 0);
+}
+
+static void a_slow_node_finds_it_when_the_wait_ends_or_at_a_start(void **state)
+{
+    struct rig g;
+
+    (void)state;
+    repeat_in_waiting_runs(&g);
+    for (uint32_t i = 0; i < g.d->runs->count; i++) {
+        struct run *r = g.d->runs->run[i];
+
+        r->waits_until_ns -= MIN(r->waits_until_ns, 3600 * NS_PER_S); /* an hour passes */
+    }
+    dedupe_rig_settle(&g);
+    assert_int_equal(told.n, 1);
+    dedupe_rig_fini(&g);
+
+    repeat_in_waiting_runs(&g);
+    dedupe_rig_restart(&g);
+    dedupe_rig_settle(&g);
+    assert_int_equal(told.n, 1);
     dedupe_rig_fini(&g);
 }
 
@@ -205,7 +292,7 @@ static void a_pass_holds_no_removed_run_and_ends_on_a_full_disk(void **state)
 
     (void)state;
     open_with_small_runs(&g);
-    while (g.count < 4000 || g.d->join.left < 3 || g.d->join.opened < g.d->join.runs) {
+    while (g.count < 4000 || join_runs(g.d) < 3 || g.d->join.opened < g.d->join.runs) {
         admit_pair_half(&g);
         dedupe_rig_work(&g);
     }
@@ -228,7 +315,7 @@ static void a_pass_holds_no_removed_run_and_ends_on_a_full_disk(void **state)
     while ((r = dedupe_merge(g.d)) > 0)
         continue;
     assert_int_equal(r, -ENOSPC);
-    assert_int_equal(g.d->join.left, 0);
+    assert_int_equal(join_runs(g.d), 0);
     assert_true(pairs > 0);
     assert_int_equal(told.n, pairs);
     file_fault = dedupe_rig_skip_syncs;
@@ -313,6 +400,8 @@ int main(void)
         cmocka_unit_test(later_both_are_kept_and_told_of_once),
         cmocka_unit_test(it_is_found_between_the_largest_runs_too),
         cmocka_unit_test(each_pair_counts_once),
+        cmocka_unit_test(a_short_retention_does_not_hide_it),
+        cmocka_unit_test(a_slow_node_finds_it_when_the_wait_ends_or_at_a_start),
         cmocka_unit_test(a_pass_holds_no_removed_run_and_ends_on_a_full_disk),
         cmocka_unit_test(the_work_for_an_event_does_not_grow_with_the_runs),
         cmocka_unit_test(an_id_may_come_again_any_number_of_times),

@@ -17,7 +17,7 @@
  *
  * So the cost of an event does not depend on how many were ever stored. Another event under a known
  * key is a conflict as long as the table has the first one. Once that has left it, the second is
- * accepted; B finds both when it merges, and reports them (struct dedupe_config, repeated).
+ * accepted; B finds both in its files, and reports them (struct dedupe_config, repeated).
  *
  * The log's beginning moves: dedupe_forget(). All nodes must forget an event at the same entry of
  * the log, whatever their tables and runs look like then. So every hit is compared with the first
@@ -111,6 +111,7 @@ struct dedupe_config {
     uint64_t table_keys_max;
     uint64_t run_keys_max; /* merges do not make larger runs */
     uint64_t filter_bytes_max;
+    bool merges_at_once; /* new runs do not wait for a wide merge, so there are more merges */
 };
 
 /* n events, whose keys and timestamps sit in an array of larger structs, `stride` bytes apart. */
@@ -219,6 +220,9 @@ bool dedupe_has_all(struct dedupe *d, const struct dedupe_events *events, uint64
 int dedupe_write(struct dedupe *d);   /* writes committed events; A may wait for that */
 int dedupe_merge(struct dedupe *d);   /* merges runs; nobody waits for that */
 int dedupe_do_work(struct dedupe *d); /* the more urgent of the two */
+/* True if runs are written faster than dedupe_merge() deals with them. It must then be called
+ * without a rest. */
+bool dedupe_merges_are_behind(const struct dedupe *d);
 
 /* True if there is a run of an earlier release, which does not know the times of its events. It has
  * these indexes of the log; none are left if *ret_from is above *ret_to. The owner of the log tells

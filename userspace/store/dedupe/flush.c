@@ -74,9 +74,11 @@ static int flush_end(struct dedupe *d)
         d->tried = f->to;
         return 1;
     }
+    out->waits_until_ns = d->merges_at_once ? 0 : clock_monotonic_ns() + MERGE_WAIT_NS;
     r = run_job_install(d, &f->job, d->runs->count, 0);
     if (r < 0)
         return r;
+    merge_on_flush(d, count);
     atomic_fetch_add_explicit(&d->written_first_bytes, run_file_bytes(out), memory_order_relaxed);
     atomic_fetch_add_explicit(&d->written_keys, count + f->replaced, memory_order_release);
     atomic_store_explicit(&d->covered, f->to, memory_order_release);

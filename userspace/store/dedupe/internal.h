@@ -23,18 +23,23 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "base/clock.h"
 #include "base/thread/ring.h"
 #include "store/dedupe/dedupe.h"
 #include "store/dedupe/manifest.h"
 #include "store/dedupe/run.h"
 #include "store/dedupe/table.h"
+#include "store/dedupe/tournament.h"
 
 #define RUN_KEYS_MAX     (128ull << 20)
-#define MERGE_INPUTS_MAX 8u
+#define MERGE_INPUTS_MAX 64u
+#define MERGE_WAIT_NS    (3600 * NS_PER_S) /* of a new run, for others to be merged with */
+#define MERGE_STEP_KEYS  32768u            /* of one call, in a merge or a pass: 1.3 MiB */
 #define MERGE_JOBS       3u
 #define LOOKUPS          (DEDUPE_LOOKUPS_MAX + 8u) /* some are answered, and not fetched yet */
 #define LOOKUP_RING      64u
 #define CACHE_LINE       64u
+_Static_assert(MANIFEST_RUNS_MAX <= TOURNAMENT_CURSORS_MAX, "a pass may have all runs");
 
 /* The runs at one moment. A set does not change once it is published. */
 struct run_set {
@@ -64,24 +69,23 @@ struct flush_job {
 struct merge_job {
     struct run_job job;
     uint32_t inputs;
-    uint64_t keys;                       /* of all inputs */
-    uint64_t first;                      /* entries below this index are left out */
+    uint32_t opened, evicted; /* inputs that have a cursor, and that have left the page cache */
+    uint64_t keys;            /* of all inputs */
+    uint64_t first;           /* entries below this index are left out */
     struct run *input[MERGE_INPUTS_MAX]; /* neighbours, oldest first */
-    struct run_cursor cursor[MERGE_INPUTS_MAX];
+    struct run_cursor *cursor;           /* of each input */
+    struct tournament tournament;
     uint32_t before_of; /* the input that the writer's last entry is from */
 };
 
 /* A pass over the first runs. */
 struct join_job {
     struct run_cursor *cursor; /* of each run; NULL: there is no pass */
-    uint32_t runs, opened, left;
+    uint32_t runs, opened;
     uint32_t gone;      /* so many of the first runs were removed meanwhile */
     uint32_t before_of; /* the run that the last entry is from */
     struct entry before;
-    struct join_head {
-        uint64_t lo; /* of its cursor's key */
-        uint32_t run;
-    } heap[MANIFEST_RUNS_MAX]; /* the runs with entries left */
+    struct tournament tournament; /* once all cursors are opened */
 };
 
 enum lookup_state { LOOKUP_FREE, LOOKUP_ASKED, LOOKUP_ANSWERED, LOOKUP_USED };
@@ -118,6 +122,7 @@ struct dedupe {
     uint64_t flush_keys;    /* so many events make a run */
     uint64_t unwritten_max; /* and so many may wait to be written */
     uint64_t run_keys_max;
+    bool merges_at_once;
     void (*repeated)(void *arg, struct dedupe_place first, struct dedupe_place again);
     int (*find_archived)(void *arg, const struct dedupe_question *q, struct entry *ret);
     void *arg;
@@ -165,6 +170,8 @@ struct dedupe {
     struct flush_job flush;
     struct merge_job merge[MERGE_JOBS];
     struct join_job join;
+    bool is_merging;      /* the last dedupe_merge() had work */
+    int64_t merge_credit; /* keys that merges and passes are ahead of the flushes since then */
 
     /* runs.c */
     _Alignas(CACHE_LINE) pthread_mutex_t lock; /* for holders, and for `runs` outside B */
@@ -223,6 +230,9 @@ void filter_drop(struct dedupe *d, struct run *r);
 /* A run that is not open yet; NULL: no memory. The caller owns it until it is in a set. */
 struct run *runs_new(struct dedupe *d);
 void runs_free(struct dedupe *d, struct run *r);
+/* Cursors that are not opened yet, and count as the memory of runs; NULL: no memory. */
+struct run_cursor *runs_new_cursors(struct dedupe *d, uint32_t n);
+void runs_free_cursors(struct dedupe *d, struct run_cursor *cursor, uint32_t n);
 struct run_set *runs_hold(struct dedupe *d); /* any thread */
 void runs_let_go(struct dedupe *d, struct run_set *s);
 /* B: puts `out`, if it is not NULL, in place of the n runs from `at` on, in MANIFEST and then in
@@ -246,6 +256,8 @@ int run_job_install(struct dedupe *d, struct run_job *j, uint32_t at, uint32_t n
 bool run_is_free(struct run *r);
 /* True if the run will not be merged any more. */
 bool run_is_full(const struct dedupe *d, const struct run *r);
+/* Charges the merges for a new run: see dedupe_merges_are_behind(). */
+void merge_on_flush(struct dedupe *d, uint64_t keys);
 void dedupe_tell_repeated(struct dedupe *d, const struct entry *a, const struct entry *b);
 int join_do_work(struct dedupe *d);
 /* The number of first runs that are in a pass. They are not merged until it ends. */

@@ -1,32 +1,36 @@
 /*
  * merge.c - merges the runs of the dedupe index, so that there are few (B).
  *
- * A run has a level, the logarithm to base 4 of its size in tables. Four neighbours of one level,
- * with what lies between them, are merged, if the result has no more than run_keys_max events. So
- * an event is written four or five times, and a large run stays as
- * it is. Small merges go before large ones, so a large one does not hold up the small. The newest
- * runs, which fill a table, stay apart: a start reads them.
+ * A run has a level, the logarithm to base 4 of its size in tables. At least four neighbours of one
+ * level, with what lies between them, are merged, if the result has no more than run_keys_max
+ * events. A new run first waits up to MERGE_WAIT_NS for MERGE_INPUTS_MAX of them. By default those
+ * make a full run, which stays as it is, so a busy node merges each event once. Small merges go
+ * before large ones, so a large one does not hold up the small. The newest runs, which fill a
+ * table, stay apart: a start reads them.
  *
- * Each run keeps a descriptor open, so beyond RUNS_WANTED runs, one merge at a time may exceed
- * run_keys_max. An event is then written once more whenever the index has grown fourfold. If merges
- * still fall behind, the cheapest neighbours are merged near MANIFEST_RUNS_MAX, of any level.
+ * Each run keeps a descriptor open, so beyond RUNS_WANTED runs up to the last full one, one merge
+ * at a time may exceed run_keys_max. An event is then written once more whenever the index has
+ * grown fourfold. If merges still fall behind, the cheapest neighbours are merged near
+ * MANIFEST_RUNS_MAX, of any level.
  *
  * A run of format 1 is written anew as soon as the times of its events are known.
  *
  * A merge leaves out forgotten events. Runs that have no others are removed by forget.c.
- * The oldest run is written anew without its archived events when those are a quarter of its range.
+ * The oldest run is written anew without its archived events when those are a quarter of its range,
+ * and an eighth of the range of all runs.
  */
 #include <assert.h>
 #include <errno.h>
-#include <string.h>
+#include <sys/param.h>
 
 #include "store/dedupe/internal.h"
 
-#define STEP_ENTRIES     32768u /* of one call: 1.3 MiB */
 #define MERGE_INPUTS_MIN 4u
 #define RUNS_MANY        (MANIFEST_RUNS_MAX - 8u)
-#define RUNS_WANTED      96u
+#define RUNS_WANTED      88u
 #define LARGE_SHARE      16u /* a larger merge has at most 1 / LARGE_SHARE of all keys */
+/* Keys to be read for each new one: five by passes, one by each merge, and some to spare. */
+#define KEYS_OWED 16
 _Static_assert(RUNS_WANTED > LARGE_SHARE * MERGE_INPUTS_MIN, "runs of average size can be merged");
 
 /* --- which --------------------------------------------------------------------------------------
@@ -49,28 +53,36 @@ bool run_is_full(const struct dedupe *d, const struct run *r)
 bool run_is_free(struct run *r) { return !r->busy && atomic_load(&r->timed); }
 
 /* Finds neighbours from `at` on that are free and not above level. Returns how many there are up to
- * the last one of exactly that level. */
+ * the last one of exactly that level, or 0 if they are too few, or wait for more. */
 static uint32_t merge_window(const struct dedupe *d, const struct run_set *s, uint32_t at,
                              uint32_t level, uint64_t keys_max)
 {
+    const struct run *oldest = s->run[at];
     const uint32_t newest = runs_newest(d, s);
-    uint32_t same = 0, end = at;
+    uint32_t same = 0, end = at, i;
     uint64_t keys = 0;
+    bool is_wide;
 
-    for (uint32_t i = at; i < newest && i < at + MERGE_INPUTS_MAX; i++) {
+    for (i = at; i < newest && i < at + MERGE_INPUTS_MAX; i++) {
         uint32_t l = level_of(d, s->run[i]);
 
         keys += s->run[i]->info.count;
         if (!run_is_free(s->run[i]) || l > level || keys > keys_max)
             break;
-        if (s->run[i]->joined != s->run[at]->joined) /* a pass would count some pairs again */
+        if (s->run[i]->joined != oldest->joined) /* a pass would count some pairs again */
             break;
         if (l == level) {
             same++;
             end = i + 1;
         }
     }
-    return same >= MERGE_INPUTS_MIN ? end - at : 0;
+    /* Half of the width is enough if the next run is in the way. */
+    is_wide = keys > keys_max || i - at >= (i < newest ? MERGE_INPUTS_MAX / 2 : MERGE_INPUTS_MAX);
+    if (same < MERGE_INPUTS_MIN)
+        return 0;
+    if (is_wide || run_is_full(d, oldest) || clock_monotonic_ns() >= oldest->waits_until_ns)
+        return end - at;
+    return 0;
 }
 
 /* The cheapest pair of free neighbours. */
@@ -103,7 +115,8 @@ static bool is_much_archived(const struct dedupe *d, struct run *r)
 {
     uint64_t archived = archived_before(d, r, r->info.last) - r->info.from;
 
-    return run_is_free(r) && archived > 0 && archived >= (r->info.to - r->info.from) / 4;
+    return run_is_free(r) && archived > 0 && archived >= (r->info.to - r->info.from) / 4 &&
+           archived >= (d->runs->covered - r->info.from) / 8;
 }
 
 /* The oldest window of the lowest level. */
@@ -125,6 +138,15 @@ static uint32_t merge_lowest(const struct dedupe *d, const struct run_set *s, ui
     return 0;
 }
 
+static uint32_t runs_to_last_full(const struct dedupe *d, const struct run_set *s)
+{
+    uint32_t n = s->count;
+
+    while (n > 0 && !run_is_full(d, s->run[n - 1]))
+        n--;
+    return n;
+}
+
 static uint32_t merge_pick(const struct dedupe *d, const struct run_set *s, bool idle,
                            uint32_t *ret_at)
 {
@@ -139,20 +161,29 @@ static uint32_t merge_pick(const struct dedupe *d, const struct run_set *s, bool
             return 1;
     }
     /* A large merge starts only alone, so that the other jobs stay free for new runs. */
-    if (!idle || s->count <= RUNS_WANTED)
+    if (!idle)
         return 0;
     if (s->count >= RUNS_MANY)
         return merge_pair(s, from, ret_at);
+    if (runs_to_last_full(d, s) <= RUNS_WANTED)
+        return 0;
     return merge_lowest(d, s, atomic_load(&d->runs_keys) / LARGE_SHARE, ret_at);
 }
 
 /* --- one merge ----------------------------------------------------------------------------------
  */
 
-static void merge_release(struct merge_job *m)
+static void merge_release(struct dedupe *d, struct merge_job *m)
 {
     for (uint32_t i = 0; i < m->inputs; i++)
         m->input[i]->busy = false;
+    runs_free_cursors(d, m->cursor, m->inputs);
+}
+
+static void merge_abort(struct dedupe *d, struct merge_job *m)
+{
+    run_job_abort(d, &m->job);
+    merge_release(d, m);
 }
 
 static int merge_start(struct dedupe *d, struct merge_job *m, uint32_t at, uint32_t n)
@@ -182,29 +213,36 @@ static int merge_start(struct dedupe *d, struct merge_job *m, uint32_t at, uint3
 #ifdef PLANT_DEDUPE_FORGETS_EARLY
     m->first = last;
 #endif
-    for (uint32_t i = 0; i < n; i++) {
-        r = run_cursor_init(&m->cursor[i], m->input[i]);
-        if (r < 0)
-            return dedupe_condemn(d, m->input[i], r);
-    }
+    m->opened = m->evicted = 0;
+    m->cursor = runs_new_cursors(d, n);
+    if (m->cursor == NULL)
+        return -ENOMEM;
     r = run_job_start(d, &m->job, m->keys, from, m->input[n - 1]->info.to, &times);
-    for (uint32_t i = 0; i < n && r > 0; i++)
+    if (r < 0) {
+        merge_release(d, m);
+        return r;
+    }
+    /* A new run that only loses its archived events goes on waiting. */
+    m->job.out->waits_until_ns = n == 1 ? m->input[0]->waits_until_ns : 0;
+    for (uint32_t i = 0; i < n; i++)
         m->input[i]->busy = true;
     return r;
 }
 
-/* The cursor with the least entry; of equal ones the oldest. NULL: all are at their end. */
-static struct run_cursor *merge_least(struct merge_job *m)
+/* One input for each call, so that no flush waits for a read of each. */
+static int merge_open(struct dedupe *d, struct merge_job *m)
 {
-    struct run_cursor *least = NULL;
+    const uint32_t i = m->opened++;
+    int e = run_cursor_init(&m->cursor[i], m->input[i]);
 
-    for (uint32_t i = 0; i < m->inputs; i++) {
-        struct run_cursor *c = &m->cursor[i];
-
-        if (!c->ended && (least == NULL || entry_compare(&c->entry, &least->entry) < 0))
-            least = c;
+    if (e < 0) {
+        e = dedupe_condemn(d, m->input[i], e);
+        merge_abort(d, m);
+        return e;
     }
-    return least;
+    if (m->opened == m->inputs)
+        tournament_init(&m->tournament, m->cursor, m->inputs, TOURNAMENT_BY_KEY_AND_TIME);
+    return 1;
 }
 
 /* Reports two events of one key in runs that are merged with each other for the first time. */
@@ -223,14 +261,13 @@ void dedupe_tell_repeated(struct dedupe *d, const struct entry *a, const struct 
  * end. */
 static int merge_one(struct dedupe *d, struct merge_job *m)
 {
-    struct run_cursor *least = merge_least(m);
+    const uint32_t of = tournament_winner(&m->tournament);
+    const struct run_cursor *least = &m->cursor[of];
     const struct entry *before = &m->job.writer.before;
-    uint32_t of;
     int e = 0;
 
-    if (least == NULL)
+    if (least->ended)
         return 0;
-    of = (uint32_t)(least - m->cursor);
     if (entry_index(&least->entry) >= m->first &&
         (before->place == 0 || !key_equal(&before->key, &least->entry.key) ||
          (before->place != least->entry.place && entry_compare(before, &least->entry) != 0))) {
@@ -242,7 +279,7 @@ static int merge_one(struct dedupe *d, struct merge_job *m)
     }
     if (e < 0)
         return e;
-    e = run_cursor_next(least);
+    e = tournament_next(&m->tournament);
     return e < 0 ? dedupe_condemn(d, least->run, e) : 1;
 }
 
@@ -250,8 +287,9 @@ static int merge_step(struct dedupe *d, struct merge_job *m)
 {
     int r = 1;
 
-    for (uint32_t i = 0; i < STEP_ENTRIES && r > 0; i++)
+    for (uint32_t i = 0; i < MERGE_STEP_KEYS && r > 0; i++)
         r = merge_one(d, m);
+    d->merge_credit += MERGE_STEP_KEYS;
     /* This finds damage that the entries did not show: it checks that all pages are as written, and
      * in order. */
     for (uint32_t i = 0; i < m->inputs && r == 0; i++)
@@ -259,8 +297,7 @@ static int merge_step(struct dedupe *d, struct merge_job *m)
             r = dedupe_condemn(d, m->input[i], -EILSEQ);
     m->job.written = r == 0;
     if (r < 0) {
-        run_job_abort(d, &m->job);
-        merge_release(m);
+        merge_abort(d, m);
         return r;
     }
     return 1;
@@ -279,9 +316,22 @@ static int merge_install(struct dedupe *d, struct merge_job *m)
     for (uint32_t i = 0; i < m->inputs; i++)
         m->job.out->joined &= m->input[i]->joined;
     r = run_job_install(d, &m->job, at, m->inputs);
-    merge_release(m);
+    merge_release(d, m);
     runs_let_go(d, s);
     return r;
+}
+
+static int merge_continue(struct dedupe *d, struct merge_job *m)
+{
+    if (m->opened < m->inputs)
+        return merge_open(d, m);
+    if (!m->job.written)
+        return merge_step(d, m);
+    if (m->evicted == m->inputs)
+        return merge_install(d, m);
+    /* Removing the inputs would free all their cached pages in one call, while a flush waits. */
+    run_evict(m->input[m->evicted++]);
+    return 1;
 }
 
 /* Starts all merges that can start, and works on the smallest one. */
@@ -313,7 +363,7 @@ static int merge_do_work(struct dedupe *d)
     }
     if (m == NULL)
         return 0;
-    return m->job.written ? merge_install(d, m) : merge_step(d, m);
+    return merge_continue(d, m);
 }
 
 int dedupe_merge(struct dedupe *d)
@@ -329,8 +379,19 @@ int dedupe_merge(struct dedupe *d)
         r = merge_do_work(d);
     if (r == 0 || (r == -ENOSPC && join_runs(d) > 0))
         r = join_do_work(d);
+    d->is_merging = r > 0;
+    /* The credit is limited, so that a long quiet time does not hide a later backlog. */
+    d->merge_credit = r > 0 ? MIN(d->merge_credit, KEYS_OWED * (int64_t)d->unwritten_max) : 0;
     return r < 0 && r != -ENOSPC ? dedupe_fail(d, r) : r;
 }
+
+void merge_on_flush(struct dedupe *d, uint64_t keys)
+{
+    if (d->is_merging)
+        d->merge_credit -= KEYS_OWED * (int64_t)keys;
+}
+
+bool dedupe_merges_are_behind(const struct dedupe *d) { return d->merge_credit < 0; }
 
 int dedupe_do_work(struct dedupe *d)
 {
@@ -343,5 +404,5 @@ void merge_fini(struct dedupe *d)
 {
     for (uint32_t i = 0; i < MERGE_JOBS; i++)
         if (d->merge[i].job.active)
-            run_job_abort(d, &d->merge[i].job);
+            merge_abort(d, &d->merge[i]);
 }

@@ -28,6 +28,8 @@
 #include "store/dedupe/internal.h"
 
 #define LOAD_TIMES 8u /* half tables that are read at most: some 0.3 s with the default memory */
+/* Filters leave this much room for the cursors of merges. */
+#define MERGE_CURSORS_BYTES (MERGE_JOBS * MERGE_INPUTS_MAX * sizeof(struct run_cursor))
 
 static int plan_memory(struct dedupe *d, const struct dedupe_config *c)
 {
@@ -40,8 +42,8 @@ static int plan_memory(struct dedupe *d, const struct dedupe_config *c)
     if (c->table_keys_max > 0 && table_buckets(c->table_keys_max) < buckets)
         buckets = table_buckets(c->table_keys_max);
     d->bytes = fixed + table_bytes(buckets);
-    assert(buckets > 0 && d->bytes < c->memory_bytes_max);
-    d->run_bytes_max = c->memory_bytes_max - d->bytes;
+    assert(buckets > 0 && d->bytes + MERGE_CURSORS_BYTES < c->memory_bytes_max);
+    d->run_bytes_max = c->memory_bytes_max - d->bytes - MERGE_CURSORS_BYTES;
     if (c->filter_bytes_max > 0 && c->filter_bytes_max < d->run_bytes_max)
         d->run_bytes_max = c->filter_bytes_max;
     entries = buckets * BUCKET_ENTRIES;
@@ -199,12 +201,12 @@ static uint32_t open_beginning(struct dedupe *d, const struct dedupe_config *c, 
 /* Reads a run into the table. */
 static int load_run(struct dedupe *d, const struct run *r)
 {
-    struct run_cursor *c = &d->merge[0].cursor[0];
-    int e = run_cursor_init(c, r);
+    struct run_cursor c;
+    int e = run_cursor_init(&c, r);
 
-    while (e == 0 && !c->ended) {
-        table_put(&d->table, &c->entry);
-        e = run_cursor_next(c);
+    while (e == 0 && !c.ended) {
+        table_put(&d->table, &c.entry);
+        e = run_cursor_next(&c);
     }
     return e;
 }
@@ -292,6 +294,7 @@ int dedupe_open(struct dedupe **ret, const struct dedupe_config *config, uint64_
     d->bytes = bytes;
     d->dirfd = -1;
     d->log_id = config->log_id;
+    d->merges_at_once = config->merges_at_once;
     d->repeated = config->repeated;
     d->find_archived = config->find_archived;
     d->arg = config->arg;

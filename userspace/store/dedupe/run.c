@@ -33,7 +33,8 @@
 #include "base/file.h"
 #include "store/dedupe/run_format.h"
 
-#define CURSOR_AHEAD_PAGES 128u
+#define CURSOR_AHEAD_PAGES   128u
+#define CURSOR_AHEAD_ENTRIES 2u
 _Static_assert(CURSOR_AHEAD_PAGES % RUN_CURSOR_PAGES == 0, "reads meet it");
 
 uint64_t run_pages(const struct run *r)
@@ -168,6 +169,8 @@ void run_close(struct run *r)
         close(r->fd);
     r->fd = -1;
 }
+
+void run_evict(const struct run *r) { (void)posix_fadvise(r->fd, 0, 0, POSIX_FADV_DONTNEED); }
 
 /* --- the filter ---------------------------------------------------------------------------------
  */
@@ -379,10 +382,16 @@ int run_cursor_init(struct run_cursor *c, const struct run *r)
     c->page = UINT64_MAX; /* the next page is 0 */
     c->pages_read = 0;
     c->page_at = RUN_CURSOR_PAGES - 1;
-    c->at = run_page_entries(r) - 1;
+    c->at = c->entries = 0;
     c->pages_crc = 0;
     c->entry = (struct entry){ .place = 0 };
     return run_cursor_next(c);
+}
+
+static void cursor_expect(const struct run_cursor *c, uint64_t page)
+{
+    (void)posix_fadvise(c->run->fd, (off_t)page_offset(c->run, page),
+                        CURSOR_AHEAD_PAGES * RUN_PAGE_BYTES, POSIX_FADV_WILLNEED);
 }
 
 static int cursor_fill(struct run_cursor *c)
@@ -393,10 +402,10 @@ static int cursor_fill(struct run_cursor *c)
         file_read(c->run->fd, c->buf, pages * RUN_PAGE_BYTES, page_offset(c->run, c->pages_read));
 
     /* Fetches the next pages while these are used. */
+    if (c->pages_read == 0)
+        cursor_expect(c, 0);
     if (c->pages_read % CURSOR_AHEAD_PAGES == 0)
-        (void)posix_fadvise(c->run->fd,
-                            (off_t)page_offset(c->run, c->pages_read + CURSOR_AHEAD_PAGES),
-                            CURSOR_AHEAD_PAGES * RUN_PAGE_BYTES, POSIX_FADV_WILLNEED);
+        cursor_expect(c, c->pages_read + CURSOR_AHEAD_PAGES);
     c->pages_read += pages;
     c->page_at = 0;
     return e;
@@ -424,24 +433,29 @@ static int cursor_page(struct run_cursor *c)
     crc = page_crc(page);
     c->pages_crc = crc32c(c->pages_crc, &crc, sizeof crc);
     c->at = 0;
+    c->entries = page_entries(c->run, c->page);
     return 0;
 }
 
 int run_cursor_next(struct run_cursor *c)
 {
-    struct entry before = c->entry;
+    const uint8_t *page;
+    struct entry next;
 
     assert(!c->ended);
-    if (++c->at >= run_page_entries(c->run) ||
-        c->page * run_page_entries(c->run) + c->at == c->run->info.count) {
+    if (++c->at >= c->entries) {
         int e = cursor_page(c);
 
         if (e < 0 || c->ended)
             return e;
     }
-    c->entry = page_entry(c->run, c->buf + (size_t)c->page_at * RUN_PAGE_BYTES, c->at);
-    if (c->entry.place == 0 || (before.place != 0 && entry_compare(&before, &c->entry) >= 0))
+    page = c->buf + (size_t)c->page_at * RUN_PAGE_BYTES;
+    /* The buffers of many cursors do not fit the processor's first cache together. */
+    __builtin_prefetch(page + (c->at + CURSOR_AHEAD_ENTRIES) * sizeof next);
+    next = page_entry(c->run, page, c->at);
+    if (next.place == 0 || (c->entry.place != 0 && entry_compare(&c->entry, &next) >= 0))
         return -EILSEQ;
+    c->entry = next;
     return 0;
 }
 

@@ -28,7 +28,7 @@
 #define RUN_NAME_BYTES   24u
 #define RUN_WRITER_PAGES 32u
 #define RUN_FILTER_PAGES 8u /* in a writer */
-#define RUN_CURSOR_PAGES 8u
+#define RUN_CURSOR_PAGES 4u
 #define RUN_TIME_SHIFT   38u /* a bit of run_times covers 2^38 ns: 4.6 minutes */
 #define RUN_TIME_WORDS   256u
 
@@ -63,6 +63,7 @@ struct run {
     unsigned holders;
     bool joined;              /* MANIFEST_JOINED */
     bool busy;                /* it is being merged, or written anew */
+    uint64_t waits_until_ns;  /* for more runs to be merged with; monotonic; 0: it does not */
     _Atomic bool timed;       /* `times` is known */
     uint64_t *_Atomic filter; /* in memory; NULL: it is not */
 };
@@ -76,6 +77,8 @@ void run_name(char ret[RUN_NAME_BYTES], uint64_t seq, bool temporary);
 /* Opens `<seq>.run` and checks its header, directory and size. -ENOENT when there is none. */
 int run_open(struct run *r, int dirfd, uint64_t seq);
 void run_close(struct run *r);
+/* Drops the file from the page cache. It can still be read. */
+void run_evict(const struct run *r);
 
 void run_times_none(struct run_times *t);
 void run_times_add(struct run_times *t, uint64_t timestamp_ns); /* 0: an untimed one */
@@ -120,7 +123,8 @@ struct run_cursor {
     bool ended;
     struct entry entry;        /* unless it has ended */
     uint64_t page, pages_read; /* of the entry; read so far */
-    uint32_t at, page_at;      /* within page; within buf */
+    uint32_t at, entries;      /* within the page, and of it */
+    uint32_t page_at;          /* within buf */
     uint32_t pages_crc;
     _Alignas(64) uint8_t buf[RUN_CURSOR_PAGES * RUN_PAGE_BYTES];
 };

@@ -35,6 +35,21 @@ void runs_free(struct dedupe *d, struct run *r)
     free(r);
 }
 
+struct run_cursor *runs_new_cursors(struct dedupe *d, uint32_t n)
+{
+    struct run_cursor *cursor = aligned_alloc(CACHE_LINE, n * sizeof *cursor);
+
+    if (cursor != NULL)
+        atomic_fetch_add_explicit(&d->run_bytes, n * sizeof *cursor, memory_order_relaxed);
+    return cursor;
+}
+
+void runs_free_cursors(struct dedupe *d, struct run_cursor *cursor, uint32_t n)
+{
+    atomic_fetch_sub_explicit(&d->run_bytes, n * sizeof *cursor, memory_order_relaxed);
+    free(cursor);
+}
+
 struct run_set *runs_hold(struct dedupe *d)
 {
     struct run_set *s;

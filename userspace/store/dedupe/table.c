@@ -9,14 +9,13 @@
 #include <string.h>
 #include <sys/mman.h>
 
-#define HUGE_BYTES     (2u << 20)
-#define HUGE_BYTES_MIN (1u << 20)
-#define PAGE_BYTES     4096u
-#define READ_AHEAD     8u /* buckets */
+#define HUGE_BYTES (2u << 20)
+#define PAGE_BYTES 4096u
+#define READ_AHEAD 8u /* buckets */
 
 size_t table_map_bytes(size_t bytes)
 {
-    size_t unit = bytes >= HUGE_BYTES_MIN ? HUGE_BYTES : PAGE_BYTES;
+    size_t unit = bytes >= HUGE_BYTES ? HUGE_BYTES : PAGE_BYTES;
 
     return (bytes + unit - 1) / unit * unit;
 }

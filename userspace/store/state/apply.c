@@ -207,6 +207,7 @@ static int store_open(void *arg, const uint8_t cluster_id[16], uint64_t last_ind
         .table_keys_max = s->config.dedupe_table_keys_max,
         .run_keys_max = s->config.dedupe_run_keys_max,
         .filter_bytes_max = s->config.dedupe_filter_bytes_max,
+        .merges_at_once = s->config.dedupe_merges_at_once,
         .repeated = on_repeated,
         .find_archived = has_archive(s) ? find_archived : NULL,
         .archived_index = s->base_index,

@@ -11,7 +11,8 @@
  * Thread:  store_settings(), store_positions() and others without a lock on the cluster thread
  *          (cluster_call()).
  * Memory:  as dedupe.h, and the last STORE_HISTORY_MAX changes of settings.
- * Limits:  merging takes STORE_SHARE_PERCENT of the time of one processor and of the disk: share.h.
+ * Limits:  merging takes STORE_SHARE_PERCENT of the time of one processor and of the disk
+ *          (share.h), or more if it is behind or no events come.
  */
 #ifndef SLUICE_STORE_STATE_APPLY_H
 #define SLUICE_STORE_STATE_APPLY_H
@@ -36,6 +37,7 @@ struct store_config {
     uint64_t dedupe_memory_bytes_max;
     /* 0: as many as the memory allows. Tests set less to get more and smaller runs. */
     uint64_t dedupe_table_keys_max, dedupe_run_keys_max, dedupe_filter_bytes_max;
+    bool dedupe_merges_at_once;            /* and this, to get more merges */
     struct feed_producers *feed_producers; /* is kept up to date; may be NULL */
     /* On the cluster thread, after each change and once at start; borrows. */
     void (*on_settings)(void *arg, const struct settings *settings);

@@ -17,7 +17,15 @@
 /* Writing a run takes a core for a tenth of a second or longer, and the rings in front of the
  * workers hold fewer events than come in that time. So the other threads go first, but only as far
  * as runs do not fall behind. */
-#define STORE_NICE 5
+#define STORE_NICE     5
+#define STORE_QUIET_NS (200 * NS_PER_MS) /* without a new event: merges then need no rest */
+
+/* What the store thread remembers about its merges. */
+struct merges {
+    struct share share;
+    uint64_t merged_runs;             /* the number of runs when nothing was last left to merge */
+    uint64_t unwritten, unwritten_ns; /* the events in no file yet, and since when it is so many */
+};
 
 int store_do_work(struct store *s)
 {
@@ -39,27 +47,39 @@ int store_look_up(struct store *s)
     return e;
 }
 
-/* Returns as dedupe_merge(), or 0 while merges pause in a burst. *merged_runs keeps the number
- * of runs from when nothing was left to merge. */
-static int merge_unless_paused(struct dedupe *d, uint64_t *merged_runs)
+/* Returns as dedupe_merge(), or 0 while merges pause in a burst. */
+static int merge_unless_paused(struct dedupe *d, struct merges *m)
 {
     struct dedupe_stats stats;
     int e;
 
     dedupe_stats(d, &stats);
     if (jobs_are_paused(clock_monotonic_ns()) &&
-        burst_spares_merges(stats.runs, *merged_runs, MANIFEST_RUNS_MAX,
+        burst_spares_merges(stats.runs, m->merged_runs, MANIFEST_RUNS_MAX,
                             stats.lookups_waiting + stats.lookups_per_s > 0))
         return 0;
     e = dedupe_merge(d);
     if (e == 0)
-        *merged_runs = stats.runs;
+        m->merged_runs = stats.runs;
     return e;
 }
 
-/* New events wait for writes, but not for merges. So merges get only a share of the time, and a
- * node with much to merge does not slow down its producers. */
-static int store_turn(struct store *s, struct share *merges, uint64_t *merged_runs)
+/* Merges rest after each step to leave the disk to the receipts. They do not if they are behind, or
+ * if no events come. */
+static bool merges_may_rest(struct dedupe *d, struct merges *m, uint64_t now_ns)
+{
+    struct dedupe_stats stats;
+
+    dedupe_stats(d, &stats);
+    if (stats.events_in_memory != m->unwritten) {
+        m->unwritten = stats.events_in_memory;
+        m->unwritten_ns = now_ns;
+    }
+    return now_ns - m->unwritten_ns < STORE_QUIET_NS && !dedupe_merges_are_behind(d);
+}
+
+/* New events wait for writes, but not for merges. So writes go first. */
+static int store_turn(struct store *s, struct merges *m)
 {
     uint64_t begun_ns = clock_monotonic_ns();
     int e = 0;
@@ -67,13 +87,15 @@ static int store_turn(struct store *s, struct share *merges, uint64_t *merged_ru
     pthread_rwlock_rdlock(&s->lock);
     if (atomic_load(&s->opened)) {
         e = dedupe_write(s->dedupe);
-        if (e == 0 && !share_rests(merges, begun_ns)) {
+        if (e == 0 && !share_rests(&m->share, begun_ns)) {
+            const bool may_rest = merges_may_rest(s->dedupe, m, begun_ns);
+
             if (s->config.log_dir != NULL)
                 e = learner_do_work(&s->learner, s->dedupe, s->config.log_dir);
             if (e == 0)
-                e = merge_unless_paused(s->dedupe, merged_runs);
-            if (e > 0)
-                share_took(merges, begun_ns, clock_monotonic_ns());
+                e = merge_unless_paused(s->dedupe, m);
+            if (e > 0 && may_rest)
+                share_took(&m->share, begun_ns, clock_monotonic_ns());
         }
     }
     pthread_rwlock_unlock(&s->lock);
@@ -113,27 +135,26 @@ static int next_rest_ms(int last_ms, bool is_idle)
 static void store_main(void *arg)
 {
     struct store *s = arg;
-    struct share merges = { 0 };
-    uint64_t merged_runs = 0;
+    struct merges merges = { 0 };
     int rest_ms = STORE_RETRY_MS;
 
     step_back_to(STORE_NICE);
     while (!thread_stops(&s->thread)) {
-        int e = store_turn(s, &merges, &merged_runs);
+        int e = store_turn(s, &merges);
         uint64_t now_ns = clock_monotonic_ns();
+        const bool rests = share_rests(&merges.share, now_ns);
 
         if (e < 0 && e != -ENOSPC) {
             fail(s, e);
             return;
         }
-        if (e > 0 ? share_rests(&merges, now_ns) : rest_ms == STORE_RETRY_MS)
+        if (e > 0 || rest_ms == STORE_RETRY_MS)
             wake_up(&s->look_up_wake); /* there may be another filter to read */
         rest_ms = next_rest_ms(rest_ms, e == 0 && !jobs_are_paused(now_ns));
-        if (e > 0 && !share_rests(&merges, now_ns))
+        if (e > 0 && !rests)
             continue;
         rest(s, &s->thread, &s->wake, e < 0 ? NULL : dedupe_is_due,
-             share_rests(&merges, now_ns) ? (int)((merges.rests_until_ns - now_ns) / NS_PER_MS) + 1
-                                          : rest_ms);
+             rests ? (int)((merges.share.rests_until_ns - now_ns) / NS_PER_MS) + 1 : rest_ms);
     }
 }
 
