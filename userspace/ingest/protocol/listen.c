@@ -34,7 +34,7 @@
 
 #define SWEEP_INTERVAL_NS (100 * NS_PER_MS)
 #define SWEEP_SLOTS       4096u
-#define DESCRIPTORS_KEPT  256u /* for the log, the dedupe index and other parts that open files */
+#define DESCRIPTORS_KEPT  320u /* for the log, the dedupe index and other parts that open files */
 
 static size_t pages(size_t bytes) { return (bytes + 4095) & ~(size_t)4095; }
 
