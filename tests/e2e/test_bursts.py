@@ -97,7 +97,7 @@ def test_followers_pause_and_signers_still_get_their_trees() -> None:
 
 
 def test_a_real_burst_pauses_the_jobs_until_it_ends() -> None:
-    """the node measures the rate and the idle time itself; a loop of the lowest priority keeps its only CPU busy"""
+    """the node measures the rates and the idle time itself; a loop of the lowest priority keeps its only CPU busy"""
     if sanitizer():
         pytest.skip("the rate of a burst needs a build without a sanitizer")
     cpu = max(os.sched_getaffinity(0))
@@ -114,6 +114,11 @@ def test_a_real_burst_pauses_the_jobs_until_it_ends() -> None:
     with contextlib.ExitStack() as stack:
         loop = stack.enter_context(subprocess.Popen([*pinned, "nice", "-n", "19", "sh", "-c", "while :; do :; done"]))
         stack.callback(loop.kill)
+        # With datagrams, the pause is not limited to the first seconds, which a busy machine could miss.
+        feed = stack.enter_context(subprocess.Popen(
+            [BIN + "/sluice", "send", "--generate", "0", "--rate", "8000", "--udp", "--batch", "1", "--source", "feed",
+             "--address", "127.0.0.1:%d" % node.port, "--quiet"]))
+        stack.callback(feed.kill)
         # Large events reach the 8 MiB/s of a burst with little CPU time.
         sender = stack.enter_context(subprocess.Popen(
             [BIN + "/sluice", "send", "--generate", "0", "--rate", "2000", "--size", "16000", "--types", "custom:1",
@@ -122,6 +127,7 @@ def test_a_real_burst_pauses_the_jobs_until_it_ends() -> None:
         stack.callback(sender.kill)
         wait_until(lambda: paused(node), "a job pauses; an unoptimised build may be too slow for a burst")
         sender.send_signal(signal.SIGINT)
+        feed.kill()
         accepted = int(json.loads(sender.communicate(timeout=WAIT_S)[0])["accepted"])
         wait_until(lambda: not paused(node), "the pause ends, although the CPU is still busy")
     reached(node, "indexed,consumed", hurry=False)

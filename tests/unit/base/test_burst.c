@@ -18,13 +18,25 @@ static struct burst burst;
 static struct burst_facts facts;
 static uint64_t work_bytes_per_s; /* of the jobs, unless they pause */
 
+/* Of datagrams, which get the long pause. */
 static int begin_a_burst(void **state)
 {
     burst = (struct burst){ 0 };
     facts = (struct burst_facts){ .backlog_bytes_max = 1500 * MIB,
                                   .bytes_per_s = 20 * MIB,
+                                  .datagrams_per_s = 150000,
                                   .cores = 2 };
     work_bytes_per_s = 20 * MIB;
+    return 0;
+}
+
+/* The jobs can do 50 MiB a second. Paced producers send 15, and others 80. */
+static int begin_with_connections(void **state)
+{
+    (void)begin_a_burst(state);
+    facts.datagrams_per_s = 0;
+    facts.bytes_per_s = 80 * MIB;
+    work_bytes_per_s = 50 * MIB;
     return 0;
 }
 
@@ -39,6 +51,7 @@ static unsigned look(unsigned looks)
         facts.backlog_bytes += facts.bytes_per_s / LOOKS_PER_S;
         if (!burst.pauses)
             facts.backlog_bytes -= MIN(facts.backlog_bytes, work_bytes_per_s / LOOKS_PER_S);
+        facts.pacing_bytes = facts.backlog_bytes;
         paused += burst_decide(&burst, &facts);
         facts.is_demanded = false;
     }
@@ -174,6 +187,86 @@ static void keeping_up_yields_to_datagrams_and_to_a_lack_of_memory(void **state)
     assert_false(burst.keeps_up);
 }
 
+static void saturating_connections_get_one_short_pause_and_then_backpressure(void **state)
+{
+    unsigned paused = look(3 * LOOKS_PER_S), paced = 0;
+
+    assert_int_equal(paused, 3 * LOOKS_PER_S);
+    assert_false(burst.paces);
+    for (unsigned i = 0; i < 600 * LOOKS_PER_S; i++) {
+        paused += look(1);
+        paced += burst.paces;
+        facts.bytes_per_s = (burst.paces ? 15 : 80) * MIB;
+        if (i > 10 * LOOKS_PER_S)
+            assert_true(facts.backlog_bytes <= BURST_PACE_BYTES + 8 * MIB);
+    }
+    assert_int_equal(paused, 3 * LOOKS_PER_S);
+    assert_in_range(paced, 200 * LOOKS_PER_S, 400 * LOOKS_PER_S);
+}
+
+static void a_steady_load_pauses_only_at_its_start_and_when_it_doubles(void **state)
+{
+    facts.bytes_per_s = 20 * MIB;
+    assert_int_equal(look(600 * LOOKS_PER_S), 3 * LOOKS_PER_S);
+    assert_int_equal(facts.backlog_bytes, 0);
+    facts.bytes_per_s = 30 * MIB;
+    assert_int_equal(look(10), 0);
+    facts.bytes_per_s = 45 * MIB;
+    assert_int_equal(look(600 * LOOKS_PER_S), 3 * LOOKS_PER_S);
+}
+
+static void a_burst_after_a_quiet_time_gets_a_pause_again(void **state)
+{
+    assert_int_equal(look(20), 20);
+    facts.bytes_per_s = 0;
+    (void)look(10 * LOOKS_PER_S);
+    facts.bytes_per_s = 80 * MIB;
+    assert_int_equal(look(20), 20);
+}
+
+static void lost_datagrams_resume_the_pause_and_a_few_others_do_not(void **state)
+{
+    facts.datagrams_per_s = BURST_DATAGRAMS_PER_S - 1;
+    assert_int_equal(look(40), 3 * LOOKS_PER_S);
+    facts.loses_datagrams = true;
+    assert_int_equal(look(10), 10);
+    assert_false(burst.paces);
+}
+
+static void a_long_pause_ends_when_half_a_core_is_idle(void **state)
+{
+    assert_int_equal(look(1), 1);
+    facts.idle_cores = 0.85;
+    assert_int_equal(look(600 * LOOKS_PER_S), 3 * LOOKS_PER_S + BURST_CALM_LOOKS - 2);
+}
+
+static void a_job_that_never_catches_up_slows_producers_only_for_a_while(void **state)
+{
+    unsigned paced = 0;
+
+    work_bytes_per_s = 0;
+    for (unsigned i = 0; i < 600 * LOOKS_PER_S; i++) {
+        (void)look(1);
+        paced += burst.paces;
+    }
+    assert_int_equal(paced, BURST_PACE_NS_MAX / NS_PER_S * LOOKS_PER_S);
+}
+
+static void backpressure_that_leaves_a_core_idle_hurries_the_index(void **state)
+{
+    (void)look(60);
+    assert_true(burst.paces);
+    assert_false(burst.hurries);
+    facts.idle_cores = 1;
+    (void)look(BURST_IDLE_LOOKS - 1);
+    assert_false(burst.hurries);
+    (void)look(1);
+    assert_true(burst.hurries);
+    facts.bytes_per_s = 0; /* no producer waits any more */
+    (void)look(1);
+    assert_false(burst.hurries);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -195,6 +288,19 @@ int main(void)
         cmocka_unit_test_setup(a_watched_node_keeps_up_instead_of_pausing, begin_a_burst),
         cmocka_unit_test_setup(keeping_up_yields_to_datagrams_and_to_a_lack_of_memory,
                                begin_a_burst),
+        cmocka_unit_test_setup(saturating_connections_get_one_short_pause_and_then_backpressure,
+                               begin_with_connections),
+        cmocka_unit_test_setup(a_steady_load_pauses_only_at_its_start_and_when_it_doubles,
+                               begin_with_connections),
+        cmocka_unit_test_setup(a_burst_after_a_quiet_time_gets_a_pause_again,
+                               begin_with_connections),
+        cmocka_unit_test_setup(lost_datagrams_resume_the_pause_and_a_few_others_do_not,
+                               begin_with_connections),
+        cmocka_unit_test_setup(a_job_that_never_catches_up_slows_producers_only_for_a_while,
+                               begin_with_connections),
+        cmocka_unit_test_setup(backpressure_that_leaves_a_core_idle_hurries_the_index,
+                               begin_with_connections),
+        cmocka_unit_test_setup(a_long_pause_ends_when_half_a_core_is_idle, begin_a_burst),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -277,10 +277,48 @@ static void a_step_pauses_in_its_middle_until_the_end_of_the_pause_or_a_stop(voi
     jobs_pause_until(0);
 }
 
+static _Atomic int paced_result;
+
+static int paced_step(void *arg, struct job *j) { return paced_result; }
+
+static void only_a_job_that_can_work_slows_producers(void **state)
+{
+    static const struct job_kind kind = { "test",
+                                          "test_failed",
+                                          .events = JOB_ON_LOG,
+                                          .retry_ns_min = 3600 * S,
+                                          .retry_ns_max = 3600 * S,
+                                          .step = paced_step,
+                                          .paces = true };
+    static const struct {
+        int result;
+        enum job_state state;
+        uint64_t bytes;
+    } steps[] = { { -EAGAIN, JOB_WAITS, 0 },
+                  { 0, JOB_RESTS, 100 },
+                  { -EIO, JOB_WAITS, 0 },
+                  { -EIO, JOB_FAILS, 0 },
+                  { 0, JOB_RESTS, 100 } };
+    struct job j = { 0 };
+
+    for (unsigned i = 0; i < sizeof steps / sizeof *steps; i++) {
+        paced_result = steps[i].result;
+        if (i == 0)
+            assert_int_equal(job_start(&j, &kind, NULL), 0);
+        else
+            job_wake(&j);
+        await_state(&j, steps[i].state, i + 1);
+        jobs_give(100);
+        assert_int_equal(jobs_pacing_bytes(), steps[i].bytes);
+    }
+    job_stop(&j);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_step_pauses_in_its_middle_until_the_end_of_the_pause_or_a_stop),
+        cmocka_unit_test(only_a_job_that_can_work_slows_producers),
         cmocka_unit_test(no_event_is_missed), /* the later ones replace the driver */
         cmocka_unit_test(a_job_wakes_only_for_its_events_and_deadlines),
         cmocka_unit_test(a_failure_is_repeated_with_backoff_and_is_a_problem_until_it_ends),

@@ -1,5 +1,5 @@
 /*
- * test_pacing.c - while the index is behind, a worker slows only the connections that saturate it.
+ * test_pacing.c - while the index or the jobs are behind, a worker slows only the connections that saturate it.
  * The worker's clock stands still unless the test moves it.
  */
 #include <stdarg.h>
@@ -70,6 +70,7 @@ static void begin(uint64_t pass_ns)
 static int end(void **state)
 {
     worker_ns = 0;
+    jobs_pace_until(0, 0);
     close(fast.fd);
     close(slow.fd);
     rig_close(&r);
@@ -121,12 +122,60 @@ static void a_short_pass_and_a_hung_one_slow_nobody(void **state)
     store(&fast, 2 * PACING_WORKER_EVENTS);
 }
 
+static void a_backlog_of_the_jobs_paces_until_its_time_is_over(void **state)
+{
+    begin(0);
+    jobs_set_index_pass_ns(0);
+    jobs_pace_until(worker_ns + 1, PACING_WORKER_EVENTS * (NS_PER_S / PACING_PERIOD_NS));
+    store(&slow, EVENTS); /* the next turn has seen the limit */
+    worker_ns += PACING_PERIOD_NS;
+    jobs_pace_until(worker_ns + 1, PACING_WORKER_EVENTS * (NS_PER_S / PACING_PERIOD_NS));
+    const uint64_t held = saturate();
+
+    store(&slow, PACING_CONNECTION_EVENTS);
+    worker_ns += PACING_PERIOD_NS;
+    rig_next_receipt(&fast, &receipt, held);
+    store(&fast, 2 * PACING_WORKER_EVENTS);
+}
+
+/* Lets 40 connections send all that they may in one period, of at most 400 events each, and a light
+ * one 10 events. Returns the events of the period. */
+static uint32_t run_period(struct pacer *p, uint64_t pass_ns, uint32_t jobs_per_s, uint64_t now_ns)
+{
+    struct pacing light = { 0 };
+
+    pacing_turn(p, pass_ns, jobs_per_s, now_ns);
+    for (unsigned i = 0; i < 40; i++) {
+        for (struct pacing c = { 0 }; c.events < 400 && !pacing_holds(p, &c);)
+            pacing_count(p, &c, 10);
+    }
+    assert_false(pacing_holds(p, &light));
+    pacing_count(p, &light, 10);
+    assert_false(pacing_holds(p, &light));
+    return p->period.events;
+}
+
+static void many_modest_connections_are_slowed_for_the_jobs_but_not_for_queries(void **state)
+{
+    struct pacer for_jobs = { 0 }, for_queries = { 0 };
+    uint64_t now_ns = NS_PER_S;
+
+    for (unsigned i = 0; i < 10; i++, now_ns += PACING_PERIOD_NS) {
+        const uint32_t events = run_period(&for_jobs, 0, 100000, now_ns);
+
+        assert_true(i < 5 || (events >= 2000 && events <= 4000));
+        assert_int_equal(run_period(&for_queries, 1, 0, now_ns), 40 * 400 + 10);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(only_the_saturating_connection_waits_for_the_next_period, end),
         cmocka_unit_test_teardown(pacing_ends_with_the_pass, end),
         cmocka_unit_test_teardown(a_short_pass_and_a_hung_one_slow_nobody, end),
+        cmocka_unit_test_teardown(a_backlog_of_the_jobs_paces_until_its_time_is_over, end),
+        cmocka_unit_test(many_modest_connections_are_slowed_for_the_jobs_but_not_for_queries),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

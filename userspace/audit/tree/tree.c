@@ -460,6 +460,7 @@ static const struct job_kind job_kind = {
     .retry_ns_max = 5 * NS_PER_S,
     .step = step,
     .pauses = true,
+    .paces = true,
 };
 
 bool tree_do_work(struct tree *t) { return step(t, &t->job) > 0; }

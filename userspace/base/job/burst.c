@@ -4,13 +4,57 @@
 #include "base/job/burst.h"
 
 #include <assert.h>
+#include <sys/param.h>
 
-/* The pause itself makes idle time, so twice as much is needed to end it as to prevent it. */
+static bool is_young(const struct burst *b, const struct burst_facts *f)
+{
+    return b->state == BURST_READY || f->now_ns - b->opened_ns < BURST_SHORT_NS;
+}
+
+/* The pause itself makes idle time, so at first twice as much is needed to end it as to prevent
+ * it. */
 static bool lacks_cores(const struct burst *b, const struct burst_facts *f)
 {
     const double enough = f->cores > 1 ? 1 : 0.5;
 
-    return f->idle_cores < (b->pauses ? enough : enough / 2);
+    return f->idle_cores < (b->pauses && is_young(b, f) ? enough : enough / 2);
+}
+
+/* Connections get a short pause when their rate doubles. Datagrams cannot be slowed, so they get a
+ * pause whenever the cores are short, and for longer. */
+static bool deserves_pause(const struct burst *b, const struct burst_facts *f)
+{
+    if (f->datagrams_per_s >= BURST_DATAGRAMS_PER_S || f->now_ns < b->lossy_until_ns)
+        return true;
+    if (b->state == BURST_READY)
+        return (double)f->bytes_per_s >= 2 * b->usual_bytes_per_s;
+    return is_young(b, f);
+}
+
+/* The rate of a pause counts in full, so a load that goes on gets no second one. The rate of paced
+ * producers does not count, because they would send more. */
+static void note_rate(struct burst *b, const struct burst_facts *f)
+{
+    const double rate = (double)f->bytes_per_s;
+    const double weight = MIN((double)(f->now_ns - b->looked_ns) / BURST_USUAL_NS, 1);
+
+    if (!b->paces)
+        b->usual_bytes_per_s += (rate - b->usual_bytes_per_s) * weight;
+    if (b->pauses)
+        b->usual_bytes_per_s = MAX(b->usual_bytes_per_s, rate);
+    b->looked_ns = f->now_ns;
+}
+
+static void decide_pacing(struct burst *b, const struct burst_facts *f)
+{
+    const bool is_behind = !b->pauses && f->pacing_bytes > BURST_PACE_BYTES;
+
+    b->behind_ns = is_behind ? b->behind_ns ?: f->now_ns : 0;
+    b->paces = is_behind && f->now_ns - b->behind_ns < BURST_PACE_NS_MAX;
+    b->idle_looks = b->paces && f->bytes_per_s >= BURST_BYTES_PER_S && f->idle_cores >= 1
+                        ? b->idle_looks + 1
+                        : 0;
+    b->hurries = b->idle_looks >= BURST_IDLE_LOOKS;
 }
 
 static bool has_caught_up(const struct burst *b, const struct burst_facts *f)
@@ -46,7 +90,7 @@ bool burst_decide(struct burst *b, const struct burst_facts *f)
         b->state = BURST_SPENT;
 
     b->calm_looks = b->pauses && !is_burst ? b->calm_looks + 1 : 0;
-    if (is_barred || is_over || f->signer_waits || b->state == BURST_SPENT)
+    if (is_barred || is_over || f->signer_waits || b->state == BURST_SPENT || !deserves_pause(b, f))
         b->pauses = false;
     else
         b->pauses = is_burst || (b->pauses && b->calm_looks < BURST_CALM_LOOKS);
@@ -55,5 +99,7 @@ bool burst_decide(struct burst *b, const struct burst_facts *f)
         b->opened_ns = f->now_ns;
     }
     assert(!b->pauses || f->now_ns - b->opened_ns < BURST_PAUSE_NS_MAX);
+    note_rate(b, f);
+    decide_pacing(b, f);
     return b->pauses;
 }

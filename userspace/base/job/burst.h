@@ -1,6 +1,6 @@
 /*
- * burst.h - decides whether the jobs pause, and whether the index keeps up with the log.
- * docs/design/bursts.md has the states and the reasons.
+ * burst.h - decides whether the jobs pause, whether producers are slowed for them, and whether the
+ * index keeps up with the log. docs/design/bursts.md has the states and the reasons.
  *
  * Thread:  the caller's. The functions depend on their arguments alone.
  * Memory:  the caller's struct burst, which begins as zeros.
@@ -13,7 +13,13 @@
 #include "base/clock.h"
 
 #define BURST_BYTES_PER_S     (8u << 20)
-#define BURST_PAUSE_NS_MAX    (30 * NS_PER_S)
+#define BURST_SHORT_NS        (3 * NS_PER_S)  /* of a pause for producers that can be slowed */
+#define BURST_PAUSE_NS_MAX    (30 * NS_PER_S) /* of a pause for datagrams */
+#define BURST_DATAGRAMS_PER_S 5000u
+#define BURST_USUAL_NS        (10 * NS_PER_S) /* the usual rate is an average over about so long */
+#define BURST_PACE_BYTES      (96u << 20) /* of backlog; the default cache still has these records */
+#define BURST_PACE_NS_MAX     (30 * NS_PER_S) /* a job that needs longer rebuilds, or hangs */
+#define BURST_IDLE_LOOKS      10u             /* in a row with paced producers and an idle core */
 #define BURST_DEMAND_NS       (10 * NS_PER_S) /* no pause begins for so long after a demand */
 #define BURST_WATCH_NS        (60 * NS_PER_S) /* the index keeps up for so long after a query */
 #define BURST_LOSS_NS         (10 * NS_PER_S) /* but not for so long after lost datagrams */
@@ -25,8 +31,9 @@ struct burst_facts {
     uint64_t now_ns;
     uint64_t given_bytes, backlog_bytes; /* as in pause.h */
     uint64_t backlog_bytes_max;
-    uint64_t bytes_per_s; /* since the last look */
-    double idle_cores;    /* on average since the last look */
+    uint64_t pacing_bytes;                 /* as jobs_pacing_bytes() */
+    uint64_t bytes_per_s, datagrams_per_s; /* since the last look */
+    double idle_cores;                     /* on average since the last look */
     unsigned cores;
     bool is_demanded; /* somebody has needed the jobs since the last look */
     bool disk_is_short, signer_waits;
@@ -39,8 +46,13 @@ struct burst {
     enum { BURST_READY, BURST_OPEN, BURST_SPENT } state;
     bool pauses;
     bool keeps_up; /* new records are indexed at once, at normal priority */
-    unsigned calm_looks;
-    uint64_t opened_ns, barred_until_ns, lossy_until_ns;
+    bool paces;    /* the fastest connections are slowed */
+    bool hurries;  /* that leaves a core idle, so the job `index` should wait for nothing */
+    unsigned calm_looks, idle_looks;
+    uint64_t looked_ns, opened_ns, barred_until_ns, lossy_until_ns;
+    uint64_t
+        behind_ns; /* since when pacing_bytes exceeds its limit without a pause; 0: it does not */
+    double usual_bytes_per_s;
     uint64_t owed_bytes; /* given_bytes at the end of the last pause */
 };
 

@@ -247,10 +247,19 @@ void jobs_demand(void) { is_demanded = true; }
 bool jobs_take_demand(void) { return atomic_exchange(&is_demanded, false); }
 bool jobs_are_paused(uint64_t now_ns) { return now_ns < pause_until_ns; }
 
-static _Atomic uint64_t index_pass_ns;
+static _Atomic uint64_t index_pass_ns, pace_until_ns;
+static _Atomic uint32_t paced_per_s;
 
 void jobs_set_index_pass_ns(uint64_t begun_ns) { index_pass_ns = begun_ns; }
 uint64_t jobs_index_pass_ns(void) { return index_pass_ns; }
+
+void jobs_pace_until(uint64_t until_ns, uint32_t events_per_s)
+{
+    paced_per_s = events_per_s;
+    pace_until_ns = until_ns;
+}
+
+uint32_t jobs_paced_per_s(uint64_t now_ns) { return now_ns < pace_until_ns ? paced_per_s : 0; }
 
 static uint64_t backlog_of(const struct job *j)
 {
@@ -270,6 +279,20 @@ uint64_t jobs_backlog_bytes(void)
 
         if (j->kind->pauses)
             most = MAX(most, bytes);
+    }
+    pthread_mutex_unlock(&list_lock);
+    return most;
+}
+
+uint64_t jobs_pacing_bytes(void)
+{
+    uint64_t most = 0;
+
+    pthread_mutex_lock(&list_lock);
+    for (const struct job *j = list; j != NULL; j = j->next) {
+        if (j->kind->paces && j->has_caught_up && j->status.state == JOB_RESTS &&
+            j->kept_back == NULL)
+            most = MAX(most, backlog_of(j));
     }
     pthread_mutex_unlock(&list_lock);
     return most;
@@ -453,7 +476,7 @@ int job_start(struct job *j, const struct job_kind *kind, void *arg)
     int e;
 
     assert(strlen(kind->name) <= 8 && kind->report != NULL && kind->events < 1u << EVENTS);
-    assert(!kind->pauses || (kind->events & JOB_ON_LOG));
+    assert(!(kind->pauses || kind->paces) || (kind->events & JOB_ON_LOG));
     assert(kind->retry_ns_min > 0 && kind->retry_ns_min <= kind->retry_ns_max);
     assert(kind->failure == NULL || strlen(kind->failure) < JOB_TEXT_BYTES / 2);
     pthread_mutex_lock(&list_lock);

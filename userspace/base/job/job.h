@@ -50,6 +50,7 @@ struct job_kind {
      */
     int (*step)(void *arg, struct job *j);
     bool pauses; /* in a burst (pause.h). It needs JOB_ON_LOG */
+    bool paces;  /* its backlog slows the fastest producers (pause.h). It needs JOB_ON_LOG, too */
 };
 
 enum job_state { JOB_RESTS, JOB_WORKS, JOB_WAITS, JOB_PAUSES, JOB_FAILS, JOB_STALLS };

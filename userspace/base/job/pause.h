@@ -2,7 +2,7 @@
  * pause.h - pauses the jobs whose kind allows it, and knows their backlog (docs/design/bursts.md).
  * burst.h decides when they pause. The functions are part of the runner in job.c.
  *
- * Thread:  any. Only jobs_backlog_bytes() takes a lock.
+ * Thread:  any. Only the two functions for the backlog take a lock.
  */
 #ifndef SLUICE_BASE_JOB_PAUSE_H
 #define SLUICE_BASE_JOB_PAUSE_H
@@ -18,6 +18,9 @@ uint64_t jobs_given_bytes(void);
 /* The largest backlog of the jobs that can pause. It is JOBS_BACKLOG_UNKNOWN until each of them has
  * finished the work that it found at its start. */
 uint64_t jobs_backlog_bytes(void);
+/* The largest backlog of the jobs that slow producers. A job does not count while it fails, waits,
+ * or has work from before its start, because it would gain nothing from the time. */
+uint64_t jobs_pacing_bytes(void);
 
 /* Notes the newest record with a signature or a signer's key, which the tree has to reach soon. */
 void jobs_give_signed(uint64_t index);
@@ -36,6 +39,11 @@ bool jobs_take_demand(void);
  * workers slow saturating connections during a long pass. */
 void jobs_set_index_pass_ns(uint64_t begun_ns);
 uint64_t jobs_index_pass_ns(void);
+
+/* Limits each worker's connections to so many events a second, until this monotonic time. */
+void jobs_pace_until(uint64_t until_ns, uint32_t events_per_s);
+/* Returns that limit, or 0 if there is none now. */
+uint32_t jobs_paced_per_s(uint64_t now_ns);
 
 /* Sleeps through a pause if the calling thread is that of a job which can pause. It is for loops in
  * long steps. The caller must hold no lock that another thread may wait for. */

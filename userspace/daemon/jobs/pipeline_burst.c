@@ -1,7 +1,7 @@
 /*
- * pipeline_burst.c - the job that pauses other jobs in a burst, or else indexes new records while
- * somebody is querying (docs/design/bursts.md). It collects the facts for burst_decide(). While the
- * log grows slowly and nobody queries, a look reads no file.
+ * pipeline_burst.c - the job that pauses other jobs in a burst, slows producers while those jobs are
+ * behind, and indexes new records while somebody is querying (docs/design/bursts.md). It collects
+ * the facts for burst_decide(). While the log grows slowly and nobody queries, a look reads no file.
  */
 #include <stdlib.h>
 #include <sys/param.h>
@@ -21,20 +21,27 @@
 #define LOOK_NS  (100 * NS_PER_MS)
 #define GRANT_NS NS_PER_S /* a pause ends so long after the last look */
 /* Queries must still be answered at the end of a pause. */
-#define BACKLOG_BYTES_MAX (PARTS_WITHOUT_BYTES_MAX / 4 * 3)
-#define SPARE_BYTES       (2ull << 30) /* a pause needs so much above log.disk_free_bytes_min */
-#define UNSAVED_BYTES_MAX (512u << 20) /* of indexes that wait for the job `index` */
-#define NOT_COUNTED       UINT64_MAX
+#define BACKLOG_BYTES_MAX  (PARTS_WITHOUT_BYTES_MAX / 4 * 3)
+#define SPARE_BYTES        (2ull << 30) /* a pause needs so much above log.disk_free_bytes_min */
+#define UNSAVED_BYTES_MAX  (512u << 20) /* of indexes that wait for the job `index` */
+#define PACED_EVENTS_PER_S 100000u      /* of all workers together */
+#define NOT_COUNTED        UINT64_MAX
+
+/* Both are NOT_COUNTED while the load is light. */
+struct datagram_counts {
+    uint64_t seen;
+    uint64_t lost; /* because the workers did not take them in time */
+};
 
 struct burst_watch {
     struct job job;
     struct burst burst;
     struct cores cores;
-    struct cores_sample sample;      /* of the last look; zeros if it took none */
-    uint64_t looked_ns, given_bytes; /* at the last look */
-    uint64_t opened_index;           /* the commit index when the state became BURST_OPEN */
-    uint64_t fitting_bytes;          /* the largest backlog that the node's memory allows */
-    uint64_t lost_datagrams;         /* at the last look, or NOT_COUNTED */
+    struct cores_sample sample;       /* of the last look; zeros if it took none */
+    uint64_t looked_ns, given_bytes;  /* at the last look */
+    uint64_t opened_index;            /* the commit index when the state became BURST_OPEN */
+    uint64_t fitting_bytes;           /* the largest backlog that the node's memory allows */
+    struct datagram_counts datagrams; /* at the last look */
     bool has_stepped_back;
     bool sheds; /* the queries' memory is still to be freed */
 };
@@ -94,8 +101,7 @@ static bool signer_waits(struct pipeline *p)
     return tree_now(p->tree, &f) < 0 || f.index < awaited || f.index < jobs_signed_index();
 }
 
-/* The datagrams that were dropped because the workers did not take them in time. */
-static uint64_t count_lost_datagrams(struct pipeline *p)
+static struct datagram_counts count_datagrams(struct pipeline *p)
 {
     struct ledger l;
     uint64_t n;
@@ -104,7 +110,7 @@ static uint64_t count_lost_datagrams(struct pipeline *p)
     n = l.datagram_drop[DROP_KERNEL] + l.datagram_drop[DROP_FILL_EMPTY];
     for (unsigned c = 0; c < LEDGER_CLASSES; c++)
         n += l.datagram_drop[DROP_OVERLOAD_0 + c] + l.datagram_drop[DROP_RING_FULL_0 + c];
-    return n;
+    return (struct datagram_counts){ l.datagrams_seen, n };
 }
 
 static void measure(struct pipeline *p, struct burst_facts *f)
@@ -112,7 +118,7 @@ static void measure(struct pipeline *p, struct burst_facts *f)
     struct burst_watch *w = p->burst_watch;
     const uint64_t span_ms = (f->now_ns - w->looked_ns) / NS_PER_MS;
     struct cores_sample sample = { 0 };
-    uint64_t lost = NOT_COUNTED;
+    struct datagram_counts datagrams = { NOT_COUNTED, NOT_COUNTED };
 
     f->bytes_per_s = (f->given_bytes - w->given_bytes) * 1000 / MAX(span_ms, 1);
     if (f->bytes_per_s >= BURST_BYTES_PER_S || w->burst.pauses) {
@@ -120,11 +126,12 @@ static void measure(struct pipeline *p, struct burst_facts *f)
         f->cores = sample.cores;
         f->idle_cores = cores_idle(&w->sample, &sample);
         f->disk_is_short = disk_is_short(p);
-        if (f->is_watched)
-            lost = count_lost_datagrams(p);
+        datagrams = count_datagrams(p);
     }
-    f->loses_datagrams = lost != NOT_COUNTED && lost > w->lost_datagrams;
-    w->lost_datagrams = lost;
+    f->loses_datagrams = datagrams.lost != NOT_COUNTED && datagrams.lost > w->datagrams.lost;
+    if (datagrams.seen != NOT_COUNTED && datagrams.seen > w->datagrams.seen)
+        f->datagrams_per_s = (datagrams.seen - w->datagrams.seen) * 1000 / MAX(span_ms, 1);
+    w->datagrams = datagrams;
     w->sample = sample;
     w->looked_ns = f->now_ns;
     w->given_bytes = f->given_bytes;
@@ -177,6 +184,7 @@ static int step(void *arg, struct job *j)
                              .given_bytes = jobs_given_bytes(),
                              .backlog_bytes = jobs_backlog_bytes(),
                              .backlog_bytes_max = backlog_bytes_max(p, count_records(w, index)),
+                             .pacing_bytes = is_feigned ? 0 : jobs_pacing_bytes(),
                              .is_demanded = jobs_take_demand(),
                              .signer_waits = signer_waits(p) };
     bool pauses;
@@ -184,15 +192,21 @@ static int step(void *arg, struct job *j)
     f.is_watched = watched_ns != 0 && job_now_ns(j) < watched_ns + BURST_WATCH_NS;
     relieve_shortage(p, j);
     f.memory_is_short = f.is_watched && memory_is_short(p);
-    if (is_feigned)
+    if (is_feigned) {
         f.bytes_per_s = BURST_BYTES_PER_S;
-    else
+        f.datagrams_per_s = BURST_DATAGRAMS_PER_S;
+    } else {
         measure(p, &f);
+    }
     if (w->burst.state != BURST_OPEN)
         w->opened_index = index;
     pauses = burst_decide(&w->burst, &f);
     jobs_pause_until(!pauses ? 0 : is_feigned ? THREAD_FOREVER : f.now_ns + GRANT_NS);
-    if (pauses || is_feigned)
+    jobs_pace_until(w->burst.paces ? f.now_ns + GRANT_NS : 0,
+                    PACED_EVENTS_PER_S / MAX(p->workers, 1));
+    if (w->burst.hurries)
+        jobs_hurry("index");
+    if (pauses || w->burst.paces || is_feigned)
         job_due(j, job_now_ns(j) + LOOK_NS);
     /* The usual pace counts from the end of a step, so it would add to the backlog. */
     if (w->burst.keeps_up && f.bytes_per_s >= BURST_BYTES_PER_S)
@@ -219,7 +233,7 @@ int pipeline_burst_start(struct pipeline *p)
         return -ENOMEM;
     cores_init(&w->cores, "");
     w->fitting_bytes = backlog_that_fits(p->config);
-    w->lost_datagrams = NOT_COUNTED;
+    w->datagrams = (struct datagram_counts){ NOT_COUNTED, NOT_COUNTED };
     p->burst_watch = w;
     return job_start(&w->job, &kind, p);
 }
@@ -230,6 +244,7 @@ void pipeline_burst_stop(struct pipeline *p)
         return;
     job_stop(&p->burst_watch->job);
     jobs_pause_until(0);
+    jobs_pace_until(0, 0);
     free(p->burst_watch);
     p->burst_watch = NULL;
 }

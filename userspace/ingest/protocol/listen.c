@@ -409,8 +409,8 @@ uint64_t listen_due_ns(const struct worker *w)
     const struct tcp *t = w->tcp;
     bool accept = t->n > 0 && w->now_ns < t->accept_ns && !t->stopped;
 
-    if (t->paced.head != NONE32 && t->pacing.end_ns < t->sweep_ns)
-        return t->pacing.end_ns;
+    if (t->paced.head != NONE32 && t->pacing.period.end_ns < t->sweep_ns)
+        return t->pacing.period.end_ns;
     return t->connections > 0 || accept ? t->sweep_ns : UINT64_MAX;
 }
 

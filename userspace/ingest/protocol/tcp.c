@@ -99,7 +99,7 @@ static void resume_all(struct worker *w, const struct paused *p,
 void tcp_resume(struct worker *w)
 {
     w->tcp->turn_events = 0;
-    pacing_turn(&w->tcp->pacing, jobs_index_pass_ns(), w->now_ns);
+    pacing_turn(&w->tcp->pacing, jobs_index_pass_ns(), jobs_paced_per_s(w->now_ns), w->now_ns);
     resume_all(w, &w->tcp->paced, pacing_allows);
     resume_all(w, &w->tcp->paused, blocks_allow_streams);
     resume_all(w, &w->tcp->paused_late, late_ready);

@@ -13,7 +13,7 @@ void tcp_on_send(struct worker *w, uint32_t slot, const struct netio_completion 
 /* Continues with connections that wait for a block. */
 void tcp_resume(struct worker *w);
 bool tcp_waiting(const struct worker *w);
-/* Pauses the connection, and returns true, if it has to wait for the index (pacing.h). */
+/* Pauses the connection, and returns true, if it has to wait for the jobs (pacing.h). */
 bool tcp_pace(struct worker *w, struct connection *c);
 
 /* The events of one request. */

@@ -123,7 +123,7 @@ struct tcp {
     bool dismisses;     /* pulse_dismisses(), at the last sweep */
     uint64_t accept_ns; /* no new connections before this time, after descriptors ran out */
     uint32_t turn_events;
-    struct pacing pacing;
+    struct pacer pacing;
     struct connection *quick; /* has a send of quick_bytes that does not block; or NULL */
     uint32_t quick_bytes;
 };
