@@ -39,6 +39,8 @@ struct ask {
     uint64_t timeout_ns;
     sluice_v1_NodeReply reply;
     int status;
+    ask_take take; /* NULL: the answer is a NodeReply */
+    void *take_arg;
     bool is_for_reconcile;
     bool answered, left; /* under c->lock */
     struct ask *next;    /* of those that are under way here; the cluster thread's */
@@ -73,11 +75,26 @@ void ask_answered(struct ask *a, int status, const sluice_v1_NodeReply *reply)
     ask_end(a, status);
 }
 
+/* The lock keeps the waiting thread, whose memory take() writes, from leaving meanwhile. */
+static int take_bytes(struct ask *a, const struct peer_answer *answered)
+{
+    int e;
+
+    assert(answered->there && answered->status == 0);
+    pthread_mutex_lock(&a->c->lock);
+    e = a->left ? -ETIMEDOUT : a->take(a->take_arg, answered->body, answered->bytes);
+    pthread_mutex_unlock(&a->c->lock);
+    return e;
+}
+
 static void on_reply(void *arg, const struct peer_answer *answered)
 {
     struct ask *a = arg;
 
-    ask_end(a, node_reply_decode(&a->reply, answered));
+    if (a->take != NULL && answered->status == 0)
+        ask_end(a, take_bytes(a, answered));
+    else
+        ask_end(a, node_reply_decode(&a->reply, answered));
 }
 
 /* A leader of an earlier release could not say why it does not finish an upgrade. Returns true if
@@ -176,20 +193,15 @@ static bool ask_wait_watched(struct ask *a, const struct ask_watch *w)
     }
 }
 
-/* Sends a request once. If the wait itself ends with -ETIMEDOUT, a must not be used any more.
- * watch may be NULL. */
-static int ask_once(struct cluster *c, uint16_t node, uint64_t epoch,
-                    const sluice_v1_NodeRequest *request, uint64_t until_ns,
-                    const struct ask_watch *watch, sluice_v1_NodeReply *ret)
+/* Takes a, sends its request, and waits for the answer. watch may be NULL. */
+static int ask_send(struct ask *a, uint64_t until_ns, const struct ask_watch *watch,
+                    sluice_v1_NodeReply *ret)
 {
-    struct ask *a = calloc(1, sizeof *a);
+    struct cluster *c = a->c;
     uint64_t now = clock_monotonic_ns();
     bool there, over;
     int e;
 
-    if (a == NULL)
-        return -ENOMEM;
-    *a = (struct ask){ .c = c, .request = *request, .node = node, .epoch = epoch };
     a->timeout_ns = until_ns > now ? until_ns - now : 1;
     e = cluster_call(c, ask_run, a);
     if (e < 0) {
@@ -210,6 +222,32 @@ static int ask_once(struct cluster *c, uint16_t node, uint64_t epoch,
     e = a->answered ? a->status : -ESHUTDOWN;
     free(a);
     return e;
+}
+
+/* Sends a request once. */
+static int ask_once(struct cluster *c, uint16_t node, uint64_t epoch,
+                    const sluice_v1_NodeRequest *request, uint64_t until_ns,
+                    const struct ask_watch *watch, sluice_v1_NodeReply *ret)
+{
+    struct ask *a = malloc(sizeof *a);
+
+    if (a == NULL)
+        return -ENOMEM;
+    *a = (struct ask){ .c = c, .request = *request, .node = node, .epoch = epoch };
+    return ask_send(a, until_ns, watch, ret);
+}
+
+int node_ask_bytes(struct cluster *c, uint16_t node, const sluice_v1_NodeRequest *request,
+                   uint64_t timeout_ns, ask_take take, void *arg)
+{
+    struct ask *a = malloc(sizeof *a);
+    sluice_v1_NodeReply refusal;
+
+    assert(node != 0 && node != c->config.node);
+    if (a == NULL)
+        return -ENOMEM;
+    *a = (struct ask){ .c = c, .request = *request, .node = node, .take = take, .take_arg = arg };
+    return ask_send(a, clock_monotonic_ns() + timeout_ns, NULL, &refusal);
 }
 
 struct epoch_asked {

@@ -23,6 +23,7 @@
 #include "cluster/repair/repair.h"
 #include "cluster/failover/failover.h"
 #include "cluster/node/digests.h"
+#include "cluster/node/file_loan.h"
 #include "cluster/node/stub_loan.h"
 #include "cluster/node/node.h"
 #include "net/fault.h"
@@ -624,6 +625,9 @@ static void do_question(const struct node_caller *to, const sluice_v1_NodeReques
         break;
     case sluice_v1_NodeRequest_stub_tag:
         stub_loan_answer(to, &request->body.stub);
+        break;
+    case sluice_v1_NodeRequest_file_tag:
+        file_loan_answer(to, &request->body.file);
         break;
     case sluice_v1_NodeRequest_trail_lines_tag:
         do_trail_lines(to, &request->body.trail_lines);

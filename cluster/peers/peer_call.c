@@ -221,3 +221,36 @@ void peers_reply(struct peers *p, const struct peer_caller *to, int status, cons
         return;
     }
 }
+
+static void on_work(uv_work_t *request)
+{
+    const struct peer_work *w = request->data;
+
+    w->work(w->arg);
+}
+
+static void on_worked(uv_work_t *request, int status)
+{
+    struct peer_work *w = request->data;
+
+    assert(status == 0 && w->work != NULL);
+    w->work = NULL;
+    w->done(w->arg);
+}
+
+int peers_work(struct peers *p, void (*work)(void *arg), void (*done)(void *arg), void *arg)
+{
+    if (p->closing)
+        return -ESHUTDOWN;
+    for (struct peer_work *w = p->work; w < p->work + PEER_WORKS_MAX; w++) {
+        int e;
+
+        if (w->work != NULL)
+            continue;
+        *w = (struct peer_work){ .request.data = w, .work = work, .done = done, .arg = arg };
+        e = uv_queue_work(p->loop, &w->request, on_work, on_worked);
+        assert(e == 0); /* it fails only without a callback */
+        return 0;
+    }
+    return -EBUSY;
+}

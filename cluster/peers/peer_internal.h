@@ -205,6 +205,14 @@ void call_received(struct peer_in *in, const void *body, size_t bytes);
 
 /* --- peer.c --- */
 
+/* See peers_work(). */
+struct peer_work {
+    uv_work_t request;
+    void (*work)(void *arg); /* NULL: the slot is free */
+    void (*done)(void *arg);
+    void *arg;
+};
+
 struct peers {
     struct cluster *c;
     const struct peer_handler *handler;
@@ -224,6 +232,7 @@ struct peers {
     struct peer_call call[PEER_CALLS_MAX];
     uint64_t call_id;
     struct peer_compressor compressor; /* for the other region */
+    struct peer_work work[PEER_WORKS_MAX];
     uv_work_t readback_round;
     struct far *far;                           /* NULL until this node leads one */
     uint64_t seen_committed, seen_uncommitted; /* of the configuration that out[] is of */

@@ -153,21 +153,20 @@ def test_readers_do_not_hurry():
 
 
 def test_priority_is_lifted():
-    """for the disks, and for the processors where RLIMIT_NICE allows it; it goes back when nobody waits any more"""
+    """where RLIMIT_NICE allows it; it goes back when nobody waits any more"""
     def priority():
         task, = (p.parent.name for p in pathlib.Path("/proc/%d/task" % node.process.pid).glob("*/comm")
                  if p.read_text() == "sluice-index\n")
-        disks = subprocess.run(["ionice", "-p", task], capture_output=True, text=True, check=True).stdout
-        return os.getpriority(os.PRIO_PROCESS, int(task)), disks.startswith("idle")
+        return os.getpriority(os.PRIO_PROCESS, int(task))
     with holdable(Node("nice", **SMALL)) as node:
         may_lift = resource.prlimit(node.process.pid, resource.RLIMIT_NICE)[0] >= 20 - os.nice(0)
-        wait_until(lambda: priority() == (19, True), "the job has its own priority")
+        wait_until(lambda: priority() == 10, "the job has its own priority")
         with held(node, "index"):
             send_large(node, "large", 18)
             process = waiter(node, "--for", "indexed")
-            wait_until(lambda: priority() == (os.nice(0) if may_lift else 19, False), "the priority is lifted")
+            wait_until(lambda: priority() == (os.nice(0) if may_lift else 10), "the priority is lifted")
         ends_with(process, 0)
-        wait_until(lambda: priority() == (19, True), "the priority is low again")
+        wait_until(lambda: priority() == 10, "the priority is low again")
 
 
 def test_stop_makes_missing_indexes():

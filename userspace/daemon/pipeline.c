@@ -224,7 +224,7 @@ static int start_jobs(struct pipeline *p, const struct cluster_app *app,
     e = e ?: start_trail(p);
     audit_notes_follow(&p->link[0].common.region_epoch);
     if (e == 0)
-        e = indexer_start(&p->indexer, p->log_dir) ?: pipeline_latest_start(p);
+        e = indexer_start(&p->indexer, p->log_dir, p->cluster) ?: pipeline_latest_start(p);
     if (e == 0 && f->table.url[0] != '\0')
         e = table_start(&p->table,
                         &(struct table_config){ f, p->cluster, p->store, p->log_dir,

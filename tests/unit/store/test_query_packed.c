@@ -720,7 +720,7 @@ static void only_a_node_keeps_the_index_that_a_pack_has_needed(void **state)
         const struct sealed_segment *s = &r->h->list.at[is_node];
 
         if (is_node)
-            assert_int_equal(indexer_start(&x, mkdtemp(empty)), 0);
+            assert_int_equal(indexer_start(&x, mkdtemp(empty), NULL), 0);
         archive_rig_pack(r->h->dir, s->first, s->next - 1, SEALED_PACKED);
         assert_int_equal(index_verify(r->h->fd, s, NULL), is_node ? 0 : -ENOENT);
     }

@@ -15,7 +15,6 @@
 
 /* Of linux/ioprio.h: the whole header is for the kernel's side. */
 #define IOPRIO_WHO_PROCESS 1
-#define IOPRIO_NONE        0
 #define IOPRIO_IDLE        (3 << 13)
 
 #define STEP_BACK_SLICE_NS 20000000u /* other threads have 3 ms at most */
@@ -71,12 +70,11 @@ static inline void step_back(void)
 /* For work that a busy machine must still get done. */
 static inline void step_back_a_little(void) { step_back_to(10); }
 
-/* Gives a thread of this process the priorities of the main one again. Any process may do so for
- * the disks. For the processors, RLIMIT_NICE has to allow it, which by default it does not. */
+/* Gives a thread of this process the niceness of the main one again. RLIMIT_NICE has to allow that,
+ * which by default it does not. */
 static inline void step_forward(pid_t thread)
 {
     (void)setpriority(PRIO_PROCESS, (id_t)thread, getpriority(PRIO_PROCESS, (id_t)getpid()));
-    (void)syscall(SYS_ioprio_set, IOPRIO_WHO_PROCESS, thread, IOPRIO_NONE);
 }
 
 #endif

@@ -229,6 +229,16 @@ static void add_files(struct pipeline *p, sluice_v1_StatusResponse *r, struct st
     exporter_count(p->exporter, &r->traces_sent, &r->traces_dropped);
 }
 
+static void add_indexes(const struct pipeline *p, sluice_v1_StatusResponse *r)
+{
+    const struct indexer_counts counts = indexer_count(p->indexer);
+
+    r->segments = counts.segments;
+    r->segments_without_index = counts.without;
+    r->index_maker = counts.maker;
+    r->indexes_copied = counts.copied;
+}
+
 static void add_region(struct pipeline *p, sluice_v1_StatusResponse *r)
 {
     uint64_t lost_ns = atomic_load(&p->link[0].common.region_lost_ns), now = clock_monotonic_ns();
@@ -433,7 +443,7 @@ static void fill_status(struct pipeline *p, sluice_v1_StatusResponse *r, struct 
     pipeline_memory_status(p, list);
     add_dedupe(p, r);
     feeds_status(p->multicast, r);
-    indexer_count(p->indexer, &r->segments, &r->segments_without_index);
+    add_indexes(p, r);
     add_region(p, r);
     add_refusal(p, &c, r);
     add_readers(p, r);

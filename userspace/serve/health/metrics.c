@@ -144,6 +144,9 @@ static void put_log(struct writer *w, const sluice_v1_StatusResponse *s)
     one(w, GAUGE, "index_missing_segments",
         "Sealed segments without an index, which queries have to read as a whole.",
         s->segments_without_index);
+    one(w, COUNTER, "index_copied_segments",
+        "Indexes that the node has copied from another node, instead of building them.",
+        s->indexes_copied);
 }
 
 static void put_log_cache(struct writer *w)

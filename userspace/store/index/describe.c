@@ -83,6 +83,8 @@ int store_describe(void *arg, int dir, const struct sealed_segment *s, struct pa
 {
     int e = from_file(w, dir, s);
 
+    if (e == -ENOENT && indexer_await(dir, s))
+        e = from_file(w, dir, s);
     if (e == -ENOENT || e == -EILSEQ)
         e = from_segment(w, dir, s);
     return e == 0 ? fingerprints_write(w, dir, s) : e;

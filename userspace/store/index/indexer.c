@@ -9,6 +9,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
@@ -18,12 +19,16 @@
 #include "base/job/pool.h"
 #include "base/report.h"
 #include "store/index/handover.h"
+#include "store/index/index_loan.h"
 #include "store/index/journal.h"
 #include "store/index/make.h"
 #include "store/index/state.h"
 
-#define LOOK_NS      NS_PER_S
-#define IDLE_NS      (5 * NS_PER_S) /* others may remove an index, without a change of the log */
+#define LOOK_NS NS_PER_S
+#define BUSY_NS                                                                                    \
+    (100 * NS_PER_MS) /* between two looks under load, while the cache has the records */
+#define AWAIT_NS     (10 * NS_PER_S) /* that another job waits for an index */
+#define IDLE_NS      (5 * NS_PER_S)  /* others may remove an index, without a change of the log */
 #define AGAIN_NS     (60 * NS_PER_S)
 #define JOURNAL_NS   (10 * NS_PER_S) /* after it could not be written */
 #define RENEW_NS     (5 * NS_PER_S)  /* between two looks, so that new segments get their turn */
@@ -34,7 +39,12 @@
 #define LOOK_SHARE   50u             /* a look takes at most this part of the time */
 #define SPARE_BYTES  (1u << 30)      /* with less on the disk, a pack needs the room more */
 
-static _Atomic unsigned indexers;
+/* The indexer of this process, for other jobs. */
+static struct {
+    pthread_mutex_t lock;
+    pthread_cond_t changed; /* there is a new index, or no indexer any more */
+    struct indexer *_Atomic indexer;
+} running = { PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER, NULL };
 static pthread_mutex_t writing = PTHREAD_MUTEX_INITIALIZER; /* an index has one temporary name */
 
 /* A segment that was looked at. */
@@ -67,6 +77,7 @@ struct indexer {
     struct seen *seen; /* in the order of the log */
     size_t seen_n;
     struct index_maker maker;
+    struct index_loan loan;
     struct index_build *second;         /* for a backlog */
     uint64_t worked_ns;                 /* when a step last had work */
     uint64_t claim, claim_ns;           /* the last claim that it waited for, and since when */
@@ -148,6 +159,9 @@ static int note_index(struct indexer *x, struct seen *s, uint64_t origin, int e)
 {
     s->origin = e == 0 ? origin : 0;
     s->is_good = s->segment.has_index = e == 0;
+    pthread_mutex_lock(&running.lock);
+    pthread_cond_broadcast(&running.changed);
+    pthread_mutex_unlock(&running.lock);
     if (e == 0)
         return 0;
     return job_fail(&x->job, e,
@@ -173,6 +187,39 @@ static void end_draft(void *arg, unsigned slot)
     pthread_mutex_unlock(&writing);
 }
 
+/* With the lock of `running`. Does its indexer take steps, or will it after a burst? */
+static bool is_at_work(void)
+{
+    struct job_status status;
+
+    if (running.indexer == NULL || job_stops(&running.indexer->job))
+        return false;
+    job_status(&running.indexer->job, &status);
+    return status.state == JOB_RESTS || status.state == JOB_WORKS || status.state == JOB_PAUSES;
+}
+
+bool indexer_await(int dir, const struct sealed_segment *s)
+{
+    const uint64_t until_ns = clock_monotonic_ns() + AWAIT_NS;
+    char name[SEALED_NAME_BYTES];
+    struct pack_range range;
+    bool exists = false;
+
+    /* With little memory, the indexer would wait for the caller's reservation. */
+    if (running.indexer == NULL || budget_is_tight() || sealed_range(dir, s, &range) != -ENODATA)
+        return false;
+    sealed_index_name(s->epoch, s->first, name);
+    pthread_mutex_lock(&running.lock);
+    for (uint64_t now_ns = 0; !exists && now_ns < until_ns && is_at_work();
+         now_ns = clock_monotonic_ns()) {
+        job_wake(&running.indexer->job);
+        (void)thread_wait(&running.changed, &running.lock, clock_monotonic_ns() + BUSY_NS);
+        exists = file_exists(dir, name);
+    }
+    pthread_mutex_unlock(&running.lock);
+    return exists;
+}
+
 void indexer_offer(int dir, const struct sealed_segment *s, const void *image, uint64_t bytes)
 {
     const struct index_pieces pieces = index_pieces_of(image, bytes);
@@ -180,8 +227,9 @@ void indexer_offer(int dir, const struct sealed_segment *s, const void *image, u
     struct pack_range range;
     struct statvfs v;
 
-    if (indexers == 0 || sealed_range(dir, s, &range) != -ENODATA || fstatvfs(dir, &v) < 0 ||
-        (uint64_t)v.f_bavail * v.f_frsize < SPARE_BYTES || pthread_mutex_trylock(&writing) != 0)
+    if (running.indexer == NULL || sealed_range(dir, s, &range) != -ENODATA ||
+        fstatvfs(dir, &v) < 0 || (uint64_t)v.f_bavail * v.f_frsize < SPARE_BYTES ||
+        pthread_mutex_trylock(&writing) != 0)
         return;
     sealed_index_name(s->epoch, s->first, name);
     if (!file_exists(dir, name))
@@ -223,24 +271,31 @@ static void free_builds(struct indexer *x)
     x->maker.build = x->second = NULL;
 }
 
+/* Saves an index that was made elsewhere, and is in memory. */
+static int save_image(struct indexer *x, struct seen *s, const struct index *index)
+{
+    const struct index_pieces pieces =
+        index_pieces_of(index->image, index->header.pages * (size_t)INDEX_PAGE_BYTES);
+    int e;
+
+    pthread_mutex_lock(&writing);
+    e = index_write(x->dir, &s->segment, &pieces);
+    pthread_mutex_unlock(&writing);
+    return note_index(x, s, index->header.risk_origin, e);
+}
+
 /* Saves the borrowed index of s. It is ignored if it is from before a truncation, or if its scores
  * do not continue those of the previous segment. */
 static int save_offered(struct indexer *x, struct seen *s, const struct index *offered)
 {
     const struct index_header *h = &offered->header;
-    const struct index_pieces pieces =
-        index_pieces_of(offered->image, h->pages * (size_t)INDEX_PAGE_BYTES);
     uint8_t digest[SHA256_BYTES];
-    int e;
 
     if (sealed_digest(x->dir, &s->segment, digest) < 0 ||
         memcmp(digest, h->digest, sizeof digest) != 0 ||
         h->risk_origin > (s > x->seen ? s[-1].origin ?: 1 : 1))
         return 0;
-    pthread_mutex_lock(&writing);
-    e = index_write(x->dir, &s->segment, &pieces);
-    pthread_mutex_unlock(&writing);
-    return note_index(x, s, h->risk_origin, e);
+    return save_image(x, s, offered);
 }
 
 /* Uses the work of the queries. Afterwards s has an index, or the step has to wait for one
@@ -262,6 +317,29 @@ static int take_offer(struct indexer *x, struct backlog *b, struct seen *s)
         x->awaits_offer = job_now_ns(&x->job) < x->claim_ns + CLAIM_NS;
     }
     return e;
+}
+
+struct copy_target {
+    struct indexer *indexer;
+    struct backlog *backlog;
+    struct seen *of;
+};
+
+static int save_copy(void *arg, const struct index *copy)
+{
+    const struct copy_target *t = arg;
+
+    return take_draft(t->indexer, t->backlog) ?: save_image(t->indexer, t->of, copy);
+}
+
+/* The origin of the scores in front of s; 0: it is not known. A draft in the queue is always that
+ * of the previous segment. */
+static uint64_t previous_origin(const struct indexer *x, const struct backlog *b,
+                                const struct seen *s)
+{
+    if (s == x->seen)
+        return s->segment.first == 1 ? 1 : 0;
+    return b->queue.tasks > 0 ? risk_origin(x->maker.risk) : s[-1].origin;
 }
 
 /* Gives a build the memory for events that the other one no longer needs. */
@@ -321,6 +399,10 @@ static int look_at(struct indexer *x, struct backlog *b, struct seen *s)
     e = take_offer(x, b, s);
     if (e < 0 || s->is_good || x->awaits_offer)
         return e ?: take_draft(x, b);
+    e = index_loan_take(&x->loan, &s->segment, previous_origin(x, b, s), save_copy,
+                        &(struct copy_target){ x, b, s });
+    if (e <= 0)
+        return e;
     reserve(x, &memory);
     /* While this job has waited, the archive may have made the index. */
     e = budget_is_tight() && has_good_index(x, s) ? 0 : make_draft(x, b, s);
@@ -482,10 +564,11 @@ int indexer_find_lack(const struct indexer *x, uint64_t index, uint64_t *ret_fir
     return e;
 }
 
-void indexer_count(const struct indexer *x, uint64_t *ret_segments, uint64_t *ret_without)
+struct indexer_counts indexer_count(const struct indexer *x)
 {
-    *ret_segments = x != NULL ? atomic_load(&x->segments) : 0;
-    *ret_without = x != NULL ? atomic_load(&x->without) : 0;
+    if (x == NULL)
+        return (struct indexer_counts){ 0 };
+    return (struct indexer_counts){ x->segments, x->without, x->loan.copied, x->loan.maker };
 }
 
 static int list_segments(struct indexer *x)
@@ -571,32 +654,35 @@ static int step(void *arg, struct job *j)
     const int listed = list_segments(x);
     const uint64_t took_ns = job_now_ns(j) - start_ns;
     int e = listed ?: make_missing(x);
+    bool is_busy;
 
     /* More segments may have been sealed during a long step, such as one with a pause. */
     if (e > 0 && !x->awaits_offer)
-        job_due(j, start_ns + LOOK_NS);
+        job_due(j, start_ns + BUSY_NS);
     count(x);
     if (e >= 0 && x->seen_n > 0 && !x->awaits_offer)
         e |= keep_scores(x);
     x->worked_ns = e > 0 ? job_now_ns(j) : x->worked_ns;
-    if (e < 0 || job_now_ns(j) >= x->worked_ns + KEEP_NS)
+    is_busy = job_now_ns(j) < x->worked_ns + KEEP_NS;
+    if (e < 0 || !is_busy)
         free_memory(x);
     if (took_ns * LOOK_SHARE > LOOK_NS)
         (void)job_sleep_until(j, job_now_ns(j) + took_ns * LOOK_SHARE - LOOK_NS);
-    job_due(j, job_now_ns(j) + (e > 0 || x->maker.build != NULL ? LOOK_NS : IDLE_NS));
+    job_due(j, job_now_ns(j) + (is_busy ? MAX(BUSY_NS, took_ns * LOOK_SHARE) : IDLE_NS));
     return e < 0 ? e : 0;
 }
 
 static const struct job_kind index_job = {
     "index",
     "index_not_made",
-    .priority = JOB_IDLE,
+    .priority = JOB_LOW,
     .events = JOB_ON_LOG,
     .pace_ns = LOOK_NS,
     .retry_ns_min = LOOK_NS,
     .retry_ns_max = AGAIN_NS,
     .step = step,
     .pauses = true,
+    .paces = true,
 };
 
 /* After a crash, an index or its draft would outlive its segment, with copies of its events. */
@@ -617,7 +703,7 @@ static void remove_left_over(const char *path)
         closedir(d);
 }
 
-int indexer_start(struct indexer **ret, const char *dir)
+int indexer_start(struct indexer **ret, const char *dir, struct cluster *cluster)
 {
     struct indexer *x = calloc(1, sizeof *x);
     int e;
@@ -631,6 +717,7 @@ int indexer_start(struct indexer **ret, const char *dir)
         free(x);
         return e;
     }
+    x->loan = (struct index_loan){ cluster, &x->job, .dir = x->dir };
     remove_left_over(dir);
     e = job_start(&x->job, &index_job, x);
     if (e < 0) {
@@ -638,7 +725,7 @@ int indexer_start(struct indexer **ret, const char *dir)
         free(x);
         return e;
     }
-    indexers++;
+    running.indexer = x;
     *ret = x;
     return 0;
 }
@@ -650,6 +737,7 @@ static void finish(void *arg)
 
     pool_work_alone();
     handover_claim(0); /* the queries have ended */
+    x->loan.cluster = NULL;
     if (list_segments(x) == 0 && count_lacking(x) > 0)
         (void)make_missing(x);
     pthread_mutex_lock(&t->lock);
@@ -681,7 +769,11 @@ void indexer_stop(struct indexer *x)
 {
     if (x == NULL)
         return;
-    indexers--;
+    pthread_mutex_lock(&running.lock);
+    if (running.indexer == x)
+        running.indexer = NULL;
+    pthread_cond_broadcast(&running.changed);
+    pthread_mutex_unlock(&running.lock);
     job_stop(&x->job);
     close(x->dir);
     free_memory(x);

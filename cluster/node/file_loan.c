@@ -1,0 +1,172 @@
+/*
+ * file_loan.c - see file_loan.h.
+ */
+#include "cluster/node/file_loan.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/file.h"
+#include "cluster/node/node_call.h"
+#include "cluster/read/sealed.h"
+
+#define ANSWER_NS (2 * NS_PER_S)
+
+_Static_assert(FILE_LOAN_PIECE_BYTES <= PEER_POST_MAX / 2, "a piece fits into a REPLY");
+
+/* --- the lender ------------------------------------------------------------------------------- */
+
+struct lending {
+    struct node_caller to;
+    sluice_v1_FileRequest request;
+    char dir[PATH_MAX];
+    int result; /* the bytes in `piece`, or a negative errno */
+    struct file_stamp stamp;
+    uint8_t piece[];
+};
+_Static_assert(offsetof(struct lending, piece) ==
+                   offsetof(struct lending, stamp) + sizeof(struct file_stamp),
+               "the two are sent as one");
+
+/* The job `index` will make the index of a segment that still has a file of its own. */
+static int explain_absence(int dir, const sluice_v1_FileRequest *q)
+{
+    char name[SEALED_NAME_BYTES];
+
+    sealed_index_name(q->epoch, q->first, name);
+    strcpy(strrchr(name, '.'), ".seg");
+    return file_exists(dir, name) ? -EAGAIN : -ENOENT;
+}
+
+static int read_piece(struct lending *l, int dir)
+{
+    const sluice_v1_FileRequest *q = &l->request;
+    char name[SEALED_NAME_BYTES];
+    struct stat st;
+    size_t bytes = 0;
+    int e, file;
+
+    sealed_index_name(q->epoch, q->first, name);
+    file = openat(dir, name, O_RDONLY | O_CLOEXEC);
+    if (file < 0)
+        return errno == ENOENT ? explain_absence(dir, q) : -errno;
+    e = fstat(file, &st) < 0 ? -errno : 0;
+    if (e == 0) {
+        l->stamp = (struct file_stamp){ (uint64_t)st.st_size, st.st_ino,
+                                        (uint64_t)st.st_mtim.tv_sec * NS_PER_S +
+                                            (uint64_t)st.st_mtim.tv_nsec };
+        bytes = MIN(q->bytes, l->stamp.bytes - MIN(q->offset, l->stamp.bytes));
+    }
+    if (bytes > 0)
+        e = file_read(file, l->piece, bytes, q->offset);
+    close(file);
+    return e ?: (int)bytes;
+}
+
+/* On a thread of libuv's pool. */
+static void lend(void *arg)
+{
+    struct lending *l = arg;
+    const int dir = open(l->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+    l->result = dir < 0 ? -errno : read_piece(l, dir);
+    if (dir >= 0)
+        close(dir);
+}
+
+static void on_lent(void *arg)
+{
+    struct lending *l = arg;
+
+    assert(l->result <= (int)l->request.bytes);
+    if (l->result < 0)
+        node_refuse(&l->to, l->result, "the file cannot be read: %s", strerror(-l->result));
+    else
+        peers_reply(l->to.c->peers, &l->to.remote, 0, &l->stamp,
+                    sizeof l->stamp + (size_t)l->result);
+    free(l);
+}
+
+void file_loan_answer(const struct node_caller *to, const sluice_v1_FileRequest *request)
+{
+    struct lending *l;
+    int e;
+
+    if (to->ask != NULL || !to->remote.member) {
+        node_refuse(to, -EACCES, "only other members may ask for files");
+        return;
+    }
+    if (request->kind != sluice_v1_FileRequest_Kind_INDEX ||
+        request->bytes > FILE_LOAN_PIECE_BYTES) {
+        node_refuse(to, -EOPNOTSUPP, "this node lends no such file, or no piece of that size");
+        return;
+    }
+    l = malloc(sizeof *l + request->bytes);
+    if (l != NULL) {
+        *l = (struct lending){ *to, *request, .result = 0 };
+        snprintf(l->dir, sizeof l->dir, "%s/log", to->c->config.dir);
+    }
+    e = l != NULL ? peers_work(to->c->peers, lend, on_lent, l) : -ENOMEM;
+    if (e < 0) {
+        node_refuse(to, e, "the file cannot be read now: %s", strerror(-e));
+        free(l);
+    }
+}
+
+/* --- the borrower ----------------------------------------------------------------------------- */
+
+/* Where a response goes. */
+struct destination {
+    struct file_loan *loan;
+    uint8_t *file; /* NULL: only the stamp is wanted */
+};
+
+static int take_piece(void *arg, const void *body, size_t bytes)
+{
+    const struct destination *to = arg;
+    struct file_loan *l = to->loan;
+
+    if (bytes < sizeof l->stamp)
+        return -EBADMSG;
+    if (to->file == NULL) {
+        memcpy(&l->stamp, body, sizeof l->stamp);
+        return 0;
+    }
+#ifndef PLANT_LOAN_MIXES_FILES
+    if (memcmp(&l->stamp, body, sizeof l->stamp) != 0)
+        return -ESTALE;
+#endif
+    if (bytes - sizeof l->stamp != l->request.bytes)
+        return -EBADMSG;
+    memcpy(to->file + l->request.offset, (const uint8_t *)body + sizeof l->stamp, l->request.bytes);
+    l->request.offset += l->request.bytes;
+    return 0;
+}
+
+static int ask(struct file_loan *l, void *file)
+{
+    const sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_file_tag,
+                                            .body.file = l->request };
+
+    return node_ask_bytes(l->c, l->node, &request, ANSWER_NS, take_piece,
+                          &(struct destination){ l, file });
+}
+
+int file_loan_open(struct file_loan *l)
+{
+    l->request.offset = l->request.bytes = 0;
+    return ask(l, NULL);
+}
+
+int file_loan_next(struct file_loan *l, void *file)
+{
+    assert(file != NULL && l->request.offset < l->stamp.bytes);
+    l->request.bytes = (uint32_t)MIN(l->stamp.bytes - l->request.offset, FILE_LOAN_PIECE_BYTES);
+    return ask(l, file) ?: l->request.offset < l->stamp.bytes;
+}

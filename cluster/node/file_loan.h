@@ -1,0 +1,43 @@
+/*
+ * file_loan.h - a job copies a file of another member's log, piece by piece
+ * (docs/design/shared-work.md#copying-a-file).
+ *
+ *   REPLY's body:  | struct file_stamp | up to FILE_LOAN_PIECE_BYTES of the file |
+ *
+ * A REPLY with an error has a NodeReply instead, as that of any other request.
+ *
+ * Errors:  -EAGAIN: the member has the segment, but no index of it yet. -ENOENT: it has neither.
+ *          -EBUSY: it reads for others, so ask again. -ESTALE: it has replaced the file.
+ *          -EOPNOTSUPP: it runs an older release. Others as cluster_ask_node().
+ */
+#ifndef SLUICE_CLUSTER_FILE_LOAN_H
+#define SLUICE_CLUSTER_FILE_LOAN_H
+
+#include "cluster/cluster.h"
+
+#define FILE_LOAN_PIECE_BYTES (512u << 10)
+
+/* Tells a file from the one that has replaced it under the same name. */
+struct file_stamp {
+    uint64_t bytes, inode, modified_ns;
+};
+_Static_assert(sizeof(struct file_stamp) == 24, "sent");
+
+struct file_loan {
+    struct cluster *c;
+    uint16_t node;
+    sluice_v1_FileRequest request; /* its offset is that of the next piece */
+    struct file_stamp stamp;       /* set by file_loan_open() */
+};
+
+/* Asks l->node for the size of the file that l->request names. Any thread but the cluster's. */
+int file_loan_open(struct file_loan *l);
+/* Writes the next piece to its place in `file`, which has l->stamp.bytes. Returns 1 if more pieces
+ * follow, or 0. After an error, the same piece may be asked for again. */
+int file_loan_next(struct file_loan *l, void *file);
+
+/* On the cluster thread. */
+struct node_caller;
+void file_loan_answer(const struct node_caller *to, const sluice_v1_FileRequest *request);
+
+#endif
