@@ -57,10 +57,7 @@ static void subscribe(struct sluice_options *o)
 #endif
 
 #if RELEASE >= 7
-static int on_batch(void *arg, const struct sluice_batch *batch)
-{
-    return 0;
-}
+static int on_batch(void *arg, const struct sluice_batch *batch) { return 0; }
 
 static void on_error(void *arg, int status, const char *message, uint64_t shares) {}
 
