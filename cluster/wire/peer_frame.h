@@ -33,9 +33,9 @@
 #define PEER_MAGIC       0x50434c53u /* "SLCP" */
 #define PEER_VERSION_MIN 1u
 #ifdef PLANT_NEXT_VERSION /* no bug: a build that knows one more, for rolling upgrades in tests */
-#define PEER_VERSION_MAX 15u
+#define PEER_VERSION_MAX 16u
 #else
-#define PEER_VERSION_MAX 14u
+#define PEER_VERSION_MAX 15u
 #endif
 #define PEER_VERSION_REGION    2u  /* knows REGION */
 #define PEER_VERSION_RECOVER   3u  /* knows RECOVER */
