@@ -540,8 +540,14 @@ int consensus_tick(struct cluster *c)
         c->engine->raft_timeout_ms = now_ms + c->raft.heartbeat_timeout;
         return 0;
     }
+    const uint64_t term = c->state.term;
+
     c->engine->ticked_ms = now_ms;
-    return consensus_step(c, &event);
+    guard_candidate_timeout(c);
+    const int e = consensus_step(c, &event);
+
+    assert(c->state.term == term); /* E24: a term begins only on the word of other nodes */
+    return e;
 }
 
 uint64_t consensus_term(const struct cluster *c, uint64_t index)

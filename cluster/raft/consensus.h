@@ -475,6 +475,7 @@ bool guard_votes_in(const struct raft_configuration *members, raft_id node);
 int guard_start_term(struct cluster *c, bool sole_voter);
 /* Is the message's term one that this node may enter? */
 bool guard_epoch(const struct cluster *c, const struct raft_message *m);
+void guard_candidate_timeout(struct cluster *c);
 struct guard_vote {
     struct raft_server *server;
     int role;

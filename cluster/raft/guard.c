@@ -2,7 +2,7 @@
  * guard.c - what the host must add so that the engine (libraft 0.22) is safe; one function a rule.
  *
  * A rule is here with its reason, and test_guard.c has a test that fails without it.
- * docs/design/raft.md lists the rules E1 to E23, also those that other files keep.
+ * docs/design/raft.md lists the rules E1 to E24, also those that other files keep.
  */
 #include <assert.h>
 #include <errno.h>
@@ -141,6 +141,19 @@ bool guard_may_lead(struct cluster *c)
 #endif
     assert(c->engine->appended_n <= c->engine->appended_max);
     return guard_has_epoch(c) && propose_room(c, 0) == 0;
+}
+
+/* E24: a candidate whose election has timed out begins the next term without a pre-vote. If its
+ * peers have died after the first pre-vote, it would use up the terms of its epoch. So each attempt
+ * begins with a pre-vote. Call this before RAFT_TIMEOUT, at which the engine discards the votes of
+ * the last attempt. */
+void guard_candidate_timeout(struct cluster *c)
+{
+#ifdef PLANT_GUARD_CANDIDATE
+    return;
+#endif
+    if (c->raft.state == RAFT_CANDIDATE)
+        c->raft.candidate_state.in_pre_vote = true;
 }
 
 /* E15: after a rejection, a leader goes back by one index for each round trip. All entries of our

@@ -20,20 +20,22 @@ static bool knows_leader(const struct cluster *c)
            (c->raft.state == RAFT_FOLLOWER && c->raft.follower_state.current_leader.id != 0);
 }
 
-/* Is it a vote for a term that this candidate has already given up? */
+/* Is it a vote for a term that this candidate has given up, for a later term or its pre-vote? */
 static bool is_late_vote(const struct cluster *c, const struct raft_event *event)
 {
     if (event->type != RAFT_RECEIVE || event->receive.message->type != RAFT_REQUEST_VOTE_RESULT)
         return false;
     const struct raft_request_vote_result *r = &event->receive.message->request_vote_result;
 
-    return r->vote_granted && !r->pre_vote && r->term < c->state.term;
+    return r->vote_granted && !r->pre_vote &&
+           (r->term < c->state.term || c->raft.candidate_state.in_pre_vote);
 }
 
 void patience_note(struct cluster *c, const struct raft_event *event, uint64_t save_ms)
 {
     struct patience *p = &c->engine->patience;
-    const bool stands = c->raft.state == RAFT_CANDIDATE && !c->raft.candidate_state.in_pre_vote;
+    const bool stands = c->raft.state == RAFT_CANDIDATE &&
+                        (p->stands_since_ms != 0 || !c->raft.candidate_state.in_pre_vote);
     uint32_t chance;
 
     if (knows_leader(c)) {

@@ -259,18 +259,65 @@ static void an_entry_of_a_message_that_fails_is_freed_once(void **state)
     test_disk_fail_file(t.disk, NULL, 0);
 }
 
-/* It stands for election, and OTHER votes for it. */
-static void be_elected(void)
+static void grant(uint64_t term, bool is_pre_vote)
 {
     struct raft_message yes = { .type = RAFT_REQUEST_VOTE_RESULT };
 
+    yes.request_vote_result = (struct raft_request_vote_result){
+        .version = 2, .term = term, .vote_granted = true, .pre_vote = is_pre_vote
+    };
+    assert_int_equal(hear(yes), 0);
+}
+
+/* Starts a node that wins a pre-vote, and then hears nothing. Returns the term of its election. */
+static uint64_t stand_alone(void)
+{
+    t.election_ms = 300;
+    node_rig_start(false);
+    const uint64_t term = t.c->state.term + 1;
+
+    node_rig_later_ms(3ull * t.election_ms);
+    grant(term, true);
+    assert_int_equal(t.c->state.term, term);
+    for (int i = 0; i < 3; i++)
+        node_rig_later_ms(3ull * t.election_ms);
+    return term;
+}
+
+/* E24 */
+static void a_candidate_without_peers_keeps_its_term_and_wins_when_one_returns(void **state)
+{
+    const uint64_t term = stand_alone();
+
+    (void)state;
+    assert_int_equal(t.c->state.term, term);
+    grant(term + 1, true);
+    grant(term + 1, true); /* a second pre-vote is no vote */
+    assert_int_equal(t.c->raft.state, RAFT_CANDIDATE);
+    grant(term + 1, false);
+    assert_true(consensus_leads(t.c));
+}
+
+/* E23 */
+static void a_vote_during_the_next_pre_vote_lengthens_the_next_election(void **state)
+{
+    const uint64_t term = stand_alone();
+
+    (void)state;
+    grant(term, false);
+    assert_int_equal(t.c->state.term, term);
+    grant(term + 1, true);
+    node_rig_later_ms(9ull * t.election_ms);
+    grant(term + 1, false);
+    assert_true(consensus_leads(t.c));
+}
+
+/* It stands for election, and OTHER votes for it. */
+static void be_elected(void)
+{
     node_rig_later_ms(3ull * t.c->raft.election_timeout);
-    for (int pre_vote = 1; pre_vote >= 0; pre_vote--) {
-        yes.request_vote_result = (struct raft_request_vote_result){
-            .version = 2, .term = t.c->state.term, .vote_granted = true, .pre_vote = pre_vote == 1
-        };
-        assert_int_equal(hear(yes), 0);
-    }
+    grant(t.c->state.term, true);
+    grant(t.c->state.term, false);
     assert_true(consensus_leads(t.c));
 }
 
@@ -605,6 +652,8 @@ int main(void)
         TEST(who_leads_believes_no_other_leader_of_its_term),
         TEST(a_term_of_a_later_epoch_is_not_entered),
         TEST(a_node_does_not_stand_for_election_into_the_next_epoch),
+        TEST(a_candidate_without_peers_keeps_its_term_and_wins_when_one_returns),
+        TEST(a_vote_during_the_next_pre_vote_lengthens_the_next_election),
         TEST(a_node_whose_log_ends_in_an_earlier_epoch_does_not_lead),
         TEST(the_first_entry_is_the_same_whatever_a_node_has_been_through),
         TEST(that_a_log_was_begun_is_on_disk_before_anything_is_acknowledged),
