@@ -16,10 +16,11 @@ DESCRIPTORS_MAX = 200  # in one message
 class Store:
     """Start the node with node.start(node.wrap), or in a `with`. `room` is FileDescriptorStoreMax."""
 
-    def __init__(self, node: Any, room: int = DESCRIPTORS_MAX) -> None:
+    def __init__(self, node: Any, room: int = DESCRIPTORS_MAX, name: str = "notify") -> None:
         self.room = room
         self.kept: list[tuple[str, int]] = []
-        self.path = os.path.join(node.home, "notify")
+        self.path = os.path.join(node.home, name)
+        os.makedirs(os.path.dirname(self.path), exist_ok=True)
         self.socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
         self.socket.bind(self.path)
         node.wrap = (sys.executable, "-IS", __file__, self.path)
@@ -70,7 +71,7 @@ def main(path: str, *command: str) -> None:
     for number, fd in enumerate(copies, 3):
         os.dup2(fd, number)
     os.environ.update(NOTIFY_SOCKET=path, LISTEN_PID=str(os.getpid()), LISTEN_FDS=str(len(fds)),
-                      LISTEN_FDNAMES=":".join(names))
+                      LISTEN_FDNAMES=":".join(names), SYSTEMD_EXEC_PID=str(os.getpid()))
     os.execvp(command[0], command)
 
 

@@ -3,6 +3,7 @@
 tests/netns/test_restart.py has the cases with XDP, and with a feed that continues while the node stops.
 """
 import contextlib
+import os
 import re
 import signal
 import socket
@@ -13,12 +14,16 @@ import uuid
 import pytest
 
 from fd_store import Store, stop_for_restart
+from preload import preload
 from releases import earlier
 from sluice_cluster import Cluster
 from sluice_node import LOOPBACKS, Node, ev, event_key, free_port, trade, wait_until
 
 UDP_SEGMENT = 103
 SOME = 60  # datagrams, which fit the smallest receive buffer
+# Wrappers: one that waits for its child and passes signals on, and one that removes the ids of the started process.
+FORKS = ("timeout", "--foreground", "0", "setpriv", "--pdeathsig", "KILL")
+FILTERS = ("env", "-u", "SYSTEMD_EXEC_PID", "-u", "LISTEN_PID")
 
 
 def new_node(**settings):
@@ -175,6 +180,103 @@ def test_a_store_that_is_too_small_keeps_nothing_and_is_reported(room):
     node.heard("the service needs FileDescriptorStoreMax")
     assert store.kinds() == []
     assert_port_is_closed(node)
+
+
+def test_the_size_that_systemd_names_counts_even_if_the_probe_stays_open():
+    node = new_node()
+    store = Store(node)
+    for room, kept in (2, ["udp", "udp"]), (1, []):
+        node.start((*node.wrap, "env", f"FDSTORE={room}"))
+        stop_for_restart(node)
+        assert store.kinds() == kept
+    node.heard("the service needs FileDescriptorStoreMax")
+
+
+@pytest.mark.parametrize("wrapper, name, is_kept", [
+    (("sh", "-c", 'exec "$@"', "sh"), "systemd/notify", True), (FORKS, "notify", False),
+    (FILTERS, "systemd/notify", False), ((*FORKS, *FILTERS), "notify", False),
+    (FILTERS, "notify", True)], ids=["exec", "fork", "filter", "fork and filter", "another supervisor"])
+def test_sockets_are_kept_only_if_the_next_process_will_get_them(wrapper, name, is_kept):
+    node = new_node()
+    store = Store(node, name=name)
+    node.start(node.wrap + wrapper)
+    stop_for_restart(node)
+    assert store.kinds() == (["udp", "udp"] if is_kept else [])
+    assert ("the service's wrapper" in node.stderr(100)) != is_kept
+
+
+def test_a_node_behind_a_wrapper_adopts_the_sockets_that_are_already_stored():
+    node = new_node()
+    store = Store(node)
+    node.start(node.wrap)
+    stop_for_restart(node)
+    send(node)
+    node.start(node.wrap + FORKS)
+    assert node.settled(SOME) == (SOME, {}, SOME)
+    stop_for_restart(node)
+    assert store.kinds() == []
+    assert_port_is_closed(node)
+
+
+def test_sockets_that_a_wrapper_closes_or_replaces_leave_the_store():
+    node = new_node()
+    store = Store(node)
+    with node:
+        stop_for_restart(node)
+        node.start((*node.wrap, "sh", "-c", 'exec "$@" 3>&- 4</dev/null', "sh"))
+        assert store.kinds() == []
+        send(node)
+        assert node.settled(SOME) == (SOME, {}, SOME)
+    assert node.stderr(100).count("a wrapper has closed or replaced") == 2
+
+
+def test_a_kernel_without_cookies_for_namespaces_keeps_its_sockets():
+    node = new_node()
+    Store(node)
+    node.wrap += tuple(preload("no_cookies", """
+        #include <errno.h>
+        #include <sys/socket.h>
+        #include <sys/syscall.h>
+        #include <unistd.h>
+        int getsockopt(int fd, int level, int name, void *value, socklen_t *bytes)
+        {
+            if (level == SOL_SOCKET && name == SO_NETNS_COOKIE)
+                return errno = ENOPROTOOPT, -1;
+            return syscall(SYS_getsockopt, fd, level, name, value, bytes);
+        }"""))
+    with node:
+        stop_for_restart(node)
+        send(node)
+        node.start(node.wrap)
+        assert node.settled(SOME) == (SOME, {}, SOME)
+
+
+def test_the_sockets_of_another_user_are_replaced():
+    node = new_node(ingest__workers=1)
+    store = Store(node)
+    with node:
+        stop_for_restart(node)
+        assert store.kinds() == ["udp"]
+        try:
+            os.fchown(store.kept[0][1], os.geteuid() + 1, -1)
+        except OSError:
+            node.start(node.wrap)
+            pytest.skip("this process may not give a file to another user")
+        send(node)
+        node.configure({**node.keys, "ingest.workers": 2})  # the second could not share the port with the first
+        node.start(node.wrap)
+        node.heard("previous network namespace or user")
+        send(node)
+        assert node.settled(2 * SOME) == (2 * SOME, {"stopping": SOME}, SOME)
+
+
+def test_a_node_that_stops_before_it_has_a_cluster_reports_the_waiting_datagrams():
+    node = Cluster("waits", tls=False)[1]
+    Store(node)
+    node.start(node.wrap)
+    send(node)
+    stop_for_restart(node)
+    node.heard("%d datagrams are dropped" % SOME)
 
 
 def test_the_leader_and_a_follower_restart_in_the_middle_of_a_feed():

@@ -1,8 +1,10 @@
 """test_restart.py - a node stops and restarts in the middle of a feed, with sockets and with XDP."""
+import select
+
 import pytest
 
 from fd_store import Store, stop_for_restart
-from lab import committed, drops, lab, trade, xdp_node
+from lab import committed, drops, lab, trade, wait_until, xdp_node
 from restart_lab import Feed, link_ids
 
 # As under the systemd unit, the node cannot use the dispatcher.
@@ -48,6 +50,28 @@ def test_restarts_lose_no_datagram_and_keep_the_link(mode, engine):
                 pair.udp().send(trade("feed", b"last"))
                 assert node.seen(arrived + 1)["xdp"]["redirected"] == account["xdp"]["redirected"] + 1
         assert pair.server.program(pair.s) is None
+
+
+@pytest.mark.parametrize("mode", ["socket", "native"])
+def test_a_restart_in_another_namespace_keeps_neither_sockets_nor_links(mode):
+    """Both namespaces have the same addresses and interface indexes."""
+    with lab() as (old,), lab() as (new,):
+        node = xdp_node(old.server, [old], mode)
+        store = Store(node)
+        node.wrap += WITHOUT_DISPATCHER
+        with node:
+            stop_for_restart(node)
+            assert store.kinds().count("xdp") == (mode == "native")
+            old.udp().send(trade("feed", b"old"))
+            wait_until(lambda: select.select([fd for name, fd in store.kept if "udp" in name], [], [], 0)[0],
+                       "the datagram waits")
+            node.net = new.server
+            node.start(node.wrap)
+            new.udp().send(trade("feed", b"new"))
+            account = node.seen(2)
+            assert (committed(account), drops(account)) == (1, {"stopping": 1})
+            assert old.server.program(old.s) is None
+            assert (new.server.program(new.s) or ["socket"])[0] == mode
 
 
 def test_a_kept_link_gives_way_to_another_mode():

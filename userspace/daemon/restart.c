@@ -37,17 +37,29 @@ static void count_as_stopping(struct pipeline *p, uint64_t datagrams)
 static void inherit(const char *name, int fd)
 {
     struct inherited_list *list = inherited_of_process();
-    const int e = list->n < INHERITED_MAX ? inherited_parse(name, fd, &list->at[list->n]) : -E2BIG;
+    struct inherited d;
 
-    if (e == 0) {
-        list->n++;
-        return;
+    if (fd >= 0 && (list->n == INHERITED_MAX || inherited_parse(name, fd, &d) < 0)) {
+        report_warn("supervisor", "the passed descriptor \"%s\" has no use, and is closed", name);
+        close(fd);
+    } else if (fd < 0 || (d.kind == INHERITED_SOCKET && !inherited_is_udp(&d))) {
+        report_warn("sockets_not_kept",
+                    "a wrapper has closed or replaced the passed descriptor \"%s\", so its "
+                    "datagrams are lost, and the port may be in use until the wrapper ends",
+                    name);
+    } else {
+        list->at[list->n++] = d;
     }
-    report_warn("supervisor", "the passed descriptor \"%s\" has no use, and is closed", name);
-    close(fd);
 }
 
-void restart_inherit(void) { supervisor_take_all(inherit); }
+static bool is_known(const char *name)
+{
+    struct inherited d;
+
+    return inherited_parse(name, 0, &d) == 0;
+}
+
+void restart_inherit(void) { supervisor_take_all(is_known, inherit); }
 
 /* Closes d, and returns the number of datagrams that are lost with it. */
 static uint64_t discard(struct inherited *d)
@@ -84,20 +96,22 @@ void restart_close_unused(const struct pipeline *p)
 {
     struct inherited_list *list = inherited_of_process();
     unsigned sockets[CONFIG_ADDRESSES_MAX] = { 0 };
+    const bool is_foreign = inherited_are_foreign(); /* R8 */
 
     for (struct inherited *d = list->at; d < list->at + list->n; d++) {
         const int address = address_of(p->config, d);
 
-        if (address >= 0 && sockets[address] < p->workers)
+        if (!is_foreign && address >= 0 && sockets[address] < p->workers)
             sockets[address]++;
-        else if (!is_wanted_link(&p->config->ingest.xdp, d))
+        else if (is_foreign || !is_wanted_link(&p->config->ingest.xdp, d))
             unused_datagrams += discard(d);
     }
     if (unused_datagrams > 0)
         report_warn("datagrams_lost",
-                    "%ju datagrams are dropped (stopping): they arrived during the restart for "
-                    "a worker, address or port that is no longer configured",
-                    (uintmax_t)unused_datagrams);
+                    "%ju datagrams are dropped (stopping): they arrived during the restart for %s",
+                    (uintmax_t)unused_datagrams,
+                    is_foreign ? "the service's previous network namespace or user"
+                               : "a worker, address or port that is no longer configured");
 }
 
 void restart_count_unused(struct pipeline *p) { count_as_stopping(p, unused_datagrams); }
@@ -156,7 +170,13 @@ void restart_abandon(void)
 
 bool restart_may_keep(const struct pipeline *p)
 {
-    return supervisor_is_there() && cluster_writes(p->cluster, PEER_VERSION_EDGE); /* R5 */
+    if (!supervisor_is_there() || !cluster_writes(p->cluster, PEER_VERSION_EDGE)) /* R5 */
+        return false;
+    if (!supervisor_is_direct()) /* R9 */
+        report_warn("sockets_not_kept",
+                    "the UDP port is closed until the next start: the service's wrapper has to "
+                    "start sluiced with exec, and pass on its whole environment");
+    return supervisor_is_direct();
 }
 
 /* Lists the descriptors for the next process. The list borrows them. */
@@ -194,7 +214,7 @@ static int store_all(struct pipeline *p)
         inherited_name(&kept.at[sent], name);
         e = supervisor_store(name, kept.at[sent].fd);
     }
-    e = e ?: supervisor_confirm_store();
+    e = e ?: supervisor_confirm_store(sent);
     if (e == 0)
         return 0;
     report_warn("sockets_not_kept", "the UDP port is closed until the next start: %s",
@@ -209,6 +229,7 @@ static int store_all(struct pipeline *p)
 void restart_leave(struct pipeline *p, bool keep)
 {
     const bool is_kept = keep && store_all(p) == 0;
+    uint64_t lost = 0;
 
     close_originals();
     for (unsigned w = 0; w < p->workers; w++) {
@@ -216,7 +237,14 @@ void restart_leave(struct pipeline *p, bool keep)
 
         for (uint32_t i = is_kept ? s.unicast : 0; i < s.n; i++) {
             if (s.at[i].fd >= 0)
-                count_as_stopping(p, unread_discard(s.at[i].fd, s.at[i].drops_seen));
+                lost += unread_discard(s.at[i].fd, s.at[i].drops_seen);
         }
     }
+    count_as_stopping(p, lost);
+    /* The next process may have another data directory, and so another ledger. */
+    if (lost > 0 && p->workers_started == 0)
+        report_warn("datagrams_lost",
+                    "%ju datagrams are dropped (stopping): the node stops before it was ready to "
+                    "read them",
+                    (uintmax_t)lost);
 }

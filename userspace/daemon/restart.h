@@ -23,7 +23,8 @@ void restart_catch_up(const struct pipeline *p);
 /* After a failed start: closes the inherited descriptors, and reports the lost datagrams. */
 void restart_abandon(void);
 
-/* Is there a supervisor, and will any release that may start next adopt the descriptors? */
+/* Is there a supervisor, and will any release that may start next get and adopt the descriptors?
+ * Warns if a wrapper prevents that. */
 bool restart_may_keep(const struct pipeline *p);
 /* After the workers have drained, and before the ledger closes: stores the descriptors if `keep`
  * is set. All other UDP sockets stop receiving, and the ledger counts their datagrams. */

@@ -18,10 +18,22 @@
 #include "base/text.h"
 
 #define BARRIER_MS_MAX 5000
+#define CLOSE_MS_MAX   50   /* after the barrier; it delays every restart */
 #define FIRST_FD       3    /* of those that are passed */
 #define NAME_BYTES     256u /* systemd's limit */
 #define MESSAGE_BYTES  (NAME_BYTES + 32u)
 #define PROBE_NAME     "probe"
+
+static bool is_direct;
+
+/* Returns 0 if the variable is not set to a number. */
+static uint64_t number_in(const char *variable)
+{
+    const char *text = getenv(variable) ?: "";
+    uint64_t n;
+
+    return text_uint64(text, strlen(text), &n) == 0 ? n : 0;
+}
 
 static const char *socket_name(void) { return getenv("NOTIFY_SOCKET") ?: ""; }
 
@@ -115,12 +127,18 @@ static bool is_hung_up(int fd, int wait_ms)
 /* The protocol has no replies, and systemd closes the descriptors for which it has no room. So this
  * stores a pipe as a probe, waits at a barrier until systemd has handled all messages, and checks
  * that the probe is still open. A supervisor that is too busy to reach the barrier passes the
- * check, because the descriptors stay open in its queue. */
-int supervisor_confirm_store(void)
+ * check, because the descriptors stay open in its queue.
+ *
+ * Newer versions of systemd close descriptors in the background, so the probe may outlast the
+ * barrier. But they name the store's size in FDSTORE, unless it is 0 or was changed since. */
+int supervisor_confirm_store(uint32_t sent)
 {
-    const int probe = send_pipe("FDSTORE=1\nFDNAME=" PROBE_NAME);
-    int barrier, e;
+    const uint64_t room = number_in("FDSTORE");
+    int probe, barrier, e;
 
+    if (room != 0 && room < sent)
+        return -ENOSPC;
+    probe = send_pipe("FDSTORE=1\nFDNAME=" PROBE_NAME);
     if (probe < 0)
         return probe;
     barrier = send_pipe("BARRIER=1");
@@ -128,37 +146,66 @@ int supervisor_confirm_store(void)
         (void)is_hung_up(barrier, BARRIER_MS_MAX);
         close(barrier);
     }
-    e = is_hung_up(probe, 0) ? -ENOSPC : 0;
+    e = is_hung_up(probe, CLOSE_MS_MAX) ? -ENOSPC : 0;
     supervisor_remove(PROBE_NAME);
     close(probe);
     return e;
 }
 
-/* Returns 0 if the variable is not set to a number. */
-static uint64_t number_in(const char *variable)
+/* Was the parent started with this process's socket? It is a wrapper then, not the supervisor. */
+static bool parent_has_socket(void)
 {
-    const char *text = getenv(variable) ?: "";
-    uint64_t n;
+    char path[64], wanted[sizeof "NOTIFY_SOCKET=" + NAME_BYTES], *entry = NULL;
+    size_t bytes = 0;
+    bool is_found = false;
 
-    return text_uint64(text, strlen(text), &n) == 0 ? n : 0;
+    snprintf(path, sizeof path, "/proc/%d/environ", (int)getppid());
+    snprintf(wanted, sizeof wanted, "NOTIFY_SOCKET=%s", socket_name());
+    FILE *f = fopen(path, "re");
+
+    if (f == NULL)
+        return false;
+    while (!is_found && getdelim(&entry, &bytes, '\0', f) > 0)
+        is_found = strcmp(entry, wanted) == 0;
+    free(entry);
+    fclose(f);
+    return is_found;
 }
 
-void supervisor_take_all(void (*take)(const char *name, int fd))
+/* systemd always names the process that it has started, so without a name, a wrapper has filtered
+ * the environment. Other supervisors may name a process only when they pass descriptors. */
+static bool started_this_process(void)
 {
-    const uint64_t n = number_in("LISTEN_PID") == (uint64_t)getpid() ? number_in("LISTEN_FDS") : 0;
+    const uint64_t started = number_in("SYSTEMD_EXEC_PID"), receiver = number_in("LISTEN_PID");
+
+    if (started != 0 || receiver != 0)
+        return started == (uint64_t)getpid() || receiver == (uint64_t)getpid();
+    return strstr(socket_name(), "/systemd/notify") == NULL && !parent_has_socket();
+}
+
+bool supervisor_is_direct(void) { return is_direct; }
+
+void supervisor_take_all(bool (*is_known)(const char *name), void (*take)(const char *name, int fd))
+{
+    const bool is_receiver = number_in("LISTEN_PID") == (uint64_t)getpid();
+    const uint64_t n = is_receiver || supervisor_is_there() ? number_in("LISTEN_FDS") : 0;
     const char *names = getenv("LISTEN_FDNAMES") ?: "";
 
+    is_direct = supervisor_is_there() && started_this_process();
     for (uint64_t i = 0; i < n; i++) {
         const int fd = FIRST_FD + (int)i, bytes = (int)strcspn(names, ":");
-        const int rc = fcntl(fd, F_SETFD, FD_CLOEXEC);
+        const bool is_open = fcntl(fd, F_GETFD) >= 0;
         char name[NAME_BYTES];
 
-        if (rc < 0)
+        if (!is_open && names[0] == '\0')
             break;
         snprintf(name, sizeof name, "%.*s", bytes, names);
         names += bytes + (names[bytes] == ':');
+        if (!is_receiver && !is_known(name))
+            continue;
+        (void)fcntl(fd, F_SETFD, FD_CLOEXEC);
         supervisor_remove(name);
-        take(name, fd);
+        take(name, is_open ? fd : -1);
     }
     unsetenv("LISTEN_PID");
     unsetenv("LISTEN_FDS");

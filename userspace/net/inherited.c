@@ -10,6 +10,7 @@
 #include <string.h>
 #include <sys/param.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/text.h"
@@ -58,6 +59,52 @@ void inherited_close(struct inherited *d)
     if (d->fd >= 0)
         close(d->fd);
     d->fd = -1;
+}
+
+bool inherited_is_udp(const struct inherited *d)
+{
+    int protocol = 0;
+    socklen_t bytes = sizeof protocol;
+
+    (void)getsockopt(d->fd, SOL_SOCKET, SO_PROTOCOL, &protocol, &bytes);
+    return protocol == IPPROTO_UDP;
+}
+
+/* What a socket keeps of the process that has opened it. */
+struct origin {
+    uint64_t network; /* the namespace's cookie; 0 for all sockets if the kernel does not tell */
+    uid_t user;
+};
+
+static struct origin origin_of(int fd)
+{
+    struct origin o = { 0 };
+    socklen_t bytes = sizeof o.network;
+    struct stat st;
+
+    (void)getsockopt(fd, SOL_SOCKET, SO_NETNS_COOKIE, &o.network, &bytes);
+    if (fstat(fd, &st) == 0)
+        o.user = st.st_uid;
+    return o;
+}
+
+/* The sockets also speak for the links, which one process has stored together with them. */
+bool inherited_are_foreign(void)
+{
+    const int fresh = list.n > 0 ? socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0) : -1;
+    bool is_foreign = false;
+
+    if (fresh < 0)
+        return list.n > 0;
+    const struct origin own = origin_of(fresh);
+
+    close(fresh);
+    for (const struct inherited *d = list.at; d < list.at + list.n; d++) {
+        const struct origin o = d->kind == INHERITED_SOCKET ? origin_of(d->fd) : own;
+
+        is_foreign |= o.network != own.network || o.user != own.user;
+    }
+    return is_foreign;
 }
 
 static bool is_connected(int fd)

@@ -44,6 +44,10 @@ int inherited_parse(const char *name, int fd, struct inherited *ret);
 /* Safe twice. */
 void inherited_close(struct inherited *d);
 
+/* Is the descriptor a UDP socket, whatever its name says? */
+bool inherited_is_udp(const struct inherited *d);
+/* Were the list's descriptors opened in another network namespace, or by another user? */
+bool inherited_are_foreign(void);
 /* Is d an open socket that receives from all senders on this address and port? */
 bool inherited_listens_on(const struct inherited *d, const struct in6_addr *ip, uint16_t port);
 /* Returns a duplicate of such a socket that no worker has yet, -ENOENT if there is none, or another
