@@ -132,6 +132,64 @@ def nats_rolled_back(node: Node) -> None:
     expect_gaps(node, "back", [(1, 1), (4, 4)])
 
 
+def edit_and_restart(nats: Nats) -> None:
+    """Before 2.15, NATS then gives the time of the first restart as the stream's time of creation."""
+    nats.close()
+    nats.start()
+    config = nats.ask([("STREAM.INFO.events", {})])[0]["config"]
+    answer = nats.ask([("STREAM.UPDATE.events", {**config, "max_age": 86400 * 10**9})])[0]
+    expect("error" not in answer, answer)
+    nats.close()
+    nats.start()
+
+
+def nats_edited(node: Node) -> None:
+    """An edited stream keeps its name, also for a new consumer, whose second reading closes a gap."""
+    with Nats() as nats:
+        publish(nats, tick(1), tick(2))
+        with from_nats(node.port, nats, "edited", "--format", "binance-stream"):
+            expect_gaps(node, "edited", [(1, 2)])
+            drained(nats)
+        edit_and_restart(nats)
+        publish(nats, tick(3))
+        with from_nats(node.port, nats, "edited"):
+            expect_prices(node, "edited", [3])
+            drained(nats)
+        publish(nats, b"nonsense")
+        with from_nats(node.port, nats, "edited", "--consumer", "again"):
+            expect_gaps(node, "edited", [(4, 4)])
+
+
+def nats_edited_without_identity(node: Node) -> None:
+    """A consumer whose description has no identity, as 0.7 leaves it, goes on without a gap after an edit."""
+    with Nats() as nats:
+        publish(nats, tick(1), tick(2))
+        with from_nats(node.port, nats, "upgraded"):
+            drained(nats)
+        config = consumer(nats)["config"]
+        consumer_create(nats, **{**config, "description": config["description"].split(" sluice-stream=")[0]})
+        edit_and_restart(nats)
+        for message in tick(3), b"nonsense":
+            publish(nats, message)
+            with from_nats(node.port, nats, "upgraded"):
+                drained(nats)
+    expect_gaps(node, "upgraded", [(4, 4)])
+
+
+def nats_consumer_copied(node: Node) -> None:
+    """A recreated stream is a new one, even if its consumer is created with the old description."""
+    with Nats() as nats:
+        publish(nats, tick(1), tick(2))
+        with from_nats(node.port, nats, "copied"):
+            drained(nats)
+        config = consumer(nats)["config"]
+        nats.ask([("STREAM.DELETE.events", {}), ("STREAM.CREATE.events", {"name": "events", "subjects": ["events.>"]})])
+        consumer_create(nats, **config)
+        publish(nats, b"nonsense", tick(3))
+        with from_nats(node.port, nats, "copied"):
+            expect_gaps(node, "copied", [(1, 1)])
+
+
 def nats_removals(node: Node) -> None:
     """A roll-up, a deletion and the purge of a subject are gaps, also if no message follows."""
     with Nats(allow_rollup_hdrs=True) as nats:
@@ -438,7 +496,8 @@ def kafka_marker_in_a_gap(node: Node) -> None:
 
 
 CASES = [nats_subjects, nats_unclaimed, nats_busy, nats_subject_limit, nats_removals, nats_limits, nats_mistyped,
-         nats_unchangeable, nats_forbidden_requests, nats_silent_expiry, nats_rolled_back]
+         nats_unchangeable, nats_forbidden_requests, nats_silent_expiry, nats_rolled_back, nats_edited,
+         nats_edited_without_identity, nats_consumer_copied]
 if sanitizer() != "tsan":  # librdkafka's threads crash there
     CASES = [kafka_truncated, kafka_trouble, kafka_markers, kafka_quiet, kafka_old_message, kafka_held_up,
              kafka_expired, kafka_rolled_back, kafka_marker_in_a_gap, kafka_stop, *CASES]

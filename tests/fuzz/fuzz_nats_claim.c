@@ -1,6 +1,6 @@
 /*
  * fuzz_nats_claim.c - any text as the description of a consumer. At most one feed owns it, and its
- * first number is one that a stream can have.
+ * numbers are ones that a stream can have.
  */
 #include <assert.h>
 
@@ -13,6 +13,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     char *text = strndup(size > 0 ? (const char *)data : "", size);
+    struct nats_identity identity = { 0 };
     uint64_t began;
 
     assert(text != NULL);
@@ -22,6 +23,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     assert((owner == OWNER_NOBODY) == (other == OWNER_NOBODY));
     assert(owner == OWNER_THIS_FEED ? other == OWNER_OTHER_FEED : began == 0);
     assert(began < INT64_MAX);
+    (void)nats_identity_parse(text, &identity);
+    assert(identity.from < INT64_MAX);
     free(text);
     return 0;
 }

@@ -8,11 +8,19 @@
 
 #include "base/clock.h"
 #include "base/report.h"
+#include "base/text.h"
 
 #define CLAIM               "sluice-subjects="
 #define CLAIM_WAIT_NS       (200 * NS_PER_MS) /* for a claim that is made at the same time */
 #define PENDING_MAX         20000
 #define JS_PENDING_EXCEEDED 10121
+
+/* What the server has said about the stream. */
+struct stream {
+    struct nats_identity identity;
+    uint64_t oldest, consumers;
+    uint64_t created_ns, oldest_ns; /* oldest_ns is 0 if the stream is empty */
+};
 
 enum nats_owner nats_consumer_owner(const char *description, uint32_t digest, uint64_t *began)
 {
@@ -55,17 +63,14 @@ static void claim_report(const struct nats_consumer *c, struct broker *b)
                          c->digest, c->name);
 }
 
-/* Creates or changes the consumer, with a claim behind its description. Takes `config`. A server,
- * an account and a stream may each limit the pending messages; the refusal ends with the limit. */
-static int claim_write(struct nats_consumer *c, struct nats_api *a, json_t *config, uint64_t began)
+/* Creates or changes the consumer, with the stream's identity in its description. Takes `config`. A
+ * server, an account and a stream may each limit the pending messages; the refusal ends with the
+ * limit. */
+static int config_write(const struct nats_consumer *c, struct nats_api *a, json_t *config)
 {
-    const char *words = json_string_value(json_object_get(config, "description")) ?: "";
     int e = 0;
 
-    assert(began > 0);
-    json_object_set_new(config, "description",
-                        json_sprintf("%s%s" CLAIM "%08" PRIx32 " began=%" PRIu64, words,
-                                     words[0] != '\0' ? " " : "", c->digest, began));
+    nats_identity_put(&c->stream, config);
     for (int refusals = 0; refusals <= 3; refusals++) {
         e = nats_api_ask_json(
             a, "CONSUMER.DURABLE.CREATE", c->name,
@@ -77,16 +82,77 @@ static int claim_write(struct nats_consumer *c, struct nats_api *a, json_t *conf
         json_object_set_new(config, "max_ack_pending", json_integer(strtoll(limit, NULL, 10)));
     }
     json_decref(config);
+    if (e == 0)
+        feed_wait(a->broker->feed, NULL, 0, clock_monotonic_ns() + CLAIM_WAIT_NS);
+    return e;
+}
+
+/* Calls config_write() with a claim behind the description. */
+static int claim_write(struct nats_consumer *c, struct nats_api *a, json_t *config, uint64_t began)
+{
+    const char *words = json_string_value(json_object_get(config, "description")) ?: "";
+
+    assert(began > 0);
+    json_object_set_new(config, "description",
+                        json_sprintf("%s%s" CLAIM "%08" PRIx32 " began=%" PRIu64, words,
+                                     words[0] != '\0' ? " " : "", c->digest, began));
+    const int e = config_write(c, a, config);
+
     if (e == 0) {
         c->is_claimed = true;
         c->began = began;
-        feed_wait(a->broker->feed, NULL, 0, clock_monotonic_ns() + CLAIM_WAIT_NS);
     }
     return e;
 }
 
+/* Returns 0 if the last answer has no such time, or the year 1, which NATS gives for none. */
+static uint64_t time_of(const struct nats_api *a, const char *group, const char *key)
+{
+    const char *text = nats_api_text(a, group, key);
+    uint64_t ns;
+
+    return text_time(text, strlen(text), &ns) == 0 ? ns : 0;
+}
+
+/* Is the consumer in the last answer, or a message, older than the stream claims to be? If the
+ * server's time of creation is stable, old messages are the sign of a restore instead. */
+static bool creation_has_moved(const struct nats_api *a, const struct stream *s)
+{
+    const uint64_t consumer_ns = time_of(a, NULL, "created");
+
+    return (!s->identity.is_stable && s->oldest_ns != 0 && s->oldest_ns < s->created_ns) ||
+           (consumer_ns != 0 && consumer_ns < s->created_ns);
+}
+
+/* Finds the stream's identity for the consumer in the last answer, and may ask another question.
+ * Returns true if the consumer's description has to be updated. */
+static bool identify(struct nats_consumer *c, struct nats_api *a, const struct stream *s)
+{
+    struct nats_identity kept;
+
+    if (nats_identity_kept(a->answer, &s->identity, &kept)) {
+        c->stream.name = kept.name;
+        c->stream.from = kept.from;
+        c->may_be_restored |= kept.created != s->identity.created;
+        return kept.created != s->identity.created || kept.is_stable != s->identity.is_stable;
+    }
+    const bool is_outdated = nats_identity_parse(nats_api_text(a, "config", "description"), &kept);
+
+    if (nats_api_number(a, "delivered", "consumer_seq") == 0) {
+        if (s->consumers > 1)
+            c->stream.name = nats_identity_shared_name(a, &s->identity);
+    } else if (creation_has_moved(a, s)) { /* the name that it has reported under is unknown */
+        c->stream.from = nats_api_number(a, "ack_floor", "stream_seq") + 1;
+        c->may_be_restored = true;
+    }
+    /* A stable time of creation needs no copy. */
+    return is_outdated || !s->identity.is_stable || c->stream.name != s->identity.name ||
+           c->stream.from != 0;
+}
+
 /* Creates the consumer. It begins with the number `start`, or with the oldest if that is 0. */
-static int create(struct nats_consumer *c, struct nats_api *a, uint64_t oldest, uint64_t start)
+static int create(struct nats_consumer *c, struct nats_api *a, const struct stream *s,
+                  uint64_t start)
 {
     json_t *config = json_pack("{s:s,s:I,s:s,s:i}", "durable_name", c->name, "ack_wait",
                                (json_int_t)(a->broker->timeout_ms * NS_PER_MS), "ack_policy",
@@ -96,11 +162,13 @@ static int create(struct nats_consumer *c, struct nats_api *a, uint64_t oldest, 
         json_object_set_new(config, "deliver_policy", json_string("by_start_sequence"));
         json_object_set_new(config, "opt_start_seq", json_integer((json_int_t)start));
     }
-    return claim_write(c, a, config, start ?: oldest);
+    if (s->consumers > 0) /* so that a second reading closes the gaps of the first */
+        c->stream.name = nats_identity_shared_name(a, &s->identity);
+    return claim_write(c, a, config, start ?: s->oldest);
 }
 
 /* Goes on with the consumer in the last answer, and claims it if nobody has. */
-static int adopt(struct nats_consumer *c, struct nats_api *a, uint64_t oldest)
+static int adopt(struct nats_consumer *c, struct nats_api *a, const struct stream *s)
 {
     const enum nats_owner owner = claim_read(c, a, &c->began);
     const uint64_t next = nats_api_number(a, "delivered", "stream_seq") + 1;
@@ -111,11 +179,16 @@ static int adopt(struct nats_consumer *c, struct nats_api *a, uint64_t oldest)
         nats_api_member(a, "config", "filter_subjects") ||
         json_is_true(nats_api_member(a, "config", "headers_only")))
         return nats_api_fail(a, "the consumer needs explicit acks, whole messages and no filter");
+    json_t *config = json_incref(nats_api_member(a, NULL, "config"));
+    const bool needs_update = identify(c, a, s);
+
     c->is_claimed = owner != OWNER_NOBODY;
-    if (c->is_claimed)
-        return 0;
-    (void)claim_write(c, a, json_incref(nats_api_member(a, NULL, "config")),
-                      is_unused ? MAX(next, oldest) : next);
+    if (owner == OWNER_NOBODY)
+        (void)claim_write(c, a, config, is_unused ? MAX(next, s->oldest) : next);
+    else if (owner == OWNER_THIS_FEED && needs_update)
+        (void)config_write(c, a, config);
+    else
+        json_decref(config);
     return 0;
 }
 
@@ -130,7 +203,7 @@ static int look_up(struct nats_consumer *c, struct nats_api *a, bool is_sibling)
 }
 
 /* Takes the named consumer unless another feed has it, or this feed has its sibling already. */
-static int choose(struct nats_consumer *c, struct nats_api *a, uint64_t oldest, uint64_t consumers)
+static int choose(struct nats_consumer *c, struct nats_api *a, const struct stream *s)
 {
     int e = look_up(c, a, false);
     const enum nats_owner owner = claim_read(c, a, &c->began);
@@ -144,8 +217,8 @@ static int choose(struct nats_consumer *c, struct nats_api *a, uint64_t oldest, 
     if (e == -EIO)
         return e;
     if (owner == OWNER_THIS_FEED)
-        return adopt(c, a, oldest);
-    if (is_taken || consumers > (e == 0 ? 1u : 0u)) {
+        return adopt(c, a, s);
+    if (is_taken || s->consumers > (e == 0 ? 1u : 0u)) {
         e = look_up(c, a, true);
         if (e != 0 && !is_taken)
             e = look_up(c, a, false);
@@ -154,21 +227,27 @@ static int choose(struct nats_consumer *c, struct nats_api *a, uint64_t oldest, 
         report_info("feed_consumer",
                     "%s: the consumer %s may serve other subjects, so this feed creates %s, which "
                     "begins at message %" PRIu64,
-                    feed_name(a->broker->feed), a->broker->group, c->name, start ?: oldest);
+                    feed_name(a->broker->feed), a->broker->group, c->name, start ?: s->oldest);
     if (e == -ENOENT)
-        return create(c, a, oldest, start);
-    return e < 0 ? e : adopt(c, a, oldest);
+        return create(c, a, s, start);
+    return e < 0 ? e : adopt(c, a, s);
 }
 
 int nats_consumer_join(struct nats_consumer *c, struct nats_api *a)
 {
-    const uint64_t oldest = nats_api_number(a, "state", "first_seq") ?: 1;
-    const uint64_t consumers = nats_api_number(a, "state", "consumer_count");
+    const struct stream s = {
+        .identity = nats_identity_of_stream(a),
+        .oldest = nats_api_number(a, "state", "first_seq") ?: 1,
+        .consumers = nats_api_number(a, "state", "consumer_count"),
+        .created_ns = time_of(a, NULL, "created"),
+        .oldest_ns = time_of(a, "state", "first_ts"),
+    };
     int e = -ESTALE;
 
     /* Of two claims at the same time, the later one stays. The other feed then chooses again. */
     for (int attempt = 0; attempt < 2 && e == -ESTALE; attempt++) {
-        e = choose(c, a, oldest, consumers);
+        c->stream = s.identity;
+        e = choose(c, a, &s);
         if (e == 0)
             e = nats_consumer_check(c, a);
     }
@@ -180,6 +259,7 @@ int nats_consumer_join(struct nats_consumer *c, struct nats_api *a)
 int nats_consumer_check(struct nats_consumer *c, struct nats_api *a)
 {
     const int e = nats_api_ask(a, "CONSUMER.INFO", c->name, "");
+    struct nats_identity kept;
     uint64_t began;
     const enum nats_owner owner = claim_read(c, a, &began);
 
@@ -187,6 +267,10 @@ int nats_consumer_check(struct nats_consumer *c, struct nats_api *a)
         return e;
     if (owner != (c->is_claimed ? OWNER_THIS_FEED : OWNER_NOBODY) || began != c->began) {
         nats_api_fail(a, "the subjects in the consumer's description have changed");
+        return -ESTALE;
+    }
+    if (nats_identity_kept(a->answer, &c->stream, &kept) && kept.name != c->stream.name) {
+        nats_api_fail(a, "the stream in the consumer's description has changed");
         return -ESTALE;
     }
     c->batch_max = nats_api_number(a, "config", "max_batch");

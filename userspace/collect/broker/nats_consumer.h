@@ -8,7 +8,7 @@
 #ifndef SLUICE_COLLECT_BROKER_NATS_CONSUMER_H
 #define SLUICE_COLLECT_BROKER_NATS_CONSUMER_H
 
-#include "collect/broker/nats_api.h"
+#include "collect/broker/nats_identity.h"
 
 struct nats_consumer {
     uint32_t digest; /* of the feed's subjects; 0 stands for all */
@@ -16,6 +16,8 @@ struct nats_consumer {
     bool is_claimed; /* false: this user may not change the consumer, and uses it as it is */
     uint64_t began;  /* the first number that was delivered under the claim, or 0 */
     uint64_t batch_max, bytes_max, expires_ns_max, pending_max; /* the server's limits; 0: none */
+    struct nats_identity stream;
+    bool may_be_restored; /* the stream has another time of creation, and NATS cannot say why */
 };
 
 enum nats_owner { OWNER_NOBODY, OWNER_THIS_FEED, OWNER_OTHER_FEED };
@@ -25,8 +27,8 @@ enum nats_owner nats_consumer_owner(const char *description, uint32_t digest, ui
 /* c has its digest, and the last answer is about the stream. Returns 0 and leaves an answer about
  * the consumer, or returns a negative errno. */
 int nats_consumer_join(struct nats_consumer *c, struct nats_api *a);
-/* Asks about the consumer, and takes over its limits. Returns 0; -ESTALE if its claim has changed;
- * or another negative errno. */
+/* Asks about the consumer, and takes over its limits. Returns 0; -ESTALE if its claim or the
+ * stream's identity has changed; or another negative errno. */
 int nats_consumer_check(struct nats_consumer *c, struct nats_api *a);
 
 #endif

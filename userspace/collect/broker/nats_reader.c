@@ -41,7 +41,6 @@ struct session {
     uint64_t oldest;     /* the first message of the stream at the time of joining */
     uint64_t deliveries; /* the consumer's count, if no other collector has got a message */
     uint64_t tend_ns;    /* the monotonic time at which tend() is due */
-    uint32_t creation;   /* the digest of the stream's time of creation */
     unsigned ignored;    /* requests in a row that had no answer, although messages waited */
     bool is_answered;    /* the last request has had a message or a status */
     bool is_shared;      /* another collector has got messages, so a hole need not be a loss */
@@ -61,12 +60,19 @@ struct reader {
     struct nats_consumer consumer;
     struct session s;
     bool has_told_of_deletes;
+    bool has_read; /* a message, in any session; rollback_check() then notices a restore */
 };
 
 #define NUMBER(group, key) nats_api_number(&n->api, group, key)
 #define TEXT(group, key)   nats_api_text(&n->api, group, key)
 
 /* --- joining ---------------------------------------------------------------------------------- */
+
+/* Calls broker_expect() for those of the numbers that were reported under the stream's name. */
+static void expect(struct reader *n, const struct feed_range *r, uint64_t first, uint64_t end)
+{
+    broker_expect(&n->b, r, MAX(first, n->consumer.stream.from), end);
+}
 
 /* Reports the numbers that the consumer in the last answer is done with, so that those which the
  * log lacks become a gap. Without a claim, nothing tells which message was the first one. */
@@ -79,11 +85,11 @@ static void acknowledged_expect(struct reader *n)
 
     s->had_pending = NUMBER(NULL, "num_ack_pending") > 0;
     if (has_acknowledged && s->own_from == 0)
-        broker_expect(&n->b, &s->own, reads_all ? MIN(s->oldest, last) : last, last + 1);
+        expect(n, &s->own, reads_all ? MIN(s->oldest, last) : last, last + 1);
     else if (n->consumer.began != 0)
-        broker_expect(&n->b, &s->own, n->consumer.began, last + 1);
+        expect(n, &s->own, n->consumer.began, last + 1);
     if (has_acknowledged && reads_all)
-        broker_expect(&n->b, &s->plain, s->oldest, MIN(s->own_from, last + 1));
+        expect(n, &s->plain, s->oldest, MIN(s->own_from, last + 1));
 }
 
 static int connection_open(struct reader *n)
@@ -100,12 +106,6 @@ static int connection_open(struct reader *n)
     return s == NATS_OK ? 0 : nats_api_fail(&n->api, nats_words(s));
 }
 
-/* The last answer is about the stream. */
-static uint32_t creation_digest(const struct reader *n)
-{
-    return crc32c(0, TEXT(NULL, "created"), strlen(TEXT(NULL, "created")));
-}
-
 /* Finds the stream and the consumer, and takes up the consumer's position. */
 static int position_find(struct reader *n)
 {
@@ -118,7 +118,6 @@ static int position_find(struct reader *n)
         return e;
     if (n->subjects.n > 0 && strcmp(TEXT("config", "retention"), "workqueue") == 0)
         return nats_api_fail(&n->api, "with subjects, a work queue would lose its other messages");
-    s->creation = creation_digest(n);
     s->oldest = NUMBER("state", "first_seq") ?: 1;
     s->keeps_read = strcmp(TEXT("config", "retention"), "limits") == 0;
     (void)text_time(created, strlen(created), &s->taken_ns);
@@ -127,10 +126,10 @@ static int position_find(struct reader *n)
     if (e < 0)
         return e;
     s->own_from = n->subjects.n > 0 ? n->consumer.began : 0;
-    snprintf(ending, sizeof ending, "@%08x", s->creation);
+    snprintf(ending, sizeof ending, "@%08x", n->consumer.stream.name);
     broker_name(&n->b, &s->plain, n->b.topics->text, ending);
     if (s->own_from != 0)
-        snprintf(ending, sizeof ending, "@%08x-%08x", s->creation, n->subjects.digest);
+        snprintf(ending, sizeof ending, "@%08x-%08x", n->consumer.stream.name, n->subjects.digest);
     broker_name(&n->b, &s->own, n->b.topics->text, ending);
     s->next = MAX(NUMBER("ack_floor", "stream_seq") + 1, n->consumer.began);
     s->deliveries = NUMBER("delivered", "consumer_seq");
@@ -154,6 +153,11 @@ static int join(struct reader *n)
     }
     feed_stream_recover(n->b.feed, whole.stream);
     feed_connected(n->b.feed, true);
+    if (n->consumer.may_be_restored && !n->has_read)
+        feed_notice(n->b.feed,
+                    "%s has a new time of creation, which is harmless after an edit; if it was "
+                    "restored from a copy, give the feed a new source",
+                    n->b.topics->text);
     acknowledged_expect(n);
     if (!n->s.had_pending)
         return 0;
@@ -268,8 +272,8 @@ static int tend(struct reader *n, bool is_idle)
 
     if (e < 0)
         return e;
-    if (creation_digest(n) != s->creation)
-        return nats_api_fail(&n->api, "the stream has begun again");
+    if (nats_identity_of_stream(&n->api).created != n->consumer.stream.created)
+        return nats_api_fail(&n->api, "the stream has a new time of creation");
     nats_subjects_check(&n->subjects, &n->api);
     if (is_idle && !s->keeps_read)
         hole_add(n, oldest, clock_unix_ns());
@@ -364,6 +368,7 @@ static int message_take(struct reader *n, natsMsg *m, const jsMsgMetaData *meta)
     r->first = number;
     r->to_ns = time_ns;
     rollback_check(&n->b.rollback, r);
+    n->has_read = true;
     feed_arrival(n->b.feed, time_ns);
     broker_take(&n->b, r, broker_digest(n->b.topics->text, 0, time_ns, text, bytes), text, bytes);
     buffer_put(&s->acks, reply, strlen(reply) + 1);
