@@ -59,6 +59,17 @@ def in_seconds(*values: str) -> str:
     return trades("Time,X", *(f"{time},{x}" for time, of_time in zip((A, B, C), values) for x in of_time.split()))
 
 
+def bars(names: str, rows: Iterable[str]) -> str:
+    """A table with these columns, and with those of bars."""
+    return f"{names},Open,High,Low,Close,Volume" + "".join(f"\n{row},{BAR},5" for row in rows)
+
+
+def as_json(table: str) -> str:
+    """The rows of a table without quotes, as a list of objects. Numbers keep their spelling."""
+    names, *rows = (line.split(",") for line in table.splitlines())
+    return re.sub(r'"([1-9][0-9]*(\.[0-9]+)?|0)"', r"\1", json.dumps([dict(zip(names, row)) for row in rows]))
+
+
 def usual(folder: Path) -> list[str]:
     return ["--symbol", folder.name[-16:], "--time-zone", "UTC", "--bar-length", "1m"]
 
@@ -382,6 +393,242 @@ def test_the_advice_for_a_zones_name_works(tmp_path: Path, form: str, name: str,
         assert done.returncode == 4 and advice in done.stderr, done.stderr
     done = send(tmp_path / "file", form % f"20230905 09:30:00 {mended}", *options, "--time-zone", zone)
     assert utc in done.stdout and not done.stderr, done.stderr
+
+
+def dry_run(path: Path, text: str, *options: str) -> subprocess.CompletedProcess[str]:
+    return send(path, text, "--dry-run", "--symbol", "A", "--time-zone", "UTC", *options)
+
+
+def events_of(done: subprocess.CompletedProcess[str]) -> list[str]:
+    assert (done.returncode, done.stderr) == (0, "") and "# line" in done.stdout
+    return re.findall("# line [0-9]+: (.*)", done.stdout)
+
+
+@pytest.mark.parametrize("form", [str, as_json])
+@pytest.mark.parametrize("names, spelt, plain", [
+    ("Date", "1999111%d.0", "1999-11-1%d"),
+    ("Date,Adj Close", "1999111%d.0,3", "1999-11-1%d,3"),
+    ("Datetime", "19991110093%d.0", "1999-11-10 09:3%d"),
+    ("Date,Time", "19991110.0,93%d00.0", "1999-11-10,09:3%d:00"),
+    ("Date,Time", "19991110,93%d00", "1999-11-10,09:3%d:00"),
+    ("Date,Time", "19991110,93%d00250", "1999-11-10,09:3%d:00.250")])
+def test_dates_as_floats_and_clocks_without_a_zero_load(tmp_path: Path, form, names: str, spelt: str,
+                                                        plain: str) -> None:
+    got, wanted = (events_of(dry_run(tmp_path / "file", form(bars(names, (row % i for i in range(8))))))
+                   for row in (spelt, plain))
+    assert got == wanted
+
+
+@pytest.mark.parametrize("text, options", [
+    (trades("Date,Time,TradeDate", f"{DAY},09:30:00,20240305.0"), []),
+    (trades("Time,TradeDate", "09:30:00,20240305.0"), ["--date", DAY])])
+def test_a_float_date_stays_an_attribute_if_the_rows_have_a_day(tmp_path: Path, text: str, options: list[str]) -> None:
+    assert '"TradeDate":"20240305.0"' in events_of(dry_run(tmp_path / "file", text, *options))[0]
+
+
+@pytest.mark.parametrize("names, rows, length", [
+    ("time", [f"{DAY}T{h:02}:00:00Z" for h in range(9)], "1h"),
+    ("t", [str(1709649000000 - 300000 * i) for i in range(9)], "5m"),
+    ("date,time", [f"{DAY},09:3{i}" for i in range(9)], "1m"),
+    ("date", [f"2024-03-{d:02}" for d in (7, 8, 11)], "1d"),
+    ("date", [f"2024-03-{d:02}" for d in (4, 11, 18)], "7d")])
+def test_json_bars_show_their_length(tmp_path: Path, names: str, rows: list[str], length: str) -> None:
+    text = as_json(bars(names, rows))
+    for shape in text, f'{{"bars": {text}}}', text[1:-1].replace("}, ", "}\n"):
+        assert events_of(dry_run(tmp_path / "file", shape)) == events_of(
+            dry_run(tmp_path / "file", shape, "--bar-length", length))
+
+
+def test_json_bars_whose_length_is_a_guess_get_a_warning(tmp_path: Path) -> None:
+    text = as_json(bars("date", (f"2024-{day}" for day in ("01-31", "02-29", "03-31", "04-02"))))
+    assert "most dates lie further apart" in dry_run(tmp_path / "file", text).stderr
+
+
+SIERRA = "Date, Time, Open, High, Low, Last, Volume, NumberOfTrades, BidVolume, AskVolume"
+
+
+def ticks(first_price: str) -> str:
+    return SIERRA + "".join(f"\n2024/3/5, 09:30:0{i}.{i * i:03}, {first_price}, 11, 10.75, 11, 2, 1, 0, 2"
+                            for i in range(9))
+
+
+@pytest.mark.parametrize("text, cause, mend", [
+    (ticks("0.00"), "seem to be ticks", "--type trade --map Last=price"),
+    (ticks("11"), "seem to be ticks", "--type trade --map Last=price"),
+    (bars("Time", [A, B]), "rows are too few", "--bar-length 1s"),
+    (bars("Begin", (f"{DAY} 09:3{i}" for i in range(9))), "usual name for a time", "--map Begin=timestamp"),
+    (bars("Date", (str(157852800 + 86400 * i) for i in range(9))), "--time-unit if it counts from 1970",
+     "--time-unit s"),
+    (bars("Date,Time", [f"{DAY},"]), '"Time" is empty', "--map Time=-"),
+    (bars("Date", [DAY]).replace("Close", "Settle"), "name for the close", "--map Settle=close"),
+    (f"Date,a,b,c,d,Volume\n{DAY},{BAR},5", "each of open, high, low and close",
+     "--map a=open --map b=high --map c=low --map d=close"),
+    (bars("Date", ["240305"] * 6), "cannot be read as a date: write it like 2026-12-21", ("240305", DAY)),
+    (trades("Date,Time", "240305,09:30:00"), '"240305" in the column "Date"', ("240305", DAY)),
+    (bars("Date,Time", (f"{DAY},093{i}" for i in range(9))), "write it like 09:30:00", (",093(.)", r",09:3\1:00")),
+    (trades("Date,Time", f"{DAY},80000"), "if it is 08:00:00, write it as 080000", ("80000", "080000")),
+    (trades("Date,Time", f"{DAY},80000"), "--time-unit s reads it as 22:13:20", "--time-unit s"),
+    (trades("Date,Time", f"{DAY},0"), "without its first zeros, write it as HH:MM:SS", (",0,", ",00:00:00,")),
+    (trades("Time", "30:07.5"), "a spreadsheet has dropped", ("30:07.5", A)),
+    (bars("Date", ["1969-03-05"]), ": 1969-03-05 is before 1970", ("1969", "1979"))])
+def test_a_refusal_names_one_cause_and_its_advice_works(tmp_path: Path, text: str, cause: str,
+                                                        mend: str | tuple[str, str]) -> None:
+    done = dry_run(tmp_path / "file", text)
+    assert done.returncode == 4 and cause in done.stderr and "; and " not in done.stderr, done.stderr
+    assert events_of(dry_run(tmp_path / "file", text, *mend.split()) if isinstance(mend, str) else
+                     dry_run(tmp_path / "file", re.sub(*mend, text)))
+
+
+def test_the_printed_mapping_reads_early_clocks_without_a_zero(tmp_path: Path) -> None:
+    text = trades("Date,Time", f"{DAY},80000")
+    refused = dry_run(tmp_path / "file", text)
+    assert refused.returncode == 4 and "--format and the mapping that --dry-run prints" in refused.stderr
+    (tmp_path / "saved.yaml").write_text(refused.stdout)
+    done = dry_run(tmp_path / "file", text, "--format", str(tmp_path / "saved.yaml"))
+    assert done.returncode == 0 and "T08:00:00" in done.stdout
+
+
+@pytest.mark.parametrize("text, cause", [
+    (trades("Time,Ticker", f"{A},"), '"Ticker" is empty'),
+    (trades("Time,Name", f"{A},ACME"), "--map COLUMN=symbol"),
+    (f'{{"time": "{A}", "volume": 5, "mid": {{"o": 1}}}}', "within objects or lists")])
+def test_a_refusal_says_where_a_missing_value_is(tmp_path: Path, text: str, cause: str) -> None:
+    done = send(tmp_path / "file", text, "--dry-run")
+    assert done.returncode == 4 and cause in done.stderr, done.stderr
+
+
+DAYS = [f"2024-03-{d:02}" for d in range(4, 16)]  # from a Monday
+WEEKDAYS, EVES = DAYS[:5] + DAYS[7:], DAYS[:4] + DAYS[6:-1]
+UNIX = range(1709649000, 1709649600, 60)
+
+
+def sessions(first: str, count: int) -> list[str]:
+    """The dates and times of three days' bars of five minutes."""
+    start = datetime.datetime.fromisoformat(f"{DAY} {first}")
+    return [f"{start + datetime.timedelta(days=d, minutes=5 * i):%F,%R}" for d in range(3) for i in range(count)]
+
+
+def with_volumes(names: str, *values: str) -> str:
+    """Daily bars between 9 and 12, which take turns with these volumes."""
+    rows = zip(DAYS, itertools.cycle(values))
+    return f"date,open,high,low,close,{names}" + "".join(f"\n{day},{BAR},{value}" for day, value in rows)
+
+
+DOUBTFUL_BARS = [
+    (bars("timeOpen,timeHigh,timestamp", (f"{d}T00:00:00Z,{d}T03:11:00Z,{d}T23:59:59.999Z" for d in DAYS[::-1])),
+     '"timeOpen" their beginning', "T00:00:00.000"),
+    (bars("timestamp,start", (f"{s + 60},{s}" for s in UNIX)), '"start" their beginning', "T14:30:00"),
+    (bars("timestamp,date", (f"{b}T00:00:00Z,{a}" for a, b in zip(DAYS, DAYS[1:]))), '"date" their', "03-04T00:00"),
+    (bars("date,timestamp", (f"{d},{d}T21:00:00Z" for d in WEEKDAYS)), '"date" their beginning', "03-04T00:00"),
+    (bars("Date,Week Start", ["2024-03-08,2024-03-04", "2024-03-15,2024-03-11"]), '"Week Start" their', "03-04T"),
+    (bars("Date", (f"{d} 23:59:59" for d in DAYS)), "seems to be its end", None),
+    (bars("Date", (f"{d} 16:00:00" for d in WEEKDAYS)), "seems to be its end", None),
+    (bars("time", (f"{s + 59}999" for s in UNIX)), "seems to be its end", None),
+    (bars("Date,Time", sessions("09:34", 78)), "seems to be its end", None),
+    (bars("Date,Time", sessions("09:35", 78)), "seems to be its end", None),
+    (bars("Date,Time", sessions("09:35", 78)[::-1]), "seems to be its end", None),
+    (with_volumes("volume,quoteVolume", "0,0", "950,100", "70.5,7"), '"quoteVolume" may have it', '"volume":100'),
+    (with_volumes("vol,amount", "950,100", "70.5,7"), '"amount" may have it', '"volume":100'),
+    ("time,open,high,low,close,volume,x" + "".join(f"\n{UNIX[0] + 60 * i},{BAR},{95 * (i > 70)},{10 * (i > 70)}"
+                                                   for i in range(80)), '"x" may have it', None),
+    (with_volumes("Volume,Market Cap", "400000,1100000"), "seem to be money", None),
+    (with_volumes("Volume", "$400"), "seem to be money", None),
+    (SIERRA + "".join(f"\n2024/3/5, 09:30:0{i}, 0.00, 11, 10.75, 11, 2, 1, 0, 2" for i in range(9)), "may be ticks",
+     '"type":"trade"'),
+    ("time,open,high,low,close,volume" + "".join(f"\n{UNIX[0] + i},{0 if i == 9999 else 10.5},12,9,11,5"
+                                                 for i in range(10001)), "may be ticks", '"type":"trade"'),
+    (trades("Time", "638452458000000000"), ".NET's ticks", None)]
+
+
+@pytest.mark.parametrize("form", [str, as_json])
+@pytest.mark.parametrize("text, said, other", DOUBTFUL_BARS, ids=range(len(DOUBTFUL_BARS)))
+def test_a_second_reading_of_bars_is_named_and_both_options_work(tmp_path: Path, form, text: str, said: str,
+                                                                 other: str | None) -> None:
+    text = form(text.replace(", ", ",") if form is as_json else text)
+    first = dry_run(tmp_path / "file", text)
+    [warning] = first.stderr.splitlines()
+    assert first.returncode == 0 and said in warning
+    *instead, confirm = (shlex.split(x) for x in re.findall(r"(?:--(?:map|type) (?:'.*?'|\S+) ?)+", warning))
+    assert events_of(dry_run(tmp_path / "file", text, *confirm)) == re.findall("# line [0-9]+: (.*)", first.stdout)
+    if other is not None:
+        assert other in "".join(events_of(dry_run(tmp_path / "file", text, *instead[0])))
+
+
+@pytest.mark.parametrize("row", ['10,12,9,11,"42,021.85","4,007"', "10,5;12;9;11;42.021,85;4.007"])
+def test_a_volume_of_money_shows_with_thousands_separators(tmp_path: Path, row: str) -> None:
+    separator = ";" if ";" in row else ","
+    text = f"date,open,high,low,close,volume,x\n{DAY},".replace(",", separator) + row
+    assert '"x" may have it' in dry_run(tmp_path / "file", text).stderr
+
+
+@pytest.mark.parametrize("text", [
+    bars("X,Date,Time", (f"1,  {DAY},  09:3{m}:00 " for m in range(9))),
+    bars("Open time,Close time", (f"{d},{d} 23:59:59.999" for d in DAYS)),
+    bars("timestamp,date", (f"{d}T05:00:00Z,{d}" for d in WEEKDAYS)),  # midnight in New York
+    bars("timestamp,start", (f"{d}T14:30:00Z,{d} 09:30:00" for d in WEEKDAYS)),
+    bars("Date", (f"{d} 15:30:00" for d in WEEKDAYS)),  # its open, seen from Paris
+    bars("Date", (f"{d} 17:00:00" for d in EVES)),  # a day of currencies
+    bars("Date", (f"{d} 16:00:00" for d in DAYS)),  # midnight in Singapore
+    bars("datetime,unix", (f"{DAY} {h + 1:02}:00,{1709596800 + 3600 * h}" for h in range(9))),
+    bars("datetime,date", (f"{DAY} 00:0{m},{DAY} 00:00:00" for m in range(1, 9))),
+    bars("Date,Prev Date,Start Date", (f"{b},{a},{DAYS[0]}" for a, b in zip(DAYS, DAYS[1:]))),
+    bars("Date,Time", sessions("09:30", 78)),
+    bars("Date,Time", sessions("09:30", 79)),  # with the closing auction
+    bars("Date,Time", sessions("09:15", 75)),
+    with_volumes("volume,quoteVolume", "0,0", "100,950", "7,70.5"),
+    with_volumes("volume,x", "950,100", "500,3", "700,400"),
+    with_volumes("Volume,Market Cap", "4000,1100000"),
+    with_volumes("Volume,Market Cap", "400000,1100"),  # in millions
+    "time,open,high,low,close,volume" + "".join(f"\n{s},{s % 7},7,-0.5,1,5" for s in UNIX),  # a spread
+    "time,open,high,low,close,volume" + "".join(f"\n{s},{BAR if s % 7 else '0,0,0,11'},0" for s in UNIX)],
+                         ids=itertools.count())
+def test_ordinary_bars_get_no_warning(tmp_path: Path, text: str) -> None:
+    assert events_of(dry_run(tmp_path / "file", text))
+
+
+@pytest.mark.parametrize("text, options, earlier", [
+    (trades(",date", f"20240305;093000,{DAY}"), [], "date"),
+    (trades(",date,", f"20240305;093000,{DAY},"), ["--map", "date=day"], "date"),
+    (trades("Date,Time", f"{DAY},14400000"), ["--date", DAY, "--time-unit", "ms"], "Date"),
+    (trades(",x", "20240305;093000,1"), [], None),
+    (trades("Time,date", f"20240305;093000,{DAY}"), [], None),
+    (trades(",date", f"20240305 093000,{DAY}"), [], None)])
+def test_a_file_that_0_6_gave_other_times_gets_a_warning(tmp_path: Path, text: str, options: list[str],
+                                                         earlier: str | None) -> None:
+    first = dry_run(tmp_path / "file", text, *options)
+    if earlier is not None:
+        assert f'release 0.6 took this file\'s times from "{earlier}"' in first.stderr
+        options = options + first.stderr.split()[-2:]
+    assert events_of(dry_run(tmp_path / "file", text, *options)) == re.findall("# line [0-9]+: (.*)", first.stdout)
+
+
+OWN_ROW = f'{{"type": "trade", "timestamp": "{A}", "symbol": "%s", "price": 1.5, "size": 2}}'
+
+
+@pytest.mark.parametrize("head, row, empty", [
+    ("Time,Ticker,Price,Size\n", f"{A},%s,1.5,2", ""),
+    ("Time,Ticker,Price,Size\n", f"{A},%s,1.5,2", " "),
+    ("", f'{{"time": "{A}", "symbol": "%s", "price": 1.5, "size": 2}}', ""),
+    ("", f'{{"time": "{A}", "symbol": "%s", "price": 1.5, "size": 2}}', " "),
+    ("", OWN_ROW, "")])
+@pytest.mark.parametrize("before", [0, 1, 9000])
+def test_a_row_without_a_symbol_gets_a_warning(node: Node, tmp_path: Path, head: str, row: str, empty: str,
+                                               before: int) -> None:
+    text = head + "\n".join(row % symbol for symbol in ["AAA"] * before + [empty, "BBB", empty])
+    done = send(tmp_path / "file", text, "--address", f"127.0.0.1:{node.port}", "--json-summary", "--source",
+                tmp_path.name)
+    assert done.returncode == 0 and json.loads(done.stdout)["warnings"] == ["symbol-missing"], done.stderr
+    assert re.findall("line (.*): warning: this row has no symbol", done.stderr) == [str(before + 1 + bool(head))]
+    if "--symbol NAME" in done.stderr and before == 0 and not empty:
+        again = send(tmp_path / "file", text, "--dry-run", "--symbol", "NA")
+        assert again.stdout.count('"symbol":"NA"') == 2 and "no symbol" not in again.stderr
+
+
+@pytest.mark.parametrize("text", [
+    OWN_ROW.replace('"symbol": "%s", ', ""),
+    f'{OWN_ROW % "AAA"}\n{{"type": 64, "timestamp": "{A}"}}'])
+def test_events_that_need_no_symbol_get_no_warning(tmp_path: Path, text: str) -> None:
+    assert events_of(send(tmp_path / "file", text, "--dry-run"))
 
 
 def warnings_of(node: Node, query: str, body: str) -> list[str]:

@@ -245,6 +245,8 @@ struct send_events {
     uint64_t doubt_said[256]; /* the digests of the first sentences of send_doubts_say() */
     unsigned doubts_said;
     unsigned row_notices_said; /* those of notices_said that send_notices_say() has printed */
+    bool expects_symbols;      /* the member has a column of symbols, or an event with one */
+    uint64_t symbolless_line;  /* the member's first event of market data without one, or 0 */
     uint64_t records;          /* that were read of a planned member, good or bad */
     char error[2048];
     uint64_t place; /* place of the event that was read last */
@@ -381,6 +383,8 @@ void send_uuid_say(struct send_events *e);
 void send_source_say(struct send_events *e, const char *source, size_t bytes);
 /* Warns once a run about each enum csv_notice of the row that was read last. */
 void send_notices_say(struct send_events *e, unsigned of_row);
+/* Warns, once a run, about market data without a symbol in a member that expects symbols. */
+void send_symbol_check(struct send_events *e, const uint8_t *event, size_t bytes);
 /* Warns once a run about each doubtful choice of a plan. */
 void send_doubts_say(struct send_events *e);
 /* Looks for further doubts in a planned member. rc: the reader's result for its next record. */

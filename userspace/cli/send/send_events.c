@@ -324,6 +324,8 @@ int send_events_next(struct send_events *e, struct send_batch *batch)
         return rc;
     const uint8_t *event = batch->event[batch->n - 1]; /* it begins with the tag of its type */
 
+    if (e->capture == NULL)
+        send_symbol_check(e, event, batch->event_bytes[batch->n - 1]);
     if (event[1] == sluice_v1_EventType_BAR || e->compares_all)
         send_hidden_check(e, event, batch->event_bytes[batch->n - 1]);
     return rc;

@@ -211,6 +211,8 @@ int send_member_next(struct send_events *e)
     kind_say(e);
     e->is_open = true;
     e->members++;
+    e->expects_symbols = e->is_planned && plan_column(e->plan, "symbol") != NULL;
+    e->symbolless_line = 0;
     send_hidden_begin(e);
     return 1;
 }

@@ -11,6 +11,7 @@
 #include <string.h>
 #include <xxhash.h>
 
+#include "base/protobuf/wire.h"
 #include "base/text.h"
 
 int send_error(int code, const char *format, ...)
@@ -171,6 +172,33 @@ void send_notices_say(struct send_events *e, unsigned of_row)
         if (unsaid & notices[i].notice)
             fprintf(stderr, "sluice send: %s: line %" PRIu64 ": warning: %s%s\n", e->name, e->place,
                     notices[i].text, notices[i].names_option ? send_advice_end(e) : "");
+}
+
+void send_symbol_check(struct send_events *e, const uint8_t *event, size_t bytes)
+{
+    const uint8_t type = event[1]; /* the event begins with the tag of its type */
+
+    if (type > sluice_v1_EventType_BAR || (e->notices_said & CSV_NOTICE_NO_SYMBOL) != 0)
+        return;
+    struct wire symbol = wire_find(wire_init(event, bytes), sluice_v1_Event_symbol_tag);
+
+    while (wire_left(&symbol) > 0 && *symbol.at == ' ')
+        symbol.at++;
+    if (wire_left(&symbol) > 0)
+        e->expects_symbols = true;
+    else if (e->symbolless_line == 0)
+        e->symbolless_line = e->place;
+    if (!e->expects_symbols || e->symbolless_line == 0)
+        return;
+    const bool takes_option = (!e->is_json || e->mapped) && e->options->table.symbol == NULL;
+
+    e->notices_said |= CSV_NOTICE_NO_SYMBOL;
+    send_error(0,
+               "%s: line %" PRIu64 ": warning: this row has no symbol, so no query by symbol finds "
+               "it: write the symbols of such rows in the file%s%s",
+               e->name, e->symbolless_line,
+               takes_option ? ", or give all of them one with --symbol NAME" : "",
+               send_advice_end(e));
 }
 
 static void on_doubt(void *events, enum csv_notice notice, const char *sentence)

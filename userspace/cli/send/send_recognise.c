@@ -268,25 +268,29 @@ static const char *days_length_find(struct layout *l, enum date_order order)
 
 /* Warns if the length of the bars is a guess, and most dates in the column lie further apart. The
  * guess itself stays, because it is part of the ids of rows that are loaded already. */
-static void guessed_length_check(struct send_events *e, unsigned column)
+static void guessed_length_check(struct send_events *e, const struct survey_column *dates)
 {
     const struct table_options *o = &e->plan->options;
     const char *length = o->bar_length ?: "1d";
     const int32_t days = strcmp(length, "1d") == 0 ? 1 : strcmp(length, "1mo") == 0 ? 31 : 7;
-    struct csv_row *row = e->options->table.bar_length == NULL ? layout_rows(&e->layout) : NULL;
+    struct survey_walk w;
+    char date[SURVEY_VALUE_BYTES];
     unsigned gaps = 0, long_gaps = 0, fitting_gaps = 0;
     int32_t day, last = 0;
     bool unsaid;
 
-    while (row != NULL && csv_row_read(row) > 0) {
-        if (column >= row->cells || local_day_read(o->date_order, row->text + row->cell[column].at,
-                                                   row->cell[column].bytes, &day, &unsaid) == 0)
+    if (e->options->table.bar_length != NULL)
+        return;
+    for (survey_walk_init(&w, &e->plan->survey, &e->layout); survey_walk_next(&w);) {
+        survey_walk_text(&w, dates, date);
+        if (local_day_read(o->date_order, date, strlen(date), &day, &unsaid) == 0)
             continue;
         gaps += last != 0 && day != last;
         long_gaps += last != 0 && abs(day - last) > days + CLOSED_DAYS_MAX;
         fitting_gaps += day != last && abs(day - last) <= days;
         last = day;
     }
+    survey_walk_fini(&w);
     if (2 * long_gaps > gaps || (gaps >= 3 && fitting_gaps == 0)) {
         e->notices_said |= CSV_NOTICE_BAR_LENGTH;
         send_error(0,
@@ -371,7 +375,7 @@ static int table_recognise(struct send_events *e)
         p->options.bar_length =
             days_length_find(l, has_short_year ? p->options.date_order : DATE_ORDER_UNSAID);
     if (rc > 0 && strstr(e->mapping_text, DAILY_BY_DEFAULT) != NULL)
-        guessed_length_check(e, 0);
+        guessed_length_check(e, &p->survey.column[0]);
     layout_say(e);
     if (rc > 0) {
         plan_numbers_for_mapping(p, l, mapping_separator(e->mapping));
@@ -396,7 +400,7 @@ static int table_recognise(struct send_events *e)
                    : refuse(e, "%s", p->error);
     e->form.time_unit = p->unit;
     if (p->options.day_is_time && p->options.bar_length != NULL)
-        guessed_length_check(e, (unsigned)(plan_column(p, "day") - p->survey.column));
+        guessed_length_check(e, plan_column(p, "day"));
     plan_say(e);
     return 1;
 }
@@ -454,11 +458,14 @@ static ssize_t list_enter(struct send_events *e)
     return (ssize_t)list->at + 1;
 }
 
-static bool is_nested_only(const struct plan *p)
+/* Are the amounts within objects or lists? In a refused file, a size beside them does not count. */
+static bool is_nested_only(const struct plan *p, bool is_refused)
 {
     unsigned kinds = 0;
 
     for (unsigned i = 0; i < p->survey.columns; i++) {
+        if (is_refused && plan_is_size(p->field[i]))
+            continue;
         if (plan_is_amount(p->field[i]) || strcmp(p->field[i], "bids") == 0)
             return false;
         kinds |= p->survey.column[i].kinds;
@@ -494,7 +501,7 @@ static int plain_json_take(struct send_events *e)
     e->is_planned = true;
     const int rc = plan_settle(p, &e->layout);
 
-    if (is_nested_only(p))
+    if (is_nested_only(p, rc < 0))
         return refuse(
             e, "is JSON in no known format, and has its values within objects or lists: "
                "--format NAME reads it by a mapping, and --dry-run prints one to start from");
@@ -513,6 +520,8 @@ static int plain_json_take(struct send_events *e)
         return refuse(e, "%s", error);
     e->mapping = e->own_mapping;
     e->numbers = p->options.numbers;
+    if (p->options.day_is_time && p->options.bar_length != NULL)
+        guessed_length_check(e, plan_column(p, "day"));
     plan_say(e);
     return 1;
 }

@@ -181,6 +181,10 @@ static bool map_is_of(const struct table_map *map, const struct csv_row *row, un
 
     if (map->column == NULL)
         return map->cell == cell;
+    for (unsigned i = 0; map->column_bytes == 0 && i < cell; i++) {
+        if (*cell_name(row, i) == '\0') /* no name stands for the first column without one */
+            return false;
+    }
     if (strlen(name) == map->column_bytes && memcmp(name, map->column, map->column_bytes) == 0)
         return true;
     for (unsigned i = 0; i < row->cells; i++) {

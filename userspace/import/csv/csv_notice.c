@@ -28,6 +28,7 @@ static const struct {
     { CSV_NOTICE_BAR_LENGTH, "bar-length-guessed" },
     { CSV_NOTICE_OTHER_VENDOR, "source-guessed" },
     { CSV_NOTICE_SHARED_SYMBOL, "symbol-shared" },
+    { CSV_NOTICE_NO_SYMBOL, "symbol-missing" },
     { CSV_NOTICE_CONSOLIDATED, "trades-consolidated" },
     { CSV_NOTICE_GUARD, "text-guarded" },
 };

@@ -38,6 +38,7 @@ enum csv_notice {
     CSV_NOTICE_BAR_LENGTH = 1 << 23,   /* the dates contradict the guessed length of bars */
     CSV_NOTICE_SHARED_SYMBOL = 1 << 24, /* several instruments seem to have one symbol */
     CSV_NOTICE_OTHER_VENDOR = 1 << 25,  /* the file has the columns of another vendor's format */
+    CSV_NOTICE_NO_SYMBOL = 1 << 26,     /* a row lacks the symbol that its file has a place for */
 };
 
 /* Writes a comma and the JSON member `warnings` with as many codes as fit, or "" if there are no

@@ -53,7 +53,8 @@ int csv_day_take(struct csv_values *v, struct form *f, const char *text, size_t 
 {
     bool unsaid;
 
-    if (local_date_read(&v->local, text, bytes, v->day, &unsaid) != bytes) {
+    if (local_date_read(&v->local, text, bytes, v->day, &unsaid) !=
+        local_float_date_bytes(text, bytes)) {
         if (unsaid)
             return order_unsaid(v, f, text, bytes);
         return form_fail(f,
@@ -92,22 +93,33 @@ static bool is_since_midnight(const struct number *n, enum form_time_unit unit, 
            *ret_ns < FORM_DAY_NS;
 }
 
-/* Says how to complete a number that may be a clock without its seconds or its first zero. */
-static const char *clock_advice(const struct number *n)
+/* Says how to complete a number that may be a clock without its seconds or its first zeros. */
+static void clock_advise(const struct csv_values *v, const struct number *n, char *to, size_t room)
 {
     const size_t digits = strspn(n->text, "0123456789");
+    char padded[LOCAL_PADDED_BYTES];
+    uint64_t ns;
 
-    if (digits == 3 || digits == 4)
-        return "; if it is HHMM, write it as HH:MM";
-    return digits > 4 && digits % 3 == 2 ? "; if it is HMMSS, put a zero in front" : "";
+    *to = '\0';
+    if (digits <= 4)
+        snprintf(to, room,
+                 "; if it is HHMM, or HHMMSS without its first zeros, write it as HH:MM:SS");
+    else if (local_clock_pad(n->text, n->bytes, padded) &&
+             local_time_ns(&v->local, padded, n->bytes + 1, &ns) != 0)
+        snprintf(to, room, "; if it is %.2s:%.2s:%.2s, write it as %s%s", padded, padded + 2,
+                 padded + 4, padded,
+                 v->options->is_planned && !v->options->has_time_unit
+                     ? ", or send the file with --format and the mapping that --dry-run prints"
+                     : "");
 }
 
 /* Names the unit that makes a time of this day of the number, if there is one. */
 static int not_of_the_day(const struct csv_values *v, struct form *f, const struct number *n)
 {
-    char advice[96] = "", clock[TEXT_TIME_BYTES_MAX];
+    char advice[96] = "", digits_advice[160], clock[TEXT_TIME_BYTES_MAX];
     uint64_t ns;
 
+    clock_advise(v, n, digits_advice, sizeof digits_advice);
     for (enum form_time_unit unit = FORM_TIME_NS; unit <= FORM_TIME_S; unit++) {
         if (is_since_1970(v, n, unit)) {
             snprintf(advice, sizeof advice, "; with --time-unit %s it is a time since 1970",
@@ -115,13 +127,13 @@ static int not_of_the_day(const struct csv_values *v, struct form *f, const stru
         } else if (!v->options->has_time_unit && is_since_midnight(n, unit, &ns)) {
             text_time_put(clock, ns);
             snprintf(advice, sizeof advice,
-                     "; --time-unit %s reads it as %.8s, counted from midnight",
+                     "; if it counts from midnight, --time-unit %s reads it as %.8s",
                      form_time_unit_name(unit), clock + strlen("1970-01-01T"));
         }
     }
     return form_fail(f, "\"%.*s\" is no time of %s: neither as HHMMSS, nor in %s since %s1970%s%s",
                      SHOWN(n->text, n->bytes), v->local.date, form_time_unit_name(f->time_unit),
-                     v->options->has_time_unit ? "midnight or " : "", advice, clock_advice(n));
+                     v->options->has_time_unit ? "midnight or " : "", digits_advice, advice);
 }
 
 /* 1: it is a count, and *ret_ns is the time of day. 0: it is not. */
@@ -154,15 +166,21 @@ static int count_read(struct csv_values *v, struct form *f, const struct number 
 static int number_set(struct csv_values *v, struct form *f, const struct form_field *field,
                       void *message, const struct number *n)
 {
-    char utc[TEXT_TIME_BYTES_MAX];
+    char utc[TEXT_TIME_BYTES_MAX], padded[LOCAL_PADDED_BYTES];
     uint64_t ns;
     int clock, count = 0;
 
     if (is_since_1970(v, n, f->time_unit))
         return form_set(f, field, message, n->text, n->bytes);
-    clock = local_time_read(&v->local, n->text, n->bytes, utc);
+    /* 93000 is too high for seconds since midnight, so it is 09:30:00. 80000 may be either. */
+    if (v->options->is_planned && !v->options->has_time_unit && n->text[0] == '9' &&
+        local_clock_pad(n->text, n->bytes, padded))
+        clock = local_time_read(&v->local, padded, n->bytes + 1, utc);
+    else
+        clock = local_time_read(&v->local, n->text, n->bytes, utc);
     /* 0 says that there is no time, but an event has one. */
-    if (n->value.digits == 0 && clock == 0 && !(n->of_event && v->options->has_time_unit))
+    if (n->value.digits == 0 && clock == 0 &&
+        !(n->of_event && (v->options->has_time_unit || v->options->needs_times)))
         return 0;
     if (v->options->has_time_unit)
         count = count_read(v, f, n, clock != 0, &ns);

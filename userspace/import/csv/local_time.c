@@ -14,6 +14,7 @@
 #include "base/decimal.h"
 #include "base/text_fault.h"
 #include "base/date.h"
+#include "import/csv/number_style.h"
 
 int local_time_open(struct local_time *l, const char *date, const char *zone, char *error,
                     size_t error_bytes_max)
@@ -504,11 +505,40 @@ bool local_is_packed(const char *text, size_t bytes, int32_t *ret_day)
            local_day_read(DATE_ORDER_UNSAID, text, 8, ret_day, &unsaid) == 8;
 }
 
+size_t local_float_date_bytes(const char *text, size_t bytes)
+{
+    const size_t whole = number_whole_bytes(text, bytes);
+    int32_t day;
+    bool unsaid;
+
+    if (whole == bytes || (whole != strlen("20240102") && whole != strlen("202401020930")) ||
+        (memcmp(text, "19", 2) != 0 && memcmp(text, "20", 2) != 0))
+        return bytes;
+    return local_day_read(DATE_ORDER_UNSAID, text, 8, &day, &unsaid) == 8 ? whole : bytes;
+}
+
+bool local_clock_pad(const char *text, size_t bytes, char ret[LOCAL_PADDED_BYTES])
+{
+    size_t digits = 0;
+
+    while (digits < bytes && isdigit((unsigned char)text[digits]))
+        digits++;
+    if (digits < 5 || digits % 3 != 2 || *text == '0' || bytes + 2 > LOCAL_PADDED_BYTES ||
+        (digits < bytes && (digits != 5 || text[digits] != '.')))
+        return false;
+    ret[0] = '0';
+    *(char *)mempcpy(ret + 1, text, bytes) = '\0';
+    return true;
+}
+
 int local_time_ns(const struct local_time *l, const char *text, size_t bytes, uint64_t *ret_ns)
 {
     bool unsaid;
     int32_t day;
     int64_t unix_s;
+
+    if (l->date == NULL)
+        bytes = local_float_date_bytes(text, bytes);
     const size_t used = local_day_read(l->order, text, bytes, &day, &unsaid);
 
     if (used == 0 && l->date == NULL && local_is_packed(text, bytes, &day)) {

@@ -28,6 +28,7 @@
 
 #define LOCAL_DATE_BYTES   10u /* YYYY-MM-DD */
 #define LOCAL_ADVICE_BYTES 160u
+#define LOCAL_PADDED_BYTES 20u
 
 /* The order of an ambiguous date's numbers. A serial date is a spreadsheet's count of
  * days, with the time of day as its fraction: 45293.5 is noon on 2024-01-02. */
@@ -92,6 +93,11 @@ bool local_zone_advice(const char *text, size_t bytes, char ret[LOCAL_ADVICE_BYT
 
 /* Is it YYYYMMDDhhmm, or that with seconds or milliseconds? */
 bool local_is_packed(const char *text, size_t bytes, int32_t *ret_day);
+/* Returns the bytes of a date like 20240102.0 or 202401020930.0 without its ending, or else all. */
+size_t local_float_date_bytes(const char *text, size_t bytes);
+/* Spreadsheets drop the zero of HHMMSS before 10 o'clock. If the text is like 93000, 93000.5 or
+ * 93000250, writes it with that zero, terminated, and returns true. */
+bool local_clock_pad(const char *text, size_t bytes, char ret[LOCAL_PADDED_BYTES]);
 /* Does the name of a column say that its times are in UTC? */
 bool local_name_has_utc(const char *name);
 

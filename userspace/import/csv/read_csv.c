@@ -215,8 +215,10 @@ static int defaults_take(struct read_csv *r)
 
     if (o->day_is_time && r->values.local.date != NULL &&
         local_time_of_day(&r->values.local, 0, &f->event.timestamp_ns) < 0)
-        return form_fail(f, "%s has no midnight in its time zone, or is before 1970",
-                         r->values.local.date);
+        return form_fail(f, "%s %s", r->values.local.date,
+                         strcmp(r->values.local.date, "1970-01-01") <= 0
+                             ? "is before 1970, which no event can be"
+                             : "has no midnight in its time zone: --time-zone UTC reads it");
     if (length != NULL && f->event.detail.bar.length_ns == 0 &&
         form_set(f, length, &f->event.detail, o->bar_length, strlen(o->bar_length)) < 0)
         return -EINVAL;

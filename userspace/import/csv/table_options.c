@@ -13,7 +13,7 @@ static const char *map_add(struct table_options *o, const char *text)
 {
     const char *equals = strrchr(text, '=');
 
-    if (!equals || equals == text || equals[1] == '\0')
+    if (!equals || equals[1] == '\0')
         return "is not COLUMN=FIELD";
     if (o->maps == TABLE_MAPS_MAX)
         return "is one too many";

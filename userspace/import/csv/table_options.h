@@ -45,6 +45,7 @@ struct table_options {
     struct number_style numbers;
     bool has_only_quotes; /* no column is of another type, so a row without prices is a quote */
     bool is_planned;      /* file/plan.h has filled these in */
+    bool needs_times;     /* likewise: a row without a time does not get the present */
     /* From 1, or 0. The first is a bar's volume beside its own field, and does not count in its id.
      * The second has what was paid for that. */
     unsigned volume_column, turnover_column;

@@ -5,6 +5,7 @@
  *   doubts_rivals.c    it fits a field as well as the chosen column does
  *   doubts_empty.c     it has a price or a size that the events lack
  *   doubts_rows.c      it changes what a row means
+ *   doubts_bars.c      bars may be stamped at their end, count money, or be ticks
  *   doubts_spelling.c  the values of a chosen column have a second reading
  *
  * A doubt never changes the plan, because the ids of rows that are loaded already depend on it.
@@ -20,28 +21,12 @@
 
 void doubts_say(const struct doubts *d, enum csv_notice notice, const char *format, ...)
 {
-    char sentence[4 * OPTION_BYTES];
+    char sentence[4 * PLAN_OPTION_BYTES];
 
     FORMAT_REST(sentence, sizeof sentence, format);
     utf8_make_plain(sentence);
     if (d->on_doubt != NULL)
         d->on_doubt(d->arg, notice, sentence);
-}
-
-const char *doubts_map_put(char ret[OPTION_BYTES], const struct survey_column *c, const char *field)
-{
-    static const char plain[] =
-        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.=";
-    char word[2 * SURVEY_NAME_BYTES + 12];
-
-    snprintf(word, sizeof word, "%s=%s", c->name, field);
-    const char *quote = word[strspn(word, plain)] != '\0' ? "'" : "";
-    char *to = stpcpy(stpcpy(ret, "--map "), quote);
-
-    for (const char *at = word; *at != '\0'; at++)
-        to = *at == '\'' ? stpcpy(to, "'\\''") : mempcpy(to, at, 1);
-    strcpy(to, quote);
-    return ret;
 }
 
 const char *doubts_field(const struct doubts *d, const struct survey_column *c)
@@ -118,12 +103,15 @@ void plan_doubts_find(const struct plan *p, const struct layout *l,
     struct doubts d = { .plan = p, .layout = l, .given = given, .on_doubt = on_doubt, .arg = arg };
 
     columns_find(&d);
+    d.bar_start = doubts_bar_start_find(&d);
     SURVEY_EACH (c, &p->survey) {
         if (*doubts_field(&d, c) != '\0')
             doubts_spelling_check(&d, c);
-        else if ((c->kinds & SURVEY_SET) != 0 && !doubts_is_said(&d, c))
+        else if ((c->kinds & SURVEY_SET) != 0 && !doubts_is_said(&d, c) && c != d.bar_start)
             unused_check(&d, c);
     }
+    doubts_bars_check(&d);
+    doubts_release_check(&d);
     doubts_numbers_check(&d);
 }
 

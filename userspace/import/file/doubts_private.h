@@ -10,8 +10,6 @@
 #include "import/file/column_names.h"
 #include "import/file/plan.h"
 
-#define OPTION_BYTES (8 * SURVEY_NAME_BYTES + 64)
-
 #define SYMBOL_PART_WORDS                                                                          \
     " suffix sfx class series expiry expiration exp exdate maturity tenor strike right put cp "
 #define OTHER_AMOUNT_WORDS                                                                         \
@@ -27,16 +25,14 @@ struct doubts {
     const char *field[CSV_COLUMNS_MAX];
     const struct survey_column *time, *day, *symbol; /* NULL: there is none */
     const struct survey_column *price;               /* of a trade, or a bar's close; or NULL */
+    const struct survey_column *bar_start; /* an unused one with the beginning of bars, or NULL */
     bool has_bars;
 };
 
 /* doubts.c */
 void doubts_say(const struct doubts *d, enum csv_notice notice, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-/* Writes the option --map, quoted for a shell, and returns ret. */
-const char *doubts_map_put(char ret[OPTION_BYTES], const struct survey_column *c,
-                           const char *field);
-#define MAP(c, field) doubts_map_put((char[OPTION_BYTES]){ "" }, c, field)
+#define MAP(c, field) plan_map_put((char[PLAN_OPTION_BYTES]){ "" }, c, field)
 /* The option that repeats the plan's choice for a column, and so changes no event. */
 #define CONFIRM(d, c) MAP(c, (d)->plan->field[(c) - (d)->plan->survey.column])
 
@@ -59,7 +55,21 @@ void doubts_spelling_check(const struct doubts *d, const struct survey_column *c
 /* For all prices and sizes together. */
 void doubts_numbers_check(const struct doubts *d);
 
-/* doubts_time.c: has the unused column other times or days than the chosen one? */
+/* doubts_bars.c */
+const struct survey_column *doubts_bar_start_find(const struct doubts *d);
+/* Is the volume of most bars what was paid for the quantity in the column c? */
+bool doubts_is_worth_of(const struct doubts *d, const struct survey_column *volume,
+                        const struct survey_column *c);
+/* Read as a quantity, would the volume of most bars be worth more than a column's market cap? */
+bool doubts_exceeds_market_cap(const struct doubts *d, const struct survey_column *volume);
+void doubts_bars_check(const struct doubts *d);
+
+/* doubts_time.c */
+/* Returns the time of the column's first value, in UTC unless it names a zone, or 0. */
+uint64_t doubts_first_ns(const struct doubts *d, const struct survey_column *c);
+/* Warns if release 0.6 took the time from another column. */
+void doubts_release_check(const struct doubts *d);
+/* Has the unused column other times or days than the chosen one? */
 bool doubts_is_rival_time(const struct doubts *d, const struct survey_column *c,
                           const struct survey_column *chosen);
 bool doubts_is_rival_day(const struct doubts *d, const struct survey_column *c);

@@ -37,7 +37,11 @@ static bool may_be_true_size(const struct doubts *d, const struct survey_column 
     const struct survey_column *price = d->price;
 
     if (c->looks == NUMBER_NONE || c->name[0] == '\0' ||
-        column_name_has(c->name, OTHER_AMOUNT_WORDS) || c->sum == size->sum)
+        column_name_has(c->name, OTHER_AMOUNT_WORDS))
+        return false;
+    if (size == doubts_column(d, "volume") && doubts_is_worth_of(d, size, c))
+        return true;
+    if (c->sum == size->sum)
         return false;
     if (survey_is_among(c->name, " filled executed traded done matched ") &&
         fabs(c->sum) < fabs(size->sum))

@@ -31,6 +31,13 @@ static const char *second_reading(const struct doubts *d, const struct survey_co
     if (is_time && doubts_passes_midnight(d))
         return "seems to run past midnight, but all rows get the day of --date: load each day's "
                "rows with their own --date";
+    if (is_time && d->plan->has_end_times && d->bar_start == NULL)
+        return "is read as the beginning of each bar, but seems to be its end: write the beginning "
+               "in the file";
+    if (is_time && c->unit == FORM_TIME_NS && (c->common_kinds & SURVEY_EPOCH) != 0 &&
+        strspn(c->first, "0123456789") == 18 && strncmp(c->first, "63", 2) == 0)
+        return "is read as nanoseconds since 1970, but may count .NET's ticks: write dates and "
+               "times in the file";
     if (is_time && (c->common_kinds & SURVEY_SHORT_STAMP) != 0 && !d->given->has_time_unit)
         return "is read as Unix time, but may be YYMMDDhhmm: add the century in the file";
     if (is_time && survey_has_padded_counts(c) && !d->given->has_time_unit)
@@ -68,12 +75,22 @@ static bool runs_like_total(const struct doubts *d, const struct survey_column *
     return rises + falls >= TOTAL_STEPS_MIN && (rises == 0 || falls == 0);
 }
 
+static bool has_currency_sign(const char *number)
+{
+    return strchr(number, '$') != NULL || strstr(number, "\u20ac") != NULL ||
+           strstr(number, "\u00a3") != NULL || strstr(number, "\u00a5") != NULL;
+}
+
 /* Likewise, if the column may be another field. */
 static const char *second_meaning(const struct doubts *d, const struct survey_column *c)
 {
     if (plan_is_size(doubts_field(d, c)) &&
         (strchr(c->name, '$') != NULL || column_name_has(c->name, " usd usdt usdc eur gbp jpy ")))
         return "is read as a quantity, but may be the money paid: map another column to the field";
+    if (c == doubts_column(d, "volume") &&
+        (has_currency_sign(c->first) || doubts_exceeds_market_cap(d, c)))
+        return "is read as a quantity, but its values seem to be money: divide them by the price "
+               "in the file";
     if (c == doubts_column(d, "size") && column_name_has(c->name, " volume vol ") &&
         runs_like_total(d, c))
         return "is read as each trade's size, but moves only one way, as a running total does: "

@@ -23,8 +23,7 @@
     "recv receive received receipt arrival local ingested updated update modified "                \
     "close end high low expiry expiration expires maturity settle settlement funding "
 
-/* Returns the time of the column's first value, in UTC unless it names a zone, or 0. */
-static uint64_t first_ns(const struct doubts *d, const struct survey_column *c)
+uint64_t doubts_first_ns(const struct doubts *d, const struct survey_column *c)
 {
     struct local_time local = { .order = d->plan->options.date_order };
     const size_t bytes = strlen(c->first);
@@ -119,7 +118,7 @@ static bool runs_like_fraction(const struct survey_column *c, const struct surve
 
 static bool has_whole_seconds(const struct doubts *d, const struct survey_column *time)
 {
-    return time == d->time && first_ns(d, time) % NS_PER_S == 0;
+    return time == d->time && doubts_first_ns(d, time) % NS_PER_S == 0;
 }
 
 /* May the column have the seconds, their fraction or the half of the day? */
@@ -142,7 +141,7 @@ static bool has_only_midnights(const struct doubts *d, const struct survey_colum
     if ((time->first_kinds & SURVEY_EPOCH) == 0)
         return time->hours != 0 && (time->kinds & SURVEY_AFTER_MIDNIGHT) == 0;
     return (other->kinds & SURVEY_CLOCK) != 0 && time->runs < other->runs &&
-           first_ns(d, time) % FORM_DAY_NS == 0;
+           doubts_first_ns(d, time) % FORM_DAY_NS == 0;
 }
 
 /* Does the column have other days than that of --date, for times that have no day of their own? */
@@ -231,7 +230,7 @@ bool doubts_is_rival_time(const struct doubts *d, const struct survey_column *c,
 
     if (!is_date && (!has_times(c) || (!is_usual && column_name_has(c->name, OTHER_TIME_WORDS))))
         return false;
-    const uint64_t ns = first_ns(d, c), chosen_ns = first_ns(d, chosen);
+    const uint64_t ns = doubts_first_ns(d, c), chosen_ns = doubts_first_ns(d, chosen);
     const uint64_t apart_ns = ns > chosen_ns ? ns - chosen_ns : chosen_ns - ns;
     const bool have_dates = ((c->first_kinds | chosen->first_kinds) & SURVEY_CLOCK) == 0;
     const bool are_alike = ((c->first_kinds ^ chosen->first_kinds) &
@@ -253,7 +252,39 @@ bool doubts_is_rival_time(const struct doubts *d, const struct survey_column *c,
 
 bool doubts_is_rival_day(const struct doubts *d, const struct survey_column *c)
 {
-    return (c->first_kinds & SURVEY_DAY) != 0 && first_ns(d, c) != first_ns(d, d->day);
+    return (c->first_kinds & SURVEY_DAY) != 0 &&
+           doubts_first_ns(d, c) != doubts_first_ns(d, d->day);
+}
+
+/* Release 0.6 saw no time in an unnamed column like 20240102;093000, and took a count like 14400000
+ * for a date. It loaded such a file only if another column had a date or a time. */
+void doubts_release_check(const struct doubts *d)
+{
+    const struct survey_column *time = d->time;
+
+    if (time == NULL || doubts_is_said(d, time))
+        return;
+    const bool is_index = time->name[0] == '\0' && strspn(time->first, "0123456789") == 8 &&
+                          time->first[8] == ';' && strchr(time->first, ':') == NULL;
+
+    if (!is_index && (time->first_kinds & SURVEY_DAY) == 0)
+        return;
+    SURVEY_EACH (c, &d->plan->survey) {
+        const bool has_dates = (c->first_kinds & (SURVEY_DAY | SURVEY_SERIAL | SURVEY_LOCAL |
+                                                  SURVEY_ZONED | SURVEY_EPOCH)) != 0;
+
+        if (c == time || !has_dates ||
+            (c != d->day && column_name_rank(c->name, "timestamp") == 0 &&
+             column_name_rank(c->name, "day") == 0))
+            continue;
+        doubts_say(
+            d, CSV_NOTICE_RIVAL_COLUMN,
+            "release 0.6 took this file's times from \"%s\" alone, so the rows that it has "
+            "loaded have other times, and count twice: withdraw such a load, and confirm the "
+            "new times with %s",
+            c->name, CONFIRM(d, time));
+        return;
+    }
 }
 
 /* In a file that is sorted by this column, the clock starts again with each of its values. Values

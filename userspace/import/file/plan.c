@@ -7,10 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/clock.h"
 #include "base/date.h"
 #include "base/format_rest.h"
-#include "base/json/json_tree.h"
 #include "base/text.h"
 #include "import/csv/csv_value.h"
 #include "import/event_form_private.h"
@@ -18,10 +16,8 @@
 
 #define ATTRIBUTE(member) sizeof(((sluice_v1_Event *)0)->attributes member)
 #define TIMES             (SURVEY_LOCAL | SURVEY_ZONED | SURVEY_EPOCH)
-#define BARS_SEEN_MIN     5u /* gaps of one length show the length of the bars */
 
-/* Adds to the one sentence that lists all that is missing. */
-__attribute__((format(printf, 2, 3))) static void need(struct plan *p, const char *format, ...)
+void plan_need(struct plan *p, const char *format, ...)
 {
     size_t bytes = strlen(p->error);
 
@@ -30,6 +26,23 @@ __attribute__((format(printf, 2, 3))) static void need(struct plan *p, const cha
     bytes = (size_t)(stpcpy(p->error + bytes, bytes > 0 ? "; and " : "") - p->error);
     FORMAT_REST(p->error + bytes, sizeof p->error - bytes, format);
     utf8_make_plain(p->error);
+}
+
+const char *plan_map_put(char ret[PLAN_OPTION_BYTES], const struct survey_column *c,
+                         const char *field)
+{
+    static const char plain[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.=";
+    char word[2 * SURVEY_NAME_BYTES + 12];
+
+    snprintf(word, sizeof word, "%s=%s", c->name, field);
+    const char *quote = word[strspn(word, plain)] != '\0' ? "'" : "";
+    char *to = stpcpy(stpcpy(ret, "--map "), quote);
+
+    for (const char *at = word; *at != '\0'; at++)
+        to = *at == '\'' ? stpcpy(to, "'\\''") : mempcpy(to, at, 1);
+    strcpy(to, quote);
+    return ret;
 }
 
 /* --- columns -------------------------------------------------------------------------------- */
@@ -132,11 +145,12 @@ static void field_assign(struct plan *p, const char *field)
         return;
     p->field[i] = field;
     if (equal >= 0 && strcmp(p->survey.column[i].name, p->survey.column[equal].name) == 0)
-        need(p, "two columns are called \"%s\": --columns A,B,... gives all columns other names",
-             p->survey.column[i].name);
+        plan_need(p,
+                  "two columns are called \"%s\": --columns A,B,... gives all columns other names",
+                  p->survey.column[i].name);
     else if (equal >= 0)
-        need(p, "\"%s\" and \"%s\" may both be the %s: --map COLUMN=%s says which",
-             p->survey.column[i].name, p->survey.column[equal].name, field, field);
+        plan_need(p, "\"%s\" and \"%s\" may both be the %s: --map COLUMN=%s says which",
+                  p->survey.column[i].name, p->survey.column[equal].name, field, field);
 }
 
 /* A time that is a date alone is a day, and then needs no zone. But with a zone, 2024-01-02 is a
@@ -162,9 +176,9 @@ static void maps_take(struct plan *p)
         const int found = survey_find(&p->survey, name);
 
         if (found < 0)
-            need(p, "there is no column \"%s\", which --map names", name);
+            plan_need(p, "there is no column \"%s\", which --map names", name);
         if (strcmp(map->field, PLAN_LEFT_OUT) != 0 && csv_name_field(map->field) == NULL)
-            need(p, "\"%.60s\", which --map names, is no field of an event", map->field);
+            plan_need(p, "\"%.60s\", which --map names, is no field of an event", map->field);
         else if (found >= 0)
             p->field[found] = map->field = field_of_map(p, &p->survey.column[found], map->field);
     }
@@ -211,10 +225,11 @@ static void cancels_check(struct plan *p)
         p->options.rest == TABLE_REST_REFUSE ? flag_find(p, plan_may_mark_cancels) : NULL;
 
     if (name != NULL && plan_column(p, "price") != NULL)
-        need(p,
-             "\"%s\" may mark cancelled trades, which a mapping can leave out: --other-columns "
-             "keep stores all rows as trades",
-             name);
+        plan_need(
+            p,
+            "\"%s\" may mark cancelled trades, which a mapping can leave out: --other-columns "
+            "keep stores all rows as trades",
+            name);
 }
 
 /* A column "Type" often has something else, such as Buy and Sell. */
@@ -234,14 +249,17 @@ static void type_find(struct plan *p)
         return;
     p->options.type = is_bar ? "bar" : is_trade ? "trade" : is_quote ? "quote" : "orderbook";
     if (is_bar + is_quote + is_trade > 1)
-        need(p, "it has columns of %s and of quotes: --type %s or --type quote says which to send",
-             is_bar ? "bars" : "trades", p->options.type);
+        plan_need(
+            p, "it has columns of %s and of quotes: --type %s or --type quote says which to send",
+            is_bar ? "bars" : "trades", p->options.type);
     else if (is_trade && may_be_book(p))
-        need(p, "its rows may be levels of a book, which need a "
-                "mapping: --type trade says that they are trades");
+        plan_need(p, "its rows may be levels of a book, which need a "
+                     "mapping: --type trade says that they are trades");
     else if (is_bar + is_quote + is_trade == 0 && !may_have(p, "bids") && !may_have(p, "asks")) {
         p->options.type = "trade";
-        need(p, "no column has a usual name for a price: --map COLUMN=price names one");
+        plan_need(p,
+                  "no column has a usual name for a price: --map COLUMN=price names one, and bars "
+                  "need such a --map for each of open, high, low and close");
     }
 }
 
@@ -263,6 +281,24 @@ static bool type_has(const struct plan *p, const char *field)
     const pb_size_t tag = form_detail_tag(type);
 
     return form_find(tag != 0 ? form_detail(tag) : &form_custom, own) != NULL;
+}
+
+/* pandas writes 20240102 as 20240102.0 in a table of floats. Such a column counts as dates only if
+ * nothing else gives the rows a day, because earlier releases loaded those files without it. */
+static void float_dates_mark(struct plan *p)
+{
+    const struct table_options *o = &p->options;
+    bool has_day = o->date != NULL || o->date_order == DATE_ORDER_SERIAL || p->has_now;
+
+    for (unsigned i = 0; i < p->survey.columns; i++)
+        has_day |= rank_of(p, i, "day") > 0;
+    for (unsigned i = 0; !has_day && i < p->survey.columns; i++) {
+        struct survey_column *c = &p->survey.column[i];
+        const size_t bytes = local_float_date_bytes(c->first, strlen(c->first));
+
+        if (bytes < strlen(c->first))
+            c->first_kinds |= bytes == strlen("20240102") ? SURVEY_DAY : SURVEY_LOCAL;
+    }
 }
 
 static void time_assign(struct plan *p)
@@ -337,8 +373,31 @@ static void maps_make(struct plan *p)
         else if (!is_said && o->maps < TABLE_MAPS_MAX)
             o->map[o->maps++] = (struct table_map){ .cell = i, .field = p->field[i] };
         else if (!is_said)
-            need(p, "too many columns need a --map");
+            plan_need(p, "too many columns need a --map");
     }
+}
+
+static void symbol_check(struct plan *p)
+{
+    const struct survey_column *symbol = plan_column(p, "symbol");
+
+    if (p->options.symbol != NULL || plan_column(p, "type") != NULL)
+        return;
+    if (symbol == NULL)
+        plan_need(p, "no column has a usual name for the symbol: --symbol NAME gives it, or --map "
+                     "COLUMN=symbol names its column");
+    else if (symbol->longest == 0)
+        plan_need(
+            p,
+            "the column \"%s\" is empty in the first rows: --symbol NAME gives such rows a symbol",
+            symbol->name);
+}
+
+static void close_check(struct plan *p)
+{
+    if (plan_column(p, "open") != NULL && plan_column(p, "close") == NULL &&
+        plan_column(p, "type") == NULL && p->survey.records > 0)
+        plan_need(p, "no column has a usual name for the close: --map COLUMN=close names one");
 }
 
 /* --- what the values settle ----------------------------------------------------------------- */
@@ -355,13 +414,15 @@ static void order_find(struct plan *p, const struct survey_column *c)
         p->options.date_order =
             order == SURVEY_DAY_FIRST ? DATE_ORDER_DAY_FIRST : DATE_ORDER_MONTH_FIRST;
     else if ((c->kinds & SURVEY_SHORT_YEAR) != 0 || may_begin_with_year)
-        need(p,
-             "\"%s\" may begin with the day, the month or the year: --date-order dmy, mdy or ymd "
-             "says which",
-             c->first);
+        plan_need(
+            p,
+            "\"%s\" may begin with the day, the month or the year: --date-order dmy, mdy or ymd "
+            "says which",
+            c->first);
     else
-        need(p, "\"%s\" may begin with the day or the month: --date-order dmy or mdy says which",
-             c->first);
+        plan_need(p,
+                  "\"%s\" may begin with the day or the month: --date-order dmy or mdy says which",
+                  c->first);
 }
 
 static void zone_need(struct plan *p, const char *time)
@@ -369,10 +430,53 @@ static void zone_need(struct plan *p, const char *time)
     char advice[LOCAL_ADVICE_BYTES];
 
     if (local_zone_advice(time, strlen(time), advice))
-        need(p, "\"%s\" %s", time, advice);
+        plan_need(p, "\"%s\" %s", time, advice);
     else
-        need(p, "\"%s\" has no time zone: --time-zone names it (UTC, America/New_York, +03:00)",
-             time);
+        plan_need(p,
+                  "\"%s\" has no time zone: --time-zone names it (UTC, America/New_York, +03:00)",
+                  time);
+}
+
+/* Says how times without a date get one. Returns false if no option can mend them. */
+static bool date_need(struct plan *p, const struct survey_column *time)
+{
+    const int place = survey_find(&p->survey, "date");
+    const struct survey_column *dates = place >= 0 ? &p->survey.column[place] : NULL;
+    const bool is_number = time->looks != NUMBER_NONE,
+               is_serial_date = (time->first_kinds & SURVEY_SERIAL) != 0;
+    const char *colon = strchr(time->first, ':');
+
+    if (colon != NULL && strlen(colon) == strlen(":07.5") && colon[3] == '.') {
+        plan_need(p,
+                  "\"%s\" is a time whose date and hour a spreadsheet has dropped: send the "
+                  "original file",
+                  time->first);
+        return false;
+    }
+    if (is_number && !is_serial_date && column_name_has(time->name, " date datetime ")) {
+        plan_need(p,
+                  "\"%s\" in the column \"%s\" cannot be read as a date: write it like 2026-12-21, "
+                  "or give --time-unit if it counts from 1970",
+                  time->first, time->name);
+        return false;
+    }
+    if (dates != NULL && (dates->first_kinds & TIMES) != 0)
+        plan_need(
+            p,
+            "\"%s\" has no date, and \"%s\" has more than dates: cut that column to YYYY-MM-DD in "
+            "the file, or give --date if all rows are of one day",
+            time->first, dates->name);
+    else if (dates != NULL && dates != time && dates->longest > 0)
+        plan_need(p,
+                  "\"%s\" in the column \"%s\" is not read as a date: write it like 2026-12-21, or "
+                  "give --date if all rows are of one day",
+                  dates->first, dates->name);
+    else
+        plan_need(p, "\"%s\" has no date: --date YYYY-MM-DD gives it%s%s", time->first,
+                  is_number ? ", and --time-unit its unit if it counts from midnight" : "",
+                  is_serial_date ? "; or --date-order serial says that it is a spreadsheet's date"
+                                 : "");
+    return true;
 }
 
 static void times_settle(struct plan *p)
@@ -383,13 +487,13 @@ static void times_settle(struct plan *p)
 
     if (c == NULL) {
         if (!p->has_now)
-            need(p, "no column has a usual name for a time: --map COLUMN=timestamp names one");
+            plan_need(p, "no column has a usual name for a time: --map COLUMN=timestamp names one");
         return;
     }
     if (c->looks != NUMBER_NONE && strstr(c->first, "E+") != NULL &&
         (c->first_kinds & SURVEY_EPOCH) == 0) {
-        need(p, "\"%s\" is a time whose end a spreadsheet has dropped: send the original file",
-             c->first);
+        plan_need(p, "\"%s\" is a time whose end a spreadsheet has dropped: send the original file",
+                  c->first);
         return;
     }
     order_find(p, c);
@@ -404,20 +508,8 @@ static void times_settle(struct plan *p)
         ((time->first_kinds & SURVEY_CLOCK) != 0 ||
          ((time->first_kinds & TIMES) == 0 && time->looks != NUMBER_NONE && !o->has_time_unit));
 
-    const int dates = survey_find(&p->survey, "date");
-
-    if (lacks_date && dates >= 0 && (p->survey.column[dates].first_kinds & TIMES) != 0)
-        need(p,
-             "\"%s\" has no date, and \"%s\" has more than dates: cut that column to YYYY-MM-DD in "
-             "the file, or give --date if all rows are of one day",
-             time->first, p->survey.column[dates].name);
-    else if (lacks_date)
-        need(p, "\"%s\" has no date: --date YYYY-MM-DD gives it%s%s", time->first,
-             time->looks != NUMBER_NONE ? ", and --time-unit the unit of a count since midnight"
-                                        : "",
-             (time->first_kinds & SURVEY_SERIAL) != 0
-                 ? "; or --date-order serial says that it is a spreadsheet's date"
-                 : "");
+    if (lacks_date && !date_need(p, time))
+        return;
     if ((o->time_zone == NULL && o->day_is_time) || local_name_has_utc(c->name) ||
         (time != NULL && local_name_has_utc(time->name)))
         o->time_zone = "UTC";
@@ -474,11 +566,11 @@ static void numbers_settle(struct plan *p, const struct layout *l)
     /* Many programs write tabs, and prices with three decimals. */
     s->doubts_point &= l->separator == ';' || (of_prices & NUMBER_MAY_POINT) == 0;
     if ((looks & NUMBER_POINT) != 0)
-        need(p, "it has numbers with a decimal point and others with a decimal "
-                "comma: " NUMBER_STYLE_ADVICE);
+        plan_need(p, "it has numbers with a decimal point and others with a decimal "
+                     "comma: " NUMBER_STYLE_ADVICE);
     else if (doubt != NULL && ((looks & NUMBER_MAY_COMMA) != 0 || s->doubts_point))
-        need(p, "\"%s\" in the column \"%s\" is ambiguous: " NUMBER_STYLE_ADVICE, doubt->doubt,
-             doubt->name);
+        plan_need(p, "\"%s\" in the column \"%s\" is ambiguous: " NUMBER_STYLE_ADVICE, doubt->doubt,
+                  doubt->name);
 }
 
 /* Only the mapping knows which columns are numbers, and "12,37" may be a list of conditions. So
@@ -501,141 +593,6 @@ void plan_numbers_for_mapping(struct plan *p, const struct layout *l, char separ
     s->on = s->mark != '.' || (kinds & SURVEY_ADORNED) != 0;
 }
 
-/* --- the length of bars --------------------------------------------------------------------- */
-
-/* The gaps between the times of rows that follow each other. */
-struct gaps {
-    int day_place, time_place; /* of these columns; -1: there is none */
-    struct local_time local;
-    uint64_t last_ns, shortest_ns;
-    uint64_t divisor_ns;    /* the greatest common one */
-    uint64_t all, shortest; /* how many gaps there are, and how many of shortest_ns */
-};
-
-/* Returns the time that a row's day and time give, as if it were in UTC, or 0. */
-static uint64_t row_time(const struct plan *p, struct gaps *g, const char *day, const char *time)
-{
-    char text[2 * SURVEY_VALUE_BYTES + 16], utc[TEXT_TIME_BYTES_MAX];
-    struct text_decimal d;
-    enum form_time_unit unit = p->unit;
-    uint64_t ns = 0;
-
-    snprintf(text, sizeof text, "%.40s%s%.40s", day, *day != '\0' ? " " : "",
-             g->time_place >= 0 ? time : "00:00");
-    if (local_time_read(&g->local, text, strlen(text), utc) > 0)
-        strcpy(text, utc);
-    csv_time_unit_find(text, &unit);
-    if (text_time(text, strlen(text), &ns) < 0 &&
-        text_decimal_round(text, strlen(text), TEXT_EXACT, &d) == 0 &&
-        form_time_ns(unit, d.digits, d.scale, &ns) < 0)
-        return 0;
-    return ns;
-}
-
-static void gaps_add(struct gaps *g, uint64_t ns)
-{
-    uint64_t gap = ns > g->last_ns ? ns - g->last_ns : g->last_ns - ns;
-
-    if (ns != 0 && g->last_ns != 0 && gap != 0) {
-        g->all++;
-        if (gap < g->shortest_ns || g->shortest_ns == 0) {
-            g->shortest_ns = gap;
-            g->shortest = 0;
-        }
-        g->shortest += gap == g->shortest_ns;
-        for (uint64_t rest; gap != 0; g->divisor_ns = gap, gap = rest)
-            rest = g->divisor_ns % gap;
-    }
-    g->last_ns = ns != 0 ? ns : g->last_ns;
-}
-
-static const char *cell_text(const struct csv_row *row, int place)
-{
-    return place >= 0 && (unsigned)place < row->cells ? row->text + row->cell[place].at : "";
-}
-
-static void gaps_of_lists(const struct plan *p, const struct layout *l, struct gaps *g)
-{
-    struct json_tree tree = { 0 };
-    struct text_fault fault;
-
-    for (size_t at = p->survey.records_at, bytes; (bytes = layout_record(l, &at)) > 0;) {
-        char day[SURVEY_VALUE_BYTES] = "", time[SURVEY_VALUE_BYTES] = "";
-        int place = 0;
-
-        if (json_tree_read_first(&tree, l->text + at - bytes, bytes, &fault) < 0)
-            continue;
-        JSON_EACH (node, &tree, &tree.node[1]) {
-            char *to = place == g->day_place ? day : place == g->time_place ? time : NULL;
-
-            if (to != NULL && node->value.kind >= VALUE_NUMBER && node->value.kind < VALUE_LIST)
-                snprintf(to, SURVEY_VALUE_BYTES, "%.*s", (int)node->value.bytes, node->value.text);
-            place++;
-        }
-        gaps_add(g, row_time(p, g, day, time));
-    }
-    json_tree_fini(&tree);
-}
-
-static int place_of(const struct plan *p, const char *field)
-{
-    const struct survey_column *c = plan_column(p, field);
-
-    return c != NULL ? (int)(c - p->survey.column) : -1;
-}
-
-/* Returns the shortest gap between rows, if it is the most usual one too and divides the others. */
-static uint64_t gap_find(const struct plan *p, struct layout *l)
-{
-    struct csv_row *row = l->kind == LAYOUT_TABLE ? layout_rows(l) : NULL;
-    struct gaps g = { .day_place = place_of(p, "day"),
-                      .time_place = place_of(p, "timestamp"),
-                      .local.order = p->options.date_order };
-    char error[128];
-
-    if ((row == NULL && !p->survey.is_by_place) ||
-        local_time_open(&g.local, p->options.date, "UTC", error, sizeof error) < 0)
-        return 0;
-    if (row == NULL)
-        gaps_of_lists(p, l, &g);
-    while (row != NULL && csv_row_read(row) > 0)
-        gaps_add(&g, row_time(p, &g, cell_text(row, g.day_place), cell_text(row, g.time_place)));
-    local_time_close(&g.local);
-    if (p->options.day_is_time) /* weekends and holidays make gaps of up to five days */
-        return g.shortest_ns <= 5 * FORM_DAY_NS                              ? FORM_DAY_NS
-               : 2 * g.shortest >= g.all && g.shortest_ns == 7 * FORM_DAY_NS ? g.shortest_ns
-                                                                             : 0;
-    return g.shortest >= BARS_SEEN_MIN && 2 * g.shortest >= g.all &&
-                   (g.divisor_ns == g.shortest_ns || 4 * g.shortest >= 3 * g.all)
-               ? g.shortest_ns
-               : 0;
-}
-
-static void length_settle(struct plan *p, struct layout *l)
-{
-    static const struct {
-        uint64_t ns;
-        const char *name;
-    } units[] = {
-        { FORM_DAY_NS, "d" }, { 3600 * NS_PER_S, "h" }, { 60 * NS_PER_S, "m" }, { NS_PER_S, "s" }
-    };
-    uint64_t ns;
-
-    if (plan_column(p, "open") == NULL || plan_column(p, "length_ns") != NULL ||
-        p->options.bar_length != NULL)
-        return;
-    ns = gap_find(p, l);
-    for (size_t i = 0; ns != 0 && i < sizeof units / sizeof *units; i++) {
-        if (ns % units[i].ns == 0) {
-            snprintf(p->bar_length, sizeof p->bar_length, "%ju%s", (uintmax_t)(ns / units[i].ns),
-                     units[i].name);
-            p->options.bar_length = p->bar_length;
-            return;
-        }
-    }
-    need(p, "its rows do not show how long a bar is: --bar-length says it (1m, 1h, 1d, 1mo)");
-}
-
 /* --- the whole ------------------------------------------------------------------------------ */
 
 /* Spares survey_late.c the columns in which no later value can raise a doubt. */
@@ -649,7 +606,8 @@ static void shapes_limit(struct plan *p)
         c->ignores_shapes =
             survey_is_among(p->field[i],
                             " type source symbol venue conditions sequence currency ") ||
-            (is_decimal && plan_is_amount(p->field[i]) && !plan_is_size(p->field[i]));
+            (is_decimal && plan_is_amount(p->field[i]) && !plan_is_size(p->field[i]) &&
+             !is_field(p->field[i], "open"));
     }
 }
 
@@ -681,11 +639,12 @@ int plan_settle(struct plan *p, struct layout *l)
     memset(p->field, 0, sizeof p->field);
     p->error[0] = '\0';
     p->is_own = true;
+    float_dates_mark(p);
     maps_take(p);
     for (unsigned i = 0; i < p->options.symbol_parts; i++) {
         if (survey_find(&p->survey, p->options.symbol_part[i]) < 0)
-            need(p, "there is no column \"%s\", which --add-to-symbol names",
-                 p->options.symbol_part[i]);
+            plan_need(p, "there is no column \"%s\", which --add-to-symbol names",
+                      p->options.symbol_part[i]);
     }
     /* Above the dates of a wide table stands "Price", the name of its row. */
     if (l->wide.tickers > 0 && p->field[0] == NULL &&
@@ -705,18 +664,20 @@ int plan_settle(struct plan *p, struct layout *l)
     rest_assign(p);
     cancels_check(p);
     maps_make(p);
-    const struct survey_column *symbol = plan_column(p, "symbol");
+    symbol_check(p);
+    close_check(p);
+    const size_t error_bytes = strlen(p->error);
 
-    if ((symbol == NULL || symbol->longest == 0) && p->options.symbol == NULL &&
-        plan_column(p, "type") == NULL)
-        need(p, "no column has the symbol: --symbol NAME gives it");
     times_settle(p);
+    const bool are_times_settled = strlen(p->error) == error_bytes;
+
     numbers_settle(p, l);
-    length_settle(p, l);
+    plan_length_settle(p, l, are_times_settled);
     shapes_limit(p);
     clock_reading_choose(p);
     p->options.row_ids |= !p->keeps_ids && plan_column(p, "id") == NULL;
     p->options.separator = l->separator;
+    p->options.needs_times = !p->has_now;
     p->options.is_planned = true;
     return p->error[0] == '\0' ? 0 : -EINVAL;
 }

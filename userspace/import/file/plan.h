@@ -17,7 +17,8 @@
 #include "import/csv/table_options.h"
 #include "import/file/survey.h"
 
-#define PLAN_LEFT_OUT "-"
+#define PLAN_LEFT_OUT     "-"
+#define PLAN_OPTION_BYTES (8 * SURVEY_NAME_BYTES + 64)
 
 struct plan {
     struct survey survey;
@@ -32,7 +33,10 @@ struct plan {
     const char *field[CSV_COLUMNS_MAX]; /* as --map names it, or PLAN_LEFT_OUT */
     char attribute[CSV_COLUMNS_MAX][SURVEY_NAME_BYTES + 12];
     char bar_length[24];
-    bool is_own; /* all columns are fields by their own names */
+    /* Of bars, for the doubts; 0: unknown. A time without a zone counts as one in UTC. */
+    uint64_t length_ns, first_ns;
+    bool has_end_times; /* the times of the first rows seem to be the ends of the bars */
+    bool is_own;        /* all columns are fields by their own names */
     char error[1024];
 };
 
@@ -43,6 +47,11 @@ int plan_settle(struct plan *p, struct layout *l);
 void plan_numbers_for_mapping(struct plan *p, const struct layout *l, char separator);
 /* Returns the column that is this field, or NULL. */
 const struct survey_column *plan_column(const struct plan *p, const char *field);
+/* Adds to plan.error, the one sentence that lists all that is missing. */
+void plan_need(struct plan *p, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Writes the option --map, quoted for a shell, and returns ret. */
+const char *plan_map_put(char ret[PLAN_OPTION_BYTES], const struct survey_column *c,
+                         const char *field);
 
 /* Is this field a price or a size, and is it a size? */
 bool plan_is_amount(const char *field);
@@ -52,6 +61,9 @@ bool plan_may_mark_cancels(const char *name);
 
 /* Do the ids come from all of a bar but its volume? */
 bool plan_id_lacks_volume(const struct plan *p);
+
+/* plan_length.c: sets options.bar_length or says why it cannot, and sets the facts about bars. */
+void plan_length_settle(struct plan *p, struct layout *l, bool are_times_settled);
 
 /* plan_volume.c: sets options.volume_column and turnover_column, of the columns that are free. */
 void plan_volume_find(struct plan *p);

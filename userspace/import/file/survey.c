@@ -9,7 +9,6 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/json/json_tree.h"
 #include "base/text.h"
 #include "import/csv/csv_value.h"
 #include "import/csv/number_style.h"
@@ -203,6 +202,8 @@ int survey_find(const struct survey *s, const char *name)
     int found = -1;
 
     for (unsigned i = 0; i < s->columns; i++) {
+        if (*name == '\0' && *s->column[i].name == '\0')
+            return (int)i;
         if (strcmp(name, s->column[i].name) == 0 ||
             (found < 0 && csv_name_is(name, s->column[i].name)))
             found = (int)i;
@@ -277,4 +278,52 @@ void survey_json(struct survey *s, const struct layout *l, size_t at, const char
         }
     }
     json_tree_fini(&tree);
+}
+
+void survey_walk_init(struct survey_walk *w, const struct survey *s, struct layout *l)
+{
+    *w = (struct survey_walk){ .survey = s, .layout = l, .at = s->records_at };
+    w->row = l->kind == LAYOUT_TABLE ? layout_rows(l) : NULL;
+}
+
+void survey_walk_fini(struct survey_walk *w) { json_tree_fini(&w->tree); }
+
+bool survey_walk_next(struct survey_walk *w)
+{
+    const struct layout *l = w->layout;
+    struct text_fault fault;
+
+    if (l->kind == LAYOUT_TABLE)
+        return w->row != NULL && csv_row_read(w->row) > 0;
+    for (size_t bytes; (bytes = layout_record(l, &w->at)) > 0;) {
+        if (json_tree_read_first(&w->tree, l->text + w->at - bytes, bytes, &fault) >= 0 &&
+            (w->tree.node[1].value.kind == VALUE_LIST) == w->survey->is_by_place)
+            return true;
+    }
+    return false;
+}
+
+void survey_walk_text(struct survey_walk *w, const struct survey_column *c,
+                      char ret[SURVEY_VALUE_BYTES])
+{
+    unsigned place = 0;
+
+    ret[0] = '\0';
+    if (c == NULL)
+        return;
+    const unsigned wanted = (unsigned)(c - w->survey->column);
+
+    if (w->row != NULL) {
+        if (wanted < w->row->cells)
+            snprintf(ret, SURVEY_VALUE_BYTES, "%s", w->row->text + w->row->cell[wanted].at);
+        return;
+    }
+    JSON_EACH (n, &w->tree, &w->tree.node[1]) {
+        const bool is_wanted =
+            w->survey->is_by_place ? place == wanted : strcmp(n->name, c->name) == 0;
+
+        if (is_wanted && n->value.kind >= VALUE_NUMBER && n->value.kind < VALUE_LIST)
+            snprintf(ret, SURVEY_VALUE_BYTES, "%.*s", (int)n->value.bytes, n->value.text);
+        place++;
+    }
 }

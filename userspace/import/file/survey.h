@@ -7,6 +7,7 @@
 #ifndef SLUICE_IMPORT_FILE_SURVEY_H
 #define SLUICE_IMPORT_FILE_SURVEY_H
 
+#include "base/json/json_tree.h"
 #include "import/csv/number_style.h"
 #include "import/event_form.h"
 #include "import/file/layout.h"
@@ -16,8 +17,6 @@
 #define SURVEY_NUMBERS_MAX 64u
 #define SURVEY_STEPS_MAX   512u
 #define SURVEY_SHAPE_SLOTS 128u
-
-struct json_tree;
 
 /* Kinds of values, as bits. A value may be of several. */
 enum survey_kind {
@@ -50,6 +49,7 @@ enum survey_kind {
     SURVEY_BID_OR_ASK = 1 << 26,  /* such a word in full */
     SURVEY_EXPONENT = 1 << 27,    /* like 1.2E+11 */
     SURVEY_BOOKING = 1 << 28,     /* it has a word such as dividend or deposit */
+    SURVEY_NOT_POSITIVE = 1 << 29, /* a number that is 0 or negative */
 };
 
 /* The bit of a capital in survey_column.letters, and that of any longer or other value. */
@@ -102,8 +102,9 @@ struct survey_column {
 
     /* Of the values in the first records. */
     uint16_t record_digest[SURVEY_NUMBERS_MAX]; /* 0: the record has none */
-    float record_number[SURVEY_NUMBERS_MAX];
-    uint8_t step[SURVEY_STEPS_MAX]; /* enum survey_step */
+    float record_number[SURVEY_NUMBERS_MAX];    /* 1,234 and 1.234 as with a decimal point */
+    uint8_t record_look[SURVEY_NUMBERS_MAX];    /* enum number_look */
+    uint8_t step[SURVEY_STEPS_MAX];             /* enum survey_step */
     double lowest, highest, previous;
 
     /* Of prices like 110.16. */
@@ -137,8 +138,25 @@ void survey_json(struct survey *s, const struct layout *l, size_t at, const char
 /* The steps of these two. Records count from 0. */
 void survey_row_add(struct survey *s, const struct csv_row *row);
 void survey_value_add(struct survey_column *c, unsigned record, const char *value, size_t bytes);
-/* Returns the place of the column with this name, or else with a name like it, or -1. */
+/* Returns the place of the column with this name, or else with a name like it, or -1. The name ""
+ * finds the first column without one. */
 int survey_find(const struct survey *s, const char *name);
+
+/* A walk reads the surveyed records once more, and a table's header before them. */
+struct survey_walk {
+    const struct survey *survey;
+    const struct layout *layout;
+    struct csv_row *row;   /* of a table */
+    struct json_tree tree; /* of a JSON record, */
+    size_t at;             /* and its end */
+};
+
+void survey_walk_init(struct survey_walk *w, const struct survey *s, struct layout *l);
+void survey_walk_fini(struct survey_walk *w);
+bool survey_walk_next(struct survey_walk *w);
+/* Writes the beginning of the record's value in the column, or "" if it has none or c is NULL. */
+void survey_walk_text(struct survey_walk *w, const struct survey_column *c,
+                      char ret[SURVEY_VALUE_BYTES]);
 
 /* Is it one of these words, which have blanks around them? Letter case does not count. */
 bool survey_is_among(const char *text, const char *words);

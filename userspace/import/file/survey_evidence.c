@@ -226,6 +226,8 @@ unsigned survey_evidence_add(struct survey_column *c, unsigned record, const cha
         number_clocks_add(c, text, bytes);
     if (look != NUMBER_NONE && (kinds & SURVEY_SET) != 0)
         kinds |= bond_price_add(c, text, bytes);
+    if (look != NUMBER_NONE && (*text == '-' || strpbrk(text, "123456789") == NULL))
+        kinds |= SURVEY_NOT_POSITIVE;
     if ((kinds & SURVEY_EPOCH) != 0 && is_short_stamp(text, bytes))
         kinds |= SURVEY_SHORT_STAMP;
     if (is_word && digest != c->last_digest)
@@ -240,6 +242,11 @@ unsigned survey_evidence_add(struct survey_column *c, unsigned record, const cha
         c->step[record] = digest == c->last_digest ? SURVEY_STAYS : SURVEY_RISES;
     if (record < SURVEY_STEPS_MAX && look != NUMBER_NONE)
         number_add(c, record, number_roughly((struct number_style){ 0 }, text, bytes));
+    if (record < SURVEY_NUMBERS_MAX)
+        c->record_look[record] = (uint8_t)look;
+    if (record < SURVEY_NUMBERS_MAX && look == NUMBER_MAY_COMMA)
+        c->record_number[record] =
+            (float)number_roughly((struct number_style){ .mark = '.' }, text, bytes);
     c->common_kinds = c->values == 0 ? kinds : c->common_kinds & kinds;
     c->runs += digest != c->last_digest;
     c->last_digest = digest;

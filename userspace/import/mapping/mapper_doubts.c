@@ -51,7 +51,7 @@ static bool lacks_clock(struct mapper *x, const struct mapping_field *f)
         return false;
     const size_t date_bytes = local_day_read(DATE_ORDER_UNSAID, v.at, v.bytes, &day, &needs_order);
 
-    if (date_bytes != v.bytes && !needs_order)
+    if (date_bytes != local_float_date_bytes(v.at, v.bytes) && !needs_order)
         return false;
     for (unsigned i = 1; x->is_table && i <= x->columns; i++)
         has_clock |= is_unused_clock(x, &x->cell[i]);

@@ -89,18 +89,15 @@ static int digits_or_clock_read(const struct field_value *r, const struct local_
                                 int32_t day, uint64_t *ret)
 {
     struct text v = r->v;
-    char padded[16] = "0";
-    uint64_t number;
+    char padded[LOCAL_PADDED_BYTES];
 
     if (v.bytes == 1 && v.at[0] == '0')
         v = mapping_text("000000");
-    if (v.bytes % 3 == 2 && v.bytes < sizeof padded && v.at[0] != '0' &&
-        text_uint64(v.at, v.bytes, &number) == 0) {
+    if (local_clock_pad(v.at, v.bytes, padded)) {
         /* 34200 may also count seconds, unless a vendor is known to write HHMMSS. */
-        if (v.bytes >= 5 && memcmp(v.at, "86400", 5) < 0 && r->x->mapping != NULL &&
+        if (memcmp(v.at, "86400", 5) < 0 && r->x->mapping != NULL &&
             r->x->mapping->recognise == NULL)
             r->x->draft->notices |= CSV_NOTICE_SHORT_CLOCK;
-        memcpy(padded + 1, v.at, v.bytes);
         v = (struct text){ padded, v.bytes + 1 };
     }
     return local_clock_read(l, day, v.at, v.bytes, ret);
@@ -128,7 +125,8 @@ static int time_of_day_read(const struct field_value *r, uint64_t *ret)
         r->x->fault.lacks = is_of_file ? MAPPING_LACKS_DATE : 0;
         return rc;
     }
-    if (local_day_read(l.order, date.v.at, date.v.bytes, &day, &unsaid) != date.v.bytes)
+    if (local_day_read(l.order, date.v.at, date.v.bytes, &day, &unsaid) !=
+        local_float_date_bytes(date.v.at, date.v.bytes))
         return mapper_misfit(&date, unsaid ? "needs date_order: dmy or mdy, or --date-order"
                                            : "is not a date such as 2026-12-21");
     mapper_use(r->x, n);

@@ -1,0 +1,140 @@
+/*
+ * doubts_bars.c - finds bars whose time may be their end, whose volume may be money, and that may
+ * be ticks.
+ */
+#include <string.h>
+
+#include "import/csv/csv_header.h"
+#include "import/event_form_private.h"
+#include "import/file/doubts_private.h"
+
+#define START_WORDS " open opening opentime start starttime begin beginning from "
+
+/* --- the time ------------------------------------------------------------------------------- */
+
+/* Does the unused column change with the bars, and lie about one length before their time? */
+static bool may_be_start(const struct doubts *d, const struct survey_column *c,
+                         const struct survey_column *time)
+{
+    const struct plan *p = d->plan;
+    const bool is_named = column_name_has(c->name, START_WORDS);
+
+    if ((!is_named && column_name_rank(c->name, "timestamp") == 0) ||
+        (c->first_kinds & (SURVEY_DAY | SURVEY_LOCAL | SURVEY_ZONED | SURVEY_EPOCH)) == 0 ||
+        2 * c->runs <= time->runs)
+        return false;
+    const uint64_t ns = doubts_first_ns(d, c);
+
+    if (ns == 0 || ns >= p->first_ns || p->first_ns - ns > p->length_ns)
+        return false;
+    const uint64_t apart_ns = p->first_ns - ns;
+
+    /* Less than a day may also lie between two spellings of one time, in different zones. */
+    if (is_named || p->has_end_times)
+        return 2 * apart_ns >= p->length_ns;
+    return apart_ns == p->length_ns && apart_ns >= FORM_DAY_NS;
+}
+
+const struct survey_column *doubts_bar_start_find(const struct doubts *d)
+{
+    const struct survey_column *time = d->time ?: d->day;
+
+    if (!d->has_bars || time == NULL || doubts_is_said(d, time))
+        return NULL;
+    SURVEY_EACH (c, &d->plan->survey) {
+        if (*doubts_field(d, c) == '\0' && !doubts_is_said(d, c) && may_be_start(d, c, time))
+            return c;
+    }
+    return NULL;
+}
+
+/* --- the volume ----------------------------------------------------------------------------- */
+
+/* Returns a record's number. The survey has noted it before the plan chose the decimal mark. */
+static double number_of(const struct doubts *d, const struct survey_column *c, unsigned record)
+{
+    const double number = c->record_number[record];
+
+    if (d->plan->options.numbers.mark != ',')
+        return number;
+    return c->record_look[record] == NUMBER_MAY_POINT   ? number * 1000
+           : c->record_look[record] == NUMBER_MAY_COMMA ? number / 1000
+                                                        : number;
+}
+
+/* The values alone decide, because Poloniex's quoteVolume is the quantity, and Binance's the money.
+ * Rows without trades, or with a price near 1, fit both readings. */
+bool doubts_is_worth_of(const struct doubts *d, const struct survey_column *volume,
+                        const struct survey_column *c)
+{
+    const struct survey_column *low = doubts_column(d, "low"), *high = doubts_column(d, "high");
+    unsigned rows = 0, fitting = 0;
+
+    if (low == NULL || high == NULL)
+        return false;
+    for (unsigned i = 0; i < SURVEY_NUMBERS_MAX; i++) {
+        rows += number_of(d, volume, i) > 0;
+        fitting += number_is_swapped(number_of(d, volume, i), number_of(d, c, i),
+                                     number_of(d, low, i), number_of(d, high, i), false);
+    }
+    if (rows == 0)
+        return number_is_swapped(volume->highest, c->highest, low->lowest, high->highest, false);
+    return 2 * fitting > rows;
+}
+
+bool doubts_exceeds_market_cap(const struct doubts *d, const struct survey_column *volume)
+{
+    SURVEY_EACH (cap, &d->plan->survey) {
+        unsigned rows = 0, above = 0;
+
+        if (d->price == NULL || !csv_name_is(cap->name, "marketcap"))
+            continue;
+        for (unsigned i = 0; i < SURVEY_NUMBERS_MAX; i++) {
+            const double amount = number_of(d, volume, i), whole = number_of(d, cap, i);
+
+            /* A lower market cap is given in millions or the like. */
+            if (amount <= 0 || whole < amount)
+                continue;
+            rows++;
+            above += amount * number_of(d, d->price, i) > whole;
+        }
+        if (2 * above > rows)
+            return true;
+    }
+    return false;
+}
+
+/* --- ticks ---------------------------------------------------------------------------------- */
+
+/* Sierra Chart writes a tick with an open of 0, the ask as its high, and the bid as its low. A
+ * spread may open at 0, too, but its low is then not above 0. */
+static bool has_ticks(const struct doubts *d, const struct survey_column *open)
+{
+    const struct survey_column *low = doubts_column(d, "low");
+
+    if (d->time == NULL || d->price == NULL || low == NULL ||
+        (open->kinds & SURVEY_NOT_POSITIVE) == 0)
+        return false;
+    return (low->kinds & SURVEY_NOT_POSITIVE) == 0 ||
+           ((open->kinds & SURVEY_SET) == 0 && (d->price->kinds & SURVEY_NOT_POSITIVE) == 0);
+}
+
+void doubts_bars_check(const struct doubts *d)
+{
+    const struct survey_column *open = doubts_column(d, "open"), *time = d->time ?: d->day;
+
+    if (d->bar_start != NULL)
+        doubts_say(
+            d, CSV_NOTICE_RIVAL_COLUMN,
+            "the bars begin at the time in \"%s\", but that may be their end, and \"%s\" "
+            "their beginning: %s %s reads that column instead, and %s confirms the choice",
+            time->name, d->bar_start->name,
+            MAP(d->bar_start, (d->bar_start->first_kinds & SURVEY_DAY) != 0 ? "day" : "timestamp"),
+            MAP(time, PLAN_LEFT_OUT), CONFIRM(d, time));
+    if (open != NULL && has_ticks(d, open) && !doubts_is_said(d, open))
+        doubts_say(
+            d, CSV_NOTICE_SPELLING,
+            "rows with 0 in \"%s\" are read as bars, but may be ticks: --type trade %s reads "
+            "all rows as trades, and %s confirms the reading",
+            open->name, MAP(d->price, "price"), CONFIRM(d, open));
+}

@@ -1,0 +1,258 @@
+/*
+ * plan_length.c - finds the length of bars from the times of a file's first rows, and notes
+ * whether those times seem to be the ends of the bars.
+ */
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "base/clock.h"
+#include "base/text.h"
+#include "import/csv/csv_value.h"
+#include "import/event_form_private.h"
+#include "import/file/plan.h"
+
+#define MINUTE_NS     (60 * NS_PER_S)
+#define HOUR_NS       (60 * MINUTE_NS)
+#define BARS_SEEN_MIN 5u /* gaps of one length show the length of the bars */
+
+/* The gaps between the times of rows that follow each other. */
+struct gaps {
+    uint64_t times; /* that could be read */
+    uint64_t first_ns, last_ns, shortest_ns;
+    uint64_t divisor_ns;    /* the greatest common one */
+    uint64_t all, shortest; /* how many gaps there are, and how many of shortest_ns */
+
+    /* Signs of the ends of bars, which need plan.length_ns. */
+    uint64_t last_moments;        /* times like 23:59:59 */
+    uint64_t breaks, late_starts; /* between sessions; of those, like from 16:00 to 09:31 */
+    uint64_t afternoons;          /* full hours from 15:00 on */
+    unsigned weekdays;            /* as bits, from Sunday */
+};
+
+static void blanks_drop(char *text)
+{
+    const char *begin = text + strspn(text, " \t");
+    size_t bytes = strlen(begin);
+
+    while (bytes > 0 && (begin[bytes - 1] == ' ' || begin[bytes - 1] == '\t'))
+        bytes--;
+    memmove(text, begin, bytes);
+    text[bytes] = '\0';
+}
+
+/* Returns the time of the walk's record, as if it were in UTC, or 0. */
+static uint64_t record_time(const struct plan *p, const struct local_time *local,
+                            struct survey_walk *w, const struct survey_column *day,
+                            const struct survey_column *time)
+{
+    char date[SURVEY_VALUE_BYTES], clock[SURVEY_VALUE_BYTES], padded[LOCAL_PADDED_BYTES];
+    char text[2 * SURVEY_VALUE_BYTES + 16], utc[TEXT_TIME_BYTES_MAX];
+    struct text_decimal d;
+    enum form_time_unit unit = p->unit;
+    uint64_t ns = 0;
+
+    survey_walk_text(w, day, date);
+    survey_walk_text(w, time, clock);
+    /* A date alone keeps its blanks, because the length that it has given is part of stored ids. */
+    if (time != NULL) {
+        blanks_drop(date);
+        blanks_drop(clock);
+    }
+    date[local_float_date_bytes(date, strlen(date))] = '\0';
+    if (day != NULL && !p->options.has_time_unit && local_clock_pad(clock, strlen(clock), padded))
+        strcpy(clock, padded);
+    snprintf(text, sizeof text, "%.40s%s%.40s", date, *date != '\0' ? " " : "",
+             time != NULL ? clock : "00:00");
+    if (local_time_read(local, text, strlen(text), utc) > 0)
+        strcpy(text, utc);
+    csv_time_unit_find(text, &unit);
+    if (text_time(text, strlen(text), &ns) < 0 &&
+        text_decimal_round(text, strlen(text), TEXT_EXACT, &d) == 0 &&
+        form_time_ns(unit, d.digits, d.scale, &ns) < 0)
+        return 0;
+    return ns;
+}
+
+static void gaps_add(struct gaps *g, uint64_t ns)
+{
+    uint64_t gap = ns > g->last_ns ? ns - g->last_ns : g->last_ns - ns;
+
+    if (g->times > 0 && gap != 0) {
+        g->all++;
+        if (gap < g->shortest_ns || g->shortest_ns == 0) {
+            g->shortest_ns = gap;
+            g->shortest = 0;
+        }
+        g->shortest += gap == g->shortest_ns;
+        for (uint64_t rest; gap != 0; g->divisor_ns = gap, gap = rest)
+            rest = g->divisor_ns % gap;
+    }
+    g->first_ns = g->times == 0 ? ns : g->first_ns;
+    g->times++;
+    g->last_ns = ns;
+}
+
+/* Is the time in the last minute, second or millisecond before a round one? */
+static bool is_last_moment(uint64_t ns, uint64_t length_ns)
+{
+    return (length_ns >= 5 * MINUTE_NS && ns % (5 * MINUTE_NS) == 4 * MINUTE_NS) ||
+           (length_ns >= MINUTE_NS && ns % MINUTE_NS >= 59 * NS_PER_S) ||
+           (length_ns >= NS_PER_S && ns % NS_PER_S >= 999 * NS_PER_MS);
+}
+
+/* Comes before gaps_add() for the same time. A file may have its newest row first. */
+static void end_signs_add(struct gaps *g, uint64_t ns, uint64_t length_ns)
+{
+    const uint64_t earlier_ns = MIN(ns, g->last_ns), later_ns = MAX(ns, g->last_ns);
+
+    g->last_moments += is_last_moment(ns, length_ns);
+    g->afternoons += ns % FORM_DAY_NS >= 15 * HOUR_NS && ns % HOUR_NS == 0;
+    g->weekdays |= 1u << (ns / FORM_DAY_NS + 4) % 7; /* 1970 began on a Thursday */
+    if (g->times == 0 || later_ns - earlier_ns < HOUR_NS)
+        return;
+    g->breaks++;
+    g->late_starts += earlier_ns % (HOUR_NS / 2) == 0 && later_ns % (HOUR_NS / 2) == length_ns;
+}
+
+static bool shows_ends(const struct gaps *g, uint64_t length_ns)
+{
+    const unsigned monday_to_friday = 0x3e;
+
+    if (2 * g->last_moments > g->times)
+        return true;
+    /* Days that really begin in the afternoon or evening do so from Sunday to Thursday. */
+    if (length_ns == FORM_DAY_NS)
+        return 2 * g->afternoons > g->times && g->weekdays == monday_to_friday;
+    /* Longer bars often have a real beginning such as 09:15. */
+    return length_ns <= 5 * MINUTE_NS && 2 * g->late_starts > g->breaks;
+}
+
+static struct gaps gaps_read(const struct plan *p, struct layout *l)
+{
+    const struct survey_column *day = plan_column(p, "day"), *time = plan_column(p, "timestamp");
+    struct local_time local = { .order = p->options.date_order };
+    struct gaps g = { 0 };
+    struct survey_walk w;
+    char error[128];
+
+    if (local_time_open(&local, p->options.date, "UTC", error, sizeof error) < 0)
+        return g;
+    for (survey_walk_init(&w, &p->survey, l); survey_walk_next(&w);) {
+        const uint64_t ns = record_time(p, &local, &w, day, time);
+
+        if (ns == 0)
+            continue;
+        end_signs_add(&g, ns, p->length_ns);
+        gaps_add(&g, ns);
+    }
+    survey_walk_fini(&w);
+    local_time_close(&local);
+    return g;
+}
+
+/* Returns the shortest gap, if it is the most usual one too and divides the others, or else 0. */
+static uint64_t length_of(const struct plan *p, const struct gaps *g)
+{
+    if (p->options.day_is_time) /* weekends and holidays make gaps of up to five days */
+        return g->shortest_ns <= 5 * FORM_DAY_NS                                ? FORM_DAY_NS
+               : 2 * g->shortest >= g->all && g->shortest_ns == 7 * FORM_DAY_NS ? g->shortest_ns
+                                                                                : 0;
+    return g->shortest >= BARS_SEEN_MIN && 2 * g->shortest >= g->all &&
+                   (g->divisor_ns == g->shortest_ns || 4 * g->shortest >= 3 * g->all)
+               ? g->shortest_ns
+               : 0;
+}
+
+/* Returns false unless the length is in whole seconds. */
+static bool length_set(struct plan *p, uint64_t ns)
+{
+    static const struct {
+        uint64_t ns;
+        const char *name;
+    } units[] = { { FORM_DAY_NS, "d" }, { HOUR_NS, "h" }, { MINUTE_NS, "m" }, { NS_PER_S, "s" } };
+
+    for (size_t i = 0; ns != 0 && i < sizeof units / sizeof *units; i++) {
+        if (ns % units[i].ns == 0) {
+            snprintf(p->bar_length, sizeof p->bar_length, "%ju%s", (uintmax_t)(ns / units[i].ns),
+                     units[i].name);
+            p->options.bar_length = p->bar_length;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Sierra Chart writes a tick with an open of 0, and others with its price in all four columns. */
+static bool may_have_ticks(const struct plan *p)
+{
+    const struct survey_column *open = plan_column(p, "open"), *close = plan_column(p, "close");
+
+    return close != NULL && ((open->kinds & SURVEY_SET) == 0 || open->digest == close->digest);
+}
+
+/* Says why the rows show no length. */
+static void length_need(struct plan *p, const struct gaps *g)
+{
+    const struct survey_column *day = plan_column(p, "day"), *time = plan_column(p, "timestamp");
+    char advice[LOCAL_ADVICE_BYTES], option[PLAN_OPTION_BYTES];
+    /* Only the readers know counts since midnight, and names such as EST. */
+    const bool is_unreadable = g->times == 0 && time != NULL && p->survey.records > 0 &&
+                               !p->options.has_time_unit &&
+                               !local_zone_advice(time->first, strlen(time->first), advice);
+
+    if (is_unreadable && time->longest == 0)
+        plan_need(p, "the column \"%s\" is empty: %s leaves it out", time->name,
+                  plan_map_put(option, time, PLAN_LEFT_OUT));
+    else if (is_unreadable)
+        plan_need(p, "\"%s\" in the column \"%s\" cannot be read as a time: write it like %s%s",
+                  time->first, time->name, day != NULL ? "09:30:00" : "2026-12-21 09:30:00",
+                  time->looks != NUMBER_NONE
+                      ? ", or give --time-unit and --bar-length if it counts from midnight"
+                      : "");
+    else if (may_have_ticks(p))
+        plan_need(p,
+                  "its rows have the columns of bars, but seem to be ticks: --type trade %s reads "
+                  "them as trades, and --bar-length as bars of that length (1m, 1h, 1d, 1mo)",
+                  plan_map_put(option, plan_column(p, "close"), "price"));
+    else
+        plan_need(p, "%s to show how long a bar is: --bar-length says it (1m, 1h, 1d, 1mo)",
+                  g->times == 0                                       ? "its times cannot be used"
+                  : g->all < BARS_SEEN_MIN && !p->options.day_is_time ? "its rows are too few"
+                                                                      : "its times are too uneven");
+}
+
+static void length_find(struct plan *p, struct layout *l, bool are_times_settled)
+{
+    const struct gaps g = gaps_read(p, l);
+
+    if (length_set(p, length_of(p, &g)))
+        return;
+    /* If the plan has asked for what the times lack, they may show the length afterwards. */
+    if (are_times_settled || g.last_ns >= FORM_1971_NS)
+        length_need(p, &g);
+    else if (p->survey.records <= BARS_SEEN_MIN)
+        plan_need(p, "so few bars may also need --bar-length (1m, 1h, 1d, 1mo)");
+}
+
+void plan_length_settle(struct plan *p, struct layout *l, bool are_times_settled)
+{
+    const struct survey_column *lengths = plan_column(p, "length_ns") ?: plan_column(p, "length");
+
+    p->length_ns = p->first_ns = 0;
+    p->has_end_times = false;
+    if (plan_column(p, "open") == NULL)
+        return;
+    if (plan_column(p, "length_ns") == NULL && p->options.bar_length == NULL)
+        length_find(p, l, are_times_settled);
+    const char *length = lengths != NULL ? lengths->first : p->options.bar_length ?: "";
+
+    /* A month counts as January, which no other month exceeds. */
+    p->length_ns = form_length_ns(length, strlen(length), 0) ?: strtoull(length, NULL, 10);
+    if (p->length_ns == 0)
+        return;
+    const struct gaps g = gaps_read(p, l);
+
+    p->first_ns = g.first_ns;
+    p->has_end_times = g.last_ns >= FORM_1971_NS && shows_ends(&g, p->length_ns);
+}
