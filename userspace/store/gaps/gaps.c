@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "store/gaps/expire.h"
 #include "store/gaps/missing.h"
+#include "store/gaps/reopen.h"
 #include "store/gaps/runs.h"
 #include "store/gaps/streams.h"
 
@@ -300,11 +301,35 @@ static void receive(struct cluster_gaps *g, const struct block_range *r, struct 
     }
 }
 
-bool gaps_has(const struct cluster_gaps *g, const struct block_range *r)
+void gaps_receive(struct cluster_gaps *g, const struct block_range *r)
+{
+    if (gaps_range_is_good(r))
+        receive(g, r, &(struct applying){ .time_ns = r->received_ns });
+}
+
+bool gaps_shows_restart(const struct cluster_gaps *g, const struct block_range *r)
 {
     uint32_t at = 0;
     const enum place place = find_place(g, runs_of(g, r->producer), r, &at);
 
+    if (place != IN_RUN)
+        return place == AFTER_RUN;
+    for (uint32_t i = missing_find(g, g->run[at].id, r->first);
+         missing_is_at(g, i, g->run[at].id, UINT64_MAX); i++) {
+        if (g->gap[i].first > r->first && g->gap[i].from_ns < r->earliest_ns)
+            return true;
+    }
+    return false;
+}
+
+bool gaps_has(const struct cluster_gaps *g, const struct block_range *r)
+{
+    uint32_t at = 0;
+    enum place place;
+
+    if (reopen_is_range(r))
+        return reopen_is_listed(g, r);
+    place = find_place(g, runs_of(g, r->producer), r, &at);
     if (place != IN_RUN)
         return place == NOWHERE && !(r->flags & RANGE_IF_FEED);
     return r->first >= g->run[at].lowest && r->last <= g->run[at].highest &&
@@ -387,6 +412,8 @@ void gaps_apply(struct cluster_gaps *g, struct feed_producers *feeds, const stru
         streams_apply(g, payload, r->payload_bytes, r->time_ns);
     }
     for (uint32_t i = 0; i < n; i++) {
+        if (kind == GAPS_RECEIVED && reopen_is_range(&range[i]))
+            reopen_apply(g, &range[i], r->time_ns);
         if (!gaps_range_is_good(&range[i]))
             continue;
         tell_feeds(feeds, range[i].producer, range[i].flags & RANGE_FEED);

@@ -59,6 +59,13 @@ void gaps_tell_feeds(const struct cluster_gaps *g, struct feed_producers *feeds)
 /* Would it change nothing to apply this range? */
 bool gaps_has(const struct cluster_gaps *g, const struct block_range *range);
 
+/* Applies a range by itself, at the time of its arrival. */
+void gaps_receive(struct cluster_gaps *g, const struct block_range *range);
+
+/* Does the range repeat numbers with later events? This also sees a restart behind the gap that
+ * live batches have opened by overtaking the range. */
+bool gaps_shows_restart(const struct cluster_gaps *g, const struct block_range *range);
+
 /* Lists the gaps that were found at that time or earlier and are not open yet, for a GAPS_OPEN.
  * Those of streams wait longer. Returns how many there are. */
 uint32_t gaps_due(const struct cluster_gaps *g, uint64_t found_ns,
