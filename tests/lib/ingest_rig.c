@@ -16,6 +16,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <linux/sockios.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -95,6 +97,28 @@ void rig_open(struct rig *r)
     (void)rig_snapshot(r);
     r->udp_port = r->snap.udp_port;
     r->tcp_port = r->snap.tcp_port;
+}
+
+void rig_wait_for_stamps(void)
+{
+    struct sockaddr_in self = { .sin_family = AF_INET, .sin_addr = { htonl(INADDR_LOOPBACK) } };
+    struct pollfd p = { .fd = socket(AF_INET, SOCK_DGRAM, 0), .events = POLLIN };
+    socklen_t bytes = sizeof self;
+    uint64_t deadline = 0, arrived_ns;
+    struct timespec stamp;
+
+    assert_int_equal(bind(p.fd, (void *)&self, bytes), 0);
+    assert_int_equal(getsockname(p.fd, (void *)&self, &bytes), 0);
+    assert_int_equal(ioctl(p.fd, SIOCGSTAMPNS, &stamp), -1); /* asks for stamps */
+    do {
+        assert_true(rig_wait_more(&deadline));
+        assert_int_equal(sendto(p.fd, "", 0, 0, (void *)&self, bytes), 0);
+        assert_int_equal(poll(&p, 1, RIG_DEADLINE_S * 1000), 1);
+        arrived_ns = clock_unix_ns();
+        assert_int_equal(recv(p.fd, NULL, 0, 0), 0);
+        assert_int_equal(ioctl(p.fd, SIOCGSTAMPNS, &stamp), 0);
+    } while ((uint64_t)stamp.tv_sec * NS_PER_S + (uint64_t)stamp.tv_nsec > arrived_ns);
+    close(p.fd);
 }
 
 void rig_start(struct rig *r)

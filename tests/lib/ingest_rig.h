@@ -66,6 +66,10 @@ bool rig_wait_more(uint64_t *deadline_ns);
         }                                                                                          \
     } while (0)
 
+/* Linux begins to stamp packets a moment after the first socket has asked for it. Until then, a
+ * datagram gets the time at which it is read. */
+void rig_wait_for_stamps(void);
+
 uint64_t rig_random(uint64_t *state);
 void rig_print(const struct ledger *l);
 

@@ -1,9 +1,10 @@
 /*
  * datagrams.c - workers that receive plain datagrams until the faults end.
  *
- * The queue and the ledger are the product's. This file takes the place of the sockets, the stages
- * and blocks.c: a worker has one block with the cluster, and the next ones go to its queue. After
- * each turn, the ledger must account for every received event once.
+ * The queue, the late blocks, the regions' refusals and the ledger are the product's. This file
+ * takes the place of the sockets, the stages and blocks.c: a worker has one block with the cluster,
+ * and the next ones go to its queue. Only a full queue may refuse a new event. After each turn, the
+ * ledger must account for every received event once.
  */
 #include "tests/sim/spills.h"
 
@@ -16,7 +17,9 @@
 #include "ingest/blocks/datagram_queue.h"
 #include "ingest/blocks/doubt.h"
 #include "ingest/blocks/fill.h"
+#include "ingest/blocks/late.h"
 #include "ingest/blocks/range_queue.h"
+#include "ingest/blocks/region_receipts.h"
 #include "ingest/stages/admission.h"
 
 #define ARRIVAL_EVENTS_MAX 6u /* so that the queue joins several items in a block */
@@ -29,10 +32,12 @@ struct numbers {
 static struct sim_worker {
     struct worker w;
     struct datagram_queue queue;
+    struct late late;
+    struct hold hold;
     struct doubts doubts;
     struct range_queue ranges;
-    struct block *live;                         /* is with the cluster if in_live.n > 0 */
-    struct numbers in_live, in_retry, in_spill; /* the latter two are the queue's blocks */
+    struct block *live;                                  /* is with the cluster if in_live.n > 0 */
+    struct numbers in_live, in_late, in_retry, in_spill; /* the last two are the queue's blocks */
     uint64_t received, arrival_ns;
 } workers[NODES + 1][WORKERS];
 
@@ -49,11 +54,15 @@ static struct block *block_make(unsigned link)
 
 void datagrams_open(struct sim_node *n, struct spill *spill)
 {
-    static const struct admission admission;
+    static struct admission admission;
+    char error[256];
     const uint64_t queue_bytes_max = chance(20) ? 4 << 10 : 1 << 20;
 
     n->config.node.id = number_of(n);
     n->config.node.region = region_of(number_of(n));
+    admission.settings.region_unreachable = SETTINGS_REGION_FAIL;
+    memset(admission.settings.durability, sim.two ? SETTINGS_REGION : 0,
+           sizeof admission.settings.durability);
     bypass = bypass ?: block_make(0);
     for (unsigned i = 0; i < WORKERS; i++) {
         struct sim_worker *s = &workers[number_of(n)][i];
@@ -66,19 +75,25 @@ void datagrams_open(struct sim_node *n, struct spill *spill)
                    .block_bytes_max = sizeof(struct block_header) + BLOCK_PADDING_ROOM +
                                       EVENTS_MAX * block_event_cost(EVENT_BYTES),
                    .queue = &s->queue,
+                   .late = &s->late,
+                   .hold = &s->hold,
                    .doubts = &s->doubts,
                    .range_queue = &s->ranges },
             .live = s->live ?: block_make(1 + i),
         };
         datagram_queue_init(&s->w);
+        if (late_open(&s->w, error) < 0)
+            violation("%s", error);
     }
     n->workers_ns = sim.now_ns;
 }
 
 void datagrams_close(struct sim_node *n)
 {
-    for (unsigned i = 0; i < WORKERS; i++)
+    for (unsigned i = 0; i < WORKERS; i++) {
         datagram_queue_fini(&workers[number_of(n)][i].w);
+        late_close(&workers[number_of(n)][i].w);
+    }
 }
 
 /* --- what the queue learns about its events --------------------------------------------------- */
@@ -104,12 +119,30 @@ static struct sim_worker *worker_of(unsigned id)
     return &workers[number_of(sim.current)][id - 1];
 }
 
+static struct numbers *numbers_in(struct sim_worker *s, const struct block *b)
+{
+    return b == s->live ? &s->in_live : b == s->queue.retry ? &s->in_retry : &s->in_late;
+}
+
+WRAP(datagram_queue_take_refused);
+void __wrap_datagram_queue_take_refused(struct worker *w, struct block *b)
+{
+    struct sim_worker *s = worker_of(w->wc.id);
+    const struct numbers numbers = b == s->late.overflow ? numbers_of(b) : *numbers_in(s, b);
+
+    __real_datagram_queue_take_refused(w, b);
+    if (b->refuse_reason != 0 && b->queued == 0)
+        advance_all(&numbers, DATAGRAM_LOST);
+    if (b == s->late.overflow && b->queued > 0)
+        spills_reach(SPILL_PATH_LATE_QUEUED);
+}
+
 WRAP(fill_submit);
 void __wrap_fill_submit(struct worker *w, struct block *b)
 {
     struct sim_worker *s = worker_of(w->wc.id);
 
-    *(b == s->live ? &s->in_live : &s->in_retry) = numbers_of(b);
+    *numbers_in(s, b) = numbers_of(b);
     __real_fill_submit(w, b);
 }
 
@@ -158,6 +191,29 @@ static void fill(struct sim_node *n, struct sim_worker *s, struct block *b)
     }
 }
 
+/* Does to b's new events what the stages and blocks.c do. Half of the nodes have a feed that is
+ * mostly delayed. At the others, the cluster says which events are late. */
+static void admit(struct sim_node *n, struct sim_worker *s, struct block *b)
+{
+    const struct event ev = { .type = TYPE_QUOTE, .request = REQUEST_NONE };
+    const bool is_delayed = (sim.seed / 2 + number_of(n)) % 2 == 0 && chance(80);
+    const uint32_t events = b->events;
+    struct worker *w = &s->w;
+
+    hold_turn(w);
+    if (sim.two && w->stages.region_fails)
+        spills_reach(SPILL_PATH_REGION_FAILS);
+    if (event_check_cluster(&w->stages, &ev) != sluice_v1_Reason_REASON_NONE)
+        violation("node %u refuses a datagram, because a region is unreachable", number_of(n));
+    w->stages.open = b;
+    w->stages.late_before_ns = is_delayed ? UINT64_MAX : cluster_common(w->link)->late_before_ns;
+    late_take_events(w, 0);
+    w->stages.open = NULL;
+    s->received += events - b->events;
+    if (w->ledger.late_refused > 0)
+        violation("node %u refuses a late datagram before its queue", number_of(n));
+}
+
 static void receive(struct sim_node *n, struct sim_worker *s)
 {
     struct block *b = s->in_live.n == 0 ? s->live : bypass;
@@ -165,7 +221,10 @@ static void receive(struct sim_node *n, struct sim_worker *s)
     bool is_taken = true;
 
     fill(n, s, b);
+    admit(n, s, b);
     numbers = numbers_of(b);
+    if (numbers.n == 0)
+        return;
     if (b == s->live)
         fill_submit(&s->w, b);
     else
@@ -181,17 +240,19 @@ static void receive(struct sim_node *n, struct sim_worker *s)
 static void on_answer(struct sim_worker *s, struct block *b)
 {
     if (b->refuse_reason == 0)
-        advance_all(b == s->live ? &s->in_live : &s->in_retry, DATAGRAM_DECIDED);
-    if (b != s->live) {
-        assert(b == s->queue.retry);
+        advance_all(numbers_in(s, b), DATAGRAM_DECIDED);
+    if (numbers_in(s, b) == &s->in_late) {
+        late_answered(&s->w);
+        (void)late_collect(&s->w);
+        return;
+    }
+    if (b == s->queue.retry) {
         if (b->refuse_reason == 0)
             spills_reach(SPILL_PATH_QUEUE_SUBMITS);
         datagram_queue_on_answer(&s->w);
         return;
     }
     datagram_queue_take_refused(&s->w, b);
-    if (b->refuse_reason != 0 && b->queued == 0)
-        advance_all(&s->in_live, DATAGRAM_LOST);
     ack_block(&s->w, b);
     s->in_live.n = 0;
 }
@@ -199,10 +260,11 @@ static void on_answer(struct sim_worker *s, struct block *b)
 /* client_event_write() makes no type above TYPE_QUOTE. */
 static uint64_t in_flight(const struct sim_worker *s)
 {
-    uint64_t events = s->in_live.n;
+    uint64_t events = s->in_live.n, late[LEDGER_TYPES] = { 0 };
 
+    late_count(&s->w, late);
     for (unsigned t = 0; t <= TYPE_QUOTE; t++)
-        events += s->queue.in_flight[t];
+        events += s->queue.in_flight[t] + late[t];
     return events;
 }
 
@@ -235,6 +297,7 @@ static uint64_t turn(struct sim_node *n, struct sim_worker *s)
             receive(n, s);
         s->arrival_ns = sim.now_ns + draw((datagram_queue_is_empty(w) ? 1500 : 500) * NS_PER_MS);
     }
+    late_turn_end(w, 0, 0);
     if (!datagram_queue_is_empty(w))
         datagram_queue_turn_end(w);
     check_ledger(n, s);

@@ -112,6 +112,8 @@ static void lose_memory(const struct sim_node *n)
 
 static bool may_write(void *node) { return true; }
 static bool is_paused(void *node) { return false; }
+static bool shows_restart(void *node, const struct block_range *r) { return false; }
+static void save_ledger(void *node) {}
 static bool has_two_regions(void *node) { return sim.two; }
 
 static const uint8_t *hash_key(void *node)
@@ -140,7 +142,9 @@ void spills_start(struct sim_node *n)
                   .is_paused = is_paused,
                   .has_two_regions = has_two_regions,
                   .hash_key = hash_key,
-                  .spare_bytes = spare_bytes },
+                  .spare_bytes = spare_bytes,
+                  .shows_restart = shows_restart,
+                  .save_ledger = save_ledger },
     };
     int e;
 

@@ -28,6 +28,8 @@
     X(FULL, "a spill is full")                                                                     \
     X(AT_STOP, "a worker spills while it stops")                                                   \
     X(QUEUE_SUBMITS, "a queue stores events from memory")                                          \
+    X(LATE_QUEUED, "a late event finds no room, and is queued")                                    \
+    X(REGION_FAILS, "a datagram arrives while region.unreachable fail applies")                    \
     X(QUEUE_FULL, "a queue is full")
 
 #define SPILL_PATH_NAME(name, text) SPILL_PATH_##name,

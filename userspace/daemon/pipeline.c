@@ -609,6 +609,7 @@ static void init_locked(struct pipeline *p)
 {
     pthread_mutex_init(&p->policy_lock, NULL);
     pthread_mutex_init(&p->snapshot_lock, NULL);
+    pthread_mutex_init(&p->ledger_file_lock, NULL);
     refusal_sample_init(&p->refused, p->config->ingest.refused_bytes_max);
     pthread_mutex_init(&p->retention_lock, NULL);
     pthread_mutex_init(&p->files_lock, NULL);

@@ -33,17 +33,9 @@ void keeper_open_ledger(struct pipeline *p)
                     (unsigned long long)lost);
 }
 
-static int save_ledger(struct pipeline *p, bool closed)
-{
-    struct ledger run, l;
-
-    pipeline_ledger_all(p, &run, &l);
-    return ledger_file_save(&p->ledger_file, &l, p->ledger_since_ns, closed);
-}
-
 void keeper_close_ledger(struct pipeline *p)
 {
-    const int e = save_ledger(p, true);
+    const int e = pipeline_ledger_save(p, true);
 
     if (e < 0)
         report_warn(LEDGER_REPORT, "%s: %s", p->ledger_file.path, strerror(-e));
@@ -52,7 +44,7 @@ void keeper_close_ledger(struct pipeline *p)
 static int ledger_step(void *arg, struct job *j)
 {
     struct pipeline *p = arg;
-    const int e = save_ledger(p, false);
+    const int e = pipeline_ledger_save(p, false);
 
     job_due(j, job_now_ns(j) + p->config->ledger.save_ms * NS_PER_MS);
     return e < 0 ? job_fail(j, e, "%s: %s", p->ledger_file.path, strerror(-e)) : 0;

@@ -407,6 +407,8 @@ static void turn(struct worker *w)
 {
     w->now_ns = clock_monotonic_ns();
     w->now_unix_ns = clock_unix_ns();
+    if (w->now_unix_ns < w->stages.backlog.until_ns) /* the clock was set back */
+        w->stages.backlog.until_ns = 0;
     w->stages.late_before_ns = late_before_ns(w);
     w->stages.old_member =
         atomic_load_explicit(&cluster_common(w->link)->old_member, memory_order_relaxed);
@@ -581,6 +583,9 @@ int worker_start(struct worker *w, const uint8_t *cluster_id, const uint8_t *has
     assert(!w->loop->thread.started && atomic_load(&w->loop->admission_next));
     memcpy(w->cluster_id, cluster_id, sizeof w->cluster_id);
     memcpy(w->stages.hash_key, hash_key, sizeof w->stages.hash_key);
+    w->stages.backlog.until_ns = clock_unix_ns();
+    w->stages.backlog.offset_ns = w->stages.backlog.until_ns - clock_monotonic_ns();
+    w->stages.backlog.worker = w->wc.id;
     snprintf(name, sizeof name, "worker-%u", w->wc.id);
     /* A snapshot belongs to this thread from its first moment on. */
     pthread_mutex_lock(&w->loop->snapshot.lock);

@@ -34,21 +34,15 @@ void ledger_forget_shadow(struct ledger *l)
 }
 
 uint64_t ledger_settle_spill(struct ledger *before, const struct ledger *run,
-                             uint64_t outcome[LEDGER_TYPES], uint64_t events)
+                             uint64_t outcome[LEDGER_TYPES], unsigned type, uint64_t events)
 {
-    uint64_t left = events;
+    const uint64_t spilled = before->spilled[type] + run->spilled[type];
+    const uint64_t n = MIN(spilled - MIN(before->spill_settled[type], spilled), events);
 
-    assert(outcome == before->committed || outcome == before->duplicate ||
-           outcome == before->unaccounted);
-    for (unsigned t = 0; t < LEDGER_TYPES; t++) {
-        const uint64_t spilled = before->spilled[t] + run->spilled[t];
-        const uint64_t n = MIN(spilled - MIN(before->spill_settled[t], spilled), left);
-
-        before->spill_settled[t] += n;
-        outcome[t] += n;
-        left -= n;
-    }
-    return events - left;
+    assert(type < LEDGER_TYPES && outcome != before->in_flight && outcome != before->decoded);
+    before->spill_settled[type] += n;
+    outcome[type] += n;
+    return n;
 }
 
 static uint64_t ledger_accounted(const struct ledger *l, unsigned type)

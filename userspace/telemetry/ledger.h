@@ -116,11 +116,10 @@ void ledger_add(struct ledger *to, const struct ledger *from);
 /* A new shadow policy begins to count at 0. */
 void ledger_forget_shadow(struct ledger *l);
 
-/* Gives up to `events` spilled events an outcome, and returns how many. `outcome` is one of
- * `before`'s arrays by type. `run` has the events that were spilled since. The replay does not
- * count by type, so lower types are settled first. */
+/* Gives up to `events` spilled events of a type an outcome, and returns how many. `outcome` is one
+ * of `before`'s arrays by type. `run` has the events that were spilled since. */
 uint64_t ledger_settle_spill(struct ledger *before, const struct ledger *run,
-                             uint64_t outcome[LEDGER_TYPES], uint64_t events);
+                             uint64_t outcome[LEDGER_TYPES], unsigned type, uint64_t events);
 
 struct ledger_sums {
     uint64_t dropped, decoded, invalid, refused, duplicate, conflict, in_flight, committed,

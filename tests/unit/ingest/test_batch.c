@@ -171,13 +171,14 @@ static void receive_times_are_exact_in_any_order(void **state)
     expect_times(*state, times, times);
 }
 
-/* A day is also beyond skew.future_ms, which is not measured from the time of arrival. */
 static void of_receive_times_that_do_not_fit_the_earliest_become_later(void **state)
 {
-    const int64_t day = 86400 * NS_PER_S, span = BATCH_SPAN_NS;
+    const int64_t day = 86400 * NS_PER_S, oldest = day - BATCH_SPAN_NS;
 
-    expect_times(*state, (int64_t[]){ 0, -day, 7, -3 }, (int64_t[]){ 0, -span, 7, -3 });
-    expect_times(*state, (int64_t[]){ -day, 1 - day, 0, 7 }, (int64_t[]){ -span, -span, 0, 7 });
+    expect_times(*state, (int64_t[]){ day, 0, day + 7, day - 3 },
+                 (int64_t[]){ day, oldest, day + 7, day - 3 });
+    expect_times(*state, (int64_t[]){ 0, 1, day, day + 7 },
+                 (int64_t[]){ oldest, oldest, day, day + 7 });
 }
 
 static void a_block_takes_events_to_its_last(void **state)

@@ -25,6 +25,7 @@
 
 #define TRADE      1u
 #define EVENTS_MAX 4096u
+#define UNCHECKED  11u /* the first event of the third batch of five */
 #define NOT_LEADER sluice_v1_Reason_NOT_LEADER
 
 enum behaviour {
@@ -33,6 +34,8 @@ enum behaviour {
     LOSES_ANSWERS, /* it stores the events, and refuses the block */
     RESEALS,       /* it removes the duplicates, and refuses the block */
     HAS_FULL_DISK,
+    LACKS_PACK,    /* it refuses the event UNCHECKED, and stores the others without ranges */
+    LACKS_ARCHIVE, /* it refuses a block with that event, and stores other blocks */
 };
 
 static struct rig r;
@@ -87,15 +90,22 @@ static bool log_has(const struct stored *e, bool is_retry)
 static void decide(void *arg, struct block *b)
 {
     const enum behaviour now = behaviour;
-    const bool stores = now == STORES || now == LOSES_ANSWERS;
+    bool stores = now == STORES || now == LOSES_ANSWERS || now >= LACKS_PACK;
 
+    for (uint32_t i = 0; now >= LACKS_PACK && i < b->events; i++) {
+        if (stored_of(b, i).number != UNCHECKED)
+            continue;
+        b->verdict[i] = VERDICT_REFUSED;
+        b->ranges = 0;
+        stores = now == LACKS_PACK;
+    }
     for (uint32_t i = 0; i < b->events; i++) {
         const struct stored e = stored_of(b, i);
 
         assert(the_log.n < EVENTS_MAX);
         if (log_has(&e, b->late))
             b->verdict[i] = VERDICT_DUPLICATE;
-        else if (stores)
+        else if (stores && b->verdict[i] != VERDICT_REFUSED)
             the_log.event[the_log.n++] = e;
     }
     for (uint32_t i = 0; stores && i < b->ranges; i++) {
@@ -104,9 +114,11 @@ static void decide(void *arg, struct block *b)
     }
     if (now == RESEALS)
         block_reseal(b, r.cluster.scratch);
-    if (now != STORES) {
+    if (!stores || now == LOSES_ANSWERS) {
         memset(b->verdict, VERDICT_REFUSED, b->events);
-        b->refuse_reason = now == HAS_FULL_DISK ? sluice_v1_Reason_DISK_FULL : NOT_LEADER;
+        b->refuse_reason = now == HAS_FULL_DISK   ? sluice_v1_Reason_DISK_FULL
+                           : now == LACKS_ARCHIVE ? sluice_v1_Reason_OVERLOADED
+                                                  : NOT_LEADER;
     }
     retries += b->late;
 }
@@ -114,9 +126,10 @@ static void decide(void *arg, struct block *b)
 static int setup(void **state)
 {
     memset(&the_log, 0, sizeof the_log);
-    retries = 0;
+    retries = skipped_s = 0;
     rig_init(&r);
     rig_set(&r, "gaps.producers", "p");
+    rig_set(&r, "skew.future_ms", "86400000"); /* the kernel's arrival times lack skipped_s */
     r.queue_bytes_max = 1 << 20;
     r.feed_producers = &producers;
     return 0;
@@ -265,6 +278,79 @@ static void late_datagrams_are_queued_too(void **state)
     assert_int_equal(the_log.batches, 1 << 1);
 }
 
+static void late_datagrams_without_room_are_queued_with_their_numbers(void **state)
+{
+    r.config.pipeline.block_bytes_max = 16384;
+    begin(STORES);
+    fake_cluster_hold_late(&r.cluster, true);
+    fake_cluster_late_before(&r.cluster, clock_unix_ns() - 60 * NS_PER_S);
+    rig_timestamp_ns = clock_unix_ns() - 120 * NS_PER_S;
+    for (uint32_t i = 0; i < 20; i++)
+        send_batch(70, 1 + 70 * i, i + 1, false);
+    rig_timestamp_ns = 0;
+    fake_cluster_hold_late(&r.cluster, false);
+    store_all();
+    assert_int_equal(the_log.n, 1400);
+    assert_int_equal(the_log.batches, (1 << 21) - 2);
+}
+
+static void an_unreachable_region_refuses_no_plain_datagram_without_a_leader(void **state)
+{
+    rig_set(&r, "durability.trade", "region");
+    rig_set(&r, "region.unreachable", "fail");
+    rig_set(&r, "region.stop_after_s", "1");
+    begin(REFUSES);
+    send_batch(1, 1, 0, false);
+    r.cluster.link.common.region_lost_ns = 1;
+    RIG_WAIT(&r, queued() == 1);
+    RIG_WAIT(&r, true);
+    send_batch(2, 2, 0, false); /* the node is current, so the stop applies */
+    r.cluster.link.common.current_ns = 0;
+    RIG_WAIT(&r, true);
+    send_batch(4, 4, 0, false);
+    RIG_WAIT(&r, queued() == 5);
+    assert_int_equal(r.snap.ledger.reason[sluice_v1_Reason_REGION_UNREACHABLE], 2);
+    r.cluster.link.common.current_ns = UINT64_MAX;
+    store_all();
+}
+
+static void a_paused_node_that_is_cut_off_queues_instead_of_refusing(void **state)
+{
+    rig_set(&r, "ingest.paused", "1");
+    begin(STORES);
+    send_batch(2, 1, 0, false);
+    r.cluster.link.common.current_ns = 0;
+    RIG_WAIT(&r, true);
+    send_batch(4, 3, 0, false);
+    RIG_WAIT(&r, queued() == 4);
+    assert_int_equal(r.snap.ledger.reason[sluice_v1_Reason_PAUSED], 2);
+    assert_int_equal(r.cluster.taken, 0);
+}
+
+/* The kernel's clock does not know skipped_s, so the datagrams seem to wait for an hour. */
+static void a_backlog_is_judged_by_its_arrival(void **state)
+{
+    uint8_t data[1024];
+
+    rig_set(&r, "skew.past_ms", "600000");
+    rig_set(&r, "admit.trade", "rate 1000 burst 1");
+    behaviour = STORES;
+    rig_open(&r);
+    udp = rig_udp(&r, false);
+    rig_wait_for_stamps();
+    for (uint64_t id = 1, sent_ns = 0; id <= 20; id++, sent_ns = clock_monotonic_ns()) {
+        while (clock_monotonic_ns() < sent_ns + 2 * NS_PER_MS) {
+        }
+        rig_send(udp, data,
+                 id % 2 == 0 ? rig_event(data, sizeof data, TRADE, 1, id)
+                             : rig_batch(data, sizeof data, TRADE, 1, id, 0, false));
+    }
+    skipped_s += 3600;
+    rig_start(&r);
+    RIG_WAIT(&r, l->datagrams_seen == 20 && l->in_flight[TRADE] == 0);
+    assert_int_equal(r.snap.ledger.committed[TRADE], 20);
+}
+
 static void a_full_queue_keeps_the_oldest_events_and_counts_the_others(void **state)
 {
     r.queue_bytes_max = 4096;
@@ -373,6 +459,8 @@ static bool always(void *arg) { return true; }
 static bool never(void *arg) { return false; }
 static bool has_two_regions(void *arg) { return two_regions; }
 static uint64_t spare_bytes(void *arg) { return spare; }
+static bool no_restart(void *arg, const struct block_range *range) { return false; }
+static void no_ledger(void *arg) {}
 static const uint8_t *hash_key(void *arg) { return r.worker->stages.hash_key; }
 
 static int disk(enum file_op op, int fd)
@@ -396,6 +484,13 @@ static struct spill_status status(void)
     return s;
 }
 
+/* Skips the pause between two attempts. */
+static struct spill_status status_later(void)
+{
+    skipped_s++;
+    return status();
+}
+
 static void open_spill(void)
 {
     const struct spill_config config = {
@@ -405,7 +500,8 @@ static void open_spill(void)
         .bytes_max = 1 << 20,
         .events_per_s = 1000, /* so a block joins at most 20 events */
         .link = &replay_cluster.link,
-        .node = { NULL, always, never, has_two_regions, hash_key, spare_bytes },
+        .node = { NULL, always, never, has_two_regions, hash_key, spare_bytes, no_restart,
+                  no_ledger },
     };
 
     assert_int_equal(spill_open(&spill, &config), 0);
@@ -511,6 +607,58 @@ static void a_stop_spills_and_damage_costs_only_its_record(void **state)
     assert_int_equal(the_log.batches, 1 << 2 | 1 << 3);
 }
 
+static void a_replay_that_is_ended_repeats_nothing(void **state)
+{
+    spill_batches(10, 20);
+    behaviour = STORES;
+    replay_cluster.link.common.current_ns = UINT64_MAX;
+    RIG_WAIT(&r, status().committed >= 2 * 20);
+    worker_drain(r.worker);
+    RIG_WAIT(&r, worker_drained(r.worker));
+    spill_end_replay(spill);
+    spill_stop(spill);
+    spill_close(spill);
+    open_spill();
+    assert_int_equal(spill_start(spill), 0);
+    replay_all();
+    assert_int_equal(the_log.n, 200);
+    assert_int_equal(status().duplicates, 0);
+}
+
+static void check_that_one_event_blocks_nothing(enum behaviour fault)
+{
+    struct worker_range range;
+
+    for (uint32_t i = 0; i < 6; i++) {
+        rig_timestamp_ns = clock_unix_ns() - (i == UNCHECKED / 5 ? 3600 * NS_PER_S : 0);
+        send_batch(5, 1 + i * 5, i + 1, false);
+        skipped_s++;
+        RIG_WAIT(&r, l->spilled[TRADE] == (i + 1) * 5);
+    }
+    rig_timestamp_ns = 0;
+    behaviour = fault;
+    replay_cluster.link.common.current_ns = UINT64_MAX;
+    RIG_WAIT(&r, status_later().committed == 29 && status().wait == SPILL_WAIT_ARCHIVE);
+    assert_int_equal(status().events, 1);
+    while (spill_take_range(spill, &range))
+        the_log.batches |= 1ull << range.range.first;
+    assert_int_equal(the_log.batches, 0x7e & ~(1u << 3));
+    behaviour = STORES;
+    RIG_WAIT(&r, status_later().is_known && status().bytes == 0);
+    assert_int_equal(status().committed, 30);
+    assert_int_equal(the_log.batches, 0x7e);
+}
+
+static void an_event_in_an_unreadable_pack_is_set_aside(void **state)
+{
+    check_that_one_event_blocks_nothing(LACKS_PACK);
+}
+
+static void an_event_for_which_the_archive_is_down_is_set_aside(void **state)
+{
+    check_that_one_event_blocks_nothing(LACKS_ARCHIVE);
+}
+
 static void a_full_or_failing_disk_leaves_the_events_queued(void **state)
 {
     spill_batches(1, 10);
@@ -554,15 +702,19 @@ static void blocks_that_the_other_region_lacks_are_replayed_in_a_new_epoch(void 
     spill_batches(10, 20);
     behaviour = STORES;
     common->current_ns = UINT64_MAX;
-    RIG_WAIT(&r, status().committed == 8 * 20);
+    RIG_WAIT(&r, status().bytes > 0 && replay_cluster.taken == 8);
+    skipped_s += 3;
+    RIG_WAIT(&r, status().wait == SPILL_WAIT_REFUSED);
     assert_int_equal(status().events, 200);
     common->region_epoch = FAKE_EPOCH + 1;
-    RIG_WAIT(&r, status().duplicates > 0);
-    assert_int_equal(status().committed, 8 * 20);
+    RIG_WAIT(&r, status().bytes > 0 && replay_cluster.taken > 8);
+    assert_int_equal(status().committed, 0);
     common->region_epoch = FAKE_EPOCH;
     common->region_index = UINT64_MAX;
     replay_all();
     assert_int_equal(the_log.n, 200);
+    assert_int_equal(status().committed, 200);
+    assert_int_equal(status().duplicates, 0);
 }
 
 int main(void)
@@ -575,6 +727,10 @@ int main(void)
         TEST(a_resealed_block_keeps_all_events_and_leaves_no_gap),
         TEST(requests_in_the_same_block_are_refused_with_their_numbers),
         TEST(late_datagrams_are_queued_too),
+        TEST(late_datagrams_without_room_are_queued_with_their_numbers),
+        TEST(an_unreachable_region_refuses_no_plain_datagram_without_a_leader),
+        TEST(a_paused_node_that_is_cut_off_queues_instead_of_refusing),
+        TEST(a_backlog_is_judged_by_its_arrival),
         TEST(a_full_queue_keeps_the_oldest_events_and_counts_the_others),
         TEST(a_silent_cluster_does_not_use_up_the_blocks),
         TEST(a_stop_stores_the_queue_if_there_is_a_leader),
@@ -583,6 +739,9 @@ int main(void)
         SPILL_TEST(a_refused_replay_releases_nothing),
         SPILL_TEST(replayed_events_are_unchanged_and_report_their_ranges),
         SPILL_TEST(a_stop_spills_and_damage_costs_only_its_record),
+        SPILL_TEST(a_replay_that_is_ended_repeats_nothing),
+        SPILL_TEST(an_event_in_an_unreadable_pack_is_set_aside),
+        SPILL_TEST(an_event_for_which_the_archive_is_down_is_set_aside),
         SPILL_TEST(a_full_or_failing_disk_leaves_the_events_queued),
         SPILL_TEST(a_hung_disk_does_not_hold_the_queue),
         SPILL_TEST(blocks_that_the_other_region_lacks_are_replayed_in_a_new_epoch),

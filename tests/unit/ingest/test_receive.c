@@ -9,12 +9,10 @@
 #include <stdint.h>
 #include <cmocka.h>
 
-#include <linux/sockios.h>
 #include <poll.h>
 #include <semaphore.h>
 #include <stdatomic.h>
 #include <string.h>
-#include <sys/ioctl.h>
 #include <unistd.h>
 
 #include "tests/lib/ingest_rig.h"
@@ -75,30 +73,6 @@ static unsigned fill_blocks(struct rig *r, int fd)
     return sent;
 }
 
-/* Linux begins to stamp packets a moment after the first socket has asked for it. Until then, a
- * datagram gets the time at which it is read. */
-static void wait_for_kernel_stamps(void)
-{
-    struct sockaddr_in self = { .sin_family = AF_INET, .sin_addr = { htonl(INADDR_LOOPBACK) } };
-    struct pollfd p = { .fd = socket(AF_INET, SOCK_DGRAM, 0), .events = POLLIN };
-    socklen_t bytes = sizeof self;
-    uint64_t deadline = 0, arrived_ns;
-    struct timespec stamp;
-
-    assert_int_equal(bind(p.fd, (void *)&self, bytes), 0);
-    assert_int_equal(getsockname(p.fd, (void *)&self, &bytes), 0);
-    assert_int_equal(ioctl(p.fd, SIOCGSTAMPNS, &stamp), -1); /* asks for stamps */
-    do {
-        assert_true(rig_wait_more(&deadline));
-        assert_int_equal(sendto(p.fd, "", 0, 0, (void *)&self, bytes), 0);
-        assert_int_equal(poll(&p, 1, RIG_DEADLINE_S * 1000), 1);
-        arrived_ns = clock_unix_ns();
-        assert_int_equal(recv(p.fd, NULL, 0, 0), 0);
-        assert_int_equal(ioctl(p.fd, SIOCGSTAMPNS, &stamp), 0);
-    } while ((uint64_t)stamp.tv_sec * NS_PER_S + (uint64_t)stamp.tv_nsec > arrived_ns);
-    close(p.fd);
-}
-
 /* All datagrams wait in the socket before the worker's first turn. */
 static void without_a_backlog_datagrams_keep_their_order_and_times_of_arrival(void **state)
 {
@@ -114,12 +88,12 @@ static void without_a_backlog_datagrams_keep_their_order_and_times_of_arrival(vo
     r.cluster.seen = note_order;
     r.cluster.arg = &order;
     fd = rig_udp(&r, false);
-    wait_for_kernel_stamps();
+    rig_wait_for_stamps();
     for (unsigned i = 0; i < N; i++) {
         sent_ns[i] = clock_unix_ns();
         send_events(fd, i % 2 ? TRADE : QUOTE, 1);
     }
-    wait_for_kernel_stamps(); /* its datagram comes after ours, so ours have arrived */
+    rig_wait_for_stamps(); /* its datagram comes after ours, so ours have arrived */
     started_ns = clock_unix_ns();
     rig_start(&r);
     RIG_WAIT(&r, l->committed[TRADE] + l->committed[QUOTE] == N);

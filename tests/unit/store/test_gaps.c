@@ -14,6 +14,7 @@
 #include "base/clock.h"
 #include "cluster/snapshot/checkpoint.h"
 #include "config/settings/settings.h"
+#include "ingest/spill/waited.h"
 #include "store/gaps/list.h"
 #include "tests/lib/gaps_check.h"
 
@@ -331,6 +332,78 @@ static void an_entry_of_another_epoch_changes_nothing(void **state)
     assert_int_equal(g.runs, 0);
 }
 
+/* --- after an outage -------------------------------------------------------------------------- */
+
+static struct buffer waited;
+
+static bool shows_restart(void *arg, const struct block_range *r)
+{
+    return gaps_shows_restart(&g, r);
+}
+static void reopen(void *arg, const struct block_range *r)
+{
+    apply(GAPS_RECEIVED, r->producer, *r);
+}
+
+/* As come(), for batches that a node has received at their events' time, during an outage. */
+static void replay(uint64_t first, uint64_t last, uint64_t ns)
+{
+    const struct block_range r = { first, last, ns, ns + last - first, ns, .producer = "a" };
+
+    waited_add(&waited, &r, &(struct spill_node){ .shows_restart = shows_restart });
+    come("a", first, last, ns);
+}
+
+static void expect_gaps_after_replay(const char *wanted)
+{
+    assert_int_equal(waited_end(&waited, reopen, NULL), 0);
+    expect_gaps(wanted);
+}
+
+static void two_runs_in_an_outage_do_not_fill_each_others_gaps(void **state)
+{
+    /* The first live batch is above the old run's numbers, among them, or below them. */
+    static const struct {
+        uint64_t live;
+        const char *gaps;
+    } cases[] = { { 81, "1:20-21 1:50-52" }, { 41, "1:20-21 1:50-52" }, { 26, "1:50-52 2:20-21" } };
+
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        set_up(NULL);
+        come("a", 1, 30, 101);
+        replay(cases[i].live, cases[i].live, 1000 + cases[i].live);
+        replay(31, 49, 131);
+        replay(1, 19, 1001);
+        replay(53, 70, 153); /* a block that has waited for its refusal */
+        replay(22, cases[i].live - 1, 1022);
+        expect_gaps_after_replay(cases[i].gaps);
+    }
+}
+
+static void a_restart_at_the_start_of_an_outage_hides_no_gap(void **state)
+{
+    come("a", 1, 30, 101);
+    come("a", 81, 81, 1081);
+    replay(2, 9, 1002);
+    replay(12, 80, 1012);
+    expect_gaps_after_replay("1:10-11");
+    come("a", 10, 11, 1010);
+    expect_gaps("");
+}
+
+static void a_replay_reopens_nothing_without_both_a_restart_and_a_loss(void **state)
+{
+    come("a", 1, 30, 101);
+    come("a", 41, 50, 141); /* through another node */
+    replay(31, 40, 131);
+    replay(51, 60, 151);
+    expect_gaps_after_replay("");
+    replay(91, 91, 1091);
+    replay(61, 70, 161);
+    replay(1, 90, 1001);
+    expect_gaps_after_replay("");
+}
+
 /* --- limits ----------------------------------------------------------------------------------- */
 
 static void a_million_holes_are_all_covered_and_spare_other_producers(void **state)
@@ -450,6 +523,9 @@ int main(void)
         T(numbers_from_before_the_tracking_are_not_missing),
         T(only_a_feed_is_followed_to_other_transports),
         T(an_entry_of_another_epoch_changes_nothing),
+        T(two_runs_in_an_outage_do_not_fill_each_others_gaps),
+        T(a_restart_at_the_start_of_an_outage_hides_no_gap),
+        T(a_replay_reopens_nothing_without_both_a_restart_and_a_loss),
         T(a_million_holes_are_all_covered_and_spare_other_producers),
         T(a_flood_of_names_displaces_no_steady_producer),
         T(a_flood_of_runs_with_gaps_displaces_no_steady_producer),

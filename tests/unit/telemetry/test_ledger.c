@@ -102,9 +102,10 @@ static void spilled_events_balance_until_and_after_they_are_settled(void **state
 
     ledger_check(&before, &s);
     assert_true(s.events_balance);
-    assert_int_equal(ledger_settle_spill(&before, &run, before.committed, 7), 7);
-    assert_int_equal(ledger_settle_spill(&before, &run, before.unaccounted, UINT64_MAX), 2);
-    assert_int_equal(ledger_settle_spill(&before, &run, before.committed, 1), 0);
+    assert_int_equal(ledger_settle_spill(&before, &run, before.committed, 1, 7), 5);
+    assert_int_equal(ledger_settle_spill(&before, &run, before.committed, 3, 2), 2);
+    assert_int_equal(ledger_settle_spill(&before, &run, before.unaccounted, 3, UINT64_MAX), 2);
+    assert_int_equal(ledger_settle_spill(&before, &run, before.committed, 3, 1), 0);
     ledger_add(&before, &run);
     ledger_check(&before, &s);
     assert_true(s.events_balance);

@@ -4,10 +4,12 @@
 #include <stdio.h>
 #include <sys/statvfs.h>
 
+#include "base/file.h"
 #include "cluster/node/regions.h"
 #include "cluster/wire/peer_frame.h"
 #include "daemon/state/pipeline_internal.h"
 #include "ingest/spill/spill.h"
+#include "store/gaps/gaps.h"
 
 static bool may_write(void *arg)
 {
@@ -52,6 +54,39 @@ static uint64_t spare_bytes(void *arg)
     return free_bytes > reserve ? free_bytes - reserve : 0;
 }
 
+struct restart_question {
+    const struct pipeline *p;
+    const struct block_range *range;
+    bool answer;
+};
+
+/* On the cluster thread. */
+static void answer_restart(void *arg)
+{
+    struct restart_question *q = arg;
+
+    q->answer = gaps_shows_restart(store_gaps(q->p->store), q->range);
+}
+
+static bool shows_restart(void *arg, const struct block_range *range)
+{
+    struct restart_question q = { .p = arg, .range = range };
+
+    return cluster_call(q.p->cluster, answer_restart, &q) == 0 && q.answer;
+}
+
+/* The job `ledger` reports a file that cannot be saved. Before the workers start, the file may not
+ * be open, and the replay has no results. */
+static void save_ledger(void *arg)
+{
+    struct pipeline *p = arg;
+    const int e = p->workers_started > 0 ? pipeline_ledger_save(p, false) : -EAGAIN;
+
+    if (e == 0)
+        (void)(file_sync_path(AT_FDCWD, p->ledger_file.path)
+                   ?: file_sync_path(AT_FDCWD, p->config->data.dir));
+}
+
 int pipeline_spill_open(struct pipeline *p)
 {
     char path[CONFIG_PATH_BYTES + sizeof SPILL_DIRECTORY];
@@ -62,7 +97,8 @@ int pipeline_spill_open(struct pipeline *p)
         .bytes_max = p->config->ingest.udp.spill_bytes_max,
         .events_per_s = p->config->ingest.udp.replay_events_per_s,
         .link = &p->link[p->workers + 1],
-        .node = { p, may_write, is_paused, has_two_regions, hash_key, spare_bytes },
+        .node = { p, may_write, is_paused, has_two_regions, hash_key, spare_bytes, shows_restart,
+                  save_ledger },
     };
 
     snprintf(path, sizeof path, "%s/" SPILL_DIRECTORY, p->config->data.dir);

@@ -154,12 +154,12 @@ struct pipeline {
     int push_error;
     pthread_cond_t pushed_wake;
 
-    pthread_mutex_t snapshot_lock; /* admin and jobs ask the workers in turn */
+    pthread_mutex_t snapshot_lock;    /* admin and jobs ask the workers in turn */
+    pthread_mutex_t ledger_file_lock; /* taken before snapshot_lock */
     struct ledger_file ledger_file;
     struct ledger ledger_before; /* earlier runs on this directory */
     uint64_t ledger_since_ns;
     struct spill *spill;
-    uint64_t settled_commits, settled_duplicates; /* of the replay; under snapshot_lock */
     struct timeline timeline;
     _Atomic uint64_t log_events_before;
     uint64_t started_ns; /* monotonic */
@@ -256,6 +256,8 @@ void pipeline_ledger(struct pipeline *p, struct ledger *ret_run,
                      struct xdp_counters ret_ports[XDP_INTERFACES_MAX]);
 /* The same, and also the sum with earlier runs. Spilled events get their outcomes here. */
 void pipeline_ledger_all(struct pipeline *p, struct ledger *ret_run, struct ledger *ret_all);
+/* Writes that sum to the ledger's file, which must be open. Returns 0 or a negative errno. */
+int pipeline_ledger_save(struct pipeline *p, bool closed);
 /* Adds the workers' latest refusals to the answer. */
 void pipeline_refusals(struct pipeline *p, sluice_v1_LedgerResponse *r);
 

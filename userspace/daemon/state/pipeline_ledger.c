@@ -4,7 +4,6 @@
  * Thread:  any; the callers take turns.
  */
 #include <string.h>
-#include <sys/param.h>
 
 #include "daemon/state/pipeline_internal.h"
 #include "ingest/spill/spill.h"
@@ -35,42 +34,35 @@ void pipeline_ledger(struct pipeline *p, struct ledger *ret_run,
     pthread_mutex_unlock(&p->snapshot_lock);
 }
 
-/* Counts spilled events as committed while the replay stores them. Once the spill is empty, the
- * rest are duplicates, or else unaccounted: damaged, refused, moved away, or replayed just before a
- * crash. `run` was read before the spill's status, so an empty spill has none of its events. */
-static void settle_spill(struct pipeline *p, const struct ledger *run)
+/* A ledger that is saved lacks the results that the replay would repeat after a crash. */
+static void add_up_all(struct pipeline *p, struct ledger *ret_run, struct ledger *ret_all,
+                       bool is_saved)
 {
-    struct ledger *l = &p->ledger_before;
-    struct ledger_sums sums;
-    struct spill_status s;
-    uint64_t uncounted;
-
-    if (p->spill == NULL)
-        return;
-    spill_status(p->spill, &s);
-    p->settled_commits +=
-        ledger_settle_spill(l, run, l->committed, s.committed - p->settled_commits);
-    if (!s.is_known || s.bytes > 0)
-        return;
-    p->settled_duplicates +=
-        ledger_settle_spill(l, run, l->duplicate, s.duplicates - p->settled_duplicates);
-    ledger_settle_spill(l, run, l->unaccounted, UINT64_MAX);
-    /* Surplus results, as of a spill from another node, must not settle the next outage's events.
-     * Only the results for written events that a worker has yet to count are kept. */
-    ledger_check(run, &sums);
-    uncounted = MIN(s.written - MIN(sums.spilled, s.written), sums.in_flight);
-    p->settled_commits = s.committed - MIN(s.committed - p->settled_commits, uncounted);
-    p->settled_duplicates = s.duplicates - MIN(s.duplicates - p->settled_duplicates, uncounted);
+    pthread_mutex_lock(&p->snapshot_lock);
+    add_up_run(p, ret_run, NULL);
+    if (p->spill != NULL)
+        spill_settle(p->spill, &p->ledger_before, ret_run, is_saved ? NULL : ret_all);
+    if (p->spill == NULL || is_saved)
+        *ret_all = p->ledger_before;
+    ledger_add(ret_all, ret_run);
+    pthread_mutex_unlock(&p->snapshot_lock);
 }
 
 void pipeline_ledger_all(struct pipeline *p, struct ledger *ret_run, struct ledger *ret_all)
 {
-    pthread_mutex_lock(&p->snapshot_lock);
-    add_up_run(p, ret_run, NULL);
-    settle_spill(p, ret_run);
-    *ret_all = *ret_run;
-    ledger_add(ret_all, &p->ledger_before);
-    pthread_mutex_unlock(&p->snapshot_lock);
+    add_up_all(p, ret_run, ret_all, false);
+}
+
+int pipeline_ledger_save(struct pipeline *p, bool closed)
+{
+    struct ledger run, all;
+    int e;
+
+    pthread_mutex_lock(&p->ledger_file_lock);
+    add_up_all(p, &run, &all, true);
+    e = ledger_file_save(&p->ledger_file, &all, p->ledger_since_ns, closed);
+    pthread_mutex_unlock(&p->ledger_file_lock);
+    return e;
 }
 
 void pipeline_refusals(struct pipeline *p, sluice_v1_LedgerResponse *r)

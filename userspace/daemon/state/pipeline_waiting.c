@@ -14,15 +14,15 @@
 static void describe_times(const struct spill_status *s, sluice_v1_SpillStatus *ret)
 {
     static const char *const waits_for[] = {
-        [SPILL_WAIT_NONE] = "",
-        [SPILL_WAIT_LEADER] = "leader",
-        [SPILL_WAIT_PAUSE] = "resume",
-        [SPILL_WAIT_REFUSED] = "cluster",
+        [SPILL_WAIT_NONE] = "",           [SPILL_WAIT_LEADER] = "leader",
+        [SPILL_WAIT_PAUSE] = "resume",    [SPILL_WAIT_REFUSED] = "cluster",
+        [SPILL_WAIT_ARCHIVE] = "archive",
     };
     const uint64_t now_ns = clock_unix_ns();
 
     snprintf(ret->waits_for, sizeof ret->waits_for, "%s", waits_for[s->wait]);
-    ret->replay_s = s->left_ms / 1000 + 1;
+    if (s->wait != SPILL_WAIT_REFUSED && s->wait != SPILL_WAIT_ARCHIVE && s->read_error == 0)
+        ret->replay_s = s->left_ms / 1000 + 1;
     if (s->oldest_unix_ns != 0 && s->oldest_unix_ns < now_ns)
         ret->age_s = (now_ns - s->oldest_unix_ns) / NS_PER_S;
     if (s->wait == SPILL_WAIT_LEADER && ret->age_s > 0 && !ret->is_full)

@@ -230,15 +230,17 @@ static bool bypasses_cluster(const struct worker *w, const struct block *b)
 }
 
 /* Gives the open block to the cluster. A block without events is not for the log, and only waits
- * until it can be answered. */
+ * until it can be answered. Nor is a block with events that a pause holds: they are queued. */
 static void hand_over(struct worker *w)
 {
     struct blocks *s = w->blocks;
     struct block *b = w->stages.open;
     const struct class_bytes classes = s->open_classes;
-    bool is_queued;
+    bool is_queued, is_held;
 
     admit_flush(w);
+    is_held = w->stages.is_held;
+    w->stages.is_held = false;
     s->open_classes = (struct class_bytes){ { 0 } };
     if (!b || (b->events == 0 && b->requests == 0 && b->ranges == 0))
         return;
@@ -252,7 +254,9 @@ static void hand_over(struct worker *w)
     }
     assert(s->handed_tail - s->handed_head <= s->handed_mask);
     s->handed[s->handed_tail++ & s->handed_mask] = b;
-    if (b->events == 0) {
+    if (is_held && b->events > 0)
+        fill_refuse(w, b);
+    if (is_held || b->events == 0) {
         s->answered[block_number(w, b)] = true;
         return;
     }
@@ -267,11 +271,6 @@ static void hand_over(struct worker *w)
     fill_submit(w, b);
 }
 
-static uint64_t receive_time_ns(const struct worker *w)
-{
-    return w->blocks->arrival_ns ?: w->now_unix_ns;
-}
-
 /* Adds the request's receive time to those of the open block. Returns false if they are too far
  * apart, as after a long stall, and the request should begin a new block. Exact times are not worth
  * a lost event or a slow receipt: if blocks are short or a flood is limited, the request stays in
@@ -280,8 +279,8 @@ static bool open_add_time(struct worker *w)
 {
     struct blocks *s = w->blocks;
 
-    s->open_earliest_ns = MIN(s->open_earliest_ns, receive_time_ns(w));
-    s->open_latest_ns = MAX(s->open_latest_ns, receive_time_ns(w));
+    s->open_earliest_ns = MIN(s->open_earliest_ns, admit_time_ns(w));
+    s->open_latest_ns = MAX(s->open_latest_ns, admit_time_ns(w));
     if (s->open_latest_ns - s->open_earliest_ns <= BATCH_SPAN_NS)
         return true;
     if (s->free_n >= s->n / 2 && w->flood->interval_ns == 0)
@@ -314,7 +313,7 @@ enum admit admit_request(struct worker *w, uint32_t n, uint32_t event_bytes, boo
     if (!w->stages.open && !open_take(w))
         return ADMIT_WAIT;
     w->stages.open->fence = w->blocks->fence;
-    w->blocks->open_earliest_ns = w->blocks->open_latest_ns = receive_time_ns(w);
+    w->blocks->open_earliest_ns = w->blocks->open_latest_ns = admit_time_ns(w);
     return ADMIT_OK;
 }
 
@@ -327,7 +326,7 @@ static uint32_t run_add(struct worker *w, struct slice raw, uint16_t request, ui
 
     s->run_origin[s->run_n - 1] = w->origin;
     ev->raw = raw;
-    ev->receive_time_ns = receive_time_ns(w);
+    ev->receive_time_ns = admit_time_ns(w);
     ev->request = request;
     ev->position = position;
     ev->decided = decided;
@@ -337,7 +336,8 @@ static uint32_t run_add(struct worker *w, struct slice raw, uint16_t request, ui
     return s->run_n;
 }
 
-void admit_flush(struct worker *w)
+/* Passes the run's events through the stages, into the open block. */
+static void run_flush(struct worker *w)
 {
     struct blocks *s = w->blocks;
     uint32_t first;
@@ -359,11 +359,28 @@ void admit_flush(struct worker *w)
     }
     s->run_n = 0;
     s->run_bytes = 0;
-    if (w->stages.late && s->run[0].request == REQUEST_NONE) {
-        if (!is_spilling(w)) /* the few late blocks would overflow while they await refusals */
-            late_take_events(w, first);
-        w->stages.late = false;
-    }
+}
+
+/* Moves the late ones among the events from `first` on, which are whole datagrams without a
+ * request. They stay if the open block is on its way to the queue anyway. */
+static void separate_late(struct worker *w, uint32_t first)
+{
+    if (!w->stages.late)
+        return;
+    if (!is_spilling(w) && !w->stages.is_held)
+        late_take_events(w, first);
+    w->stages.late = false;
+}
+
+void admit_flush(struct worker *w)
+{
+    uint32_t first;
+
+    if (w->blocks->run_n == 0)
+        return;
+    first = w->stages.open->events;
+    run_flush(w);
+    separate_late(w, first);
 }
 
 void admit_single(struct worker *w, struct slice event, bool decided)
@@ -391,8 +408,10 @@ void admit_events(struct worker *w, const struct slice *slices, uint32_t n,
 {
     uint16_t index = REQUEST_NONE;
     struct block *b = w->stages.open;
+    uint32_t first;
 
     admit_flush(w);
+    first = b->events;
     if (request)
         index = fill_request(w, b, request);
     if (request && w->tracer != NULL)
@@ -400,13 +419,15 @@ void admit_events(struct worker *w, const struct slice *slices, uint32_t n,
     w->stages.region_wanted = request && request->durability == sluice_v1_Durability_REGION;
     for (uint32_t i = 0; i < n; i++) {
         if (run_add(w, slices[i], index, (uint16_t)i, false) == EVENTS_RUN_MAX)
-            admit_flush(w);
+            run_flush(w);
     }
-    admit_flush(w);
+    run_flush(w);
     w->stages.region_wanted = false;
     w->stages.book_refusal = REASON(REASON_NONE);
-    if (!request)
+    if (!request) {
+        separate_late(w, first);
         return;
+    }
     b->request[index].events = (uint16_t)(b->events - b->request[index].first);
     b->request[index].durability = durability_of(w, b, &b->request[index]);
     if (w->tracer != NULL)

@@ -43,6 +43,12 @@ struct blocks {
     struct slice slices[BATCH_EVENTS_MAX];     /* of the current request */
 };
 
+/* When the request that is being admitted has arrived. */
+static inline uint64_t admit_time_ns(const struct worker *w)
+{
+    return w->blocks->arrival_ns ?: w->now_unix_ns;
+}
+
 int blocks_open(struct worker *w, char error[256]);
 void blocks_close(struct worker *w);
 /* Is there a block with room? */

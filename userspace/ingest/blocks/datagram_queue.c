@@ -13,6 +13,7 @@
 #include "cluster/freshness.h"
 #include "ingest/blocks/ack.h"
 #include "ingest/blocks/fill.h"
+#include "ingest/blocks/range_queue.h"
 #include "ingest/spill/spill.h"
 
 #define RETRY_NS       (200 * NS_PER_MS)
@@ -349,26 +350,42 @@ static void submit_oldest(struct worker *w)
         datagram_queue_on_answer(w);
 }
 
+/* The log has no range of a block with an event that could not be checked. So this reports the
+ * ranges of an item without such an event. Its events begin at `first` in the retry block. */
+static void report_ranges(struct worker *w, struct queue_item *item, uint32_t first)
+{
+    const struct block *b = w->queue->retry;
+
+    if (memchr(b->verdict + first, VERDICT_REFUSED, item->events) != NULL)
+        return;
+    for (uint32_t i = 0; i < item->ranges; i++)
+        range_queue_add_one(w, b, &ranges_of(item)[i]);
+}
+
 void datagram_queue_on_answer(struct worker *w)
 {
     struct datagram_queue *q = w->queue;
     const bool is_decided = q->retry->refuse_reason == 0;
+    const bool has_unchecked =
+        is_decided && memchr(q->retry->verdict, VERDICT_REFUSED, q->retry->events) != NULL;
     uint32_t events = 0;
 
     assert(q->submitted > 0);
+    if (is_decided)
+        ack_block(w, q->retry);
     for (struct queue_item *item = TAILQ_FIRST(&q->items), *next; q->submitted > 0; item = next) {
         next = TAILQ_NEXT(item, link);
         if (!item->is_submitted)
             continue;
         item->is_submitted = false;
         q->submitted--;
+        if (has_unchecked)
+            report_ranges(w, item, events);
         events += item->events;
         if (is_decided) /* Q3 */
             item_free(w, item);
     }
     assert(events == q->retry->events); /* Q4 */
-    if (is_decided)
-        ack_block(w, q->retry);
     q->due_ns = is_decided ? 0 : w->now_ns + RETRY_NS;
     q->is_refused_at_stop = !is_decided && w->draining;
 }

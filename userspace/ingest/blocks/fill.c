@@ -29,6 +29,14 @@ void fill_seal(const struct worker *w, struct block *b)
     block_seal(b, (uint16_t)w->config->node.id, (uint8_t)w->config->node.region);
 }
 
+void fill_refuse(const struct worker *w, struct block *b)
+{
+    fill_seal(w, b);
+    memset(b->verdict, VERDICT_REFUSED, b->events);
+    b->refuse_reason = sluice_v1_Reason_NOT_LEADER;
+    b->accepted = 0;
+}
+
 void fill_submit(struct worker *w, struct block *b)
 {
     if (b->receive_time_ns > w->block_time_ns_max)

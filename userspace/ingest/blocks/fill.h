@@ -55,6 +55,8 @@ uint16_t fill_request(struct worker *w, struct block *b, const struct block_requ
 
 /* Seals b with all its events. */
 void fill_seal(const struct worker *w, struct block *b);
+/* Seals b, and refuses it as a cluster without a leader would. */
+void fill_refuse(const struct worker *w, struct block *b);
 /* Seals b, and gives it to the cluster. */
 void fill_submit(struct worker *w, struct block *b);
 

@@ -13,12 +13,13 @@
  *        order of these blocks. Events without a receipt move one by one.
  *
  * Thread:  the worker's.
- * Memory:  LATE_BLOCKS blocks, in addition to those of blocks.c.
+ * Memory:  LATE_BLOCKS blocks, in addition to those of blocks.c, and one more on demand.
  * Limits:  one of them is with the cluster at a time. Only connections with late requests wait for
  *          room. One block is kept for connections that have just become late. If that has no room
- *          either, their requests are refused as OVERLOADED, and so are late datagrams without
- *          room. No request can join a block with another fence, so one more is kept for
- *          datagrams, and one for a fenced connection that has just become late.
+ *          either, their requests are refused as OVERLOADED. No request can join a block with
+ *          another fence, so one more is kept for datagrams, and one for a fenced connection that
+ *          has just become late. Plain datagrams without room go to datagram_queue.c, because the
+ *          blocks are full long before an outage is noticed.
  * Counts:  late_events, late_refused.
  */
 #include <assert.h>
@@ -26,6 +27,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/alloc.h"
 #include "base/clock.h"
@@ -44,15 +46,31 @@
 #define LATE_RANGE_ROOM (sizeof(struct block_range) + BLOCK_PADDING_ROOM)
 #define RECENT_NS       (60 * NS_PER_S)
 
+static struct block *block_new(const struct worker *w)
+{
+    struct block *b = ALLOC_ALIGNED(struct block);
+
+    if (b != NULL && block_init(b, w->wc.id) == 0)
+        return b;
+    free(b);
+    return NULL;
+}
+
+static void block_free(struct block *b)
+{
+    if (b != NULL)
+        block_fini(b);
+    free(b);
+}
+
 int late_open(struct worker *w, char error[256])
 {
     struct late *l = w->late;
 
     for (; l->ready < LATE_BLOCKS; l->ready++) {
-        struct block *b = l->block[l->ready] = ALLOC_ALIGNED(struct block);
+        struct block *b = l->block[l->ready] = block_new(w);
 
-        if (b == NULL || block_init(b, w->wc.id) < 0) {
-            free(b);
+        if (b == NULL) {
             snprintf(error, 256, "no memory for blocks of late events");
             return -ENOMEM;
         }
@@ -64,12 +82,9 @@ int late_open(struct worker *w, char error[256])
 
 void late_close(struct worker *w)
 {
-    while (w->late->ready > 0) {
-        struct block *b = w->late->block[--w->late->ready];
-
-        block_fini(b);
-        free(b);
-    }
+    while (w->late->ready > 0)
+        block_free(w->late->block[--w->late->ready]);
+    block_free(w->late->overflow);
 }
 
 /* --- room ---------------------------------------------------------------------------------------
@@ -117,6 +132,29 @@ enum admit late_admit(struct worker *w, uint32_t n, uint32_t event_bytes)
 
 bool late_ready(const struct worker *w) { return w->late->free_n > KEPT_BLOCKS; }
 
+/* The receive time of b's last event. */
+static uint64_t last_ns(const struct block *b)
+{
+    return b->receive_time_ns + b->desc[b->events - 1].receive_delta_ns;
+}
+
+/* Can b take so many of the last events of the stages' block, and keep their receive times? */
+static bool has_room(const struct worker *w, const struct block *b, uint32_t events, uint32_t bytes,
+                     uint32_t exceptions)
+{
+    const struct block *from = w->stages.open;
+    const bool has_request = from->request_of[from->events - 1] != REQUEST_NONE;
+
+    return b->events + events <= BLOCK_EVENTS_MAX && b->requests < BLOCK_REQUESTS_MAX &&
+           b->exceptions + exceptions + b->events + events < BLOCK_EXCEPTIONS_MAX &&
+           fill_of(b).bytes + bytes + LATE_RANGE_ROOM +
+                   (b->events + events + 1) * sizeof(struct block_desc) <=
+               w->block_bytes_max &&
+           (has_request || b->events == 0 ||
+            MAX(last_ns(from), last_ns(b)) - MIN(last_ns(from), b->receive_time_ns) <=
+                BATCH_SPAN_NS);
+}
+
 /* Returns the open block, if it has so much room and the fence of the stages' block, or an empty
  * one. */
 static struct block *find_room(struct worker *w, uint32_t events, uint32_t bytes,
@@ -125,18 +163,38 @@ static struct block *find_room(struct worker *w, uint32_t events, uint32_t bytes
     const uint64_t fence = w->stages.open->fence;
     struct block *b = w->late->open;
 
-    if (b != NULL && b->fence == fence && b->events + events <= BLOCK_EVENTS_MAX &&
-        b->requests < BLOCK_REQUESTS_MAX &&
-        b->exceptions + exceptions + b->events + events < BLOCK_EXCEPTIONS_MAX &&
-        fill_of(b).bytes + bytes + LATE_RANGE_ROOM +
-                (b->events + events + 1) * sizeof(struct block_desc) <=
-            w->block_bytes_max)
+    if (b != NULL && b->fence == fence && has_room(w, b, events, bytes, exceptions))
         return b;
     const uint32_t kept = !is_datagram                 ? (fence != 0 ? KEPT_BLOCKS - 1 : 0)
                           : b != NULL && b->fence != 0 ? 1
                                                        : KEPT_BLOCKS;
 
     return open_next(w, kept, fence) ? w->late->open : NULL;
+}
+
+static void queue_overflow(struct worker *w)
+{
+    struct block *b = w->late->overflow;
+
+    if (!is_used(b))
+        return;
+    w->ledger.late_events += b->events;
+    fill_refuse(w, b);
+    datagram_queue_take_refused(w, b);
+    ack_block(w, b);
+    block_reset(b);
+}
+
+/* Returns the block for the queue, with so much room, or NULL if there is no queue. */
+static struct block *find_overflow(struct worker *w, uint32_t events, uint32_t bytes)
+{
+    struct late *l = w->late;
+
+    if (l->overflow == NULL && datagram_queue_is_on(w))
+        l->overflow = block_new(w);
+    if (l->overflow != NULL && !has_room(w, l->overflow, events, bytes, 0))
+        queue_overflow(w);
+    return l->overflow;
 }
 
 /* --- events that turn out to be late ------------------------------------------------------------
@@ -215,6 +273,7 @@ void late_take_request(struct worker *w)
         refuse_request(w, from, request);
         return;
     }
+    w->late->taker = to;
     moved = fill_request(w, to, q);
     to->request[moved].events = q->events;
     for (uint32_t i = q->first; i < from->events; i++)
@@ -240,17 +299,35 @@ static void move_event(struct block *b, uint32_t i, uint32_t to, uint32_t offset
     b->type[to] = b->type[i];
 }
 
+/* Returns one block for all late events from `first` on, so that a batch's number can go with its
+ * events. Returns NULL if there is none, or no such event. */
+static struct block *find_taker(struct worker *w, uint32_t first)
+{
+    const struct block *from = w->stages.open;
+    uint32_t events = 0, bytes = 0;
+
+    for (const struct block_desc *d = from->desc + first; d < from->desc + from->events; d++) {
+        if (d->timestamp_ns > w->stages.late_before_ns)
+            continue;
+        events++;
+        bytes += d->bytes;
+    }
+    if (events == 0)
+        return NULL;
+    return find_room(w, events, bytes, 0, true) ?: find_overflow(w, events, bytes);
+}
+
 void late_take_events(struct worker *w, uint32_t first)
 {
-    struct block *from = w->stages.open;
+    struct block *from = w->stages.open, *to = find_taker(w, first);
     uint32_t kept = first, bytes = from->bytes;
 
     assert(!from->late && first <= from->events);
+    w->late->taker = to;
     if (first < from->events)
         bytes = from->desc[first].offset;
     for (uint32_t i = first; i < from->events; i++) {
         const uint32_t event_bytes = from->desc[i].bytes;
-        struct block *to;
 
         assert(from->request_of[i] == REQUEST_NONE);
         if (from->desc[i].timestamp_ns > w->stages.late_before_ns) {
@@ -261,7 +338,6 @@ void late_take_events(struct worker *w, uint32_t first)
             continue;
         }
         from->by_type[from->type[i]]--;
-        to = find_room(w, 1, event_bytes, 0, true);
         if (to != NULL)
             copy_event(to, from, i, REQUEST_NONE);
         else
@@ -279,6 +355,7 @@ void late_turn_end(struct worker *w, uint64_t handed, uint64_t answered)
     struct late *l = w->late;
     struct block *first;
 
+    queue_overflow(w);
     if (is_used(l->open) && (l->closed_n == 0 || w->draining))
         close_open(l);
     /* Sets `after` if it is NOT_YET, and lowers it if the open block went to the datagram queue. */
@@ -349,6 +426,7 @@ void late_count(const struct worker *w, uint64_t in_flight[LEDGER_TYPES])
 {
     const struct late *l = w->late;
 
+    assert(!is_used(l->overflow));
     for (uint32_t i = 0; i <= l->closed_n; i++) {
         const struct block *b = i < l->closed_n ? l->closed[i].block : l->open;
 

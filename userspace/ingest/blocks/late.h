@@ -22,6 +22,9 @@ struct late {
     struct block *block[LATE_BLOCKS], *free[LATE_BLOCKS];
     uint32_t ready /* block_init()ed */, free_n;
     struct block *open; /* NULL: none has been needed since the last one was closed */
+    /* Plain datagrams that found no room in this turn, for the queue. NULL: there were none yet. */
+    struct block *overflow;
+    struct block *taker; /* that events were last moved to */
     /* Full blocks, oldest first. The first one may be with the cluster. */
     struct late_closed {
         struct block *block;

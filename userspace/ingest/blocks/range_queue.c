@@ -9,6 +9,7 @@
 #include "base/job/job.h"
 #include "ingest/blocks/datagram_queue.h"
 #include "ingest/blocks/late.h"
+#include "ingest/spill/spill.h"
 
 #define ITEMS (2 * RANGE_QUEUE_MAX)
 
@@ -62,6 +63,8 @@ void range_queue_add(struct worker *w, const struct block *b)
 
     if (b->refuse_reason != 0)
         return;
+    if (b->ranges > 0)
+        spill_note_ranges(w->wc.spill, b->range, b->ranges, !datagram_queue_is_empty(w));
     if (memchr(b->verdict, VERDICT_REFUSED, b->events) != NULL) {
         if (b->late && b != w->queue->retry)
             push_others(w, b);
@@ -71,6 +74,12 @@ void range_queue_add(struct worker *w, const struct block *b)
     }
     if (w->range_queue->pushed != pushed)
         jobs_tell(JOB_ON_RANGES);
+}
+
+void range_queue_add_one(struct worker *w, const struct block *b, const struct block_range *r)
+{
+    push(w->range_queue, b, r);
+    jobs_tell(JOB_ON_RANGES);
 }
 
 bool worker_take_range(struct worker *w, struct worker_range *ret)

@@ -25,5 +25,7 @@ int range_queue_open(struct worker *w);
 void range_queue_close(struct worker *w);
 /* For an answered block with ranges. */
 void range_queue_add(struct worker *w, const struct block *b);
+/* For a range of that block which range_queue_add() could not vouch for. */
+void range_queue_add_one(struct worker *w, const struct block *b, const struct block_range *r);
 
 #endif

@@ -25,9 +25,11 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/alloc.h"
 #include "base/clock.h"
+#include "cluster/freshness.h"
 #include "ingest/blocks/receipt.h"
 #include "ingest/blocks/region_receipts.h"
 #include "ingest/core/core.h"
@@ -36,6 +38,7 @@
 
 #define DRAIN_NS            (1 * NS_PER_S) /* a worker that ends waits no longer than that */
 #define LATE_HEAD_BYTES_MAX 64u
+#define CUT_OFF_MS_MIN      1000u
 
 struct held {
     uint32_t bytes;         /* of all this */
@@ -115,6 +118,16 @@ static bool is_lost_too_long(const struct worker *w)
     uint32_t s = w->stages.admission->settings.region_stop_after_s;
 
     return s != 0 && since != 0 && w->now_ns >= since + s * NS_PER_S;
+}
+
+/* Has the node been without a leader's news for an election's time? This is asked only while a
+ * setting refuses all events. */
+static bool is_cut_off(const struct worker *w)
+{
+    return (w->stages.region_stops || w->stages.admission->settings.ingest_paused) &&
+           w->wc.queue_bytes_max > 0 &&
+           freshness_of_link(w->link, w->now_ns).lag_ms >
+               MAX(CUT_OFF_MS_MIN, w->config->peer.election_ms);
 }
 
 /* --- answering ---------------------------------------------------------------------------------
@@ -215,6 +228,7 @@ void hold_turn(struct worker *w)
 
     w->stages.region_stops = is_lost_too_long(w);
     w->stages.region_fails = policy(w) == SETTINGS_REGION_FAIL && !region_is_reached(w);
+    w->stages.is_cut_off = is_cut_off(w);
     if (w->draining && h->drain_ns == 0)
         h->drain_ns = w->now_ns + DRAIN_NS;
     for (; h->head < h->tail; skip_end(h)) {

@@ -75,8 +75,8 @@ static uint64_t time_of(const struct worker *w, struct slice event)
     struct block_desc d;
 
     if (!block_describe(NULL, event.data, event.bytes, &d) ||
-        d.timestamp_ns > w->now_unix_ns + s->skew_future_ms * NS_PER_MS ||
-        (d.timestamp_ns + s->skew_past_ms * NS_PER_MS < w->now_unix_ns && !w->stages.history))
+        d.timestamp_ns > admit_time_ns(w) + s->skew_future_ms * NS_PER_MS ||
+        (d.timestamp_ns + s->skew_past_ms * NS_PER_MS < admit_time_ns(w) && !w->stages.history))
         return 0;
     return d.timestamp_ns;
 }
@@ -110,7 +110,8 @@ static void note_late(struct worker *w, const struct block *b, const struct bloc
 }
 
 /* Batches with and without times do not share a range, because the times must be those of its
- * numbers: they tell a copy from a restart. Returns false if there is no room. */
+ * numbers: they tell a copy from a restart. Nor do late and other batches, so that a late one that
+ * cannot be checked does not leave the others missing. Returns false if there is no room. */
 static bool add_number(struct worker *w, struct block *b, const struct numbered *batch, uint32_t n,
                        bool has_request)
 {
@@ -118,6 +119,7 @@ static bool add_number(struct worker *w, struct block *b, const struct numbered 
     const uint64_t last_ns = n > 1 ? time_of(w, w->blocks->slices[n - 1]) : first_ns;
     const uint64_t earliest_ns = MIN(first_ns ?: last_ns, last_ns ?: first_ns);
     const uint64_t latest_ns = MAX(first_ns, last_ns);
+    const uint64_t late_ns = w->stages.late_before_ns;
     struct block_range *r = newest_range(b, batch->producer);
 
     if (r != NULL && b->range_has_request[r - b->range] != has_request)
@@ -125,7 +127,8 @@ static bool add_number(struct worker *w, struct block *b, const struct numbered 
     if (r != NULL && batch->number == r->last)
         return true;
     if (r != NULL && batch->number != 0 && batch->number - 1 == r->last &&
-        batch->flags == r->flags && (latest_ns == 0) == (r->latest_ns == 0)) {
+        batch->flags == r->flags && (latest_ns == 0) == (r->latest_ns == 0) &&
+        (earliest_ns <= late_ns) == (r->earliest_ns <= late_ns)) {
         r->last++;
         r->earliest_ns = MIN(r->earliest_ns, earliest_ns);
         r->latest_ns = MAX(r->latest_ns, latest_ns);
@@ -140,7 +143,7 @@ static bool add_number(struct worker *w, struct block *b, const struct numbered 
                                .last = batch->number,
                                .earliest_ns = earliest_ns,
                                .latest_ns = latest_ns,
-                               .received_ns = w->now_unix_ns,
+                               .received_ns = admit_time_ns(w),
                                .flags = batch->flags };
     memcpy(r->producer, batch->producer.data, batch->producer.bytes);
     note_late(w, b, r, earliest_ns, latest_ns, n);
@@ -186,8 +189,8 @@ static void admit_with_ids(struct worker *w, const struct numbered *batch, uint3
 void sequence_admit_tracked(struct worker *w, const struct numbered *batch, uint32_t n,
                             const struct block_request *request)
 {
-    struct block *b = w->stages.open, *late;
-    uint32_t events, late_events;
+    struct block *b = w->stages.open;
+    uint32_t events;
     bool is_split = false;
     uint64_t shed, too_old;
 
@@ -196,8 +199,7 @@ void sequence_admit_tracked(struct worker *w, const struct numbered *batch, uint
     shed = events_shed(w);
     too_old = w->ledger.reason[REASON(TIMESTAMP_PAST)];
     events = b->events;
-    late = w->late->open;
-    late_events = late != NULL ? late->events : 0;
+    w->late->taker = NULL;
     admit_with_ids(w, batch, n, request);
 #ifdef PLANT_SHED_COUNTS_AS_RECEIVED
     shed = events_shed(w);
@@ -205,10 +207,9 @@ void sequence_admit_tracked(struct worker *w, const struct numbered *batch, uint
     too_old = w->ledger.reason[REASON(TIMESTAMP_PAST)] - too_old;
     if (events_shed(w) != shed || (n > 0 && too_old == n) || !is_permitted(w, batch->producer))
         return;
-    if (!b->late && (w->late->open != late || (late != NULL && late->events != late_events))) {
-        is_split = b->events != events ||
-                   (w->late->open != late && late != NULL && late->events != late_events);
-        b = w->late->open;
+    if (w->late->taker != NULL) {
+        is_split = b->events != events;
+        b = w->late->taker;
     }
     if (is_split || !add_number(w, b, batch, n, request != NULL))
         atomic_fetch_add_explicit(&w->range_queue->unreported, 1, memory_order_relaxed);

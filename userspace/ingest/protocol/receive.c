@@ -47,6 +47,13 @@ static void deliver(struct worker *w)
     w->ledger.datagrams_delivered++;
 }
 
+/* All workers share an identity's rate, so that rate cannot tell how fast a backlog has arrived. */
+static inline void begin_sender(struct worker *w, const struct datagram *d, uint32_t events)
+{
+    sender_begin_datagram(w, datagram_sender(d),
+                          backlog_has(&w->stages, d->arrival_ns) ? 0 : events);
+}
+
 /* --- serving ------------------------------------------------------------------------------------
  */
 
@@ -145,7 +152,7 @@ static enum admit serve_batch(struct worker *w, const struct datagram *d)
         request = request_of(w, d, &walk);
         moderation_suspend(w->moderation, w->now_ns + MODERATION_AFTER_DATAGRAM_REQUEST_NS);
     }
-    sender_begin_datagram(w, datagram_sender(d), walk.events);
+    begin_sender(w, d, walk.events);
     sequence_admit(w, &batch, walk.events, walk.receipt_wanted ? &request : NULL);
     return ADMIT_OK;
 }
@@ -161,7 +168,7 @@ static enum admit serve_event(struct worker *w, const struct datagram *d)
         return ADMIT_OK;
     }
     deliver(w);
-    sender_begin_datagram(w, datagram_sender(d), 1);
+    begin_sender(w, d, 1);
     admit_single(w, d->bytes, d->decided);
     return ADMIT_OK;
 }
@@ -193,7 +200,7 @@ static uint32_t admit_feed(struct worker *w, const struct feed_datagram *f,
     w->turn_events += walk->events;
     /* Without a number, the same bytes on the same line may be other events. */
     w->stages.feed_hash = walk->seq != 0 || !f->arrival.is_repeat ? &f->hash : NULL;
-    sender_begin_datagram(w, datagram_sender(d), walk->events);
+    begin_sender(w, d, walk->events);
     if (d->bytes.data[0] == 0x08)
         admit_single(w, d->bytes, d->decided);
     else

@@ -14,11 +14,14 @@
 #include "ingest/core/worker.h"
 #include "ingest/spill/replay.h"
 #include "ingest/spill/survey.h"
+#include "ingest/spill/waited.h"
 
 #define SEGMENT_BYTES_MAX (64u << 20)
 #define SEGMENTS_MIN      16u /* of a full spill, so that a replay frees space as it goes */
 #define RELEASE_NS        NS_PER_S
 #define REPORT_NS         (10 * NS_PER_S)
+#define STALL_NS          (3 * NS_PER_S) /* without progress, a replay counts as waiting */
+#define NOTES_NS          (200 * NS_PER_MS)
 #define RANGES_MAX        16384u
 
 /* Where a worker leaves its block. The job may read the block while result is -EINPROGRESS. */
@@ -33,40 +36,47 @@ struct spill {
     char *path;
     struct job job;
     _Atomic bool is_running;
+    _Atomic bool is_ending, has_ended; /* spill_end_replay() */
+    _Atomic bool takes_notes;          /* of all decided ranges: spill_note_ranges() */
     struct handover handover[CLUSTER_WORKERS_MAX];
 
     /* Only the job uses these. */
     bool is_open; /* `spool` and `replay` are valid */
     struct spool spool;
     struct replay replay;
-    uint64_t found_end;                    /* the spool's end when it was opened */
-    struct survey found;                   /* the events before found_end */
-    uint64_t appended_events;              /* behind found_end */
+    struct survey found;                   /* the events before replay.found_end */
+    struct buffer waited;                  /* waited.h */
     uint64_t release_ns;                   /* when the next release is due */
     uint64_t running_ns, running_position; /* when and where the replay last stopped waiting */
     struct spill_status status;
 
     pthread_mutex_t lock; /* for the rest; never held during a disk call */
     struct spill_status published;
+    uint64_t stalls_ns; /* from then on, a replay that is published as running does not */
+    bool is_empty;      /* there are no files */
+    /* For spill_settle(): the results before the spool's saved position, and behind it. */
+    struct replay_results released, unreleased;
+    uint64_t missing;     /* events that the ledger has as spilled, and that no replay has found */
+    struct buffer notes;  /* struct block_range, for `waited` */
     struct buffer ranges; /* struct worker_range */
     size_t ranges_taken_bytes;
 };
 
-/* --- results of the replay -------------------------------------------------------------------- */
+/* --- the numbers of batches ------------------------------------------------------------------- */
 
-/* Keeps the ranges of a block that made no entry, for the job that writes them to the log. */
-static void keep_ranges(struct spill *s, const struct block *b)
+/* Keeps a range for the job that writes it to the log. */
+static void keep_range(void *arg, const struct block_range *r, uint64_t epoch)
 {
-    pthread_mutex_lock(&s->lock);
-    for (const struct block_range *r = b->range; r < b->range + b->ranges; r++) {
-        const struct worker_range item = { *r, b->term >> CLUSTER_EPOCH_SHIFT };
-        const size_t before = s->ranges.bytes;
+    const struct worker_range item = { *r, epoch };
+    struct spill *s = arg;
+    size_t before;
 
-        if (before < RANGES_MAX * sizeof item)
-            buffer_put(&s->ranges, &item, sizeof item);
-        if (s->ranges.bytes == before)
-            s->status.unreported += r->last - r->first + 1;
-    }
+    pthread_mutex_lock(&s->lock);
+    before = s->ranges.bytes;
+    if (before < RANGES_MAX * sizeof item)
+        buffer_put(&s->ranges, &item, sizeof item);
+    if (s->ranges.bytes == before)
+        s->status.unreported += r->last >= r->first ? r->last - r->first + 1 : 1;
     pthread_mutex_unlock(&s->lock);
     jobs_tell(JOB_ON_RANGES);
 }
@@ -88,26 +98,152 @@ bool spill_take_range(struct spill *s, struct worker_range *ret)
     return has_one;
 }
 
-static void on_decided(void *arg, const struct block *b)
-{
-    static struct report_limit limit;
-    struct spill *s = arg;
-    uint32_t n[VERDICT_N] = { 0 }, refused;
+static void reopen_gap(void *arg, const struct block_range *r) { keep_range(arg, r, 0); }
 
-    for (uint32_t i = 0; i < b->events; i++)
-        n[b->verdict[i]]++;
-    refused = b->events - n[VERDICT_COMMITTED] - n[VERDICT_DUPLICATE];
-    s->status.committed += n[VERDICT_COMMITTED];
-    s->status.duplicates += n[VERDICT_DUPLICATE];
-    s->status.refused += refused;
-    if (refused > 0)
-        report_every(&limit, REPORT_NS, REPORT_WARN, "spill_refused",
-                     "the cluster has refused %" PRIu64
-                     " spilled events so far; in the last block, "
-                     "%u had the id of another event, and %u were withdrawn",
-                     s->status.refused, n[VERDICT_CONFLICT], n[VERDICT_WITHDRAWN]);
-    if (b->ranges > 0 && n[VERDICT_COMMITTED] == 0)
-        keep_ranges(s, b);
+static void on_submit(void *arg, const struct block_range *r)
+{
+    struct spill *s = arg;
+
+    waited_add(&s->waited, r, &s->config.node);
+}
+
+void spill_note_ranges(struct spill *s, const struct block_range *ranges, uint32_t n,
+                       bool has_waited)
+{
+    bool took_notes;
+
+    if (s == NULL || !(has_waited || s->takes_notes))
+        return;
+    pthread_mutex_lock(&s->lock);
+    if (s->notes.bytes < RANGES_MAX * sizeof *ranges)
+        buffer_put(&s->notes, ranges, n * sizeof *ranges);
+    took_notes = atomic_exchange(&s->takes_notes, true);
+    pthread_mutex_unlock(&s->lock);
+    if (!took_notes)
+        job_wake(&s->job);
+}
+
+/* Adds the workers' notes to the list, and ends the list once no event waits for its first try. */
+static void follow_numbers(struct spill *s)
+{
+    const bool waits = !s->status.is_known || (s->is_open && !replay_is_through(&s->replay)) ||
+                       cluster_common(s->config.link)->queued.events > 0;
+    struct buffer notes;
+
+    pthread_mutex_lock(&s->lock);
+    notes = s->notes;
+    s->notes = (struct buffer){ 0 };
+    s->takes_notes = waits;
+    pthread_mutex_unlock(&s->lock);
+    for (size_t i = 0; i < notes.bytes / sizeof(struct block_range); i++)
+        waited_add(&s->waited, (const struct block_range *)notes.data + i, &s->config.node);
+    buffer_fini(&notes);
+    if (waits || waited_end(&s->waited, reopen_gap, s) < 0)
+        job_due(&s->job, job_now_ns(&s->job) + NOTES_NS);
+}
+
+/* --- results of the replay -------------------------------------------------------------------- */
+
+static uint64_t sum_of(const struct replay_results *r, enum verdict verdict)
+{
+    uint64_t sum = 0;
+
+    for (unsigned t = 0; t < BLOCK_TYPES; t++)
+        sum += r->n[verdict][t];
+    return sum;
+}
+
+static void move_results(struct replay_results *to, struct replay_results *from)
+{
+    for (unsigned v = 0; v < VERDICT_N; v++) {
+        for (unsigned t = 0; t < BLOCK_TYPES; t++)
+            to->n[v][t] += from->n[v][t];
+    }
+    memset(from, 0, sizeof *from);
+}
+
+static void take_results(struct spill *s)
+{
+    static struct report_limit refusals, asides;
+    struct replay_results *r = &s->replay.results;
+    const uint64_t conflicts = sum_of(r, VERDICT_CONFLICT),
+                   withdrawn = sum_of(r, VERDICT_WITHDRAWN);
+
+    s->status.committed += sum_of(r, VERDICT_COMMITTED);
+    s->status.duplicates += sum_of(r, VERDICT_DUPLICATE);
+    s->status.refused += conflicts + withdrawn;
+    if (conflicts + withdrawn > 0)
+        report_every(&refusals, REPORT_NS, REPORT_WARN, "spill_refused",
+                     "the cluster has refused %" PRIu64 " spilled events so far; of the last ones, "
+                     "%" PRIu64 " had the id of another event, and %" PRIu64 " were withdrawn",
+                     s->status.refused, conflicts, withdrawn);
+    if (s->replay.set_aside > 0)
+        report_every(&asides, REPORT_NS, REPORT_WARN, "spill_unchecked",
+                     "%" PRIu64 " spilled events cannot be checked for duplicates, because the "
+                     "archive is unreadable: they are set aside in %s, and tried again",
+                     s->replay.set_aside, s->path);
+    s->replay.set_aside = 0;
+    pthread_mutex_lock(&s->lock);
+    move_results(&s->unreleased, r);
+    pthread_mutex_unlock(&s->lock);
+}
+
+/* Removes the results that it can give to spilled events. */
+static void settle(struct ledger *l, const struct ledger *run, struct replay_results *r)
+{
+    for (unsigned t = 0; t < LEDGER_TYPES; t++) {
+        uint64_t *committed = &r->n[VERDICT_COMMITTED][t], *duplicate = &r->n[VERDICT_DUPLICATE][t];
+        uint64_t *conflict = &r->n[VERDICT_CONFLICT][t], *withdrawn = &r->n[VERDICT_WITHDRAWN][t];
+        uint64_t refused;
+
+        *committed -= ledger_settle_spill(l, run, l->committed, t, *committed);
+        *conflict -= ledger_settle_spill(l, run, l->conflict, t, *conflict);
+        refused = ledger_settle_spill(l, run, l->refused, t, *withdrawn);
+        l->reason[sluice_v1_Reason_WITHDRAWN] += refused;
+        *withdrawn -= refused;
+        *duplicate -= ledger_settle_spill(l, run, l->duplicate, t, *duplicate);
+    }
+}
+
+/* With an empty spill, counts the events that have no result as unaccounted, and returns their
+ * number. Surplus results, as of a spill from another node, must not settle the next outage's
+ * events. Only the results for written events that a worker has yet to count are kept. */
+static uint64_t settle_rest(struct spill *s, struct ledger *l, const struct ledger *run)
+{
+    uint64_t missing = 0, uncounted = s->published.written;
+
+    for (unsigned t = 0; t < LEDGER_TYPES; t++) {
+        missing += ledger_settle_spill(l, run, l->unaccounted, t, UINT64_MAX);
+        uncounted -= MIN(run->spilled[t], uncounted);
+    }
+    for (unsigned v = 0; v < VERDICT_N; v++) {
+        for (unsigned t = 0; t < LEDGER_TYPES; t++)
+            s->released.n[v][t] = MIN(s->released.n[v][t], MIN(uncounted, run->in_flight[t]));
+    }
+    return missing;
+}
+
+void spill_settle(struct spill *s, struct ledger *before, const struct ledger *run,
+                  struct ledger *ret_now)
+{
+    struct replay_results newer;
+    uint64_t missing;
+
+    pthread_mutex_lock(&s->lock);
+    settle(before, run, &s->released);
+    missing = s->is_empty ? settle_rest(s, before, run) : 0;
+    s->missing += missing;
+    newer = s->unreleased;
+    pthread_mutex_unlock(&s->lock);
+    if (missing > 0)
+        report_warn("spill_damaged",
+                    "%" PRIu64 " spilled events are lost, because files in %s were missing or "
+                    "damaged: the ledger counts the events as unaccounted",
+                    missing, s->path);
+    if (ret_now == NULL)
+        return;
+    *ret_now = *before;
+    settle(ret_now, run, &newer);
 }
 
 /* --- the files -------------------------------------------------------------------------------- */
@@ -124,11 +260,12 @@ static int open_files(struct spill *s)
         s->status.is_known = false; /* so a later step finds a half-made spool, and removes it */
         return e;
     }
-    s->replay = (struct replay){ &s->config, &s->spool, on_decided, s, .next = s->spool.released };
-    s->found_end = s->spool.end;
+    replay_init(&s->replay, &s->config, &s->spool,
+                (struct replay_owner){ s, on_submit, keep_range });
     survey_init(&s->found, &s->spool);
-    s->appended_events = 0;
-    s->running_ns = job_now_ns(&s->job);
+    if (s->waited.bytes == 0 && s->spool.summary.bytes % sizeof(struct block_range) == 0)
+        buffer_put(&s->waited, s->spool.summary.data, s->spool.summary.bytes);
+    s->running_ns = s->replay.progress_ns = job_now_ns(&s->job);
     s->running_position = s->spool.released;
     s->is_open = s->status.is_known = true;
     return 0;
@@ -171,20 +308,9 @@ static int append(struct spill *s, const struct block *b)
         return -ENOSPC;
     e = s->is_open ? 0 : open_files(s);
     e = e ?: spool_append(&s->spool, block_payload(b), bytes, true);
-    s->appended_events += e == 0 ? b->events : 0;
+    if (e == 0)
+        replay_on_append(&s->replay, b->events);
     return e;
-}
-
-/* Estimates the waiting events. */
-static uint64_t events_from(const struct spill *s, uint64_t position)
-{
-    const uint64_t end = s->spool.end, own_from = MAX(position, s->found_end);
-    double events = 0.5 + survey_events_from(&s->found, position);
-
-    if (end > s->found_end)
-        events +=
-            (double)(end - own_from) * (double)s->appended_events / (double)(end - s->found_end);
-    return (uint64_t)events;
 }
 
 /* Uses the measured rate once the replay has run for a second, and the configured one before. */
@@ -198,6 +324,18 @@ static uint64_t left_ms(const struct spill *s, const struct spill_status *now)
     return (uint64_t)((double)now->bytes * (double)ran_ms / (double)done_bytes);
 }
 
+static enum spill_wait wait_of(const struct spill *s)
+{
+    const struct replay *r = &s->replay;
+
+    if (r->wait != SPILL_WAIT_NONE)
+        return r->wait;
+    if (r->was_refused)
+        return SPILL_WAIT_REFUSED;
+    return replay_is_through(r) && replay_position(r) < s->spool.end ? SPILL_WAIT_ARCHIVE
+                                                                     : SPILL_WAIT_NONE;
+}
+
 static void publish(struct spill *s)
 {
     const struct replay *r = &s->replay;
@@ -206,13 +344,16 @@ static void publish(struct spill *s)
     if (s->is_open) {
         now.bytes = s->spool.end - replay_position(r);
         now.room_bytes = room_bytes(s);
-        now.events = events_from(s, replay_position(r));
+        now.events =
+            (uint64_t)(0.5 + survey_events_from(&s->found, replay_position(r))) + r->own_events;
         now.oldest_unix_ns = replay_oldest_ns(r);
         now.left_ms = left_ms(s, &now);
-        now.wait = r->wait == SPILL_WAIT_NONE && r->was_refused ? SPILL_WAIT_REFUSED : r->wait;
+        now.wait = wait_of(s);
     }
     pthread_mutex_lock(&s->lock);
     s->published = now;
+    s->stalls_ns = r->progress_ns + STALL_NS;
+    s->is_empty = now.is_known && !s->is_open;
     pthread_mutex_unlock(&s->lock);
 }
 
@@ -258,14 +399,30 @@ static void write_blocks(struct spill *s)
                          : strerror(-s->status.write_error));
 }
 
+/* Prepares the release of the records up to the replay's position. The ledger is saved with their
+ * results first, because a crash in between would leave their events unaccounted (S6). */
+static void prepare_release(struct spill *s)
+{
+    pthread_mutex_lock(&s->lock);
+    move_results(&s->released, &s->unreleased);
+    pthread_mutex_unlock(&s->lock);
+    s->config.node.save_ledger(s->config.node.arg);
+    buffer_reset(&s->spool.summary);
+    buffer_put(&s->spool.summary, s->waited.data, s->waited.bytes);
+}
+
 static int replay_and_release(struct spill *s, struct job *j)
 {
     static struct report_limit limit;
     const uint64_t now_ns = job_now_ns(j), damaged_before = s->replay.damaged_bytes;
-    int e = replay_turn(&s->replay, now_ns);
-    const uint64_t position = replay_position(&s->replay);
+    uint64_t position;
+    int e;
 
-    if (s->replay.wait != SPILL_WAIT_NONE || s->replay.was_refused) {
+    s->replay.is_ending = s->is_ending;
+    e = replay_turn(&s->replay, now_ns);
+    position = replay_position(&s->replay);
+    take_results(s);
+    if (wait_of(s) != SPILL_WAIT_NONE) {
         s->running_ns = now_ns;
         s->running_position = position;
     }
@@ -275,12 +432,18 @@ static int replay_and_release(struct spill *s, struct job *j)
                      "%s: skipped %" PRIu64 " damaged bytes so far; their events are lost", s->path,
                      s->status.damaged_bytes);
     if (position == s->spool.end && s->replay.parts == 0) {
+        publish(s);
+        prepare_release(s);
         e = spool_remove(&s->spool, s->path);
         close_files(s);
         s->status.is_known = e == 0; /* otherwise the next step opens what is left */
+        publish(s);
+        s->config.node.save_ledger(s->config.node.arg); /* which finds the missing events */
         return e;
     }
-    if (position > s->spool.released && now_ns >= s->release_ns) {
+    if (position > s->spool.released && (now_ns >= s->release_ns || s->replay.is_ending)) {
+        publish(s);
+        prepare_release(s);
         spool_release(&s->spool, position);
         s->release_ns = now_ns + RELEASE_NS;
     }
@@ -296,6 +459,9 @@ static int step(void *arg, struct job *j)
     write_blocks(s);
     if (s->is_open)
         e = replay_and_release(s, j);
+    follow_numbers(s);
+    if (s->is_ending && (!s->is_open || (s->replay.is_ending && s->replay.parts == 0)))
+        s->has_ended = true;
     if (!s->is_open && cluster_common(s->config.link)->queued.events == 0)
         s->status.write_error = 0;
     if (s->status.write_error < 0 || !s->status.is_known)
@@ -345,6 +511,19 @@ int spill_start(struct spill *s)
     return e;
 }
 
+void spill_end_replay(struct spill *s)
+{
+    const struct timespec pause = { .tv_nsec = (long)NS_PER_MS };
+    const uint64_t until_ns = clock_monotonic_ns() + SPILL_PATIENCE_NS;
+
+    if (s == NULL || !s->is_running)
+        return;
+    s->is_ending = true;
+    job_wake(&s->job);
+    while (!s->has_ended && clock_monotonic_ns() < until_ns)
+        nanosleep(&pause, NULL);
+}
+
 void spill_stop(struct spill *s)
 {
     if (s == NULL)
@@ -361,6 +540,8 @@ void spill_close(struct spill *s)
     if (s->is_open)
         close_files(s);
     buffer_fini(&s->ranges);
+    buffer_fini(&s->notes);
+    buffer_fini(&s->waited);
     pthread_mutex_destroy(&s->lock);
     free(s->path);
     free(s);
@@ -382,6 +563,9 @@ void spill_status(struct spill *s, struct spill_status *ret)
         return;
     pthread_mutex_lock(&s->lock);
     *ret = s->published;
+    if (ret->bytes > 0 && ret->wait == SPILL_WAIT_NONE && job_now_ns(&s->job) >= s->stalls_ns)
+        ret->wait = SPILL_WAIT_REFUSED;
+    ret->damaged_bytes = MAX(ret->damaged_bytes, s->missing * sizeof(struct block_desc));
     pthread_mutex_unlock(&s->lock);
     ret->is_writing = spill_is_on(s) && ret->write_error == 0 && !has_overdue_write(s);
 }

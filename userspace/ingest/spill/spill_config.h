@@ -17,6 +17,8 @@ struct spill_node {
     bool (*has_two_regions)(void *arg);
     const uint8_t *(*hash_key)(void *arg); /* NULL: the node takes no events yet */
     uint64_t (*spare_bytes)(void *arg);    /* free disk space beyond the log's reserve */
+    bool (*shows_restart)(void *arg, const struct block_range *r); /* gaps_shows_restart() */
+    void (*save_ledger)(void *arg); /* durably, with what spill_settle() gives it */
 };
 
 struct spill_config {
@@ -34,7 +36,8 @@ enum spill_wait {
     SPILL_WAIT_NONE,
     SPILL_WAIT_LEADER, /* the node has no leader, or is catching up */
     SPILL_WAIT_PAUSE,
-    SPILL_WAIT_REFUSED, /* the cluster has refused the last block */
+    SPILL_WAIT_REFUSED, /* the cluster has refused the last block, or does not answer */
+    SPILL_WAIT_ARCHIVE, /* only events remain that the leader could not check */
 };
 
 #endif

@@ -1,5 +1,6 @@
 /*
- * event.c - shared by the stages: refuses events, and checks the time of a stage.
+ * event.c - shared by the stages: refuses events, limits the rates of a backlog, and checks the
+ * time of a stage.
  *
  * Thread:  the worker of the struct stages.
  * Memory:  none.
@@ -10,6 +11,8 @@
 #include <assert.h>
 
 #include "base/clock.h"
+#include "ingest/stages/admission.h"
+#include "ingest/stages/limits.h"
 
 static bool reason_is_refusal(unsigned reason)
 {
@@ -43,6 +46,32 @@ void event_refuse(struct stages *s, struct event *ev, unsigned reason)
     else
         s->ledger->invalid[ev->type]++;
     s->ledger->reason[reason]++;
+}
+
+/* Returns a kind of bucket that no other worker, policy or live datagram uses. */
+static enum bucket_kind backlog_kind(const struct stages *s, unsigned which, bool is_of_type)
+{
+    return BUCKET_SHADOW_DATAGRAMS + 1 + (s->backlog.worker * POLICY_N + which) * 2 + is_of_type;
+}
+
+bool backlog_source_takes(const struct stages *s, unsigned which, const struct in6_addr *source,
+                          uint64_t arrival_ns)
+{
+    const struct policy *p = &s->admission->policy[which];
+
+    return limits_take(s->limits, source, backlog_kind(s, which, false),
+                       arrival_ns - s->backlog.offset_ns, p->source_interval_ns,
+                       p->source_burst_ns);
+}
+
+bool backlog_type_takes(const struct stages *s, unsigned which, unsigned type, bool is_batch,
+                        uint64_t arrival_ns)
+{
+    const struct policy_type *t = &s->admission->policy[which].type[type];
+    const struct in6_addr key = { .s6_addr = { (uint8_t)type, is_batch } };
+
+    return limits_take(s->limits, &key, backlog_kind(s, which, true),
+                       arrival_ns - s->backlog.offset_ns, t->interval_ns, t->burst_ns);
 }
 
 /* The wall clock also runs while other threads have the processor, and a thread that had to wait

@@ -70,7 +70,8 @@ struct event {
 struct admission;  /* admission.h */
 struct calendars;  /* enrich.h */
 struct identities; /* net/auth/identities.h */
-struct limits;     /* limits.h */
+struct in6_addr;
+struct limits; /* limits.h */
 
 /* How the rates of types apply to the events of a request. */
 enum rates { RATES_DECIDE_EACH, RATES_TAKE_ALL, RATES_REFUSE_ALL };
@@ -95,12 +96,14 @@ struct stages {
     uint64_t id_counter;
     const struct key128 *feed_hash; /* not NULL: assigned ids follow from this hash instead */
     struct calendars *calendars;
-    bool region_stops;            /* refuses all: the other region is out of reach for too long */
-    bool region_fails;            /* events that need both regions are refused now ... */
-    bool region_wanted;           /* ... and all these events need them, whatever their types */
-    uint8_t book_refusal;         /* for the request's further books, lest they overtake one */
-    uint8_t rates;                /* enum rates, for these events */
-    uint32_t old_member;          /* cluster_lacking(), for Event.extra */
+    bool region_stops;    /* refuses all: the other region is out of reach for too long */
+    bool region_fails;    /* events that need both regions are refused now ... */
+    bool region_wanted;   /* ... and all these events need them, whatever their types */
+    bool is_cut_off;      /* a pause or a stop may have ended without the node's knowledge */
+    bool is_held;         /* the open block has events that were taken during a pause */
+    uint8_t book_refusal; /* for the request's further books, lest they overtake one */
+    uint8_t rates;        /* enum rates, for these events */
+    uint32_t old_member;  /* cluster_lacking(), for Event.extra */
     uint32_t member_without_bars; /* the same for event_recent_part() */
     bool extra_is_checked;        /* a mapper has written the events, and has checked their JSON */
     bool history;                 /* an operator loads past events: skew.past_ms does not count */
@@ -110,6 +113,12 @@ struct stages {
     uint64_t late_before_ns;      /* an event up to this timestamp is late: see late.c ... */
     bool late;                    /* ... and there was one since this was last set to false */
     struct block *open; /* batch fills it; the caller makes sure that a run's events fit */
+    /* A datagram that arrived before the worker's start has waited in its socket. */
+    struct {
+        uint64_t until_ns;  /* Unix time of that start */
+        uint64_t offset_ns; /* Unix time less monotonic time */
+        uint32_t worker;
+    } backlog;
 };
 
 enum stage { STAGE_DECODE, STAGE_VALIDATE, STAGE_ENRICH, STAGE_BATCH, STAGE_N };
@@ -125,6 +134,22 @@ static inline void event_hold_books(struct stages *s, const struct event *ev, un
     if (ev->type == sluice_v1_EventType_ORDERBOOK && ev->request != REQUEST_NONE)
         s->book_refusal = (uint8_t)reason;
 }
+
+/* Returns the reason for which a pause or an unreachable region refuses a valid event, or none. */
+unsigned event_check_cluster(struct stages *s, const struct event *ev);
+
+static inline bool backlog_has(const struct stages *s, uint64_t arrival_ns)
+{
+    return arrival_ns < s->backlog.until_ns;
+}
+
+/* Applies a rate of the policy `which` at the time of arrival. Each worker has its own buckets for
+ * that, because the workers are at different times of their backlogs. Batches have their own, too,
+ * because their events are judged only after later single events. */
+bool backlog_source_takes(const struct stages *s, unsigned which, const struct in6_addr *source,
+                          uint64_t arrival_ns);
+bool backlog_type_takes(const struct stages *s, unsigned which, unsigned type, bool is_batch,
+                        uint64_t arrival_ns);
 
 /* The part of a decoded event that nodes before PEER_VERSION_BARS do not know, or NULL. */
 const char *event_recent_part(const struct event *ev);

@@ -292,7 +292,7 @@ static unsigned event_check(const struct stages *s, const struct event *ev)
         return REASON(VALUE_OUT_OF_RANGE);
     if (s->member_without_bars != 0 && event_recent_part(ev) != NULL)
         return REASON(UPGRADE_UNFINISHED);
-    return timestamp_check(c, ev, s->now_unix_ns, s->history);
+    return timestamp_check(c, ev, ev->receive_time_ns, s->history);
 }
 
 /* May whoever sends this event write its source, and so fast? */
@@ -305,12 +305,16 @@ static unsigned sender_check(const struct stages *s, const struct event *ev)
     return ev->too_fast ? REASON(SENDER_RATE_LIMITED) : REASON(REASON_NONE);
 }
 
-__attribute__((always_inline)) static inline unsigned policy_reason(const struct stages *s,
-                                                                    unsigned which, unsigned type)
+__attribute__((always_inline)) static inline unsigned
+policy_reason(const struct stages *s, unsigned which, const struct event *ev)
 {
-    const struct policy_type *t = &s->admission->policy[which].type[type];
+    const struct policy_type *t = &s->admission->policy[which].type[ev->type];
 
-    switch (policy_event(t, &s->limits->cells->at[which][type])) {
+    if (t->action == POLICY_RATE && backlog_has(s, ev->receive_time_ns))
+        return backlog_type_takes(s, which, ev->type, true, ev->receive_time_ns)
+                   ? REASON(REASON_NONE)
+                   : REASON(RATE_LIMITED);
+    switch (policy_event(t, &s->limits->cells->at[which][ev->type])) {
     case REASON_TYPE_DROPPED:
     case REASON_TYPE_UNKNOWN:
         return REASON(TYPE_NOT_ADMITTED);
@@ -325,25 +329,34 @@ __attribute__((always_inline)) static inline unsigned policy_reason(const struct
 
 /* Takes the place of policy_reason() if the rates have decided about the request as a whole. */
 __attribute__((noinline)) static unsigned whole_request_reason(const struct stages *s,
-                                                               unsigned type)
+                                                               const struct event *ev)
 {
-    const struct policy_type *t = &s->admission->policy[POLICY_ACTIVE].type[type];
+    const struct policy_type *t = &s->admission->policy[POLICY_ACTIVE].type[ev->type];
 
     if (s->rates == RATES_REFUSE_ALL)
         return REASON(RATE_LIMITED);
     if (t->action != POLICY_RATE)
-        return policy_reason(s, POLICY_ACTIVE, type);
-    limits_type_charge(t, &s->limits->cells->at[POLICY_ACTIVE][type], policy_now_ns());
+        return policy_reason(s, POLICY_ACTIVE, ev);
+    limits_type_charge(t, &s->limits->cells->at[POLICY_ACTIVE][ev->type], policy_now_ns());
     return REASON(REASON_NONE);
 }
 
-/* Does the event need both regions, while the other one is out of reach? */
-static bool region_is_missing(const struct stages *s, const struct event *ev)
+/* The sender of a plain datagram hears of no refusal. So `region.unreachable fail`, which only
+ * replaces a wait for a receipt, spares its events, and a node that is cut off keeps them. */
+unsigned event_check_cluster(struct stages *s, const struct event *ev)
 {
-    if (s->region_stops)
-        return true;
-    return s->region_fails &&
-           (s->region_wanted || s->admission->settings.durability[ev->type] == SETTINGS_REGION);
+    const struct settings *c = &s->admission->settings;
+
+    if (s->is_cut_off && ev->request == REQUEST_NONE) {
+        s->is_held |= c->ingest_paused;
+        return REASON(REASON_NONE);
+    }
+    if (c->ingest_paused)
+        return REASON(PAUSED);
+    if (s->region_stops || (s->region_fails && ev->request != REQUEST_NONE &&
+                            (s->region_wanted || c->durability[ev->type] == SETTINGS_REGION)))
+        return REASON(REGION_UNREACHABLE);
+    return REASON(REASON_NONE);
 }
 
 /* Comes last, so that `refused` counts only events that would have been taken otherwise. For events
@@ -356,12 +369,12 @@ static unsigned policy_check(struct stages *s, const struct event *ev)
         return REASON(REASON_NONE);
     if (s->book_refusal != REASON(REASON_NONE) && ev->type == sluice_v1_EventType_ORDERBOOK)
         return s->book_refusal;
-    reason = s->rates == RATES_DECIDE_EACH ? policy_reason(s, POLICY_ACTIVE, ev->type)
-                                           : whole_request_reason(s, ev->type);
+    reason = s->rates == RATES_DECIDE_EACH ? policy_reason(s, POLICY_ACTIVE, ev)
+                                           : whole_request_reason(s, ev);
     if (reason == REASON(RATE_LIMITED))
         event_hold_books(s, ev, reason);
     if (s->admission->shadow) {
-        shadow = policy_reason(s, POLICY_SHADOW, ev->type);
+        shadow = policy_reason(s, POLICY_SHADOW, ev);
         if (reason == REASON(REASON_NONE))
             s->ledger->shadow_refused[shadow]++;
         else if (shadow == REASON(REASON_NONE))
@@ -372,6 +385,8 @@ static unsigned policy_check(struct stages *s, const struct event *ev)
 
 size_t validate_run(struct stages *s, struct event *ev, size_t n)
 {
+    const bool may_refuse =
+        s->admission->settings.ingest_paused || s->region_stops || s->region_fails;
     bool late = false;
     unsigned reason;
     size_t left = 0;
@@ -386,10 +401,8 @@ size_t validate_run(struct stages *s, struct event *ev, size_t n)
             reason = sender_check(s, &ev[i]);
         if (reason == REASON(REASON_NONE))
             reason = policy_check(s, &ev[i]);
-        if (reason == REASON(REASON_NONE) && s->admission->settings.ingest_paused)
-            reason = REASON(PAUSED);
-        if (reason == REASON(REASON_NONE) && region_is_missing(s, &ev[i]))
-            reason = REASON(REGION_UNREACHABLE);
+        if (reason == REASON(REASON_NONE) && may_refuse)
+            reason = event_check_cluster(s, &ev[i]);
         if (reason != REASON(REASON_NONE))
             event_refuse(s, &ev[i], reason);
         else

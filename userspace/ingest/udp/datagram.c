@@ -52,10 +52,23 @@ void datagram_discard(struct worker *w, enum datagram_drop reason, const struct 
 /* --- the policy, where the program in the driver has not decided --------------------------------
  */
 
+static bool source_takes(struct worker *w, unsigned which, const struct in6_addr *source,
+                         uint64_t arrival_ns)
+{
+    const struct policy *p = &w->stages.admission->policy[which];
+
+    if (backlog_has(&w->stages, arrival_ns))
+        return backlog_source_takes(&w->stages, which, source, arrival_ns);
+    return limits_take(w->stages.limits, source,
+                       which == POLICY_SHADOW ? BUCKET_SHADOW_DATAGRAMS : BUCKET_DATAGRAMS,
+                       policy_now_ns(), p->source_interval_ns, p->source_burst_ns);
+}
+
 /* Applies one policy. The source's rate comes before that of the type, which all sources share. So
  * a source above its own rate uses nothing of the shared one. */
 static enum drop_reason judge(struct worker *w, unsigned which, const struct walk *walk,
-                              unsigned rule, const struct in6_addr *source, unsigned *ret_class)
+                              const struct source_verdict *source, uint64_t arrival_ns,
+                              unsigned *ret_class)
 {
     const struct policy *p = &w->stages.admission->policy[which];
     struct policy_cell *cells = w->stages.limits->cells->at[which];
@@ -63,18 +76,20 @@ static enum drop_reason judge(struct worker *w, unsigned which, const struct wal
     struct policy_verdict v;
 
     *ret_class = XDP_CLASSES - 1;
-    if (rule != SOURCE_ALLOW)
+    if (source->rule[which] != SOURCE_ALLOW)
         return REASON_SOURCE_DENIED;
     v = policy_datagram(p, walk);
     *ret_class = v.class;
     if (v.reason != REASON_NONE)
         return v.reason;
-    if (p->source_interval_ns != 0 &&
-        !limits_take(w->stages.limits, source,
-                     which == POLICY_SHADOW ? BUCKET_SHADOW_DATAGRAMS : BUCKET_DATAGRAMS,
-                     policy_now_ns(), p->source_interval_ns, p->source_burst_ns))
+    if (p->source_interval_ns != 0 && !source_takes(w, which, &source->ip, arrival_ns))
         return REASON_SOURCE_RATE;
-    return walk->batch ? REASON_NONE : policy_event(&p->type[type], &cells[type]);
+    if (walk->batch)
+        return REASON_NONE;
+    if (p->type[type].action == POLICY_RATE && backlog_has(&w->stages, arrival_ns))
+        return backlog_type_takes(&w->stages, which, type, false, arrival_ns) ? REASON_NONE
+                                                                              : REASON_TYPE_RATE;
+    return policy_event(&p->type[type], &cells[type]);
 }
 
 bool datagram_judge(struct worker *w, struct datagram *d, const struct source_verdict *source,
@@ -86,9 +101,9 @@ bool datagram_judge(struct worker *w, struct datagram *d, const struct source_ve
     struct walk walk;
 
     walk_datagram(&walk, d->bytes.data, d->bytes.bytes);
-    reason = judge(w, POLICY_ACTIVE, &walk, source->rule[POLICY_ACTIVE], &source->ip, ret_class);
+    reason = judge(w, POLICY_ACTIVE, &walk, source, d->arrival_ns, ret_class);
     if (a->shadow) {
-        shadow = judge(w, POLICY_SHADOW, &walk, source->rule[POLICY_SHADOW], &source->ip, &ignored);
+        shadow = judge(w, POLICY_SHADOW, &walk, source, d->arrival_ns, &ignored);
         if (reason == REASON_NONE && shadow != REASON_NONE)
             w->ledger.shadow_drop[prefilter_drop(shadow)]++;
         else if (reason != REASON_NONE && shadow == REASON_NONE)

@@ -42,8 +42,12 @@ static void judge_queue(const sluice_v1_NodeStatus *n, const struct problem_sink
 
 static const char *replay_state(const sluice_v1_SpillStatus *s)
 {
+    if (s->replay_s == 0 && s->error[0] != '\0')
+        return "waits until the spill is repaired";
     if (s->waits_for[0] == '\0')
         return "is running";
+    if (strcmp(s->waits_for, "archive") == 0)
+        return "waits for the archive, without which they cannot be checked for duplicates";
     if (strcmp(s->waits_for, "leader") == 0)
         return "waits until the node has a leader and has caught up";
     if (strcmp(s->waits_for, "resume") == 0)
@@ -55,15 +59,19 @@ static void say_spilled(uint32_t node, const sluice_v1_SpillStatus *s,
                         const struct problem_sink *to)
 {
     char bytes[BYTES_TEXT_BYTES], age[SECONDS_TEXT_BYTES], left[SECONDS_TEXT_BYTES], full[96] = "";
+    char needs[64] = "";
 
+    if (s->replay_s > 0)
+        snprintf(needs, sizeof needs, ", and %sneeds about %s",
+                 s->waits_for[0] != '\0' ? "then " : "", seconds_text(left, s->replay_s));
     if (s->full_in_s > 0)
         snprintf(full, sizeof full, "; at this rate, the spill is full in %s",
                  seconds_text(left, s->full_in_s));
     problem_of_node(to, PROBLEM_DATAGRAMS_SPILLED, node,
                     "node %" PRIu32 " has about %" PRIu64 " events from datagrams only on its disk "
-                    "(%s, up to %s old): their replay %s, and needs about %s%s",
+                    "(%s, up to %s old): their replay %s%s%s",
                     node, s->events, bytes_text(bytes, s->bytes), seconds_text(age, s->age_s),
-                    replay_state(s), seconds_text(left, s->replay_s), full);
+                    replay_state(s), needs, full);
 }
 
 void datagrams_judge(const sluice_v1_NodeStatus *n, const struct problem_sink *to)
@@ -82,8 +90,8 @@ void datagrams_judge(const sluice_v1_NodeStatus *n, const struct problem_sink *t
                         n->node, s->error);
     if (s->damaged_bytes > 0)
         problem_of_node(to, PROBLEM_SPILL_DAMAGED, n->node,
-                        "node %" PRIu32 " has skipped %s of damaged records in its spill, whose "
-                        "events are lost",
+                        "node %" PRIu32 " has lost spilled events: at least %s of its spill were "
+                        "damaged or missing, and `sluice ledger` counts the events as unaccounted",
                         n->node, bytes_text(bytes, s->damaged_bytes));
     if (s->bytes > 0)
         say_spilled(n->node, s, to);

@@ -12,8 +12,9 @@ void metrics_put_spill(struct writer *w, const sluice_v1_SpillStatus *s)
     one(w, GAUGE, "spill_bytes", "Size of the events that wait in the spill.", s->bytes);
     one(w, GAUGE, "spill_age_seconds", "Time since the oldest event in the spill was received.",
         s->age_s);
-    one(w, GAUGE, "spill_replay_seconds", "Estimated duration of the spill's remaining replay.",
-        s->replay_s);
+    one_seconds(w, GAUGE, "spill_replay_seconds",
+                "Estimated duration of the spill's remaining replay; +Inf if it makes no progress.",
+                s->bytes > 0 && s->replay_s == 0 ? UINT64_MAX : s->replay_s * NS_PER_S);
     one_seconds(
         w, GAUGE, "spill_time_to_full_seconds",
         "Time until the spill is full, at its average growth; +Inf unless it awaits a leader.",
@@ -23,5 +24,6 @@ void metrics_put_spill(struct writer *w, const sluice_v1_SpillStatus *s)
     sample(w, "result", "duplicate", s->duplicates);
     sample(w, "result", "refused", s->refused);
     one(w, COUNTER, "spill_damaged_bytes",
-        "Size of the damaged records that the replay has skipped.", s->damaged_bytes);
+        "Size of the spill's damaged records; a lower bound if files were missing.",
+        s->damaged_bytes);
 }

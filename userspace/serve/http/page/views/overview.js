@@ -47,7 +47,7 @@ function figures(now) {
     ['Events committed', short(now.sum('log_events'))],
     hasSpill && ['Spilled events', bad(`${short(now.sum('spill_events'))} (${bytes(now.sum('spill_bytes'))})`)],
     hasSpill && ['Age of the spill', seconds(now.sum('spill_age_seconds'))],
-    hasSpill && ['Replay needs', seconds(now.sum('spill_replay_seconds'))],
+    hasSpill && Number.isFinite(now.sum('spill_replay_seconds')) && ['Replay needs', seconds(now.sum('spill_replay_seconds'))],
     hasSpill && Number.isFinite(spillFullIn) && ['Spill is full in', seconds(spillFullIn)],
     ['Latency, median', latency(now, 0.5)],
     ['Latency, 99 %', latency(now, 0.99)],
