@@ -8,6 +8,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import pytest
+
 import releases
 from sluice_cluster import Cluster
 from sluice_node import ROOT, WORK, Node, ev, free_port, mount_tmpfs, stored as receipt, trade, wait_until
@@ -18,6 +20,8 @@ OUTCOMES = ("invalid", "refused", "duplicate", "conflict", "inFlight", "committe
 CODES = {"datagrams_spilled", "datagrams_queued", "datagram_queue_full", "spill_full", "spill_failing", "spill_damaged"}
 KEPT = Path(ROOT, "tests/released/24a979bb/spill.tar.xz")  # the trades 0 to 299 of send(), in at least three records
 SLOW = {"ingest.udp.replay_events_per_s": "100"}
+SMALL_RECORDS = {"pipeline.block_bytes_max": "16KiB", "ingest.tcp.frame_bytes_max": "8KiB",
+                 "ingest.udp.datagram_bytes_max": "8KiB"}  # each has fewer than 100 events
 
 
 def spill(node: Node) -> dict:
@@ -202,6 +206,50 @@ def test_damage_costs_only_its_record_and_is_counted() -> None:
     cluster.stop()
 
 
+def test_the_ledger_is_true_during_a_replay_and_across_a_stop_and_a_kill() -> None:
+    cluster, node = outage("truth", {"ingest.udp.replay_events_per_s": "400", **SMALL_RECORDS})
+    send(node, range(1200))
+    wait_until(lambda: spilled(node) == 1200, "the events are spilled")
+    cluster[1].start()
+
+    def has_replayed(events: int) -> bool:
+        before, ledger, after = spill(node)["events"], total(node), spill(node)["events"]
+        assert after - 300 <= ledger["inFlight"] <= before and ledger["unaccounted"] == 0
+        return ledger["inFlight"] <= 1200 - events
+
+    wait_until(lambda: has_replayed(200), "the replay runs")
+    node.stop()
+    node.start()
+    wait_until(lambda: spill(node)["events"] or total(node)["inFlight"] == 0, "the node has read its spill")
+    wait_until(lambda: has_replayed(700), "the replay goes on")
+    node.kill()
+    node.start()
+    drained(node)
+    assert confirmed(node) == 1200 and total(node)["committed"] >= 200 and not CODES & problems(node)
+    cluster.stop()
+
+
+@pytest.mark.parametrize("missing", [slice(-1, None), slice(1, 2), None], ids=["newest", "middle", "all"])
+def test_a_missing_file_is_reported_and_a_backup_names_the_spill(missing: slice | None) -> None:
+    name = "missing%s" % (missing and missing.start)
+    cluster, node = outage(name, {"ingest.udp.spill_bytes_max": "1MiB", **SMALL_RECORDS})
+    send(node, range(1200))  # which take three files of 64 KiB, or more
+    wait_until(lambda: spilled(node) == 1200, "the events are spilled")
+    assert b"backup lacks the datagrams" in node.cli("backup", os.path.join(WORK, name + ".backup"), code=None).stderr
+    node.stop()
+    if missing:
+        sorted(Path(node.data, "spill").glob("*.v1"))[missing][0].unlink()
+    else:
+        shutil.rmtree(Path(node.data, "spill"))
+    cluster.start()
+    drained(node)
+    cluster.together()
+    lost = 1200 - len(stored(node, "udp"))
+    assert lost > 0 and total(node)["unaccounted"] == lost and "spill_damaged" in problems(node)
+    node.heard("%d spilled events are lost" % lost)
+    cluster.stop()
+
+
 def test_a_restored_node_replays_the_kept_spill_and_a_second_copy_doubles_nothing() -> None:
     backup, node = os.path.join(WORK, "backup"), Node("restored")
     with Node("original") as original:
@@ -235,10 +283,12 @@ def test_no_node_with_a_spill_is_removed_without_a_warning() -> None:
         assert b"node 4 has about" in asked.cli("cluster", *change, "--dry-run").stdout
         assert b"wait for the replay, or add --force" in asked.cli("cluster", *change, "--yes", code=4).stderr
     assert b"spill" not in asked.cli("cluster", "remove", "3", "--dry-run").stdout
+    assert b"spilled events of node 4" in asked.cli("backup", os.path.join(WORK, "remove.backup")).stderr
     cluster[5].kill()
     assert b"look for spill/" in asked.cli("cluster", "remove", "5", "--dry-run").stdout
     assert b"look for spill/" in asked.insist("cluster", "remove", "5", "--dead", "--yes").stdout
     assert b"node 4 has about" in asked.insist("cluster", "remove", "4", "--force", "--yes").stdout
+    wait_until(lambda: "can never replay its spill" in str(cluster[4].json("status", code=None)), "node 4 says so")
     assert stored(asked, "udp") == []
     cluster.stop()
 

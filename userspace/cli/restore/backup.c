@@ -4,12 +4,14 @@
  */
 #include <errno.h>
 #include <inttypes.h>
+#include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "archive/access.h"
 #include "base/hex.h"
+#include "base/spool/spill_directory.h"
 #include "cli/common/cli.h"
 #include "cli/common/confirm.h"
 #include "cli/files/log_dir.h"
@@ -21,6 +23,7 @@
 #include "cluster/disk/tiers.h"
 #include "cluster/log/block.h"
 #include "cluster/snapshot/epoch_end.h"
+#include "serve/problem.h"
 
 static const char about[] =
     "sluice backup DIR\n"
@@ -399,6 +402,36 @@ static int copy(struct backup *b)
     return rc == CLI_OK ? print(b, &copied) : rc;
 }
 
+/* Events that wait in a spill are not in the log yet. The members are asked before the copy,
+ * because their replay may end during it. */
+static void warn_of_spills(const struct backup *b)
+{
+    const struct admin_request r = { .which = ADMIN_CLUSTER_STATUS,
+                                     .cluster_status = PROBLEMS_REQUEST };
+    sluice_v1_ClusterStatusResponse *s = cli_alloc(sizeof *s);
+    const int rc = b->node.status.peers_count == 0
+                       ? CLI_OK
+                       : cli_call(&b->common, &r, ADMIN_BODY_CLUSTER_STATUS,
+                                  sluice_v1_ClusterStatusResponse_fields, s);
+    char data_dir[PATH_MAX];
+
+    strcpy(data_dir, b->node.path);
+    if (spill_directory_exists(dirname(data_dir)))
+        cli_error(CLI_OK,
+                  "warning: the backup lacks the datagrams in the node's spill: run it again "
+                  "after their replay");
+    for (pb_size_t i = 0; rc == CLI_OK && i < s->members_count; i++) {
+        const sluice_v1_NodeStatus *n = &s->members[i].status;
+
+        if (n->node != b->node.status.node && n->needs.spill.bytes > 0)
+            cli_error(CLI_OK,
+                      "warning: the backup lacks about %" PRIu64 " spilled events of node %" PRIu32
+                      ": run it again after their replay",
+                      n->needs.spill.events, n->node);
+    }
+    free(s);
+}
+
 /* The copy is sound as far as it goes, but a script must not take it for an up-to-date one. */
 static int fail_unconfirmed(const sluice_v1_StatusResponse *s)
 {
@@ -425,8 +458,10 @@ int backup_main(int argc, char **argv)
     if (rc == CLI_OK)
         rc = log_dir_access(cli_config_file(&b.common), NULL, &b.access)
                  ?: node_log_open(&b.node, &b.common);
-    if (rc == CLI_OK)
+    if (rc == CLI_OK) {
+        warn_of_spills(&b);
         rc = check_target(&b);
+    }
     if (rc == CLI_OK && !(b.dry_run && b.target.was == COPY_TARGET_NEW))
         rc = open_target(&b);
     if (rc == CLI_OK && (rc = confirm_replaced(&b)) < 0)

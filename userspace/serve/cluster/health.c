@@ -182,15 +182,20 @@ static void judge_members(const sluice_v1_ClusterStatusResponse *s, const struct
                         "node %" PRIu32 " leads, says node %" PRIu32 ", and does not answer here",
                         knows->leader, knows->node);
     for (pb_size_t i = 0; knows != NULL && i < s->members_count; i++) {
+        const sluice_v1_Needs *needs = &s->members[i].status.needs;
         bool there = false;
 
         for (pb_size_t k = 0; k < knows->members_count; k++)
             there = there || knows->members[k].node == s->members[i].member.node;
         if (!there)
             problem_of_node(to, PROBLEM_NODE_REMOVED, s->members[i].member.node,
-                            "node %" PRIu32 " is no member any more, says node %" PRIu32 "%s",
+                            "node %" PRIu32 " is no member any more, says node %" PRIu32 "%s%s",
                             s->members[i].member.node, knows->node,
-                            leader != NULL ? ", which leads" : "");
+                            leader != NULL ? ", which leads" : "",
+                            needs->spill.bytes + needs->queued_events > 0
+                                ? "; it can never replay its spill: send datagrams elsewhere, and "
+                                  "see docs/runbook.md#move-a-spill"
+                                : "");
     }
 }
 
