@@ -58,6 +58,7 @@
 #define PEER_VERSION_EDGE      14u /* release 0.7: takes over the sockets that systemd has kept */
 #define PEER_VERSION_GROUPS    14u /* knows consumer groups in a LOG_POSITIONS */
 #define PEER_VERSION_LONG_LIST 14u /* knows more than WITHDRAWN_OLD_MAX withdrawals */
+#define PEER_VERSION_REOPEN    15u /* release 0.8: knows ranges that reopen a gap */
 /* Formats up to this version, that of release 0.2, need no finished upgrade. */
 #define PEER_VERSION_UNASKED 5u
 

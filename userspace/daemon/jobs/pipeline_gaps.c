@@ -13,6 +13,7 @@
 #include "cluster/wire/peer_frame.h"
 #include "daemon/state/operate.h"
 #include "ingest/spill/spill.h"
+#include "store/gaps/reopen.h"
 #include "store/gaps/streams.h"
 
 #define TURN_NS       (50 * NS_PER_MS)
@@ -76,6 +77,19 @@ static bool collect(struct reporter *r)
     return r->waiting_n == GAPS_ENTRY_RANGES;
 }
 
+/* Release 0.7 ignores a range that reopens a gap, so the nodes' tables would differ. Until the
+ * upgrade is finished, such a gap is only logged. */
+static bool may_report(const struct reporter *r, const struct block_range *range)
+{
+    if (!reopen_is_range(range) || cluster_writes(r->p->cluster, PEER_VERSION_REOPEN))
+        return true;
+    report_warn("gap_not_listed",
+                "the batches %" PRIu64 " to %" PRIu64 " of the producer '%s' may be missing, but "
+                "`sluice gaps` lists such a gap only after `sluice cluster upgrade finish`",
+                range->last + 1, range->first - 1, range->producer);
+    return false;
+}
+
 /* After a failover, the events of which a range had duplicates may be gone. */
 static int report_received(struct reporter *r, uint64_t epoch)
 {
@@ -84,7 +98,8 @@ static int report_received(struct reporter *r, uint64_t epoch)
 
     r->received.head = (struct gaps_head){ .kind = GAPS_RECEIVED, .epoch = epoch };
     for (uint32_t i = 0; i < r->waiting_n; i++) {
-        if (r->waiting[i].epoch == 0 || r->waiting[i].epoch == epoch)
+        if ((r->waiting[i].epoch == 0 || r->waiting[i].epoch == epoch) &&
+            may_report(r, &r->waiting[i].range))
             r->received.range[n++] = r->waiting[i].range;
     }
     e = n > 0 ? pipeline_gaps_commit(r->p, &r->received, gaps_entry_bytes(n), ASK_NS, r->error) : 0;

@@ -8,8 +8,12 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/clock.h"
+#include "base/report.h"
 #include "store/gaps/missing.h"
 #include "store/gaps/reopen.h"
+
+#define REPORT_NS (60 * NS_PER_S)
 
 static struct block_range *list_end(const struct buffer *list)
 {
@@ -32,12 +36,18 @@ static bool continues(const struct block_range *before, const struct block_range
 
 void waited_add(struct buffer *list, const struct block_range *range, const struct spill_node *node)
 {
-    struct block_range r = *range,
-                       *before = NULL; /* the producer's last one that arrived earlier */
+    static struct report_limit limit;
+    struct block_range r = *range;
+    struct block_range *before = NULL; /* the producer's last one that arrived earlier */
     bool is_first_with_events = r.latest_ns != 0;
 
-    if (list->bytes >= WAITED_RANGES_MAX * sizeof r)
+    if (list->bytes >= WAITED_RANGES_MAX * sizeof r) {
+        report_every(&limit, REPORT_NS, REPORT_WARN, "gaps_unchecked",
+                     "this outage has more than %u separate ranges of batch numbers: if the "
+                     "producer '%s' restarts during it, its losses may go unnoticed",
+                     WAITED_RANGES_MAX, r.producer);
         return;
+    }
     for (size_t i = 0; i < list->bytes / sizeof r; i++) {
         struct block_range *x = (struct block_range *)list->data + i;
 

@@ -10,7 +10,7 @@
  * A range's `run` is 1 if it follows a restart that only the log's older numbers reveal.
  *
  * Thread:  the spill job's.
- * Limits:  WAITED_RANGES_MAX. Further ranges are ignored.
+ * Limits:  WAITED_RANGES_MAX. Further ranges are ignored, with a warning.
  */
 #ifndef SLUICE_INGEST_SPILL_WAITED_H
 #define SLUICE_INGEST_SPILL_WAITED_H
