@@ -13,7 +13,7 @@
 #include "cluster/node/file_loan.h"
 
 #define POLL_NS          (20 * NS_PER_MS)
-#define POLLS_MAX        150u           /* for one segment: 3 s, without the pauses of a burst */
+#define WAIT_NS          (3 * NS_PER_S) /* for one segment, without the pauses of a burst */
 #define COPY_NS          (3 * NS_PER_S) /* for any copy, and a second for each COPY_BYTES_PER_S */
 #define COPY_BYTES_PER_S (8u << 20)
 #define RETRY_NS         (60 * NS_PER_S)
@@ -47,17 +47,19 @@ static bool sleep_briefly(struct job *j) { return job_sleep_until(j, job_now_ns(
 /* Waits until the maker has the index. -EAGAIN: the job is hurried, or stops. */
 static int await_index(struct index_loan *l, struct file_loan *f)
 {
-    for (unsigned polls = 0;; polls++) {
+    for (uint64_t waited_ns = 0;;) {
+        const uint64_t asked_ns = job_now_ns(l->job);
         const int e = file_loan_open(f);
 
         if (e != -EAGAIN && e != -EBUSY)
             return e;
-#ifndef PLANT_LOAN_WAITS_FOR_EVER
-        if (polls == POLLS_MAX)
-            return -ETIME;
-#endif
         if (job_is_hurried(l->job) || !sleep_briefly(l->job))
             return -EAGAIN;
+        waited_ns += job_now_ns(l->job) - asked_ns;
+#ifndef PLANT_LOAN_WAITS_FOR_EVER
+        if (waited_ns >= WAIT_NS)
+            return -ETIME;
+#endif
         job_pause_point();
     }
 }
