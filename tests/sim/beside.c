@@ -5,7 +5,7 @@
  * view of the node's disk: another struct disk with the same files, faults and power. Segments that
  * are read without a disk (cluster/read/sealed.c) get descriptors of the simulator's own.
  */
-#include "tests/sim/sim.h"
+#include "tests/sim/loans.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -90,7 +90,7 @@ static int view_write_now(struct disk *d, int file, const void *buf, size_t byte
 
 static int view_list(struct disk *d, int (*each)(void *arg, const char *name), void *arg)
 {
-    return BELOW(d, list, each, arg);
+    return BELOW(d, list, each, arg) ?: loan_files_list(((struct view *)d)->node, each, arg);
 }
 
 static void view_close(struct disk *d, int file) { BELOW(d, close, file); }
@@ -230,10 +230,10 @@ int __wrap_fstat(int fd, struct stat *ret)
 {
     int64_t n;
 
-    if (fd < FIRST_FD)
+    if (fd < FIRST_FD || fd >= FIRST_FD + (NODES + 1) * FILES_MAX) /* a pack's handle is larger */
         return __real_fstat(fd, ret);
     n = ON(&sim.node[(fd - FIRST_FD) / FILES_MAX], size, fd % FILES_MAX);
-    *ret = (struct stat){ .st_mode = S_IFREG, .st_size = n };
+    *ret = (struct stat){ .st_mode = S_IFREG | 0600, .st_size = n };
     errno = n < 0 ? (int)-n : 0;
     return n < 0 ? -1 : 0;
 }

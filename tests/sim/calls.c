@@ -4,7 +4,7 @@
  *
  * Checked: no request is carried out in a later epoch than its own.
  */
-#include "tests/sim/sim.h"
+#include "tests/sim/loans.h"
 
 #include <errno.h>
 #include <string.h>
@@ -19,6 +19,8 @@ static struct pending {
     sluice_v1_NodeReply *reply;
     int status; /* 1: there is no answer yet */
     struct pending *next;
+    ask_take take; /* NULL: the answer is a NodeReply */
+    void *take_arg;
 } * pendings;
 
 static bool is_blocked(const struct sim_node *from, const struct sim_node *to)
@@ -33,19 +35,23 @@ void __wrap_peers_reply(struct peers *p, const struct peer_caller *to, int statu
     for (struct pending *w = pendings; w != NULL; w = w->next) {
         if (w->id != to->id || sim.current->is_dying || is_blocked(sim.current, w->asker))
             continue;
-        w->status = node_reply_decode(w->reply, &(struct peer_answer){ true, status, body, bytes });
+        if (w->take != NULL && status == 0)
+            w->status = w->take(w->take_arg, body, bytes);
+        else
+            w->status =
+                node_reply_decode(w->reply, &(struct peer_answer){ true, status, body, bytes });
         fibers_tell(w->asker);
     }
 }
 
-static int call(struct sim_node *to, uint64_t epoch, const sluice_v1_NodeRequest *request,
-                uint64_t timeout_ns, sluice_v1_NodeReply *ret)
+static int call_taking(struct sim_node *to, uint64_t epoch, const sluice_v1_NodeRequest *request,
+                       uint64_t timeout_ns, sluice_v1_NodeReply *ret, ask_take take, void *arg)
 {
     static uint64_t ids;
     struct sim_node *n = sim.current;
     const uint64_t until_ns = sim.now_ns + timeout_ns;
     const bool is_far = region_of(number_of(n)) != region_of(number_of(to));
-    struct pending w = { ++ids, n, ret, 1, NULL }, **at = &pendings;
+    struct pending w = { ++ids, n, ret, 1, NULL, take, arg }, **at = &pendings;
 
     *ret = (sluice_v1_NodeReply)sluice_v1_NodeReply_init_zero;
     if (!fiber_pause(between(100 * NS_PER_US, is_far ? sim.wan_ns : NS_PER_MS)))
@@ -70,6 +76,20 @@ static int call(struct sim_node *to, uint64_t epoch, const sluice_v1_NodeRequest
         at = &(*at)->next;
     *at = w.next;
     return w.status <= 0 ? w.status : n->is_dying ? -ESHUTDOWN : -ETIMEDOUT;
+}
+
+static int call(struct sim_node *to, uint64_t epoch, const sluice_v1_NodeRequest *request,
+                uint64_t timeout_ns, sluice_v1_NodeReply *ret)
+{
+    return call_taking(to, epoch, request, timeout_ns, ret, NULL, NULL);
+}
+
+int calls_ask_bytes(struct sim_node *to, const sluice_v1_NodeRequest *request, uint64_t timeout_ns,
+                    ask_take take, void *arg)
+{
+    sluice_v1_NodeReply refusal;
+
+    return call_taking(to, 0, request, timeout_ns, &refusal, take, arg);
 }
 
 static bool failover_is_near(void)

@@ -5,6 +5,7 @@
  * again, to any node, so an event may be in flight twice. Some accepted events are also sent again,
  * some of them with other bytes. The committed log (history.c) decides which answers are right.
  */
+#include "tests/sim/loans.h"
 #include "tests/sim/trades.h"
 #include "tests/sim/withdrawals.h"
 
@@ -61,9 +62,11 @@ void client_event_write(uint8_t *to, struct sim_event e)
     to[BYTES_AT] = 0x5a; /* traceparent */
     to[BYTES_AT + 1] = EVENT_BYTES - VERSION_AT;
     to[VERSION_AT] = e.version;
-    if (sim.has_groups) { /* the symbol decides the event's share */
-        const uint8_t symbol[] = { 0x2a, 2, (uint8_t)('A' + e.number % 23),
-                                   (uint8_t)('A' + e.number % 7) };
+    if (sim.has_groups || loans_are_in(sim.seed)) { /* shares and risk scores go by the symbol */
+        /* With thousands of symbols, only some indexes have the state of the scores. */
+        const bool are_many = loans_are_in(sim.seed) && sim.seed % 3 == 0;
+        const uint8_t symbol[] = { 0x2a, 2, (uint8_t)('A' + e.number % (are_many ? 58 : 23)),
+                                   (uint8_t)('A' + e.number % (are_many ? 57 : 7)) };
 
         to[BYTES_AT + 1] -= sizeof symbol;
         memcpy(to + EVENT_BYTES - sizeof symbol, symbol, sizeof symbol);

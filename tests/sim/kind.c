@@ -3,6 +3,7 @@
  * gets further with the others than one that has them all.
  */
 #include "tests/sim/groups.h"
+#include "tests/sim/loans.h"
 #include "tests/sim/spills.h"
 #include "tests/sim/trades.h"
 #include "tests/sim/withdrawals.h"
@@ -111,6 +112,8 @@ static void draw_features(void)
     sim.two = chance(sim.archives ? 55 : 20) && !sim.grows;
     if (sim.has_groups)
         groups_draw();
+    if (loans_are_in(sim.seed))
+        loans_draw();
     sim.founders = sim.two ? 2 * FOUNDERS : sim.grows ? 1 : FOUNDERS;
     sim.nodes = sim.two ? 2 * FOUNDERS + chance(50) : chance(70) ? FOUNDERS + JOINERS : FOUNDERS;
     sim.spare_region = (uint8_t)between(1, 2);
@@ -162,13 +165,14 @@ static void draw_additions(void)
                                                                               : 12;
 
     sim.has_table = draw_aside(100) < percent && sim.twin_ns == 0 && !sim.has_groups;
+    sim.has_table &= !loans_are_in(sim.seed);
     sim.table_is_apart = draw_aside(2) == 0 || !sim.archives || sim.move_ns != 0;
     if (sim.has_table && !sim.archives)
         sim.bucket_faults = (unsigned)draw_aside(1u << BUCKET_DAMAGES_WRITES);
     if (sim.has_table && draw_aside(2) == 0)
         sim.bucket_faults |= 1u << BUCKET_LOSES_ANSWERS;
     sim.stalls_requests = draw_aside(100) < 60 && sim.fails_over && !sim.cuts_uploads;
-    sim.stalls_requests &= !sim.has_groups;
+    sim.stalls_requests &= !sim.has_groups && !loans_are_in(sim.seed);
     sim.has_trail |= sim.stalls_requests && !sim.signs; /* some job has to make requests */
     sim.loses_stubs = draw_aside(100) < 50 && sim.move_ns != 0 && !sim.fails_over;
     if (sim.loses_stubs) { /* the nodes free entries, and the faults begin with the move */

@@ -17,6 +17,7 @@
 #include "cluster/repair/repair.h"
 #include "cluster/read/recent.h"
 #include "tests/sim/groups.h"
+#include "tests/sim/loans.h"
 #include "tests/sim/readback.h"
 #include "tests/lib/test_disk.h"
 
@@ -217,6 +218,7 @@ void machine_start(struct sim_node *n)
     retainer_start(n);
     trades_start(n);
     spills_start(n);
+    loans_start(n);
 }
 
 /* After a crash, the disk is read while the node still has its keys. */
@@ -227,6 +229,7 @@ static void end(struct sim_node *n, bool has_crashed)
 
     machine_enter(n);
     fibers_kill(n);
+    loans_stop(n);
     spills_stop(n);
     trades_stop(n);
     retainer_stop(n);

@@ -22,8 +22,10 @@
  * The seeds from 8000000 to 8999999 are runs with spills (spills.h); the odd ones have failovers.
  * They have rare paths of their own, too.
  * The seeds from 9000000 to 9999999 are runs with a consumer group (groups.h), and its rare paths.
+ * The seeds from 10000000 to 10999999 are runs with copied indexes (loans.h), and their rare paths.
  */
 #include "tests/sim/groups.h"
+#include "tests/sim/loans.h"
 #include "tests/sim/spills.h"
 #include "tests/sim/trades.h"
 
@@ -37,10 +39,12 @@
 
 #include "base/report.h"
 
-/* The paths are numbered in the order of the enums rare, trade_path, spill_path and group_path. */
+/* The paths are numbered in the order of the enums rare, trade_path, spill_path, group_path and
+ * loan_path. */
 #define FIRST_SPILL_PATH ((unsigned)RARES + TRADE_PATHS)
 #define FIRST_GROUP_PATH (FIRST_SPILL_PATH + SPILL_PATHS)
-#define PATHS            (FIRST_GROUP_PATH + GROUP_PATHS)
+#define FIRST_LOAN_PATH  (FIRST_GROUP_PATH + GROUP_PATHS)
+#define PATHS            (FIRST_LOAN_PATH + LOAN_PATHS)
 
 static _Atomic uint64_t *reached;              /* by so many runs; all processes share it */
 static unsigned paths_from, paths_end = RARES; /* the paths that the chosen seeds should reach */
@@ -57,6 +61,7 @@ void reach(enum rare path) { path_count(path); }
 void trades_reach(enum trade_path path) { path_count(RARES + (unsigned)path); }
 void spills_reach(enum spill_path path) { path_count(FIRST_SPILL_PATH + (unsigned)path); }
 void groups_reach(enum group_path path) { path_count(FIRST_GROUP_PATH + (unsigned)path); }
+void loans_reach(enum loan_path path) { path_count(FIRST_LOAN_PATH + (unsigned)path); }
 
 static void choose_paths(uint64_t first)
 {
@@ -68,6 +73,9 @@ static void choose_paths(uint64_t first)
         paths_end = FIRST_GROUP_PATH;
     } else if (groups_are_in(first)) {
         paths_from = FIRST_GROUP_PATH;
+        paths_end = FIRST_LOAN_PATH;
+    } else if (loans_are_in(first)) {
+        paths_from = FIRST_LOAN_PATH;
         paths_end = PATHS;
     }
 }
@@ -87,6 +95,7 @@ static void say_reached(void)
     static const char *const text[] = { RARE_PATHS(RARE_TEXT) };
     static const char *const spill_text[] = { SPILL_RARE_PATHS(RARE_TEXT) };
     static const char *const group_text[] = { GROUP_RARE_PATHS(RARE_TEXT) };
+    static const char *const loan_text[] = { LOAN_RARE_PATHS(RARE_TEXT) };
     static const char *const trade_text[] = {
         [PATH_DUPLICATE] = "a sender finds a trade's twin",
         [PATH_LEASE_REFUSED] = "a lease's fence is refused",
@@ -98,7 +107,8 @@ static void say_reached(void)
                i < RARES              ? text[i]
                : i < FIRST_SPILL_PATH ? trade_text[i - RARES]
                : i < FIRST_GROUP_PATH ? spill_text[i - FIRST_SPILL_PATH]
-                                      : group_text[i - FIRST_GROUP_PATH]);
+               : i < FIRST_LOAN_PATH  ? group_text[i - FIRST_GROUP_PATH]
+                                      : loan_text[i - FIRST_LOAN_PATH]);
     }
 }
 

@@ -52,6 +52,7 @@
 #include "cluster/repair/repair.h"
 #include "tests/lib/test_disk.h"
 #include "tests/sim/groups.h"
+#include "tests/sim/loans.h"
 #include "tests/sim/spills.h"
 #include "tests/sim/trades.h"
 
@@ -386,6 +387,7 @@ void sim_step(void)
     sick_step();
     spills_step();
     groups_step();
+    loans_step();
 }
 
 /* --- a run ------------------------------------------------------------------------------------ */
@@ -479,6 +481,7 @@ static void check_end(void)
         proofs_check_end(&sim.node[m[i].node]);
         trails_check_end(&sim.node[m[i].node]);
         tables_check_end(&sim.node[m[i].node]);
+        loans_check_end(&sim.node[m[i].node]);
         app_check_end(&sim.node[m[i].node], &sim.node[m[0].node]);
     }
     history_check_end();
@@ -619,6 +622,7 @@ static unsigned lagging(const char **ret_why, const char **ret_problem)
         *ret_problem = fibers_problem(n);
         *ret_why = archive_lag(n, ret_problem) ?: proofs_lag(n, ret_problem) ?: *ret_problem;
         *ret_why = *ret_why ?: tables_lag(n, ret_problem) ?: trails_lag(n) ?: retainer_lag(n);
+        *ret_why = *ret_why ?: loans_lag(n);
         if (*ret_why == NULL &&
             log_holds_are_behind(n->consumers, sim.newest->committed + 1, holders, sizeof holders))
             *ret_why = holders;
