@@ -8,6 +8,8 @@ import contextlib
 import hashlib
 import json
 import os
+import socket
+import time
 from collections.abc import Iterator
 
 import sluice
@@ -71,6 +73,36 @@ def send_numbered(node, *numbers, when=None):
             batch = batch_bytes([trade("feed", b"%d" % n, when=when)], seq=n, producer="feed")
             s.send(client_frame(2, number_field(1, 1) + field(2, batch)))
             expect(s.receipt().accepted == 1, "the batch", n, "is stored")
+
+
+def restart_feed_in_outage(cluster: Cluster) -> None:
+    """During an outage, the producer `feed` loses batch 6, and then restarts. Its second run has passed that number
+    before node 2 replays its spill, so only node 2 can know of the loss."""
+    node, first_ns = cluster[2], time.time_ns() - 10 ** 10
+    cluster[1].insist("config", "set", "gaps.wait_ms", "10")
+    cluster[1].insist("config", "set", "gaps.producers", "feed")
+    cluster.lead(cluster[1])
+    cluster.together()
+
+    def send(to: Node, run: int, numbers: list[int], term: str) -> None:
+        before = to.json("ledger")["events"]["total"][term]
+        with socket.socket(type=socket.SOCK_DGRAM) as s:
+            for n in numbers:
+                event = trade("feed", b"%d.%d" % (run, n), when=first_ns + run * 10 ** 9 + n)
+                s.sendto(batch_bytes([event], seq=n, producer="feed"), (to.host, to.port))
+        wait_until(lambda: to.json("ledger")["events"]["total"][term] == before + len(numbers), "they are " + term)
+
+    send(node, 1, [1, 2, 3], "committed")
+    for n in (3, 1):
+        cluster[n].kill()
+    send(node, 1, [4, 5, 7, 8], "spilled")
+    send(node, 2, [1, 2, 3], "spilled")
+    node.stop()
+    for n in (1, 3):
+        cluster[n].start()
+    send(cluster.leader(), 2, [4, 5, 6, 7, 8, 9], "committed")
+    node.start()
+    wait_until(lambda: not os.path.exists(node.data + "/spill"), "the spill is replayed")
 
 
 @contextlib.contextmanager

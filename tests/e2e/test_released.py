@@ -601,6 +601,21 @@ def test_spilled(commit: str) -> None:
     cluster.stop()
 
 
+@released("reopened.tar.xz")
+def test_reopened(commit: str) -> None:
+    """a reopened gap comes from a checkpoint, or from the log alone"""
+    _, expected = unpacked(commit, "reopened")
+    cluster = KeptCluster("reopened", 3)
+    shutil.rmtree(os.path.join(cluster[3].data, "checkpoint"))
+    cluster.start()
+    cluster.healthy()
+    cluster.together()
+    for node in cluster:
+        holds(node, expected)
+        expect_equal(gaps_of(node), expected["gaps"], "the gaps")
+    cluster.stop()
+
+
 @released("regions.tar.xz")
 def test_regions(commit):
     """two regions after a failover: what was set aside then is offered again now"""

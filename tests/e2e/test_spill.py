@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 import releases
+from kept_node import gaps_of, restart_feed_in_outage
 from sluice_cluster import Cluster
 from sluice_node import ROOT, WORK, Node, ev, free_port, mount_tmpfs, stored as receipt, trade, wait_until
 from test_datagram_queue import lists, send, spilled, started, stored
@@ -328,6 +329,30 @@ def test_an_election_a_switchover_and_a_rolling_restart_leave_no_file_and_no_pro
     assert not CODES & problems(leader)
     cluster.together()
     assert stored(leader, "udp") == list(range(sent))
+    cluster.stop()
+
+
+def test_a_producer_that_restarts_during_an_outage_hides_no_gap() -> None:
+    started(cluster := Cluster("reopened", tls=False))
+    restart_feed_in_outage(cluster)
+    for node in cluster:
+        wait_until(lambda node=node: gaps_of(node)["open"] == [[6, 6]], "every node lists the gap")
+    cluster.stop()
+
+
+@releases.needs_releases
+def test_beside_the_last_release_such_a_gap_is_only_logged() -> None:
+    cluster = Cluster("unlisted", tls=False)
+    cluster[1].binaries = cluster[3].binaries = releases.earlier("0.7")
+    new, cluster[2].binaries = cluster[2].binaries, cluster[1].binaries
+    started(cluster)
+    cluster[2].stop()
+    cluster[2].binaries = new
+    cluster[2].start()
+    restart_feed_in_outage(cluster)
+    cluster[2].heard("the batches 6 to 6 of the producer 'feed' may be missing")
+    cluster.together()
+    assert gaps_of(cluster[2]) == {"open": [], "closed": []}
     cluster.stop()
 
 

@@ -34,6 +34,7 @@ No event in them expires, and they have no certificates, so they do not age.
     long_list      more than 256 withdrawals, in a checkpoint and after it
     three          three nodes; one of them was killed under load
     spilled        three nodes; one of them has stopped with a spill, whose events the log lacks
+    reopened       three nodes, with a gap that was reopened after a spill's replay
     regions        two regions of three nodes, after a failover: what the lost region had alone is in orphans/
     packed_regions in place of `regions`: the nodes have packs, so their orphans are packed, too
     secret_regions the same with keys, so their orphans are encrypted
@@ -72,7 +73,8 @@ import released_requests
 import report_rig
 import rule_rig
 from kept_node import (KeptCluster, acknowledge, answers_of, dedupe_versions, events_of, feed_member, gaps_of,
-                       kept_node, market_of, saved_answers_of, send_numbered, shares_of, with_bucket)
+                       kept_node, market_of, restart_feed_in_outage, saved_answers_of, send_numbered, shares_of,
+                       with_bucket)
 from sluice_node import BIN, ROOT, WORK, Node, ev, expect, expect_equal, stored, trade, wait_until
 from wrong_clock import wrong_clock
 
@@ -677,6 +679,21 @@ def spilled(target: str) -> None:
     pack("spilled", os.path.join(WORK, "spilled"), {"sequences": list(range(20))}, target)
 
 
+def reopened(target: str) -> None:
+    cluster = KeptCluster("reopened", 3, write=True)
+    cluster.start()
+    cluster.init()
+    cluster.healthy()
+    keep_events(cluster[1])
+    restart_feed_in_outage(cluster)
+    wait_until(lambda: gaps_of(cluster[1])["open"] == [[6, 6]], "the gap")
+    fill_until_checkpoint(cluster[1])
+    cluster.together()
+    expected = {**contents(cluster[1]), "gaps": gaps_of(cluster[1])}
+    cluster.stop()
+    pack("reopened", os.path.join(WORK, "reopened"), expected, target)
+
+
 def two_regions(target: str, packed: bool, secret: bool = False) -> None:
     more: dict[str, Any] = {"log.pack_padded_after_s": 0} if packed else {}
     if secret:
@@ -781,7 +798,7 @@ def make(target: str, *parts: str) -> None:
     for write in (one, upgraded, pruned, restored, rules, subscriptions, flows, gaps, archived, lost, table, audit,
                   editions, saved, claims, three, regions, packed_regions, secret_regions, commands, cluster_commands,
                   requests, streams, wide, homes, grants, unfinished, withdrawn, narrow, groups, long_list, spilled,
-                  protocol, configuration):
+                  reopened, protocol, configuration):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions)):
             write(target)
 

@@ -89,6 +89,18 @@ static bool has_restarted(const struct buffer *list, const struct cluster_gaps *
     return false;
 }
 
+/* The table begins in the middle of a run. So later events with the numbers just below the run's
+ * lowest one use these again, and are not the run's delayed beginning. */
+static void receive(struct cluster_gaps *g, const struct block_range *r)
+{
+    for (sluice_v1_ProducerRun *run = g->run; run < g->run + g->runs; run++) {
+        if (run->number == 1 && r->last + 1 == run->lowest && run->latest_ns != 0 &&
+            r->earliest_ns > run->latest_ns && strcmp(run->producer, r->producer) == 0)
+            run->lowest = r->last;
+    }
+    gaps_receive(g, r);
+}
+
 int waited_end(struct buffer *list, void (*reopen)(void *arg, const struct block_range *range),
                void *arg)
 {
@@ -102,7 +114,7 @@ int waited_end(struct buffer *list, void (*reopen)(void *arg, const struct block
     qsort(list->data, list->bytes / sizeof(struct block_range), sizeof(struct block_range),
           by_arrival);
     for (const struct block_range *r = (const void *)list->data; r < list_end(list); r++)
-        gaps_receive(g, r);
+        receive(g, r);
     for (uint32_t at = 0; at < g->runs; at++) {
         const uint64_t id = g->run[at].id;
 
