@@ -53,7 +53,7 @@ static int read_piece(struct lending *l, int dir)
     int e, file;
 
     sealed_index_name(q->epoch, q->first, name);
-    file = openat(dir, name, O_RDONLY | O_CLOEXEC);
+    file = openat(dir, name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
     if (file < 0)
         return errno == ENOENT ? explain_absence(dir, q) : -errno;
     e = fstat(file, &st) < 0 ? -errno : 0;
