@@ -577,6 +577,9 @@ int cluster_ask_all(struct cluster *c, const sluice_v1_NodeRequest *request, uin
  * the time since when each of ret->members is connected (monotonic; 0: not connected). */
 int cluster_self(struct cluster *c, sluice_v1_NodeStatus *ret,
                  uint64_t ret_connected_ns[CLUSTER_MEMBERS_MAX]);
+/* The connected member of this region with the lowest number, apart from the leader; or else this
+ * node. Sets *ret_self. Both are 0 if the cluster thread cannot be asked. */
+uint16_t cluster_first_follower(struct cluster *c, uint16_t *ret_self);
 /* cluster_members() gives these figures of this node from now on, for the node that evaluates
  * alarms. With run 0, it has none. */
 int cluster_set_figures(struct cluster *c, const sluice_v1_RuleFigures *figures);

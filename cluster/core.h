@@ -195,13 +195,17 @@ struct cluster {
     struct peers *peers;         /* peers/peer.h; NULL: a cluster of one */
     struct change *change;       /* node/node.h */
     struct beginning *beginning; /* node/node.h */
+    struct table_lease *lease;   /* node/table_lease.h */
+    struct followed *followed;   /* node/followed.h */
     struct ask *asks;            /* node/node_ask.c: requests without an answer yet */
     struct cluster_loop *loop;   /* cluster.c; NULL: somebody else drives the node */
 
     /* Threads that work beside the cluster thread. */
-    struct scrub *scrub;          /* NULL: there is none */
-    struct packer *packer;        /* NULL: there is none yet */
-    struct job pack_job;          /* the packer's */
+    struct scrub *scrub;   /* NULL: there is none */
+    struct packer *packer; /* NULL: there is none yet */
+    struct job pack_job;   /* the packer's */
+    bool copies_packs;     /* a fetch waits for the job of node/pack_loan.h */
+    struct job copy_job;
     _Atomic uint64_t pack_wanted; /* the segment with this record is to be packed anew; 0: none */
     _Atomic uint64_t free_history, free_wanted;  /* cluster_free_archived() */
     _Atomic uint64_t seal_by_ns;                 /* cluster_seal_by() */

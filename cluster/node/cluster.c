@@ -32,6 +32,7 @@
 #include "cluster/node/genesis.h"
 #include "cluster/node/news.h"
 #include "cluster/node/node_call.h"
+#include "cluster/node/pack_loan.h"
 #include "cluster/node/packer.h"
 #include "cluster/node/upgrade.h"
 #include "cluster/peers/peer.h"
@@ -275,6 +276,7 @@ static int cluster_turn(struct cluster *c)
             cluster_note_state(c);
             yield_report(c);
             cluster_pack(c);
+            pack_loan_turn(c);
             digests_turn(c, clock_monotonic_ns());
             e = cluster_drain_turn(c);
         }
@@ -496,6 +498,7 @@ static void cluster_main(void *arg)
 static void cluster_free(struct cluster *c)
 {
     packer_stop(c->packer);
+    job_stop(&c->copy_job);
     consensus_close(c); /* a checkpoint that ends now has nobody to tell */
     if (c->loop != NULL && c->loop->uv.data == c)
         cluster_loop_fini(c);
@@ -540,6 +543,7 @@ int cluster_start(struct cluster **ret, const struct cluster_config *config,
         return text_fail(error, LOG_ERROR_BYTES, -ENOMEM, "start: %s%s", strerror(ENOMEM),
                          cluster_start_advice(-ENOMEM));
     c->background = cluster_background;
+    c->copies_packs = config->disk == NULL;
     c->recent = recent_of_process();
     c->wake.fd = -1;
     c->loop = calloc(1, sizeof *c->loop);
@@ -593,6 +597,7 @@ void cluster_halt(struct cluster *c)
     compare_stop(c->comparer);
     packer_stop(c->packer);
     c->packer = NULL;
+    job_stop(&c->copy_job);
 }
 
 void cluster_stop(struct cluster *c)

@@ -13,7 +13,9 @@
 #include <unistd.h>
 
 #include "base/file.h"
+#include "cluster/disk/tiers_private.h"
 #include "cluster/node/node_call.h"
+#include "cluster/node/packer.h"
 #include "cluster/read/sealed.h"
 
 #define ANSWER_NS (2 * NS_PER_S)
@@ -44,7 +46,7 @@ static int explain_absence(int dir, const sluice_v1_FileRequest *q)
     return file_exists(dir, name) ? -EAGAIN : -ENOENT;
 }
 
-static int read_piece(struct lending *l, int dir)
+static int read_index(struct lending *l, int dir)
 {
     const sluice_v1_FileRequest *q = &l->request;
     char name[SEALED_NAME_BYTES];
@@ -58,9 +60,10 @@ static int read_piece(struct lending *l, int dir)
         return errno == ENOENT ? explain_absence(dir, q) : -errno;
     e = fstat(file, &st) < 0 ? -errno : 0;
     if (e == 0) {
-        l->stamp = (struct file_stamp){ (uint64_t)st.st_size, st.st_ino,
-                                        (uint64_t)st.st_mtim.tv_sec * NS_PER_S +
-                                            (uint64_t)st.st_mtim.tv_nsec };
+        l->stamp = (struct file_stamp){ .bytes = (uint64_t)st.st_size,
+                                        .inode = st.st_ino,
+                                        .modified_ns = (uint64_t)st.st_mtim.tv_sec * NS_PER_S +
+                                                       (uint64_t)st.st_mtim.tv_nsec };
         bytes = MIN(q->bytes, l->stamp.bytes - MIN(q->offset, l->stamp.bytes));
     }
     if (bytes > 0)
@@ -69,15 +72,58 @@ static int read_piece(struct lending *l, int dir)
     return e ?: (int)bytes;
 }
 
-/* On a thread of libuv's pool. */
-static void lend(void *arg)
+/* Replaces a range of records by the name of the first pack that ends within it. */
+static int find_pack(struct disk *d, struct pack_name *range)
+{
+    struct segment_list list;
+    int e = tiers_local_packs(&list, d) ?: -ENOENT;
+
+    for (size_t i = 0; e == -ENOENT && i < list.packs; i++) {
+        if (list.pack[i].last >= range->first && list.pack[i].last <= range->last) {
+            *range = list.pack[i];
+            e = 0;
+        }
+    }
+    segment_list_fini(&list);
+    return e;
+}
+
+static int read_pack(struct lending *l, struct disk *d)
+{
+    const sluice_v1_FileRequest *q = &l->request;
+    struct pack_name name = { .first = q->first, .last = q->last, .id = q->id };
+    struct pack_file f;
+    int e = (q->bytes == 0 ? find_pack(d, &name) : 0) ?: pack_file_open(&f, d, &name);
+
+    if (e < 0)
+        return e;
+    l->stamp = (struct file_stamp){ f.trailer.pack_bytes, .first = name.first, name.last, name.id };
+    e = pack_file_read(&f, l->piece, q->bytes, q->offset);
+    pack_file_close(&f);
+    return e ?: (int)q->bytes;
+}
+
+/* These two run on a thread of libuv's pool. */
+static void lend_index(void *arg)
 {
     struct lending *l = arg;
     const int dir = open(l->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
-    l->result = dir < 0 ? -errno : read_piece(l, dir);
+    l->result = dir < 0 ? -errno : read_index(l, dir);
     if (dir >= 0)
         close(dir);
+}
+
+static void lend_pack(void *arg)
+{
+    struct lending *l = arg;
+    struct disk *d;
+
+    l->result = disk_real_open_beside(&d, l->dir);
+    if (l->result < 0)
+        return;
+    l->result = read_pack(l, d);
+    d->ops->fini(d);
 }
 
 static void on_lent(void *arg)
@@ -93,8 +139,23 @@ static void on_lent(void *arg)
     free(l);
 }
 
+/* P1 of the design. With packs switched off, a new node gets none. */
+static bool lends_packs(const struct node_caller *to)
+{
+    const struct cluster *c = to->c;
+
+    if (c->log == NULL || c->repairing || c->fenced)
+        node_refuse(to, -EAGAIN, "this node's log is not open");
+    else if (!packer_is_on(c))
+        node_refuse(to, -ENOENT, "log.packs is off");
+    else
+        return node_shares_epoch(to);
+    return false;
+}
+
 void file_loan_answer(const struct node_caller *to, const sluice_v1_FileRequest *request)
 {
+    const bool is_pack = request->kind == sluice_v1_FileRequest_Kind_PACK;
     struct lending *l;
     int e;
 
@@ -102,17 +163,21 @@ void file_loan_answer(const struct node_caller *to, const sluice_v1_FileRequest 
         node_refuse(to, -EACCES, "only other members may ask for files");
         return;
     }
-    if (request->kind != sluice_v1_FileRequest_Kind_INDEX ||
+    if ((request->kind != sluice_v1_FileRequest_Kind_INDEX && !is_pack) ||
         request->bytes > FILE_LOAN_PIECE_BYTES) {
         node_refuse(to, -EOPNOTSUPP, "this node lends no such file, or no piece of that size");
         return;
     }
+    if (is_pack && !lends_packs(to))
+        return;
     l = malloc(sizeof *l + request->bytes);
     if (l != NULL) {
         *l = (struct lending){ *to, *request, .result = 0 };
+        l->request.last = MIN(request->last, to->c->applied_index);
         snprintf(l->dir, sizeof l->dir, "%s/log", to->c->config.dir);
     }
-    e = l != NULL ? peers_work(to->c->peers, lend, on_lent, l) : -ENOMEM;
+    e = l != NULL ? peers_work(to->c->peers, is_pack ? lend_pack : lend_index, on_lent, l)
+                  : -ENOMEM;
     if (e < 0) {
         node_refuse(to, e, "the file cannot be read now: %s", strerror(-e));
         free(l);
@@ -124,7 +189,7 @@ void file_loan_answer(const struct node_caller *to, const sluice_v1_FileRequest 
 /* Where a response goes. */
 struct destination {
     struct file_loan *loan;
-    uint8_t *file; /* NULL: only the stamp is wanted */
+    void *piece; /* NULL: only the stamp is wanted */
 };
 
 static int take_piece(void *arg, const void *body, size_t bytes)
@@ -134,7 +199,7 @@ static int take_piece(void *arg, const void *body, size_t bytes)
 
     if (bytes < sizeof l->stamp)
         return -EBADMSG;
-    if (to->file == NULL) {
+    if (to->piece == NULL) {
         memcpy(&l->stamp, body, sizeof l->stamp);
         return 0;
     }
@@ -144,18 +209,18 @@ static int take_piece(void *arg, const void *body, size_t bytes)
 #endif
     if (bytes - sizeof l->stamp != l->request.bytes)
         return -EBADMSG;
-    memcpy(to->file + l->request.offset, (const uint8_t *)body + sizeof l->stamp, l->request.bytes);
+    memcpy(to->piece, (const uint8_t *)body + sizeof l->stamp, l->request.bytes);
     l->request.offset += l->request.bytes;
     return 0;
 }
 
-static int ask(struct file_loan *l, void *file)
+static int ask(struct file_loan *l, void *piece)
 {
     const sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_file_tag,
                                             .body.file = l->request };
 
     return node_ask_bytes(l->c, l->node, &request, ANSWER_NS, take_piece,
-                          &(struct destination){ l, file });
+                          &(struct destination){ l, piece });
 }
 
 int file_loan_open(struct file_loan *l)
@@ -164,9 +229,14 @@ int file_loan_open(struct file_loan *l)
     return ask(l, NULL);
 }
 
-int file_loan_next(struct file_loan *l, void *file)
+int file_loan_next(struct file_loan *l, void *ret_piece)
 {
-    assert(file != NULL && l->request.offset < l->stamp.bytes);
+    assert(ret_piece != NULL && l->request.offset < l->stamp.bytes);
+    if (l->request.kind == sluice_v1_FileRequest_Kind_PACK) {
+        l->request.first = l->stamp.first;
+        l->request.last = l->stamp.last;
+        l->request.id = l->stamp.id;
+    }
     l->request.bytes = (uint32_t)MIN(l->stamp.bytes - l->request.offset, FILE_LOAN_PIECE_BYTES);
-    return ask(l, file) ?: l->request.offset < l->stamp.bytes;
+    return ask(l, ret_piece) ?: l->request.offset < l->stamp.bytes;
 }

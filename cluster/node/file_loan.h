@@ -6,7 +6,8 @@
  *
  * A REPLY with an error has a NodeReply instead, as that of any other request.
  *
- * Errors:  -EAGAIN: the member has the segment, but no index of it yet. -ENOENT: it has neither.
+ * Errors:  -EAGAIN: the member has the segment, but no index of it yet. -ENOENT: it has neither, or
+ *          no such pack.
  *          -EBUSY: it reads for others, so ask again. -ESTALE: it has replaced the file.
  *          -EOPNOTSUPP: it runs an older release. Others as cluster_ask_node().
  */
@@ -19,9 +20,11 @@
 
 /* Tells a file from the one that has replaced it under the same name. */
 struct file_stamp {
-    uint64_t bytes, inode, modified_ns;
+    uint64_t bytes;
+    uint64_t inode, modified_ns; /* of an index */
+    uint64_t first, last, id;    /* a pack's name */
 };
-_Static_assert(sizeof(struct file_stamp) == 24, "sent");
+_Static_assert(sizeof(struct file_stamp) == 48, "sent");
 
 struct file_loan {
     struct cluster *c;
@@ -32,9 +35,9 @@ struct file_loan {
 
 /* Asks l->node for the size of the file that l->request names. Any thread but the cluster's. */
 int file_loan_open(struct file_loan *l);
-/* Writes the next piece to its place in `file`, which has l->stamp.bytes. Returns 1 if more pieces
- * follow, or 0. After an error, the same piece may be asked for again. */
-int file_loan_next(struct file_loan *l, void *file);
+/* Gets the next piece, and sets l->request.bytes to its size. Returns 1 if more pieces follow, or
+ * 0. After an error, the same piece may be asked for again. */
+int file_loan_next(struct file_loan *l, void *ret_piece);
 
 /* On the cluster thread. */
 struct node_caller;

@@ -428,6 +428,38 @@ int cluster_self(struct cluster *c, sluice_v1_NodeStatus *ret,
     return cluster_call(c, self_run, &s);
 }
 
+struct first_follower {
+    struct cluster *c;
+    uint16_t node, self;
+};
+
+static void first_follower_run(void *arg)
+{
+    struct first_follower *f = arg;
+    struct cluster *c = f->c;
+    struct member m[CLUSTER_MEMBERS_MAX];
+    const int n = c->log != NULL ? consensus_newest_members(c, m) : 0;
+
+    f->self = c->config.node;
+    for (int i = 0; i < n; i++) {
+        const uint16_t node = m[i].node;
+
+        if (node != consensus_leader(c) && m[i].region == c->config.region &&
+            (node == f->self || peers_connected_ns(c->peers, node) != 0) &&
+            (f->node == 0 || node < f->node))
+            f->node = node;
+    }
+}
+
+uint16_t cluster_first_follower(struct cluster *c, uint16_t *ret_self)
+{
+    struct first_follower f = { .c = c };
+
+    (void)cluster_call(c, first_follower_run, &f);
+    *ret_self = f.self;
+    return f.node ?: f.self;
+}
+
 struct figures_given {
     struct cluster *c;
     const sluice_v1_RuleFigures *figures;

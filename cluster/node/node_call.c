@@ -24,7 +24,9 @@
 #include "cluster/failover/failover.h"
 #include "cluster/node/digests.h"
 #include "cluster/node/file_loan.h"
+#include "cluster/node/followed.h"
 #include "cluster/node/stub_loan.h"
+#include "cluster/node/table_lease.h"
 #include "cluster/node/node.h"
 #include "net/fault.h"
 #include "net/trades/trade_lease.h"
@@ -628,6 +630,12 @@ static void do_question(const struct node_caller *to, const sluice_v1_NodeReques
         break;
     case sluice_v1_NodeRequest_file_tag:
         file_loan_answer(to, &request->body.file);
+        break;
+    case sluice_v1_NodeRequest_chain_tag:
+        followed_answer(to, request->body.chain.pack);
+        break;
+    case sluice_v1_NodeRequest_table_tag:
+        table_lease_answer(to, &request->body.table);
         break;
     case sluice_v1_NodeRequest_trail_lines_tag:
         do_trail_lines(to, &request->body.trail_lines);

@@ -41,8 +41,8 @@ struct node_caller {
 void ask_answered(struct ask *a, int status, const sluice_v1_NodeReply *reply);
 void ask_for_reconcile(struct cluster *c, uint64_t epoch, const sluice_v1_NodeRequest *request);
 
-/* As cluster_ask_node(), for a request to another node whose answer is plain bytes. take() gets them
- * on the cluster thread, and only while the caller still waits. Its result is returned. */
+/* As cluster_ask_node(), for a request to another node whose answer is plain bytes. take() gets
+ * them on the cluster thread, and only while the caller still waits. Its result is returned. */
 typedef int (*ask_take)(void *arg, const void *body, size_t bytes);
 int node_ask_bytes(struct cluster *c, uint16_t node, const sluice_v1_NodeRequest *request,
                    uint64_t timeout_ns, ask_take take, void *arg);

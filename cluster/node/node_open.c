@@ -27,7 +27,9 @@
 #include "cluster/raft/consensus.h"
 #include "cluster/repair/repair.h"
 #include "cluster/failover/failover.h"
+#include "cluster/node/followed.h"
 #include "cluster/node/node.h"
+#include "cluster/node/table_lease.h"
 #include "cluster/read/recent.h"
 #include "cluster/write/pack_job.h"
 #include "cluster/write/place.h"
@@ -410,6 +412,7 @@ static void node_shut(struct cluster *c)
     memset(c->engine->heard, 0, sizeof c->engine->heard);
     c->engine->yield_ms = c->engine->yield_term = 0;
     c->engine->apply_wait = 0;
+    c->engine->copied_end.index = 0;
     c->engine->disk_full = false;
     c->origin = (struct log_origin){ .index = 0 };
     c->have_genesis = false;
@@ -495,6 +498,8 @@ struct node {
     struct failover failover;
     struct change change;
     struct beginning beginning;
+    struct table_lease lease;
+    struct followed followed;
 };
 _Static_assert(offsetof(struct node, cluster) == 0, "one is the other");
 
@@ -514,6 +519,8 @@ struct cluster *node_new(const struct cluster_config *config, const struct clust
     c->failover = &n->failover;
     c->change = &n->change;
     c->beginning = &n->beginning;
+    c->lease = &n->lease;
+    c->followed = &n->followed;
     c->config = *config;
     c->app = *app;
     c->environment = *environment;

@@ -60,6 +60,11 @@ static bool is_on(const struct cluster *c, const sluice_v1_Genesis *g)
     return setting_of(c) == PACKS_ON || (setting_of(c) == PACKS_AUTO && g->packs);
 }
 
+bool packer_is_on(const struct cluster *c)
+{
+    return c->have_genesis && is_on(c, &c->engine->genesis);
+}
+
 static bool is_down(const struct cluster *c) { return c->repairing || c->fenced; }
 
 bool packer_is_wanted(const struct cluster *c)

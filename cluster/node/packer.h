@@ -17,6 +17,8 @@ struct packer;
 
 /* On the cluster thread: does this node pack, or have stubs to look after? */
 bool packer_is_wanted(const struct cluster *c);
+/* On the cluster thread: do the settings let this node make new packs? */
+bool packer_is_on(const struct cluster *c);
 int packer_start(struct packer **ret, struct cluster *c);
 void packer_stop(struct packer *p); /* safe on NULL */
 

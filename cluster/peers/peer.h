@@ -133,8 +133,8 @@ int peers_call(struct peers *p, uint16_t node, const char *address, const void *
 void peers_reply(struct peers *p, const struct peer_caller *to, int status, const void *body,
                  size_t bytes);
 
-/* For an answer that needs the disk: runs work() on a thread of libuv's pool, and then done() on the
- * cluster thread. Returns 0, -EBUSY (PEER_WORKS_MAX are under way) or -ESHUTDOWN. */
+/* For an answer that needs the disk: runs work() on a thread of libuv's pool, and then done() on
+ * the cluster thread. Returns 0, -EBUSY (PEER_WORKS_MAX are under way) or -ESHUTDOWN. */
 int peers_work(struct peers *p, void (*work)(void *arg), void (*done)(void *arg), void *arg);
 
 #endif

@@ -160,7 +160,7 @@ static int commit_stored(struct cluster *c)
         return e;
     c->applied_index = index;
     atomic_store_explicit(&c->commit_public, index, memory_order_release);
-    return 0;
+    return index == c->engine->copied_end.index ? snapshot_take(c, &c->engine->copied_end) : 0;
 }
 
 /* Applies entries up to `end`, or until the app has no room. One turn is bounded in time, so that
@@ -200,7 +200,10 @@ static int commit_entries_to(struct cluster *c, uint64_t end)
         c->engine->appended_n--;
         done++;
         if (a.ends_segment) {
-            e = snapshot_take(c, &a);
+            struct log_origin at = { .index = r->index, .term = r->term, .time_ns = r->time_ns };
+
+            memcpy(at.digest, a.digest, sizeof at.digest);
+            e = snapshot_take(c, &at);
             if (e < 0)
                 return e;
         }

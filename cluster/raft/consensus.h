@@ -200,6 +200,7 @@ struct engine {
     bool lacks_room;            /* the entries of that message were dropped: the disk is full */
     bool refuses_entries;       /* guard_answer(): the message that is answered had entries */
     struct peer_heard heard[CLUSTER_MEMBERS_MAX];
+    struct log_origin copied_end; /* of the last pack that was copied: a checkpoint is due there */
     struct raft_entry *start_entry; /* of the log above the origin, until START */
     size_t start_entries, start_capacity;
 
@@ -630,7 +631,7 @@ void read_index_abandon(struct cluster *c);
 /* snapshot.c */
 int snapshot_load(struct cluster *c); /* fills origin, genesis, configuration, events_by_type */
 bool snapshot_exists(const struct cluster *c); /* any, good or not */
-int snapshot_take(struct cluster *c, const struct appended *a);
+int snapshot_take(struct cluster *c, const struct log_origin *end);
 int snapshot_cut(const struct cluster *c, uint64_t last); /* removes those above */
 
 #endif

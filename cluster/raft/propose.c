@@ -332,6 +332,8 @@ static int cut(struct cluster *c, uint64_t from)
 
     if (c->inherited_index >= from)
         c->inherited_index = from - 1;
+    if (c->engine->copied_end.index >= from)
+        c->engine->copied_end.index = 0;
     c->control->log_cut(c);
     e = log_truncate(c->log, from);
 

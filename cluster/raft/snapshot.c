@@ -184,11 +184,11 @@ static void snapshot_trail(const struct cluster *c, sluice_v1_Checkpoint *m)
 
 /* Starts a checkpoint at the entry that has just been applied. While one is being written the next
  * segment's end goes without: the one after it will do. */
-int snapshot_take(struct cluster *c, const struct appended *a)
+int snapshot_take(struct cluster *c, const struct log_origin *end)
 {
     sluice_v1_Checkpoint *m = &c->engine->checkpoint->message;
 
-    assert(a->ends_segment && a->write->record.index == c->applied_index);
+    assert(end->index == c->applied_index);
     if (c->engine->checkpoint_writing || !c->have_genesis)
         return 0;
     memset(m, 0, sizeof *m);
@@ -199,10 +199,10 @@ int snapshot_take(struct cluster *c, const struct appended *a)
     m->has_begins = c->engine->begins_entry > 0;
     m->begins = c->engine->begins;
     m->begins_entry = c->engine->begins_entry;
-    m->index = a->write->record.index;
-    m->term = a->write->record.term;
-    m->record_time_ns = a->write->record.time_ns;
-    memcpy(m->digest, a->digest, sizeof m->digest);
+    m->index = end->index;
+    m->term = end->term;
+    m->record_time_ns = end->time_ns;
+    memcpy(m->digest, end->digest, sizeof m->digest);
     m->has_genesis = true;
     m->genesis = c->engine->genesis;
     m->configuration.size = (pb_size_t)c->engine->configuration_bytes;

@@ -19,14 +19,16 @@
  * bytes wait in its memory. A post may be lost with its connection. After some silence the follower
  * therefore asks again: first the leader, then the other nodes one by one.
  *
- * Thread:  the cluster thread's.  Memory:  while it is fetched, up to FETCH_WINDOW and one post;
- * for serving, a post and a reader, from the first request on.
+ * Entries that the leader has packed come as packs instead (node/pack_loan.h).
+ *
+ * Thread:  the cluster thread's.  Memory:  up to FETCH_WINDOW and one post.
  */
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/report.h"
@@ -34,16 +36,11 @@
 #include "cluster/repair/readback.h"
 #include "cluster/repair/repair.h"
 #include "cluster/wire/peer_fetch.h"
-#include "cluster/log/record.h"
+#include "cluster/write/pack_append.h"
 
-#define FETCH_WINDOW     (16 << 20)
-#define FETCH_PROBE      1 /* one entry: a body may go beyond what was asked for by one */
-#define FETCH_GRANT_MIN  (64 << 10)
-#define FETCH_POST       (256 << 10) /* a turn sends up to the entry that reaches it */
-#define FETCH_SILENCE_NS (1 * NS_PER_S)
-#define FETCH_RETRY_NS   (10 * NS_PER_MS) /* a post did not go */
-#define FETCH_CREDIT_MAX ((int64_t)PEER_FETCH_BYTES_MAX)
-_Static_assert(FETCH_POST + PEER_ENTRY_BYTES + PEER_PAYLOAD_MAX <= PEER_POST_MAX, "fits");
+#define FETCH_WINDOW    (16 << 20)
+#define FETCH_PROBE     1 /* one entry: a body may go beyond what was asked for by one */
+#define FETCH_GRANT_MIN (64 << 10)
 
 /* A body that was received: all checked but its place. */
 struct fetched {
@@ -68,6 +65,12 @@ static void fetch_drop_queue(struct fetch *f)
     f->queued = f->granted = 0;
 }
 
+/* The last entry that may be asked for now. */
+static uint64_t fetch_end(const struct cluster *c)
+{
+    return c->copies_packs ? MIN(c->fetch->records_to, c->fetch->to.index) : c->fetch->to.index;
+}
+
 int fetch_begin(struct cluster *c, uint16_t from, struct raft_update *u)
 {
     struct fetch *f = c->fetch;
@@ -80,7 +83,7 @@ int fetch_begin(struct cluster *c, uint16_t from, struct raft_update *u)
     f->checked = f->searching = false;
     f->offered_by = from;
     f->silences = 0;
-    f->ask_ns = f->retry_ns = 0;
+    f->ask_ns = f->retry_ns = f->records_to = 0;
     fetch_drop_queue(f);
     if (f->to.index <= c->commit_index)
         return cluster_fail(c, -EPROTO,
@@ -153,7 +156,7 @@ static int fetch_ask(struct cluster *c, uint64_t now_ns, bool more)
     struct fetch *f = c->fetch;
     int64_t grant = fetch_grant(c), bytes = f->searching && grant > 0 ? FETCH_PROBE : grant;
     struct peer_fetch m = { .from = f->next,
-                            .to = f->searching ? f->next : f->to.index,
+                            .to = f->searching ? f->next : fetch_end(c),
                             .bytes = (uint32_t)bytes,
                             .more = more,
                             .coding = fetch_coding(c) };
@@ -204,10 +207,10 @@ static int fetch_ask_turn(struct cluster *c, uint64_t now_ns)
     if (f->queue == NULL && now_ns >= f->ask_ns) {
         f->granted = 0;
         f->next = f->searching ? fetch_probe(f) + 1 : log_last_index(c->log) + 1;
-        return f->next <= f->to.index ? fetch_ask(c, now_ns, false) : 0;
+        return f->next <= fetch_end(c) ? fetch_ask(c, now_ns, false) : 0;
     }
-    return !f->searching && f->silences == 0 && f->next <= f->to.index ? fetch_ask(c, now_ns, true)
-                                                                       : 0;
+    return !f->searching && f->silences == 0 && f->next <= fetch_end(c) ? fetch_ask(c, now_ns, true)
+                                                                        : 0;
 }
 
 /* Do the received entries continue our log? If not, the search for the place where the two logs
@@ -364,6 +367,43 @@ static int fetch_queue_turn(struct cluster *c)
     return done;
 }
 
+bool fetch_awaits_pack(const struct cluster *c)
+{
+    return c->fetching && log_last_index(c->log) >= fetch_end(c) &&
+           log_last_index(c->log) < c->fetch->to.index;
+}
+
+void fetch_skip_packs(struct cluster *c, uint64_t last)
+{
+    assert(fetch_awaits_pack(c) && c->fetch->queue == NULL && last > log_last_index(c->log));
+    c->fetch->records_to = last;
+    c->fetch->ask_ns = 0;
+}
+
+int fetch_take_pack(struct cluster *c, const struct pack_append *pack)
+{
+    const struct log_origin end = pack_append_end(pack);
+    struct fetch *f = c->fetch;
+    int e;
+
+    assert(fetch_awaits_pack(c) && f->queue == NULL && !f->searching);
+    if (end.index > f->to.index || end.term > f->to.term || !pack_append_fits(c->log, pack))
+        return -EXDEV;
+    f->checked = true;
+    c->commit_index = MAX(c->commit_index, log_last_index(c->log));
+    /* The entries in memory must have no hole, and each pack gets a checkpoint. */
+    if (c->applied_index < log_last_index(c->log))
+        return -EAGAIN;
+    assert(c->engine->appended_n == 0);
+    e = pack_append(c->log, pack);
+    if (e < 0)
+        return e;
+    c->commit_index = end.index;
+    c->engine->copied_end = end;
+    c->engine->seal_due_ns = 0;
+    return end.index == f->to.index ? fetch_check_end(c) : 0;
+}
+
 static bool fetch_is_whole(const struct cluster *c)
 {
     uint64_t index = c->fetch->to.index;
@@ -393,6 +433,8 @@ static int fetch_own_turn(struct cluster *c, uint64_t now_ns)
         e = consensus_fetched(c, &f->to);
         return e < 0 ? e : done + 1;
     }
+    if (fetch_awaits_pack(c))
+        job_wake(&c->copy_job);
     fetch_refill(c, now_ns);
     e = fetch_ask_turn(c, now_ns);
     return e < 0 ? e : done + e;
@@ -400,10 +442,12 @@ static int fetch_own_turn(struct cluster *c, uint64_t now_ns)
 
 /* Is this the expected answer? Answers to earlier requests, also to other nodes, may still arrive.
  */
-static bool fetch_expects(const struct fetch *f, uint16_t from, const struct peer_fetched *m)
+static bool fetch_expects(const struct cluster *c, uint16_t from, const struct peer_fetched *m)
 {
+    const struct fetch *f = c->fetch;
+
     return from == f->source && m->from == f->next && f->granted > 0 &&
-           m->from + m->entries - 1 <= f->to.index;
+           m->from + m->entries - 1 <= fetch_end(c);
 }
 
 int fetch_decompress(struct cluster *c, const void **body, size_t *bytes)
@@ -433,7 +477,7 @@ int fetch_received(struct cluster *c, uint16_t from, const void *body, size_t by
 
     if (peer_fetched_get(&m, body, bytes) != NULL)
         return -EBADMSG;
-    if (m.open || !c->fetching || !fetch_expects(f, from, &m))
+    if (m.open || !c->fetching || !fetch_expects(c, from, &m))
         return 0;
     if (peer_fetched_check_payloads(&m) != NULL)
         return -EBADMSG;
@@ -461,238 +505,19 @@ int fetch_received(struct cluster *c, uint16_t from, const void *body, size_t by
     return 0;
 }
 
-/* --- whom it asks -------------------------------------------------------------------------------
- */
-
-/* Is the node in the other region? The line between the regions is what limits them, so entries are
- * compressed for it. */
-static bool is_far(struct cluster *c, uint16_t node)
-{
-    struct member m[CLUSTER_MEMBERS_MAX];
-    int n = c->log == NULL || c->repairing ? 0 : consensus_newest_members(c, m);
-    const struct member *found = n > 0 ? members_find(m, (unsigned)n, node) : NULL;
-
-    return found != NULL && found->region != c->config.region;
-}
-
-int fetch_asked(struct cluster *c, uint16_t from, const void *body, size_t bytes)
-{
-    struct fetch *f = c->fetch;
-    struct fetch_request *r = NULL;
-    struct peer_fetch m;
-
-    if (from == 0 || peer_fetch_get(&m, body, bytes) != NULL)
-        return -EBADMSG;
-    for (unsigned i = 0; i < CLUSTER_MEMBERS_MAX; i++) {
-        if (f->request[i].node == from)
-            r = &f->request[i];
-    }
-    if (m.more) {
-        if (r != NULL && r->credit + m.bytes <= FETCH_CREDIT_MAX)
-            r->credit += m.bytes;
-        return 0;
-    }
-    for (unsigned i = 0; i < CLUSTER_MEMBERS_MAX && r == NULL; i++) {
-        if (f->request[i].node == 0)
-            r = &f->request[i];
-    }
-    if (r == NULL) /* there are fewer others than places, so one is of a node that has left */
-        r = &f->request[f->turn % CLUSTER_MEMBERS_MAX];
-    assert(m.from > 0 && m.to >= m.from && m.bytes > 0);
-    *r = (struct fetch_request){
-        .node = from,
-        .recovers = m.recovers,
-        .proves = m.proves,
-        .settled = m.settled,
-        .coding = c->config.peering != NULL && is_far(c, from) ? m.coding : FETCH_PLAIN,
-        .next = m.from,
-        .to = m.to,
-        .credit = m.bytes,
-        .since_ns = node_now_ns(c),
-    };
-    return 0;
-}
-
-/* The last index that is certainly committed. A node that repairs its log knows at least that of
- * its checkpoint, and a fenced node knows what it knew before. */
-static uint64_t known_committed(const struct cluster *c)
-{
-    if (c->log != NULL && !c->repairing && c->fenced)
-        return c->committed_before;
-    return c->repairing && c->origin.index > c->applied_index ? c->origin.index : c->applied_index;
-}
-
-/* The last index that this node may send. During a failover, the other nodes want everything that a
- * fenced node has: it is durable, and nothing is added to it. A node that repairs its log and can
- * check what it receives takes entries of any node, also of one that repairs its own log, as far as
- * that log can be read. */
-static uint64_t fetch_limit(const struct cluster *c, const struct fetch_request *r)
-{
-    /* A leader has everything that is committed, also if its checkpoint is older. */
-    bool all = r->proves || (r->recovers && c->fenced) ||
-               (r->settled && c->raft_open && consensus_leads(c));
-
-    if (c->log != NULL && !c->repairing)
-        return all ? log_persisted_index(c->log) : known_committed(c);
-    return r->proves ? r->to : known_committed(c);
-}
-
-/* When something can be sent. UINT64_MAX if the request waits for credit, or for entries that are
- * not applied or not read yet. */
-static uint64_t request_due_ns(const struct cluster *c, const struct fetch_request *r)
-{
-    if (r->node == 0 || r->credit <= 0 || r->next > r->to || r->next > fetch_limit(c, r))
-        return UINT64_MAX;
-    return readback_rounds(c) < r->round ? UINT64_MAX : r->retry_ns;
-}
-
-static int fetch_prepare(struct cluster *c)
-{
-    struct fetch *f = c->fetch;
-
-    assert(c->disk != NULL && c->environment.post != NULL);
-    if (f->buf == NULL)
-        f->buf = aligned_alloc(8, PEER_POST_MAX);
-    if (f->buf == NULL)
-        return -ENOMEM;
-    return f->reader == NULL ? log_reader_open_on(&f->reader, c->disk) : 0;
-}
-
-/* Borrows an entry, with its header in front of its payload, until the next call. A repair or a
- * failover gets what is on the disk now. Other requests may have to wait: -EINPROGRESS. */
-static int fetch_read(struct cluster *c, const struct fetch_request *r, uint64_t index,
-                      struct peer_entry *ret)
-{
-    int e = r->proves || r->recovers ? -ENOENT : readback_get(c, index, ret);
-
-    if (e != -ENOENT)
-        return e;
-    *ret = (struct peer_entry){ .record = &c->read_record };
-    e = log_reader_get(c->fetch->reader, index, c->read_buf, LOG_RECORD_BYTES_MAX, &c->read_record,
-                       &ret->payload);
-    if (e == 0)
-        ret->payload_crc = log_reader_crc(c->read_buf);
-    return e;
-}
-
-/* Fills the body of a post from the disk. Returns its size or an error. *ret_plain is its size when
- * it is decompressed. */
-static int64_t fetch_fill(struct cluster *c, const struct fetch_request *r, uint64_t *ret_next,
-                          int64_t *ret_plain)
-{
-    struct fetch *f = c->fetch;
-    uint64_t last = r->to < fetch_limit(c, r) ? r->to : fetch_limit(c, r), i;
-    int64_t want = r->credit < FETCH_POST ? r->credit : FETCH_POST;
-    size_t used = 0, before;
-    int64_t plain = PEER_FETCHED_BYTES;
-    int e = fetch_prepare(c);
-
-    assert(r->next <= last && want > 0);
-    f->compressor.level = r->coding != FETCH_PLAIN ? (int)c->config.peering->pack_level : 0;
-    f->compressor.hash_key = knows_key(c) && r->coding == FETCH_LEAN ? c->genesis_hash_key : NULL;
-    if (e == 0)
-        log_reader_bound(f->reader, c->fenced ? 0 : c->applied_index);
-    for (i = r->next; e == 0 && i <= last && (used == 0 || plain < want); i++) {
-        const struct record_header *h;
-        struct peer_entry entry;
-
-        e = fetch_read(c, r, i, &entry);
-        if (e < 0)
-            break;
-        h = (const void *)((const uint8_t *)entry.payload - LOG_HEADER_BYTES);
-        if (used == 0)
-            used = peer_fetched_begin(f->buf, i, h->agreed.before);
-        peer_compress(&f->compressor, &entry, r->coding == FETCH_LEAN);
-        before = used;
-        used = peer_fetched_add(f->buf, used, &entry);
-        plain += PEER_ENTRY_BYTES + (int64_t)entry.record->payload_bytes;
-        assert(used > before && plain <= (int64_t)PEER_POST_MAX);
-    }
-    if (e == -EINPROGRESS && used > 0)
-        e = 0;
-    if (e < 0 && r->proves && used > 0)
-        e = 0; /* what is behind that, another may have */
-    if (e == 0 && r->proves && i - 1 > known_committed(c))
-        peer_fetched_open(f->buf);
-    *ret_next = i;
-    *ret_plain = plain;
-    return e < 0 ? e : (int64_t)used;
-}
-
-/* Sends a post with some of the entries that r wants. If they cannot be read here, r may get them
- * from another node. */
-static int fetch_serve(struct cluster *c, struct fetch_request *r, uint64_t now_ns)
-{
-    uint64_t next;
-    int64_t plain, bytes = fetch_fill(c, r, &next, &plain);
-    struct iovec iov = { c->fetch->buf, (size_t)bytes };
-    struct node_post post = { .to = r->node, .type = PEER_FETCHED, .iov = &iov, .iovs = 1 };
-    int e;
-
-    if (bytes == -EINPROGRESS) {
-        r->round = readback_rounds(c) + 1;
-        return 0;
-    }
-    if (bytes < 0) {
-        if (bytes == -EILSEQ)
-            cluster_want_scrub(c, next);
-        r->node = 0;
-        return 0;
-    }
-    e = c->environment.post(c->environment.arg, &post);
-    if (e == -EAGAIN) {
-        r->retry_ns = now_ns + FETCH_RETRY_NS;
-        if (now_ns - r->since_ns >= FETCH_SILENCE_NS)
-            r->node = 0; /* by now it has asked another */
-        return 0;
-    }
-    if (e < 0)
-        return cluster_fail(c, e, "a message to node %u: %s", r->node, strerror(-e));
-    assert(next > r->next && next <= r->to + 1 && next <= fetch_limit(c, r) + 1);
-    r->next = next;
-    r->credit -= plain;
-    r->since_ns = now_ns;
-    if (r->next > r->to)
-        r->node = 0;
-    return 1;
-}
-
-/* The entries that r wants were removed here. */
-static int fetch_serve_base(struct cluster *c, struct fetch_request *r, uint64_t now_ns)
-{
-    int e = adopt_offer(c, r->node);
-
-    if (e == -EAGAIN && now_ns - r->since_ns < FETCH_SILENCE_NS) {
-        r->retry_ns = now_ns + FETCH_RETRY_NS;
-        return 0;
-    }
-    r->node = 0;
-    return e == 0;
-}
-
 /* --- turns --------------------------------------------------------------------------------------
  */
 
 int fetch_turn(struct cluster *c, uint64_t now_ns)
 {
     struct fetch *f = c->fetch;
-    int done = c->fetching ? fetch_own_turn(c, now_ns) : 0;
+    int done = c->fetching ? fetch_own_turn(c, now_ns) : 0, e;
 
     assert(c->fetching || f->queue == NULL);
-    log_reader_begin(f->reader, c->config.log.base.index + 1);
-    /* One post, whoever's turn it is. */
-    for (unsigned i = 0; done >= 0 && i < CLUSTER_MEMBERS_MAX; i++) {
-        struct fetch_request *r = &f->request[(f->turn + i) % CLUSTER_MEMBERS_MAX];
-
-        if (request_due_ns(c, r) <= now_ns) {
-            int e = r->next <= c->config.log.base.index ? fetch_serve_base(c, r, now_ns)
-                                                        : fetch_serve(c, r, now_ns);
-
-            f->turn += i + 1;
-            return e < 0 ? e : done + e;
-        }
-    }
-    return done;
+    if (done < 0)
+        return done;
+    e = fetch_serve_turn(c, now_ns);
+    return e < 0 ? e : done + e;
 }
 
 /* When there are enough tokens for a request. */
@@ -717,9 +542,9 @@ static uint64_t fetch_ask_due_ns(const struct cluster *c, uint64_t now_ns)
                 FETCH_WINDOW - f->granted - f->queued >= FETCH_WINDOW / 2;
     uint64_t at = UINT64_MAX;
 
-    if (!c->fetching || (f->queue == NULL && log_last_index(c->log) == f->to.index))
+    if (!c->fetching || (f->queue == NULL && log_last_index(c->log) >= fetch_end(c)))
         return UINT64_MAX;
-    if (anew || (more && f->next <= f->to.index))
+    if (anew || (more && f->next <= fetch_end(c)))
         at = fetch_tokens_due_ns(c);
     if (at < f->retry_ns)
         at = f->retry_ns;
@@ -728,14 +553,7 @@ static uint64_t fetch_ask_due_ns(const struct cluster *c, uint64_t now_ns)
 
 uint64_t fetch_deadline_ns(const struct cluster *c, uint64_t now_ns)
 {
-    const struct fetch *f = c->fetch;
-    uint64_t at = fetch_ask_due_ns(c, now_ns), due;
-
-    for (unsigned i = 0; i < CLUSTER_MEMBERS_MAX; i++) {
-        due = request_due_ns(c, &f->request[i]);
-        at = due < at ? due : at;
-    }
-    return at;
+    return MIN(fetch_ask_due_ns(c, now_ns), fetch_serve_due_ns(c));
 }
 
 void fetch_log_cut(struct cluster *c)

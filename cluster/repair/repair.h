@@ -1,8 +1,8 @@
 /*
  * repair.h - the room of repair: entries that are missing or damaged here come from other nodes.
  *
- *   fetch.c   entries that a node never had, since it is far behind or new; and serves what others
- *             fetch
+ *   fetch.c   entries that a node never had, since it is far behind or new
+ *   fetch_serve.c  serves what others fetch
  *   offer.c   the leader's offer, with which a fetch begins
  *   readback.c  reads entries for nodes that lag, on another thread (readback.h)
  *   adopt.c   the state at the beginning of the others' log, for entries that they have removed
@@ -15,6 +15,9 @@
 #define SLUICE_CLUSTER_REPAIR_H
 
 #include "cluster/raft/consensus.h"
+
+#define FETCH_SILENCE_NS (1 * NS_PER_S)
+#define FETCH_RETRY_NS   (10 * NS_PER_MS) /* a post did not go */
 
 /* A node that wants committed entries of this one. */
 struct fetch_request {
@@ -51,6 +54,7 @@ struct fetch {
     unsigned silences;                /* one after the other */
     uint64_t ask_ns, retry_ns;        /* to ask anew, if nothing comes; not to ask before */
     uint64_t next;                    /* of what is to come */
+    uint64_t records_to;              /* with c->copies_packs: a pack may follow this entry */
     int64_t granted, queued;          /* bytes that may still come; that wait to be appended */
     int64_t tokens;                   /* bytes that may be asked for now, under a limit */
     uint64_t tokens_ns;
@@ -115,8 +119,21 @@ int fetch_received(struct cluster *c, uint16_t from, const void *body, size_t by
 void fetch_log_cut(struct cluster *c); /* what was read ahead may be gone */
 void fetch_close(struct cluster *c);
 
+/* For the job that copies packs (node/pack_loan.h). Does the fetch wait for it? Then it has to call
+ * one of the next two functions. */
+bool fetch_awaits_pack(const struct cluster *c);
+/* The entries up to `last` are to come as records. */
+void fetch_skip_packs(struct cluster *c, uint64_t last);
+/* Appends a verified pack. Returns as pack_append(), or a final error. */
+struct pack_append;
+int fetch_take_pack(struct cluster *c, const struct pack_append *pack);
+
 /* The log is the same as the source's up to there: the search for the place where they part. */
 void fetch_same(struct cluster *c, uint64_t index);
+
+/* fetch_serve.c, for fetch_turn() and fetch_deadline_ns(). */
+int fetch_serve_turn(struct cluster *c, uint64_t now_ns);
+uint64_t fetch_serve_due_ns(const struct cluster *c);
 
 /* adopt.c */
 /* Sends this log's base. Returns 0, -EAGAIN, or an error that is not final. */

@@ -353,7 +353,8 @@ void log_packed(struct log *l, uint64_t first, uint64_t last, uint64_t bytes)
     struct segment *from = segment_list_find(&l->segments, first);
     struct segment *to = segment_list_find(&l->segments, last);
 
-    assert(from != NULL && from <= to && to + 1 < l->segments.at + l->segments.n);
+    assert(from != NULL && from <= to &&
+           (to + 1 < l->segments.at + l->segments.n || l->tail.file < 0));
     for (struct segment *s = from; s <= to; s++) {
         const uint64_t share = bytes / (uint64_t)(to - s + 1);
 

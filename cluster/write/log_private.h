@@ -2,6 +2,7 @@
  * log_private.h - shared by the files of the log, and included by no others.
  *
  *   log.c      append, completions in index order, the mark, close
+ *   pack_append.c  appends the segments of another node's pack
  *   prepare.c  the next segment: zeros written ahead; free space
  *   open.c     log_open(): scan, torn or rotten; heads.c reads many headers at once
  *   base.c     what stands for the records that were removed from the log's beginning
@@ -99,6 +100,8 @@ bool prepare_may_take(const struct log *l);
 int prepare_do_work(struct log *l);
 void prepare_note_append(struct log *l, uint32_t payload_bytes);
 int prepare_take(struct log *l, uint64_t term); /* makes the prepared file the tail */
+/* Closes the tail, which has ended and is this segment, once a durable segment follows it. */
+int prepare_leave_tail(struct log *l, struct segment *s);
 /* Gets disk space for one record from whatever is free, if the log has none ready. Returns 0,
  * -ENOSPC or the final error. */
 int prepare_record(struct log *l);

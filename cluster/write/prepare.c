@@ -371,6 +371,17 @@ static int trim(struct log *l, struct segment *s)
     return e;
 }
 
+int prepare_leave_tail(struct log *l, struct segment *s)
+{
+    const int e = trim(l, s);
+
+    if (e < 0)
+        return e;
+    l->disk->ops->close(l->disk, l->tail.file);
+    l->tail = (struct tail){ .file = -1, .ended = true };
+    return 0;
+}
+
 bool prepare_may_take(const struct log *l)
 {
 #ifdef PLANT_ZEROS_OVER_RECORDS
@@ -428,11 +439,9 @@ int prepare_take(struct log *l, uint64_t term)
     if (e == 0)
         e = segment_list_add(&l->segments, s);
     if (e == 0 && l->tail.file >= 0)
-        e = trim(l, &l->segments.at[l->segments.n - 2]);
+        e = prepare_leave_tail(l, &l->segments.at[l->segments.n - 2]);
     if (e < 0)
         return log_fail(l, e);
-    if (l->tail.file >= 0)
-        d->ops->close(d, l->tail.file);
     l->tail = (struct tail){ .file = l->next_file,
                              .seed = record_seed(l->digest),
                              .offset = LOG_ALIGN,

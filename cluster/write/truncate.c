@@ -177,7 +177,8 @@ static int truncate_to(struct log *l, uint64_t from, void *buf)
 
     while (c.keep > 0 && l->segments.at[c.keep - 1].first >= from)
         c.keep--;
-    if (c.keep > 0 && c.keep < l->segments.n) /* the last one is the log's own since the start */
+    /* The last one is the log's own since the start, unless it came in a pack. */
+    if (c.keep > 0 && (c.keep < l->segments.n || l->tail.file < 0))
         e = cut_own(l, &l->segments.at[c.keep - 1]);
     if (e < 0)
         return e == -ENOSPC ? e : log_fail(l, e);

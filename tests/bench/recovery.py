@@ -8,11 +8,14 @@
   new_voter_records_per_s           its speed, until it has its vote
   release_new_voter_bytes_ratio     these bytes over the release's
   release_new_voter_time_ratio      the same for the time
+  packed_voter_s                    the time until an empty node votes, if such events are in packs
+  release_packed_voter_time_ratio   that time over the release's
 
 The release's restores run at the same time, because they nearly only wait.
 
-SLUICE_BENCH_RELEASE: the release's programs; without it, there are no ratios. SLUICE_BENCH_PACKS (default 100) and
-SLUICE_BENCH_RECORDS (default 30,000): the sizes. The arguments choose among the parts restore and voter.
+SLUICE_BENCH_RELEASE: the release's programs; without it, there are no ratios. SLUICE_BENCH_PACKS (default 100),
+SLUICE_BENCH_RECORDS (default 30,000) and SLUICE_BENCH_PACKED (default a million): the sizes. The arguments choose among
+the parts restore, voter and packed_voter.
 """
 import os
 import subprocess
@@ -23,13 +26,15 @@ from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
 from measure import put  # noqa: E402
-from recovery_rig import MODES, add_voter, cluster_of_single_events, command, fill_bucket  # noqa: E402
+from recovery_rig import (MODES, add_voter, cluster_of_packed_events, cluster_of_single_events, command,  # noqa: E402
+                          fill_bucket)
 from s3_server import S3Server  # noqa: E402
 from sluice_node import BIN, WORK, expect_equal  # noqa: E402
 
 RELEASE = os.environ.get("SLUICE_BENCH_RELEASE")
 PACKS = int(os.environ.get("SLUICE_BENCH_PACKS", 100))
 RECORDS = int(os.environ.get("SLUICE_BENCH_RECORDS", 30_000))
+PACKED = int(os.environ.get("SLUICE_BENCH_PACKED", 1_000_000))
 LATENCY_S = 0.02
 
 
@@ -70,7 +75,25 @@ def voter() -> None:
     cluster.stop()
 
 
+def packed_voter() -> None:
+    cluster = cluster_of_packed_events(PACKED, RELEASE or BIN)
+
+    def seconds(number: int, binaries: str) -> float:
+        for node in cluster.running():
+            node.cli("wait", "--for", "consumed", "--timeout", "600")
+        joined = add_voter(cluster, number, binaries)
+        cluster.leader().insist("cluster", "remove", str(number), "--yes")
+        cluster[number].kill()
+        return joined.seconds
+
+    new = seconds(4, BIN)
+    put("packed_voter_s", new, "s")
+    if RELEASE:
+        put("release_packed_voter_time_ratio", new / seconds(5, RELEASE), "ratio")
+    cluster.stop()
+
+
 if __name__ == "__main__":
-    for part in restore, voter:
+    for part in restore, voter, packed_voter:
         if part.__name__ in sys.argv[1:] or len(sys.argv) == 1:
             part()

@@ -337,7 +337,7 @@ COMPARISONS = [
     *(Part("release_" + name, RELEASE + name, [],
            tuple(f"release_{name}_{quantile}_ratio" for quantile in ("p50", "p99", "second_p99")))
       for name in ("latency_batches", "latency")),
-    Part("recovery", f"recovery SLUICE_BENCH_RELEASE={OLD_BUILD}", [],
+    Part("recovery", f"recovery SLUICE_BENCH_ARGUMENTS='restore voter' SLUICE_BENCH_RELEASE={OLD_BUILD}", [],
          (*(f"release_restore_{mode}_speed_ratio" for mode in ("default", "unchecked", "verify", "at", "drill")),
           "release_new_voter_bytes_ratio", "release_new_voter_time_ratio")),
     *(Part(name, RELEASE + name, [], (f"release_{name}_p99_ratio", f"release_{name}_p50_rise_us"))

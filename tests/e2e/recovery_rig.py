@@ -1,6 +1,7 @@
 """recovery_rig.py - what the tests and the benchmark of recovery share: a bucket of many packs, and a new voter."""
 import os
 import pathlib
+import subprocess
 import time
 from typing import Any, NamedTuple
 
@@ -51,6 +52,25 @@ def cluster_of_single_events(records: int, segment_bytes: str, binaries: str = B
         for i in range(records):
             expect_equal(stream.batch([trade("single", b"%d" % i, i)]).accepted, 1, "stored events")
     cluster[1].configure(keys)
+    cluster.start()
+    cluster.leader().insist("cluster", "add", cluster[2].place, cluster[3].place)
+    return cluster
+
+
+def cluster_of_packed_events(records: int, first_binaries: str = BIN) -> Cluster:
+    """The same with all sealed segments in packs. `first_binaries` write the log, and the upgrade stays unfinished."""
+    cluster = Cluster("packed", tls=False, log__segment_bytes="64MiB", dedupe__memory_bytes_max="256MiB",
+                      log__pack_padded_after_s=0)
+    first, keys = cluster[1], cluster[1].keys
+    first.configure({key: value for key, value in keys.items() if not key.startswith("peer.")} |
+                    {"pipeline.group_commit_us": 0})
+    first.binaries = first_binaries
+    with first:
+        subprocess.run([os.path.join(BIN, "sluice"), "send", "--generate", str(records), "--batch", "1", "--in-flight",
+                        "1", "--address", "127.0.0.1:%d" % first.port, "--quiet"], check=True, capture_output=True)
+        wait_until(lambda: len(list(pathlib.Path(first.data).glob("log/0*.seg"))) == 1, "the log is packed", 600)
+    first.binaries = BIN
+    first.configure(keys)
     cluster.start()
     cluster.leader().insist("cluster", "add", cluster[2].place, cluster[3].place)
     return cluster

@@ -23,6 +23,7 @@ SICK_FIRST_SEED = 7000000  # as in tests/sim/sick.c; ten seeds in a row have eac
 SPILLS_FIRST_SEED = 8000000  # as in tests/sim/spills.h
 GROUPS_FIRST_SEED = 9000000  # as in tests/sim/groups.h
 LOANS_FIRST_SEED = 10000000  # as in tests/sim/loans.h
+COPIES_FIRST_SEED = 11000000  # as in tests/sim/copies.h
 NEW_FIRST_SEED = 10 ** 9  # the simulator's seeds in the mode `full` begin here, above those ranges
 NEW_SEEDS, NEW_SEEDS_PER_TASK = 20000, 250
 PLANTED_MAX = 5
@@ -84,6 +85,7 @@ def quick() -> list[Task]:
             simulator("release", "-s 8000153 -n 1", 1),  # a failover sets entries aside during a reconcile
             simulator("release", "-s %d -n 4" % GROUPS_FIRST_SEED, 5),
             simulator("release", "-s %d -n 3" % LOANS_FIRST_SEED, 4),
+            simulator("release", "-s %d -n 2" % COPIES_FIRST_SEED, 4),
             simulator("release", "-s %d -n 6 -r" % TRADES_FIRST_SEED, 3)]
 
 
@@ -320,6 +322,7 @@ def full() -> list[Task]:
               simulator("release", "-s %d -n 1000 -r -j %d" % (SPILLS_FIRST_SEED, PROCESSORS), 240),
               simulator("release", "-s %d -n 500 -r -j %d" % (GROUPS_FIRST_SEED, PROCESSORS), 400),
               simulator("release", "-s %d -n 200 -r -j %d" % (LOANS_FIRST_SEED, PROCESSORS), 200),
+              simulator("release", "-s %d -n 200 -r -j %d" % (COPIES_FIRST_SEED, PROCESSORS), 300),
               *kinds.mutants(), shipped_image(), kinds.runner_tests()]
     tasks += [simulator("release", "-s %d -n %d" % (seed, NEW_SEEDS_PER_TASK), 600)
               for seed in range(first, first + NEW_SEEDS, NEW_SEEDS_PER_TASK)]

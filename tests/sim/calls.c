@@ -28,6 +28,13 @@ static bool is_blocked(const struct sim_node *from, const struct sim_node *to)
     return sim.now_ns < sim.link[number_of(from)][number_of(to)].blocked_ns;
 }
 
+/* The nodes have no connections here, so the links say who is connected. */
+WRAP(peers_connected_ns);
+uint64_t __wrap_peers_connected_ns(const struct peers *p, uint16_t node)
+{
+    return sim.node[node].c != NULL && !is_blocked(sim.current, &sim.node[node]);
+}
+
 WRAP(peers_reply);
 void __wrap_peers_reply(struct peers *p, const struct peer_caller *to, int status, const void *body,
                         size_t bytes)

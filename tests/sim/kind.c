@@ -2,6 +2,7 @@
  * kind.c - draws the features of a run and the kinds of its faults. A run that lacks some faults
  * gets further with the others than one that has them all.
  */
+#include "tests/sim/copies.h"
 #include "tests/sim/groups.h"
 #include "tests/sim/loans.h"
 #include "tests/sim/spills.h"
@@ -97,7 +98,7 @@ static void draw_features(void)
 {
     sim.has_rules = chance(40);
     sim.grows = chance(12);
-    sim.packs = chance(60);
+    sim.packs = chance(60) || copies_are_in(sim.seed);
     sim.archives = sim.packs && chance(60);
     sim.remembers = chance(25) && !sim.archives; /* no table is filled from the archive */
     sim.signs = chance(sim.archives ? 45 : 20);
@@ -127,7 +128,7 @@ static void draw_features(void)
 static void draw_faults(void)
 {
     sim.segment_age_ns = 5 * NS_PER_S;
-    if (chance(50)) {
+    if (chance(50) || copies_are_in(sim.seed)) {
         sim.trailing = (unsigned)between(5, 100);
         sim.segment_age_ns = between(NS_PER_S / 2, 3 * NS_PER_S);
         sim.long_percent = (unsigned)between(0, 50);

@@ -8,6 +8,7 @@
  *
  * Checked: a node asks for one segment's index for 3 s at most.
  */
+#include "tests/sim/copies.h"
 #include "tests/sim/loans.h"
 
 #include <errno.h>
@@ -105,7 +106,7 @@ void loans_stop(struct sim_node *n)
 WRAP(file_loan_answer);
 void __wrap_file_loan_answer(const struct node_caller *to, const sluice_v1_FileRequest *request)
 {
-    if (nodes[to->remote.node].attempt.meets_old_release) {
+    if (nodes[to->remote.node].attempt.meets_old_release || copies_meet_old_release()) {
         loans_reach(LOAN_PATH_OLD_RELEASE);
         node_do(to, &(sluice_v1_NodeRequest){ 0 }); /* it has skipped the unknown field */
         return;
@@ -128,7 +129,8 @@ int __wrap_peers_work(struct peers *p, void (*work)(void *arg), void (*done)(voi
         r->done = done;
         r->arg = arg;
         r->due_ns =
-            hangs ? UINT64_MAX : sim.now_ns + between(0, nodes[r->borrower].attempt.read_ns);
+            hangs ? UINT64_MAX
+                  : sim.now_ns + between(0, nodes[r->borrower].attempt.read_ns ?: copies_read_ns());
         return 0;
     }
     return -EBUSY;
@@ -166,7 +168,8 @@ void loans_step(void)
 {
     struct sim_node *before = sim.current;
 
-    for (unsigned i = 1; loans_are_in(sim.seed) && i <= sim.nodes; i++) {
+    for (unsigned i = 1; (loans_are_in(sim.seed) || copies_are_in(sim.seed)) && i <= sim.nodes;
+         i++) {
         for (struct read *r = nodes[i].read; r < nodes[i].read + PEER_WORKS_MAX; r++) {
             if (r->work == NULL || sim.now_ns < MAX(r->due_ns, sim.node[i].stopped_ns))
                 continue;
@@ -182,30 +185,16 @@ void loans_step(void)
 
 static struct attempt *own_attempt(void) { return &nodes[number_of(sim.current)].attempt; }
 
-/* The nodes have no connections here, so the links say who is connected. */
-WRAP(cluster_self);
-int __wrap_cluster_self(struct cluster *c, sluice_v1_NodeStatus *ret,
-                        uint64_t ret_connected_ns[CLUSTER_MEMBERS_MAX])
-{
-    const int e = __real_cluster_self(c, ret, ret_connected_ns);
-
-    for (pb_size_t i = 0; e == 0 && fiber_is_job("index") && i < ret->members_count; i++) {
-        const unsigned other = ret->members[i].node;
-
-        ret_connected_ns[i] =
-            sim.node[other].c != NULL && sim.now_ns >= sim.link[ret->node][other].blocked_ns;
-    }
-    return e;
-}
-
 WRAP(file_loan_next);
-int __wrap_file_loan_next(struct file_loan *l, void *file)
+int __wrap_file_loan_next(struct file_loan *l, void *piece)
 {
     struct attempt *a = own_attempt();
     int e;
 
+    if (fiber_is_job("copy"))
+        return copies_got_piece(l, piece, __real_file_loan_next(l, piece));
     a->loan = l;
-    e = __real_file_loan_next(l, file);
+    e = __real_file_loan_next(l, piece);
     if (e == 0 && a->is_forged)
         loans_reach(LOAN_PATH_WRONG_FILE);
     return e;
@@ -219,6 +208,8 @@ int __wrap_node_ask_bytes(struct cluster *c, uint16_t node, const sluice_v1_Node
     struct attempt *a = own_attempt();
     sluice_v1_NodeRequest sent = *request;
 
+    if (fiber_is_job("copy"))
+        return calls_ask_bytes(&sim.node[node], request, timeout_ns, take, arg);
     a->asked_ns = a->asked_ns ?: sim.now_ns;
     if (a->loan != NULL) {
         const uint32_t bytes_max = (uint32_t)between(1, 8 * INDEX_PAGE_BYTES);

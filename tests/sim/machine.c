@@ -17,6 +17,7 @@
 #include "cluster/repair/repair.h"
 #include "cluster/read/recent.h"
 #include "tests/sim/groups.h"
+#include "tests/sim/copies.h"
 #include "tests/sim/loans.h"
 #include "tests/sim/readback.h"
 #include "tests/lib/test_disk.h"
@@ -207,6 +208,7 @@ void machine_start(struct sim_node *n)
         violation("node %u has damaged its log itself: %s", number_of(n), n->c->repair->note);
     test_disk_stall(n->disk, true);
     n->scrub_ns = sim.now_ns + NS_PER_S;
+    n->c->copies_packs = copies_are_in(sim.seed);
     n->pack_ns = sim.packs ? sim.now_ns : UINT64_MAX;
     n->turn_ns = sim.now_ns;
     n->disk_ns = UINT64_MAX;

@@ -23,7 +23,9 @@
  * They have rare paths of their own, too.
  * The seeds from 9000000 to 9999999 are runs with a consumer group (groups.h), and its rare paths.
  * The seeds from 10000000 to 10999999 are runs with copied indexes (loans.h), and their rare paths.
+ * The seeds from 11000000 to 11999999 are runs with copied packs (copies.h), and their rare paths.
  */
+#include "tests/sim/copies.h"
 #include "tests/sim/groups.h"
 #include "tests/sim/loans.h"
 #include "tests/sim/spills.h"
@@ -39,12 +41,13 @@
 
 #include "base/report.h"
 
-/* The paths are numbered in the order of the enums rare, trade_path, spill_path, group_path and
- * loan_path. */
+/* The paths are numbered in the order of the enums rare, trade_path, spill_path, group_path,
+ * loan_path and copy_path. */
 #define FIRST_SPILL_PATH ((unsigned)RARES + TRADE_PATHS)
 #define FIRST_GROUP_PATH (FIRST_SPILL_PATH + SPILL_PATHS)
 #define FIRST_LOAN_PATH  (FIRST_GROUP_PATH + GROUP_PATHS)
-#define PATHS            (FIRST_LOAN_PATH + LOAN_PATHS)
+#define FIRST_COPY_PATH  (FIRST_LOAN_PATH + LOAN_PATHS)
+#define PATHS            (FIRST_COPY_PATH + COPY_PATHS)
 
 static _Atomic uint64_t *reached;              /* by so many runs; all processes share it */
 static unsigned paths_from, paths_end = RARES; /* the paths that the chosen seeds should reach */
@@ -62,6 +65,7 @@ void trades_reach(enum trade_path path) { path_count(RARES + (unsigned)path); }
 void spills_reach(enum spill_path path) { path_count(FIRST_SPILL_PATH + (unsigned)path); }
 void groups_reach(enum group_path path) { path_count(FIRST_GROUP_PATH + (unsigned)path); }
 void loans_reach(enum loan_path path) { path_count(FIRST_LOAN_PATH + (unsigned)path); }
+void copies_reach(enum copy_path path) { path_count(FIRST_COPY_PATH + (unsigned)path); }
 
 static void choose_paths(uint64_t first)
 {
@@ -76,6 +80,9 @@ static void choose_paths(uint64_t first)
         paths_end = FIRST_LOAN_PATH;
     } else if (loans_are_in(first)) {
         paths_from = FIRST_LOAN_PATH;
+        paths_end = FIRST_COPY_PATH;
+    } else if (copies_are_in(first)) {
+        paths_from = FIRST_COPY_PATH;
         paths_end = PATHS;
     }
 }
@@ -96,6 +103,7 @@ static void say_reached(void)
     static const char *const spill_text[] = { SPILL_RARE_PATHS(RARE_TEXT) };
     static const char *const group_text[] = { GROUP_RARE_PATHS(RARE_TEXT) };
     static const char *const loan_text[] = { LOAN_RARE_PATHS(RARE_TEXT) };
+    static const char *const copy_text[] = { COPY_RARE_PATHS(RARE_TEXT) };
     static const char *const trade_text[] = {
         [PATH_DUPLICATE] = "a sender finds a trade's twin",
         [PATH_LEASE_REFUSED] = "a lease's fence is refused",
@@ -108,7 +116,8 @@ static void say_reached(void)
                : i < FIRST_SPILL_PATH ? trade_text[i - RARES]
                : i < FIRST_GROUP_PATH ? spill_text[i - FIRST_SPILL_PATH]
                : i < FIRST_LOAN_PATH  ? group_text[i - FIRST_GROUP_PATH]
-                                      : loan_text[i - FIRST_LOAN_PATH]);
+               : i < FIRST_COPY_PATH  ? loan_text[i - FIRST_LOAN_PATH]
+                                      : copy_text[i - FIRST_COPY_PATH]);
     }
 }
 

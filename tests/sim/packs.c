@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "cluster/disk/tiers_private.h"
+#include "cluster/node/pack_loan.h"
 #include "cluster/node/packer.h"
 #include "tests/lib/test_disk.h"
 
@@ -31,6 +32,7 @@ void packs_stop(struct sim_node *n)
 {
     packer_stop(n->c->packer);
     n->c->packer = NULL;
+    job_stop(&n->c->copy_job);
 }
 
 void packs_may_fail(struct sim_node *n, unsigned within)
@@ -51,6 +53,8 @@ bool packs_survives(struct sim_node *n)
     return true;
 }
 
+void packs_note_commit(void) { has_committed = true; }
+
 bool packs_survives_call(struct sim_node *n)
 {
     const bool has = has_committed;
@@ -68,6 +72,7 @@ void packs_step(struct sim_node *n)
     n->pack_ns = sim.now_ns + between(NS_PER_MS, is_down ? 10 * NS_PER_MS : 200 * NS_PER_MS);
     if (n->full_ns == 0)
         test_disk_set_free(n->disk, is_down ? TIGHT_BYTES : INT64_MAX);
+    pack_loan_turn(c);
     if (c->packer != NULL || !packer_is_wanted(c))
         return;
     c->config.disk = NULL; /* it opens the log beside the node */

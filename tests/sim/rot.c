@@ -114,7 +114,7 @@ void rot_remember(struct sim_node *n)
     if (sim.rot_percent == 0 || n->c == NULL || !n->opened || !chance(3))
         return;
     list = &n->c->log->segments;
-    if (list->n == 0)
+    if (list->n == 0 || list->at[list->n - 1].tier != SEGMENT_PLAIN) /* it came in a pack */
         return;
     segment_name(&list->at[list->n - 1], o->name);
     p = test_disk_bytes(n->disk, o->name, &o->n);

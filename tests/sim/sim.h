@@ -102,6 +102,8 @@
     X(DEAD_WITH_BUCKET, "a failover without dead nodes, with a bucket")                            \
     X(BASE_ADOPTED, "a node takes another one's base")                                             \
     X(FREED, "archived entries are freed")                                                         \
+    X(CHAIN_SHARED, "a node leaves a pack's hash chain to its checker")                            \
+    X(TABLE_AT_FOLLOWER, "a follower commits to the table")                                        \
     X(JOB_DISK_FAILS, "a disk fails under a job")                                                  \
     X(CRASH_IN_REQUEST, "a node crashes in a request to the bucket")                               \
     X(BUCKET_AWAY, "the bucket is away")                                                           \
@@ -559,6 +561,7 @@ const char *retainer_lag(struct sim_node *n);
 const _Atomic unsigned *packs_setting(void);
 void packs_step(struct sim_node *n);
 void packs_stop(struct sim_node *n);
+void packs_note_commit(void); /* the call that is running may have met a failing disk */
 bool packs_survives_call(struct sim_node *n); /* as packs_survives(), after a job's call */
 /* Around work beside the log: the disk may fail in it. False: the node has lost its power. */
 void packs_may_fail(struct sim_node *n, unsigned within);

@@ -5,6 +5,8 @@
  *
  *   - after each commit that changes files, the table has each event of its writer's log once, from
  *     the log's beginning up to the table's position, and no other row in that range or after it
+ *   - T1: no node begins a step of its writer while another one of its epoch has a lease
+ *   - T2: a writer's log has the position that the last writer of its epoch has committed
  *   - it lacks exactly the events of the withdrawals that it names, and in the end those of the log
  *   - after the faults, the leader's table catches up, and no member has a problem
  *   - then it has exactly the events of the newest log, and none that retention has removed, and
@@ -23,6 +25,7 @@
 #include "archive/access.h"
 #include "base/text.h"
 #include "store/index/scores.h"
+#include "table/lease.h"
 #include "table/progress.h"
 #include "table/table.h"
 #include "table/verify.h"
@@ -33,6 +36,8 @@ struct row {
 };
 
 static struct table *tables[NODES + 1];
+static const struct lease *leases[NODES + 1];
+static uint64_t committed_up_to[PLACE_NUMBERS], committed_in_epoch[PLACE_NUMBERS];
 
 /* --- risk scores ------------------------------------------------------------------------------ */
 
@@ -87,6 +92,7 @@ void tables_start(struct sim_node *n)
 
 void tables_stop(struct sim_node *n)
 {
+    leases[number_of(n)] = NULL;
     table_close(tables[number_of(n)]);
     tables[number_of(n)] = NULL;
 }
@@ -101,6 +107,41 @@ void tables_ask_rebuild(struct sim_node *n)
     if (table_answer(tables[number_of(n)], &request, &answer, why) == 0)
         why[0] = '\0';
     trace("node %u is asked to rebuild the table: %s", number_of(n), why[0] ? why : "it will");
+}
+
+/* --- leases ----------------------------------------------------------------------------------- */
+
+WRAP(lease_start);
+int __wrap_lease_start(struct lease *l, struct cluster *cluster, struct job *table_job)
+{
+    leases[number_of(sim.current)] = l;
+    return __real_lease_start(l, cluster, table_job);
+}
+
+static bool has_lease(struct sim_node *n, uint64_t epoch)
+{
+    const struct lease *l = leases[number_of(n)];
+
+    return l != NULL && !n->is_dying && !l->is_over && machine_monotonic_ns(n) < l->until_ns &&
+           l->answer.term >> CLUSTER_EPOCH_SHIFT == epoch;
+}
+
+/* Node 0 runs on a restored log, and is of another cluster. */
+WRAP(writer_step);
+bool __wrap_writer_step(struct writer *w, const struct writer_moment *moment)
+{
+    struct sim_node *n = sim.current;
+
+    for (unsigned i = 1; n != sim.node && has_lease(n, moment->epoch) && i <= sim.nodes; i++) {
+        if (&sim.node[i] != n && has_lease(&sim.node[i], moment->epoch))
+            violation("T1: node %u writes the table, and node %u has a lease", number_of(n), i);
+    }
+    if (n != sim.node && has_lease(n, moment->epoch) &&
+        committed_in_epoch[place_of(n)] == moment->epoch &&
+        cluster_history(n->c) == moment->history && !n->c->fenced && !n->c->repairing &&
+        cluster_commit_index(n->c) < committed_up_to[place_of(n)])
+        violation("T2: node %u writes the table, which is ahead of its log", number_of(n));
+    return __real_writer_step(w, moment);
 }
 
 /* --- rows ------------------------------------------------------------------------------------- */
@@ -263,6 +304,13 @@ int __wrap_iceberg_commit(struct iceberg *t, struct bucket_call *c,
     trace("node %u commits version %" PRIu64 " of the table, up to %s: %zu files come, %zu go",
           number_of(sim.current), table.version, iceberg_summary(t, "sluice.position"),
           change->adds, change->removes);
+    if (sim.current != sim.node && !sim.current->is_dying && !consensus_leads(sim.current->c))
+        reach(RARE_TABLE_AT_FOLLOWER);
+    if (sim.current != sim.node && change->adds > 0 && position_of(t) > before &&
+        has_lease(sim.current, summary(t, "sluice.writer-epoch"))) {
+        committed_up_to[place_of(sim.current)] = position_of(t);
+        committed_in_epoch[place_of(sim.current)] = summary(t, "sluice.writer-epoch");
+    }
     if (change->is_compaction && change->adds < change->removes)
         reach(RARE_TABLE_COMPACTED);
     if (table.rows < rows && position_of(t) < before)

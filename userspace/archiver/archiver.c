@@ -11,6 +11,7 @@
 
 #include "archiver/archiver_private.h"
 #include "base/report.h"
+#include "cluster/node/followed.h"
 #include "cluster/wire/peer_frame.h"
 
 #define LOOK_NS        (100 * NS_PER_MS) /* between two looks at a log that changes */
@@ -251,17 +252,6 @@ static int record(struct archiver *a, const struct catalog_object *o)
     return 0;
 }
 
-/* Of a frozen pack, only the directory and the size can be checked. */
-static int check(struct archiver *a, const struct catalog_object *o)
-{
-    const bool sums_suffice = !a->facts.leads && o->notes.good_bytes == o->bytes;
-    const int e = archiver_check(a, &a->call, o, sums_suffice ? OBJECT_ALL_SUMS : UINT64_MAX);
-
-    if (e == -EILSEQ || e == -ENOENT)
-        atomic_store(&a->is_stale, true);
-    return e == -ENOMEDIUM && (o->notes.good_bytes ?: o->bytes) == o->bytes ? 0 : e;
-}
-
 /* A step may have moved the bucket's beginning before all regions knew the log's. */
 static bool begins_after_note(const struct archiver_loop *l)
 {
@@ -317,7 +307,10 @@ static int verify(struct archiver *a, const struct catalog_object *o)
 
     if (e == -EAGAIN && o->last < a->facts.base)
         return LATER_S; /* that is for a node with a stub of these records */
-    e = e == -EXDEV ? archiver_mark_if_cut(a, o, a->fence.epoch) : archiver_verify(a, &a->call, o);
+    if (e == -EXDEV)
+        e = archiver_mark_if_cut(a, o, a->fence.epoch);
+    else if ((e = archiver_verify(a, &a->call, o)) == 0)
+        archiver_note_followed(a, o);
     return e < 0 ? e : 0;
 }
 
@@ -342,7 +335,7 @@ static int64_t run_step(struct archiver *a, const struct archive_action *action)
     if (action->step == ARCHIVE_VERIFY)
         return verify(a, o);
     if (action->step == ARCHIVE_CHECK)
-        return check(a, o);
+        return archiver_check_before_free(a, o);
     if (action->step == ARCHIVE_RECORD)
         return record(a, o);
     if (action->step == ARCHIVE_STUB)
@@ -399,7 +392,9 @@ static int take_step(struct archiver_loop *l, const struct archive_action *actio
     if ((action->step == ARCHIVE_STUB && e == -EILSEQ && !o->has[CATALOG_BAD]) ||
         (o != NULL && e == -ENOKEY && archiver_may_replace_key(a, o)))
         atomic_store(&a->access->suspect, o->first);
-    if (e > 0)
+    if (e > 0 && action->step == ARCHIVE_CHECK)
+        retry_ns += POLL_NS_MIN / 2; /* with the next list */
+    else if (e > 0)
         retry_ns += (uint64_t)e * NS_PER_S;
     else
         retry_ns += e == -ENOMEDIUM || action->heals ? HEAL_RETRY_NS : RETRY_NS;
@@ -554,6 +549,7 @@ static int turn(struct archiver_loop *l)
         show_position(a);
         take_back_first(l, status.epoch);
         note_gap(l);
+        work |= archiver_follow_wanted(a);
         action = archive_plan(&a->facts);
         if (action.step == ARCHIVE_REST) {
             note_first(l, &action);
@@ -582,7 +578,10 @@ static bool waits(const struct archiver_loop *l)
 {
     const struct archive_facts *f = &l->a->facts;
     const struct catalog_object *newest = archive_plan_coverage(f).newest;
-    bool has_work = l->gap != 0 || (newest != NULL ? newest->last : f->first - 1) < f->settled;
+    const bool awaits_checker =
+        l->a->chain.awaited != 0 && f->now_ns < l->a->chain.awaited_ns + BACKOFF_NS_MAX;
+    bool has_work = l->gap != 0 || awaits_checker ||
+                    (newest != NULL ? newest->last : f->first - 1) < f->settled;
 
     CATALOG_EACH (o, f->catalog) {
         has_work |= !o->has[CATALOG_CUT] && !o->has[CATALOG_GONE] &&
@@ -623,7 +622,13 @@ static uint64_t pause_after(const struct archiver_loop *l, int e)
     return min(pause_ns, POLL_NS_MAX);
 }
 
-static bool has_news(const struct archiver *a) { return a->is_stale || a->access->suspect != 0; }
+/* A node with a problem does not hurry for the members that wait for it. */
+static bool has_news(const struct archiver *a)
+{
+    return a->is_stale || a->access->suspect != 0 ||
+           (a->loop.is_prepared && a->problem[0] == '\0' &&
+            followed_wanted(a->cluster, false) != 0);
+}
 
 /* Most changes of the log mean nothing to the archive, and cost no request. */
 static int step(void *arg, struct job *j)

@@ -55,6 +55,12 @@ struct archiver_fence {
     uint64_t awaited_ns;
 };
 
+struct archiver_chain {
+    uint64_t awaited, awaited_ns; /* the pack for which it awaits the checker, and until when */
+    uint64_t passed_ns;           /* until then, it waits for no checker */
+    _Atomic uint16_t checker;     /* as in sluice.v1.ArchiveStatus */
+};
+
 struct archiver_rehearsal {
     uint64_t due_ns, since; /* the next part of the chain begins with the pack of that record */
     char problem[BUCKET_WHY_BYTES]; /* changes under the lock */
@@ -108,6 +114,7 @@ struct archiver {
     /* The job's own. */
     struct archiver_loop loop;
     struct archiver_fence fence;
+    struct archiver_chain chain;
     struct archiver_rehearsal rehearsal;
     struct archiver_sweep sweep;
     struct bucket_call call;
@@ -123,6 +130,13 @@ static inline uint64_t archiver_room_wanted(const struct archiver *a, uint64_t l
 {
     return a->config->log.disk_free_bytes_min + 4 * a->config->log.segment_bytes + log_bytes / 4;
 }
+
+/* chain.c. Takes the step ARCHIVE_CHECK. Returns 1 if the node has to ask its checker again. */
+int archiver_check_before_free(struct archiver *a, const struct catalog_object *o);
+/* This node has just followed the pack's hash chain. */
+void archiver_note_followed(struct archiver *a, const struct catalog_object *o);
+/* Follows the chain of the pack that another member waits for. Returns false if there is none. */
+bool archiver_follow_wanted(struct archiver *a);
 
 /* cold.c. For the archiver's thread, after a list. Returns 1 if it has more to do, or 0. */
 int archiver_prepare_cold(struct archiver *a);

@@ -136,6 +136,7 @@ static json_t *status_json(const sluice_v1_StatusResponse *s, const struct statu
         FIELDS(s, dedupe_keys, dedupe_memory_bytes, dedupe_runs, dedupe_disk_bytes,
                dedupe_lookups_waiting, dedupe_lookups_per_s, dedupe_lookup_ns, dedupe_repeated,
                rss_bytes),
+        FIELDS(s, index_maker, indexes_copied),
         MEMBER("workers",
                JSON_LIST(w, s->workers,
                          JSON_MAKE(FIELDS(w, worker, connections, blocks_free, blocks)))),
@@ -200,6 +201,25 @@ static void row_peers(struct columns *t, const sluice_v1_StatusResponse *s)
     }
 }
 
+/* Which node does the work that a region does only once. */
+static void rows_shared_work(struct columns *t, const sluice_v1_StatusResponse *s)
+{
+    const struct {
+        const char *what;
+        uint32_t node;
+    } work[] = { { "builds the indexes", s->index_maker },
+                 { "checks packs before they are freed", s->archive.chain_checker },
+                 { "writes the table", s->table.writer } };
+    const char *title = "shared work";
+
+    for (size_t i = 0; s->peers_count > 0 && i < sizeof work / sizeof *work; i++) {
+        if (work[i].node == 0)
+            continue;
+        columns_row(t, title, "node %" PRIu32 " %s", work[i].node, work[i].what);
+        title = "";
+    }
+}
+
 static void row_log(struct columns *t, const sluice_v1_StatusResponse *s)
 {
     char a[COLUMNS_NUMBER_BYTES], b[COLUMNS_NUMBER_BYTES], c[COLUMNS_NUMBER_BYTES], x[32], y[32];
@@ -230,6 +250,7 @@ static void row_log(struct columns *t, const sluice_v1_StatusResponse *s)
     if (s->dedupe_repeated > 0)
         columns_row(t, "repeated ids", "%s, with another timestamp each: see the node's messages",
                     columns_number_text(a, s->dedupe_repeated, sep));
+    rows_shared_work(t, s);
 }
 
 /* What is held, and what goes next. */

@@ -438,7 +438,7 @@ const struct config_key config_keys[] = {
       "must be thawed with `sluice archive fetch` before they can be read." },
 
     { "table.url", TYPE_PATH, AT(table.url), NONE, "",
-      "Where the leader keeps an Iceberg table of all events: s3://BUCKET/PREFIX, or a directory "
+      "Where the cluster keeps an Iceberg table of all events: s3://BUCKET/PREFIX, or a directory "
       "that all nodes share. It may be archive.url, and is reached with the archive's endpoint and "
       "credentials. Empty: no table." },
     { "table.name", TYPE_NAME, AT(table.name), NONE, "events",
@@ -453,7 +453,7 @@ const struct config_key config_keys[] = {
     { "table.snapshot_age_s_max", TYPE_NUMBER, AT(table.snapshot_age_s_max), 1, 30 * 86400, "3600",
       "Replaced snapshots and files stay for this time, so that running queries can finish." },
     { "table.memory_bytes_max", TYPE_SIZE, AT(table.memory_bytes_max), 4 * MiB, 4 * GiB, "512MiB",
-      "The leader's memory for sorting events. More memory gives larger files." },
+      "The writing node's memory for sorting events. More memory gives larger files." },
     { "table.clear_text", TYPE_BOOL, AT(table.clear_text), NONE, "false",
       "Keep a table although encryption is configured. Sluice does not encrypt the table." },
 

@@ -1,8 +1,8 @@
 /*
  * site.h - where a cluster's table is, and what any of its nodes may do there.
  *
- * A request for a rebuild is the object NAME/rebuild-CLUSTER, which the leader removes when it is
- * done. So any node can take the request, and it outlasts the leader.
+ * A request for a rebuild is the object NAME/rebuild-CLUSTER, which the writer removes when it is
+ * done. So any node can take the request, and it outlasts the writer.
  *
  * A data file with rows of a lost pack may be their last copy. So it is copied to NAME/lost/ before
  * it leaves the table, and nothing removes it from there.

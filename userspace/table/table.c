@@ -1,68 +1,25 @@
 /*
- * table.c - runs the writer while the node leads, publishes its figures, and answers requests.
+ * table.c - the job `table`, which runs the writer while the node has the lease.
  */
-#include "table/table.h"
+#include "table/table_private.h"
 
 #include <fcntl.h>
-#include <inttypes.h>
 #include <string.h>
 #include <sys/param.h>
-#include <sys/resource.h>
 
 #include "archive/claims.h"
 #include "archive/home.h"
-#include "base/job/job.h"
 #include "base/text.h"
 #include "base/text_fault.h"
 #include "cluster/read/sealed.h"
 #include "cluster/wire/peer_frame.h"
-#include "table/verify.h"
 
-#define NICENESS 10                /* of the verifier */
 #define LOOK_NS  (100 * NS_PER_MS) /* at the cluster, and at a log that grows */
-#define HINT_NS  (3 * NS_PER_S)
 #define PEEK_S   10u /* at most between two looks for a table that the node has not seen yet */
 #define HOLES_NS (600 * NS_PER_S) /* at most between two looks for lost packs */
-#define LATE_NS  (30 * NS_PER_S)  /* beyond table.delay_s_max: the lag is a problem */
+#define FAILS_NS (5 * NS_PER_S)   /* a follower with a problem for so long gives up the table */
 
-/* One thread's access to the log and the table. */
-struct access {
-    struct committed *committed;
-    struct record_source log;
-    struct site site;
-    struct last_event last_event;
-};
-
-struct table {
-    struct table_config config;
-    struct bucket *bucket;
-    struct job job;
-    struct thread verifier;
-    _Atomic bool is_asked, had_table;
-    const char *_Atomic hidden_note;  /* the last result of look_for_hidden(), or NULL */
-    _Atomic uint64_t hidden_until_ns; /* until then, a request takes that result as it is */
-    uint64_t watch_ns;                /* when the job looks again */
-
-    /* The job's. */
-    struct access access;
-    struct writer *writer; /* NULL: the node has not led yet */
-    struct claims claims;
-    struct log_hold *hold;
-    uint64_t needs, needs_history; /* the first record that the table may lack; 0: not known */
-    uint64_t peek_ns;
-    bool is_remembered;
-    struct holes holes;
-    uint64_t losses, losses_ns, holes_ns; /* the log's count, since when it is so, the next look */
-
-    /* With job.thread.lock. */
-    char owner[33]; /* "": the node belongs to no cluster yet */
-    uint16_t leader;
-    struct writer_figures figures;
-    uint64_t behind_entries, behind_since_ns;
-    sluice_v1_TableVerification verification;
-};
-
-static int access_open(struct access *a, struct table *t, char why[BUCKET_WHY_BYTES])
+int table_access_open(struct access *a, struct table *t, char why[BUCKET_WHY_BYTES])
 {
     const struct table_config *c = &t->config;
     int e;
@@ -77,7 +34,7 @@ static int access_open(struct access *a, struct table *t, char why[BUCKET_WHY_BY
 }
 
 /* Of a table that is made now. While a node may go back to release 0.3, that must know it. */
-static struct table_shape wanted_shape(const struct table *t)
+struct table_shape table_wanted_shape(const struct table *t)
 {
     return cluster_writes(t->config.cluster, PEER_VERSION_FINISH)
                ? (struct table_shape){ t->config.config->table.decimals, true }
@@ -85,7 +42,7 @@ static struct table_shape wanted_shape(const struct table *t)
 }
 
 /* Opens all stubs, but only while the log has a lost pack. */
-static int find_holes(const struct table *t, const struct cluster_tiers *tiers, struct holes *ret)
+int table_find_holes(const struct table *t, const struct cluster_tiers *tiers, struct holes *ret)
 {
     struct sealed_list list;
     int dir, e;
@@ -110,12 +67,13 @@ static int find_holes(const struct table *t, const struct cluster_tiers *tiers, 
 
 /* --- the job ---------------------------------------------------------------------------------- */
 
-static bool note_cluster(struct table *t, const struct cluster_status *status)
+bool table_note_cluster(struct table *t, const struct cluster_status *status)
 {
     bool has_owner;
 
     pthread_mutex_lock(&t->job.thread.lock);
     t->leader = status->leader;
+    t->leads = status->leader == status->node;
     if (t->owner[0] == '\0' && status->commit_index > 0)
         text_hex_put(t->owner, status->cluster_id, sizeof status->cluster_id);
     has_owner = t->owner[0] != '\0';
@@ -123,22 +81,40 @@ static bool note_cluster(struct table *t, const struct cluster_status *status)
     return has_owner;
 }
 
-/* Returns whether the node leads, and has applied all that earlier leaders committed. */
+/* Returns whether the node may write now. A node that has got another lease, or lost one, forgets
+ * its work. lease_end_step() must follow. */
 static bool look_at_cluster(struct table *t, struct writer_moment *moment,
                             struct cluster_tiers *tiers)
 {
+    const struct lease_answer before = t->answer;
+    const struct lease_answer *now = &t->answer;
     struct cluster *cluster = t->config.cluster;
     struct cluster_status status;
+    bool writes;
 
     moment->history = cluster_history(cluster);
     cluster_status(cluster, &status);
     moment->epoch = status.epoch;
-    if (status.state == CLUSTER_LEADER)
+    writes = lease_begin_step(&t->lease, &t->answer);
+    if (now->term != status.term || now->history != moment->history)
+        t->answer = (struct lease_answer){ .term = status.term };
+    if (t->writer != NULL &&
+        (now->writer != status.node || now->term != before.term || now->number != before.number)) {
+        writer_resign(t->writer);
+        t->problem_ns = 0;
+    }
+    if (now->has_seen && !before.has_seen)
+        t->peek_ns = 0;
+    writes &= now->writer == status.node;
+#ifndef PLANT_LEASE_BEFORE_APPLIED
+    writes &= status.applied_index >= now->commit_index; /* T2 of the design */
+#endif
+    if (writes)
         (void)cluster_tiers(cluster, tiers);
-    return note_cluster(t, &status) && tiers->open && tiers->leads;
+    return table_note_cluster(t, &status) && writes && tiers->open;
 }
 
-/* A stub gets its mark a little after the log has recorded the loss, so the leader looks again,
+/* A stub gets its mark a little after the log has recorded the loss, so the writer looks again,
  * after pauses that double. */
 static int look_for_holes(struct table *t, const struct cluster_tiers *tiers)
 {
@@ -148,7 +124,7 @@ static int look_for_holes(struct table *t, const struct cluster_tiers *tiers)
     if (tiers->losses != t->losses || t->holes_ns == 0)
         t->losses_ns = t->holes_ns = now_ns;
     t->losses = tiers->losses;
-    if (now_ns >= t->holes_ns && (e = find_holes(t, tiers, &t->holes)) == 0)
+    if (now_ns >= t->holes_ns && (e = table_find_holes(t, tiers, &t->holes)) == 0)
         t->holes_ns = now_ns + MIN(now_ns - t->losses_ns + LOOK_NS, HOLES_NS);
     if (tiers->lost >= tiers->first)
         job_due(&t->job, t->holes_ns);
@@ -172,8 +148,8 @@ static void publish(struct table *t, struct writer *w, struct access *a)
     pthread_mutex_unlock(&t->job.thread.lock);
 }
 
-/* A follower holds, too: as a new leader, its retention may come before this job's next step.
- * Records without events are not held. */
+/* T3 of the design. A follower holds, too: as a new leader, its retention may come before this
+ * job's next step. Records without events are not held. The position goes back after a failover. */
 static void move_hold(struct table *t, const struct writer_moment *moment)
 {
     const struct last_event *last = &t->access.last_event;
@@ -182,8 +158,11 @@ static void move_hold(struct table *t, const struct writer_moment *moment)
     if (moment->history != t->needs_history)
         t->needs = 0;
     t->needs_history = moment->history;
-    if (t->figures.is_loaded && t->needs <= at)
+    if (!t->figures.is_loaded && t->answer.needs != 0)
+        t->needs = t->answer.needs;
+    if (t->figures.is_loaded && (t->needs <= at || at < t->needs_at))
         t->needs = at + 1;
+    t->needs_at = t->figures.is_loaded ? at : UINT64_MAX;
     if (t->figures.is_loaded && last->history == moment->history && last->at.index <= at &&
         t->needs <= last->searched)
         t->needs = last->searched + 1;
@@ -192,8 +171,8 @@ static void move_hold(struct table *t, const struct writer_moment *moment)
         job_reach(&t->job, moment->history, t->needs - 1);
 }
 
-/* Followers remember the table too, since any of them may lead after a restart. */
-static void remember_table(struct table *t, bool leads)
+/* All nodes remember the table, since any of them may write it after a restart. */
+static void remember_table(struct table *t, bool writes)
 {
     const struct config *config = t->config.config;
     const struct site site = { .table = &config->table, .bucket = t->bucket };
@@ -202,7 +181,7 @@ static void remember_table(struct table *t, bool leads)
     const bool is_seen = t->figures.is_loaded && t->figures.state.version > 0;
     struct bucket_call c = { .stop = &t->job.thread.stop, .attempts = 1 };
 
-    if (t->is_remembered || (leads && !is_seen) ||
+    if (t->is_remembered || (writes && !is_seen) ||
         (job_now_ns(&t->job) < t->peek_ns && (t->had_table || !is_seen)))
         return;
     if (is_seen || site_has_hint(&site, &c, 1) > 0)
@@ -220,21 +199,23 @@ static bool write_table(struct table *t, struct writer *w, struct writer_moment 
     do {
         moment->now_ns = job_now_ns(&t->job);
         moment->unix_ns = job_unix_ns(&t->job);
-        moment->is_asked = atomic_exchange(&t->is_asked, false);
-        moment->awaited = cluster_hurried(t->config.cluster, CLUSTER_HURRY_TABLE);
+        moment->is_asked = t->rebuild_requests != t->answer.rebuild_requests;
+        t->rebuild_requests = t->answer.rebuild_requests;
+        moment->awaited = t->answer.awaited;
         moment->had_table = t->had_table;
-        moment->shape = wanted_shape(t);
+        moment->shape = table_wanted_shape(t);
         is_busy = writer_step(w, moment);
-    } while (is_busy && job_now_ns(&t->job) < end_ns && !job_stops(&t->job));
+    } while (is_busy && job_now_ns(&t->job) < end_ns && !t->lease.is_over && !job_stops(&t->job));
     return is_busy;
 }
 
 static int open_writer(struct table *t)
 {
     char why[BUCKET_WHY_BYTES];
-    const int e = access_open(&t->access, t, why) ?: writer_open(&t->writer, &t->access.site, why);
+    int e = table_access_open(&t->access, t, why);
 
-    if (e == 0)
+    t->access.site.stop = &t->lease.is_over;
+    if ((e = e ?: writer_open(&t->writer, &t->access.site, why)) == 0)
         return 0;
     committed_close(t->access.committed);
     t->access.committed = NULL;
@@ -263,7 +244,7 @@ static int check_home(const struct table *t, char why[BUCKET_WHY_BYTES])
 }
 
 /* A table in another place does not wait for an archive that cannot be reached. */
-static int check_fence(const struct table *t, char why[BUCKET_WHY_BYTES])
+int table_check_fence(const struct table *t, char why[BUCKET_WHY_BYTES])
 {
     const struct bucket *archive = t->config.archive;
     const enum bucket_gate gate = archive != NULL ? bucket_gate(archive) : BUCKET_OPEN;
@@ -300,7 +281,7 @@ static int find_hidden(void *arg, const struct bucket_object *o)
 }
 
 /* Returns a note about the data files that warehouse_remove() could only hide, or "". */
-static const char *look_for_hidden(struct table *t)
+const char *table_look_for_hidden(struct table *t)
 {
     const char *name = t->config.config->table.name;
     struct bucket_call c = { .stop = &t->job.thread.stop, .attempts = 1 };
@@ -330,50 +311,88 @@ static void watch_hidden(struct table *t)
         return;
     if (now_ns >= t->watch_ns) {
         if (t->watch_ns != 0)
-            t->hidden_note = look_for_hidden(t);
+            t->hidden_note = table_look_for_hidden(t);
         t->watch_ns = now_ns + 3600 * NS_PER_S;
     }
     job_due(&t->job, t->watch_ns);
 }
 
+/* Reports to the leader. */
+static void end_step(struct table *t, const struct writer_moment *moment, bool may_write,
+                     bool fails)
+{
+    const uint64_t now_ns = job_now_ns(&t->job);
+    struct lease_report r = { .term = t->answer.term,
+                              .history = moment->history,
+                              .needs = t->figures.is_loaded ? t->needs : 0,
+                              .has_seen = t->had_table,
+                              .has_written = t->answer.writer == t->config.config->node.id };
+
+    if (may_write)
+        r.place = (table_place(t) ^ t->config.config->table.decimals) ?: 1;
+    t->problem_ns = r.has_written && fails ? t->problem_ns ?: now_ns : 0;
+    r.fails = t->problem_ns != 0 && now_ns >= t->problem_ns + FAILS_NS;
+    if (t->problem_ns != 0 && !r.fails)
+        job_due(&t->job, t->problem_ns + FAILS_NS);
+    pthread_mutex_lock(&t->job.thread.lock);
+    table_put_writer(t, &r.status);
+    r.status.behind_entries = t->behind_entries;
+    r.status.behind_ns = t->behind_since_ns;
+    pthread_mutex_unlock(&t->job.thread.lock);
+    lease_end_step(&t->lease, &r);
+}
+
+static int step_as_writer(struct table *t, struct writer_moment *moment,
+                          const struct cluster_tiers *tiers)
+{
+    int e = look_for_holes(t, tiers);
+
+    if (e < 0)
+        return job_fail(&t->job, e, "the log's files cannot be listed: %s", strerror(-e));
+    if (t->writer == NULL && (e = open_writer(t)) < 0)
+        return e;
+    e = write_table(t, t->writer, moment);
+    job_due(&t->job, writer_due_ns(t->writer));
+    return e;
+}
+
+/* At a follower, the archive's fence is no problem of the table: the leader reports the same one,
+ * or writes the table itself. */
 static int step(void *arg, struct job *j)
 {
     struct table *t = arg;
     struct writer_moment moment = { .holes = &t->holes };
     struct cluster_tiers tiers = { 0 };
-    const bool leads = look_at_cluster(t, &moment, &tiers);
+    const bool has_lease = look_at_cluster(t, &moment, &tiers);
     char why[BUCKET_WHY_BYTES];
-    int e = 0;
+    const int fence = t->owner[0] != '\0' ? table_check_fence(t, why) : 1;
+    const bool writes = has_lease && fence == 0;
+    int e = fence >= 0 ? 0 : t->leads ? fence : check_home(t, why);
 
-    if (leads)
-        e = check_fence(t, why);
-    else if (t->owner[0] != '\0')
-        e = check_home(t, why);
     t->hold->rests = t->leader != 0 && t->leader != t->config.config->node.id;
     if (e < 0)
-        return job_fail(j, e, "%s", why);
-    if (!leads || moment.history != t->needs_history)
+        (void)job_fail(j, e, "%s", why);
+    else if (fence < 0) /* no event tells of the archive's verdict */
+        job_due(j, job_now_ns(j) + NS_PER_S);
+    if (!writes || moment.history != t->needs_history)
         t->holes_ns = 0;
-    if (leads && (e = look_for_holes(t, &tiers)) < 0)
-        return job_fail(j, e, "the log's files cannot be listed: %s", strerror(-e));
-    e = leads && t->writer == NULL ? open_writer(t) : 0;
+    if (writes)
+        e = step_as_writer(t, &moment, &tiers);
     if (t->writer != NULL) {
-        if (leads) {
-            e = write_table(t, t->writer, &moment);
-            job_due(j, writer_due_ns(t->writer));
-            watch_hidden(t);
-        } else {
-            writer_resign(t->writer);
-        }
         publish(t, t->writer, &t->access);
         committed_rest(t->access.committed);
-        if (t->figures.problem[0] != '\0')
+        if (t->figures.problem[0] != '\0' && e >= 0)
             job_fail_in_part(j, t->figures.problem);
     }
-    move_hold(t, &moment);
-    remember_table(t, leads);
-    if (!t->is_remembered && (!leads || t->peek_ns > job_now_ns(j)))
+    if (fence == 0 && t->leads)
+        watch_hidden(t);
+    if (e >= 0) {
+        move_hold(t, &moment);
+        remember_table(t, writes);
+    }
+    if (e >= 0 && !t->is_remembered && (!writes || t->peek_ns > job_now_ns(j)))
         job_due(j, t->peek_ns);
+    end_step(t, &moment, fence == 0, e < 0 || t->figures.problem[0] != '\0');
     return e;
 }
 
@@ -388,290 +407,6 @@ static const struct job_kind table_job = {
     .retry_ns_max = 10 * NS_PER_S,
     .step = step,
 };
-
-/* --- the status ------------------------------------------------------------------------------- */
-
-static void put_state(sluice_v1_TableStatus *s, const struct iceberg_state *state,
-                      const struct ingestion_id *at)
-{
-    s->is_loaded = true;
-    s->version = state->version;
-    s->rows = state->rows;
-    s->files = state->files;
-    s->bytes = state->bytes;
-    s->snapshots = state->snapshots;
-    s->committed_ns = state->committed_ms * NS_PER_MS;
-    s->epoch = at->epoch;
-    s->index = at->index;
-}
-
-/* Neither is a `problem`, since the table still follows the log. */
-static void put_shape(const struct table *t, sluice_v1_TableStatus *s, struct table_shape shape,
-                      unsigned decimals_needed)
-{
-    const unsigned decimals = t->config.config->table.decimals;
-    const bool is_finished = wanted_shape(t).has_log_position;
-    const char *remedy = is_finished ? "`sluice table rebuild`"
-                                     : "`sluice cluster upgrade finish` and `sluice table rebuild`";
-
-    s->decimals = shape.decimals;
-    s->rounding[0] = s->outdated[0] = '\0';
-    if (decimals_needed > decimals)
-        snprintf(s->rounding, sizeof s->rounding,
-                 "the table has rounded prices or sizes to %u decimals: set table.decimals to %u "
-                 "on all nodes, restart them, and run %s",
-                 shape.decimals, decimals_needed, remedy);
-    else if (decimals_needed > 0)
-        snprintf(s->rounding, sizeof s->rounding,
-                 "the table has rounded prices or sizes to %u decimals: run %s", shape.decimals,
-                 remedy);
-    if (s->version > 0 && shape.decimals != decimals)
-        snprintf(s->outdated, sizeof s->outdated,
-                 "the table has %u decimals, and gets the %u of table.decimals with %s",
-                 shape.decimals, decimals, remedy);
-    else if (s->version > 0 && is_finished && !shape.has_log_position)
-        snprintf(s->outdated, sizeof s->outdated, "the table gets the column log_position with %s",
-                 remedy);
-}
-
-static void put_lag(const struct table *t, sluice_v1_TableStatus *s, uint64_t entries,
-                    uint64_t since_ns)
-{
-    const uint32_t delay_s = t->config.config->table.delay_s_max;
-    const uint64_t now_ns = clock_unix_ns();
-
-    s->behind_entries = entries;
-    s->behind_ns = since_ns != 0 && now_ns > since_ns ? now_ns - since_ns : 0;
-    if (s->problem[0] == '\0' && s->behind_ns > delay_s * NS_PER_S + LATE_NS)
-        snprintf(s->problem, sizeof s->problem,
-                 "the table lacks events from %llu s ago, and table.delay_s_max is %u: the leader "
-                 "is catching up, cannot write it, or has no table.url",
-                 s->behind_ns / NS_PER_S, delay_s);
-}
-
-/* With the lock. */
-static void put_writer(const struct table *t, sluice_v1_TableStatus *s)
-{
-    const struct writer_figures *f = &t->figures;
-    const char *url = bucket_url(t->bucket);
-
-    *s = (sluice_v1_TableStatus){ .writer = t->leader,
-                                  .rebuilds = f->rebuild_index > 0 || f->follows_withdrawals,
-                                  .rebuild_index = f->rebuild_index,
-                                  .commits = f->commits,
-                                  .written_bytes = f->written_bytes,
-                                  .failures = f->failures,
-                                  .overtaken_entries = f->overtaken };
-    snprintf(s->location, sizeof s->location, "%s/%s", url, t->config.config->table.name);
-    strcpy(s->problem, f->problem);
-    if (f->is_loaded) {
-        put_state(s, &f->state, &f->at);
-        put_shape(t, s, f->state.shape, f->decimals_needed);
-    }
-}
-
-void table_status(struct table *t, sluice_v1_TableStatus *ret)
-{
-    pthread_mutex_lock(&t->job.thread.lock);
-    put_writer(t, ret);
-    put_lag(t, ret, t->behind_entries, t->behind_since_ns);
-    if (t->leader == t->config.config->node.id)
-        snprintf(ret->old_versions, sizeof ret->old_versions, "%s",
-                 atomic_load(&t->hidden_note) ?: "");
-    pthread_mutex_unlock(&t->job.thread.lock);
-}
-
-/* --- requests --------------------------------------------------------------------------------- */
-
-/* The hint follows a commit, and only then do all readers have it. */
-static int await_hint(struct table *t, const struct site *site, struct bucket_call *c,
-                      uint64_t version)
-{
-    const uint64_t end_ns = clock_monotonic_ns() + HINT_NS;
-    int e;
-
-    while ((e = site_has_hint(site, c, version)) == 0) {
-        if (clock_monotonic_ns() > end_ns ||
-            !thread_sleep_until(&t->job.thread, clock_monotonic_ns() + LOOK_NS / 4))
-            return text_fail(c->why, sizeof c->why, -EAGAIN,
-                             "version-hint.text does not lead to the table's newest version yet");
-    }
-    return e < 0 ? e : 0;
-}
-
-/* A difference lasts for as long as the table has the file that it names. */
-static void put_differences(sluice_v1_TableStatus *s, const sluice_v1_TableVerification *v,
-                            const struct iceberg_state *state)
-{
-    for (pb_size_t d = 0; !s->rebuilds && d < v->difference_count; d++) {
-        for (size_t i = 0; s->problem[0] == '\0' && i < state->files; i++) {
-            if (strstr(v->difference[d], state->file[i].name) != NULL)
-                site_explain(s->problem, -EUCLEAN, v->difference[d]);
-        }
-    }
-}
-
-static void put_lost_rows(const struct table *t, sluice_v1_TableStatus *s,
-                          const struct data_files *files)
-{
-    struct cluster_tiers tiers = { 0 };
-    struct holes holes = { 0 };
-
-    if (cluster_tiers(t->config.cluster, &tiers) == 0 && tiers.open)
-        (void)find_holes(t, &tiers, &holes);
-    for (size_t i = 0; i < files->n && s->problem[0] == '\0'; i++) {
-        if (holes_meet(&holes, files->at[i].first, files->at[i].last))
-            strcpy(s->problem, "the table still has rows of a lost pack, which the leader removes");
-    }
-    free(holes.at);
-}
-
-/* The note is no `problem`, since the table still follows the log. It is kept for a few seconds,
- * because commands that wait ask many times a second. */
-static void put_hidden(struct table *t, sluice_v1_TableStatus *s)
-{
-    if (strncmp(bucket_url(t->bucket), "s3://", 5) != 0)
-        return;
-    if (job_now_ns(&t->job) >= t->hidden_until_ns) {
-        t->hidden_note = look_for_hidden(t);
-        t->hidden_until_ns = job_now_ns(&t->job) + 5 * NS_PER_S;
-    }
-    snprintf(s->old_versions, sizeof s->old_versions, "%s", atomic_load(&t->hidden_note));
-}
-
-static void put_withdrawals(sluice_v1_TableStatus *s, const struct progress *p,
-                            const struct record_source *log)
-{
-    struct expiry x;
-
-    log->expiry(log->arg, &x);
-    if (p->withdrawn != withdrawn_digest(x.withdrawn) && s->problem[0] == '\0')
-        strcpy(s->problem, PROGRESS_OTHER_WITHDRAWALS);
-}
-
-/* Reads the figures from the bucket, so that all nodes give the same ones. */
-static int look_at_table(struct table *t, struct access *a, struct bucket_call *c, uint64_t epoch,
-                         sluice_v1_TableResponse *ret)
-{
-    sluice_v1_TableStatus *s = &ret->status;
-    struct data_files files = { 0 };
-    struct iceberg *table = NULL;
-    struct follow_fault fault;
-    struct progress p;
-    uint64_t entries = 0, since_ns = 0;
-    int e = site_has_request(&a->site, c);
-
-    s->rebuilds |= e > 0;
-    s->is_loaded = false;
-    e = e < 0 ? e : site_open_table(&table, &a->site, c->why);
-    e = e ?: progress_load(table, c, &p, &files);
-    if (e == 0 && iceberg_state(table).version == 0 && t->had_table && !s->rebuilds)
-        e = site_fail_vanished(c, s->location);
-    if (e == 0 && p.writer_epoch > epoch)
-        e = site_fail_superseded(c, p.writer_epoch);
-    e = e ?: await_hint(t, &a->site, c, iceberg_state(table).version);
-    if (e == 0) {
-        const struct iceberg_state state = iceberg_state(table);
-        const enum follow_code code = progress_check(&p, &a->log, &fault);
-
-        put_state(s, &state, &p.at);
-        put_shape(t, s, state.shape, rounded_decimals(&p.rounded, &files));
-        e = progress_lag(&p.at, &a->log, &a->last_event, &entries, &since_ns);
-        if (e < 0)
-            text_fail(c->why, sizeof c->why, e, "this node cannot read its log now");
-        if (e < 0 || state.version == 0 || (code != FOLLOW_OK && code != FOLLOW_AHEAD))
-            entries = entries ?: 1;
-        if ((code == FOLLOW_TAKEN_BACK || code == FOLLOW_INVALID) && s->problem[0] == '\0')
-            strcpy(s->problem, "the table still has rows that a failover has cut from the log");
-        /* The log shows the cut only when the new leader has added a record. */
-        if (code == FOLLOW_AHEAD && (p.at.epoch < epoch || s->writer == 0) && s->problem[0] == '\0')
-            strcpy(s->problem, "the table is ahead of this node, which waits for a leader: it may "
-                               "still have rows that a failover has cut from the log");
-        put_lost_rows(t, s, &files);
-        put_withdrawals(s, &p, &a->log);
-        put_hidden(t, s);
-        put_differences(s, &ret->verification, &state);
-        put_lag(t, s, entries, since_ns);
-    }
-    data_files_fini(&files);
-    iceberg_close(table);
-    return e;
-}
-
-static void run_verifier(void *arg)
-{
-    struct table *t = arg;
-    char why[BUCKET_WHY_BYTES];
-    struct access a;
-
-    (void)setpriority(PRIO_PROCESS, (id_t)gettid(), NICENESS);
-    if (access_open(&a, t, why) == 0) {
-        committed_bypass_cache(a.committed);
-        table_verify(&a.site, &t->job.thread.lock, &t->verification);
-    } else {
-        pthread_mutex_lock(&t->job.thread.lock);
-        strcpy(t->verification.error, why);
-        t->verification.is_running = false;
-        pthread_mutex_unlock(&t->job.thread.lock);
-    }
-    committed_close(a.committed);
-}
-
-/* With the lock, which a verifier that has finished does not take again. */
-static int begin_verification(struct table *t, char why[BUCKET_WHY_BYTES])
-{
-    int e;
-
-    if (t->verification.is_running || job_stops(&t->job))
-        return 0;
-    thread_join(&t->verifier);
-    t->verification = (sluice_v1_TableVerification){ 0 };
-    e = thread_start(&t->verifier, "sluice-verify", run_verifier, t);
-    t->verification.is_running = e == 0;
-    return e < 0 ? text_fail(why, BUCKET_WHY_BYTES, e, "cannot verify: %s", strerror(-e)) : 0;
-}
-
-int table_answer(struct table *t, const sluice_v1_TableRequest *request,
-                 sluice_v1_TableResponse *ret, char why[BUCKET_WHY_BYTES])
-{
-    struct bucket_call c = { .stop = &t->job.thread.stop, .attempts = 1 };
-    struct access a = { 0 };
-    struct cluster_status node;
-    int e = 0;
-
-    cluster_status(t->config.cluster, &node);
-    if (node.state == CLUSTER_FENCED)
-        return text_fail(why, BUCKET_WHY_BYTES, -EPERM,
-                         "this node is fenced, so ask another: %.300s", node.note);
-    if (!note_cluster(t, &node))
-        return text_fail(why, BUCKET_WHY_BYTES, -EAGAIN, "this node has no log yet: ask again");
-    pthread_mutex_lock(&t->job.thread.lock);
-    if (request->kind == sluice_v1_TableRequest_Kind_VERIFY)
-        e = begin_verification(t, why);
-    *ret = (sluice_v1_TableResponse){ .has_status = true, .has_verification = true };
-    ret->verification = t->verification;
-    put_writer(t, &ret->status);
-    pthread_mutex_unlock(&t->job.thread.lock);
-    if (e < 0 || request->kind >= sluice_v1_TableRequest_Kind_VERIFY)
-        return e;
-    if (request->kind == sluice_v1_TableRequest_Kind_REBUILD && (e = check_fence(t, why)) < 0)
-        return e;
-    e = access_open(&a, t, why);
-    if (e == 0 && request->kind == sluice_v1_TableRequest_Kind_REBUILD) {
-        e = site_request_rebuild(&a.site, &c);
-        strcpy(why, c.why);
-        ret->status.rebuilds = true;
-        atomic_store(&t->is_asked, true);
-        job_wake(&t->job);
-    } else if (e == 0) {
-        const int looked = look_at_table(t, &a, &c, node.epoch, ret);
-
-        if (looked < 0)
-            site_explain(ret->status.problem, looked, c.why);
-    }
-    committed_close(a.committed);
-    return e;
-}
 
 /* --- start and stop --------------------------------------------------------------------------- */
 
@@ -694,14 +429,16 @@ int table_start(struct table **ret, const struct table_config *config, char why[
                            config->config->data.dir);
     t->had_table = t->is_remembered;
     claims_open(&t->claims, CLUSTER_CLAIM_TABLE, config->config->data.dir, config->cluster);
+    t->lease.is_over = true;
     t->hold = log_hold_get(config->consumers, "table");
-    return job_start(&t->job, &table_job, t);
+    return job_start(&t->job, &table_job, t) ?: lease_start(&t->lease, config->cluster, &t->job);
 }
 
 void table_stop(struct table *t)
 {
     if (t == NULL)
         return;
+    lease_stop(&t->lease);
     job_stop(&t->job);
     thread_join(&t->verifier);
 }

@@ -4,8 +4,9 @@
  * Nothing else in the node waits for it. While the bucket is slow or away, the table falls behind,
  * and the status has a sentence.
  *
- * Thread:  `sluice-table` writes while the node leads, and `sluice-verify` runs on request. Both
- *          have a low priority. The status and requests on any but workers and the cluster thread.
+ * Thread:  `sluice-table` writes while the node has the lease (lease.h), and `sluice-verify` runs
+ *          on request. Both have a low priority. The status and requests on any but workers and the
+ *          cluster thread.
  */
 #ifndef SLUICE_TABLE_TABLE_H
 #define SLUICE_TABLE_TABLE_H

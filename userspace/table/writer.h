@@ -1,11 +1,11 @@
 /*
- * writer.h - keeps the table equal to the log, step by step, while its node leads.
+ * writer.h - keeps the table equal to the log, step by step, while its node has the lease.
  *
  * One scan appends new events. Beside it runs one job at most, which replaces files: it compacts or
  * trims them, takes back what a failover has cut from the log, or rebuilds the table. Each change
  * is one commit. If its outcome is in doubt, the writer forgets everything and loads the table.
  *
- * It has no thread and no clock: the caller passes in the time, and who leads.
+ * It has no thread and no clock: the caller passes in the time, and the epoch.
  *
  * Thread:  one owner, which may wait for the disk and the bucket.
  * Memory:  table.memory_bytes_max, and about 2 KiB for each file of the table.
@@ -21,7 +21,7 @@ struct writer;
 
 struct writer_moment {
     uint64_t now_ns, unix_ns;
-    uint64_t epoch;   /* in which the node leads */
+    uint64_t epoch;   /* of the lease */
     uint64_t history; /* of the log, read before the epoch */
     uint64_t awaited; /* somebody waits for this record, so its commit does not wait; 0: none */
     bool is_asked;    /* a request for a rebuild may just have been stored */
@@ -49,7 +49,7 @@ void writer_close(struct writer *w); /* safe on NULL */
 bool writer_step(struct writer *w, const struct writer_moment *moment);
 /* Otherwise it is due at this time, or when the log or the settings change. */
 uint64_t writer_due_ns(const struct writer *w);
-/* The node does not lead any more: frees the memory of all work that is not committed. */
+/* The node has lost the lease: frees the memory of all work that is not committed. */
 void writer_resign(struct writer *w);
 
 const struct writer_figures *writer_figures(struct writer *w);

@@ -1,6 +1,6 @@
 /*
- * test_pacing.c - while the index or the jobs are behind, a worker slows only the connections that saturate it.
- * The worker's clock stands still unless the test moves it.
+ * test_pacing.c - while the index or the jobs are behind, a worker slows only the connections
+ * that saturate it. The worker's clock stands still unless the test moves it.
  */
 #include <stdarg.h>
 #include <stddef.h>

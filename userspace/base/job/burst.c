@@ -38,6 +38,7 @@ static void note_rate(struct burst *b, const struct burst_facts *f)
     const double rate = (double)f->bytes_per_s;
     const double weight = MIN((double)(f->now_ns - b->looked_ns) / BURST_USUAL_NS, 1);
 
+    assert(f->now_ns >= b->looked_ns);
     if (!b->paces)
         b->usual_bytes_per_s += (rate - b->usual_bytes_per_s) * weight;
     if (b->pauses)
@@ -55,6 +56,7 @@ static void decide_pacing(struct burst *b, const struct burst_facts *f)
                         ? b->idle_looks + 1
                         : 0;
     b->hurries = b->idle_looks >= BURST_IDLE_LOOKS;
+    assert(!b->hurries || (b->paces && !b->pauses));
 }
 
 static bool has_caught_up(const struct burst *b, const struct burst_facts *f)

@@ -17,7 +17,7 @@
 #define BURST_PAUSE_NS_MAX    (30 * NS_PER_S) /* of a pause for datagrams */
 #define BURST_DATAGRAMS_PER_S 5000u
 #define BURST_USUAL_NS        (10 * NS_PER_S) /* the usual rate is an average over about so long */
-#define BURST_PACE_BYTES      (96u << 20) /* of backlog; the default cache still has these records */
+#define BURST_PACE_BYTES      (96u << 20)     /* of backlog, which the default cache still has */
 #define BURST_PACE_NS_MAX     (30 * NS_PER_S) /* a job that needs longer rebuilds, or hangs */
 #define BURST_IDLE_LOOKS      10u             /* in a row with paced producers and an idle core */
 #define BURST_DEMAND_NS       (10 * NS_PER_S) /* no pause begins for so long after a demand */

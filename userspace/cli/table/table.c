@@ -23,7 +23,7 @@ static const char about[] =
     "sluice table SUBCOMMAND [options]\n"
     "\n"
     "Manages the Iceberg table of all events. Any node with a table.url accepts\n"
-    "these commands, and the leader writes the table.\n";
+    "these commands, and one node writes the table.\n";
 
 static const char examples[] =
     "Examples:\n"
@@ -208,7 +208,7 @@ static const struct table_command {
     { { .name = "rebuild",
         .args = { 0, 0, "no argument" },
         .summary = "rebuilds the table from the log",
-        .about = "Makes the leader rebuild the table from the log. Readers see the old table\n"
+        .about = "Makes the writer rebuild the table from the log. Readers see the old table\n"
                  "until the new one is complete. Run it on any node with a table.url.\n"
                  "\n"
                  "The rebuild replaces any table of the same name, even another cluster's,\n"

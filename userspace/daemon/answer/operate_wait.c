@@ -166,7 +166,7 @@ static void look_at_table(struct look *l)
         add_late(l, "table", s != NULL ? s->index : 0,
                  s == NULL               ? why
                  : s->problem[0] != '\0' ? s->problem
-                                         : "the leader has not committed these events yet");
+                                         : "its writer has not committed these events yet");
         l->for_leader.table = l->index;
     }
     free(r);

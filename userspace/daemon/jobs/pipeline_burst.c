@@ -1,7 +1,8 @@
 /*
- * pipeline_burst.c - the job that pauses other jobs in a burst, slows producers while those jobs are
- * behind, and indexes new records while somebody is querying (docs/design/bursts.md). It collects
- * the facts for burst_decide(). While the log grows slowly and nobody queries, a look reads no file.
+ * pipeline_burst.c - the job that pauses other jobs in a burst, slows producers while those jobs
+ * are behind, and indexes new records while somebody is querying (docs/design/bursts.md). It
+ * collects the facts for burst_decide(). While the log grows slowly and nobody queries, a look
+ * reads no file.
  */
 #include <stdlib.h>
 #include <sys/param.h>

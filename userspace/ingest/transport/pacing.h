@@ -33,7 +33,8 @@ struct pacer {
 };
 
 /* Many connections that stay within their limit can still outrun the jobs together. So the limit is
- * halved after a period with more than twice the worker's events, and recovers after a quiet one. */
+ * halved after a period with more than twice the worker's events, and recovers after a quiet
+ * one. */
 static inline uint32_t pacing_next_limit(const struct pacer *p)
 {
     if (p->period.end_ns == 0)

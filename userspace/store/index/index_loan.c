@@ -19,29 +19,6 @@
 #define RETRY_NS         (60 * NS_PER_S)
 #define REPORT_NS        (600 * NS_PER_S)
 
-/* Returns the maker, and sets *ret_self. Both are 0 while the node has no cluster. */
-static uint16_t choose_maker(struct cluster *c, uint16_t *ret_self)
-{
-    sluice_v1_NodeStatus *s = calloc(1, sizeof *s);
-    uint64_t connected_ns[CLUSTER_MEMBERS_MAX];
-    uint16_t maker = 0;
-
-    *ret_self = 0;
-    if (s != NULL && cluster_self(c, s, connected_ns) == 0)
-        *ret_self = (uint16_t)s->node;
-    for (pb_size_t i = 0; *ret_self != 0 && i < s->members_count; i++) {
-        const uint16_t node = (uint16_t)s->members[i].node;
-        struct member m;
-
-        if (node != s->leader && (node == s->node || connected_ns[i] != 0) &&
-            member_parse(s->members[i].address, &m) == NULL && m.region == s->region &&
-            (maker == 0 || node < maker))
-            maker = node;
-    }
-    free(s);
-    return maker ?: *ret_self;
-}
-
 static bool sleep_briefly(struct job *j) { return job_sleep_until(j, job_now_ns(j) + POLL_NS); }
 
 /* Waits until the maker has the index. -EAGAIN: the job is hurried, or stops. */
@@ -68,7 +45,7 @@ static int copy_file(struct index_loan *l, struct file_loan *f, struct index **r
 {
     const uint64_t until_ns =
         job_now_ns(l->job) + COPY_NS + f->stamp.bytes / COPY_BYTES_PER_S * NS_PER_S;
-    void *image;
+    uint8_t *image;
     int e;
 
     if (f->stamp.bytes < INDEX_PAGE_BYTES)
@@ -80,7 +57,7 @@ static int copy_file(struct index_loan *l, struct file_loan *f, struct index **r
     do {
         e = job_stops(l->job)               ? -EAGAIN
             : job_now_ns(l->job) > until_ns ? -ETIME
-                                            : file_loan_next(f, image);
+                                            : file_loan_next(f, image + f->request.offset);
     } while (e > 0 || (e == -EBUSY && sleep_briefly(l->job)));
     if (e == 0)
         return index_take(ret, image, f->stamp.bytes);
@@ -152,7 +129,7 @@ int index_loan_take(struct index_loan *l, const struct sealed_segment *s, uint64
 
     if (l->cluster == NULL)
         return 1;
-    f.node = choose_maker(l->cluster, &self);
+    f.node = cluster_first_follower(l->cluster, &self);
     if (f.node == self || origin == 0 ||
         (f.node == l->failed_maker && job_now_ns(l->job) < l->retry_ns)) {
         l->maker = self;

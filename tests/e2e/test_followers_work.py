@@ -1,0 +1,164 @@
+"""test_followers_work.py - followers write the table, and follow the hash chain of packs before these are freed."""
+import pathlib
+from collections.abc import Callable
+
+import archive_rig
+from archive_rig import freed, send, state
+from job_rig import held, hold, holdable, reached
+from releases import earlier, needs_releases
+from sluice_cluster import Cluster
+from sluice_node import BIN, WORK, Node, expect, expect_equal, wait_until
+from table_rig import EAGER, expect_table, metadata
+
+EVENTS = 200  # of send()
+
+
+def started(cluster: Cluster, leader: int = 1) -> Cluster:
+    for node in cluster:
+        holdable(node)
+    cluster.start()
+    cluster.init()
+    cluster.lead(cluster[leader])
+    return cluster
+
+
+def expect_writer(cluster: Cluster, writer: int, sends: int) -> None:
+    """Sends the events of one more source, and the table then has all."""
+    leader = cluster.leader()
+    wait_until(lambda: leader.status().table.writer == writer, "the leader names node %d" % writer)
+    send(leader, "source-%d" % sends)
+    expect_table(leader, sends * EVENTS)
+    table = metadata(leader.status().table.location)
+    newest = next(s for s in table["snapshots"] if s["snapshot-id"] == table["current-snapshot-id"])
+    expect_equal(int(newest["summary"]["sluice.node"]), writer, "the node that has written the position")
+    wait_until(lambda: leader.status().table.rows == sends * EVENTS, "the leader has the figures")
+
+
+def with_table(name: str, **more: int) -> Cluster:
+    cluster = started(Cluster(name, tls=False, table__url=pathlib.Path(WORK, name + "-lake"), **EAGER, **more))
+    send(cluster[1], "source-1")
+    return cluster
+
+
+def test_the_table_goes_to_the_highest_follower_that_runs() -> None:
+    cluster = with_table("moves", n=5)
+    expect_writer(cluster, 5, 2)
+    expect(not cluster[5].status().table.is_loaded, "a sum over the nodes would count the rows twice")
+    expect(b"node 5 writes the table" in cluster[2].cli("status").stdout, "the status does not name the writer")
+    cluster[5].kill()
+    expect_writer(cluster, 4, 3)
+    cluster[4].pause()
+    expect_writer(cluster, 3, 4)
+    cluster[4].resume()
+    expect_writer(cluster, 4, 5)
+    cluster.lead(cluster[4])
+    expect_writer(cluster, 3, 6)
+    cluster[1].cli("table", "rebuild")
+    expect_table(cluster[1], 6 * EVENTS)
+    cluster[3].heard("the table is rebuilt")
+    cluster.stop()
+
+
+def test_no_standby_writes_the_table() -> None:
+    cluster = with_table("regions", n=6, second_region=4)
+    expect_writer(cluster, 3, 2)
+    for number in 1, 2, 3:
+        cluster[number].kill()
+    cluster[4].insist("cluster", "failover", "--to", "2", "--yes")
+    cluster.lead(cluster[4])
+    expect_writer(cluster, 6, 3)
+    cluster.stop()
+
+
+def test_retention_waits_for_a_followers_table() -> None:
+    cluster = with_table("holds")
+    expect_writer(cluster, 3, 2)
+    reached(cluster[1], "consumed")
+    with held(cluster[3], "table"):
+        send(cluster[1], "unwritten")
+        done = cluster[1].cli("wait", "--for", "consumed", "--timeout", "2", code=None)
+        expect(done.returncode != 0 and b"table" in done.stdout + done.stderr, "the leader's hold has moved", done)
+    reached(cluster[1], "consumed")
+    expect_table(cluster[1], 3 * EVENTS)
+    cluster.stop()
+
+
+def test_the_leader_takes_over_from_a_follower_without_the_mount() -> None:
+    """each node reaches the table by a link of its own, and node 2 never has one"""
+    lake = pathlib.Path(WORK, "mounted")
+    lake.mkdir()
+    cluster = Cluster("mounts", tls=False, table__url="/proc/self/cwd/lake", **EAGER)
+
+    def run_at_home(node: Node) -> None:
+        launch = node.launch
+        node.launch = lambda wrap=(): launch(("env", "-C", node.home, *wrap))
+
+    for node in cluster:
+        run_at_home(node)
+    for number in 1, 3:
+        pathlib.Path(cluster[number].home, "lake").symlink_to(lake)
+    leader = started(cluster)[1]
+
+    def has_rows(rows: int) -> None:
+        send(leader, "up-to-%d" % rows)
+        wait_until(lambda: leader.json("table", "status", "--wait")["rows"] == rows, "the table has the events")
+
+    has_rows(EVENTS)
+    wait_until(lambda: leader.status().table.writer == 3, "node 3 writes")
+    pathlib.Path(cluster[3].home, "lake").unlink()
+    has_rows(2 * EVENTS)
+    leader.heard("node 3 cannot write the table")
+    expect_equal(leader.status().table.writer, 1, "the writer")
+    for node in cluster:
+        wait_until(lambda node=node: not node.status().table.problem, "the problem is over")
+    expect(not any(pathlib.Path(cluster[n].home, "lake/events").exists() for n in (2, 3)), "there is a second table")
+    cluster.stop()
+
+
+@needs_releases
+def test_the_leader_writes_until_the_upgrade_is_finished() -> None:
+    cluster = Cluster("upgrades", tls=False, table__url=pathlib.Path(WORK, "upgrades-lake"), **EAGER)
+    for node in cluster:
+        node.binaries = earlier("0.7")
+    started(cluster)
+    for sends, node in enumerate((cluster[3], cluster[1], cluster[2]), 1):
+        node.stop()
+        node.binaries = BIN
+        node.start()
+        cluster.lead(cluster[1])
+        expect_writer(cluster, 1, sends)
+    cluster[1].insist("cluster", "upgrade", "finish")
+    expect_writer(cluster, 3, 4)
+    cluster.stop()
+
+
+def test_one_follower_follows_the_chain_or_else_each_node() -> None:
+    """node 2 keeps its own packs, so it follows a chain only because node 3 asks"""
+    cluster = Cluster("chains", tls=False, archive__url=pathlib.Path(WORK, "chains-bucket"), **archive_rig.EAGER)
+    checker, node = cluster[2], cluster[3]
+
+    def restart(member: Node, days: int) -> None:
+        member.stop()
+        member.configure(member.keys | {"archive.local_days": days})
+        member.start()
+
+    def checker_of(source: str, disturb: Callable[[], None]) -> int:
+        """The restarts make both nodes forget that the pack has just been verified."""
+        restart(node, 30)
+        last = send(leader, source)
+        freed(leader, last)
+        wait_until(lambda: any(int(p.name.split("-")[1], 16) >= last for p in pathlib.Path(node.data).glob("log/*.stub")),
+                   "node 3 has the stub")
+        restart(checker, 30)
+        cluster.together()
+        disturb()
+        restart(node, 0)
+        freed(node, last)
+        return state(node).chain_checker
+
+    leader = started(cluster)[1]
+    restart(checker, 30)
+    expect_equal(checker_of("shared", lambda: None), 2, "the checker")
+    expect_equal(state(checker).chain_checker, 2, "the checker's own view")
+    expect_equal(checker_of("alone", lambda: hold(checker, "archive")), 3, "the checker, while node 2 is stuck")
+    cluster.stop()

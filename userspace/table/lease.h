@@ -1,0 +1,63 @@
+/*
+ * lease.h - the job `lease`, which asks the leader who writes the table
+ * (docs/design/shared-work.md#who-writes-the-table). It is apart from the job `table`, because a
+ * request to the bucket may take longer than a lease.
+ *
+ * Thread:  its own. The functions are for the job `table`, unless they say otherwise.
+ * Errors:  none. Without an answer, the lease ends.
+ */
+#ifndef SLUICE_TABLE_LEASE_H
+#define SLUICE_TABLE_LEASE_H
+
+#include "base/job/job.h"
+#include "cluster/cluster.h"
+#include "proto/admin.pb.h"
+
+/* What the job `table` says of itself. */
+struct lease_report {
+    uint64_t term, history; /* for which the rest holds */
+    uint64_t place;         /* as in sluice.v1.TableOffer, like the next three */
+    uint64_t needs;
+    bool has_seen, fails;
+    bool has_written;             /* in its last step, so the status is a writer's */
+    sluice_v1_TableStatus status; /* with behind_ns as the Unix time since when it is behind */
+};
+
+/* What the leader has answered in the present term. */
+struct lease_answer {
+    uint64_t term, history;
+    uint64_t number;       /* as in sluice.v1.TableGrant, like the next five */
+    uint64_t commit_index; /* when this node got the lease */
+    uint64_t awaited, rebuild_requests, needs;
+    uint16_t writer;
+    bool has_seen;
+};
+
+struct lease {
+    struct cluster *cluster;
+    struct job job;
+    struct job *table_job;             /* is woken by each new answer */
+    _Atomic bool is_over;              /* the node has no lease: a `stop` for calls to the bucket */
+    _Atomic uint64_t rebuild_requests; /* any thread adds one, and wakes the job */
+
+    /* With job.thread.lock. */
+    struct lease_report report;
+    struct lease_answer answer;
+    uint64_t until_ns;
+    bool is_in_step, has_other_status;
+    sluice_v1_TableStatus other_status; /* at the leader: of the follower that writes */
+};
+
+/* The lease begins as zeros, with is_over set, and the job `table` may use it already. */
+int lease_start(struct lease *l, struct cluster *cluster, struct job *table_job);
+void lease_stop(struct lease *l); /* any thread */
+
+/* Returns whether the node may write. Each call is followed by lease_end_step(). */
+bool lease_begin_step(struct lease *l, struct lease_answer *ret);
+void lease_end_step(struct lease *l, const struct lease_report *report);
+
+/* Any thread. Sets the writer, which is 0 if it is not known, and returns whether the leader has
+ * that node's status, as in struct lease_report. */
+bool lease_other_status(struct lease *l, uint16_t *ret_writer, sluice_v1_TableStatus *ret);
+
+#endif
