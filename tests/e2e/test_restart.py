@@ -218,6 +218,36 @@ def test_a_node_behind_a_wrapper_adopts_the_sockets_that_are_already_stored():
     assert_port_is_closed(node)
 
 
+@pytest.mark.parametrize("hidden", ["LISTEN_FDS LISTEN_PID LISTEN_FDNAMES", "LISTEN_FDNAMES",
+                                    "LISTEN_FDS NOTIFY_SOCKET"], ids=["all", "names", "supervisor"])
+def test_a_node_starts_with_stored_sockets_whose_names_a_wrapper_hides(hidden):
+    node = new_node()
+    store = Store(node)
+    node.start(node.wrap)
+    node.wrap += ("env", *(word for name in hidden.split() for word in ("-u", name)))
+    stop_for_restart(node)
+    send(node)
+    node.start(node.wrap)
+    assert node.settled(SOME) == (SOME, {}, SOME)
+    node.heard("a wrapper hides")
+    for starts in 2, 3:  # the store still has the sockets, which each stop discards
+        stop_for_restart(node)
+        assert store.kinds() == ["udp", "udp"]
+        node.start(node.wrap)
+        send(node)
+        assert node.settled(starts * SOME) == (starts * SOME, {}, starts * SOME)
+    node.stop()
+
+
+def test_a_udp_socket_of_the_wrapper_itself_is_left_alone():
+    node = new_node()
+    store = Store(node)
+    node.start((*node.wrap, "bash", "-c", 'exec "$@" 7<>/dev/udp/127.0.0.1/%d' % node.port, "bash"))
+    assert os.path.exists("/proc/%d/fd/7" % node.process.pid)
+    stop_for_restart(node)
+    assert store.kinds() == ["udp", "udp"] and "wrapper" not in node.stderr(100)
+
+
 def test_sockets_that_a_wrapper_closes_or_replaces_leave_the_store():
     node = new_node()
     store = Store(node)

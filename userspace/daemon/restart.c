@@ -5,6 +5,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <net/if.h>
 #include <string.h>
 #include <unistd.h>
@@ -24,6 +25,7 @@ _Static_assert(INHERITED_LINKS_MAX == XDP_INTERFACES_MAX, "each interface can ha
 _Static_assert(INHERITED_MAX < 2048, "FileDescriptorStoreMax of the unit has room for the probe");
 
 static uint64_t unused_datagrams; /* discarded before the ledger was open */
+static bool has_nameless;         /* descriptors, which the process cannot remove from the store */
 
 /* No worker has seen these datagrams, so they are added to the totals of the earlier runs. */
 static void count_as_stopping(struct pipeline *p, uint64_t datagrams)
@@ -34,11 +36,30 @@ static void count_as_stopping(struct pipeline *p, uint64_t datagrams)
 
 /* --- the start -------------------------------------------------------------------------------- */
 
-static void inherit(const char *name, int fd)
+/* Takes fd if it is a node's socket or link (R10). Earlier drops may be in the ledger already. */
+static bool inherit_nameless(int fd)
 {
     struct inherited_list *list = inherited_of_process();
     struct inherited d;
 
+    if (list->n == INHERITED_MAX || inherited_recognise(fd, &d) < 0)
+        return false;
+    if (d.kind == INHERITED_SOCKET)
+        d.drops_seen = unread_drops(fd, 0);
+    (void)fcntl(fd, F_SETFD, FD_CLOEXEC);
+    list->at[list->n++] = d;
+    has_nameless = true;
+    return true;
+}
+
+static void inherit(const char *name, int fd)
+{
+    struct inherited_list *list = inherited_of_process();
+    struct inherited d;
+    const bool is_taken = fd >= 0 && name[0] == '\0' && inherit_nameless(fd);
+
+    if (is_taken)
+        return;
     if (fd >= 0 && (list->n == INHERITED_MAX || inherited_parse(name, fd, &d) < 0)) {
         report_warn("supervisor", "the passed descriptor \"%s\" has no use, and is closed", name);
         close(fd);
@@ -59,7 +80,21 @@ static bool is_known(const char *name)
     return inherited_parse(name, 0, &d) == 0;
 }
 
-void restart_inherit(void) { supervisor_take_all(is_known, inherit); }
+/* The descriptors that the supervisor has named have FD_CLOEXEC by the time of the search. */
+void restart_inherit(void)
+{
+    supervisor_take_all(is_known, inherit);
+    for (int fd = STDERR_FILENO + 1; fd <= STDERR_FILENO + (int)INHERITED_MAX; fd++) {
+        if (fcntl(fd, F_GETFD) == 0)
+            (void)inherit_nameless(fd);
+    }
+    if (has_nameless)
+        report_warn(
+            "sockets_not_kept",
+            "a wrapper hides LISTEN_FDS or LISTEN_FDNAMES, so the ledger lacks the datagrams "
+            "that the kernel has dropped during the restart: pass on the whole environment, "
+            "and then stop and start the service");
+}
 
 /* Closes d, and returns the number of datagrams that are lost with it. */
 static uint64_t discard(struct inherited *d)
@@ -69,6 +104,14 @@ static uint64_t discard(struct inherited *d)
 
     inherited_close(d);
     return lost;
+}
+
+/* Closes a nameless socket that no address needs, unless a supervisor may have stored it. It could
+ * be the parent's own, which discard() would break. */
+static void spare_if_unknown(struct inherited *d)
+{
+    if (d->is_nameless && d->kind == INHERITED_SOCKET && !supervisor_is_there())
+        inherited_close(d);
 }
 
 /* Returns the index of the configured address on which d listens, or -1. */
@@ -101,6 +144,8 @@ void restart_close_unused(const struct pipeline *p)
     for (struct inherited *d = list->at; d < list->at + list->n; d++) {
         const int address = address_of(p->config, d);
 
+        if (address < 0)
+            spare_if_unknown(d);
         if (!is_foreign && address >= 0 && sockets[address] < p->workers)
             sockets[address]++;
         else if (is_foreign || !is_wanted_link(&p->config->ingest.xdp, d))
@@ -157,8 +202,10 @@ void restart_abandon(void)
     struct inherited_list *list = inherited_of_process();
     uint64_t lost = 0;
 
-    for (struct inherited *d = list->at; d < list->at + list->n; d++)
+    for (struct inherited *d = list->at; d < list->at + list->n; d++) {
+        spare_if_unknown(d);
         lost += discard(d);
+    }
     if (lost > 0)
         report_warn("datagrams_lost",
                     "%ju datagrams that arrived during the restart are dropped, because the node "
@@ -172,11 +219,13 @@ bool restart_may_keep(const struct pipeline *p)
 {
     if (!supervisor_is_there() || !cluster_writes(p->cluster, PEER_VERSION_EDGE)) /* R5 */
         return false;
-    if (!supervisor_is_direct()) /* R9 */
+    const bool is_direct = supervisor_is_direct() && !has_nameless; /* R9 */
+
+    if (!is_direct)
         report_warn("sockets_not_kept",
                     "the UDP port is closed until the next start: the service's wrapper has to "
                     "start sluiced with exec, and pass on its whole environment");
-    return supervisor_is_direct();
+    return is_direct;
 }
 
 /* Lists the descriptors for the next process. The list borrows them. */

@@ -6,6 +6,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <netinet/in.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
@@ -13,9 +14,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/text.h"
 
 #define PREFIX_BYTES 4u
+#define IFINDEX_KEY  "ifindex:\t"
 
 static struct inherited_list list;
 
@@ -113,6 +116,72 @@ static bool is_connected(int fd)
     socklen_t bytes = sizeof peer;
 
     return getpeername(fd, (struct sockaddr *)&peer, &bytes) == 0;
+}
+
+/* The offset of the port is the same in both families. Returns 0 after an error. */
+static in_port_t port_of(int fd, bool is_peer)
+{
+    struct sockaddr_in6 address = { 0 };
+    socklen_t bytes = sizeof address;
+
+    if (is_peer)
+        (void)getpeername(fd, (struct sockaddr *)&address, &bytes);
+    else
+        (void)getsockname(fd, (struct sockaddr *)&address, &bytes);
+    return address.sin6_port;
+}
+
+/* A node's socket shares its port, and has no peer but itself. A wrapper's own socket, as for
+ * sending its log, does not look like that. */
+static bool is_socket_of_node(int fd)
+{
+    int is_shared = 0;
+    socklen_t bytes = sizeof is_shared;
+
+    (void)getsockopt(fd, SOL_SOCKET, SO_REUSEPORT, &is_shared, &bytes);
+    return is_shared && inherited_is_udp(&(struct inherited){ .fd = fd }) &&
+           port_of(fd, false) != 0 &&
+           (!is_connected(fd) || port_of(fd, true) == port_of(fd, false));
+}
+
+/* Returns the interface of an XDP link, or 0 for any other descriptor. */
+static uint32_t ifindex_of_link(int fd)
+{
+    char path[48], line[128];
+    bool is_xdp = false;
+    uint64_t ifindex = 0;
+
+    snprintf(path, sizeof path, "/proc/self/fdinfo/%d", fd);
+    FILE *f = fopen(path, "re");
+
+    if (f == NULL)
+        return 0;
+    while (fgets(line, sizeof line, f) != NULL) {
+        is_xdp |= strcmp(line, "link_type:\txdp\n") == 0;
+        if (is_xdp && strncmp(line, IFINDEX_KEY, strlen(IFINDEX_KEY)) == 0)
+            (void)text_number(line + strlen(IFINDEX_KEY), &ifindex);
+    }
+    fclose(f);
+    return (uint32_t)ifindex;
+}
+
+int inherited_recognise(int fd, struct inherited *ret)
+{
+    const struct sockaddr no_peer = { .sa_family = AF_UNSPEC };
+    const uint32_t ifindex = ifindex_of_link(fd);
+
+    if (ifindex != 0) {
+        *ret = (struct inherited){ INHERITED_LINK, fd, .ifindex = ifindex, .is_nameless = true };
+        return 0;
+    }
+    if (!is_socket_of_node(fd))
+        return -EINVAL;
+    if (is_connected(fd))
+        (void)connect(fd, &no_peer, sizeof no_peer);
+    /* No block of an earlier process is later than now (R7). */
+    *ret = (struct inherited){ INHERITED_SOCKET, fd, .block_time_ns_max = clock_unix_ns(),
+                               .is_nameless = true };
+    return 0;
 }
 
 bool inherited_listens_on(const struct inherited *d, const struct in6_addr *ip, uint16_t port)

@@ -29,6 +29,7 @@ struct inherited {
     uint64_t block_time_ns_max; /* of a socket: T */
     uint32_t ifindex;           /* of a link */
     bool is_adopted;            /* a worker has a duplicate of the socket */
+    bool is_nameless;           /* a wrapper has hidden its name, so it stays in the store */
 };
 
 struct inherited_list {
@@ -41,6 +42,9 @@ struct inherited_list *inherited_of_process(void);
 void inherited_name(const struct inherited *d, char ret[INHERITED_NAME_BYTES]);
 /* Describes fd by its name. Returns 0, or -EINVAL for an unknown name. */
 int inherited_parse(const char *name, int fd, struct inherited *ret);
+/* Describes fd without its name. Returns 0, or -EINVAL if it is nothing that a node stores. If an
+ * earlier process has discarded the socket, it receives again. The caller sets drops_seen. */
+int inherited_recognise(int fd, struct inherited *ret);
 /* Safe twice. */
 void inherited_close(struct inherited *d);
 
