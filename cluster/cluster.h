@@ -104,6 +104,8 @@ struct cluster_common {
     /* The node has applied all that was committed at this monotonic time. 0: no such time is known.
      * UINT64_MAX: the node can have no peers, so it is always current. */
     _Atomic uint64_t current_ns;
+    /* Since when the node neither leads nor hears a leader (monotonic), or 0. */
+    _Atomic uint64_t leaderless_ns;
     /* An event with a timestamp above that is never looked up on the disk. */
     _Atomic uint64_t late_before_ns;
     _Atomic uint32_t old_member;           /* cluster_lacking() for PEER_VERSION_FLOWS */

@@ -431,7 +431,7 @@ void lag_note_disk(struct cluster *c, uint64_t now_ns);
 /* For how long this node's log has not grown, although its leader has committed more; 0: it does.
  * For a leader, that is the log on its disk. */
 uint64_t lag_still_ms(const struct cluster *c);
-/* Updates cluster_common.current_ns, once a turn. */
+/* Updates cluster_common.current_ns and leaderless_ns, once a turn. */
 void lag_publish(struct cluster *c, uint64_t now_ns);
 
 /* confirmed.c */

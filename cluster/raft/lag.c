@@ -17,6 +17,7 @@
 
 #define PUBLISH_NS          (50 * NS_PER_MS) /* the precision of cluster_common.current_ns */
 #define BACKLOG_ENTRIES_MIN 1024u            /* fewer are not worth a segment with slower appends */
+#define HEARTBEATS_MISSED   2ull             /* after so many, a leader counts as silent */
 
 static bool is_kept(const struct cluster *c, const struct promise *p)
 {
@@ -109,6 +110,19 @@ uint64_t lag_still_ms(const struct cluster *c)
                : 0;
 }
 
+/* A node that is catching up lags too, but its leader takes its blocks. This writes only changes,
+ * because the workers keep the value in their caches. */
+static void publish_leaderless(struct cluster *c, uint64_t now_ns)
+{
+    _Atomic uint64_t *since_ns = &cluster_common(c->config.link)->leaderless_ns;
+    const uint64_t silent_ms = c->heard_ms + HEARTBEATS_MISSED * c->raft.heartbeat_timeout;
+    const bool has_leader =
+        consensus_leads(c) || (c->heard_ms != 0 && now_ns / NS_PER_MS < silent_ms);
+
+    if (has_leader != (*since_ns == 0))
+        *since_ns = has_leader ? 0 : now_ns;
+}
+
 /* Publishes a time instead of the lag, so that the lag grows while this thread is blocked. A leader
  * applies only what its own disk has written, so a hanging write counts as lag. */
 void lag_publish(struct cluster *c, uint64_t now_ns)
@@ -118,6 +132,7 @@ void lag_publish(struct cluster *c, uint64_t now_ns)
 
     if (c->config.links == 0)
         return;
+    publish_leaderless(c, now_ns);
     current_ns = &cluster_common(c->config.link)->current_ns;
     if (*current_ns >= now_ns || now_ns - *current_ns < PUBLISH_NS)
         return;

@@ -558,6 +558,40 @@ static void replay_all(void)
     RIG_WAIT(&r, status().is_known && status().bytes == 0);
 }
 
+/* The cluster answers nothing, so only a block that bypasses it can be spilled. */
+static void a_known_outage_spills_at_once_also_beside_requests(void **state)
+{
+    fake_cluster_hold(&r.cluster, true);
+    r.cluster.link.common.leaderless_ns = clock_monotonic_ns();
+    send_batch(1, 1, 1, false); /* it may still be an election */
+    RIG_WAIT(&r, r.cluster.taken == 1);
+    skipped_s += 3;
+    send_batch(2, 10, 2, false);
+    for (uint32_t i = 2; i <= r.config.pipeline.blocks / 2; i++) {
+        send_batch(1, 20 + i, 0, true);
+        RIG_WAIT(&r, r.cluster.taken == i);
+    }
+    send_batch(4, 30, 3, false);
+    send_batch(1, 40, 0, true); /* its block stays open */
+    send_batch(8, 50, 4, false);
+    skipped_s++;
+    RIG_WAIT(&r, l->spilled[TRADE] == 14);
+    assert_int_equal(r.snap.ledger.late_events, 0);
+    r.cluster.link.common.leaderless_ns = 0;
+    r.cluster.link.common.current_ns = UINT64_MAX;
+    store_all();
+    replay_all();
+    assert_int_equal(the_log.batches, 0x1e);
+}
+
+static void a_node_that_only_lags_spills_nothing(void **state)
+{
+    behaviour = STORES;
+    skipped_s += 10;
+    send_batch(5, 1, 0, false);
+    RIG_WAIT(&r, l->committed[TRADE] == 5);
+}
+
 static void a_refused_replay_releases_nothing(void **state)
 {
     spill_batches(6, 2);
@@ -736,6 +770,8 @@ int main(void)
         TEST(a_stop_stores_the_queue_if_there_is_a_leader),
         TEST(a_pause_holds_the_queue_and_a_stop_counts_it),
         TEST(a_node_that_is_behind_submits_only_a_queue_that_fills_up),
+        SPILL_TEST(a_known_outage_spills_at_once_also_beside_requests),
+        SPILL_TEST(a_node_that_only_lags_spills_nothing),
         SPILL_TEST(a_refused_replay_releases_nothing),
         SPILL_TEST(replayed_events_are_unchanged_and_report_their_ranges),
         SPILL_TEST(a_stop_spills_and_damage_costs_only_its_record),

@@ -55,6 +55,7 @@
 #define CLASS_RESERVE_PARTS 16u /* a class leaves one such part of the blocks to each higher one */
 #define DATAGRAMS_RECENT_NS NS_PER_S
 #define STALL_NS            (500 * NS_PER_MS)
+#define OUTAGE_NS           (SPILL_LAG_MS_MAX * NS_PER_MS) /* the queue then submits nothing */
 
 static uint32_t block_number(const struct worker *w, const struct block *b)
 {
@@ -212,8 +213,19 @@ static void finish(struct worker *w, struct block *b)
     free_push(w, b);
 }
 
-/* Do new datagrams go to the disk? One block with the cluster is enough to notice a new leader, and
- * a crash would lose any others. */
+/* Has the node had no leader for longer than an election takes, and can it spill? A block would
+ * then only wait in memory for its refusal. */
+static bool spills_at_once(const struct worker *w)
+{
+    const uint64_t since_ns =
+        atomic_load_explicit(&cluster_common(w->link)->leaderless_ns, memory_order_relaxed);
+
+    return since_ns != 0 && w->now_ns >= since_ns + OUTAGE_NS && datagram_queue_is_on(w) &&
+           spill_is_on(w->wc.spill);
+}
+
+/* Do new datagrams go to the disk, because the last block was refused? One block with the cluster
+ * is enough to notice that this has changed, and a crash would lose any others. */
 static bool is_spilling(const struct worker *w)
 {
     return w->blocks->is_leaderless && datagram_queue_is_on(w) && spill_is_on(w->wc.spill);
@@ -225,7 +237,7 @@ static bool bypasses_cluster(const struct worker *w, const struct block *b)
     const struct blocks *s = w->blocks;
 
     return b->requests == 0 && b->events > 0 &&
-           (is_stalled(w) || (is_spilling(w) && s->at_cluster > 0) ||
+           (spills_at_once(w) || is_stalled(w) || (is_spilling(w) && s->at_cluster > 0) ||
             (s->is_leaderless && s->free_n < s->n / 2 && datagram_queue_is_on(w)));
 }
 
@@ -291,9 +303,18 @@ static bool open_add_time(struct worker *w)
     return true;
 }
 
+/* Would a request take the open block's datagrams to the cluster, instead of the spill? */
+static bool open_is_for_spill(const struct worker *w)
+{
+    const struct block *b = w->stages.open;
+
+    return b->requests == 0 && b->events + w->blocks->run_n > 0 && spills_at_once(w);
+}
+
 enum admit admit_request(struct worker *w, uint32_t n, uint32_t event_bytes, bool answered)
 {
-    if (w->stages.open && w->stages.open->fence == w->blocks->fence) {
+    if (w->stages.open && w->stages.open->fence == w->blocks->fence &&
+        !(answered && open_is_for_spill(w))) {
         struct fill f = fill_of(w->stages.open);
 
         f.events += w->blocks->run_n;
@@ -362,12 +383,13 @@ static void run_flush(struct worker *w)
 }
 
 /* Moves the late ones among the events from `first` on, which are whole datagrams without a
- * request. They stay if the open block is on its way to the queue anyway. */
+ * request. They stay if the open block is on its way to the queue anyway. In an outage, all of them
+ * leave a block that has requests, because that block waits for its refusal. */
 static void separate_late(struct worker *w, uint32_t first)
 {
-    if (!w->stages.late)
-        return;
-    if (!is_spilling(w) && !w->stages.is_held)
+    if (w->stages.open->requests > 0 && spills_at_once(w))
+        late_queue_events(w, first);
+    else if (w->stages.late && !spills_at_once(w) && !is_spilling(w) && !w->stages.is_held)
         late_take_events(w, first);
     w->stages.late = false;
 }
@@ -520,7 +542,7 @@ static uint64_t open_ready_ns(const struct worker *w)
 
     if (!open_is_used(w))
         return UINT64_MAX;
-    if (w->blocks->at_cluster >= half_of_blocks(w->blocks))
+    if (w->blocks->at_cluster >= half_of_blocks(w->blocks) && !open_is_for_spill(w))
         return datagram_queue_is_on(w) ? w->stages.open->opened_ns + BATCH_SPAN_NS : UINT64_MAX;
     old_ns = w->stages.open->opened_ns + w->config->pipeline.block_age_us_max * NS_PER_US;
     wanted_ns = open_wanted_ns(w);

@@ -178,7 +178,6 @@ static void queue_overflow(struct worker *w)
 
     if (!is_used(b))
         return;
-    w->ledger.late_events += b->events;
     fill_refuse(w, b);
     datagram_queue_take_refused(w, b);
     ack_block(w, b);
@@ -343,8 +342,27 @@ void late_take_events(struct worker *w, uint32_t first)
         else
             refuse_event(w, from, i);
     }
+    if (to != NULL && to == w->late->overflow)
+        w->ledger.late_events += from->events - kept;
     from->events = kept;
     from->bytes = bytes;
+}
+
+void late_queue_events(struct worker *w, uint32_t first)
+{
+    struct block *from = w->stages.open, *to;
+
+    if (first == from->events)
+        return;
+    to = find_overflow(w, from->events - first, from->bytes - from->desc[first].offset);
+    if (to == NULL)
+        return;
+    w->late->taker = to;
+    for (uint32_t i = first; i < from->events; i++) {
+        assert(from->request_of[i] == REQUEST_NONE);
+        copy_event(to, from, i, REQUEST_NONE);
+    }
+    cut_events(from, first);
 }
 
 /* --- to the cluster and back --------------------------------------------------------------------

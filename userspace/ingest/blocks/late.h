@@ -53,6 +53,8 @@ bool late_ready(const struct worker *w); /* for connections that wait for room *
 /* Move the last request of the open block, or the late ones of its events from `first` on. */
 void late_take_request(struct worker *w);
 void late_take_events(struct worker *w, uint32_t first);
+/* Moves all those events towards the datagram queue, late or not. Without memory, they stay. */
+void late_queue_events(struct worker *w, uint32_t first);
 /* handed: how many other blocks were handed over so far; answered: how many of these are
  * answered. */
 void late_turn_end(struct worker *w, uint64_t handed, uint64_t answered);
