@@ -31,17 +31,16 @@ void commit_answer_later(struct cluster *c, struct block *b)
     c->engine->answers_tail = &b->next;
 }
 
-/* Counts a block's events. A block of this node that arrives through a leader, or from the disk,
- * belongs to this run if it was begun after the process. */
-static void commit_count(struct cluster *c, uint64_t index, const struct block_view *v,
-                         enum cluster_apply how)
+/* Counts a block's events. A block of this node belongs to this run if it was begun after the
+ * process. So the replay of an earlier run's spill does not. */
+static void commit_count(struct cluster *c, uint64_t index, const struct block_view *v)
 {
     bool own = v->header->node == c->config.node && index > c->engine->own_counted;
 
     for (uint32_t i = 0; i < v->header->events; i++)
         c->engine->events_by_type[v->desc[i].type]++;
     c->engine->events += v->header->events;
-    if (own && (how == APPLY_OURS || v->header->receive_time_ns >= c->begun_unix_ns))
+    if (own && v->header->receive_time_ns >= c->begun_unix_ns)
         c->engine->events_own += v->header->events;
 }
 
@@ -97,7 +96,7 @@ static int commit_apply(struct cluster *c, const struct log_record *r, const voi
     if (r->index <= c->origin.index)
         return 0;
     if (r->type == LOG_EVENTS)
-        commit_count(c, r->index, &v, how);
+        commit_count(c, r->index, &v);
     else if (r->type == LOG_GENESIS)
         return commit_genesis(c, r, payload);
     else if (r->type == LOG_CHANGE)

@@ -79,6 +79,11 @@ def recover(cluster: Cluster) -> list[int]:
     return stored(cluster[2], "udp")
 
 
+def receivers(node: Node) -> set[int]:
+    """The nodes that the stored events name."""
+    return {ev.Event.FromString(raw).enrichment.node for _, _, raw in node.tail()}
+
+
 def give_kept_spill(node: Node) -> None:
     with tarfile.open(KEPT) as tar:
         Path(node.data, "spill").mkdir()
@@ -264,7 +269,8 @@ def test_a_restored_node_replays_the_kept_spill_and_a_second_copy_doubles_nothin
         node.start()
         drained(node)
         assert spill(node)[result] == 300 and stored(node, "udp") == list(range(300))
-        assert total(node)["decoded"] == 0
+        assert total(node)["decoded"] == 0 and receivers(node) == {1}
+        assert node.json("ledger")["log"]["own"] == 0
         node.stop()
 
 

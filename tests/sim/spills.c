@@ -82,7 +82,11 @@ void spills_check_stored(const struct history *h, const struct block_view *v, ui
     if (unix_ns != d->unix_ns)
         violation("event %u was received at %" PRIu64 ", but is stored with %" PRIu64, e.number,
                   d->unix_ns, unix_ns);
-    if (d->state != DATAGRAM_SYNCED || v->header->node != 0)
+    /* A reconcile offers events again without their node, but only a failover leads to one. */
+    if (v->header->node != d->node && (v->header->node != 0 || !sim.fails_over))
+        violation("event %u was received by node %u, but is stored with node %u", e.number, d->node,
+                  v->header->node);
+    if (d->state != DATAGRAM_SYNCED || v->header->node == 0)
         return;
     spills_reach(SPILL_PATH_REPLAYED);
     if (d->process != spillers[d->node].process)
@@ -135,6 +139,7 @@ void spills_start(struct sim_node *n)
     struct spiller *s = &spillers[number_of(n)];
     struct spill_config config = {
         .workers = 1 + WORKERS, /* client.c has the first link */
+        .node_id = (uint16_t)number_of(n),
         .region = region_of(number_of(n)),
         .link = &n->link[LINKS - 1],
         .node = { .arg = n,

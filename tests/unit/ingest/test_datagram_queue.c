@@ -496,6 +496,7 @@ static void open_spill(void)
     const struct spill_config config = {
         .path = spill_path,
         .workers = 1,
+        .node_id = 1,
         .region = 1,
         .bytes_max = 1 << 20,
         .events_per_s = 1000, /* so a block joins at most 20 events */

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "daemon/state/operate.h"
+#include "ingest/spill/spill.h"
 #include "telemetry/host_drops.h"
 
 void pipeline_add_count(sluice_v1_LedgerDrop *list, pb_size_t *n, size_t max, const char *name,
@@ -130,10 +131,12 @@ void pipeline_answer_ledger(void *arg, sluice_v1_LedgerResponse *r)
     struct ledger run, all;
     sluice_v1_Needs waiting = { 0 };
     struct ledger_sums run_sums, sums;
+    struct spill_status spill;
 
     cluster_status(p->cluster, &before);
     pipeline_ledger_all(p, &run, &all);
     cluster_status(p->cluster, &after);
+    spill_status(p->spill, &spill);
     pipeline_waiting_datagrams(p, &waiting);
     r->has_spill = waiting.has_spill;
     r->spill = waiting.spill;
@@ -169,10 +172,11 @@ void pipeline_answer_ledger(void *arg, sluice_v1_LedgerResponse *r)
      * were asked, it was answered or in flight then. If a block was answered, the log has it
      * afterwards. At rest, both together mean equality, except for blocks that went to two leaders,
      * or to one whose answer did not come. A block that a leader has taken may not have come back
-     * yet. */
-    r->log_agrees = before.events_own + before.events_orphaned <=
-                        run_sums.committed + run_sums.in_flight + after.events_doubtful &&
-                    (run_sums.committed <= after.events_own + after.events_orphaned ||
-                     after.applied_index < after.answered_index || after.is_blocked);
+     * yet. The replay's blocks name this node too, and a failover can make it store them twice. */
+    r->log_agrees =
+        before.events_own + before.events_orphaned <=
+            run_sums.committed + run_sums.in_flight + after.events_doubtful + spill.offered &&
+        (run_sums.committed <= after.events_own + after.events_orphaned ||
+         after.applied_index < after.answered_index || after.is_blocked);
     r->since_ns = p->ledger_since_ns;
 }

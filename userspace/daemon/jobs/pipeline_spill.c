@@ -93,6 +93,7 @@ int pipeline_spill_open(struct pipeline *p)
     const struct spill_config config = {
         .path = path,
         .workers = p->workers,
+        .node_id = (uint16_t)p->config->node.id,
         .region = (uint8_t)p->config->node.region,
         .bytes_max = p->config->ingest.udp.spill_bytes_max,
         .events_per_s = p->config->ingest.udp.replay_events_per_s,

@@ -173,7 +173,7 @@ static int submit(struct replay *r, uint64_t now_ns)
     /* With a request, the answer says where the first copy of each duplicate is. */
     b->request[b->requests++] =
         (struct block_request){ .events = (uint16_t)b->events, .positions = (uint16_t)b->events };
-    block_seal(b, 0, c->region);
+    block_seal(b, c->node_id, c->region);
     buffer_put(&part->payload, block_payload(b), b->write.record.payload_bytes);
     part->received_ns = b->receive_time_ns;
     r->parts++;
@@ -181,6 +181,7 @@ static int submit(struct replay *r, uint64_t now_ns)
     if (r->due_ns + CATCH_UP_NS < now_ns)
         r->due_ns = now_ns - CATCH_UP_NS;
     r->due_ns += b->events * NS_PER_S / c->events_per_s;
+    r->owner.on_offer(r->owner.arg, b->events);
     is_pushed = cluster_link_submit(c->link, b);
     assert(is_pushed);
     if (cluster != NULL)
@@ -220,7 +221,7 @@ static int append_some(struct replay *r, const struct block_view *v, const bool 
         if (range_has_one(&block_ranges(v->header)[i], v, is_chosen) == takes_chosen)
             b->range[b->ranges++] = block_ranges(v->header)[i];
     }
-    block_seal(b, 0, r->config->region);
+    block_seal(b, r->config->node_id, r->config->region);
     assert(b->accepted > 0);
     e = spool_append(r->spool, block_payload(b), b->write.record.payload_bytes, true);
     r->own_events += e == 0 ? b->accepted : 0;

@@ -37,6 +37,8 @@ struct replay_owner {
     void (*on_submit)(void *arg, const struct block_range *range);
     /* The events of this range are in the log of that epoch, but the range is not. */
     void (*on_range_left)(void *arg, const struct block_range *range, uint64_t epoch);
+    /* A block with so many events is about to be submitted. */
+    void (*on_offer)(void *arg, uint32_t events);
 };
 
 struct replay {

@@ -38,6 +38,7 @@ struct spill {
     _Atomic bool is_running;
     _Atomic bool is_ending, has_ended; /* spill_end_replay() */
     _Atomic bool takes_notes;          /* of all decided ranges: spill_note_ranges() */
+    _Atomic uint64_t offered;          /* spill_status.offered */
     struct handover handover[CLUSTER_WORKERS_MAX];
 
     /* Only the job uses these. */
@@ -143,6 +144,13 @@ static void follow_numbers(struct spill *s)
 }
 
 /* --- results of the replay -------------------------------------------------------------------- */
+
+static void on_offer(void *arg, uint32_t events)
+{
+    struct spill *s = arg;
+
+    s->offered += events;
+}
 
 static uint64_t sum_of(const struct replay_results *r, enum verdict verdict)
 {
@@ -261,7 +269,7 @@ static int open_files(struct spill *s)
         return e;
     }
     replay_init(&s->replay, &s->config, &s->spool,
-                (struct replay_owner){ s, on_submit, keep_range });
+                (struct replay_owner){ s, on_submit, keep_range, on_offer });
     survey_init(&s->found, &s->spool);
     if (s->waited.bytes == 0 && s->spool.summary.bytes % sizeof(struct block_range) == 0)
         buffer_put(&s->waited, s->spool.summary.data, s->spool.summary.bytes);
@@ -567,6 +575,7 @@ void spill_status(struct spill *s, struct spill_status *ret)
         ret->wait = SPILL_WAIT_REFUSED;
     ret->damaged_bytes = MAX(ret->damaged_bytes, s->missing * sizeof(struct block_desc));
     pthread_mutex_unlock(&s->lock);
+    ret->offered = s->offered;
     ret->is_writing = spill_is_on(s) && ret->write_error == 0 && !has_overdue_write(s);
 }
 

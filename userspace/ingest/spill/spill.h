@@ -34,6 +34,7 @@ struct spill_status {
     int write_error;  /* of the last write, while events are queued or spilled. -ENOSPC: full */
     bool is_writing;  /* spilling is on and works, so queued events are on their way to the disk */
     uint64_t written; /* events */
+    uint64_t offered; /* events that the replay has submitted; each attempt counts */
     uint64_t committed, duplicates, refused; /* the replay's verdicts; conflicts are refused */
     uint64_t damaged_bytes; /* skipped by the replay, or at least so many are missing */
     uint64_t unreported;    /* as worker_unreported() */

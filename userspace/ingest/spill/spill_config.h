@@ -24,6 +24,7 @@ struct spill_node {
 struct spill_config {
     const char *path; /* copied; the directory exists only while events wait */
     unsigned workers;
+    uint16_t node_id; /* replayed events name this node and region, also those of a moved spill */
     uint8_t region;
     uint64_t bytes_max;        /* 0: nothing is written, but an existing spill is replayed */
     uint64_t segment_bytes;    /* 0: chosen from bytes_max */
