@@ -2,6 +2,7 @@
 import json
 import os
 import shutil
+import socket
 import subprocess
 import tarfile
 import time
@@ -13,8 +14,8 @@ import pytest
 import releases
 from kept_node import gaps_of, restart_feed_in_outage
 from sluice_cluster import Cluster
-from sluice_node import ROOT, WORK, Node, ev, free_port, mount_tmpfs, stored as receipt, trade, wait_until
-from test_datagram_queue import lists, send, spilled, started, stored
+from sluice_node import ROOT, WORK, Node, batch_bytes, ev, free_port, mount_tmpfs, stored as receipt, trade, wait_until
+from test_datagram_queue import delivered, lists, send, spilled, started, stored
 from test_hung_disk import metrics
 
 OUTCOMES = ("invalid", "refused", "duplicate", "conflict", "inFlight", "committed", "unaccounted")
@@ -105,6 +106,55 @@ def test_the_status_has_true_figures_during_an_outage_and_after_a_restart() -> N
     node.start()
     assert wait_until(lambda: spill(node)["events"], "the node has read its spill") == 3001
     node.stop()
+
+
+def test_a_spilled_event_names_its_node_and_counts_as_its_own_only_in_that_run() -> None:
+    cluster, node = outage("named", {})
+    send(node, range(100))
+    node.stop()
+    node.start()
+    wait_until(lambda: spill(node)["ageS"] >= 5, "a replayed block cannot join the events of both runs")
+    send(node, range(100, 130))
+    wait_until(lambda: spilled(node) == 130, "the events are spilled")
+    assert recover(cluster) == list(range(130)) and receivers(node) == {2}
+    log = node.json("ledger")["log"]
+    assert (log["own"], log["agrees"]) == (30, True)
+    cluster.stop()
+
+
+def test_heartbeats_of_an_outage_leave_no_gap_after_restarts() -> None:
+    started(cluster := Cluster("idle", tls=False))
+    node = cluster[2]
+    node.insist("config", "set", "gaps.wait_ms", "10")
+    node.insist("config", "set", "gaps.producers", "feed")
+    cluster.together()
+
+    def send_batches(numbers: list[int], events: int) -> None:
+        with socket.socket(type=socket.SOCK_DGRAM) as s:
+            for n in numbers:
+                before = delivered(node)
+                batch = batch_bytes([trade("udp", b"", n)] * events, seq=n, producer="feed")
+                s.sendto(batch, (node.host, node.port))
+                wait_until(lambda: delivered(node) > before, "the node reads the batch")
+
+    send_batches([1], 1)
+    wait_until(lambda: confirmed(node) == 1, "the run begins")
+    isolate(node, [cluster[1], cluster[3]])
+    send_batches([2, 3, 4, 6, 7], 0)
+    for _ in range(2):
+        node.stop()
+        node.start()
+    send_batches([8], 1)
+    send_batches([9, 10], 0)
+    node.stop()
+    node.start()
+    assert recover(cluster) == [1, 8]
+    send_batches([11], 1)
+    wait_until(lambda: confirmed(node) == 3, "the last batch is stored")
+    send_batches([13], 1)
+    wait_until(lambda: gaps_of(node)["open"] == [[5, 5], [12, 12]], "only the lost batches are missing")
+    assert spill(node)["damagedBytes"] == 0
+    cluster.stop()
 
 
 def test_a_stop_and_kills_while_writing_and_replaying_lose_no_spilled_event() -> None:

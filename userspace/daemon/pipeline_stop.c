@@ -69,6 +69,7 @@ static void end_ingest(struct pipeline *p, bool keeps_sockets)
         restart_leave(p, keeps_sockets);
     }
     spill_stop(p->spill);
+    pipeline_gaps_leave(p);
     if (p->ledger_since_ns != 0)
         keeper_close_ledger(p);
     pipeline_http2_stop(p);

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "base/report.h"
+#include "cluster/freshness.h"
 #include "cluster/wire/peer_frame.h"
 #include "daemon/state/operate.h"
 #include "ingest/spill/spill.h"
@@ -60,14 +61,38 @@ static void look(void *arg)
     r->counts = g->counts;
 }
 
+static bool is_of_heartbeats(const struct worker_range *x)
+{
+    return x->epoch == 0 && x->range.latest_ns == 0 && gaps_range_is_good(&x->range);
+}
+
+/* Adds the range. A heartbeat extends its producer's last range if it can, so that those of a long
+ * outage do not fill the workers' queues. */
+static void add_waiting(struct reporter *r, const struct worker_range *x)
+{
+    struct worker_range *last = NULL;
+
+    for (uint32_t i = 0; is_of_heartbeats(x) && i < r->waiting_n; i++) {
+        if (strcmp(r->waiting[i].range.producer, x->range.producer) == 0)
+            last = &r->waiting[i];
+    }
+    if (last != NULL && is_of_heartbeats(last) && last->range.flags == x->range.flags &&
+        x->range.first != 0 && x->range.first - 1 == last->range.last)
+        last->range.last = x->range.last;
+    else
+        r->waiting[r->waiting_n++] = *x;
+}
+
 /* Returns true if the workers or the spill may have more. */
 static bool collect(struct reporter *r)
 {
+    struct worker_range x;
+
     for (unsigned i = 0; i < r->p->workers; i++) {
         struct worker *w = r->p->worker[r->next_worker++ % r->p->workers];
 
-        while (r->waiting_n < GAPS_ENTRY_RANGES && worker_take_range(w, &r->waiting[r->waiting_n]))
-            r->waiting_n++;
+        while (r->waiting_n < GAPS_ENTRY_RANGES && worker_take_range(w, &x))
+            add_waiting(r, &x);
         if (r->waiting_n == GAPS_ENTRY_RANGES)
             return true;
     }
@@ -334,6 +359,39 @@ void pipeline_gaps_stop(struct pipeline *p)
     job_stop(&p->gaps);
     if (p->reporter != NULL)
         (void)turn(p->reporter, true);
-    free(p->reporter);
+}
+
+/* Saves the waiting ranges that need no event in the log. Returns 0 or a negative errno. */
+static int save_waiting(struct reporter *r)
+{
+    uint32_t n = 0;
+
+    for (const struct worker_range *x = r->waiting; x < r->waiting + r->waiting_n; x++) {
+        if (is_of_heartbeats(x) || reopen_is_range(&x->range))
+            r->received.range[n++] = x->range;
+    }
+    r->waiting_n = 0;
+    return n > 0 ? spill_save_ranges(r->p->spill, r->received.range, n) : 0;
+}
+
+/* Release 0.7 would take a record without events for damage. */
+void pipeline_gaps_leave(struct pipeline *p)
+{
+    struct reporter *r = p->reporter;
+    bool has_more = r != NULL && p->spill != NULL && p->workers_started > 0 &&
+                    p->config->ingest.udp.spill_bytes_max > 0 &&
+                    cluster_writes(p->cluster, PEER_VERSION_REOPEN) &&
+                    freshness_of_link(p->link, clock_monotonic_ns()).lag_ms >= ASK_NS / NS_PER_MS;
+    int e = 0;
+
+    while (has_more && e == 0) {
+        has_more = collect(r);
+        e = save_waiting(r);
+    }
+    if (e < 0)
+        report_warn("spill_not_written",
+                    "the numbers of heartbeats are lost, so `sluice gaps` may list them: %s",
+                    strerror(-e));
+    free(r);
     p->reporter = NULL;
 }

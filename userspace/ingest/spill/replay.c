@@ -12,6 +12,7 @@
 #include "cluster/freshness.h"
 #include "cluster/log/block_join.h"
 #include "cluster/log/block_lean.h"
+#include "store/gaps/gaps.h"
 
 #define POLL_NS      NS_PER_MS
 #define RETRY_NS     (200 * NS_PER_MS)
@@ -64,7 +65,30 @@ void replay_on_append(struct replay *r, uint32_t events)
 
 static bool has_record(const struct replay *r) { return r->record.bytes > 0; }
 
-/* Reads the next intact record, unless it is there already or the spool ends. */
+/* Is the record a block that has only ranges (spill_save_ranges())? */
+static bool has_only_ranges(const struct buffer *record)
+{
+    const struct block_header *h = (const void *)record->data;
+
+    return record->bytes > sizeof *h && h->magic == BLOCK_MAGIC &&
+           h->version == BLOCK_VERSION_RANGES && h->events == 0 &&
+           h->desc_offset == record->bytes &&
+           record->bytes == sizeof *h + h->ranges * sizeof(struct block_range);
+}
+
+/* Such ranges speak of no event in the log, so they hold in any epoch. */
+static void pass_on_ranges(struct replay *r)
+{
+    const struct block_header *h = (const void *)r->record.data;
+
+    for (const struct block_range *x = block_ranges(h); x < block_ranges(h) + h->ranges; x++) {
+        if (gaps_range_is_good(x))
+            r->owner.on_submit(r->owner.arg, x);
+        r->owner.on_range_left(r->owner.arg, x, 0);
+    }
+}
+
+/* Reads the next intact record with events, unless it is there already or the spool ends. */
 static int read_record(struct replay *r)
 {
     while (!has_record(r) && r->next < r->spool->end) {
@@ -79,11 +103,14 @@ static int read_record(struct replay *r)
         new_bytes = end > r->read_end ? end - MAX(r->next, r->read_end) : 0;
         r->read_end = MAX(r->read_end, end);
         r->record_end = end;
-        if (e < 0) {
+        if (e == 0)
+            continue;
+        if (e != -EBADMSG || !has_only_ranges(&r->record))
             r->damaged_bytes += new_bytes;
-            r->record.bytes = 0;
-            r->next = end;
-        }
+        else if (new_bytes > 0)
+            pass_on_ranges(r);
+        r->record.bytes = 0;
+        r->next = end;
     }
     return 0;
 }

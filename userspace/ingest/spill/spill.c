@@ -540,6 +540,26 @@ void spill_stop(struct spill *s)
     job_stop(&s->job);
 }
 
+int spill_save_ranges(struct spill *s, const struct block_range *ranges, uint32_t n)
+{
+    struct block *b = ALLOC_ALIGNED(struct block);
+    int e = b != NULL ? block_init(b, 0) : -ENOMEM;
+
+    assert(!s->is_running && n > 0 && n <= BLOCK_RANGES_MAX);
+    if (e == 0 && !s->status.is_known)
+        e = find_files(s);
+    if (e == 0) {
+        memcpy(b->range, ranges, n * sizeof *ranges);
+        b->ranges = n;
+        block_seal(b, s->config.node_id, s->config.region);
+        e = append(s, b) ?: spool_sync(&s->spool);
+    }
+    if (b != NULL)
+        block_fini(b);
+    free(b);
+    return e;
+}
+
 void spill_close(struct spill *s)
 {
     if (s == NULL)

@@ -2,7 +2,8 @@
  * spill.h - the job that moves queued datagrams to the disk, and replays them when there is a
  * leader. docs/design/datagram-queue.md has its invariants, S1 to S6.
  *
- * The files are a spool (base/spool/spool.h). Each record is the payload of a sealed block.
+ * The files are a spool (base/spool/spool.h). Each record is the payload of a sealed block. A block
+ * without events has the ranges that a stop has saved.
  *
  * Thread:  the job's, which makes all disk calls. Each function names its callers.
  * Memory:  the replay's, while there is a spill.
@@ -49,6 +50,9 @@ int spill_start(struct spill *s);
 void spill_end_replay(struct spill *s);
 /* Ends the job, after the workers have drained. Safe on NULL, and twice. */
 void spill_stop(struct spill *s);
+/* Appends up to BLOCK_RANGES_MAX ranges that speak of no event, and syncs them. The next process
+ * gets them from spill_take_range(). Call it after spill_stop(). Returns 0 or a negative errno. */
+int spill_save_ranges(struct spill *s, const struct block_range *ranges, uint32_t n);
 /* Frees everything, after the cluster and the workers have stopped. Safe on NULL. */
 void spill_close(struct spill *s);
 

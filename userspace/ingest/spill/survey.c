@@ -26,6 +26,8 @@ static bool sample(struct survey_slice *slice, struct spool *spool, bool is_at_r
         buffer_reset(&record);
         e = spool_read(spool, &at, &record)
                 ?: block_view(&view, record.data, (uint32_t)record.bytes);
+        if (e == -EBADMSG) /* a record without events */
+            e = -EILSEQ;
         if (e == 0 || start > slice->start || is_at_record)
             bytes += at - start;
         if (e == 0)
