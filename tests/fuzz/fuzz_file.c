@@ -97,6 +97,9 @@ static uint64_t mapped_read(const struct layout *l, bool has_shortcut)
         n = mapped_file_next(&f, event, sizeof event);
         if (n > 0)
             survey_late_json(&plan.survey, plan.survey.records, mapper_tree(f.mapper));
+        if (n > 0 && plan.survey.has_stray)
+            plan_strays_find(&plan, &(struct table_options){ 0 }, mapper_tree(f.mapper), NULL,
+                             NULL);
         digest = n < 0 || digest == 0 ? 0 : XXH3_64bits_withSeed(event, (size_t)n, digest + f.line);
     }
     mapped_file_close(&f);

@@ -221,6 +221,20 @@ void send_doubts_say(struct send_events *e)
     plan_doubts_find(e->plan, &e->layout, &e->options->table, on_doubt, e);
 }
 
+/* All records of a list may be in one line, so there the message also counts them. */
+static void on_stray(void *events, enum csv_notice notice, const char *sentence)
+{
+    struct send_events *e = events;
+    char record[32] = "";
+
+    if (e->layout.is_list || e->input.list_depth > 0)
+        snprintf(record, sizeof record, ", record %" PRIu64, e->records + 1);
+    e->notices_said |= notice;
+    if (e->passes <= 1)
+        send_error(0, "%s: line %" PRIu64 "%s: warning: %s%s", e->name, e->mapped->json.line_number,
+                   record, sentence, send_advice_end(e));
+}
+
 /* A file is judged again at its end, when all evidence is there. A pipe may never end. */
 void send_doubts_follow(struct send_events *e, int rc)
 {
@@ -230,6 +244,8 @@ void send_doubts_follow(struct send_events *e, int rc)
     if (rc > 0)
         is_new = e->is_json ? survey_late_json(s, e->records, mapper_tree(e->mapped->mapper))
                             : survey_late_row(s, e->records, &e->csv.row);
+    if (rc > 0 && s->has_stray)
+        plan_strays_find(e->plan, &e->options->table, mapper_tree(e->mapped->mapper), on_stray, e);
     e->records++;
     if (rc == 0 || (is_new && !e->unpack.is_file))
         send_doubts_say(e);

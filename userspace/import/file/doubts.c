@@ -7,6 +7,7 @@
  *   doubts_rows.c      it changes what a row means
  *   doubts_bars.c      bars may be stamped at their end, count money, or be ticks
  *   doubts_spelling.c  the values of a chosen column have a second reading
+ *   doubts_strays.c    a JSON record has a key that the first records lack
  *
  * A doubt never changes the plan, because the ids of rows that are loaded already depend on it.
  * Each sentence names the options that settle its doubt. It quotes no value, so it is the same for
@@ -109,6 +110,8 @@ void plan_doubts_find(const struct plan *p, const struct layout *l,
             doubts_spelling_check(&d, c);
         else if ((c->kinds & SURVEY_SET) != 0 && !doubts_is_said(&d, c) && c != d.bar_start)
             unused_check(&d, c);
+        else if (c->has_true && !doubts_is_said(&d, c))
+            doubts_rows_check(&d, c);
     }
     doubts_bars_check(&d);
     doubts_release_check(&d);

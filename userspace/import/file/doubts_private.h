@@ -32,7 +32,7 @@ struct doubts {
 /* doubts.c */
 void doubts_say(const struct doubts *d, enum csv_notice notice, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-#define MAP(c, field) plan_map_put((char[PLAN_OPTION_BYTES]){ "" }, c, field)
+#define MAP(c, field) plan_map_put((char[PLAN_OPTION_BYTES]){ "" }, (c)->name, field)
 /* The option that repeats the plan's choice for a column, and so changes no event. */
 #define CONFIRM(d, c) MAP(c, (d)->plan->field[(c) - (d)->plan->survey.column])
 

@@ -75,8 +75,9 @@ static bool is_rival(const struct doubts *d, const struct survey_column *c,
         return doubts_is_rival_day(d, c);
     if (strcmp(field, "aggressor") == 0 && (c->kinds & SURVEY_SIDE) == 0)
         return false;
-    /* JSON objects may take turns with the names of a size, and all of those are read. */
+    /* JSON objects may take turns with the names of a size, and those that are kept are read. */
     if (plan_is_size(field) && d->layout->kind == LAYOUT_JSON &&
+        strcmp(d->plan->field[c - d->plan->survey.column], PLAN_LEFT_OUT) != 0 &&
         column_name_rank(c->name, field) == COLUMN_RANK_SYNONYM &&
         c->values + chosen->values <= d->plan->survey.records)
         return false;

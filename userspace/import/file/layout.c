@@ -464,7 +464,7 @@ static int text_make(struct layout *l, const uint8_t *head, size_t bytes, bool i
 int layout_find(struct layout *l, const void *head, size_t bytes, bool is_all,
                 enum layout_kind kind, char separator)
 {
-    *l = (struct layout){ .kind = kind };
+    *l = (struct layout){ .kind = kind, .is_all = is_all };
     if (text_make(l, head, bytes, is_all) < 0)
         return -EINVAL;
     if (kind != LAYOUT_TABLE)

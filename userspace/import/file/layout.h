@@ -26,6 +26,7 @@ struct layout_list {
 struct layout {
     char *text; /* the beginning in UTF-8, terminated; of a table only whole lines */
     size_t bytes;
+    bool is_all; /* the beginning is the whole input */
     enum encoding encoding;
     enum layout_kind kind;
 

@@ -28,14 +28,13 @@ void plan_need(struct plan *p, const char *format, ...)
     utf8_make_plain(p->error);
 }
 
-const char *plan_map_put(char ret[PLAN_OPTION_BYTES], const struct survey_column *c,
-                         const char *field)
+const char *plan_map_put(char ret[PLAN_OPTION_BYTES], const char *column, const char *field)
 {
     static const char plain[] =
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.=";
     char word[2 * SURVEY_NAME_BYTES + 12];
 
-    snprintf(word, sizeof word, "%s=%s", c->name, field);
+    snprintf(word, sizeof word, "%s=%s", column, field);
     const char *quote = word[strspn(word, plain)] != '\0' ? "'" : "";
     char *to = stpcpy(stpcpy(ret, "--map "), quote);
 
@@ -166,7 +165,13 @@ static const char *field_of_map(const struct plan *p, const struct survey_column
                                                                                           : field;
 }
 
-static void maps_take(struct plan *p)
+/* May the JSON have a key that is no column? Its records may get more keys after the first ones. */
+static bool may_have_key(const struct plan *p, const struct layout *l)
+{
+    return l->kind == LAYOUT_JSON && !p->survey.is_by_place && !l->is_all;
+}
+
+static void maps_take(struct plan *p, const struct layout *l)
 {
     for (unsigned m = 0; m < p->options.maps; m++) {
         struct table_map *map = &p->options.map[m];
@@ -175,7 +180,7 @@ static void maps_take(struct plan *p)
         snprintf(name, sizeof name, "%.*s", (int)map->column_bytes, map->column);
         const int found = survey_find(&p->survey, name);
 
-        if (found < 0)
+        if (found < 0 && !(strcmp(map->field, PLAN_LEFT_OUT) == 0 && may_have_key(p, l)))
             plan_need(p, "there is no column \"%s\", which --map names", name);
         if (strcmp(map->field, PLAN_LEFT_OUT) != 0 && csv_name_field(map->field) == NULL)
             plan_need(p, "\"%.60s\", which --map names, is no field of an event", map->field);
@@ -639,8 +644,9 @@ int plan_settle(struct plan *p, struct layout *l)
     memset(p->field, 0, sizeof p->field);
     p->error[0] = '\0';
     p->is_own = true;
+    p->strays = 0;
     float_dates_mark(p);
-    maps_take(p);
+    maps_take(p, l);
     for (unsigned i = 0; i < p->options.symbol_parts; i++) {
         if (survey_find(&p->survey, p->options.symbol_part[i]) < 0)
             plan_need(p, "there is no column \"%s\", which --add-to-symbol names",

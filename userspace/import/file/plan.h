@@ -19,6 +19,7 @@
 
 #define PLAN_LEFT_OUT     "-"
 #define PLAN_OPTION_BYTES (8 * SURVEY_NAME_BYTES + 64)
+#define PLAN_STRAYS_MAX   32u
 
 struct plan {
     struct survey survey;
@@ -37,6 +38,9 @@ struct plan {
     uint64_t length_ns, first_ns;
     bool has_end_times; /* the times of the first rows seem to be the ends of the bars */
     bool is_own;        /* all columns are fields by their own names */
+    /* The digests of the keys that plan_strays_find() has reported. */
+    uint64_t stray[PLAN_STRAYS_MAX];
+    unsigned strays;
     char error[1024];
 };
 
@@ -50,8 +54,7 @@ const struct survey_column *plan_column(const struct plan *p, const char *field)
 /* Adds to plan.error, the one sentence that lists all that is missing. */
 void plan_need(struct plan *p, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Writes the option --map, quoted for a shell, and returns ret. */
-const char *plan_map_put(char ret[PLAN_OPTION_BYTES], const struct survey_column *c,
-                         const char *field);
+const char *plan_map_put(char ret[PLAN_OPTION_BYTES], const char *column, const char *field);
 
 /* Is this field a price or a size, and is it a size? */
 bool plan_is_amount(const char *field);
@@ -73,6 +76,9 @@ void plan_volume_find(struct plan *p);
 typedef void (*plan_doubt_fn)(void *arg, enum csv_notice notice, const char *sentence);
 void plan_doubts_find(const struct plan *p, const struct layout *l,
                       const struct table_options *given, plan_doubt_fn on_doubt, void *arg);
+/* doubts_strays.c: reports the values of a JSON record that have no column, once for each key. */
+void plan_strays_find(struct plan *p, const struct table_options *given,
+                      const struct json_tree *record, plan_doubt_fn on_doubt, void *arg);
 /* Has this unused column times of day that are beyond doubt not those of the rows' dates? */
 bool plan_is_other_clock(const struct plan *p, const struct table_options *given,
                          const struct survey_column *c);

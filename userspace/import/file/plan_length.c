@@ -203,7 +203,7 @@ static void length_need(struct plan *p, const struct gaps *g)
 
     if (is_unreadable && time->longest == 0)
         plan_need(p, "the column \"%s\" is empty: %s leaves it out", time->name,
-                  plan_map_put(option, time, PLAN_LEFT_OUT));
+                  plan_map_put(option, time->name, PLAN_LEFT_OUT));
     else if (is_unreadable)
         plan_need(p, "\"%s\" in the column \"%s\" cannot be read as a time: write it like %s%s",
                   time->first, time->name, day != NULL ? "09:30:00" : "2026-12-21 09:30:00",
@@ -214,7 +214,7 @@ static void length_need(struct plan *p, const struct gaps *g)
         plan_need(p,
                   "its rows have the columns of bars, but seem to be ticks: --type trade %s reads "
                   "them as trades, and --bar-length as bars of that length (1m, 1h, 1d, 1mo)",
-                  plan_map_put(option, plan_column(p, "close"), "price"));
+                  plan_map_put(option, plan_column(p, "close")->name, "price"));
     else
         plan_need(p, "%s to show how long a bar is: --bar-length says it (1m, 1h, 1d, 1mo)",
                   g->times == 0                                       ? "its times cannot be used"

@@ -213,6 +213,7 @@ int survey_find(const struct survey *s, const char *name)
 
 static void node_add(struct survey_column *c, unsigned record, const struct json_node *node)
 {
+    c->has_true |= node->value.kind == VALUE_TRUE;
     if (node->value.kind >= VALUE_LIST)
         c->kinds |= SURVEY_NESTED;
     else if (node->value.kind >= VALUE_NUMBER)

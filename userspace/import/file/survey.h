@@ -84,6 +84,7 @@ struct survey_column {
     unsigned looks;                 /* enum number_look of any value */
     enum form_time_unit unit;       /* of the first SURVEY_EPOCH */
     bool has_other_unit;
+    bool has_true; /* JSON's true, which is no value for the plan */
     size_t longest;
     /* Of dates like 13-Mar-24: the two numbers of the last one, and how often each has changed. */
     int outer[2];
@@ -126,6 +127,7 @@ struct survey {
     size_t records_at;    /* of JSON: as for layout_record() */
     unsigned list_values; /* of the first JSON record that is a list; 0: none is */
     bool is_by_place;     /* the columns are the places in such lists */
+    bool has_stray;       /* the last record of survey_late_json() has a value without a column */
 };
 
 #define SURVEY_EACH(c, s)                                                                          \
@@ -178,5 +180,7 @@ unsigned survey_bond_price(const char *text, size_t bytes);
  * no columns. They return true if a value has a new shape. */
 bool survey_late_row(struct survey *s, uint64_t record, const struct csv_row *row);
 bool survey_late_json(struct survey *s, uint64_t record, const struct json_tree *tree);
+/* Has the record's member or value at this place no column, and more than null or ""? */
+bool survey_is_stray(const struct survey *s, const struct json_node *n, unsigned place);
 
 #endif

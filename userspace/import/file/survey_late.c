@@ -77,42 +77,61 @@ bool survey_late_row(struct survey *s, uint64_t record, const struct csv_row *ro
     return is_new;
 }
 
-/* Returns the column of a record's value, or NULL. Most records have their members in one order. */
-static struct survey_column *column_of(struct survey *s, const struct json_node *n, unsigned place)
+/* Returns the column of a record's value, or -1. Most records have their members in one order. */
+static inline int column_of(const struct survey *s, const struct json_node *n, unsigned place)
 {
-    if (n->value.kind < VALUE_NUMBER || n->value.kind >= VALUE_LIST)
-        return NULL;
     if (place < s->columns && (s->is_by_place || strcmp(s->column[place].name, n->name) == 0))
-        return &s->column[place];
+        return (int)place;
     for (unsigned i = 0; !s->is_by_place && i < s->columns; i++) {
         if (s->column[i].name[0] == n->name[0] && strcmp(s->column[i].name, n->name) == 0)
-            return &s->column[i];
+            return (int)i;
     }
-    return NULL;
+    return -1;
 }
 
+static bool is_number_or_text(const struct json_node *n)
+{
+    return n->value.kind == VALUE_NUMBER || n->value.kind == VALUE_TEXT;
+}
+
+bool survey_is_stray(const struct survey *s, const struct json_node *n, unsigned place)
+{
+    const bool is_empty =
+        n->value.kind == VALUE_NULL || (n->value.kind == VALUE_TEXT && n->value.bytes == 0);
+
+    return !is_empty && column_of(s, n, place) < 0;
+}
+
+/* The first records may have strays, too: keys that are too long or too many for the survey. */
 bool survey_late_json(struct survey *s, uint64_t record, const struct json_tree *tree)
 {
+    const bool is_late = record >= s->records;
     bool is_new = false;
     unsigned place = 0;
 
-    if (record < s->records ||
-        tree->node[1].value.kind != (s->is_by_place ? VALUE_LIST : VALUE_OBJECT))
+    s->has_stray = false;
+    if (tree->node[1].value.kind != (s->is_by_place ? VALUE_LIST : VALUE_OBJECT))
         return false;
     JSON_EACH (n, tree, &tree->node[1]) {
-        struct survey_column *c = column_of(s, n, place++);
+        const int i = column_of(s, n, place++);
 
-        if (c != NULL)
-            is_new |= shape_add(c, n->value.text, n->value.bytes);
+        if (i < 0) {
+            s->has_stray = true;
+        } else if (is_late && is_number_or_text(n)) {
+            is_new |= shape_add(&s->column[i], n->value.text, n->value.bytes);
+        } else if (n->value.kind == VALUE_TRUE) {
+            is_new |= !s->column[i].has_true;
+            s->column[i].has_true = true;
+        }
     }
-    if (!is_new && !is_sampled(record))
-        return false;
+    if (!is_late || (!is_new && !is_sampled(record)))
+        return is_new;
     place = 0;
     JSON_EACH (n, tree, &tree->node[1]) {
-        struct survey_column *c = column_of(s, n, place++);
+        const int i = column_of(s, n, place++);
 
-        if (c != NULL)
-            survey_value_add(c, s->records, n->value.text, n->value.bytes);
+        if (i >= 0 && is_number_or_text(n))
+            survey_value_add(&s->column[i], s->records, n->value.text, n->value.bytes);
     }
     s->records++;
     return is_new;
