@@ -194,6 +194,7 @@ NO_ADVICE = [
     " --from %s --to %s ", "--socket", "--config", "in place of --symbol",  # [test_nightly.py]
     "ends with an unknown zone",  # [test_doubts.py]
     "under two names for one field",  # [test_doubts.py]
+    "seems to have another", "does for cents",  # [test_units.py]
     "is not in the first records",  # [test_json_keys.py]
     "needs an admin's access",  # [test_loads.py]
     "--date names only one",

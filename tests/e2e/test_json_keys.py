@@ -101,3 +101,23 @@ def test_an_array_with_more_values_gets_a_warning(tmp_path: Path) -> None:
 def test_a_map_for_an_absent_key_may_only_leave_it_out(tmp_path: Path) -> None:
     for rows, option in (rows_with(0), "qyt=size"), (rows_with(0)[:9], "qyt=-"):
         assert 'no column "qyt"' in dry_run(tmp_path, lines(rows), "--map", option).stderr
+
+
+@pytest.mark.parametrize("count", [1, ROWS])
+@pytest.mark.parametrize("is_after", [False, True])
+@pytest.mark.parametrize("around, key", [
+    ({"timezone": "Asia/Tokyo"}, "timezone"), ({"meta": {"a": [1], "timeZone": "Asia/Tokyo"}}, "timeZone"),
+    ({"price_unit": "cents"}, "price_unit"), ({"priceDecimals": 2}, "priceDecimals"),
+    ({"timezone": "UTC", "price_unit": "USD", "decimals": 0, "tz": None, "note": '","tz":"CET'}, None)])
+def test_the_object_around_a_list_may_change_its_meaning(tmp_path: Path, count: int, is_after: bool,
+                                                         around: dict[str, Any], key: str | None) -> None:
+    trades = {"trades": [{"time": "2024-08-09 08:54:14", "symbol": "A", "price": 6183763, "size": 2}] * count}
+    text = json.dumps(trades | around if is_after else around | trades)
+    done = dry_run(tmp_path, text, "--time-zone", "UTC")
+    assert done.returncode == 0 and done.stderr.count("\n") == (key is not None), done.stderr
+    if key is not None:
+        assert f'"{key}"' in done.stderr and done.stderr.endswith(f"--map {key}=-\n")
+        option = ["--time-zone", "Asia/Tokyo"] if "zone" in key.lower() else ["--price-unit", "0.01"]
+        confirmed, mended = (dry_run(tmp_path, text, "--time-zone", "UTC", *o) for o in (["--map", f"{key}=-"], option))
+        assert (confirmed.stdout, confirmed.stderr, mended.stderr) == (done.stdout, "", "")
+        assert '"price":61837.63' in mended.stdout or "2024-08-08T23:54:14" in mended.stdout

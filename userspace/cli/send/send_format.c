@@ -290,6 +290,10 @@ int send_format_open(struct send_events *e)
     if (mapped_file_open(e->mapped, e->mapping, &e->input, !e->is_json) < 0)
         return text_refuse(e->error, sizeof e->error, "%s", e->mapped->error);
     e->mapped->rows.row.unended_last |= o->table.unended_last;
+    if (e->is_planned) {
+        e->mapped->json.on_outer_byte = survey_outer_byte_add;
+        e->mapped->json.outer_arg = &e->plan->survey.outer;
+    }
     return 1;
 }
 

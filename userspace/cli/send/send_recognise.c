@@ -498,6 +498,8 @@ static int plain_json_take(struct send_events *e)
     if (p->survey.columns == 0)
         return refuse(e, "is JSON in no known format, and its records are no objects with names: "
                          "--format NAME reads it by a mapping");
+    if (e->input.list_depth > 0)
+        survey_outer_begin(&p->survey.outer, &e->layout);
     e->is_planned = true;
     const int rc = plan_settle(p, &e->layout);
 

@@ -167,3 +167,25 @@ bool column_name_is_instrument(const char *name)
     }
     return false;
 }
+
+bool column_name_is_zone(const char *name)
+{
+    return column_name_has(name, " timezone tz utcoffset gmtoffset ") ||
+           (column_name_has(name, " time ") && column_name_has(name, " zone ")) ||
+           (column_name_has(name, " utc gmt ") && column_name_has(name, " offset "));
+}
+
+bool column_name_is_unit(const char *name)
+{
+    static const char *const alone[] = { "exponent", "expo",       "decimals",     "decimalplaces",
+                                         "scale",    "unit",       "units",        "scalefactor",
+                                         "divisor",  "pricescale", "displayfactor" };
+
+    for (size_t i = 0; i < sizeof alone / sizeof *alone; i++) {
+        if (csv_name_is(name, alone[i]))
+            return true;
+    }
+    return column_name_has(name, " price prices px " COLUMN_SIZE_WORDS) &&
+           column_name_has(name, " exponent expo exp decimals decimal digits precision scale unit "
+                                 "units factor multiplier divisor denominator ");
+}

@@ -19,8 +19,13 @@ unsigned column_name_rank_loosely(const char *name, const char *field);
 bool column_name_has(const char *name, const char *words);
 bool column_name_is_known(const char *name);
 
+#define COLUMN_SIZE_WORDS   " size sizes qty quantity volume vol amount "
 #define COLUMN_RANK_SYNONYM 2u /* of a name that means nothing but the field */
 /* Is it a name like Expiry or Strike, whose column tells instruments of one symbol apart? */
 bool column_name_is_instrument(const char *name);
+/* Is it a name like Time Zone or UTC Offset? */
+bool column_name_is_zone(const char *name);
+/* Is it a name like price_exponent, sizeDecimals or Unit, whose value may scale an amount? */
+bool column_name_is_unit(const char *name);
 
 #endif

@@ -7,6 +7,9 @@
  *   doubts_rows.c      it changes what a row means
  *   doubts_bars.c      bars may be stamped at their end, count money, or be ticks
  *   doubts_spelling.c  the values of a chosen column have a second reading
+ *   doubts_zone.c      the file names another zone than --time-zone
+ *   doubts_unit.c      it gives prices or sizes a unit
+ *   doubts_quotes.c    the columns of quotes are in another order than their names
  *   doubts_strays.c    a JSON record has a key that the first records lack
  *
  * A doubt never changes the plan, because the ids of rows that are loaded already depend on it.
@@ -68,18 +71,69 @@ bool doubts_is_said(const struct doubts *d, const struct survey_column *c)
     return doubts_is_symbol_part(d, c);
 }
 
+bool doubts_is_confirmed(const struct doubts *d, const struct survey_column *c)
+{
+    return doubts_is_said(d, c) && (column_name_is_known(c->name) || c->name[0] == '\0');
+}
+
+bool doubts_is_left_out(const struct table_options *given, const char *key)
+{
+    char name[SURVEY_NAME_BYTES];
+
+    for (const struct table_map *m = given->map; m < given->map + given->maps; m++) {
+        snprintf(name, sizeof name, "%.*s", (int)m->column_bytes, m->column);
+        if (strcmp(m->field, PLAN_LEFT_OUT) == 0 && csv_name_is(name, key))
+            return true;
+    }
+    return false;
+}
+
 double doubts_first_number(const struct doubts *d, const struct survey_column *c)
 {
     return number_roughly(d->plan->options.numbers, c->first, strlen(c->first));
 }
 
+/* The survey has noted the number before the plan chose the decimal mark. */
+double doubts_number(const struct doubts *d, const struct survey_column *c, unsigned record)
+{
+    const double number = c->record_number[record];
+
+    if (d->plan->options.numbers.mark != ',')
+        return number;
+    return c->record_look[record] == NUMBER_MAY_POINT   ? number * 1000
+           : c->record_look[record] == NUMBER_MAY_COMMA ? number / 1000
+                                                        : number;
+}
+
 static void unused_check(const struct doubts *d, const struct survey_column *c)
 {
-    const bool is_explained = doubts_time_check(d, c) || doubts_rivals_check(d, c);
+    const char *confirm = CONFIRM(d, c);
+    const bool is_explained = doubts_zone_check(d, c, confirm) ||
+                              doubts_unit_check(d, c, confirm) || doubts_time_check(d, c) ||
+                              doubts_rivals_check(d, c);
 
     if (!is_explained)
         doubts_empty_check(d, c);
     doubts_rows_check(d, c);
+}
+
+static void chosen_check(const struct doubts *d, const struct survey_column *c)
+{
+    doubts_spelling_check(d, c);
+    doubts_zone_name_check(d, c);
+    doubts_unit_name_check(d, c);
+}
+
+static void outer_check(const struct doubts *d)
+{
+    const struct survey_outer *o = &d->plan->survey.outer;
+
+    for (const struct survey_column *c = o->member; c < o->member + o->members; c++) {
+        if ((c->kinds & SURVEY_SET) == 0 || doubts_is_left_out(d->given, c->name))
+            continue;
+        if (!doubts_zone_check(d, c, MAP(c, PLAN_LEFT_OUT)))
+            doubts_unit_check(d, c, MAP(c, PLAN_LEFT_OUT));
+    }
 }
 
 static void columns_find(struct doubts *d)
@@ -107,12 +161,14 @@ void plan_doubts_find(const struct plan *p, const struct layout *l,
     d.bar_start = doubts_bar_start_find(&d);
     SURVEY_EACH (c, &p->survey) {
         if (*doubts_field(&d, c) != '\0')
-            doubts_spelling_check(&d, c);
+            chosen_check(&d, c);
         else if ((c->kinds & SURVEY_SET) != 0 && !doubts_is_said(&d, c) && c != d.bar_start)
             unused_check(&d, c);
         else if (c->has_true && !doubts_is_said(&d, c))
             doubts_rows_check(&d, c);
     }
+    outer_check(&d);
+    doubts_quotes_check(&d);
     doubts_bars_check(&d);
     doubts_release_check(&d);
     doubts_numbers_check(&d);

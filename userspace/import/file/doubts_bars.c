@@ -50,18 +50,6 @@ const struct survey_column *doubts_bar_start_find(const struct doubts *d)
 
 /* --- the volume ----------------------------------------------------------------------------- */
 
-/* Returns a record's number. The survey has noted it before the plan chose the decimal mark. */
-static double number_of(const struct doubts *d, const struct survey_column *c, unsigned record)
-{
-    const double number = c->record_number[record];
-
-    if (d->plan->options.numbers.mark != ',')
-        return number;
-    return c->record_look[record] == NUMBER_MAY_POINT   ? number * 1000
-           : c->record_look[record] == NUMBER_MAY_COMMA ? number / 1000
-                                                        : number;
-}
-
 /* The values alone decide, because Poloniex's quoteVolume is the quantity, and Binance's the money.
  * Rows without trades, or with a price near 1, fit both readings. */
 bool doubts_is_worth_of(const struct doubts *d, const struct survey_column *volume,
@@ -73,9 +61,9 @@ bool doubts_is_worth_of(const struct doubts *d, const struct survey_column *volu
     if (low == NULL || high == NULL)
         return false;
     for (unsigned i = 0; i < SURVEY_NUMBERS_MAX; i++) {
-        rows += number_of(d, volume, i) > 0;
-        fitting += number_is_swapped(number_of(d, volume, i), number_of(d, c, i),
-                                     number_of(d, low, i), number_of(d, high, i), false);
+        rows += doubts_number(d, volume, i) > 0;
+        fitting += number_is_swapped(doubts_number(d, volume, i), doubts_number(d, c, i),
+                                     doubts_number(d, low, i), doubts_number(d, high, i), false);
     }
     if (rows == 0)
         return number_is_swapped(volume->highest, c->highest, low->lowest, high->highest, false);
@@ -90,13 +78,13 @@ bool doubts_exceeds_market_cap(const struct doubts *d, const struct survey_colum
         if (d->price == NULL || !csv_name_is(cap->name, "marketcap"))
             continue;
         for (unsigned i = 0; i < SURVEY_NUMBERS_MAX; i++) {
-            const double amount = number_of(d, volume, i), whole = number_of(d, cap, i);
+            const double amount = doubts_number(d, volume, i), whole = doubts_number(d, cap, i);
 
             /* A lower market cap is given in millions or the like. */
             if (amount <= 0 || whole < amount)
                 continue;
             rows++;
-            above += amount * number_of(d, d->price, i) > whole;
+            above += amount * doubts_number(d, d->price, i) > whole;
         }
         if (2 * above > rows)
             return true;

@@ -35,6 +35,9 @@ void doubts_say(const struct doubts *d, enum csv_notice notice, const char *form
 #define MAP(c, field) plan_map_put((char[PLAN_OPTION_BYTES]){ "" }, (c)->name, field)
 /* The option that repeats the plan's choice for a column, and so changes no event. */
 #define CONFIRM(d, c) MAP(c, (d)->plan->field[(c) - (d)->plan->survey.column])
+/* The same for a column that has a field, and may have needed --map to get it. */
+#define CONFIRM_CHOSEN(d, c)                                                                       \
+    (doubts_is_said(d, c) ? "--format and the mapping that --dry-run prints" : CONFIRM(d, c))
 
 const char *doubts_field(const struct doubts *d, const struct survey_column *c);
 /* Returns the column that is this field, or NULL. */
@@ -43,17 +46,31 @@ const struct survey_column *doubts_column(const struct doubts *d, const char *fi
 bool doubts_is_symbol_part(const struct doubts *d, const struct survey_column *c);
 /* Has the user said what the column is? */
 bool doubts_is_said(const struct doubts *d, const struct survey_column *c);
+/* Has the user confirmed how its values are read? A column with an unknown name needs --map to be
+ * read at all, so that confirms nothing. */
+bool doubts_is_confirmed(const struct doubts *d, const struct survey_column *c);
+/* Does --map leave out this JSON key, which is no column? */
+bool doubts_is_left_out(const struct table_options *given, const char *key);
 double doubts_first_number(const struct doubts *d, const struct survey_column *c);
+/* Returns the number in one of the first SURVEY_NUMBERS_MAX records, or 0. */
+double doubts_number(const struct doubts *d, const struct survey_column *c, unsigned record);
 
 /* For an unused column. The first two return true if they have reported a doubt. */
 bool doubts_time_check(const struct doubts *d, const struct survey_column *c);
 bool doubts_rivals_check(const struct doubts *d, const struct survey_column *c);
 void doubts_empty_check(const struct doubts *d, const struct survey_column *c);
 void doubts_rows_check(const struct doubts *d, const struct survey_column *c);
+/* For an unused column, or a member of the object around a list. `confirm` is the option that
+ * settles the doubt. They return true if the column needs no other check. */
+bool doubts_zone_check(const struct doubts *d, const struct survey_column *c, const char *confirm);
+bool doubts_unit_check(const struct doubts *d, const struct survey_column *c, const char *confirm);
 /* For a column that has a field. */
+void doubts_zone_name_check(const struct doubts *d, const struct survey_column *c);
+void doubts_unit_name_check(const struct doubts *d, const struct survey_column *c);
 void doubts_spelling_check(const struct doubts *d, const struct survey_column *c);
 /* For all prices and sizes together. */
 void doubts_numbers_check(const struct doubts *d);
+void doubts_quotes_check(const struct doubts *d);
 
 /* doubts_bars.c */
 const struct survey_column *doubts_bar_start_find(const struct doubts *d);

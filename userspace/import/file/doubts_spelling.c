@@ -107,11 +107,9 @@ void doubts_spelling_check(const struct doubts *d, const struct survey_column *c
     const bool is_said = doubts_is_said(d, c);
     const char *reading = second_reading(d, c) ?: is_said ? NULL : second_meaning(d, c);
 
-    /* A column with an unknown name needs --map to be read at all, so that confirms no spelling. */
-    if (reading != NULL && !(is_said && (column_name_is_known(c->name) || c->name[0] == '\0')))
+    if (reading != NULL && !doubts_is_confirmed(d, c))
         doubts_say(d, CSV_NOTICE_SPELLING, "\"%s\" %s, or confirm the reading with %s", c->name,
-                   reading,
-                   is_said ? "--format and the mapping that --dry-run prints" : CONFIRM(d, c));
+                   reading, CONFIRM_CHOSEN(d, c));
     /* The plan refuses such dates if the file's beginning shows them. */
     if (c == (d->day ?: d->time) && c->changes[1] > c->changes[0] &&
         d->plan->options.date_order == DATE_ORDER_UNSAID)

@@ -13,15 +13,9 @@
 /* Has the user left the key out? --other-columns skip does so only for names without a meaning. */
 static bool is_left_out(const struct table_options *given, const char *key)
 {
-    char name[SURVEY_NAME_BYTES];
-
-    for (const struct table_map *m = given->map; m < given->map + given->maps; m++) {
-        snprintf(name, sizeof name, "%.*s", (int)m->column_bytes, m->column);
-        if (strcmp(m->field, PLAN_LEFT_OUT) == 0 && csv_name_is(name, key))
-            return true;
-    }
-    return given->rest == TABLE_REST_SKIP && !column_name_is_known(key) &&
-           !plan_may_mark_cancels(key);
+    return doubts_is_left_out(given, key) ||
+           (given->rest == TABLE_REST_SKIP && !column_name_is_known(key) &&
+            !plan_may_mark_cancels(key));
 }
 
 static bool is_reported(const struct plan *p, uint64_t digest)

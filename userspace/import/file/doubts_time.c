@@ -163,20 +163,6 @@ static bool has_other_days(const struct doubts *d, const struct survey_column *c
            ((is_read || needs_order) && c->runs > 1 && (c->kinds & SURVEY_AFTER_MIDNIGHT) == 0);
 }
 
-/* Does the column name other zones than --time-zone, for times that have no zone of their own? */
-static bool has_other_zones(const struct doubts *d, const struct survey_column *c)
-{
-    const bool is_zone =
-        column_name_has(c->name, " timezone tz utcoffset gmtoffset ") ||
-        (column_name_has(c->name, " time ") && column_name_has(c->name, " zone ")) ||
-        (column_name_has(c->name, " utc gmt ") && column_name_has(c->name, " offset "));
-
-    return is_zone && d->given->time_zone != NULL && d->time != NULL &&
-           (d->time->first_kinds & (SURVEY_ZONED | SURVEY_EPOCH | SURVEY_DAY)) == 0 &&
-           !local_name_has_utc(d->time->name) &&
-           (c->runs > 1 || strcasecmp(c->first, d->given->time_zone) != 0);
-}
-
 bool doubts_time_check(const struct doubts *d, const struct survey_column *c)
 {
     const struct survey_column *time = d->time ?: d->day;
@@ -195,11 +181,6 @@ bool doubts_time_check(const struct doubts *d, const struct survey_column *c)
             "all rows get the day of --date, but \"%s\" has other days: %s reads them if they "
             "have no time of day, and %s confirms --date",
             c->name, MAP(c, "day"), CONFIRM(d, c));
-    else if (has_other_zones(d, c))
-        doubts_say(d, CSV_NOTICE_TIME_PART,
-                   "all rows get the zone of --time-zone, but \"%s\" may name other zones: load "
-                   "each zone's rows with that zone, or confirm the option with %s",
-                   c->name, CONFIRM(d, c));
     else if (is_date && !is_one_unit && may_be_clock(d, c, time))
         doubts_say(
             d, CSV_NOTICE_TIME_PART,

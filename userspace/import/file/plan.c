@@ -165,10 +165,14 @@ static const char *field_of_map(const struct plan *p, const struct survey_column
                                                                                           : field;
 }
 
-/* May the JSON have a key that is no column? Its records may get more keys after the first ones. */
-static bool may_have_key(const struct plan *p, const struct layout *l)
+/* May the JSON have a key that is no column? It may be in a later record, or around the list. */
+static bool may_have_key(const struct plan *p, const struct layout *l, const char *key)
 {
-    return l->kind == LAYOUT_JSON && !p->survey.is_by_place && !l->is_all;
+    for (unsigned i = 0; i < p->survey.outer.members; i++) {
+        if (csv_name_is(p->survey.outer.member[i].name, key))
+            return true;
+    }
+    return l->kind == LAYOUT_JSON && !l->is_all;
 }
 
 static void maps_take(struct plan *p, const struct layout *l)
@@ -180,7 +184,7 @@ static void maps_take(struct plan *p, const struct layout *l)
         snprintf(name, sizeof name, "%.*s", (int)map->column_bytes, map->column);
         const int found = survey_find(&p->survey, name);
 
-        if (found < 0 && !(strcmp(map->field, PLAN_LEFT_OUT) == 0 && may_have_key(p, l)))
+        if (found < 0 && !(strcmp(map->field, PLAN_LEFT_OUT) == 0 && may_have_key(p, l, name)))
             plan_need(p, "there is no column \"%s\", which --map names", name);
         if (strcmp(map->field, PLAN_LEFT_OUT) != 0 && csv_name_field(map->field) == NULL)
             plan_need(p, "\"%.60s\", which --map names, is no field of an event", map->field);

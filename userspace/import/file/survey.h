@@ -17,6 +17,7 @@
 #define SURVEY_NUMBERS_MAX 64u
 #define SURVEY_STEPS_MAX   512u
 #define SURVEY_SHAPE_SLOTS 128u
+#define SURVEY_OUTER_MAX   16u
 
 /* Kinds of values, as bits. A value may be of several. */
 enum survey_kind {
@@ -121,7 +122,20 @@ struct survey_column {
     unsigned reading;
 };
 
+/* The members of the object around a JSON list whose names may mean a zone or a unit. */
+struct survey_outer {
+    struct survey_column member[SURVEY_OUTER_MAX];
+    unsigned members;
+    struct survey_scan {
+        char key[SURVEY_NAME_BYTES], word[SURVEY_NAME_BYTES];
+        size_t word_bytes;
+        unsigned lists; /* that are open */
+        bool in_text, is_escaped;
+    } scan;
+};
+
 struct survey {
+    struct survey_outer outer;
     struct survey_column column[CSV_COLUMNS_MAX];
     unsigned columns, records;
     size_t records_at;    /* of JSON: as for layout_record() */
@@ -175,6 +189,11 @@ int survey_number_clock_s(const char *text, size_t bytes, unsigned reading);
 bool survey_has_padded_counts(const struct survey_column *c);
 /* Returns 11016 for a bond's price like 110.16 or 110.165, or 0 if it cannot count 32nds. */
 unsigned survey_bond_price(const char *text, size_t bytes);
+
+/* survey_outer.c: reads the object in the file's beginning. The object may go on after a long list,
+ * so a reader passes each byte after the list to the second function. */
+void survey_outer_begin(struct survey_outer *o, const struct layout *l);
+void survey_outer_byte_add(void *outer, char c);
 
 /* survey_late.c: for each record that has become an event, with its number in the file. These add
  * no columns. They return true if a value has a new shape. */

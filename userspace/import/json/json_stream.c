@@ -47,6 +47,15 @@ static int byte_take(struct lines *l)
 
 static bool is_blank(int c) { return c == ' ' || c == '\n' || c == '\r' || c == '\t'; }
 
+static int outer_byte_take(struct read_json *r)
+{
+    const int c = byte_take(&r->lines);
+
+    if (c > 0 && r->on_outer_byte != NULL)
+        r->on_outer_byte(r->outer_arg, (char)c);
+    return c;
+}
+
 /* Reads the rest of the object around the list, so that no events in it are overlooked. */
 static int wrapper_end(struct read_json *r)
 {
@@ -54,11 +63,11 @@ static int wrapper_end(struct read_json *r)
     bool in_text = false;
     int c, last = ']';
 
-    while ((c = byte_take(&r->lines)) > 0) {
+    while ((c = outer_byte_take(r)) > 0) {
         if (in_text) {
             in_text = c != '"';
             if (c == '\\')
-                byte_take(&r->lines);
+                outer_byte_take(r);
         } else if (!is_blank(c)) {
             if (depth == 0)
                 return fail(r, -EILSEQ,

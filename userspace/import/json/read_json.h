@@ -28,6 +28,9 @@ struct read_json {
      * or 0 without having done anything. */
     size_t (*line_read)(void *arg, const char *text, size_t bytes);
     void *read_arg;
+    /* May be NULL. Gets each byte that follows the list in the object around it. */
+    void (*on_outer_byte)(void *arg, char c);
+    void *outer_arg;
     /* With `to`, an event that has a source, a time and an id goes there as protobuf, and not into
      * the form. Then `written` has its bytes, and quick_json_event() tells more. */
     uint8_t *to;
