@@ -469,6 +469,10 @@ def ticks(first_price: str) -> str:
     (trades("Date,Time", f"{DAY},80000"), "if it is 08:00:00, write it as 080000", ("80000", "080000")),
     (trades("Date,Time", f"{DAY},80000"), "--time-unit s reads it as 22:13:20", "--time-unit s"),
     (trades("Date,Time", f"{DAY},0"), "without its first zeros, write it as HH:MM:SS", (",0,", ",00:00:00,")),
+    (trades("Date,Time", f"{DAY},54:14.0", f"{DAY},04:15.2"), "whose hour a spreadsheet", (r",(..:..\.)", r",09:\1")),
+    (trades("Date,Time", f"{DAY},54:14"), "is no time of day", ("54:14", "09:54:14")),
+    (f"Time,Price,Bid,Ask\n{A},,1,3\n{B},2,,", 'add a column "type"',
+     (r"(?s).+", f"type,Time,Price,Size,Bid,Ask,Bid Size,Ask Size\nquote,{A},,,1,3,1,1\ntrade,{B},2,1,,,,")),
     (trades("Time", "30:07.5"), "a spreadsheet has dropped", ("30:07.5", A)),
     (bars("Date", ["1969-03-05"]), ": 1969-03-05 is before 1970", ("1969", "1979"))])
 def test_a_refusal_names_one_cause_and_its_advice_works(tmp_path: Path, text: str, cause: str,
@@ -477,6 +481,22 @@ def test_a_refusal_names_one_cause_and_its_advice_works(tmp_path: Path, text: st
     assert done.returncode == 4 and cause in done.stderr and "; and " not in done.stderr, done.stderr
     assert events_of(dry_run(tmp_path / "file", text, *mend.split()) if isinstance(mend, str) else
                      dry_run(tmp_path / "file", re.sub(*mend, text)))
+
+
+def test_two_columns_of_one_name_get_options_that_work(tmp_path: Path) -> None:
+    text = f"time,price,size,price\n{A},10.5,2,21"
+    first = dry_run(tmp_path / "file", text)
+    instead, confirm = map(shlex.split, re.findall("--columns '.*?'", first.stderr))
+    assert events_of(dry_run(tmp_path / "file", text, *confirm)) == re.findall("# line [0-9]+: (.*)", first.stdout)
+    assert '"price":21,' in events_of(dry_run(tmp_path / "file", text, *instead))[0]
+
+
+@pytest.mark.parametrize("text", [f'"time","price","size"\n"1","{A}",10.5,2', f"price,size\n{A},10.5,2"])
+def test_the_advice_for_row_names_works(tmp_path: Path, text: str) -> None:
+    [option] = re.findall("as R writes it, (--columns '.*?')", dry_run(tmp_path / "file", text).stderr)
+    plain = events_of(dry_run(tmp_path / "file", f"time,price,size\n{A},10.5,2"))
+    assert events_of(dry_run(tmp_path / "file", text, *shlex.split(option))) == plain
+    assert events_of(dry_run(tmp_path / "file", f"time,price,size\n{A},10.5,2,")) == plain
 
 
 def test_the_printed_mapping_reads_early_clocks_without_a_zero(tmp_path: Path) -> None:
@@ -491,7 +511,11 @@ def test_the_printed_mapping_reads_early_clocks_without_a_zero(tmp_path: Path) -
 @pytest.mark.parametrize("text, cause", [
     (trades("Time,Ticker", f"{A},"), '"Ticker" is empty'),
     (trades("Time,Name", f"{A},ACME"), "--map COLUMN=symbol"),
-    (f'{{"time": "{A}", "volume": 5, "mid": {{"o": 1}}}}', "within objects or lists")])
+    (f'{{"time": "{A}", "volume": 5, "mid": {{"o": 1}}}}', "within objects or lists"),
+    (f'{{"time": "{A}", "price": {{"usd": 1}}}}', "within objects or lists"),
+    (f'{{"symbol": "A", "time": ["{A}", "{B}"], "price": [1, 2], "size": [3, 4]}}', "JSON by columns"),
+    ('{"price": {"1709649000000": 1.5}, "size": {"1709649000000": 2}}', "JSON by columns"),
+    pytest.param(json.dumps({"time": [A] * 20000, "price": [1] * 20000}), "JSON by columns", id="long")])
 def test_a_refusal_says_where_a_missing_value_is(tmp_path: Path, text: str, cause: str) -> None:
     done = send(tmp_path / "file", text, "--dry-run")
     assert done.returncode == 4 and cause in done.stderr, done.stderr

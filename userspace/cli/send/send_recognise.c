@@ -14,6 +14,7 @@
 #include "base/format_rest.h"
 #include "cli/common/cli.h"
 #include "import/event_form_private.h"
+#include "import/file/column_names.h"
 #include "import/mapping/mapping_set.h"
 
 #define RECORDS_TRIED    8u                          /* a stream may begin with greetings */
@@ -340,6 +341,30 @@ static int wide_take(struct send_events *e)
     return rc;
 }
 
+/* Refuses a table whose columns lack names. R writes no name above its row names, so there each
+ * name would be taken for the column on its left. */
+static int names_check(struct send_events *e)
+{
+    const struct survey *s = &e->plan->survey;
+    char option[PLAN_OPTION_BYTES];
+
+    if (e->plan->options.columns != NULL)
+        return 0;
+    if (!e->layout.has_header)
+        return refuse(e,
+                      "is a table of %u columns without a header, in no known format: --columns "
+                      "names them (as in --columns time,price,size), or --format NAME its format",
+                      s->columns);
+    if (s->longer_rows == s->records && 2 * s->filled_longer_rows > s->records)
+        return refuse(
+            e,
+            "each row has %u cells, the header has %u: if the first cell is a row's name, "
+            "as R writes it, %s names all cells; a number with a thousands separator "
+            "needs quotes",
+            s->columns + 1, s->columns, plan_columns_put(option, s, ",", NULL, NULL));
+    return 0;
+}
+
 static int table_recognise(struct send_events *e)
 {
     struct plan *p = e->plan;
@@ -388,11 +413,8 @@ static int table_recognise(struct send_events *e)
         e->input.is_skipped = NULL;
         return 1;
     }
-    if (!l->has_header && p->options.columns == NULL)
-        return refuse(e,
-                      "is a table of %u columns without a header, in no known format: --columns "
-                      "names them (as in --columns time,price,size), or --format NAME its format",
-                      p->survey.columns);
+    if (names_check(e) < 0)
+        return -EINVAL;
     e->is_planned = true;
     if (plan_settle(p, l) < 0)
         return p->survey.records == 0 && plan_column(p, "timestamp") != NULL && has_no_rows(e)
@@ -464,13 +486,48 @@ static bool is_nested_only(const struct plan *p, bool is_refused)
     unsigned kinds = 0;
 
     for (unsigned i = 0; i < p->survey.columns; i++) {
+        const struct survey_column *c = &p->survey.column[i];
+        const bool is_nested = c->kinds == SURVEY_NESTED && c->values == 0;
+
         if (is_refused && plan_is_size(p->field[i]))
             continue;
-        if (plan_is_amount(p->field[i]) || strcmp(p->field[i], "bids") == 0)
+        if ((plan_is_amount(p->field[i]) && !is_nested) || strcmp(p->field[i], "bids") == 0)
             return false;
-        kinds |= p->survey.column[i].kinds;
+        kinds |= c->kinds;
     }
     return (kinds & SURVEY_NESTED) != 0;
+}
+
+/* Does the JSON begin with a whole column under a usual name? That is a list of plain values,
+ * or an object whose keys count or time the rows. */
+static bool begins_with_column(const struct layout *l)
+{
+    char name[64], first[2];
+
+    return (sscanf(l->text, " { \"%63[^\"]\" : [ %*[^][{,]%1[],]", name, first) == 2 ||
+            sscanf(l->text, " { \"%63[^\"]\" : { \"%1[0-9]", name, first) == 2) &&
+           column_name_is_known(name);
+}
+
+/* Are the prices whole columns? A ticker has lists of prices, too, but no list of times. */
+static bool is_by_columns(const struct survey *s)
+{
+    bool has_rows = false, has_prices = false;
+
+    SURVEY_EACH (c, s) {
+        has_rows |= c->has_row_keys || (c->has_list && column_name_rank(c->name, "timestamp") > 0);
+        has_prices |=
+            (c->has_list || c->has_row_keys) &&
+            (column_name_rank(c->name, "price") > 0 || column_name_rank(c->name, "close") > 0 ||
+             column_name_rank(c->name, "bid_price") > 0);
+    }
+    return has_rows && has_prices;
+}
+
+static int by_columns_refuse(struct send_events *e)
+{
+    return refuse(e, "is JSON by columns, in which each key has the values of all rows: write one "
+                     "object for each row, as pandas does with to_json(orient=\"records\")");
 }
 
 /* Flat objects with usual names are read by the mapping that --dry-run prints. */
@@ -481,6 +538,8 @@ static int plain_json_take(struct send_events *e)
     size_t bytes;
     FILE *out;
 
+    if (p->survey.records == 0 && !e->unpack.ended && begins_with_column(&e->layout))
+        return by_columns_refuse(e);
     if (p->survey.records == 0)
         return e->unpack.ended
                    ? refuse(e, "is broken JSON: its first record has no end")
@@ -503,6 +562,8 @@ static int plain_json_take(struct send_events *e)
     e->is_planned = true;
     const int rc = plan_settle(p, &e->layout);
 
+    if (is_nested_only(p, rc < 0) && is_by_columns(&p->survey))
+        return by_columns_refuse(e);
     if (is_nested_only(p, rc < 0))
         return refuse(
             e, "is JSON in no known format, and has its values within objects or lists: "

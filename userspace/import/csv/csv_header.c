@@ -307,8 +307,11 @@ static int column_add(struct csv_header *h, struct csv_row *row, unsigned cell, 
         if (same_field(&h->column[i], &c))
             return csv_row_fail(row,
                                 ", columns %u and %u: \"%.40s\" and \"%.40s\" mean the same "
-                                "(%.60s); --map COLUMN=- leaves one out",
-                                h->column[i].cell + 1, cell + 1, h->column[i].name, name, field);
+                                "(%.60s); %s",
+                                h->column[i].cell + 1, cell + 1, h->column[i].name, name, field,
+                                strcmp(h->column[i].name, name) == 0 && h->column[i].cell != cell
+                                    ? "give one of them another name in the file"
+                                    : "--map COLUMN=- leaves one out");
     if (c.key && strlen(c.key) >= sizeof(((sluice_v1_Event_AttributesEntry *)0)->key))
         return csv_row_fail(
             row,

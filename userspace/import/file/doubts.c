@@ -68,7 +68,8 @@ bool doubts_is_said(const struct doubts *d, const struct survey_column *c)
         if (survey_find(survey, name) == c - survey->column)
             return true;
     }
-    return doubts_is_symbol_part(d, c);
+    return doubts_is_symbol_part(d, c) ||
+           (d->given->columns != NULL && strncasecmp(c->name, "attributes.", 11) == 0);
 }
 
 bool doubts_is_confirmed(const struct doubts *d, const struct survey_column *c)

@@ -90,6 +90,24 @@ static bool is_rival(const struct doubts *d, const struct survey_column *c,
             c->runs > chosen->runs);
 }
 
+/* --map cannot tell two columns of one name apart. */
+static void namesakes_say(const struct doubts *d, const struct survey_column *c,
+                          const struct survey_column *chosen, const char *field)
+{
+    const struct survey *s = &d->plan->survey;
+    const char *unused = d->plan->field[c - s->column];
+    char instead[PLAN_OPTION_BYTES], confirm[PLAN_OPTION_BYTES];
+
+    unused = strcmp(unused, PLAN_LEFT_OUT) == 0 ? "" : unused;
+    plan_columns_put(instead, s, "", chosen, unused);
+    plan_columns_put(confirm, s, "", c, unused);
+    doubts_say(d, CSV_NOTICE_RIVAL_COLUMN,
+               "two columns are called \"%s\", and the %s is read from column %d: %s reads column "
+               "%d instead, and %s confirms the choice",
+               c->name, field, (int)(chosen - s->column) + 1, instead, (int)(c - s->column) + 1,
+               confirm);
+}
+
 bool doubts_rivals_check(const struct doubts *d, const struct survey_column *c)
 {
     bool is_found = false;
@@ -100,10 +118,14 @@ bool doubts_rivals_check(const struct doubts *d, const struct survey_column *c)
         if (*field == '\0' || doubts_is_said(d, chosen) || !is_rival(d, c, chosen))
             continue;
         is_found = true;
-        doubts_say(d, CSV_NOTICE_RIVAL_COLUMN,
-                   "the %s is read from \"%s\", but \"%s\" may have it, too: %s reads that column "
-                   "instead, and %s confirms the choice",
-                   field, chosen->name, c->name, MAP(c, field), CONFIRM(d, c));
+        if (strcmp(c->name, chosen->name) == 0)
+            namesakes_say(d, c, chosen, field);
+        else
+            doubts_say(
+                d, CSV_NOTICE_RIVAL_COLUMN,
+                "the %s is read from \"%s\", but \"%s\" may have it, too: %s reads that column "
+                "instead, and %s confirms the choice",
+                field, chosen->name, c->name, MAP(c, field), CONFIRM(d, c));
     }
     return is_found;
 }

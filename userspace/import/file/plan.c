@@ -16,6 +16,7 @@
 
 #define ATTRIBUTE(member) sizeof(((sluice_v1_Event *)0)->attributes member)
 #define TIMES             (SURVEY_LOCAL | SURVEY_ZONED | SURVEY_EPOCH)
+#define COLUMNS_BYTES_MAX 700u /* of an advised --columns, so that its sentence fits plan.error */
 
 void plan_need(struct plan *p, const char *format, ...)
 {
@@ -41,6 +42,22 @@ const char *plan_map_put(char ret[PLAN_OPTION_BYTES], const char *column, const 
     for (const char *at = word; *at != '\0'; at++)
         to = *at == '\'' ? stpcpy(to, "'\\''") : mempcpy(to, at, 1);
     strcpy(to, quote);
+    return ret;
+}
+
+const char *plan_columns_put(char ret[PLAN_OPTION_BYTES], const struct survey *s,
+                             const char *before, const struct survey_column *renamed,
+                             const char *new_name)
+{
+    char *to = stpcpy(stpcpy(ret, "--columns '"), before);
+
+    SURVEY_EACH (c, s) {
+        const char *name = c == renamed ? new_name : c->name;
+
+        if (strpbrk(name, ",'\"") != NULL || (size_t)(to - ret) + strlen(name) > COLUMNS_BYTES_MAX)
+            return strcpy(ret, "--columns A,B,...");
+        to = stpcpy(stpcpy(to, name), c + 1 < s->column + s->columns ? "," : "'");
+    }
     return ret;
 }
 
@@ -135,6 +152,12 @@ static bool may_have(const struct plan *p, const char *field)
     return plan_column(p, field) != NULL || column_find(p, field, &equal) >= 0;
 }
 
+static void namesakes_need(struct plan *p, const char *name)
+{
+    plan_need(p, "two columns are called \"%s\": --columns A,B,... gives all columns other names",
+              name);
+}
+
 static void field_assign(struct plan *p, const char *field)
 {
     int equal = -1;
@@ -144,9 +167,7 @@ static void field_assign(struct plan *p, const char *field)
         return;
     p->field[i] = field;
     if (equal >= 0 && strcmp(p->survey.column[i].name, p->survey.column[equal].name) == 0)
-        plan_need(p,
-                  "two columns are called \"%s\": --columns A,B,... gives all columns other names",
-                  p->survey.column[i].name);
+        namesakes_need(p, p->survey.column[i].name);
     else if (equal >= 0)
         plan_need(p, "\"%s\" and \"%s\" may both be the %s: --map COLUMN=%s says which",
                   p->survey.column[i].name, p->survey.column[equal].name, field, field);
@@ -175,6 +196,15 @@ static bool may_have_key(const struct plan *p, const struct layout *l, const cha
     return l->kind == LAYOUT_JSON && !l->is_all;
 }
 
+static bool has_namesake(const struct survey *s, const struct survey_column *c)
+{
+    SURVEY_EACH (other, s) {
+        if (other != c && c->name[0] != '\0' && strcmp(other->name, c->name) == 0)
+            return true;
+    }
+    return false;
+}
+
 static void maps_take(struct plan *p, const struct layout *l)
 {
     for (unsigned m = 0; m < p->options.maps; m++) {
@@ -186,6 +216,9 @@ static void maps_take(struct plan *p, const struct layout *l)
 
         if (found < 0 && !(strcmp(map->field, PLAN_LEFT_OUT) == 0 && may_have_key(p, l, name)))
             plan_need(p, "there is no column \"%s\", which --map names", name);
+        if (found >= 0 && l->kind == LAYOUT_TABLE && strcmp(map->field, PLAN_LEFT_OUT) != 0 &&
+            has_namesake(&p->survey, &p->survey.column[found]))
+            namesakes_need(p, name);
         if (strcmp(map->field, PLAN_LEFT_OUT) != 0 && csv_name_field(map->field) == NULL)
             plan_need(p, "\"%.60s\", which --map names, is no field of an event", map->field);
         else if (found >= 0)
@@ -241,6 +274,37 @@ static void cancels_check(struct plan *p)
             name);
 }
 
+/* Returns how many of the first records have a value in the field's column. */
+static unsigned values_count(const struct plan *p, const char *field)
+{
+    int equal;
+    const int i = column_find(p, field, &equal);
+    const struct survey_column *c = plan_column(p, field) ?: i >= 0 ? &p->survey.column[i] : NULL;
+
+    return c != NULL ? c->values : 0;
+}
+
+/* --type gives all rows its type, so those without that type's prices become bad lines. */
+static void two_types_need(struct plan *p, bool is_bar)
+{
+    const char *type = p->options.type;
+    const unsigned records = p->survey.records, own = values_count(p, is_bar ? "open" : "price");
+    const bool are_all_quotes =
+        values_count(p, "bid_price") == records || values_count(p, "ask_price") == records;
+
+    if (own == records && are_all_quotes)
+        plan_need(
+            p, "it has columns of %ss and of quotes: --type %s or --type quote says which to send",
+            type, type);
+    else
+        plan_need(p,
+                  "it has columns of %ss and of quotes, and no column says which a row is: add a "
+                  "column \"type\" with %s or quote to send all rows, or send one type with --type "
+                  "%s%s or --type quote%s, which counts the rows without its prices as bad lines",
+                  type, type, type, own == records ? "" : " --skip-bad",
+                  are_all_quotes ? "" : " --skip-bad");
+}
+
 /* A column "Type" often has something else, such as Buy and Sell. */
 static void type_find(struct plan *p)
 {
@@ -258,9 +322,7 @@ static void type_find(struct plan *p)
         return;
     p->options.type = is_bar ? "bar" : is_trade ? "trade" : is_quote ? "quote" : "orderbook";
     if (is_bar + is_quote + is_trade > 1)
-        plan_need(
-            p, "it has columns of %s and of quotes: --type %s or --type quote says which to send",
-            is_bar ? "bars" : "trades", p->options.type);
+        two_types_need(p, is_bar);
     else if (is_trade && may_be_book(p))
         plan_need(p, "its rows may be levels of a book, which need a "
                      "mapping: --type trade says that they are trades");
@@ -446,6 +508,27 @@ static void zone_need(struct plan *p, const char *time)
                   time);
 }
 
+/* Refuses times of day that no option can mend, and returns true then. Beside a date, a first time
+ * that is only an exception is left to be a bad line. */
+static bool broken_clock_need(struct plan *p, const struct survey_column *time, bool lacks_date)
+{
+    const char *colon = strchr(time->first, ':');
+
+    if (colon == NULL || (time->first_kinds & SURVEY_CLOCK) == 0)
+        return false;
+    const bool is_cut = strlen(colon) == strlen(":07.5") && colon[3] == '.';
+
+    if (is_cut && (lacks_date || time->longest <= strlen("30:07.5")))
+        plan_need(p, "\"%s\" is a time whose %s a spreadsheet has dropped: send the original file",
+                  time->first, lacks_date ? "date and hour" : "hour");
+    else if (time->hours == 0 && atoi(time->first) > 24)
+        plan_need(p, "\"%s\" in the column \"%s\" is no time of day: write it like 09:30:00",
+                  time->first, time->name);
+    else
+        return false;
+    return true;
+}
+
 /* Says how times without a date get one. Returns false if no option can mend them. */
 static bool date_need(struct plan *p, const struct survey_column *time)
 {
@@ -453,15 +536,7 @@ static bool date_need(struct plan *p, const struct survey_column *time)
     const struct survey_column *dates = place >= 0 ? &p->survey.column[place] : NULL;
     const bool is_number = time->looks != NUMBER_NONE,
                is_serial_date = (time->first_kinds & SURVEY_SERIAL) != 0;
-    const char *colon = strchr(time->first, ':');
 
-    if (colon != NULL && strlen(colon) == strlen(":07.5") && colon[3] == '.') {
-        plan_need(p,
-                  "\"%s\" is a time whose date and hour a spreadsheet has dropped: send the "
-                  "original file",
-                  time->first);
-        return false;
-    }
     if (is_number && !is_serial_date && column_name_has(time->name, " date datetime ")) {
         plan_need(p,
                   "\"%s\" in the column \"%s\" cannot be read as a date: write it like 2026-12-21, "
@@ -517,7 +592,8 @@ static void times_settle(struct plan *p)
         ((time->first_kinds & SURVEY_CLOCK) != 0 ||
          ((time->first_kinds & TIMES) == 0 && time->looks != NUMBER_NONE && !o->has_time_unit));
 
-    if (lacks_date && !date_need(p, time))
+    if ((time != NULL && broken_clock_need(p, time, lacks_date)) ||
+        (lacks_date && !date_need(p, time)))
         return;
     if ((o->time_zone == NULL && o->day_is_time) || local_name_has_utc(c->name) ||
         (time != NULL && local_name_has_utc(time->name)))

@@ -55,6 +55,11 @@ const struct survey_column *plan_column(const struct plan *p, const char *field)
 void plan_need(struct plan *p, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Writes the option --map, quoted for a shell, and returns ret. */
 const char *plan_map_put(char ret[PLAN_OPTION_BYTES], const char *column, const char *field);
+/* Writes the option --columns with the table's names, quoted for a shell, and returns ret. `before`
+ * precedes the names, and the column `renamed`, unless it is NULL, gets the new name. */
+const char *plan_columns_put(char ret[PLAN_OPTION_BYTES], const struct survey *s,
+                             const char *before, const struct survey_column *renamed,
+                             const char *new_name);
 
 /* Is this field a price or a size, and is it a size? */
 bool plan_is_amount(const char *field);

@@ -192,6 +192,12 @@ int survey_table(struct survey *s, struct layout *l, const char *names)
             continue;
         if (s->columns == 0)
             s->columns = row->cells;
+        if (row->cells == s->columns + 1) {
+            const char *last = row->text + row->cell[s->columns].at;
+
+            s->longer_rows++;
+            s->filled_longer_rows += last[strspn(last, " \t\r")] != '\0';
+        }
         survey_row_add(s, row);
     }
     return 0;
@@ -248,8 +254,11 @@ static void list_add(struct survey *s, const struct json_tree *tree, const char 
     s->list_values = s->list_values ?: place;
 }
 
-static void member_add(struct survey *s, const struct json_node *member)
+static void member_add(struct survey *s, const struct json_tree *tree,
+                       const struct json_node *member)
 {
+    const struct json_node *inner =
+        member->value.kind == VALUE_OBJECT ? json_node_at(tree, member->first) : NULL;
     struct survey_column *c = s->column;
 
     while (c < s->column + s->columns && strcmp(c->name, member->name) != 0)
@@ -258,6 +267,8 @@ static void member_add(struct survey *s, const struct json_node *member)
         return;
     if (c == s->column + s->columns)
         strcpy(s->column[s->columns++].name, member->name);
+    c->has_list |= member->value.kind == VALUE_LIST;
+    c->has_row_keys |= inner != NULL && isdigit((unsigned char)inner->name[0]);
     node_add(c, s->records, member);
 }
 
@@ -275,7 +286,7 @@ void survey_json(struct survey *s, const struct layout *l, size_t at, const char
             list_add(s, &tree, names);
         } else if (!s->is_by_place) {
             JSON_EACH (member, &tree, &tree.node[1])
-                member_add(s, member);
+                member_add(s, &tree, member);
         }
     }
     json_tree_fini(&tree);

@@ -86,6 +86,8 @@ struct survey_column {
     enum form_time_unit unit;       /* of the first SURVEY_EPOCH */
     bool has_other_unit;
     bool has_true; /* JSON's true, which is no value for the plan */
+    bool has_list;
+    bool has_row_keys; /* an object whose first key is a number or a time */
     size_t longest;
     /* Of dates like 13-Mar-24: the two numbers of the last one, and how often each has changed. */
     int outer[2];
@@ -138,6 +140,8 @@ struct survey {
     struct survey_outer outer;
     struct survey_column column[CSV_COLUMNS_MAX];
     unsigned columns, records;
+    /* The first rows of a table with one cell more than its header; those with a value there. */
+    unsigned longer_rows, filled_longer_rows;
     size_t records_at;    /* of JSON: as for layout_record() */
     unsigned list_values; /* of the first JSON record that is a list; 0: none is */
     bool is_by_place;     /* the columns are the places in such lists */
