@@ -44,6 +44,7 @@ PRICE, TIME = '"price":61837.63,', AT[:-1]
         ("Price Divisor", "100"), ("price_unit", "cents"), ("Unit", "GBp"), ("price_unit", "0.01")]),
     (beside("priceDecimals", "2", "2", price="6183763.0"), "", CENTS + " --numbers scaled", PRICE),
     (beside("priceDecimals", "2", "4"), CENTS, "convert them", None),
+    (beside("price_unit", "USD", "cents"), "", "convert them", None),
     (beside("qtyDecimals", "8"), "", "the sizes a scale", None),
     (f"time,price (cents),size\n{AT},6183763,2", "--map 'price (cents)=price'", CENTS, PRICE),
     (f"time,Price (GBX),size\n{AT},120.5,2", "", CENTS + " --numbers scaled", '"price":1.205,'),

@@ -189,3 +189,10 @@ bool column_name_is_unit(const char *name)
            column_name_has(name, " exponent expo exp decimals decimal digits precision scale unit "
                                  "units factor multiplier divisor denominator ");
 }
+
+bool column_name_has_price_unit(const char *text)
+{
+    return column_name_has(text, " cent cents pence pennies gbx zac ticks pips bps sats satoshi "
+                                 "satoshis ") ||
+           strstr(text, "GBp") != NULL || strstr(text, "\u00a2") != NULL;
+}

@@ -27,5 +27,7 @@ bool column_name_is_instrument(const char *name);
 bool column_name_is_zone(const char *name);
 /* Is it a name like price_exponent, sizeDecimals or Unit, whose value may scale an amount? */
 bool column_name_is_unit(const char *name);
+/* Has the name or value a unit like cents? */
+bool column_name_has_price_unit(const char *text);
 
 #endif

@@ -7,7 +7,6 @@
 
 #include "import/file/doubts_private.h"
 
-#define PRICE_UNIT_WORDS " cent cents pence pennies gbx zac ticks pips bps sats satoshi satoshis "
 #define SIZE_UNIT_WORDS                                                                            \
     " 000 hundreds thousand thousands million millions mn mio sats satoshi satoshis wei "
 #define EXPONENT_WORDS " exponent expo exp "
@@ -62,16 +61,14 @@ static const char *advice_of(const struct doubts *d, bool is_size)
 
 static bool names_unit(const char *text, bool is_size)
 {
-    return is_size ? column_name_has(text, SIZE_UNIT_WORDS)
-                   : column_name_has(text, PRICE_UNIT_WORDS) || strstr(text, "GBp") != NULL ||
-                         strstr(text, "\u00a2") != NULL;
+    return is_size ? column_name_has(text, SIZE_UNIT_WORDS) : column_name_has_price_unit(text);
 }
 
 /* Beside amounts with a point, a number of decimals or a factor only says how they are shown. */
 static bool may_scale(const struct doubts *d, const struct survey_column *c, bool is_size)
 {
     if (c->looks == NUMBER_NONE)
-        return names_unit(c->first, is_size);
+        return is_size ? names_unit(c->first, true) : (c->kinds & SURVEY_PRICE_UNIT) != 0;
     if (column_name_has(c->name, EXPONENT_WORDS))
         return c->lowest >= -18 && c->highest <= 18;
     if (column_name_has(c->name, DECIMALS_WORDS))

@@ -51,6 +51,7 @@ enum survey_kind {
     SURVEY_EXPONENT = 1 << 27,    /* like 1.2E+11 */
     SURVEY_BOOKING = 1 << 28,     /* it has a word such as dividend or deposit */
     SURVEY_NOT_POSITIVE = 1 << 29, /* a number that is 0 or negative */
+    SURVEY_PRICE_UNIT = 1 << 30,   /* it has a word such as cents */
 };
 
 /* The bit of a capital in survey_column.letters, and that of any longer or other value. */

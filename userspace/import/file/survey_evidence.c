@@ -233,6 +233,9 @@ unsigned survey_evidence_add(struct survey_column *c, unsigned record, const cha
     if (is_word && digest != c->last_digest)
         kinds |= (column_name_has(text, NO_TRADE_WORDS) ? SURVEY_NO_TRADE : 0) |
                  (column_name_has(text, BOOKING_WORDS) ? SURVEY_BOOKING : 0);
+    if (look == NUMBER_NONE && !isdigit((unsigned char)*text) && digest != c->last_digest &&
+        column_name_has_price_unit(text))
+        kinds |= SURVEY_PRICE_UNIT;
     c->letters |= is_word && bytes == 1 ? SURVEY_LETTER(toupper(*text)) : SURVEY_NO_LETTER;
     if (strchr("AaBbOo", *text) != NULL && survey_is_among(text, BID_OR_ASK_WORDS))
         kinds |= SURVEY_BID_OR_ASK;
