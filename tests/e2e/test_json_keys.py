@@ -33,7 +33,8 @@ def dry_run(folder: Path, text: str, *options: str) -> subprocess.CompletedProce
 @pytest.mark.parametrize("changes, key, meaning", [
     ({"qty": "0.02", "size": ...}, "qty", "may have the size"), ({"cancelled": True}, "cancelled", "are cancelled"),
     ({"Trader's note": "x"}, "Trader's note", ""), ({"fee": {"usd": 1}}, "fee", ""), ({"odd": False}, "odd", "")])
-@pytest.mark.parametrize("form, place", [(lines, f"line {LATE + 1}"), (json.dumps, f"line 1, record {LATE + 1}")])
+@pytest.mark.parametrize("form, place", [
+    (lines, f"line {LATE + 1}"), (lambda rows: json.dumps({"trades": rows}), f"line 1, record {LATE + 1}")])
 def test_a_late_key_is_named_once_with_its_line(tmp_path: Path, changes: dict[str, Any], key: str, meaning: str, form,
                                                 place: str) -> None:
     rows = rows_with(LATE, **changes)
