@@ -616,6 +616,18 @@ def test_reopened(commit: str) -> None:
     cluster.stop()
 
 
+@released("heartbeats.tar.xz")
+def test_heartbeats(commit: str) -> None:
+    """the heartbeats in a spill are no gap"""
+    _, expected = unpacked(commit, "heartbeats")
+    cluster = KeptCluster("heartbeats", 3)
+    cluster.start()
+    cluster.healthy()
+    send_numbered(cluster.leader(), expected["next"])
+    wait_until(lambda: gaps_of(cluster[2])["open"] == expected["gaps"], "only the lost batch is missing")
+    cluster.stop()
+
+
 @released("regions.tar.xz")
 def test_regions(commit):
     """two regions after a failover: what was set aside then is offered again now"""

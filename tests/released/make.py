@@ -35,6 +35,7 @@ No event in them expires, and they have no certificates, so they do not age.
     three          three nodes; one of them was killed under load
     spilled        three nodes; one of them has stopped with a spill, whose events the log lacks
     reopened       three nodes, with a gap that was reopened after a spill's replay
+    heartbeats     three nodes; one of them has stopped with the numbers of heartbeats in its spill
     regions        two regions of three nodes, after a failover: what the lost region had alone is in orphans/
     packed_regions in place of `regions`: the nodes have packs, so their orphans are packed, too
     secret_regions the same with keys, so their orphans are encrypted
@@ -75,7 +76,7 @@ import rule_rig
 from kept_node import (KeptCluster, acknowledge, answers_of, dedupe_versions, events_of, feed_member, gaps_of,
                        kept_node, market_of, restart_feed_in_outage, saved_answers_of, send_numbered, shares_of,
                        with_bucket)
-from sluice_node import BIN, ROOT, WORK, Node, ev, expect, expect_equal, stored, trade, wait_until
+from sluice_node import BIN, ROOT, WORK, Node, batch_bytes, ev, expect, expect_equal, stored, trade, wait_until
 from wrong_clock import wrong_clock
 
 NOT_KEPT = {"admin.sock", "stderr", "LOCK"}
@@ -694,6 +695,29 @@ def reopened(target: str) -> None:
     pack("reopened", os.path.join(WORK, "reopened"), expected, target)
 
 
+def heartbeats(target: str) -> None:
+    cluster = KeptCluster("heartbeats", 3, write=True)
+    cluster.start()
+    cluster.init()
+    cluster.healthy()
+    keep_events(cluster[1])
+    cluster[1].insist("config", "set", "gaps.wait_ms", "10")
+    cluster[1].insist("config", "set", "gaps.producers", "feed")
+    cluster.lead(cluster[1])
+    send_numbered(cluster[1], 1)
+    cluster.together()
+    for n in (3, 1):
+        cluster[n].kill()
+    node = cluster[2]
+    wait_until(lambda: node.status().lag_ns > 2 * 10 ** 9, "the node is cut off")
+    with socket.socket(type=socket.SOCK_DGRAM) as s:
+        for n in (2, 3, 5):
+            s.sendto(batch_bytes([], seq=n, producer="feed"), (node.host, node.port))
+    node.stop()
+    expect(os.path.exists(node.data + "/spill"), "the stop has saved no heartbeats")
+    pack("heartbeats", os.path.join(WORK, "heartbeats"), {"next": 6, "gaps": [[4, 4]]}, target)
+
+
 def two_regions(target: str, packed: bool, secret: bool = False) -> None:
     more: dict[str, Any] = {"log.pack_padded_after_s": 0} if packed else {}
     if secret:
@@ -798,7 +822,7 @@ def make(target: str, *parts: str) -> None:
     for write in (one, upgraded, pruned, restored, rules, subscriptions, flows, gaps, archived, lost, table, audit,
                   editions, saved, claims, three, regions, packed_regions, secret_regions, commands, cluster_commands,
                   requests, streams, wide, homes, grants, unfinished, withdrawn, narrow, groups, long_list, spilled,
-                  reopened, protocol, configuration):
+                  reopened, heartbeats, protocol, configuration):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions)):
             write(target)
 
