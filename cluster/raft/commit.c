@@ -31,16 +31,19 @@ void commit_answer_later(struct cluster *c, struct block *b)
     c->engine->answers_tail = &b->next;
 }
 
-/* Counts a block's events. A block of this node belongs to this run if it was begun after the
- * process. So the replay of an earlier run's spill does not. */
-static void commit_count(struct cluster *c, uint64_t index, const struct block_view *v)
+/* Counts a block's events. A block of this node belongs to this run if it comes straight from a
+ * worker, or was begun after the process. So the replay of an earlier run's spill does not. */
+static void commit_count(struct cluster *c, uint64_t index, const struct block_view *v,
+                         enum cluster_apply how)
 {
+    const bool is_from_worker =
+        how == APPLY_OURS && is_of_worker(c->engine->appended[c->engine->appended_head].block);
     bool own = v->header->node == c->config.node && index > c->engine->own_counted;
 
     for (uint32_t i = 0; i < v->header->events; i++)
         c->engine->events_by_type[v->desc[i].type]++;
     c->engine->events += v->header->events;
-    if (own && v->header->receive_time_ns >= c->begun_unix_ns)
+    if (own && (is_from_worker || v->header->receive_time_ns >= c->begun_unix_ns))
         c->engine->events_own += v->header->events;
 }
 
@@ -96,7 +99,7 @@ static int commit_apply(struct cluster *c, const struct log_record *r, const voi
     if (r->index <= c->origin.index)
         return 0;
     if (r->type == LOG_EVENTS)
-        commit_count(c, r->index, &v);
+        commit_count(c, r->index, &v, how);
     else if (r->type == LOG_GENESIS)
         return commit_genesis(c, r, payload);
     else if (r->type == LOG_CHANGE)
