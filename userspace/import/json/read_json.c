@@ -74,11 +74,21 @@ static size_t between_skip(struct read_json *r, const struct line *line, size_t 
     return at;
 }
 
+/* A line with many events is searched for its end only once. */
+static int line_look(struct read_json *r, struct line *ret)
+{
+    const bool is_known = r->at > 0 && r->known_line.text == r->lines.text + r->lines.begin;
+
+    *ret = r->known_line;
+    r->known_line.text = NULL;
+    return is_known ? 1 : lines_look(&r->lines, 0, ret);
+}
+
 /* 1: an event, or what should be one, begins at r->at of the line. 0: the end, or an error. */
 static int begin_find(struct read_json *r, struct line *line)
 {
     for (;;) {
-        int rc = lines_look(&r->lines, 0, line);
+        int rc = line_look(r, line);
 
         if (rc == -EILSEQ)
             snprintf(r->error, sizeof(r->error), "%s", r->lines.refused);
@@ -183,6 +193,8 @@ static int event_read(struct read_json *r, struct form *f, struct line *line)
     } else {
         lines_take(&r->lines, last, lines - 1);
         r->at = behind - last;
+        if (lines == 1)
+            r->known_line = *line;
     }
     return rc < 0 ? rc : 1;
 }

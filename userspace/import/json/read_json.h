@@ -28,6 +28,7 @@ struct read_json {
      * or 0 without having done anything. */
     size_t (*line_read)(void *arg, const char *text, size_t bytes);
     void *read_arg;
+    struct line known_line; /* that has more events; its text is NULL otherwise */
     /* May be NULL. Gets each byte that follows the list in the object around it. */
     void (*on_outer_byte)(void *arg, char c);
     void *outer_arg;
