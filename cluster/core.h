@@ -206,6 +206,7 @@ struct cluster {
     struct job pack_job;   /* the packer's */
     bool copies_packs;     /* a fetch waits for the job of node/pack_loan.h */
     struct job copy_job;
+    uint64_t lends_until_ns;      /* another node copies this one's packs, so none are joined */
     _Atomic uint64_t pack_wanted; /* the segment with this record is to be packed anew; 0: none */
     _Atomic uint64_t free_history, free_wanted;  /* cluster_free_archived() */
     _Atomic uint64_t seal_by_ns;                 /* cluster_seal_by() */

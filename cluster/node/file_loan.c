@@ -19,6 +19,7 @@
 #include "cluster/read/sealed.h"
 
 #define ANSWER_NS (2 * NS_PER_S)
+#define LENDS_NS  (60 * NS_PER_S) /* after a request for a pack; a slow borrower needs so long */
 
 _Static_assert(FILE_LOAN_PIECE_BYTES <= PEER_POST_MAX / 2, "a piece fits into a REPLY");
 
@@ -170,10 +171,12 @@ void file_loan_answer(const struct node_caller *to, const sluice_v1_FileRequest 
     }
     if (is_pack && !lends_packs(to))
         return;
+    if (is_pack)
+        to->c->lends_until_ns = node_now_ns(to->c) + LENDS_NS;
     l = malloc(sizeof *l + request->bytes);
     if (l != NULL) {
         *l = (struct lending){ *to, *request, .result = 0 };
-        l->request.last = MIN(request->last, to->c->applied_index);
+        l->request.last = request->bytes > 0 ? request->last : to->c->applied_index;
         snprintf(l->dir, sizeof l->dir, "%s/log", to->c->config.dir);
     }
     e = l != NULL ? peers_work(to->c->peers, is_pack ? lend_pack : lend_index, on_lent, l)

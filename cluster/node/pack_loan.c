@@ -8,6 +8,7 @@
 #include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/report.h"
@@ -17,7 +18,7 @@
 #include "cluster/write/pack_append.h"
 
 #define TEMPORARY       "copy.tmp"
-#define TRIES           3u
+#define TRYING_NS       (5 * NS_PER_S) /* after the first failure, which outlasts an election */
 #define RETRY_NS        (200 * NS_PER_MS)
 #define BUSY_NS         (10 * NS_PER_MS) /* while the lender reads for others */
 #define BUSY_TRIES      200u
@@ -43,6 +44,7 @@ static void look(void *arg)
     struct attempt *a = arg;
     const struct cluster *c = a->c;
 
+    a->from = 0;
     if (!fetch_awaits_pack(c))
         return;
     a->from = log_last_index(c->log) + 1;
@@ -92,10 +94,9 @@ static int find(struct attempt *a)
     const struct file_stamp *s = &a->loan.stamp;
     int e;
 
-    a->loan.request =
-        (sluice_v1_FileRequest){ sluice_v1_FileRequest_Kind_PACK, .first = a->from, .last = a->to };
+    a->loan.request = (sluice_v1_FileRequest){ sluice_v1_FileRequest_Kind_PACK, .first = a->from };
     e = ask(a, NULL);
-    if (e == 0 && (s->last < a->from || s->last < s->first || s->last > a->to || s->bytes == 0))
+    if (e == 0 && (s->last < a->from || s->last < s->first || s->bytes == 0))
         return -EBADMSG;
     return e;
 }
@@ -128,7 +129,7 @@ static int copy_pieces(struct attempt *a, const struct byte_sink *sink, void *pi
     return 0;
 }
 
-/* The name leaves out the segments that this node has already. */
+/* The name leaves out the segments that this node has already, and those beyond the fetch. */
 static int download(struct attempt *a)
 {
     const struct file_stamp *s = &a->loan.stamp;
@@ -140,7 +141,8 @@ static int download(struct attempt *a)
     if (e == 0)
         e = piece != NULL ? copy_pieces(a, &sink, piece) : -ENOMEM;
     e = e ?: pack_output_finish(&o, 0, "");
-    a->pack = (struct pack_append){ TEMPORARY, o.written, .name = { a->from, s->last, o.id } };
+    a->pack = (struct pack_append){ TEMPORARY, o.written,
+                                    .name = { a->from, MIN(s->last, a->to), o.id } };
     pack_output_close(&o, false);
     free(piece);
     return e;
@@ -233,13 +235,18 @@ static int try_next(struct attempt *a)
 
 static int try_repeatedly(struct attempt *a)
 {
-    for (unsigned tries = 1;; tries++) {
+    for (uint64_t until_ns = 0;;) {
         const int e = try_next(a);
 
-        if (e >= 0 || e == -ECANCELED || e == -ESHUTDOWN || is_lasting(e) || tries == TRIES)
+        until_ns = until_ns ?: job_now_ns(a->job) + TRYING_NS;
+        if (e >= 0 || e == -ECANCELED || e == -ESHUTDOWN || is_lasting(e) ||
+            job_now_ns(a->job) >= until_ns)
             return e;
-        if (!job_sleep_until(a->job, job_now_ns(a->job) + RETRY_NS))
+        if (!job_sleep_until(a->job, job_now_ns(a->job) + RETRY_NS) ||
+            cluster_call(a->c, look, a) < 0)
             return -ESHUTDOWN;
+        if (a->from == 0)
+            return -ECANCELED;
     }
 }
 

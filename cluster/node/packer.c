@@ -115,7 +115,8 @@ bool packer_look(struct cluster *c, struct pack_policy *policy, uint8_t ret_key[
     policy->unix_ns = node_unix_ns(c);
     policy->padded_after_ns = c->config.pack_padded_after_ns;
     policy->after_ns = c->config.pack_after_ns;
-    policy->alone = free_bytes >= 0 && (uint64_t)free_bytes < c->config.log.segment_bytes;
+    policy->alone = (free_bytes >= 0 && (uint64_t)free_bytes < c->config.log.segment_bytes) ||
+                    node_now_ns(c) < c->lends_until_ns;
     policy->only_mends = !is_on(c, &genesis);
     memcpy(ret_key, genesis.hash_key, HASH_KEY_BYTES);
     return true;

@@ -97,6 +97,19 @@ def test_a_node_that_is_killed_during_a_copy_goes_on() -> None:
     expect_whole(cluster, node, known)
 
 
+def test_the_leader_does_not_replace_a_pack_while_it_is_copied() -> None:
+    cluster, known = packed("busy")
+    node = newcomer(cluster, **{"peer.fetch_bytes_per_s": "200KiB"})
+    with subprocess.Popen([os.path.join(BIN, "sluice"), "cluster", "add", node.place, "--config", cluster[1].config],
+                          stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL):
+        wait_until(pathlib.Path(node.data, "log/copy.tmp").exists, "a copy has begun")
+        before = packs(cluster[1])
+        send_large(cluster[1], "meanwhile", 20)
+        wait_until(lambda: packs(cluster[1]).keys() > before.keys(), "the leader has made a pack beside the others")
+        wait_until(lambda: has_copies(cluster, node), "the copy is complete")
+    expect_whole(cluster, node, known)
+
+
 def test_a_damaged_pack_is_refused() -> None:
     """the damage is in a section, so the leader can still send the records"""
     cluster, known = packed("damaged")

@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 import archive_rig
 from archive_rig import freed, send, state
-from job_rig import held, hold, holdable, reached
+from job_rig import held, hold, holdable, reached, release
 from releases import earlier, needs_releases
 from sluice_cluster import Cluster
 from sluice_node import BIN, WORK, Node, expect, expect_equal, wait_until
@@ -56,6 +56,25 @@ def test_the_table_goes_to_the_highest_follower_that_runs() -> None:
     cluster[1].cli("table", "rebuild")
     expect_table(cluster[1], 6 * EVENTS)
     cluster[3].heard("the table is rebuilt")
+    cluster.stop()
+
+
+def test_a_new_node_writes_only_when_it_has_its_indexes() -> None:
+    cluster = with_table("grows")
+    expect_writer(cluster, 3, 2)
+    last = archive_rig.send_large(cluster[1], "sealed", 20)
+    node = holdable(cluster.member(4))
+    hold(node, "index")
+    node.start()
+    cluster[1].insist("cluster", "add", node.place)
+    wait_until(lambda: pathlib.Path(node.data, "table-location").exists(), "the new node has seen the table")
+    send(cluster[1], "later")
+    wait_until(lambda: any(j.name == "table" and j.index > last + 1 for j in node.jobs()), "it has made offers since")
+    expect_equal(cluster[1].status().table.writer, 3, "the writer")
+    release(node, "index")
+    wait_until(lambda: cluster[1].status().table.writer == 4, "the new node writes")
+    expect_table(node, 3 * EVENTS + 20 * archive_rig.LARGE)
+    expect("table_failed" not in node.stderr(1000), "the handover has caused a warning")
     cluster.stop()
 
 
@@ -147,8 +166,8 @@ def test_one_follower_follows_the_chain_or_else_each_node() -> None:
         restart(node, 30)
         last = send(leader, source)
         freed(leader, last)
-        wait_until(lambda: any(int(p.name.split("-")[1], 16) >= last for p in pathlib.Path(node.data).glob("log/*.stub")),
-                   "node 3 has the stub")
+        log = pathlib.Path(node.data, "log")
+        wait_until(lambda: any(int(p.name.split("-")[1], 16) >= last for p in log.glob("*.stub")), "it has the stub")
         restart(checker, 30)
         cluster.together()
         disturb()

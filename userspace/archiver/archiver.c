@@ -521,6 +521,8 @@ static int turn(struct archiver_loop *l)
     uint64_t end_ns;
 
     look_at_members(a);
+    if (a->chain.checker == 0)
+        a->chain.named = cluster_first_follower(a->cluster, &(uint16_t){ 0 });
     work = refresh(l, &e);
     end_ns = job_now_ns(&a->job) + TURN_NS;
     l->has_written = l->is_partial = false;

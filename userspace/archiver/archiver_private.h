@@ -58,7 +58,8 @@ struct archiver_fence {
 struct archiver_chain {
     uint64_t awaited, awaited_ns; /* the pack for which it awaits the checker, and until when */
     uint64_t passed_ns;           /* until then, it waits for no checker */
-    _Atomic uint16_t checker;     /* as in sluice.v1.ArchiveStatus */
+    _Atomic uint16_t checker;     /* of the last pack that this node has checked; 0: none */
+    _Atomic uint16_t named;       /* the node that it would ask now */
 };
 
 struct archiver_rehearsal {

@@ -115,7 +115,7 @@ void archiver_status(struct archiver *a, uint64_t events, sluice_v1_ArchiveStatu
     COPY(ret->url, bucket_url(a->bucket));
     ret->uploaded_bytes = a->uploaded_bytes;
     ret->failures = a->failures;
-    ret->chain_checker = a->chain.checker;
+    ret->chain_checker = a->chain.checker ?: a->chain.named;
     pthread_mutex_lock(&a->job.thread.lock);
     ret->is_listed = a->is_listed;
     f = listed_facts(a);

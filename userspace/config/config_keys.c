@@ -79,8 +79,10 @@ const struct config_key config_keys[] = {
       "Transfer the leadership if the leader's disk hangs, or is much slower than those of the "
       "other voters. A leader whose disk hangs also redirects its producers to other nodes." },
     { "peer.fetch_bytes_per_s", TYPE_SIZE, AT(peer.fetch_bytes_per_s), 0, 16 * GiB, "0",
-      "Bandwidth limit for a node that is more than 65,536 entries behind and fetches the log from "
-      "other nodes. The limit preserves capacity for live events. 0: no limit." },
+      "Bandwidth limit for a node that fetches the log or its packs, because it is more than "
+      "65,536 "
+      "entries behind or lacks the log's beginning. The limit preserves capacity for live events. "
+      "0: no limit." },
 
     { "data.dir", TYPE_PATH, AT(data.dir), NONE, "./sluice-data",
       "The directory of the log and all other data. A relative path starts at the daemon's working "

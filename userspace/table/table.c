@@ -317,6 +317,32 @@ static void watch_hidden(struct table *t)
     job_due(&t->job, t->watch_ns);
 }
 
+static void note_index(void *arg, const struct job_status *s)
+{
+    uint64_t *ret_indexed = arg;
+
+    if (strcmp(s->kind->name, "index") == 0)
+        *ret_indexed = s->position.is_known ? s->position.index : 0;
+}
+
+/* A new node cannot give its rows risk scores before it has indexed the log. */
+static bool has_indexed_once(struct table *t)
+{
+    struct cluster_tiers tiers = { 0 };
+    struct cluster_status status;
+    uint64_t indexed = UINT64_MAX;
+
+    if (t->has_indexed)
+        return true;
+    cluster_status(t->config.cluster, &status);
+    jobs_each(note_index, &indexed);
+    t->has_indexed = status.lag_ns < NS_PER_S && cluster_tiers(t->config.cluster, &tiers) == 0 &&
+                     tiers.open && (indexed >= tiers.settled || tiers.settled <= tiers.base);
+    if (!t->has_indexed)
+        job_due(&t->job, job_now_ns(&t->job) + NS_PER_S / 2);
+    return t->has_indexed;
+}
+
 /* Reports to the leader. */
 static void end_step(struct table *t, const struct writer_moment *moment, bool may_write,
                      bool fails)
@@ -328,7 +354,7 @@ static void end_step(struct table *t, const struct writer_moment *moment, bool m
                               .has_seen = t->had_table,
                               .has_written = t->answer.writer == t->config.config->node.id };
 
-    if (may_write)
+    if (may_write && (has_indexed_once(t) || t->leads))
         r.place = (table_place(t) ^ t->config.config->table.decimals) ?: 1;
     t->problem_ns = r.has_written && fails ? t->problem_ns ?: now_ns : 0;
     r.fails = t->problem_ns != 0 && now_ns >= t->problem_ns + FAILS_NS;

@@ -27,6 +27,7 @@
 #include "store/query/loss.h"
 #include "store/retention/segments.h"
 
+#define COUNT_TRIES  4u
 #define REGION_LOOKS 20u /* whether the other region has a prune */
 #define HOLD_LOOKS   60u /* whether the consumers have what a prune removes */
 #define LOOK_MS      50
@@ -361,15 +362,15 @@ static int count(struct pipeline *p, uint64_t first, uint64_t before, sluice_v1_
     const struct ingestion_id to = { 0, before - 1, BLOCK_EVENTS_MAX };
     struct behind all, rest;
     struct backlog b;
-    int e;
+    int e = -ENOENT;
 
     parts_begin(p->parts, first);
-    e = backlog_open(&b, p->parts, cluster_commit_index(p->cluster));
-    if (e == 0)
-        e = backlog_behind(&b, &from, &all);
-    if (e == 0)
-        e = backlog_behind(&b, &to, &rest);
-    backlog_close(&b);
+    /* If a pack has just replaced a file, the next attempt lists the log again. */
+    for (unsigned tries = 0; e == -ENOENT && tries < COUNT_TRIES; tries++) {
+        e = backlog_open(&b, p->parts, cluster_commit_index(p->cluster))
+                ?: backlog_behind(&b, &from, &all) ?: backlog_behind(&b, &to, &rest);
+        backlog_close(&b);
+    }
     if (e < 0)
         return e;
     ret->first_index = before;
