@@ -153,8 +153,9 @@ struct cluster {
     uint64_t applied_index;
     enum lead lead;
     uint64_t lead_index;
-    uint64_t heard_ms;     /* a leader of this term spoke */
-    uint64_t last_time_ns; /* of the last record applied */
+    uint64_t heard_ms;           /* a leader of this term spoke */
+    uint64_t last_time_ns;       /* of the last record applied */
+    uint64_t members_changed_ns; /* monotonic: when such a record was last applied; 0: never */
     struct log_time time;
     uint8_t genesis_hash_key[HASH_KEY_BYTES];
     bool have_genesis;

@@ -48,10 +48,12 @@ static struct table_candidate *candidate_of(struct decision *d, uint16_t node)
 }
 
 /* T1. Before the upgrade is finished, only leaders have had a lease, and they write as in the
- * earlier release. */
+ * earlier release. A member that has just been removed may have a lease, too. */
 static void begin_term(struct decision *d)
 {
     *d->l = (struct table_lease){ .term = d->c->state.term };
+    if (d->c->members_changed_ns != 0 && d->members > 1)
+        d->l->strangers_until_ns = d->c->members_changed_ns + TABLE_LEASE_NS + MARGIN_NS;
 #ifndef PLANT_LEASE_FORGOTTEN
     for (unsigned i = 0; cluster_writes(d->c, PEER_VERSION_TABLE_LEASE) && i < d->members; i++)
         candidate_of(d, d->member[i].node)->writes_until_ns =
@@ -128,7 +130,7 @@ static bool others_have_stopped(const struct decision *d, uint16_t node)
         if (x->node != node && d->now_ns < x->writes_until_ns)
             return false;
     }
-    return true;
+    return d->now_ns >= d->l->strangers_until_ns;
 }
 
 /* The latest time at which a majority of the voters was known to follow this node. */

@@ -28,8 +28,9 @@ struct table_lease {
     uint16_t holder;                                           /* of the last lease; 0: none */
     uint64_t number;                                           /* of its leases */
     sluice_v1_TableOffer report;                               /* its last offer */
-    uint64_t needs;         /* the last one that a holder has reported */
-    uint64_t kept_until_ns; /* after a follower's problem, the leader writes until then */
+    uint64_t needs;              /* the last one that a holder has reported */
+    uint64_t strangers_until_ns; /* a former member may be writing until then */
+    uint64_t kept_until_ns;      /* after a follower's problem, the leader writes until then */
 };
 
 struct node_caller;

@@ -95,6 +95,8 @@ static int commit_apply(struct cluster *c, const struct log_record *r, const voi
     else if ((r->type == LOG_POSITIONS || r->type == LOG_RULES) &&
              r->index > c->engine->positions_index)
         c->engine->positions_index = r->index;
+    else if (r->type == LOG_CHANGE && r->index > 1)
+        c->members_changed_ns = node_now_ns(c);
     c->last_time_ns = r->time_ns;
     if (r->index <= c->origin.index)
         return 0;
