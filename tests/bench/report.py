@@ -250,6 +250,11 @@ SECTIONS = [
             Row("outage_kill_loss_s", "part of its feed that a node loses if it is killed while it spills", SECONDS),
         ]),
     ]),
+    Section("A new node", """
+        An empty node joins three others. Their log has a million events that came one at a time, and is packed.""", [
+        Part("packed_voter", f"recovery SLUICE_BENCH_ARGUMENTS=packed_voter SLUICE_BENCH_RELEASE={OLD_BUILD}",
+             [Row("packed_voter_s", "time until the new node votes", SECONDS)], ("release_packed_voter_time_ratio",)),
+    ]),
     Section("Two regions", "Six nodes have a round trip of 60 ms between their regions.", [
         Part("regions", "regions SLUICE_BENCH_ARGUMENTS='latency line' SLUICE_BENCH_LATENCY_S=5", [
             Row("region_latency_us_p50", "receipt for `region` at 20,000 events/s, p50", US_AS_MS),
