@@ -106,9 +106,7 @@ static bool look_at_cluster(struct table *t, struct writer_moment *moment,
     if (now->has_seen && !before.has_seen)
         t->peek_ns = 0;
     writes &= now->writer == status.node;
-#ifndef PLANT_LEASE_BEFORE_APPLIED
     writes &= status.applied_index >= now->commit_index; /* T2 of the design */
-#endif
     if (writes)
         (void)cluster_tiers(cluster, tiers);
     return table_note_cluster(t, &status) && writes && tiers->open;
