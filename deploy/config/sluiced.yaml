@@ -44,9 +44,9 @@ peer:
   # Transfer the leadership if the leader's disk hangs, or is much slower than those of the
   # other voters. A leader whose disk hangs also redirects its producers to other nodes.
   disk_handover: true
-  # Bandwidth limit for a node that is more than 65,536 entries behind and fetches the log
-  # from other nodes. The limit preserves capacity for live events. 0: no limit. Allowed: 0 to
-  # 16GiB.
+  # Bandwidth limit for a node that fetches the log or its packs, because it is more than
+  # 65,536 entries behind or lacks the log's beginning. The limit preserves capacity for live
+  # events. 0: no limit. Allowed: 0 to 16GiB.
   fetch_bytes_per_s: 0
 
 data:
@@ -442,7 +442,7 @@ archive:
     class: GLACIER_IR
 
 table:
-  # Where the leader keeps an Iceberg table of all events: s3://BUCKET/PREFIX, or a directory
+  # Where the cluster keeps an Iceberg table of all events: s3://BUCKET/PREFIX, or a directory
   # that all nodes share. It may be archive.url, and is reached with the archive's endpoint
   # and credentials. Empty: no table.
   url: ""
@@ -459,8 +459,8 @@ table:
   # Replaced snapshots and files stay for this time, so that running queries can finish.
   # Allowed: 1 to 2592000.
   snapshot_age_s_max: 3600
-  # The leader's memory for sorting events. More memory gives larger files. Allowed: 4MiB to
-  # 4GiB.
+  # The writing node's memory for sorting events. More memory gives larger files. Allowed:
+  # 4MiB to 4GiB.
   memory_bytes_max: 512MiB
   # Keep a table although encryption is configured. Sluice does not encrypt the table.
   clear_text: false
