@@ -3,7 +3,7 @@ import pathlib
 from collections.abc import Callable
 
 import archive_rig
-from archive_rig import freed, send, state
+from archive_rig import freed, send
 from job_rig import held, hold, holdable, reached, release
 from releases import earlier, needs_releases
 from sluice_cluster import Cluster
@@ -173,11 +173,11 @@ def test_one_follower_follows_the_chain_or_else_each_node() -> None:
         disturb()
         restart(node, 0)
         freed(node, last)
-        return state(node).chain_checker
+        return node.json("status", code=None)["chainChecker"]
 
     leader = started(cluster)[1]
     restart(checker, 30)
     expect_equal(checker_of("shared", lambda: None), 2, "the checker")
-    expect_equal(state(checker).chain_checker, 2, "the checker's own view")
+    expect_equal(checker.json("status", code=None)["chainChecker"], 2, "the checker's own view")
     expect_equal(checker_of("alone", lambda: hold(checker, "archive")), 3, "the checker, while node 2 is stuck")
     cluster.stop()

@@ -58,8 +58,8 @@ def made(cluster: Cluster, makers: list[Node]) -> Iterator[None]:
 
 
 def expect_own_and_right(node: Node) -> None:
-    status = node.status()
-    expect_equal((status.indexes_copied, status.index_maker), (0, node.number), "the copies and the maker")
+    status = node.json("status", code=None)
+    expect_equal((status["indexesCopied"], status["indexMaker"]), (0, node.number), "the copies and the maker")
     expect(len(indexes(node)) >= 2, "the node has indexes")
     node.cli("index", "verify", node.data)
 
@@ -71,8 +71,10 @@ def test_each_region_builds_an_index_once() -> None:
         built = indexes(cluster[2])
     for number, maker in (1, 2), (2, 2), (3, 2), (4, 4), (5, 4), (6, 4):
         node = cluster[number]
-        wait_until(lambda node=node, maker=maker: node.status().index_maker == maker, "the status names the maker")
-        expect_equal(node.status().indexes_copied, 0 if number == maker else len(built), "the copies")
+        wait_until(lambda node=node, maker=maker: node.json("status", code=None)["indexMaker"] == maker,
+                   "the status names the maker")
+        expect_equal(node.json("status", code=None)["indexesCopied"], 0 if number == maker else len(built),
+                     "the copies")
         expect(indexes(node) == built, "node %d has the same files" % number)
         node.cli("index", "verify", node.data)
         expect_equal(int(node.cli("query", "--source", "shared", "--count").stdout), RECORDS * LARGE, "events")
@@ -126,7 +128,8 @@ def test_the_next_follower_takes_the_place_of_a_dead_maker() -> None:
         reached(cluster[2], "indexed", last, hurry=False)
     reached(cluster[3], "indexed", last, hurry=False)
     expect_own_and_right(cluster[2])
-    wait_until(lambda: cluster[3].status().indexes_copied == len(indexes(cluster[2])), "the leader has copied them")
+    wait_until(lambda: cluster[3].json("status", code=None)["indexesCopied"] == len(indexes(cluster[2])),
+               "the leader has copied them")
     cluster.stop()
 
 

@@ -39,6 +39,8 @@ void archiver_limit(struct archiver *a, uint64_t bytes, uint64_t disk_percent);
 
 /* Fills in the part about the bucket, without asking it. events: committed since record 1. */
 void archiver_status(struct archiver *a, uint64_t events, sluice_v1_ArchiveStatus *ret);
+/* The node that followed the hash chain of the last checked pack, or would follow the first. */
+uint32_t archiver_chain_checker(const struct archiver *a);
 /* Lists packs, or verifies or fetches one. Returns 0, or a negative errno with a sentence. */
 int archiver_answer(struct archiver *a, const sluice_v1_ArchiveRequest *request,
                     sluice_v1_ArchiveResponse *ret, char why[BUCKET_WHY_BYTES]);

@@ -105,6 +105,11 @@ static void add_note(const struct archiver *a, sluice_v1_ArchiveStatus *ret)
         COPY(ret->note, a->note);
 }
 
+uint32_t archiver_chain_checker(const struct archiver *a)
+{
+    return a->chain.checker ?: a->chain.named;
+}
+
 void archiver_status(struct archiver *a, uint64_t events, sluice_v1_ArchiveStatus *ret)
 {
     struct archive_coverage c = { 0 };
@@ -115,7 +120,6 @@ void archiver_status(struct archiver *a, uint64_t events, sluice_v1_ArchiveStatu
     COPY(ret->url, bucket_url(a->bucket));
     ret->uploaded_bytes = a->uploaded_bytes;
     ret->failures = a->failures;
-    ret->chain_checker = a->chain.checker ?: a->chain.named;
     pthread_mutex_lock(&a->job.thread.lock);
     ret->is_listed = a->is_listed;
     f = listed_facts(a);

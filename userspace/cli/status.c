@@ -136,7 +136,7 @@ static json_t *status_json(const sluice_v1_StatusResponse *s, const struct statu
         FIELDS(s, dedupe_keys, dedupe_memory_bytes, dedupe_runs, dedupe_disk_bytes,
                dedupe_lookups_waiting, dedupe_lookups_per_s, dedupe_lookup_ns, dedupe_repeated,
                rss_bytes),
-        FIELDS(s, index_maker, indexes_copied),
+        FIELDS(&list->work, index_maker, indexes_copied, chain_checker),
         MEMBER("workers",
                JSON_LIST(w, s->workers,
                          JSON_MAKE(FIELDS(w, worker, connections, blocks_free, blocks)))),
@@ -202,13 +202,14 @@ static void row_peers(struct columns *t, const sluice_v1_StatusResponse *s)
 }
 
 /* Which node does the work that a region does only once. */
-static void rows_shared_work(struct columns *t, const sluice_v1_StatusResponse *s)
+static void rows_shared_work(struct columns *t, const sluice_v1_StatusResponse *s,
+                             const sluice_v1_SharedWork *shared)
 {
     const struct {
         const char *what;
         uint32_t node;
-    } work[] = { { "builds the indexes", s->index_maker },
-                 { "checks packs before they are freed", s->archive.chain_checker },
+    } work[] = { { "builds the indexes", shared->index_maker },
+                 { "checks packs before they are freed", shared->chain_checker },
                  { "writes the table", s->table.writer } };
     const char *title = "shared work";
 
@@ -250,7 +251,6 @@ static void row_log(struct columns *t, const sluice_v1_StatusResponse *s)
     if (s->dedupe_repeated > 0)
         columns_row(t, "repeated ids", "%s, with another timestamp each: see the node's messages",
                     columns_number_text(a, s->dedupe_repeated, sep));
-    rows_shared_work(t, s);
 }
 
 /* What is held, and what goes next. */
@@ -379,6 +379,7 @@ static void print_text(const sluice_v1_StatusResponse *s, const struct status_li
     columns_row(t, "up", "%s, sluiced %s", duration_text(text, s->uptime_ns), s->version);
     columns_pair(t, "started in", duration_text(text, s->start_ns));
     row_log(t, s);
+    rows_shared_work(t, s, &list->work);
     row_retention(t, s);
     row_jobs(t, list);
     if (s->has_archive)

@@ -80,7 +80,8 @@ void status_list_page(const struct status_list *l, const sluice_v1_StatusPageReq
     const size_t jobs = (sections & STATUS_SECTION(job)) != 0 ? l->jobs_count : 0;
     const size_t notes = (sections & STATUS_SECTION(note)) != 0 ? l->notes_count : 0;
     const bool has_memory = (sections & STATUS_SECTION(memory)) != 0 && l->memory.limit_bytes > 0;
-    const size_t items = jobs + notes + has_memory;
+    const bool has_work = (sections & STATUS_SECTION(work)) != 0;
+    const size_t items = jobs + notes + has_memory + has_work;
     const size_t items_max = MIN(request->items_max ?: UINT32_MAX, STATUS_PAGE_ITEMS);
     size_t at = request->first;
 
@@ -94,9 +95,12 @@ void status_list_page(const struct status_list *l, const sluice_v1_StatusPageReq
         } else if (at < jobs + notes) {
             item->which_section = sluice_v1_StatusItem_note_tag;
             item->section.note = l->notes[at - jobs];
-        } else {
+        } else if (at < jobs + notes + has_memory) {
             item->which_section = sluice_v1_StatusItem_memory_tag;
             item->section.memory = l->memory;
+        } else {
+            item->which_section = sluice_v1_StatusItem_work_tag;
+            item->section.work = l->work;
         }
     }
     ret->next = at < items ? (uint32_t)at : 0;
@@ -114,6 +118,8 @@ void status_list_add_page(struct status_list *l, const sluice_v1_StatusPage *pag
             status_list_add_note(l, item->section.note.kind, item->section.note.text);
         else if (item->which_section == sluice_v1_StatusItem_memory_tag)
             l->memory = item->section.memory;
+        else if (item->which_section == sluice_v1_StatusItem_work_tag)
+            l->work = item->section.work;
     }
 }
 

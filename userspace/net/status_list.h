@@ -1,5 +1,5 @@
 /*
- * status_list.h - the parts of a node's status that can grow: its jobs, notes and memory.
+ * status_list.h - the parts of a node's status that can grow: jobs, notes, memory and shared work.
  *
  * StatusResponse is frozen, because released commands decode it into arrays of fixed sizes. The
  * complete lists travel in the pages of a StatusPageRequest. To add a section to the status, add a
@@ -16,15 +16,17 @@
 #include "proto/admin.pb.h"
 
 #define STATUS_SECTION(member) (UINT64_C(1) << sluice_v1_StatusItem_##member##_tag)
-#define STATUS_SECTIONS        (STATUS_SECTION(job) | STATUS_SECTION(note) | STATUS_SECTION(memory))
-#define STATUS_PAGE_ITEMS      pb_arraysize(sluice_v1_StatusPage, items)
-#define STATUS_NOTE_BYTES      pb_membersize(sluice_v1_StatusNote, text)
+#define STATUS_SECTIONS                                                                            \
+    (STATUS_SECTION(job) | STATUS_SECTION(note) | STATUS_SECTION(memory) | STATUS_SECTION(work))
+#define STATUS_PAGE_ITEMS pb_arraysize(sluice_v1_StatusPage, items)
+#define STATUS_NOTE_BYTES pb_membersize(sluice_v1_StatusNote, text)
 
 struct status_list {
     sluice_v1_JobStatus *jobs;
     sluice_v1_StatusNote *notes;
     size_t jobs_count, jobs_room, notes_count, notes_room;
     sluice_v1_MemoryStatus memory; /* limit_bytes is 0 if the node has not sent it */
+    sluice_v1_SharedWork work;     /* zeros if the node has not sent it */
     int error;                     /* 0, or -ENOMEM if the list is incomplete */
 };
 

@@ -73,12 +73,16 @@ static void pages_of_any_size_have_each_item_once(void **state)
 {
     struct status_list l = list_of(40, 24);
 
+    l.memory.limit_bytes = 1;
+    l.work.index_maker = 2;
     for (uint32_t items_max = 0; items_max <= 70; items_max++) {
         struct status_list got =
             read_pages(&l, (sluice_v1_StatusPageRequest){ .items_max = items_max });
 
         assert_int_equal(got.jobs_count, 40);
         assert_int_equal(got.notes_count, 24);
+        assert_int_equal(got.memory.limit_bytes, 1);
+        assert_int_equal(got.work.index_maker, 2);
         for (size_t i = 0; i < got.jobs_count; i++)
             assert_int_equal(got.jobs[i].steps, i);
         assert_memory_equal(got.notes, l.notes, 24 * sizeof *l.notes);

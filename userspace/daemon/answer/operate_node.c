@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "archiver/archiver.h"
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "base/file.h"
@@ -229,14 +230,15 @@ static void add_files(struct pipeline *p, sluice_v1_StatusResponse *r, struct st
     exporter_count(p->exporter, &r->traces_sent, &r->traces_dropped);
 }
 
-static void add_indexes(const struct pipeline *p, sluice_v1_StatusResponse *r)
+static void add_indexes(const struct pipeline *p, sluice_v1_StatusResponse *r,
+                        sluice_v1_SharedWork *work)
 {
     const struct indexer_counts counts = indexer_count(p->indexer);
 
     r->segments = counts.segments;
     r->segments_without_index = counts.without;
-    r->index_maker = counts.maker;
-    r->indexes_copied = counts.copied;
+    work->index_maker = counts.maker;
+    work->indexes_copied = counts.copied;
 }
 
 static void add_region(struct pipeline *p, sluice_v1_StatusResponse *r)
@@ -443,7 +445,9 @@ static void fill_status(struct pipeline *p, sluice_v1_StatusResponse *r, struct 
     pipeline_memory_status(p, list);
     add_dedupe(p, r);
     feeds_status(p->multicast, r);
-    add_indexes(p, r);
+    add_indexes(p, r, &list->work);
+    if (p->archiver != NULL)
+        list->work.chain_checker = archiver_chain_checker(p->archiver);
     add_region(p, r);
     add_refusal(p, &c, r);
     add_readers(p, r);

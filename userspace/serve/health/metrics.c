@@ -124,7 +124,8 @@ static void put_cluster(struct writer *w, const sluice_v1_StatusResponse *s)
                 s->region_lost_ns);
 }
 
-static void put_log(struct writer *w, const sluice_v1_StatusResponse *s)
+static void put_log(struct writer *w, const sluice_v1_StatusResponse *s,
+                    const sluice_v1_SharedWork *work)
 {
     one(w, GAUGE, "log_first_index", "Index of the first entry.", s->first_index);
     one(w, GAUGE, "log_last_index", "Index of the last entry.", s->last_index);
@@ -146,7 +147,7 @@ static void put_log(struct writer *w, const sluice_v1_StatusResponse *s)
         s->segments_without_index);
     one(w, COUNTER, "index_copied_segments",
         "Indexes that the node has copied from another node, instead of building them.",
-        s->indexes_copied);
+        work->indexes_copied);
 }
 
 static void put_log_cache(struct writer *w)
@@ -714,7 +715,7 @@ void metrics_write(FILE *out, const struct metrics_of *m, bool open_metrics)
     one(&w, GAUGE, "events_set_aside",
         "Events that a failover has set aside, until they are reconciled.",
         m->status.events_set_aside);
-    put_log(&w, &m->status);
+    put_log(&w, &m->status, &m->list.work);
     put_log_cache(&w);
     metrics_put_memory(&w, &m->list.memory);
     if (!is_blocked)

@@ -28,17 +28,17 @@ static json_t *hole_json(const sluice_v1_ArchiveHole *h)
 
 static json_t *bucket_json(const sluice_v1_ArchiveStatus *s)
 {
-    return JSON_MAKE(
-        FIELDS(s, url, problem, note), MEMBER("listed", s->is_listed),
-        MEMBER("bytes", s->bucket_bytes), MEMBER("packs", s->bucket_packs),
-        FIELDS(s, unverified_packs, missing_index, uploaded_bytes, failures, chain_checker),
-        MEMBER("versions", s->has_versions), MEMBER("serverSideEncryption", s->has_encryption),
-        MEMBER("objectLock", s->has_lock), MEMBER("storageClasses", s->has_classes),
-        MEMBER_IF(s->is_listed, "newestIndex", s->safe_index),
-        MEMBER_IF(s->is_listed, "eventsAtRisk", s->unsafe_events),
-        MEMBER_IF(s->is_listed, "lostEvents", s->lost_events),
-        MEMBER_IF(s->is_listed, "lost", JSON_LIST(h, s->holes, hole_json(h))),
-        MEMBER_IF(s->safe_ns != 0, "newestTimeNs", s->safe_ns));
+    return JSON_MAKE(FIELDS(s, url, problem, note), MEMBER("listed", s->is_listed),
+                     MEMBER("bytes", s->bucket_bytes), MEMBER("packs", s->bucket_packs),
+                     FIELDS(s, unverified_packs, missing_index, uploaded_bytes, failures),
+                     MEMBER("versions", s->has_versions),
+                     MEMBER("serverSideEncryption", s->has_encryption),
+                     MEMBER("objectLock", s->has_lock), MEMBER("storageClasses", s->has_classes),
+                     MEMBER_IF(s->is_listed, "newestIndex", s->safe_index),
+                     MEMBER_IF(s->is_listed, "eventsAtRisk", s->unsafe_events),
+                     MEMBER_IF(s->is_listed, "lostEvents", s->lost_events),
+                     MEMBER_IF(s->is_listed, "lost", JSON_LIST(h, s->holes, hole_json(h))),
+                     MEMBER_IF(s->safe_ns != 0, "newestTimeNs", s->safe_ns));
 }
 
 json_t *archive_status_json(const sluice_v1_ArchiveStatus *s)
