@@ -99,6 +99,7 @@ void status_list_page(const struct status_list *l, const sluice_v1_StatusPageReq
             item->which_section = sluice_v1_StatusItem_memory_tag;
             item->section.memory = l->memory;
         } else {
+            assert(has_work && at + 1 == items);
             item->which_section = sluice_v1_StatusItem_work_tag;
             item->section.work = l->work;
         }
