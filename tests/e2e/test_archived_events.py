@@ -175,7 +175,7 @@ def test_scores_before_the_stubs(s3, first_job):
     for node in old:
         freed(node, first.index)
     for node in old:
-        hold(node, "archive")
+        hold(node, "archive", "index")  # otherwise the new node copies indexes that have the right scores
     new = holdable(cluster.member(4))
     hold(new, "archive", "pack")
     new.start()
@@ -194,7 +194,7 @@ def test_scores_before_the_stubs(s3, first_job):
         reached(new, "indexed")
         expect_same_scores(scored(new), right)
     cluster.leader().insist("cluster", "transfer", "4")
-    release(cluster[1], "archive")
+    release(cluster[1], "archive", "index")
     for node in (new, cluster[1]):
         freed(node, last)
         expect_same_scores(scored(node), right)
