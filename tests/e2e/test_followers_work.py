@@ -110,7 +110,7 @@ def test_the_leader_takes_over_from_a_follower_without_the_mount() -> None:
 
     def run_at_home(node: Node) -> None:
         launch = node.launch
-        node.launch = lambda wrap=(): launch(("env", "-C", node.home, *wrap))
+        node.launch = lambda wrap=(): launch(("env", "-C", node.home, *wrap))  # type: ignore[assignment]
 
     for node in cluster:
         run_at_home(node)
