@@ -149,7 +149,8 @@ def test_new_leader(s3):
     first = stored(cluster.leader().port, OLD)
     for node in cluster:
         freed(node, first.index)
-    new = cluster.member(4)
+    new = holdable(cluster.member(4))
+    hold(new, "pack")  # a segment that is packed before the stubs have arrived keeps its scores
     new.start()
     cluster.leader().insist("cluster", "replace", "3", new.place, "--yes")
     wait_until(lambda: new.cli("query", "--count", code=None).stdout == b"%d\n" % EVENTS, "it has the summaries")
