@@ -29,7 +29,7 @@ struct decision {
     unsigned members;
 };
 
-/* A new member takes the place of the one that has been silent for the longest time. */
+/* A new member gets a free record, or that of the former member whose lease ends first. */
 static struct table_candidate *candidate_of(struct decision *d, uint16_t node)
 {
     struct table_candidate *spare = NULL;

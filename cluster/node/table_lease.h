@@ -12,7 +12,7 @@
 
 #define TABLE_LEASE_NS (4 * NS_PER_S)
 
-/* What the leader knows of a member in this term. Times are monotonic. */
+/* The leader keeps this record of each member during a term. Times are monotonic. */
 struct table_candidate {
     uint16_t node; /* 0: the place is free */
     bool has_seen;

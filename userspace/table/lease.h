@@ -13,7 +13,7 @@
 #include "cluster/cluster.h"
 #include "proto/admin.pb.h"
 
-/* What the job `table` says of itself. */
+/* The job `table` reports this state to the leader with each offer. */
 struct lease_report {
     uint64_t term, history; /* for which the rest holds */
     uint64_t place;         /* as in sluice.v1.TableOffer, like the next three */
@@ -23,7 +23,7 @@ struct lease_report {
     sluice_v1_TableStatus status; /* with behind_ns as the Unix time since when it is behind */
 };
 
-/* What the leader has answered in the present term. */
+/* The leader has sent this answer to the node's offer in the present term. */
 struct lease_answer {
     uint64_t term, history;
     uint64_t number;       /* as in sluice.v1.TableGrant, like the next five */
