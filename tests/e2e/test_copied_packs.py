@@ -2,6 +2,7 @@
 
 The log is pruned at its beginning, because a new node otherwise fetches only a log of more than 65,536 records.
 """
+import contextlib
 import os
 import pathlib
 import subprocess
@@ -82,12 +83,19 @@ def test_a_new_node_gets_the_leaders_packs(encrypts: bool) -> None:
     expect_whole(cluster, node, known)
 
 
-def test_a_node_that_is_killed_during_a_copy_goes_on() -> None:
-    cluster, known = packed("killed")
+@contextlib.contextmanager
+def copying_slowly(cluster):
+    """Adds a node, and yields it when it has begun to copy a pack."""
     node = newcomer(cluster, **{"peer.fetch_bytes_per_s": "200KiB"})
     with subprocess.Popen([os.path.join(BIN, "sluice"), "cluster", "add", node.place, "--config", cluster[1].config],
                           stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL):
         wait_until(pathlib.Path(node.data, "log/copy.tmp").exists, "a copy has begun")
+        yield node
+
+
+def test_a_node_that_is_killed_during_a_copy_goes_on() -> None:
+    cluster, known = packed("killed")
+    with copying_slowly(cluster) as node:
         node.kill()
         node.configure(node.keys | {"peer.fetch_bytes_per_s": 0})
         node.start()
@@ -99,10 +107,7 @@ def test_a_node_that_is_killed_during_a_copy_goes_on() -> None:
 
 def test_the_leader_does_not_replace_a_pack_while_it_is_copied() -> None:
     cluster, known = packed("busy")
-    node = newcomer(cluster, **{"peer.fetch_bytes_per_s": "200KiB"})
-    with subprocess.Popen([os.path.join(BIN, "sluice"), "cluster", "add", node.place, "--config", cluster[1].config],
-                          stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL):
-        wait_until(pathlib.Path(node.data, "log/copy.tmp").exists, "a copy has begun")
+    with copying_slowly(cluster) as node:
         before = packs(cluster[1])
         send_large(cluster[1], "meanwhile", 20)
         wait_until(lambda: packs(cluster[1]).keys() > before.keys(), "the leader has made a pack beside the others")
