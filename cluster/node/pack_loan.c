@@ -142,7 +142,7 @@ static int download(struct attempt *a)
         e = piece != NULL ? copy_pieces(a, &sink, piece) : -ENOMEM;
     e = e ?: pack_output_finish(&o, 0, "");
     a->pack = (struct pack_append){ TEMPORARY, o.written,
-                                    .name = { a->from, MIN(s->last, a->to), o.id } };
+                                    .name = { a->from, MIN(s->last, a->to), .id = o.id } };
     pack_output_close(&o, false);
     free(piece);
     return e;
