@@ -18,6 +18,7 @@
 #include <string.h>
 #include <linux/sockios.h>
 #include <sys/ioctl.h>
+#include <sys/syscall.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -170,9 +171,18 @@ void rig_check_balance(const struct ledger *l)
         assert_true(sums.type_balances[t]);
 }
 
+/* Asks the kernel, because some tests replace clock_gettime() and skip time while they wait. */
+static uint64_t real_monotonic_ns(void)
+{
+    struct timespec t = { 0 };
+
+    (void)syscall(SYS_clock_gettime, CLOCK_MONOTONIC, &t);
+    return (uint64_t)t.tv_sec * NS_PER_S + (uint64_t)t.tv_nsec;
+}
+
 bool rig_wait_more(uint64_t *deadline_ns)
 {
-    uint64_t now = clock_monotonic_ns();
+    uint64_t now = real_monotonic_ns();
     struct timespec pause = { .tv_nsec = 1000000 };
 
     if (*deadline_ns == 0)

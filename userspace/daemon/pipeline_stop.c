@@ -86,7 +86,7 @@ static void stop(struct pipeline *p, bool keeps_sockets)
 
     if (p == NULL)
         return;
-    spill_end_replay(p->spill);
+    (void)spill_end_replay(p->spill); /* otherwise the next start repeats some as duplicates */
     end_askers(p);
     end_ingest(p, keeps_sockets);
     if (!keeps_sockets) /* else datagrams are waiting, and the next process builds the indexes */

@@ -650,7 +650,7 @@ static void a_replay_that_is_ended_repeats_nothing(void **state)
     RIG_WAIT(&r, status().committed >= 2 * 20);
     worker_drain(r.worker);
     RIG_WAIT(&r, worker_drained(r.worker));
-    spill_end_replay(spill);
+    RIG_WAIT(&r, spill_end_replay(spill)); /* each call wakes the job, which would oversleep */
     spill_stop(spill);
     spill_close(spill);
     open_spill();

@@ -519,17 +519,18 @@ int spill_start(struct spill *s)
     return e;
 }
 
-void spill_end_replay(struct spill *s)
+bool spill_end_replay(struct spill *s)
 {
     const struct timespec pause = { .tv_nsec = (long)NS_PER_MS };
     const uint64_t until_ns = clock_monotonic_ns() + SPILL_PATIENCE_NS;
 
     if (s == NULL || !s->is_running)
-        return;
+        return true;
     s->is_ending = true;
     job_wake(&s->job);
     while (!s->has_ended && clock_monotonic_ns() < until_ns)
         nanosleep(&pause, NULL);
+    return s->has_ended;
 }
 
 void spill_stop(struct spill *s)

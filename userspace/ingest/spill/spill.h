@@ -46,8 +46,8 @@ int spill_open(struct spill **ret, const struct spill_config *config);
 /* Starts the job, after the cluster. Returns 0 or a negative errno. */
 int spill_start(struct spill *s);
 /* Lets the replay submit nothing more, and waits up to SPILL_PATIENCE_NS until it has saved its
- * position, so that the next process repeats nothing. Safe on NULL. */
-void spill_end_replay(struct spill *s);
+ * position, so that the next process repeats nothing. Returns whether it has. Safe on NULL. */
+bool spill_end_replay(struct spill *s);
 /* Ends the job, after the workers have drained. Safe on NULL, and twice. */
 void spill_stop(struct spill *s);
 /* Appends up to BLOCK_RANGES_MAX ranges that speak of no event, and syncs them. The next process
