@@ -4,7 +4,6 @@
  */
 #include "tests/sim/sim.h"
 
-#include <errno.h>
 #include <string.h>
 
 #include "archiver/archiver_private.h"
@@ -40,13 +39,12 @@ static bool has_followed(unsigned node, const char *name)
     return false;
 }
 
-/* The chain of a frozen pack cannot be read by any node. */
 WRAP(object_verify);
 int __wrap_object_verify(struct object_reader *r, uint64_t bytes_max)
 {
     const int e = __real_object_verify(r, bytes_max);
 
-    if (bytes_max == UINT64_MAX && (e == 0 || e == -ENOMEDIUM))
+    if (bytes_max == UINT64_MAX && e == 0)
         note(r->object.name);
     return e;
 }
@@ -56,7 +54,6 @@ int __wrap_archiver_check(struct archiver *a, struct bucket_call *call,
                           const struct catalog_object *o, uint64_t bytes_max)
 {
     char name[BUCKET_NAME_BYTES];
-    int e;
 
     catalog_name(o, CATALOG_PACK, name);
     if (bytes_max == OBJECT_ALL_SUMS && !has_followed(a->chain.checker, name))
@@ -64,8 +61,5 @@ int __wrap_archiver_check(struct archiver *a, struct bucket_call *call,
                   number_of(sim.current), a->chain.checker, name);
     if (bytes_max == OBJECT_ALL_SUMS)
         reach(RARE_CHAIN_SHARED);
-    e = __real_archiver_check(a, call, o, bytes_max);
-    if (bytes_max == UINT64_MAX && e == -ENOMEDIUM)
-        note(name);
-    return e;
+    return __real_archiver_check(a, call, o, bytes_max);
 }

@@ -83,27 +83,23 @@ int archiver_check_before_free(struct archiver *a, const struct catalog_object *
     a->chain.awaited = a->chain.awaited_ns = 0;
     a->chain.checker = plan == CHAIN_FOLLOW ? self : checker;
     e = read_pack(a, o, plan == CHAIN_FOLLOW ? UINT64_MAX : OBJECT_ALL_SUMS);
-    if (is_frozen_and_whole(o, e))
-        e = 0;
     if (e == 0 && plan == CHAIN_FOLLOW)
         archiver_note_followed(a, o);
-    return e;
+    return is_frozen_and_whole(o, e) ? 0 : e;
 }
 
-/* A failure is not this node's problem: the member that waits will meet it, too. */
+/* A failure is not this node's problem: the member that waits will meet it, too. The search begins
+ * with the newest pack, so it passes only those that the member still has on its disk. */
 bool archiver_follow_wanted(struct archiver *a)
 {
     const uint64_t wanted = followed_wanted(a->cluster, true);
 
-    CATALOG_EACH (o, &a->catalog) {
-        int e;
+    for (size_t i = a->catalog.n; wanted != 0 && i > 0; i--) {
+        struct catalog_object *o = &a->catalog.at[i - 1];
 
-        if (wanted == 0)
-            break;
         if (!catalog_is_good(o) || o->has[CATALOG_LOST] || hash_of(a, o) != wanted)
             continue;
-        e = read_pack(a, o, UINT64_MAX);
-        if (e < 0 && !is_frozen_and_whole(o, e))
+        if (read_pack(a, o, UINT64_MAX) < 0)
             return true;
         archiver_note_followed(a, o);
         pthread_mutex_lock(&a->job.thread.lock);
