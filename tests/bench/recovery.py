@@ -15,7 +15,7 @@ The release's restores run at the same time, because they nearly only wait.
 
 SLUICE_BENCH_RELEASE: the release's programs; without it, there are no ratios. SLUICE_BENCH_PACKS (default 100),
 SLUICE_BENCH_RECORDS (default 30,000) and SLUICE_BENCH_PACKED (default a million): the sizes. The arguments choose among
-the parts restore, voter and packed_voter.
+the parts restore, voter and packed_voter. SLUICE_BENCH_PAIRS (default 1): the runs of packed_voter.
 """
 import os
 import subprocess
@@ -35,6 +35,7 @@ RELEASE = os.environ.get("SLUICE_BENCH_RELEASE")
 PACKS = int(os.environ.get("SLUICE_BENCH_PACKS", 100))
 RECORDS = int(os.environ.get("SLUICE_BENCH_RECORDS", 30_000))
 PACKED = int(os.environ.get("SLUICE_BENCH_PACKED", 1_000_000))
+PAIRS = int(os.environ.get("SLUICE_BENCH_PAIRS", 1))
 LATENCY_S = 0.02
 
 
@@ -86,10 +87,11 @@ def packed_voter() -> None:
         cluster[number].kill()
         return joined.seconds
 
-    new = seconds(4, BIN)
-    put("packed_voter_s", new, "s")
-    if RELEASE:
-        put("release_packed_voter_time_ratio", new / seconds(5, RELEASE), "ratio")
+    for pair in range(PAIRS):
+        new = seconds(4 + 2 * pair, BIN)
+        put("packed_voter_s", new, "s")
+        if RELEASE:
+            put("release_packed_voter_time_ratio", new / seconds(5 + 2 * pair, RELEASE), "ratio")
     cluster.stop()
 
 
