@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from sluice_cluster import Cluster
+from pages import blocks, section
+from sluice_cluster import Cluster, Pki
 from sluice_node import BIN, FULL, WORK, Node, free_port, wait_until
 
 HOME = Path(WORK, "laptop")
@@ -84,6 +85,30 @@ def test_mistakes_get_a_sentence():
                        ("status --profile prod --key lost.key", "lost.key"),
                        ("send --profile prod --udp --generate 1", "for TCP")):
         assert said in sluice(line, 2)
+
+
+def test_a_replay_takes_a_profile_for_each_side(six: Cluster) -> None:
+    """The source and the targets share no CA, and the source's certificates also stand in the environment."""
+    def at(*ports: int) -> list:
+        return [{"id": n, "name": "n%d" % n, "ingest": "127.0.0.1:%d" % port} for n, port in enumerate(ports, 1)]
+
+    [line] = blocks(section("docs/read/replay.md", "Replay to another cluster"), "bash")
+    pki, plain = Pki("staging-pki"), Node("plain")
+    staging = Node("staging", ingest__tcp__tls="true", **{"tls." + k: v for k, v in pki.node(1).items()})
+    (PROD.parent / "staging").mkdir()
+    write_profile(PROD.parent / "staging/profile.yaml", pki.client("producer", "feed"), at(free_port(), staging.port))
+    write_profile(HOME / "plain.yaml", {}, at(plain.port))
+    write_profile(HOME / "no-ingest.yaml", {}, [{"id": 1, "name": "n", "socket": "/s"}])
+    ours = {"SLUICE_" + k.upper(): v for k, v in six.pki.files("admin-ann").items()}
+    sluice("send --generate 7 --source replayed --profile prod")
+    six.together()
+    with staging, plain:
+        sluice(line.removeprefix("sluice ") + " --source replayed", **ours)
+        sluice("replay --profile prod --source replayed --target profile://./plain.yaml", **ours)
+        assert (staging.status().events, plain.status().events) == (7, 7)
+    for target, code, said in (("prod", 4, "--same-cluster"), ("none", 2, "sluice/none/profile.yaml"),
+                               ("", 2, "names no profile"), ("./no-ingest.yaml", 2, "`ingest`")):
+        assert said in sluice("replay --profile prod --target profile://" + target, code)
 
 
 def test_a_profile_can_make_send_outlast_an_outage(six: Cluster) -> None:

@@ -92,6 +92,32 @@ static const char *beside(const char *path, const char *file)
     return ret;
 }
 
+/* Fills in p, which borrows the texts of doc. */
+static const struct profile *load(struct profile *p, struct yaml_doc *doc, const char *name)
+{
+    char path[PATH_MAX], error[YAML_ERROR_BYTES];
+    struct text_file file = { 0 };
+    struct text_fault f;
+    int rc = profile_find(name, path) ? text_file_read(&file, path, YAML_BYTES_MAX, CLI_USAGE)
+                                      : cli_error(CLI_USAGE, "the name of the profile is too long");
+
+    if (rc == CLI_OK && yaml_parse(doc, path, file.data, file.bytes, error) < 0)
+        rc = cli_error(CLI_USAGE, "%s", error);
+    if (rc == CLI_OK && doc->nodes == 0)
+        rc = cli_error(CLI_USAGE, "%s is empty", path);
+    if (rc == CLI_OK && profile_read(p, doc->node, &f) < 0)
+        rc = cli_error(CLI_USAGE, "%s:%u:%u: %s", path, f.line, f.column, f.sentence);
+    free(file.data);
+    if (rc != CLI_OK)
+        return NULL;
+    if (p->tls.ca == NULL)
+        return p;
+    p->tls.ca = beside(path, p->tls.ca);
+    p->tls.cert = beside(path, p->tls.cert);
+    p->tls.key = beside(path, p->tls.key);
+    return p;
+}
+
 static struct profile loaded;
 
 bool profile_retries_forever(void) { return loaded.retries_forever; }
@@ -99,25 +125,14 @@ bool profile_retries_forever(void) { return loaded.retries_forever; }
 const struct profile *profile_load(const char *name)
 {
     static struct yaml_doc doc;
-    char path[PATH_MAX], error[YAML_ERROR_BYTES];
-    struct text_file file = { 0 };
-    struct text_fault f;
-    int rc = profile_find(name, path) ? text_file_read(&file, path, YAML_BYTES_MAX, CLI_USAGE)
-                                      : cli_error(CLI_USAGE, "the name of the profile is too long");
 
-    if (rc == CLI_OK && yaml_parse(&doc, path, file.data, file.bytes, error) < 0)
-        rc = cli_error(CLI_USAGE, "%s", error);
-    if (rc == CLI_OK && doc.nodes == 0)
-        rc = cli_error(CLI_USAGE, "%s is empty", path);
-    if (rc == CLI_OK && profile_read(&loaded, doc.node, &f) < 0)
-        rc = cli_error(CLI_USAGE, "%s:%u:%u: %s", path, f.line, f.column, f.sentence);
-    free(file.data);
-    if (rc != CLI_OK)
-        return NULL;
-    if (loaded.tls.ca == NULL)
-        return &loaded;
-    loaded.tls.ca = beside(path, loaded.tls.ca);
-    loaded.tls.cert = beside(path, loaded.tls.cert);
-    loaded.tls.key = beside(path, loaded.tls.key);
-    return &loaded;
+    return load(&loaded, &doc, name);
+}
+
+const struct profile *profile_load_target(const char *name)
+{
+    static struct profile target;
+    static struct yaml_doc doc;
+
+    return load(&target, &doc, name);
 }

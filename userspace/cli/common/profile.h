@@ -32,7 +32,9 @@ bool profile_find(const char *name, char ret[PATH_MAX]);
 /* Finds and reads the profile of a name or a path. A process has one profile, which lives until its
  * end. Returns NULL after an error message. */
 const struct profile *profile_load(const char *name);
-/* Has a profile with `retry: forever` been loaded? */
+/* The same for a second cluster: the one to which a replay sends. */
+const struct profile *profile_load_target(const char *name);
+/* Has profile_load() read a profile with `retry: forever`? */
 bool profile_retries_forever(void);
 
 #endif

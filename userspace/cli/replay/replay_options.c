@@ -15,8 +15,9 @@ static const char about[] =
     "sluice replay SUBCOMMAND [options]\n"
     "\n"
     "Sends stored events again in log order, at their original pace or as fast as\n"
-    "possible. TARGET is stdout, a file, tcp://HOST:PORT (another Sluice) or\n"
-    "udp://HOST:PORT. The subcommands manage replays that were started with --name.\n";
+    "possible. TARGET is stdout, a file, udp://HOST:PORT, or another Sluice as\n"
+    "tcp://HOST:PORT or profile://NAME. The subcommands manage replays that were\n"
+    "started with --name.\n";
 
 static const char examples[] =
     "Times are as for `sluice query`: 10:00 (today), \"2026-12-21 10:00\", \"15m ago\" and "
@@ -52,7 +53,9 @@ static const struct flag flags[] = {
     { "limit", "N", FLAG_NUMBER(query.request.limit, 1, UINT64_MAX), "only the first N events" },
     { .help = "\n"
               "Where to, and how:" },
-    { "target", "TARGET", FLAG_TEXT(target), "stdout, a file, tcp://HOST:PORT or udp://HOST:PORT" },
+    { "target", "TARGET", FLAG_TEXT(target),
+      "stdout, a file, tcp://HOST:PORT, udp://HOST:PORT, or profile://NAME\n"
+      "for the nodes and certificates of another cluster's profile" },
     { "speed", "SPEED", FLAG_TEXT(speed),
       "1x: at the original speed; 10x, 0.5x ...; max (default): as fast as\n"
       "possible" },

@@ -27,10 +27,13 @@ int replay_target_open(struct target **ret, const struct replay_options *o,
         return target_tcp_open(ret, o, text + 6);
     if (strncmp(text, "udp://", 6) == 0)
         return target_udp_open(ret, o, text + 6);
+    if (strncmp(text, "profile://", 10) == 0)
+        return target_profile_open(ret, o, text + 10);
     if (strncmp(text, "file:", 5) == 0)
         text += strncmp(text, "file://", 7) == 0 ? 7 : 5;
     else if (scheme != NULL)
-        return cli_usage("--target knows no %.*s://; it takes stdout, a file, tcp:// or udp://",
+        return cli_usage("--target knows no %.*s://; it takes stdout, a file, tcp://, udp:// or "
+                         "profile://",
                          (int)(scheme - text < 20 ? scheme - text : 20), text);
     else if (is_address(text) && access(text, F_OK) < 0)
         return cli_usage("--target: write tcp://%.60s for a node, or file:%.60s for a file", text,

@@ -43,5 +43,7 @@ int target_file_open(struct target **ret, const struct replay_options *o, const 
 /* target_send.c; address: behind tcp:// or udp:// */
 int target_tcp_open(struct target **ret, const struct replay_options *o, const char *address);
 int target_udp_open(struct target **ret, const struct replay_options *o, const char *address);
+/* target_send.c; name: behind profile:// */
+int target_profile_open(struct target **ret, const struct replay_options *o, const char *name);
 
 #endif

@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "cli/common/profile.h"
 #include "cli/replay/origin.h"
 #include "cli/send/send.h"
 #include "client/sluice.h"
@@ -26,6 +27,7 @@ struct target_send {
     struct send_tcp *tcp; /* one of the two is used */
     struct send_udp *udp;
     struct send_batch batch;
+    char addresses[PROFILE_NODES_MAX * (PROFILE_ADDRESS_MAX + 1)]; /* of a profile, with commas */
 };
 
 static int send_flush(struct target *t)
@@ -159,19 +161,45 @@ static int check_cluster(const struct target_send *s, const struct replay_option
                      s->options.address);
 }
 
+static const struct target_kind tcp_kind = { send_put, send_flush, tcp_settle, tcp_end,
+                                             send_close };
+
 int target_tcp_open(struct target **ret, const struct replay_options *o, const char *address)
 {
-    static const struct target_kind kind = { send_put, send_flush, tcp_settle, tcp_end,
-                                             send_close };
-    struct target_send *s = open_any(ret, o, address, &kind);
-    int rc;
+    struct target_send *s = open_any(ret, o, address, &tcp_kind);
 
     s->options.tls = o->query.common.tls;
     if (cli_tls_files(&s->options.tls) % 3 != 0)
         return cli_usage("TLS needs all of --ca, --cert and --key (or $SLUICE_CA, "
                          "$SLUICE_CERT, $SLUICE_KEY)");
-    rc = send_tcp_open(&s->tcp, &s->options);
-    return rc == 0 ? check_cluster(s, o) : rc;
+    return send_tcp_open(&s->tcp, &s->options) ?: check_cluster(s, o);
+}
+
+/* Only the profile gives the files for TLS. The options and the environment are the source's. */
+int target_profile_open(struct target **ret, const struct replay_options *o, const char *name)
+{
+    if (name[0] == '\0')
+        return cli_usage("--target names no profile");
+    const struct profile *p = profile_load_target(name);
+
+    if (p == NULL)
+        return CLI_USAGE;
+    struct target_send *s = open_any(ret, o, NULL, &tcp_kind);
+    char *end = s->addresses;
+
+    for (const struct profile_node *n = p->node; n < p->node + p->nodes; n++) {
+        if (n->ingest[0] != '\0')
+            end = stpcpy(stpcpy(end, end > s->addresses ? "," : ""), n->ingest);
+    }
+    if (end == s->addresses)
+        return cli_usage("the profile %s has no node with an `ingest` address", name);
+    s->options.address = s->addresses;
+    s->options.tls = p->tls;
+    if (p->retries_forever) {
+        s->options.give_up_s = 0;
+        s->options.retry_s = SEND_FOREVER_S;
+    }
+    return send_tcp_open(&s->tcp, &s->options) ?: check_cluster(s, o);
 }
 
 int target_udp_open(struct target **ret, const struct replay_options *o, const char *address)
