@@ -87,6 +87,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot receive the line {{ $labels.line }} of the feed {{ $labels.feed }}"
           action: "`sluice status` says why."
+      # A line stays up while its market is closed.
+      - alert: SluiceAllLinesDown
+        expr: max by (job, feed) (sluice_line_up) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "No node can receive any line of the feed {{ $labels.feed }}"
+          action: "docs/runbook.md#a-feed-is-lost"
       # This also covers a silent line, and stays quiet while the whole feed rests.
       - alert: SluiceLineMisses
         expr: >
@@ -264,6 +272,26 @@ groups:
         annotations:
           summary: "The collector {{ $labels.collector }} has stopped reporting"
           action: "docs/send/gaps.md#the-feeds-of-collectors"
+      # A closed market is `silent`, or `ended` if its collector was stopped. Only the leader's view counts, because a
+      # node that lags hears no collector. A second collector silences neither alert: it may collect other symbols.
+      - alert: SluiceFeedLost
+        expr: >
+          max by (job, collector, feed) (sluice_collector_state{state="disconnected"}
+          and on (job, instance) sluice_node_role{role="leader"} == 1)
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The collector {{ $labels.collector }} cannot connect to the feed {{ $labels.feed }}"
+          action: "docs/runbook.md#a-feed-is-lost"
+      - alert: SluiceCollectorDead
+        expr: >
+          max by (job, collector) (sluice_collector_state{state="unheard"}
+          and on (job, instance) sluice_node_role{role="leader"} == 1)
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The collector {{ $labels.collector }} has died, or cannot reach the cluster"
+          action: "docs/runbook.md#a-feed-is-lost"
       - alert: SluiceStreamUntracked
         expr: max by (job) (delta(sluice_streams_untracked_total[15m])) > 0
         labels: { severity: warning }
@@ -282,6 +310,13 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The spill of {{ $labels.instance }} is full in {{ $value | humanizeDuration }}"
+          action: "docs/runbook.md#datagrams-are-spilled"
+      # A burst can fill the spill within the minute that SluiceSpillFillsUp waits.
+      - alert: SluiceSpillFull
+        expr: sluice_spill_time_to_full_seconds == 0
+        labels: { severity: critical }
+        annotations:
+          summary: "The spill of {{ $labels.instance }} is full, so datagrams will soon be dropped"
           action: "docs/runbook.md#datagrams-are-spilled"
       - alert: SluiceSpillLostEvents
         expr: sluice_spill_damaged_bytes_total > 0 or increase(sluice_spill_events_replayed_total{result="refused"}[15m]) > 0

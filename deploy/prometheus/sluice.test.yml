@@ -283,3 +283,58 @@ tests:
           - { labels: '{alertname="SluiceCollectorUnheard"}', value: 1 }
           - { labels: '{alertname="SluiceStreamUntracked"}', value: 1 }
           - { labels: '{alertname="SluiceEventsSetAside"}', value: 1 }
+
+  - name: a lost feed, a dead collector and a full spill are critical
+    interval: 1m
+    input_series:
+      - { series: 'sluice_node_role{job="sluice", instance="a", role="leader"}', values: "1x9" }
+      - { series: 'sluice_node_role{job="sluice", instance="b", role="leader"}', values: "0x9" }
+      - series: sluice_collector_state{job="sluice", instance="a", collector="c", feed="x", state="disconnected"}
+        values: "1x9"
+      - series: sluice_collector_state{job="sluice", instance="a", collector="d", feed="x", state="live"}
+        values: "1x9"
+      - series: sluice_collector_state{job="sluice", instance="a", collector="e", feed="y", state="unheard"}
+        values: "1x9"
+      - series: sluice_collector_state{job="sluice", instance="a", collector="e", feed="z", state="unheard"}
+        values: "1x9"
+      - { series: 'sluice_line_up{job="sluice", instance="a", feed="m", line="a"}', values: "1 0x8" }
+      - { series: 'sluice_line_up{job="sluice", instance="a", feed="m", line="b"}', values: "1 0x8" }
+      - { series: 'sluice_spill_time_to_full_seconds{job="sluice", instance="b"}', values: "9999x2 0x6" }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{severity="critical", alertstate="firing"})', eval_time: 1m, exp_samples: [] }
+      - expr: count by (alertname, collector, feed, instance) (ALERTS{severity="critical", alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - { labels: '{alertname="SluiceFeedLost", collector="c", feed="x"}', value: 1 }
+          - { labels: '{alertname="SluiceCollectorDead", collector="e"}', value: 1 }
+          - { labels: '{alertname="SluiceAllLinesDown", feed="m"}', value: 1 }
+          - { labels: '{alertname="SluiceSpillFull", instance="b"}', value: 1 }
+
+  - name: a closed market wakes nobody, nor do a reconnection, one line that is down, or a node that lags
+    interval: 1m
+    input_series:
+      - { series: 'sluice_node_role{job="sluice", instance="a", role="leader"}', values: "1x30" }
+      - { series: 'sluice_node_role{job="sluice", instance="b", role="leader"}', values: "0x30" }
+      # One collector runs through the night, and one was stopped at the close.
+      - series: sluice_collector_state{job="sluice", instance="a", collector="c", feed="x", state="silent"}
+        values: "1x30"
+      - series: sluice_collector_state{job="sluice", instance="a", collector="d", feed="y", state="ended"}
+        values: "1x30"
+      - series: sluice_collector_state{job="sluice", instance="b", collector="d", feed="y", state="unheard"}
+        values: "1x30"
+      - series: sluice_collector_state{job="sluice", instance="a", collector="e", feed="z", state="disconnected"}
+        values: "_x10 1 1 stale"
+      - series: sluice_problem{job="sluice", instance="a", code="feed_silent", severity="warning"}
+        values: "1x30"
+      - { series: 'sluice_line_up{job="sluice", instance="a", feed="m", line="a"}', values: "1x30" }
+      - { series: 'sluice_line_up{job="sluice", instance="a", feed="m", line="b"}', values: "0x30" }
+      - { series: 'sluice_line_datagrams_total{job="sluice", instance="a", feed="m", line="a"}', values: "77x30" }
+      - { series: 'sluice_spill_time_to_full_seconds{job="sluice", instance="a"}', values: "9999x30" }
+    promql_expr_test:
+      - expr: count(count_over_time(ALERTS{severity="critical", alertstate="firing"}[30m]))
+        eval_time: 30m
+        exp_samples: []
+      - expr: count by (collector) (ALERTS{alertname="SluiceFeedStopped", alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{collector="c"}', value: 1 }

@@ -250,7 +250,7 @@ def test_new_ca():
     cluster.healthy()
     feed = Feed(cluster, mine)
     try:
-        make, both, certify, certified, only = blocks(page("docs/runbook.md", "Change the CA"))
+        make, both, certify, certified, only = blocks(page("docs/runbook.md", "Change the CA").split("by hand\n")[1])
         shell(make, where)
         for m in cluster:
             on_node(both, m, where)

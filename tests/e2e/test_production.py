@@ -1,14 +1,16 @@
 """test_production.py - operate/production.md as it is written, on six hosts. Each case continues the one before."""
 import json
 import os
+import re
 import shlex
 import subprocess
+import time
 
 import pytest
 
 import s3_server
 from hosts_rig import HOME, Machines
-from pages import blocks, section
+from pages import blocks, expect_shown, section
 from sluice_node import ROOT, wait_until
 
 HOSTS = [f"{city}{n}.example.org" for city in ("ams", "fra") for n in (1, 2, 3)]
@@ -197,3 +199,60 @@ def test_the_runbook_measures_the_disk_and_the_network(m):
     [commands] = blocks(section("docs/runbook.md", "Receipts are slow"), "sh")
     said = m.run("ssh ams1.example.org " + shlex.quote(commands))
     assert "a durable write takes" in said and " rtt:" in said
+
+
+def test_the_runbook_changes_the_ca(m):
+    """no node restarts, a client that is one step behind still works, and a later deployment keeps the new CA"""
+    def pids():
+        return [(HOME / host / "lib/pid").read_text() for host in HOSTS]
+
+    def trusted():
+        return {m.run(f"ssh {host} cat /etc/sluice/ca.crt") for host in HOSTS}
+
+    def serves(profile):
+        return all(m.attempt(f"sluice status --profile {profile} --node {host}").returncode == 0 for host in HOSTS)
+
+    *steps, redeploy = blocks(section("docs/runbook.md", "Change the CA").split("by hand\n")[0], "sh")
+    playbook = page("Start it")[0].splitlines()[1]  # it is slow, and the first case has run it
+    assert playbook in redeploy
+    redeploy = redeploy.replace(playbook, "".join(map(install, HOSTS)))
+    before, old = pids(), trusted()
+    for i, step in enumerate(steps):
+        m.run(f"cp -a prod/clients/operator before-{i}\n" + step + redeploy)
+        wait_until(lambda i=i: serves("prod/clients/operator") and serves(f"./before-{i}"), "both clients are served")
+        wait_until(lambda: m.attempt("sluice cluster status").returncode == 0, "a cluster without a problem")
+    for host in HOSTS:  # this client trusts both CAs, and has a certificate of the old one
+        wait_until(lambda host=host: m.attempt(f"sluice status --profile ./before-1 --node {host}").returncode != 0,
+                   "the old CA is refused")
+    m.run(redeploy)
+    assert trusted() == {(m.desk / "prod/secrets/ca.crt").read_text()} != old == {(m.desk / "old-ca.crt").read_text()}
+    assert pids() == before
+    has_everywhere(m, 40)
+
+
+def test_the_manual_ends_a_split_brain(m):
+    """each region takes events of its own, and one that the other takes too; the log has each of them once"""
+    def route(verb):
+        for hosts, others in (HOSTS[:3], "4 5 6"), (HOSTS[3:], "1 2 3"):
+            m.run("".join(f"ssh {host} 'for n in {others}; do ip route {verb} blackhole 192.0.2.$n; done'\n"
+                          for host in hosts))
+
+    def leads(host):
+        return json.loads(m.run(f"sluice status --json --node {host}"))["leader"]
+
+    text = section("docs/operate/disaster-recovery.md", "Split brain")
+    look, recover = blocks(text, "sh")
+    trade = {"type": "trade", "source": "both", "id": "1", "symbol": "A", "price": 1, "size": 1}
+    (m.desk / "both.json").write_text(json.dumps({**trade, "timestamp": time.time_ns()}))
+    route("add")
+    m.run("sluice cluster failover --to 2 --yes --force")
+    for host in HOSTS[0], HOSTS[3]:
+        m.run(f"sluice send --generate 10 --source {host} --node {host}\nsluice send both.json --node {host}")
+    shown = m.run(look)
+    expect_shown(text, shown)
+    lower, higher = map(int, re.findall(r"epoch (\d+)", shown))
+    assert lower < higher and leads(HOSTS[0]) in (7, 2, 3) and leads(HOSTS[3]) in (4, 5, 6)
+    route("del")
+    m.run(recover)
+    assert leads(HOSTS[0]) in (4, 5, 6)
+    has_everywhere(m, 40 + 10 + 10 + 1)
