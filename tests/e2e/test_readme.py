@@ -89,20 +89,7 @@ def test_python():
 
 def test_first_commands():
     """README's commands send and read events"""
-    where, port = os.path.join(WORK, "first"), free_port()
-    with open(os.path.join(ROOT, "README.md"), encoding="utf-8") as f:
-        commands = [b for b in blocks(f.read(), "sh") if "sluiced" in b]
-    expect_equal(len(commands), 1, "blocks of README that start a node")
-    script, n = re.subn(r"^build/release/", "", commands[0], flags=re.MULTILINE)
-    expect_equal(n, 3, "commands")
-    for plain, elsewhere in (("sluiced --dev &", "sluiced --dev --config port.yaml &"),
-                             ("sluice send", "sluice send --address 127.0.0.1:%d" % port)):
-        expect_equal(script.count(plain), 1, plain)
-        script = script.replace(plain, elsewhere)
-    os.mkdir(where)
-    with open(os.path.join(where, "port.yaml"), "w", encoding="utf-8") as f:
-        f.write('ingest: { port: %d }\nhttp: { listen: "127.0.0.1:%d" }\n' % (port, free_port()))
-    shell("trap 'kill %1; wait %1' EXIT\n" + script, where, ("accepted    1000\n", " generate/"))
+    with_dev_cluster(section("README.md", "Try it"), "first", ("accepted    1000\n", " generate/"))
 
 
 def test_dev():
