@@ -298,10 +298,11 @@ def test_trino():
         expect_model({"page": row_of(lines_of("Trino", "sql"))[0], **{
             name: row_of("select %s from lake.sluice.events where %s" % (
                 columns, condition(terms, "timestamp '%Y-%m-%d %H:%M:%S UTC'"))) for name, terms in FILTERS.items()}})
-        trades = selected(model["events"] + model["asia"], [("type", "=", "trade")])
-        expect_equal([(symbol, Decimal(turnover)) for symbol, turnover in ask(lines_of("Several clusters", "sql"))],
-                     [(symbol, sum(row["price"] * row["size"] for row in trades if row["symbol"] == symbol))
-                      for symbol in sorted({row["symbol"] for row in trades})], "the turnover of both clusters")
+        quotes = selected(model["events"] + model["asia"], [("type", "=", "quote")])
+        expect(quotes, "the model has quotes")
+        expect_equal(ask(lines_of("Several clusters", "sql")),
+                     [[symbol, sum(row["symbol"] == symbol for row in quotes)]
+                      for symbol in sorted({row["symbol"] for row in quotes})], "the quotes of both clusters")
         expect_equal(row_of('select sum(record_count) from lake.sluice."events$files"'), [len(model["events"])], "rows")
         expect_equal(len(ask("select * from lake.sluice.events")), len(model["events"]), "rows with all their columns")
         expect("read-only" in str(ask("create schema lake.mine")), "a write is refused")
