@@ -1,6 +1,7 @@
-"""risk_model.py - the risk score as docs/read/risk.md has it, made from the events that `sluice query` prints.
+"""risk_model.py - the risk score of docs/read/risk.md, made from the events that `sluice query` prints.
 
-Written from that page, with Python's integers, to be compared with what a node says.
+Written from the steps at the head of userspace/store/index/risk/formula.c, with Python's integers, to be compared with
+what a node says.
 """
 from decimal import Decimal
 from typing import Any, Optional

@@ -1,4 +1,9 @@
-"""test_exchanges.py - each ready exchange, with made-up messages: every event once, right books, and gaps."""
+"""test_exchanges.py - each ready exchange, with made-up messages: every event once, right books, and gaps.
+
+Apart from these tests, the mappings of derivatives, Gate and Hyperliquid were given tardis-node's recorded messages of
+2026-08-22. For Binance, Coinbase, Deribit, Kraken and OKX, cryptofeed's recordings of 2021 and 2022 were compared with
+a separate decoder. Those recordings use partly different channels or older APIs.
+"""
 import contextlib
 import json
 import os

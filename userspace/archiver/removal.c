@@ -7,6 +7,9 @@
  *
  * In a bucket with versions, a file may be hidden behind a delete marker and keep its bytes: if it
  * was locked, or if its remover did not know of the versions. The sweep removes these files.
+ *
+ * A mark is dated by the clock that is furthest ahead. Against a wrong clock, a node also deletes
+ * nothing for an hour after its start, or for archive.remove_after_s if that is shorter.
  */
 #include <string.h>
 #include <sys/param.h>

@@ -1,5 +1,9 @@
 /*
  * verify.c - reads packs back from the bucket, and writes the verdict into the catalog.
+ *
+ * Every log.scrub_pause_s, each node samples one pack, and the leader follows the hash chain
+ * through 256 packs. A failed read or a changed size also causes a check. A pack is a problem if it
+ * is missing, or unreadable in two attempts.
  */
 #include <inttypes.h>
 #include <stdlib.h>

@@ -2,6 +2,9 @@
  * feed_trouble.c - keeps the troubles of a feed's single streams: the failures that last, and the
  * books that have lost an event and need a snapshot. It also keeps the other side's last notice.
  *
+ * In 30 seconds, a feed logs at most 16 lines of stream_failing or stream_recovered, and 16
+ * notices. The same notice is logged at most once an hour.
+ *
  * Thread:  any of the feed's. The table is under reporting.lock.
  * Memory:  one row for each stream that fails now, or whose book has ever lost an event.
  */

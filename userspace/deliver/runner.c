@@ -1,5 +1,8 @@
 /*
  * runner.c - see runner.h.
+ *
+ * A node has one seat for 16 descriptors of RLIMIT_NOFILE, and at most 4,096. A Kafka target takes
+ * four. The last sixteenth of the descriptors is kept for rules, so producers cannot use it.
  */
 #include <errno.h>
 #include <stdlib.h>

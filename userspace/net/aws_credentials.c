@@ -1,6 +1,8 @@
 /*
  * aws_credentials.c - reads AWS's files of profiles, the output of `credential_process` and the
  * answers for roles, and keeps the keys until they are due.
+ *
+ * After a failed renewal, a role's endpoint is asked at most once a second.
  */
 #include "net/aws_credentials.h"
 

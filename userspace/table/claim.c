@@ -1,5 +1,9 @@
 /*
  * claim.c - see claim.h.
+ *
+ * If the record of the table's position is pruned, the writer asks all nodes who wrote the
+ * position, and waits for those that are down. With an unreadable pack or an empty table, it waits
+ * for nobody, and asks nobody after a failover.
  */
 #include "table/claim.h"
 

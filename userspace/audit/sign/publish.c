@@ -1,5 +1,7 @@
 /*
  * publish.c - see publish.h.
+ *
+ * Every log.scrub_pause_s, the leader checks and repairs 256 objects of each kind in the bucket.
  */
 #include "audit/sign/publish.h"
 

@@ -1,5 +1,8 @@
 /*
  * days.c - names, lists, reads, uploads and mends the files of the audit trail's days.
+ *
+ * A further edition of a day is uploaded with a ".mark" object, which would reveal its deletion. An
+ * edition of a node's oldest day keeps a leading `trail incomplete`.
  */
 #include "audit/trail/days.h"
 

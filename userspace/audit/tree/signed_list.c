@@ -1,5 +1,8 @@
 /*
  * signed_list.c - see signed_list.h.
+ *
+ * The list takes 256 bytes for each checkpoint or public key, and the tree 312 bytes for each
+ * checkpoint.
  */
 #include "audit/tree/signed_list.h"
 

@@ -1,6 +1,14 @@
 /*
  * calendar_cme.c - cme: the trade dates of CME Globex for equity indexes, interest rates,
- * currencies, energy and metals. docs/reference/market-data.md names the sources.
+ * currencies, energy and metals.
+ *
+ * The hours and holidays were compared with the first source, the trade dates of holidays with the
+ * next two, and the change of 2015 with the last:
+ *   https://github.com/rsheftel/pandas_market_calendars
+ *   https://www.cmegroup.com/media-room/press-releases/2006/1/10/
+ *       cme_announces_drmartinlutherkingjrholidaytradinghours.html
+ *   https://edgeclear.com/exchange-holiday-hours/
+ *   https://ninjatrader.com/Advisories/Advisory25
  *
  * Around holidays, these products halt at different times. The calendar has no early closes, so
  * that it leaves out no product's trades.

@@ -1,5 +1,10 @@
 /*
  * burst.c - see burst.h.
+ *
+ * A pause ends at a backlog of about 1.5 GiB, a quarter of retention.bytes, or half of the memory
+ * that the configuration leaves free, so a node without free memory never pauses. Each record
+ * counts with 4 KiB of padding. It also ends below log.disk_free_bytes_min plus 2 GiB of free
+ * space.
  */
 #include "base/job/burst.h"
 

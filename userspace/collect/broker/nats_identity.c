@@ -1,5 +1,8 @@
 /*
  * nats_identity.c - see nats_identity.h.
+ *
+ * A stream's name has a digest of its creation time, and then one of any `subjects`. The consumer's
+ * description keeps the first digest, so the name survives an edit of the stream.
  */
 #include "collect/broker/nats_identity.h"
 

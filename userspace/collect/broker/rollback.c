@@ -1,5 +1,13 @@
 /*
  * rollback.c - see rollback.h.
+ *
+ * The notice is given for a message that is newer than all those read up to the same or a higher
+ * number, or that is dated over 2 s after the end of an open gap that contains or follows its
+ * number. Kafka gets a further minute, because its producers set the times.
+ *
+ * A collector that starts after the rollback knows at most 64 gaps of its source, and none if the
+ * cluster does not answer within 3 s. It closes a gap whose numbers now hold only undelivered
+ * messages, such as transaction markers.
  */
 #include "collect/broker/rollback.h"
 

@@ -1,5 +1,9 @@
 /*
  * exchange_list.c - see exchange_list.h.
+ *
+ * A named symbol is looked up if no message mentions it within 10 s, or within a shorter `silence`.
+ * If the exchange lacks it, its streams fail until their first event. Hyperliquid's perpetuals are
+ * looked up first, because an unknown symbol closes the connection.
  */
 #include "collect/exchange/exchange_list.h"
 

@@ -3,6 +3,8 @@
  * feed once, and prints a line for each. It uses the feed's templates, mappings and rate limits,
  * but has connections of its own, which store nothing and never try again.
  *
+ * It waits up to 30 s for the list of symbols or a rate limit, and 10 s for other requests.
+ *
  * Thread:  the main one. Every wait has a deadline.
  */
 #include "collect/exchange/exchange.h"

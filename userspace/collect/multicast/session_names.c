@@ -1,5 +1,11 @@
 /*
  * session_names.c - keeps the names of sessions in the order of their use, and in a file.
+ *
+ * A stream is SOURCE/SESSION, and a feed with `symbols` appends their digest. An ITCH name with a
+ * lowercase letter or one of "/@~#" becomes "#" and a digest. A name that an earlier day has used
+ * gets "+YYMMDD": the collector keeps its last 512 names beside its spool, and also learns names
+ * from open gaps. If a session's numbers restart with later times, "+" and the second of the day
+ * are appended. A collector that starts afterwards does not know that name.
  */
 #include "collect/multicast/session_names.h"
 

@@ -1,5 +1,7 @@
 /*
  * flow_spec.c - reads the target `flow`, and puts a state machine's file into a rule.
+ *
+ * A state machine above 8 KiB is stored compressed.
  */
 #include "deliver/flow/flow_spec.h"
 

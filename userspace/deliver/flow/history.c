@@ -3,6 +3,9 @@
  *
  * Every execution keeps a history, because nobody knows yet whether it will fail. So a step is
  * written by hand, and data that is the same as the last is only marked.
+ *
+ * A history usually takes about 1 KiB, and is `steps` in JSON. After 14 KiB, steps are only
+ * counted.
  */
 #include "deliver/flow/history.h"
 

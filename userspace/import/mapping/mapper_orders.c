@@ -5,6 +5,10 @@
  * A level is given only while all orders of its book are known. Otherwise the book gets one mark of
  * an interruption, and its records are left out until it is cleared.
  *
+ * In a table, a case with `order: {action: PATH, side: PATH, id: PATH, flags: PATH, instrument:
+ * PATH}` reads single orders with Databento's actions and flags. Of its fields, only source,
+ * symbol, venue, timestamp, price and size count.
+ *
  * Memory:  about 1 KiB for each of at most BOOKS_MAX books, and their orders, until the input ends.
  */
 #include <errno.h>

@@ -1,6 +1,16 @@
 /*
  * mapping.c - compiles a mapping from YAML: its own keys and its cases. Each mistake is reported
  * with its place.
+ *
+ * `sluice send` knows the files of a built-in format by its key `recognise`: a table, or a list of
+ * tables of which one has to hold. `header` holds if the header has exactly these names, in any
+ * order; a name may be a pattern, and a last "..." allows others. `when` holds for the first row of
+ * a table without a header, or for one of the first objects. Beside one of those, `file` has
+ * patterns for the file's name.
+ *
+ * With `recognise`, a row with two empty prices clears its symbol's quote. Together with `refuse`
+ * or `whole_below`, it also refuses an input whose prices without a point would be read both with
+ * and without `whole_unit`.
  */
 #include <stdlib.h>
 

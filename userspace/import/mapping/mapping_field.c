@@ -1,5 +1,12 @@
 /*
  * mapping_field.c - compiles the fields of a mapping, and checks that their keys go together.
+ *
+ * With `whole_below`, LOBSTER and LEAN refuse a price that has decimals and is below 1,000,000:
+ * 100,000 in LEAN's ticks, and 1,000 within equity/usa. They also refuse a bar whose time in
+ * milliseconds is no whole second. Outside equity/usa, LEAN's prices from 1,000 on only warn while
+ * at most one price in 4 has one decimal, or one in 16 has more. Over HTTP, only the preceding
+ * prices count for that.
+ * Such rare prices pass if a case with `path` would take them.
  */
 #include <stdlib.h>
 

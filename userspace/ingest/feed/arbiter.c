@@ -6,6 +6,9 @@
  * the first one are stored, and is served in every other case. If the queue is full, it is served
  * at once. The dedupe index has the last word on each event that is served.
  *
+ * A line's lag is averaged over about 64 datagrams. A lag within one turn of the worker's loop
+ * reads as 0.
+ *
  * Limits:  ingest.udp.receive_buffer_bytes of held copies.
  * Counts:  DROP_SECOND_COPY, and the lines' counts. A held copy is not in the ledger yet, like a
  *          datagram that waits in its socket.

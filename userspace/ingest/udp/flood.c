@@ -15,6 +15,10 @@
  * The node may have become faster meanwhile. So the verdict ends after some time, and the class has
  * one step to show it. That time grows with the age of the flood.
  *
+ * Before that, a worker keeps about 128 KiB of each lower class in progress, and takes more only
+ * from a queue that holds 50 ms of datagrams, or is an eighth full. A class that is held back has
+ * 24 KiB, until half a second after the flood.
+ *
  * Thread:  the worker's.
  */
 #include "ingest/udp/flood.h"

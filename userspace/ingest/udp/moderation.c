@@ -1,5 +1,10 @@
 /*
  * moderation.c - see moderation.h.
+ *
+ * A queue is busy after 10 ms with at least 10,000 datagrams a second. Without moderation, a busy
+ * ring is read every 50 us. A block collects events within pipeline.block_age_us_max. A request on
+ * a connection suspends moderation for 0.1 s. Rings below 4,096 frames, socket buffers below about
+ * 4.4 MiB, and sockets with fewer than 512 buffers are not moderated.
  */
 #include "ingest/udp/moderation.h"
 

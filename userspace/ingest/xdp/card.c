@@ -1,5 +1,14 @@
 /*
  * card.c - see card.h.
+ *
+ * Zero copy avoids two configurations that lose packets. ixgbe and igc round a frame's buffer down
+ * to whole KiB (ixgbe_configure_srrctl(), igc_configure_rx_ring()), so a frame of 2 KiB would leave
+ * 1 KiB, and frames have 4 KiB. With XDP_USE_NEED_WAKEUP, i40e, ice and ixgbe stop at the first
+ * packet whose ring is full (i40e_run_xdp_zc()), so sockets are bound without it.
+ *
+ * On mlx5_core, BPF_F_XDP_HAS_FRAGS may give the program an empty first buffer, so it is left out.
+ * Frames arrive at the cards of a bond (bond_xdp_set()), and at the card behind Hyper-V's interface
+ * (netvsc_vf_setxdp()).
  */
 #include "ingest/xdp/card.h"
 

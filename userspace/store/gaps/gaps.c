@@ -1,6 +1,13 @@
 /*
  * gaps.c - finds the run that a range of numbers belongs to, and begins a new run after a restart,
  * a wrap or a jump.
+ *
+ * At the limit of runs, the least recently active run without gaps is evicted. Each batch earns its
+ * run one second of credit, up to an hour, so a flood of new names evicts only other new names.
+ * Once producers have 64 gaps, another producer's run with credit is never evicted.
+ *
+ * Within 10 s of a restart, a heartbeat goes to the previous run if it is 8 or more numbers ahead
+ * of the new run, and nearer to the end of the previous one. That allows for a slow multicast line.
  */
 #include "store/gaps/gaps.h"
 

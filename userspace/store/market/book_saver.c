@@ -1,5 +1,8 @@
 /*
  * book_saver.c - see book_saver.h.
+ *
+ * A book is skipped if it would need more than one frame of the archive for 256 new updates, or
+ * more than 1,024 frames.
  */
 #include "store/market/book_saver.h"
 

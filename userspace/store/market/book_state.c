@@ -1,5 +1,10 @@
 /*
  * book_state.c - reads stored books in place, and checks their sequence.
+ *
+ * A provisional snapshot counts only until an update follows, and only if the earlier book is
+ * empty, interrupted, or older than the update that the snapshot names. If `previous_timestamp`
+ * does not name the update that came last, the book is doubtful, unless these references lead from
+ * the latest update back to a snapshot.
  */
 #include "store/market/book_state.h"
 

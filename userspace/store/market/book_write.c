@@ -1,5 +1,7 @@
 /*
  * book_write.c - chooses the smallest scales that hold all levels, and encodes the event by hand.
+ *
+ * With --as-of, complete_until is at most the time of the book's last update.
  */
 #include "store/market/book_write.h"
 

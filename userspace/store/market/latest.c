@@ -2,6 +2,9 @@
  * latest.c - the last trade and quote of each symbol. For the plain question, about all symbols and
  * now, the table stays with the log's parts, and the next query only adds the records that it
  * lacks. It begins as the saved one (latest_file.h), and guides the search for other questions.
+ *
+ * A cancel, a first one-sided quote or an expiry can make a query read older records once. For a
+ * symbol without quotes, --with-quote reads the summary of every segment.
  */
 #include "store/market/market_private.h"
 

@@ -1,5 +1,10 @@
 /*
  * unfinished.c - see unfinished.h.
+ *
+ * A rule saves its list every second. A restart repeats the oldest 300 to 1,000 unfinished
+ * executions, then all later events of the symbols that had one, and beyond about 150 such symbols
+ * all later events. The lists of all rules share 128 KiB. A rule that finds no room lists 63
+ * executions, and `sluice rule set` gives no warning for it.
  */
 #include "store/rules/unfinished.h"
 

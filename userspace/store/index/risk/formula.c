@@ -1,5 +1,28 @@
 /*
  * formula.c - see formula.h.
+ *
+ * Prices, sizes and spreads are in units of 10^-18. `>>` rounds down, also below 0. m is the
+ * logarithm to base 2 of risk.memory_events, rounded down. Each symbol has the means price,
+ * distance, size, spread and broken, each with the number n of its values so far, at most 2^m. A
+ * value x updates a mean a to `a + ((x - a) >> min(m, floor(log2(n + 1))))`. Step 1 has a minimum,
+ * or the smallest tick of a flat symbol would look extreme.
+ *
+ * 1. `least = max(|price| >> 11, 1)`, `usual spread = max(spread, least)`, `usual distance =
+ *    max(distance, usual spread)`, `usual size = max(size, 1)`.
+ * 2. `L(x) = 256 b + r`, where b is the position of the highest bit that is set in x, and r the
+ *    value of the eight bits after it; `L(0) = 0`. That is 256 times the logarithm to base 2,
+ *    interpolated linearly between powers of two.
+ * 3. Each part is `L(value) - L(usual) - 256 k`, at least 0 and at most 1024, with k = 2 for price
+ *    and spread, and 3 for size. The part book is `(65536 - broken) >> 6` when a side is missing or
+ *    the bid is above the ask, else 0.
+ * 4. A part then counts `((part * n) >> m) * weight >> 10`, with the n of its mean and its weight
+ *    from the settings.
+ * 5. The score is 100 minus `(100 - price part) (100 - size part) (100 - spread part) (100 - book
+ *    part) / 10^6`, rounded up. It is unknown unless the event has a price and price has n >=
+ *    max(2^m / 64, 1), or the event is a quote or book and broken has such an n.
+ * 6. Finally, the means take in the values of the event. A distance, size or spread of 32 times the
+ *    usual or more is taken as 32 times, and the price as if it were at that distance. The mean
+ *    distance takes its first value from the second price on. broken takes 65536 or 0.
  */
 #include "store/index/risk/formula.h"
 

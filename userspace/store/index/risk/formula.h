@@ -1,6 +1,6 @@
 /*
- * formula.h - the risk score of an event, compared with the usual values of its symbol:
- * docs/reference/market-data.md.
+ * formula.h - the risk score of an event, compared with the usual values of its symbol.
+ * formula.c begins with the steps.
  *
  * It uses integers only, so every machine has the same result. Prices, sizes and spreads are
  * numbers of 10^-18 (base/decimal.h). Those of events are below 2^124, and so are all results here,
