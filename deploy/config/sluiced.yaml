@@ -334,8 +334,8 @@ log:
   writes_max: 32
   # After this long without a write, the log marks how far it is durable. Allowed: 1 to 10000.
   mark_idle_ms: 10
-  # New events are refused while the disk has less free space than this. Allowed: 0 to
-  # 1024GiB.
+  # New events are refused while the disk has less free space than this plus one segment.
+  # Allowed: 0 to 1024GiB.
   disk_free_bytes_min: 64MiB
   # A segment that is older than this is sealed, even if it is not full. Allowed: 1 to 86400.
   segment_age_s_max: 300

@@ -347,7 +347,7 @@ const struct config_key config_keys[] = {
     { "log.mark_idle_ms", TYPE_NUMBER, AT(log.mark_idle_ms), 1, 10000, "10",
       "After this long without a write, the log marks how far it is durable." },
     { "log.disk_free_bytes_min", TYPE_SIZE, AT(log.disk_free_bytes_min), 0, 1024 * GiB, "64MiB",
-      "New events are refused while the disk has less free space than this." },
+      "New events are refused while the disk has less free space than this plus one segment." },
     { "log.segment_age_s_max", TYPE_NUMBER, AT(log.segment_age_s_max), 1, 86400, "300",
       "A segment that is older than this is sealed, even if it is not full." },
     { "log.scrub_bytes_per_s", TYPE_SIZE, AT(log.scrub_bytes_per_s), 0, 16 * GiB, "10MiB",

@@ -242,7 +242,7 @@ static const struct log_command {
                  "--confirm-clock",
         .summary = "permanently deletes a cluster's oldest events",
         .about = "Deletes the oldest events on all nodes of a running cluster, even if rules or\n"
-                 "subscriptions have not read them. Only a backup can bring them back, so try\n"
+                 "subscriptions have not read them. Only a restore can bring them back, so try\n"
                  "--dry-run first. Without a terminal, --before requires --yes.\n",
         .options = "before|time-zone|dry-run|yes|confirm-clock",
         .examples = "  sluice log prune --before '90 days ago' --dry-run\n",
