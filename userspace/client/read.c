@@ -51,6 +51,29 @@ static int text_copy(char *to, size_t room, const char *from)
     return 0;
 }
 
+static int check_length(const struct sluice_options *o, const char *what, const char *text,
+                        size_t room)
+{
+    char sentence[CLIENT_SENTENCE_MAX];
+
+    if (!text || strlen(text) < room)
+        return 0;
+    snprintf(sentence, sizeof(sentence), "%s has at most %zu bytes, and this one %zu", what,
+             room - 1, strlen(text));
+    if (o->on_state)
+        o->on_state(o->arg, 0, sentence);
+    return -EINVAL;
+}
+
+int reading_check(const struct sluice_options *o, const struct sluice_subscription *s)
+{
+    const sluice_v1_Subscribe *q = NULL;
+
+    return check_length(o, "a name", s->name, sizeof(q->name))
+               ?: check_length(o, "a pattern", s->pattern, sizeof(q->pattern))
+               ?: check_length(o, "a position", s->after, sizeof(q->after));
+}
+
 int reading_new(struct reading **ret, const struct sluice_subscription *s,
                 const sluice_v1_TradesQuestion *q, sluice_refusal_fn on_refusal)
 {

@@ -234,7 +234,7 @@ struct sluice_subscription {
 
 /* As sluice_open(), for a client that reads. Of the options about receipts and requests, it uses
  * only receipt_timeout_ms, and retry_ms_max for refused credentials. -EINVAL also: no callback, or
- * a text that is too long. */
+ * a text that is too long, whose limit on_state gets before this returns. */
 int sluice_subscribe(struct sluice_client **ret, const struct sluice_options *options,
                      const struct sluice_subscription *subscription)
     SLUICE_SYMBOL(sluice_subscribe);

@@ -483,6 +483,30 @@ static void what_cannot_be_asked_for_is_refused_at_once(void **state)
     assert_int_equal(sluice_subscribe(&c, &o, &s), -EINVAL);
 }
 
+static char last_sentence[200];
+
+static void note_sentence(void *arg, int connected, const char *sentence)
+{
+    snprintf(last_sentence, sizeof last_sentence, "%s", sentence);
+}
+
+static void too_long_a_text_is_refused_with_its_limit(void **state)
+{
+    static char text[16384 + 2];
+    struct sluice_options o = options_make();
+    struct sluice_subscription s = { .on_events = on_events, .on_reading = on_reading };
+    struct sluice_client *c;
+
+    o.on_state = note_sentence;
+    s.pattern = memset(text, ' ', sizeof text - 1);
+    assert_int_equal(sluice_subscribe(&c, &o, &s), -EINVAL);
+    assert_string_equal(last_sentence, "a pattern has at most 16384 bytes, and this one 16385");
+    s.pattern = NULL;
+    s.name = text + sizeof text - 1 - 65;
+    assert_int_equal(sluice_subscribe(&c, &o, &s), -EINVAL);
+    assert_string_equal(last_sentence, "a name has at most 64 bytes, and this one 65");
+}
+
 static void a_reader_that_has_held_its_name_waits_for_it(void **state)
 {
     struct sluice_client *c = subscribe_to_name(0);
@@ -621,6 +645,7 @@ int main(void)
         cmocka_unit_test(events_go_on_behind_the_last_position),
         cmocka_unit_test(a_failover_that_took_events_back_is_told),
         cmocka_unit_test(a_warning_goes_to_on_state),
+        cmocka_unit_test(too_long_a_text_is_refused_with_its_limit),
         cmocka_unit_test(what_is_refused_ends_the_reading),
         cmocka_unit_test(a_name_continues_where_the_log_begins),
         cmocka_unit_test(what_a_callback_has_got_is_acknowledged),

@@ -32,7 +32,10 @@ int where_read_as(const char *option, const char *text, char *ret, size_t cap)
         text = file.data;
         bytes = file.bytes;
     }
-    if (rc == CLI_OK && (bytes >= cap || memchr(text, '\0', bytes) != NULL))
+    if (rc == CLI_OK && bytes >= cap)
+        rc = cli_error(CLI_USAGE, "%s: a pattern has at most %zu bytes, and this one %zu",
+                       file.name, cap - 1, bytes);
+    if (rc == CLI_OK && memchr(text, '\0', bytes) != NULL)
         rc = cli_error(CLI_USAGE, "%s: that is no pattern", file.name);
     if (rc == CLI_OK && pattern_compile(&pattern, text, bytes, PATTERN_OF_EVENTS, &fault) < 0)
         rc = cli_error(CLI_USAGE, "%s:%u:%u: %s", file.name, fault.line, fault.column,

@@ -162,7 +162,7 @@ static enum http_read lines_read(struct http_request *r, const char *data, size_
             return refuse(r, 431, "more than 64 headers");
     }
     if (bytes >= HTTP_HEAD_BYTES_MAX)
-        return refuse(r, 431, "the headers are longer than 16 KiB");
+        return refuse(r, 431, "the URL and the headers are longer than 16 KiB");
     /* A request begins with a method. Bytes of TLS and other protocols are seen here. */
     if (bytes > 0 && (data[0] < 'A' || data[0] > 'Z'))
         return refuse(r, 400, "this is not an HTTP/1.1 request");

@@ -63,6 +63,10 @@ enum view view_find(struct http_text path)
     return view;
 }
 
+_Static_assert(sizeof((sluice_v1_RuleRequest *)0)->name == 48 + 1 &&
+                   sizeof((sluice_v1_RuleRequest *)0)->event == 40 + 1,
+               "the refusals name these limits");
+
 static bool read_cursor(const char *text, sluice_v1_RuleCursor *ret)
 {
     const char *dash = strchr(text, '-');
@@ -79,7 +83,7 @@ static const char *read_query(sluice_v1_RuleRequest *r, unsigned takes, struct h
 
     while (http_query_next(&query, &name, &value)) {
         if (http_unescape(value, true, text, sizeof text) < 0)
-            return "a parameter is too long, or has a wrong escape";
+            return "a parameter is longer than 48 bytes, or has a wrong escape";
         if (takes & TAKES_LIMIT && http_text_is(name, "limit")) {
             if (text_uint64(text, strlen(text), &limit) < 0 || limit == 0 || limit > VIEW_LIMIT_MAX)
                 return "limit is a number from 1 to 500";
@@ -104,8 +108,9 @@ const char *view_request_read(sluice_v1_RuleRequest *ret, enum view view, struct
 
     assert(view < VIEW_NONE);
     name = name_in(&routes[view], path);
-    if (view == VIEW_TRACE ? http_unescape(name, false, ret->event, sizeof ret->event) < 0
-                           : http_unescape(name, false, ret->name, sizeof ret->name) < 0)
-        return "the name is too long, or has a wrong escape";
+    if (view == VIEW_TRACE && http_unescape(name, false, ret->event, sizeof ret->event) < 0)
+        return "the event is longer than 40 bytes, or has a wrong escape";
+    if (view != VIEW_TRACE && http_unescape(name, false, ret->name, sizeof ret->name) < 0)
+        return "the name is longer than 48 bytes, or has a wrong escape";
     return read_query(ret, routes[view].takes, query);
 }

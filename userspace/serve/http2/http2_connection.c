@@ -223,7 +223,7 @@ static void request_begin(struct http2_connection *c, struct http2_stream *s, bo
         status = 503;
     }
     http2_stream_refuse(s, status,
-                        status == 431   ? "the headers are longer than 16 KiB"
+                        status == 431   ? "the URL and the headers are longer than 16 KiB"
                         : status == 503 ? "this node takes no more requests now: try again later"
                                         : "the request needs a method, a path and a host",
                         &head);

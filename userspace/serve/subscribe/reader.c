@@ -21,6 +21,7 @@
 #include "config/config.h"
 #include "net/frame.h"
 #include "net/keep_alive.h"
+#include "pattern/pattern.h"
 #include "serve/output.h"
 #include "serve/subscribe/member_stream.h"
 #include "trades/row_search.h"
@@ -30,6 +31,7 @@
 #define ACK_MAX        128u /* the frame of an Ack */
 
 _Static_assert(FRAME_BODY_MAX >= SUBSCRIPTION_ROOM_MIN, "the largest event fits into a frame");
+_Static_assert(PATTERN_BYTES_MAX + 1 == sizeof((sluice_v1_Subscribe *)0)->pattern, "wire.options");
 
 /* A producer's question about trades or rows, which a task answers on a thread of its own. */
 struct search_task {
@@ -44,6 +46,7 @@ struct reader {
     int fd;
     struct tls *tls;              /* NULL: none */
     sluice_v1_Subscribe *request; /* NULL: the subscription is open, or will never be opened */
+    sluice_v1_Error refusal;      /* of a request that is beyond a limit; code 0: it is not */
     struct subscription *subscription;
     struct search_task *search; /* takes the place of the subscription, or is NULL */
     bool has_searched;
@@ -106,6 +109,26 @@ static struct search_task *search_make(const sluice_v1_TradesQuestion *q)
     return s;
 }
 
+/* Refuses a pattern or a name that decoding would reject without a reason, or would cut at a NUL.
+ * Returns 0 or an ErrorCode. */
+static unsigned check_texts(struct wire body, sluice_v1_Error *ret_error)
+{
+    const struct wire pattern = wire_find(body, sluice_v1_Subscribe_pattern_tag);
+    const struct wire name = wire_find(body, sluice_v1_Subscribe_name_tag);
+    const unsigned code = sluice_v1_ErrorCode_ERROR_SUBSCRIPTION;
+
+    if (wire_left(&pattern) > PATTERN_BYTES_MAX)
+        return subscription_fail(ret_error, code,
+                                 "a pattern has at most %u bytes, and this one %zu",
+                                 PATTERN_BYTES_MAX, wire_left(&pattern));
+    if (memchr(pattern.at, '\0', wire_left(&pattern)) != NULL)
+        return subscription_fail(ret_error, code, "a pattern is JSON, which has no NUL");
+    if (wire_left(&name) > POSITIONS_NAME_MAX || memchr(name.at, '\0', wire_left(&name)) != NULL)
+        return subscription_fail(ret_error, code,
+                                 "a name has 1 to 64 letters, digits, '.', '_' and '-'");
+    return 0;
+}
+
 int reader_open(struct reader **ret, int fd, struct tls *tls, const struct identity *who,
                 const uint8_t *body, uint32_t body_bytes, struct holds *holds,
                 struct roster *roster)
@@ -125,8 +148,11 @@ int reader_open(struct reader **ret, int fd, struct tls *tls, const struct ident
     r->who = *who;
     r->holds = holds;
     r->roster = roster;
-    if (!pb_decode(&in, sluice_v1_Subscribe_fields, r->request) || r->request->has_known) {
-        r->search = in.errmsg == NULL ? search_make(&r->request->known) : NULL;
+    const bool is_good = check_texts(wire_init(body, body_bytes), &r->refusal) == 0 &&
+                         pb_decode(&in, sluice_v1_Subscribe_fields, r->request);
+
+    if (!is_good || r->request->has_known) {
+        r->search = is_good ? search_make(&r->request->known) : NULL;
         free(r->request);
         r->request = NULL;
     }
@@ -265,6 +291,10 @@ static bool open_subscription(struct reader *r, const struct record_source *log)
 {
     sluice_v1_Error error;
 
+    if (r->refusal.code != 0) {
+        put_error(r, &r->refusal);
+        return false;
+    }
     if (r->request == NULL) {
         put_code(r, sluice_v1_ErrorCode_ERROR_MALFORMED_FRAME, "this is not a Subscribe");
         return false;
