@@ -35,8 +35,7 @@ static void count_replicated(void *arg)
         withdrawn_count(expiry.withdrawn),
         cluster_writes(c->p->cluster, PEER_VERSION_LONG_LIST) ? WITHDRAWN_MAX : WITHDRAWN_OLD_MAX
     };
-    c->caps->of[CAP_SUBSCRIPTIONS] =
-        (struct cap_use){ store_positions(store)->n, CLUSTER_POSITIONS_MAX };
+    caps_count_subscriptions(c->caps, store_positions(store), clock_unix_ns());
 }
 
 /* count: a number of rows, or a negative errno. */

@@ -100,11 +100,13 @@ void caps_check(const struct problem_sink *to, const struct caps *caps)
     for (enum cap cap = 0; cap < CAPS; cap++) {
         const struct cap_kind *k = &kinds[cap];
         const struct cap_use *u = &caps->of[cap];
+        const char *unused = cap == CAP_SUBSCRIPTIONS ? caps->unused_names : "";
 
         if (u->limit > 0 && u->used >= howmany(u->limit * (k->near_percent ?: NEAR_PERCENT), 100))
             problem_say(to, PROBLEM_CAP_NEAR, k->name,
-                        "there are %" PRIu32 " %s, and at the limit of %" PRIu32 " %s: %s", u->used,
-                        k->unit, u->limit, k->when_full, k->remedy);
+                        "there are %" PRIu32 " %s, and at the limit of %" PRIu32 " %s: %s%s%s",
+                        u->used, k->unit, u->limit, k->when_full, k->remedy,
+                        unused[0] != '\0' ? "; unused the longest: " : "", unused);
     }
 }
 

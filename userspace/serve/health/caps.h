@@ -41,6 +41,7 @@ struct caps {
         uint32_t used;
         uint32_t limit; /* 0: the use is not known */
     } of[CAPS];
+    char unused_names[280]; /* the named subscriptions that have been unused the longest */
 };
 
 struct problem_sink;
@@ -51,9 +52,11 @@ void caps_put_metrics(struct writer *w, const struct caps *caps);
 /* caps_count.c. may_widen: the cluster raises the limit of streams when it needs to. */
 struct cluster_gaps;
 struct cluster_rules;
+struct positions;
 struct settings;
 void caps_count_gaps(struct caps *caps, const struct cluster_gaps *g, bool may_widen,
                      uint64_t now_ns);
+void caps_count_subscriptions(struct caps *caps, const struct positions *p, uint64_t now_ns);
 void caps_count_rules(struct caps *caps, const struct cluster_rules *rules);
 void caps_count_settings(struct caps *caps, const struct settings *s);
 

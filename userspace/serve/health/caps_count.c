@@ -1,6 +1,9 @@
 /*
  * caps_count.c - counts how much of the replicated tables is used.
  */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "config/settings/settings.h"
@@ -10,9 +13,11 @@
 #include "store/gaps/streams.h"
 #include "store/rules/formats.h"
 #include "store/rules/rules.h"
+#include "store/state/positions.h"
 
 /* A run without gaps gives way in a full table. If it was still active, its next gap is missed. */
 #define ACTIVE_RUN_NS (600 * NS_PER_S)
+#define UNUSED_NAMES  3u
 
 void caps_count_gaps(struct caps *caps, const struct cluster_gaps *g, bool may_widen,
                      uint64_t now_ns)
@@ -34,6 +39,55 @@ void caps_count_gaps(struct caps *caps, const struct cluster_gaps *g, bool may_w
     caps->of[CAP_STREAMS] = (struct cap_use){ MIN(streams, streams_limit), streams_limit };
     caps->of[CAP_GAPS] = (struct cap_use){ g->n, cluster_gaps_limit(g) };
     caps->of[CAP_FEEDS] = (struct cap_use){ feeds, CLUSTER_FEEDS_MAX };
+}
+
+/* When a consumer last held or wanted a share of the name, or an operator moved it. */
+static uint64_t last_used_ns(const sluice_v1_NamedPosition *first, uint64_t now_ns)
+{
+    uint64_t used_ns = 0;
+
+    for (const sluice_v1_NamedPosition *at = first; at < first + first->shares; at++) {
+        if (position_is_held(at, now_ns))
+            return now_ns;
+        used_ns = MAX(used_ns, MAX(at->moved_ns, MAX(at->renewed_ns, at->wanted_ns)));
+    }
+    return used_ns;
+}
+
+static void add_unused_name(struct caps *caps, const char *name, uint64_t for_ns)
+{
+    const uint64_t minutes = for_ns / NS_PER_S / 60, hours = minutes / 60;
+    const size_t used = strlen(caps->unused_names);
+
+    snprintf(caps->unused_names + used, sizeof caps->unused_names - used, "%s%s (%" PRIu64 " %s)",
+             used > 0 ? ", " : "", name,
+             hours >= 48  ? hours / 24
+             : hours >= 2 ? hours
+                          : minutes,
+             hours >= 48  ? "days"
+             : hours >= 2 ? "h"
+                          : "min");
+}
+
+void caps_count_subscriptions(struct caps *caps, const struct positions *p, uint64_t now_ns)
+{
+    struct unused {
+        const char *name;
+        uint64_t for_ns;
+    } longest[UNUSED_NAMES + 1] = { 0 }; /* the last one drops out */
+
+    caps->of[CAP_SUBSCRIPTIONS] = (struct cap_use){ p->n, CLUSTER_POSITIONS_MAX };
+    for (uint32_t i = 0; i < p->n; i += p->at[i].shares) {
+        const uint64_t for_ns = now_ns - MIN(last_used_ns(&p->at[i], now_ns), now_ns);
+        uint32_t k = UNUSED_NAMES;
+
+        for (; k > 0 && longest[k - 1].for_ns < for_ns; k--)
+            longest[k] = longest[k - 1];
+        longest[k] = (struct unused){ p->at[i].name, for_ns };
+    }
+    caps->unused_names[0] = '\0';
+    for (uint32_t k = 0; k < UNUSED_NAMES && longest[k].name != NULL; k++)
+        add_unused_name(caps, longest[k].name, longest[k].for_ns);
 }
 
 void caps_count_rules(struct caps *caps, const struct cluster_rules *rules)
