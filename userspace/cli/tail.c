@@ -83,6 +83,8 @@ static const struct flag flags[] = {
       "the group's number of shares (default: 16)" },
     { "stall-s", "N", FLAG_NUMBER(group.stall_s, 1, UINT32_MAX, .in_full = true),
       "give the shares up if the output blocks for N seconds (default: 300)" },
+    { "member-name", "NAME", FLAG_TEXT(group.member_name, .in_full = true),
+      "this member's name in `sluice subscription list` (default: HOST/PID)" },
     { "token-file", "FILE", FLAG_TEXT(group.token_file, .in_full = true),
       "with --group: a reader's token for the ingest port" },
     { .name = NULL },

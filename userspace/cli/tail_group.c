@@ -39,6 +39,8 @@ int tail_group_check(const struct tail_group_options *g, const struct cli_option
 
     if (g->name == NULL && (g->shares != 0 || g->stall_s != 0 || g->token_file != NULL))
         return cli_usage("--shares, --stall-s and --token-file are for --group");
+    if (g->name == NULL && g->member_name != NULL)
+        return cli_usage("--member-name is for --group");
     if (g->name == NULL)
         return CLI_OK;
     if (g->name[0] == '\0' || strlen(g->name) >= sizeof((sluice_v1_Subscribe *)0)->name)
@@ -217,6 +219,7 @@ int tail_group_run(const struct tail_group_options *g, struct query_options *q, 
         .from_first = from != NULL,
         .shares = g->shares,
         .stall_s = g->stall_s,
+        .member_name = g->member_name,
         .commit_by_hand = true,
         .on_batch = on_batch,
         .on_error = on_error,

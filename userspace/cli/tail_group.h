@@ -13,7 +13,7 @@
 
 struct tail_group_options {
     const char *name; /* NULL: the tail is no member */
-    const char *token_file;
+    const char *token_file, *member_name;
     uint32_t shares, stall_s;
 };
 

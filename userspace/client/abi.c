@@ -60,6 +60,18 @@ int sluice_abi_subscribe(const struct abi *abi, struct sluice_client **ret, cons
     return sluice_subscribe(ret, &o, &s);
 }
 
+int sluice_join_as_0_7(struct sluice_client **ret, const void *options,
+                       const void *member) __asm__("sluice_join_0_7");
+int sluice_join_as_0_7(struct sluice_client **ret, const void *options, const void *member)
+{
+    static const struct abi abi = { .options_bytes = UP_TO(sluice_options, retry_credentials) };
+    const struct sluice_options o = options_complete(&abi, options);
+    struct sluice_member m = { 0 };
+
+    memcpy(&m, member, UP_TO(sluice_member, on_revoke));
+    return sluice_join(ret, &o, &m);
+}
+
 void sluice_abi_stats(const struct abi *abi, struct sluice_client *c, void *ret)
 {
     struct sluice_stats stats;

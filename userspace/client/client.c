@@ -690,7 +690,7 @@ int sluice_ask_trades(struct sluice_client **ret, const struct sluice_options *o
                       sluice_refusal_fn on_refusal)
 {
     struct reading *reading;
-    int rc = how->on_events && how->on_reading ? reading_check(options, how) : -EINVAL;
+    int rc = how->on_events && how->on_reading ? reading_check(options, how, NULL) : -EINVAL;
 
     rc = rc ?: reading_new(&reading, how, q, on_refusal);
     return rc < 0 ? rc : client_open(ret, options, reading, NULL, NULL);
@@ -708,7 +708,8 @@ int sluice_join(struct sluice_client **ret, const struct sluice_options *options
 
     if (!m->name || !m->name[0] || !m->on_batch || !m->on_error || m->shares > SLUICE_SHARES_MAX)
         return -EINVAL;
-    const int rc = reading_check(options, &s) ?: reading_new(&reading, &s, NULL, NULL);
+    const int rc =
+        reading_check(options, &s, m->member_name) ?: reading_new(&reading, &s, NULL, NULL);
 
     return rc ?: client_open(ret, options, reading, m, NULL);
 }

@@ -11,6 +11,7 @@
 #include <pb_decode.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/protobuf/wire.h"
 #include "base/utf8.h"
@@ -27,6 +28,7 @@ struct group_position {
 
 struct membership {
     struct sluice_member member; /* without its texts */
+    char member_name[CLIENT_MEMBER_NAME_BYTES];
     bool has_met_old_node, has_met_new_node;
     uint64_t finished; /* frames with events, on this connection */
     bool owes_revoked;
@@ -344,6 +346,18 @@ int sluice_group_take(struct sluice_client *c, const struct frame *f,
 
 /* --- connections ------------------------------------------------------------------------------ */
 
+static void name_member(struct membership *g, const char *given)
+{
+    char host[65] = "";
+
+    (void)gethostname(host, sizeof host - 1);
+    if (given != NULL && given[0] != '\0')
+        snprintf(g->member_name, sizeof g->member_name, "%s", given);
+    else
+        snprintf(g->member_name, sizeof g->member_name, "%s/%d", host, (int)getpid());
+    utf8_make_plain(g->member_name);
+}
+
 struct membership *sluice_group_new(const struct sluice_member *member)
 {
     struct membership *g = calloc(1, sizeof *g);
@@ -351,6 +365,8 @@ struct membership *sluice_group_new(const struct sluice_member *member)
     if (g != NULL) {
         g->member = *member;
         g->member.name = g->member.pattern = g->member.last_generation = NULL;
+        g->member.member_name = NULL;
+        name_member(g, member->member_name);
         snprintf(g->granted.generation, sizeof g->granted.generation, "%s",
                  member->last_generation ?: "");
     }
@@ -363,6 +379,7 @@ void sluice_group_connected(struct sluice_client *c, sluice_v1_Subscribe *reques
 
     assert(g->held == 0 && request->after[0] == '\0');
     request->has_group = true;
+    strcpy(request->group.member_name, g->member_name);
     request->group.stall_s = g->member.stall_s;
     request->group.frame_events = g->member.batch_events ?: BATCH_EVENTS_DEFAULT;
     g->finished = 0;

@@ -287,9 +287,12 @@ bool finder_has_found(const struct sluice_client *c);
 void finder_take(struct sluice_client *c);
 void finder_stop(struct sluice_client *c); /* safe without a search */
 
+#define CLIENT_MEMBER_NAME_BYTES 81u
+
 /* read.c. All but the first and the last function are for the client's thread only. */
 /* Returns -EINVAL if a text is too long, and then tells on_state the limit. */
-int reading_check(const struct sluice_options *o, const struct sluice_subscription *s);
+int reading_check(const struct sluice_options *o, const struct sluice_subscription *s,
+                  const char *member_name);
 int reading_new(struct reading **ret, const struct sluice_subscription *subscription,
                 const sluice_v1_TradesQuestion *q, sluice_refusal_fn on_refusal);
 void reading_free(struct reading *r); /* safe on NULL */

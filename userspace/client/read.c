@@ -65,13 +65,14 @@ static int check_length(const struct sluice_options *o, const char *what, const 
     return -EINVAL;
 }
 
-int reading_check(const struct sluice_options *o, const struct sluice_subscription *s)
+int reading_check(const struct sluice_options *o, const struct sluice_subscription *s,
+                  const char *member_name)
 {
     const sluice_v1_Subscribe *q = NULL;
 
     return check_length(o, "a name", s->name, sizeof(q->name))
                ?: check_length(o, "a pattern", s->pattern, sizeof(q->pattern))
-               ?: check_length(o, "a position", s->after, sizeof(q->after));
+               ?: check_length(o, "a position", s->after, sizeof(q->after)) ?: check_length(o, "a member's name", member_name, CLIENT_MEMBER_NAME_BYTES);
 }
 
 int reading_new(struct reading **ret, const struct sluice_subscription *s,

@@ -310,11 +310,12 @@ struct sluice_member {
     int (*on_assign)(void *arg, const struct sluice_assignment *assignment);
     /* The last chance to commit in an assignment that has shares. sluice_close() calls it, too. */
     void (*on_revoke)(void *arg, const struct sluice_assignment *assignment);
+    const char *member_name; /* for operators, at most 80 bytes; default HOST/PID */
 };
 
 /* As sluice_subscribe(), for a member. sluice_close() leaves the group. */
 int sluice_join(struct sluice_client **ret, const struct sluice_options *options,
-                const struct sluice_member *member) __asm__("sluice_join_0_7");
+                const struct sluice_member *member) __asm__("sluice_join_0_8");
 
 /* Reports that the member has dealt with all events of an assignment up to the position of a batch
  * or an event. Any thread; does not wait. -ESTALE: the assignment has ended, so its uncommitted
