@@ -60,6 +60,7 @@
 #define PEER_VERSION_LONG_LIST   14u /* knows more than WITHDRAWN_OLD_MAX withdrawals */
 #define PEER_VERSION_REOPEN      15u /* release 0.8: knows ranges that reopen a gap */
 #define PEER_VERSION_TABLE_LEASE 15u /* writes the table only with a lease */
+#define PEER_VERSION_SKIPS       15u /* knows skips, failures and members' names in groups */
 /* Formats up to this version, that of release 0.2, need no finished upgrade. */
 #define PEER_VERSION_UNASKED 5u
 

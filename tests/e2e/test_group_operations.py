@@ -69,7 +69,7 @@ def test_the_list_and_the_metrics_show_each_share_with_its_member() -> None:
             assert sorted(members) == [1] * 32 + [2] * 32
 
             rows = node.cli("subscription", "list").stdout.decode().splitlines()[1:]
-            assert re.fullmatch(r"alone .* member 1 \(127.0.0.1:\d+\): shares 0-63", rows[0])
+            assert re.fullmatch(r"alone .* member 1 \(127.0.0.1:\d+\): shares 0-63.*", rows[0])
             cells = re.findall(r"member (\d) \S+ shares? (\S+)", " ".join(rows[1:]))
             listed = {share: int(member) for member, ranges in cells
                       for first, last in re.findall(r"(\d+)-?(\d*)", ranges)
@@ -101,7 +101,7 @@ def test_release_seek_and_delete_apply_to_all_shares() -> None:
             assert [int(str(e.id)) for e in events] == list(range(100))
         settled(node, name, {None})
         moved = node.cli("subscription", "seek", name, "--to", "first").stdout
-        assert re.search(rb" 100 .* nobody: shares 0-63\n", moved)
+        assert re.search(rb" first .* nobody: share", moved) and {s["lagEvents"] for s in shares(node, name)} == {100}
         with consumer([node], name, shares=64) as events:
             settled(node, name, {1})
             assert [int(str(e.id)) for e in events] == list(range(100))

@@ -99,6 +99,7 @@ WAYS = [
     Way("sluice replay"),
     Way("sluice replay --from 10:00", add="--same-cluster"),
     Way("sluice subscription"),
+    Way("sluice subscription skip", codes=(4,), says="no consumer group"),
     Way("sluice table", before="sluice wait --for table"),
     Way("sluice archive"),
     Way("sluice audit"),

@@ -12,6 +12,7 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
+#include "base/utf8.h"
 #include "serve/subscribe/member_stream.h"
 #include "tests/lib/test_block.h"
 
@@ -92,7 +93,7 @@ static void take_message(unsigned i, pb_istream_t in)
 
 static void run_round(void)
 {
-    static struct roster_round round = { .positions = &positions, .epoch = 1 };
+    static struct roster_round round = { .positions = &positions, .epoch = 1, .knows_skips = true };
     uint8_t payload[8 * POSITIONS_ROOM_MIN];
     int e;
 
@@ -106,8 +107,10 @@ static void run_round(void)
     e = positions_apply(&positions, &entry, payload);
     assert(e == 0);
     roster_written(roster, &round);
-    for (uint32_t k = 0; k < positions.n; k++)
-        assert(positions.at[k].index <= RECORDS && positions.at[k].epoch <= 1);
+    for (const sluice_v1_NamedPosition *at = positions.at; at < positions.at + positions.n; at++) {
+        assert(at->index <= RECORDS && at->epoch <= 1);
+        assert(utf8_valid(at->member_name, strlen(at->member_name)));
+    }
 }
 
 static void send_frame(unsigned i)

@@ -9,9 +9,19 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "store/state/positions.h"
+#include "store/state/stuck.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
+
+/* Skips ascend, between the share's position and the log's end. */
+static void check_skips(const sluice_v1_NamedPosition *at, uint64_t index)
+{
+    assert(at->skips_count <= GROUP_SKIPS_MAX);
+    for (const sluice_v1_SkippedEvent *s = at->skips; s < at->skips + at->skips_count; s++) {
+        assert(position_is_before(at, s->index, s->slot) && s->index < index);
+        assert(s == at->skips || skip_of(s[-1].index, s[-1].slot) < skip_of(s->index, s->slot));
+    }
+}
 
 static void check(const struct positions *p, uint64_t index)
 {
@@ -26,6 +36,7 @@ static void check(const struct positions *p, uint64_t index)
             assert(i < p->n && strcmp(p->at[i].name, first->name) == 0);
             assert(p->at[i].share == k && p->at[i].shares == first->shares);
             assert(p->at[i].index < index);
+            check_skips(&p->at[i], index);
         }
     }
 }

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "store/dedupe/fingerprints.h"
-#include "store/query/backlog.h"
+#include "store/query/share_lag.h"
 #include "store/bars/bars.h"
 #include "store/unpacked.h"
 #include "tests/lib/archive_rig.h"
@@ -111,6 +111,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     ask(&q);
     expect(backlog_open(&backlog, parts, UINT64_MAX));
     expect(backlog_behind(&backlog, &(struct ingestion_id){ .index = 2, .slot = 3 }, &behind));
+    expect(share_lag_count(&backlog, &(struct share_lags){ .shares = 3,
+                                                           .at = { { .index = 2, .slot = 3 } },
+                                                           .deadline_ns = UINT64_MAX }));
     backlog_close(&backlog);
     return 0;
 }

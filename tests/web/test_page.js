@@ -334,15 +334,16 @@ const tests = {
     await until('it is deleted', async () => (await node.attempt('subscription', 'delete', 'risk-desk')).code === 0)
   },
   async 'the shares of a group are shown by member'() {
-    // As above, but Subscribe has an empty `group`.
-    const subscribe = [0x20, 1, 0x4a, 4, ...Buffer.from('team'), 0x51, ...Array(8).fill(1), 0x72, 0]
+    // As above, but Subscribe has a `group` with the member's name.
+    const name = Buffer.from('<img src=x>')
+    const subscribe = [0x20, 1, 0x4a, 4, ...Buffer.from('team'), 0x51, ...Array(8).fill(1), 0x72, name.length + 2, 0x2a, name.length, ...name]
     const member = net.connect(node.port, '127.0.0.1')
     member.write(Buffer.from([6, 0x0a, 4, 0x08, 1, 0x30, 1]))
     member.once('data', () => member.write(Buffer.from([subscribe.length + 2, 0x22, subscribe.length, ...subscribe]))).resume()
-    await row(/^team \(shares 0-15 of 16\)connectedmember 1 \(127.0.0.1.*\d\d,\d{3}/)
+    await row(/^team \(share \d+ of 16\)connectedmember 1 \(127.0.0.1:\d+\)<img src=x>.*\d,\d{3}/)
     await fits('subscriptions')
     member.destroy()
-    await row(/^team \(shares 0-15 of 16\)unread/)
+    await row(/^team \(share \d+ of 16\)unread/)
     await node.cli('subscription', 'delete', 'team')
   },
   async 'settings come with their history, and the audit trail says who changed them'() {

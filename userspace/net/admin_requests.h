@@ -92,6 +92,9 @@
            .role = ADMIN_READERS, .class = ADMIN_INLINE)                                           \
     WAITS(SUBSCRIPTION_RELEASE, 40, subscription_release, SubscriptionReleaseRequest,              \
           pipeline_subscription_release, SUBSCRIPTIONS, sluice_v1_SubscriptionsResponse,           \
+          .role = ADMIN_ADMINS, .class = ADMIN_WORK, .changes = describe_change)                   \
+    WAITS(SUBSCRIPTION_SKIP, 41, subscription_skip, SubscriptionSkipRequest,                       \
+          pipeline_subscription_skip, SUBSCRIPTIONS, sluice_v1_SubscriptionsResponse,              \
           .role = ADMIN_ADMINS, .class = ADMIN_WORK, .changes = describe_change)
 
 /* Subcommands whose role, class or words are not those of their request. A row has a name, the

@@ -73,6 +73,8 @@ static const struct kind {
                                "sluice deadletter list --rule " },
     [PROBLEM_GAPS] = { WARNING, "gaps_open", "gaps", "sluice gaps" },
     [PROBLEM_RULE_BEHIND] = { WARNING, "rule_behind", "rules", "sluice rule show " },
+    [PROBLEM_GROUP_STUCK] = { WARNING, "group_stuck", "subscriptions",
+                              "sluice subscription show " },
     [PROBLEM_GROUP_UNREAD] = { WARNING, "group_unread", "subscriptions",
                                "sluice subscription show " },
     [PROBLEM_SUBSCRIPTION_STALLED] = { WARNING, "subscription_stalled", "subscriptions",
@@ -127,6 +129,7 @@ static const bool is_healthy_with[PROBLEM_KINDS] = {
     [PROBLEM_LINK_SLOW] = true,         [PROBLEM_MEMORY_SHORT] = true,
     [PROBLEM_LATEST_UNSAVED] = true,    [PROBLEM_CAP_NEAR] = true,
     [PROBLEM_SPILL_DAMAGED] = true,     [PROBLEM_GROUP_UNREAD] = true,
+    [PROBLEM_GROUP_STUCK] = true,
 };
 
 /* A later release may list a code that this one does not know. */

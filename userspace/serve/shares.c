@@ -61,6 +61,25 @@ uint32_t shares_count_members(struct shares s)
     return members;
 }
 
+uint64_t shares_stuck_with(struct shares s, uint32_t share, uint32_t *ret_failures)
+{
+    const sluice_v1_NamedPosition *own = &s.at[share].position;
+    uint64_t set = 0;
+
+    *ret_failures = 0;
+    for (uint32_t k = 0; s.at[share].stuck && k < s.n; k++) {
+        const sluice_v1_NamedPosition *at = &s.at[k].position;
+
+        if (!s.at[k].stuck || at->index != own->index || at->slot != own->slot)
+            continue;
+        if (k < share)
+            return 0;
+        set |= share_bit(k);
+        *ret_failures = MAX(*ret_failures, at->failures);
+    }
+    return set;
+}
+
 static bool has(uint64_t set, uint32_t share)
 {
     return share < POSITIONS_SHARES_MAX && (set & share_bit(share)) != 0;

@@ -26,6 +26,10 @@ bool shares_are_group(struct shares s);
 uint32_t shares_member(struct shares s, uint32_t share);
 uint32_t shares_count_members(struct shares s);
 
+/* Returns the stuck shares that have the position of this one, if it is the lowest of them, or 0.
+ * *ret_failures is the most that one of them has. */
+uint64_t shares_stuck_with(struct shares s, uint32_t share, uint32_t *ret_failures);
+
 /* Writes a set that has a bit for each share as "share 3" or "shares 0-3,8". Returns ret. */
 const char *shares_text(char ret[SHARES_TEXT_BYTES], uint64_t set);
 

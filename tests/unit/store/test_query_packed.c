@@ -23,7 +23,7 @@
 #include "store/index/format/fields.h"
 #include "store/index/indexer.h"
 #include "store/index/make.h"
-#include "store/query/backlog.h"
+#include "store/query/share_lag.h"
 #include "store/query/fetch.h"
 #include "event/event_view.h"
 #include "store/query/query.h"
@@ -514,6 +514,32 @@ static void retention_takes_the_first_segments_of_a_pack(void **state)
     model_expect_events(r, &q, &s);
 }
 
+/* The shares are at different events from this one on. The second count comes from the notes. */
+static void expect_share_lags(const struct rig *r, const struct backlog *b, size_t from)
+{
+    struct share_lags asked = { .shares = 5, .deadline_ns = UINT64_MAX };
+    uint64_t own[5] = { 0 };
+
+    for (uint32_t k = 0; k < asked.shares; k++) {
+        const struct event_known *e = &r->h->at[(from + k * 700) % r->h->n];
+
+        asked.at[k] = (struct ingestion_id){ 0, e->index, e->slot };
+        while (++e < r->h->at + r->h->n)
+            own[k] += hash_symbol(e->symbol, strlen(e->symbol)) % asked.shares == k;
+    }
+    for (int i = 0; i < 2; i++) {
+        struct share_lags l = asked;
+
+        assert_int_equal(share_lag_count(b, &l), 0);
+        for (uint32_t k = 0; k < l.shares; k++) {
+            const uint64_t error = l.estimated >> k & 1 ? r->h->per_segment / 10 : 0;
+
+            assert_in_range(l.of[k].events + error, own[k], own[k] + 2 * error);
+            assert_int_equal(l.of[k].since_ns != 0, l.of[k].events != 0);
+        }
+    }
+}
+
 static void a_backlog_in_a_pack_has_all_later_events(void **state)
 {
     struct rig *r = *state;
@@ -537,6 +563,7 @@ static void a_backlog_in_a_pack_has_all_later_events(void **state)
         assert_int_equal(behind.events, r->h->n - 1 - i);
         assert_in_range(behind.since_ns, model_record_ns(r->h->list.at[k].first),
                         model_record_ns(e[1].index));
+        expect_share_lags(r, &b, i);
     }
     backlog_close(&b);
 }

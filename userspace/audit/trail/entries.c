@@ -42,6 +42,9 @@ static bool give_change(pb_istream_t *s, const pb_field_t *field, void **arg)
         snprintf(l->what, sizeof l->what, "subscription delete %s", c.name);
     else if (c.kind == sluice_v1_PositionChange_Kind_RELEASE)
         snprintf(l->what, sizeof l->what, "subscription release %s", c.name);
+    else if (c.kind == sluice_v1_PositionChange_Kind_SKIP)
+        snprintf(l->what, sizeof l->what, "subscription skip %s %" PRIu64 "-%" PRIu64 "-%" PRIu32,
+                 c.name, c.epoch, c.index, c.slot);
     else
         snprintf(l->what, sizeof l->what,
                  "subscription seek %s --to %" PRIu64 "-%" PRIu64 "-%" PRIu32, c.name, c.epoch,

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/utf8.h"
 #include "cli/common/cli.h"
 #include "cli/common/read_point.h"
 #include "cli/common/subcommand.h"
@@ -32,7 +33,7 @@ static const char examples[] = "Examples:\n"
 
 struct subscription_options {
     struct cli_options common;
-    const char *name, *to, *zone; /* NULL: not given */
+    const char *name, *event, *to, *zone; /* NULL: not given */
 };
 
 #define FLAG_STRUCT struct subscription_options
@@ -63,19 +64,35 @@ static int add_json(void *list, struct shares s)
     return CLI_OK;
 }
 
+/* Marks an estimate with ~. Without the share's own lag, that of the whole log is its limit. The
+ * bytes are the share's part of the log's, in proportion to its events. */
+static void add_lag(struct columns *t, const sluice_v1_SubscriptionEntry *e)
+{
+    const uint64_t events = e->has_own_lag ? e->own_lag.events : e->lag_events;
+    const double part = events < e->lag_events ? (double)events / (double)e->lag_events : 1;
+    const bool is_limit = !e->has_own_lag && e->position.shares > 1 && events > 0;
+    char number[COLUMNS_NUMBER_BYTES], bytes[CLI_BYTES_BYTES];
+
+    columns_text(t, "%s%s",
+                 is_limit                 ? "<="
+                 : e->own_lag.is_estimate ? "~"
+                                          : "",
+                 columns_number_text(number, events, t->separators));
+    columns_text(t, "%s", cli_bytes(bytes, (uint64_t)((double)e->lag_bytes * part)));
+    columns_text(t, "%.1f s", (double)(e->has_own_lag ? e->own_lag.ns : e->lag_ns) / 1e9);
+}
+
 static void add_position_and_lag(struct columns *t, const sluice_v1_SubscriptionEntry *e)
 {
     const sluice_v1_NamedPosition *at = &e->position;
-    char text[64], bytes[CLI_BYTES_BYTES], time[CLI_TIME_BYTES];
+    char text[64], time[CLI_TIME_BYTES];
 
     columns_text(t, "%s", subscription_position_text(at, text));
     if (e->lag_events == UINT64_MAX) {
         for (int i = 0; i < 3; i++)
             columns_text(t, "?");
     } else {
-        columns_number(t, e->lag_events);
-        columns_text(t, "%s", cli_bytes(bytes, e->lag_bytes));
-        columns_text(t, "%.1f s", (double)e->lag_ns / 1e9);
+        add_lag(t, e);
     }
     columns_text(t, "%s", cli_time(time, at->moved_ns));
 }
@@ -90,9 +107,10 @@ static void add_fixed_row(struct columns *t, const sluice_v1_SubscriptionEntry *
         columns_text(t, "%s", at->name);
     add_position_and_lag(t, e);
     columns_text(t, "%s", e->held ? at->holder : "-");
+    columns_text(t, "%s", "");
 }
 
-/* Returns the set of shares that have the same reader and position as e, and so the same lag. */
+/* Returns the set of shares that have the same reader, position and lag as e. */
 static uint64_t shares_like(struct shares s, const sluice_v1_SubscriptionEntry *e)
 {
     uint64_t set = 0;
@@ -101,7 +119,8 @@ static uint64_t shares_like(struct shares s, const sluice_v1_SubscriptionEntry *
         const sluice_v1_NamedPosition *at = &s.at[k].position;
 
         if (s.at[k].held == e->held && (!e->held || at->session == e->position.session) &&
-            at->index == e->position.index && at->slot == e->position.slot)
+            at->index == e->position.index && at->slot == e->position.slot &&
+            s.at[k].own_lag.events == e->own_lag.events && s.at[k].own_lag.ns == e->own_lag.ns)
             set |= share_bit(k);
     }
     return set;
@@ -113,7 +132,7 @@ static void add_group_row(struct columns *t, struct shares s, uint32_t share)
     const sluice_v1_SubscriptionEntry *e = &s.at[share];
     const uint64_t set = shares_like(s, e);
     const uint32_t member = shares_member(s, share);
-    char text[SHARES_TEXT_BYTES];
+    char text[SHARES_TEXT_BYTES], name[MEMBER_NAME_MAX + 1];
 
     if ((set & (share_bit(share) - 1)) != 0)
         return;
@@ -126,18 +145,49 @@ static void add_group_row(struct columns *t, struct shares s, uint32_t share)
         columns_text(t, "fixed consumer (%s): %s", e->position.holder, text);
     else
         columns_text(t, "nobody: %s", text);
+    strcpy(name, member != 0 ? e->position.member_name : "");
+    utf8_make_plain(name);
+    columns_text(t, "%s", name);
 }
 
-static int add_rows(void *table, struct shares s)
+/* The table, and the sentences below it. */
+struct listing {
+    struct columns *table;
+    FILE *notes;
+};
+
+static void add_notes(FILE *notes, struct shares s)
 {
+    char text[SHARES_TEXT_BYTES], position[64];
+    uint32_t failures;
+
+    for (uint32_t k = 0; k < s.n; k++) {
+        const sluice_v1_NamedPosition *at = &s.at[k].position;
+        const uint64_t stuck = shares_stuck_with(s, k, &failures);
+
+        if (stuck != 0)
+            fprintf(notes,
+                    "%s is stuck in %s after %s: %" PRIu32 " members in a row have failed there\n",
+                    at->name, shares_text(text, stuck), subscription_position_text(at, position),
+                    failures);
+        for (pb_size_t i = 0; i < at->skips_count; i++)
+            fprintf(notes, "%s will skip the event %s in share %" PRIu32 "\n", at->name,
+                    subscription_skip_text(&at->skips[i], position), k);
+    }
+}
+
+static int add_rows(void *arg, struct shares s)
+{
+    const struct listing *l = arg;
     const bool is_group = shares_are_group(s);
 
     for (uint32_t k = 0; k < s.n; k++) {
         if (is_group)
-            add_group_row(table, s, k);
+            add_group_row(l->table, s, k);
         else
-            add_fixed_row(table, &s.at[k]);
+            add_fixed_row(l->table, &s.at[k]);
     }
+    add_notes(l->notes, s);
     return CLI_OK;
 }
 
@@ -174,17 +224,27 @@ static int warn_of_pruned(void *status, struct shares s)
 
 static int ask_and_print(const struct subscription_options *o, struct admin_request *q)
 {
-    struct columns *t;
+    struct listing l;
+    char *notes = NULL;
+    size_t bytes;
     int rc;
 
     if (o->common.json)
         return print_json(&o->common, q);
-    t = columns_open("llrrrll", true, "name|position|events behind|bytes|time|last moved|read by");
-    rc = cli_subscriptions_each(&o->common, q, add_rows, t);
+    l.notes = open_memstream(&notes, &bytes);
+    if (l.notes == NULL)
+        return cli_error(CLI_REFUSED, "no memory");
+    l.table =
+        columns_open("llrrrlll", true,
+                     "name|position|events behind|bytes|time|last moved|read by|member's name");
+    rc = cli_subscriptions_each(&o->common, q, add_rows, &l);
     if (rc == CLI_OK)
-        columns_print(t, stdout, 0);
-    columns_fini(t);
-    free(t);
+        columns_print(l.table, stdout, 0);
+    if (fclose(l.notes) == 0 && rc == CLI_OK && bytes > 0)
+        printf("\n%s", notes);
+    columns_fini(l.table);
+    free(l.table);
+    free(notes);
     return cli_finish(rc);
 }
 
@@ -195,7 +255,9 @@ static int print_with_warnings(const struct subscription_options *o, struct admi
     sluice_v1_StatusResponse *status = cli_alloc(sizeof *status);
     int rc = read_point_ask_and_note(&o->common) ?: cli_status(&o->common, status);
 
+    q->subscriptions.own_lags = true;
     rc = rc ?: ask_and_print(o, q);
+    q->subscriptions.own_lags = false;
     q->subscriptions.after[0] = '\0';
     if (rc == CLI_OK && status->first_index > 1)
         rc = cli_subscriptions_each(&o->common, q, warn_of_pruned, status);
@@ -270,6 +332,20 @@ static int release(const struct subscription_options *o)
     return ask_and_print(o, &q);
 }
 
+static int skip(const struct subscription_options *o)
+{
+    struct admin_request q = { .which = ADMIN_SUBSCRIPTION_SKIP };
+    struct ingestion_id id;
+    uint64_t log_epoch;
+
+    if (strlen(o->event) >= sizeof q.subscription_skip.event ||
+        position_parse(&id, &log_epoch, o->event) < 0)
+        return cli_usage("skip takes the event's ingestion id, such as 1-42-7");
+    snprintf(q.subscription_skip.name, sizeof q.subscription_skip.name, "%s", o->name);
+    snprintf(q.subscription_skip.event, sizeof q.subscription_skip.event, "%s", o->event);
+    return ask_and_print(o, &q);
+}
+
 static int delete (const struct subscription_options *o)
 {
     struct admin_request q = { .which = ADMIN_SUBSCRIPTION_SET, .subscription_set.remove = true };
@@ -295,20 +371,22 @@ static const struct subscription_command {
     { { .name = "list",
         .args = { 0, 0, "no argument" },
         .summary = "lists the named subscriptions",
-        .about = "Lists the named subscriptions with their position, lag and consumer. The lag\n"
-                 "counts all events, including those that do not match the subscription's\n"
-                 "pattern or share.\n"
-                 "\n"
-                 "In a consumer group, the shares with the same member and position have one row.\n"
-                 "Members without a share are not listed. JSON has an object for each share.\n",
+        .about =
+            "Lists the named subscriptions with their position, lag and consumer. A share's\n"
+            "lag counts its own events, including those that do not match the pattern. ~ marks\n"
+            "an estimate, and <= the lag of the whole log if the share's is not known.\n"
+            "\n"
+            "In a consumer group, shares with the same member, position and lag have one row.\n"
+            "Members without a share are not listed. JSON has an object for each share, in\n"
+            "which lagEvents is of the whole log, and ownLagEvents of the share.\n",
         .examples = "  sluice subscription list\n" },
       list },
     { { .name = "show",
         .usage = "NAME",
         .args = { 1, 1, "the name of one subscription" },
         .summary = "shows one subscription",
-        .about = "Shows the position, lag and consumer of one subscription. The lag counts all\n"
-                 "events, including those that do not match the subscription's pattern.\n",
+        .about = "Shows the position, lag and consumer of one subscription, as `list` does. Both\n"
+                 "also name a group's stuck shares, and the events that it will skip.\n",
         .examples = "  sluice subscription show risk\n",
         .exits = SUBCOMMAND_EXITS("there is no such subscription") },
       show },
@@ -327,6 +405,19 @@ static const struct subscription_command {
                     "  sluice subscription seek risk --to 1-4711-0\n",
         .exits = SUBCOMMAND_EXITS("there is no such subscription") },
       seek },
+    { { .name = "skip",
+        .usage = "NAME ID",
+        .args = { 2, 2, "the name of a consumer group, and an ingestion id" },
+        .summary = "lets a consumer group pass one bad event",
+        .about = "Lets a consumer group pass the event with this ingestion id, while its members\n"
+                 "run or crash. The group still gets all other events, and the event stays in the\n"
+                 "log. A member that has already received the event keeps it, so restart a member\n"
+                 "that hangs on it.\n"
+                 "\n"
+                 "A share can have 8 skips ahead of its position. `seek` cancels them.\n",
+        .examples = "  sluice subscription skip risk 1-42-7\n",
+        .exits = SUBCOMMAND_EXITS("there is no such subscription or event") },
+      skip },
     { { .name = "release",
         .usage = "NAME",
         .args = { 1, 1, "the name of one subscription" },
@@ -365,6 +456,7 @@ int subscription_main(int argc, char **argv)
     if (c == NULL)
         return rc;
     o.name = o.common.words.arg[0];
+    o.event = o.common.words.arg[1];
     if (o.name != NULL && !positions_name_is_good(o.name))
         return cli_usage("a name has 1 to 64 letters, digits, '.', '_' and '-'");
     return c->run(&o);

@@ -85,10 +85,11 @@ int pipeline_problems(struct pipeline *p, sluice_v1_ClusterStatusResponse *clust
     }
     c.node_lag_ns = g->status.lag_ns;
     if (e == 0 && g->status.commit_index > 0)
-        e = pipeline_subscriptions_each(p, false, note_still, &c, error);
+        e = pipeline_subscriptions_each(p, LAGS_NONE, note_still, &c, error);
     /* Lags need an index of the log's end, which is too much work for every scrape. */
     if (e == 0 && c.has_any)
-        e = pipeline_subscriptions_each(p, c.has_still, check_subscription, &c, error);
+        e = pipeline_subscriptions_each(p, c.has_still ? LAGS_OF_LOG : LAGS_NONE,
+                                        check_subscription, &c, error);
     status_list_fini(&g->list);
     alloc_sparse_free(g, sizeof *g);
     return e;

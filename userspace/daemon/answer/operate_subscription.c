@@ -1,24 +1,30 @@
 /*
  * operate_subscription.c - named subscriptions, for operators: tells their positions and how far
- * they are behind; moves, releases and removes them. On threads of their own, several at a time.
+ * they are behind; moves, releases and removes them, and skips events. On threads of their own,
+ * several at a time.
  */
 #include <assert.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
+#include "cluster/wire/peer_frame.h"
 #include "daemon/state/operate.h"
 #include "serve/subscribe/holds.h"
 #include "store/answer/live.h"
 #include "store/follow/committed.h"
 #include "store/follow/follower.h"
-#include "store/query/backlog.h"
+#include "store/query/share_lag.h"
 #include "store/state/groups.h"
+#include "store/state/stuck.h"
 
-#define CHANGE_NS (10 * NS_PER_S)
+#define CHANGE_NS   (10 * NS_PER_S)
+#define OWN_LAGS_NS (3 * NS_PER_S) /* for one answer */
 
+_Static_assert(POSITIONS_SHARES_MAX <= SHARE_LAG_SHARES_MAX, "all shares are counted together");
 _Static_assert(POSITIONS_SHARES_MAX <= sizeof((sluice_v1_SubscriptionsResponse *)0)->subscriptions /
                                            sizeof(sluice_v1_SubscriptionEntry),
                "an answer has room for all shares of a name");
@@ -59,21 +65,54 @@ static int take_known(struct pipeline *p, struct known **ret, char error[ADMIN_E
 
 /* first: of the log. Readers do not get the events before it, whether their files are still there
  * or not. */
+static struct ingestion_id start_of(const sluice_v1_NamedPosition *at, uint64_t first)
+{
+    return at->index + 1 < first ? (struct ingestion_id){ at->epoch, first - 1, BLOCK_EVENTS_MAX }
+                                 : (struct ingestion_id){ at->epoch, at->index, at->slot };
+}
+
+static uint64_t age_ns(uint64_t since_ns, uint64_t now_ns)
+{
+    return since_ns != 0 && now_ns > since_ns ? now_ns - since_ns : 0;
+}
+
 static void tell_lag(struct backlog *b, uint64_t first, uint64_t now_ns,
                      sluice_v1_SubscriptionEntry *entry)
 {
-    const sluice_v1_NamedPosition *position = &entry->position;
-    struct ingestion_id at = { position->epoch, position->index, position->slot };
+    const struct ingestion_id at = start_of(&entry->position, first);
     struct behind behind;
 
     entry->lag_events = entry->lag_bytes = entry->lag_ns = UINT64_MAX;
-    if (at.index + 1 < first)
-        at = (struct ingestion_id){ at.epoch, first - 1, BLOCK_EVENTS_MAX };
     if (b->sum == NULL || backlog_behind(b, &at, &behind) < 0)
         return;
     entry->lag_events = behind.events;
     entry->lag_bytes = behind.events > 0 ? behind.bytes : 0; /* readers may not see the rest */
-    entry->lag_ns = behind.since_ns != 0 && now_ns > behind.since_ns ? now_ns - behind.since_ns : 0;
+    entry->lag_ns = age_ns(behind.since_ns, now_ns);
+}
+
+/* Adds the own lags to the entries of one name, which have the lags of the whole log. */
+static void tell_own_lags(const struct backlog *b, uint64_t first, uint64_t now_ns,
+                          uint64_t deadline_ns, sluice_v1_SubscriptionEntry *entry)
+{
+    struct share_lags lags = { .shares = entry->position.shares, .deadline_ns = deadline_ns };
+    bool is_behind = false;
+
+    for (uint32_t k = 0; k < lags.shares; k++) {
+        if (entry[k].lag_events == UINT64_MAX)
+            return;
+        is_behind |= entry[k].lag_events > 0;
+        lags.at[k] = start_of(&entry[k].position, first);
+    }
+    if (lags.shares > 1 && is_behind && share_lag_count(b, &lags) < 0)
+        return;
+    for (uint32_t k = 0; k < lags.shares; k++) {
+        sluice_v1_ShareLag *own = &entry[k].own_lag;
+
+        entry[k].has_own_lag = true;
+        own->events = MIN(lags.shares > 1 ? lags.of[k].events : UINT64_MAX, entry[k].lag_events);
+        own->ns = lags.shares > 1 ? age_ns(lags.of[k].since_ns, now_ns) : entry[k].lag_ns;
+        own->is_estimate = (lags.estimated & share_bit(k)) != 0;
+    }
 }
 
 static void open_backlog(struct pipeline *p, struct backlog *b)
@@ -84,10 +123,11 @@ static void open_backlog(struct pipeline *p, struct backlog *b)
 
 /* Adds whole names from `from` on, until the answer is full, or one name only. */
 static void tell(struct pipeline *p, const struct positions *positions, uint32_t from, bool one,
-                 bool with_lag, sluice_v1_SubscriptionsResponse *ret)
+                 enum lags lags, sluice_v1_SubscriptionsResponse *ret)
 {
     const uint32_t room = sizeof ret->subscriptions / sizeof ret->subscriptions[0];
-    uint64_t now_ns = clock_unix_ns();
+    const uint64_t now_ns = clock_unix_ns(), deadline_ns = clock_monotonic_ns() + OWN_LAGS_NS;
+    const uint64_t first = cluster_first_index(p->cluster);
     uint32_t end = from;
     struct backlog b = { 0 };
 
@@ -95,7 +135,8 @@ static void tell(struct pipeline *p, const struct positions *positions, uint32_t
            !(one && end > from))
         end += positions->at[end].shares;
     ret->more = !one && end < positions->n;
-    with_lag = with_lag && end > from;
+    const bool with_lag = lags != LAGS_NONE && end > from;
+
     if (with_lag)
         open_backlog(p, &b);
     ret->subscriptions_count = (pb_size_t)(end - from);
@@ -105,7 +146,11 @@ static void tell(struct pipeline *p, const struct positions *positions, uint32_t
         entry->has_position = true;
         entry->position = positions->at[i - 1];
         entry->held = position_is_held(&entry->position, now_ns);
-        tell_lag(&b, cluster_first_index(p->cluster), now_ns, entry);
+        entry->stuck = stuck_at_time(&entry->position, now_ns);
+        entry->has_own_lag = false;
+        tell_lag(&b, first, now_ns, entry);
+        if (lags == LAGS_OWN && entry->position.share == 0)
+            tell_own_lags(&b, first, now_ns, deadline_ns, entry);
     }
     if (with_lag)
         backlog_close(&b);
@@ -118,7 +163,7 @@ static int tell_one(struct pipeline *p, const struct positions *positions, const
 
     if (at == NULL)
         return refuse(error, -ENOENT, "there is no subscription '%s'", name);
-    tell(p, positions, (uint32_t)(at - positions->at), true, true, ret);
+    tell(p, positions, (uint32_t)(at - positions->at), true, LAGS_OWN, ret);
     return 0;
 }
 
@@ -137,18 +182,23 @@ int pipeline_subscriptions(struct pipeline *p, const sluice_v1_SubscriptionsRequ
     } else {
         while (from < c->positions.n && strcmp(c->positions.at[from].name, request->after) <= 0)
             from++;
-        tell(p, &c->positions, from, false, !request->positions_only, ret);
+        tell(p, &c->positions, from, false,
+             request->positions_only ? LAGS_NONE
+             : request->own_lags     ? LAGS_OWN
+                                     : LAGS_OF_LOG,
+             ret);
     }
     free(c);
     return e;
 }
 
-int pipeline_subscriptions_each(struct pipeline *p, bool with_lag,
+int pipeline_subscriptions_each(struct pipeline *p, enum lags lags,
                                 void (*each)(void *arg, struct shares s), void *arg,
                                 char error[ADMIN_ERROR_BYTES])
 {
     sluice_v1_SubscriptionsResponse *r = malloc(sizeof *r);
-    sluice_v1_SubscriptionsRequest request = { .positions_only = !with_lag };
+    sluice_v1_SubscriptionsRequest request = { .positions_only = lags == LAGS_NONE,
+                                               .own_lags = lags == LAGS_OWN };
     int e = r != NULL ? 0 : -ENOMEM;
 
     for (bool more = true; e == 0 && more; more = r->more && r->subscriptions_count > 0) {
@@ -363,5 +413,125 @@ int pipeline_subscription_release(struct pipeline *p,
     e = e ?: tell_one(p, &after->positions, request->name, ret, error);
     free(before);
     free(after);
+    return e;
+}
+
+/* --- skipping an event ------------------------------------------------------------------------ */
+
+/* Checks that this log has the event, and completes the change with its place and its share. */
+static int find_event(const struct record_source *log, const char *id, sluice_v1_PositionChange *c,
+                      char error[ADMIN_ERROR_BYTES])
+{
+    struct reader_name reader = { .epoch = 0 };
+    struct follow_fault fault;
+    struct log_record record;
+    struct block_view view;
+    struct ingestion_id at;
+    const void *payload;
+
+    if (position_parse(&at, &reader.epoch, id) < 0)
+        return refuse(error, -EINVAL, "an ingestion id is <epoch>-<index>-<slot>");
+    const int e = at.index >= log->first(log->arg) ? log->get(log->arg, at.index, &record, &payload)
+                                                   : -ENOENT;
+
+    if (e < 0 && e != -ENOENT && e != -EAGAIN)
+        return refuse(error, -EAGAIN, "the event cannot be read now: %s", strerror(-e));
+    if (e < 0 || record.type != LOG_EVENTS || record.term >> CLUSTER_EPOCH_SHIFT != at.epoch ||
+        block_view(&view, payload, record.payload_bytes) < 0 || at.slot >= view.header->events)
+        return refuse(error, -ENOENT, "the log has no event %s", id);
+    c->epoch = at.epoch;
+    c->index = at.index;
+    c->slot = at.slot;
+    c->share = view.desc[at.slot].symbol_hash % c->shares;
+    if (position_check_reader(log, &at, &reader, &fault) != FOLLOW_OK)
+        return refuse(error, -EINVAL, "%s", fault.message);
+    return 0;
+}
+
+static int prepare_skip(struct pipeline *p, const struct positions *positions, const char *id,
+                        sluice_v1_PositionChange *c, char error[ADMIN_ERROR_BYTES])
+{
+    const sluice_v1_NamedPosition *first = positions_find(positions, c->name);
+    struct committed *committed;
+    int e;
+
+    if (first == NULL)
+        return refuse(error, -ENOENT, "there is no subscription '%s'", c->name);
+    c->shares = first->shares;
+    e = committed_open(&committed, p->cluster, p->store, p->log_dir);
+    if (e < 0)
+        return refuse(error, -EAGAIN, "the log cannot be read now: %s", strerror(-e));
+    const struct record_source log = committed_source(committed, pipeline_type_names, p);
+
+    e = find_event(&log, id, c, error);
+    committed_close(committed);
+    return e;
+}
+
+/* Returns 1 if the share has the skip, 0 if it can take it, or a negative errno. */
+static int check_skip(const struct positions *positions, const sluice_v1_PositionChange *c,
+                      char error[ADMIN_ERROR_BYTES])
+{
+    const sluice_v1_NamedPosition *first = positions_find(positions, c->name);
+
+    if (first == NULL || first->shares != c->shares)
+        return refuse(error, -EAGAIN, "'%s' has just been deleted or divided anew", c->name);
+    const sluice_v1_NamedPosition *at = &first[c->share];
+
+    if (!share_is_of_group(at))
+        return refuse(error, -EINVAL,
+                      "no consumer group reads this event of '%s': use `sluice subscription seek`",
+                      c->name);
+    if (!position_is_before(at, c->index, c->slot))
+        return refuse(error, -EALREADY, "share %u of '%s' has already passed this event", at->share,
+                      c->name);
+    if (stuck_has_skip(at, c->index, c->slot))
+        return 1;
+    if (at->skips_count == GROUP_SKIPS_MAX)
+        return refuse(error, -ENOSPC,
+                      "share %u of '%s' has %zu skips ahead of it, which is the limit: let the "
+                      "group pass them first, if need be with smaller batches",
+                      at->share, c->name, GROUP_SKIPS_MAX);
+    return 0;
+}
+
+/* Writes the skip. A running member may have passed the event by the time that this node looks. */
+static int write_skip(struct pipeline *p, uint64_t epoch, const sluice_v1_PositionChange *c,
+                      struct known **known, char error[ADMIN_ERROR_BYTES])
+{
+    struct known *after;
+    int e = change(p, epoch, c, 1, &after, error);
+
+    if (e < 0)
+        return e;
+    free(*known);
+    *known = after;
+    e = check_skip(&after->positions, c, error);
+    if (e == 0)
+        return refuse(error, -EAGAIN, "'%s' has just been moved: nothing was skipped", c->name);
+    return e == -EALREADY ? 0 : e;
+}
+
+int pipeline_subscription_skip(struct pipeline *p, const sluice_v1_SubscriptionSkipRequest *request,
+                               const struct admin_asker *asker,
+                               sluice_v1_SubscriptionsResponse *ret, char error[ADMIN_ERROR_BYTES])
+{
+    sluice_v1_PositionChange c = { .kind = sluice_v1_PositionChange_Kind_SKIP };
+    const uint64_t epoch = cluster_epoch(p->cluster, UINT64_MAX);
+    struct known *known = NULL;
+    int e = pipeline_barrier(p, error) ?: take_known(p, &known, error);
+
+    memcpy(c.name, request->name, sizeof c.name);
+    pipeline_actor(p, asker, c.actor, sizeof c.actor);
+    if (e == 0 && !cluster_writes(p->cluster, PEER_VERSION_SKIPS))
+        e = refuse(error, -EOPNOTSUPP,
+                   "a skip needs release 0.8 on all nodes, and a finished upgrade: run `sluice "
+                   "cluster upgrade finish`");
+    e = e ?: prepare_skip(p, &known->positions, request->event, &c, error);
+    e = e ?: check_skip(&known->positions, &c, error);
+    e = e ?: write_skip(p, epoch, &c, &known, error);
+    if (e >= 0)
+        e = tell_one(p, &known->positions, c.name, ret, error);
+    free(known);
     return e;
 }

@@ -180,7 +180,7 @@ void why_subscriptions(struct why *w)
 {
     struct subscriptions_told t = { .w = w, .all = json_array() };
     char error[ADMIN_ERROR_BYTES] = "no memory";
-    const int e = pipeline_subscriptions_each(w->p, false, tell_subscription, &t, error);
+    const int e = pipeline_subscriptions_each(w->p, LAGS_NONE, tell_subscription, &t, error);
 
     if (t.passed[0] != '\0')
         why_say(w, "subscription", "the saved position is after it for %s", t.passed);

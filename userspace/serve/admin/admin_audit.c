@@ -125,6 +125,9 @@ static void describe_change(struct audit_note *n, const struct admin_request *r)
         describe_recovery(n, &r->recovery);
     } else if (r->which == ADMIN_SUBSCRIPTION_RELEASE) {
         name(n, "subscription release", LOG_POSITIONS, r->subscription_release.name);
+    } else if (r->which == ADMIN_SUBSCRIPTION_SKIP) {
+        name(n, "subscription skip", LOG_POSITIONS, r->subscription_skip.name);
+        ADD(n, " %s", r->subscription_skip.event);
     } else if (r->which == ADMIN_SUBSCRIPTION_SET) {
         name(n, s->remove ? "subscription delete" : "subscription seek", LOG_POSITIONS, s->name);
         if (s->from_time_ns != 0)

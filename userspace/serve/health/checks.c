@@ -11,6 +11,7 @@
 #include "base/output/bytes_text.h"
 #include "net/fault.h"
 #include "serve/cluster/state.h"
+#include "serve/health/state_json.h"
 #include "store/gaps/streams.h"
 #include "store/state/groups.h"
 
@@ -334,6 +335,30 @@ static uint64_t unread_s(const sluice_v1_NamedPosition *at, uint64_t known_ns)
     return age_s(MAX(held_ns, at->wanted_ns), known_ns);
 }
 
+static void check_stuck(const struct problem_sink *to, struct shares s)
+{
+    char list[300] = "", text[SHARES_TEXT_BYTES], position[64];
+    bool has_more = false;
+    uint32_t failures;
+
+    for (uint32_t k = 0; k < s.n; k++) {
+        const uint64_t set = shares_stuck_with(s, k, &failures);
+        const size_t used = strlen(list);
+
+        if (set != 0 && (size_t)snprintf(list + used, sizeof list - used, "%s%s after %s",
+                                         used > 0 ? "; " : "", shares_text(text, set),
+                                         subscription_position_text(&s.at[k].position, position)) >=
+                            sizeof list - used) {
+            list[used] = '\0';
+            has_more = true;
+        }
+    }
+    if (list[0] != '\0')
+        problem_say(to, PROBLEM_GROUP_STUCK, s.at->position.name,
+                    "the consumer group %s is stuck, because one member after another fails: %s%s",
+                    s.at->position.name, list, has_more ? "; and more" : "");
+}
+
 /* Lists each kind of problem once for the whole group. known_ns: this node has applied the log up
  * to that time. Later renewals may not have reached the node, or may be waiting for a leader. */
 static void check_group(const struct problem_sink *to, struct shares s, uint64_t known_ns)
@@ -355,6 +380,7 @@ static void check_group(const struct problem_sink *to, struct shares s, uint64_t
             events = MAX(events, e->lag_events);
         }
     }
+    check_stuck(to, s);
     if (unread != 0)
         problem_say(to, PROBLEM_GROUP_UNREAD, name,
                     "nobody has read %s of the consumer group %s for %" PRIu64 " min",

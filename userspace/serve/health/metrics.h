@@ -37,7 +37,7 @@ struct metrics_of {
     const sluice_v1_ProblemList *problems; /* NULL: not known */
     sluice_v1_LedgerResponse ledger;
     sluice_v1_XdpStatusResponse xdp;
-    sluice_v1_SubscriptionEntry shares[CLUSTER_POSITIONS_MAX]; /* without their lag */
+    sluice_v1_SubscriptionEntry shares[CLUSTER_POSITIONS_MAX]; /* lags only if there is a group */
     uint32_t shares_count;
     struct ingestion_id last_event; /* of the log, if there are any */
     sluice_v1_GapsResponse gaps;    /* the first runs with open gaps */

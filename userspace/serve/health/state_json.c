@@ -73,6 +73,23 @@ const char *subscription_position_text(const sluice_v1_NamedPosition *at, char r
     return ret;
 }
 
+const char *subscription_skip_text(const sluice_v1_SkippedEvent *skip, char ret[64])
+{
+    snprintf(ret, 64, "%" PRIu64 "-%" PRIu64 "-%" PRIu32, skip->epoch, skip->index, skip->slot);
+    return ret;
+}
+
+static void add_trouble(json_t *o, const sluice_v1_SubscriptionEntry *e)
+{
+    const sluice_v1_NamedPosition *at = &e->position;
+    json_t *skips = json_array();
+    char text[64];
+
+    for (pb_size_t i = 0; i < at->skips_count; i++)
+        json_array_append_new(skips, json_string(subscription_skip_text(&at->skips[i], text)));
+    JSON_ADD(o, FIELDS(e, stuck), FIELDS(at, failures), MEMBER("skips", skips));
+}
+
 static json_t *share_json(const sluice_v1_SubscriptionEntry *e)
 {
     const sluice_v1_NamedPosition *at = &e->position;
@@ -83,6 +100,9 @@ static json_t *share_json(const sluice_v1_SubscriptionEntry *e)
 
     if (at->shares > 1)
         JSON_ADD(o, FIELDS(at, share, shares));
+    JSON_ADD(o, MEMBER("ownLagEvents", JSON_OR_NULL(e->has_own_lag, e->own_lag.events)),
+             MEMBER("ownLagSeconds", JSON_OR_NULL(e->has_own_lag, (double)e->own_lag.ns / 1e9)),
+             MEMBER_IF(e->own_lag.is_estimate, "ownLagEstimated", json_true()));
     return JSON_ADD(
         o, MEMBER("lagEvents", JSON_OR_NULL(e->lag_events != UINT64_MAX, e->lag_events)),
         MEMBER("lagBytes", JSON_OR_NULL(e->lag_bytes != UINT64_MAX, e->lag_bytes)),
@@ -98,11 +118,15 @@ void subscription_add_json(json_t *list, struct shares s)
 
     for (uint32_t k = 0; k < s.n; k++) {
         const uint32_t member = shares_member(s, k);
+        const char *name = s.at[k].position.member_name;
         json_t *o = share_json(&s.at[k]);
 
         JSON_ADD(o, MEMBER_IF(is_group, "group", json_true()),
                  MEMBER_IF(member != 0, "member", member),
-                 MEMBER_IF(member != 0, "generation", s.at[k].position.generation));
+                 MEMBER_IF(member != 0, "generation", s.at[k].position.generation),
+                 MEMBER_IF(member != 0 && name[0] != '\0', "memberName", name));
+        if (is_group)
+            add_trouble(o, &s.at[k]);
         json_array_append_new(list, o);
     }
 }

@@ -25,6 +25,8 @@ json_t *table_status_json(const sluice_v1_TableStatus *s);
 
 /* Returns ret, or "first". */
 const char *subscription_position_text(const sluice_v1_NamedPosition *at, char ret[64]);
+/* Writes the event's ingestion id. Returns ret. */
+const char *subscription_skip_text(const sluice_v1_SkippedEvent *skip, char ret[64]);
 /* Appends an object for each share. */
 void subscription_add_json(json_t *list, struct shares s);
 

@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+#include "base/clock.h"
 #include "event/event_json.h"
 #include "serve/cluster/state.h"
 #include "serve/health/view_request.h"
@@ -25,16 +27,27 @@
 
 /* --- figures and health ----------------------------------------------------------------------- */
 
-static void take_subscriptions(const struct admin_source *ask, struct metrics_of *m)
+#define SCRAPE_LAGS_NS (2 * NS_PER_S) /* after this time, a scrape asks for no more lags */
+
+struct scrape {
+    struct operation_answer problems;
+    struct metrics_of metrics;
+};
+
+/* Takes the lags, too, until that monotonic time. */
+static void take_subscriptions(const struct admin_source *ask, struct metrics_of *m,
+                               uint64_t lags_until_ns)
 {
-    struct admin_request request = { .which = ADMIN_SUBSCRIPTIONS,
-                                     .subscriptions.positions_only = true };
+    struct admin_request request = { .which = ADMIN_SUBSCRIPTIONS, .subscriptions.own_lags = true };
     union admin_operation_answer *answer = calloc(1, sizeof *answer);
     const struct admin_asker asker = { .name = "" };
     char error[ADMIN_ERROR_BYTES];
 
+    m->shares_count = 0;
     for (bool more = answer != NULL; more;) {
         const sluice_v1_SubscriptionsResponse *page = &answer->subscriptions;
+
+        request.subscriptions.positions_only = clock_monotonic_ns() >= lags_until_ns;
         const int e = ask->operate(ask->arg, &request, &asker, answer, error);
         const uint32_t n = page->subscriptions_count;
 
@@ -48,6 +61,23 @@ static void take_subscriptions(const struct admin_source *ask, struct metrics_of
     }
     free(answer);
 }
+
+/* Lags need an index of the log's end, so only a cluster with a consumer group pays for them. */
+static void run_scrape(struct task *t)
+{
+    struct scrape *scrape = (struct scrape *)t;
+    struct metrics_of *m = &scrape->metrics;
+    bool has_group = false;
+
+    http_operate(t);
+    take_subscriptions(scrape->problems.source, m, 0);
+    for (struct shares s = { 0 }; shares_next(&s, m->shares, m->shares_count);)
+        has_group |= shares_are_group(s);
+    if (has_group)
+        take_subscriptions(scrape->problems.source, m, clock_monotonic_ns() + SCRAPE_LAGS_NS);
+}
+
+static void free_scrape(struct task *t) { alloc_sparse_free(t, sizeof(struct scrape)); }
 
 /* If the log cannot be read, any entry may have events. */
 static struct ingestion_id find_last_event(struct http_answerer *a, uint64_t commit)
@@ -67,10 +97,10 @@ static void finish_metrics(struct task_answer *t, struct http_connection *c)
     const sluice_v1_GapsRequest with_gaps = { .kind = sluice_v1_GapsRequest_Kind_RUNS_WITH_GAPS };
     const struct admin_source *ask = &a->config->source;
     bool open_metrics = http_accepts(c, "application/openmetrics-text");
-    struct metrics_of *m = calloc(1, sizeof *m);
+    struct metrics_of *m = &((struct scrape *)t)->metrics;
     char *text = NULL;
     size_t bytes = 0;
-    FILE *out = m != NULL ? open_memstream(&text, &bytes) : NULL;
+    FILE *out = open_memstream(&text, &bytes);
 
     if (out != NULL) {
         ask->status(ask->arg, &m->status, &m->list);
@@ -78,7 +108,6 @@ static void finish_metrics(struct task_answer *t, struct http_connection *c)
         if (ask->caps != NULL)
             ask->caps(ask->arg, &m->caps);
         ask->xdp_status(ask->arg, false, &m->xdp);
-        take_subscriptions(ask, m);
         if (m->shares_count > 0)
             m->last_event = find_last_event(a, m->status.commit_index);
         if (m->status.gaps.gaps > 0)
@@ -93,19 +122,27 @@ static void finish_metrics(struct task_answer *t, struct http_connection *c)
     else
         http_refuse(c, 503, "no memory");
     free(text);
-    if (m != NULL)
-        status_list_fini(&m->list);
-    free(m);
+    status_list_fini(&m->list);
 }
 
-/* The list of problems waits for the other members, so a task gets it. */
+/* The list of problems waits for the other members, and the lags for the disk, so a task gets them. */
 static void answer_metrics(struct http_answerer *a, struct http_connection *c)
 {
-    const struct admin_request request = { .which = ADMIN_CLUSTER_STATUS,
-                                           .cluster_status = PROBLEMS_REQUEST };
+    struct scrape *scrape = alloc_sparse(sizeof *scrape);
 
     c->is_scrape = true;
-    http_answer_by_operation(a, c, &request, finish_metrics);
+    if (scrape == NULL) {
+        http_refuse(c, 503, "no memory");
+        return;
+    }
+    struct operation_answer *q = &scrape->problems;
+
+    q->base = (struct task_answer){ .task = { .run = run_scrape, .free = free_scrape },
+                                    .finish = finish_metrics };
+    q->source = &a->config->source;
+    q->request =
+        (struct admin_request){ .which = ADMIN_CLUSTER_STATUS, .cluster_status = PROBLEMS_REQUEST };
+    http_answer_by_task(a, c, &q->base);
 }
 
 /* The process answers; whatever it cannot repair ends it. */

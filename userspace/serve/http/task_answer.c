@@ -43,7 +43,7 @@ void http_answer_by_task(struct http_answerer *a, struct http_connection *c, str
     http_begin(c, &t->stream);
 }
 
-static void operate(struct task *t)
+void http_operate(struct task *t)
 {
     struct operation_answer *q = (struct operation_answer *)t;
     const struct admin_asker asker = { .name = "" };
@@ -65,7 +65,8 @@ void http_answer_by_operation(struct http_answerer *a, struct http_connection *c
         http_refuse(c, 503, "no memory");
         return;
     }
-    q->base = (struct task_answer){ .task = { .run = operate, .free = release }, .finish = finish };
+    q->base =
+        (struct task_answer){ .task = { .run = http_operate, .free = release }, .finish = finish };
     q->source = &a->config->source;
     q->request = *request;
     http_answer_by_task(a, c, &q->base);

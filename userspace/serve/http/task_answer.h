@@ -33,6 +33,8 @@ struct operation_answer {
     char error[ADMIN_ERROR_BYTES]; /* has a sentence if the result is negative */
 };
 
+/* The run() of such a task. */
+void http_operate(struct task *t);
 /* finish() gets the base of a struct operation_answer. */
 void http_answer_by_operation(struct http_answerer *a, struct http_connection *c,
                               const struct admin_request *request,

@@ -38,6 +38,9 @@ struct member_stream {
 
     uint64_t grants;                   /* the number of the last assignment that was sent */
     char generation[GENERATION_BYTES]; /* of that assignment; "": it has ended, or has no shares */
+    uint64_t delivered;                /* the shares of which that assignment has sent events */
+    struct skipped_events skipped;
+    uint64_t skips; /* member_status.skips of that copy */
     bool has_sent_revoke;
     uint64_t sent, finished; /* frames with events */
     uint64_t awaited_ns;     /* since when the program has made no progress, while it owes some */
@@ -140,10 +143,14 @@ unsigned member_stream_open(struct member_stream **ret, struct roster *roster,
     struct member_request m = { .subscribe = request,
                                 .address = address,
                                 .epoch = position_last_epoch(log) };
-    struct member_stream *s = malloc(sizeof *s);
+    struct member_stream *s;
     unsigned code;
 
     assert(request->has_group);
+    if (strlen(request->group.member_name) > MEMBER_NAME_MAX)
+        return subscription_fail(ret_error, CODE(SUBSCRIPTION),
+                                 "a member's name has at most %zu bytes", MEMBER_NAME_MAX);
+    s = malloc(sizeof *s);
     if (s == NULL)
         return subscription_fail(ret_error, CODE(NOT_READY), "no memory for the subscription");
     *s = (struct member_stream){ .epoch = m.epoch,
@@ -174,6 +181,8 @@ void member_stream_close(struct member_stream *s, bool is_by_node)
 {
     if (s == NULL)
         return;
+    if (s->delivered != 0)
+        member_note_delivered(s->member, s->delivered);
     member_remove(s->member, is_by_node && !s->has_stalled);
     subscription_close(s->subscription);
     free(s);
@@ -312,6 +321,7 @@ static void assign(struct member_stream *s, const struct record_source *log,
                  "a failover or a restore may have removed events that this group has processed: "
                  "reading repeats from the last commits that the log has kept");
     subscription_assign(s->subscription, log, &g.shares);
+    subscription_leave_out(s->subscription, &s->skipped);
 }
 
 /* Writes a frame without events, and returns its length. */
@@ -339,9 +349,13 @@ static unsigned put_events(struct member_stream *s, const struct record_source *
                            uint64_t now_ns, uint8_t *to, size_t room, size_t *ret_bytes,
                            sluice_v1_Error *ret_error)
 {
-    const unsigned code =
-        subscription_fill(s->subscription, log, now_ns, to, room, ret_bytes, ret_error);
+    const uint64_t skips = member_status(s->member).skips;
+    unsigned code;
 
+    if (s->skips != skips)
+        member_skips(s->member, &s->skipped);
+    s->skips = skips;
+    code = subscription_fill(s->subscription, log, now_ns, to, room, ret_bytes, ret_error);
     /* The next step tells the member of missed events, and the next assignment of a rollback. */
     if (code == CODE(LOG_BEGINS_LATER))
         return 0;
@@ -350,6 +364,7 @@ static unsigned put_events(struct member_stream *s, const struct record_source *
     if (code == 0 && *ret_bytes > 0 && subscription_frame_events(s->subscription) > 0) {
         await_program(s, now_ns);
         s->sent++;
+        s->delivered |= subscription_frame_shares(s->subscription);
     }
     return code;
 }
@@ -415,6 +430,7 @@ bool member_stream_ack(struct member_stream *s, const struct record_source *log,
         s->has_sent_revoke = false;
         s->generation[0] = '\0';
         s->finished = s->sent;
+        s->delivered = 0;
         member_revoked(s->member);
     }
     return true;

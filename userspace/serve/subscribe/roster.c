@@ -11,6 +11,7 @@
 
 #include "base/clock.h"
 #include "base/format_rest.h"
+#include "base/utf8.h"
 #include "net/heartbeat.h"
 #include "serve/subscribe/balance.h"
 #include "serve/subscribe/pattern_digest.h"
@@ -40,6 +41,9 @@ struct group_member {
     struct ingestion_id stored;    /* the last commit that is known to be applied */
     bool has_made_name;
     struct old_pattern old_pattern;
+    struct skipped_events skipped;
+    uint64_t skips;  /* as member_status.skips */
+    uint64_t failed; /* as PositionChange.failed */
 
     uint64_t planned; /* the shares that it should have */
     bool is_planned;  /* in this round */
@@ -125,7 +129,8 @@ struct standing {
     uint64_t of_generation;    /* held here, in the member's generation */
     uint64_t wanted_by_others; /* of those that it holds */
     uint64_t wanted;
-    uint64_t ready; /* wanted and free */
+    uint64_t ready;  /* wanted and free */
+    bool lacks_name; /* the member got a share before the cluster could store its name */
 };
 
 static struct standing standing_of(const struct group_member *m, const struct positions *p)
@@ -144,6 +149,7 @@ static struct standing standing_of(const struct group_member *m, const struct po
         s.of_generation |= at->generation == m->grant.generation ? here : 0;
         s.wanted_by_others |= at->wanted_by != 0 ? held : 0;
         s.wanted |= wanted;
+        s.lacks_name |= here != 0 && at->member_name[0] == '\0';
         s.ready |= at->holder[0] == '\0' ? wanted : 0;
     }
     return s;
@@ -162,6 +168,19 @@ static void check_assignment(struct group_member *m, const struct positions *p)
                "this member's shares of %s were released or have expired: join again", m->ask.name);
     else if ((s.wanted_by_others | s.ready) != 0)
         m->state = granted != 0 ? MEMBER_REVOKING : MEMBER_JOINING;
+}
+
+/* A skip takes effect within the running assignment, so that it repeats no event. */
+static void copy_skips(struct group_member *m, const sluice_v1_NamedPosition *first)
+{
+    for (uint32_t k = 0; first != NULL && k < first->shares; k++) {
+        uint64_t skips[GROUP_SKIPS_MAX] = { 0 };
+
+        for (pb_size_t i = 0; i < first[k].skips_count; i++)
+            skips[i] = skip_of(first[k].skips[i].index, first[k].skips[i].slot);
+        m->skips += memcmp(m->skipped.of[k], skips, sizeof skips) != 0;
+        memcpy(m->skipped.of[k], skips, sizeof skips);
+    }
 }
 
 /* --- preparing an entry ----------------------------------------------------------------------- */
@@ -191,6 +210,7 @@ static void observe(struct group_member *m, struct roster_round *round)
         refuse(m, CODE(NOT_READY), "a failover is changing the log of this node: join again");
     }
     check_assignment(m, round->positions);
+    copy_skips(m, group_of(m, round->positions));
     round->has_news |= m->state != before;
 }
 
@@ -289,6 +309,10 @@ static void add_change(struct roster_round *round, struct group_member *m)
         c->kind = KIND(WANT);
     if (c->kind != KIND(JOIN))
         c->pattern[0] = '\0';
+    if (!round->knows_skips || (c->kind != KIND(JOIN) && !s.lacks_name))
+        c->member_name[0] = '\0';
+    if (round->knows_skips && c->kind == KIND(LEAVE))
+        c->failed = m->failed;
     if (makes_name) {
         m->has_made_name = true;
     } else if (m->grant.generation != 0) {
@@ -384,6 +408,7 @@ static void take_grant(struct group_member *m, const sluice_v1_NamedPosition *fi
         g->rollback |= at->rollback ? share_bit(k) : 0;
         g->failed_over |= at->failed_over;
     }
+    copy_skips(m, first);
     m->committed = m->stored = (struct ingestion_id){ 0 };
     m->state = MEMBER_READING;
 }
@@ -473,6 +498,9 @@ struct group_member *member_add(struct roster *r, const struct member_request *r
                                 .written_ns = now_ns };
     snprintf(m->ask.name, sizeof m->ask.name, "%s", q->name);
     snprintf(m->ask.holder, sizeof m->ask.holder, "%s", request->address);
+    memcpy(m->ask.member_name, q->group.member_name,
+           strnlen(q->group.member_name, MEMBER_NAME_MAX));
+    utf8_make_plain(m->ask.member_name);
     memcpy(m->ask.pattern, q->pattern, sizeof m->ask.pattern - 1);
     pthread_mutex_lock(&r->lock);
     while (*last != NULL)
@@ -482,6 +510,16 @@ struct group_member *member_add(struct roster *r, const struct member_request *r
     if (r->on_added != NULL)
         r->on_added(r->arg);
     return m;
+}
+
+void member_note_delivered(struct group_member *m, uint64_t shares)
+{
+    pthread_mutex_lock(&m->all->lock);
+    for (uint32_t k = 0; m->state != MEMBER_REFUSED && k < m->ask.shares; k++) {
+        if (!position_is_after(&m->committed, &m->grant.shares.after[k]))
+            m->failed |= shares & share_bit(k);
+    }
+    pthread_mutex_unlock(&m->all->lock);
 }
 
 void member_remove(struct group_member *m, bool is_expected_back)
@@ -499,7 +537,8 @@ void member_remove(struct group_member *m, bool is_expected_back)
 struct member_status member_status(struct group_member *m)
 {
     pthread_mutex_lock(&m->all->lock);
-    const struct member_status s = { m->state, m->grant.number, m->written_ns + POSITIONS_HOLD_NS };
+    const struct member_status s = { m->state, m->grant.number, m->written_ns + POSITIONS_HOLD_NS,
+                                     m->skips };
 
     pthread_mutex_unlock(&m->all->lock);
     return s;
@@ -509,6 +548,13 @@ void member_grant(struct group_member *m, struct member_grant *ret)
 {
     pthread_mutex_lock(&m->all->lock);
     *ret = m->grant;
+    pthread_mutex_unlock(&m->all->lock);
+}
+
+void member_skips(struct group_member *m, struct skipped_events *ret)
+{
+    pthread_mutex_lock(&m->all->lock);
+    *ret = m->skipped;
     pthread_mutex_unlock(&m->all->lock);
 }
 

@@ -8,7 +8,7 @@
  * states.
  *
  * Thread:  any, under the roster's own lock; one round at a time. Times are monotonic.
- * Memory:  3 KiB for each member.
+ * Memory:  7 KiB for each member.
  * Errors:  a member is refused with an ErrorCode and a sentence.
  */
 #ifndef SLUICE_SERVE_SUBSCRIBE_ROSTER_H
@@ -16,6 +16,7 @@
 
 #include "serve/subscribe/subscription.h"
 #include "store/state/groups.h"
+#include "store/state/stuck.h"
 
 #define ROSTER_CHANGES_MAX 160u
 
@@ -35,6 +36,7 @@ struct roster_round {
     const struct positions *positions; /* as this node has applied them */
     uint64_t epoch;                    /* the node's, read before the positions; 0: it has none */
     uint64_t now_ns, unix_ns;          /* when the round began */
+    bool knows_skips;                  /* the cluster may write the formats of PEER_VERSION_SKIPS */
 
     /* roster_prepare() sets these. The caller lowers n to the changes that fit into its entry. */
     sluice_v1_PositionChange change[ROSTER_CHANGES_MAX];
@@ -69,6 +71,9 @@ struct member_request {
 /* Returns NULL without memory. */
 struct group_member *member_add(struct roster *r, const struct member_request *request,
                                 uint64_t now_ns);
+/* The member is about to be removed, and has got events of these shares in its assignment. Each of
+ * them that it has not moved counts a failure (store/state/stuck.h), unless it is expected back. */
+void member_note_delivered(struct group_member *m, uint64_t shares);
 /* The connection has ended, and the caller must not use the member any more. A member that is
  * expected back keeps its shares until their holds expire. Safe on NULL. */
 void member_remove(struct group_member *m, bool is_expected_back);
@@ -85,6 +90,7 @@ struct member_status {
     enum member_state state;
     uint64_t grants;    /* counts its assignments */
     uint64_t leased_ns; /* its holds cannot expire before this time */
+    uint64_t skips;     /* counts the changes of member_skips() */
 };
 struct member_status member_status(struct group_member *m);
 
@@ -104,6 +110,8 @@ struct member_grant {
 };
 /* Gives the latest assignment. */
 void member_grant(struct group_member *m, struct member_grant *ret);
+/* Gives the events that the group skips. An assignment's skips are there before its grant. */
+void member_skips(struct group_member *m, struct skipped_events *ret);
 /* Gives the reason for MEMBER_REFUSED. */
 void member_refusal(struct group_member *m, sluice_v1_Error *ret);
 

@@ -95,6 +95,7 @@ static bool run_round(struct roster_writer *w)
     round->now_ns = clock_monotonic_ns();
     round->unix_ns = clock_unix_ns();
     round->epoch = epoch_of(w);
+    round->knows_skips = cluster_writes(w->config.cluster, PEER_VERSION_SKIPS);
     if (cluster_call(w->config.cluster, copy_positions, w) < 0)
         return false;
     roster_prepare(w->roster, round);

@@ -40,11 +40,14 @@ _Static_assert(POSITION_TEXT_BYTES == sizeof((sluice_v1_Error *)0)->position &&
 struct body {
     uint8_t *at, *end;
     uint32_t events;
+    uint64_t shares;  /* of a member's events, one bit each */
+    bool has_skipped; /* it has passed an event that the group skips */
 };
 
 /* The part of a subscription that only the member of a group has. */
 struct membership {
     struct assigned_shares shares;
+    const struct skipped_events *skipped; /* may be NULL */
     struct expiry expiry_at_open;
     uint32_t frame_events_max;
     uint8_t selected;                      /* the share of the event that was selected last */
@@ -478,14 +481,34 @@ static bool has_first_expired(const struct subscription *s)
     return s->follower.is_untold && s->follower.expired > 0;
 }
 
+static bool is_skipped(const struct membership *m, const struct event_out *event)
+{
+    const uint64_t *skips = m->skipped != NULL ? m->skipped->of[m->selected] : NULL;
+
+    for (size_t i = 0; skips != NULL && i < GROUP_SKIPS_MAX && skips[i] != 0; i++) {
+        if (skips[i] == skip_of(event->index, event->slot))
+            return true;
+    }
+    return false;
+}
+
+/* A skipped event ends the frame, whose commit then frees the skip's place in the share. */
 static int take_assigned(void *arg, const struct event_out *event)
 {
     struct subscription *s = arg;
+    struct membership *m = s->member;
 
-    if (s->body.events == s->member->frame_events_max || has_first_expired(s))
+    if (s->body.events == m->frame_events_max || has_first_expired(s))
         return RECEIVER_PAUSE;
-    s->member->event_share[s->body.events] = s->member->selected;
-    return take(arg, event);
+    if (is_skipped(m, event)) {
+        s->body.has_skipped = true;
+        return 0;
+    }
+    m->event_share[s->body.events] = m->selected;
+    if (s->body.has_skipped || take(arg, event) == RECEIVER_PAUSE)
+        return RECEIVER_PAUSE;
+    s->body.shares |= share_bit(m->selected);
+    return 0;
 }
 
 static void put_text(struct body *b, uint32_t tag, const char *text)
@@ -666,7 +689,13 @@ void subscription_assign(struct subscription *s, const struct record_source *log
     keep_expiry_at_open(s);
 }
 
+void subscription_leave_out(struct subscription *s, const struct skipped_events *skipped)
+{
+    s->member->skipped = skipped;
+}
+
 uint32_t subscription_frame_events(const struct subscription *s) { return s->body.events; }
+uint64_t subscription_frame_shares(const struct subscription *s) { return s->body.shares; }
 
 bool subscription_has_missed(const struct subscription *s, bool assignment_ends)
 {

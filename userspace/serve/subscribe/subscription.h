@@ -19,7 +19,7 @@
 #include "proto/entry.pb.h"
 #include "proto/wire.pb.h"
 #include "store/follow/position.h"
-#include "store/state/positions.h"
+#include "store/state/stuck.h"
 
 #define SUBSCRIPTION_SHARES_MAX 1024u
 /* The least room that subscription_fill() needs: for the largest event, and the fields around
@@ -105,8 +105,11 @@ struct assigned_shares {
 /* Reads these shares from now on, each from its own position. There is at least one. */
 void subscription_assign(struct subscription *s, const struct record_source *log,
                          const struct assigned_shares *shares);
-/* The number of events in the frame that subscription_fill() has just made. */
+/* Borrows the list, which may change between two frames, and omits its events from now on. */
+void subscription_leave_out(struct subscription *s, const struct skipped_events *skipped);
+/* The number of events in the frame that subscription_fill() has just made, and their shares. */
 uint32_t subscription_frame_events(const struct subscription *s);
+uint64_t subscription_frame_shares(const struct subscription *s);
 /* Must the member be told now that it has missed events? A report that could otherwise wait for
  * later events is due when the assignment ends. */
 bool subscription_has_missed(const struct subscription *s, bool assignment_ends);

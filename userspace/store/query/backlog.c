@@ -184,6 +184,18 @@ static int add_packed(const struct backlog *b, const struct part *part,
     return e == -ENODATA ? 0 : e;
 }
 
+int backlog_rest(const struct backlog *b, const struct part *part, const struct ingestion_id *at,
+                 uint64_t *ret_events)
+{
+    struct behind rest = { 0 };
+    bool has_rest;
+    const int e = add_packed(b, part, at, &rest, &has_rest);
+
+    if (e == 0)
+        *ret_events = rest.events;
+    return e;
+}
+
 int backlog_behind(struct backlog *b, const struct ingestion_id *at, struct behind *ret)
 {
     size_t i = parts_search(&b->list, at->index);

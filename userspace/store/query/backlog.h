@@ -31,5 +31,8 @@ struct behind {
 };
 /* Events of all kinds, and bytes of the log, rounded to whole records. */
 int backlog_behind(struct backlog *b, const struct ingestion_id *at, struct behind *ret);
+/* The events of a packed segment after a place in it. All count if the pack does not tell. */
+int backlog_rest(const struct backlog *b, const struct part *part, const struct ingestion_id *at,
+                 uint64_t *ret_events);
 
 #endif

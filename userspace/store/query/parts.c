@@ -71,6 +71,10 @@ void parts_put_one(struct part *part)
 {
     if (atomic_fetch_sub(&part->users, 1) > 1)
         return;
+    for (struct part_note *note = part->notes, *next; note != NULL; note = next) {
+        next = note->next;
+        free(note);
+    }
     handover_close(part->memory);
     free(part);
 }

@@ -36,6 +36,12 @@ enum part_form {
 
 enum part_contents { PART_SURVEYED = 1, PART_HAS_AMENDMENTS = 2, PART_HAS_BARS = 4 };
 
+/* A result about a part, which is freed with the part. It begins a block from malloc(). */
+struct part_note {
+    struct part_note *next;
+    uint64_t key;
+};
+
 struct part {
     _Atomic unsigned users;
     _Atomic uint8_t contents; /* noted by the first query for bars, so that others need not look */
@@ -52,6 +58,7 @@ struct part {
     bool is_cut;
     uint8_t digest[SHA256_BYTES];
     struct index *memory; /* NULL: the index is a file, or the part is not PART_INDEXED */
+    struct part_note *_Atomic notes; /* of share_lag.h; they are only added, at the front */
 };
 
 static inline bool part_has_file(const struct part *part)

@@ -10,13 +10,15 @@
 #include <string.h>
 
 #include "store/state/groups.h"
+#include "store/state/stuck.h"
 
 #define KIND(name) sluice_v1_PositionChange_Kind_##name
 
 _Static_assert(sizeof((sluice_v1_PositionChange *)0)->name ==
                        sizeof((sluice_v1_NamedPosition *)0)->name &&
                    sizeof((sluice_v1_PositionChange *)0)->holder ==
-                       sizeof((sluice_v1_NamedPosition *)0)->holder,
+                       sizeof((sluice_v1_NamedPosition *)0)->holder &&
+                   sizeof((sluice_v1_PositionChange *)0)->member_name == MEMBER_NAME_MAX + 1,
                "entry.options");
 
 /* An entry that is being applied. */
@@ -81,6 +83,7 @@ void position_move(sluice_v1_NamedPosition *at, const struct log_record *r,
     at->index = c->index;
     at->slot = c->slot;
     at->moved_ns = r->time_ns;
+    stuck_note_move(at);
 }
 
 void position_hold(sluice_v1_NamedPosition *at, const struct log_record *r,
@@ -94,6 +97,7 @@ void position_hold(sluice_v1_NamedPosition *at, const struct log_record *r,
     at->session = c->session;
     at->renewed_ns = r->time_ns;
     memcpy(at->holder, c->holder, sizeof at->holder);
+    memcpy(at->member_name, c->member_name, sizeof at->member_name);
     at->pattern_cut = pattern_bytes >= sizeof at->pattern;
     memset(at->pattern, 0, sizeof at->pattern);
     if (!at->pattern_cut)
@@ -128,9 +132,11 @@ static bool begin(const struct applying *a, uint32_t i, uint32_t had,
     if (!make_room(p, i, had, c->shares))
         return false;
     group_forget(&first);
+    stuck_forget(&first);
     first.shares = c->shares;
     first.session = first.held_ns = first.renewed_ns = 0;
     memset(first.holder, 0, sizeof first.holder);
+    memset(first.member_name, 0, sizeof first.member_name);
     memcpy(first.name, c->name, sizeof first.name);
     for (uint32_t k = 0; k < c->shares; k++) {
         first.share = k;
@@ -157,6 +163,7 @@ static void hold(const struct applying *a, uint32_t i, uint32_t had,
     if (at->session != c->session && position_is_held(at, now_ns))
         return;
     group_forget(at);
+    stuck_forget(at);
     position_hold(at, a->record, c);
 }
 
@@ -192,8 +199,24 @@ static void seek_or_remove(const struct applying *a, uint32_t i, uint32_t had,
     }
     for (uint32_t k = 0; k < had; k++) {
         position_move(&a->p->at[i + k], a->record, c);
+        stuck_forget(&a->p->at[i + k]);
         a->p->at[i + k].session = a->p->at[i + k].generation = 0;
         memset(a->p->at[i + k].holder, 0, sizeof a->p->at[i + k].holder);
+    }
+}
+
+/* Stores what a member's change tells operators. A LEAVE that is written twice counts once, because
+ * the first one ends the holds. */
+static void note_member(sluice_v1_NamedPosition *first, const struct log_record *r,
+                        const sluice_v1_PositionChange *c)
+{
+    for (sluice_v1_NamedPosition *at = first; at < first + first->shares; at++) {
+        if (share_member(at) != c->session || strcmp(at->holder, c->holder) != 0)
+            continue;
+        if (c->member_name[0] != '\0')
+            memcpy(at->member_name, c->member_name, sizeof at->member_name);
+        if (c->kind == KIND(LEAVE) && (c->failed & share_bit(at->share)) != 0)
+            stuck_add_failure(at, r);
     }
 }
 
@@ -213,6 +236,7 @@ static void change_group(const struct applying *a, uint32_t i, uint32_t had,
         if (c->kind == KIND(LEAVE) || !may_begin || !begin(a, i, had, c))
             return;
     }
+    note_member(first, a->record, c);
     if (group_find_other_pattern(first, c->pattern_digest, GROUP_SHARES_IN_USE) == NULL)
         group_apply(first, a->record, c);
 }
@@ -227,6 +251,11 @@ static void apply_change(const struct applying *a, const sluice_v1_PositionChang
         return;
     if (c->kind == KIND(SEEK) || c->kind == KIND(REMOVE)) {
         seek_or_remove(a, i, had, c);
+        return;
+    }
+    if (c->kind == KIND(SKIP)) {
+        if (had != 0)
+            stuck_add_skip(&a->p->at[i], c);
         return;
     }
     if (c->session == 0 || c->shares == 0 || c->shares > POSITIONS_SHARES_MAX ||

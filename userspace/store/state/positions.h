@@ -15,7 +15,7 @@
  * number of shares. Then all shares begin at the earliest position, so that no event is missed.
  *
  * Thread:  one at a time.
- * Memory:  380 KiB.
+ * Memory:  660 KiB.
  * Limits:  CLUSTER_POSITIONS_MAX positions, counting each share.
  */
 #ifndef SLUICE_STORE_STATE_POSITIONS_H
@@ -31,6 +31,7 @@
 #define POSITIONS_HOLD_NS    15000000000ull
 #define POSITIONS_SHARES_MAX 64u
 #define POSITIONS_NAME_MAX   (sizeof((sluice_v1_NamedPosition *)0)->name - 1)
+#define MEMBER_NAME_MAX      (sizeof((sluice_v1_NamedPosition *)0)->member_name - 1)
 
 struct positions {
     uint32_t n;

@@ -56,7 +56,7 @@ static int view_subscriptions(struct view_asked *v)
     int e;
 
     cluster_status(v->p->cluster, &node);
-    e = pipeline_subscriptions_each(v->p, true, add_subscription, list, v->error)
+    e = pipeline_subscriptions_each(v->p, LAGS_OWN, add_subscription, list, v->error)
             ?: put(v, state_json_note_lag(json_pack("{s:O}", "subscriptions", list), node.lag_ns));
     json_decref(list);
     return e;

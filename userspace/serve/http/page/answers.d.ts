@@ -38,6 +38,7 @@ interface Execution {
 interface Subscription {
   name: string, position: string, held: boolean, share?: number, shares?: number, holder?: string, pattern?: string
   lagEvents: number | null, lagBytes: number | null, lagSeconds: number | null, movedTime?: string, group?: boolean, member?: number
+  ownLagEvents: number | null, ownLagSeconds: number | null, ownLagEstimated?: boolean, memberName?: string, stuck?: boolean, skips?: string[]
 }
 interface Sender { transport: string, address: string, identity: string, reason: string, member: string, message: string, source: string }
 interface Refusal extends Sender { last: string, count: number }

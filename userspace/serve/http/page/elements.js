@@ -70,7 +70,7 @@ export function button(text, action) {
 
 const TONES = Object.entries({
   good: /^(ok|stored|succeeded|delivered|redriven|leader|receiving|connected|live)$/,
-  bad: /^(critical|fail|breaker|not saving|alarm|dead letter|refused|silent|down|cut|disconnected|unheard)/,
+  bad: /^(critical|fail|breaker|not saving|alarm|dead letter|refused|silent|down|cut|disconnected|unheard|stuck)/,
   warn: /^(warning|wait|running|paused|redriving|started|unread)/
 })
 
