@@ -70,9 +70,11 @@ int reading_check(const struct sluice_options *o, const struct sluice_subscripti
 {
     const sluice_v1_Subscribe *q = NULL;
 
+    if (check_length(o, "a member's name", member_name, CLIENT_MEMBER_NAME_BYTES) < 0)
+        return -EINVAL;
     return check_length(o, "a name", s->name, sizeof(q->name))
                ?: check_length(o, "a pattern", s->pattern, sizeof(q->pattern))
-               ?: check_length(o, "a position", s->after, sizeof(q->after)) ?: check_length(o, "a member's name", member_name, CLIENT_MEMBER_NAME_BYTES);
+               ?: check_length(o, "a position", s->after, sizeof(q->after));
 }
 
 int reading_new(struct reading **ret, const struct sluice_subscription *s,

@@ -125,7 +125,7 @@ static void finish_metrics(struct task_answer *t, struct http_connection *c)
     status_list_fini(&m->list);
 }
 
-/* The list of problems waits for the other members, and the lags for the disk, so a task gets them. */
+/* The problems wait for the other members, and the lags for the disk, so a task gets them. */
 static void answer_metrics(struct http_answerer *a, struct http_connection *c)
 {
     struct scrape *scrape = alloc_sparse(sizeof *scrape);
