@@ -308,6 +308,24 @@ def test_groups(commit: str, has_checkpoint: bool) -> None:
                          list(range(committed, 20)), "the events of " + name)
 
 
+@released("skips.tar.xz")
+@pytest.mark.parametrize("has_checkpoint", (True, False))
+def test_skips(commit: str, has_checkpoint: bool) -> None:
+    """the shares keep their skips, failures and members' names, and a new member gets all other events"""
+    home, expected = unpacked(commit, "skips")
+    node = kept_node(home, 1)
+    if not has_checkpoint:
+        shutil.rmtree(os.path.join(node.data, "checkpoint"))
+    node.start()
+    expect(not has_checkpoint or node.status().checkpoint_index > 0, "it has not read its checkpoint")
+    holds(node, expected)
+    expect_equal(shares_of(node), expected["shares"], "the shares")
+    for name in "early", "late":
+        with contextlib.closing(feed_member(node, name)) as member:
+            expect_equal([int(str(e.id)) for e in itertools.islice(member, 19)], [n for n in range(20) if n != 3],
+                         "the events of " + name)
+
+
 @released("rules.tar.xz")
 def test_rules(commit):
     """rules, an alarm and dead letters come from a checkpoint, or from the log alone, and the rules continue"""

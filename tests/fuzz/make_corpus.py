@@ -280,6 +280,11 @@ grouped = [changed("JOIN", holder="::1", wanted=3, pattern_digest=5),
            changed("WANT", holder="::2", session=8, wanted=2, pattern_digest=5),
            changed("LEAVE", holder="::1", generation=1001, index=9, pattern_digest=5), *stored]
 write("positions", "group", b"".join(bytes([len(m), 4]) + m for m in grouped))
+skipping = [changed("JOIN", holder="::1", wanted=3, pattern_digest=5, member_name="web-1/7"),
+            changed("JOIN", holder="::1", wanted=3, pattern_digest=5),
+            *(changed("SKIP", index=index, slot=3, actor="uid 0") for index in range(14, 4, -1)),
+            changed("LEAVE", holder="::1", generation=1002, index=9, pattern_digest=5, failed=1), *stored]
+write("positions", "skips", b"".join(bytes([len(m), 1]) + m for m in skipping))
 
 # Two members of fuzz_group join, and the first one commits, hands over, and reconnects.
 GENERATION = "00000000000001-0000000000000012-00000000"
@@ -290,6 +295,8 @@ spoken = [(0, wire.Subscribe(name="g", session=1, from_first=True, pattern='{"ty
           (20, wire.Ack(finished=99)),
           (20, wire.Subscribe(name="g", session=1, group={"generation": GENERATION, "committed": "1-2-0"}))]
 write("group", "rebalance", b"".join(bytes([m.ByteSize(), head]) + m.SerializeToString() for head, m in spoken))
+named = [wire.Subscribe(name="g", session=1, from_first=True, group={"member_name": name}) for name in ("x" * 81, "é\n")]
+write("group", "names", b"".join(bytes([m.ByteSize(), 20]) + m.SerializeToString() for m in named))
 
 
 # Each entry of fuzz_rule_entry: its length, the hours since the last one, and the message. The first has index 1.

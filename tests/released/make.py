@@ -15,6 +15,7 @@ No event in them expires, and they have no certificates, so they do not age.
     rules          rules, an alarm and dead letters, of which some are in a checkpoint, and the others only in the log
     subscriptions  named subscriptions, with positions in a checkpoint and after it
     groups         a consumer group in a checkpoint, whose member has left, and one after it with held shares
+    skips          groups with a skip, failures and a member's name, one in a checkpoint and one after it
     flows          a mapping, events with further members, and a flow with an output, a dead letter and their traces
     gaps           open, recovered and accepted gaps, some of them in a checkpoint and a pack, and others after both
     streams        gaps of streams and rows of feeds, before and after a checkpoint, and a collector's spool
@@ -272,6 +273,31 @@ def groups(target: str) -> None:
     expected = {**contents(node), "shares": shares_of(node)}
     node.kill()
     pack("groups", home, expected, target)
+
+
+def skips(target: str) -> None:
+    home = os.path.join(WORK, "skips")
+    node = kept_node(home, 1, {"node.id": 1})
+
+    def fail_and_skip(name: str) -> None:
+        for _ in range(3):
+            with contextlib.closing(feed_member(node, name)) as member:
+                bad = next(iter(member.batches(size=4)))[3]
+            wait_until(lambda: not node.json("subscription", "show", name)[0]["held"], "the member has left")
+        node.cli("subscription", "skip", name, str(bad.ingestion_id))
+        node.cli("tail", "--group", name + "-tail", "--member-name", "web-1", "--from", "first", "--count", "1")
+        wait_until(lambda: not node.json("subscription", "show", name + "-tail")[0]["held"], "the tail has left")
+
+    node.start()
+    keep_events(node)
+    with node.stream() as s:
+        s.batch([trade("feed", b"%d" % n, n) for n in range(20)])
+    fail_and_skip("early")
+    fill_until_checkpoint(node)
+    fail_and_skip("late")
+    expected = {**contents(node), "shares": shares_of(node)}
+    node.kill()
+    pack("skips", home, expected, target)
 
 
 def rules(target: str) -> None:
@@ -821,7 +847,7 @@ def make(target: str, *parts: str) -> None:
     os.makedirs(target, exist_ok=True)
     for write in (one, upgraded, pruned, restored, rules, subscriptions, flows, gaps, archived, lost, table, audit,
                   editions, saved, claims, three, regions, packed_regions, secret_regions, commands, cluster_commands,
-                  requests, streams, wide, homes, grants, unfinished, withdrawn, narrow, groups, long_list, spilled,
+                  requests, streams, wide, homes, grants, unfinished, withdrawn, narrow, groups, skips, long_list, spilled,
                   reopened, heartbeats, protocol, configuration):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions)):
             write(target)
