@@ -65,6 +65,19 @@ def test_the_status_shows_the_pause_and_a_query_gets_all_events() -> None:
         reached(node, "indexed,consumed", hurry=False)
 
 
+def test_a_scrape_of_a_groups_lags_leaves_the_pause_alone() -> None:
+    port = free_port()
+    with in_burst(Node("scraped", audit__sign_interval_s=3600, http__listen="127.0.0.1:%d" % port)) as node:
+        send(node, "early", 1)
+        node.cli("tail", "--group", "risk", "--from", "first", "--count", "1")
+        await_pause(node, PAUSING)
+        metrics = requests.get("http://127.0.0.1:%d/metrics" % port, timeout=WAIT_S).text
+        expect("\nsluice_group_share_stuck{" in metrics and "\nsluice_group_share_lag_events{" not in metrics,
+               "the group's metrics lack only the lags")
+        node.cli("wait", "--for", "consumed", "--no-hurry", "--timeout", "1", code=1)
+        expect_equal(paused(node), PAUSING, "after the scrape")
+
+
 @pytest.mark.parametrize("words, code", [
     (("wait", "--for", "consumed", "--timeout", "%d" % WAIT_S), 0),
     (("audit", "prove", "0", "--source", "burst", "--wait-s", "0"), None),

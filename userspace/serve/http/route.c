@@ -9,6 +9,7 @@
 
 #include "base/alloc.h"
 #include "base/clock.h"
+#include "base/job/pause.h"
 #include "event/event_json.h"
 #include "serve/cluster/state.h"
 #include "serve/health/view_request.h"
@@ -24,6 +25,7 @@
 #include "serve/http/subscribe.h"
 #include "serve/http/task_answer.h"
 #include "serve/http/view_answer.h"
+#include "store/query/keep_up.h"
 
 /* --- figures and health ----------------------------------------------------------------------- */
 
@@ -62,7 +64,8 @@ static void take_subscriptions(const struct admin_source *ask, struct metrics_of
     free(answer);
 }
 
-/* Lags need an index of the log's end, so only a cluster with a consumer group pays for them. */
+/* Lags need an index of the log's end, so only a cluster with a consumer group pays for them.
+ * Scrapes come all the time, so they must neither end nor prevent the pause of a burst. */
 static void run_scrape(struct task *t)
 {
     struct scrape *scrape = (struct scrape *)t;
@@ -73,8 +76,11 @@ static void run_scrape(struct task *t)
     take_subscriptions(scrape->problems.source, m, 0);
     for (struct shares s = { 0 }; shares_next(&s, m->shares, m->shares_count);)
         has_group |= shares_are_group(s);
-    if (has_group)
-        take_subscriptions(scrape->problems.source, m, clock_monotonic_ns() + SCRAPE_LAGS_NS);
+    if (!has_group || jobs_are_paused(clock_monotonic_ns()))
+        return;
+    parts_keep_pause(true);
+    take_subscriptions(scrape->problems.source, m, clock_monotonic_ns() + SCRAPE_LAGS_NS);
+    parts_keep_pause(false);
 }
 
 static void free_scrape(struct task *t) { alloc_sparse_free(t, sizeof(struct scrape)); }
