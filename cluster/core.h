@@ -207,6 +207,7 @@ struct cluster {
     struct job pack_job;   /* the packer's */
     bool copies_packs;     /* a fetch waits for the job of node/pack_loan.h */
     struct job copy_job;
+    _Atomic uint64_t copy_steps;  /* counts the pieces that this job has copied or checked */
     uint64_t lends_until_ns;      /* another node copies this one's packs, so none are joined */
     _Atomic uint64_t pack_wanted; /* the segment with this record is to be packed anew; 0: none */
     _Atomic uint64_t free_history, free_wanted;  /* cluster_free_archived() */

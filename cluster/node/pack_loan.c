@@ -122,6 +122,7 @@ static int copy_pieces(struct attempt *a, const struct byte_sink *sink, void *pi
 
         if (e < 0 || (e = sink->write(sink->arg, piece, a->loan.request.bytes, offset)) < 0)
             return e;
+        a->c->copy_steps++;
         if (!job_sleep_until(a->job,
                              asked_ns + (rate > 0 ? a->loan.request.bytes * NS_PER_S / rate : 0)))
             return -ESHUTDOWN;
@@ -160,10 +161,18 @@ static bool has_own_key(const struct pack *p)
     return e == 0 && strcmp(key.id, p->key_id) == 0;
 }
 
-static bool goes_on(void *arg, uint64_t bytes)
+static bool goes_on(struct job *j)
 {
-    job_progress(arg);
-    return !job_stops(arg);
+    job_progress(j);
+    return !job_stops(j);
+}
+
+static bool on_checked(void *arg, uint64_t bytes)
+{
+    const struct attempt *a = arg;
+
+    a->c->copy_steps++;
+    return goes_on(a->job);
 }
 
 /* The records before the pack have to be applied first. */
@@ -175,7 +184,7 @@ static int hand_over(struct attempt *a)
         if (e != -EAGAIN)
             return e;
         e = cluster_wait(a->c, a->from - 1, RETRY_NS);
-        if (e == -ESHUTDOWN || !goes_on(a->job, 0))
+        if (e == -ESHUTDOWN || !goes_on(a->job))
             return -ESHUTDOWN;
     }
 }
@@ -189,7 +198,7 @@ static int copy(struct attempt *a)
     if (e == 0 && !has_own_key(p->pack))
         e = -ENOKEY;
 #ifndef PLANT_COPY_UNVERIFIED
-    e = e ?: packed_verify(p, true, goes_on, a->job);
+    e = e ?: packed_verify(p, true, on_checked, a);
 #endif
     if (e == 0) {
         a->pack.pack = p->pack;

@@ -92,7 +92,8 @@ struct peer_heard {
 struct following {
     uint64_t term, spoken; /* the highest index that it has sent, or taken to be here */
     uint64_t last,
-        still_ms; /* the log here ends so, and more is committed: since then; 0: not so */
+        still_ms;     /* the log here ends so, and more is committed: since then; 0: not so */
+    uint64_t fetched; /* grows while a fetch copies or applies packs, and the log's end stays */
 };
 
 /* What a leader of this term said at this time of its commit index. */

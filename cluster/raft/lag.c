@@ -28,17 +28,21 @@ static bool is_kept(const struct cluster *c, const struct promise *p)
 static void follow(struct cluster *c, const struct raft_append_entries *a)
 {
     const uint64_t last = log_last_index(c->log);
+    const uint64_t fetched = c->fetching ? c->copy_steps + c->applied_index : 0;
     struct following *f = &c->engine->following;
 
-    if (f->term != a->term)
-        *f = (struct following){ .term = a->term, .last = f->last, .still_ms = f->still_ms };
+    if (f->term != a->term) {
+        f->term = a->term;
+        f->spoken = 0;
+    }
     if (a->prev_log_index + a->n_entries > f->spoken)
         f->spoken = a->prev_log_index + a->n_entries;
     if (a->leader_commit <= last)
         f->still_ms = 0;
-    else if (f->still_ms == 0 || f->last != last)
+    else if (f->still_ms == 0 || f->last != last || f->fetched != fetched)
         f->still_ms = c->heard_ms;
     f->last = last;
+    f->fetched = fetched;
     /* A node that has caught up once keeps its zeros, because receipts may be waiting for it. */
     if (c->engine->current_ms == 0 && c->engine->led_ms == 0 &&
         a->leader_commit > last + BACKLOG_ENTRIES_MIN)

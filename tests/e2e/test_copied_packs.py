@@ -105,6 +105,19 @@ def test_a_node_that_is_killed_during_a_copy_goes_on() -> None:
     expect_whole(cluster, node, known)
 
 
+def test_a_log_has_not_stalled_while_its_next_pack_arrives() -> None:
+    """each piece restarts the time after which the status lists log_stalled"""
+    cluster, _ = packed("moving")
+    with copying_slowly(cluster) as node:
+        seen = [node.status()]
+
+        def has_restarted() -> bool:
+            seen.append(node.status())
+            return seen[-1].last_index == seen[-2].last_index and 0 < seen[-1].still_ns < seen[-2].still_ns
+        wait_until(has_restarted, "the time restarts, although the log ends where it did")
+    cluster.stop()
+
+
 def test_the_leader_does_not_replace_a_pack_while_it_is_copied() -> None:
     cluster, known = packed("busy")
     with copying_slowly(cluster) as node:
