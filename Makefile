@@ -326,7 +326,7 @@ test-ecosystem: ## install programs from conda-forge (needs micromamba) and npm,
 	@SLUICE_BIN=build/release /usr/bin/python3 -B -m pytest -q $(or $(TESTS),tests/ecosystem)
 
 test-clients: clients ## check the client packages, and test all four clients against real nodes; TESTS names files
-	@deploy/deps.sh test
+	@deploy/deps.sh postgresql
 	@$(MAKE) -s -j$$(nproc) BUILD=release all
 	@userspace/typescript/check.sh
 	@userspace/java/check.sh

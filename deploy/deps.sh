@@ -14,7 +14,8 @@
 #   container     test, podman and what makes the image, for tests/container/
 #   web           test, a browser and npm, for `make test-web`
 #   ecosystem     test, npm and Go, for `make test-ecosystem`
-#   clients       only npm, Java and their tools, for `make clients`; `make test-clients` also needs test
+#   clients       only npm, Java and their tools, for `make clients`; `make test-clients` also needs the next one
+#   postgresql    test, PostgreSQL and its driver for Python, for `make test-clients`
 #   peers         test, and the programs of others that `make bench-peers` measures
 #   site          only MkDocs, for `make docs-site`
 #   distribution  only what makes an empty Debian (tests/distribution/run.sh)
@@ -83,10 +84,11 @@ add_set() {
       add junit5 checkstyle libgoogle-gson-java # the checks and the adapter of the Java package
       add libsqlite3-dev                        # the exactly-once example in C
       ;;
+    postgresql) add_set test; add postgresql python3-psycopg2 ;;
     peers) add_set test; add etcd-server libsqlite3-dev libpq-dev postgresql clickhouse-server influxdb ;;
     site) add mkdocs mkdocs-material ;;
     distribution) add mmdebstrap debian-archive-keyring ;;
-    *) say "there is no set $1; there are build, test, lint, producers, deb, ansible, kernel, systemd, container, web, ecosystem, clients, peers, site and distribution"; exit 2 ;;
+    *) say "there is no set $1; there are build, test, lint, producers, deb, ansible, kernel, systemd, container, web, ecosystem, clients, postgresql, peers, site and distribution"; exit 2 ;;
   esac
 }
 [ $# -gt 0 ] || set -- test lint
@@ -219,7 +221,7 @@ fi
 # Nor do the servers that were installed here start with the machine: some would listen on all its addresses.
 for p in "${todo[@]}"; do
   case $p in
-    prometheus | nats-server | nginx-light | etcd-server | clickhouse-server | influxdb)
+    prometheus | nats-server | nginx-light | etcd-server | clickhouse-server | influxdb | postgresql)
       [ "$p" != etcd-server ] || p=etcd
       [ "$p" != nginx-light ] || p=nginx
       ! command -v systemctl >/dev/null || "${sudo[@]}" systemctl -q disable "$p" || say "the service $p is still enabled" ;;

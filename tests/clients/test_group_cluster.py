@@ -8,6 +8,7 @@ import pytest
 
 from example_rig import Example
 from group_rig import Feed, Fleet, blocked
+from postgresql_rig import PostgresExample, start_server
 from programs_rig import Programs, by_region
 from sluice_cluster import Cluster
 from sluice_node import wait_until
@@ -133,6 +134,8 @@ def kill_and_freeze_replicas(examples: list[Example], feed: Feed) -> None:
 def test_results_are_exact_after_a_freeze_kills_and_a_failover(programs: Programs, six: Cluster, feed: Feed) -> None:
     active, standby, region = by_region(six)
     examples = [Example(pool, active + standby) for pool in programs.pools]
+    examples += [PostgresExample(pool, active + standby, start_server())
+                 for pool in programs.pools if pool.language == "python"]
     kill_and_freeze_replicas(examples, feed)
     with four_members(programs, feed) as fleet:
         for node in standby:
