@@ -208,6 +208,28 @@ def test_a_bad_pattern_is_a_typed_error(programs: Programs, node: Node) -> None:
     programs.run(scenario)
 
 
+def test_a_long_name_or_pattern_is_refused_with_its_limit(programs: Programs, node: Node) -> None:
+    """The limit counts bytes. A NUL must not cut a text, which would select another name or all events."""
+    def scenario(p: Program) -> None:
+        def pattern(size: int) -> str:
+            text = '{"source": ["%s", "é"]}' % p.source
+            return text + " " * (size - len(text.encode()))
+
+        expected = p.store(node, 1)
+        expect_next(p.open_consumer(addresses=addresses(node), name=p.source.ljust(64, "x"), pattern=pattern(16384)),
+                    expected)
+        p.close(p.consumer)
+        cases: list[tuple[Json, str]] = [({"name": "n" * 65}, "64"), ({"pattern": pattern(16385)}, "16384|16 KiB")]
+        if p.language != "c":  # its texts end at a NUL
+            cases += [({"name": p.source + "\0x"}, "NUL|letters"), ({"pattern": "\0" + pattern(0)}, "NUL")]
+        for options, cause in cases:
+            with fails("(Request|Config)") as error:
+                p.open_consumer(addresses=addresses(node), **options).call("read")
+            error.match(cause)
+            p.close(p.consumer)
+    programs.run(scenario)
+
+
 def test_replicas_take_any_free_share(programs: Programs, node: Node) -> None:
     def scenario(p: Program) -> None:
         events = p.store(node, 40)  # one record, so each share gets its part as one batch

@@ -58,7 +58,8 @@ class Answer:
         parameters = [("decimals", given.get("decimals", "18")), *parameters, ("format", "arrow")]
         self._target = f"{path}?{urlencode(parameters)}"
         if len(self._target) > TARGET_BYTES_MAX:
-            raise RequestError("the query is too long: ask for the symbols in several groups, or for all of them")
+            raise RequestError(f"the query is too long: its URL has {len(self._target)} bytes, and may have at most "
+                               f"{TARGET_BYTES_MAX}. Ask for the symbols in several groups, or for all of them")
         is_export = path != "/bars" and not given.keys() & {"limit", "count", "group-by"}
         self._query_s = float(given.get("timeout", EXPORT_S if is_export else QUERY_S))
 

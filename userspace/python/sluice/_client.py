@@ -33,6 +33,7 @@ RANGE = {"start": "from", "end": "to"}
 # The numbers that a node takes for milliseconds since 1970: see userspace/base/time/when.c.
 MILLISECONDS = range(10 ** 10, 10 ** 13)
 SYMBOLS_MAX = 32  # as parameters of a query
+NAME_BYTES_MAX, PATTERN_BYTES_MAX, POSITION_BYTES_MAX = 64, 16384, 40  # of proto/wire.options
 JSON_NAMES = {name: re.sub("_(.)", lambda letter: letter[1].upper(), name)
               for detail in DETAILS.values() for name in detail.names}
 UNITS_S = {"s": 1, "sec": 1, "second": 1, "m": 60, "min": 60, "minute": 60, "h": 3600, "hour": 3600, "d": 86400,
@@ -207,10 +208,12 @@ class Client:
         begin = moment(None if start == "now" else start, "first", 3)
         if last_generation and not re.fullmatch(r"[0-9]{14}-[0-9]{16}-[0-9a-f]{8}", str(last_generation)):
             raise RequestError("last_generation must be the generation of an Assignment")
+        check_text("the name", name or "", NAME_BYTES_MAX)
+        request = pb.text(1, check_text("the pattern", pattern(where), PATTERN_BYTES_MAX))
         if group:
             claim = group_claim(name, shares, stall_s, after=after, after_epoch=after_epoch or None, end=end,
                                 share=share)
-            return GroupSubscription(self._cluster, claim, pb.text(1, pattern(where)), begin, membership)
+            return GroupSubscription(self._cluster, claim, request, begin, membership)
         if any(given is not None for given in membership):
             raise RequestError("on_assign, on_revoke, on_missed, stall_s and last_generation need group=True")
         if after and start:
@@ -229,7 +232,7 @@ class Client:
         elif min(share, shares) < 0:
             raise RequestError("a share cannot be negative")
         claim = Claim(name or "", None if isinstance(share, str) else share, shares, wait_for_name or share == "any")
-        return Subscription(self._cluster, claim, pb.text(1, pattern(where)) + moment(end, "now", 5), begin,
+        return Subscription(self._cluster, claim, request + moment(end, "now", 5), begin,
                             position_of(after or "", after_epoch), end == "now")
 
     def query(self, symbol: Names = None, *, type: Names = None, source: Names = None, start: Time = None,
@@ -291,6 +294,19 @@ def send_rules(data: object, source: str | None, symbol: str | None, type: str |
                  id_suffix=f"~{generation}".encode() if generation else b"")
 
 
+def check_text(what: str, text: str, bytes_max: int) -> str:
+    """A node of an earlier release cuts a text at a NUL, and refuses a long one without naming the limit."""
+    try:
+        data = text.encode() if isinstance(text, str) else text
+    except UnicodeError:
+        raise RequestError(f"{what} is not valid Unicode") from None
+    if len(data) > bytes_max:
+        raise RequestError(f"{what} is too long: it has {len(data)} bytes, and may have at most {bytes_max}")
+    if b"\0" in data:
+        raise RequestError(f"{what} contains a NUL")
+    return text
+
+
 def group_claim(name: str | None, shares: int, stall_s: float | None, **excluded: object) -> Claim:
     if not name:
         raise RequestError("a group needs a name")
@@ -304,11 +320,11 @@ def group_claim(name: str | None, shares: int, stall_s: float | None, **excluded
 
 def position_of(after: str, epoch: int) -> Position:
     if "@" not in after:
-        return Position(after, epoch)
+        return Position(check_text("the position", after, POSITION_BYTES_MAX), epoch)
     parts = re.fullmatch(r"([^@]+)@([0-9]{1,19})", after)
     if not parts or epoch not in (0, int(parts[2])):
         raise RequestError('a position with its epoch looks like "1-42-7@2", and takes no other after_epoch')
-    return Position(parts[1], int(parts[2]))
+    return Position(check_text("the position", parts[1], POSITION_BYTES_MAX), int(parts[2]))
 
 
 def document(name: str, given: Any) -> str:

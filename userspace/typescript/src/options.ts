@@ -40,7 +40,10 @@ const isText = (value: unknown) => typeof value === 'string' && value !== '' && 
 export const TEXT: Rule = ['a non-empty string', isText];
 export const FLAG: Rule = ['true or false', (value) => typeof value === 'boolean'];
 export const FUNCTION: Rule = ['a function', (value) => typeof value === 'function'];
-export const NAME: Rule = ['1 to 64 bytes of text', (value) => isText(value) && Buffer.byteLength(`${value}`) <= 64];
+export const NAME: Rule = [
+  '1 to 64 bytes of text without a NUL',
+  (value) => isText(value) && Buffer.byteLength(`${value}`) <= 64 && !`${value}`.includes('\0'),
+];
 
 export function integer(min: number, max = 2 ** 31 - 1): Rule {
   return [

@@ -168,6 +168,7 @@ public final class SluiceConsumer implements AutoCloseable {
     public static final class Builder extends ClientBuilder<Builder> {
         private static final Pattern NAME = Pattern.compile("[\\w.-]{1,64}");
         private static final int GROUP_SHARES_MAX = 64;
+        private static final int PATTERN_BYTES_MAX = 16_384;
         private static final long STALL_NS = 300 * AwakeClock.SECOND;
 
         private final Subscribe.Builder request = Subscribe.newBuilder();
@@ -316,7 +317,20 @@ public final class SluiceConsumer implements AutoCloseable {
          * @throws SluiceException for the same causes as {@link SluiceProducer.Builder#connect}
          */
         public SluiceConsumer subscribe() throws InterruptedException {
+            checkPattern();
             return new SluiceConsumer(this);
+        }
+
+        /** A node of an earlier release cuts a pattern at a NUL, and refuses a long one without naming the limit. */
+        private void checkPattern() {
+            int bytes = request.getPatternBytes().size();
+            if (bytes > PATTERN_BYTES_MAX) {
+                throw new RequestException("the pattern is too long: it has " + bytes + " bytes, and may have at most "
+                    + PATTERN_BYTES_MAX);
+            }
+            if (request.getPattern().indexOf(0) >= 0) {
+                throw new RequestException("the pattern contains a NUL");
+            }
         }
 
         /** A member reads only two batches ahead, so it needs larger batches for the same throughput. */
