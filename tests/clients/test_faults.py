@@ -1,4 +1,6 @@
 """test_faults.py - lost nodes, receipts and consumers, at one node and at three, also of release 0.4."""
+import json
+import re
 import signal
 import time
 from collections.abc import Callable, Iterator
@@ -7,9 +9,10 @@ import pytest
 
 import releases
 from adapters import RETRY_FOREVER, Adapter
+from group_rig import Member
 from programs_rig import Program, Programs, addresses, expect_next, fails, ids, place_of, read, serials, single_node
 from sluice_cluster import Cluster, Pki
-from sluice_node import BIN, Node, field, stored, trade, wait_until
+from sluice_node import BIN, WAIT_S, Node, field, stored, trade, wait_until
 from tcp_relay import Relay
 
 WINDOW_EVENTS = 1000
@@ -157,6 +160,76 @@ def test_memory_is_bounded_during_an_outage(programs: Programs, node: Node) -> N
         taken = p.producer.response()["taken"]
         assert sorted(map(int, ids(p.in_log(node)))) == list(range(taken))
     programs.run(scenario)
+
+
+def test_a_producer_outlasts_a_node_that_stops_during_the_last_batch(programs: Programs, node: Node) -> None:
+    def scenario(p: Program) -> None:
+        relay = Relay(node).open()
+        p.open_producer(addresses=addresses(relay), deadline_ms=120_000)
+        p.send(p.trades(1))
+        relay.drop_responses()
+        events = p.trades(50)
+        p.producer.request("send", events=events)
+        wait_until(lambda: len(p.in_log(node)) > 1, "an event is stored without a receipt")
+        p.together(node.stop)
+        p.together(node.start)
+        p.expect_receipts(events)
+        p.close(p.producer)
+        assert sorted(ids(p.in_log(node))) == sorted(ids(p.acknowledged))
+    programs.run(scenario)
+
+
+def test_an_exit_reports_the_events_without_a_receipt(programs: Programs, node: Node) -> None:
+    """libsluice has no hook at the exit, and leaves this to the program's callback."""
+    def scenario(p: Program) -> None:
+        p.open_producer(addresses=addresses(node), deadline_ms=120_000)
+        p.send(p.trades(1))
+        p.together(lambda: node.cli("cluster", "pause"))
+        p.producer.call("flood", source=p.source)
+        wait_until(lambda: p.producer.call("taken")["taken"], "the client has taken events")
+        p.producer.process.stdin.close()
+        p.producer.process.wait(WAIT_S)
+        wait_until(lambda: re.search("(no|without a) receipt", "".join(p.producer.log)), "the client reports the loss")
+    programs.run(scenario, without=("c",))
+
+
+def test_a_node_stops_during_a_consumers_last_batch(programs: Programs, node: Node) -> None:
+    """Each client has two consumers and two members. One of each closes while the node is down, and warns. The others
+    close when the node is back, and bring it their commits."""
+    def join(p: Program, name: str) -> Member:
+        return Member(p.adapter(), addresses=addresses(node), name=p.source + name, from_first=True,
+                      pattern=json.dumps({"source": [p.source]}))
+
+    def close(consumer: Adapter, member: Member) -> None:
+        member.adapter.request("leave", journal=member.journal)
+        consumer.call("commit")
+        member.block.unlink()
+        consumer.call("close")
+        member.adapter.response()
+
+    def scenario(p: Program) -> None:
+        members = [join(p, name) for name in ("-early-group", "-late-group")]
+        consumers = [p.open_consumer(addresses=addresses(node), name=p.source + name) for name in ("-early", "-late")]
+        for member in members:
+            member.block.touch()
+        events = p.store(node, 1)
+        for consumer in consumers:
+            expect_next(consumer, events)
+        wait_until(lambda: all(member.ids() for member in members), "the members are in their handlers")
+        p.together(node.stop)
+        close(consumers[0], members[0])
+        for adapter in consumers[0], members[0].adapter:
+            wait_until(lambda: "last commit may" in "".join(adapter.log), "the client warns")
+        p.together(node.start)
+        close(consumers[1], members[1])
+        assert "last commit may" not in "".join([*consumers[1].log, *members[1].adapter.log])
+        for adapter in *consumers, *(member.adapter for member in members):
+            p.close(adapter)
+        later, successor = p.store(node, 1), join(p, "-late-group")
+        expect_next(p.open_consumer(addresses=addresses(node), name=p.source + "-late", wait=True), later)
+        assert wait_until(successor.ids, "the next member reads") == ids(later)
+        successor.leave()
+    programs.run(scenario, without=("c",))
 
 
 def pause_during(p: Program, node: Node, wait: Callable[[], None]) -> None:

@@ -14,10 +14,11 @@ from . import _profile, _protobuf as pb, _values as values
 from ._answer import Answer
 from ._batches import Position
 from ._credentials import Path, TokenFile
-from ._errors import RequestError, RetentionError, SendResult
+from ._errors import Error, RequestError, RetentionError, SendResult
 from ._event import DETAILS, EPOCH
 from ._group import Assignment, GroupSubscription, Membership
 from ._input import is_table, length
+from ._log import log, say_if_swallowed
 from ._network import RETRY_S, Cluster, Pool, parse
 from ._producer import Outbox, Producer
 from ._progress import Progress
@@ -132,9 +133,13 @@ class Client:
                 used, sender.connection = sender.connection, None
                 self._pool.put(history, used)
                 return result
+            except Error as e:
+                say_if_swallowed(e)
+                raise
             finally:
                 if sender.connection and not sender.is_abandoned:
                     sender.connection.close()
+                log.wait()
 
     async def send_async(self, data: object, *, source: str | None = None, symbol: str | None = None,
                          type: str | None = None, time_zone: str | None = None, rename: Mapping[str, str] | None = None,

@@ -3,15 +3,14 @@
 The files are read for each connection, so that they can be renewed. While they are unusable, for example halfway
 through a renewal, the last valid credentials stay in use. A pickled client takes only the paths with it.
 """
-import logging
 import os
 import pathlib
 import ssl
 
 from ._errors import TLSError
+from ._log import log
 
 Path = str | os.PathLike[str]
-log = logging.getLogger("sluice")
 
 
 def pinned(path: Path) -> Path:

@@ -20,7 +20,8 @@ from ._decode import read_events
 from ._errors import (AccessError, Error, GapWarning, RequestError, RetentionError, TLSError, UnavailableError,
                       UpgradeError)
 from ._event import Event
-from ._network import Address, Cluster, Connection, log
+from ._log import log
+from ._network import Address, Cluster, Connection
 from ._subscription import ACK_S, FINISH_S, POLL_S, Callback, Claim, Loop, Subscription, position_of
 
 T = TypeVar("T")
@@ -131,6 +132,8 @@ class Member(Loop[T]):
         self.commits = AssignmentCommits(self.membership.last_generation or "", self.on_commit)
         self.begun = self.finished = 0  # this connection's frames with events
         self.acked = b""  # the last Ack on this connection
+        self.has_joined = False  # on this connection, so the node has stored the commit in the request
+        self.has_events = False
         self.error: Error | None = None  # ends the loop after on_revoke
 
     @abc.abstractmethod
@@ -161,23 +164,25 @@ class Member(Loop[T]):
             has_left = self.leave_for_better_node()
             if has_left:
                 return  # on_revoke comes before the next join
+            assert self.connection or not (self.assignment or self.inbox or self.buffer)
             self.connection = self.connection or self.join()
             self.is_idle = False
             while not self.is_idle and len(self.inbox) < INBOX_MAX:
                 fields = self.next_frame(self.connection, seconds)
                 if fields is not None:
                     self.inbox.append(read_frame(fields))
+                    self.has_joined |= self.inbox[-1].assignment is not None
                 seconds = 0
         except (OSError, AccessError, TLSError) as e:
             self.recover(e)
 
     def join(self) -> Connection:
-        assert not (self.assignment or self.inbox or self.buffer)
         connection = self.find_node()
         group = (pb.number(1, self.stall_s) + pb.number(2, min(self.size, 2 ** 32 - 1))
                  + pb.text(3, self.commits.generation) + pb.text(4, self.commits.committed.text))
         self.subscribe(connection, self.of._start + pb.fixed(10, self.session) + pb.message(14, group))
         self.types, self.begun, self.finished, self.acked = connection.types, 0, 0, b""
+        self.has_joined = False
         return connection
 
     def find_node(self) -> Connection:
@@ -224,21 +229,32 @@ class Member(Loop[T]):
                 self.lock.release()
 
     def on_commit(self, _: Position) -> None:
-        self.try_acknowledge()
+        if not self.is_inherited():
+            self.try_acknowledge()
 
-    def close(self) -> None:
+    def finish(self) -> None:
         self.commits.end()
         self.stop_finder()
         for frame in self.inbox:
             if frame.missed:
                 log.warning("%s", frame.missed)
         with self.lock:
-            self.acknowledge()
-            if self.connection:
-                self.connection.finish(FINISH_S)
-            for connection in filter(None, (self.connection, self.better)):
-                connection.close()
-            self.connection = None
+            try:
+                self.acknowledge()
+                has_left = self.connection and not self.connection.finish(FINISH_S) and self.has_joined
+                if not has_left and self.has_events and self.commits.committed.text:
+                    self.rescue_commit()
+            finally:
+                self.disconnect()
+
+    def commit_again(self, until: float) -> Exception | None:
+        """The request of a short new membership carries the commit."""
+        self.connection = self.join()
+        for frame in map(read_frame, self.frames_until(self.connection, until)):
+            if frame.assignment:
+                break
+        self.connection.finish(FINISH_S)
+        return None
 
     # --- on the program's thread -------------------------------------------------------------------------------------
 
@@ -287,7 +303,7 @@ class Member(Loop[T]):
 
     def take_events(self, frame: Frame) -> None:
         """The last frame of a batch stays unfinished, so that the node notices a program that hangs in that batch."""
-        self.finished, self.begun = self.begun, self.begun + 1
+        self.finished, self.begun, self.has_events = self.begun, self.begun + 1, True
         self.try_acknowledge()
         if not self.buffer:
             self.due = time.monotonic() + self.wait_s
@@ -373,6 +389,6 @@ class EventMember(Member[Event]):
         self.commit_done()
         return super().wind_up()
 
-    def close(self) -> None:
+    def finish(self) -> None:
         self.commit_done()
-        super().close()
+        super().finish()

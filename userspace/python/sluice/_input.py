@@ -15,6 +15,7 @@ from typing import Any
 
 from ._errors import DataError, require
 from ._event import Event
+from ._log import SENDER
 from ._rows import Chunk, Rules, chunk_of, encode_event
 
 LINGER_S = 0.1  # of a slow iterator, a batch takes the events of so long
@@ -104,7 +105,7 @@ class Handover:
         self.caught_up: queue.SimpleQueue[None] = queue.SimpleQueue()
         self.has_ended = threading.Event()
         self.error: BaseException | None = None
-        threading.Thread(target=self.run, name="sluice-send", daemon=True).start()
+        threading.Thread(target=self.run, name=SENDER, daemon=True).start()
 
     # --- the caller's thread -----------------------------------------------------------------------------------------
 

@@ -2,15 +2,17 @@
 
 A failure that another attempt may mend is an OSError. All others are errors of this package.
 """
+import codecs
 import contextlib
 import ipaddress
-import logging
 import os
 import random
+import select
 import selectors
 import socket
 import ssl
 import time
+import weakref
 from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple, TypeVar
 from urllib.parse import urlsplit
@@ -19,6 +21,7 @@ from . import _protobuf as pb
 from ._credentials import Path, PemFiles
 from ._errors import (AccessError, Error, InUseError, RequestError, RetentionError, RollbackError, TLSError,
                       UnavailableError, UpgradeError)
+from ._log import log
 
 T = TypeVar("T")
 EVENTS_PORT, HTTP_PORT = 7400, 7480
@@ -38,11 +41,14 @@ UNAUTHENTICATED = 5
 TOKEN_EXPIRED = 21  # a new connection may have a new token, so this is final only as the answer to a hello
 REFUSALS = (AccessError, TLSError)  # of credentials
 REUSE_S = 10.0  # a connection is kept no longer, so that it learns of new types and tokens
-log = logging.getLogger("sluice")
 
 
 class EarlyTimeout(TimeoutError):
     """A connect was abandoned before its full time, so the server may only be distant."""
+
+
+class EndOfInput(ConnectionError):
+    """The node has closed its side of the connection."""
 
 
 class Address(NamedTuple):
@@ -269,6 +275,7 @@ class Connection:
         self.socket.setblocking(False)
         self.selector = selectors.DefaultSelector()
         self.selector.register(self.socket, selectors.EVENT_READ)
+        connections.add(self)
         try:
             self.send(1, pb.number(1, 1) + pb.text(2, "python") + pb.text(3, token) + pb.number(4, history)
                       + pb.number(5, True) + pb.number(6, reads))
@@ -294,19 +301,48 @@ class Connection:
         return {name.lower(): number for number, name in self.types.items()}
 
     def close(self) -> None:
+        connections.discard(self)
         self.selector.close()
         self.socket.close()
 
-    def finish(self, seconds: float) -> None:
-        """Lets the node read all that was sent: a socket that is closed with unread input resets its connection."""
+    def finish(self, seconds: float) -> Exception | None:
+        """Lets the node read all that was sent: a socket that is closed with unread input resets its connection.
+
+        Returns the reason if the node may not have read everything.
+        """
         until = time.monotonic() + seconds
-        with contextlib.suppress(OSError):
+        failure: Exception | None = EndOfInput("the node has closed the connection") if self.has_ended() else None
+        try:
             self.socket.settimeout(seconds)
             if self.output:
                 self.socket.sendall(self.output)
-            self.socket.shutdown(socket.SHUT_WR)
-            while time.monotonic() < until and self.socket.recv(1 << 18):
-                pass
+            socket.socket.shutdown(self.socket, socket.SHUT_WR)  # SSLSocket's own method would stop decrypting
+        except OSError as e:
+            failure = failure or e
+        self.output.clear()
+        try:
+            self.socket.setblocking(False)
+            while (left_s := until - time.monotonic()) > 0 and (frame := self.frame(left_s)) is not None:
+                if error := dict(pb.fields(frame)).get(3):
+                    return error_of(dict(pb.fields(error)), is_hello=False)
+        except (EndOfInput, ssl.SSLError):  # TLS may object to the bare end of the stream
+            return failure
+        except (OSError, ValueError, TypeError) as e:
+            return failure or e
+        return failure or TimeoutError("the node does not answer")
+
+    def has_ended(self) -> bool:
+        """Has the node closed or reset the connection? While input is waiting, only Linux tells that."""
+        try:
+            if not hasattr(select, "POLLRDHUP"):
+                return not socket.socket.recv(self.socket, 1, socket.MSG_PEEK)
+            poll = select.poll()
+            poll.register(self.socket, select.POLLRDHUP)
+            return bool(poll.poll(0))
+        except BlockingIOError:
+            return False
+        except (OSError, ValueError):
+            return True
 
     def send(self, field: int, body: bytes) -> None:
         """Queues a ClientFrame, and never waits."""
@@ -382,9 +418,24 @@ class Connection:
                     return None
                 continue
             if not data:
-                raise ConnectionError("the node has closed the connection")
+                raise EndOfInput("the node has closed the connection")
             self.input += data
             self.silent_s = 0.0
+
+
+def close_inherited() -> None:
+    """Closes a forked child's copies. They would keep a crashed parent's connections open, and its shares held."""
+    for connection in list(connections):
+        with contextlib.suppress(OSError):  # a fork does not copy a kqueue
+            connection.socket.close()
+            connection.close()
+
+
+# A sending thread would import this codec at its first connect. A child that is forked meanwhile could never import it.
+codecs.lookup("idna")
+connections: weakref.WeakSet[Connection] = weakref.WeakSet()
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=close_inherited)
 
 
 class Pool:

@@ -2,7 +2,7 @@
 
 Callers encode their events, and append them to the queue of an Outbox. The outbox's thread takes the whole queue, and
 sends it until each event has a result. Events that arrive meanwhile form the next round. A failure is logged when it
-happens, and is kept until flush(), close() or the exit of the program reports it.
+happens, and is kept until flush(), close() or the end of the process reports it.
 
 A receipt for nothing but duplicates or refusals has no epoch, and a connection can outlast a failover. If the last
 receipt is of this kind, a flush therefore waits until the thread has read the epoch from a new Welcome.
@@ -24,15 +24,21 @@ from ._errors import (DataError, Error, RefusedError, RequestError, RollbackErro
                       WindowFullError)
 from ._event import Event
 from ._input import is_event
-from ._network import RETRY_S, WARN_EVERY_S, Cluster, Connection, log
+from ._log import SENDER, log, say, say_if_swallowed
+from ._network import RETRY_S, WARN_EVERY_S, Cluster, Connection
 from ._progress import Progress
 from ._rows import Rules, chunk_of, encode_event
 from ._send import Batch, Sender, span
 from ._send_async import TURN_ROWS, WINDOW_BYTES
 from ._shapes import Parts
+from ._sigterm import Watch
 
 Given = Event | Mapping[str, Any] | bytes
+SIGTERM_S = 5.0  # below the 10 seconds after which Docker sends SIGKILL
+EXIT_THREAD = "sluice-exit"
 unclosed: set["Producer"] = set()
+killer = 0  # the thread that waits for the receipts after SIGTERM, and then kills the process
+exit_watched_in = 0  # the process that has a thread in close_after_threads()
 
 
 class Outbox(Sender):
@@ -76,6 +82,8 @@ class Outbox(Sender):
                 self.check_open()
                 if not self.has_room(windows):
                     raise WindowFullError("too many events are waiting for receipts, so this event was not taken")
+            if killer:
+                self.wait_for_kill()
             if self.is_closed:
                 self.check_open()
             if not self.queue:  # before the append, so that Ctrl-C cannot leave an event with a sleeping thread
@@ -86,6 +94,11 @@ class Outbox(Sender):
                 self.queue.clear()
                 self.check_open()
             return self.started + len(self.queue) - 1
+
+    def wait_for_kill(self) -> None:
+        with self.lock:
+            while killer not in (0, threading.get_ident()):
+                self.changed.wait(1)
 
     def check_open(self) -> None:
         if self.error:
@@ -156,6 +169,7 @@ class Outbox(Sender):
     def report(self, check: bool) -> SendResult:
         """Gives the results since the last report. Of several errors, the gravest has the others as its causes."""
         with self.lock:
+            self.wait_for_kill()
             errors = [self.failure()] if self.error else []
             if at_risk := self.at_risk():
                 errors.append(self.rollback())
@@ -253,9 +267,8 @@ class Producer:
 
     def __init__(self, outbox: Outbox, check: bool) -> None:
         self._outbox, self._check = outbox, check
-        threading.Thread(target=outbox.serve, name="sluice-send", daemon=True).start()
-        unclosed.add(self)
-        watch_child_exit(os.getpid())
+        threading.Thread(target=outbox.serve, name=SENDER, daemon=True).start()
+        remember(self)
 
     def put(self, event: Given, timeout: float | None = None) -> int:
         """Queues one event, and returns its row number. The caller may change the dict afterwards.
@@ -263,10 +276,14 @@ class Producer:
         The call waits only while the window is full, and raises WindowFullError after `timeout` seconds of that.
         An invalid or refused event is logged, and makes the next `flush` or `close` raise RefusedError.
         """
-        if not self._outbox.has_types:
-            self._outbox.wait(self._has_types, timeout)
-            self._check_start()
-        return self._outbox.add(event, timeout, 1)
+        try:
+            if not self._outbox.has_types:
+                self._outbox.wait(self._has_types, timeout)
+                self._check_start()
+            return self._outbox.add(event, timeout, 1)
+        except Error as e:
+            say_if_swallowed(e)
+            raise
 
     async def put_async(self, event: Given) -> int:
         """As `put`, for asyncio. It queues the event first, and then waits while the window is full."""
@@ -287,7 +304,8 @@ class Producer:
         """
         is_done = self._outbox.begin_flush(closes=False)
         self._outbox.wait(is_done, timeout)
-        return self._end_flush(is_done())
+        with self._reporting():
+            return self._end_flush(is_done())
 
     async def flush_async(self, timeout: float | None = None) -> SendResult:
         is_done = self._outbox.begin_flush(closes=False)
@@ -298,7 +316,8 @@ class Producer:
         """As `flush`, and ends the producer. After `timeout` seconds, it gives up the events without a receipt."""
         is_done = self._outbox.begin_flush(closes=True)
         self._outbox.wait(is_done, timeout)
-        return self._end_close(is_done())
+        with self._reporting():
+            return self._end_close(is_done())
 
     async def close_async(self, timeout: float | None = None) -> SendResult:
         is_done = self._outbox.begin_flush(closes=True)
@@ -338,12 +357,23 @@ class Producer:
                 raise
             log.error("%s", described(e))
 
+    @contextlib.contextmanager
+    def _reporting(self) -> Iterator[None]:
+        try:
+            yield
+        except Error as e:
+            if not self._outbox.is_inherited:
+                say_if_swallowed(e)
+            raise
+        finally:
+            log.wait()
+
     def _has_types(self) -> bool:
         return self._outbox.has_types or self._outbox.is_closed
 
     def _check_start(self) -> None:
         if self._outbox.error and not self._outbox.has_types:  # the error is raised here, and no event is lost
-            unclosed.discard(self)
+            forget(self)
         self._outbox.check_open()
         if not self._outbox.has_types:
             raise WindowFullError("the producer has no connection yet, so this event was not taken")
@@ -364,8 +394,10 @@ class Producer:
         with self._outbox.lock:
             self._outbox.is_abandoned = True  # the thread may still be trying its first connection
             self._outbox.wake()
-        unclosed.discard(self)
-        return self._outbox.report(self._check)
+        try:
+            return self._outbox.report(self._check)
+        finally:
+            forget(self)
 
 
 def described(error: BaseException) -> str:
@@ -382,38 +414,116 @@ def show_beneath(report: BaseException, replaced: BaseException) -> None:
     report.__suppress_context__ = False
 
 
-@atexit.register
-def close_all() -> None:
-    """Closes the producers that the program has left open. It prints failures, because logging may be off by now."""
-    until = time.monotonic() + RETRY_S
+# --- the end of the process ------------------------------------------------------------------------------------------
+
+def remember(producer: Producer) -> None:
+    with sigterm.lock:
+        sigterm.start()
+        unclosed.add(producer)
+    watch_child_exit()
+
+
+def forget(producer: Producer) -> None:
+    with sigterm.lock:
+        unclosed.discard(producer)
+        if not unclosed and not killer:
+            sigterm.stop()
+
+
+def settle_all(seconds: float, closes: bool, occasion: str = "a producer was not closed, and has failed") -> None:
+    """Waits for the receipts of the open producers. It prints failures, because logging may be off by now."""
+    until = time.monotonic() + seconds
     for producer in list(unclosed):
-        producer._check = True
+        outbox = producer._outbox
+        is_done = outbox.begin_flush(closes)
         try:
-            try:
-                producer.close(max(until - time.monotonic(), 0))
-            except KeyboardInterrupt:
-                until = 0
-                producer.close(0)
+            outbox.wait(is_done, max(until - time.monotonic(), 0))
+        except KeyboardInterrupt:
+            until = 0
+        if not is_done():
+            outbox.stop(producer._overdue())
+        try:
+            outbox.report(check=True)
         except Error as e:
-            print(f"sluice: a producer was not closed, and has failed: {described(e)}", file=sys.stderr, flush=True)
+            say(f"{occasion}: {described(e)}")
+        if closes or outbox.error:
+            forget(producer)
+    log.wait()
 
 
-@functools.cache
-def watch_child_exit(pid: int) -> None:
-    """A child of multiprocessing skips atexit, but waits for its threads. This runs once for each `pid`."""
-    if "multiprocessing" in sys.modules and sys.modules["multiprocessing"].parent_process():
-        threading.Thread(target=close_after_threads, name="sluice-exit", daemon=False).start()
+class AfterAtexit:
+    """Flushes in its turn among the functions of atexit, and closes when atexit has run and dropped them all.
+
+    The functions in between may still put events. logging.shutdown() is one of them, and empties buffering handlers.
+    """
+
+    def __call__(self) -> None:
+        settle_all(RETRY_S, closes=False)
+
+    def __del__(self) -> None:
+        settle_all(RETRY_S, closes=True)
+
+
+@contextlib.contextmanager
+def settled_for_sigterm() -> Iterator[None]:
+    """The program runs on meanwhile, but its calls of producers wait, so they take no event and hide no failure."""
+    global killer
+    killer = threading.get_ident()
+    try:
+        with contextlib.suppress(Exception):  # nothing may keep the process alive
+            settle_all(SIGTERM_S, closes=False, occasion="SIGTERM ends the process, and a producer has failed")
+        yield
+    finally:
+        killer = 0
+
+
+def skips_atexit() -> bool:
+    """Is this a child that multiprocessing has forked, by itself or through its server? Those end with os._exit()."""
+    module = sys.modules.get("multiprocessing")
+    if not module:
+        return False
+    if getattr(module.current_process(), "_inheriting", False):  # it imports the main module, and has no parent yet
+        return "multiprocessing.forkserver" in sys.modules
+    is_spawned = "--multiprocessing-fork" in sys.orig_argv and module.get_start_method(allow_none=True) == "spawn"
+    return module.parent_process() is not None and not is_spawned
+
+
+def watch_child_exit() -> None:
+    """A child that skips atexit still waits for its threads, unless one of threading's own exit functions fails.
+
+    That of ThreadPoolExecutor does fail in a child that one of its threads has forked, so a flush runs before it.
+    """
+    global exit_watched_in
+    with sigterm.lock:
+        if exit_watched_in != os.getpid() and skips_atexit():
+            threading.Thread(target=close_after_threads, name=EXIT_THREAD, daemon=False).start()
+            exit_watched_in = os.getpid()
+            with contextlib.suppress(AttributeError, RuntimeError):  # RuntimeError: those functions have already run
+                getattr(threading, "_register_atexit")(flush_if_alone)
+
+
+def other_threads() -> list[threading.Thread]:
+    """The program's threads that Python waits for, except the main thread."""
+    return [thread for thread in threading.enumerate() if thread.is_alive() and not thread.daemon
+            and thread is not threading.main_thread() and thread.name != EXIT_THREAD]
+
+
+def flush_if_alone() -> None:
+    if not other_threads():  # those may still ask for the results
+        settle_all(RETRY_S, closes=False)
 
 
 def close_after_threads() -> None:
-    while others := [thread for thread in threading.enumerate()
-                     if thread.is_alive() and not thread.daemon and thread is not threading.current_thread()]:
+    threading.main_thread().join()  # it counts as a daemon if a daemon has forked, as for a pool's later workers
+    while others := other_threads():
         others[0].join()
-    close_all()
+    settle_all(RETRY_S, closes=True)
 
 
 def disown_all() -> None:
     """After a fork, the child has no sending threads. The parent sends the queued events, and reports their results."""
+    global killer
+    killer = 0
     while unclosed:
         outbox = unclosed.pop()._outbox
         outbox.make_locks()
@@ -422,5 +532,7 @@ def disown_all() -> None:
         outbox.stop(RequestError("it belongs to the parent process, so open another one after a fork"))
 
 
+atexit.register(AfterAtexit())
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=disown_all)
+sigterm = Watch(settled_for_sigterm)

@@ -17,7 +17,8 @@ from ._epochs import Record, is_restore_between, latest_epoch, latest_record
 from ._errors import HiddenRowsWarning, LoadRange, Refusal, RefusedError, RollbackError, SendResult, UnavailableError
 from ._hidden import HiddenBars
 from ._input import Handover, chunks, is_at_hand, is_iterator, is_table, items_of, piece_of
-from ._network import REFUSALS, Cluster, Connection, Patience, log
+from ._log import log
+from ._network import REFUSALS, Cluster, Connection, Patience
 from ._progress import Progress
 from ._rows import Chunk, Rules, amends, source_of
 

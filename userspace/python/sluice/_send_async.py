@@ -18,6 +18,7 @@ from typing import Any, NamedTuple
 from . import _protobuf as pb
 from ._errors import Error, SendResult, WindowFullError, require
 from ._input import Piece, chunks, is_event, is_iterator, is_stream, items_of
+from ._log import SENDER
 from ._network import REUSE_S, Cluster, Pool
 from ._rows import Chunk, Rules, chunk_of, encode_event, source_of
 from ._send import DUPLICATE, Batch, Pipeline, Tally
@@ -164,7 +165,7 @@ class Courier:
             return
         self.round = Round(self, calls, rows)
         try:
-            threading.Thread(target=self.round.run, args=[self.on_round_end], name="sluice-send", daemon=True).start()
+            threading.Thread(target=self.round.run, args=[self.on_round_end], name=SENDER, daemon=True).start()
         except RuntimeError as e:  # the system has no further thread
             self.round.error = e
             self.on_round_end(self.round)

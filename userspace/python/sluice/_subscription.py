@@ -5,6 +5,7 @@ import collections
 import concurrent.futures
 import inspect
 import math
+import os
 import secrets
 import threading
 import time
@@ -16,11 +17,12 @@ from . import _protobuf as pb
 from ._batches import Batch, Commits, Position
 from ._decode import read_events
 from ._epochs import are_unordered
-from ._errors import (AccessError, GapWarning, HasPosition, InUseError, RequestError, RetentionError, RollbackError,
-                      StaleWarning, TLSError)
+from ._errors import (AccessError, Error, GapWarning, HasPosition, InUseError, RequestError, RetentionError,
+                      RollbackError, StaleWarning, TLSError)
 from ._event import Event
 from ._finder import Finder, Freshness
-from ._network import REFUSALS, Cluster, Connection, Patience, log
+from ._log import log
+from ._network import REFUSALS, Cluster, Connection, Patience
 
 T = TypeVar("T")
 Outcome = str | RollbackError | RetentionError  # the position after a frame, or an error that moves the position
@@ -31,6 +33,7 @@ PROBE_POSITION = "1-9223372036854775807-0"  # no log reaches it, so a node ignor
 TURN_S, REST_S = 0.05, 0.001  # after each turn, an async loop rests so that other tasks, timers and signals run
 BEHIND_S = 0.02
 FINISH_S = 2.0
+LAST_COMMIT_S = 5.0  # a closing loop that has lost its node tries so long to reach one
 HEARTBEAT_S = 3.0
 SILENCE_S_MIN, SILENCE_S_MAX = 3.0, 10.0  # the client's timeout counts within these limits
 
@@ -66,6 +69,7 @@ class Subscription(HasPosition):
         self._session = secrets.randbits(64) | 1 if claim.name else 0
         self._interrupted: Commits | None = None  # of a loop over batches that a rollback or retention has ended
         self._is_closed = False
+        self._loops = 0  # how many have begun
 
     def close(self) -> None:
         """Ends the loop when it has finished with its current event or batch. Any thread may call this."""
@@ -165,6 +169,7 @@ class Loop(abc.ABC, Generic[T]):
         self.silence_s = min(max(self.cluster.timeout, SILENCE_S_MIN), SILENCE_S_MAX)
         self.better: Connection | None = None  # from the finder, until the loop subscribes on it
         self.has_begun = self.has_ended = False
+        self.pid = os.getpid()  # of the process that has the connection
 
     @abc.abstractmethod
     def goes_on(self) -> bool:
@@ -175,13 +180,58 @@ class Loop(abc.ABC, Generic[T]):
         """Waits briefly for the node, on any thread. The iterator then runs on the program's thread."""
 
     @abc.abstractmethod
-    def close(self) -> None:
+    def finish(self) -> None:
         """Sends the last commit, and closes the connection."""
+
+    @abc.abstractmethod
+    def commit_again(self, until: float) -> Exception | None:
+        """Sends the last commit over a new `connection`. Returns or raises the reason of a failure."""
+
+    def close(self) -> None:
+        """A forked child that exits leaves its parent's loop alone."""
+        if self.pid == os.getpid():
+            self.finish()
+
+    def is_inherited(self) -> bool:
+        """For a commit, which then has no connection to go to."""
+        if self.pid != os.getpid():
+            log.warning("a commit in a forked child has no effect: commit in the process that runs the loop")
+        return self.pid != os.getpid()
+
+    def rescue_commit(self) -> None:
+        """For a loop whose last commit may have been lost with its connection. That would repeat events."""
+        until = time.monotonic() + LAST_COMMIT_S
+        while True:
+            self.leave()
+            try:
+                failure = self.commit_again(until)
+            except (OSError, Error) as e:
+                failure = e
+            finally:
+                self.disconnect()
+            if not isinstance(failure, OSError) or time.monotonic() + POLL_S >= until:
+                break
+            time.sleep(POLL_S)
+        if failure:
+            log.warning("the last commit may be lost, so events may be delivered again: %s", failure)
+
+    def frames_until(self, connection: Connection, until: float) -> Iterator[list[tuple[int, Any]]]:
+        """The frames without the heartbeats. Raises TimeoutError when the time is over."""
+        while (left_s := until - time.monotonic()) > 0:
+            frame = connection.receive(5, left_s)
+            if frame is not None and 7 not in dict(frame):
+                yield frame
+        raise TimeoutError("the node does not answer, or has no leader")
+
+    def disconnect(self) -> None:
+        for connection in filter(None, (self.connection, self.better)):
+            connection.close()
+        self.connection = self.better = None
 
     def subscribe(self, connection: Connection, fields: bytes) -> None:
         heartbeat_ms = int(min(HEARTBEAT_S, self.silence_s / 3) * 1000)
         connection.send(4, self.of._request + fields + pb.number(13, heartbeat_ms))
-        self.is_stale = False
+        self.is_stale, self.pid = False, os.getpid()
 
     def next_frame(self, connection: Connection, seconds: float) -> list[tuple[int, Any]] | None:
         """None after a heartbeat, or if no frame comes within this time."""
@@ -264,6 +314,10 @@ class Reader(Loop[T]):
         super().__init__(subscription)
         self.claim = subscription._claim
         subscription._interrupted = None
+        self.number = subscription._loops = subscription._loops + 1
+        self.start = subscription.position
+        self.last_event = ""  # the position of the last one received, until a rollback or a gap ends the loop
+        self.acked_in_time = ""  # the last Ack that was sent before its connection had ended
         self.asked_share = subscription.share or 0
         self.share = subscription.share  # the positions belong to this share, and must not be sent for another
         self.busy_attempts = 0  # that have found the name in use, in a row
@@ -312,12 +366,15 @@ class Reader(Loop[T]):
                 if warning := top.get(6):
                     warnings.warn(warning.decode(), GapWarning)
                 self.has_ended = self.has_ended and not self.ends_too_early(position)
-                return read_events([data for field, data in frame if field == 1], types), position
+                events = read_events([data for field, data in frame if field == 1], types)
+                self.last_event = position_of(events[-1], 0).text if events else self.last_event
+                return events, position
         except (RollbackError, RetentionError) as e:
             e.epoch = self.resume_position().epoch  # after a rollback, the events that are kept may still be in doubt
             if isinstance(e, RetentionError) and self.connection and self.connection.epoch:
                 e.epoch = self.connection.epoch
             self.leave()
+            self.last_event = ""
             return [], e
         except InUseError as e:
             self.leave()
@@ -357,13 +414,18 @@ class Reader(Loop[T]):
         connection = self.better or self.cluster.events.first(lambda at: Connection(self.cluster, at, reads=True))
         self.better = None
         after = self.resume_position() if self.share == self.asked_share else Position()
-        start = (pb.text(2, after.text) or self.of._start) + pb.number(7, self.asked_share)
-        self.subscribe(connection, start + pb.fixed(10, self.of._session) + pb.number(11, after.epoch))
+        self.subscribe_after(connection, after, self.asked_share)
         if self.claim.name:  # a backlog hides the lack of heartbeats
             connection.limit_retransmission(SILENCE_S_MAX)
         self.keeps_backlog = False
         self.acked_at = time.monotonic()
         return connection
+
+    def subscribe_after(self, connection: Connection, after: Position, share: int) -> None:
+        """Processes that have inherited one subscription get different sessions, so only one of them gets the name."""
+        session = self.of._session and self.of._session ^ os.getpid() << 1
+        self.subscribe(connection, (pb.text(2, after.text) or self.of._start) + pb.number(7, share)
+                       + pb.fixed(10, session) + pb.number(11, after.epoch))
 
     def ends_too_early(self, position: str) -> bool:
         """For a follower, "now" may be before the events that this client has sent. Then the loop asks again."""
@@ -387,6 +449,8 @@ class Reader(Loop[T]):
         if self.is_ack_due():
             assert self.connection
             self.acked = self.processed()
+            if not self.connection.has_ended():
+                self.acked_in_time = self.acked
             self.connection.send(5, pb.text(1, self.acked))
 
     def leave_if_broken(self) -> bool:
@@ -413,14 +477,46 @@ class Reader(Loop[T]):
         super().leave()
         self.acked = None
 
-    def close(self) -> None:
+    def finish(self) -> None:
         self.stop_finder()
-        if self.connection:
-            if self.claim.name:
-                self.acknowledge()
-                self.connection.finish(FINISH_S)
-            self.connection.close()
-        self.acked = self.connection = None
+        try:
+            if self.claim.name and not self.send_last_commit() and self.has_commits():
+                self.rescue_commit()
+        finally:
+            self.disconnect()
+            self.acked = None
+
+    def has_commits(self) -> bool:
+        """A later loop over the subscription has the same session, and takes over the commits with the name."""
+        return bool(self.last_event) and self.processed() not in ("", self.start) and self.number == self.of._loops
+
+    def send_last_commit(self) -> bool:
+        """Returns False if another connection has to send it."""
+        if not self.connection:
+            return False
+        self.acknowledge()
+        failure = self.connection.finish(FINISH_S)
+        if isinstance(failure, (RollbackError, RetentionError)):  # the name's next reader would not be told
+            log.warning("the subscription closes before it has reported: %s", failure)
+            return True
+        if self.has_ended and isinstance(failure, OSError) and not isinstance(failure, (Error, TimeoutError)):
+            # A node closes the connection by itself when all events up to the end are acknowledged.
+            return Position(self.acked_in_time).order() >= Position(self.last_event).order()
+        return failure is None and self.acked == self.processed()
+
+    def commit_again(self, until: float) -> Exception | None:
+        committed = Position(self.processed(), self.of.epoch)
+        self.connection = self.cluster.events.first(lambda at: Connection(self.cluster, at, reads=True))
+        self.subscribe_after(self.connection, committed, self.share or 0)
+        has_events = is_end = False
+        for fields in self.frames_until(self.connection, until):  # a node ignores an Ack that is ahead of its frames
+            frame = dict(fields)
+            has_events, is_end = has_events or 1 in frame, bool(frame.get(3))
+            if is_end or Position(frame.get(2, b"").decode()).order() >= committed.order():
+                break
+        self.connection.send(5, pb.text(1, committed.text))
+        failure = self.connection.finish(FINISH_S)
+        return None if is_end and not has_events else failure  # the node then moves the name, and closes by itself
 
 
 class EventReader(Reader[Event]):
@@ -496,7 +592,8 @@ class BatchReader(Reader[Batch]):
 
     def on_commit(self, position: Position) -> None:
         self.of.position, self.of.epoch = position
-        self.try_acknowledge()
+        if not self.is_inherited():
+            self.try_acknowledge()
 
     def try_acknowledge(self) -> None:
         while self.is_ack_due() and self.lock.acquire(blocking=False):
@@ -571,8 +668,8 @@ class BatchReader(Reader[Batch]):
         return bool(self.buffer) and (len(self.buffer) >= self.size or self.has_ended or not self.connection
                                       or (self.is_idle and time.monotonic() >= self.buffer[0][2]))
 
-    def close(self) -> None:
+    def finish(self) -> None:
         if not self.is_interrupted:
             self.commits.end()
         with self.lock:
-            super().close()
+            super().finish()
