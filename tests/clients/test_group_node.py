@@ -2,6 +2,7 @@
 import json
 import re
 import shutil
+import socket
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -9,6 +10,7 @@ import pytest
 
 import archive_rig
 import releases
+from adapters import ClientError
 from example_rig import Example
 from group_rig import SHARES, Feed, Fleet, Member, blocked
 from programs_rig import Program, Programs, addresses, ids, single_node
@@ -89,6 +91,22 @@ def test_list_release_and_seek(programs: Programs, node: Node) -> None:
             node.cli("subscription", "seek", group.name, "--to", "first")
         members, log = fleet.join(), list(feed.log())
         wait_until(lambda: all(member.ids() == log for member in members), "all trades come again")
+
+
+def test_a_member_has_a_name(programs: Programs, node: Node) -> None:
+    def scenario(p: Program) -> None:
+        adapter, longest = p.adapter(), "é" * 40
+        options = {"addresses": addresses(node), "name": p.source, "shares": 2}
+        with pytest.raises(ClientError, match=r"\b80\b"):  # libsluice refuses it before it has a journal
+            raise ClientError(Member(adapter, **options, member_name=longest + "x").next_error())
+        members = [Member(adapter, **options), Member(adapter, **options, member_name=longest)]
+        names = {longest, "%s/%d" % (socket.gethostname(), adapter.process.pid)}
+        wait_until(lambda: all(m.update().held() for m in members), "each member has a share")
+        wait_until(lambda: {s.get("memberName") for s in node.json("subscription", "show", p.source)} == names,
+                   "the shares show their members' names")
+        for member in members:
+            member.leave()
+    programs.run(scenario)
 
 
 def test_members_replace_fixed_consumers_one_by_one(programs: Programs, node: Node) -> None:

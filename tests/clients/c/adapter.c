@@ -516,6 +516,7 @@ static json_t *op_join(json_t *command)
         .from_first = json_is_true(json_object_get(command, "from_first")),
         .shares = number(command, "shares"),
         .stall_s = number(command, "stall_s"),
+        .member_name = text(command, "member_name"),
         .batch_events = number(command, "batch_events"),
         .commit_by_hand = !commits_at(m, "batch"),
         .on_batch = on_batch,

@@ -194,6 +194,7 @@ public final class Adapter {
             SluiceConsumer.Builder builder = consumerOptions(command).group(text(command, "name"));
             option(command, "shares", value -> builder.group(text(command, "name"), Integer.parseInt(value)));
             option(command, "stall_s", value -> builder.stallTimeout(Duration.ofSeconds(Long.parseLong(value))));
+            option(command, "member_name", builder::memberName);
             return builder;
         }, Path.of(journal), text(command, "commit")));
         return OK;

@@ -65,7 +65,7 @@ class Member(threading.Thread):
             command.get("name"), command.get("pattern"), start="first" if command.get("from_first") else None,
             group=True, on_assign=self.on_assign, on_revoke=self.on_revoke,
             on_missed=lambda error: note(command, describe(error)),
-            **{key: command[key] for key in ("shares", "stall_s") if key in command})
+            **{key: command[key] for key in ("shares", "stall_s", "member_name") if key in command})
 
     def on_assign(self, assignment: sluice.Assignment) -> None:
         self.last = None

@@ -51,6 +51,7 @@ async function runMember(command, signal) {
       ...connectOptions(command), name, pattern, shares, batchEvents, batchMs, signal,
       group: true,
       from: command.from_first ? 'first' : undefined,
+      memberName: command.member_name,
       stallMs: command.stall_s && command.stall_s * 1000,
       onAssign: ({ generation, ...rest }) => write({ assign: generation, ...rest }),
       onRetention: (error) => write({ ...describe(error), shares: error.shares }),

@@ -34,7 +34,7 @@ RANGE = {"start": "from", "end": "to"}
 # The numbers that a node takes for milliseconds since 1970: see userspace/base/time/when.c.
 MILLISECONDS = range(10 ** 10, 10 ** 13)
 SYMBOLS_MAX = 32  # as parameters of a query
-NAME_BYTES_MAX, PATTERN_BYTES_MAX, POSITION_BYTES_MAX = 64, 16384, 40  # of proto/wire.options
+NAME_BYTES_MAX, MEMBER_NAME_BYTES_MAX, PATTERN_BYTES_MAX, POSITION_BYTES_MAX = 64, 80, 16384, 40  # proto/wire.options
 JSON_NAMES = {name: re.sub("_(.)", lambda letter: letter[1].upper(), name)
               for detail in DETAILS.values() for name in detail.names}
 UNITS_S = {"s": 1, "sec": 1, "second": 1, "m": 60, "min": 60, "minute": 60, "h": 3600, "hour": 3600, "d": 86400,
@@ -181,7 +181,8 @@ class Client:
                   on_assign: Callable[[Assignment], object] | None = None,
                   on_revoke: Callable[[Assignment], object] | None = None,
                   on_missed: Callable[[RetentionError], object] | None = None,
-                  stall_s: float | None = None, last_generation: str | None = None) -> Subscription:
+                  stall_s: float | None = None, last_generation: str | None = None,
+                  member_name: str | None = None) -> Subscription:
         """The events that match a pattern, as they are committed.
 
         name            The cluster keeps the position under this name, so `start` and `after` count only once.
@@ -197,6 +198,7 @@ class Client:
         on_missed       Gets each RetentionError, so that the member continues instead of raising the error.
         stall_s         A member loses its shares if it takes longer for a batch. The default is 300 seconds.
         last_generation The greatest generation in your stored results. It is refused if its history was given up.
+        member_name     Operators see the member under this name. The default is HOST/PID.
         """
         def moment(given: Time, word: str, field: int) -> bytes:
             if given is None or given == word:
@@ -209,18 +211,20 @@ class Client:
             except ValueError as e:
                 raise RequestError(str(e)) from None
 
-        membership = Membership(on_assign, on_revoke, on_missed, stall_s, last_generation)
+        membership = Membership(on_assign, on_revoke, on_missed, stall_s, last_generation, member_name)
         begin = moment(None if start == "now" else start, "first", 3)
         if last_generation and not re.fullmatch(r"[0-9]{14}-[0-9]{16}-[0-9a-f]{8}", str(last_generation)):
             raise RequestError("last_generation must be the generation of an Assignment")
         check_text("the name", name or "", NAME_BYTES_MAX)
+        check_text("member_name", member_name or "", MEMBER_NAME_BYTES_MAX)
         request = pb.text(1, check_text("the pattern", pattern(where), PATTERN_BYTES_MAX))
         if group:
             claim = group_claim(name, shares, stall_s, after=after, after_epoch=after_epoch or None, end=end,
                                 share=share)
             return GroupSubscription(self._cluster, claim, request, begin, membership)
         if any(given is not None for given in membership):
-            raise RequestError("on_assign, on_revoke, on_missed, stall_s and last_generation need group=True")
+            raise RequestError("on_assign, on_revoke, on_missed, stall_s, last_generation and member_name "
+                               "need group=True")
         if after and start:
             raise RequestError("give either start or after")
         if after == "" and not start:

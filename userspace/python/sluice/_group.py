@@ -7,7 +7,9 @@ thread. Both run only while the program asks for events, so a program that hangs
 import abc
 import collections
 import math
+import os
 import secrets
+import socket
 import threading
 import time
 import warnings
@@ -27,6 +29,7 @@ from ._subscription import ACK_S, FINISH_S, POLL_S, Callback, Claim, Loop, Subsc
 T = TypeVar("T")
 STALL_S = 300
 SINGLE_FRAME_EVENTS = 100  # for a loop over single events, which a rebalance and `stall_s` treat as a batch
+HOST_BYTES_MAX = 64
 INBOX_MAX = 4096  # frames without events need no credit
 
 
@@ -54,6 +57,7 @@ class Membership(NamedTuple):
     on_missed: Callable[[RetentionError], object] | None
     stall_s: float | None
     last_generation: str | None
+    member_name: str | None
 
 
 class Frame(NamedTuple):
@@ -88,6 +92,10 @@ def read_frame(fields: list[tuple[int, Any]]) -> Frame:
                      dict(assigned).get(4, b"").decode(), bool(top.get(10)), missed)
     except (ValueError, TypeError, AttributeError):
         raise ConnectionError("the node has sent an invalid frame") from None
+
+
+def default_member_name() -> str:
+    return f"{socket.gethostname().encode(errors='replace')[:HOST_BYTES_MAX].decode(errors='ignore')}/{os.getpid()}"
 
 
 class GroupSubscription(Subscription):
@@ -179,7 +187,8 @@ class Member(Loop[T]):
     def join(self) -> Connection:
         connection = self.find_node()
         group = (pb.number(1, self.stall_s) + pb.number(2, min(self.size, 2 ** 32 - 1))
-                 + pb.text(3, self.commits.generation) + pb.text(4, self.commits.committed.text))
+                 + pb.text(3, self.commits.generation) + pb.text(4, self.commits.committed.text)
+                 + pb.text(5, self.membership.member_name or default_member_name()))
         self.subscribe(connection, self.of._start + pb.fixed(10, self.session) + pb.message(14, group))
         self.types, self.begun, self.finished, self.acked = connection.types, 0, 0, b""
         self.has_joined = False

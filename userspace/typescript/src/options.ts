@@ -40,10 +40,14 @@ const isText = (value: unknown) => typeof value === 'string' && value !== '' && 
 export const TEXT: Rule = ['a non-empty string', isText];
 export const FLAG: Rule = ['true or false', (value) => typeof value === 'boolean'];
 export const FUNCTION: Rule = ['a function', (value) => typeof value === 'function'];
-export const NAME: Rule = [
-  '1 to 64 bytes of text without a NUL',
-  (value) => isText(value) && Buffer.byteLength(`${value}`) <= 64 && !`${value}`.includes('\0'),
-];
+export const NAME = shortText(64);
+
+export function shortText(bytesMax: number): Rule {
+  return [
+    `1 to ${bytesMax} bytes of text without a NUL`,
+    (value) => isText(value) && Buffer.byteLength(`${value}`) <= bytesMax && !`${value}`.includes('\0'),
+  ];
+}
 
 export function integer(min: number, max = 2 ** 31 - 1): Rule {
   return [

@@ -1,12 +1,13 @@
 // Checks a consumer's options, and builds its Subscribe requests.
 import { randomInt } from 'node:crypto';
+import { hostname } from 'node:os';
 import { types } from 'node:util';
 import { ConfigError, messageOf } from '../errors.js';
 import { parsePosition, POSITION } from '../event/position.js';
 import { json, time } from '../event/values.js';
 import {
-  checkOptions, CONNECT_RULES, either, FLAG, FUNCTION, integer, isRecord, NAME, type Rule, type Rules, TEXT,
-  type Warn, word,
+  checkOptions, CONNECT_RULES, either, FLAG, FUNCTION, integer, isRecord, NAME, type Rule, type Rules, shortText,
+  TEXT, type Warn, word,
 } from '../options.js';
 import type { pb } from '../protobuf.js';
 import type { ConsumerOptions } from './types.js';
@@ -15,6 +16,8 @@ export const BATCH_EVENTS = 1000;
 const STALL_MS = 300_000;
 const GROUP_SHARES_MAX = 64;
 const HEARTBEAT_MS = 3000;
+const HOST_BYTES_MAX = 64;
+const MEMBER_NAME_BYTES_MAX = 80;
 const PATTERN_BYTES_MAX = 16384;
 
 // On the wire, the time 0 means that no time is given.
@@ -29,6 +32,7 @@ const RULES: Rules<ConsumerOptions> = {
   group: FLAG,
   stallMs: integer(1),
   lastGeneration: ['a generation', (value) => typeof value === 'string' && /^(\d{14}-\d{16}-\w{8})?$/.test(value)],
+  memberName: either(shortText(MEMBER_NAME_BYTES_MAX), word('')),
   onAssign: FUNCTION,
   onRevoke: FUNCTION,
   pattern: either(TEXT, ['an object', isRecord]),
@@ -80,14 +84,21 @@ function membership(options: ConsumerOptions): pb.IMembership | undefined {
   const { group, name, shares = 0, stallMs = STALL_MS, batchMs = 0, batchEvents = BATCH_EVENTS } = options;
   const excluded: (keyof ConsumerOptions)[] = group
     ? ['after', 'to', 'share', 'waitForName', 'onRollback']
-    : ['stallMs', 'lastGeneration', 'onAssign', 'onRevoke'];
+    : ['stallMs', 'lastGeneration', 'memberName', 'onAssign', 'onRevoke'];
   const wrong = excluded.find((option) => options[option] !== undefined && options[option] !== false);
   if (wrong) throw new ConfigError(`'${wrong}' ${group ? 'cannot be combined with' : 'needs'} 'group'`);
   if (!group) return undefined;
   if (!name) throw new ConfigError("'group' needs a 'name'");
   if (shares > GROUP_SHARES_MAX) throw new ConfigError(`a group has at most ${GROUP_SHARES_MAX} shares`);
   if (batchMs >= stallMs) throw new ConfigError("'batchMs' must be less than 'stallMs'");
-  return { stallS: Math.ceil(stallMs / 1000), frameEvents: batchEvents };
+  const memberName = options.memberName || defaultMemberName();
+  return { stallS: Math.ceil(stallMs / 1000), frameEvents: batchEvents, memberName };
+}
+
+function defaultMemberName(): string {
+  const host = hostname();
+  const { read } = new TextEncoder().encodeInto(host, new Uint8Array(HOST_BYTES_MAX));
+  return `${host.slice(0, read)}/${process.pid}`;
 }
 
 /** Only this package calls a cancel's type 'cancel'. A user's own type may have that name, so this is no error. */

@@ -13,6 +13,8 @@ export interface ConsumerOptions extends ConnectOptions {
   stallMs?: number | undefined;
   /** The greatest generation in your stored results, or ''. The nodes refuse it if its history was given up. */
   lastGeneration?: string | undefined;
+  /** Operators see the member under this name, of at most 80 bytes. Default: `HOST/PID`. */
+  memberName?: string | undefined;
   /** Gets a member's new shares before their first batch. If the function throws, the member leaves the group. */
   onAssign?: ((assignment: Assignment) => unknown) | undefined;
   /**

@@ -17,6 +17,7 @@ import sluice.client.errors.RetentionException;
 import sluice.client.errors.RollbackException;
 import sluice.client.errors.SluiceException;
 import sluice.client.internal.AwakeClock;
+import sluice.client.internal.MemberName;
 import sluice.client.internal.Options;
 import sluice.client.internal.Values;
 import sluice.client.internal.WireProto.Subscribe;
@@ -181,6 +182,7 @@ public final class SluiceConsumer implements AutoCloseable {
         private int groupShares; // 0: the node's default
         private long stallNs = STALL_NS;
         private String lastGeneration = "";
+        private String memberName = "";
         private Assignment.Listener onAssign;
         private Assignment.Listener onRevoke;
 
@@ -221,6 +223,12 @@ public final class SluiceConsumer implements AutoCloseable {
                 throw new ConfigException("lastGeneration must be the generation of an Assignment");
             }
             lastGeneration = value;
+            return this;
+        }
+
+        /** Operators see the member under this name, of at most 80 bytes. The default is HOST/PID. */
+        public Builder memberName(String value) {
+            memberName = MemberName.check(value);
             return this;
         }
 
@@ -352,13 +360,16 @@ public final class SluiceConsumer implements AutoCloseable {
                 join.clearFromTimeNs().setFromFirst(true);
             }
             join.setSession(new SecureRandom().nextLong() | 1).getGroupBuilder().setFrameEvents(batchEvents())
-                .setStallS((int) Math.ceil((double) stallNs / AwakeClock.SECOND)).setGeneration(lastGeneration);
+                .setStallS((int) Math.ceil((double) stallNs / AwakeClock.SECOND)).setGeneration(lastGeneration)
+                .setMemberName(memberName.isEmpty() ? MemberName.ofProcess() : memberName);
             return new Member(cluster(), join.build(), onAssign, onRevoke);
         }
 
         private Fetcher.Plan plan() {
-            if (onAssign != null || onRevoke != null || stallNs != STALL_NS || !lastGeneration.isEmpty()) {
-                throw new ConfigException("onAssign(), onRevoke(), stallTimeout() and lastGeneration() need group()");
+            if (onAssign != null || onRevoke != null || stallNs != STALL_NS || !lastGeneration.isEmpty()
+                || !memberName.isEmpty()) {
+                throw new ConfigException("onAssign(), onRevoke(), stallTimeout(), lastGeneration() and memberName() "
+                    + "need group()");
             }
             boolean waits = waitsForName || takesAnyShare;
             if (!request.getName().isEmpty()) {

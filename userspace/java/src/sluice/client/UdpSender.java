@@ -11,6 +11,7 @@ import java.nio.charset.StandardCharsets;
 import java.util.List;
 import java.util.UUID;
 import sluice.client.errors.ClosedException;
+import sluice.client.errors.ConfigException;
 import sluice.client.errors.DataException;
 import sluice.client.errors.UnavailableException;
 import sluice.client.internal.Address;
@@ -207,6 +208,9 @@ public final class UdpSender implements AutoCloseable {
         /** Sets the name under which the cluster records gaps. Each sender needs its own. The default is random. */
         public Builder name(String value) {
             Options.range("the name's length", Values.text(value).getBytes(StandardCharsets.UTF_8).length, 1, 64);
+            if (value.indexOf(0) >= 0) {
+                throw new ConfigException("the name contains a NUL");
+            }
             name = value;
             return this;
         }
