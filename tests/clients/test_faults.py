@@ -222,6 +222,8 @@ def test_a_node_stops_during_a_consumers_last_batch(programs: Programs, node: No
             wait_until(lambda: "last commit may" in "".join(adapter.log), "the client warns")
         p.together(node.start)
         close(consumers[1], members[1])
+        if p.language == "c":  # it does not connect again within sluice_close()
+            return
         assert "last commit may" not in "".join([*consumers[1].log, *members[1].adapter.log])
         for adapter in *consumers, *(member.adapter for member in members):
             p.close(adapter)
@@ -229,7 +231,7 @@ def test_a_node_stops_during_a_consumers_last_batch(programs: Programs, node: No
         expect_next(p.open_consumer(addresses=addresses(node), name=p.source + "-late", wait=True), later)
         assert wait_until(successor.ids, "the next member reads") == ids(later)
         successor.leave()
-    programs.run(scenario, without=("c",))
+    programs.run(scenario)
 
 
 def pause_during(p: Program, node: Node, wait: Callable[[], None]) -> None:

@@ -207,6 +207,14 @@ bool client_is_closing(struct sluice_client *c)
     return closing;
 }
 
+void client_move_commit(struct sluice_client *c, enum last_commit from, enum last_commit to)
+{
+    pthread_mutex_lock(&c->mutex);
+    if (c->last_commit == from)
+        c->last_commit = to;
+    pthread_mutex_unlock(&c->mutex);
+}
+
 void client_say(struct sluice_client *c, int connected, const char *format, ...)
 {
     char sentence[CLIENT_SENTENCE_MAX];

@@ -231,5 +231,7 @@ void connect_thread(void *arg)
         backoff_wait(c);
     }
     finder_stop(c);
+    if (c->last_commit != COMMIT_SAFE) /* the program is in sluice_close(), and commits no more */
+        client_say(c, 0, "the last commit may be lost, so events may be delivered again");
     client_complete_all(c, -ECANCELED);
 }

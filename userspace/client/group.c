@@ -105,6 +105,8 @@ int sluice_commit(struct sluice_client *c, const char *generation, const char *p
         e = -EINVAL;
     else
         commit(g, &at);
+    if (e == 0 && g->ack_due)
+        c->last_commit = COMMIT_DUE;
     pthread_mutex_unlock(&c->mutex);
     client_wake(c);
     return e;
@@ -284,8 +286,10 @@ static int batch_take(struct sluice_client *c, const struct sluice_batch *b)
         return callback_failed(c, "on_batch");
     g->finished++;
     pthread_mutex_lock(&c->mutex);
-    if (!g->member.commit_by_hand)
+    if (!g->member.commit_by_hand) {
         commit(g, &end);
+        c->last_commit = COMMIT_DUE;
+    }
     g->ack_due = true;
     pthread_mutex_unlock(&c->mutex);
     return 0;
@@ -389,6 +393,7 @@ void sluice_group_connected(struct sluice_client *c, sluice_v1_Subscribe *reques
     g->ack_due = g->owes_revoked = false;
     pthread_mutex_unlock(&c->mutex);
     c->connection.has_acked = request->group.committed[0] != '\0';
+    client_move_commit(c, COMMIT_DUE, COMMIT_SENT); /* in the request */
 }
 
 int sluice_group_check_node(struct sluice_client *c)

@@ -134,6 +134,13 @@ struct reading;
 
 enum report_stage { REPORT_SETTLED, REPORT_QUEUED, REPORT_SENT };
 
+/* How far a reader's last commit has come. */
+enum last_commit {
+    COMMIT_SAFE, /* there is none, or the node has read it */
+    COMMIT_DUE,
+    COMMIT_SENT, /* on a connection that the node had not closed */
+};
+
 struct sluice_client {
     struct reading *reading;  /* NULL: it sends events */
     struct membership *group; /* NULL: it is no member of a group */
@@ -167,6 +174,8 @@ struct sluice_client {
     bool calling; /* a callback runs */
     bool asleep;  /* the thread must be woken for a new request */
     bool closing;
+    _Atomic bool has_events; /* a reader's program has got some */
+    enum last_commit last_commit;
     int failed; /* for good */
     uint32_t frame_bytes_max, batch_events_max;
     uint64_t busy_ns; /* since when something waits */
@@ -230,6 +239,8 @@ uint64_t client_due_ns(struct sluice_client *c);
 /* Completes all requests with status. */
 void client_complete_all(struct sluice_client *c, int status);
 bool client_is_closing(struct sluice_client *c);
+/* Changes last_commit to `to` if it is `from`. Takes the mutex. */
+void client_move_commit(struct sluice_client *c, enum last_commit from, enum last_commit to);
 void client_say(struct sluice_client *c, int connected, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 

@@ -131,7 +131,8 @@ static void go_on_after(struct reading *r, const char *position)
 
 static bool has_name(const struct reading *r) { return r->request.name[0] != '\0'; }
 
-int sluice_ack(struct sluice_client *c, const char *position)
+/* `is_commit`: the Ack may cover events, whose repetition the program would notice. */
+static int ack_queue(struct sluice_client *c, const char *position, bool is_commit)
 {
     struct reading *r = c->reading;
     size_t bytes = strlen(position);
@@ -141,9 +142,16 @@ int sluice_ack(struct sluice_client *c, const char *position)
     pthread_mutex_lock(&c->mutex);
     memcpy(r->ack, position, bytes + 1);
     r->ack_due = true;
+    if (is_commit && c->has_events)
+        c->last_commit = COMMIT_DUE;
     pthread_mutex_unlock(&c->mutex);
     client_wake(c);
     return 0;
+}
+
+int sluice_ack(struct sluice_client *c, const char *position)
+{
+    return ack_queue(c, position, true);
 }
 
 uint64_t sluice_epoch(const struct sluice_client *c)
@@ -196,9 +204,11 @@ static void end(struct sluice_client *c, int status, const char *position)
 
 bool reading_ended(struct sluice_client *c)
 {
-    if (c->reading->has_ended)
-        end(c, 0, c->reading->request.after);
-    return c->reading->has_ended;
+    if (!c->reading->has_ended)
+        return false;
+    client_move_commit(c, COMMIT_SENT, COMMIT_SAFE);
+    end(c, 0, c->reading->request.after);
+    return true;
 }
 
 /* The last acknowledgement may not have reached the server before, so it is sent again. */
@@ -343,10 +353,12 @@ int reading_take(struct sluice_client *c, const struct frame *f)
         go_on_after(r, position);
         r->request.after_epoch = r->frame_epoch;
     }
+    if (n > 0)
+        c->has_events = true;
     r->on_events(c->options.arg, r->event, n, r->request.after);
     note_backlog(c, f);
     if (has_name(r) && !r->by_hand && r->request.after[0] != '\0')
-        (void)sluice_ack(c, r->request.after);
+        (void)ack_queue(c, r->request.after, n > 0);
     else if (has_name(r) && n > 0)
         r->probe_due = true;
     r->has_ended = is_end != 0;

@@ -247,6 +247,13 @@ static void ping_start(struct sluice_client *c)
     conn->ping_ns = clock_monotonic_ns();
 }
 
+static bool node_has_closed(const struct connection *conn)
+{
+    struct pollfd closed = { .fd = conn->fd, .events = POLLRDHUP };
+
+    return poll(&closed, 1, 0) > 0;
+}
+
 /* Returns 0, 1 if the socket is full, or an error. */
 static int acks_write(struct sluice_client *c)
 {
@@ -257,6 +264,8 @@ static int acks_write(struct sluice_client *c)
     while ((rc = control_write(conn)) == 0 && reading_ack(c, &ack)) {
         conn->control_bytes = (size_t)frame_put_ack(conn->control, sizeof(conn->control), &ack);
         conn->has_acked |= strcmp(ack.position, PROBE_POSITION) != 0;
+        if (strcmp(ack.position, PROBE_POSITION) != 0 && !node_has_closed(conn))
+            client_move_commit(c, COMMIT_DUE, COMMIT_SENT);
     }
     return rc == -EAGAIN ? 1 : rc;
 }
@@ -267,6 +276,7 @@ static void acks_finish(struct sluice_client *c)
 {
     const uint64_t deadline_ns = clock_monotonic_ns() + FINISH_NS;
     struct connection *conn = &c->connection;
+    const bool was_open = !node_has_closed(conn);
     int blocked = acks_write(c);
     uint64_t now_ns;
 
@@ -279,6 +289,8 @@ static void acks_finish(struct sluice_client *c)
         (void)ppoll(&ready, 1, &wait, NULL); /* client_poll() does not wait while closing */
         const ssize_t n = recv(conn->fd, conn->input, conn->input_max, MSG_DONTWAIT);
 
+        if (n == 0 && was_open && !blocked)
+            client_move_commit(c, COMMIT_SENT, COMMIT_SAFE);
         if (n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR))
             return;
         if (blocked)

@@ -350,7 +350,8 @@ int sluice_reason_is_transient(uint32_t reason);
 
 /* Ends the thread. Requests without a receipt get their callback with -ECANCELED, and callers that
  * wait return it. If a callback is running, this waits for it. A connected subscription with a name
- * sends its last acknowledgement, and waits up to a second for the node to get it. Safe on NULL. */
+ * sends its last acknowledgement, and waits up to a second for the node to get it. If the
+ * acknowledgement may be lost, on_state gets a warning. Safe on NULL. */
 void sluice_close(struct sluice_client *c);
 
 #ifdef __cplusplus
