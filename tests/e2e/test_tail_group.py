@@ -102,12 +102,15 @@ def test_a_rollback_causes_a_warning_and_exit_code_1(tmp_path: Path) -> None:
     with Node("restored", dedupe__memory_bytes_max="16MiB") as node:
         store(node, "undone", range(2))
         node.cli(*tail("undone"), "--count", "1")
+        wait_until(lambda: not node.json("subscription", "show", "undone")[0]["held"], "the member has left")
         node.cli("backup", str(tmp_path / "backup"), "--config", node.config)
     shutil.rmtree(node.data)
     node.cli("restore", "--from", str(tmp_path / "backup"), "--to", node.data)
     with node:
-        assert b"failover or restore" in node.cli(*tail("undone"), "--count", "1", code=1).stderr
-        assert b"warning" not in node.cli("tail", "--group", "new", "--from", "first", "--count", "1").stderr
+        store(node, "undone", range(2, 3))
+        done = node.cli(*tail("undone"), "--count", "2", code=1)
+        assert numbers_in(done.stdout) == [1, 2] and b"failover or restore" in done.stderr
+        assert b"not rolled back" in node.cli("tail", "--group", "new", "--from", "first", "--count", "1").stderr
         assert "this group is new" in first_words(node, "maybe-lost")
         assert "warning" not in first_words(node, "maybe-lost")
 

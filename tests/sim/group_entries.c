@@ -16,9 +16,18 @@ struct changes {
     size_t n;
 };
 
-bool group_wants(const struct committed_entry *e, uint32_t slot)
+bool group_wants(const struct committed_entry *e, uint32_t slot, bool trades_only)
 {
-    return !group_options.trades_only || (e->quotes >> slot & 1) == 0;
+    return !trades_only || (e->quotes >> slot & 1) == 0;
+}
+
+uint64_t group_first_in_doubt(const struct history *h, uint64_t epoch)
+{
+    uint64_t i = 1;
+
+    while (i <= h->committed && h->entry[i].term >> CLUSTER_EPOCH_SHIFT <= epoch)
+        i++;
+    return h->entry[i].uncertain ?: i;
 }
 
 bool group_log_continues(const struct history *h, const struct history *earlier)
@@ -40,8 +49,9 @@ static void check_beginning(const struct group_connection *c, const struct inges
 {
     const struct assignment *a = c->commit.assignment;
 
-    if (a != NULL && a->log != c->log && c->log->entry[c->log->committed].group == NULL &&
-        place->index >= a->generation && place->index >= cluster_first_index(c->node->c))
+    if (a != NULL && !group_options.was_deleted && a->log != c->log &&
+        c->log->entry[c->log->committed].group == NULL && place->index >= a->generation &&
+        place->index >= cluster_first_index(c->node->c))
         violation("connection %u begins the group again at " ID ", and skips events", c->number,
                   ID_OF(place));
 }
@@ -55,6 +65,9 @@ void group_entries_check_prepared(const sluice_v1_PositionChange *change)
     const bool is_of_assignment =
         a != NULL && a->log == c->log && a->generation == change->generation;
 
+    if (change->results_epoch != c->results_epoch &&
+        (change->results_epoch != 0 || c->renewed_ns == 0))
+        violation("connection %u hides or invents results of an earlier epoch", c->number);
     if (change->kind == KIND(JOIN) && c->assignment != NULL)
         violation("connection %u hands its shares over while its program reads", c->number);
     if (change->kind == KIND(LEAVE) && (c->stream != NULL || c->is_expected_back))
@@ -85,14 +98,15 @@ static bool is_of_member(const sluice_v1_PositionChange *c)
 }
 
 /* Invariants 2 and 6: works out the share's position, and whether it needs a rollback. */
-static void expect_commit(struct share_state *s, const struct log_record *r,
+static void expect_commit(struct share_state *s, uint32_t share, const struct log_record *r,
                           const sluice_v1_PositionChange *c)
 {
     const struct ingestion_id place = place_of(c);
 
     if (s->term >> CLUSTER_EPOCH_SHIFT != r->term >> CLUSTER_EPOCH_SHIFT) {
         s->generation = s->connection = 0;
-        s->needs_rollback = true;
+        s->rollback_epoch = s->rollback_epoch ?: s->term >> CLUSTER_EPOCH_SHIFT;
+        s->is_new = false;
     }
     if (s->term != r->term)
         s->renewed_ns = r->time_ns;
@@ -100,9 +114,36 @@ static void expect_commit(struct share_state *s, const struct log_record *r,
     if (c->session != s->session || c->generation != s->generation || c->generation == 0 ||
         c->index == 0)
         return;
-    s->needs_rollback = false;
+    if ((c->catching_up & share_bit(share)) == 0) {
+        s->rollback_epoch = 0;
+        s->is_new = false;
+    }
     if (position_is_after(&place, &s->at))
         s->at = place;
+}
+
+/* Invariant 9. Only a share that the group has adopted can be confirmed. */
+static void expect_confirmed(struct share_state *s, const sluice_v1_NamedPosition *is,
+                             const sluice_v1_PositionChange *c)
+{
+    if (!s->is_new || c->results_epoch == 0 || is->rollback_epoch != c->results_epoch)
+        return;
+    groups_reach(GROUP_PATH_CONFIRMED);
+    s->rollback_epoch = s->knows_epoch = c->results_epoch;
+    s->generation = s->connection = 0;
+    s->is_new = false;
+}
+
+/* A release repeats the position that the operator's node had, and so can cancel a seek back. */
+static void expect_release(struct share_state *s, const sluice_v1_PositionChange *c)
+{
+    const struct ingestion_id place = place_of(c);
+
+    if (s->connection == 0 || s->session != c->session || !position_is_after(&place, &s->at))
+        return;
+    s->at = place;
+    if (position_is_after(&place, &s->floor))
+        s->floor = place;
 }
 
 static bool may_end_hold(const struct share_state *s, uint32_t share,
@@ -114,6 +155,16 @@ static bool may_end_hold(const struct share_state *s, uint32_t share,
            groups_connection(c->holder)->number == s->connection;
 }
 
+static struct share_state new_share(const struct ingestion_id *at, const struct ingestion_id *floor,
+                                    const struct log_record *r)
+{
+    const uint64_t epoch = r->term >> CLUSTER_EPOCH_SHIFT;
+
+    return (struct share_state){
+        .at = *at, .floor = *floor, .knows_epoch = epoch, .term = r->term, .is_new = epoch > 1
+    };
+}
+
 /* Takes a share from its state before the entry to the one that the node has now. */
 static void follow_share(struct share_state *s, const sluice_v1_NamedPosition *is,
                          const struct log_record *r, const struct changes *all)
@@ -122,15 +173,21 @@ static void follow_share(struct share_state *s, const sluice_v1_NamedPosition *i
     const unsigned holder = (unsigned)atoi(is->holder);
     bool may_end = false, is_renewed = false;
 
+    if (!s->is_adopted) /* it has had no holder, and so no results */
+        *s = new_share(&s->at, &s->floor, r);
+    s->is_adopted = share_is_of_group(is);
     for (const sluice_v1_PositionChange *c = all->at; c < all->at + all->n; c++) {
         may_end |= may_end_hold(s, is->share, c);
+        if (c->kind == KIND(RELEASE) && c->share == is->share)
+            expect_release(s, c);
         if (!is_of_member(c))
             continue;
-        expect_commit(s, r, c);
+        expect_commit(s, is->share, r, c);
+        expect_confirmed(s, is, c);
         is_renewed |= groups_connection(c->holder)->number == holder;
         /* A later commit in this entry may have come after the grant. */
         if (c->kind == KIND(JOIN) && is->generation == r->index && position_is_same(&s->at, &at) &&
-            s->needs_rollback == is->rollback)
+            s->rollback_epoch == is->rollback_epoch)
             s->generation = 0;
     }
     if (!position_is_same(&s->at, &at))
@@ -164,7 +221,7 @@ static void follow_seek(struct group_state *state, const sluice_v1_NamedPosition
         if (position_is_after(to, &s->at) && position_is_after(to, &s->floor))
             s->floor = *to;
         s->at = *to;
-        s->generation = 0;
+        s->session = s->generation = 0;
     }
     state->seek_index = r->index;
     state->seek_term = r->term;
@@ -186,11 +243,7 @@ static const struct group_state *follow(const struct group_state *was,
     if (was != NULL)
         memcpy(state, was, bytes);
     for (uint32_t k = 0; was == NULL && k < first->shares; k++)
-        state->share[k] =
-            (struct share_state){ .at = begin,
-                                  .floor = begin,
-                                  .term = r->term,
-                                  .needs_rollback = r->term >> CLUSTER_EPOCH_SHIFT > 1 };
+        state->share[k] = new_share(&begin, &begin, r);
     if (last->kind == KIND(SEEK))
         follow_seek(state, first, r, &place);
     for (uint32_t k = 0; k < first->shares; k++)
@@ -217,12 +270,20 @@ void group_entries_note(const struct sim_node *n, struct history *h, const struc
                                                        .arg = &all } };
     pb_istream_t in = pb_istream_from_buffer(payload, r->payload_bytes);
     struct committed_entry *e = &h->entry[r->index];
+    sluice_v1_Audit audit = { 0 };
     struct block_view v;
 
     e->group = h->entry[r->index - 1].group;
     if (r->type == LOG_EVENTS && block_view(&v, payload, r->payload_bytes) == 0) {
         for (uint32_t slot = 0; slot < e->events; slot++)
             e->share[slot] = (uint8_t)(v.desc[slot].symbol_hash % group_options.shares);
+    }
+    if (r->type == LOG_AUDIT &&
+        pb_decode_ex(&in, sluice_v1_Audit_fields, &audit, PB_DECODE_NULLTERMINATED))
+        e->uncertain = audit.uncertain;
+    if (first == NULL && e->group != NULL) {
+        groups_reach(GROUP_PATH_DELETED);
+        e->group = NULL;
     }
     if (r->type != LOG_POSITIONS || first == NULL)
         return;

@@ -51,7 +51,7 @@ static bool decode_shares(pb_istream_t *in, const pb_field_t *field, void **arg)
 /* --- assignments ------------------------------------------------------------------------------ */
 
 /* Invariants 1 and 6. */
-static void check_granted(const struct group_connection *c, const struct assignment *a,
+static void check_granted(const struct group_connection *c, struct assignment *a,
                           const sluice_v1_GrantedShare *g)
 {
     const struct share_state *s = &a->granted->share[g->share];
@@ -61,9 +61,22 @@ static void check_granted(const struct group_connection *c, const struct assignm
         strcmp(g->after, position_text(stored, &s->at)) != 0)
         violation("connection %u gets share %u after %s, which entry %" PRIu64 " does not grant",
                   c->number, g->share, g->after, a->generation);
-    if (g->rollback != s->needs_rollback)
-        violation("connection %u gets share %u %s rollback", c->number, g->share,
-                  g->rollback ? "with a needless" : "without its");
+    if (g->rollback && s->rollback_epoch == 0)
+        violation("connection %u gets share %u with a needless rollback", c->number, g->share);
+    if (!g->rollback && s->rollback_epoch != 0) {
+        groups_reach(GROUP_PATH_CATCH_UP);
+        if (a->catching_up == 0 || position_is_after(&a->start, &s->at))
+            a->start = s->at;
+        a->catching_up |= share_bit(g->share);
+    }
+}
+
+/* Has the program ended an assignment in which it caught up, without a commit past its start? */
+static bool has_not_committed(const struct group_connection *c)
+{
+    return c->revoked != NULL && c->revoked->catching_up != 0 &&
+           c->commit.assignment == c->revoked &&
+           !position_is_after(&c->commit.at, &c->revoked->start);
 }
 
 static void take_assignment(struct group_connection *c, const sluice_v1_Assignment *m)
@@ -80,7 +93,11 @@ static void take_assignment(struct group_connection *c, const sluice_v1_Assignme
     a = malloc(sizeof *a);
     if (a == NULL)
         violation("no memory");
-    *a = (struct assignment){ .message = *m, .log = c->log, .older = assignments };
+    *a = (struct assignment){ .message = *m,
+                              .log = c->log,
+                              .trades_only = c->trades_only,
+                              .may_undo_kept = has_not_committed(c),
+                              .older = assignments };
     const uint64_t epoch = strtoull(m->generation, &index, 10);
 
     a->generation = strtoull(index + 1, NULL, 10);
@@ -101,6 +118,7 @@ static void take_assignment(struct group_connection *c, const sluice_v1_Assignme
     trace("connection %u gets the shares %" PRIx64 " in %s, after " ID, c->number, a->mask,
           m->generation, ID_OF(&a->sent));
     assignments = c->assignment = a;
+    c->results_epoch = 0;
     c->commit = (struct group_commit){ .assignment = a };
 }
 
@@ -113,7 +131,7 @@ static uint32_t owed(const struct assignment *a, uint64_t index)
     uint32_t slots = 0;
 
     for (uint32_t slot = 0; slot < e->events; slot++) {
-        if ((a->mask & share_bit(e->share[slot])) != 0 && group_wants(e, slot))
+        if ((a->mask & share_bit(e->share[slot])) != 0 && group_wants(e, slot, a->trades_only))
             slots |= 1u << slot & ~slots_to(&a->granted->share[e->share[slot]].at, index);
     }
     return slots & ~slots_to(&a->sent, index);
@@ -143,10 +161,9 @@ static void check_skipped(const struct decoded *d, const struct ingestion_id *id
     if (memchr(m->shares.bytes, e->share[id->slot], m->shares.size) != NULL ||
         (unexpected(c, id->index) >> id->slot & 1))
         return;
-    if (!has_expired || !c->assignment->was_told)
+    if (!has_expired || (!c->assignment->was_told && !group_results_was_told(e->share[id->slot])))
         violation("connection %u passes " ID ", and is not told of that loss", c->number,
                   ID_OF(id));
-    c->assignment->awaits_report = true;
 }
 
 static void add_event(struct group_frame *f, const struct ingestion_id *id, bool is_missed)
@@ -187,30 +204,35 @@ static void take_events(const struct decoded *d, struct group_frame *f)
     a->sent = f->position;
 }
 
-/* After a report at the end of an entry, one more report covers all events that have expired by
- * then. Only a scout that cannot read the log may cause further ones. */
-static void take_report(const struct decoded *d, const struct group_frame *f)
+/* A run is so short that one report covers its whole expired range. */
+static void take_report(const struct decoded *d, struct group_frame *f)
 {
     const struct group_connection *c = d->connection;
     const bool is_of_expired = strstr(d->message.missed.message, "have expired") != NULL;
-    const bool is_at_end = is_of_expired && f->position.slot == POSITION_RECORD_END;
     struct assignment *a = f->assignment;
 
     trace("connection %u: %s", c->number, d->message.missed.message);
     groups_reach(is_of_expired ? GROUP_PATH_EXPIRED : GROUP_PATH_PRUNED);
-    if (is_of_expired ? f->events == 0 && !a->awaits_report : f->position.index >= d->expiry.first)
+    if (is_of_expired ? f->events == 0 : f->position.index >= d->expiry.first)
         violation("connection %u is told of a loss that has not happened", c->number);
-    if (is_at_end && f->position.index < a->next_report && !sim.archives && sim.rots == 0)
-        violation("connection %u is told of expired events again before entry %" PRIu64, c->number,
-                  a->next_report);
-    a->was_told |= is_of_expired;
-    a->awaits_report = false;
-    a->next_report = 0;
-    if (!is_at_end || f->position.index < d->expiry.first)
-        return;
-    for (uint64_t i = f->position.index; i <= cluster_commit_index(c->node->c); i++) {
-        if (owed(a, i) & expired(&c->log->entry[i], d->expiry.since_ns[TYPE_QUOTE]))
-            a->next_report = i;
+    if (is_of_expired && a->was_told)
+        violation("connection %u is told of expired events again", c->number);
+    f->reports_range = strstr(d->message.missed.message, "may be missing") != NULL;
+    a->was_told |= f->reports_range;
+}
+
+/* Invariant 6: a share gets no event of a later epoch before its rollback. */
+static void check_caught_up(const struct group_connection *c, const struct group_frame *f)
+{
+    const struct assignment *a = f->assignment;
+
+    for (size_t i = 0; i < f->events; i++) {
+        const struct ingestion_id *id = &f->event[i].id;
+        const uint32_t share = a->log->entry[id->index].share[id->slot];
+
+        if ((a->catching_up & share_bit(share)) != 0 && !f->event[i].is_missed &&
+            id->epoch > a->granted->share[share].rollback_epoch)
+            violation("connection %u gets " ID " without its rollback", c->number, ID_OF(id));
     }
 }
 
@@ -228,8 +250,6 @@ static void take_frame(const struct decoded *d, struct group_frame *f)
     if (c->assignment == NULL || c->is_revoking)
         violation("connection %u gets a frame outside an assignment", c->number);
     if (d->message.revoke) {
-        if (c->assignment->awaits_report)
-            violation("connection %u is revoked before it is told of a loss", c->number);
         f->kind = GROUP_REVOKE;
         c->is_revoking = true;
         return;
@@ -241,6 +261,7 @@ static void take_frame(const struct decoded *d, struct group_frame *f)
     if (d->message.position[0] != '\0' && ingestion_id_parse(&f->position, d->message.position) < 0)
         violation("connection %u gets the position '%s'", c->number, d->message.position);
     take_events(d, f);
+    check_caught_up(c, f);
     if (d->message.has_missed)
         take_report(d, f);
 }
@@ -288,6 +309,7 @@ void group_frames_note_ack(struct group_connection *c, const sluice_v1_Ack *ack)
     if (c->assignment == NULL || strcmp(ack->generation, c->assignment->message.generation) != 0) {
         groups_reach(GROUP_PATH_LATE_COMMIT);
     } else if (ack->revoked) {
+        c->revoked = c->assignment;
         c->assignment = NULL;
         c->is_revoking = false;
     } else if (ingestion_id_parse(&at, ack->position) == 0 &&
@@ -307,6 +329,8 @@ void group_frames_check_code(struct group_connection *c, unsigned code)
         groups_reach(GROUP_PATH_LEASE_ENDED);
     if (code == CODE(MEMBER_STALLED) && is_awaited)
         groups_reach(GROUP_PATH_STALLED);
+    else if (code == CODE(SUBSCRIPTION) && group_options.is_narrowed)
+        trace("connection %u: the holds of the old pattern have not expired yet", c->number);
     else if (code != 0 && code != CODE(NOT_READY))
         violation("connection %u ends with the error %u", c->number, code);
     else if (code == 0 && now_ns >= c->silent_ns + c->stall_s * NS_PER_S)

@@ -101,7 +101,10 @@ static void end_program(struct consumer_program *p, bool is_silent)
 static void start_program(struct consumer_program *p)
 {
     static uint64_t sessions;
+    const struct assignment *last = group_results_last_generation();
 
+    if (last != NULL && group_log_continues(sim.newest, last->log))
+        p->last.assignment = last;
     p->session = draw(9) * 1000 + ++sessions; /* in no order, because sessions break ties */
     p->speed_percent = chance(30) ? 5 : 80;
     p->commit_percent = chance(40) ? 1 : 80;
@@ -240,6 +243,14 @@ void group_members_step(void)
             disturb(p);
         if (p->session != 0 && sim.now_ns >= p->wakes_ns)
             turn(p);
+    }
+}
+
+void group_members_stop(void)
+{
+    for (struct consumer_program *p = programs; p < programs + CONSUMERS; p++) {
+        if (p->session != 0)
+            end_program(p, false);
     }
 }
 

@@ -3,7 +3,8 @@
  * for exactly-once results in docs/reference/group-protocol.md.
  *
  * Checked at every assignment and in the end: a share's results are the events of the log up to the
- * share's position, apart from the events that were reported as missed.
+ * share's position, apart from the events that were reported as missed. Checked at every rollback:
+ * it deletes no result of an event that the log has surely kept.
  */
 #include "tests/sim/groups.h"
 
@@ -22,8 +23,11 @@ struct share_row {
 
     /* The checks' knowledge. */
     const struct group_state *undone; /* at the last rollback */
-    uint64_t beyond_repair;           /* results up to this entry may be wrong */
-    uint64_t checked, last;           /* the entries to compare next, and with the last result */
+    uint64_t epoch;                   /* no results of earlier epochs await a rollback */
+    struct ingestion_id floor;        /* the latest share_state.floor of its assignments */
+    bool was_told;
+    uint64_t beyond_repair; /* results up to this entry may be wrong */
+    uint64_t checked, last; /* the entries to compare next, and with the last result */
     struct results of[INDEX_MAX];
 };
 
@@ -34,14 +38,18 @@ static void check_entry(const struct history *h, const struct share_state *s, ui
 {
     const struct committed_entry *e = &h->entry[index];
     const struct results *r = &rows[share].of[index];
-    uint32_t wanted = 0;
+    const struct ingestion_id *floor =
+        position_is_after(&s->floor, &rows[share].floor) ? &s->floor : &rows[share].floor;
+    uint32_t own = 0, wanted = 0;
 
-    for (uint32_t slot = 0; slot < e->events; slot++)
-        wanted |= (uint32_t)(e->share[slot] == share && group_wants(e, slot)) << slot;
-    if (index > s->floor.index && r->stored != 0 && (r->term != e->term || (r->stored & ~wanted)))
+    for (uint32_t slot = 0; slot < e->events; slot++) {
+        own |= (uint32_t)(e->share[slot] == share) << slot;
+        wanted |= own & (uint32_t)group_wants(e, slot, group_options.trades_only) << slot;
+    }
+    if (index > floor->index && r->stored != 0 && (r->term != e->term || (r->stored & ~own)))
         violation("share %u keeps results of entry %" PRIu64 " that the log does not have", share,
                   index);
-    if (wanted & slots_to(&s->at, index) & ~slots_to(&s->floor, index) & ~r->stored & ~r->missed)
+    if (wanted & slots_to(&s->at, index) & ~slots_to(floor, index) & ~r->stored & ~r->missed)
         violation("share %u is at " ID ", and lacks results of entry %" PRIu64, share,
                   ID_OF(&s->at), index);
 }
@@ -56,12 +64,46 @@ static void check_share(const struct history *h, const struct group_state *state
     row->checked = s->at.index;
 }
 
-/* A competing failover and a lost seek are limits that docs/design/groups.md lists. */
-static bool is_beyond_repair(const struct share_row *row, const struct history *h)
+/* The limits that docs/design/groups.md lists: a competing failover, and a new group whose first
+ * members do not know of the earlier results. A failover may also have removed a seek. */
+static bool is_beyond_repair(const struct share_row *row, const struct assignment *a,
+                             uint32_t share)
 {
-    return (row->assignment != NULL && !group_log_continues(h, row->assignment->log)) ||
-           (row->undone != NULL &&
-            h->entry[row->undone->seek_index].term != row->undone->seek_term);
+    return row->assignment != NULL &&
+           (!group_log_continues(a->log, row->assignment->log) ||
+            row->epoch < a->granted->share[share].knows_epoch ||
+            (row->undone != NULL &&
+             a->log->entry[row->undone->seek_index].term != row->undone->seek_term));
+}
+
+static void delete_after(struct share_row *row, const struct ingestion_id *to)
+{
+    for (uint64_t i = to->index; i <= row->last; i++) {
+        row->of[i].stored &= slots_to(to, i);
+        row->of[i].missed &= slots_to(to, i);
+    }
+    row->beyond_repair = MIN(row->beyond_repair, to->index);
+    row->checked = MIN(row->checked, to->index);
+    row->position = *to;
+    if (position_is_after(&row->floor, to))
+        row->floor = *to;
+}
+
+/* Invariant 8. */
+static void check_undone(const struct assignment *a, uint32_t share)
+{
+    const struct share_state *s = &a->granted->share[share];
+    const uint64_t in_doubt = group_first_in_doubt(a->log, s->rollback_epoch);
+
+    for (uint64_t i = s->at.index; i < in_doubt; i++) {
+        if ((rows[share].of[i].stored & ~slots_to(&s->at, i)) == 0)
+            continue;
+        if (!a->may_undo_kept)
+            violation("a rollback deletes share %u's results of entry %" PRIu64
+                      ", which the log has not lost",
+                      share, i);
+        groups_reach(GROUP_PATH_NEVER_COMMITS);
+    }
 }
 
 static void undo(const struct assignment *a, uint32_t share)
@@ -71,18 +113,48 @@ static void undo(const struct assignment *a, uint32_t share)
 
     if (position_is_after(&row->position, to))
         groups_reach(GROUP_PATH_UNDONE);
-    for (uint64_t i = to->index; i <= row->last; i++) {
-        row->of[i].stored &= slots_to(to, i);
-        row->of[i].missed &= slots_to(to, i);
-    }
-    row->beyond_repair =
-        is_beyond_repair(row, a->log) ? to->index : MIN(row->beyond_repair, to->index);
-    row->checked = row->assignment != NULL && row->assignment->log == a->log
-                       ? MIN(row->checked, to->index)
-                       : 0;
-    row->position = *to;
+    check_undone(a, share);
+    delete_after(row, to);
+    row->epoch = a->log->epoch;
     row->undone = a->granted;
 }
+
+static void take_over(const struct assignment *a, const sluice_v1_GrantedShare *g)
+{
+    const struct share_state *s = &a->granted->share[g->share];
+    struct share_row *row = &rows[g->share];
+
+    if (is_beyond_repair(row, a, g->share)) {
+        groups_reach(GROUP_PATH_REBUILT);
+        delete_after(row, &s->at);
+        row->beyond_repair = s->at.index;
+        row->epoch = a->log->epoch;
+        row->undone = NULL;
+    }
+    if (row->assignment == NULL || row->assignment->log != a->log)
+        row->checked = 0;
+    row->epoch = row->epoch ?: a->log->epoch;
+    if (position_is_after(&s->floor, &row->floor))
+        row->floor = s->floor;
+    if (g->rollback)
+        undo(a, g->share);
+    row->assignment = a;
+    check_share(a->log, a->granted, g->share);
+}
+
+const struct assignment *group_results_last_generation(void)
+{
+    const struct assignment *last = NULL;
+
+    for (const struct share_row *row = rows; row < rows + group_options.shares; row++) {
+        if (row->assignment != NULL && (last == NULL || strcmp(row->assignment->message.generation,
+                                                               last->message.generation) > 0))
+            last = row->assignment;
+    }
+    return last;
+}
+
+bool group_results_was_told(uint32_t share) { return rows[share].was_told; }
 
 bool group_results_assign(const struct assignment *a)
 {
@@ -100,12 +172,8 @@ bool group_results_assign(const struct assignment *a)
         groups_reach(GROUP_PATH_OUTDATED);
         return false;
     }
-    for (const sluice_v1_GrantedShare *g = m->granted; g < m->granted + m->granted_count; g++) {
-        if (g->rollback)
-            undo(a, g->share);
-        rows[g->share].assignment = a;
-        check_share(a->log, a->granted, g->share);
-    }
+    for (const sluice_v1_GrantedShare *g = m->granted; g < m->granted + m->granted_count; g++)
+        take_over(a, g);
     return true;
 }
 
@@ -113,6 +181,8 @@ bool group_results_store(const struct group_frame *f)
 {
     bool is_current = true;
 
+    for (uint32_t k = 0; f->reports_range && k < group_options.shares; k++)
+        rows[k].was_told |= (f->assignment->mask & share_bit(k)) != 0;
     for (size_t i = 0; i < f->events; i++) {
         const struct ingestion_id *id = &f->event[i].id;
         const struct committed_entry *e = &f->assignment->log->entry[id->index];

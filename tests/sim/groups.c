@@ -161,6 +161,7 @@ static void begin_round(struct sim_node *n, struct writer *w)
     round->now_ns = machine_monotonic_ns(n);
     round->unix_ns = machine_unix_ns(n);
     round->epoch = freshness_of_cluster(n->c, round->now_ns).epoch;
+    round->knows_skips = true;
     roster_prepare(w->roster, round);
     if (round->n == 0)
         return;
@@ -236,12 +237,15 @@ struct group_connection *groups_connect(struct sim_node *n, const sluice_v1_Subs
                                     .session = request->session,
                                     .stall_s = request->group.stall_s,
                                     .frame_events = request->group.frame_events,
+                                    .trades_only = group_options.trades_only,
                                     .node = n,
                                     .log = history_of(n, n->c->state.term),
                                     .history = log.history(n),
                                     .commit = *last,
                                     .quotes_at_open_ns = x.since_ns[TYPE_QUOTE],
                                     .next_open = open_connections };
+    if (last->assignment != NULL && last->assignment->log->epoch < c->log->epoch)
+        c->results_epoch = last->assignment->log->epoch;
     connections[count] = open_connections = c;
     snprintf(address, sizeof address, "%u", count);
     c->error = member_stream_open(&c->stream, w->roster, &log, request, address,
@@ -323,8 +327,9 @@ void groups_lost(const struct sim_node *n)
 
 /* --- faults and the operator ------------------------------------------------------------------ */
 
-/* Releases some shares, or releases all and moves the group, which is mostly backwards. */
-static void operate(struct sim_node *n, bool seeks)
+/* RELEASE releases some shares. SEEK and REMOVE release all, and then move the group, which is
+ * mostly backwards, or delete it. */
+static void operate(struct sim_node *n, sluice_v1_PositionChange_Kind kind)
 {
     static sluice_v1_PositionChange change[POSITIONS_SHARES_MAX + 1];
     const sluice_v1_NamedPosition *first = positions_find(store_positions(n->store), GROUP_NAME);
@@ -335,7 +340,7 @@ static void operate(struct sim_node *n, bool seeks)
     if (first == NULL || last == 0)
         return;
     for (const sluice_v1_NamedPosition *at = first; at < first + first->shares; at++) {
-        if (at->holder[0] == '\0' || (!seeks && chance(60)))
+        if (at->holder[0] == '\0' || (kind == KIND(RELEASE) && chance(60)))
             continue;
         change[changes] = (sluice_v1_PositionChange){ .kind = KIND(RELEASE),
                                                       .name = GROUP_NAME,
@@ -347,7 +352,9 @@ static void operate(struct sim_node *n, bool seeks)
                                                       .slot = at->slot };
         memcpy(change[changes++].holder, at->holder, sizeof at->holder);
     }
-    if (seeks) {
+    if (kind == KIND(REMOVE))
+        change[changes++] = (sluice_v1_PositionChange){ .kind = kind, .name = GROUP_NAME };
+    if (kind == KIND(SEEK)) {
         const uint64_t index = between(1, last);
 
         change[changes++] =
@@ -359,6 +366,28 @@ static void operate(struct sim_node *n, bool seeks)
     }
     if (changes > 0)
         (void)send_changes(n, h->epoch, change, &changes);
+}
+
+/* Stops all programs, and lets them start again with a narrower pattern, a deleted group, or both.
+ * Entries that were on their way are lost, as the operator waits long enough. */
+static void deploy(struct sim_node *n)
+{
+    const bool narrows = !group_options.trades_only && chance(50);
+
+    trace("a deployment stops all members");
+    group_members_stop();
+    for (unsigned i = 1; i <= sim.nodes; i++)
+        groups_lost(&sim.node[i]);
+    for (struct request *r = under_way; r != NULL; r = r->next)
+        r->due_ns = UINT64_MAX;
+    if (narrows) {
+        group_options.trades_only = group_options.is_narrowed = true;
+        groups_reach(GROUP_PATH_NARROWED);
+    }
+    if (!narrows || chance(50)) {
+        group_options.was_deleted = true;
+        operate(n, KIND(REMOVE));
+    }
 }
 
 static void disturb(struct sim_node *n)
@@ -375,7 +404,9 @@ static void disturb(struct sim_node *n)
     else if (what < 6)
         close_connections(n); /* as for an orderly restart */
     else if (what < 10)
-        operate(n, what == 9);
+        operate(n, what == 9 ? KIND(SEEK) : KIND(RELEASE));
+    else if (what == 10)
+        deploy(n);
 }
 
 /* --- a run ------------------------------------------------------------------------------------ */
@@ -410,7 +441,7 @@ static const char *unfinished(const struct history *h)
     if (state == NULL)
         return "the log does not have it";
     for (uint32_t k = 0; k < group_options.shares; k++) {
-        if (position_is_after(&last, &state->share[k].at) || state->share[k].needs_rollback)
+        if (position_is_after(&last, &state->share[k].at) || state->share[k].rollback_epoch != 0)
             return "a share is not committed up to the last event";
     }
     return group_members_imbalance(state);

@@ -31,6 +31,12 @@
     X(COMMIT_BROUGHT, "a member brings its commit to another connection")                          \
     X(OUTDATED, "the database refuses an outdated member")                                         \
     X(UNDONE, "a rollback deletes results")                                                        \
+    X(CATCH_UP, "a share catches up before its rollback")                                          \
+    X(NEVER_COMMITS, "a member commits nothing while it catches up")                               \
+    X(CONFIRMED, "a member's last generation gives a new group a rollback")                        \
+    X(REBUILT, "the operator has to rebuild a share's results")                                    \
+    X(DELETED, "the operator deletes the group")                                                   \
+    X(NARROWED, "a deployment narrows the pattern")                                                \
     X(PRUNED, "a member is told of pruned events")                                                 \
     X(EXPIRED, "a member is told of expired events")                                               \
     X(SEEK, "the operator moves the group")
@@ -47,6 +53,7 @@ static inline bool groups_are_in(uint64_t seed)
 struct group_options {
     uint32_t shares;
     bool trades_only, from_first;
+    bool is_narrowed, was_deleted; /* by a deployment in this run */
 };
 
 extern struct group_options group_options;
@@ -58,7 +65,10 @@ struct share_state {
     uint64_t session, generation;
     uint64_t renewed_ns, term; /* of the holder's last change, and of the group's last entry */
     unsigned connection;       /* of the holder; 0: the share is free */
-    bool is_wanted, needs_rollback;
+    bool is_wanted, is_adopted;
+    uint64_t rollback_epoch; /* it awaits a rollback from the end of this epoch; 0: it does not */
+    uint64_t knows_epoch;    /* the group does not know of results from earlier epochs */
+    bool is_new;             /* since a failover, and without a commit */
 };
 
 struct group_state {
@@ -71,11 +81,13 @@ struct assignment {
     struct history *log;
     uint64_t generation, mask;
     const struct group_state *granted;
+    bool trades_only;
+    uint64_t catching_up;      /* the shares whose rollback is still to come */
+    struct ingestion_id start; /* the earliest one of those shares */
+    bool may_undo_kept;        /* its program has not committed while it caught up */
 
     struct ingestion_id sent; /* the position of its last frame */
-    bool was_told;            /* of expired events */
-    bool awaits_report;       /* its frames have passed further expired events since */
-    uint64_t next_report;     /* the next report of expired events must reach this entry */
+    bool was_told;            /* of the expired range */
     struct assignment *older; /* of any member */
 };
 
@@ -90,6 +102,7 @@ struct group_frame {
     struct ingestion_id position;
     struct group_event *event;
     size_t events;
+    bool reports_range; /* of expired events */
     struct group_frame *next;
 };
 
@@ -102,6 +115,7 @@ struct group_connection {
     unsigned number; /* from 1; it is also the member's address */
     uint64_t session;
     uint32_t stall_s, frame_events;
+    bool trades_only;
     struct sim_node *node;
     struct member_stream *stream; /* NULL: the node has closed it */
     unsigned error;               /* with which the node did so, or 0 */
@@ -113,9 +127,11 @@ struct group_connection {
     /* The checks' knowledge of the node's side. Times are those of the node. */
     struct history *log;
     uint64_t history;
-    struct assignment *assignment; /* NULL: it has none, or the program has ended it */
-    struct group_commit commit;    /* the last one that has reached the node */
-    uint64_t sent, finished;       /* frames with events */
+    struct assignment *assignment;    /* NULL: it has none, or the program has ended it */
+    const struct assignment *revoked; /* the last one that the program has ended */
+    uint64_t results_epoch; /* of the last generation, if that has ended; 0 once it has shares */
+    struct group_commit commit; /* the last one that has reached the node */
+    uint64_t sent, finished;    /* frames with events */
     bool is_revoking, is_expected_back, has_made_name;
     uint64_t renewed_ns, silent_ns;
     uint64_t quotes_at_open_ns; /* older quotes had expired when it connected */
@@ -138,12 +154,17 @@ struct group_connection *groups_connection(const char *address);
 
 /* group_members.c */
 void group_members_step(void);
+void group_members_stop(void);
 /* Says why the running programs do not read even parts of all shares, or returns NULL. */
 const char *group_members_imbalance(const struct group_state *state);
 
 /* group_results.c. The first two are the transactions. They return false for an outdated member. */
 bool group_results_assign(const struct assignment *a);
 bool group_results_store(const struct group_frame *f);
+/* The greatest generation in the database, or NULL. */
+const struct assignment *group_results_last_generation(void);
+/* Has a holder of the share handled a report of the expired range? */
+bool group_results_was_told(uint32_t share);
 void group_results_check_end(const struct group_state *state);
 
 /* group_entries.c */
@@ -151,8 +172,10 @@ void group_results_check_end(const struct group_state *state);
 void group_entries_note(const struct sim_node *n, struct history *h, const struct log_record *r,
                         const void *payload);
 void group_entries_check_prepared(const sluice_v1_PositionChange *change);
-/* Does the group's pattern match this event? */
-bool group_wants(const struct committed_entry *e, uint32_t slot);
+/* Does the pattern match this event? */
+bool group_wants(const struct committed_entry *e, uint32_t slot, bool trades_only);
+/* The first entry after those that the failover at the end of this epoch has surely kept. */
+uint64_t group_first_in_doubt(const struct history *h, uint64_t epoch);
 /* Is the first history the second one, or has it followed from it by failovers? */
 bool group_log_continues(const struct history *h, const struct history *earlier);
 

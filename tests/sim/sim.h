@@ -289,6 +289,7 @@ struct committed_entry {
     uint32_t early;                  /* withdrawals.c: the same for those before its fixed time */
     struct withdrawals *withdrawals; /* those in force once this entry is applied */
     const struct group_state *group; /* groups.h: once this entry is applied, or NULL */
+    uint64_t uncertain;              /* groups.h: as a failover's entry records it */
     uint8_t share[EVENTS_MAX];       /* groups.h: of each event */
     bool known;
     bool has_positions;

@@ -35,6 +35,7 @@ struct member_stream {
     char log_id[LOG_ID_DIGITS + 1];
     uint32_t shares, stall_s;
     bool begins_now; /* a group that this member creates would begin at the end of the log */
+    bool has_last_generation;
 
     uint64_t grants;                   /* the number of the last assignment that was sent */
     char generation[GENERATION_BYTES]; /* of that assignment; "": it has ended, or has no shares */
@@ -42,8 +43,11 @@ struct member_stream {
     struct skipped_events skipped;
     uint64_t skips; /* member_status.skips of that copy */
     bool has_sent_revoke;
-    uint64_t sent, finished; /* frames with events */
-    uint64_t awaited_ns;     /* since when the program has made no progress, while it owes some */
+    uint64_t catching_up;               /* those shares of the last assignment */
+    struct ingestion_id catch_up_start; /* the earliest of their starts */
+    bool has_caught_up;                 /* its frames have reached the parting of the logs */
+    uint64_t sent, finished;            /* frames with events */
+    uint64_t awaited_ns; /* since when the program has made no progress, while it owes some */
     bool has_stalled;
     bool made_heartbeat; /* in the last turn */
 };
@@ -122,6 +126,7 @@ static unsigned take_last_commit(struct member_request *m, const struct record_s
     m->generation = granted.index;
     m->committed = committed;
 #endif
+    m->results_epoch = granted.epoch < m->epoch ? granted.epoch : 0;
     if (granted.epoch != m->epoch)
         return begin_before_failover(m, log, &granted, ret_error);
     code = committed.index != 0 ? position_check(log, &committed, &fault) : FOLLOW_OK;
@@ -155,6 +160,7 @@ unsigned member_stream_open(struct member_stream **ret, struct roster *roster,
         return subscription_fail(ret_error, CODE(NOT_READY), "no memory for the subscription");
     *s = (struct member_stream){ .epoch = m.epoch,
                                  .history = history,
+                                 .has_last_generation = request->group.generation[0] != '\0',
                                  .shares = request->shares ?: GROUP_SHARES_DEFAULT,
                                  .stall_s = request->group.stall_s ?: STALL_S_DEFAULT };
     text_hex_put(s->log_id, log->log_id != NULL ? log->log_id(log->arg) : no_id, LOG_ID_DIGITS / 2);
@@ -249,9 +255,9 @@ static enum step next_step(const struct member_stream *s, const struct record_so
         return STEP_ASSIGNMENT;
     if (s->generation[0] == '\0' || s->has_sent_revoke)
         return idle;
-    if (subscription_has_missed(s->subscription, m.state == MEMBER_REVOKING))
+    if (subscription_has_missed(s->subscription))
         return STEP_MISSED;
-    if (m.state == MEMBER_REVOKING)
+    if (m.state == MEMBER_REVOKING || subscription_has_caught_up(s->subscription))
         return STEP_REVOKE;
 #ifndef PLANT_GROUP_NO_CREDIT
     if (s->sent - s->finished >= MEMBER_FRAMES_MAX)
@@ -284,10 +290,64 @@ static void warn_of_start(const struct member_stream *s, const struct member_gra
             frame->warning, sizeof frame->warning,
             "this group is new, and begins now. If it existed before a failover or restore, it "
             "skips the events since then: stop its members, and use `sluice subscription seek`");
+    else if (g->shares.is_new && !s->has_last_generation && s->epoch > 1)
+        snprintf(frame->warning, sizeof frame->warning,
+                 "this group is new. If it existed before a failover or restore, the results from "
+                 "then are not rolled back, because this member has no last generation");
 }
 
-static void assign(struct member_stream *s, const struct record_source *log,
-                   sluice_v1_Events *frame)
+/* Returns the shares that have just caught up, if the program has committed none of their events.
+ * It would get those events for ever, so these shares are undone from their positions. */
+static uint64_t shares_never_committed(const struct member_stream *s, const struct member_grant *g)
+{
+    for (uint32_t k = 0; s->has_caught_up && k < s->shares; k++) {
+        if ((s->catching_up & g->shares.mask & share_bit(k)) != 0 &&
+            position_is_same(&g->shares.after[k], &s->catch_up_start))
+            return s->catching_up;
+    }
+    return 0;
+}
+
+/* Lets the shares that await a rollback first read up to where the logs part, so that the rollback
+ * undoes nothing that this log has kept (invariant 8). Sets g->shares.until, and takes those shares
+ * out of g->rollback. Returns 0 or an ErrorCode. */
+static unsigned plan_catch_up(struct member_stream *s, const struct record_source *log,
+                              struct member_grant *g, sluice_v1_Error *ret_error)
+{
+    struct ingestion_id parting = { 0 }, start = { .index = UINT64_MAX }, until = start;
+    const uint64_t futile = shares_never_committed(s, g);
+    uint64_t parted_epoch = 0, behind = 0;
+    struct follow_fault fault;
+
+    for (uint32_t k = 0; k < s->shares; k++) {
+        const uint64_t epoch = g->rollback_epoch[k];
+
+        if (epoch == 0 || epoch >= s->epoch || (futile & share_bit(k)) != 0)
+            continue;
+        if (epoch != parted_epoch && position_of_parting(log, epoch, &parting, &fault) != FOLLOW_OK)
+            return subscription_fail(ret_error, CODE(NOT_READY), "%s", fault.message);
+        parted_epoch = epoch;
+        if (!position_is_after(&parting, &g->shares.after[k]))
+            continue;
+        behind |= share_bit(k);
+        start = position_is_after(&start, &g->shares.after[k]) ? g->shares.after[k] : start;
+        until = position_is_after(&until, &parting) ? parting : until;
+    }
+#ifdef PLANT_GROUP_UNDOES_KEPT
+    behind = 0;
+#endif
+    s->catching_up = behind;
+    s->catch_up_start = start;
+    s->has_caught_up = false;
+    if (behind != 0)
+        g->shares.until = until;
+    g->rollback &= ~behind;
+    member_catch_up(s->member, behind);
+    return 0;
+}
+
+static unsigned assign(struct member_stream *s, const struct record_source *log,
+                       sluice_v1_Events *frame, sluice_v1_Error *ret_error)
 {
     sluice_v1_Assignment *ret = &frame->assignment;
     struct member_grant g;
@@ -295,13 +355,15 @@ static void assign(struct member_stream *s, const struct record_source *log,
 
     assert(s->generation[0] == '\0');
     member_grant(s->member, &g);
+    if (plan_catch_up(s, log, &g, ret_error) != 0)
+        return ret_error->code;
     if (s->grants == 0)
         warn_of_start(s, &g, frame);
     frame->has_assignment = true;
     s->grants = g.number;
     ret->shares = s->shares;
     if (g.shares.mask == 0)
-        return;
+        return 0;
     snprintf(text, sizeof text, "%0*" PRIu64 "-%0*" PRIu64 "-%s", EPOCH_DIGITS, s->epoch,
              INDEX_DIGITS, g.generation, s->log_id);
     assert(strlen(text) + 1 == GENERATION_BYTES);
@@ -316,33 +378,38 @@ static void assign(struct member_stream *s, const struct record_source *log,
         granted->rollback = (g.rollback & share_bit(k)) != 0;
         position_text(granted->after, &g.shares.after[k]);
     }
-    if (g.failed_over)
+    if (g.rollback != 0)
         snprintf(ret->warning, sizeof ret->warning,
                  "a failover or a restore may have removed events that this group has processed: "
-                 "reading repeats from the last commits that the log has kept");
+                 "reading continues after the last events that the log has kept");
     subscription_assign(s->subscription, log, &g.shares);
     subscription_leave_out(s->subscription, &s->skipped);
+    return 0;
 }
 
-/* Writes a frame without events, and returns its length. */
-static size_t put_notice(struct member_stream *s, enum step step, const struct record_source *log,
-                         uint64_t now_ns, uint8_t *to, size_t room)
+/* Writes a frame without events. Returns as member_stream_fill(). */
+static unsigned put_notice(struct member_stream *s, enum step step, const struct record_source *log,
+                           uint64_t now_ns, uint8_t *to, size_t room, size_t *ret_bytes,
+                           sluice_v1_Error *ret_error)
 {
     sluice_v1_Events frame = { .epoch = s->epoch };
     pb_ostream_t out = pb_ostream_from_buffer(to, room);
     bool fits;
 
     if (step == STEP_ASSIGNMENT) {
-        assign(s, log, &frame);
+        if (assign(s, log, &frame, ret_error) != 0)
+            return ret_error->code;
     } else if (step == STEP_MISSED) {
         subscription_pass_missed(s->subscription, log, now_ns, &frame);
     } else {
         await_program(s, now_ns);
         s->has_sent_revoke = frame.revoke = true;
+        s->has_caught_up = subscription_has_caught_up(s->subscription);
     }
     fits = pb_encode(&out, sluice_v1_Events_fields, &frame);
     assert(fits);
-    return out.bytes_written;
+    *ret_bytes = out.bytes_written;
+    return 0;
 }
 
 static unsigned put_events(struct member_stream *s, const struct record_source *log,
@@ -397,8 +464,7 @@ unsigned member_stream_fill(struct member_stream *s, const struct record_source 
     case STEP_EVENTS:
         return put_events(s, log, now_ns, to, room, ret_bytes, ret_error);
     default:
-        *ret_bytes = put_notice(s, step, log, now_ns, to, room);
-        return 0;
+        return put_notice(s, step, log, now_ns, to, room, ret_bytes, ret_error);
     }
 }
 
@@ -422,6 +488,10 @@ bool member_stream_ack(struct member_stream *s, const struct record_source *log,
         return true;
 #endif
     if (is_commit && subscription_ack(s->subscription, log, &at)) {
+        const sluice_v1_ExpiryReport *report = subscription_acked_report(s->subscription);
+
+        if (report != NULL)
+            member_note_report(s->member, report);
         /* A program that commits single events of a long frame is slow, but not stalled. */
         if (member_commit(s->member, &at))
             s->awaited_ns = now_ns;

@@ -31,14 +31,16 @@ struct group_member {
     struct roster *all;
     struct group_member *next;
     sluice_v1_PositionChange ask; /* constant; its place is where a new name begins */
-    uint64_t epoch;
+    uint64_t epoch, results_epoch;
     bool has_heartbeats;
 
     enum member_state state;
     sluice_v1_Error refusal;
     struct member_grant grant;
-    struct ingestion_id committed; /* in grant.generation */
-    struct ingestion_id stored;    /* the last commit that is known to be applied */
+    struct ingestion_id committed;   /* in grant.generation */
+    struct ingestion_id stored;      /* the last commit that is known to be applied */
+    uint64_t catching_up;            /* as PositionChange.catching_up */
+    sluice_v1_ExpiryReport reported; /* in grant.generation; all zero: nothing was */
     bool has_made_name;
     struct old_pattern old_pattern;
     struct skipped_events skipped;
@@ -288,6 +290,18 @@ static void note_old_pattern(struct group_member *m, const sluice_v1_NamedPositi
         m->old_pattern = (struct old_pattern){ true, { at->epoch, at->index, at->slot } };
 }
 
+/* Adds the fields about rollbacks and reports, which release 0.7 does not know. */
+static void add_results(sluice_v1_PositionChange *c, const struct group_member *m)
+{
+    if (m->grant.generation == 0) {
+        c->results_epoch = m->results_epoch;
+    } else if (c->generation != 0) {
+        c->catching_up = m->catching_up;
+        c->has_reported = m->reported.before_ns != 0;
+        c->reported = m->reported;
+    }
+}
+
 static void add_change(struct roster_round *round, struct group_member *m)
 {
     const struct standing s = standing_of(m, round->positions);
@@ -321,6 +335,8 @@ static void add_change(struct roster_round *round, struct group_member *m)
         c->index = m->committed.index;
         c->slot = m->committed.slot;
     }
+    if (round->knows_skips)
+        add_results(c, m);
 }
 
 /* Adds the members with the oldest changes first, so that none starves if not all changes fit. */
@@ -390,7 +406,8 @@ static void refuse_misfit(struct group_member *m, const struct positions *p)
 }
 
 /* Takes the assignment that the member's JOIN has granted. */
-static void take_grant(struct group_member *m, const sluice_v1_NamedPosition *first, uint64_t held)
+static void take_grant(struct group_member *m, const sluice_v1_NamedPosition *first, uint64_t held,
+                       bool may_catch_up)
 {
     struct member_grant *g = &m->grant;
 
@@ -405,9 +422,14 @@ static void take_grant(struct group_member *m, const sluice_v1_NamedPosition *fi
         assert(g->generation == 0 || g->generation == at->generation);
         g->generation = at->generation;
         g->shares.after[k] = (struct ingestion_id){ at->epoch, at->index, at->slot };
-        g->rollback |= at->rollback ? share_bit(k) : 0;
-        g->failed_over |= at->failed_over;
+        g->shares.reported[k] = at->reported;
+        if (at->failed_over || (at->rollback && m->results_epoch != 0))
+            g->rollback |= share_bit(k);
+        g->rollback_epoch[k] = may_catch_up ? group_rollback_epoch(at, 1) : 0;
     }
+    m->results_epoch = held != 0 ? 0 : m->results_epoch;
+    m->catching_up = 0;
+    m->reported = (sluice_v1_ExpiryReport){ 0 };
     copy_skips(m, first);
     m->committed = m->stored = (struct ingestion_id){ 0 };
     m->state = MEMBER_READING;
@@ -434,7 +456,7 @@ static void written(struct group_member *m, const sluice_v1_PositionChange *c,
         if (m->state == MEMBER_NEW)
             m->state = MEMBER_JOINING;
         else if (c->kind == KIND(JOIN))
-            take_grant(m, first, standing_of(m, round->positions).held_here);
+            take_grant(m, first, standing_of(m, round->positions).held_here, round->knows_skips);
     }
     check_assignment(m, round->positions);
 }
@@ -495,6 +517,9 @@ struct group_member *member_add(struct roster *r, const struct member_request *r
                                 .has_heartbeats = q->heartbeat_ms != 0,
                                 .grant.generation = request->generation,
                                 .committed = request->committed,
+                                .results_epoch = request->results_epoch,
+                                /* The earlier connection may have been catching up. */
+                                .catching_up = UINT64_MAX,
                                 .written_ns = now_ns };
     snprintf(m->ask.name, sizeof m->ask.name, "%s", q->name);
     snprintf(m->ask.holder, sizeof m->ask.holder, "%s", request->address);
@@ -578,10 +603,24 @@ bool member_commit(struct group_member *m, const struct ingestion_id *at)
     return is_further;
 }
 
+void member_catch_up(struct group_member *m, uint64_t shares)
+{
+    pthread_mutex_lock(&m->all->lock);
+    m->catching_up = shares;
+    pthread_mutex_unlock(&m->all->lock);
+}
+
+void member_note_report(struct group_member *m, const sluice_v1_ExpiryReport *report)
+{
+    pthread_mutex_lock(&m->all->lock);
+    m->reported = *report;
+    pthread_mutex_unlock(&m->all->lock);
+}
+
 void member_revoked(struct group_member *m)
 {
     pthread_mutex_lock(&m->all->lock);
-    if (m->state == MEMBER_REVOKING)
+    if (m->state == MEMBER_REVOKING || m->state == MEMBER_READING)
         m->state = MEMBER_JOINING;
     pthread_mutex_unlock(&m->all->lock);
 }

@@ -8,7 +8,7 @@
  * states.
  *
  * Thread:  any, under the roster's own lock; one round at a time. Times are monotonic.
- * Memory:  7 KiB for each member.
+ * Memory:  9 KiB for each member.
  * Errors:  a member is refused with an ErrorCode and a sentence.
  */
 #ifndef SLUICE_SERVE_SUBSCRIBE_ROSTER_H
@@ -66,6 +66,7 @@ struct member_request {
     struct ingestion_id begin; /* of a new name */
     uint64_t generation;       /* of an earlier connection in this epoch, or 0 */
     struct ingestion_id committed;
+    uint64_t results_epoch; /* as PositionChange.results_epoch */
 };
 
 /* Returns NULL without memory. */
@@ -104,8 +105,10 @@ struct member_grant {
     uint64_t number; /* as member_status.grants */
     uint64_t generation;
     struct assigned_shares shares;
-    uint64_t rollback; /* one bit for each share */
-    bool failed_over;
+    uint64_t rollback; /* the shares that await one, a bit for each */
+    /* The epoch from whose end each of them is undone. 0: the cluster's upgrade is not finished, so
+     * the share cannot catch up first, and is undone from its position. */
+    uint64_t rollback_epoch[POSITIONS_SHARES_MAX];
     struct old_pattern old_pattern;
 };
 /* Gives the latest assignment. */
@@ -118,6 +121,10 @@ void member_refusal(struct group_member *m, sluice_v1_Error *ret);
 /* The program has dealt with the events of its assignment up to there. Returns whether that is
  * further than before. */
 bool member_commit(struct group_member *m, const struct ingestion_id *at);
+/* The assignment announces no rollback of these shares, so its commits leave that pending. */
+void member_catch_up(struct group_member *m, uint64_t shares);
+/* The program has handled this report of expired events. */
+void member_note_report(struct group_member *m, const sluice_v1_ExpiryReport *report);
 /* The program has ended its assignment. */
 void member_revoked(struct group_member *m);
 

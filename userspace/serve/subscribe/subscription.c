@@ -16,6 +16,7 @@
 #include "base/job/budget.h"
 #include "base/protobuf/wire.h"
 #include "net/heartbeat.h"
+#include "serve/subscribe/expiry_report.h"
 #include "store/answer/live.h"
 #include "store/follow/follower.h"
 #include "store/query/filter.h"
@@ -49,6 +50,7 @@ struct membership {
     struct assigned_shares shares;
     const struct skipped_events *skipped; /* may be NULL */
     struct expiry expiry_at_open;
+    struct sent_reports reports;
     uint32_t frame_events_max;
     uint8_t selected;                      /* the share of the event that was selected last */
     uint8_t event_share[FRAME_EVENTS_MAX]; /* of each event in the frame */
@@ -369,7 +371,7 @@ bool subscription_ack(struct subscription *s, const struct record_source *log,
 
 bool subscription_has_ended(const struct subscription *s)
 {
-    return s->follower.ended && s->fault.code == FOLLOW_OK;
+    return s->member == NULL && s->follower.ended && s->fault.code == FOLLOW_OK;
 }
 
 /* Has the program of a name yet to acknowledge events of this connection or an earlier one? */
@@ -456,29 +458,35 @@ static int take(void *arg, const struct event_out *event)
     return 0;
 }
 
+/* Has the event expired, and has its share been told so? */
+static bool is_reported(const struct subscription *s, const struct block_view *view, uint32_t slot)
+{
+    const sluice_v1_ExpiryReport *r = &s->member->shares.reported[s->member->selected];
+
+    return expiry_report_covers(r, s->follower.record.time_ns, view->desc[slot].type) &&
+           follower_has_expired(&s->follower, slot);
+}
+
 /* One follower reads from the earliest start, so each share skips the events up to its own. */
 static int selects_assigned(void *arg, uint64_t index, const struct block_view *view, uint32_t slot)
 {
     const struct subscription *s = arg;
-#ifdef PLANT_GROUP_SCOUT_INDEX
-    index = s->follower.record.index;
-#endif
     const struct ingestion_id event = { .index = index, .slot = slot };
     struct membership *m = s->member;
 
     m->selected = (uint8_t)share_of(s, &view->desc[slot]);
     return (m->shares.mask & share_bit(m->selected)) != 0 &&
-           position_is_after(&event, &m->shares.after[m->selected]);
+           position_is_after(&event, &m->shares.after[m->selected]) && !is_reported(s, view, slot);
 }
 
-/* Has the follower just passed the first expired events of an assignment? The member is told before
+/* Has the follower just passed expired events that no report covers? The member is told before
  * it gets a later event, whose commit would hide the loss from the share's next holder. */
-static bool has_first_expired(const struct subscription *s)
+static bool has_unreported(const struct subscription *s)
 {
 #ifdef PLANT_GROUP_TOLD_LATE
     return false;
 #endif
-    return s->follower.is_untold && s->follower.expired > 0;
+    return s->follower.expired > 0;
 }
 
 static bool is_skipped(const struct membership *m, const struct event_out *event)
@@ -498,7 +506,7 @@ static int take_assigned(void *arg, const struct event_out *event)
     struct subscription *s = arg;
     struct membership *m = s->member;
 
-    if (s->body.events == m->frame_events_max || has_first_expired(s))
+    if (s->body.events == m->frame_events_max || has_unreported(s))
         return RECEIVER_PAUSE;
     if (is_skipped(m, event)) {
         s->body.has_skipped = true;
@@ -556,7 +564,8 @@ static bool ends_at_stale_node(const struct subscription *s, const struct record
 {
     const sluice_v1_Freshness node = record_source_freshness(log, now_ns);
 
-    return s->follower.last != UINT64_MAX && node.lag_ms != UINT64_MAX && heartbeat_is_stale(&node);
+    return s->member == NULL && s->follower.last != UINT64_MAX && node.lag_ms != UINT64_MAX &&
+           heartbeat_is_stale(&node);
 }
 
 /* A follower passes on receipts before it has applied their events. A subscription "to now"
@@ -623,6 +632,8 @@ unsigned subscription_fill(struct subscription *s, const struct record_source *l
         return is_fault_due(s, now_ns) ? tell_fault(s, ret_error) : 0;
     if (s->body.events == 0 && !s->follower.ended && !is_progress_due(s, now_ns))
         return 0;
+    if (subscription_has_caught_up(s))
+        s->follower.at = s->member->shares.until;
     put_end(s);
     subscription_start_heartbeats(s, now_ns);
     s->told_ns = now_ns;
@@ -684,7 +695,9 @@ void subscription_assign(struct subscription *s, const struct record_source *log
     s->member->shares = *shares;
     s->given = s->acked = s->told = (struct ingestion_id){ 0 };
     s->told_ns = 0;
-    s->follower.is_untold = true;
+    s->member->reports = (struct sent_reports){ 0 };
+    s->follower.is_untold = true; /* the shares' reports take the place of the scout */
+    s->follower.last = shares->until.index ?: UINT64_MAX;
     (void)subscription_resume(s, log, &earliest, &ignored);
     keep_expiry_at_open(s);
 }
@@ -697,17 +710,27 @@ void subscription_leave_out(struct subscription *s, const struct skipped_events 
 uint32_t subscription_frame_events(const struct subscription *s) { return s->body.events; }
 uint64_t subscription_frame_shares(const struct subscription *s) { return s->body.shares; }
 
-bool subscription_has_missed(const struct subscription *s, bool assignment_ends)
+bool subscription_has_caught_up(const struct subscription *s)
+{
+    return s->member != NULL && s->follower.ended && s->fault.code == FOLLOW_OK;
+}
+
+bool subscription_has_missed(const struct subscription *s)
 {
     if (s->fault.code != FOLLOW_OK)
         return s->fault.code == FOLLOW_PRUNED || s->fault.code == FOLLOW_EXPIRED;
-    return has_first_expired(s) || (assignment_ends && s->follower.expired > 0);
+    return has_unreported(s);
+}
+
+const sluice_v1_ExpiryReport *subscription_acked_report(const struct subscription *s)
+{
+    return expiry_report_acked(&s->member->reports, &s->acked);
 }
 
 void subscription_pass_missed(struct subscription *s, const struct record_source *log,
                               uint64_t now_ns, sluice_v1_Events *frame)
 {
-    const struct assigned_shares *assigned = &s->member->shares;
+    struct assigned_shares *assigned = &s->member->shares;
     sluice_v1_Missed *missed = &frame->missed;
     struct follower *f = &s->follower;
 
@@ -716,20 +739,33 @@ void subscription_pass_missed(struct subscription *s, const struct record_source
 
         (void)fault_expired(&s->fault, f->next_slot > 0 ? &paused : &f->at, f->expired);
     }
+    const bool is_at_end =
+        assigned->until.index != 0 && !position_is_after(&assigned->until, &s->fault.resume);
+    const struct sent_report report = { s->fault.resume, expiry_report_make(f, log, &s->fault) };
+    const bool has_range = report.range.before_ns != 0;
+
+    if (has_range)
+        expiry_report_sent(&s->member->reports, &report, &s->acked);
+    for (uint32_t k = 0; has_range && k < s->shares; k++)
+        assigned->reported[k] = report.range;
+    if (is_at_end)
+        s->fault.resume = assigned->until;
     frame->has_missed = true;
     snprintf(missed->message, sizeof missed->message, "%s", s->fault.message);
     /* A report of expired events also stands for later ones, which may be of any share. */
     for (uint32_t k = 0; k < s->shares; k++) {
         if ((assigned->mask & share_bit(k)) != 0 &&
-            (s->fault.code == FOLLOW_EXPIRED ||
+            (s->fault.code == FOLLOW_EXPIRED || has_range ||
              position_is_after(&s->fault.resume, &assigned->after[k])))
             missed->shares.bytes[missed->shares.size++] = (uint8_t)k;
     }
     s->told = s->fault.resume;
     s->told_ns = now_ns;
     position_text(frame->position, &s->told);
-    f->is_untold = f->is_untold && s->fault.code != FOLLOW_EXPIRED;
     s->fault.code = FOLLOW_OK;
-    (void)follower_start_after(f, log, &s->told, &s->fault);
+    f->expired = 0;
+    f->ended = is_at_end;
+    if (!is_at_end)
+        (void)follower_start_after(f, log, &s->told, &s->fault);
     keep_expiry_at_open(s);
 }

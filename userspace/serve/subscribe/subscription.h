@@ -99,6 +99,9 @@ bool subscription_has_ended(const struct subscription *s);
 struct assigned_shares {
     uint64_t mask; /* one bit for each share */
     struct ingestion_id after[POSITIONS_SHARES_MAX];
+    /* The expired events that an earlier holder of each share was told of. */
+    sluice_v1_ExpiryReport reported[POSITIONS_SHARES_MAX];
+    struct ingestion_id until; /* the end of a record, at which it stops; index 0: it goes on */
     bool is_new; /* this request has made the name, so it expects no events that had expired */
 };
 
@@ -110,11 +113,14 @@ void subscription_leave_out(struct subscription *s, const struct skipped_events 
 /* The number of events in the frame that subscription_fill() has just made, and their shares. */
 uint32_t subscription_frame_events(const struct subscription *s);
 uint64_t subscription_frame_shares(const struct subscription *s);
-/* Must the member be told now that it has missed events? A report that could otherwise wait for
- * later events is due when the assignment ends. */
-bool subscription_has_missed(const struct subscription *s, bool assignment_ends);
+/* Have the frames reached assigned_shares.until? */
+bool subscription_has_caught_up(const struct subscription *s);
+/* Must the member be told now that it has missed events? */
+bool subscription_has_missed(const struct subscription *s);
 /* Puts that report into a frame, and continues after the missed events. */
 void subscription_pass_missed(struct subscription *s, const struct record_source *log,
                               uint64_t now_ns, sluice_v1_Events *frame);
+/* The report of expired events that the assignment's last Ack has passed, or NULL. */
+const sluice_v1_ExpiryReport *subscription_acked_report(const struct subscription *s);
 
 #endif

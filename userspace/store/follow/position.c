@@ -675,6 +675,52 @@ enum follow_code position_check_reader(const struct record_source *log,
     return check_whole(log, at, name, ret_fault);
 }
 
+/* Finds the end of the last epoch up to this one, also in front of the log's first record. */
+static int find_any_epoch_end(const struct record_source *log, uint64_t epoch, uint64_t first,
+                              uint64_t last, struct ingestion_id *ret)
+{
+    struct epoch_end end = { 0 };
+    int e = find_epoch_end(log, epoch, first, last + 1, ret);
+
+    if (e < 0 || ret->epoch <= epoch)
+        return e;
+    e = log->epoch_end != NULL ? log->epoch_end(log->arg, epoch, first, &end) : 0;
+    if (e == 0 && end.epoch_last == 0)
+        return position_before(log, first, ret);
+    *ret = (struct ingestion_id){ end.epoch_last, end.next - 1, POSITION_RECORD_END };
+    return e;
+}
+
+enum follow_code position_of_parting(const struct record_source *log, uint64_t epoch,
+                                     struct ingestion_id *ret, struct follow_fault *ret_fault)
+{
+    const uint64_t history = log->history(log->arg);
+    const uint64_t first = log->first(log->arg), last = log->last(log->arg);
+    struct last_event event = { .searched = 0 };
+    struct ingestion_id end = { 0 };
+
+    if (first == 0 || last < first)
+        return fault_no_log(ret_fault);
+    const int e = find_any_epoch_end(log, epoch, first, last, &end);
+
+    if (e < 0)
+        return fault_unreadable(ret_fault, last, e);
+    fault_taken_back(ret_fault, &end, false);
+    if (go_back_to_cut(log, ret_fault) != FOLLOW_TAKEN_BACK ||
+        go_back_to_certain(log, end.index, &(struct reader_name){ 0 }, ret_fault) !=
+            FOLLOW_TAKEN_BACK)
+        return ret_fault->code;
+    end = ret_fault->resume;
+    /* A reader that has the last event in front of that position has nothing more to read. */
+    if (position_find_last_event(log, end.index, &event) == 0 && event.at.epoch != 0 &&
+        position_is_after(&end, &event.at))
+        end = event.at;
+    if (log->history(log->arg) != history)
+        return fault_log_cut(ret_fault, log, epoch);
+    *ret = end;
+    return FOLLOW_OK;
+}
+
 bool position_name_hides_doubt(const struct record_source *log, const struct ingestion_id *at,
                                const struct reader_name *name, struct ingestion_id *ret_certain)
 {

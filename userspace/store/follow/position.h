@@ -115,6 +115,11 @@ uint64_t position_first_in_doubt(const struct record_source *log, const struct i
  * Returns 0 or a negative errno. */
 int position_first_uncertain(const struct record_source *log, uint64_t epoch_end, uint64_t *ret);
 
+/* Finds the position up to which this log surely has all that was read in an epoch that has ended.
+ * If the log has forgotten where that epoch ended, it is the position in front of the log. */
+enum follow_code position_of_parting(const struct record_source *log, uint64_t epoch,
+                                     struct ingestion_id *ret, struct follow_fault *ret_fault);
+
 /* The result of a search for the last event, with which a later search can go on. */
 struct last_event {
     struct ingestion_id at; /* no event follows it up to `searched`; index 0: none is known */

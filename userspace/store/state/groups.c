@@ -61,11 +61,44 @@ bool group_has_expired(const sluice_v1_NamedPosition *first, uint64_t time_ns)
 static void end_hold(sluice_v1_NamedPosition *at) { memset(at->holder, 0, sizeof at->holder); }
 static void end_want(sluice_v1_NamedPosition *at) { at->wanted_by = at->wanted_ns = 0; }
 
+static void end_rollback(sluice_v1_NamedPosition *at)
+{
+    at->rollback = at->failed_over = false;
+    at->rollback_epoch = 0;
+}
+
+void group_forget_report(sluice_v1_NamedPosition *at)
+{
+    at->has_reported = false;
+    at->reported = (sluice_v1_ExpiryReport){ 0 };
+}
+
 void group_forget(sluice_v1_NamedPosition *at)
 {
     end_want(at);
     at->pattern_digest = at->term = at->generation = 0;
-    at->rollback = at->failed_over = false;
+    end_rollback(at);
+    group_forget_report(at);
+}
+
+uint64_t group_rollback_epoch(const sluice_v1_NamedPosition *first, uint32_t shares)
+{
+    uint64_t earliest = 0;
+
+    for (const sluice_v1_NamedPosition *at = first; at < first + shares; at++) {
+        const uint64_t epoch = at->rollback_epoch ?: at->epoch ?: 1;
+
+        if (at->failed_over && (earliest == 0 || epoch < earliest))
+            earliest = epoch;
+    }
+    return earliest;
+}
+
+void group_await_rollback(sluice_v1_NamedPosition *at, uint64_t epoch)
+{
+    if (!at->failed_over)
+        at->rollback_epoch = epoch;
+    at->rollback = at->failed_over = true;
 }
 
 static bool is_of_connection(const sluice_v1_NamedPosition *at, const sluice_v1_PositionChange *c)
@@ -83,7 +116,7 @@ static void enter_term(sluice_v1_NamedPosition *at, const struct log_record *r)
 #ifndef PLANT_GROUP_OLD_EPOCH
         at->generation = 0;
 #endif
-        at->rollback = at->failed_over = true;
+        group_await_rollback(at, at->term >> CLUSTER_EPOCH_SHIFT);
     } else if (at->holder[0] != '\0') {
         at->renewed_ns = r->time_ns;
     }
@@ -106,20 +139,26 @@ void group_age(sluice_v1_NamedPosition *first, const struct log_record *r,
 }
 
 /* A commit counts until the share is granted again, even if the hold has ended. It also shows that
- * the member has handled its assignment, and so any rollback. */
+ * the member has handled its assignment, and so any rollback that the assignment has announced. */
 static void commit(sluice_v1_NamedPosition *at, const struct log_record *r,
                    const sluice_v1_PositionChange *c)
 {
     if (c->generation == 0 || c->index == 0 || at->session != c->session ||
         at->generation != c->generation)
         return;
-    at->rollback = at->failed_over = false;
+    if ((c->catching_up & share_bit(at->share)) == 0)
+        end_rollback(at);
+    if (c->has_reported) {
+        at->has_reported = true;
+        at->reported = c->reported;
+    }
     if (position_is_before(at, c->index, c->slot))
         position_move(at, r, c);
 }
 
-/* A share that is new to the group begins with a rollback if the log has had a failover. That
- * failover may have removed an earlier beginning of the group, whose results still exist. */
+/* A share that is new to the group may need a rollback if the log has had a failover. That failover
+ * may have removed an earlier beginning of the group, whose results still exist. No holder is told
+ * until a member confirms this. */
 static void adopt(sluice_v1_NamedPosition *at, const struct log_record *r,
                   const sluice_v1_PositionChange *c)
 {
@@ -128,6 +167,17 @@ static void adopt(sluice_v1_NamedPosition *at, const struct log_record *r,
         at->rollback = r->term >> CLUSTER_EPOCH_SHIFT > 1;
     }
     at->pattern_digest = c->pattern_digest;
+}
+
+/* A member whose last generation is of an earlier epoch shows that a new share has results. The
+ * share's present holder has not been told, so its generation ends. */
+static void confirm_rollback(sluice_v1_NamedPosition *at, const sluice_v1_PositionChange *c)
+{
+    if (c->results_epoch == 0 || !at->rollback || at->failed_over)
+        return;
+    group_await_rollback(at, c->results_epoch);
+    end_hold(at);
+    at->generation = 0;
 }
 
 /* The latest want of a share wins. A member that wants its own share cancels another's want. */
@@ -174,6 +224,7 @@ void group_apply(sluice_v1_NamedPosition *first, const struct log_record *r,
             continue;
         commit(at, r, c);
         want(at, r, c);
+        confirm_rollback(at, c);
         if (c->kind == KIND(JOIN))
             join(at, r, c);
         else if (c->kind == KIND(LEAVE) && is_of_connection(at, c))

@@ -61,5 +61,13 @@ void group_apply(sluice_v1_NamedPosition *first, const struct log_record *r,
                  const sluice_v1_PositionChange *c);
 /* Takes a share out of its group. */
 void group_forget(sluice_v1_NamedPosition *at);
+/* The share's next holder is told of all expired events again. */
+void group_forget_report(sluice_v1_NamedPosition *at);
+
+/* Returns the earliest epoch from whose end one of these shares awaits a rollback, or 0. Release
+ * 0.7 has not stored that epoch, and then the epoch of the share's position stands in. */
+uint64_t group_rollback_epoch(const sluice_v1_NamedPosition *first, uint32_t shares);
+/* Lets a share await a rollback from the end of this epoch, unless it awaits one already. */
+void group_await_rollback(sluice_v1_NamedPosition *at, uint64_t epoch);
 
 #endif

@@ -200,6 +200,7 @@ static void seek_or_remove(const struct applying *a, uint32_t i, uint32_t had,
     for (uint32_t k = 0; k < had; k++) {
         position_move(&a->p->at[i + k], a->record, c);
         stuck_forget(&a->p->at[i + k]);
+        group_forget_report(&a->p->at[i + k]);
         a->p->at[i + k].session = a->p->at[i + k].generation = 0;
         memset(a->p->at[i + k].holder, 0, sizeof a->p->at[i + k].holder);
     }
@@ -232,9 +233,12 @@ static void change_group(const struct applying *a, uint32_t i, uint32_t had,
         group_age(first, a->record, c);
     if (had != c->shares) {
         const bool may_begin = had != 0 ? !group_is_in_use(first) : c->generation == 0;
+        const uint64_t rollback_epoch = group_rollback_epoch(first, had);
 
         if (c->kind == KIND(LEAVE) || !may_begin || !begin(a, i, had, c))
             return;
+        for (uint32_t k = 0; rollback_epoch != 0 && k < c->shares; k++)
+            group_await_rollback(&first[k], rollback_epoch);
     }
     note_member(first, a->record, c);
     if (group_find_other_pattern(first, c->pattern_digest, GROUP_SHARES_IN_USE) == NULL)

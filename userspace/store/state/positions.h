@@ -15,7 +15,7 @@
  * number of shares. Then all shares begin at the earliest position, so that no event is missed.
  *
  * Thread:  one at a time.
- * Memory:  660 KiB.
+ * Memory:  700 KiB.
  * Limits:  CLUSTER_POSITIONS_MAX positions, counting each share.
  */
 #ifndef SLUICE_STORE_STATE_POSITIONS_H

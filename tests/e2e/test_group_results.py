@@ -1,0 +1,186 @@
+"""test_group_results.py - a consumer group's results through restores, retention and a change of its filter."""
+import shutil
+import threading
+import time
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import sluice
+from sluice_node import WAIT_S, Node, wait_until
+from wrong_clock import wrong_clock
+
+DAY_S = 86400
+pytestmark = pytest.mark.filterwarnings("ignore::sluice.GapWarning")
+
+
+def client(node: Node) -> sluice.Client:
+    return sluice.Client("127.0.0.1:%d" % node.port)
+
+
+def send(node: Node, numbers: range, days_ago: int = 0, quotes: bool = False) -> None:
+    """Stores one record. With `quotes`, the even numbers are quotes."""
+    def event(n: int) -> dict[str, Any]:
+        is_quote = quotes and n % 2 == 0
+        detail = {"type": "quote", "bid_price": "1", "ask_price": "2"} if is_quote else {"price": "1", "size": 1}
+        return {"id": n, "time": time.time_ns() - days_ago * DAY_S * 10 ** 9, "symbol": "S%d" % (n % 7), **detail}
+    client(node).send([event(n) for n in numbers], source="feed")
+
+
+def wait_until_free(node: Node) -> None:
+    wait_until(lambda: not any(s["held"] for s in node.json("subscription", "list")), "no share is held")
+
+
+def expire(node: Node, key: str, left: int) -> None:
+    node.cli("config", "set", key, "1")
+    node.cli("log", "prune", "--confirm-clock")
+    wait_until(lambda: int(node.cli("query", "--count").stdout) == left, "the old events have expired")
+
+
+def restore(node: Node, backup: Path) -> None:
+    node.stop()
+    shutil.rmtree(node.data)
+    node.cli("restore", "--from", str(backup), "--to", node.data)
+    node.start()
+
+
+def place(position: object) -> tuple[int, ...]:
+    return tuple(map(int, str(position).split("-")[1:]))
+
+
+class Program:
+    """Follows the recipe for exactly-once results of release 0.7, with its database in memory."""
+
+    def __init__(self) -> None:
+        self.rows: list[tuple[int, tuple[int, ...], int]] = []  # share, position and id
+        self.positions: dict[int, tuple[int, ...]] = {}
+        self.generation = ""
+        self.rollbacks = self.errors = 0
+
+    def ids(self) -> list[int]:
+        return sorted(row[2] for row in self.rows)
+
+    def on_assign(self, given: sluice.Assignment) -> None:
+        self.generation = max(self.generation, given.generation)
+        for share, after, rollback in given.granted:
+            if rollback:
+                self.rows = [row for row in self.rows if row[0] != share or row[1] <= place(after)]
+                self.positions[share] = place(after)
+                self.rollbacks += 1
+
+    def run(self, node: Node, until: int, name: str = "store", commits: bool = True, **options: Any) -> None:
+        """Reads up to the event with this id. Starts again after each retention error, as under a supervisor."""
+        errors_max = self.errors + 5
+        while not self.run_once(client(node).subscribe(name, group=True, start="first", on_assign=self.on_assign,
+                                                       last_generation=self.generation, **options), until, commits):
+            self.errors += 1
+            assert self.errors < errors_max
+            wait_until_free(node)
+        wait_until_free(node)
+
+    def run_once(self, subscription: Any, until: int, commits: bool) -> bool:
+        timeout = threading.Timer(WAIT_S, subscription.close)
+        timeout.start()
+        try:
+            for batch in subscription.batches(wait=0.01):
+                for event in batch:
+                    if place(event.ingestion_id) > self.positions.get(event.share, ()):
+                        self.positions[event.share] = place(event.ingestion_id)
+                        self.rows.append((event.share, place(event.ingestion_id), int(event.id)))
+                if commits:
+                    batch.commit()
+                if any(int(event.id) == until for event in batch):
+                    subscription.close()
+        except sluice.RetentionError:
+            return False
+        finally:
+            timeout.cancel()
+        return True
+
+
+def old_node(name: str) -> Node:
+    node = Node(name, dedupe__memory_bytes_max="16MiB")
+    node.start(wrong_clock(-3 * DAY_S))
+    return node
+
+
+def test_a_new_group_undoes_nothing_after_an_earlier_restore(tmp_path: Path) -> None:
+    node, program = old_node("earlier"), Program()
+    send(node, range(10), days_ago=3)
+    node.cli("backup", str(tmp_path / "backup"), "--config", node.config)
+    restore(node, tmp_path / "backup")
+    send(node, range(10, 20))
+    program.run(node, until=19)
+    expire(node, "retention.days.trade", left=10)
+    node.cli("subscription", "delete", "store")
+    send(node, range(20, 21))
+    program.run(node, until=20)
+    send(node, range(21, 22))
+    program.run(node, until=21, name="renamed", where={"symbol": ["S0"]})
+    assert program.ids() == list(range(22)) and program.rollbacks == 0
+    node.stop()
+
+
+@pytest.mark.parametrize("group", ["moved-back", "lost", "deleted"])
+def test_a_rollback_undoes_only_what_a_restore_has_lost(tmp_path: Path, group: str) -> None:
+    """The log can deliver none of the older results again: the quotes expire, and the new filter omits the trades."""
+    node, program = old_node(group), Program()
+    send(node, range(10), days_ago=3, quotes=True)
+    if group != "lost":
+        program.run(node, until=9)
+        node.cli("subscription", "seek", "store", "--to", "first")
+    node.cli("backup", str(tmp_path / "backup"), "--config", node.config)
+    send(node, range(10, 20), days_ago=3)
+    program.run(node, until=19)
+    assert program.ids() == list(range(20))
+    restore(node, tmp_path / "backup")
+    send(node, range(20, 22))
+    expire(node, "retention.days.quote", left=7)
+    if group == "deleted":
+        node.cli("subscription", "delete", "store")
+    program.run(node, until=21, where={"symbol": ["S0", "S6"]})
+    assert program.ids() == [*range(10), 20, 21] and program.rollbacks == 16
+    node.stop()
+
+
+@pytest.mark.parametrize("commits", [True, False])
+def test_a_group_gets_its_backlog_and_then_its_rollback(tmp_path: Path, commits: bool) -> None:
+    with Node("backlog-%s" % commits, dedupe__memory_bytes_max="16MiB") as node:
+        program = Program()
+        send(node, range(10))
+        program.run(node, until=9)
+        send(node, range(10, 20))
+        node.cli("backup", str(tmp_path / "backup"), "--config", node.config)
+        restore(node, tmp_path / "backup")
+        send(node, range(20, 30))
+        program.run(node, until=29, commits=commits)
+        assert program.ids() == list(range(30)) and program.rollbacks == 16
+
+
+@pytest.mark.parametrize("prunes", [False, True])
+def test_a_group_that_retention_has_passed_gets_one_error(prunes: bool) -> None:
+    node, program, stopped = old_node("passed-%s" % prunes), Program(), Program()
+    send(node, range(1, 2), days_ago=3)
+    program.run(node, until=1)
+    stopped.run(node, until=1, name="stopped")
+    send(node, range(2, 3), days_ago=3, quotes=True)
+    first_kept = node.status().applied_index + 1
+    for first in range(4, 84, 4):
+        send(node, range(first, first + 4), days_ago=3, quotes=True)
+    node.stop()
+    node.start()
+    send(node, range(101, 102))
+    expire(node, "retention.days.quote", left=42)
+    if prunes:
+        node.cli("log", "prune", "--before", str(first_kept), "--yes")
+    program.run(node, until=101)
+    assert program.errors == 1 and program.ids() == [1, *range(5, 84, 2), 101]
+
+    # A report of quotes does not cover trades that expire later.
+    assert not stopped.run_once(client(node).subscribe("stopped", group=True), until=101, commits=True)
+    wait_until_free(node)
+    expire(node, "retention.days.trade", left=1)
+    stopped.run(node, until=101, name="stopped")
+    assert stopped.errors == 1 and stopped.ids() == [1, 101]
+    node.stop()
