@@ -9,6 +9,7 @@ import pytest
 
 import sluice
 from sluice_node import WAIT_S, Node, wait_until
+from test_group_operations import consumer, settled
 from wrong_clock import wrong_clock
 
 DAY_S = 86400
@@ -184,3 +185,34 @@ def test_a_group_that_retention_has_passed_gets_one_error(prunes: bool) -> None:
     stopped.run(node, until=101, name="stopped")
     assert stopped.errors == 1 and stopped.ids() == [1, 101]
     node.stop()
+
+
+def test_a_new_group_starts_at_the_positions_of_another() -> None:
+    def positions(name: str) -> list[str]:
+        return [share["position"] for share in node.json("subscription", "show", name)]
+
+    with Node("copied", dedupe__memory_bytes_max="16MiB") as node:
+        old = "o" * 64  # with 64 shares, long names make the largest entry
+        send(node, range(10))
+        Program().run(node, until=9, name=old, shares=64)
+        send(node, range(10, 20))
+        with consumer([node], old, group=False, share=5, shares=64):  # moves only this share
+            wait_until(lambda: len(set(positions(old))) == 2, "one share is ahead")
+        wait_until_free(node)
+        for name in "n" * 64, "fewer":
+            node.cli("subscription", "create", name, "--from", old)
+            assert positions(name) == positions(old)
+        assert b"subscription create fewer" in node.cli("log", "audit", node.data).stdout
+
+        with consumer([node], old, shares=64):
+            settled(node, old, {1})
+            node.cli("subscription", "create", "beside", "--from", old)
+            send(node, range(20, 29))
+            beside, fewer = Program(), Program()
+            assert beside.run_once(client(node).subscribe("beside", {"symbol": ["S0"]}, group=True, shares=64), 28, True)
+            assert fewer.run_once(client(node).subscribe("fewer", group=True, shares=4), 28, True)
+        assert beside.ids() == [21, 28] and fewer.ids() == list(range(10, 29))
+
+        assert b"exists already" in node.cli("subscription", "create", "beside", "--from", old, code=4).stderr
+        assert b"no subscription 'none'" in node.cli("subscription", "create", "x", "--from", "none", code=1).stderr
+        node.cli("subscription", "create", "x", code=2)

@@ -95,6 +95,9 @@
           .role = ADMIN_ADMINS, .class = ADMIN_WORK, .changes = describe_change)                   \
     WAITS(SUBSCRIPTION_SKIP, 41, subscription_skip, SubscriptionSkipRequest,                       \
           pipeline_subscription_skip, SUBSCRIPTIONS, sluice_v1_SubscriptionsResponse,              \
+          .role = ADMIN_ADMINS, .class = ADMIN_WORK, .changes = describe_change)                   \
+    WAITS(SUBSCRIPTION_COPY, 42, subscription_copy, SubscriptionCopyRequest,                       \
+          pipeline_subscription_copy, SUBSCRIPTIONS, sluice_v1_SubscriptionsResponse,              \
           .role = ADMIN_ADMINS, .class = ADMIN_WORK, .changes = describe_change)
 
 /* Subcommands whose role, class or words are not those of their request. A row has a name, the

@@ -152,6 +152,7 @@ static const struct {
     { ADMIN_WITHDRAW, true },
     { ADMIN_SUBSCRIPTION_RELEASE, false },
     { ADMIN_SUBSCRIPTION_SKIP, false },
+    { ADMIN_SUBSCRIPTION_COPY, false },
     { ADMIN_PROOF, true },
     { ADMIN_SIGNED, true },
     { ADMIN_TABLE, false },

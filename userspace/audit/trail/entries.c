@@ -40,6 +40,10 @@ static bool give_change(pb_istream_t *s, const pb_field_t *field, void **arg)
     snprintf(l->actor, sizeof l->actor, "%s", c.actor);
     if (c.kind == sluice_v1_PositionChange_Kind_REMOVE)
         snprintf(l->what, sizeof l->what, "subscription delete %s", c.name);
+    else if (c.kind == sluice_v1_PositionChange_Kind_HOLD)
+        snprintf(l->what, sizeof l->what,
+                 "subscription create %s after %" PRIu64 "-%" PRIu64 "-%" PRIu32, c.name, c.epoch,
+                 c.index, c.slot);
     else if (c.kind == sluice_v1_PositionChange_Kind_RELEASE)
         snprintf(l->what, sizeof l->what, "subscription release %s", c.name);
     else if (c.kind == sluice_v1_PositionChange_Kind_SKIP)

@@ -33,11 +33,13 @@ static const char examples[] = "Examples:\n"
 
 struct subscription_options {
     struct cli_options common;
-    const char *name, *event, *to, *zone; /* NULL: not given */
+    const char *name, *event, *from, *to, *zone; /* NULL: not given */
 };
 
 #define FLAG_STRUCT struct subscription_options
 static const struct flag flags[] = {
+    { "from", "NAME", FLAG_TEXT(from, .in_full = true),
+      "the subscription at whose positions the new one starts" },
     { "to", "WHERE", FLAG_TEXT(to),
       "now, first, the ingestion id of the last processed event, or a\n"
       "time as in `sluice query`: reading continues with the events\n"
@@ -324,6 +326,18 @@ static int seek(const struct subscription_options *o)
     return rc;
 }
 
+static int create(const struct subscription_options *o)
+{
+    struct admin_request q = { .which = ADMIN_SUBSCRIPTION_COPY };
+
+    if (o->from == NULL || !positions_name_is_good(o->from))
+        return cli_usage("create needs --from with the name of a subscription, which has 1 to 64 "
+                         "letters, digits, '.', '_' and '-'");
+    snprintf(q.subscription_copy.name, sizeof q.subscription_copy.name, "%s", o->name);
+    snprintf(q.subscription_copy.source, sizeof q.subscription_copy.source, "%s", o->from);
+    return ask_and_print(o, &q);
+}
+
 static int release(const struct subscription_options *o)
 {
     struct admin_request q = { .which = ADMIN_SUBSCRIPTION_RELEASE };
@@ -390,6 +404,20 @@ static const struct subscription_command {
         .examples = "  sluice subscription show risk\n",
         .exits = SUBCOMMAND_EXITS("there is no such subscription") },
       show },
+    { { .name = "create",
+        .usage = "NAME --from NAME",
+        .args = { 1, 1, "the name of the new subscription" },
+        .summary = "starts a subscription at the positions of another",
+        .about =
+            "Creates a subscription or consumer group at the committed positions of another\n"
+            "one, which may be running. Start the new consumers afterwards, with any pattern.\n"
+            "They get every matching event that the other one had not committed.\n"
+            "\n"
+            "With another number of shares, all shares start at the slowest one's position.\n",
+        .options = "from",
+        .examples = "  sluice subscription create risk-v2 --from risk\n",
+        .exits = SUBCOMMAND_EXITS("there is no such subscription") },
+      create },
     { { .name = "seek",
         .usage = "NAME --to WHERE",
         .args = { 1, 1, "the name of one subscription" },

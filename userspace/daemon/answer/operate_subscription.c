@@ -1,7 +1,7 @@
 /*
  * operate_subscription.c - named subscriptions, for operators: tells their positions and how far
- * they are behind; moves, releases and removes them, and skips events. On threads of their own,
- * several at a time.
+ * they are behind; copies, moves, releases and removes them, and skips events. On threads of their
+ * own, several at a time.
  */
 #include <assert.h>
 #include <errno.h>
@@ -308,7 +308,7 @@ static int change(struct pipeline *p, uint64_t epoch, const sluice_v1_PositionCh
         return refuse(error, -ENOMEM, "no memory");
     request.body.positions.size = (pb_size_t)positions_encode(
         epoch, c, &encoded, request.body.positions.bytes, sizeof request.body.positions.bytes);
-    assert(encoded == n); /* a release takes less than 200 bytes for each share */
+    assert(encoded == n); /* a release or a copy takes less than 220 bytes for each share */
     e = cluster_ask_in(p->cluster, epoch, &request, CHANGE_NS, reply);
     if (e == 0)
         e = cluster_wait(p->cluster, reply->index, CHANGE_NS);
@@ -411,6 +411,108 @@ int pipeline_subscription_release(struct pipeline *p,
 
     e = e ?: release_shares(p, epoch, at, asker, &after, error);
     e = e ?: tell_one(p, &after->positions, request->name, ret, error);
+    free(before);
+    free(after);
+    return e;
+}
+
+/* --- starting at the positions of another name ------------------------------------------------ */
+
+#define COPY_HOLDER "copy" /* holds each share within one entry */
+
+/* Makes the changes that consumers with fixed shares would write if they began at the slowest share
+ * and read up to the source's positions. So all releases apply them alike. Returns their number. */
+static size_t copy_changes(const sluice_v1_NamedPosition *source, const char *name,
+                           uint64_t session, sluice_v1_PositionChange *ret)
+{
+    const sluice_v1_NamedPosition *slowest = source;
+
+    for (const sluice_v1_NamedPosition *at = source; at < source + source->shares; at++) {
+        if (!position_is_before(slowest, at->index, at->slot))
+            slowest = at;
+    }
+    for (uint32_t k = 0; k < source->shares; k++) {
+        sluice_v1_PositionChange *hold = &ret[2 * k], *release = hold + 1;
+
+        *hold = (sluice_v1_PositionChange){ .kind = sluice_v1_PositionChange_Kind_HOLD,
+                                            .share = k,
+                                            .shares = source->shares,
+                                            .session = session,
+                                            .holder = COPY_HOLDER };
+        snprintf(hold->name, sizeof hold->name, "%s", name);
+        *release = *hold;
+        release->kind = sluice_v1_PositionChange_Kind_RELEASE;
+        release->epoch = source[k].epoch;
+        release->index = source[k].index;
+        release->slot = source[k].slot;
+    }
+    ret->epoch = slowest->epoch;
+    ret->index = slowest->index;
+    ret->slot = slowest->slot;
+    return 2 * (size_t)source->shares;
+}
+
+static int check_copy(const struct positions *positions, const sluice_v1_SubscriptionCopyRequest *r,
+                      uint64_t epoch, char error[ADMIN_ERROR_BYTES])
+{
+    const sluice_v1_NamedPosition *source = positions_find(positions, r->source);
+
+    if (!positions_name_is_good(r->name))
+        return refuse(error, -EINVAL, "a name has 1 to 64 letters, digits, '.', '_' and '-'");
+    if (source == NULL)
+        return refuse(error, -ENOENT, "there is no subscription '%s'", r->source);
+    if (positions_find(positions, r->name) != NULL)
+        return refuse(error, -EEXIST, "'%s' exists already: stop its consumers and delete it first",
+                      r->name);
+    if (positions->n + source->shares > CLUSTER_POSITIONS_MAX)
+        return refuse(error, -ENOSPC,
+                      "a cluster has at most %u named subscriptions, counting each share",
+                      CLUSTER_POSITIONS_MAX);
+    /* The source may be deleted next, and its pending rollback would be lost with it. */
+    return check_no_rollback(source, epoch, error);
+}
+
+/* Checks that no share of the new name is ahead of the source, as it was read. A consumer that has
+ * created the name a moment earlier may have begun later. */
+static int check_copied(const struct positions *positions, const sluice_v1_NamedPosition *source,
+                        const sluice_v1_PositionChange *c, char error[ADMIN_ERROR_BYTES])
+{
+    const sluice_v1_NamedPosition *copy = positions_find(positions, c->name);
+
+    if (copy == NULL)
+        return refuse(error, -EAGAIN, "'%s' was not created: try again", c->name);
+    for (uint32_t k = 0; k < copy->shares; k++) {
+        if (copy->shares != source->shares ||
+            position_is_before(&source[k], copy[k].index, copy[k].slot))
+            return refuse(error, -EBUSY,
+                          "a consumer has just started as '%s', and may have missed events: stop "
+                          "it, delete the name, and try again",
+                          c->name);
+    }
+    return 0;
+}
+
+int pipeline_subscription_copy(struct pipeline *p, const sluice_v1_SubscriptionCopyRequest *request,
+                               const struct admin_asker *asker,
+                               sluice_v1_SubscriptionsResponse *ret, char error[ADMIN_ERROR_BYTES])
+{
+    const uint64_t epoch = cluster_epoch(p->cluster, UINT64_MAX);
+    sluice_v1_PositionChange *changes = calloc(2 * POSITIONS_SHARES_MAX, sizeof *changes);
+    struct known *before = NULL, *after = NULL;
+    int e = changes != NULL ? 0 : refuse(error, -ENOMEM, "no memory");
+
+    e = e ?: pipeline_barrier(p, error) ?: take_known(p, &before, error);
+    e = e ?: check_copy(&before->positions, request, epoch, error);
+    if (e == 0) {
+        const sluice_v1_NamedPosition *source = positions_find(&before->positions, request->source);
+        const size_t n = copy_changes(source, request->name, clock_unix_ns(), changes);
+
+        pipeline_actor(p, asker, changes->actor, sizeof changes->actor);
+        e = change(p, epoch, changes, n, &after, error)
+                ?: check_copied(&after->positions, source, changes, error);
+    }
+    e = e ?: tell_one(p, &after->positions, request->name, ret, error);
+    free(changes);
     free(before);
     free(after);
     return e;

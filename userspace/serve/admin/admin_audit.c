@@ -128,6 +128,9 @@ static void describe_change(struct audit_note *n, const struct admin_request *r)
     } else if (r->which == ADMIN_SUBSCRIPTION_SKIP) {
         name(n, "subscription skip", LOG_POSITIONS, r->subscription_skip.name);
         ADD(n, " %s", r->subscription_skip.event);
+    } else if (r->which == ADMIN_SUBSCRIPTION_COPY) {
+        name(n, "subscription create", LOG_POSITIONS, r->subscription_copy.name);
+        ADD(n, " --from %s", r->subscription_copy.source);
     } else if (r->which == ADMIN_SUBSCRIPTION_SET) {
         name(n, s->remove ? "subscription delete" : "subscription seek", LOG_POSITIONS, s->name);
         if (s->from_time_ns != 0)
