@@ -153,10 +153,10 @@ def joined(node: Node, name: str) -> Iterator[None]:
         yield
 
 
-def feed_member(node: Node, name: str) -> sluice.Subscription:
+def feed_member(node: Node, name: str, **options) -> sluice.Subscription:
     """A member of a consumer group that reads the source `feed`."""
     client = sluice.Client("%s:%d" % (node.host, node.port))
-    return client.subscribe(name, {"source": ["feed"]}, group=True, shares=4, start="first")
+    return client.subscribe(name, {"source": ["feed"]}, group=True, shares=4, start="first", **options)
 
 
 def shares_of(node: Node) -> list[str]:

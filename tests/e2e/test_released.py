@@ -326,6 +326,30 @@ def test_skips(commit: str, has_checkpoint: bool) -> None:
                          "the events of " + name)
 
 
+@released("rollbacks.tar.xz")
+@pytest.mark.parametrize("has_checkpoint", (True, False))
+def test_rollbacks(commit: str, has_checkpoint: bool) -> None:
+    """a member is not told again of the expired quotes, and gets its rollback only after the trades that the log kept"""
+    home, expected = unpacked(commit, "rollbacks")
+    node = kept_node(home, 1)
+    if not has_checkpoint:
+        shutil.rmtree(os.path.join(node.data, "checkpoint"))
+    node.start()
+    expect(not has_checkpoint or node.status().checkpoint_index > 0, "it has not read its checkpoint")
+    expect_equal(shares_of(node), expected["shares"], "the shares")
+    for name in "early", "late":
+        seen = []
+        with contextlib.closing(feed_member(node, name, on_assign=lambda given, seen=seen: seen.append(
+                "rollback" if any(share.rollback for share in given.granted) else "assigned"))) as member:
+            for batch in member.batches():
+                seen += [int(str(e.id)) for e in batch]
+                batch.commit()
+                if seen[-1] == 20:
+                    break
+        unread = [n for n in range(0, 20, 2) if n not in expected["committed"][name]]
+        expect_equal(seen, ["assigned", *unread, "rollback", 20], "what %s gets" % name)
+
+
 @released("rules.tar.xz")
 def test_rules(commit):
     """rules, an alarm and dead letters come from a checkpoint, or from the log alone, and the rules continue"""

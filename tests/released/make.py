@@ -16,6 +16,7 @@ No event in them expires, and they have no certificates, so they do not age.
     subscriptions  named subscriptions, with positions in a checkpoint and after it
     groups         a consumer group in a checkpoint, whose member has left, and one after it with held shares
     skips          groups with a skip, failures and a member's name, one in a checkpoint and one after it
+    rollbacks      groups that await a rollback and were told of expired events, in a checkpoint and after it
     flows          a mapping, events with further members, and a flow with an output, a dead letter and their traces
     gaps           open, recovered and accepted gaps, some of them in a checkpoint and a pack, and others after both
     streams        gaps of streams and rows of feeds, before and after a checkpoint, and a collector's spool
@@ -74,6 +75,7 @@ import released_commands
 import released_requests
 import report_rig
 import rule_rig
+import sluice
 from kept_node import (KeptCluster, acknowledge, answers_of, dedupe_versions, events_of, feed_member, gaps_of,
                        kept_node, market_of, restart_feed_in_outage, saved_answers_of, send_numbered, shares_of,
                        with_bucket)
@@ -298,6 +300,56 @@ def skips(target: str) -> None:
     expected = {**contents(node), "shares": shares_of(node)}
     node.kill()
     pack("skips", home, expected, target)
+
+
+def rollbacks(target: str) -> None:
+    home = os.path.join(WORK, "rollbacks")
+    node, backup = kept_node(home, 1, {"node.id": 1}), os.path.join(home, "backup")
+    three_days_s = 3 * 86400
+
+    def send(*numbers: int, age_s: int = 0) -> None:
+        """Stores one record, in which the odd numbers are quotes."""
+        quote, deal = {"type": "quote", "bid_price": "1", "ask_price": "2"}, {"price": "1", "size": 1}
+        sluice.Client("%s:%d" % (node.host, node.port)).send(
+            [{"id": n, "time": time.time_ns() - age_s * 10 ** 9, "symbol": "S", **(quote if n % 2 else deal)}
+             for n in numbers], source="feed")
+
+    def leave_at_report(name: str) -> list[int]:
+        """Returns the ids that the member has committed before the report."""
+        committed = []
+        with contextlib.suppress(sluice.RetentionError), contextlib.closing(feed_member(node, name)) as member:
+            for batch in member.batches():
+                batch.commit()
+                committed += [int(str(event.id)) for event in batch]
+        wait_until(lambda: not node.json("subscription", "show", name)[0]["held"], "the member has left")
+        return committed
+
+    generations: list[str] = []
+    node.start(wrong_clock(-three_days_s))
+    keep_events(node)
+    for first in range(0, 20, 4):
+        send(*range(first, first + 4), age_s=three_days_s)
+    with contextlib.chdir(home):
+        node.cli("backup", "backup")
+    with contextlib.closing(feed_member(node, "lost", on_assign=lambda a: generations.append(a.generation))) as member:
+        next(iter(member))
+    node.stop()
+    shutil.rmtree(node.data)
+    node.cli("restore", "--from", backup, "--to", node.data)
+    shutil.rmtree(backup)
+    node.start()
+    send(20)
+    for name in "early", "late":  # new names, whose members have results from before the restore
+        with contextlib.closing(feed_member(node, name, last_generation=generations[-1])) as member:
+            next(iter(member.batches()))
+    node.cli("config", "set", "retention.days.quote", "1")
+    node.cli("log", "prune", "--confirm-clock")
+    wait_until(lambda: int(node.cli("query", "--count").stdout) == 11, "the quotes have expired")
+    early = leave_at_report("early")
+    fill_until_checkpoint(node)
+    expected = {"committed": {"early": early, "late": leave_at_report("late")}, "shares": shares_of(node)}
+    node.kill()
+    pack("rollbacks", home, expected, target)
 
 
 def rules(target: str) -> None:
@@ -847,8 +899,8 @@ def make(target: str, *parts: str) -> None:
     os.makedirs(target, exist_ok=True)
     for write in (one, upgraded, pruned, restored, rules, subscriptions, flows, gaps, archived, lost, table, audit,
                   editions, saved, claims, three, regions, packed_regions, secret_regions, commands, cluster_commands,
-                  requests, streams, wide, homes, grants, unfinished, withdrawn, narrow, groups, skips, long_list, spilled,
-                  reopened, heartbeats, protocol, configuration):
+                  requests, streams, wide, homes, grants, unfinished, withdrawn, narrow, groups, skips, rollbacks,
+                  long_list, spilled, reopened, heartbeats, protocol, configuration):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions)):
             write(target)
 
