@@ -544,6 +544,7 @@ def headlines(results: Results) -> list[str]:
         receipts = f"""At 20,000 events/s, a receipt takes {median("curve", "curve_3_p50_20000")} at the median and
             {median("curve", "curve_3_p99_20000")} at p99."""
     after = f"""{receipts} Killing the leader pauses receipts for {median("kill", "leader_kill_gap_ms")}.
+        A ratio is the median of paired runs, and can differ from the table.
         Events have 128 bytes. The producer and all nodes share {", or for some figures ".join(machines)}.
         {notes_of(["nats_batch", "nats_single"], results)}"""
     return [paragraphs(before), table(head, rows), paragraphs(after)]
