@@ -8,6 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from adapters import LANGUAGES
 from example_rig import SHORT_STALL_S
 from group_rig import Feed
 from postgresql_rig import PostgresExample, start_server
@@ -20,11 +21,9 @@ def server() -> str:
     return start_server()
 
 
-@pytest.fixture
-def example(programs: Programs, server: str) -> Iterator[PostgresExample]:
-    pool = next((pool for pool in programs.pools if pool.language == "python"), None)
-    if not pool:
-        pytest.skip("SLUICE_CLIENTS leaves out Python")
+@pytest.fixture(params=[name for name in LANGUAGES if name == "python"])
+def example(request: pytest.FixtureRequest, programs: Programs, server: str) -> Iterator[PostgresExample]:
+    (pool,) = (pool for pool in programs.pools if pool.language == request.param)
     with single_node() as node:
         yield PostgresExample(pool, [node], server)
 

@@ -24,7 +24,7 @@ def send(node: Node, numbers: range, days_ago: int = 0, quotes: bool = False) ->
     """Stores one record. With `quotes`, the even numbers are quotes."""
     def event(n: int) -> dict[str, Any]:
         is_quote = quotes and n % 2 == 0
-        detail = {"type": "quote", "bid_price": "1", "ask_price": "2"} if is_quote else {"price": "1", "size": 1}
+        detail = {"type": "quote", "bid_price": "1", "ask_price": "2"} if is_quote else {"price": "1", "size": "1"}
         return {"id": n, "time": time.time_ns() - days_ago * DAY_S * 10 ** 9, "symbol": "S%d" % (n % 7), **detail}
     client(node).send([event(n) for n in numbers], source="feed")
 
@@ -209,7 +209,8 @@ def test_a_new_group_starts_at_the_positions_of_another() -> None:
             node.cli("subscription", "create", "beside", "--from", old)
             send(node, range(20, 29))
             beside, fewer = Program(), Program()
-            assert beside.run_once(client(node).subscribe("beside", {"symbol": ["S0"]}, group=True, shares=64), 28, True)
+            filtered = client(node).subscribe("beside", {"symbol": ["S0"]}, group=True, shares=64)
+            assert beside.run_once(filtered, 28, True)
             assert fewer.run_once(client(node).subscribe("fewer", group=True, shares=4), 28, True)
         assert beside.ids() == [21, 28] and fewer.ids() == list(range(10, 29))
 

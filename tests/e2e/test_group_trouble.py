@@ -1,4 +1,4 @@
-"""test_group_trouble.py - operators find a group's stuck shares, its members and their own lags, and skip a bad event."""
+"""test_group_trouble.py - operators find a group's stuck shares, its members and their lags, and skip a bad event."""
 import collections
 import contextlib
 import json
@@ -107,7 +107,8 @@ def test_a_crash_loop_is_named_and_one_skip_ends_it(release: str) -> None:
     assert re.search(r"risk is stuck in shares \S+ after %s: 3 members" % position, shown)
     assert metrics(port)['group_share_stuck{subscription="risk",share="0"}'] == 1
 
-    assert ("risk will skip the event " + ids[170]).encode() in node.cli("subscription", "skip", "risk", ids[170]).stdout
+    said = node.cli("subscription", "skip", "risk", ids[170]).stdout.decode()
+    assert "risk will skip the event " + ids[170] in said
     with example():
         after = settled(node, "risk", {1})
     assert sorted(int(n) for n, in db.execute("SELECT id FROM trades")) == [n for n in range(300) if n != 170]
@@ -185,8 +186,8 @@ def test_a_stall_is_a_failure_but_a_release_or_an_exit_after_progress_is_none() 
             assert member.next().events.events
             tell(member, ack=wire.Ack(generation=generation, position=first.position))
         assert failures_after_end() == 0
-        for options, code, failures in ({}, wire.ERROR_NOT_READY, 0), ({"stall_s": 1}, wire.ERROR_MEMBER_STALLED, 1):
-            with bare_member(node, "risk", 1, **options) as member:
+        for stall_s, code, failures in (0, wire.ERROR_NOT_READY, 0), (1, wire.ERROR_MEMBER_STALLED, 1):
+            with bare_member(node, "risk", 1, stall_s=stall_s) as member:
                 assert member.next().events.assignment.granted and member.next().events.events
                 if not options:
                     node.cli("subscription", "release", "risk")
@@ -212,8 +213,8 @@ def test_idle_shares_rebalances_deployments_and_elections_are_not_stuck() -> Non
     assert sorted(failures("broken")) == [0] * 15 + [3]
 
     # This program commits nothing, so only the way in which its assignments end tells it from a failing one.
-    slow = sluice.Client(["127.0.0.1:%d" % node.port for node in nodes]).subscribe("slow", group=True, start="first",
-                                                                                    shares=2)
+    addresses = ["127.0.0.1:%d" % node.port for node in nodes]
+    slow = sluice.Client(addresses).subscribe("slow", group=True, start="first", shares=2)
     with contextlib.closing(slow):
         batches = iter(slow.batches(wait=0))
         next(batches)
@@ -247,7 +248,8 @@ def test_idle_shares_rebalances_deployments_and_elections_are_not_stuck() -> Non
                 assert max(failures("deployed")) <= 1
         later.touch()
         for node in nodes:
-            assert [p["subject"] for p in wait_until(lambda: problems(node, "group_stuck"), "it is listed")] == ["broken"]
+            stuck = wait_until(lambda: problems(node, "group_stuck"), "it is listed")
+            assert [p["subject"] for p in stuck] == ["broken"]
     assert failures("idle") == [0] * 16
     cluster.stop()
 
@@ -269,7 +271,8 @@ def test_each_share_shows_its_own_lag() -> None:
             assert [s["ownLagEvents"] for s in listed] == own
             assert [s["ownLagSeconds"] > 0 for s in listed] == [n > 0 for n in own]
             assert {s["lagEvents"] for s in listed} == {66 - passed}
-            assert [metrics(port)['group_share_lag_events{subscription="risk",share="%d"}' % k] for k in range(12)] == own
+            lag = 'group_share_lag_events{subscription="risk",share="%d"}'
+            assert [metrics(port)[lag % k] for k in range(12)] == own
             assert [s["ownLagEvents"] for s in json.loads(get(port, "/subscriptions")[1])["subscriptions"]] == own
         rows = node.cli("subscription", "show", "risk").stdout.decode().splitlines()[1:]
         assert sorted(int(row.split()[2]) for row in rows) == [0, 16]
@@ -296,7 +299,7 @@ def test_a_members_name_is_limited_and_stays_text() -> None:
 def test_the_tail_has_a_name() -> None:
     with Node("tail") as node:
         assert b"80 bytes" in node.cli("tail", "--group", "risk", "--member-name", "x" * 81, code=2).stderr
-        for name, options in ("default", []), ("given", ["--member-name", "x" * 80]):
+        for name, options in {"default": [], "given": ["--member-name", "x" * 80]}.items():
             with subprocess.Popen([Path(BIN, "sluice"), "tail", "--socket", node.socket, "--group", name, *options],
                                   stderr=subprocess.DEVNULL) as tail:
                 try:
@@ -370,7 +373,7 @@ def test_names_failures_and_skips_wait_for_the_finished_upgrade() -> None:
         upgrade(cluster[2])
         upgrade(cluster[3])
         cluster[1].insist("cluster", "upgrade", "finish")
-        wait_until(lambda: shares(cluster[3], "risk")[0].get("memberName") == "early", "the running member has its name")
+        wait_until(lambda: shares(cluster[3], "risk")[0].get("memberName") == "early", "the member has its name")
         cluster[3].cli("subscription", "skip", "risk", ids[3])
         assert {s["lagEvents"] for s in old_cli(cluster[3])} == {20}
     cluster.stop()

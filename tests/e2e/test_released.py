@@ -329,7 +329,7 @@ def test_skips(commit: str, has_checkpoint: bool) -> None:
 @released("rollbacks.tar.xz")
 @pytest.mark.parametrize("has_checkpoint", (True, False))
 def test_rollbacks(commit: str, has_checkpoint: bool) -> None:
-    """a member is not told again of the expired quotes, and gets its rollback only after the trades that the log kept"""
+    """a member is not told again of the expired quotes, and gets its rollback only after the surviving trades"""
     home, expected = unpacked(commit, "rollbacks")
     node = kept_node(home, 1)
     if not has_checkpoint:
@@ -338,7 +338,7 @@ def test_rollbacks(commit: str, has_checkpoint: bool) -> None:
     expect(not has_checkpoint or node.status().checkpoint_index > 0, "it has not read its checkpoint")
     expect_equal(shares_of(node), expected["shares"], "the shares")
     for name in "early", "late":
-        seen = []
+        seen: list[str | int] = []
         with contextlib.closing(feed_member(node, name, on_assign=lambda given, seen=seen: seen.append(
                 "rollback" if any(share.rollback for share in given.granted) else "assigned"))) as member:
             for batch in member.batches():

@@ -295,7 +295,8 @@ spoken = [(0, wire.Subscribe(name="g", session=1, from_first=True, pattern='{"ty
           (20, wire.Ack(finished=99)),
           (20, wire.Subscribe(name="g", session=1, group={"generation": GENERATION, "committed": "1-2-0"}))]
 write("group", "rebalance", b"".join(bytes([m.ByteSize(), head]) + m.SerializeToString() for head, m in spoken))
-named = [wire.Subscribe(name="g", session=1, from_first=True, group={"member_name": name}) for name in ("x" * 81, "é\n")]
+named = [wire.Subscribe(name="g", session=1, from_first=True, group={"member_name": name})
+         for name in ("x" * 81, "é\n")]
 write("group", "names", b"".join(bytes([m.ByteSize(), 20]) + m.SerializeToString() for m in named))
 
 

@@ -309,7 +309,7 @@ def rollbacks(target: str) -> None:
 
     def send(*numbers: int, age_s: int = 0) -> None:
         """Stores one record, in which the odd numbers are quotes."""
-        quote, deal = {"type": "quote", "bid_price": "1", "ask_price": "2"}, {"price": "1", "size": 1}
+        quote, deal = {"type": "quote", "bid_price": "1", "ask_price": "2"}, {"price": "1", "size": "1"}
         sluice.Client("%s:%d" % (node.host, node.port)).send(
             [{"id": n, "time": time.time_ns() - age_s * 10 ** 9, "symbol": "S", **(quote if n % 2 else deal)}
              for n in numbers], source="feed")

@@ -64,13 +64,16 @@ class Runs(unittest.TestCase):
         commit("old")
 
     def test_a_late_fix_changes_neither_the_seed_nor_the_other_changed_files(self) -> None:
-        earlier = Sample().number("x")
+        def numbers() -> list[int]:
+            return [Sample().number(purpose) for purpose in "xyz"]  # two seeds can agree on one, as 5 and 6 do on x
+
+        earlier = numbers()
         advance_base(next_seed=True)
         commit("work")
-        number = Sample().number("x")
-        self.assertNotEqual(number, earlier)
+        drawn = numbers()
+        self.assertNotEqual(drawn, earlier)
         commit("fix", "2021-01-01T00:00:00Z")
-        self.assertEqual((Sample().number("x"), changed_files()), (number, ["fix", "tests/seed.txt", "work"]))
+        self.assertEqual((numbers(), changed_files()), (drawn, ["fix", "tests/seed.txt", "work"]))
 
     def test_the_base_advances_without_new_samples(self) -> None:
         seed = Sample().seed

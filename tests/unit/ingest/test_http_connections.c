@@ -258,6 +258,8 @@ static void a_client_that_insists_on_wrong_bodies_is_slowed_down(void **state)
     int bad, other;
 
     rig_init(&http_rig);
+    /* `other` is silent while `bad` insists, which takes long on a busy machine. */
+    http_rig.config.ingest.tcp.frame_s_max = http_rig.config.ingest.tcp.idle_s_max;
     http_start();
     bad = http_connect();
     other = http_connect();

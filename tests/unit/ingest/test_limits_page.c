@@ -212,6 +212,7 @@ static void every_figure_on_the_page_is_the_codes(void **state)
         { "`shares` without a name", SUBSCRIPTION_SHARES_MAX, "", 0, false },
         { "`shares` with a name", POSITIONS_SHARES_MAX, "", 0, false },
         { "a subscription's name", POSITIONS_NAME_MAX, "characters", 0, false },
+        { "a member's name", MEMBER_NAME_MAX, "bytes", 0, false },
         RULE_LIMITS,
         CAP_LIMITS,
         { "a type's name", SETTINGS_NAME_BYTES - 1, "characters", 0, false },

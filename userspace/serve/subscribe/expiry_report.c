@@ -20,8 +20,8 @@ _Static_assert(SETTINGS_TYPES == 128, "an ExpiryReport has a bit for each type")
 static uint64_t time_of_loss(const struct follower *f, const struct record_source *log,
                              const struct follow_fault *fault)
 {
-    struct log_record first;
-    const void *payload;
+    struct log_record first = { 0 };
+    const void *payload = NULL;
 
     if (fault->code == FOLLOW_EXPIRED) /* without a count, a lost pack is the cause */
         return f->expired > 0 ? f->record.time_ns : UINT64_MAX;
