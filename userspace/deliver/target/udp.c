@@ -3,16 +3,19 @@
  *
  * One datagram is under way at a time, which keeps the order. It is sent again until its receipt
  * comes, and the other cluster knows the repeated events by their ids. Until a receipt comes,
- * the addresses of the name share an attempt's time.
+ * the addresses of the name share an attempt's time. The name is looked up again after each error,
+ * and every second while a receipt is missing, because a host that has gone sends no error.
  */
 #include <errno.h>
 #include <poll.h>
 #include <sodium.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "client/lookup.h"
 #include "deliver/target/errand.h"
 #include "deliver/target/outgoing.h"
 #include "net/frame.h"
@@ -29,6 +32,9 @@ struct udp {
     unsigned failures;  /* each one lets the next attempt begin at another address */
     uint64_t turn_ns;   /* monotonic: the end of this address's turn; 0: it has answered */
     uint64_t seq;
+    struct sockaddr_storage at; /* the last address in use, which outlasts the socket */
+    socklen_t at_bytes;         /* 0: there was none */
+    struct lookup *lookup;      /* one that runs beside the wait for a receipt, or NULL */
     struct buffer answer;
     struct outgoing outgoing;
 };
@@ -41,19 +47,54 @@ static void udp_disconnect(struct target *t)
         close(u->fd);
     u->is_open = false;
     buffer_fini(&u->answer);
+    lookup_drop(u->lookup);
+    u->lookup = NULL;
 }
 
 static int socket_open(struct target *t, const struct addrinfo *to, struct target_outcome *ret)
 {
     struct udp *u = t->state;
 
-    /* Nobody who does not see the datagrams can make up a receipt. */
-    randombytes_buf(&u->seq, sizeof u->seq);
+    if (u->is_open)
+        close(u->fd);
+    else /* Nobody who does not see the datagrams can make up a receipt. */
+        randombytes_buf(&u->seq, sizeof u->seq);
+    u->at_bytes = to->ai_addrlen;
+    memmove(&u->at, to->ai_addr, to->ai_addrlen);
     u->fd = socket(to->ai_family, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     u->is_open = u->fd >= 0;
     if (u->is_open && connect(u->fd, to->ai_addr, to->ai_addrlen) == 0)
         return 0;
     return attempt_fail(ret, "%.100s: %s", t->o->host[0].name, strerror(errno));
+}
+
+/* Never waits. Begins a lookup at *look_ns, or takes the result of one. Returns 1 if the name has
+ * lost the address in use, and the socket is a new one; 0 if not; or fails the attempt. */
+static int name_follow(struct target *t, uint64_t *look_ns, struct target_outcome *ret)
+{
+    struct udp *u = t->state;
+    struct addrinfo *list, *to;
+    char port[8];
+    int e;
+
+    if (u->lookup == NULL && clock_monotonic_ns() >= *look_ns) {
+        *look_ns = clock_monotonic_ns() + NS_PER_S;
+        snprintf(port, sizeof port, "%u", t->o->host[0].port);
+        (void)lookup_start(&u->lookup, t->o->host[0].name, port, SOCK_DGRAM);
+    }
+    if (u->lookup == NULL ||
+        poll(&(struct pollfd){ .fd = lookup_fd(u->lookup), .events = POLLIN }, 1, 0) <= 0)
+        return 0;
+    e = lookup_take(u->lookup, &list);
+    u->lookup = NULL;
+    if (e != 0)
+        return 0;
+    for (to = list; to != NULL; to = to->ai_next)
+        if (to->ai_addrlen == u->at_bytes && memcmp(to->ai_addr, &u->at, u->at_bytes) == 0)
+            break;
+    e = to != NULL ? 0 : socket_open(t, list, ret) ?: 1;
+    freeaddrinfo(list);
+    return e;
 }
 
 static void datagram_make(struct target *t, size_t first, size_t n)
@@ -76,17 +117,20 @@ static int exchange(struct target *t, const struct delivery *d, size_t n, struct
 {
     struct udp *u = t->state;
     char *answer = buffer_room(&u->answer, t->text.bytes);
-    uint64_t due_ns = 0, pause_ms = RESEND_MS_FIRST;
+    uint64_t due_ns = 0, pause_ms = RESEND_MS_FIRST, look_ns = clock_monotonic_ns() + NS_PER_S;
 
     t->text.failed |= answer == NULL;
     if (attempt_check_memory(t, ret) < 0)
         return -EIO;
     for (int ms;
          (ms = attempt_step_ms(u->turn_ns != 0 ? u->turn_ns : d->deadline_ns, d->stop)) > 0;) {
+        const int moved = name_follow(t, &look_ns, ret);
         struct pollfd wanted = { .fd = u->fd, .events = POLLIN };
         ssize_t bytes = 0;
 
-        if (clock_monotonic_ns() >= due_ns) {
+        if (moved < 0)
+            return moved;
+        if (moved > 0 || clock_monotonic_ns() >= due_ns) {
             bytes = send(u->fd, t->text.at, t->text.bytes, 0);
             due_ns = clock_monotonic_ns() + pause_ms * NS_PER_MS;
             pause_ms *= pause_ms < RESEND_MS_MAX ? 2 : 1;
@@ -186,7 +230,15 @@ static void udp_send(struct target *t, struct delivery *d, struct target_outcome
         return;
     e = errand_resolve(t->errands, h, SOCK_DGRAM, d->deadline_ns, d->stop, &list);
     if (e != 0) {
-        attempt_fail(ret, "%.100s: %s", h->name, gai_strerror(e));
+        const struct addrinfo last = { .ai_family = u->at.ss_family,
+                                       .ai_addr = (struct sockaddr *)&u->at,
+                                       .ai_addrlen = u->at_bytes };
+
+        /* The name server may be all that has failed. */
+        if (u->at_bytes > 0)
+            address_try(t, d, &last, 1, ret);
+        if (!u->is_open)
+            attempt_fail(ret, "%.100s: %s", h->name, gai_strerror(e));
         return;
     }
     for (u->addresses = 1, to = list; to->ai_next != NULL; to = to->ai_next)
