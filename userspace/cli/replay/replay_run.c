@@ -121,6 +121,8 @@ static int wait_for(struct run_state *r, uint64_t event_ns)
             return 0;
         send_wait(-1, 0, due_ns < now_ns + LOOK_NS ? due_ns : now_ns + LOOK_NS);
         now_ns = clock_monotonic_ns();
+        if (now_ns < due_ns) /* a target for datagrams follows its name during a long pause */
+            r->rc = r->target->kind->flush(r->target);
     }
     return 1;
 }

@@ -477,6 +477,8 @@ struct send_to {
     bool proven;           /* it has taken a datagram, as far as is known */
     struct lookup *lookup; /* a lookup that is under way */
     uint64_t looked_ns;
+    uint64_t doubt_ns; /* until then, the name is looked up every second */
+    bool is_name;      /* and no literal address */
 };
 /* Returns 0 or an enum send_exit after an error message. send_to_close() must follow in any
  * case. */
@@ -486,6 +488,8 @@ int send_to_split(struct send_to *to, const char *address);
 void send_to_close(struct send_to *to);
 /* Looks the name up again from time to time; never waits. */
 void send_to_turn(struct send_to *to);
+/* The host may be moving, so its name is looked up often for a while. */
+void send_to_doubt(struct send_to *to);
 /* The address does not answer, so the next one is used. Returns false if that was the last one of a
  * round. */
 bool send_to_next(struct send_to *to);
@@ -510,10 +514,10 @@ int send_udp_open(struct send_udp **ret, const struct send_options *o);
 int send_udp_batch(struct send_udp *u, const struct send_batch *batch);
 /* Sends the datagrams that wait to fill a sendmmsg(). */
 int send_udp_flush(struct send_udp *u);
-/* Does a datagram wait for a receipt, and may have to be sent again? */
-bool send_udp_is_resending(const struct send_udp *u);
-/* Waits a moment, at most until that time or until fd (or -1) is readable. Then takes receipts and
- * sends repeats. Returns as send_udp_flush(). */
+/* Is there work during a pause: a datagram that may have to be sent again, or a name to follow? */
+bool send_udp_needs_tending(const struct send_udp *u);
+/* Waits a moment, at most until that time or until fd (or -1) is readable. Then takes receipts,
+ * sends repeats and follows the names. Returns as send_udp_flush(). */
 int send_udp_tend(struct send_udp *u, int fd, uint64_t until_ns);
 int send_udp_finish(struct send_udp *u);
 void send_udp_totals(struct send_udp *u, struct send_totals *ret);

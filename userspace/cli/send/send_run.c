@@ -88,12 +88,12 @@ static void each_second(struct send_run *r)
     fputs(" \033[K\r", stderr);
 }
 
-/* Sends datagrams again while the input pauses. The next flush meets any error again. */
+/* Resends and follows names while the input pauses. The next flush meets any error again. */
 static void udp_tend(struct send_run *r)
 {
     int rc = 0;
 
-    while (rc == 0 && send_udp_is_resending(r->udp) && !send_is_interrupted() &&
+    while (rc == 0 && send_udp_needs_tending(r->udp) && !send_is_interrupted() &&
            !send_events_ready(&r->events))
         rc = send_udp_tend(r->udp, r->events.fd, UINT64_MAX);
 }
@@ -341,7 +341,7 @@ static int pace(struct send_run *r, uint64_t sent)
     if (r->udp && (rc = send_udp_flush(r->udp)) != 0)
         return rc;
     while (rc == 0 && !send_is_interrupted() && clock_monotonic_ns() < r->batch->due_ns) {
-        if (r->udp && send_udp_is_resending(r->udp))
+        if (r->udp && send_udp_needs_tending(r->udp))
             rc = send_udp_tend(r->udp, -1, r->batch->due_ns);
         else
             send_wait(-1, 0, r->batch->due_ns);

@@ -5,7 +5,8 @@
  * a router that there is no route. Then the next address has its turn. If a name has several
  * addresses, each must first take one datagram without such an error. Otherwise that datagram goes
  * to the next address, so the search loses none. A thread looks the name up again from time to
- * time, because a host that has gone sends no error.
+ * time, because a host that has gone sends no error. After an error it does so every second for a
+ * while: the errors end when the old host is gone, which is before the name has its new address.
  *
  * Thread:  the caller's alone.
  */
@@ -23,6 +24,7 @@
 #define SOCKET_BYTES  (8 << 20)
 #define PROVE_NS      (NS_PER_S / 4) /* an error arrives within one round trip */
 #define LOOK_AGAIN_NS (30 * NS_PER_S)
+#define DOUBT_NS      (60 * NS_PER_S) /* outlasts the old address in a name server's cache */
 
 int send_to_split(struct send_to *to, const char *address)
 {
@@ -92,6 +94,16 @@ static void list_take(struct send_to *to, const struct addrinfo *list)
     }
 }
 
+static bool is_name(const char *host)
+{
+    struct addrinfo *list;
+
+    if (getaddrinfo(host, NULL, &(struct addrinfo){ .ai_flags = AI_NUMERICHOST }, &list) != 0)
+        return true;
+    freeaddrinfo(list);
+    return false;
+}
+
 int send_to_open(struct send_to *to, const char *address)
 {
     struct addrinfo *list;
@@ -102,6 +114,7 @@ int send_to_open(struct send_to *to, const char *address)
         fprintf(stderr, "sluice: --address %s: is not one HOST:PORT\n", address);
         return SEND_USAGE;
     }
+    to->is_name = is_name(to->host);
     rc = lookup_start(&to->lookup, to->host, to->port, SOCK_DGRAM);
     if (rc < 0) {
         fprintf(stderr, "sluice: %s: %s\n", address, strerror(-rc));
@@ -138,31 +151,35 @@ void send_to_close(struct send_to *to)
 /* The address in use may have moved in the list, or may be missing in it. */
 static void list_renew(struct send_to *to, const struct addrinfo *list)
 {
-    struct sockaddr_storage now = to->at[to->now];
+    const struct send_to old = *to;
 
     list_take(to, list);
     for (unsigned i = 0; i < to->n; i++)
-        if (memcmp(&to->at[i], &now, sizeof(now)) == 0) {
+        if (memcmp(&to->at[i], &old.at[old.now], sizeof(old.at[0])) == 0) {
             to->now = i;
             return;
         }
     to->refused = 0;
-    (void)connect_from(to, 0);
+    if (connect_from(to, 0) < 0)
+        *to = old; /* so that the next lookup tries the new addresses again */
 }
+
+void send_to_doubt(struct send_to *to) { to->doubt_ns = clock_monotonic_ns() + DOUBT_NS; }
 
 void send_to_turn(struct send_to *to)
 {
-    uint64_t now_ns = clock_monotonic_ns();
     struct addrinfo *list;
 
+    if (!to->is_name)
+        return;
     if (!to->lookup) {
-        if (now_ns - to->looked_ns < (to->refused ? NS_PER_S : LOOK_AGAIN_NS))
+        const uint64_t now_ns = clock_monotonic_ns();
+
+        if (now_ns - to->looked_ns < (now_ns < to->doubt_ns ? NS_PER_S : LOOK_AGAIN_NS))
             return;
         to->looked_ns = now_ns;
         if (lookup_start(&to->lookup, to->host, to->port, SOCK_DGRAM) < 0)
             to->lookup = NULL;
-        if (to->n == 1)
-            to->refused = 0;
         return;
     }
     struct pollfd p = { .fd = lookup_fd(to->lookup), .events = POLLIN };
@@ -172,17 +189,19 @@ void send_to_turn(struct send_to *to)
     if (lookup_take(to->lookup, &list) == 0) {
         list_renew(to, list);
         freeaddrinfo(list);
+    } else {
+        send_to_doubt(to);
     }
     to->lookup = NULL;
 }
 
 bool send_to_next(struct send_to *to)
 {
-    bool round = ++to->refused % to->n == 0;
-
-    if (to->n > 1)
-        (void)connect_from(to, to->now + 1);
-    return !round;
+    send_to_doubt(to);
+    if (to->n == 1)
+        return false;
+    (void)connect_from(to, to->now + 1);
+    return ++to->refused % to->n != 0;
 }
 
 bool send_to_prove(struct send_to *to)

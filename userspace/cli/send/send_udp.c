@@ -45,6 +45,7 @@
 #define BURST_NS        NS_PER_MS
 #define BURST_SILENT_NS (100 * NS_PER_MS)
 #define TICK_NS         (2 * NS_PER_MS)
+#define IDLE_NS         (100 * NS_PER_MS) /* the tick while only names need tending */
 _Static_assert(BURST_DATAGRAMS <= UDP_HELD, "a burst is one flush");
 
 /* A datagram without a final receipt. */
@@ -62,6 +63,7 @@ struct send_udp {
     const struct send_options *options;
     struct send_to name[SEND_TO_MAX], *to; /* those of --address, and the one in use */
     unsigned names;
+    bool follows;              /* not all of them are literal addresses */
     struct send_groups groups; /* in its place */
     bool nobody; /* a host has answered that its port is closed, and a datagram is lost */
     unsigned held;
@@ -77,6 +79,7 @@ struct send_udp {
     uint64_t oldest_seq;           /* no datagram with a lower number waits */
     uint64_t copies_bytes;
     uint64_t progress_ns; /* the last final receipt, or when the present wait began */
+    uint64_t sent_ns;     /* of the last datagram */
     uint64_t burst_ns;    /* of the last repeats */
     uint64_t next_id[2];  /* random, and the second half counts up */
     struct send_stall stall;
@@ -100,7 +103,7 @@ static int names_open(struct send_udp *u, const char *list)
         const int rc = send_to_open(&u->name[u->names], one);
 
         if (rc == 0)
-            u->names++;
+            u->follows |= u->name[u->names++].is_name;
         else
             send_to_close(&u->name[u->names]);
         if (rc == SEND_USAGE)
@@ -227,7 +230,7 @@ static void receipt_take(struct send_udp *u, const uint8_t *data, size_t bytes)
 {
     struct receipt r;
 
-    if (frame_get_receipt(&r, data, bytes) < 0)
+    if (!u->waiting || frame_get_receipt(&r, data, bytes) < 0)
         return;
     struct waiting *w = waiting_at(u, r.request);
 
@@ -257,6 +260,14 @@ static bool address_next(struct send_udp *u)
     return has_more;
 }
 
+/* Does this error mean that no server has taken the datagram? */
+static bool is_nobody(const struct send_udp *u, int error)
+{
+    return (error == ECONNREFUSED && u->groups.n == 0) ||
+           ((u->to->is_name || resends(u)) &&
+            (error == EHOSTUNREACH || error == ENETUNREACH || error == ENETDOWN));
+}
+
 /* A name that was left for its silence may still answer. */
 static void receipts_take(struct send_udp *u)
 {
@@ -266,7 +277,7 @@ static void receipts_take(struct send_udp *u)
     for (const struct send_to *to = u->name; to < u->name + u->names; to++) {
         while ((n = recv(to->fd, data, sizeof(data), MSG_DONTWAIT)) >= 0)
             receipt_take(u, data, (size_t)n);
-        if (errno == ECONNREFUSED && to == u->to) {
+        if (to == u->to && is_nobody(u, errno)) {
             u->nobody = true;
             address_next(u);
         }
@@ -278,15 +289,19 @@ static void receipts_take(struct send_udp *u)
 /* A host that has gone sends no error, so only missing receipts show it. */
 static void silence_end(struct send_udp *u)
 {
-    if (u->asked_ns == 0 || clock_monotonic_ns() - u->asked_ns < SILENCE_NS)
-        return;
-    address_next(u);
+    const uint64_t silent_ns = u->asked_ns == 0 ? 0 : clock_monotonic_ns() - u->asked_ns;
+
+    if (silent_ns >= SILENCE_NS)
+        address_next(u);
+    else if (silent_ns >= RESEND_NS)
+        send_to_doubt(u->to);
 }
 
 static void sent(struct send_udp *u, unsigned from, unsigned n)
 {
+    u->sent_ns = clock_monotonic_ns();
     if (u->waiting && u->asked_ns == 0)
-        u->asked_ns = clock_monotonic_ns();
+        u->asked_ns = u->sent_ns;
     for (unsigned i = from; i < from + n; i++) {
         if (u->events[i] == 0)
             continue;
@@ -296,21 +311,13 @@ static void sent(struct send_udp *u, unsigned from, unsigned n)
     }
 }
 
-/* Does this error mean that no server has taken the datagram? */
-static bool is_nobody(const struct send_udp *u, int error)
-{
-    return (error == ECONNREFUSED && u->groups.n == 0) ||
-           ((u->to->n > 1 || resends(u)) &&
-            (error == EHOSTUNREACH || error == ENETUNREACH || error == ENETDOWN));
-}
-
 static int held_send(struct send_udp *u)
 {
     unsigned done = 0;
 
     silence_end(u);
-    if (u->groups.n == 0)
-        send_to_turn(u->to);
+    for (unsigned i = 0; i < u->names; i++)
+        send_to_turn(&u->name[i]);
     while (done < u->held) {
         bool proven = u->to->proven;
         int n = u->groups.n > 0
@@ -327,13 +334,15 @@ static int held_send(struct send_udp *u)
             return errno == EMSGSIZE ? SEND_USAGE : SEND_UNREACHABLE;
         }
         if (n < 0 && proven) {
-            /* The error is about an earlier datagram. The server may come back, so sending
-             * continues. */
+            /* A refusal is about an earlier datagram, but a missing route would fail this one
+             * forever. The server may come back, so sending continues. */
+            const bool is_refusal = errno == ECONNREFUSED;
+
             u->nobody = true;
             address_next(u);
-            if (!resends(u))
+            if (!resends(u) && (is_refusal || !u->to->proven))
                 continue;
-            n = 1; /* it counts as lost on its way, and will be sent again */
+            n = 1; /* it counts as lost on its way, and may be sent again */
         }
         /* A datagram that was refused goes to the next address, unless all have refused it. */
         if (!proven && (n < 0 || !send_to_prove(u->to))) {
@@ -395,20 +404,25 @@ int send_udp_flush(struct send_udp *u)
 {
     const int rc = held_send(u);
 
+    /* During a pause, no further datagram brings the error of the last one to light. */
+    if (rc == 0 && (u->waiting || (u->follows && clock_monotonic_ns() - u->sent_ns >= IDLE_NS)))
+        receipts_take(u);
     if (rc != 0 || !u->waiting)
         return rc;
-    receipts_take(u);
     send_stall_check(&u->stall, u->options, &u->totals);
     return resend(u);
 }
 
-bool send_udp_is_resending(const struct send_udp *u) { return !TAILQ_EMPTY(&u->resends); }
+bool send_udp_needs_tending(const struct send_udp *u)
+{
+    return u->follows || !TAILQ_EMPTY(&u->resends);
+}
 
 int send_udp_tend(struct send_udp *u, int fd, uint64_t until_ns)
 {
-    const uint64_t tick_ns = clock_monotonic_ns() + TICK_NS;
+    const uint64_t tick_ns = clock_monotonic_ns() + (u->waits > 0 ? TICK_NS : IDLE_NS);
 
-    send_wait(fd >= 0 ? fd : u->to->fd, POLLIN, MIN(until_ns, tick_ns));
+    send_wait(fd >= 0 || !u->waiting ? fd : u->to->fd, POLLIN, MIN(until_ns, tick_ns));
     return send_udp_flush(u);
 }
 
