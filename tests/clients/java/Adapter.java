@@ -169,7 +169,7 @@ public final class Adapter {
         return OK;
     }
 
-    private static Map<String, Object> udp(JsonObject command) {
+    private static Map<String, Object> udp(JsonObject command) throws InterruptedException {
         try (UdpSender sender = UdpSender.builder(text(command, "address")).open()) {
             for (JsonElement element : command.getAsJsonArray("events")) {
                 JsonObject event = element.getAsJsonObject();
@@ -178,6 +178,9 @@ public final class Adapter {
                 } else {
                     sender.send(trade(event));
                 }
+            }
+            if (command.has("stay")) {
+                Thread.currentThread().join(); // until the process is killed
             }
         }
         return OK;

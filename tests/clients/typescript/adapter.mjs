@@ -106,10 +106,10 @@ const commands = {
 
   bench: ({ source, count }) => generate(source, { taken: 0, limit: count }),
 
-  async udp({ address, events }) {
+  async udp({ address, events, stay }) {
     const sender = await UdpSender.connect({ address });
     for (const event of events) sender.send(toEvent(event));
-    await sender.close();
+    if (!stay) await sender.close();
   },
 
   async consumer(command) {

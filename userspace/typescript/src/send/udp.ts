@@ -1,8 +1,10 @@
 // Sends events over UDP, as numbered batches of one datagram each.
 import { randomUUID } from 'node:crypto';
 import { createSocket, type Socket } from 'node:dgram';
+import type { LookupAddress } from 'node:dns';
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
+import { isIP } from 'node:net';
 import {
   ClosedError, ConfigError, countEvents, DataError, messageOf, UnavailableError, WindowFullError,
 } from '../errors.js';
@@ -17,7 +19,7 @@ import { checkAtExit } from './exit.js';
 
 /** The options of `UdpSender.connect`. UDP has no TLS, so it takes no profile. */
 export interface UdpOptions {
-  /** A node's UDP port, as `host:port`. A host name is resolved once. */
+  /** A node's UDP port, as `host:port`. The sender follows a host name to a new IP address. */
   address: string;
   /** The name under which the cluster tracks gaps. Two senders need two names. Default: a random name. */
   name?: string | undefined;
@@ -33,10 +35,27 @@ const BATCH_OVERHEAD_BYTES = 12; // the sequence number, and the tag and length 
 const BATCH_EVENTS_MAX = 1024;
 const QUEUED_BYTES_MAX = 16 * 1024 * 1024;
 const HEARTBEAT_MS = 1000;
+// Both count heartbeats. Errors end when the old host is gone, which is before the name has its new address.
+const RESOLVE_BEATS = 30;
+const DOUBT_BEATS = 60;
+
+/** Prefers IPv4, on which nodes listen by default. */
+const resolve = (host: string): Promise<LookupAddress[]> => lookup(host, { all: true, verbatim: false });
+
+async function openSocket(ip: LookupAddress, port: number): Promise<Socket> {
+  const socket = createSocket(ip.family === 6 ? 'udp6' : 'udp4');
+  try {
+    socket.connect(port, ip.address);
+    await once(socket, 'connect');
+    return socket.unref();
+  } catch (error) {
+    socket.close();
+    throw error;
+  }
+}
 
 /** Sends events over UDP, without receipts, retries or TLS. Events from one turn of the event loop share datagrams. */
 export class UdpSender implements AsyncDisposable {
-  readonly #socket: Socket;
   readonly #address: string;
   readonly #name: string;
   readonly #warn: Warn;
@@ -46,6 +65,12 @@ export class UdpSender implements AsyncDisposable {
   readonly #forgetExitCheck = checkAtExit(() => this.#describeLoss());
   /** An empty batch after the last events lets the cluster notice that their datagram was lost. */
   readonly #heartbeat = setInterval(() => this.#sendHeartbeat(), HEARTBEAT_MS).unref();
+  #socket: Socket;
+  #ip: string;
+  #beats = 0;
+  /** Until this beat, each one resolves the name. */
+  #doubtUntil = 0;
+  #resolving = false;
   #events: Uint8Array[] = [];
   #bytes = 0;
   #immediate: NodeJS.Immediate | undefined;
@@ -62,21 +87,17 @@ export class UdpSender implements AsyncDisposable {
     const { address } = options;
     if (!address) throw new ConfigError("UDP needs the option 'address'");
     const { host, port } = parseAddress(address);
-    let socket: Socket | undefined;
     try {
-      const ip = await lookup(host, { verbatim: false }); // prefers IPv4, on which nodes listen by default
-      socket = createSocket(ip.family === 6 ? 'udp6' : 'udp4');
-      socket.connect(port, ip.address);
-      await once(socket, 'connect');
-      return new UdpSender(socket, options);
+      const ip = (await resolve(host))[0]!;
+      return new UdpSender(await openSocket(ip, port), ip.address, options);
     } catch (cause) {
-      socket?.close();
       throw new UnavailableError(`${address}: ${messageOf(cause)}`, { cause });
     }
   }
 
-  private constructor(socket: Socket, options: UdpOptions) {
-    this.#socket = socket.unref().on('error', (error) => this.#noteError(error));
+  private constructor(socket: Socket, ip: string, options: UdpOptions) {
+    this.#socket = socket.on('error', (error) => this.#noteError(error));
+    this.#ip = ip;
     this.#address = options.address;
     this.#name = options.name ?? `typescript-${randomUUID().slice(-12)}`;
     this.#warn = warnerOf(options);
@@ -128,6 +149,27 @@ export class UdpSender implements AsyncDisposable {
 
   #sendHeartbeat(): void {
     if (this.#seq > 0 && this.#queuedBytes === 0) this.#sendDatagram();
+    if (++this.#beats % RESOLVE_BEATS === 0 || this.#beats <= this.#doubtUntil) void this.#followName();
+  }
+
+  /** Moves to a new socket if the name has lost the address in use. Sending continues meanwhile. */
+  async #followName(): Promise<void> {
+    const { host, port } = parseAddress(this.#address);
+    if (this.#resolving || isIP(host)) return;
+    this.#resolving = true;
+    try {
+      const ips = await resolve(host);
+      if (ips.some(({ address }) => address === this.#ip)) return;
+      const socket = await openSocket(ips[0]!, port);
+      if (this.#closing) return void socket.close();
+      this.#socket.close();
+      this.#socket = socket.on('error', (error) => this.#noteError(error));
+      this.#ip = ips[0]!.address;
+    } catch {
+      this.#doubtUntil = this.#beats + DOUBT_BEATS; // the old address stays, and may still work
+    } finally {
+      this.#resolving = false;
+    }
   }
 
   #sendDatagram(): void {
@@ -146,6 +188,7 @@ export class UdpSender implements AsyncDisposable {
   }
 
   #noteError(cause: Error): void {
+    this.#doubtUntil = this.#beats + DOUBT_BEATS;
     if (this.#error) return;
     this.#error = new UnavailableError(`${this.#address}: datagrams were lost: ${cause.message}`, { cause });
     this.#error.mayBeStored = true;

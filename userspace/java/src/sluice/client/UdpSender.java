@@ -8,8 +8,10 @@ import java.net.InetAddress;
 import java.net.InetSocketAddress;
 import java.net.PortUnreachableException;
 import java.nio.charset.StandardCharsets;
+import java.security.Security;
 import java.util.List;
 import java.util.UUID;
+import java.util.concurrent.atomic.AtomicInteger;
 import sluice.client.errors.ClosedException;
 import sluice.client.errors.ConfigException;
 import sluice.client.errors.DataException;
@@ -28,7 +30,10 @@ import sluice.client.internal.Values;
  */
 public final class UdpSender implements AutoCloseable {
     private static final long HEARTBEAT_MS = 1000;
-    private static final long RESOLVE_MS = 30_000;
+    private static final int RESOLVE_S = 30;
+    // Errors end when the old host is gone, which is before the name has its new address.
+    private static final int DOUBT_S = 60;
+    private static final int SPELLINGS = 32; // one a second, so the JVM has forgotten each before its next turn
 
     private final Address address;
     private final DatagramSocket socket;
@@ -36,6 +41,7 @@ public final class UdpSender implements AutoCloseable {
     private final byte[] datagram;
     private final int room; // for events
     private final Failures failures = new Failures();
+    private final AtomicInteger doubt = new AtomicInteger(); // for so many seconds, each one resolves the name
     private final Thread flusher = Threads.create("udp-flush", this::flushPeriodically);
     private final Thread resolver = Threads.create("udp-resolve", this::resolvePeriodically);
     private final Thread exitHook = Threads.create("udp-exit", this::flush);
@@ -57,7 +63,9 @@ public final class UdpSender implements AutoCloseable {
         }
         Threads.addHook(exitHook);
         flusher.start();
-        resolver.start();
+        if (!address.host().matches("\\[.*|[\\d.]+")) { // a literal address never moves
+            resolver.start();
+        }
     }
 
     /** Returns a builder for a node's UDP address, {@code host:port}. */
@@ -158,6 +166,7 @@ public final class UdpSender implements AutoCloseable {
     }
 
     private void onError(IOException e) {
+        doubt.set(DOUBT_S);
         String cause = e instanceof PortUnreachableException ? "no program listens there" : Log.describe(e);
         failures.add(flusher, new UnavailableException("a datagram to " + address + " was lost: " + cause, false));
         failures.log();
@@ -180,19 +189,50 @@ public final class UdpSender implements AutoCloseable {
 
     /** Follows a name to a new IP address. The lookup can block, so it runs outside the lock. */
     private void resolvePeriodically() throws InterruptedException {
-        while (!socket.isClosed()) {
-            Thread.sleep(RESOLVE_MS);
+        boolean warned = false;
+        for (long second = 1; !socket.isClosed(); second++) {
+            Thread.sleep(1000);
+            boolean inDoubt = doubt.getAndUpdate(left -> Math.max(left - 1, 0)) > 0;
+            if (!inDoubt && second % RESOLVE_S != 0) {
+                continue;
+            }
             try {
-                List<InetAddress> ips = List.of(InetAddress.getAllByName(address.host()));
+                String host = inDoubt ? respell(address.host(), (int) (second % SPELLINGS)) : address.host();
+                List<InetAddress> ips = List.of(InetAddress.getAllByName(host));
                 synchronized (this) {
                     if (ips.stream().noneMatch(ip -> ip.equals(socket.getInetAddress()))) {
                         socket.connect(new InetSocketAddress(ips.get(0), address.port()));
                     }
                 }
+                warned = false;
             } catch (IOException e) {
-                Log.warn("keeping the previous IP address of " + address + ": " + Log.describe(e));
+                doubt.set(DOUBT_S);
+                if (!warned) {
+                    Log.warn("keeping the previous IP address of " + address + ": " + Log.describe(e));
+                }
+                warned = true;
             }
         }
+    }
+
+    /**
+     * Changes the case of the letters that the bits select. By default, the JVM caches an answer for 30 seconds and a
+     * failure for 10, and has no call that asks anew. Its cache tells upper from lower case, and DNS does not. A
+     * program that has chosen its own cache time keeps it.
+     */
+    private static String respell(String host, int bits) {
+        if (Security.getProperty("networkaddress.cache.ttl") != null
+            || System.getProperty("sun.net.inetaddr.ttl") != null) {
+            return host;
+        }
+        char[] name = host.toCharArray();
+        for (int i = 0, left = bits; i < name.length; i++) {
+            if (Character.isLetter(name[i])) {
+                name[i] ^= (char) ((left & 1) * ('a' - 'A'));
+                left >>= 1;
+            }
+        }
+        return new String(name);
     }
 
     /** The options of a UDP sender. */
