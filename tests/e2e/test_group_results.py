@@ -2,6 +2,7 @@
 import shutil
 import threading
 import time
+from datetime import datetime, timezone
 from pathlib import Path
 from typing import Any
 
@@ -73,7 +74,8 @@ class Program:
     def run(self, node: Node, until: int, name: str = "store", commits: bool = True, **options: Any) -> None:
         """Reads up to the event with this id. Starts again after each retention error, as under a supervisor."""
         errors_max = self.errors + 5
-        while not self.run_once(client(node).subscribe(name, group=True, start="first", on_assign=self.on_assign,
+        options.setdefault("start", "first")
+        while not self.run_once(client(node).subscribe(name, group=True, on_assign=self.on_assign,
                                                        last_generation=self.generation, **options), until, commits):
             self.errors += 1
             assert self.errors < errors_max
@@ -143,6 +145,58 @@ def test_a_rollback_undoes_only_what_a_restore_has_lost(tmp_path: Path, group: s
     program.run(node, until=21, where={"symbol": ["S0", "S6"]})
     assert program.ids() == [*range(10), 20, 21] and program.rollbacks == 16
     node.stop()
+
+
+def lose_ten_results(node: Node, program: Program, backup: Path) -> None:
+    """The program has the results 0 to 19, and the log has only 0 to 9."""
+    send(node, range(10))
+    program.run(node, until=9)
+    node.cli("backup", str(backup), "--config", node.config)
+    send(node, range(10, 20))
+    program.run(node, until=19)
+    restore(node, backup)
+
+
+@pytest.mark.parametrize("start", ["first", "now"])
+def test_a_new_name_is_undone_from_the_parting_however_late_it_starts(tmp_path: Path, start: str) -> None:
+    with Node("late-" + start, dedupe__memory_bytes_max="16MiB") as node:
+        program = Program()
+        lose_ten_results(node, program, tmp_path / "backup")
+        for n in range(30):  # the log grows past the lost results' indexes, without events
+            node.cli("config", "set", "skew.past_ms", str(86400000 + n))
+        first_kept = node.status().applied_index + 1
+        send(node, range(20, 21))
+        if start == "first":
+            node.cli("log", "prune", "--before", str(first_kept), "--yes")
+        program.run(node, until=20, name="renamed", start=start)
+        assert program.ids() == [*range(10), 20]
+
+
+def test_a_start_time_after_the_restore_gets_a_warning(tmp_path: Path) -> None:
+    with Node("timed", dedupe__memory_bytes_max="16MiB") as node:
+        program = Program()
+        lose_ten_results(node, program, tmp_path / "backup")
+        send(node, range(20, 21))
+        start = datetime.now(timezone.utc)
+        send(node, range(21, 22))
+        with pytest.warns(sluice.GapWarning, match="can leave results of lost events"):
+            program.run(node, until=21, name="renamed", start=start)
+        assert 20 not in program.ids()
+
+
+def test_an_old_name_does_not_undo_the_results_of_a_newer_one(tmp_path: Path) -> None:
+    with Node("returned", dedupe__memory_bytes_max="16MiB") as node:
+        program = Program()
+        lose_ten_results(node, program, tmp_path / "backup")
+        send(node, range(20, 30))
+        program.run(node, until=29, name="newer")
+        send(node, range(30, 31))
+        for _ in range(2):  # a refusal must not make the next attempt look ordinary
+            with pytest.raises(sluice.Error, match="under another name"):
+                program.run(node, until=30)
+        node.cli("subscription", "delete", "store")
+        program.run(node, until=30)
+        assert program.ids() == [*range(10), *range(20, 31)] and program.rollbacks == 16
 
 
 @pytest.mark.parametrize("commits", [True, False])

@@ -158,6 +158,7 @@ static void begin_round(struct sim_node *n, struct writer *w)
 
     w->began_ns = sim.now_ns;
     round->positions = store_positions(n->store);
+    round->applied = cluster_commit_index(n->c);
     round->now_ns = machine_monotonic_ns(n);
     round->unix_ns = machine_unix_ns(n);
     round->epoch = freshness_of_cluster(n->c, round->now_ns).epoch;

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/text.h"
@@ -46,6 +47,7 @@ struct member_stream {
     uint64_t catching_up;               /* those shares of the last assignment */
     struct ingestion_id catch_up_start; /* the earliest of their starts */
     bool has_caught_up;                 /* its frames have reached the parting of the logs */
+    bool began_late;                    /* a share's rollback begins beyond that parting */
     uint64_t sent, finished;            /* frames with events */
     uint64_t awaited_ns; /* since when the program has made no progress, while it owes some */
     bool has_stalled;
@@ -67,6 +69,24 @@ static bool generation_parse(struct ingestion_id *ret, const char *text)
         (struct ingestion_id){ strtoull(text, NULL, 10),
                                strtoull(text + EPOCH_DIGITS + 1, NULL, 10), POSITION_RECORD_END };
     return ret->epoch != 0 && ret->epoch <= UINT64_MAX >> CLUSTER_EPOCH_SHIFT && ret->index != 0;
+}
+
+/* A share is undone from its position, so a new group must not begin beyond the parting of the
+ * logs: the results in between would stay. Only a time that the log still has is respected. */
+static unsigned begin_by_parting(struct member_request *m, const struct record_source *log,
+                                 sluice_v1_Error *ret_error)
+{
+    struct ingestion_id parting;
+    struct follow_fault fault;
+
+    if (m->results_epoch == 0 ||
+        (m->subscribe->from_time_ns != 0 && m->begin.index >= log->first(log->arg)))
+        return 0;
+    if (position_of_parting(log, m->results_epoch, &parting, &fault) != FOLLOW_OK)
+        return subscription_fail(ret_error, CODE(NOT_READY), "%s", fault.message);
+    if (position_is_after(&m->begin, &parting))
+        m->begin = parting;
+    return 0;
 }
 
 /* The failover that ended this generation may also have removed the whole group. The group then
@@ -99,7 +119,7 @@ static unsigned begin_before_failover(struct member_request *m, const struct rec
     if ((code == FOLLOW_TAKEN_BACK || code == FOLLOW_PRUNED) && !m->subscribe->from_first &&
         m->subscribe->from_time_ns == 0)
         m->begin = fault.resume;
-    return 0;
+    return begin_by_parting(m, log, ret_error);
 }
 
 /* Takes the last commit of an earlier connection. A commit from another epoch does not count,
@@ -280,7 +300,11 @@ static void warn_of_start(const struct member_stream *s, const struct member_gra
     const struct ingestion_id *read_to = &g->old_pattern.read_to;
     char text[POSITION_TEXT_BYTES];
 
-    if (g->old_pattern.is_replaced)
+    if (s->began_late)
+        snprintf(frame->warning, sizeof frame->warning,
+                 "this group begins after a failover or restore, so its rollback can leave results "
+                 "of lost events: rebuild the results from that time");
+    else if (g->old_pattern.is_replaced)
         snprintf(frame->warning, sizeof frame->warning,
                  "this member changes the group's pattern, and skips events that match only the "
                  "old one. To go back, stop it and run `sluice subscription seek NAME --to %s`",
@@ -319,6 +343,7 @@ static unsigned plan_catch_up(struct member_stream *s, const struct record_sourc
     uint64_t parted_epoch = 0, behind = 0;
     struct follow_fault fault;
 
+    s->began_late = false;
     for (uint32_t k = 0; k < s->shares; k++) {
         const uint64_t epoch = g->rollback_epoch[k];
 
@@ -327,6 +352,8 @@ static unsigned plan_catch_up(struct member_stream *s, const struct record_sourc
         if (epoch != parted_epoch && position_of_parting(log, epoch, &parting, &fault) != FOLLOW_OK)
             return subscription_fail(ret_error, CODE(NOT_READY), "%s", fault.message);
         parted_epoch = epoch;
+        s->began_late |= g->shares.after[k].epoch > MAX(epoch, parting.epoch) &&
+                         position_is_after(&g->shares.after[k], &parting);
         if (!position_is_after(&parting, &g->shares.after[k]))
             continue;
         behind |= share_bit(k);
@@ -357,7 +384,7 @@ static unsigned assign(struct member_stream *s, const struct record_source *log,
     member_grant(s->member, &g);
     if (plan_catch_up(s, log, &g, ret_error) != 0)
         return ret_error->code;
-    if (s->grants == 0)
+    if (s->grants == 0 || s->began_late)
         warn_of_start(s, &g, frame);
     frame->has_assignment = true;
     s->grants = g.number;

@@ -201,6 +201,30 @@ static void free_those_done(struct roster *r)
     }
 }
 
+/* The member has a generation of this epoch, but its group has had no entry in this epoch. So its
+ * results were stored under another name, and this group's rollback would undo them. */
+static void check_last_generation(struct group_member *m, const struct roster_round *round)
+{
+    const sluice_v1_NamedPosition *first = positions_find(round->positions, m->ask.name);
+    bool has_slept = false;
+
+    if (m->state != MEMBER_NEW || m->grant.generation == 0)
+        return;
+    for (uint32_t k = 0; first != NULL && k < first->shares; k++)
+        has_slept |=
+            share_is_of_group(&first[k]) && first[k].term >> CLUSTER_EPOCH_SHIFT < m->epoch;
+    if (!has_slept)
+        return;
+    m->is_done = true; /* even a LEAVE would be the group's first entry in this epoch */
+    if (round->applied < m->grant.generation)
+        refuse(m, CODE(NOT_READY), "this node has not applied this member's last generation yet");
+    else
+        refuse(m, CODE(SUBSCRIPTION),
+               "%s awaits a rollback, which would undo the results that this member has stored "
+               "under another name since the failover: delete that subscription first",
+               m->ask.name);
+}
+
 static void observe(struct group_member *m, struct roster_round *round)
 {
     const enum member_state before = m->state;
@@ -211,6 +235,7 @@ static void observe(struct group_member *m, struct roster_round *round)
         m->is_done = true;
         refuse(m, CODE(NOT_READY), "a failover is changing the log of this node: join again");
     }
+    check_last_generation(m, round);
     check_assignment(m, round->positions);
     copy_skips(m, group_of(m, round->positions));
     round->has_news |= m->state != before;

@@ -34,6 +34,7 @@ bool roster_is_empty(struct roster *r);
 struct roster_round {
     /* The caller sets these. */
     const struct positions *positions; /* as this node has applied them */
+    uint64_t applied;                  /* the index of the last entry that they include */
     uint64_t epoch;                    /* the node's, read before the positions; 0: it has none */
     uint64_t now_ns, unix_ns;          /* when the round began */
     bool knows_skips;                  /* the cluster may write the formats of PEER_VERSION_SKIPS */

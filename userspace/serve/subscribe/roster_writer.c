@@ -30,6 +30,7 @@ static void copy_positions(void *arg)
     struct roster_writer *w = arg;
     const struct positions *from = store_positions(w->config.store);
 
+    w->round.applied = cluster_commit_index(w->config.cluster);
     w->positions.n = from->n;
     memcpy(w->positions.at, from->at, from->n * sizeof from->at[0]);
 }
