@@ -12,6 +12,7 @@
 #   kernel        test, and QEMU, for tests/kernel/run.sh
 #   systemd       test, deb, and what boots a small Debian, for tests/systemd/run.sh
 #   container     test, podman and what makes the image, for tests/container/
+#   kubernetes    container, containerd and its network, for `make test-kubernetes`
 #   web           test, a browser and npm, for `make test-web`
 #   ecosystem     test, npm and Go, for `make test-ecosystem`
 #   clients       only npm, Java and their tools, for `make clients`; `make test-clients` also needs the next one
@@ -77,6 +78,7 @@ add_set() {
       add debhelper podman podman-compose runc iptables
       add dnsmasq-base aardvark-dns # the containers' host names
       ;;
+    kubernetes) add_set container; add containerd containernetworking-plugins nftables ;;
     web) add_set test; add chromium npm ;;
     ecosystem) add_set test; add npm golang-go golang-golang-x-mod-dev ;;
     clients)
@@ -88,7 +90,7 @@ add_set() {
     peers) add_set test; add etcd-server libsqlite3-dev libpq-dev postgresql clickhouse-server influxdb ;;
     site) add mkdocs mkdocs-material ;;
     distribution) add mmdebstrap debian-archive-keyring ;;
-    *) say "there is no set $1; there are build, test, lint, producers, deb, ansible, kernel, systemd, container, web, ecosystem, clients, postgresql, peers, site and distribution"; exit 2 ;;
+    *) say "there is no set $1; there are build, test, lint, producers, deb, ansible, kernel, systemd, container, kubernetes, web, ecosystem, clients, postgresql, peers, site and distribution"; exit 2 ;;
   esac
 }
 [ $# -gt 0 ] || set -- test lint
@@ -143,7 +145,7 @@ find_missing() {
   for p in "${packages[@]}"; do
     case $p in
       libraft-dev) pkg-config --exact-version=$raft raft 2>/dev/null ;;
-      gcc | g++ | clang | clang-format | npm) command -v "$p" >/dev/null ;;
+      gcc | g++ | clang | clang-format | npm | containerd) command -v "$p" >/dev/null ;;
       nginx-light) [ -x /usr/sbin/nginx ] ;; # the service of one that is there stays as it is
       nodejs) command -v node >/dev/null ;;
       default-jdk-headless) command -v javac >/dev/null ;;
@@ -221,7 +223,7 @@ fi
 # Nor do the servers that were installed here start with the machine: some would listen on all its addresses.
 for p in "${todo[@]}"; do
   case $p in
-    prometheus | nats-server | nginx-light | etcd-server | clickhouse-server | influxdb | postgresql)
+    prometheus | nats-server | nginx-light | etcd-server | clickhouse-server | influxdb | postgresql | containerd)
       [ "$p" != etcd-server ] || p=etcd
       [ "$p" != nginx-light ] || p=nginx
       ! command -v systemctl >/dev/null || "${sudo[@]}" systemctl -q disable "$p" || say "the service $p is still enabled" ;;

@@ -22,9 +22,9 @@ static const char about[] =
     "sluice deploy SUBCOMMAND [options]\n"
     "\n"
     "Generates a directory for each host and each client of a cluster. FILE names\n"
-    "the regions, hosts, bucket and clients: see docs/operate/production.md. A\n"
-    "later run applies the changes in FILE, and renews certificates that expire\n"
-    "within 60 days.\n"
+    "the regions, hosts, bucket and clients: see docs/operate/production.md, or\n"
+    "docs/operate/kubernetes.md. A later run applies the changes in FILE, and renews\n"
+    "certificates that expire within 60 days.\n"
     "\n"
     "To rotate a client's token, rename its file `token` to `token.old`, and\n"
     "deploy. The hosts accept both tokens until you delete `token.old` and deploy\n"
@@ -65,18 +65,29 @@ static const struct command_line command = {
     .arguments = true,
 };
 
-static const char first_steps[] =
+static const char first_words[] =
     "Wrote the folders of all hosts and clients into <<out>>.\n\n"
     "Keep a copy of it in a safe place OUTSIDE BOTH REGIONS, above all of these secrets:\n"
     "  <<out>>/secrets/keys     without it, no pack, bucket or backup can be read\n"
-    "  <<out>>/secrets/ca.key   whoever has it can be any node or admin\n\n"
+    "  <<out>>/secrets/ca.key   whoever has it can be any node or admin\n\n";
+
+static const char first_steps[] =
     "Next, in that folder:\n"
     "  ansible-playbook -i inventory.yaml playbook.yaml   # or `sluice deploy install` on each "
     "host\n"
-    "  sluice cluster status --profile clients/operator\n";
+    "  sluice cluster status --profile clients/operator\n"
+    "<<#has_names>>For Kubernetes, see docs/operate/kubernetes.md.\n<</has_names>>";
+
+static const char kubernetes_steps[] =
+    "Next, in that folder, as docs/operate/kubernetes.md explains:\n"
+    "<<#regions>>  kubectl apply --server-side -f kubernetes/<<region_name>>.yaml\n<</regions>>"
+    "<<#is_later>>  sh kubernetes/restart.sh   # for a new image or configuration\n"
+    "Then apply the changed Secrets in kubernetes/clients.\n<</is_later>>";
 
 static const char later_steps[] =
-    "Next, install the hosts' folders again, and give the clients their changed ones.\n"
+    "Next, install the hosts' folders again, and give the clients their changed ones.\n";
+
+static const char new_nodes[] =
     "<<#hosts>><<#is_new>>If the cluster has formed without <<id>>=<<reached>>:7401, tell it with "
     "`sluice cluster add` or `replace`.\n<</is_new>><</hosts>>";
 
@@ -297,6 +308,54 @@ static bool profiles_retry_forever(struct folder *f, const json_t *values)
     return false;
 }
 
+/* Gives a host the parts of a manifest that its StatefulSet and the Job of a restore share. */
+static void add_parts(json_t *host, json_t *region, const json_t *values)
+{
+    json_auto_t *both = json_copy(region);
+
+    json_object_update(both, host);
+    json_object_set_new(host, "secret_object", deploy_fill(deploy_kubernetes_secret, both, values));
+    json_object_set_new(host, "pod_spec", deploy_fill(deploy_kubernetes_pod, both, values));
+}
+
+/* Only the regions' manifests are directly in kubernetes/, so that `kubectl apply` can take the
+ * whole directory. */
+static void want_manifests(struct folder *f, json_t *region, const json_t *values)
+{
+    const char *name = deploy_text(region, "region_name");
+    json_t *hosts = json_object_get(region, "hosts");
+    json_auto_t *job = json_pack("{sb}", "is_job", true);
+
+    for (size_t i = 0; i < json_array_size(hosts); i++)
+        add_parts(json_array_get(hosts, i), region, values);
+    folder_want(f, DEPLOY_PATH("kubernetes/%s.yaml", name),
+                deploy_fill(deploy_kubernetes, region, values));
+    folder_want(f, DEPLOY_PATH("kubernetes/monitor/%s.yaml", name),
+                deploy_fill(deploy_kubernetes_monitor, region, values));
+    if (json_object_get(values, "bucket_argument") == NULL)
+        return;
+    json_object_update(job, region);
+    json_object_update(job, json_array_get(hosts, 0));
+    add_parts(job, region, values);
+    folder_want(f, DEPLOY_PATH("kubernetes/restore/%s.yaml", name),
+                deploy_fill(deploy_kubernetes_restore, job, values));
+}
+
+/* A Secret has the client's profile, and not a token that is being rotated out. */
+static void want_client_secret(struct folder *f, const json_t *values, json_t *client)
+{
+    const char *name = deploy_text(client, "client");
+    json_t *files = encoded(f, DEPLOY_PATH("clients/%s/", name));
+
+    for (size_t i = json_array_size(files); i-- > 0;) {
+        if (strcmp(deploy_text(json_array_get(files, i), "file"), "token.old") == 0)
+            json_array_remove(files, i);
+    }
+    json_object_set_new(client, "files", files);
+    folder_want(f, DEPLOY_PATH("kubernetes/clients/%s.yaml", name),
+                deploy_fill(deploy_kubernetes_client, client, values));
+}
+
 static void want_texts(struct folder *f, const json_t *values)
 {
     json_t *one;
@@ -326,16 +385,26 @@ static void want_texts(struct folder *f, const json_t *values)
     folder_want(f, "compose.yaml", deploy_fill(deploy_compose, NULL, values));
     folder_want(f, "seccomp.json", json_string(deploy_seccomp));
     json_array_foreach (json_object_get(values, "regions"), i, one)
-        folder_want(f, DEPLOY_PATH("kubernetes/%s.yaml", deploy_text(one, "region_name")),
-                    deploy_fill(deploy_kubernetes, one, values));
+        want_manifests(f, one, values);
+    folder_want(f, "kubernetes/restart.sh", deploy_fill(deploy_kubernetes_restart, NULL, values));
+    json_array_foreach (json_object_get(values, "clients"), i, one) {
+        if (json_object_get(one, "token") != NULL)
+            want_client_secret(f, values, one);
+    }
 }
 
 static void tell(struct folder *f, const json_t *values, bool is_first)
 {
     json_auto_t *out = json_pack("{ss}", "out", f->path) ?: json_pack("{ss}", "out", "DIR");
-    json_auto_t *steps = deploy_fill(is_first ? first_steps : later_steps, out, values);
-    const char *name;
+    const char *next = is_first ? first_steps : later_steps, *name;
     json_t *change;
+
+    if (json_object_get(values, "is_for_kubernetes") != NULL)
+        next = kubernetes_steps;
+    json_object_set_new(out, "is_later", json_boolean(!is_first));
+    json_auto_t *steps = deploy_fill(
+        DEPLOY_PATH("%s%s%s", is_first ? first_words : "", next, is_first ? "" : new_nodes), out,
+        values);
 
     if (!is_first || f->is_dry)
         folder_print(f);

@@ -18,6 +18,7 @@
 #define DEPLOY_HEADER_OF(name) "# `sluice " name "` has written this file, and replaces it.\n"
 #define DEPLOY_HEADER          DEPLOY_HEADER_OF("deploy")
 #define DEPLOY_WRITTEN         ".written" /* the last run's files; no others are removed */
+#define DEPLOY_KEYS(...)       ((const char *const[]){ __VA_ARGS__, NULL })
 
 /* --- deploy_file.c --- */
 
@@ -32,6 +33,13 @@ static inline const char *deploy_text(const json_t *group, const char *key)
     return json_string_value(json_object_get(group, key));
 }
 
+/* --- deploy_kubernetes.c --- */
+
+/* Adds what the manifests need to the values, from the file's key `kubernetes` or by default. The
+ * user's texts become YAML. Each host gets the `other_names` for its certificate. Sets
+ * `is_for_kubernetes` if the file has that key, or names Services as hosts. Returns 0 or -EINVAL. */
+int deploy_kubernetes_read(const struct yaml_node *root, json_t *values, struct text_fault *f);
+
 /* --- deploy_config.c --- */
 
 /* Returns a node's sluiced.yaml: `own` with the keys of the user's file, or NULL. */
@@ -44,7 +52,9 @@ json_t *deploy_yaml(const struct yaml_node *group, int depth);
 
 extern const char deploy_sluiced[], deploy_identities[], deploy_profile[], deploy_prometheus[],
     deploy_alerts[], deploy_compose[], deploy_seccomp[], deploy_kubernetes[], deploy_playbook[],
-    deploy_inventory[], deploy_xdp[];
+    deploy_inventory[], deploy_xdp[], deploy_kubernetes_client[], deploy_kubernetes_monitor[],
+    deploy_kubernetes_restart[], deploy_kubernetes_restore[], deploy_kubernetes_pod[],
+    deploy_kubernetes_secret[];
 
 /* Replaces <<KEY>> by its value in `inner`, which may be NULL, or else in `outer`. Repeats the
  * text between <<#KEY>> and <</KEY>> for each item of a list, or keeps it if KEY is true. */
@@ -93,7 +103,7 @@ bool folder_is_empty(const char *path);
  * client its `token`, and flags the hosts that the folder did not have with `is_new`. Sets
  * `is_closed` and `revoked` for the certificates of removed clients. A client with a file
  * token.old also gets `is_rotating` and `previous_token`. A node's certificate names its
- * `certified_host`, or else its `host`. */
+ * `certified_host`, or else its `host`, and its `other_names`. */
 void deploy_secrets(struct folder *f, json_t *values, const char *retired);
 /* Returns the identities that the last run gave to a host, for the caller to free, or NULL. */
 struct identities *deploy_host_identities(struct folder *f, const json_t *host);

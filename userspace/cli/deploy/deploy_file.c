@@ -13,7 +13,6 @@
 #define HOSTS_MAX   (CLUSTER_MEMBERS_MAX - 1) /* a replacement needs a place, too */
 #define CLIENTS_MAX 256u
 #define FILES_MAX   32u
-#define KEYS(...)   ((const char *const[]){ __VA_ARGS__, NULL })
 
 struct reading {
     json_t *values, *hosts, *regions, *clients, *files; /* the first owns the others */
@@ -81,7 +80,7 @@ static int read_host(struct reading *r, const struct yaml_node *n, json_t *regio
 
     if (!cli_number(n->name, CERTIFICATE_NODE_MAX, &number) || number == 0)
         return REFUSE(r, n, "a node's key is its id, from 1 to 65535: 1: { host: a1, zone: a }");
-    if (spec_keys(n, "a node", KEYS("host", "zone", "listen", "config"), &r->fault) < 0 ||
+    if (spec_keys(n, "a node", DEPLOY_KEYS("host", "zone", "listen", "config"), &r->fault) < 0 ||
         need_text(r, n, "host", &given) < 0 || need_text(r, n, "zone", &zone) < 0 ||
         check_name(r, yaml_child(n, "zone"), zone) < 0 ||
         spec_text(n, "listen", INET6_ADDRSTRLEN, &listen, &r->fault) < 0 ||
@@ -171,7 +170,8 @@ static int add_client(struct reading *r, const struct yaml_node *n, const char *
     if (json_array_size(r->clients) == CLIENTS_MAX)
         return REFUSE(r, n, "a file has at most %u clients", CLIENTS_MAX);
     if (n->name != NULL && !yaml_is_null(n) &&
-        spec_keys(n, name, KEYS("sources", "events_per_s", "access_key_id", "secret_access_key"),
+        spec_keys(n, name,
+                  DEPLOY_KEYS("sources", "events_per_s", "access_key_id", "secret_access_key"),
                   &r->fault) < 0)
         return -EINVAL;
     client =
@@ -214,8 +214,8 @@ static int read_root(struct reading *r, const struct yaml_node *root)
 
     r->config = yaml_child(root, "config");
     if (spec_keys(root, "the file",
-                  KEYS("name", "regions", "bucket", "producers", "readers", "admins", "config",
-                       "files", "image"),
+                  DEPLOY_KEYS("name", "regions", "bucket", "producers", "readers", "admins",
+                              "config", "files", "image", "kubernetes"),
                   &r->fault) < 0 ||
         need_text(r, root, "name", &name) < 0 ||
         check_name(r, yaml_child(root, "name"), name) < 0 ||
@@ -241,7 +241,8 @@ static int read_root(struct reading *r, const struct yaml_node *root)
         read_list(r, yaml_child(root, "readers"), "reader", add_client) < 0 ||
         read_list(r, yaml_child(root, "admins"), "admin", add_client) < 0)
         return -EINVAL;
-    return read_list(r, yaml_child(root, "files"), NULL, add_file);
+    return read_list(r, yaml_child(root, "files"), NULL, add_file)
+               ?: deploy_kubernetes_read(root, r->values, &r->fault);
 }
 
 json_t *deploy_file_read(const char *file, const char *text, size_t bytes,

@@ -122,9 +122,27 @@ static bool is_due(const struct issuer *s, const struct certificate *c)
     return c->until_s < MIN(needed_s, s->ca.who.until_s);
 }
 
+/* Adds a node's other names to `hosts`. Returns whether its present certificate lacks one. */
+static bool add_names(struct certificate_hosts *hosts, const json_t *names, X509 *present)
+{
+    struct certificate_hosts has = { 0 };
+    bool lacks = false;
+    const char *why;
+
+    if (present != NULL)
+        (void)certificate_read_hosts(present, &has, &why);
+    for (size_t i = 0; i < json_array_size(names); i++) {
+        const char *name = json_string_value(json_array_get(names, i));
+
+        if (certificate_hosts_add(hosts, name, strlen(name), &why) == 0)
+            lacks |= certificate_hosts_add(&has, name, strlen(name), &why) != -EEXIST;
+    }
+    return lacks;
+}
+
 /* Returns whether the holder is new. A node that replaces another one does not get its key. */
 static bool issue(struct issuer *s, const char *dir, struct certificate who, const char *name,
-                  const char *host)
+                  const char *host, const json_t *other_names)
 {
     const char *base = DEPLOY_PATH("%s/%s", dir, host != NULL ? "node" : "client"), *why;
     struct certificate_hosts hosts = { 0 };
@@ -144,7 +162,9 @@ static bool issue(struct issuer *s, const char *dir, struct certificate who, con
         pair_fini(&p);
         p.who = who;
     }
-    if (is_new || X509_verify(p.crt, s->ca.key) != 1 || is_due(s, &p.who))
+    const bool lacks_name = add_names(&hosts, other_names, p.crt);
+
+    if (is_new || lacks_name || X509_verify(p.crt, s->ca.key) != 1 || is_due(s, &p.who))
         sign(&p, &s->ca, &hosts);
     if (host != NULL)
         s->nodes_until_s = MIN(s->nodes_until_s, p.who.until_s);
@@ -310,7 +330,7 @@ static void issue_client(struct issuer *s, const json_t *values, json_t *client)
 
     while (strcmp(certificate_role_name(who.role), deploy_text(client, "role")) != 0)
         who.role++;
-    issue(s, dir, who, name, NULL);
+    issue(s, dir, who, name, NULL, NULL);
     json_object_set_new(client, "token", take_token(s->f, DEPLOY_PATH("%s/token", dir)));
     take_previous_token(s->f, values, client);
 }
@@ -527,8 +547,9 @@ void deploy_secrets(struct folder *f, json_t *values, const char *retired)
         const struct certificate who = { .role = CERTIFICATE_NODE,
                                          .node = (uint16_t)atoi(deploy_text(one, "id")) };
 
-        if (f->rc == CLI_OK && issue(&s, dir, who, deploy_text(one, "node"),
-                                     deploy_text(one, "certified_host") ?: host))
+        if (f->rc == CLI_OK &&
+            issue(&s, dir, who, deploy_text(one, "node"),
+                  deploy_text(one, "certified_host") ?: host, json_object_get(one, "other_names")))
             json_object_set_new(one, "is_new", json_true());
         folder_want(f, DEPLOY_PATH("%s/keys", dir), json_incref(s.keys));
     }

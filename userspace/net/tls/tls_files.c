@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -74,6 +75,16 @@ const char *tls_verify_text(int code)
 /* OpenSSL would ask for a password on the terminal. */
 static int no_password(char *ret, int bytes, int writing, void *arg) { return -1; }
 
+/* Nobody can chmod a file on a read-only mount, such as a Secret in a pod. */
+static const char *mode_advice(int fd)
+{
+    struct statvfs mount;
+
+    return fstatvfs(fd, &mount) == 0 && (mount.f_flag & ST_RDONLY) != 0
+               ? "mount it with mode 0440 (in a pod: defaultMode: 0440, and an fsGroup)"
+               : "chmod go-rwx it";
+}
+
 /* The bytes of a regular file that is not for everybody. */
 static ssize_t key_bytes(const char *path, char data[KEY_FILE_BYTES_MAX],
                          char error[TLS_ERROR_BYTES])
@@ -87,7 +98,7 @@ static ssize_t key_bytes(const char *path, char data[KEY_FILE_BYTES_MAX],
     else if (!S_ISREG(st.st_mode))
         n = tls_refuse(error, -EBADMSG, "%s is not a regular file", path);
     else if ((st.st_mode & (S_IRWXO | S_IWGRP)) != 0)
-        n = tls_refuse(error, -EACCES, "others can read or change %s: chmod go-rwx it", path);
+        n = tls_refuse(error, -EACCES, "others can read or change %s: %s", path, mode_advice(fd));
     else if (st.st_size > (off_t)KEY_FILE_BYTES_MAX)
         n = tls_refuse(error, -EFBIG, "%s is longer than 16 KiB: no private key is", path);
     if (n == 0)
