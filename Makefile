@@ -325,6 +325,11 @@ test-ecosystem: ## install programs from conda-forge (needs micromamba) and npm,
 	@$(MAKE) -s -j$$(nproc) BUILD=release all
 	@SLUICE_BIN=build/release /usr/bin/python3 -B -m pytest -q $(or $(TESTS),tests/ecosystem)
 
+test-kubernetes: ## install Kubernetes from conda-forge (needs micromamba and root), and run its guide there; STEPS names steps
+	@deploy/deps.sh kubernetes
+	@$(MAKE) -s -j$$(nproc) BUILD=release all
+	@tests/kubernetes/run.sh $(STEPS)
+
 test-clients: clients ## check the client packages, and test all four clients against real nodes; TESTS names files
 	@deploy/deps.sh postgresql
 	@$(MAKE) -s -j$$(nproc) BUILD=release all
@@ -408,7 +413,7 @@ DOC     := $(DESTDIR)$(PREFIX)/share/doc/sluice
 # The manual links to these, so they are installed at the same paths beside it.
 DOC_LINKED := deploy/config/sluiced.yaml $(wildcard deploy/examples/python/*.py) proto/event.proto proto/wire.proto \
   tests/released/pages.txt userspace/client/sluice.h $(wildcard userspace/store/bars/*.yaml deploy/examples/producers/*) \
-  deploy/demo/consumer.py tests/bench/report.py tests/released/make.py \
+  deploy/demo/consumer.py deploy/examples/kubernetes/producer.yaml tests/bench/report.py tests/released/make.py \
   $(addprefix userspace/typescript/src/,options.ts send/types.ts read/types.ts) \
   $(addprefix userspace/java/src/sluice/client/,ClientBuilder.java SluiceProducer.java SluiceConsumer.java) \
   $(wildcard deploy/examples/typescript/*.mts deploy/examples/java/*.java deploy/examples/c/*.c)

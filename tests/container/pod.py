@@ -8,6 +8,8 @@ import os
 import subprocess
 from pathlib import Path
 
+ONLY_FOR_A_KUBELET = "ports", "startupProbe", "livenessProbe"  # tests/kubernetes covers these
+
 
 def run(*words: object) -> str:
     """Returns the output of a command that must succeed."""
@@ -24,7 +26,7 @@ class Pod:
         self.secrets = {o["metadata"]["name"]: o["data"] for o in manifest if o["kind"] == "Secret"}
         (self.container,) = self.spec["containers"]
         assert set(self.container) <= {"name", "image", "imagePullPolicy", "readinessProbe", "resources",
-                                       "securityContext", "volumeMounts"}, self.container
+                                       "securityContext", "volumeMounts", *ONLY_FOR_A_KUBELET}, self.container
 
     def make_volume(self, name: str) -> Path:
         """Makes the volume below the current directory. It belongs to root and to the pod's fsGroup."""

@@ -40,10 +40,10 @@ def commands(title: str, page: str = GUIDE) -> list[str]:
 
 
 def guide_file() -> dict:
-    """The guide's prod.yaml, with the test's bucket, and with UDP for the test's own address."""
+    """The guide's prod.yaml, with the test's bucket, and with UDP for the test's own addresses."""
     file = yaml.safe_load(blocks(section(GUIDE, "Start the cluster"), "yaml")[0])
     file["bucket"] |= {"region": REGION, "endpoint": bucket.endpoint, "delay_s_max": 2}
-    file["producers"]["10.76.0.1/32"] = {"sources": ["floor"]}
+    file["producers"] |= {network: {"sources": ["floor"]} for network in ("10.77.0.2/32", "10.79.0.2/32")}
     file["config"] = {"ingest": {"insecure": True}, "peer": {"election_ms": 1000}}  # a busy machine keeps its leader
     return file
 
@@ -157,7 +157,7 @@ def start() -> None:
     assert pod["metadata"]["labels"]["team"] == "007" and MORE_KEYS["tolerations"][0] in pod["spec"]["tolerations"]
     assert pod["metadata"]["annotations"] == MORE_KEYS["annotations"]
     assert get("pvc data-sluice-node-1-0")["spec"]["resources"]["requests"]["storage"] == "20Gi"
-    assert re.search(r"^memory .* 2(\.0+)? GiB", run("kubectl exec sluice-node-1-0 -- sluice status"), re.MULTILINE)
+    assert str(2 << 30) in run("kubectl exec sluice-node-1-0 -- sluice status --json")  # the node sees its memory limit
     await_health()
     assert eviction(1) == ""
 

@@ -34,6 +34,8 @@ TSAN_PERIOD, TSAN_TESTS = 3, 24  # the build costs far more than its tests, so e
 LONG_FILE_SECONDS = 50  # a file that takes longer gets no plain run if it is drawn for a run without io_uring
 RELEASED = "tests/e2e/test_released.py"
 SHIPPED_FILES = ["deploy/*", "tests/container/*", "userspace/cli/deploy/*"]
+KUBERNETES_FILES = ["tests/kubernetes/*", "userspace/cli/deploy/templates/kubernetes*", "deploy/examples/kubernetes/*",
+                    "userspace/cli/deploy/deploy_kubernetes.c", "docs/operate/kubernetes.md"]
 KERNEL_FILES = ["tests/kernel/*", "bpf/*", "userspace/ingest/xdp/*", "userspace/ingest/udp/afxdp*",
                 "userspace/ingest/udp/umem*", "userspace/net/free_bind.*"]
 SYSTEMD_FILES = ["tests/systemd/*", "deploy/systemd/*", "deploy/debian/rules", "deploy/debian/control",
@@ -178,6 +180,13 @@ def shipped_image() -> Task:
     return step("tests/container/shipped.sh", 300, [programs("release")], compiles=True, packages="container")
 
 
+def on_kubernetes() -> Task:
+    """It runs alone, because Kubernetes needs both CPUs to run its probes in time."""
+    task = step("tests/kubernetes/run.sh", 600, [programs("release"), kinds.earlier_releases("0.7")], packages="kubernetes")
+    task.weight = 2 * PROCESSORS + 2
+    return task
+
+
 def oldest_kernel() -> Task:
     """The cards and a crash. The other sections load the program about thirty times, so only `full` runs them."""
     return step("tests/kernel/run.sh", 600, [programs("release")], packages="kernel")
@@ -212,7 +221,8 @@ def long_checks(sample: Sample, changed: list[str], with_turn: bool) -> list[Tas
         ecosystem_sample(sample, changed): ["tests/ecosystem/*", "userspace/python/*", "userspace/table/*"],
     }
     turn = list(files)[sample.seed % len(files)] if with_turn else None
-    files |= {shipped_image(): SHIPPED_FILES, oldest_kernel(): KERNEL_FILES, under_systemd(): SYSTEMD_FILES}
+    files |= {shipped_image(): SHIPPED_FILES, oldest_kernel(): KERNEL_FILES, under_systemd(): SYSTEMD_FILES,
+              on_kubernetes(): KUBERNETES_FILES}
     files |= {mutant: ["tests/sim/sick.c"] for mutant in kinds.mutants(SICK_FIRST_SEED)}
     chosen = [task for task in files if task is turn or any(matches(path, files[task]) for path in changed)]
     print("not this time: " + ("; ".join(task.name for task in files if task not in chosen) or "nothing"))
@@ -323,7 +333,7 @@ def full() -> list[Task]:
               simulator("release", "-s %d -n 500 -r -j %d" % (GROUPS_FIRST_SEED, PROCESSORS), 400),
               simulator("release", "-s %d -n 200 -r -j %d" % (LOANS_FIRST_SEED, PROCESSORS), 200),
               simulator("release", "-s %d -n 200 -r -j %d" % (COPIES_FIRST_SEED, PROCESSORS), 300),
-              *kinds.mutants(), shipped_image(), kinds.runner_tests()]
+              *kinds.mutants(), shipped_image(), on_kubernetes(), kinds.runner_tests()]
     tasks += [simulator("release", "-s %d -n %d" % (seed, NEW_SEEDS_PER_TASK), 600)
               for seed in range(first, first + NEW_SEEDS, NEW_SEEDS_PER_TASK)]
     # These compile for themselves.

@@ -76,6 +76,12 @@ class Choices(unittest.TestCase):
         for path in "deploy/container/seccomp.json", "tests/container/run.sh":
             self.assertEqual(ci_names(1, path) - ci_names(1), {"tests/container/shipped.sh"})
 
+    def test_kubernetes_is_started_only_when_its_files_change(self) -> None:
+        for path in "userspace/cli/deploy/templates/kubernetes_pod.in", "tests/kubernetes/guide.py":
+            self.assertIn("tests/kubernetes/run.sh", ci_names(1, path))
+        for seed in range(6):
+            self.assertNotIn("tests/kubernetes/run.sh", ci_names(seed, "userspace/cli/deploy/templates/compose.in"))
+
     def test_the_corpora_run_with_every_seed(self) -> None:
         for seed in range(6):
             self.assertTrue(any(name.startswith(("make -s fuzz", "asan/corpus/")) for name in ci_names(seed)))
