@@ -6,6 +6,7 @@ only those steps run, and all but `upgrade_from_0_7` need `start`. The loss of d
 import base64
 import contextlib
 import fcntl
+import json
 import os
 import re
 import shutil
@@ -199,16 +200,19 @@ def addresses() -> None:
         port = get("service ams1-udp")["spec"]["ports"][0]["nodePort"]
         attempt(f"sluice send --udp --generate 1 --run {run_number} --source floor --address 10.76.0.11:{port}")
 
+    def denied() -> int:
+        return json.loads(run(f"sluice ledger --json --node 1 {OPERATOR}"))["datagrams"]["drops"]["source_denied"]
+
     def is_denied() -> bool:
         send_from_outside(0xf000)
-        return "source_denied" in run(f"sluice ledger --node 1 {OPERATOR}")
+        return denied() > 0
 
     def is_stored() -> bool:
         send_from_outside(0xf001)
         return "f001-0" in stored("--from first --source floor")
 
     [expose] = commands("Access from outside", REFERENCE)
-    assert "source_denied" not in run(f"sluice ledger --node 1 {OPERATOR}")
+    assert denied() == 0
     run(expose.replace("Local", "Cluster"))
     until(is_denied, "the machine's address replaces the sender's")
     run(expose)
@@ -270,12 +274,12 @@ def slow_start() -> None:
             for segment in Path(volume, "log").glob("*.seg"):
                 fcntl.fcntl(leases.enter_context(segment.open()), fcntl.F_SETLEASE, fcntl.F_WRLCK)
         run("kubectl scale statefulset sluice-node-2 sluice-node-3 --replicas 1")
-        until(lambda: len(pods()) == 3, "new pods")
-        container, passed = pods()[2]["spec"]["containers"][0], probes(1, "Liveness", "successful")
-        fatal = container["livenessProbe"]["failureThreshold"]
-        fatal_s = fatal * container["livenessProbe"]["periodSeconds"]
-        until(lambda: probes(2, "Startup", "failed") * container["startupProbe"]["periodSeconds"] > fatal_s and
-              probes(1, "Liveness", "successful") >= passed + fatal, "the time after which a hung node is killed")
+        until(lambda: [pod["status"]["phase"] for pod in pods().values()] == 3 * ["Running"], "new pods")
+        liveness, passed = pods()[2]["spec"]["containers"][0]["livenessProbe"], probes(1, "Liveness", "successful")
+        fatal = time.monotonic() + liveness["failureThreshold"] * liveness["periodSeconds"] + liveness["timeoutSeconds"]
+        until(lambda: time.monotonic() > fatal, "the time by which a hung node is killed")
+        assert probes(2, "Startup", "failed") > 0 and probes(2, "Startup", "successful") == 0
+        assert probes(1, "Liveness", "successful") >= passed + liveness["failureThreshold"]
         assert "no_leader" in attempt("kubectl exec sluice-node-1-0 -- sluice status --json").stdout
     await_health()
     assert restarts() == {1: 0, 2: 0, 3: 0}
