@@ -20,12 +20,12 @@ ROOMS = '''
     cluster/log/ cluster/pack/ cluster/disk/ cluster/read/ cluster/write/ cluster/copy/ cluster/wire/ cluster/
     cluster/snapshot/ cluster/raft/ cluster/repair/ cluster/failover/ cluster/peers/ cluster/node/
     event/ import/ import/json/ import/csv/ import/mapping/ import/file/ import/multicast/ pattern/ client/
-    store/ store/dedupe/ store/gaps/ store/rules/ store/state/ store/index/ store/retention/ store/follow/ store/query/
-    store/bars/ store/market/ store/answer/ trades/
-    archive/bucket/ archive/ audit/tree/ audit/sign/ audit/trail/ archiver/ restore/
-    table/columns/ table/parquet/ table/arrow/ table/export/ table/iceberg/ table/
+    store/ store/dedupe/ store/gaps/ store/rules/ store/state/ store/retention/
     ingest/stages/ ingest/xdp/ ingest/netio/ ingest/core/ ingest/transport/ ingest/udp/ ingest/feed/ ingest/spill/
     ingest/blocks/ ingest/protocol/ ingest/
+    store/index/ store/follow/ store/query/ store/bars/ store/market/ store/answer/ trades/
+    archive/bucket/ archive/ audit/tree/ audit/sign/ audit/trail/ archiver/ restore/
+    table/columns/ table/parquet/ table/arrow/ table/export/ table/iceberg/ table/
     serve/ deliver/ doctor/ collect/spool/ collect/
     daemon/state/ daemon/answer/ daemon/jobs/ daemon/
     cli/common/ cli/files/ cli/print/ cli/

@@ -17,7 +17,7 @@
 #include <xxhash.h>
 
 #include "client/format.h"
-#include "trades/body_question.h"
+#include "trades/body_answer.h"
 #include "trades/trade_check.h"
 #include "trades/trade_sieve.h"
 

@@ -93,7 +93,7 @@
 #include "store/state/marks.h"
 #include "ingest/spill/spill.h"
 #include "ingest/worker_askers.h"
-#include "trades/body_question.h"
+#include "trades/body_answer.h"
 
 #define COMPARISONS_MAX 1024u /* of a worker, on their way */
 

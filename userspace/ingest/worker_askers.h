@@ -4,7 +4,7 @@
 #ifndef SLUICE_INGEST_WORKER_ASKERS_H
 #define SLUICE_INGEST_WORKER_ASKERS_H
 
-#include "trades/http_askers.h"
+#include "ingest/protocol/http_askers.h"
 
 struct worker;
 

@@ -9,7 +9,7 @@
 #ifndef SLUICE_TRADES_TRADE_ASK_H
 #define SLUICE_TRADES_TRADE_ASK_H
 
-#include "trades/trade_holder.h"
+#include "net/trades/trade_holder.h"
 #include "trades/trade_search.h"
 
 /* Asks the leader until the holder has a current lease for the span, or patience_ns have passed. */

@@ -14,7 +14,7 @@
 #include "client/sluice.h"
 #include "net/fault.h"
 #include "net/trades/trade_exchanges.h"
-#include "trades/trade_holder.h"
+#include "net/trades/trade_holder.h"
 #include "trades/trade_pairs.h"
 
 #define TRADE_LEASED  0u /* the due_ns of a batch under a lease, which has no deadline */

@@ -12,7 +12,7 @@
 #define SLUICE_TRADES_TRADE_SIEVE_H
 
 #include "cluster/sieve.h"
-#include "trades/trade_holder.h"
+#include "net/trades/trade_holder.h"
 #include "trades/trade_search.h"
 
 struct trade_sieve {

@@ -7,7 +7,7 @@
 #include <stdint.h>
 #include <cmocka.h>
 
-#include "trades/trade_holder.h"
+#include "net/trades/trade_holder.h"
 #include "trades/trade_pairs.h"
 
 static const struct trade_span today = { 5, 5, 0 }, tomorrow = { 6, 6, 0 };

@@ -23,9 +23,9 @@
 #include "config/settings/settings_spelling.h"
 #include "daemon/state/operate.h"
 #include "store/follow/position.h"
+#include "store/index/segments.h"
 #include "store/query/backlog.h"
 #include "store/query/loss.h"
-#include "store/retention/segments.h"
 
 #define COUNT_TRIES  4u
 #define REGION_LOOKS 20u /* whether the other region has a prune */

@@ -10,7 +10,7 @@
 #include "cluster/wire/peer_frame.h"
 #include "daemon/state/operate.h"
 #include "store/gaps/expire.h"
-#include "store/retention/segments.h"
+#include "store/index/segments.h"
 
 #define COMMIT_NS NS_PER_S
 

@@ -4,13 +4,13 @@
 #ifndef SLUICE_INGEST_PROTOCOL_HTTP_EXCHANGE_H
 #define SLUICE_INGEST_PROTOCOL_HTTP_EXCHANGE_H
 
+#include "ingest/protocol/http_askers.h"
 #include "ingest/protocol/http_events.h"
 #include "ingest/protocol/http_reply.h"
 #include "ingest/stages/stages.h"
 #include "ingest/transport/connection.h"
 #include "net/http/http_chunks.h"
 #include "telemetry/trace/trace.h"
-#include "trades/http_askers.h"
 
 #define HTTP_IDS_BYTES (BATCH_EVENTS_MAX * (1u + sizeof((sluice_v1_Event *)0)->id.bytes))
 

@@ -2,7 +2,7 @@
  * http_trades.h - the worker's part in finding the trades of an HTTP body that the log has under
  * other ids (docs/design/trades.md). It adds the body to a question, and later reads the verdicts.
  *
- * Thread:  the worker's. Other threads answer the questions (trades/http_askers.h).
+ * Thread:  the worker's. Other threads answer the questions (http_askers.h).
  * Limits:  HTTP_QUESTIONS_MAX questions at a time; further bodies wait.
  */
 #ifndef SLUICE_INGEST_PROTOCOL_HTTP_TRADES_H

@@ -8,13 +8,13 @@
  *
  * Thread:  the worker's owner calls the first group of functions, and the worker the second.
  */
-#ifndef SLUICE_TRADES_HTTP_ASKERS_H
-#define SLUICE_TRADES_HTTP_ASKERS_H
+#ifndef SLUICE_INGEST_PROTOCOL_HTTP_ASKERS_H
+#define SLUICE_INGEST_PROTOCOL_HTTP_ASKERS_H
 
 #include <semaphore.h>
 
 #include "base/job/job.h"
-#include "trades/body_question.h"
+#include "ingest/protocol/body_question.h"
 
 #define HTTP_QUESTIONS_MAX 8u /* the most questions about trades that a worker has open */
 

@@ -12,8 +12,8 @@
  *
  * Thread:  one at a time.
  */
-#ifndef SLUICE_TRADES_TRADE_HOLDER_H
-#define SLUICE_TRADES_TRADE_HOLDER_H
+#ifndef SLUICE_NET_TRADES_TRADE_HOLDER_H
+#define SLUICE_NET_TRADES_TRADE_HOLDER_H
 
 #include "net/trades/trade_lease.h"
 

@@ -1,5 +1,5 @@
 /*
- * body_question.h - finds the trades of HTTP bodies that the log has under other ids.
+ * body_question.h - asks which trades of HTTP bodies the log has under other ids.
  *
  * Bodies that follow each other join one question, and share its lease. The question is answered in
  * rounds, each for the trades that were added since the last one.
@@ -7,15 +7,13 @@
  * Thread:  a worker adds trades, and reads the verdicts of finished rounds. Another thread runs the
  *          rounds, because they wait and allocate (http_askers.h).
  */
-#ifndef SLUICE_TRADES_BODY_QUESTION_H
-#define SLUICE_TRADES_BODY_QUESTION_H
+#ifndef SLUICE_INGEST_PROTOCOL_BODY_QUESTION_H
+#define SLUICE_INGEST_PROTOCOL_BODY_QUESTION_H
 
 #include "net/trades/known_trades.h"
-#include "trades/trade_holder.h"
+#include "net/trades/trade_holder.h"
 
 #define BODY_EVENTS_MAX 1024u
-
-struct trade_node;
 
 /* The arrays `looks` and `known` are indexed by trade_digest.place. */
 struct body_question {
@@ -31,9 +29,5 @@ struct body_question {
     uint64_t fence;             /* the fence for the blocks of all bodies of this question */
     struct trade_verdict known[BODY_EVENTS_MAX]; /* each is TRADE_NEW, TRADE_AWAY or TRADE_SAME */
 };
-
-/* Runs one round. A round without trades ends the question, and gives its lease back. `node` is
- * NULL while the node starts, and the round then fails. */
-void body_question_answer(struct body_question *q, const struct trade_node *node);
 
 #endif

@@ -1,7 +1,7 @@
 /*
  * segments.c - see segments.h.
  */
-#include "store/retention/segments.h"
+#include "store/index/segments.h"
 
 #include <errno.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /*
- * body_question.c - see body_question.h.
+ * body_answer.c - see body_answer.h.
  */
-#include "trades/body_question.h"
+#include "trades/body_answer.h"
 
 #include <assert.h>
 #include <errno.h>

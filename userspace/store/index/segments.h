@@ -1,5 +1,5 @@
 /*
- * segments.h - the segments of a log on the disk, as plan.h asks for them.
+ * segments.h - the segments of a log on the disk, as store/retention/plan.h asks for them.
  *
  * Thread:  any; each struct has one owner. It waits for the disk.
  * Memory:  80 bytes for each stub, and for each segment that is local or was asked for.

@@ -1,7 +1,7 @@
 /*
  * trade_holder.c - see trade_holder.h.
  */
-#include "trades/trade_holder.h"
+#include "net/trades/trade_holder.h"
 
 #include <assert.h>
 #include <sys/param.h>

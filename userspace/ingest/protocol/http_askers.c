@@ -1,7 +1,7 @@
 /*
  * http_askers.c - see http_askers.h.
  */
-#include "trades/http_askers.h"
+#include "ingest/protocol/http_askers.h"
 
 #include <assert.h>
 #include <errno.h>
