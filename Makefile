@@ -160,7 +160,7 @@ $(OUT)/llhttp/%.o: /usr/share/llhttp/%.c | libraries-found
 	@$(CC) $(LLHTTP_CFLAGS) -DLLHTTP_STRICT_MODE=1 $(filter-out $(WARN),$(CFLAGS)) -c -o $@ $<
 
 $(OUT)/userspace/serve/http/openapi.o: userspace/serve/http/openapi.json
-$(OUT)/userspace/store/bars/conditions.o: $(wildcard userspace/store/bars/*.yaml)
+$(OUT)/userspace/query/bars/conditions.o: $(wildcard userspace/query/bars/*.yaml)
 FORMATS := $(sort $(wildcard userspace/import/formats/*.yaml))
 $(OUT)/userspace/import/mapping/mapping_set.o: $(FORMATS) userspace/import/formats
 $(OUT)/userspace/import/mapping/mapping_set.o: private CPPFLAGS += \
@@ -412,7 +412,7 @@ RUNNER  := $(DESTDIR)$(PREFIX)/share/sluice/runner
 DOC     := $(DESTDIR)$(PREFIX)/share/doc/sluice
 # The manual links to these, so they are installed at the same paths beside it.
 DOC_LINKED := deploy/config/sluiced.yaml $(wildcard deploy/examples/python/*.py) proto/event.proto proto/wire.proto \
-  tests/released/pages.txt userspace/client/sluice.h $(wildcard userspace/store/bars/*.yaml deploy/examples/producers/*) \
+  tests/released/pages.txt userspace/client/sluice.h $(wildcard userspace/query/bars/*.yaml deploy/examples/producers/*) \
   deploy/demo/consumer.py deploy/examples/kubernetes/producer.yaml tests/bench/report.py tests/released/make.py \
   $(addprefix userspace/typescript/src/,options.ts send/types.ts read/types.ts) \
   $(addprefix userspace/java/src/sluice/client/,ClientBuilder.java SluiceProducer.java SluiceConsumer.java) \

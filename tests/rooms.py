@@ -23,7 +23,7 @@ ROOMS = '''
     store/ store/dedupe/ store/gaps/ store/rules/ store/state/ store/retention/
     ingest/stages/ ingest/xdp/ ingest/netio/ ingest/core/ ingest/transport/ ingest/udp/ ingest/feed/ ingest/spill/
     ingest/blocks/ ingest/protocol/ ingest/
-    store/index/ store/follow/ store/query/ store/bars/ store/market/ store/answer/ trades/
+    query/index/ query/follow/ query/engine/ query/bars/ query/market/ query/answer/ trades/
     archive/bucket/ archive/ audit/tree/ audit/sign/ audit/trail/ archiver/ restore/
     table/columns/ table/parquet/ table/arrow/ table/export/ table/iceberg/ table/
     serve/ deliver/ doctor/ collect/spool/ collect/

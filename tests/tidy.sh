@@ -37,7 +37,7 @@ hit=$(git grep -lE '\b(IO_ENGINE_[A-Z]+|io_engine_get|netio_(uring|epoll)_open)\
 hit=$(grep -lE '\bpthread_create\(' "${source[@]}" | grep -v '^userspace/base/thread/thread\.h$' || true)
 [ -z "$hit" ] || bad "threads are started by base/thread/thread.h: $hit"
 hit=$(git grep -lE '\b(query_answer|live_query_slice|fetch_one)\(' -- userspace/daemon || true)
-[ -z "$hit" ] || bad "a query goes from serve/ straight down to store/, not through the daemon: $hit"
+[ -z "$hit" ] || bad "a query goes from serve/ straight down to query/, not through the daemon: $hit"
 tests/rooms.py || rc=1
 
 # At least 20 assertions per 1,000 lines in cluster/ and in the four folders below it. The aim for tests is one line per line of source.

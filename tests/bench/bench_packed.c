@@ -13,9 +13,9 @@
 
 #include "base/clock.h"
 #include "store/dedupe/archived.h"
-#include "store/index/format/fields.h"
-#include "store/index/make.h"
-#include "store/bars/bars.h"
+#include "query/index/format/fields.h"
+#include "query/index/make.h"
+#include "query/bars/bars.h"
 #include "store/unpacked.h"
 #include "tests/lib/archive_rig.h"
 #include "tests/lib/log_fixture.h"

@@ -15,8 +15,8 @@
 
 #include "base/clock.h"
 #include "cli/common/admin_client.h"
-#include "store/index/make.h"
-#include "store/query/fetch.h"
+#include "query/engine/fetch.h"
+#include "query/index/make.h"
 #include "tests/lib/event_log.h"
 #include "tests/lib/fake_admin.h"
 #include "tests/lib/log_fixture.h"

@@ -21,7 +21,7 @@
 
 #include "base/clock.h"
 #include "base/file.h"
-#include "store/follow/position.h"
+#include "query/follow/position.h"
 #include "audit/tree/proof.h"
 #include "audit/tree/tiles.h"
 #include "tests/lib/lane.h"

@@ -11,11 +11,11 @@
 #include <string.h>
 
 #include "audit/trail/list.h"
+#include "query/bars/options.h"
 #include "serve/health/view_request.h"
 #include "serve/http/audit_answer.h"
 #include "serve/http/parameters.h"
 #include "serve/http/state_answer.h"
-#include "store/bars/options.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -11,8 +11,8 @@
 #include <string.h>
 
 #include "proto/event.pb.h"
-#include "store/index/build.h"
-#include "store/index/risk/risk.h"
+#include "query/index/build.h"
+#include "query/index/risk/risk.h"
 #include "tests/lib/event_log.h"
 #include "tests/lib/index_walk.h"
 #include "tests/lib/test_block.h"

@@ -6,8 +6,8 @@
 #include <assert.h>
 #include <errno.h>
 
-#include "store/market/book_memo.h"
-#include "store/market/latest_file.h"
+#include "query/market/book_memo.h"
+#include "query/market/latest_file.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

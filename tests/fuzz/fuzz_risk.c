@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "store/index/risk/risk.h"
+#include "query/index/risk/risk.h"
 #include "tests/lib/event_log.h"
 #include "tests/lib/test_block.h"
 

@@ -11,8 +11,8 @@
 #include <unistd.h>
 
 #include "store/dedupe/fingerprints.h"
-#include "store/query/share_lag.h"
-#include "store/bars/bars.h"
+#include "query/engine/share_lag.h"
+#include "query/bars/bars.h"
 #include "store/unpacked.h"
 #include "tests/lib/archive_rig.h"
 #include "tests/lib/event_history.h"

@@ -340,12 +340,12 @@ def varints(*numbers: int) -> bytes:
     )
 
 
-# The body of the saved table of last events (store/market/latest_file.h): a quote and its rival.
+# The body of the saved table of last events (query/market/latest_file.h): a quote and its rival.
 quote_entry = varints(1, 5, 0, 9 << 16, 7, 1, 9, 8, 0, 0) + b"\4AAPL" + b"\5\x08\2\x12\1a" + b"\2\x7a\0"
 write("latest", "rivals", varints(0, 3, 2, 1, 10) + 2 * quote_entry)
-write("latest", "book", bytes(24) + varints(1, 1) + 2 * varints(7, 0, 3, 1, 2))  # store/market/book_memo.h
+write("latest", "book", bytes(24) + varints(1, 1) + 2 * varints(7, 0, 3, 1, 2))  # query/market/book_memo.h
 
-# The saved state of the risk score (store/index/risk/risk.c): settings, events so far, and two symbols.
+# The saved state of the risk score (query/index/risk/risk.c): settings, events so far, and two symbols.
 saved = varints(0, 128, 100, 60, 80, 50, 900, 2)
 saved += b"\4AAPL" + varints(3, 2 * 187 * 10**18, 10**16, 300 * 10**18, 2 * 10**16, 128, 128, 128, 128, 700)
 saved += b"\1V" + varints(1, 2 * 10**18 - 1, 0, 0, 0, 1, 1, 0, 0, 0)

@@ -25,7 +25,7 @@
 #include "net/frame.h"
 #include "store/event_out.h"
 #include "store/state/apply.h"
-#include "store/index/make.h"
+#include "query/index/make.h"
 #include "tests/instructions/fake_ring.h"
 #include "tests/instructions/wrap.h"
 #include "tests/lib/http_rig.h"

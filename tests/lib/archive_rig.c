@@ -13,7 +13,7 @@
 #include "cluster/log/block_lean.h"
 #include "cluster/read/pack_segments.h"
 #include "cluster/disk/stub.h"
-#include "store/index/describe.h"
+#include "query/index/describe.h"
 #include "store/unpacked.h"
 #include "tests/lib/pack_rig.h"
 

@@ -13,7 +13,7 @@
 #include "base/clock.h"
 #include "cluster/log/record.h"
 #include "proto/event.pb.h"
-#include "store/index/format/pack.h"
+#include "query/index/format/pack.h"
 
 static void must(int r, const char *what)
 {

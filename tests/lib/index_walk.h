@@ -4,7 +4,7 @@
 #ifndef SLUICE_TESTS_INDEX_WALK_H
 #define SLUICE_TESTS_INDEX_WALK_H
 
-#include "store/index/index.h"
+#include "query/index/index.h"
 
 /* Returns 0 or -EILSEQ. */
 int index_walk(const struct index *x);

@@ -14,11 +14,11 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
-#include "store/index/format/fields.h"
-#include "store/index/make.h"
-#include "store/query/fetch.h"
+#include "query/index/format/fields.h"
+#include "query/index/make.h"
+#include "query/engine/fetch.h"
 #include "event/event_view.h"
-#include "store/query/query.h"
+#include "query/engine/query.h"
 #include "tests/lib/archive_rig.h"
 #include "tests/lib/event_history.h"
 #include "tests/lib/query_model.h"

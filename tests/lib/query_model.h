@@ -5,7 +5,7 @@
 #ifndef SLUICE_TESTS_LIB_QUERY_MODEL_H
 #define SLUICE_TESTS_LIB_QUERY_MODEL_H
 
-#include "store/bars/bars.h"
+#include "query/bars/bars.h"
 #include "tests/lib/event_history.h"
 #include "tests/lib/sample.h"
 

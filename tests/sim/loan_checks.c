@@ -14,7 +14,7 @@
 #include <string.h>
 
 #include "base/file.h"
-#include "store/index/state.h"
+#include "query/index/state.h"
 
 #define LOOK_NS (100 * NS_PER_MS)
 

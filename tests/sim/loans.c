@@ -18,8 +18,8 @@
 
 #include "base/file.h"
 #include "cluster/node/file_loan.h"
-#include "store/index/index_loan.h"
-#include "store/index/indexer.h"
+#include "query/index/index_loan.h"
+#include "query/index/indexer.h"
 
 #define WAIT_NS_MAX (3 * NS_PER_S + 100 * NS_PER_MS) /* with the drift of clocks */
 

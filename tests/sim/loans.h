@@ -12,7 +12,7 @@
 #include "tests/sim/sim.h"
 
 #include "cluster/node/node_call.h"
-#include "store/index/make.h"
+#include "query/index/make.h"
 
 #define LOANS_FIRST_SEED 10000000u
 #define LOANS_SEEDS      1000000u

@@ -1,6 +1,6 @@
 /*
  * readers.c - programs that subscribe at any node, through the real serve/subscribe/subscription.c
- * and store/follow/, and do what read/subscriptions.md asks of them. reader_checks.c checks what
+ * and query/follow/, and do what read/subscriptions.md asks of them. reader_checks.c checks what
  * they get.
  *
  * They change nodes, also to those of a region that was given up, fall asleep, and roll their own

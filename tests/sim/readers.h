@@ -6,8 +6,8 @@
 
 #include <inttypes.h>
 
+#include "query/follow/position.h"
 #include "serve/subscribe/subscription.h"
-#include "store/follow/position.h"
 #include "tests/sim/sim.h"
 
 #define ID        "%" PRIu64 "-%" PRIu64 "-%" PRIu32

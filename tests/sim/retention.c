@@ -17,7 +17,7 @@
 
 #include "cluster/disk/base.h"
 #include "cluster/disk/packed.h"
-#include "store/follow/committed.h"
+#include "query/follow/committed.h"
 
 /* --- the leader is told ----------------------------------------------------------------------- */
 

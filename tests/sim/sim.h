@@ -60,7 +60,7 @@
 #include "proto/admin.pb.h"
 #include "store/state/apply.h"
 #include "store/dedupe/entry.h"
-#include "store/follow/consumer.h"
+#include "query/follow/consumer.h"
 
 #define NODES        9 /* at most, with the replacements of lost nodes */
 #define FOUNDERS     3

@@ -24,7 +24,7 @@
 
 #include "archive/access.h"
 #include "base/text.h"
-#include "store/index/scores.h"
+#include "query/index/scores.h"
 #include "table/lease.h"
 #include "table/progress.h"
 #include "table/table.h"

@@ -11,7 +11,7 @@
 #include <pb_encode.h>
 #include <string.h>
 
-#include "store/answer/live.h"
+#include "query/answer/live.h"
 
 #define ID_BYTES  24
 #define SOURCE_AT 4u /* an event begins with its type, and the tag and length of its source */

@@ -11,7 +11,7 @@
 #include "base/crypto/keyring.h"
 #include "base/text_fault.h"
 #include "cluster/disk/tiers.h"
-#include "store/index/describe.h"
+#include "query/index/describe.h"
 #include "store/unpacked.h"
 
 _Static_assert(TIERS_ERROR_BYTES == BUCKET_WHY_BYTES && KEYRING_ERROR_BYTES == BUCKET_WHY_BYTES,

@@ -20,7 +20,7 @@
 #include "net/fault.h"
 #include "store/gaps/gaps_json.h"
 #include "store/gaps/list.h"
-#include "store/query/parts.h"
+#include "query/engine/parts.h"
 
 static const char about[] =
     "sluice gaps [options]\n"

@@ -15,7 +15,7 @@
 #include "cli/tail_follow.h"
 #include "cli/tail_group.h"
 #include "client/sluice.h"
-#include "store/follow/position.h"
+#include "query/follow/position.h"
 
 static const char about[] =
     "sluice tail [options]\n"

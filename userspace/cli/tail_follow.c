@@ -14,7 +14,7 @@
 #include "cli/common/reach.h"
 #include "cli/print/event_line.h"
 #include "net/heartbeat.h"
-#include "store/follow/position.h"
+#include "query/follow/position.h"
 
 /* These end one connection, as the exit codes do. */
 enum {

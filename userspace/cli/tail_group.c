@@ -17,7 +17,7 @@
 #include "cli/common/where.h"
 #include "cli/print/event_line.h"
 #include "client/sluice.h"
-#include "store/follow/position.h"
+#include "query/follow/position.h"
 
 #define LEAVE_S_MAX      10u
 #define FAILURE_PAUSE_NS (10 * NS_PER_S) /* between two messages about failed connections */

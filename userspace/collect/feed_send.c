@@ -15,8 +15,8 @@
 #include "client/format.h"
 #include "net/frame.h"
 #include "proto/wire.pb.h"
-#include "store/index/format/fields.h"
-#include "store/market/book_state.h"
+#include "query/index/format/fields.h"
+#include "query/market/book_state.h"
 
 #define REASON(name)     sluice_v1_Reason_##name
 #define UNSETTLED        UINT32_MAX

@@ -28,7 +28,7 @@
  *   spill     ingest/spill/spill.c       spill    queued datagrams      files; later, blocks
  *   compare   cluster/node/compare.c     compare  events in conflict    duplicates, or conflicts
  *   index     store/dedupe/flush.c       store    frozen tables         runs on disk
- *             store/index/indexer.c      index    sealed segments       their indexes
+ *             query/index/indexer.c      index    sealed segments       their indexes
  *   latest    jobs/pipeline_latest.c     latest   committed records     saved last prices, books
  *   read      admin/admin.c              admin    requests              status, ledger, events
  *             admin/admin_query.c        query    queries               events, counts, bars

@@ -29,7 +29,7 @@
 #include "deliver/scanner.h"
 #include "deliver/watcher.h"
 #include "net/fault.h"
-#include "store/follow/committed.h"
+#include "query/follow/committed.h"
 
 #define LOOK_MS     100               /* between two turns, while the rules have work */
 #define FIGURES_NS  (300 * NS_PER_MS) /* between two samples, while there are alarms */

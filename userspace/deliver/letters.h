@@ -10,7 +10,7 @@
 #ifndef SLUICE_DELIVER_LETTERS_H
 #define SLUICE_DELIVER_LETTERS_H
 
-#include "store/follow/committed.h"
+#include "query/follow/committed.h"
 #include "store/rules/rules.h"
 
 /* The letters of one row, by their bits. */

@@ -15,8 +15,8 @@
 #include "base/report.h"
 #include "base/thread/thread.h"
 #include "pattern/pattern_set.h"
-#include "store/follow/committed.h"
-#include "store/follow/follower.h"
+#include "query/follow/committed.h"
+#include "query/follow/follower.h"
 
 #define SLICE_RECORDS 32u
 #define AGAIN_NS      NS_PER_S /* after the log could not be read */

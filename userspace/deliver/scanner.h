@@ -10,7 +10,7 @@
  * always meet the new definition.
  *
  * Thread:  sluice-match, while it is started. All functions are for one other thread.
- * Memory:  for each of up to SCANNER_CURSORS places in the log, what store/follow/committed.h reads
+ * Memory:  for each of up to SCANNER_CURSORS places in the log, what query/follow/committed.h reads
  *          ahead.
  */
 #ifndef SLUICE_DELIVER_SCANNER_H

@@ -12,7 +12,7 @@
 
 #include "cluster/disk/pack_file.h"
 #include "doctor/checks.h"
-#include "store/index/journal.h"
+#include "query/index/journal.h"
 
 /* Measured with a million symbols: the copies of the risk score's state, indexes and `latest`. */
 #define SYMBOL_BYTES 1024u

@@ -15,7 +15,7 @@
 #include "config/config.h"
 
 #define MEMORY_SENTENCE_BYTES 832
-/* Of a segment's bytes, while its index is made (store/index/build.h): events of 100 bytes take 2.3
+/* Of a segment's bytes, while its index is made (query/index/build.h): events of 100 bytes take 2.3
  * to 2.9 times as much. */
 #define MEMORY_INDEX_TIMES 3u
 

@@ -9,9 +9,9 @@
 
 #include "base/options/command_line.h"
 #include "event/time_form.h"
+#include "query/bars/options.h"
+#include "query/market/market.h"
 #include "serve/symbol_list.h"
-#include "store/bars/options.h"
-#include "store/market/market.h"
 
 enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
 

@@ -23,7 +23,7 @@ enum unpacked_kind {
     UNPACKED_FILTER,
     UNPACKED_FRAME_KEYS,
     UNPACKED_SPANS,
-    UNPACKED_VISIBLE_COUNTS, /* these two: store/query/visible.h */
+    UNPACKED_VISIBLE_COUNTS, /* these two: query/engine/visible.h */
     UNPACKED_VISIBLE_BARS,
     UNPACKED_TIES /* trades/row_search.c */
 };

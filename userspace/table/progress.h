@@ -19,7 +19,7 @@
 #ifndef SLUICE_TABLE_PROGRESS_H
 #define SLUICE_TABLE_PROGRESS_H
 
-#include "store/follow/position.h"
+#include "query/follow/position.h"
 #include "table/data_file.h"
 
 #define PROGRESS_PROPERTIES  8u

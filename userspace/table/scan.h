@@ -13,7 +13,7 @@
 #ifndef SLUICE_TABLE_SCAN_H
 #define SLUICE_TABLE_SCAN_H
 
-#include "store/follow/follower.h"
+#include "query/follow/follower.h"
 #include "table/progress.h"
 #include "table/sorter.h"
 

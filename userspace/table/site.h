@@ -19,7 +19,7 @@
 #define SLUICE_TABLE_SITE_H
 
 #include "config/config.h"
-#include "store/follow/source.h"
+#include "query/follow/source.h"
 #include "table/iceberg/iceberg.h"
 
 #define SITE_PROBLEM_BYTES 768u

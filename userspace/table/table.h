@@ -12,8 +12,8 @@
 #define SLUICE_TABLE_TABLE_H
 
 #include "proto/admin.pb.h"
-#include "store/follow/committed.h"
-#include "store/follow/consumer.h"
+#include "query/follow/committed.h"
+#include "query/follow/consumer.h"
 #include "table/writer.h"
 
 struct table;

@@ -9,7 +9,7 @@
 #include "base/format_rest.h"
 #include "base/text.h"
 #include "base/text_fault.h"
-#include "store/follow/follower.h"
+#include "query/follow/follower.h"
 #include "table/plan.h"
 #include "table/progress.h"
 

@@ -13,7 +13,7 @@
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "base/job/budget.h"
-#include "store/query/keep_up.h"
+#include "query/engine/keep_up.h"
 #include "store/unpacked.h"
 
 #define PASSED_MAX 500u               /* after so many unrelated events, a new query skips ahead */

@@ -10,7 +10,7 @@
 
 #include "net/trades/known_trades.h"
 #include "net/trades/trade_lease.h"
-#include "store/answer/live.h"
+#include "query/answer/live.h"
 
 /* The parts of a node that a search borrows. */
 struct trade_node {

@@ -17,7 +17,7 @@
 #include "cli/print/print_event.h"
 #include "event/event_json.h"
 #include "import/json/json_event.h"
-#include "store/index/format/fields.h"
+#include "query/index/format/fields.h"
 #include "tests/lib/same_decode.h"
 #include "tests/lib/sample.h"
 

@@ -20,7 +20,7 @@
 #include "cluster/disk/stub.h"
 #include "cluster/raft/consensus.h"
 #include "store/dedupe/archived.h"
-#include "store/query/query.h"
+#include "query/engine/query.h"
 #include "tests/lib/archive_rig.h"
 #include "tests/lib/log_fixture.h"
 #include "tests/lib/pack_rig.h"

@@ -33,7 +33,7 @@
 #include "serve/subscribe/subscription.h"
 #include "serve/task.h"
 #include "store/state/positions.h"
-#include "store/query/query.h"
+#include "query/engine/query.h"
 #include "store/dedupe/manifest.h"
 #include "store/rules/formats.h"
 #include "store/rules/rules.h"

@@ -21,8 +21,8 @@
 #include "base/clock.h"
 #include "net/frame.h"
 #include "net/keep_alive.h"
+#include "query/follow/committed.h"
 #include "serve/subscribe/reader.h"
-#include "store/follow/committed.h"
 #include "tests/lib/test_app.h"
 
 #define BLOCKS    12u

@@ -12,7 +12,7 @@
 #include "base/report.h"
 #include "audit/tree/signed_entry.h"
 #include "audit/tree/signed_list.h"
-#include "store/follow/consumer.h"
+#include "query/follow/consumer.h"
 
 #define NAME        "unchecked"
 #define STEP_BYTES  (4u << 20)

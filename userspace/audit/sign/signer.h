@@ -18,7 +18,7 @@
 #include "archive/access.h"
 #include "config/config.h"
 #include "proto/admin.pb.h"
-#include "store/follow/committed.h"
+#include "query/follow/committed.h"
 #include "audit/tree/tree.h"
 
 struct signer;

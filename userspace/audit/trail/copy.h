@@ -9,7 +9,7 @@
 #define SLUICE_AUDIT_TRAIL_COPY_H
 
 #include "audit/trail/share.h"
-#include "store/follow/consumer.h"
+#include "query/follow/consumer.h"
 
 /* It begins as zeros and the first seven. */
 struct trail_copy {

@@ -12,7 +12,7 @@
 #include "base/job/job.h"
 #include "cluster/cluster.h"
 #include "audit/trail/files.h"
-#include "store/follow/source.h"
+#include "query/follow/source.h"
 
 /* It begins as zeros, before the cluster starts. */
 struct trail_share {

@@ -14,8 +14,8 @@
 #include "archive/access.h"
 #include "audit/trail/share.h"
 #include "proto/admin.pb.h"
-#include "store/follow/committed.h"
-#include "store/follow/consumer.h"
+#include "query/follow/committed.h"
+#include "query/follow/consumer.h"
 
 struct trail;
 

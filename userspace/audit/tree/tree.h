@@ -11,7 +11,7 @@
 #ifndef SLUICE_AUDIT_TREE_TREE_H
 #define SLUICE_AUDIT_TREE_TREE_H
 
-#include "store/follow/consumer.h"
+#include "query/follow/consumer.h"
 #include "audit/tree/span.h"
 
 #define TREE_WHY_BYTES 400

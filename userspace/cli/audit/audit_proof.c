@@ -15,7 +15,7 @@
 #include "cli/audit/audit.h"
 #include "cli/common/text_file.h"
 #include "cli/print/print_event.h"
-#include "store/follow/position.h"
+#include "query/follow/position.h"
 #include "audit/tree/proof.h"
 
 #define LOOK_MS        100

@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "cli/files/state_dir.h"
-#include "store/index/state.h"
+#include "query/index/state.h"
 
 #define PROBED_RECORDS 64u
 

@@ -18,7 +18,7 @@
 #include "cluster/log/record.h"
 #include "cluster/read/sealed.h"
 #include "cluster/snapshot/checkpoint.h"
-#include "store/index/state.h"
+#include "query/index/state.h"
 #include "store/state/saved.h"
 
 #define RESTORED_NOTE "restored.json"

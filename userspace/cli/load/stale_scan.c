@@ -6,7 +6,7 @@
 #include <assert.h>
 #include <sys/param.h>
 
-#include "store/follow/position.h"
+#include "query/follow/position.h"
 
 #define READ_MS_MAX 3600000u
 

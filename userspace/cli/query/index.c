@@ -13,8 +13,8 @@
 #include "cli/common/cli.h"
 #include "cli/files/log_dir.h"
 #include "cli/common/subcommand.h"
-#include "store/index/make.h"
-#include "store/index/summary.h"
+#include "query/index/make.h"
+#include "query/index/summary.h"
 
 static const char about[] =
     "sluice index SUBCOMMAND [options]\n"

@@ -11,8 +11,8 @@
 #include <unistd.h>
 
 #include "cli/query/query_chart.h"
-#include "store/bars/warnings.h"
-#include "store/market/market.h"
+#include "query/bars/warnings.h"
+#include "query/market/market.h"
 
 static const char about[] = "sluice query [options]\n"
                             "\n"

@@ -8,8 +8,8 @@
 #include <unistd.h>
 
 #include "cli/common/text_file.h"
-#include "store/bars/conditions.h"
-#include "store/bars/options.h"
+#include "query/bars/conditions.h"
+#include "query/bars/options.h"
 
 /* The table is checked here, too, so that a mistake is reported with the name of its file. */
 static int read_conditions(const char *text, char *ret, size_t cap)

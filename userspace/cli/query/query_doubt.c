@@ -9,7 +9,7 @@
 
 #include "cli/files/log_dir.h"
 #include "cli/query/query.h"
-#include "store/query/doubt.h"
+#include "query/engine/doubt.h"
 
 static int ask_dir(const struct query_options *o, const struct ingestion_id *at,
                    struct query_doubt *ret)

@@ -14,9 +14,9 @@
 #include "cli/query/query.h"
 #include "cluster/disk/tiers.h"
 #include "store/gaps/list.h"
-#include "store/answer/answer.h"
-#include "store/bars/dates.h"
-#include "store/query/doubt.h"
+#include "query/answer/answer.h"
+#include "query/bars/dates.h"
+#include "query/engine/doubt.h"
 
 static int on_event(void *arg, const struct event_out *event)
 {

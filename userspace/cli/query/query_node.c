@@ -11,9 +11,9 @@
 #include "cli/common/type_names.h"
 #include "cli/query/query.h"
 #include "proto/event.pb.h"
-#include "store/index/format/fields.h"
-#include "store/market/event_list.h"
-#include "store/bars/options.h"
+#include "query/index/format/fields.h"
+#include "query/market/event_list.h"
+#include "query/bars/options.h"
 
 #define PROGRESS_MS 1000u
 #define LAG_TOLD_NS NS_PER_S

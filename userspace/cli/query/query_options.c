@@ -16,8 +16,8 @@
 #include "cli/common/type_names.h"
 #include "cli/common/where.h"
 #include "config/settings/settings.h"
+#include "query/market/market.h"
 #include "store/event_out.h"
-#include "store/market/market.h"
 
 /* Appends to a list of `max` texts of `cap` bytes each. */
 static int take_name(char *list, size_t cap, pb_size_t *n, size_t max, const char *name,

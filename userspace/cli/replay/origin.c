@@ -9,7 +9,7 @@
 #include "cli/common/read_point.h"
 #include "cli/files/log_dir.h"
 #include "cluster/copy/copy.h"
-#include "store/answer/live.h"
+#include "query/answer/live.h"
 
 _Static_assert(ORIGIN_ID_BYTES == COPY_LOG_ID_BYTES, "the same id");
 

@@ -7,7 +7,7 @@
 #include "base/date.h"
 #include "base/protobuf/wire.h"
 #include "base/time/zone.h"
-#include "store/bars/midnights.h"
+#include "query/bars/midnights.h"
 
 /* Returns the Unix time of a bar of whole days, or 0 for any other event. */
 static int64_t daily_bar_s(struct wire event)

@@ -15,9 +15,9 @@
 #include "cli/common/times.h"
 #include "cli/print/columns.h"
 #include "cli/query/query.h"
+#include "query/follow/position.h"
 #include "serve/health/state_json.h"
 #include "store/event_out.h"
-#include "store/follow/position.h"
 #include "store/state/groups.h"
 
 static const char about[] =

@@ -12,7 +12,7 @@
 #include "import/json/json_event.h"
 #include "import/mapping/mapping_rows.h"
 #include "net/trades/known_trades.h"
-#include "store/market/event_list.h"
+#include "query/market/event_list.h"
 
 #define EARLIEST_NS 1 /* a node would take 0 for the present */
 

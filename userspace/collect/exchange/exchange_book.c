@@ -10,7 +10,7 @@
  * of the one before it, so that a node notices a wrong order. A new connection can do neither for
  * its first moment. It folds that into its snapshot, and stamps this after all that another
  * connection may have stored of the moment. Until a later change shows that the moment is over, the
- * snapshot is stored only as a provisional one (store/market/book.c).
+ * snapshot is stored only as a provisional one (query/market/book.c).
  */
 #include "collect/exchange/exchange.h"
 
@@ -22,7 +22,7 @@
 #include "base/protobuf/event_bounds.h"
 #include "base/protobuf/wire.h"
 #include "collect/websocket.h"
-#include "store/index/format/fields.h"
+#include "query/index/format/fields.h"
 
 #define WAITING_BYTES_MAX (1u << 20)
 #define DORMANT_NS        (86400 * NS_PER_S) /* an older snapshot gets a new stamp */

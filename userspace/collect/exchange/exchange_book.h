@@ -10,7 +10,7 @@
 #include "base/output/buffer.h"
 #include "import/mapping/mapper_book.h"
 #include "proto/event.pb.h"
-#include "store/market/book_state.h"
+#include "query/market/book_state.h"
 
 struct exchange_stream;
 

@@ -9,7 +9,7 @@
 #include "base/decimal.h"
 #include "base/protobuf/event_bounds.h"
 #include "base/text.h"
-#include "store/market/levels.h"
+#include "query/market/levels.h"
 
 #define DIGITS_LEVELS 10u
 #define PAIRS_LEVELS  25u

@@ -15,7 +15,7 @@
 #include "base/protobuf/wire.h"
 #include "base/text.h"
 #include "proto/event.pb.h"
-#include "store/index/format/fields.h"
+#include "query/index/format/fields.h"
 
 #define ID_BYTES          24u
 #define EXTRA_HEAD_BYTES  64u /* an Extra without its JSON object */

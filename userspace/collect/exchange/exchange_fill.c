@@ -8,7 +8,7 @@
 #include "collect/exchange/exchange.h"
 
 #include "base/text.h"
-#include "store/index/format/fields.h"
+#include "query/index/format/fields.h"
 
 #define SKIPPED_MAX 1000u /* numbers in a row; a wider hole is more likely a fault of the answer */
 #define SKEW_NS     NS_PER_S /* between our clock and the exchange's */

@@ -8,9 +8,9 @@
 
 #include "base/text.h"
 #include "collect/exchange/exchange_derivative.h"
-#include "store/index/format/fields.h"
-#include "store/market/book_state.h"
-#include "store/market/event_list.h"
+#include "query/index/format/fields.h"
+#include "query/market/book_state.h"
+#include "query/market/event_list.h"
 
 #define MOMENT_EVENTS_MAX 4096u
 #define NOTICE_BYTES_MAX  400u

@@ -13,9 +13,9 @@
 #include "base/utf8.h"
 #include "collect/exchange/exchange_derivative.h"
 #include "collect/websocket.h"
-#include "store/index/format/fields.h"
-#include "store/market/book_state.h"
-#include "store/market/event_list.h"
+#include "query/index/format/fields.h"
+#include "query/market/book_state.h"
+#include "query/market/event_list.h"
 
 #define SYMBOLS_MAX       10u
 #define NOTICES_MAX       10u

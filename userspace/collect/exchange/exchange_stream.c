@@ -13,7 +13,7 @@
 
 #include "base/protobuf/wire.h"
 #include "base/text.h"
-#include "store/index/format/fields.h"
+#include "query/index/format/fields.h"
 
 #define ID_BYTES         24u
 #define AHEAD_MS         1000u /* a time further ahead of our clock needs the next to confirm it */

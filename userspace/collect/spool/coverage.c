@@ -11,7 +11,7 @@
 
 #include "base/clock.h"
 #include "proto/event.pb.h"
-#include "store/index/format/fields.h"
+#include "query/index/format/fields.h"
 
 #define BOOK          sluice_v1_EventType_ORDERBOOK
 #define REMEMBERED_NS (30 * 86400 * NS_PER_S)

@@ -11,7 +11,7 @@
 #include "audit/tree/span.h"
 #include "base/date.h"
 #include "daemon/state/operate.h"
-#include "store/index/segments.h"
+#include "query/index/segments.h"
 
 #define PAUSE_DAYS_MAX 4u /* without events, as over a long weekend */
 

@@ -22,10 +22,10 @@
 #include "cluster/node/packer_limits.h"
 #include "config/settings/settings_spelling.h"
 #include "daemon/state/operate.h"
-#include "store/follow/position.h"
-#include "store/index/segments.h"
-#include "store/query/backlog.h"
-#include "store/query/loss.h"
+#include "query/engine/backlog.h"
+#include "query/engine/loss.h"
+#include "query/follow/position.h"
+#include "query/index/segments.h"
 
 #define COUNT_TRIES  4u
 #define REGION_LOOKS 20u /* whether the other region has a prune */

@@ -13,7 +13,7 @@
 #include "base/utf8.h"
 #include "cluster/wire/peer_frame.h"
 #include "daemon/state/operate.h"
-#include "store/answer/answer.h"
+#include "query/answer/answer.h"
 #include "store/withdrawal_message.h"
 
 #define SEARCH_NS (60 * NS_PER_S) /* for all checks together */

@@ -10,7 +10,7 @@
 #include "cluster/read/sealed.h"
 #include "daemon/answer/why.h"
 #include "audit/tree/signed_list.h"
-#include "store/query/parts.h"
+#include "query/engine/parts.h"
 
 /* --- its arrival ------------------------------------------------------------------------------ */
 

@@ -16,8 +16,8 @@
 #include "daemon/state/operate.h"
 #include "doctor/cores.h"
 #include "doctor/memory.h"
-#include "store/index/handover.h"
-#include "store/query/keep_up.h"
+#include "query/engine/keep_up.h"
+#include "query/index/handover.h"
 
 #define LOOK_NS  (100 * NS_PER_MS)
 #define GRANT_NS NS_PER_S /* a pause ends so long after the last look */

@@ -9,8 +9,8 @@
 
 #include "cluster/wire/peer_frame.h"
 #include "daemon/state/operate.h"
+#include "query/index/segments.h"
 #include "store/gaps/expire.h"
-#include "store/index/segments.h"
 
 #define COMMIT_NS NS_PER_S
 

@@ -1,6 +1,6 @@
 /*
  * pipeline_latest.c - the job that saves the last trade and quote of each symbol, and the states of
- * books (store/market/saved.h). It has parts of its own, so that no query waits for it.
+ * books (query/market/saved.h). It has parts of its own, so that no query waits for it.
  *
  * Errors:  only a failed write is the job's. Other jobs report why the log cannot be read.
  */
@@ -11,8 +11,8 @@
 #include "base/job/budget.h"
 #include "base/report.h"
 #include "daemon/state/operate.h"
-#include "store/market/book_saver.h"
-#include "store/market/latest_file.h"
+#include "query/market/book_saver.h"
+#include "query/market/latest_file.h"
 
 #define LOOK_NS      (3 * NS_PER_S)
 #define SLICE_NS     (60 * NS_PER_S) /* of a long search, after which its progress is saved */

@@ -16,7 +16,7 @@
 #include "doctor/memory.h"
 #include "doctor/memory_plan.h"
 #include "net/fault.h"
-#include "store/market/latest_file.h"
+#include "query/market/latest_file.h"
 
 #define PROBLEM_NS (60 * NS_PER_S) /* a refusal is listed for so long */
 

@@ -38,9 +38,9 @@
 #include "net/status_list.h"
 #include "net/tls/tls.h"
 #include "proto/admin.pb.h"
-#include "store/follow/source.h"
-#include "store/query/query.h"
-#include "store/answer/live.h"
+#include "query/follow/source.h"
+#include "query/engine/query.h"
+#include "query/answer/live.h"
 
 #define ADMIN_OPEN_ERROR_BYTES 256u
 #define ADMIN_CONNECTIONS_MAX  1024u

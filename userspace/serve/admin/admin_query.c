@@ -1,5 +1,5 @@
 /*
- * admin_query.c - queries of admin connections, in slices (store/answer/live.h): a task fills a
+ * admin_query.c - queries of admin connections, in slices (query/answer/live.h): a task fills a
  * buffer with responses. While that buffer is sent, the next task fills a second one.
  *
  * Thread:  the server's, and a task for each slice. While that runs, the server only touches
@@ -18,7 +18,7 @@
 #include "base/job/pool.h"
 #include "base/output/buffer.h"
 #include "base/thread/step_back.h"
-#include "store/query/keep_up.h"
+#include "query/engine/keep_up.h"
 
 #define SLICE_BYTES     (512u * 1024u)
 #define PROGRESS_MS_MIN 10u

@@ -1,7 +1,7 @@
 /*
  * admin_tail.c - events out of the log for admin connections: `get` one, `tail` many.
  *
- * A tail is a receiver of store/follow/follower.h. It takes events from a bounded number of records
+ * A tail is a receiver of query/follow/follower.h. It takes events from a bounded number of records
  * in a turn, and only while its connection's output has room. So a slow reader only costs its
  * buffer.
  */
@@ -17,8 +17,8 @@
 #include "base/text_fault.h"
 #include "cluster/cluster.h"
 #include "net/heartbeat.h"
-#include "store/follow/follower.h"
-#include "store/query/filter.h"
+#include "query/engine/filter.h"
+#include "query/follow/follower.h"
 
 #define TAIL_RECORDS_PER_TURN 16u
 #define TAIL_LOOK_NS          (10 * NS_PER_MS) /* while the end of the log awaits a leader */

@@ -18,8 +18,8 @@
 
 #include "cluster/cluster.h"
 #include "net/status_list.h"
+#include "query/follow/position.h"
 #include "serve/health/caps.h"
-#include "store/follow/position.h"
 
 /* The number of answers by status. */
 #define HTTP_STATUSES_MAX 600u

@@ -18,7 +18,7 @@
 #include "base/format_rest.h"
 #include "base/text.h"
 #include "net/http/http_response.h"
-#include "store/follow/position.h"
+#include "query/follow/position.h"
 
 #define SENTENCE_BYTES 640u
 

@@ -15,7 +15,7 @@
 #include "net/http/http_query.h"
 #include "serve/query_flags.h"
 #include "telemetry/ledger.h"
-#include "store/follow/position.h"
+#include "query/follow/position.h"
 
 #define EXCHANGE_ZONE "America/New_York"
 #define TIMEOUT_S     60u

@@ -1,6 +1,6 @@
 /*
  * query_answer.c - writes a query's answer as the body of an HTTP response, in slices
- * (store/answer/live.h). A task fills a buffer with rows. While they are sent, the next task runs.
+ * (query/answer/live.h). A task fills a buffer with rows. While they are sent, the next task runs.
  *
  *   JSON      {"events":[ rows ],"next":"1-42-7","complete":true,"lagMs":0,"lastIndex":42}
  *   NDJSON    rows
@@ -23,9 +23,9 @@
 
 #include "base/output/byte_range.h"
 #include "base/clock.h"
-#include "store/bars/warnings.h"
-#include "store/market/market.h"
-#include "store/query/keep_up.h"
+#include "query/bars/warnings.h"
+#include "query/market/market.h"
+#include "query/engine/keep_up.h"
 
 #define SLICE_BYTES (256u << 10) /* a slice ends with the row that exceeds it */
 #define PIECE_BYTES (768u << 10)

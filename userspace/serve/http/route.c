@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/job/pause.h"
 #include "event/event_json.h"
+#include "query/engine/keep_up.h"
 #include "serve/cluster/state.h"
 #include "serve/health/view_request.h"
 #include "serve/http/audit_answer.h"
@@ -25,7 +26,6 @@
 #include "serve/http/subscribe.h"
 #include "serve/http/task_answer.h"
 #include "serve/http/view_answer.h"
-#include "store/query/keep_up.h"
 
 /* --- figures and health ----------------------------------------------------------------------- */
 

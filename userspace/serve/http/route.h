@@ -9,7 +9,7 @@
 #include "serve/http/http_connection.h"
 #include "serve/health/metrics.h"
 #include "serve/task.h"
-#include "store/follow/position.h"
+#include "query/follow/position.h"
 
 #define HTTP_READERS_REACHED "http.readers_max is reached: try again later, or another node"
 

@@ -34,8 +34,8 @@
 #include "base/text.h"
 #include "event/event_json.h"
 #include "net/heartbeat.h"
+#include "query/follow/position.h"
 #include "serve/http/parameters.h"
-#include "store/follow/position.h"
 
 #define FRAME_BYTES  (128u << 10)
 #define PIECE_BYTES  (64u << 10)     /* a piece ends with the event that exceeds it */

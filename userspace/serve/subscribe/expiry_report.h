@@ -7,7 +7,7 @@
 #ifndef SLUICE_SERVE_SUBSCRIBE_EXPIRY_REPORT_H
 #define SLUICE_SERVE_SUBSCRIBE_EXPIRY_REPORT_H
 
-#include "store/follow/follower.h"
+#include "query/follow/follower.h"
 
 /* Returns the range that the follower's FOLLOW_EXPIRED or FOLLOW_PRUNED can stand for, and words
  * the fault accordingly. The range is all zero if no expired event follows. */

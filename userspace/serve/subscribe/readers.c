@@ -5,10 +5,10 @@
 #include "serve/subscribe/readers.h"
 
 #include "base/alloc.h"
+#include "query/follow/committed.h"
 #include "serve/loop.h"
 #include "serve/subscribe/reader.h"
 #include "serve/subscribe/roster_writer.h"
-#include "store/follow/committed.h"
 
 /* One thread and its readers. */
 struct serving {

@@ -16,10 +16,10 @@
 #include "base/job/budget.h"
 #include "base/protobuf/wire.h"
 #include "net/heartbeat.h"
+#include "query/answer/live.h"
+#include "query/engine/filter.h"
+#include "query/follow/follower.h"
 #include "serve/subscribe/expiry_report.h"
-#include "store/answer/live.h"
-#include "store/follow/follower.h"
-#include "store/query/filter.h"
 #include "store/state/groups.h"
 
 #define CODE(name)           sluice_v1_ErrorCode_ERROR_##name

@@ -1,12 +1,12 @@
 /*
  * subscription.h - the events that one reader wants, and its position in the log.
  *
- * It is a receiver of store/follow/follower.h, which makes frames of the events, and errors of the
+ * It is a receiver of query/follow/follower.h, which makes frames of the events, and errors of the
  * follower's faults.
  *
  * Thread:  one at a time, and so for the log that it is given.
  * Memory:  the compiled pattern; with a pattern that asks for the risk score, that of
- *          store/index/risk/risk.h.
+ *          query/index/risk/risk.h.
  * Errors:  an ErrorCode of wire.proto, with a sentence, and for some codes a position.
  */
 #ifndef SLUICE_SERVE_SUBSCRIBE_SUBSCRIPTION_H
@@ -18,7 +18,7 @@
 
 #include "proto/entry.pb.h"
 #include "proto/wire.pb.h"
-#include "store/follow/position.h"
+#include "query/follow/position.h"
 #include "store/state/stuck.h"
 
 #define SUBSCRIPTION_SHARES_MAX 1024u

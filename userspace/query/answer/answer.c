@@ -1,0 +1,344 @@
+/*
+ * answer.c - see answer.h.
+ */
+#include "query/answer/answer.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/job/budget.h"
+#include "cluster/log/epoch.h"
+#include "cluster/disk/tiers.h"
+#include "query/bars/bars.h"
+#include "query/bars/dates.h"
+#include "query/market/market.h"
+#include "query/engine/filter.h"
+
+struct asking {
+    const struct answer_from *from;
+    const sluice_v1_QueryRequest *request;
+    const struct answer_sink *sink;
+    struct query query;
+    struct matcher matcher;
+    struct market *market;
+    struct dates own_dates, *dates;
+    struct query_result *result;
+    const struct tiers_hole *hole;
+};
+
+static int refuse(char error[ANSWER_ERROR_BYTES], int e, const char *sentence)
+{
+    snprintf(error, ANSWER_ERROR_BYTES, "%s", sentence);
+    return e;
+}
+
+/* Says why an event that the request names is not in the log. */
+static int refuse_missing(const struct asking *a, const char *what, uint64_t index, uint64_t epoch,
+                          char error[ANSWER_ERROR_BYTES])
+{
+    const char *why = "; retention may have removed it";
+    uint64_t there;
+
+    if (epoch != 0 && query_epoch_at(a->from->parts, &a->query, index, &there) == 0) {
+        if (epoch_restore_between(epoch, there))
+            why = ": it belongs to another history, which a restore from a backup has separated "
+                  "from this one";
+        else if (there > epoch)
+            why = ": a forced failover, or a restore with an earlier release, has removed it";
+    }
+    snprintf(error, ANSWER_ERROR_BYTES, "%s is not in the log%s", what, why);
+    return -ENOENT;
+}
+
+static int take_names(struct asking *a, char error[ANSWER_ERROR_BYTES])
+{
+    const sluice_v1_QueryRequest *r = a->request;
+    struct query *q = &a->query;
+
+    _Static_assert(sizeof r->symbols / sizeof r->symbols[0] <= QUERY_NAMES_MAX &&
+                       sizeof r->sources / sizeof r->sources[0] <= QUERY_NAMES_MAX &&
+                       sizeof r->types / sizeof r->types[0] <= QUERY_NAMES_MAX,
+                   "a query takes all");
+    for (pb_size_t i = 0; i < r->symbols_count; i++) {
+        bool known = false;
+
+        for (unsigned k = 0; k < q->symbols; k++)
+            known |= strcmp(q->symbol[k].text, r->symbols[i]) == 0;
+        if (!known)
+            snprintf(q->symbol[q->symbols++].text, sizeof q->symbol[0].text, "%s", r->symbols[i]);
+    }
+    for (pb_size_t i = 0; i < r->sources_count; i++)
+        snprintf(q->source[q->sources++].text, sizeof q->source[0].text, "%s", r->sources[i]);
+    for (pb_size_t i = 0; i < r->types_count; i++) {
+        if (r->types[i] >= BLOCK_TYPES)
+            return refuse(error, -EINVAL, "an event type is a number below 128");
+        q->type[q->types++] = (uint8_t)r->types[i];
+    }
+    return 0;
+}
+
+/* The log may have taken a record that is dated in the future at any time since the one before. */
+static int find_as_of(const struct asking *a, uint64_t *ret, char error[ANSWER_ERROR_BYTES])
+{
+    const uint64_t present_ns = clock_unix_ns() + EXPIRY_AHEAD_NS, last = a->from->last;
+    uint64_t present = 0;
+    int e = parts_find_time(a->from->parts, last, a->request->as_of_ns, ret);
+
+    if (e < 0 || *ret >= last || a->request->as_of_ns > present_ns)
+        return e;
+    e = parts_find_time(a->from->parts, last, present_ns, &present);
+    if (e < 0 || present > *ret)
+        return e;
+    return refuse(
+        error, -EINVAL,
+        "the log's last records are dated in the future, so it is not known which of them "
+        "it had at that time: give an index or an event's id");
+}
+
+static int take_request(struct asking *a, char error[ANSWER_ERROR_BYTES])
+{
+    const sluice_v1_QueryRequest *r = a->request;
+    struct query *q = &a->query;
+    uint64_t index;
+    int e;
+
+    q->from_ns = r->from_ns;
+    q->to_ns = r->to_ns != 0 ? r->to_ns : UINT64_MAX;
+    q->last = a->from->last;
+    q->history = a->from->history;
+    q->expiry = a->from->expiry;
+    q->stop = a->from->stop;
+    q->progress = a->from->progress;
+    q->gaps = a->from->gaps;
+    /* A replay is told at the hole, and the state of a market cannot do without any event. */
+    if (!r->log_order && r->market == sluice_v1_QueryRequest_Market_NO_MARKET)
+        q->hole = a->from->hole ?: &a->hole;
+    q->on_cold = a->sink->on_cold;
+    q->on_cold_arg = a->sink->arg;
+    q->events_read_max = r->scan_max;
+    if (r->timeout_ms > 0)
+        q->deadline_ns = clock_monotonic_ns() + r->timeout_ms * NS_PER_MS;
+    if (r->market == sluice_v1_QueryRequest_Market_LATEST && r->as_of_ns != 0 &&
+        r->as_of_ns < q->to_ns)
+        q->to_ns = r->as_of_ns + 1;
+    if (q->from_ns >= q->to_ns)
+        return refuse(error, -EINVAL, "the range ends before it begins");
+    if (r->log_order && r->newest_first)
+        return refuse(error, -EINVAL, "events come in the order of the log, or the newest first");
+    if (r->as_of_epoch != 0) {
+        e = query_find_event(a->from->parts, q,
+                             (struct query_place){ r->as_of_index, r->as_of_slot, r->as_of_epoch },
+                             NULL, NULL);
+        if (e == -ENOENT)
+            return refuse_missing(a, "the event of --as-of", r->as_of_index, r->as_of_epoch, error);
+        if (e < 0)
+            return e;
+    }
+    if (r->as_of_index != 0 && r->as_of_index < q->last)
+        q->last = r->as_of_index;
+    if (r->as_of_ns != 0 && r->market != sluice_v1_QueryRequest_Market_LATEST) {
+        e = find_as_of(a, &index, error);
+        if (e < 0)
+            return e;
+        q->last = index < q->last ? index : q->last;
+    }
+    e = take_names(a, error);
+    if (e < 0 || (r->pattern[0] == '\0' && r->other_types_count == 0))
+        return e;
+    for (pb_size_t i = 0; i < r->other_types_count; i++)
+        matcher_add_other_type(&a->matcher, r->other_types[i]);
+    a->matcher.type_name = a->from->type_name;
+    q->match = matcher_matches;
+    q->match_arg = &a->matcher;
+    return matcher_init(&a->matcher, r->pattern, error);
+}
+
+/* --- answers ---------------------------------------------------------------------------------- */
+
+/* Returns 0, 1 if the query's time is over, or an error. */
+static int find_dates(struct asking *a)
+{
+    a->dates = a->from->dates ?: &a->own_dates;
+    return dates_find(a->dates, a->from->parts, &a->query, a->request->from_date,
+                      a->request->to_date, a->result)
+               ?: a->result->late;
+}
+
+static int give_count(const struct answer_sink *sink, const struct query_count *count)
+{
+    sluice_v1_QueryCount m = { .type = count->type,
+                               .minute = count->minute,
+                               .events = count->events };
+
+    memcpy(m.name, count->name.text, sizeof m.name);
+    return sink->count(sink->arg, &m);
+}
+
+static int give_counts(struct asking *a)
+{
+    static const enum query_group groups[] = {
+        [sluice_v1_QueryRequest_What_COUNT] = GROUP_NONE,
+        [sluice_v1_QueryRequest_What_BY_TYPE] = GROUP_TYPE,
+        [sluice_v1_QueryRequest_What_BY_SYMBOL] = GROUP_SYMBOL,
+        [sluice_v1_QueryRequest_What_BY_SOURCE] = GROUP_SOURCE,
+        [sluice_v1_QueryRequest_What_BY_MINUTE] = GROUP_MINUTE,
+    };
+    struct query_count *counts = NULL, none = { 0 };
+    size_t n = 0;
+    int e = find_dates(a)
+                ?: dates_count(a->dates, a->from->parts, &a->query, groups[a->request->what],
+                               &counts, &n, a->result);
+
+    if (e == 0 && n == 0 && a->request->what == sluice_v1_QueryRequest_What_COUNT &&
+        !a->result->late && !a->result->full)
+        e = give_count(a->sink, &none);
+    for (size_t i = 0; e == 0 && i < n && (a->request->limit == 0 || i < a->request->limit); i++)
+        e = give_count(a->sink, &counts[i]);
+    free(counts);
+    return e;
+}
+
+static int give_bars(struct asking *a, char error[ANSWER_ERROR_BYTES])
+{
+    const struct bars_wanted wanted = { a->request, a->from->calendars, a->sink->bar,
+                                        a->sink->arg };
+
+    _Static_assert(ANSWER_ERROR_BYTES >= BARS_ERROR_BYTES, "the sentence fits");
+    return bars_answer(a->from->parts, &a->query, &wanted, a->result, error);
+}
+
+static int give_event(void *arg, const struct event_out *event)
+{
+    struct asking *a = arg;
+    const int e = a->sink->event(a->sink->arg, event);
+
+    a->result->last = (struct query_place){ event->index, event->slot, event->epoch };
+    a->result->cut = e > 0;
+    return e;
+}
+
+static int give_events(struct asking *a)
+{
+    const sluice_v1_QueryRequest *r = a->request;
+    const struct query_place after = { r->after_index, r->after_slot, r->after_epoch };
+    const int e = find_dates(a);
+
+    if (e != 0)
+        return e;
+    dates_apply(a->dates, &a->query);
+    if (r->log_order)
+        return query_log_order(a->from->parts, &a->query, r->limit, after, give_event, a,
+                               a->result);
+    return query_events(a->from->parts, &a->query, r->newest_first, r->limit, after, give_event, a,
+                        a->result);
+}
+
+static int give(struct asking *a, char error[ANSWER_ERROR_BYTES])
+{
+    const sluice_v1_QueryRequest *r = a->request;
+
+    switch (r->what) {
+    case sluice_v1_QueryRequest_What_EVENTS:
+        if (r->market != sluice_v1_QueryRequest_Market_NO_MARKET)
+            return market_give(a->from->market ?: &a->market, a->from->parts, &a->query, r,
+                               give_event, a, a->result);
+        return give_events(a);
+    case sluice_v1_QueryRequest_What_BARS:
+    case sluice_v1_QueryRequest_What_BARS_WITH_OPTIONS:
+        return give_bars(a, error);
+    default:
+        return r->what > sluice_v1_QueryRequest_What_BARS ? -EOPNOTSUPP : give_counts(a);
+    }
+}
+
+const char *query_sentence(int e)
+{
+    switch (e) {
+    case -EILSEQ:
+        return "the log is damaged where this query reads it (see sluice log verify)";
+    case -ENOENT:
+        return "files of the log were removed while they were read: ask again";
+    case -ETIME:
+        return "the time of the query was over before it found its beginning";
+    case -EFBIG:
+        return "too much of the log has no index yet: make it with `sluice index rebuild DIR "
+               "--missing`; a running node does so by itself";
+    case -E2BIG:
+        return "there are more than a million groups; ask for a shorter time, or fewer symbols";
+    case -EOVERFLOW:
+        return "the book has too many levels, or too many of the symbol's events have one "
+               "timestamp";
+    case -ERANGE:
+        return "the prices or sizes of the book, or of a bid and its ask, need more than 18 digits "
+               "at one scale; ask for fewer levels, or for other symbols";
+    case BUDGET_SHORT:
+        return BUDGET_REFUSAL;
+    case -EOPNOTSUPP:
+        return "this version does not know that kind of query";
+    default:
+        return tiers_strerror(e);
+    }
+}
+
+void query_take_range(sluice_v1_QueryRequest *request, const struct query_result *result)
+{
+    if (result->bars_to_ns != 0 && request->from_date != 0)
+        request->from_ns = result->bars_from_ns;
+    if (result->bars_to_ns != 0 && request->to_date != 0)
+        request->to_ns = result->bars_to_ns;
+}
+
+int query_refuse_hole(const struct tiers_hole *hole, char error[ANSWER_ERROR_BYTES])
+{
+    snprintf(error, ANSWER_ERROR_BYTES,
+             "the answer is incomplete: the records %" PRIu64 " to %" PRIu64
+             " are lost, with %" PRIu64 " events",
+             hole->first, hole->last, hole->events);
+    return -EREMOTEIO;
+}
+
+int query_answer(const struct answer_from *from, const sluice_v1_QueryRequest *request,
+                 const struct answer_sink *sink, struct query_result *ret,
+                 char error[ANSWER_ERROR_BYTES])
+{
+    struct asking *a = calloc(1, sizeof *a);
+    const char *why = NULL;
+    int e;
+
+    *ret = (struct query_result){ 0 };
+    error[0] = '\0';
+    if (a == NULL)
+        return refuse(error, -ENOMEM, strerror(ENOMEM));
+    a->from = from;
+    a->request = request;
+    a->sink = sink;
+    a->result = ret;
+    if (a->from->market == NULL || *a->from->market == NULL)
+        why = market_check(request);
+    e = why != NULL ? refuse(error, -EINVAL, why) : take_request(a, error);
+    if (e == 0)
+        e = give(a, error);
+    if (a->dates != NULL)
+        ret->date_doubt = a->dates->doubt;
+    ret->needs_lost_pack = e == -EREMOTEIO && tiers_error_is_of_hole();
+    if (e >= 0 && a->hole != NULL) {
+        ret->needs_lost_pack = true;
+        e = query_refuse_hole(a->hole, error);
+    }
+    if (e < 0 && ret->fault.code != FOLLOW_OK && ret->fault.code != FOLLOW_NOT_READY)
+        snprintf(error, ANSWER_ERROR_BYTES, "the event to continue after is not in the log: %s",
+                 ret->fault.message);
+    if (e == -ENOENT && error[0] == '\0' && request->after_index != 0)
+        refuse_missing(a, "the event to continue after", request->after_index, request->after_epoch,
+                       error);
+    if (e < 0 && error[0] == '\0')
+        refuse(error, e, query_sentence(e));
+    market_free(a->market);
+    matcher_fini(&a->matcher);
+    free(a);
+    return e > 0 ? 0 : e;
+}

@@ -1,0 +1,57 @@
+/*
+ * answer.h - answers a QueryRequest (proto/admin.proto) from a log's parts: the same for `sluice
+ * query --dir` and for a node.
+ *
+ * Thread:  any.
+ * Memory:  as query.h.
+ * Errors:  a sentence for the person who asks.
+ */
+#ifndef SLUICE_STORE_ANSWER_ANSWER_H
+#define SLUICE_STORE_ANSWER_ANSWER_H
+
+#include "proto/admin.pb.h"
+#include "query/engine/query.h"
+
+#define ANSWER_ERROR_BYTES 512u
+
+/* The receiver of the answer. Each function returns 0, 1 to end the query, or a negative errno. */
+struct answer_sink {
+    void *arg;
+    int (*event)(void *arg, const struct event_out *event);
+    int (*count)(void *arg, const sluice_v1_QueryCount *count);
+    int (*bar)(void *arg, const sluice_v1_QueryBar *bar);
+    void (*on_cold)(void *arg); /* as of struct query */
+};
+
+struct dates;
+struct market;
+
+struct answer_from {
+    struct parts *parts;
+    uint64_t last;                           /* highest index that may be shown */
+    const struct expiry *expiry;             /* as of struct query */
+    const _Atomic bool *stop;                /* may be NULL */
+    struct query_progress *progress;         /* may be NULL */
+    const char *(*type_name)(unsigned type); /* for patterns; may be NULL */
+    uint64_t history;                        /* as of struct query */
+    struct market **market; /* as of market_give(); NULL: the answer is made in one piece */
+    const struct calendar_set *calendars; /* for bars; NULL: only the built-in one */
+    const struct tiers_hole **hole; /* as of struct query, for all slices; NULL: there is one */
+    struct query_gaps gaps;
+    struct dates *dates; /* for all slices; NULL: there is one */
+};
+
+/* Returns 0, or a negative errno with a sentence that says why. */
+int query_answer(const struct answer_from *from, const sluice_v1_QueryRequest *request,
+                 const struct answer_sink *sink, struct query_result *ret,
+                 char error[ANSWER_ERROR_BYTES]);
+
+/* Gives the request the range that its bars were made of, so that its gaps can be counted. */
+void query_take_range(sluice_v1_QueryRequest *request, const struct query_result *result);
+
+/* Ends an answer that has left out a lost pack. Returns -EREMOTEIO. */
+int query_refuse_hole(const struct tiers_hole *hole, char error[ANSWER_ERROR_BYTES]);
+/* The sentence for an error of a query, on the thread that has got it. */
+const char *query_sentence(int e);
+
+#endif

@@ -1,0 +1,30 @@
+/*
+ * bars.h - answers a request for bars (docs/read/bars.md).
+ *
+ * Thread:  any, as query.h.
+ * Memory:  as bar_set.h, and 400 bytes for each cancel or correction.
+ * Errors:  those of query.h; -EINVAL and -E2BIG with a sentence.
+ */
+#ifndef SLUICE_STORE_BARS_BARS_H
+#define SLUICE_STORE_BARS_BARS_H
+
+#include "proto/admin.pb.h"
+#include "query/engine/query.h"
+
+#define BARS_ERROR_BYTES 512u
+
+struct calendar_set;
+
+struct bars_wanted {
+    const sluice_v1_QueryRequest *request; /* its options of bars, its types and its limit */
+    const struct calendar_set *calendars;  /* NULL: only the built-in one */
+    /* Gets the bars by symbol, then by time. Returns 0, 1 to end, or a negative errno. */
+    int (*each)(void *arg, const sluice_v1_QueryBar *bar);
+    void *arg;
+};
+
+/* q chooses the events, but not their type. If it ends late or full, there are no bars. */
+int bars_answer(struct parts *p, const struct query *q, const struct bars_wanted *wanted,
+                struct query_result *ret, char error[BARS_ERROR_BYTES]);
+
+#endif

@@ -1,0 +1,67 @@
+/*
+ * cover.c - see cover.h.
+ */
+#include "query/bars/cover.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "base/alloc.h"
+#include "query/bars/bar_set.h"
+#include "query/engine/query.h"
+
+#define UNMERGED_MIN 1024u /* fewer new spans are not worth a merge */
+
+static int by_beginning(const void *a, const void *b)
+{
+    const struct bar_span *x = a, *y = b;
+
+    return COMPARE(x->symbol, y->symbol) ?: COMPARE(x->from_ns, y->from_ns);
+}
+
+void bar_cover_merge(struct bar_cover *c)
+{
+    struct bar_span *last = c->at;
+
+    if (c->n == 0)
+        return;
+    qsort(c->at, c->n, sizeof *c->at, by_beginning);
+    for (const struct bar_span *s = c->at + 1; s < c->at + c->n; s++) {
+        if (s->symbol == last->symbol && s->from_ns <= last->until_ns)
+            last->until_ns = MAX(last->until_ns, s->until_ns);
+        else
+            *++last = *s;
+    }
+    c->merged = c->n = (uint32_t)(last + 1 - c->at);
+}
+
+int bar_cover_add(struct bar_cover *c, struct bar_span span)
+{
+    if (c->n >= 2 * c->merged + UNMERGED_MIN)
+        bar_cover_merge(c);
+    if (c->merged > QUERY_GROUPS_MAX)
+        return -E2BIG;
+    if (!ALLOC_GROW(c->at, c->room, c->n + 1))
+        return -ENOMEM;
+    c->at[c->n++] = span;
+    c->divides_minutes |=
+        span.from_ns % INDEX_MINUTE_NS != 0 || span.until_ns % INDEX_MINUTE_NS != 0;
+    return 0;
+}
+
+static int find_moment(const void *moment, const void *span)
+{
+    const struct bar_span *m = moment, *s = span;
+
+    return COMPARE(m->symbol, s->symbol) ?: (m->from_ns >= s->until_ns) - (m->from_ns < s->from_ns);
+}
+
+bool bar_cover_has(const struct bar_cover *c, uint32_t symbol, uint64_t ns)
+{
+    const struct bar_span moment = { .from_ns = ns, .symbol = symbol };
+
+    assert(c->merged == c->n);
+    return c->n > 0 && bsearch(&moment, c->at, c->n, sizeof *c->at, find_moment) != NULL;
+}

@@ -1,0 +1,347 @@
+/*
+ * dates.c - see dates.h.
+ */
+#include "query/bars/dates.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "base/clock.h"
+#include "base/date.h"
+#include "base/protobuf/wire.h"
+#include "proto/event.pb.h"
+#include "query/bars/making.h"
+#include "query/bars/midnights.h"
+
+#define QUARTER_NS (900 * NS_PER_S) /* the offsets of all zones are multiples of this */
+#define DAY_NS     (DAY_S * NS_PER_S)
+
+static bool has_whole_days(uint64_t length_ns) { return length_ns > 0 && length_ns % DAY_NS == 0; }
+
+uint32_t dates_of_bar(uint64_t ns, uint64_t length_ns, int64_t offset_s)
+{
+    const int64_t s = (int64_t)(ns / NS_PER_S);
+
+    if (!has_whole_days(length_ns) || ns % QUARTER_NS != 0)
+        return 0;
+    if ((s + offset_s) % DAY_S == 0)
+        return (uint32_t)((s + offset_s) / DAY_S);
+    if (s % DAY_S < DAY_S - MIDNIGHTS_EAST_S_MAX) /* a midnight in the west, or a day in the east */
+        return (uint32_t)(s / DAY_S);
+    return midnights_at(s) == MIDNIGHT_CLEAR ? (uint32_t)(s / DAY_S + 1) : 0;
+}
+
+static bool is_before(uint64_t ns, uint64_t length_ns, uint64_t bound_ns, uint32_t bound_date)
+{
+    const int64_t offset_s = (int64_t)bound_date * DAY_S - (int64_t)(bound_ns / NS_PER_S);
+
+    return ns < bound_ns && (bound_date == 0 || dates_of_bar(ns, length_ns, offset_s) < bound_date);
+}
+
+bool dates_include(const struct dated_range *r, uint64_t ns, uint64_t length_ns)
+{
+    return !is_before(ns, length_ns, r->from_ns, r->from_date) &&
+           is_before(ns, length_ns, r->to_ns, r->to_date);
+}
+
+bool dates_are_ambiguous(const struct dated_range *r, uint64_t ns, uint64_t length_ns)
+{
+    const uint64_t next_date = ns / DAY_NS + 1;
+
+    return ((next_date == r->from_date && ns < r->from_ns) ||
+            (next_date == r->to_date && ns < r->to_ns)) &&
+           has_whole_days(length_ns) && ns % QUARTER_NS == 0 &&
+           midnights_at((int64_t)(ns / NS_PER_S)) == MIDNIGHT_AMBIGUOUS;
+}
+
+const char *dates_warning(enum date_doubt doubt)
+{
+    switch (doubt) {
+    case DATE_IS_AMBIGUOUS:
+        return "a daily bar was chosen by its timestamp, which may be the next day's midnight "
+               "further east; if it is, give that --time-zone, and if not, add 00:00 to the dates";
+    case DATE_IS_UNREAD:
+        return "archived bars of the hours before a date were not read; if they include daily "
+               "bars, give the --time-zone of those, and if not, add 00:00 to the dates";
+    default:
+        return "";
+    }
+}
+
+/* The earliest timestamp of an event that is not before this bound. */
+static uint64_t earliest_ns(uint64_t bound_ns, uint32_t date)
+{
+    const int64_t s = (int64_t)date * DAY_S - MIDNIGHTS_EAST_S_MAX;
+
+    return date != 0 && (uint64_t)s < bound_ns / NS_PER_S ? (uint64_t)s * NS_PER_S : bound_ns;
+}
+
+/* --- queries ---------------------------------------------------------------------------------- */
+
+/* The last number in this field of a message, or 0. */
+static uint64_t number_in(struct wire w, uint32_t wanted)
+{
+    uint64_t number = 0;
+    uint32_t field;
+    unsigned type;
+    bool good = true;
+
+    while (good && wire_left(&w) > 0 && wire_tag(&w, &field, &type))
+        good =
+            field == wanted && type == WIRE_VARINT ? wire_varint(&w, &number) : wire_skip(&w, type);
+    return number;
+}
+
+/* Returns 0 if the event is no bar. */
+static uint64_t length_of(const struct event_out *event)
+{
+    struct wire w = wire_init(event->event, event->event_bytes);
+    const uint8_t *detail;
+    uint32_t field, bytes;
+
+    if (number_in(w, sluice_v1_Event_type_tag) != sluice_v1_EventType_BAR)
+        return 0;
+    while (wire_next_bytes(&w, &field, &detail, &bytes))
+        if (field == sluice_v1_Event_bar_tag)
+            return number_in(wire_init(detail, bytes), sluice_v1_Bar_length_ns_tag);
+    return 0;
+}
+
+static bool date_moves(const struct dates *d, uint64_t ns, uint64_t length_ns)
+{
+    return dates_include(&d->range, ns, length_ns) != dates_include(&d->range, ns, 0);
+}
+
+/* Would a daily bar at this time be moved, or need a warning? */
+static bool time_matters(const struct dates *d, uint64_t ns)
+{
+    return date_moves(d, ns, DAY_NS) || dates_are_ambiguous(&d->range, ns, DAY_NS);
+}
+
+/* Does its date decide otherwise about this bar than its timestamp? Notes if that is ambiguous. */
+static int is_moved(void *arg, const struct event_out *event)
+{
+    struct dates *d = arg;
+    const uint64_t length_ns = length_of(event);
+
+    if (dates_are_ambiguous(&d->range, event->time_ns, length_ns))
+        d->doubt = DATE_IS_AMBIGUOUS;
+    return date_moves(d, event->time_ns, length_ns);
+}
+
+/* Whether a segment has bars of the query's symbols whose date may lie in its range. A summary does
+ * not give the lengths of bars, so a symbol with only a few of them is taken to have daily ones. */
+struct survey {
+    bool has_bars;
+    bool has_lone_bars; /* of a symbol that has no series of shorter bars there */
+};
+
+static int survey_row(const struct dates *d, struct opened *o, uint32_t row, struct survey *survey)
+{
+    const uint64_t from_ns = earliest_ns(d->range.from_ns, d->range.from_date);
+    struct index_count count;
+    struct index_list list;
+    uint32_t minutes = 0;
+    bool matters = false;
+    int e = index_counts_open(&list, o->index, row);
+
+    while (e == 0 && (e = index_counts_next(&list, &count)) == 1) {
+        const uint64_t ns = count.minute * INDEX_MINUTE_NS;
+        const bool is_wanted = ns >= from_ns && opened_wants(o, count.kind);
+        struct index_kind kind = { 0 };
+
+        e = is_wanted ? index_get_kind(o->index, count.kind, &kind) : 0;
+        if (kind.type == sluice_v1_EventType_BAR) {
+            minutes++;
+            matters |= time_matters(d, ns);
+        }
+    }
+    survey->has_bars |= matters;
+    survey->has_lone_bars |= matters && minutes <= DATES_DAILY_MINUTES_MAX;
+    return e;
+}
+
+static int survey_segment(const struct dates *d, struct run *r, struct part *part,
+                          struct survey *survey)
+{
+    const struct query *q = r->query;
+    struct opened o;
+    int e = opened_init(&o, r, part);
+
+    if (e == 0 && q->symbols == 0)
+        e = survey_row(d, &o, INDEX_ALL, survey);
+    for (unsigned i = 0; e == 0 && i < q->symbols; i++) {
+        uint32_t row;
+
+        e = index_find_symbol(o.index, q->symbol[i].text, strlen(q->symbol[i].text), &row);
+        e = e == 1 ? survey_row(d, &o, row, survey) : e;
+    }
+    opened_fini(&o);
+    return e;
+}
+
+/* For query.skips. A segment that ends before the range can only add daily bars. It is unpacked if
+ * it may have some, and fetched from the bucket only if that is likely. */
+static bool skips_segment(void *arg, struct run *r, struct part *part)
+{
+    struct dates *d = arg;
+    struct survey survey = { 0 };
+    int e;
+
+    if (part->time_max >= d->range.from_ns || part->first == d->needed_first)
+        return false;
+    e = survey_segment(d, r, part, &survey);
+    if (e < 0 && e != -ENODATA) /* the query gets this error, too, and handles it */
+        return false;
+    if (e == 0 && !survey.has_bars)
+        return true;
+    if (part->segment.tier == SEALED_COLD && (!survey.has_lone_bars || part_hole(part) != NULL)) {
+        d->doubt = DATE_IS_UNREAD;
+        return true;
+    }
+    d->needed_first = part->first;
+    return false;
+}
+
+static int on_moved(void *arg, const struct event_out *event)
+{
+    struct dates_span *span = arg;
+
+    assert(event->time_ns >= span->to_ns);
+    if (span->to_ns == 0)
+        span->from_ns = event->time_ns;
+    span->to_ns = event->time_ns + 1;
+    return 0;
+}
+
+/* Finds the moved bars in a span. The indexes tell which minutes have any bars, and only the bars
+ * at possible midnights are read. Returns 0, 1 if the time is over, or an error. */
+static int find_moved(struct dates *d, struct parts *p, struct query q, struct dates_span within,
+                      struct dates_span *ret)
+{
+    struct query_count *minutes = NULL;
+    struct query_result result = { 0 };
+    size_t n = 0;
+    int e;
+
+    if (within.from_ns >= within.to_ns)
+        return 0;
+    q.from_ns = within.from_ns;
+    q.to_ns = within.to_ns;
+    q.types = 1;
+    q.type[0] = sluice_v1_EventType_BAR;
+    q.events_read_max = 0;
+    q.match = NULL;
+    q.skips = skips_segment;
+    q.skips_arg = d;
+    if (!making_may_have_bars(p, &q))
+        return 0;
+    e = query_counts(p, &q, GROUP_MINUTE, &minutes, &n, &result);
+    q.match = is_moved;
+    q.match_arg = d;
+    for (size_t i = 0; e == 0 && !result.late && i < n; i++) {
+        q.from_ns = minutes[i].minute * INDEX_MINUTE_NS;
+        q.to_ns = q.from_ns + 1;
+        if (time_matters(d, q.from_ns) && q.from_ns >= within.from_ns)
+            e = query_events(p, &q, false, 1, (struct query_place){ 0 }, on_moved, ret, &result);
+    }
+    free(minutes);
+    if (e == -EREMOTEIO || e == -ENOKEY) { /* the rest of the answer may not need that pack */
+        d->doubt = DATE_IS_UNREAD;
+        *ret = (struct dates_span){ 0 };
+        return 0;
+    }
+    return e ?: result.late;
+}
+
+int dates_find(struct dates *d, struct parts *p, const struct query *q, uint32_t from_date,
+               uint32_t to_date, struct query_result *ret)
+{
+    const struct dates_span before_from = { earliest_ns(q->from_ns, from_date), q->from_ns };
+    const struct dates_span before_to = { MAX(earliest_ns(q->to_ns, to_date), q->from_ns),
+                                          q->to_ns };
+    const bool wants_bars =
+        q->types == 0 || memchr(q->type, sluice_v1_EventType_BAR, q->types) != NULL;
+    int e;
+
+    if (d->is_known || !wants_bars || (from_date == 0 && to_date == 0))
+        return 0;
+    *d = (struct dates){ .range = { q->from_ns, q->to_ns, from_date, to_date } };
+    e = find_moved(d, p, *q, before_from, &d->added)
+            ?: find_moved(d, p, *q, before_to, &d->removed);
+    d->is_known = e == 0;
+    ret->late = e == 1;
+    return MIN(e, 0);
+}
+
+static bool moves_bars(const struct dates *d)
+{
+    return d->added.to_ns != 0 || d->removed.to_ns != 0;
+}
+
+static int matches(void *arg, const struct event_out *event)
+{
+    const struct dates *d = arg;
+    const bool may_have_date = event->time_ns % QUARTER_NS == 0;
+
+    if (!dates_include(&d->range, event->time_ns, may_have_date ? length_of(event) : 0))
+        return 0;
+    return d->match != NULL ? d->match(d->match_arg, event) : 1;
+}
+
+void dates_widen(struct dates *d, struct query *q)
+{
+    if (d->added.to_ns == 0)
+        return;
+    q->from_ns = d->added.from_ns;
+    q->skips = skips_segment;
+    q->skips_arg = d;
+}
+
+void dates_apply(struct dates *d, struct query *q)
+{
+    if (!moves_bars(d))
+        return;
+    assert(q->match != matches);
+    d->match = q->match;
+    d->match_arg = q->match_arg;
+    q->match = matches;
+    q->match_arg = d;
+    dates_widen(d, q);
+}
+
+/* A query with a match() reads every event. So only the spans with moved bars get one, and the rest
+ * of the range is counted from the indexes. */
+int dates_count(struct dates *d, struct parts *p, const struct query *q, enum query_group group,
+                struct query_count **ret_groups, size_t *ret_n, struct query_result *ret)
+{
+    const struct dates_span removed =
+        d->removed.to_ns != 0 ? d->removed : (struct dates_span){ q->to_ns, q->to_ns };
+    const struct {
+        struct dates_span span;
+        bool has_moved_bars;
+    } pieces[] = {
+        { d->added, true },
+        { { q->from_ns, removed.from_ns }, false },
+        { removed, true },
+        { { removed.to_ns, q->to_ns }, false },
+    };
+    struct query queries[sizeof pieces / sizeof *pieces];
+    size_t n = 0;
+
+    if (!moves_bars(d))
+        return query_counts(p, q, group, ret_groups, ret_n, ret);
+    for (size_t i = 0; i < sizeof pieces / sizeof *pieces; i++) {
+        if (pieces[i].span.from_ns == pieces[i].span.to_ns)
+            continue;
+        queries[n] = *q;
+        if (pieces[i].has_moved_bars)
+            dates_apply(d, &queries[n]);
+        queries[n].from_ns = pieces[i].span.from_ns;
+        queries[n++].to_ns = pieces[i].span.to_ns;
+    }
+    return query_counts_together(p, queries, n, group, ret_groups, ret_n, ret);
+}

@@ -1,0 +1,278 @@
+/*
+ * making.c - reads parts and events for the steps that make bars.
+ */
+#include "query/bars/making.h"
+
+#include <errno.h>
+
+#include "base/alloc.h"
+#include "base/clock.h"
+#include "base/protobuf/wire.h"
+#include "proto/event.pb.h"
+#include "query/index/format/fields.h"
+
+void making_fini(struct making *m)
+{
+    bar_set_fini(&m->set);
+    names_fini(&m->symbols);
+    names_fini(&m->names);
+    amenders_fini(&m->amenders);
+    free(m->changes.at);
+    free(m->stale);
+    free(m->cover.at);
+}
+
+/* --- an event --------------------------------------------------------------------------------- */
+
+static void read_fields(struct detail *ret, struct wire w)
+{
+    uint32_t field, bytes;
+    unsigned type;
+    bool good = true;
+
+    while (good && wire_left(&w) > 0 && wire_tag(&w, &field, &type)) {
+        if (field < DETAIL_FIELDS && type == WIRE_VARINT) {
+            good = wire_varint(&w, &ret->number[field]);
+            ret->text[field] = NULL;
+        } else if (field < DETAIL_FIELDS && type == WIRE_LENGTH) {
+            good = wire_bytes(&w, &ret->text[field], &bytes);
+            ret->number[field] = good ? bytes : 0;
+        } else {
+            good = wire_skip(&w, type);
+        }
+    }
+}
+
+int making_detail(struct making *m, const struct event_out *event, uint32_t which,
+                  struct detail *ret)
+{
+    struct index_fields f;
+    int64_t source, symbol;
+
+    index_fields_read(&f, event->event, event->event_bytes);
+    if (f.which != which) {
+        struct wire w = wire_init(event->event, event->event_bytes);
+
+        while (f.which != which && wire_next_bytes(&w, &f.which, &f.detail, &f.detail_bytes)) {
+        }
+        if (f.which != which)
+            return 0;
+    }
+    source = names_get_hinted(&m->names, &m->source_hint, 0, f.source, f.source_bytes);
+    symbol = names_get_hinted(&m->symbols, &m->symbol_hint, 0, f.symbol, f.symbol_bytes);
+    if (source < 0 || symbol < 0)
+        return -ENOMEM;
+    *ret = (struct detail){ .source = (uint32_t)source, .symbol = (uint32_t)symbol };
+    read_fields(ret, wire_init(f.detail, f.detail_bytes));
+    return m->names.n + m->symbols.n <= 2 * QUERY_GROUPS_MAX ? 1 : -E2BIG;
+}
+
+int making_is_trade(struct making *m, const struct event_out *event)
+{
+    struct index_fields f;
+
+    return amenders_read(&m->amenders, event, &f) ?: !f.amends;
+}
+
+bool making_trade(const struct making *m, const struct detail *d, struct trade *ret)
+{
+    const uint32_t scale = (uint32_t)d->number[sluice_v1_Trade_price_scale_tag];
+
+    ret->size = d->number[sluice_v1_Trade_size_tag];
+    ret->size_scale = (uint32_t)d->number[sluice_v1_Trade_size_scale_tag];
+    if (scale > DECIMAL_SCALE_MAX || ret->size_scale > DECIMAL_SCALE_MAX)
+        return false;
+    ret->price = decimal_of(wire_unzigzag(d->number[sluice_v1_Trade_price_tag]), scale);
+    ret->rule = conditions_rule(&m->conditions, d->text[sluice_v1_Trade_conditions_tag],
+                                detail_bytes(d, sluice_v1_Trade_conditions_tag));
+    return true;
+}
+
+int making_venue(struct making *m, const struct detail *d, uint32_t field, uint32_t *ret,
+                 const struct calendar **ret_calendar)
+{
+    const char *text = (const char *)d->text[field] ?: "";
+    const size_t bytes = detail_bytes(d, field);
+    int64_t number = 0;
+
+    *ret_calendar = m->calendar;
+    if (m->calendars != NULL)
+        number = names_get_hinted(&m->names, &m->venue_hint, 0, text, bytes);
+    if (m->calendars != NULL && m->calendar == NULL)
+        *ret_calendar = m->calendars->calendar[calendar_of_venue(m->calendars, text, bytes)];
+    *ret = (uint32_t)number;
+    return number < 0 ? -ENOMEM : 0;
+}
+
+struct dated_range making_range(const struct making *m, const struct calendar *c)
+{
+    struct dated_range r = m->asked;
+
+    if (r.from_date != 0)
+        r.from_ns = periods_date_ns(&m->periods, c, r.from_date);
+    if (r.to_date != 0)
+        r.to_ns = periods_date_ns(&m->periods, c, r.to_date);
+    return r;
+}
+
+uint32_t making_date(const struct making *m, uint64_t ns, uint64_t length_ns)
+{
+    const struct zone *z = m->periods.zone;
+
+    if (m->periods.sessions != 0 || length_ns < PERIODS_DAY_S * NS_PER_S)
+        return 0;
+    return dates_of_bar(ns, length_ns, z != NULL ? zone_offset_s(z, (int64_t)(ns / NS_PER_S)) : 0);
+}
+
+void making_period(struct making *m, const struct calendar *c, uint64_t ns)
+{
+    if (ns >= m->period.from_ns && ns < m->period.until_ns && c == m->period_calendar)
+        return;
+    if (c != m->period_calendar)
+        m->range = making_range(m, c);
+    m->period = periods_find(&m->periods, c, ns);
+    m->period_calendar = c;
+}
+
+int making_stale(struct making *m, uint32_t symbol, uint64_t ns)
+{
+    if (!ALLOC_GROW(m->stale, m->stales_room, m->stales + 1))
+        return -ENOMEM;
+    m->stale[m->stales++] = (struct stale_minute){ ns / INDEX_MINUTE_NS, symbol };
+    return 0;
+}
+
+/* --- parts ------------------------------------------------------------------------------------ */
+
+int making_run(struct making *m, const struct query *q, int (*work)(struct making *m, void *arg),
+               void *arg)
+{
+    const struct query_result before = *m->result;
+    int e;
+
+    do {
+        *m->result = before;
+        e = run_begin(&m->run, m->parts, q, m->result) ?: work(m, arg);
+        run_end(&m->run);
+    } while (run_again(&m->run, &e));
+    return run_result(&m->run, e) ?: m->result->late || m->result->full;
+}
+
+int making_read(struct making *m, struct opened *o, uint32_t row, uint64_t from_ns, uint64_t to_ns,
+                int (*each)(void *arg, const struct event_out *event, bool matches), void *arg)
+{
+    struct selection *s = &m->selection;
+    struct event_out event;
+    int e;
+
+    if (!part_overlaps(o->part, from_ns, to_ns))
+        return 0;
+    e = selection_open(s, &m->run, o->part, o, row, from_ns, to_ns, false);
+    while (e == 0 && (e = selection_next(s, &m->run)) == 1) {
+        e = selection_read(s, &m->run, &event);
+        if (e >= 0)
+            e = each(arg, &event, e == 1);
+    }
+    selection_close(s);
+    return e;
+}
+
+int making_rows(const struct making *m, struct opened *o, int (*each)(void *arg, uint32_t row),
+                void *arg)
+{
+    const struct query *q = &m->query;
+    int e = 0;
+
+    for (uint32_t row = 1; e == 0 && q->symbols == 0 && row <= o->index->header.symbols; row++)
+        e = each(arg, row);
+    for (unsigned i = 0; e == 0 && i < q->symbols; i++) {
+        uint32_t row;
+
+        e = index_find_symbol(o->index, q->symbol[i].text, strlen(q->symbol[i].text), &row);
+        e = e == 1 ? each(arg, row) : e;
+    }
+    return e;
+}
+
+int making_events(struct making *m, struct query *q,
+                  int (*each)(void *arg, const struct event_out *event), void *arg)
+{
+    struct query_result *all = m->result, result = { 0 };
+    int e = 0;
+
+    if (q->from_ns >= q->to_ns)
+        return 0;
+    if (m->query.events_read_max > 0) {
+        q->events_read_max = m->query.events_read_max - all->events_read;
+        result.full = q->events_read_max == 0;
+    }
+    if (!result.full)
+        e = query_events(m->parts, q, false, 0, (struct query_place){ 0 }, each, arg, &result);
+    all->events_read += result.events_read;
+    all->late = result.late;
+    all->full = result.full;
+    return e < 0 ? e : all->late || all->full;
+}
+
+static int contents_of_index(struct run *r, struct part *part)
+{
+    struct opened o;
+    int e = opened_init(&o, r, part), contents = PART_SURVEYED;
+
+    for (uint32_t i = 0; e == 0 && i < o.index->header.kinds; i++) {
+        struct index_kind kind = { 0 };
+
+        e = opened_error(&o, r, index_get_kind(o.index, i, &kind));
+        contents |= (kind.flags & KIND_AMENDS) != 0 ? PART_HAS_AMENDMENTS : 0;
+        contents |= kind.type == sluice_v1_EventType_BAR ? PART_HAS_BARS : 0;
+    }
+    opened_fini(&o);
+    return e == -ENODATA ? PART_HAS_AMENDMENTS | PART_HAS_BARS : e < 0 ? e : contents;
+}
+
+/* Returns enum part_contents, or an error. The answer is kept, unless a summary was missing. */
+static int contents_of(struct run *r, struct part *part)
+{
+    struct part_list segments = { 0 };
+    int contents = part->contents, e;
+
+    if ((contents & PART_SURVEYED) != 0)
+        return contents;
+    if (part->form != PART_SEGMENTS) {
+        contents = contents_of_index(r, part);
+    } else {
+        e = frames_list(&r->frames, &part->segment, part->first, UINT64_MAX, &segments);
+        contents = PART_SURVEYED;
+        for (size_t i = 0; e >= 0 && i < segments.n; i++) {
+            e = contents_of_index(r, segments.at[i]);
+            contents = (contents & e & PART_SURVEYED) | ((contents | e) & ~PART_SURVEYED);
+        }
+        parts_put(&segments);
+        contents = e < 0 ? e : contents;
+    }
+    if (contents >= 0)
+        part->contents = (uint8_t)contents;
+    return contents;
+}
+
+int making_part_has(struct run *r, struct part *part, enum part_contents what)
+{
+    const int contents = run_wants(r, part) ? contents_of(r, part) : 0;
+
+    return contents < 0 ? contents : (contents & what) != 0;
+}
+
+bool making_may_have_bars(struct parts *p, const struct query *q)
+{
+    struct query_result result = { 0 };
+    struct run run;
+    int e;
+
+    do {
+        e = run_begin(&run, p, q, &result);
+        for (size_t i = 0; e == 0 && i < run.list.n; i++)
+            e = making_part_has(&run, run.list.at[i], PART_HAS_BARS);
+        run_end(&run);
+    } while (run_again(&run, &e));
+    return e != 0;
+}

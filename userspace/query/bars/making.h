@@ -1,0 +1,133 @@
+/*
+ * making.h - the state of a query for bars, and the steps that bars.c takes. Only the files of this
+ * folder include it.
+ *
+ * A step returns 0, 1 when the query has ended late or full, or a negative errno.
+ */
+#ifndef SLUICE_STORE_BARS_MAKING_H
+#define SLUICE_STORE_BARS_MAKING_H
+
+#include <sys/param.h>
+
+#include "proto/admin.pb.h"
+#include "query/bars/amenders.h"
+#include "query/bars/amendments.h"
+#include "query/bars/bar_set.h"
+#include "query/bars/conditions.h"
+#include "query/bars/cover.h"
+#include "query/bars/dates.h"
+#include "query/bars/warnings.h"
+#include "query/engine/selection.h"
+
+/* The fields of a trade, quote or stored bar, by their numbers. */
+#define DETAIL_FIELDS 14u
+struct detail {
+    uint32_t source, symbol;
+    uint64_t number[DETAIL_FIELDS]; /* a varint, or the bytes of a text */
+    const uint8_t *text[DETAIL_FIELDS];
+};
+
+static inline size_t detail_bytes(const struct detail *d, uint32_t field)
+{
+    return d->text[field] != NULL ? MIN(d->number[field], NAMES_BYTES_MAX) : 0;
+}
+
+/* A minute of a symbol whose bars in the indexes do not answer the query. */
+struct stale_minute {
+    uint64_t minute, symbol;
+};
+
+#define MAKING_ERROR_BYTES YAML_ERROR_BYTES
+
+struct making {
+    struct parts *parts;
+    const sluice_v1_QueryRequest *request;
+    struct query query;       /* for the type of the bars; it may begin before from_ns */
+    uint64_t from_ns;         /* the earliest beginning of the range in any calendar */
+    struct dated_range asked; /* it has dates only if the bars have whole days */
+    struct query_result *result;
+    char *error;
+
+    struct periods periods;
+    const struct calendar_set *calendars; /* NULL: no option needs them */
+    const struct calendar *calendar;      /* of all events; NULL: that of each one's venue */
+    struct conditions conditions;
+    uint32_t listing_venue; /* UINT32_MAX: none */
+
+    struct names symbols, names; /* names: sources and venues */
+    uint32_t symbol_hint, source_hint, venue_hint;
+    struct period period; /* the one that was found last */
+    const struct calendar *period_calendar;
+    struct dated_range range; /* making_range() of that calendar */
+    struct changes changes;
+    struct amenders amenders;
+    bool has_hidden_trades; /* in the indexes' kinds of amendments */
+    struct stale_minute *stale;
+    uint32_t stales, stales_room;
+    struct bar_cover cover;
+    bool has_other_midnights; /* a daily bar in the cover is stored in another time zone */
+    struct bar_set set;
+
+    struct run run;
+    struct selection selection;
+};
+
+static inline void making_warn(const struct making *m, enum bar_warning warning)
+{
+    m->result->bar_warnings |= 1u << warning;
+}
+
+/* --- making.c --- */
+
+void making_fini(struct making *m);
+
+/* which: the field of the event that has the detail. Returns 1, 0 if it has none, or -ENOMEM. */
+int making_detail(struct making *m, const struct event_out *event, uint32_t which,
+                  struct detail *ret);
+/* For an event of a query for trades. Returns 1 if it is one, 0 if it amends one, or an error. */
+int making_is_trade(struct making *m, const struct event_out *event);
+/* False if its scales are not valid. */
+bool making_trade(const struct making *m, const struct detail *d, struct trade *ret);
+/* Finds the number and the calendar of the venue in that field. */
+int making_venue(struct making *m, const struct detail *d, uint32_t field, uint32_t *ret,
+                 const struct calendar **ret_calendar);
+/* The range for the events of a calendar. A date is the beginning of that day of the bars. */
+struct dated_range making_range(const struct making *m, const struct calendar *c);
+/* The date of a stored bar, or 0 if it has none or the query has sessions. */
+uint32_t making_date(const struct making *m, uint64_t ns, uint64_t length_ns);
+/* Finds the period of a moment as m->period, and the calendar's range as m->range. */
+void making_period(struct making *m, const struct calendar *c, uint64_t ns);
+/* Notes that the trades of this minute have to be read one by one. */
+int making_stale(struct making *m, uint32_t symbol, uint64_t ns);
+
+/* Calls work() with m->run for the query, and again if the log's files have changed meanwhile. */
+int making_run(struct making *m, const struct query *q, int (*work)(struct making *m, void *arg),
+               void *arg);
+/* Reads a row's events in [from_ns, to_ns), also those that do not match the pattern. */
+int making_read(struct making *m, struct opened *o, uint32_t row, uint64_t from_ns, uint64_t to_ns,
+                int (*each)(void *arg, const struct event_out *event, bool matches), void *arg);
+/* Calls each() for the row of every wanted symbol. */
+int making_rows(const struct making *m, struct opened *o, int (*each)(void *arg, uint32_t row),
+                void *arg);
+/* As query_events(), within the limits that are left. */
+int making_events(struct making *m, struct query *q,
+                  int (*each)(void *arg, const struct event_out *event), void *arg);
+/* Could the part of this run have such events? Returns 1, 0 or an error. */
+int making_part_has(struct run *r, struct part *part, enum part_contents what);
+/* May the query's time have stored bars? The parts remember that, so this rarely opens a file. */
+bool making_may_have_bars(struct parts *p, const struct query *q);
+
+/* --- the steps --- */
+
+/* amendments.c: finds the changes, and their stale minutes. */
+int amendments_find(struct making *m);
+/* stored.c: finds m->cover. */
+int stored_cover(struct making *m);
+/* ticks.c: makes the bars of trades or quotes. */
+int ticks_add(struct making *m);
+/* stored.c: joins the stored bars of the named symbols that have no bars yet, or of all symbols if
+ * the query names none and has no bars. It warns if that leaves stored bars out. With the option
+ * with-stored, it joins all stored bars. */
+int stored_add(struct making *m);
+
+#endif

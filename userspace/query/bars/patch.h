@@ -1,0 +1,33 @@
+/*
+ * patch.h - replaces those one-minute bars of an index that include trades which a query does not
+ * see: withdrawn ones, and those of other sources. Patches are cached (query/engine/visible.h).
+ *
+ * Thread:  that of the query. A finished patch never changes.
+ * Memory:  144 bytes for each replaced minute of a symbol, and 240 more while the patch is made.
+ * Limits:  PATCH_MINUTES_MAX in a part.
+ */
+#ifndef SLUICE_STORE_BARS_PATCH_H
+#define SLUICE_STORE_BARS_PATCH_H
+
+#include "query/bars/making.h"
+#include "query/engine/visible.h"
+
+#define PATCH_MINUTES_MAX 131072u
+
+/* Finds or makes the patch for the query's symbols. *ret is for unpacked_put(), and NULL if the
+ * patch would be too large. Returns as making_read(). */
+int patch_get(struct making *m, const struct opened *o, struct whole_minutes minutes,
+              struct unpacked **ret);
+
+/* The replaced minutes of one symbol that are still ahead. */
+struct patch_cursor {
+    const struct patch_minute *at, *end;
+};
+
+/* `patch` may be NULL, and then replaces nothing. */
+struct patch_cursor patch_cursor_of(const struct unpacked *patch,
+                                    const struct index_symbol *symbol);
+/* Returns the bar or its replacement, which may have no trades. The minutes must ascend. */
+const struct index_bar *patch_apply(struct patch_cursor *c, const struct index_bar *bar);
+
+#endif

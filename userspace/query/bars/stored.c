@@ -1,0 +1,432 @@
+/*
+ * stored.c - joins events of the type BAR to longer bars.
+ *
+ * They are read in the order of their times. A feed may send a bar again while its period lasts, so
+ * the last one of each series waits until one with another time follows.
+ */
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/alloc.h"
+#include "base/clock.h"
+#include "base/date.h"
+#include "base/protobuf/wire.h"
+#include "base/text.h"
+#include "base/text_fault.h"
+#include "proto/event.pb.h"
+#include "query/bars/making.h"
+
+#define DAY_NS        (PERIODS_DAY_S * NS_PER_S)
+#define MONTH_NS      (30 * DAY_NS)
+#define HAS_TRADES    UINT64_MAX
+#define OFFSET_NS_MAX (14 * 3600 * NS_PER_S) /* of any time zone from UTC */
+
+struct stored {
+    uint64_t ns;
+    const struct calendar *calendar;
+    uint32_t source, symbol;
+    uint32_t date; /* making_date() */
+    uint64_t number[sluice_v1_Bar_vwap_tag + 1];
+};
+
+struct joining {
+    struct making *making;
+    struct query query;
+    struct dates dates;
+    bool finds_cover;    /* the bars go into the cover, and are not joined */
+    uint64_t *length_ns; /* of each symbol's stored bars; 0: it has none yet; or HAS_TRADES */
+    uint32_t lengths, lengths_room;
+    struct names series; /* symbol, source and venue */
+    struct stored *last; /* of each series */
+    uint32_t last_room;
+};
+
+static int know_symbols(struct joining *j)
+{
+    if (!ALLOC_GROW(j->length_ns, j->lengths_room, j->making->symbols.n))
+        return -ENOMEM;
+    while (j->lengths < j->making->symbols.n)
+        j->length_ns[j->lengths++] = 0;
+    return 0;
+}
+
+static int refuse(const struct making *m, const struct stored *s, const char *why)
+{
+    const struct name *symbol = &m->symbols.at[s->symbol];
+    char time[TEXT_TIME_BYTES_MAX];
+
+    text_time_put(time, s->ns);
+    return text_refuse(m->error, MAKING_ERROR_BYTES,
+                       "the stored bar of %.*s at %.19sZ, of %" PRIu64 " s, %s", symbol->bytes,
+                       symbol->text, time,
+                       (uint64_t)(s->number[sluice_v1_Bar_length_ns_tag] / NS_PER_S), why);
+}
+
+/* The number of months that a stored bar has, or 0. Its length counts from the first of its month,
+ * also if it begins on the first day of trading. */
+static uint32_t months_of(const struct stored *s)
+{
+    const int64_t days = (int64_t)(s->number[sluice_v1_Bar_length_ns_tag] / DAY_NS);
+    const int32_t months = (int32_t)((days + 15) / 30);
+    int32_t year, month, day, end;
+
+    if (s->date == 0 || months == 0 || months > 12)
+        return 0;
+    date_from_days((int32_t)s->date, &year, &month, &day);
+    end = date_to_days(year + (month - 1 + months) / 12, (month - 1 + months) % 12 + 1, 1);
+    return day <= 7 && end - date_to_days(year, month, 1) == days ? (uint32_t)months : 0;
+}
+
+/* The same for all bars of one series: a month counts as 30 days, whichever it is. */
+static uint64_t nominal_length_ns(const struct stored *s)
+{
+    const uint32_t months = months_of(s);
+
+    return months > 0 ? months * MONTH_NS : s->number[sluice_v1_Bar_length_ns_tag];
+}
+
+static bool has_wanted_length(const struct making *m, const struct stored *s)
+{
+    if (m->periods.months > 0)
+        return months_of(s) == m->periods.months;
+    return s->number[sluice_v1_Bar_length_ns_tag] == (uint64_t)m->periods.length_s * NS_PER_S;
+}
+
+/* As place(), for a bar with a date. It goes into that date's period, whatever its zone. */
+static int place_by_date(struct making *m, const struct stored *s, uint64_t *ret_ns)
+{
+    const int64_t days = (int64_t)(s->number[sluice_v1_Bar_length_ns_tag] / DAY_NS);
+    const int64_t slack = months_of(s) > 0 ? 7 : 0; /* for a first day of trading */
+
+    making_period(m, s->calendar, periods_date_ns(&m->periods, NULL, s->date));
+    *ret_ns = m->period.time_ns;
+    if (periods_date_ns(&m->periods, NULL, s->date + days - slack) > m->period.until_ns)
+        return refuse(m, s, "lies in two periods");
+    return 1;
+}
+
+/* Finds the time of the bar that takes this one. Returns 1, 0 outside the sessions, or an error. */
+static int place(struct making *m, const struct stored *s, uint64_t *ret_ns)
+{
+    const uint64_t length_ns = s->number[sluice_v1_Bar_length_ns_tag];
+    const uint64_t wanted_ns = (uint64_t)m->periods.length_s * NS_PER_S;
+    const uint64_t short_day_ns = length_ns % DAY_NS == 0 ? 3600 * NS_PER_S : 0;
+    const uint32_t months = m->periods.months > 0 ? months_of(s) : 0;
+
+    if (months > 0 ? m->periods.months % months != 0 : wanted_ns % length_ns != 0)
+        return refuse(m, s, "does not divide that length");
+    *ret_ns = s->ns;
+    if (length_ns == wanted_ns && m->periods.months == 0 && m->periods.sessions == 0 &&
+        !m->request->bar_with_stored && (short_day_ns == 0 || m->periods.zone == NULL))
+        return 1;
+    if (s->date != 0)
+        return place_by_date(m, s, ret_ns);
+    making_period(m, s->calendar, s->ns);
+    *ret_ns = m->period.time_ns;
+    if (length_ns - short_day_ns <= m->period.until_ns - s->ns)
+        return m->period.is_open;
+    if (m->periods.sessions == 0 && m->request->bar_with_stored)
+        return refuse(m, s,
+                      "lies in two periods, so trades cannot continue it; hours that count from a "
+                      "market's opening need a session");
+    if (m->periods.sessions == 0)
+        return refuse(m, s, "lies in two periods; for days, name their time zone");
+    /* Bars of the night may reach over midnight. */
+    if (!m->period.is_open) {
+        const struct period next = periods_find(&m->periods, s->calendar, m->period.until_ns);
+
+        if (!next.is_open && length_ns < DAY_NS && length_ns <= next.until_ns - s->ns)
+            return 0;
+    }
+    return refuse(m, s, "lies partly outside the session, or in two periods");
+}
+
+static __int128 price_of(const struct stored *s, uint32_t field)
+{
+    return decimal_of(wire_unzigzag(s->number[field]),
+                      (unsigned)s->number[sluice_v1_Bar_price_scale_tag]);
+}
+
+/* The time in which a stored bar takes the place of trades. For a bar with a date, those are the
+ * query's own days, so that each date has one bar. */
+static struct bar_span span_of(const struct making *m, const struct stored *s)
+{
+    const uint64_t length_ns = s->number[sluice_v1_Bar_length_ns_tag];
+    const uint64_t until_ns = s->ns + MIN(length_ns, UINT64_MAX - s->ns);
+    int32_t year, month, day = 1;
+    int64_t first;
+
+    if (s->date == 0 || !periods_are_days(&m->periods))
+        return (struct bar_span){ s->ns, until_ns, s->symbol };
+    if (months_of(s) > 0)
+        date_from_days((int32_t)s->date, &year, &month, &day);
+    first = (int64_t)s->date - (day - 1);
+    return (struct bar_span){
+        periods_date_ns(&m->periods, NULL, first),
+        periods_date_ns(&m->periods, NULL, first + (int64_t)(length_ns / DAY_NS)), s->symbol
+    };
+}
+
+static int cover(struct making *m, const struct stored *s)
+{
+    const struct bar_span span = span_of(m, s);
+    uint64_t time_ns;
+    const int is_used = place(m, s, &time_ns);
+
+    if (is_used <= 0) /* a bar outside the session must not hide the closing auction */
+        return is_used;
+    m->has_other_midnights |= span.from_ns % DAY_NS != s->ns % DAY_NS;
+    return bar_cover_add(&m->cover, span);
+}
+
+static int join(struct making *m, const struct stored *s)
+{
+    const uint64_t volume = s->number[sluice_v1_Bar_volume_tag];
+    const unsigned scale = (unsigned)s->number[sluice_v1_Bar_size_scale_tag];
+    uint64_t time_ns = 0, ns;
+    struct bar *b;
+    int e = place(m, s, &time_ns);
+
+    if (e <= 0 || (e = bar_set_get(&m->set, s->symbol, time_ns, false, &b)) < 0)
+        return e;
+    m->result->events++;
+    b->calendar = s->calendar;
+    b->is_whole = has_wanted_length(m, s);
+    b->is_of_dates = s->date != 0 && !b->has_ticks;
+    if (b->stored_source != 0 && b->stored_source != s->source + 1)
+        making_warn(m, BARS_SOURCES_ADDED);
+    b->stored_source = s->source + 1;
+    b->trades += s->number[sluice_v1_Bar_trades_tag];
+    b->lacks_trades |= volume > 0 && s->number[sluice_v1_Bar_trades_tag] == 0;
+    b->lacks_turnover |= volume > 0 && s->number[sluice_v1_Bar_vwap_tag] == 0;
+    decimal_add(&b->volume, volume, scale);
+    turnover_add(&b->turnover, price_of(s, sluice_v1_Bar_vwap_tag), volume, scale);
+    bar_add_high_low(b, price_of(s, sluice_v1_Bar_high_tag), price_of(s, sluice_v1_Bar_low_tag));
+    ns = b->has_ticks ? span_of(m, s).from_ns : s->ns; /* its place among the trades */
+    return bar_add_open_close(
+        &m->set, b,
+        (struct bar_price){ price_of(s, sluice_v1_Bar_open_tag), ns, .source = s->source },
+        (struct bar_price){ price_of(s, sluice_v1_Bar_close_tag), ns, .source = s->source });
+}
+
+/* Are two consecutive bars of one series for the same day? Bars without dates are judged by their
+ * distance, from which an early close or daylight saving time takes only a few hours. */
+static bool is_same_day(const struct stored *a, const struct stored *b)
+{
+    if (a->ns == b->ns || b->number[sluice_v1_Bar_length_ns_tag] % DAY_NS != 0)
+        return false;
+    return a->date != 0 && b->date != 0 ? a->date == b->date : b->ns - a->ns <= OFFSET_NS_MAX;
+}
+
+/* Would two bars of one series and date be added up? Without a zone, bars of the wanted length are
+ * given as they are stored, so the answer shows both. */
+static bool is_date_twice(const struct making *m, const struct stored *a, const struct stored *b)
+{
+    const bool are_joined = m->periods.zone != NULL || m->periods.months > 0 ||
+                            m->request->bar_with_stored || !has_wanted_length(m, b);
+
+    return a->date != 0 && a->date == b->date && a->ns != b->ns && are_joined;
+}
+
+static int keep(struct joining *j, const struct detail *d, const struct stored *s)
+{
+    struct making *m = j->making;
+    const int64_t venue =
+        names_get(&m->names, 0, d->text[sluice_v1_Bar_venue_tag] ?: (const uint8_t *)"",
+                  detail_bytes(d, sluice_v1_Bar_venue_tag));
+    const uint32_t key[] = { s->symbol, s->source, (uint32_t)venue }, known = j->series.n;
+    const int64_t series = names_get(&j->series, 0, key, sizeof key);
+    int e = 0;
+
+    if (venue < 0 || series < 0 || !ALLOC_GROW(j->last, j->last_room, j->series.n))
+        return -ENOMEM;
+    if (series < known && is_date_twice(m, &j->last[series], s))
+        return refuse(
+            m, s,
+            "has the date of the bar before it, as after two loads with different time zones");
+    if (series < known && is_same_day(&j->last[series], s))
+        making_warn(m, BARS_DAY_TWICE);
+    if (series < known && j->last[series].ns != s->ns)
+        e = join(m, &j->last[series]);
+    j->last[series] = *s;
+    return series < QUERY_GROUPS_MAX ? e : -E2BIG;
+}
+
+/* A daily bar without a date goes by its timestamp, as it does in a query for events. Beside
+ * trades, a bar with a date goes by the day that it covers. */
+static bool is_in_range(const struct making *m, const struct stored *s)
+{
+    const uint64_t length_ns = s->number[sluice_v1_Bar_length_ns_tag];
+    const bool lacks_date = m->periods.sessions == 0 && s->date == 0 && length_ns % DAY_NS == 0;
+
+    if (m->request->bar_with_stored && s->date != 0 && periods_are_days(&m->periods))
+        return dates_include(&m->range, periods_date_ns(&m->periods, NULL, s->date), 0);
+    return dates_include(lacks_date ? &m->asked : &m->range, s->ns, length_ns);
+}
+
+static int on_bar(void *arg, const struct event_out *event)
+{
+    struct joining *j = arg;
+    struct stored s = { .ns = event->time_ns };
+    uint64_t *length_ns;
+    uint32_t venue;
+    struct detail d;
+    int e = making_detail(j->making, event, sluice_v1_Event_bar_tag, &d);
+
+    if (e <= 0 || (e = know_symbols(j)) < 0)
+        return e;
+    s.source = d.source;
+    s.symbol = d.symbol;
+    memcpy(s.number, d.number, sizeof s.number);
+    length_ns = &j->length_ns[s.symbol];
+    if (*length_ns == HAS_TRADES || s.number[sluice_v1_Bar_length_ns_tag] == 0 ||
+        s.number[sluice_v1_Bar_price_scale_tag] > DECIMAL_SCALE_MAX ||
+        s.number[sluice_v1_Bar_size_scale_tag] > DECIMAL_SCALE_MAX)
+        return 0;
+    e = making_venue(j->making, &d, sluice_v1_Bar_venue_tag, &venue, &s.calendar);
+    if (s.calendar != j->making->period_calendar) /* its range may be another one */
+        making_period(j->making, s.calendar, s.ns);
+    s.date = making_date(j->making, s.ns, s.number[sluice_v1_Bar_length_ns_tag]);
+    if (dates_are_ambiguous(&j->making->range, s.ns, s.number[sluice_v1_Bar_length_ns_tag]))
+        j->dates.doubt = DATE_IS_AMBIGUOUS;
+    if (e < 0 || !is_in_range(j->making, &s))
+        return e;
+    if (*length_ns != 0 && *length_ns != nominal_length_ns(&s))
+        return refuse(j->making, &s,
+                      "follows bars of another length; choose one by its source, or with a "
+                      "pattern like {\"lengthNs\": [60000000000]}");
+    *length_ns = nominal_length_ns(&s);
+    return j->finds_cover ? cover(j->making, &s) : keep(j, &d, &s);
+}
+
+/* Narrows the query to the times of the parts that have stored bars. */
+static int narrow(struct making *m, void *arg)
+{
+    struct query *q = arg;
+    uint64_t first_ns = UINT64_MAX, last_ns = 0;
+    int e = 0;
+
+    for (size_t i = 0; e >= 0 && i < m->run.list.n; i++) {
+        struct part *part = m->run.list.at[i];
+
+        if ((e = making_part_has(&m->run, part, PART_HAS_BARS)) == 1) {
+            first_ns = MIN(first_ns, part->time_min);
+            last_ns = MAX(last_ns, part->time_max);
+        }
+    }
+    q->from_ns = MAX(m->query.from_ns, first_ns);
+    q->to_ns = MIN(m->query.to_ns - 1, last_ns) + 1;
+    return MIN(e, 0);
+}
+
+static int read_bars(struct joining *j)
+{
+    struct making *m = j->making;
+    int e;
+
+    j->query.type[0] = sluice_v1_EventType_BAR;
+    j->query.from_ns = m->from_ns;
+    e = dates_find(&j->dates, m->parts, &j->query, m->asked.from_date, 0, m->result)
+            ?: m->result->late;
+    dates_widen(&j->dates, &j->query);
+    if (m->request->bar_with_stored && periods_are_days(&m->periods) && m->asked.from_date == 0)
+        j->query.from_ns -= MIN(j->query.from_ns, DAY_NS); /* for a midnight further east */
+    if (m->request->bar_with_stored && periods_are_days(&m->periods) && m->asked.to_date == 0)
+        m->query.to_ns += MIN(UINT64_MAX - m->query.to_ns, DAY_NS);
+    m->query.from_ns = j->query.from_ns;
+    m->query.to_ns = MAX(m->query.to_ns, m->asked.to_ns); /* for bars without a date */
+    e = e ?: making_run(m, &m->query, narrow, &j->query) ?: making_events(m, &j->query, on_bar, j);
+    m->result->date_doubt = j->dates.doubt;
+    return e;
+}
+
+int stored_cover(struct making *m)
+{
+    const uint64_t from_ns = m->query.from_ns, to_ns = m->query.to_ns;
+    struct joining j = { .making = m, .query = m->query, .finds_cover = true };
+    const int e = read_bars(&j);
+
+    m->query.from_ns = from_ns; /* read_bars() has widened the range */
+    m->query.to_ns = to_ns;
+    bar_cover_merge(&m->cover);
+    free(j.length_ns);
+    return e;
+}
+
+/* Is one of these minutes with stored bars in the range? A few minutes in the hours before a date
+ * are taken for daily bars of a zone further east. */
+static bool has_minute_in_range(const struct making *m, const struct query_count *minutes, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        const uint64_t ns = minutes[i].minute * INDEX_MINUTE_NS;
+
+        if (ns + INDEX_MINUTE_NS > m->from_ns ||
+            (n <= DATES_DAILY_MINUTES_MAX && dates_include(&m->range, ns, DAY_NS)))
+            return true;
+    }
+    return false;
+}
+
+/* Warns if the range has stored bars of the named symbols that have trades, or of any symbol if
+ * none is named. It counts whole minutes and ignores the pattern, so that summaries can answer.
+ * The query's own result is complete by now, so a count that fails only warns, too. */
+static void warn_if_left_out(const struct joining *j)
+{
+    struct making *m = j->making;
+    struct query q = m->query;
+    struct query_result result = { 0 };
+    struct query_count *counts = NULL;
+    size_t n = 0;
+    int e;
+
+    q.symbols = 0;
+    for (uint32_t i = 0; m->query.symbols > 0 && i < j->lengths; i++) {
+        if (j->length_ns[i] == HAS_TRADES) {
+            assert(q.symbols < m->query.symbols);
+            snprintf(q.symbol[q.symbols++].text, sizeof q.symbol[0].text, "%.*s",
+                     m->symbols.at[i].bytes, m->symbols.at[i].text);
+        }
+    }
+    q.type[0] = sluice_v1_EventType_BAR;
+    if (m->asked.from_date != 0)
+        q.from_ns -= MIN(q.from_ns, DAY_NS);
+    q.from_ns -= q.from_ns % INDEX_MINUTE_NS;
+    if (q.to_ns < UINT64_MAX - INDEX_MINUTE_NS)
+        q.to_ns = roundup(q.to_ns, INDEX_MINUTE_NS);
+    q.match = NULL;
+    q.hole = NULL;
+    q.events_read_max = 0;
+    if (!making_may_have_bars(m->parts, &q))
+        return;
+    e = query_counts(m->parts, &q, GROUP_MINUTE, &counts, &n, &result);
+    if (e < 0 || result.late || has_minute_in_range(m, counts, n))
+        making_warn(m, BARS_STORED_LEFT_OUT);
+    free(counts);
+}
+
+int stored_add(struct making *m)
+{
+    struct joining j = { .making = m, .query = m->query };
+    uint32_t traded = 0;
+    int e = know_symbols(&j);
+
+    for (uint32_t i = 0; e == 0 && i < m->set.n; i++) {
+        m->set.at[i].has_ticks = true;
+        if (m->set.at[i].is_before || m->request->bar_with_stored)
+            continue;
+        traded += j.length_ns[m->set.at[i].symbol] != HAS_TRADES;
+        j.length_ns[m->set.at[i].symbol] = HAS_TRADES;
+    }
+    if (e == 0 && traded > 0)
+        warn_if_left_out(&j);
+    if (e == 0 && traded < MAX(j.query.symbols, 1))
+        e = read_bars(&j);
+    for (uint32_t i = 0; e == 0 && i < j.series.n; i++)
+        e = join(m, &j.last[i]);
+    free(j.length_ns);
+    free(j.last);
+    names_fini(&j.series);
+    return e;
+}

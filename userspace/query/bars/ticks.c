@@ -1,0 +1,365 @@
+/*
+ * ticks.c - adds trades or quotes to their bars. It joins the one-minute bars of the indexes where
+ * these answer the query, and reads single events everywhere else.
+ */
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/protobuf/wire.h"
+#include "proto/event.pb.h"
+#include "query/bars/patch.h"
+
+#define CONDITIONAL (SALE_FIRST | SALE_SAME_VENUE | SALE_OFFICIAL_OPEN | SALE_OFFICIAL_CLOSE)
+
+struct adding {
+    struct making *making;
+    bool minutes_suffice; /* as far as the options go */
+    bool has_sequences;   /* one of the trades or indexes so far */
+    struct opened *part;
+    uint64_t from_ns, to_ns; /* in that part */
+    bool by_minutes;
+    struct unpacked *patch; /* for the minutes of that part, or NULL */
+};
+
+/* --- single events ---------------------------------------------------------------------------- */
+
+/* Finds the bar of an event that counts at counts_ns. Returns 1, 0 if it has none, or an error. */
+static int find_bar(struct making *m, uint32_t symbol, const struct calendar *c, uint64_t ns,
+                    uint64_t counts_ns, struct bar **ret)
+{
+    bool is_before;
+    int e;
+
+    making_period(m, c, counts_ns);
+    if (!m->period.is_open || ns >= m->range.to_ns ||
+        (m->cover.n > 0 && bar_cover_has(&m->cover, symbol, ns)))
+        return 0;
+    is_before = ns < m->range.from_ns;
+    e = bar_set_get(&m->set, symbol, is_before ? 0 : m->period.time_ns, is_before, ret);
+    if (e == 0 && (*ret)->calendar == NULL)
+        (*ret)->calendar = c;
+    return e < 0 ? e : 1;
+}
+
+/* Decides those parts of a rule that depend on the options. */
+static unsigned rule_here(const struct making *m, unsigned rule, uint32_t venue)
+{
+    if ((m->periods.sessions & ~(1u << SESSION_REGULAR)) == 0) {
+        rule |= (rule & SALE_OPEN_CLOSE_EXTENDED) != 0 ? SALE_NO_OPEN_CLOSE : 0;
+        rule |= (rule & SALE_HIGH_LOW_EXTENDED) != 0 ? SALE_NO_HIGH_LOW : 0;
+    }
+    if (venue == m->listing_venue)
+        return rule & ~SALE_SAME_VENUE;
+    return (rule & SALE_LISTING_ONLY) != 0 ? rule | SALE_NO_OPEN_CLOSE | SALE_NO_HIGH_LOW : rule;
+}
+
+static int add_trade(struct making *m, const struct detail *d, const struct trade *t, uint64_t ns)
+{
+    const unsigned nothing = SALE_NO_OPEN_CLOSE | SALE_NO_HIGH_LOW | SALE_NO_VOLUME;
+    struct bar_price p = { t->price, ns, d->number[sluice_v1_Trade_sequence_tag],
+                           .source = d->source };
+    const struct calendar *c;
+    struct bar *b;
+    int e = making_venue(m, d, sluice_v1_Trade_venue_tag, &p.venue, &c);
+    const unsigned rule = rule_here(m, t->rule, p.venue);
+
+    if (e < 0 || (rule & nothing) == nothing)
+        return e;
+    e = find_bar(m, d->symbol, c, ns,
+                 (rule & SALE_AUCTION) != 0 ? periods_auction_ns(&m->periods, c, ns) : ns, &b);
+    if (e <= 0)
+        return e;
+    m->result->events += !b->is_before;
+    if ((rule & SALE_NO_VOLUME) == 0) {
+        b->trades++;
+        decimal_add(&b->volume, t->size, t->size_scale);
+        if (m->request->bar_vwap)
+            turnover_add(&b->turnover, t->price, t->size, t->size_scale);
+    }
+    if ((rule & SALE_NO_HIGH_LOW) == 0)
+        bar_add_high_low(b, t->price, t->price);
+    if ((rule & SALE_NO_OPEN_CLOSE) != 0)
+        return 0;
+    return (rule & CONDITIONAL) != 0 ? bar_add_conditional(&m->set, b, p, rule)
+                                     : bar_add_open_close(&m->set, b, p, p);
+}
+
+static int on_trade(void *arg, const struct event_out *event, bool matches)
+{
+    struct adding *a = arg;
+    struct making *m = a->making;
+    const struct change *change = amendments_change(&m->changes, event);
+    struct detail d;
+    struct trade t;
+    int e = change != NULL ? change->counts : matches;
+
+    if (e == 1 && m->has_hidden_trades)
+        e = making_is_trade(m, event);
+    if (e == 1)
+        e = making_detail(m, event, sluice_v1_Event_trade_tag, &d);
+    if (e <= 0 || !making_trade(m, &d, &t))
+        return MIN(e, 0);
+    a->has_sequences |= d.number[sluice_v1_Trade_sequence_tag] != 0;
+    return add_trade(m, &d, change != NULL ? &change->trade : &t, event->time_ns);
+}
+
+/* False if the quote lacks a side that the price needs. */
+static bool quote_price(const struct detail *d, sluice_v1_QueryRequest_Price which, __int128 *ret)
+{
+    const uint64_t *n = d->number;
+    const uint32_t scale = (uint32_t)n[sluice_v1_Quote_price_scale_tag];
+    const bool has_bid = n[sluice_v1_Quote_bid_price_tag] || n[sluice_v1_Quote_bid_size_tag];
+    const bool has_ask = n[sluice_v1_Quote_ask_price_tag] || n[sluice_v1_Quote_ask_size_tag];
+    __int128 bid, ask;
+
+    if (scale > DECIMAL_SCALE_MAX)
+        return false;
+    bid = decimal_of(wire_unzigzag(n[sluice_v1_Quote_bid_price_tag]), scale);
+    ask = decimal_of(wire_unzigzag(n[sluice_v1_Quote_ask_price_tag]), scale);
+    switch (which) {
+    case sluice_v1_QueryRequest_Price_BID:
+        *ret = bid;
+        return has_bid;
+    case sluice_v1_QueryRequest_Price_ASK:
+        *ret = ask;
+        return has_ask;
+    case sluice_v1_QueryRequest_Price_MID: /* rounded half to even */
+        *ret = ((bid + ask) >> 1) + (((bid + ask) & 3) == 3);
+        return has_bid && has_ask;
+    default:
+        *ret = ask - bid;
+        return has_bid && has_ask;
+    }
+}
+
+static int on_quote(void *arg, const struct event_out *event, bool matches)
+{
+    struct making *m = ((struct adding *)arg)->making;
+    struct bar_price p = { .ns = event->time_ns };
+    const struct calendar *c;
+    struct detail d;
+    struct bar *b;
+    int e = matches ? making_detail(m, event, sluice_v1_Event_quote_tag, &d) : 0;
+
+    if (e <= 0 || !quote_price(&d, m->request->bar_price, &p.price))
+        return MIN(e, 0);
+    p.source = d.source;
+    p.sequence = d.number[sluice_v1_Quote_sequence_tag];
+    e = making_venue(m, &d,
+                     detail_bytes(&d, sluice_v1_Quote_bid_venue_tag) > 0
+                         ? sluice_v1_Quote_bid_venue_tag
+                         : sluice_v1_Quote_ask_venue_tag,
+                     &p.venue, &c);
+    e = e ?: find_bar(m, d.symbol, c, p.ns, p.ns, &b);
+    if (e <= 0)
+        return e;
+    m->result->events++;
+    b->trades++;
+    bar_add_high_low(b, p.price, p.price);
+    return bar_add_open_close(&m->set, b, p, p);
+}
+
+static int read_ticks(struct adding *a, uint32_t row, uint64_t from_ns, uint64_t to_ns)
+{
+    const bool of_quotes = a->making->query.type[0] == sluice_v1_EventType_QUOTE;
+
+    return making_read(a->making, a->part, row, from_ns, to_ns, of_quotes ? on_quote : on_trade, a);
+}
+
+/* --- the bars of indexes ---------------------------------------------------------------------- */
+
+static int by_minute(const void *a, const void *b)
+{
+    const struct stale_minute *x = a, *y = b;
+
+    return COMPARE(x->minute, y->minute) ?: COMPARE(x->symbol, y->symbol);
+}
+
+/* The first stale minute that is not below this one, or one after all others. */
+static struct stale_minute next_stale(const struct making *m, struct stale_minute from)
+{
+    uint32_t low = 0, high = m->stales;
+
+    while (low < high) {
+        const uint32_t middle = low + (high - low) / 2;
+
+        if (by_minute(&m->stale[middle], &from) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low < m->stales ? m->stale[low] : (struct stale_minute){ UINT64_MAX, 0 };
+}
+
+static int add_minute(struct adding *a, uint32_t row, uint32_t symbol, const struct index_bar *more)
+{
+    struct making *m = a->making;
+    const struct stale_minute here = { more->minute, symbol }, stale = next_stale(m, here);
+    const uint64_t ns = more->minute * INDEX_MINUTE_NS;
+    struct bar *b;
+    int e;
+
+    if (by_minute(&stale, &here) == 0) /* a sound summary has no such minute */
+        return part_has_frames(a->part->part) ? -EILSEQ
+                                              : read_ticks(a, row, ns, ns + INDEX_MINUTE_NS);
+    if (more->trades == 0) /* a patch has removed them */
+        return 0;
+    e = find_bar(m, symbol, m->calendar, more->first_ns, more->first_ns, &b);
+    if (e <= 0)
+        return e;
+    m->result->events += more->trades;
+    b->trades += more->trades;
+    decimal_join(&b->volume, &more->volume);
+    bar_add_high_low(b, more->high, more->low);
+    return bar_add_open_close(
+        &m->set, b, (struct bar_price){ more->open, more->first_ns, .source = BAR_SOURCE_INDEX },
+        (struct bar_price){ more->close, more->last_ns, .source = BAR_SOURCE_INDEX });
+}
+
+static int add_row(void *arg, uint32_t row)
+{
+    struct adding *a = arg;
+    const struct opened *o = a->part;
+    const uint64_t first =
+        o->part->time_min >= a->from_ns ? 0 : (a->from_ns + INDEX_MINUTE_NS - 1) / INDEX_MINUTE_NS;
+    const uint64_t end = o->part->time_max < a->to_ns ? UINT64_MAX : a->to_ns / INDEX_MINUTE_NS;
+    struct index_symbol name;
+    const struct index_bar *bar;
+    struct patch_cursor patch;
+    struct index_list l;
+    int64_t symbol;
+    int e;
+
+    if (!a->by_minutes || first >= end)
+        return read_ticks(a, row, a->from_ns, a->to_ns);
+    e = index_get_symbol(o->index, row, &name);
+    symbol = e ?: names_get(&a->making->symbols, 0, name.name, name.name_bytes);
+    if (symbol < 0)
+        return (int)symbol;
+    patch = patch_cursor_of(a->patch, &name);
+    if (first > 0)
+        e = read_ticks(a, row, a->from_ns, first * INDEX_MINUTE_NS);
+    e = e ?: index_bars_open(&l, o->index, row);
+    while (e == 0 && (e = index_bars_next(&l, &bar)) == 1) {
+        e = bar->minute >= first && bar->minute < end
+                ? add_minute(a, row, (uint32_t)symbol, patch_apply(&patch, bar))
+                : 0;
+        if (bar->minute >= end)
+            break;
+    }
+    if (e == 0 && end != UINT64_MAX)
+        e = read_ticks(a, row, end * INDEX_MINUTE_NS, a->to_ns);
+    return e;
+}
+
+static bool wants_any_kind(const struct opened *o)
+{
+    return memchr(o->kinds, 1, o->index->header.kinds) != NULL;
+}
+
+/* Gets a->patch for a part whose bars include unwanted trades. Only parts with withdrawals get
+ * one. */
+static int find_patch(struct adding *a, const struct opened *o, struct whole_minutes minutes)
+{
+    if (minutes.from_ns >= minutes.to_ns || !wants_any_kind(o) ||
+        !withdrawn_meets(query_withdrawn(&a->making->query), o->part->first, o->part->next - 1))
+        return 0;
+    return patch_get(a->making, o, minutes, &a->patch);
+}
+
+/* The bars of an index do not distinguish sources, and before version 5 they ignore `sequence`.
+ * They also lack the trades in its kinds of amendments. Whether a summary has any cannot be learnt
+ * from its frames, whose kinds are made anew; these were read for the amendments anyway. */
+static int may_use_minutes(struct adding *a, const struct opened *o, uint64_t from_ns,
+                           uint64_t to_ns, bool *ret)
+{
+    struct unpacked *previous = a->patch; /* held, as a summary is asked twice */
+    bool needs_patch = o->divided != NULL;
+    struct index_kind kind;
+    int e = 0;
+
+    *ret = a->minutes_suffice && opened_is_whole(o, &a->making->query) &&
+           (part_has_frames(o->part) || o->index->header.version >= 5);
+    for (uint32_t i = 0; *ret && i < o->index->header.kinds; i++) {
+        e = index_get_kind(o->index, i, &kind);
+        *ret = e == 0;
+        if (e < 0 || kind.type != sluice_v1_EventType_TRADE)
+            continue;
+        if ((kind.flags & KIND_AMENDS) != 0) {
+            *ret = !a->making->has_hidden_trades && !part_has_frames(o->part);
+            continue;
+        }
+        needs_patch |= !opened_wants(o, i);
+        a->has_sequences |= (kind.flags & KIND_SEQUENCED) != 0;
+    }
+    a->patch = NULL;
+    if (*ret && needs_patch) {
+        e = find_patch(a, o, visible_minutes(o->part, from_ns, to_ns));
+        *ret = a->patch != NULL;
+    }
+    unpacked_put(previous);
+    return e;
+}
+
+static int summary_suffices(void *arg, const struct opened *o, bool *ret)
+{
+    struct adding *a = arg;
+    const struct stale_minute first = { o->part->time_min / INDEX_MINUTE_NS, 0 };
+
+    *ret = false;
+    if (next_stale(a->making, first).minute <= o->part->time_max / INDEX_MINUTE_NS)
+        return 0;
+    return may_use_minutes(a, o, a->making->query.from_ns, a->making->query.to_ns, ret);
+}
+
+static int add_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns)
+{
+    struct adding *a = arg;
+
+    if (!wants_any_kind(o))
+        return 0;
+    a->part = o;
+    a->from_ns = from_ns;
+    a->to_ns = to_ns;
+    return may_use_minutes(a, o, from_ns, to_ns, &a->by_minutes)
+               ?: making_rows(a->making, o, add_row, a);
+}
+
+static int add_all(struct making *m, void *arg)
+{
+    bar_set_fini(&m->set);
+    m->result->events = 0;
+    if (m->stales > 0)
+        qsort(m->stale, m->stales, sizeof *m->stale, by_minute);
+    return run_aggregate(&m->run, &(struct aggregate){ add_part, summary_suffices, arg });
+}
+
+int ticks_add(struct making *m)
+{
+    const uint32_t stales = m->stales;
+    struct adding a = {
+        .making = m,
+        .minutes_suffice = m->query.type[0] == sluice_v1_EventType_TRADE &&
+                           m->periods.length_s % 60 == 0 && !m->request->bar_vwap &&
+                           !m->cover.divides_minutes && m->request->bar_conditions[0] == '\0' &&
+                           (m->calendars == NULL || m->calendar != NULL),
+    };
+    int e = making_run(m, &m->query, add_all, &a);
+
+#ifdef PLANT_BARS_TIES_BY_SEGMENT
+    a.has_sequences = false;
+#endif
+    /* If two parts have trades at a bar's first or last timestamp, only these tell their order. */
+    for (uint32_t i = 0; e == 0 && a.has_sequences && i < m->set.n; i++) {
+        const struct bar *b = &m->set.at[i];
+
+        if (b->open_is_tied && b->high != b->low)
+            e = making_stale(m, b->symbol, b->open.ns);
+        if (e == 0 && b->close_is_tied && b->high != b->low)
+            e = making_stale(m, b->symbol, b->close.ns);
+    }
+    if (e == 0 && m->stales > stales)
+        e = making_run(m, &m->query, add_all, &a);
+    unpacked_put(a.patch);
+    return e;
+}

@@ -1,0 +1,355 @@
+/*
+ * counts.c - query_counts(): adds up the indexes' counts by minute, and looks at single events only
+ * where the range divides a minute, or where a pattern has to be asked. The counts of a part with
+ * withdrawn events are cached.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "query/engine/visible.h"
+#include "query/index/format/names.h"
+
+struct groups {
+    struct names names;
+    uint64_t *events; /* by the numbers of the names */
+    uint32_t room;
+};
+
+struct counting {
+    struct run run;
+    uint64_t from_ns, to_ns; /* in the current part */
+    enum query_group group;
+    struct groups groups; /* over all parts */
+    /* Counts in the current part: by the symbol's row, or by kind. */
+    uint64_t *here;
+    struct index_cache cache; /* of its symbols */
+    struct selection selection;
+};
+
+static void groups_fini(struct groups *g)
+{
+    names_fini(&g->names);
+    free(g->events);
+    *g = (struct groups){ 0 };
+}
+
+/* Adds n events to the group (tag, text). */
+static int add(struct counting *c, uint8_t tag, const void *text, size_t bytes, uint64_t n)
+{
+    int64_t number = names_get(&c->groups.names, tag, text, bytes);
+
+    if (number < 0)
+        return -ENOMEM;
+    if (number >= QUERY_GROUPS_MAX)
+        return -E2BIG;
+    if (number >= c->groups.room) {
+        uint32_t room = c->groups.room ? 2 * c->groups.room : 256;
+        uint64_t *events = realloc(c->groups.events, room * sizeof *events);
+
+        if (events == NULL)
+            return -ENOMEM;
+        memset(events + c->groups.room, 0, (room - c->groups.room) * sizeof *events);
+        c->groups.events = events;
+        c->groups.room = room;
+    }
+    c->groups.events[number] += n;
+    c->run.result->events += n;
+    return 0;
+}
+
+static int take(struct counting *c, uint64_t minute, uint32_t kind, uint32_t row, uint64_t n)
+{
+    switch (c->group) {
+    case GROUP_MINUTE:
+        return add(c, 0, &minute, sizeof minute, n);
+    case GROUP_SYMBOL:
+        c->here[row] += n;
+        return 0;
+    case GROUP_TYPE:
+    case GROUP_SOURCE:
+        c->here[kind] += n;
+        return 0;
+    default:
+        return add(c, 0, "", 0, n);
+    }
+}
+
+/* --- a part ----------------------------------------------------------------------------------- */
+
+static int count_single(struct counting *c, struct opened *o, uint32_t row, uint64_t from_ns,
+                        uint64_t to_ns)
+{
+    struct selection *s = &c->selection;
+    struct event_out event;
+    int e;
+
+    if (!part_overlaps(o->part, from_ns, to_ns))
+        return 0;
+    e = selection_open(s, &c->run, o->part, o, row, from_ns, to_ns, false);
+    while (e == 0 && (e = selection_next(s, &c->run)) == 1) {
+        e = c->run.query->match != NULL ? selection_read(s, &c->run, &event) : 1;
+        if (e == 1)
+            e = take(c, s->at.time_ns / INDEX_MINUTE_NS, s->at.kind, s->at.symbol, 1);
+    }
+    selection_close(s);
+    return e;
+}
+
+/* Counts the minutes from first on and below end. */
+static int count_minutes(struct counting *c, struct opened *o, uint32_t row, uint64_t first,
+                         uint64_t end)
+{
+    struct index_count count;
+    struct index_symbol symbol;
+    struct index_list l;
+    int e;
+
+    if (first == 0 && end == UINT64_MAX && o->kinds == NULL &&
+        (c->group == GROUP_NONE || c->group == GROUP_SYMBOL)) {
+        e = index_get_symbol_next(o->index, &c->cache, row, &symbol);
+        return e == 0 ? take(c, 0, 0, row, symbol.events) : e;
+    }
+    e = index_counts_open(&l, o->index, row);
+    while (e == 0 && (e = index_counts_next(&l, &count)) == 1) {
+        if (count.minute >= end)
+            return 0;
+        e = count.minute >= first && opened_wants(o, count.kind)
+                ? take(c, count.minute, count.kind, row, count.events)
+                : 0;
+    }
+    return e;
+}
+
+static int count_row(struct counting *c, struct opened *o, uint32_t row)
+{
+    const struct query *q = c->run.query;
+    uint64_t first =
+        o->part->time_min >= c->from_ns ? 0 : (c->from_ns + INDEX_MINUTE_NS - 1) / INDEX_MINUTE_NS;
+    uint64_t end = o->part->time_max < c->to_ns ? UINT64_MAX : c->to_ns / INDEX_MINUTE_NS;
+    int e;
+
+    if (!opened_is_whole(o, q) || o->divided != NULL || first >= end)
+        return count_single(c, o, row, c->from_ns, c->to_ns);
+    /* The list of all symbols does not say how many events of a minute each symbol has. */
+    if (c->group == GROUP_SYMBOL && row == INDEX_ALL) {
+        e = 0;
+        for (uint32_t i = 1; e == 0 && i <= o->index->header.symbols; i++)
+            e = count_minutes(c, o, i, first, end);
+    } else {
+        e = count_minutes(c, o, row, first, end);
+    }
+    if (e == 0 && first > 0)
+        e = count_single(c, o, row, c->from_ns, first * INDEX_MINUTE_NS);
+    if (e == 0 && end != UINT64_MAX)
+        e = count_single(c, o, row, end * INDEX_MINUTE_NS, c->to_ns);
+    return e;
+}
+
+/* Adds the counts by the index's own numbers to the groups. */
+static int take_part(struct counting *c, struct opened *o)
+{
+    const struct index_header *h = &o->index->header;
+    uint32_t n = c->group == GROUP_SYMBOL ? h->symbols + 1 : h->kinds;
+    struct index_symbol symbol;
+    struct index_kind kind;
+    int e = 0;
+
+    for (uint32_t i = 0; e == 0 && i < n; i++) {
+        if (c->here[i] == 0)
+            continue;
+        e = c->group == GROUP_SYMBOL ? index_get_symbol_next(o->index, &c->cache, i, &symbol)
+                                     : index_get_kind(o->index, i, &kind);
+        if (e < 0)
+            return e;
+        if (c->group == GROUP_SYMBOL)
+            e = add(c, 0, symbol.name, symbol.name_bytes, c->here[i]);
+        else if (c->group == GROUP_TYPE)
+            e = add(c, kind.type, "", 0, c->here[i]);
+        else
+            e = add(c, 0, kind.source, kind.source_bytes, c->here[i]);
+    }
+    return e;
+}
+
+static int count_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns)
+{
+    struct counting *c = arg;
+    const struct query *q = c->run.query;
+    const struct index_header *h = &o->index->header;
+    bool local = c->group != GROUP_NONE && c->group != GROUP_MINUTE;
+    int e = 0;
+
+    if (o->kinds != NULL && memchr(o->kinds, 1, h->kinds) == NULL)
+        return 0; /* the part has none of the wanted types and sources */
+    c->from_ns = from_ns;
+    c->to_ns = to_ns;
+    c->cache.number = 0;
+    if (local && (c->here = calloc((size_t)h->symbols + h->kinds + 2, sizeof *c->here)) == NULL)
+        return -ENOMEM;
+    if (q->symbols == 0)
+        e = count_row(c, o, INDEX_ALL);
+    for (unsigned i = 0; e == 0 && i < q->symbols; i++) {
+        uint32_t row;
+
+        e = index_find_symbol(o->index, q->symbol[i].text, strlen(q->symbol[i].text), &row);
+        e = e == 1 ? count_row(c, o, row) : e;
+    }
+    if (e == 0 && local)
+        e = take_part(c, o);
+    free(c->here);
+    c->here = NULL;
+    return e;
+}
+
+/* --- a part with withdrawn events ------------------------------------------------------------- */
+
+static void groups_free(void *groups)
+{
+    groups_fini(groups);
+    free(groups);
+}
+
+/* Counts whole minutes of a part into groups of their own, and adds those to the cache. */
+static int cache_counts(struct counting *c, struct opened *o, struct whole_minutes minutes,
+                        struct unpacked_key key, struct unpacked **ret)
+{
+    const struct groups all = c->groups;
+    const uint64_t events = c->run.result->events;
+    struct groups *own = malloc(sizeof *own);
+    int e;
+
+    if (own == NULL)
+        return -ENOMEM;
+    c->groups = (struct groups){ 0 };
+    e = o->divided != NULL ? visible_walk(&c->run, o->part, minutes, count_part, c)
+                           : count_part(c, o, minutes.from_ns, minutes.to_ns);
+    *own = c->groups;
+    c->groups = all;
+    c->run.result->events = events;
+    if (e != 0) {
+        groups_free(own);
+        return e;
+    }
+    *ret = unpacked_add(key, own,
+                        own->names.room * sizeof *own->names.at +
+                            own->names.slots * sizeof *own->names.slot +
+                            own->room * sizeof *own->events,
+                        groups_free);
+    return *ret != NULL ? 0 : -ENOMEM;
+}
+
+static int count_cached(struct counting *c, struct opened *o, struct whole_minutes minutes)
+{
+    const struct unpacked_key key =
+        visible_key(o, c->run.query, minutes, UNPACKED_VISIBLE_COUNTS, c->group);
+    struct unpacked *cached = unpacked_get(key);
+    int e = cached == NULL ? cache_counts(c, o, minutes, key, &cached) : 0;
+    const struct groups *g = e == 0 ? cached->data : NULL;
+
+    for (uint32_t i = 0; e == 0 && i < g->names.n; i++) {
+        const struct name *name = &g->names.at[i];
+
+        e = add(c, name->tag, name->text, name->bytes, g->events[i]);
+    }
+    unpacked_put(cached);
+    return e;
+}
+
+static int count_visible(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns)
+{
+    const struct whole_minutes minutes = visible_minutes(o->part, from_ns, to_ns);
+    struct counting *c = arg;
+    const bool is_masked = o->kinds != NULL && withdrawn_meets(query_withdrawn(c->run.query),
+                                                               o->part->first, o->part->next - 1);
+    int e;
+
+    if ((o->divided == NULL && !is_masked) || !opened_is_whole(o, c->run.query) ||
+        minutes.from_ns >= minutes.to_ns)
+        return count_part(c, o, from_ns, to_ns);
+    e = count_cached(c, o, minutes);
+    if (e == 0 && from_ns < minutes.from_ns)
+        e = count_part(c, o, from_ns, minutes.from_ns);
+    if (e == 0 && minutes.to_ns < to_ns)
+        e = count_part(c, o, minutes.to_ns, to_ns);
+    return e;
+}
+
+/* --- the whole -------------------------------------------------------------------------------- */
+
+static int by_minute(const void *a, const void *b)
+{
+    const struct query_count *x = a, *y = b;
+
+    return (x->minute > y->minute) - (x->minute < y->minute);
+}
+
+static int by_events(const void *a, const void *b)
+{
+    const struct query_count *x = a, *y = b;
+
+    if (x->events != y->events)
+        return x->events < y->events ? 1 : -1;
+    return x->type != y->type ? x->type - y->type : strcmp(x->name.text, y->name.text);
+}
+
+static int give(struct counting *c, struct query_count **ret_groups, size_t *ret_n)
+{
+    struct query_count *groups = calloc(c->groups.names.n + 1, sizeof *groups);
+
+    if (groups == NULL)
+        return -ENOMEM;
+    for (uint32_t i = 0; i < c->groups.names.n; i++) {
+        const struct name *name = &c->groups.names.at[i];
+
+        groups[i].events = c->groups.events[i];
+        groups[i].type = name->tag;
+        if (c->group == GROUP_MINUTE)
+            memcpy(&groups[i].minute, name->text, sizeof groups[i].minute);
+        else
+            memcpy(groups[i].name.text, name->text, name->bytes);
+    }
+    if (c->groups.names.n > 0)
+        qsort(groups, c->groups.names.n, sizeof *groups,
+              c->group == GROUP_MINUTE ? by_minute : by_events);
+    *ret_groups = groups;
+    *ret_n = c->groups.names.n;
+    return 0;
+}
+
+int query_counts(struct parts *p, const struct query *q, enum query_group group,
+                 struct query_count **ret_groups, size_t *ret_n, struct query_result *ret)
+{
+    return query_counts_together(p, q, 1, group, ret_groups, ret_n, ret);
+}
+
+int query_counts_together(struct parts *p, const struct query *q, size_t queries,
+                          enum query_group group, struct query_count **ret_groups, size_t *ret_n,
+                          struct query_result *ret)
+{
+    struct counting *c = calloc(1, sizeof *c);
+    bool again;
+    int e;
+
+    if (c == NULL)
+        return -ENOMEM;
+    do {
+        *ret = (struct query_result){ 0 };
+        c->group = group;
+        e = run_begin(&c->run, p, q, ret);
+        for (size_t i = 0; e == 0 && i < queries; i++) {
+            c->run.query = &q[i];
+            e = run_aggregate(&c->run, &(struct aggregate){ .add = count_visible, .arg = c });
+        }
+        *ret_groups = NULL;
+        *ret_n = 0;
+        if (e == 0)
+            e = give(c, ret_groups, ret_n);
+        run_end(&c->run);
+        groups_fini(&c->groups);
+        again = run_again(&c->run, &e);
+    } while (again);
+    e = run_result(&c->run, e); /* late or full: there are no groups */
+    free(c);
+    return e;
+}

@@ -1,0 +1,125 @@
+/*
+ * filter.c - compares single events with the names and the pattern of a request; see filter.h.
+ */
+#include "query/engine/filter.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/hash.h"
+#include "pattern/pattern.h"
+#include "proto/event.pb.h"
+
+void filter_init(struct filter *f, const struct query *q)
+{
+    f->query = q;
+    for (unsigned i = 0; i < q->symbols; i++)
+        f->symbol_hash[i] = hash_symbol(q->symbol[i].text, strlen(q->symbol[i].text));
+}
+
+static bool is_text(const uint8_t *data, uint32_t bytes, const char *text)
+{
+    return bytes == strlen(text) && (bytes == 0 || memcmp(data, text, bytes) == 0);
+}
+
+static bool wants_names(const struct filter *f, const struct block_view *view, uint32_t slot)
+{
+    const struct block_desc *d = &view->desc[slot];
+    const struct query *q = f->query;
+    bool source = q->sources == 0, symbol = q->symbols == 0, may_be = symbol;
+    struct event_names n;
+
+    for (unsigned i = 0; i < q->symbols; i++)
+        may_be |= d->symbol_hash == f->symbol_hash[i];
+    if (!may_be)
+        return false;
+    if (source && symbol)
+        return true;
+    if (event_names_find(&n, view->payload + d->offset, d->bytes) < 0)
+        return false;
+    for (unsigned i = 0; i < q->sources; i++)
+        source |= is_text(n.source, n.source_bytes, q->source[i].text);
+    for (unsigned i = 0; i < q->symbols; i++)
+        symbol |= is_text(n.symbol, n.symbol_bytes, q->symbol[i].text);
+    return source && symbol;
+}
+
+bool filter_wants(const struct filter *f, const struct block_view *view, uint32_t slot)
+{
+    const struct block_desc *d = &view->desc[slot];
+    const struct query *q = f->query;
+    bool type = q->types == 0;
+
+    if (d->timestamp_ns < q->from_ns || d->timestamp_ns >= q->to_ns)
+        return false;
+    for (unsigned i = 0; i < q->types; i++)
+        type |= q->type[i] == d->type;
+    return type && wants_names(f, view, slot);
+}
+
+int matcher_init(struct matcher *m, const char *text, char error[MATCHER_ERROR_BYTES])
+{
+    struct text_fault fault = { 0 };
+    int e = 0;
+
+    if (text[0] == '\0' && m->other_types == 0)
+        return 0;
+    if (text[0] != '\0')
+        e = pattern_compile(&m->pattern, text, strlen(text), PATTERN_OF_EVENTS, &fault);
+    if (e == -EINVAL)
+        snprintf(error, MATCHER_ERROR_BYTES, "the pattern, line %u, column %u: %.400s", fault.line,
+                 fault.column, fault.sentence);
+    if (e < 0)
+        return e;
+    m->view = malloc(sizeof *m->view);
+    return m->view != NULL ? 0 : -ENOMEM;
+}
+
+void matcher_add_other_type(struct matcher *m, const char *name)
+{
+    assert(m->other_types < QUERY_NAMES_MAX && m->view == NULL);
+    snprintf(m->other_type[m->other_types++], sizeof m->other_type[0], "%s", name);
+}
+
+void matcher_fini(struct matcher *m)
+{
+    pattern_free(m->pattern);
+    free(m->view);
+}
+
+bool matcher_asks_for_risk(const struct matcher *m)
+{
+    return m->pattern != NULL && pattern_asks_for(m->pattern, "risk");
+}
+
+static bool wants_type(const struct matcher *m)
+{
+    const struct event_extra *x;
+
+    if (m->other_types == 0 ||
+        m->view->top[sluice_v1_Event_type_tag].number != sluice_v1_EventType_OTHER)
+        return true;
+    x = event_view_extra(m->view);
+    for (unsigned i = 0; i < m->other_types; i++) {
+        if (is_text((const uint8_t *)x->type, x->type_bytes, m->other_type[i]))
+            return true;
+    }
+    return false;
+}
+
+int matcher_matches(void *matcher, const struct event_out *event)
+{
+    struct matcher *m = matcher;
+    int e;
+
+    if (m->view == NULL)
+        return 1;
+    e = event_view_init(m->view, event->event, event->event_bytes, event->enrichment,
+                        event->enrichment_bytes, m->type_name);
+    if (e < 0 || !wants_type(m))
+        return e;
+    return m->pattern != NULL ? pattern_match_event(m->pattern, m->view) : 1;
+}

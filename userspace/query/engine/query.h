@@ -1,0 +1,160 @@
+/*
+ * query.h - finds events, and counts them.
+ *
+ * Events come in the order of their times, and where these are equal in the order of the log. The
+ * indexes say where they are. Only events that are given out, or that a pattern has to look at, are
+ * read. In the order of the log, whole records are read.
+ *
+ * Thread:  any, several queries at a time over one struct parts.
+ * Memory:  120 KiB for each segment that is read at the same time, which are those whose times
+ *          overlap; at most QUERY_FRAMES_MAX frames of packs; QUERY_GROUPS_MAX groups or bars.
+ * Limits:  a query ends at its deadline, or after it has looked at events_read_max events, and says
+ *          so.
+ * Errors:  -EILSEQ: damage; -EFBIG: see PARTS_WITHOUT_BYTES_MAX; -E2BIG: too many groups;
+ *          -EREMOTEIO and -ENOKEY: a pack cannot be read now, and tiers_error() says why.
+ */
+#ifndef SLUICE_STORE_QUERY_QUERY_H
+#define SLUICE_STORE_QUERY_QUERY_H
+
+#include "store/event_out.h"
+#include "query/follow/position.h"
+#include "query/engine/parts.h"
+#include "store/expiry.h"
+
+#define QUERY_NAMES_MAX  32u
+#define QUERY_FRAMES_MAX 32u
+#define QUERY_GROUPS_MAX 1000000u
+
+struct query_name {
+    char text[INDEX_SYMBOL_BYTES + 1]; /* a source is shorter */
+};
+
+struct query_place {
+    uint64_t index; /* 0: none */
+    uint32_t slot;
+    uint64_t epoch; /* only of this source; 0: of any */
+};
+
+struct gaps_question;
+struct run;
+
+/* As gaps_count() of store/gaps/list.h. Without the function, no gaps are known. */
+struct query_gaps {
+    uint32_t (*count)(void *arg, const struct gaps_question *q);
+    void *arg;
+};
+
+/* The work that a query has done so far, for another thread to read. */
+struct query_progress {
+    _Atomic uint64_t events, indexes;
+};
+
+struct query {
+    /* An event has to fit one of each kind. An empty list fits all events. */
+    struct query_name symbol[QUERY_NAMES_MAX], source[QUERY_NAMES_MAX];
+    uint8_t type[QUERY_NAMES_MAX];
+    unsigned symbols, sources, types;
+    uint64_t from_ns, to_ns;     /* to_ns: not included; UINT64_MAX: no end */
+    uint64_t last;               /* highest index of the log that counts */
+    uint64_t first;              /* lowest one; counts skip only whole segments before it */
+    uint64_t history;            /* of the log that has `last` */
+    const struct expiry *expiry; /* events that have expired are not there; NULL: all are */
+    /* Does the event match? 1, 0 or a negative errno. NULL: all do. */
+    int (*match)(void *arg, const struct event_out *event);
+    void *match_arg;
+    /* For query_events() of named symbols, oldest first: the next moment, from time_ns on, at which
+     * their last events are needed. Those that others replace until then may be left out. */
+    uint64_t (*needed_at)(void *arg, uint64_t time_ns);
+    void *needed_arg;
+    /* Lets one query go on with the frames that the one before has unpacked ahead. Or NULL. */
+    struct frame_reader *frames;
+    /* Cancels and corrections of trades; this needs a type, and an order by time. */
+    enum { AMENDMENTS_TOO, AMENDMENTS_NONE, AMENDMENTS_ONLY } amendments;
+    uint64_t deadline_ns;            /* monotonic; 0: none */
+    uint64_t events_read_max;        /* 0: no limit */
+    const _Atomic bool *stop;        /* may be NULL; true ends it: -ECANCELED */
+    struct query_progress *progress; /* may be NULL */
+    /* Called before the query may have to wait for the bucket. May be NULL. */
+    void (*on_cold)(void *arg);
+    void *on_cold_arg;
+    /* If not NULL, the query leaves out lost packs, and notes here the first one that it needed.
+     * Otherwise it fails there. */
+    const struct tiers_hole **hole;
+    /* Is this packed segment left out, although its times are wanted? NULL: none is. */
+    bool (*skips)(void *arg, struct run *r, struct part *part);
+    void *skips_arg;
+    struct query_gaps gaps;
+};
+
+static inline const struct withdrawn *query_withdrawn(const struct query *q)
+{
+    return q->expiry != NULL ? q->expiry->withdrawn : NULL;
+}
+
+/* A result that is kept for later queries is valid only for those with the same value. It changes
+ * when the log is cut, and with the list of withdrawals. */
+static inline uint64_t query_history(const struct query *q)
+{
+    return q->history + withdrawn_digest(query_withdrawn(q));
+}
+
+/* Why a daily bar at a bound may be that of another date: see query/bars/dates.h. */
+enum date_doubt { DATE_IS_SURE, DATE_IS_AMBIGUOUS, DATE_IS_UNREAD };
+
+struct query_result {
+    uint64_t events;      /* given, or counted */
+    uint64_t events_read; /* looked at one by one */
+    bool late, full;      /* ended by deadline_ns, by events_read_max; what was given is right */
+    /* By query_answer(): the last event that was given, and whether its receiver ended there. */
+    struct query_place last;
+    bool cut;
+    uint32_t gaps; /* for a book: those of producers since its snapshot */
+    /* For bars: does a bound lie within one of them? And the range, which dates may have moved. */
+    bool from_cuts_bar, to_cuts_bar;
+    uint64_t bars_from_ns, bars_to_ns; /* bars_to_ns 0: the answer has no such range */
+    uint32_t bar_warnings;             /* a bit for each enum bar_warning */
+    enum date_doubt date_doubt;
+    /* In the order of the log: the wanted events that have expired, and the reason for an error. */
+    uint64_t expired;
+    struct follow_fault fault;
+    bool needs_lost_pack; /* query_answer() has failed at a pack whose loss was accepted */
+};
+
+/* Gives this event, without its risk score, to each(), which may be NULL. Returns 0 or the result
+ * of each(), -ENOENT if the event is not in the log, or another negative errno. */
+int query_find_event(struct parts *p, const struct query *q, struct query_place place,
+                     int (*each)(void *arg, const struct event_out *event), void *arg);
+/* Finds the epoch of that record, or of the last one if the log ends before it. Returns 0, -ENOENT
+ * if the record was removed, or another negative errno. */
+int query_epoch_at(struct parts *p, const struct query *q, uint64_t index, uint64_t *ret);
+
+/* Gives events to each(), which returns 0 to continue, 1 to end, or a negative errno. limit 0: all.
+ * after: begins behind this event. -ENOENT: there is no such event. */
+int query_events(struct parts *p, const struct query *q, bool newest_first, uint64_t limit,
+                 struct query_place after, int (*each)(void *arg, const struct event_out *event),
+                 void *arg, struct query_result *ret);
+
+/* The same in the order of the log. */
+int query_log_order(struct parts *p, const struct query *q, uint64_t limit,
+                    struct query_place after, int (*each)(void *arg, const struct event_out *event),
+                    void *arg, struct query_result *ret);
+
+enum query_group { GROUP_NONE, GROUP_TYPE, GROUP_SYMBOL, GROUP_SOURCE, GROUP_MINUTE };
+
+struct query_count {
+    uint64_t minute; /* since 1970 */
+    uint8_t type;
+    struct query_name name; /* symbol or source */
+    uint64_t events;
+};
+
+/* The groups are to be freed: minutes in order, others with the most events first. If the query has
+ * ended late or full, there are none. */
+int query_counts(struct parts *p, const struct query *q, enum query_group group,
+                 struct query_count **ret_groups, size_t *ret_n, struct query_result *ret);
+/* Adds up the counts of several queries, which differ only in their ranges and their match(). */
+int query_counts_together(struct parts *p, const struct query *q, size_t queries,
+                          enum query_group group, struct query_count **ret_groups, size_t *ret_n,
+                          struct query_result *ret);
+
+#endif

@@ -1,0 +1,227 @@
+/*
+ * share_lag.c - see share_lag.h.
+ */
+#include "query/engine/share_lag.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "base/clock.h"
+#include "query/engine/frames.h"
+
+#define NOTES_MAX 32u /* of one part */
+
+/* What one part adds to the lags. The part keeps it as a note. */
+struct tally {
+    struct part_note note;
+    uint64_t estimated;
+    struct share_lag of[];
+};
+
+static int count_list(const struct backlog *b, const struct part_list *list, struct share_lags *l);
+
+static bool is_inside(const struct part *part, const struct ingestion_id *at)
+{
+    return at->index >= part->first && at->index < part->next;
+}
+
+/* Hashes all that a part's tally depends on. The same positions give the same key, and so do all
+ * positions in front of the part. */
+static uint64_t key_of(const struct part *part, const struct share_lags *l)
+{
+    uint64_t key = l->shares;
+
+    for (uint32_t k = 0; k < l->shares; k++) {
+        const struct ingestion_id *at = &l->at[k];
+        const uint64_t state = at->index < part->first ? l->of[k].since_ns == 0
+                               : is_inside(part, at)
+                                   ? 3 + at->index * 2 * BLOCK_EVENTS_MAX + at->slot
+                                   : 2;
+
+        key = (key ^ key >> 29 ^ state) * 0x9e3779b97f4a7c15u + k;
+    }
+    return key;
+}
+
+/* Gives the share of each symbol's row, and counts all events of each share. */
+static int read_symbols(const struct index *x, uint32_t shares, uint8_t *ret_share_of_row,
+                        struct tally *t)
+{
+    struct index_cache cache = { .number = 0 };
+    struct index_symbol symbol;
+
+    for (uint32_t row = 1; row <= x->header.symbols; row++) {
+        const int e = index_get_symbol_next(x, &cache, row, &symbol);
+
+        if (e < 0)
+            return e;
+        ret_share_of_row[row] = (uint8_t)(hash_symbol(symbol.name, symbol.name_bytes) % shares);
+        t->of[ret_share_of_row[row]].events += symbol.events;
+    }
+    return 0;
+}
+
+/* Do the symbols' counts suffice? They tell neither where an event is, nor when the log took it. */
+static bool needs_events(const struct part *part, const struct share_lags *l, const struct tally *t)
+{
+    for (uint32_t k = 0; k < l->shares; k++) {
+        if (t->of[k].events > 0 && l->at[k].index < part->next && l->of[k].since_ns == 0)
+            return true;
+    }
+    return false;
+}
+
+/* Counts again, event by event. The index lists the events by their own times. */
+static int read_events(const struct part *part, const struct index *x, const uint8_t *share_of_row,
+                       const struct share_lags *l, struct tally *t)
+{
+    struct index_cursor *cursor = malloc(sizeof *cursor);
+    uint32_t first_record[SHARE_LAG_SHARES_MAX];
+    const struct index_event *event;
+    struct index_record row;
+    int e = cursor != NULL ? index_cursor_open(cursor, x, INDEX_ALL, 0, false) : -ENOMEM;
+
+    memset(t->of, 0, l->shares * sizeof *t->of);
+    memset(first_record, 0xff, sizeof first_record);
+    while (e >= 0 && (e = index_cursor_next(cursor, &event)) == 1) {
+        if (event->symbol > x->header.symbols) {
+            e = -EILSEQ;
+            break;
+        }
+        const uint8_t k = share_of_row[event->symbol];
+        const uint64_t index = part->first + event->record;
+
+        if (index < l->at[k].index || (index == l->at[k].index && event->slot <= l->at[k].slot))
+            continue;
+        t->of[k].events++;
+        first_record[k] = MIN(first_record[k], event->record);
+    }
+    free(cursor);
+    for (uint32_t k = 0; e == 0 && k < l->shares; k++) {
+        if (t->of[k].events > 0 && (e = index_get_record(x, first_record[k], &row)) == 0)
+            t->of[k].since_ns = row.record_time_ns;
+    }
+    return e;
+}
+
+/* Assumes that each share's events are spread evenly over a packed segment. */
+static int estimate_packed(const struct backlog *b, const struct part *part,
+                           const struct share_lags *l, struct tally *t)
+{
+    for (uint32_t k = 0; k < l->shares; k++) {
+        uint64_t rest = part->events;
+        const int e = is_inside(part, &l->at[k]) ? backlog_rest(b, part, &l->at[k], &rest) : 0;
+
+        if (e < 0)
+            return e;
+        if (t->of[k].events > 0 && rest > 0 && rest < part->events)
+            t->estimated |= 1ull << k;
+        t->of[k].events = howmany(t->of[k].events * rest, part->events);
+        t->of[k].since_ns = part->first_record_ns;
+    }
+    return 0;
+}
+
+static int tally_segment(const struct backlog *b, const struct part *part,
+                         const struct share_lags *l, struct tally *t)
+{
+    struct frame_reader reader = { .dir = parts_dir(b->parts) };
+    struct part_index x;
+    int e = part_index_open(&x, &reader, part);
+    uint8_t *share_of_row = e == 0 ? calloc(x.index->header.symbols + 1ull, 1) : NULL;
+
+    if (e == 0)
+        e = share_of_row != NULL ? read_symbols(x.index, l->shares, share_of_row, t) : -ENOMEM;
+    if (e == 0 && needs_events(part, l, t))
+        e = part->form == PART_PACKED ? estimate_packed(b, part, l, t)
+                                      : read_events(part, x.index, share_of_row, l, t);
+    free(share_of_row);
+    part_index_close(&x);
+    return e;
+}
+
+static int tally_pack(const struct backlog *b, const struct part *part, const struct share_lags *l,
+                      struct tally *t)
+{
+    struct frame_reader reader = { .dir = parts_dir(b->parts) };
+    struct share_lags inner = *l;
+    struct part_list segments;
+    int e = frames_list(&reader, &part->segment, part->first, UINT64_MAX, &segments);
+
+    inner.deadline_ns = UINT64_MAX; /* only a whole pack is remembered */
+    inner.estimated = 0;
+    for (uint32_t k = 0; k < l->shares; k++)
+        inner.of[k].events = 0;
+    e = e ?: count_list(b, &segments, &inner);
+    memcpy(t->of, inner.of, l->shares * sizeof *t->of);
+    t->estimated = inner.estimated;
+    if (segments.at != NULL)
+        parts_put(&segments);
+    return e;
+}
+
+static void add_tally(const struct part *part, const struct tally *t, struct share_lags *l)
+{
+    for (uint32_t k = 0; k < l->shares; k++) {
+        if (l->at[k].index >= part->next || t->of[k].events == 0)
+            continue;
+        l->of[k].events += t->of[k].events;
+        l->of[k].since_ns = l->of[k].since_ns ?: t->of[k].since_ns;
+    }
+    l->estimated |= t->estimated;
+}
+
+static int count_part(const struct backlog *b, struct part *part, struct share_lags *l)
+{
+    const uint64_t key = key_of(part, l);
+    struct part_note *newest = atomic_load(&part->notes);
+    uint32_t notes = 0;
+
+    for (const struct part_note *note = newest; note != NULL; note = note->next, notes++) {
+        if (note->key == key) {
+            add_tally(part, (const struct tally *)note, l);
+            return 0;
+        }
+    }
+    if (clock_monotonic_ns() > l->deadline_ns)
+        return -ETIMEDOUT;
+    struct tally *t = calloc(1, sizeof *t + l->shares * sizeof *t->of);
+
+    if (t == NULL)
+        return -ENOMEM;
+    const int e =
+        part->form == PART_SEGMENTS ? tally_pack(b, part, l, t) : tally_segment(b, part, l, t);
+
+    if (e == 0)
+        add_tally(part, t, l);
+    t->note = (struct part_note){ .next = newest, .key = key };
+    if (e < 0 || notes == NOTES_MAX ||
+        !atomic_compare_exchange_strong(&part->notes, &newest, &t->note))
+        free(t);
+    return e;
+}
+
+static int count_list(const struct backlog *b, const struct part_list *list, struct share_lags *l)
+{
+    uint64_t earliest = UINT64_MAX;
+    int e = 0;
+
+    for (uint32_t k = 0; k < l->shares; k++)
+        earliest = MIN(earliest, l->at[k].index);
+    for (size_t i = parts_search(list, earliest); e == 0 && i < list->n; i++)
+        e = list->at[i]->events > 0 ? count_part(b, list->at[i], l) : 0;
+    return e;
+}
+
+int share_lag_count(const struct backlog *b, struct share_lags *lags)
+{
+    assert(lags->shares > 0 && lags->shares <= SHARE_LAG_SHARES_MAX);
+    const int e = count_list(b, &b->list, lags);
+
+    if (e == -ENOENT)
+        parts_look_again(b->parts);
+    return e;
+}

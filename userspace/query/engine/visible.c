@@ -1,0 +1,91 @@
+/*
+ * visible.c - see visible.h.
+ */
+#include "query/engine/visible.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <sys/param.h>
+#include <xxhash.h>
+
+struct whole_minutes visible_minutes(const struct part *part, uint64_t from_ns, uint64_t to_ns)
+{
+    const uint64_t rest_ns = (INDEX_MINUTE_NS - from_ns % INDEX_MINUTE_NS) % INDEX_MINUTE_NS;
+    struct whole_minutes m = { 0, UINT64_MAX };
+
+    if (part->time_min < from_ns)
+        m.from_ns = from_ns <= UINT64_MAX - rest_ns ? from_ns + rest_ns : UINT64_MAX;
+    if (part->time_max >= to_ns)
+        m.to_ns = to_ns - to_ns % INDEX_MINUTE_NS;
+    return m;
+}
+
+static uint64_t hash_names(const struct query_name *name, unsigned n)
+{
+    uint64_t hash = 0;
+
+    for (unsigned i = 0; i < n; i++)
+        hash = XXH3_64bits_withSeed(name[i].text, strlen(name[i].text), hash);
+    return hash;
+}
+
+/* The mask of kinds stands for expiry. */
+struct unpacked_key visible_key(const struct opened *o, const struct query *q,
+                                struct whole_minutes minutes, enum unpacked_kind kind,
+                                uint32_t number)
+{
+    const struct index_header *h = &o->index->header;
+    const uint64_t inputs[] = {
+        MAX(q->first, o->part->first),
+        o->part->next,
+        o->part->form,
+        h->version,
+        h->events,
+        minutes.from_ns,
+        minutes.to_ns,
+        withdrawn_digest(query_withdrawn(q)),
+        hash_names(q->symbol, q->symbols),
+        hash_names(q->source, q->sources),
+        XXH3_64bits(q->type, q->types),
+        o->kinds != NULL ? XXH3_64bits(o->kinds, h->kinds) : 0,
+    };
+    uint8_t digest[SHA256_BYTES];
+
+    assert(opened_is_whole(o, q));
+    sha256(digest, o->part->digest, sizeof o->part->digest, inputs, sizeof inputs);
+    return unpacked_key(o->part->first, digest, kind, number);
+}
+
+static int needs_frames(void *arg, const struct opened *o, bool *totals_suffice)
+{
+    *totals_suffice = false;
+    return 0;
+}
+
+/* Walks the part with another query in place of the run's own. */
+static int walk_with(struct run *r, const struct query *q, const struct aggregate *a,
+                     struct part *part)
+{
+    const struct query *asked = r->query;
+
+    r->query = q;
+    const int e = run_aggregate_part(r, a, part);
+
+    r->query = asked;
+    return e;
+}
+
+int visible_walk(struct run *r, struct part *part, struct whole_minutes minutes,
+                 int (*add)(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns),
+                 void *arg)
+{
+    struct query q = *r->query;
+
+    q.from_ns = minutes.from_ns;
+    q.to_ns = minutes.to_ns;
+    q.skips = NULL; /* the part was not skipped, and its correction must be complete */
+    q.hole = NULL;
+    const int e = walk_with(r, &q, &(struct aggregate){ add, needs_frames, arg }, part);
+
+    return e == -ENODATA ? -EILSEQ : e; /* run_aggregate() would take it for a missing summary */
+}

@@ -1,0 +1,91 @@
+/*
+ * describe.c - takes a segment's index from its file, or makes it, and writes the pack's sections.
+ */
+#include "query/index/describe.h"
+
+#include <errno.h>
+
+#include "base/job/budget.h"
+#include "query/index/indexer.h"
+#include "query/index/make.h"
+#include "query/index/state.h"
+#include "query/index/summary.h"
+#include "store/dedupe/fingerprints.h"
+
+static int make_within_budget(int dir, const struct sealed_segment *s, struct index_maker *m,
+                              void **ret_image, size_t *ret_bytes)
+{
+    struct reservation memory;
+    int e;
+
+    budget_take(&memory, BUDGET_INDEX, budget_index_bytes(), NULL);
+    e = index_make(dir, s, m, ret_image, ret_bytes);
+    budget_release(&memory);
+    return e == BUDGET_SHORT ? -ENOMEM : e; /* the writers of packs report strerror() */
+}
+
+/* Writes the summary of x, which is the index of s. A new node may have made x before it had the
+ * archive's stubs, and so with scores that began anew. They would stay in the pack for good, and
+ * reach all nodes through the bucket, so they are first computed again. */
+static int write_summary(struct pack_writer *w, int dir, const struct sealed_segment *s,
+                         const struct index *x)
+{
+    const uint64_t origin = x->header.risk_origin;
+    struct index_maker maker = { 0 };
+    struct index *renewed = NULL;
+    void *image = NULL;
+    size_t bytes = 0;
+    int e = origin > 1 ? state_reach_from_pack(&maker.risk, dir, s->first, origin) : -ENOENT;
+
+    if (e == -ENOENT)
+        return summary_write(w, x);
+    e = e ?: make_within_budget(dir, s, &maker, &image, &bytes);
+    index_maker_rest(&maker);
+    e = e ?: index_take(&renewed, image, bytes);
+    e = e ?: summary_write(w, renewed);
+    index_close(renewed);
+    return e;
+}
+
+/* A summary is never renewed, so an index with the scores of version 2 is of no use, and neither is
+ * one whose bars ignore `sequence`. */
+static int from_file(struct pack_writer *w, int dir, const struct sealed_segment *s)
+{
+    struct index *x;
+    int e = index_open_valid(&x, dir, s);
+
+    if (e < 0)
+        return e;
+    e = x->header.version >= 5 ? write_summary(w, dir, s, x) : -ENOENT;
+    index_close(x);
+    return e;
+}
+
+static int from_segment(struct pack_writer *w, int dir, const struct sealed_segment *s)
+{
+    struct index *x;
+    size_t bytes;
+    void *image;
+    int e = make_within_budget(dir, s, NULL, &image, &bytes);
+
+    if (e < 0)
+        return e;
+    indexer_offer(dir, s, image, bytes);
+    e = index_take(&x, image, bytes);
+    if (e < 0)
+        return e;
+    e = write_summary(w, dir, s, x);
+    index_close(x);
+    return e;
+}
+
+int store_describe(void *arg, int dir, const struct sealed_segment *s, struct pack_writer *w)
+{
+    int e = from_file(w, dir, s);
+
+    if (e == -ENOENT && indexer_await(dir, s))
+        e = from_file(w, dir, s);
+    if (e == -ENOENT || e == -EILSEQ)
+        e = from_segment(w, dir, s);
+    return e == 0 ? fingerprints_write(w, dir, s) : e;
+}

@@ -1,0 +1,65 @@
+/*
+ * names.c - see names.h: an open hash table beside an array.
+ */
+#include "query/index/format/names.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdbool.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/alloc.h"
+#include "base/hash.h"
+
+void names_fini(struct names *names)
+{
+    free(names->at);
+    free(names->slot);
+    *names = (struct names){ 0 };
+}
+
+static int grow_slots(struct names *names)
+{
+    uint32_t slots = names->slots ? 2 * names->slots : 1024;
+    uint32_t *slot = calloc(slots, sizeof *slot);
+
+    if (slot == NULL)
+        return -ENOMEM;
+    for (uint32_t i = 0; i < names->n; i++) {
+        uint32_t at = names->at[i].hash & (slots - 1);
+
+        while (slot[at] != 0)
+            at = (at + 1) & (slots - 1);
+        slot[at] = i + 1;
+    }
+    free(names->slot);
+    names->slot = slot;
+    names->slots = slots;
+    return 0;
+}
+
+int64_t names_get(struct names *names, uint8_t tag, const void *text, size_t bytes)
+{
+    uint32_t hash = crc32c(tag, text, bytes) * 0x9e3779b1u, at;
+    struct name *name;
+
+    assert(bytes <= NAMES_BYTES_MAX);
+    hash ^= hash >> 16;
+    if (names->n * 2 >= names->slots && grow_slots(names) < 0)
+        return -ENOMEM;
+    for (at = hash & (names->slots - 1); names->slot[at] != 0; at = (at + 1) & (names->slots - 1)) {
+        name = &names->at[names->slot[at] - 1];
+        if (name->hash == hash && name->tag == tag && name->bytes == bytes &&
+            memcmp(name->text, text, bytes) == 0)
+            return names->slot[at] - 1;
+    }
+    if (!ALLOC_GROW(names->at, names->room, names->n + 1))
+        return -ENOMEM;
+    name = &names->at[names->n];
+    *name = (struct name){ .hash = hash, .tag = tag, .bytes = (uint8_t)bytes };
+    if (bytes > 0)
+        memcpy(name->text, text, bytes);
+    names->slot[at] = ++names->n;
+    return names->n - 1;
+}

@@ -1,0 +1,723 @@
+/*
+ * index.c - see index.h: pages, rows, and the lists in them. Every value from the file is checked
+ * before it is used.
+ */
+#include "query/index/index.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/file.h"
+#include "cluster/read/sealed.h"
+#include "query/index/format/pack.h"
+#include "query/index/totals.h"
+
+/* --- opening ---------------------------------------------------------------------------------- */
+
+/* The most rows that a section can hold. */
+static uint64_t rows_room(const struct index_header *h, enum index_section s, uint32_t row_bytes)
+{
+    return (uint64_t)h->section[s].pages * (INDEX_ROOM / row_bytes);
+}
+
+static bool header_is_good(const struct index_header *h, uint64_t file_bytes)
+{
+    const bool is_summary = h->magic == INDEX_SUMMARY_MAGIC;
+    uint64_t pages = 1;
+
+    if ((h->magic != INDEX_MAGIC && !is_summary) || h->version < 2 || h->version > INDEX_VERSION ||
+        h->pages > INDEX_PAGES_MAX || h->pages * (uint64_t)INDEX_PAGE_BYTES != file_bytes)
+        return false;
+    for (unsigned s = 0; s < INDEX_SECTIONS_MAX; s++) {
+        if (h->section[s].pages == 0)
+            continue;
+        if (h->section[s].page != pages)
+            return false;
+        pages += h->section[s].pages;
+    }
+    return pages == h->pages && h->first > 0 && h->next >= h->first &&
+           (is_summary ||
+            (h->next - h->first <= rows_room(h, SECTION_RECORDS, sizeof(struct index_record)) &&
+             h->events <= rows_room(h, SECTION_SCORES, 1))) &&
+           h->kinds <= rows_room(h, SECTION_KINDS, sizeof(struct index_kind)) &&
+           h->symbols + 2ull <= rows_room(h, SECTION_SYMBOLS, sizeof(struct index_symbol_row)) &&
+           h->section[SECTION_TIMES].pages >= (h->section[SECTION_EVENTS].pages + 510u) / 511u &&
+           h->time_min <= h->time_max && index_low_bits(h) < 64;
+}
+
+static int take_header(struct index *x, const struct index_page *p, uint64_t file_bytes)
+{
+    size_t bytes = sizeof x->header;
+
+    memcpy(&x->header, p->data, sizeof x->header);
+    if (x->header.version == 2) {
+        bytes = offsetof(struct index_header, risk_origin);
+        x->header.risk_origin = 0;
+    }
+    x->seed = index_seed(x->header.digest);
+    if (p->used != bytes || p->crc != index_page_crc(p, x->seed, 0))
+        return -EILSEQ;
+    return header_is_good(&x->header, file_bytes) ? 0 : -EILSEQ;
+}
+
+static int open_file(struct index *x, int dir, uint64_t epoch, uint64_t first)
+{
+    char name[SEALED_NAME_BYTES];
+    struct index_page page;
+    struct stat st;
+    int e;
+
+    sealed_index_name(epoch, first, name);
+    x->file = openat(dir, name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+    if (x->file < 0 || fstat(x->file, &st) < 0)
+        return -errno;
+    e = S_ISREG(st.st_mode) ? file_read(x->file, &page, sizeof page, 0) : -EILSEQ;
+    if (e == 0)
+        e = take_header(x, &page, (uint64_t)st.st_size);
+    if (e == 0 &&
+        (x->header.magic != INDEX_MAGIC || x->header.epoch != epoch || x->header.first != first))
+        e = -EILSEQ;
+    return e == -EIO ? -EILSEQ : e;
+}
+
+int index_open(struct index **ret, int dir, uint64_t epoch, uint64_t first)
+{
+    struct index *x = calloc(1, sizeof *x);
+    int e;
+
+    if (x == NULL)
+        return -ENOMEM;
+    e = open_file(x, dir, epoch, first);
+    if (e < 0) {
+        index_close(x);
+        return e;
+    }
+    *ret = x;
+    return 0;
+}
+
+static bool page_is_good(const struct index_page *p, uint32_t seed, uint32_t number)
+{
+    return p->used <= INDEX_ROOM && p->crc == index_page_crc(p, seed, number);
+}
+
+int index_take(struct index **ret, void *image, size_t bytes)
+{
+    struct index *x = calloc(1, sizeof *x);
+    const struct index_page *page = image;
+    int e = x == NULL ? -ENOMEM : bytes < INDEX_PAGE_BYTES ? -EILSEQ : 0;
+
+    if (e == 0) {
+        x->file = -1;
+        e = take_header(x, image, bytes);
+    }
+    for (uint32_t i = 0; e == 0 && i < x->header.pages; i++)
+        e = page_is_good(&page[i], x->seed, i) ? 0 : -EILSEQ;
+    if (e < 0) {
+        free(image);
+        free(x);
+        return e;
+    }
+    x->image = image;
+    *ret = x;
+    return 0;
+}
+
+void index_close(struct index *x)
+{
+    if (x == NULL)
+        return;
+    if (x->file >= 0)
+        close(x->file);
+    free((void *)x->image);
+    free(x->totals);
+    free(x);
+}
+
+/* --- pages and rows --------------------------------------------------------------------------- */
+
+/* Page `number` of a section. */
+static int get_page(const struct index *x, enum index_section s, uint64_t number,
+                    struct index_page *buf, const struct index_page **ret)
+{
+    uint32_t at = x->header.section[s].page + (uint32_t)number;
+    int e = 0;
+
+    if (number >= x->header.section[s].pages)
+        return -EILSEQ;
+    *ret = x->image != NULL ? x->image + at : buf;
+    if (x->image == NULL) {
+        e = file_read(x->file, buf, sizeof *buf, at * (uint64_t)INDEX_PAGE_BYTES);
+        if (e == 0 && !page_is_good(buf, x->seed, at))
+            e = -EILSEQ;
+    }
+    return e == -EIO ? -EILSEQ : e;
+}
+
+int index_check(const struct index *x)
+{
+    const struct index_page *page;
+    struct index_page buf;
+    int e = 0;
+
+    for (unsigned s = 0; s < INDEX_SECTIONS_MAX; s++)
+        for (uint32_t i = 0; e == 0 && i < x->header.section[s].pages; i++)
+            e = get_page(x, s, i, &buf, &page);
+    return e;
+}
+
+/* The same for pages that are often asked for several times in a row. */
+static int get_page_next(const struct index *x, enum index_section s, uint32_t number,
+                         struct index_cache *cache, const struct index_page **ret)
+{
+    int e;
+
+    *ret = &cache->page;
+    if (x->image == NULL && cache->number == number + 1)
+        return 0;
+    e = get_page(x, s, number, &cache->page, ret);
+    cache->number = e == 0 ? number + 1 : 0;
+    return e;
+}
+
+/* Takes the row from the page that was read last, if it is there. */
+static int get_row_next(const struct index *x, struct index_cache *cache, enum index_section s,
+                        uint32_t number, uint32_t bytes, void *ret)
+{
+    uint32_t rows = INDEX_ROOM / bytes, page = number / rows, at = number % rows;
+    const struct index_page *p;
+    int e = get_page_next(x, s, page, cache, &p);
+
+    if (e == 0 && (at + 1) * bytes > p->used)
+        e = -EILSEQ;
+    if (e == 0)
+        memcpy(ret, p->data + at * bytes, bytes);
+    return e;
+}
+
+int index_get_record_next(const struct index *x, struct index_cache *cache, uint32_t number,
+                          struct index_record *ret)
+{
+    assert(number < x->header.next - x->header.first);
+    return get_row_next(x, cache, SECTION_RECORDS, number, sizeof *ret, ret);
+}
+
+int index_get_sum_next(const struct index *x, struct index_cache *cache, uint64_t piece,
+                       uint32_t *ret)
+{
+    uint32_t rows = INDEX_ROWS(*ret), page = (uint32_t)(piece / rows),
+             at = x->header.section[SECTION_SUMS].page + page;
+    int e = 0;
+
+    if (piece >= rows_room(&x->header, SECTION_SUMS, sizeof *ret))
+        return -EILSEQ;
+    if (x->image == NULL && cache->number != page + 1) {
+        e = file_read(x->file, &cache->page, INDEX_PAGE_BYTES, at * (uint64_t)INDEX_PAGE_BYTES);
+        cache->number = e == 0 ? page + 1 : 0;
+    }
+    if (e == 0)
+        memcpy(ret,
+               (x->image != NULL ? x->image + at : &cache->page)->data + piece % rows * sizeof *ret,
+               sizeof *ret);
+    return e == -EIO ? -EILSEQ : e;
+}
+
+int index_get_record(const struct index *x, uint32_t number, struct index_record *ret)
+{
+    struct index_cache cache;
+
+    cache.number = 0;
+    return index_get_record_next(x, &cache, number, ret);
+}
+
+int index_get_kind(const struct index *x, uint32_t number, struct index_kind *ret)
+{
+    struct index_cache cache;
+    int e;
+
+    if (x->totals != NULL)
+        return totals_get_kind(x, number, ret);
+    cache.number = 0;
+    e = number < x->header.kinds ? get_row_next(x, &cache, SECTION_KINDS, number, sizeof *ret, ret)
+                                 : -EILSEQ;
+    return e == 0 && ret->source_bytes > sizeof ret->source ? -EILSEQ : e;
+}
+
+static int get_symbol(const struct index *x, struct index_cache *cache, uint32_t number,
+                      struct index_symbol *ret)
+{
+    const size_t head = sizeof((struct index_symbol_row *)0)->longer.head;
+    struct index_symbol_row row;
+    char end[sizeof row];
+    int e = get_row_next(x, cache, SECTION_SYMBOLS, number, sizeof row, &row);
+
+    if (e < 0)
+        return e;
+    memset(mempcpy(ret->name, row.name, sizeof row.name), 0, sizeof ret->name - sizeof row.name);
+    memcpy((char *)ret + offsetof(struct index_symbol, events_at), row.rest, sizeof row.rest);
+    if (ret->name_bytes <= sizeof row.name)
+        return 0;
+    e = get_row_next(x, cache, SECTION_SYMBOLS, row.longer.end_row, sizeof end, end);
+    if (e == 0)
+        memcpy(ret->name + head, end, sizeof ret->name - head);
+    return e;
+}
+
+int index_get_symbol_next(const struct index *x, struct index_cache *cache, uint32_t number,
+                          struct index_symbol *ret)
+{
+    int e = x->totals != NULL                   ? totals_get_symbol(x, number, ret)
+            : number < x->header.symbols + 2ull ? get_symbol(x, cache, number, ret)
+                                                : -EILSEQ;
+
+    if (e < 0)
+        return e;
+    return ret->name_bytes > sizeof ret->name || ret->price_scale > DECIMAL_SCALE_MAX ||
+                   ret->size_scale > DECIMAL_SCALE_MAX
+               ? -EILSEQ
+               : 0;
+}
+
+int index_get_symbol(const struct index *x, uint32_t number, struct index_symbol *ret)
+{
+    struct index_cache cache;
+
+    cache.number = 0;
+    return index_get_symbol_next(x, &cache, number, ret);
+}
+
+int index_find_symbol(const struct index *x, const char *name, size_t bytes, uint32_t *ret)
+{
+    uint32_t low = 1, high = x->header.symbols + 1;
+    char wanted[INDEX_SYMBOL_BYTES] = { 0 };
+    struct index_symbol row;
+    struct index_cache cache;
+
+    if (bytes > sizeof wanted)
+        return 0;
+    memcpy(wanted, name, bytes);
+    cache.number = 0;
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        int e = index_get_symbol_next(x, &cache, middle, &row), order;
+
+        if (e < 0)
+            return e;
+        order = memcmp(row.name, wanted, sizeof wanted);
+        if (order == 0)
+            order = row.name_bytes - (int)bytes;
+        if (order == 0) {
+            *ret = middle;
+            return 1;
+        }
+        if (order < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return 0;
+}
+
+/* --- scores ----------------------------------------------------------------------------------- */
+
+int index_get_scores(const struct index *x, struct index_cache *cache, uint32_t event, uint32_t n,
+                     uint8_t *ret)
+{
+    while (n > 0) {
+        uint32_t at = event % INDEX_ROOM, part = INDEX_ROOM - at < n ? INDEX_ROOM - at : n;
+        const struct index_page *p;
+        int e = get_page_next(x, SECTION_SCORES, event / INDEX_ROOM, cache, &p);
+
+        if (e == 0 && at + part > p->used)
+            e = -EILSEQ;
+        if (e < 0)
+            return e;
+        memcpy(ret, p->data + at, part);
+        ret += part;
+        event += part;
+        n -= part;
+    }
+    return 0;
+}
+
+int index_get_state(const struct index *x, uint8_t **ret, size_t *ret_bytes)
+{
+    uint32_t pages = x->header.section[SECTION_STATE].pages;
+    uint8_t *data = pages > 0 ? malloc((size_t)pages * INDEX_ROOM) : NULL;
+    size_t bytes = 0;
+
+    if (pages == 0)
+        return -ENOENT;
+    if (data == NULL)
+        return -ENOMEM;
+    for (uint32_t i = 0; i < pages; i++) {
+        const struct index_page *p;
+        struct index_page buf;
+        int e = get_page(x, SECTION_STATE, i, &buf, &p);
+
+        if (e < 0) {
+            free(data);
+            return e;
+        }
+        memcpy(data + bytes, p->data, p->used);
+        bytes += p->used;
+    }
+    *ret = data;
+    *ret_bytes = bytes;
+    return 0;
+}
+
+/* --- events ----------------------------------------------------------------------------------- */
+
+static uint64_t page_of(uint64_t place) { return place / INDEX_PAGE_BYTES; }
+static uint32_t offset_of(uint64_t place) { return (uint32_t)(place % INDEX_PAGE_BYTES); }
+
+/* The places in a section where the list of row `symbol` begins and ends. */
+static int find_list(const struct index *x, uint32_t symbol, enum index_section s,
+                     struct index_symbol *row, uint64_t *ret_begin, uint64_t *ret_end)
+{
+    struct index_symbol next;
+    struct index_cache cache;
+    int e;
+
+    cache.number = 0;
+    e = index_get_symbol_next(x, &cache, symbol, row);
+    if (e == 0)
+        e = index_get_symbol_next(x, &cache, symbol + 1, &next);
+    if (e < 0)
+        return e;
+    *ret_begin = s == SECTION_EVENTS   ? row->events_at
+                 : s == SECTION_COUNTS ? row->counts_at
+                                       : row->bars_at;
+    *ret_end = s == SECTION_EVENTS   ? next.events_at
+               : s == SECTION_COUNTS ? next.counts_at
+                                     : next.bars_at;
+    /* The first entry of a list may have begun a page behind the place where its row was written.
+     */
+    return *ret_begin <= *ret_end && page_of(*ret_end) < INDEX_PAGES_MAX &&
+                   offset_of(*ret_begin) <= INDEX_ROOM && offset_of(*ret_end) <= INDEX_ROOM
+               ? 0
+               : -EILSEQ;
+}
+
+/* Reads page `number` of the list, and the pages behind it: reading several takes little longer. */
+static int get_events_page(struct index_cursor *c, uint64_t number, const struct index_page **ret)
+{
+    uint32_t at = c->index->header.section[SECTION_EVENTS].page + (uint32_t)number;
+    uint64_t first = page_of(c->begin), last = page_of(c->end),
+             pages = c->index->header.section[SECTION_EVENTS].pages;
+    int e;
+
+    if (c->index->image != NULL || number >= pages)
+        return get_page(c->index, SECTION_EVENTS, number, NULL, ret);
+    if (at < c->ahead_first || at >= c->ahead_first + c->ahead_n) {
+        last = last < pages ? last : pages - 1;
+        if (c->newest_first)
+            first = number - first < INDEX_PAGES_AHEAD ? first : number + 1 - INDEX_PAGES_AHEAD;
+        else
+            first = number;
+        if (c->newest_first || last < number)
+            last = number;
+        if (last - first >= INDEX_PAGES_AHEAD)
+            last = first + INDEX_PAGES_AHEAD - 1;
+        c->ahead_first = at - (uint32_t)(number - first);
+        c->ahead_n = (uint32_t)(last - first) + 1;
+        e = file_read(c->index->file, c->ahead, c->ahead_n * sizeof *c->ahead,
+                      c->ahead_first * (uint64_t)INDEX_PAGE_BYTES);
+        if (e < 0) {
+            c->ahead_n = 0;
+            return e == -EIO ? -EILSEQ : e;
+        }
+    }
+    *ret = &c->ahead[at - c->ahead_first];
+    return page_is_good(*ret, c->index->seed, at) ? 0 : -EILSEQ;
+}
+
+/* The numbers of an entry of events, as they are stored. */
+struct entry {
+    uint64_t time_ns, step, kind, symbol;
+};
+
+static bool read_old_entry(struct wire *w, struct entry *ret)
+{
+    return wire_varint(w, &ret->time_ns) && wire_varint(w, &ret->step) &&
+           wire_varint(w, &ret->kind) &&
+           (ret->symbol == INDEX_ALL ? wire_varint(w, &ret->symbol) : copy_skip_old(w));
+}
+
+static bool read_entry_of_all(struct wire *w, const struct index_header *h, struct entry *ret)
+{
+    const unsigned bits = index_low_bits(h), kind_bits = index_bits(h->kinds);
+    unsigned __int128 v;
+    uint64_t low;
+
+    if (!pack_take_wide(w, &v) || v >> bits > UINT64_MAX)
+        return false;
+    low = (uint64_t)v & ((1ull << bits) - 1);
+    ret->time_ns = (uint64_t)(v >> bits);
+    ret->symbol = low >> 1 >> kind_bits;
+    ret->kind = low >> 1 & ((1ull << kind_bits) - 1);
+    ret->step = pack_sign(1);
+    return !(low & 1) || wire_varint(w, &ret->step);
+}
+
+/* Decodes the list's entries in page `number`. */
+static int load_events(struct index_cursor *c, uint64_t number)
+{
+    const struct index *x = c->index;
+    uint64_t time_ns = x->header.time_min, place = 0;
+    const struct index_page *page;
+    struct copy *room = (struct copy *)c->copies;
+    struct copy_history history = { 0 };
+    struct wire w;
+    int e = get_events_page(c, number, &page);
+
+    if (e < 0)
+        return e;
+    w.at = page->data + (number == page_of(c->begin) ? offset_of(c->begin) : 0);
+    w.end = page->data + (number == page_of(c->end) ? offset_of(c->end) : page->used);
+    c->page = (uint32_t)number;
+    c->n = 0;
+    while (w.at < w.end && c->n < INDEX_PAGE_EVENTS_MAX) {
+        struct entry v = { .symbol = c->symbol };
+        const struct copy *copy = NULL;
+        bool good;
+
+        if (x->header.version < 4) {
+            good = read_old_entry(&w, &v);
+        } else if (c->symbol == INDEX_ALL) {
+            good = read_entry_of_all(&w, &x->header, &v);
+        } else if ((good = (uint8_t *)room - c->copies <= INDEX_COPIES_BYTES &&
+                           wire_varint(&w, &v.time_ns) && wire_varint(&w, &v.step) &&
+                           copy_unpack(&w, room, &history))) {
+            v.kind = room->layout.kind;
+            copy = room->layout.bytes > 0 ? room : NULL;
+        }
+        time_ns += v.time_ns;
+        place += (uint64_t)wire_unzigzag(v.step);
+        if (!good || place >> INDEX_SLOT_BITS >= x->header.next - x->header.first ||
+            v.kind >= x->header.kinds || v.symbol > x->header.symbols || time_ns < v.time_ns)
+            return -EILSEQ;
+        c->event[c->n++] = (struct index_event){
+            .time_ns = time_ns,
+            .record = (uint32_t)(place >> INDEX_SLOT_BITS),
+            .slot = (uint32_t)(place & (BLOCK_EVENTS_MAX - 1)),
+            .kind = (uint32_t)v.kind,
+            .symbol = (uint32_t)v.symbol,
+            .copy = copy,
+        };
+        if (copy != NULL)
+            room = (struct copy *)((uint8_t *)room + copy_room(copy->layout.bytes));
+    }
+    return w.at >= w.end ? 0 : -EILSEQ;
+}
+
+/* The last page behind the list's first one whose first entry is earlier than time_ns (newest:
+ * not later), or else the first one. */
+static int find_page(const struct index_cursor *c, uint64_t time_ns, uint64_t *ret)
+{
+    uint64_t low = page_of(c->begin), high = page_of(c->end);
+    struct index_cache cache;
+
+    cache.number = 0;
+    while (low < high) {
+        uint64_t middle = low + (high - low + 1) / 2, first_ns;
+        int e;
+
+        /* If the list ends at the very beginning of a page, that page may not exist. */
+        if (middle == page_of(c->end) && offset_of(c->end) == 0) {
+            high = middle - 1;
+            continue;
+        }
+        e = get_row_next(c->index, &cache, SECTION_TIMES, (uint32_t)middle, sizeof first_ns,
+                         &first_ns);
+        if (e < 0)
+            return e;
+        if (first_ns < time_ns || (c->newest_first && first_ns == time_ns))
+            low = middle;
+        else
+            high = middle - 1;
+    }
+    *ret = low;
+    return 0;
+}
+
+int index_cursor_open(struct index_cursor *c, const struct index *x, uint32_t symbol,
+                      uint64_t time_ns, bool newest_first)
+{
+    struct index_symbol row;
+    uint64_t page;
+    int e;
+
+    c->index = x;
+    c->symbol = symbol;
+    c->newest_first = newest_first;
+    c->at = c->n = 0;
+    c->page = 0;
+    c->ahead_n = 0;
+    e = find_list(x, symbol, SECTION_EVENTS, &row, &c->begin, &c->end);
+    if (e < 0 || row.events == 0) {
+        c->end = c->begin;
+        return e;
+    }
+    e = find_page(c, time_ns, &page);
+    if (e == 0)
+        e = load_events(c, page);
+    if (e < 0)
+        return e;
+    while (c->at < c->n && (c->event[c->at].time_ns < time_ns ||
+                            (newest_first && c->event[c->at].time_ns == time_ns)))
+        c->at++;
+    return 0;
+}
+
+int index_cursor_next(struct index_cursor *c, const struct index_event **ret)
+{
+    int e;
+
+    if (c->begin == c->end)
+        return 0;
+    while (c->newest_first ? c->at == 0 : c->at == c->n) {
+        if (c->newest_first ? c->page == page_of(c->begin) : c->page >= page_of(c->end))
+            return 0;
+        if (!c->newest_first && c->page + 1ull == page_of(c->end) && offset_of(c->end) == 0)
+            return 0;
+        e = load_events(c, c->newest_first ? c->page - 1ull : c->page + 1ull);
+        if (e < 0)
+            return e;
+        c->at = c->newest_first ? c->n : 0;
+    }
+    *ret = &c->event[c->newest_first ? --c->at : c->at++];
+    return 1;
+}
+
+/* --- counts and bars -------------------------------------------------------------------------- */
+
+static int list_open(struct index_list *l, const struct index *x, uint32_t symbol,
+                     enum index_section s)
+{
+    struct index_symbol row;
+    int e;
+
+    l->index = x;
+    l->section = s;
+    if (x->totals != NULL)
+        return totals_list_open(l, symbol);
+    l->begun = false;
+    l->minute = 0;
+    l->bar = (struct index_bar){ 0 };
+    e = find_list(x, symbol, s, &row, &l->at, &l->end);
+    l->price_scale = row.price_scale;
+    l->size_scale = row.size_scale;
+    if (e < 0)
+        l->at = l->end = 0;
+    return e;
+}
+
+/* Moves to the page with the next entry. Returns 1, 0 at the end, or an error. */
+static int list_page(struct index_list *l)
+{
+    int e;
+
+    while (l->at < l->end) {
+        if (!l->begun || offset_of(l->at) == 0) {
+            e = get_page(l->index, l->section, page_of(l->at), &l->buf, &l->page);
+            if (e < 0)
+                return e;
+            l->begun = true;
+        }
+        if (offset_of(l->at) < l->page->used)
+            return 1;
+        l->at = (page_of(l->at) + 1) * INDEX_PAGE_BYTES;
+        l->minute = 0;
+        l->bar = (struct index_bar){ 0 };
+    }
+    return 0;
+}
+
+static struct wire list_entry(const struct index_list *l)
+{
+    return (struct wire){ l->page->data + offset_of(l->at), l->page->data + l->page->used };
+}
+
+/* Sets the cursor to where w has stopped reading. */
+static int list_taken(struct index_list *l, const struct wire *w)
+{
+    l->at = page_of(l->at) * INDEX_PAGE_BYTES + (uint64_t)(w->at - l->page->data);
+    return 1;
+}
+
+int index_counts_open(struct index_list *l, const struct index *x, uint32_t symbol)
+{
+    return list_open(l, x, symbol, SECTION_COUNTS);
+}
+
+int index_counts_next(struct index_list *l, struct index_count *ret)
+{
+    uint64_t minute, kind;
+    struct wire w;
+    int e;
+
+    if (l->index->totals != NULL)
+        return totals_next_count(l, ret);
+    e = list_page(l);
+    if (e <= 0)
+        return e;
+    w = list_entry(l);
+    if (!wire_varint(&w, &minute) || !wire_varint(&w, &kind) || !wire_varint(&w, &ret->events) ||
+        kind >= l->index->header.kinds)
+        return -EILSEQ;
+    ret->kind = (uint32_t)kind;
+    ret->minute = l->minute += minute;
+    return list_taken(l, &w);
+}
+
+int index_bars_open(struct index_list *l, const struct index *x, uint32_t symbol)
+{
+    return list_open(l, x, symbol, SECTION_BARS);
+}
+
+/* Adds without undefined overflow, because a damaged file may have any numbers. */
+static __int128 moved(__int128 price, unsigned __int128 by)
+{
+    return (__int128)((unsigned __int128)price + by);
+}
+
+int index_bars_next(struct index_list *l, const struct index_bar **ret)
+{
+    unsigned __int128 open, high, low, close, whole;
+    uint64_t minute, trades, first, last, part;
+    struct wire w;
+    uint64_t unit;
+    int e;
+
+    if (l->index->totals != NULL)
+        return totals_next_bar(l, ret);
+    e = list_page(l);
+    if (e <= 0)
+        return e;
+    w = list_entry(l);
+    if (!wire_varint(&w, &minute) || !wire_varint(&w, &trades) || !wire_varint(&w, &first) ||
+        !wire_varint(&w, &last) || !pack_take_wide(&w, &open) || !pack_take_wide(&w, &high) ||
+        !pack_take_wide(&w, &low) || !pack_take_wide(&w, &close) || !pack_take_wide(&w, &whole) ||
+        !wire_varint(&w, &part) || part >= decimal_power(l->size_scale))
+        return -EILSEQ;
+    unit = decimal_power(DECIMAL_SCALE_MAX - l->price_scale);
+    l->bar.minute += minute;
+    l->bar.trades = trades;
+    l->bar.first_ns = l->bar.minute * INDEX_MINUTE_NS + first;
+    l->bar.last_ns = l->bar.first_ns + last;
+    l->bar.open = moved(l->bar.close, (unsigned __int128)pack_unsign_wide(open) * unit);
+    l->bar.high = moved(l->bar.open, high * unit);
+    l->bar.low = moved(l->bar.open, -(low * unit));
+    l->bar.close = moved(l->bar.open, (unsigned __int128)pack_unsign_wide(close) * unit);
+    l->bar.volume.whole = whole;
+    l->bar.volume.part = part * decimal_power(DECIMAL_SCALE_MAX - l->size_scale);
+    *ret = &l->bar;
+    return list_taken(l, &w);
+}

@@ -1,0 +1,144 @@
+/*
+ * index.h - reads an index (format.h), from its file or from memory.
+ *
+ * Thread:  an open index never changes: any number of threads may ask. A cursor has one owner.
+ * Memory:  a page for each index, some 100 KiB for a cursor.
+ * Errors:  -EILSEQ: the index is damaged, or of another segment; the caller builds it anew.
+ */
+#ifndef SLUICE_STORE_INDEX_INDEX_H
+#define SLUICE_STORE_INDEX_INDEX_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/decimal.h"
+#include "query/index/format/bits.h"
+#include "query/index/format/copy.h"
+#include "query/index/format/format.h"
+
+struct index {
+    int file;                       /* -1: in memory */
+    const struct index_page *image; /* checked when it was taken; NULL: in the file */
+    uint32_t seed;
+    struct index_header header;
+    void *totals; /* not NULL: it is a summary in the form of totals.h, and has no pages */
+    size_t totals_bytes;
+};
+
+/* Opens the index of the segment (epoch, first) in dir (sealed.h). Returns 0, -ENOENT, -EILSEQ or
+ * the system's error. The caller compares header.digest to see whether the segment has changed
+ * since. */
+int index_open(struct index **ret, int dir, uint64_t epoch, uint64_t first);
+/* Opens an image from index_build_end() in memory, and owns it from then on, also on failure. */
+int index_take(struct index **ret, void *image, size_t bytes);
+void index_close(struct index *x); /* safe on NULL */
+/* Reads all pages, and checks them. */
+int index_check(const struct index *x);
+
+/* --- rows: number below header.next - header.first, kinds, symbols + 2 ------------------------ */
+
+int index_get_record(const struct index *x, uint32_t number, struct index_record *ret);
+int index_get_kind(const struct index *x, uint32_t number, struct index_kind *ret);
+int index_get_symbol(const struct index *x, uint32_t number, struct index_symbol *ret);
+/* The same for reading one row after the other: the last page is kept. number 0: there is none. */
+struct index_cache {
+    uint32_t number; /* + 1 */
+    struct index_page page;
+};
+int index_get_record_next(const struct index *x, struct index_cache *cache, uint32_t number,
+                          struct index_record *ret);
+int index_get_symbol_next(const struct index *x, struct index_cache *cache, uint32_t number,
+                          struct index_symbol *ret);
+/* The checksum of the piece with that number in the segment. Its page is not checked, because no
+ * piece fits the sum of another one. */
+int index_get_sum_next(const struct index *x, struct index_cache *cache, uint64_t piece,
+                       uint32_t *ret);
+/* Finds a symbol's row. Returns 1 with the row's number, 0 if no event has the symbol, or an
+ * error. */
+int index_find_symbol(const struct index *x, const char *name, size_t bytes, uint32_t *ret);
+
+/* The risk scores of n events from number `event` of the segment on, in the order of the log. */
+int index_get_scores(const struct index *x, struct index_cache *cache, uint32_t event, uint32_t n,
+                     uint8_t *ret);
+/* The state of the risk score after the last record, to be freed. -ENOENT: it has none. */
+int index_get_state(const struct index *x, uint8_t **ret, size_t *ret_bytes);
+
+#define INDEX_ALL 0u /* the row of all symbols together */
+
+/* --- events of a row, by time ----------------------------------------------------------------- */
+
+struct index_event {
+    uint64_t time_ns;
+    uint32_t record, slot;
+    uint32_t kind;
+    uint32_t symbol;         /* its row */
+    const struct copy *copy; /* the cursor's; NULL: the event is in the log only */
+};
+
+#define INDEX_PAGES_AHEAD 8u
+
+struct index_cursor {
+    const struct index *index;
+    uint32_t symbol;
+    bool newest_first;
+    uint64_t begin, end;  /* places of the list */
+    uint32_t page, pages; /* the one in memory; those of the section */
+    uint32_t at, n;
+    uint32_t ahead_first, ahead_n; /* pages of the file that are in `ahead` */
+    struct index_event event[INDEX_PAGE_EVENTS_MAX];
+    _Alignas(8) uint8_t copies[INDEX_COPIES_BYTES + sizeof(struct copy) + COPY_BYTES_MAX];
+    struct index_page ahead[INDEX_PAGES_AHEAD];
+};
+
+/* Starts at the first event at time_ns or later. newest_first: starts at the last event at time_ns
+ * or earlier, and goes backwards. */
+int index_cursor_open(struct index_cursor *c, const struct index *x, uint32_t symbol,
+                      uint64_t time_ns, bool newest_first);
+/* Returns 1 and the event, borrowed until the next call; 0 at the end, or an error. */
+int index_cursor_next(struct index_cursor *c, const struct index_event **ret);
+
+/* --- counts and bars of a row, by minute ------------------------------------------------------ */
+
+struct index_count {
+    uint64_t minute; /* since 1970 */
+    uint32_t kind;
+    uint64_t events;
+};
+
+struct index_bar {
+    uint64_t minute, trades, first_ns, last_ns; /* Unix times of its first and last trade */
+    __int128 open, high, low, close;            /* of 10^-18 */
+    struct decimal_sum volume;
+};
+
+/* The place in a list of totals.h. */
+struct index_dense {
+    struct bits bits;
+    uint64_t left;    /* events of counts, or bars */
+    uint32_t kind[2]; /* the last two that differ */
+    uint8_t time_zeros, volume_zeros;
+    struct {
+        uint8_t events, trades, price, volume;
+    } order;
+};
+
+struct index_list {
+    const struct index *index;
+    enum index_section section;
+    uint64_t at, end;
+    uint8_t price_scale, size_scale;
+    bool begun;
+    struct index_bar bar; /* the last one */
+    uint64_t minute;
+    struct index_dense dense;
+    const struct index_page *page;
+    struct index_page buf;
+};
+
+int index_counts_open(struct index_list *l, const struct index *x, uint32_t symbol);
+int index_counts_next(struct index_list *l, struct index_count *ret); /* 1, 0 or an error */
+int index_bars_open(struct index_list *l, const struct index *x, uint32_t symbol);
+int index_bars_next(struct index_list *l, const struct index_bar **ret);
+
+#endif

@@ -1,0 +1,269 @@
+/*
+ * make.c - see make.h.
+ */
+#include "query/index/make.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "base/file.h"
+#include "base/job/pause.h"
+#include "query/index/build.h"
+#include "query/index/state.h"
+
+static int add_records(struct index_build *b, struct sealed_walk *w, struct risk *risk,
+                       const _Atomic bool *stop)
+{
+    struct log_record record;
+    const void *payload;
+    uint64_t offset;
+    int e;
+
+    while ((e = sealed_walk_next(w, &record, &payload, &offset)) == 1) {
+        job_pause_point();
+        if (stop != NULL && *stop)
+            return -ECANCELED;
+        e = index_build_add_scoring(b, &record, payload, offset, risk);
+        if (e < 0)
+            return e == -EBADMSG ? -EILSEQ : e;
+    }
+    return e;
+}
+
+static int add_state(struct index_build *b, struct risk *risk, const uint8_t digest[SHA256_BYTES])
+{
+    uint8_t *state = NULL;
+    size_t bytes = 0;
+    int e = risk_end_segment(risk, digest) ? risk_save(risk, &state, &bytes) : 0;
+
+    if (e == 0)
+        e = index_build_state(b, risk_origin(risk), state, bytes);
+    free(state);
+    return e;
+}
+
+int index_gather_begin(int dir, const struct sealed_walk *w, struct risk **risk,
+                       const _Atomic bool *stop)
+{
+    const int e = state_reach(risk, dir, w->index, w->digest, stop);
+
+    /* A state that has followed the open end has not been told that its segment is complete. For
+     * any other state, a second call changes nothing. */
+    if (e == 0 && w->index == w->segment.first)
+        (void)risk_end_segment(*risk, w->digest);
+    return e;
+}
+
+int index_gather_rest(int dir, const struct sealed_segment *s, struct sealed_walk *w,
+                      const struct index_maker *m, struct index_build *build)
+{
+    uint8_t digest[SHA256_BYTES];
+    int e;
+
+    w->segment.next = s->next;
+    e = add_records(build, w, m->risk, m->stop) ?: sealed_digest(dir, s, digest);
+    /* The segment behind it has another digest at its beginning if one of the two is being
+     * replaced. */
+    if (e == 0 && memcmp(digest, w->digest, SHA256_BYTES) != 0)
+        e = -EILSEQ;
+    return e ?: add_state(build, m->risk, digest);
+}
+
+int index_gather(int dir, const struct sealed_segment *s, struct index_maker *m,
+                 struct index_build **build, uint8_t digest[SHA256_BYTES])
+{
+    struct sealed_walk w;
+    int e = sealed_walk_open(&w, dir, s, false);
+
+    if (*build != NULL)
+        index_build_again(*build, s->epoch, s->first);
+    else if (e == 0)
+        e = index_build_open(build, s->epoch, s->first);
+    e = e ?: index_gather_begin(dir, &w, &m->risk, m->stop);
+    if (e == 0) {
+        index_build_expect(*build, w.segment_bytes);
+        e = index_gather_rest(dir, s, &w, m, *build);
+        memcpy(digest, w.digest, SHA256_BYTES);
+    }
+    if (e < 0) {
+        risk_close(m->risk);
+        m->risk = NULL;
+    }
+    sealed_walk_close(&w);
+    return e;
+}
+
+void index_maker_rest(struct index_maker *m)
+{
+    index_build_close(m->build);
+    risk_close(m->risk);
+    m->build = NULL;
+    m->risk = NULL;
+}
+
+int index_make(int dir, const struct sealed_segment *s, struct index_maker *m, void **ret_image,
+               size_t *ret_bytes)
+{
+    struct index_maker once = { 0 };
+    uint8_t digest[SHA256_BYTES];
+    int e;
+
+    if (m == NULL)
+        m = &once;
+    e = index_gather(dir, s, m, &m->build, digest);
+    if (e == 0)
+        e = index_build_end(m->build, digest, ret_image, ret_bytes);
+    index_maker_rest(&once);
+    return e;
+}
+
+/* Gives the file the owner of the segment, because another user than the daemon's may be making
+ * it. */
+static void take_owner(int dir, const struct sealed_segment *s, int file)
+{
+    struct sealed_file segment;
+    struct stat st;
+
+    if (sealed_open(&segment, dir, s) < 0)
+        return;
+    if (fstat(segment.fd, &st) == 0 && fchown(file, st.st_uid, st.st_gid) == 0)
+        (void)fchmod(file, st.st_mode & 0777);
+    sealed_close(&segment);
+}
+
+static bool is_removed(int dir, const struct sealed_segment *s)
+{
+    struct sealed_file segment;
+    int e = sealed_open(&segment, dir, s);
+
+    sealed_close(&segment);
+    return e == -ENOENT;
+}
+
+/* The last room on a disk is needed for the segment's pack, which frees much more. */
+static bool leaves_room(int dir, const struct sealed_segment *s, size_t bytes)
+{
+    struct sealed_file segment;
+    struct statvfs v;
+    bool leaves = true;
+
+    if (sealed_open(&segment, dir, s) == 0 && fstatvfs(dir, &v) == 0)
+        leaves = (uint64_t)v.f_bavail * v.f_frsize >= bytes + segment.bytes / 2;
+    sealed_close(&segment);
+    return leaves;
+}
+
+int index_write(int dir, const struct sealed_segment *s, const struct index_pieces *pieces)
+{
+    const size_t bytes = pieces->bytes;
+    struct file_pace pace = { 0 };
+    char name[SEALED_NAME_BYTES], temporary[SEALED_NAME_BYTES + 8];
+    int e, file;
+
+    sealed_index_name(s->epoch, s->first, name);
+    snprintf(temporary, sizeof temporary, "%s.tmp", name);
+    file = leaves_room(dir, s, bytes) ? file_create(dir, temporary) : -ENOSPC;
+    e = file < 0 ? file : file_allocate(file, bytes);
+    for (size_t i = 0, at = 0; e == 0 && i < pieces->n; at += pieces->at[i++].bytes)
+        e = file_write_paced(&pace, file, pieces->at[i].data, pieces->at[i].bytes, at);
+    if (e == 0)
+        e = file_sync(file);
+    if (file >= 0) {
+        take_owner(dir, s, file);
+        close(file);
+    }
+    if (e == 0)
+        e = file_rename(dir, temporary, name);
+    if (e < 0 && file >= 0)
+        (void)file_remove(dir, temporary);
+    if (e == 0 && is_removed(dir, s)) /* meanwhile, so nobody else would remove the index */
+        (void)file_remove(dir, name);
+    return e;
+}
+
+int index_save(int dir, const struct sealed_segment *s, struct index_maker *m)
+{
+    struct index_maker once = { 0 };
+    uint8_t digest[SHA256_BYTES];
+    struct index_pieces pieces;
+    int e;
+
+    m = m ?: &once;
+    e = index_gather(dir, s, m, &m->build, digest);
+    e = e ?: index_build_end_in_place(m->build, digest, &pieces);
+    e = e ?: index_write(dir, s, &pieces);
+    index_maker_rest(&once);
+    return e;
+}
+
+int index_open_valid(struct index **ret, int dir, const struct sealed_segment *s)
+{
+    uint8_t digest[SHA256_BYTES];
+    struct index *x;
+    int e = index_open(&x, dir, s->epoch, s->first);
+
+    if (e < 0)
+        return e;
+    e = sealed_digest(dir, s, digest);
+    if (e == 0 &&
+        (x->header.next != s->next || memcmp(digest, x->header.digest, sizeof digest) != 0))
+        e = -EILSEQ;
+    if (e < 0) {
+        index_close(x);
+        return e;
+    }
+    *ret = x;
+    return 0;
+}
+
+/* Are these the bytes of the open file, and all of them? */
+static int compare(const struct index *x, const uint8_t *image, size_t bytes)
+{
+    struct index_page page;
+    int e = x->header.pages * (uint64_t)sizeof page == bytes ? 0 : -EILSEQ;
+
+    for (size_t at = 0; e == 0 && at < bytes; at += sizeof page) {
+        e = file_read(x->file, &page, sizeof page, at);
+        if (e == 0 && memcmp(&page, image + at, sizeof page) != 0)
+            e = -EILSEQ;
+    }
+    return e == -EIO ? -EILSEQ : e;
+}
+
+static bool log_begins_late(int dir)
+{
+    struct sealed_list list;
+    bool late = sealed_list_read_brief(&list, dir) == 0 && list.n > 0 && list.at[0].first != 1;
+
+    sealed_list_fini(&list);
+    return late;
+}
+
+int index_verify(int dir, const struct sealed_segment *s, struct index_maker *m)
+{
+    struct index_maker once = { 0 };
+    void *image = NULL;
+    struct index *x;
+    size_t bytes;
+    int e = index_open_valid(&x, dir, s);
+
+    if (e < 0)
+        return e;
+    m = m ?: &once;
+    e = index_make(dir, s, m, &image, &bytes);
+    if (e == 0)
+        e = compare(x, image, bytes);
+    if (e == -EILSEQ && image != NULL &&
+        (x->header.version < INDEX_VERSION || x->header.risk_origin != 1 || log_begins_late(dir) ||
+         (m->risk != NULL && risk_has_own_fields(m->risk))))
+        e = index_check(x);
+    index_maker_rest(&once);
+    free(image);
+    index_close(x);
+    return e;
+}

@@ -1,0 +1,60 @@
+/*
+ * make.h - the index file of a sealed segment: made from the segment, saved, compared with it.
+ *
+ * The file gets its name only when it is whole and on the disk, so a crash leaves no incomplete
+ * index. Every process that makes it, at any time, writes the same bytes.
+ *
+ * Thread:  any, several at a time.
+ * Memory:  as build.h, for one segment.
+ * Errors:  -EILSEQ: the segment is damaged, or is being cut, and cannot have an index.
+ */
+#ifndef SLUICE_STORE_INDEX_MAKE_H
+#define SLUICE_STORE_INDEX_MAKE_H
+
+#include <stdbool.h>
+
+#include "cluster/read/sealed.h"
+#include "query/index/build.h"
+#include "query/index/index.h"
+#include "query/index/risk/risk.h"
+
+/* Kept by a caller that makes one index after the other; zeroed at first. It may be NULL. */
+struct index_maker {
+    const _Atomic bool *stop;  /* ends the work when it becomes true: -ECANCELED; may be NULL */
+    struct index_build *build; /* memory for the next one */
+    struct risk *risk;         /* the state of the risk score (state.h) behind the last segment */
+};
+
+void index_maker_rest(struct index_maker *m); /* frees both */
+
+/* Makes the index as its file holds it, to be freed. dir: the log's, open. */
+int index_make(int dir, const struct sealed_segment *s, struct index_maker *m, void **ret_image,
+               size_t *ret_bytes);
+
+/* Makes the file, and replaces an old one. */
+int index_save(int dir, const struct sealed_segment *s, struct index_maker *m);
+
+/* Its first and last part, for a caller that ends the build in another thread. The first one opens
+ * *build if that is NULL, and sets the digest. */
+int index_gather(int dir, const struct sealed_segment *s, struct index_maker *m,
+                 struct index_build **build, uint8_t digest[SHA256_BYTES]);
+int index_write(int dir, const struct sealed_segment *s, const struct index_pieces *pieces);
+
+/* The steps of index_gather(), for a caller that begins while the segment is open. The first one
+ * brings *risk to the walk's place. The second one adds the remaining records and the state, once
+ * the segment is sealed. After its failure, m->risk can only be closed. */
+int index_gather_begin(int dir, const struct sealed_walk *w, struct risk **risk,
+                       const _Atomic bool *stop);
+int index_gather_rest(int dir, const struct sealed_segment *s, struct sealed_walk *w,
+                      const struct index_maker *m, struct index_build *build);
+
+/* Opens the file if it fits the segment as it is now. Returns 0, -ENOENT, -EILSEQ (damaged, of an
+ * unknown version, or of another log), or the system's error. */
+int index_open_valid(struct index **ret, int dir, const struct sealed_segment *s);
+
+/* Is the file the one that index_save() would make? Compares every byte. Returns as above. If the
+ * log's beginning is missing, or the file or an earlier one was of version 2, it may have other
+ * risk scores than would be made now. Then only the checksums have to be right. */
+int index_verify(int dir, const struct sealed_segment *s, struct index_maker *m);
+
+#endif

@@ -1,0 +1,666 @@
+/*
+ * last_events.c - finds the last trades and quotes by reading the indexes backwards. A goal is a
+ * symbol and a kind for which a part may have a later event than the table.
+ */
+#include "query/market/last_events.h"
+
+#include <errno.h>
+#include <sys/param.h>
+
+#include "base/alloc.h"
+#include "cluster/disk/packed.h"
+#include "proto/event.pb.h"
+#include "query/engine/selection.h"
+#include "query/index/format/fields.h"
+
+void settled_free(struct settled **s)
+{
+    for (unsigned i = 0; *s != NULL && i < 2; i++)
+        event_copy_fini(&(*s)->event[i]);
+    free(*s);
+    *s = NULL;
+}
+
+void settled_depends(struct settled *s, const struct event_out *event)
+{
+    if (event->index != 0 && event->index <= s->mark.index) {
+        s->mark.index = event->index;
+        s->mark.record_ns = event->record_ns;
+    }
+}
+
+static int settled_copy(struct settled **ret, const struct settled *s)
+{
+    int e = (*ret = calloc(1, sizeof *s)) != NULL ? 0 : -ENOMEM;
+
+    if (e == 0)
+        (*ret)->mark = s->mark;
+    for (unsigned i = 0; e == 0 && i < 2 && s->event[i].out.index != 0; i++)
+        e = event_copy_set(&(*ret)->event[i], &s->event[i].out);
+    return e;
+}
+
+void last_events_fini(struct last_events *t)
+{
+    for (uint32_t i = 0; i < t->names.n * LAST_KINDS; i++) {
+        newest_fini(&t->symbol[i / LAST_KINDS].last[i % LAST_KINDS]);
+        settled_free(&t->symbol[i / LAST_KINDS].settled[i % LAST_KINDS]);
+    }
+    names_fini(&t->names);
+    free(t->symbol);
+    free(t->wanted);
+    free(t->edge);
+    *t = (struct last_events){ 0 };
+}
+
+size_t last_events_bytes(const struct last_events *t)
+{
+    size_t bytes = t->names.n * (sizeof *t->symbol + sizeof *t->names.at);
+
+    for (uint32_t i = 0; i < t->names.n * LAST_KINDS; i++) {
+        const struct last_symbol *s = &t->symbol[i / LAST_KINDS];
+        const struct settled *known = s->settled[i % LAST_KINDS];
+
+        for (const struct newest *l = &s->last[i % LAST_KINDS]; l != NULL; l = l->rival)
+            bytes += l->copy.room + (l->rival != NULL ? sizeof *l : 0);
+        bytes += known != NULL ? sizeof *known + known->event[0].room + known->event[1].room : 0;
+    }
+    return bytes;
+}
+
+int64_t last_events_number(struct last_events *t, const void *symbol, size_t bytes)
+{
+    const uint32_t n = t->names.n;
+    int64_t number;
+
+    if (!ALLOC_GROW(t->symbol, t->room, n + 1u))
+        return -ENOMEM;
+    number = names_get(&t->names, 0, symbol, bytes);
+    if (number == n)
+        t->symbol[n] = (struct last_symbol){ .first_ns = UINT64_MAX };
+    return number >= (t->symbols_max ?: QUERY_GROUPS_MAX) ? -E2BIG : number;
+}
+
+int last_events_want(struct last_events *t, uint32_t number)
+{
+    if (t->symbol[number].is_wanted)
+        return 0;
+    if (!ALLOC_GROW(t->wanted, t->wanted_room, t->wanted_n + 1))
+        return -ENOMEM;
+    t->symbol[number].is_wanted = t->symbol[number].was_wanted = true;
+    t->wanted[t->wanted_n++] = number;
+    return 0;
+}
+
+/* --- the covered records ---------------------------------------------------------------------- */
+
+static const uint8_t type_of[LAST_KINDS] = { sluice_v1_EventType_TRADE, sluice_v1_EventType_QUOTE };
+
+static bool is_asked(const struct query *q, enum last_kind kind)
+{
+    return q->types == 0 || memchr(q->type, type_of[kind], q->types) != NULL;
+}
+
+static size_t edges_up_to(const struct last_events *t, uint64_t index)
+{
+    size_t low = 0, high = t->edges;
+
+    while (low < high) {
+        const size_t middle = low + (high - low) / 2;
+
+        if (t->edge[middle] <= index)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static int cover(struct last_events *t, uint64_t first, uint64_t next, bool is_covered)
+{
+    const size_t from = first > 0 ? edges_up_to(t, first - 1) : 0, to = edges_up_to(t, next);
+    const bool begins = from % 2 != is_covered, ends = to % 2 != is_covered;
+
+    if (first >= next)
+        return 0;
+    if (!ALLOC_GROW(t->edge, t->edges_room, t->edges + 2))
+        return -ENOMEM;
+    memmove(t->edge + from + begins + ends, t->edge + to, (t->edges - to) * sizeof *t->edge);
+    t->edges = t->edges - (to - from) + begins + ends;
+    if (begins)
+        t->edge[from] = first;
+    if (ends)
+        t->edge[from + begins] = next;
+    return 0;
+}
+
+static uint64_t first_of(const struct query *q, const struct part *part)
+{
+    return MAX(part->first, q->expiry != NULL ? q->expiry->first : 0);
+}
+
+static uint64_t next_of(const struct query *q, const struct part *part)
+{
+    return MIN(part->next - 1, q->last) + 1;
+}
+
+static uint64_t first_uncovered(const struct last_events *t, uint64_t index)
+{
+    const size_t n = edges_up_to(t, index);
+
+    return n % 2 == 1 ? t->edge[n] : index;
+}
+
+struct expiring {
+    struct last_events *table;
+    struct frame_reader frames;
+    uint64_t since_ns[LAST_KINDS];
+    uint64_t to_ns[LAST_KINDS]; /* the dropped events are before this time */
+};
+
+/* Only a late event can replace one that has expired, so few parts have to be searched again. */
+static int uncover(struct expiring *x, const struct part_list *list, uint64_t before_ns)
+{
+    int e = 0;
+
+    for (size_t i = 0; e == 0 && i < list->n; i++) {
+        const struct part *part = list->at[i];
+        struct part_list segments = { 0 };
+        bool matters = false;
+
+        for (unsigned k = 0; k < LAST_KINDS; k++)
+            matters |= (part->form == PART_UNKNOWN || part->record_time_ns >= x->since_ns[k]) &&
+                       (part->time_min < x->to_ns[k] ||
+                        MAX(before_ns, x->since_ns[k]) < x->table->since_ns[k]);
+        if (matters && part->form == PART_SEGMENTS &&
+            frames_list(&x->frames, &part->segment, part->first, part->next, &segments) == 0)
+            e = uncover(x, &segments, before_ns);
+        else if (matters)
+            e = cover(x->table, part->first, part->next, false);
+        parts_put(&segments);
+        before_ns = part->is_cut ? before_ns : part->record_time_ns;
+    }
+    return e;
+}
+
+static bool has_expired(const struct newest *l, uint64_t first, uint64_t since_ns)
+{
+    for (; l != NULL && l->copy.out.index != 0; l = l->rival)
+        if (l->copy.out.index < first || l->copy.out.record_ns < since_ns ||
+            tiers_hole_at(l->copy.out.index) != NULL)
+            return true;
+    return false;
+}
+
+static bool holds(const struct settled_mark *m, const struct query *q, uint64_t first,
+                  uint64_t since_ns)
+{
+    return m->index >= first && m->record_ns >= since_ns &&
+           m->first <= (q->expiry != NULL ? q->expiry->first : 0) &&
+           packed_hole_in(m->index, m->last) == NULL;
+}
+
+int last_events_expire(struct last_events *t, struct parts *p, const struct query *q)
+{
+    struct expiring x = { .table = t, .frames.dir = parts_dir(p) };
+    struct part_list list;
+    bool has_changed = false;
+    uint64_t first;
+    int e = parts_get(p, q->last, &list);
+
+    if (e < 0)
+        return e;
+    first = list.n > 0 ? first_of(q, list.at[0]) : UINT64_MAX;
+    for (unsigned k = 0; k < LAST_KINDS; k++) {
+        x.since_ns[k] = q->expiry != NULL ? q->expiry->since_ns[type_of[k]] : 0;
+        for (struct last_symbol *s = t->symbol; s != NULL && s < t->symbol + t->names.n; s++) {
+            if (s->settled[k] != NULL && (x.since_ns[k] < t->since_ns[k] ||
+                                          !holds(&s->settled[k]->mark, q, first, x.since_ns[k])))
+                settled_free(&s->settled[k]);
+            if (!has_expired(&s->last[k], first, x.since_ns[k]))
+                continue;
+            x.to_ns[k] = MAX(x.to_ns[k], s->last[k].copy.out.time_ns + 1);
+            newest_fini(&s->last[k]);
+            s->amended_ns = k == LAST_TRADE ? 0 : s->amended_ns;
+        }
+        has_changed |= x.to_ns[k] > 0 || x.since_ns[k] < t->since_ns[k];
+    }
+    e = cover(t, 0, first, false);
+    if (e == 0 && has_changed && list.n > 0)
+        e = uncover(&x, &list, 0) ?: cover(t, list.at[list.n - 1]->next, UINT64_MAX, false);
+    memcpy(t->since_ns, x.since_ns, sizeof t->since_ns);
+    parts_put(&list);
+    if (e < 0)
+        last_events_fini(t);
+    return e;
+}
+
+static bool is_named(const struct query *q, const struct name *name)
+{
+    for (unsigned i = 0; i < q->symbols; i++)
+        if (strncmp(q->symbol[i].text, name->text, sizeof q->symbol[i].text) == 0 &&
+            strlen(q->symbol[i].text) == name->bytes)
+            return true;
+    return q->symbols == 0;
+}
+
+/* The last of all events is also the last of those that a query selects, if it is one of them. */
+static bool is_selected(const struct query *q, const struct newest *l)
+{
+    for (; l != NULL; l = l->rival)
+        if (l->copy.out.time_ns >= q->to_ns || MAX(l->copy.out.index, l->place >> 16) > q->last)
+            return false;
+    return q->sources == 0 && q->match == NULL;
+}
+
+int last_events_follow(struct last_events *t, const struct last_events *guide,
+                       const struct query *q)
+{
+    int e = 0;
+
+    for (size_t i = 0; e == 0 && i < guide->edges; i += 2)
+        e = cover(t, guide->edge[i], guide->edge[i + 1], true);
+    for (uint32_t i = 0; e == 0 && i < guide->names.n; i++) {
+        const struct last_symbol *known = &guide->symbol[i];
+        const struct name *name = &guide->names.at[i];
+        struct last_symbol *s;
+        int64_t number;
+
+        if (known->first_ns >= q->to_ns || !is_named(q, name))
+            continue;
+        number = last_events_number(t, name->text, name->bytes);
+        if (number < 0)
+            return (int)number;
+        s = &t->symbol[number];
+        s->first_ns = known->first_ns;
+        for (unsigned k = 0; k < LAST_KINDS; k++) {
+            const struct newest *l = &known->last[k];
+
+            if (!is_asked(q, k) || l->copy.out.index == 0 || l->copy.out.time_ns < q->from_ns)
+                continue;
+            s->is_open[k] = !is_selected(q, l);
+            t->has_open |= s->is_open[k];
+            if (k == LAST_TRADE && !s->is_open[k])
+                s->amended_ns = known->amended_ns;
+            for (; e == 0 && !s->is_open[k] && l != NULL; l = l->rival)
+                e = newest_append(&s->last[k], &l->copy.out, l->place);
+            if (e == 0 && !s->is_open[k] && q->from_ns == 0 && q->to_ns == UINT64_MAX &&
+                known->settled[k] != NULL && known->settled[k]->mark.last <= q->last)
+                e = settled_copy(&s->settled[k], known->settled[k]);
+        }
+    }
+    return e;
+}
+
+/* --- the goals in a part ---------------------------------------------------------------------- */
+
+struct goal {
+    uint32_t row, number;
+    enum last_kind kind;
+    uint64_t from_ns, to_ns; /* in a packed segment: where it has such events */
+    bool is_met;
+};
+
+struct goals {
+    struct goal *at;
+    size_t n, room;
+    uint8_t *kind_of; /* for each kind of the index; LAST_KINDS: it is not wanted */
+    bool has[LAST_KINDS];
+};
+
+struct search {
+    struct run run;
+    struct query query; /* the run's */
+    struct last_events *table;
+    struct selection selection;
+    struct index_cache symbols;
+    struct index_list counts;
+    uint32_t open;          /* the number of the last symbol that had an open goal */
+    uint64_t met_before_ns; /* covered parts that end earlier have nothing for any */
+};
+
+static uint64_t time_of(const struct search *s, const struct goal *g)
+{
+    return s->table->symbol[g->number].last[g->kind].copy.out.time_ns;
+}
+
+static bool is_covered(const struct search *s, const struct part *part)
+{
+    return first_uncovered(s->table, first_of(&s->query, part)) >= next_of(&s->query, part);
+}
+
+static bool is_open_in(const struct last_symbol *s, enum last_kind k, const struct part *part)
+{
+    return s->is_open[k] && MAX(s->first_ns, s->last[k].copy.out.time_ns) <= part->time_max;
+}
+
+static int add_goals(struct search *s, const struct opened *o, uint32_t row, uint32_t number,
+                     struct goals *goals)
+{
+    struct last_symbol *symbol = &s->table->symbol[number];
+    const bool only_open = s->table->has_open && is_covered(s, o->part);
+
+    if (s->table->remembers)
+        symbol->first_ns = MIN(symbol->first_ns, o->part->time_min);
+    for (unsigned k = 0; k < LAST_KINDS; k++) {
+        const struct goal g = { row, number, k, UINT64_MAX, 0, false };
+
+        if (!goals->has[k] || time_of(s, &g) > o->part->time_max ||
+            (only_open && !is_open_in(symbol, k, o->part)))
+            continue;
+        if (!ALLOC_GROW(goals->at, goals->room, goals->n + 1))
+            return -ENOMEM;
+        goals->at[goals->n++] = g;
+    }
+    return 0;
+}
+
+static int read_kinds(const struct opened *o, struct goals *goals)
+{
+    struct index_kind kind;
+    int e = 0;
+
+    goals->kind_of = malloc(o->index->header.kinds + 1);
+    if (goals->kind_of == NULL)
+        return -ENOMEM;
+    for (uint32_t i = 0; i < o->index->header.kinds; i++) {
+        goals->kind_of[i] = LAST_KINDS;
+        if (!opened_wants(o, i))
+            continue;
+        e = index_get_kind(o->index, i, &kind);
+        if (e < 0)
+            break;
+        if (kind.type == sluice_v1_EventType_TRADE || kind.type == sluice_v1_EventType_QUOTE) {
+            goals->kind_of[i] = kind.type == sluice_v1_EventType_TRADE ? LAST_TRADE : LAST_QUOTE;
+            goals->has[goals->kind_of[i]] = true;
+        }
+    }
+    return e;
+}
+
+/* Are there so few symbols that each one's own list is read, and not the list of all? */
+static bool goes_by_symbol(const struct last_events *t)
+{
+    return t->wanted_n > 0 && t->wanted_n <= QUERY_NAMES_MAX;
+}
+
+/* The goals of a row stand together. */
+static int find_goals(struct search *s, const struct opened *o, struct goals *goals)
+{
+    struct last_events *t = s->table;
+    int e = read_kinds(o, goals);
+
+    if (e < 0 || (!goals->has[LAST_TRADE] && !goals->has[LAST_QUOTE]))
+        return e;
+    for (size_t i = 0; goes_by_symbol(t) && e == 0 && i < t->wanted_n; i++) {
+        const struct name *name = &t->names.at[t->wanted[i]];
+        uint32_t row;
+
+        e = index_find_symbol(o->index, name->text, name->bytes, &row);
+        e = e == 1 ? add_goals(s, o, row, t->wanted[i], goals) : e;
+    }
+    s->symbols.number = 0;
+    for (uint32_t row = 1; !goes_by_symbol(t) && e == 0 && row <= o->index->header.symbols; row++) {
+        struct index_symbol symbol;
+        int64_t number;
+
+        e = index_get_symbol_next(o->index, &s->symbols, row, &symbol);
+        number = e < 0 ? e : last_events_number(t, symbol.name, symbol.name_bytes);
+        if (number < 0)
+            return (int)number;
+        if (t->wanted_n == 0 || t->symbol[number].is_wanted)
+            e = add_goals(s, o, row, (uint32_t)number, goals);
+    }
+    return e;
+}
+
+/* --- a part with an index --------------------------------------------------------------------- */
+
+/* Returns 1 if the current event counts, 0 if not, or an error. */
+static int offer_current(struct search *s, const struct goal *g)
+{
+    struct index_fields fields;
+    struct event_out event;
+    int e = selection_read(&s->selection, &s->run, &event);
+
+    if (e <= 0)
+        return e;
+    index_fields_read(&fields, event.event, event.event_bytes);
+    if (fields.which == 0)
+        return 0;
+    if (fields.amends && event.time_ns > s->table->symbol[g->number].amended_ns)
+        s->table->symbol[g->number].amended_ns = event.time_ns;
+    return newest_offer(&s->table->symbol[g->number].last[g->kind], &event) ?: 1;
+}
+
+/* Reads a list backwards, until each of these goals has had its turn. goal_of: for each row and
+ * kind, the goal's number + 1. */
+static int walk_list(struct search *s, struct opened *o, const struct goals *goals, size_t first,
+                     size_t n, const uint32_t *goal_of, uint32_t row)
+{
+    const struct query *q = s->run.query;
+    const struct index_event *at = &s->selection.at;
+    uint64_t floor_ns = UINT64_MAX;
+    size_t open = n;
+    int e;
+
+    for (size_t i = first; i < first + n; i++)
+        floor_ns = time_of(s, &goals->at[i]) < floor_ns ? time_of(s, &goals->at[i]) : floor_ns;
+    e = selection_open(&s->selection, &s->run, o->part, o, row, q->from_ns, q->to_ns, true);
+    while (e == 0 && (e = selection_next(&s->selection, &s->run)) == 1) {
+        const uint8_t kind = goals->kind_of[at->kind];
+        const uint32_t number = kind < LAST_KINDS ? goal_of[at->symbol * LAST_KINDS + kind] : 0;
+        struct goal *g = number > 0 ? &goals->at[number - 1] : NULL;
+
+        e = 0;
+        if (at->time_ns < floor_ns)
+            break;
+        if (g == NULL)
+            continue;
+        e = at->time_ns >= time_of(s, g) ? offer_current(s, g) : 1;
+        if (e == 1 && !g->is_met) {
+            g->is_met = true;
+            if (--open == 0) /* events of the same time may still replace it */
+                floor_ns = at->time_ns;
+        }
+        e = e < 0 ? e : 0;
+    }
+    selection_close(&s->selection);
+    return e;
+}
+
+static int walk_part(struct search *s, struct opened *o, const struct goals *goals)
+{
+    uint32_t *goal_of = calloc((o->index->header.symbols + 2ull) * LAST_KINDS, sizeof *goal_of);
+    const uint64_t first = s->query.first;
+    int e = 0;
+
+    if (goal_of == NULL)
+        return -ENOMEM;
+    for (size_t i = 0; i < goals->n; i++)
+        goal_of[goals->at[i].row * LAST_KINDS + goals->at[i].kind] = (uint32_t)i + 1;
+    if (!s->table->has_open)
+        s->query.first = MAX(first, first_uncovered(s->table, first_of(&s->query, o->part)));
+    if (!goes_by_symbol(s->table))
+        e = walk_list(s, o, goals, 0, goals->n, goal_of, INDEX_ALL);
+    for (size_t i = 0, n; goes_by_symbol(s->table) && e == 0 && i < goals->n; i += n) {
+        n = i + 1 < goals->n && goals->at[i + 1].row == goals->at[i].row ? 2 : 1;
+        e = walk_list(s, o, goals, i, n, goal_of, goals->at[i].row);
+    }
+    s->query.first = first;
+    free(goal_of);
+    return e;
+}
+
+/* --- a packed segment ------------------------------------------------------------------------- */
+
+static bool may_meet(const struct search *s, const struct goal *g, const struct part *part)
+{
+    const uint64_t from_ns = time_of(s, g) > g->from_ns ? time_of(s, g) : g->from_ns;
+
+    return part_overlaps(part, from_ns, g->to_ns);
+}
+
+/* Finds the minutes of each goal in the summary, and drops the goals that have none. */
+static int narrow_goals(struct search *s, const struct opened *o, struct goals *goals)
+{
+    const struct query *q = s->run.query;
+    size_t kept = 0;
+    int e = 0;
+
+    for (size_t i = 0; e == 0 && i < goals->n; i++) {
+        struct goal g = goals->at[i];
+        struct index_count count;
+
+        e = index_counts_open(&s->counts, o->index, g.row);
+        while (e == 0 && (e = index_counts_next(&s->counts, &count)) == 1) {
+            const uint64_t from_ns = count.minute * INDEX_MINUTE_NS;
+
+            e = 0;
+            if (from_ns >= q->to_ns)
+                break;
+            if (goals->kind_of[count.kind] != g.kind)
+                continue;
+            g.from_ns = from_ns < g.from_ns ? from_ns : g.from_ns;
+            g.to_ns = from_ns + INDEX_MINUTE_NS > from_ns ? from_ns + INDEX_MINUTE_NS : UINT64_MAX;
+        }
+        if (may_meet(s, &g, o->part))
+            goals->at[kept++] = g;
+    }
+    goals->n = kept;
+    return e;
+}
+
+/* --- all parts -------------------------------------------------------------------------------- */
+
+static int search_list(struct search *s, const struct part_list *list, const struct goals *within);
+
+static int search_frames(struct search *s, struct part *part, const struct goals *within)
+{
+    const struct query *q = s->run.query;
+    struct part_list list;
+    int e = frames_list(&s->run.frames, &part->segment,
+                        q->first > part->first ? q->first : part->first, q->last, &list);
+
+    if (e == 0)
+        e = search_list(s, &list, within);
+    parts_put(&list);
+    return e;
+}
+
+static int search_part(struct search *s, struct part *part)
+{
+    struct goals goals = { 0 };
+    struct opened o;
+    int e = opened_init(&o, &s->run, part);
+
+    if (e == 0)
+        e = opened_error(&o, &s->run, find_goals(s, &o, &goals));
+    if (e == 0 && goals.n > 0)
+        e = part_has_frames(part) ? narrow_goals(s, &o, &goals) : walk_part(s, &o, &goals);
+    opened_fini(&o);
+    if (part_has_frames(part) && (e == -ENODATA || (e == 0 && goals.n > 0)))
+        e = search_frames(s, part, e == 0 ? &goals : NULL);
+    free(goals.at);
+    free(goals.kind_of);
+    return e;
+}
+
+/* Going back in time, most goals stay met, so this begins with the one that was open last. */
+static bool has_open_in(struct search *s, const struct part *part)
+{
+    const struct last_events *t = s->table;
+
+    if (part->time_max < s->met_before_ns)
+        return false;
+    for (uint32_t i = 0; i < t->names.n; i++, s->open = (s->open + 1) % t->names.n)
+        for (unsigned k = 0; k < LAST_KINDS; k++)
+            if (is_open_in(&t->symbol[s->open], k, part))
+                return true;
+    s->met_before_ns = part->time_max;
+    return false;
+}
+
+/* within: the goals of the segment that the part is a frame of, or NULL. */
+static bool may_help(struct search *s, const struct part *part, const struct goals *within)
+{
+    const struct last_events *t = s->table;
+    const struct query *q = s->run.query;
+
+    for (size_t i = 0; within != NULL && i < within->n; i++)
+        if (may_meet(s, &within->at[i], part))
+            return true;
+    if (within != NULL)
+        return false;
+    if (is_covered(s, part))
+        return has_open_in(s, part);
+    if (t->wanted_n == 0)
+        return true;
+    for (size_t i = 0; i < t->wanted_n; i++)
+        for (unsigned k = 0; k < LAST_KINDS; k++)
+            if (is_asked(q, k) &&
+                t->symbol[t->wanted[i]].last[k].copy.out.time_ns <= part->time_max)
+                return true;
+    return false;
+}
+
+static int note_covered(struct search *s, const struct part *part)
+{
+    const struct query *q = &s->query;
+
+    return s->table->remembers ? cover(s->table, first_of(q, part), next_of(q, part), true) : 0;
+}
+
+static int newest_first(const void *a, const void *b)
+{
+    const struct part *x = *(struct part *const *)a, *y = *(struct part *const *)b;
+
+    return (x->time_max < y->time_max) - (x->time_max > y->time_max);
+}
+
+static int search_list(struct search *s, const struct part_list *list, const struct goals *within)
+{
+    struct part **order = malloc((list->n + 1) * sizeof(struct part *));
+    size_t n = 0;
+    int e = 0;
+
+    if (order == NULL)
+        return -ENOMEM;
+    for (size_t i = 0; e == 0 && i < list->n; i++) {
+        if (!run_wants(&s->run, list->at[i]))
+            e = note_covered(s, list->at[i]);
+        else if (s->table->has_open || !is_covered(s, list->at[i]))
+            order[n++] = list->at[i];
+    }
+    qsort(order, n, sizeof(struct part *), newest_first);
+    for (size_t i = 0; e == 0 && i < n; i++) {
+        e = may_help(s, order[i], within) ? search_part(s, order[i]) : 0;
+        e = e ?: note_covered(s, order[i]);
+    }
+    free(order);
+    return e;
+}
+
+int last_events_search(struct last_events *t, struct parts *p, const struct query *q,
+                       struct query_result *ret)
+{
+    struct search *s = calloc(1, sizeof *s);
+    int e;
+
+    if (s == NULL)
+        return -ENOMEM;
+    assert(q->symbols == 0 || goes_by_symbol(t));
+    s->table = t;
+    s->query = *q;
+    do {
+        e = run_begin(&s->run, p, &s->query, ret);
+        if (e == 0)
+            e = search_list(s, &s->run.list, NULL);
+        run_end(&s->run);
+    } while (run_again(&s->run, &e));
+    e = run_result(&s->run, e);
+    free(s);
+    for (; t->wanted_n > 0; t->wanted_n--)
+        t->symbol[t->wanted[t->wanted_n - 1]].is_wanted = false;
+    return e;
+}

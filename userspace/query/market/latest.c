@@ -1,0 +1,268 @@
+/*
+ * latest.c - the last trade and quote of each symbol. For the plain question, about all symbols and
+ * now, the table stays with the log's parts, and the next query only adds the records that it
+ * lacks. It begins as the saved one (latest_file.h), and guides the search for other questions.
+ *
+ * A cancel, a first one-sided quote or an expiry can make a query read older records once. For a
+ * symbol without quotes, --with-quote reads the summary of every segment.
+ */
+#include "query/market/market_private.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "base/clock.h"
+#include "base/job/budget.h"
+#include "proto/event.pb.h"
+#include "query/index/format/fields.h"
+#include "query/market/latest_file.h"
+#include "query/market/standing_trade.h"
+
+#define LOCK_WAIT_NS (10 * NS_PER_MS) /* between two looks at the query's deadline */
+#define GUIDE_WAITS  20u /* after so many, a narrower question does without the table */
+
+struct latest_memo {
+    struct last_events table;
+    uint64_t history;
+    uint64_t committed; /* the highest `last` of a query */
+    uint64_t seen;      /* the table has no event after this record */
+    uint32_t file_crc;  /* of the file that was tried last */
+};
+
+static uint8_t type_of(enum last_kind kind)
+{
+    return kind == LAST_TRADE ? sluice_v1_EventType_TRADE : sluice_v1_EventType_QUOTE;
+}
+
+static bool is_asked(const struct query *q, enum last_kind kind)
+{
+    return q->types == 0 || memchr(q->type, type_of(kind), q->types) != NULL;
+}
+
+static int by_name(const void *a, const void *b)
+{
+    const struct name *x = *(const struct name *const *)a, *y = *(const struct name *const *)b;
+    const int order = memcmp(x->text, y->text, sizeof x->text);
+
+    return order != 0 ? order : x->bytes - y->bytes;
+}
+
+/* Is the last event not the answer by itself? */
+static bool needs_earlier(const struct last_symbol *s, enum last_kind kind)
+{
+    const struct event_out *last = &s->last[kind].copy.out;
+    struct index_fields f;
+
+    if (last->index == 0 || kind == LAST_TRADE)
+        return last->index != 0 && s->amended_ns >= last->time_ns;
+    index_fields_read(&f, last->event, last->event_bytes);
+    return quote_has_one_side(&f);
+}
+
+static int on_news(void *has_news, const struct event_out *event)
+{
+    *(bool *)has_news = true;
+    return 1;
+}
+
+int latest_settle(struct market *m, const struct query *all, struct last_events *t, uint32_t number,
+                  enum last_kind kind)
+{
+    struct last_symbol *s = &t->symbol[number];
+    const struct event_out *last = &s->last[kind].copy.out;
+    struct settled *old = s->settled[kind], *made;
+    bool has_news = old == NULL || last->index > old->mark.last;
+    int e = 0;
+
+    if (!needs_earlier(s, kind)) {
+        settled_free(&s->settled[kind]);
+        return 0;
+    }
+    struct query q = *all;
+
+    q.types = q.symbols = 1;
+    q.type[0] = type_of(kind);
+    *(char *)mempcpy(q.symbol[0].text, t->names.at[number].text, t->names.at[number].bytes) = '\0';
+    q.first = old != NULL ? old->mark.last + 1 : 0;
+    if (!has_news && q.first <= q.last)
+        e = market_read(m, &q, true, 1, (struct query_place){ 0 }, on_news, &has_news);
+    if (e != 0)
+        return e;
+    if (has_news) {
+        if ((made = calloc(1, sizeof *made)) == NULL)
+            return -ENOMEM;
+        q.first = 0;
+        made->mark.index = UINT64_MAX;
+        settled_depends(made, last);
+        e = kind == LAST_TRADE ? standing_trade_find(m, &q, made)
+                               : quote_sides_settle(m, q, last, old, made);
+        settled_free(e == 0 ? &s->settled[kind] : &made);
+        if (e != 0)
+            return e;
+        s->settled[kind] = made;
+        t->settlings++;
+    }
+    s->settled[kind]->mark.first = q.expiry != NULL ? q.expiry->first : 0;
+    s->settled[kind]->mark.last = q.last;
+    return 0;
+}
+
+static int list_last(struct market *m, const struct query *q, struct last_events *t,
+                     uint32_t number, enum last_kind kind)
+{
+    const int e = is_asked(q, kind) ? latest_settle(m, q, t, number, kind) : 0;
+    const struct settled *s = t->symbol[number].settled[kind];
+    const struct event_out *event = &t->symbol[number].last[kind].copy.out;
+
+    if (e != 0 || !is_asked(q, kind))
+        return e;
+    if (s != NULL && kind == LAST_QUOTE)
+        return quote_sides_join(&m->events, event, &s->event[1].out);
+    event = s != NULL ? &s->event[0].out : event;
+    return event->index != 0 ? event_list_add(&m->events, event) : 0;
+}
+
+static int list_table(struct market *m, const struct query *q, struct last_events *t)
+{
+    const struct name **order = malloc((t->names.n + 1ull) * sizeof(struct name *));
+    int e = 0;
+
+    if (order == NULL)
+        return -ENOMEM;
+    for (uint32_t i = 0; i < t->names.n; i++)
+        order[i] = &t->names.at[i];
+    qsort(order, t->names.n, sizeof(struct name *), by_name);
+    for (uint32_t i = 0; e == 0 && i < t->names.n * LAST_KINDS; i++)
+        e = list_last(m, q, t, (uint32_t)(order[i / LAST_KINDS] - t->names.at), i % LAST_KINDS);
+    free(order);
+    return e;
+}
+
+/* --- the memo --------------------------------------------------------------------------------- */
+
+static void free_memo(void *data)
+{
+    last_events_fini(&((struct latest_memo *)data)->table);
+    free(data);
+}
+
+/* Waits for the query that has the memo, which does the work that this one needs, too. -EBUSY: it
+ * has waited so many times. */
+static int lock_memo(struct market *m, struct parts_memo *memo, uint64_t waits)
+{
+    for (; waits > 0; waits--) {
+        const struct timespec until = clock_timespec(clock_unix_ns() + LOCK_WAIT_NS);
+
+        if (pthread_mutex_timedlock(&memo->lock, &until) == 0)
+            return 0;
+        if (m->query->stop != NULL && *m->query->stop)
+            return -ECANCELED;
+        m->result->late = m->query->deadline_ns > 0 && clock_monotonic_ns() > m->query->deadline_ns;
+        if (m->result->late)
+            return 1;
+    }
+    return -EBUSY;
+}
+
+static int update_memo(struct market *m, struct parts_memo *kept)
+{
+    struct latest_memo *memo = kept->data = kept->data ?: calloc(1, sizeof *memo);
+    const struct query *q = m->query;
+    struct last_events saved = { 0 };
+    struct saved_head head;
+
+    if (memo == NULL)
+        return -ENOMEM;
+    kept->free = free_memo;
+    if (memo->history != query_history(q)) {
+        last_events_fini(&memo->table);
+        *memo = (struct latest_memo){ .history = query_history(q) };
+    }
+    memo->committed = MAX(memo->committed, q->last);
+    if (parts_is_owner(m->parts) && saved_peek(m->parts, LATEST_NAME, &head) == 0 &&
+        head.crc != memo->file_crc && head.records > latest_file_records(&memo->table)) {
+        const uint32_t crc = head.crc;
+        const int e = latest_file_load(m->parts, q, &saved, &head);
+
+        if (!budget_is_shortage(e))
+            memo->file_crc = crc;
+        if (e == 0) {
+            last_events_fini(&memo->table);
+            memo->table = saved;
+            memo->seen = head.last;
+        }
+    }
+    return last_events_expire(&memo->table, m->parts, q);
+}
+
+/* --- the questions ---------------------------------------------------------------------------- */
+
+/* A cancel counts even if the pattern does not match it. */
+static int matches_or_amends(void *query, const struct event_out *event)
+{
+    const struct query *q = query;
+    struct index_fields f;
+
+    index_fields_read(&f, event->event, event->event_bytes);
+    return f.amends ? 1 : q->match(q->match_arg, event);
+}
+
+static int search_anew(struct market *m, struct last_events *table)
+{
+    struct query asked = *m->query, q = asked;
+    int e = 0;
+
+    if (q.match != NULL) {
+        q.match = matches_or_amends;
+        q.match_arg = &asked;
+    }
+    for (unsigned i = 0; e == 0 && i < q.symbols; i++) {
+        const int64_t n = last_events_number(table, q.symbol[i].text, strlen(q.symbol[i].text));
+
+        e = n < 0 ? (int)n : last_events_want(table, (uint32_t)n);
+    }
+    return e ?: market_search(m, table, &q) ?: list_table(m, &asked, table);
+}
+
+static int answer_from_memo(struct market *m, struct latest_memo *memo)
+{
+    struct query asked = *m->query, q = asked;
+
+    memo->seen = q.last = asked.last = MAX(q.last, memo->seen); /* another query was quicker */
+    q.types = 0;
+    memo->table.remembers = true;
+    return market_search(m, &memo->table, &q) ?: list_table(m, &asked, &memo->table);
+}
+
+int latest_prepare(struct market *m)
+{
+    const struct query *q = m->query;
+    struct parts_memo *kept = parts_memo(m->parts, PARTS_MEMO_LATEST);
+    bool is_plain = q->symbols == 0 && q->sources == 0 && q->match == NULL && q->from_ns == 0 &&
+                    q->to_ns == UINT64_MAX && m->request->as_of_index == 0;
+    struct last_events table = { 0 };
+    int e = lock_memo(m, kept, is_plain ? UINT64_MAX : GUIDE_WAITS);
+
+    if (e == 0) {
+        struct latest_memo *memo;
+
+        e = update_memo(m, kept);
+        memo = kept->data;
+        /* After a start, the file may be ahead of what the node knows to be committed. */
+        is_plain = is_plain && e == 0 && memo->seen <= memo->committed;
+        if (e == 0)
+            e = is_plain ? answer_from_memo(m, memo) : last_events_follow(&table, &memo->table, q);
+        if (memo != NULL && last_events_bytes(&memo->table) > MARKET_MEMO_BYTES) {
+            free_memo(memo);
+            kept->data = NULL;
+        }
+        pthread_mutex_unlock(&kept->lock);
+    } else if (e == -EBUSY) {
+        e = 0;
+    }
+    if (e == 0 && !is_plain)
+        e = search_anew(m, &table);
+    last_events_fini(&table);
+    return e;
+}

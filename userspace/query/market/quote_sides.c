@@ -1,0 +1,261 @@
+/*
+ * quote_sides.c - keeps a source's last bid, last ask and last whole quote, and makes one event of
+ * a bid and an ask.
+ */
+#include "query/market/quote_sides.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "base/clock.h"
+#include "base/decimal.h"
+#include "base/protobuf/wire.h"
+#include "proto/event.pb.h"
+#include "query/market/market_private.h"
+
+#define APART_NS_MAX (7 * 86400 * NS_PER_S) /* ends the search in a feed that has only one side */
+#define GROWTH_BYTES 128u                   /* six numbers, a venue, and a longer length */
+
+#define TAG(field) sluice_v1_Quote_##field##_tag
+
+enum side { BID, ASK, WHOLE };
+
+static const struct {
+    uint8_t price, size, venue;
+} field_of[2] = { { TAG(bid_price), TAG(bid_size), TAG(bid_venue) },
+                  { TAG(ask_price), TAG(ask_size), TAG(ask_venue) } };
+
+struct quote_sides {
+    struct quote_sides *next;
+    struct query_name source;
+    struct newest last[WHOLE + 1];
+};
+
+static bool has_side(const struct index_fields *f, enum side side)
+{
+    return f->number[field_of[side].price] != 0 || f->number[field_of[side].size] != 0;
+}
+
+static enum side side_of(const struct index_fields *f)
+{
+    return has_side(f, BID) == has_side(f, ASK) ? WHOLE : has_side(f, BID) ? BID : ASK;
+}
+
+bool quote_has_one_side(const struct index_fields *quote)
+{
+    return quote->which == sluice_v1_Event_quote_tag && side_of(quote) != WHOLE;
+}
+
+static struct quote_sides *find_source(struct quote_sides *list, const struct index_fields *f)
+{
+    while (list != NULL && (strlen(list->source.text) != f->source_bytes ||
+                            memcmp(list->source.text, f->source, f->source_bytes) != 0))
+        list = list->next;
+    return list;
+}
+
+int quote_sides_offer(struct quote_sides *list, const struct event_out *quote,
+                      const struct index_fields *f)
+{
+    struct quote_sides *s = find_source(list, f);
+
+    return s != NULL ? newest_offer(&s->last[side_of(f)], quote) : 0;
+}
+
+void quote_sides_free(struct quote_sides *list)
+{
+    for (struct quote_sides *next; list != NULL; list = next) {
+        next = list->next;
+        for (unsigned i = 0; i <= WHOLE; i++)
+            newest_fini(&list->last[i]);
+        free(list);
+    }
+}
+
+/* --- finding the other side ------------------------------------------------------------------- */
+
+struct going_back {
+    struct quote_sides *sides;
+    enum side side;
+    uint64_t found_ns; /* of the last quote with other sides; those of its time may replace it */
+};
+
+static int on_earlier(void *arg, const struct event_out *event)
+{
+    struct going_back *g = arg;
+    struct index_fields f;
+
+    if (event->time_ns < g->found_ns)
+        return 1;
+    index_fields_read(&f, event->event, event->event_bytes);
+    if (f.which != sluice_v1_Event_quote_tag || side_of(&f) == g->side)
+        return 0;
+    g->found_ns = event->time_ns;
+    return newest_offer(&g->sides->last[side_of(&f)], event);
+}
+
+static int add_source(struct market *m, struct query q, struct quote_sides **list,
+                      const struct event_out *quote, const struct index_fields *f)
+{
+    struct going_back g = { calloc(1, sizeof *g.sides), side_of(f), 0 };
+
+    if (g.sides == NULL)
+        return -ENOMEM;
+    g.sides->next = *list;
+    *list = g.sides;
+    memcpy(g.sides->source.text, f->source, f->source_bytes);
+    q.type[0] = sluice_v1_EventType_QUOTE;
+    q.source[0] = g.sides->source;
+    *(char *)mempcpy(q.symbol[0].text, f->symbol, f->symbol_bytes) = '\0';
+    q.types = q.sources = q.symbols = 1;
+    q.from_ns = MAX(q.from_ns, quote->time_ns - MIN(quote->time_ns, APART_NS_MAX));
+    q.to_ns = quote->time_ns + 1;
+    return newest_offer(&g.sides->last[g.side], quote)
+               ?: market_read(m, &q, true, 0, (struct query_place){ 0 }, on_earlier, &g);
+}
+
+/* Of two quotes of one source, of which the second may be none. */
+static bool is_later(const struct event_out *a, const struct event_out *b)
+{
+    if (b->index == 0 || a->time_ns != b->time_ns)
+        return b->index == 0 || a->time_ns > b->time_ns;
+    if (event_sequence(a) != event_sequence(b))
+        return event_sequence(a) > event_sequence(b);
+    return a->index != b->index ? a->index > b->index : a->slot > b->slot;
+}
+
+/* The last quote that has not just this side, which may be none. */
+static const struct event_out *other_of(const struct quote_sides *s, enum side side)
+{
+    const struct event_out *other = &s->last[!side].copy.out, *whole = &s->last[WHOLE].copy.out;
+
+    return other->index != 0 && is_later(other, whole) ? other : whole;
+}
+
+int quote_sides_settle(struct market *m, struct query q, const struct event_out *quote,
+                       const struct settled *old, struct settled *ret)
+{
+    struct quote_sides *s = NULL;
+    struct index_fields f, known[2];
+    unsigned n = 0;
+    int e;
+
+    index_fields_read(&f, quote->event, quote->event_bytes);
+    for (; old != NULL && n < 2 && old->event[n].out.index != 0; n++)
+        index_fields_read(&known[n], old->event[n].out.event, old->event[n].out.event_bytes);
+    if (n > 0 && known[0].source_bytes == f.source_bytes &&
+        memcmp(known[0].source, f.source, f.source_bytes) == 0)
+        q.first = old->mark.last + 1;
+    e = add_source(m, q, &s, quote, &f) ?: event_copy_set(&ret->event[0], quote);
+    for (unsigned i = 0; e == 0 && i < n; i++)
+        e = quote_sides_offer(s, &old->event[i].out, &known[i]);
+    if (e == 0 && other_of(s, side_of(&f))->index != 0)
+        e = event_copy_set(&ret->event[1], other_of(s, side_of(&f)));
+    settled_depends(ret, &ret->event[1].out);
+    quote_sides_free(s);
+    return e;
+}
+
+/* --- one event of two ------------------------------------------------------------------------- */
+
+/* Writes the prices or the sizes of both sides at the finer scale. NULL: one does not fit. */
+static uint8_t *put_pair(uint8_t *to, const struct index_fields of[2], bool are_prices)
+{
+    const unsigned field = are_prices ? TAG(price_scale) : TAG(size_scale);
+    const uint64_t scale = MAX(of[BID].number[field], of[ASK].number[field]);
+
+    if (to == NULL || scale > DECIMAL_SCALE_MAX)
+        return NULL;
+    for (enum side side = BID; side <= ASK; side++) {
+        const unsigned tag = are_prices ? field_of[side].price : field_of[side].size;
+        const uint64_t n = of[side].number[tag];
+        const uint64_t factor = decimal_power((unsigned)(scale - of[side].number[field]));
+        const unsigned negative = are_prices && n % 2 == 1; /* zigzag has 2 * |price| - 1 then */
+        const unsigned __int128 scaled = ((unsigned __int128)n + negative) * factor - negative;
+
+        if (scaled > UINT64_MAX)
+            return NULL;
+        to = wire_put_number(to, tag, (uint64_t)scaled);
+    }
+    return wire_put_number(to, field, scale);
+}
+
+/* Copies the fields of a message whose bits are set. Bit 0 stands for those from 32 on. */
+static uint8_t *put_fields(uint8_t *to, const uint8_t *message, size_t bytes, uint32_t bits)
+{
+    struct wire w = wire_init(message, bytes);
+    uint32_t field;
+    unsigned type;
+
+    for (const uint8_t *from = w.at;
+         wire_left(&w) > 0 && wire_tag(&w, &field, &type) && wire_skip(&w, type); from = w.at) {
+        if (bits >> (field < 32 ? field : 0) & 1)
+            to = mempcpy(to, from, (size_t)(w.at - from));
+    }
+    return to;
+}
+
+/* If the numbers of the two sides do not fit at one scale, it adds the quote as it is stored. */
+static int add_joined(struct event_list *list, const struct event_out *quote, enum side side,
+                      const struct event_out *other)
+{
+    const uint32_t numbers = (2u << TAG(size_scale)) - 2, venue = 1u << field_of[!side].venue;
+    const size_t room = quote->event_bytes + other->event_bytes + GROWTH_BYTES;
+    uint8_t *detail = malloc(2 * room), *to;
+    struct event_out joined = *quote;
+    struct index_fields of[2];
+    int e;
+
+    if (detail == NULL)
+        return -ENOMEM;
+    index_fields_read(&of[side], quote->event, quote->event_bytes);
+    index_fields_read(&of[!side], other->event, other->event_bytes);
+    to = put_pair(put_pair(detail, of, true), of, false);
+    if (to != NULL) {
+        to = put_fields(to, of[!side].detail, of[!side].detail_bytes, venue);
+        to = put_fields(to, of[side].detail, of[side].detail_bytes, ~(numbers | venue));
+        const size_t detail_bytes = (size_t)(to - detail);
+
+        joined.event = detail + room;
+        to = put_fields(detail + room, quote->event, quote->event_bytes,
+                        ~(1u << sluice_v1_Event_quote_tag));
+        *to++ = sluice_v1_Event_quote_tag << 3 | WIRE_LENGTH;
+        to = mempcpy(wire_put_varint(to, detail_bytes), detail, detail_bytes);
+        joined.event_bytes = (uint32_t)(to - joined.event);
+    }
+    e = event_list_add(list, &joined);
+    free(detail);
+    return e;
+}
+
+int quote_sides_join(struct event_list *to, const struct event_out *quote,
+                     const struct event_out *other)
+{
+    struct index_fields f;
+
+    if (other->index == 0 || quote->time_ns - other->time_ns > APART_NS_MAX)
+        return event_list_add(to, quote);
+    index_fields_read(&f, other->event, other->event_bytes);
+    return side_of(&f) == WHOLE ? event_list_add(to, quote)
+                                : add_joined(to, quote, side_of(&f) == BID ? ASK : BID, other);
+}
+
+int quote_sides_complete(struct market *m, const struct query *q, struct quote_sides **list,
+                         const struct event_out *quote, uint64_t oldest_ns, struct event_list *to)
+{
+    const struct event_out *other;
+    const struct quote_sides *s;
+    struct index_fields f;
+    int e;
+
+    index_fields_read(&f, quote->event, quote->event_bytes);
+    if (!quote_has_one_side(&f))
+        return event_list_add(to, quote);
+    s = find_source(*list, &f);
+    if (s == NULL && (e = add_source(m, *q, list, quote, &f)) != 0)
+        return e;
+    other = other_of(s ?: *list, side_of(&f));
+    return other->time_ns < oldest_ns ? event_list_add(to, quote)
+                                      : quote_sides_join(to, quote, other);
+}
