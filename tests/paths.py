@@ -28,6 +28,7 @@ ELSEWHERE = (
     'virtio_net.c', 'xen-netfront.c',
     'cms.h', 'opentelemetry/*',  # other projects
     'orphans/',  # in a data directory
+    '*restart.sh',  # in the output of `sluice deploy`
     '*/NAME.*', '*/COMMIT', 'a.c',  # placeholders, and a field of a pattern
 )
 # Inputs of tests, and records of earlier releases.
