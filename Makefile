@@ -50,7 +50,7 @@ endif
 # --- where the libraries are ----------------------------------------------------------------------
 PKG_CONFIG ?= pkg-config
 LINKED := liburing libuv yaml-0.1 jansson libsodium openssl libxxhash libxdp libbpf zlib raft libzstd
-# These are loaded on demand (userspace/net/library.h), so the build needs only their headers.
+# These are loaded on demand (userspace/common/net/library.h), so the build needs only their headers.
 LOADED := libcurl libnats rdkafka
 # Asks about each package alone, because pkg-config prints nothing at all if one of several is missing.
 pkg     = $(foreach p,$2,$(shell $(PKG_CONFIG) --silence-errors $1 $p))
@@ -65,7 +65,9 @@ PKG_CFLAGS := $(sort $(call pkg,--cflags-only-I,$(LINKED) $(LOADED) libnghttp2 c
 PKG_LIBS   := $(call pkg,--libs,$(LINKED)) $(LLHTTP_LIBS) \
               -Wl,--push-state,--as-needed $(call pkg,--libs,libnghttp2) -Wl,--pop-state # only for programs that use it
 
-CPPFLAGS := -D_GNU_SOURCE -I. -Iuserspace -isystem $(GEN) $(PKG_CFLAGS) $(if $(PLANT),-DPLANT_$(PLANT))
+# Each group of userspace/ is a root for includes, so no two groups may have a folder of the same name.
+ROOTS    := . userspace $(addprefix userspace/,common core services programs)
+CPPFLAGS := -D_GNU_SOURCE $(ROOTS:%=-I%) -isystem $(GEN) $(PKG_CFLAGS) $(if $(PLANT),-DPLANT_$(PLANT))
 CFLAGS   := $(CSTD) $(WARN) $(MARCH) $(HARDEN) $(CFLAGS_$(BUILD)) -MD -MP
 LDFLAGS  := -pie -Wl,-z,relro,-z,now $(LDFLAGS_$(BUILD)) $(if $(SYSROOT),--sysroot=$(SYSROOT))
 LDLIBS    = -lprotobuf-nanopb $(PKG_LIBS) -lm -lpthread
@@ -87,7 +89,7 @@ GEN_C     := $(patsubst %.proto,$(GEN)/%.pb.c,$(PROTO) $(FOREIGN))
 GEN_H     := $(GEN_C:.c=.h)
 BPF       := $(wildcard bpf/*.bpf.c tests/lib/*.bpf.c)
 SKEL_H    := $(BPF:%.bpf.c=$(GEN)/%.skel.h)
-MAINS     := userspace/daemon/main.c userspace/cli/main.c
+MAINS     := userspace/programs/daemon/main.c userspace/programs/cli/main.c
 LIB_SRC   := $(filter-out $(MAINS),$(sort $(shell find userspace cluster -name '*.c')))
 LLHTTP    := $(if $(LLHTTP_LIBS),,$(patsubst %,$(OUT)/llhttp/%.o,llhttp api http))
 LIB_OBJ   := $(LIB_SRC:%.c=$(OUT)/%.o) $(GEN_C:%.c=%.o) $(LLHTTP)
@@ -159,19 +161,19 @@ $(OUT)/llhttp/%.o: /usr/share/llhttp/%.c | libraries-found
 	@mkdir -p $(@D)
 	@$(CC) $(LLHTTP_CFLAGS) -DLLHTTP_STRICT_MODE=1 $(filter-out $(WARN),$(CFLAGS)) -c -o $@ $<
 
-$(OUT)/userspace/serve/http/openapi.o: userspace/serve/http/openapi.json
-$(OUT)/userspace/query/bars/conditions.o: $(wildcard userspace/query/bars/*.yaml)
-FORMATS := $(sort $(wildcard userspace/import/formats/*.yaml))
-$(OUT)/userspace/import/mapping/mapping_set.o: $(FORMATS) userspace/import/formats
-$(OUT)/userspace/import/mapping/mapping_set.o: private CPPFLAGS += \
+$(OUT)/userspace/services/serve/http/openapi.o: userspace/services/serve/http/openapi.json
+$(OUT)/userspace/services/query/bars/conditions.o: $(wildcard userspace/services/query/bars/*.yaml)
+FORMATS := $(sort $(wildcard userspace/common/import/formats/*.yaml))
+$(OUT)/userspace/common/import/mapping/mapping_set.o: $(FORMATS) userspace/common/import/formats
+$(OUT)/userspace/common/import/mapping/mapping_set.o: private CPPFLAGS += \
     -DFORMATS='$(foreach name,$(basename $(notdir $(FORMATS))),READY($(name)))'
-EXCHANGES := $(sort $(wildcard userspace/collect/exchanges/*.yaml))
-$(OUT)/userspace/collect/exchange/exchange_file.o: $(EXCHANGES) userspace/collect/exchanges
-$(OUT)/userspace/collect/exchange/exchange_file.o: private CPPFLAGS += \
+EXCHANGES := $(sort $(wildcard userspace/programs/collect/exchanges/*.yaml))
+$(OUT)/userspace/programs/collect/exchange/exchange_file.o: $(EXCHANGES) userspace/programs/collect/exchanges
+$(OUT)/userspace/programs/collect/exchange/exchange_file.o: private CPPFLAGS += \
     -DEXCHANGES='$(foreach name,$(basename $(notdir $(EXCHANGES))),READY($(name)))'
-$(OUT)/userspace/cli/deploy/deploy_template.o: $(wildcard userspace/cli/deploy/templates/*) \
+$(OUT)/userspace/programs/cli/deploy/deploy_template.o: $(wildcard userspace/programs/cli/deploy/templates/*) \
   deploy/prometheus/sluice.rules.yml deploy/container/seccomp.json deploy/systemd/xdp.conf
-$(OUT)/userspace/serve/http/page.o: $(wildcard $(addprefix userspace/serve/http/page/,*.* */*))
+$(OUT)/userspace/services/serve/http/page.o: $(wildcard $(addprefix userspace/services/serve/http/page/,*.* */*))
 
 $(CORE): $(LIB_OBJ)
 	@rm -f $@
@@ -182,21 +184,21 @@ $(TESTLIB): $(TESTLIB_O)
 	@rm -f $@
 	@ar rcs $@ $^
 
-$(OUT)/sluiced: $(OUT)/userspace/daemon/main.o $(CORE)
+$(OUT)/sluiced: $(OUT)/userspace/programs/daemon/main.o $(CORE)
 	@echo "  LD $@"
 	@$(CC) $(LDFLAGS) -o $@ $^ $(LDLIBS)
 
-$(OUT)/sluice: $(OUT)/userspace/cli/main.o $(CORE)
+$(OUT)/sluice: $(OUT)/userspace/programs/cli/main.o $(CORE)
 	@echo "  LD $@"
 	@$(CC) $(LDFLAGS) -o $@ $^ $(LDLIBS)
 
 $(OUT)/sluice-runner:
 	@mkdir -p $(@D)
-	@ln -sfr userspace/runner/sluice_runner.py $@
+	@ln -sfr userspace/programs/runner/sluice_runner.py $@
 
 # What a producer links with: the client, and of the rest only frames and TLS.
-LIBSLUICE := $(patsubst %.c,$(OUT)/%.o,$(wildcard userspace/client/*.c) userspace/net/frame.c userspace/base/protobuf/wire.c userspace/base/utf8.c \
-               $(addprefix userspace/net/tls/,tls.c tls_context.c tls_files.c certificate.c) userspace/base/watch.c userspace/net/fault.c) \
+LIBSLUICE := $(patsubst %.c,$(OUT)/%.o,$(wildcard userspace/client/*.c) $(addprefix userspace/common/,net/frame.c base/protobuf/wire.c \
+               base/utf8.c $(addprefix net/tls/,tls.c tls_context.c tls_files.c certificate.c) base/watch.c net/fault.c)) \
              $(GEN)/proto/event.pb.o $(GEN)/proto/wire.pb.o
 $(OUT)/libsluice.a: $(LIBSLUICE)
 	@rm -f $@
@@ -412,17 +414,20 @@ RUNNER  := $(DESTDIR)$(PREFIX)/share/sluice/runner
 DOC     := $(DESTDIR)$(PREFIX)/share/doc/sluice
 # The manual links to these, so they are installed at the same paths beside it.
 DOC_LINKED := deploy/config/sluiced.yaml $(wildcard deploy/examples/python/*.py) proto/event.proto proto/wire.proto \
-  tests/released/pages.txt userspace/client/sluice.h $(wildcard userspace/query/bars/*.yaml deploy/examples/producers/*) \
+  tests/released/pages.txt userspace/client/sluice.h $(wildcard deploy/examples/producers/*) \
   deploy/demo/consumer.py deploy/examples/kubernetes/producer.yaml tests/bench/report.py tests/released/make.py \
   $(addprefix userspace/typescript/src/,options.ts send/types.ts read/types.ts) \
   $(addprefix userspace/java/src/sluice/client/,ClientBuilder.java SluiceProducer.java SluiceConsumer.java) \
   $(wildcard deploy/examples/typescript/*.mts deploy/examples/java/*.java deploy/examples/c/*.c)
+# The tables of sale conditions keep the place at which users' commands may name them.
+CONDITIONS           := userspace/services/query/bars
+CONDITIONS_INSTALLED := userspace/store/bars
 
 install: all ## install under PREFIX (/usr/local) and /etc/sluice, or all of it under DESTDIR
 	install -D -m755 $(OUT)/sluice $(DESTDIR)$(BINDIR)/sluice
 	install -D -m755 $(OUT)/sluiced $(DESTDIR)$(SBINDIR)/sluiced
-	install -D -m644 -t $(RUNNER) userspace/runner/node_worker.js userspace/runner/python_worker.py
-	install -m755 userspace/runner/sluice_runner.py $(RUNNER)
+	install -D -m644 -t $(RUNNER) userspace/programs/runner/node_worker.js userspace/programs/runner/python_worker.py
+	install -m755 userspace/programs/runner/sluice_runner.py $(RUNNER)
 	ln -sfr $(RUNNER)/sluice_runner.py $(DESTDIR)$(BINDIR)/sluice-runner
 	install -D -m644 $(OUT)/libsluice.a $(DESTDIR)$(LIBDIR)/libsluice.a
 	install -D -m644 userspace/client/sluice.h $(DESTDIR)$(PREFIX)/include/sluice.h
@@ -444,6 +449,8 @@ install: all ## install under PREFIX (/usr/local) and /etc/sluice, or all of it 
 	install -D -m644 -t $(DOC) README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md STYLE.md LICENSE deploy/systemd/xdp.conf deploy/container/seccomp.json
 	for d in $(sort $(dir $(wildcard docs/*.md docs/*/*.md docs/*/*/*.md))); do install -D -m644 -t $(DOC)/$$d $$d*.* || exit 1; done
 	deploy/docs/moved.py $(DOC)
+	install -D -m644 -t $(DOC)/$(CONDITIONS_INSTALLED) $(CONDITIONS)/*.yaml
+	sed -i 's|$(CONDITIONS)/|$(CONDITIONS_INSTALLED)/|' $(DOC)/docs/read/bars.md
 	install -D -m644 -t $(DOC) deploy/config/multicast.yaml deploy/config/prod.yaml
 	install -D -m644 -t $(DOC)/prometheus deploy/prometheus/prometheus.yml deploy/prometheus/sluice.rules.yml
 	install -D -m644 -t $(DOC)/rules deploy/rules/*.yaml

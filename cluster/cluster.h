@@ -81,7 +81,7 @@ struct cluster_common {
     /* Written by the workers: a bit for each link, by cluster_link_bit(). */
     _Alignas(RING_CACHE_LINE) _Atomic uint64_t submitted; /* its ring may have blocks */
     _Alignas(RING_CACHE_LINE) _Atomic uint64_t holders;   /* it is woken when region_* change */
-    /* The workers' queues for datagrams (userspace/ingest/blocks/datagram_queue.h). */
+    /* The workers' queues for datagrams (ingest/blocks/datagram_queue.h). */
     struct cluster_queued {
         _Atomic uint64_t events, bytes;
         _Atomic uint64_t dropped;   /* events without room, since the queues were last empty */
@@ -533,7 +533,7 @@ uint64_t cluster_hurried(const struct cluster *c, enum cluster_hurry job);
 /* For the status that other members ask for. Any thread may call it. */
 void cluster_note_archive(struct cluster *c, bool has_problem);
 void cluster_note_needs(struct cluster *c, const sluice_v1_Needs *needs);
-/* The same for userspace/archive/claims.h. */
+/* The same for archive/claims.h. */
 #define CLUSTER_CLAIMS 4u
 enum cluster_claim { CLUSTER_CLAIM_ARCHIVE, CLUSTER_CLAIM_TABLE, CLUSTER_CLAIM_KINDS };
 void cluster_note_claims(struct cluster *c, enum cluster_claim kind,

@@ -2,7 +2,7 @@
  * gaps.h - the batch numbers of tracked producers, and the streams and feeds of collectors, as
  * every node has them at the same entry.
  *
- * The cluster only keeps this in checkpoints. userspace/store/gaps/gaps.h gives it its meaning.
+ * The cluster only keeps this in checkpoints. store/gaps/gaps.h gives it its meaning.
  */
 #ifndef SLUICE_CLUSTER_GAPS_H
 #define SLUICE_CLUSTER_GAPS_H

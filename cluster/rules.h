@@ -1,7 +1,7 @@
 /*
  * rules.h - rules, their open dead letters and mappings, as every node has them at the same entry.
  *
- * The cluster only keeps this in checkpoints. userspace/store/rules/rules.h gives it its meaning.
+ * The cluster only keeps this in checkpoints. store/rules/rules.h gives it its meaning.
  */
 #ifndef SLUICE_CLUSTER_RULES_H
 #define SLUICE_CLUSTER_RULES_H

@@ -40,7 +40,7 @@ lint shellcheck "${shell[@]}"
 lint flake8 "${python[@]}"
 lint mypy_folders
 # Debian's eslint needs Debian's modules, also under a Node.js from elsewhere. It is too old for the web page's syntax.
-mapfile -t javascript < <(git ls-files 'userspace/runner/*.js' 'deploy/*.js' 'deploy/*.mjs')
+mapfile -t javascript < <(git ls-files 'userspace/programs/runner/*.js' 'deploy/*.js' 'deploy/*.mjs')
 NODE_PATH=/usr/share/nodejs lint eslint --format unix "${javascript[@]}"
 lint gofmt -d deploy/examples/producers
 GOCACHE=$PWD/build/go-cache lint go vet deploy/examples/producers/producer.go
@@ -50,5 +50,5 @@ lint javac -Xlint:all -Werror -d build/javac deploy/examples/producers/Producer.
 mkdir -p build/cppcheck
 lint cppcheck -q -j"$(nproc)" --cppcheck-build-dir=build/cppcheck --std=c11 --enable=warning --error-exitcode=1 --inline-suppr \
   --suppressions-list=tests/cppcheck.txt --library=tests/cppcheck.cfg -D__CPPCHECK__ -D_GNU_SOURCE "-D__$(uname -m)__" \
-  -Iuserspace -I. "${c[@]}"
+  -I. -Iuserspace -Iuserspace/{common,core,services,programs} "${c[@]}"
 exit $rc

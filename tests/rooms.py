@@ -3,7 +3,7 @@
 
 Reads the sources: an arrow goes from a file to each header that it includes, and to each file whose function or
 constant it names. A file may use only its own room and the rooms before it in ROOMS, so an arrow to a later room is an
-error. So is a circle of folders at any depth, and any circle of files in userspace/ingest/. With --count it also prints
+error. So is a circle of folders at any depth, and any circle of files in userspace/core/ingest/. With --count it also prints
 how many files, arrows and circles there are.
 """
 import collections
@@ -92,7 +92,7 @@ def read_sources() -> dict[str, str]:
     """By their paths as they are included."""
     listed = subprocess.run(['git', 'ls-files', 'userspace/*.[ch]', 'cluster/*.[ch]', 'bpf/*.[ch]'],
                             capture_output=True, text=True, check=True)
-    return {path.removeprefix('userspace/'): open(path, encoding='utf-8').read()
+    return {re.sub(r'^userspace/((common|core|services|programs)/)?', '', path): open(path, encoding='utf-8').read()
             for path in listed.stdout.split() if os.path.exists(path)}
 
 

@@ -12,7 +12,7 @@ import sys
 SENTENCE = r'[\w.>\[\]-]*(?<![a-z])(?:error|sentence|why|notes?|problem|message|cause)(?:\[\w+\]|\([^()]*\))?'
 SEARCH = re.compile(rf'\b(?:(?:strstr|strcasestr|sscanf|begins|starts_with)\(\s*{SENTENCE},'
                     rf'|strn?(?:case)?cmp\(\s*{SENTENCE},\s*["A-Z])')
-OLDER_NODES = 'userspace/net/fault.c'
+OLDER_NODES = 'userspace/common/net/fault.c'
 # The searches that may stay: a file's name, and a part of the line.
 ALLOWED = [
     ('exchange_reply.c', 'already subscribed'),  # the words of an exchange
@@ -32,16 +32,16 @@ KEPT = [
     ('cluster/failover/', '"a failover has taken back a prune'),
     ('cluster/node/', 'has an earlier release: the first %s of a cluster'),
     ('cluster/node/', '"node %u does not know this request"'),  # it must not gain the word "release"
-    ('userspace/daemon/', '"disk full: new events'),
-    ('userspace/daemon/', '"checkpoints cannot prove'),
-    ('userspace/audit/sign/', '"checkpoint differs'),
-    ('userspace/audit/sign/', '"checkpoints and keys up to'),
-    ('userspace/audit/sign/', '"checkpoints have had only'),
-    ('userspace/daemon/', 'only it knows what was committed'),
-    ('userspace/daemon/', 'does not get all committed entries'),
-    ('userspace/serve/http/', 'ask for less'),
-    ('userspace/serve/http/', '"there is nothing at this path'),
-    ('userspace/audit/trail/', '"the log\'s entries "'),
+    ('userspace/programs/daemon/', '"disk full: new events'),
+    ('userspace/programs/daemon/', '"checkpoints cannot prove'),
+    ('userspace/services/audit/sign/', '"checkpoint differs'),
+    ('userspace/services/audit/sign/', '"checkpoints and keys up to'),
+    ('userspace/services/audit/sign/', '"checkpoints have had only'),
+    ('userspace/programs/daemon/', 'only it knows what was committed'),
+    ('userspace/programs/daemon/', 'does not get all committed entries'),
+    ('userspace/services/serve/http/', 'ask for less'),
+    ('userspace/services/serve/http/', '"there is nothing at this path'),
+    ('userspace/services/audit/trail/', '"the log\'s entries "'),
 ]
 
 

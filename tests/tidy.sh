@@ -28,20 +28,20 @@ fi
 # Each library stays in the folder that owns it, and each folder uses only those before it in tests/rooms.py.
 hit=$(grep -lE '#include <(uv|raft)\.h>' "${source[@]}" | grep -v '^cluster/' || true)
 [ -z "$hit" ] || bad "only cluster/ knows libuv and libraft: $hit"
-hit=$(grep -lE '#include <(bpf|xdp)/|skel\.h"' "${source[@]}" | grep -vE '^(bpf/|userspace/ingest/(xdp/(attach|prefilter)|udp/afxdp)\.c)' || true)
+hit=$(grep -lE '#include <(bpf|xdp)/|skel\.h"' "${source[@]}" | grep -vE '^(bpf/|userspace/core/ingest/(xdp/(attach|prefilter)|udp/afxdp)\.c)' || true)
 [ -z "$hit" ] || bad "only attach.c, prefilter.c and afxdp.c of ingest/ know libbpf and libxdp: $hit"
-hit=$(grep -lE '#include <liburing\.h>' "${source[@]}" | grep -vE '^(cluster/disk/queue_uring|userspace/ingest/netio/netio_uring)\.c$' || true)
+hit=$(grep -lE '#include <liburing\.h>' "${source[@]}" | grep -vE '^(cluster/disk/queue_uring|userspace/core/ingest/netio/netio_uring)\.c$' || true)
 [ -z "$hit" ] || bad "only queue_uring.c and netio_uring.c know liburing: $hit"
-hit=$(git grep -lE '\b(IO_ENGINE_[A-Z]+|io_engine_get|netio_(uring|epoll)_open)\b' -- userspace/ingest ':!userspace/ingest/netio' || true)
+hit=$(git grep -lE '\b(IO_ENGINE_[A-Z]+|io_engine_get|netio_(uring|epoll)_open)\b' -- userspace/core/ingest ':!userspace/core/ingest/netio' || true)
 [ -z "$hit" ] || bad "in ingest/, only netio/ asks which engine runs: $hit"
-hit=$(grep -lE '\bpthread_create\(' "${source[@]}" | grep -v '^userspace/base/thread/thread\.h$' || true)
+hit=$(grep -lE '\bpthread_create\(' "${source[@]}" | grep -v '^userspace/common/base/thread/thread\.h$' || true)
 [ -z "$hit" ] || bad "threads are started by base/thread/thread.h: $hit"
-hit=$(git grep -lE '\b(query_answer|live_query_slice|fetch_one)\(' -- userspace/daemon || true)
+hit=$(git grep -lE '\b(query_answer|live_query_slice|fetch_one)\(' -- userspace/programs/daemon || true)
 [ -z "$hit" ] || bad "a query goes from serve/ straight down to query/, not through the daemon: $hit"
 tests/rooms.py || rc=1
 
 # At least 20 assertions per 1,000 lines in cluster/ and in the four folders below it. The aim for tests is one line per line of source.
-for f in cluster "userspace/base userspace/config userspace/net userspace/telemetry"; do
+for f in cluster "userspace/common/base userspace/common/config userspace/common/net userspace/common/telemetry"; do
   mapfile -t files < <(for folder in $f; do git ls-files "$folder/*.c"; done)
   lines=$(cat "${files[@]}" | wc -l)
   asserts=$(cat "${files[@]}" | grep -cE '\b(assert|_Static_assert)\(')
@@ -67,7 +67,7 @@ hit=$(grep -nE '\b(TODO|FIXME)\b' "${all[@]}" || true)
 [ -z "$hit" ] || bad "unfinished:"$'\n'"$hit"
 hit=$(grep -nE '\b(strcat|sprintf|gets|strtok)\(' "${source[@]}" || true)
 [ -z "$hit" ] || bad "unbounded string functions:"$'\n'"$hit"
-hit=$(git grep -nE '\b(faccessat|statx|close_range|closefrom)\(' -- userspace cluster ':!userspace/base/file.[ch]' ':!userspace/doctor' || true)
+hit=$(git grep -nE '\b(faccessat|statx|close_range|closefrom)\(' -- userspace cluster ':!userspace/common/base/file.[ch]' ':!userspace/programs/doctor' || true)
 [ -z "$hit" ] || bad "a sandbox may refuse these calls, so use those of base/file.h:"$'\n'"$hit"
 hit=$(git grep -nE '\b(sleep|usleep)\(' -- 'tests/unit/*.c' 'tests/lib/*.c' || true)
 [ -z "$hit" ] || bad "a sleep in place of a condition:"$'\n'"$hit"

@@ -60,7 +60,7 @@ enum {
 };
 
 /* Batches of one producer with consecutive numbers (EventBatch.seq). When the block is committed,
- * each of their events is in the log, or was refused for good. userspace/store/gaps/gaps.h gives
+ * each of their events is in the log, or was refused for good. store/gaps/gaps.h gives
  * ranges their meaning. */
 struct block_range {
     uint64_t first, last;

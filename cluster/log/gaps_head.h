@@ -1,5 +1,5 @@
 /*
- * gaps_head.h - the beginning of a LOG_GAPS. userspace/store/gaps/gaps.h explains the rest.
+ * gaps_head.h - the beginning of a LOG_GAPS. store/gaps/gaps.h explains the rest.
  */
 #ifndef SLUICE_CLUSTER_GAPS_HEAD_H
 #define SLUICE_CLUSTER_GAPS_HEAD_H

@@ -56,10 +56,10 @@ enum log_type {
     LOG_POSITIONS = 8,
     LOG_BEGINS = 9, /* sluice.v1.Begins. The same nodes refuse it. */
     LOG_RULES = 10, /* sluice.v1.RuleEntry. The same nodes refuse it. */
-    LOG_GAPS = 11,  /* userspace/store/gaps/gaps.h. Nodes before PEER_VERSION_GAPS refuse it. */
+    LOG_GAPS = 11,  /* store/gaps/gaps.h. Nodes before PEER_VERSION_GAPS refuse it. */
     /* A signed checkpoint, or a public key. Nodes before PEER_VERSION_AUDIT refuse it. */
     LOG_SIGNED = 12,
-    LOG_TRAIL = 13, /* userspace/audit/trail/lines.h. The same nodes refuse it. */
+    LOG_TRAIL = 13, /* audit/trail/lines.h. The same nodes refuse it. */
     LOG_TYPE_END
 };
 

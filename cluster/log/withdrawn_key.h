@@ -1,6 +1,6 @@
 /*
  * withdrawn_key.h - how the key of a LOG_SETTING begins if it adds or undoes a withdrawal
- * (userspace/store/withdrawn.h). The cluster needs it to name those that a failover has cut.
+ * (store/withdrawn.h). The cluster needs it to name those that a failover has cut.
  */
 #ifndef SLUICE_CLUSTER_LOG_WITHDRAWN_KEY_H
 #define SLUICE_CLUSTER_LOG_WITHDRAWN_KEY_H

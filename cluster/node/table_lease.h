@@ -1,6 +1,6 @@
 /*
  * table_lease.h - the leader's choice of the node that writes the table
- * (docs/design/shared-work.md#who-writes-the-table). Each member's side is userspace/table/lease.h.
+ * (docs/design/shared-work.md#who-writes-the-table). Each member's side is table/lease.h.
  *
  * Thread:  the cluster thread.
  */

@@ -114,7 +114,7 @@ def commands(programs: Path, part: str) -> str:
 
     helps = sluice_helps(programs / "sluice")
     helps["sluiced"] = output(programs / "sluiced", "--help")
-    helps["sluice-runner"] = output(sys.executable, ROOT / "userspace/runner/sluice_runner.py", "--help")
+    helps["sluice-runner"] = output(sys.executable, ROOT / "userspace/programs/runner/sluice_runner.py", "--help")
     shared = shared_options(helps)
     connection, *others = shared.values()
     exit_codes = helps["sluice why"].splitlines()[-1]
@@ -167,7 +167,7 @@ def factor_out(title: str, headings: list[str], tables: list[list[list[str]]]) -
 
 
 def http_api(programs: Path, part: str) -> str:
-    api = json.loads(read("userspace/serve/http/openapi.json"))
+    api = json.loads(read("userspace/services/serve/http/openapi.json"))
 
     def resolve(item: Any) -> Any:
         if "$ref" not in item:
@@ -203,14 +203,14 @@ def http_api(programs: Path, part: str) -> str:
 
 def settings(programs: Path, part: str) -> str:
     """Reads the table in settings.c, because no program lists the ranges, or the families that have no key yet."""
-    macros = dict(re.findall(r"#define (\w+) +(\w+)", read("userspace/config/settings/settings.h")))
+    macros = dict(re.findall(r"#define (\w+) +(\w+)", read("userspace/common/config/settings/settings.h")))
 
     def number(expression: str) -> int:
         product, _, shift = macros.get(expression, expression).partition(" << ")
         return math.prod(int(factor.rstrip("ul")) for factor in product.split(" * ")) << int(shift or 0)
 
     source: dict[str, Row] = {}
-    families = between(read("userspace/config/settings/settings.c"), " families[] = {", "\n};")
+    families = between(read("userspace/common/config/settings/settings.c"), " families[] = {", "\n};")
     for entry in re.split(r"\n    (?=\S)", families)[1:]:
         kind, name, *rest = re.split(r"\s*[(),=]\s*", entry.replace('"', ""))
         name = {"POLICY": "%s.", "LIMIT": "limit.%s", "ENVELOPE": "envelope.%s"}.get(kind, "%s") % name
@@ -229,7 +229,7 @@ def reasons(programs: Path, part: str) -> str:
 
 
 def problems(programs: Path, part: str) -> str:
-    kinds = between(read("userspace/serve/problem.c"), " kinds[PROBLEM_KINDS] = {", "\n};")
+    kinds = between(read("userspace/services/serve/problem.c"), " kinds[PROBLEM_KINDS] = {", "\n};")
     found = re.findall(r'\{\s*(\w+),\s*"(\w+)"', kinds)
     assert len(found) == kinds.count("[PROBLEM_"), "a row of problem.c has an unknown form"
     return merge(part, {code: {"severity": severity.lower()} for severity, code in found})

@@ -44,7 +44,7 @@ def has_indexes(node: Node) -> bool:
 
 
 def has_tree(node: Node) -> bool:
-    """By the rows of userspace/audit/tree/tiles.h."""
+    """By the rows of userspace/services/audit/tree/tiles.h."""
     tiles = EVENTS // 256
     return sum(map(os.path.getsize, files(node, "tree/tiles"))) >= 48 * (2 * tiles - tiles.bit_count())
 

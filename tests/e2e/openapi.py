@@ -12,7 +12,7 @@ import jsonschema
 
 from sluice_node import ROOT, expect
 
-SOURCE = Path(ROOT, "userspace/serve/http/openapi.json")
+SOURCE = Path(ROOT, "userspace/services/serve/http/openapi.json")
 
 
 def closed(item):

@@ -67,7 +67,7 @@ def test_standard_files_that_are_closed_do_not_become_the_logs():
     n.start(["sh", "-c", 'exec "$@" <&- >&- 2>&-', "sh"])
     for fd in (0, 1, 2):
         target = os.readlink("/proc/%d/fd/%d" % (n.process.pid, fd))
-        # Lines go through a pipe to the process that writes them (userspace/daemon/state/relay.c).
+        # Lines go through a pipe to the process that writes them (userspace/programs/daemon/state/relay.c).
         expect(target == "/dev/null" or (fd > 0 and target.startswith("pipe:")), fd, "is", target)
     n.stop()
 

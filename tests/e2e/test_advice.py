@@ -261,8 +261,8 @@ def has(event, wanted):
 
 def advice_in_the_source():
     """The pieces of messages that name an option. The files that are left out only check the command line."""
-    paths = glob.glob(ROOT + "/userspace/import/**/*.[ch]", recursive=True)
-    for path in paths + glob.glob(ROOT + "/userspace/cli/send/*.c"):
+    paths = glob.glob(ROOT + "/userspace/common/import/**/*.[ch]", recursive=True)
+    for path in paths + glob.glob(ROOT + "/userspace/programs/cli/send/*.c"):
         if os.path.basename(path) in ("send.c", "send_table.c", "send_groups.c", "send_to.c", "send_rejects.c",
                                       "send_udp.c"):
             continue

@@ -187,7 +187,7 @@ def test_page():
     listed = node.json("format", "list")["formats"]
     expect_equal([f["name"] for f in listed if not f["ready"]], ["feed", "stream", "ticks"], "the cluster's formats")
     expect_equal(sorted(f["name"] + ".yaml" for f in listed if f["ready"]),
-                 sorted(os.listdir(os.path.join(ROOT, "userspace", "import", "formats"))), "the ready ones")
+                 sorted(os.listdir(os.path.join(ROOT, "userspace/common/import/formats"))), "the ready ones")
 
 
 def test_vendors_over_http():

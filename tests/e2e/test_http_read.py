@@ -275,7 +275,7 @@ def test_described():
             get(target + "?nonsense=1", 400)
     table = []
     for name in ("query_flags.h", "http/parameters.c"):
-        with open(os.path.join(ROOT, "userspace/serve", name), encoding="utf-8") as source:
+        with open(os.path.join(ROOT, "userspace/services/serve", name), encoding="utf-8") as source:
             text = source.read().replace("ANY_QUERY", "NOT_BOOK | BOOK").replace("NOT_BOOK", "EVENTS | BARS | LATEST")
         table += re.findall(r'ROW\(([A-Z |]+), "([\w-]+)"', text)
     for path, group in (("/events", "EVENTS"), ("/bars", "BARS"), ("/subscribe", "SUBSCRIBE"), ("/latest", "LATEST"),

@@ -154,7 +154,7 @@ def test_what_to_withdraw() -> None:
 
 def test_warnings(node: Node, tmp_path: Path) -> None:
     """a response names the doubts of its format, and those of no earlier request"""
-    lean = Path("userspace/import/formats/quantconnect-bars.yaml").read_text()
+    lean = Path("userspace/common/import/formats/quantconnect-bars.yaml").read_text()
     format_set(node, tmp_path / "lean.yaml", lean.replace("volume: volume", "volume: { from: volume, default: 0 }"))
     query = time.strftime("format=lean&file=%Y%m%d_a_minute_trade.csv", time.gmtime(NOW_NS // 10**9 - 2 * 86400))
     for ending, warnings in [(".5,1", ["price-fraction"]), (".5,", ["price-fraction", "volume-missing"]), (",1", None)]:

@@ -105,7 +105,7 @@ def test_third_release_keeps_its_formats():
     with open(mapping := os.path.join(WORK, "in_id.yaml"), "w", encoding="ascii") as f:
         f.write("fields: {type: {value: bar}, volume: {from: v, in_id: false}}\n")
     expect(b"upgrade finish" in node.cli("format", "set", "new", mapping, code=4).stderr, "a new key of a mapping")
-    bus = os.path.join(ROOT, "userspace/import/formats/eventbridge.yaml")
+    bus = os.path.join(ROOT, "userspace/common/import/formats/eventbridge.yaml")
     expect(b"upgrade finish" in node.cli("format", "set", "bus", bus, code=4).stderr, "a new input of a mapping")
     restart(node, earlier("0.3"))
     expect_equal(node.cli("query", "--count").stdout, b"1\n", "events")

@@ -33,14 +33,14 @@ RELEASES_IN_TURN = ["0.4", "0.5"]
 TSAN_PERIOD, TSAN_TESTS = 3, 24  # the build costs far more than its tests, so every third seed runs many of them
 LONG_FILE_SECONDS = 50  # a file that takes longer gets no plain run if it is drawn for a run without io_uring
 RELEASED = "tests/e2e/test_released.py"
-SHIPPED_FILES = ["deploy/*", "tests/container/*", "userspace/cli/deploy/*"]
-KUBERNETES_FILES = ["tests/kubernetes/*", "userspace/cli/deploy/templates/kubernetes*", "deploy/examples/kubernetes/*",
-                    "userspace/cli/deploy/deploy_kubernetes.c", "docs/operate/kubernetes.md"]
-KERNEL_FILES = ["tests/kernel/*", "bpf/*", "userspace/ingest/xdp/*", "userspace/ingest/udp/afxdp*",
-                "userspace/ingest/udp/umem*", "userspace/net/free_bind.*"]
+SHIPPED_FILES = ["deploy/*", "tests/container/*", "userspace/programs/cli/deploy/*"]
+KUBERNETES_FILES = ["tests/kubernetes/*", "userspace/programs/cli/deploy/templates/kubernetes*", "deploy/examples/kubernetes/*",
+                    "userspace/programs/cli/deploy/deploy_kubernetes.c", "docs/operate/kubernetes.md"]
+KERNEL_FILES = ["tests/kernel/*", "bpf/*", "userspace/core/ingest/xdp/*", "userspace/core/ingest/udp/afxdp*",
+                "userspace/core/ingest/udp/umem*", "userspace/common/net/free_bind.*"]
 SYSTEMD_FILES = ["tests/systemd/*", "deploy/systemd/*", "deploy/debian/rules", "deploy/debian/control",
-                 "deploy/debian/sluice.*", "userspace/daemon/restart.*", "userspace/daemon/supervisor.*",
-                 "userspace/daemon/pipeline_stop.c", "userspace/net/inherited.*"]
+                 "deploy/debian/sluice.*", "userspace/programs/daemon/restart.*", "userspace/programs/daemon/supervisor.*",
+                 "userspace/programs/daemon/pipeline_stop.c", "userspace/common/net/inherited.*"]
 ASAN_UNITS = "unit tests, asan"  # the part of the summary without which CI fails
 FUZZING = "fuzzers"  # the fuzzers' part of the summary
 
@@ -211,14 +211,14 @@ def long_checks(sample: Sample, changed: list[str], with_turn: bool) -> list[Tas
                   packages="distribution")
     web = step("make -s test-web", 150, [programs("release")], packages="web")
     files: dict[Task, list[str]] = {
-        fuzz: ["tests/fuzz/*", "cluster/wire/*.c", "userspace/net/*.c", "userspace/import/*.c", "userspace/pattern/*.c",
-               "userspace/base/json/*.c", "userspace/base/protobuf/*.c"],
-        arm64: ["deploy/cross.sh", "userspace/base/hash.[ch]", "userspace/base/crypto/sha256_many.c",
-                "userspace/import/json/quick_*"],
+        fuzz: ["tests/fuzz/*", "cluster/wire/*.c", "userspace/common/net/*.c", "userspace/common/import/*.c", "userspace/common/pattern/*.c",
+               "userspace/common/base/json/*.c", "userspace/common/base/protobuf/*.c"],
+        arm64: ["deploy/cross.sh", "userspace/common/base/hash.[ch]", "userspace/common/base/crypto/sha256_many.c",
+                "userspace/common/import/json/quick_*"],
         debian: ["Makefile", "bpf/*", "deploy/deps.sh", "deploy/libraries.sh", "tests/distribution/*"],
         simulator_range(SIMULATOR_FIRST_SEEDS[1 + sample.number("simulator") % 2]): [],  # CI always runs the first
-        web: ["userspace/serve/http/page/*", "tests/web/*"],
-        ecosystem_sample(sample, changed): ["tests/ecosystem/*", "userspace/python/*", "userspace/table/*"],
+        web: ["userspace/services/serve/http/page/*", "tests/web/*"],
+        ecosystem_sample(sample, changed): ["tests/ecosystem/*", "userspace/python/*", "userspace/services/table/*"],
     }
     turn = list(files)[sample.seed % len(files)] if with_turn else None
     files |= {shipped_image(): SHIPPED_FILES, oldest_kernel(): KERNEL_FILES, under_systemd(): SYSTEMD_FILES,

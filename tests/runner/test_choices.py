@@ -58,7 +58,7 @@ class Choices(unittest.TestCase):
         self.assertEqual(sorted(counts), [0, 0, 24])
 
     def test_the_mode_due_has_all_that_a_change_adds_to_ci(self) -> None:
-        for path, check in (("userspace/ingest/xdp/attach.c", "tests/kernel/run.sh"),
+        for path, check in (("userspace/core/ingest/xdp/attach.c", "tests/kernel/run.sh"),
                             ("deploy/systemd/sluiced.service", "tests/systemd/run.sh"),
                             ("tests/sim/sick.c", "tests/sim/mutants.sh HUNG_LEADER_SPEAKS")):
             added = ci_names(3, path) - ci_names(3)
@@ -69,7 +69,7 @@ class Choices(unittest.TestCase):
         for seed in range(6):
             before = ci_names(seed)
             self.assertEqual(ci_names(seed, "README.md"), before)
-            self.assertEqual(ci_names(seed, "tests/web/nodes.js", "userspace/base/hash.h"),
+            self.assertEqual(ci_names(seed, "tests/web/nodes.js", "userspace/common/base/hash.h"),
                              before | {"make -s test-web", "make -s cross CFLAGS_release=-O0"})
 
     def test_the_image_is_tested_when_its_files_change(self) -> None:
@@ -77,10 +77,10 @@ class Choices(unittest.TestCase):
             self.assertEqual(ci_names(1, path) - ci_names(1), {"tests/container/shipped.sh"})
 
     def test_kubernetes_is_started_only_when_its_files_change(self) -> None:
-        for path in "userspace/cli/deploy/templates/kubernetes_pod.in", "tests/kubernetes/guide.py":
+        for path in "userspace/programs/cli/deploy/templates/kubernetes_pod.in", "tests/kubernetes/guide.py":
             self.assertIn("tests/kubernetes/run.sh", ci_names(1, path))
         for seed in range(6):
-            self.assertNotIn("tests/kubernetes/run.sh", ci_names(seed, "userspace/cli/deploy/templates/compose.in"))
+            self.assertNotIn("tests/kubernetes/run.sh", ci_names(seed, "userspace/programs/cli/deploy/templates/compose.in"))
 
     def test_the_corpora_run_with_every_seed(self) -> None:
         for seed in range(6):

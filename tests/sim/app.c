@@ -1,5 +1,5 @@
 /*
- * app.c - the store (userspace/store) on each node, as in the daemon, but without its thread: this
+ * app.c - the store (store) on each node, as in the daemon, but without its thread: this
  * file does its work, a step now and then, and late when the disk is slow. Most tables are small,
  * so that a run has many files, merges and waits for room.
  */

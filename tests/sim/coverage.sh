@@ -8,7 +8,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 out=build/release/coverage
 folders=(archive archive/bucket archiver archiver/holdings audit/trail audit/tree audit/sign store/retention)
-sources() { find "userspace/$1" -maxdepth 1 -name '*.c' ! -name 's3*' | sort; }
+sources() { find userspace/*/"$1" -maxdepth 1 -name '*.c' ! -name 's3*' | sort; }
 
 mapfile -t all < <(for f in "${folders[@]}"; do sources "$f"; done)
 make -s -j"$(nproc)" BUILD=release COVERED="${all[*]}" $out/sim >/dev/null

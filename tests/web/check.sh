@@ -2,7 +2,7 @@
 # check.sh - lints the page and checks its types, with the tools that `npm ci` has put here.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-page=userspace/serve/http/page
+page=userspace/services/serve/http/page
 modules=tests/web/node_modules
 
 "$modules/.bin/oxlint" --deny-warnings -D correctness -D no-eval -D no-implied-eval -D no-new-func -D no-var -D no-shadow \

@@ -25,8 +25,8 @@
 
 #include "cluster/disk/base.h"
 #include "tests/lib/log_fixture.h"
-#include "userspace/base/clock.h"
-#include "userspace/base/io_engine.h"
+#include "base/clock.h"
+#include "base/io_engine.h"
 #include "tests/lib/capability.h"
 #include "tests/lib/skip.h"
 

@@ -31,7 +31,7 @@ Names = str | Iterable[str] | None
 Time = str | datetime | date | int | None
 Pattern = str | os.PathLike[str] | Mapping[str, Any] | None
 RANGE = {"start": "from", "end": "to"}
-# The numbers that a node takes for milliseconds since 1970: see userspace/base/time/when.c.
+# The numbers that a node takes for milliseconds since 1970: see userspace/common/base/time/when.c.
 MILLISECONDS = range(10 ** 10, 10 ** 13)
 SYMBOLS_MAX = 32  # as parameters of a query
 NAME_BYTES_MAX, MEMBER_NAME_BYTES_MAX, PATTERN_BYTES_MAX, POSITION_BYTES_MAX = 64, 80, 16384, 40  # proto/wire.options

@@ -1,4 +1,4 @@
-"""Looks for a better node while a reader's own node is stale, by the rules of userspace/net/heartbeat.h."""
+"""Looks for a better node while a reader's own node is stale, by the rules of userspace/common/net/heartbeat.h."""
 import contextlib
 import threading
 from typing import NamedTuple

@@ -13,7 +13,7 @@
             "deploy_" #name ": .incbin \"" path "\"\n"                                             \
             ".byte 0\n"                                                                            \
             ".popsection\n")
-#define TEMPLATE(name) EMBED(name, "userspace/cli/deploy/templates/" #name ".in")
+#define TEMPLATE(name) EMBED(name, "userspace/programs/cli/deploy/templates/" #name ".in")
 
 TEMPLATE(sluiced);
 TEMPLATE(identities);

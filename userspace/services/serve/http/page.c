@@ -40,7 +40,7 @@
 #define EMBED(name, path)                                                                          \
     __asm__(".pushsection .rodata\n"                                                               \
             ".global page_" #name ", page_" #name "_bytes\n"                                       \
-            "page_" #name ": .incbin \"userspace/serve/http/page/" path "\"\n"                     \
+            "page_" #name ": .incbin \"userspace/services/serve/http/page/" path "\"\n"            \
             "page_" #name "_end: .balign 8\n"                                                      \
             "page_" #name "_bytes: .quad page_" #name "_end - page_" #name "\n"                    \
             ".popsection\n");                                                                      \

@@ -11,8 +11,8 @@
 #include "config/quantity.h"
 
 #define SHIPPED(name)                                                                              \
-    ".global conditions_" name "\nconditions_" name ": .incbin \"userspace/query/bars/" name       \
-    ".yaml\"\n.byte 0\n"
+    ".global conditions_" name "\nconditions_" name                                                \
+    ": .incbin \"userspace/services/query/bars/" name ".yaml\"\n.byte 0\n"
 __asm__(".pushsection .rodata\n" SHIPPED("cta") SHIPPED("utp") ".popsection\n");
 extern const char conditions_cta[], conditions_utp[];
 

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #define READY(name)                                                                                \
-    ".asciz \"" #name "\"\n.incbin \"userspace/import/formats/" #name ".yaml\"\n.byte 0\n"
+    ".asciz \"" #name "\"\n.incbin \"userspace/common/import/formats/" #name ".yaml\"\n.byte 0\n"
 
 /* The Makefile lists all files of the folder. */
 #ifndef FORMATS

@@ -16,7 +16,8 @@
 #define NUMBER_MAX     4000000000u
 
 #define READY(name)                                                                                \
-    ".asciz \"" #name "\"\n.incbin \"userspace/collect/exchanges/" #name ".yaml\"\n.byte 0\n"
+    ".asciz \"" #name "\"\n.incbin \"userspace/programs/collect/exchanges/" #name                  \
+    ".yaml\"\n.byte 0\n"
 #ifndef EXCHANGES /* the Makefile lists the files */
 #define EXCHANGES ""
 #endif
