@@ -8,7 +8,7 @@
 #   lint          build, and what tidy, lint, valgrind, the sanitizers and the fuzzers need
 #   producers     build, and Go and Java for the manual's producers
 #   deb           build, and what `make deb` needs
-#   ansible       only Ansible, for tests/e2e/test_production.py
+#   ansible       only Ansible, for tests/e2e/operations/test_production.py
 #   kernel        test, and QEMU, for tests/kernel/run.sh
 #   systemd       test, deb, and what boots a small Debian, for tests/systemd/run.sh
 #   container     test, podman and what makes the image, for tests/container/

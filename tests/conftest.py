@@ -6,6 +6,7 @@ part of the setup, so each case can be selected alone.
 
 A case fails if a node has ended by itself. The report of a failure has the seed and the nodes' last lines.
 """
+import glob
 import os
 import signal
 import sys
@@ -17,6 +18,7 @@ from typing import Any
 import pytest
 
 sys.dont_write_bytecode = True
+sys.path += sorted(glob.glob(os.path.join(os.path.dirname(__file__), "e2e/*/")))  # files import each other's helpers
 
 from sluice_node import FULL, SEED, end_all, last_words, nodes, none_has_failed, retries, wait_until, where_it_hangs
 

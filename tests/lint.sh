@@ -22,9 +22,13 @@ lint() { # lint TOOL ARGUMENT...: it has to end with 0 and say nothing
 # A folder at a time, since some have files of the same name. Only tests may leave types out.
 mypy_folders() {
   local folder all=0
+  local -x MYPYPATH
+  MYPYPATH=$(printf ':%s' tests/e2e/*/ | cut -c2-)
   for folder in $(git ls-files '*.py' | xargs -n 1 dirname | sort -u); do
     case $folder in
-      tests/e2e | tests/netns | tests/ecosystem) mypy --no-error-summary "$folder"/*.py ;;
+      tests/e2e/rigs) mypy --no-error-summary tests/e2e/*/*.py ;;
+      tests/e2e/*) ;; # with the rigs
+      tests/netns | tests/ecosystem) mypy --no-error-summary "$folder"/*.py ;;
       userspace/python*) mypy --no-error-summary --strict "$folder"/*.py ;;
       *) mypy --no-error-summary --disallow-untyped-defs --follow-imports=silent "$folder"/*.py ;;
     esac || all=1

@@ -13,7 +13,7 @@ echo "{data: {dir: $work/data}, ingest: {address: [${address%:*}], port: ${addre
 
 section "A mock exchange cuts its connection, so sluice collect misses 20 of 100 trades"
 start_node
-no_proxy='*' PYTHONPATH=$here/../../tests/e2e "${tied[@]}" "$python" -B -c 'import signal, subprocess, sys
+no_proxy='*' PYTHONPATH=$here/../../tests/e2e/rigs "${tied[@]}" "$python" -B -c 'import signal, subprocess, sys
 from exchange_rig import Exchange
 with Exchange("binance") as x, subprocess.Popen(sys.argv[1:] + x.words("trades")) as collector:
     signal.signal(signal.SIGTERM, lambda *_: collector.terminate())

@@ -19,7 +19,7 @@ import time
 from collections.abc import Callable
 from typing import NamedTuple
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e/rigs"))
 from age_rig import AgingCluster, add_segments, cpu_s, log_of, opened_in, unpacked_node  # noqa: E402
 from job_rig import reached  # noqa: E402
 from measure import put  # noqa: E402

@@ -22,7 +22,7 @@ import statistics
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e/rigs"))
 from archive_rig import EAGER, freed, in_store  # noqa: E402
 from s3_server import KEY, REGION, SECRET, S3Server  # noqa: E402
 from sluice_node import WORK, Node, ev, expect, stored, trade, wait_until  # noqa: E402

@@ -17,7 +17,7 @@ from pathlib import Path
 
 sys.dont_write_bytecode = True
 here = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(here, "..", "netns"), os.path.join(here, "..", "e2e")]
+sys.path[:0] = [os.path.join(here, "..", folder) for folder in ("netns", "e2e/rigs", "e2e/edge")]
 
 from availability_run import ROLES, ROWS, Result, measure, measure_datagrams
 from lab import why_impossible

@@ -27,7 +27,7 @@ import sys
 import time
 from collections.abc import Callable
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e/rigs"))
 from archive import EVENTS, cpu_ns, generate  # noqa: E402
 from sluice_cluster import Cluster  # noqa: E402
 from sluice_node import BIN, WORK, Node, wait_until  # noqa: E402

@@ -23,7 +23,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", f) for f in ("e2e", "clients")]
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", f) for f in ("e2e/rigs", "clients")]
 from adapters import LANGUAGES, Adapter, Pool
 from measure import put
 from sluice_node import ROOT, WORK, Failed, Node, at_end, expect_equal, read_proc, wait_until

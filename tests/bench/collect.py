@@ -19,7 +19,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e/rigs"))
 from link_rig import Reader, shake_hands, text_frame  # noqa: E402
 from measure import LATENCY_S, PAIRS, put, put_bare_rate, put_rate  # noqa: E402
 from sluice_node import WAIT_S, WORK, Node, batch_frame, expect, expect_equal, trade, wire  # noqa: E402

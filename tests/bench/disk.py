@@ -20,7 +20,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e/rigs"))
 from measure import LATENCY_S, put, rest  # noqa: E402
 from sluice_node import BIN, WORK, Node, expect, expect_equal, own_mounts  # noqa: E402
 

@@ -17,7 +17,7 @@ import resource
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e/rigs"))
 from sluice_node import WAIT_S, Node, expect, free_port, wait_until  # noqa: E402
 
 EVENTS = int(os.environ.get("SLUICE_BENCH_EVENTS", 2_000_000))

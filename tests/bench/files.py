@@ -24,7 +24,7 @@ import subprocess
 import sys
 import time
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", f) for f in ("e2e", "ecosystem")]
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", f) for f in ("e2e/rigs", "ecosystem")]
 from measure import PAIRS, put, put_bare_rate, rest  # noqa: E402
 from sluice_node import BIN, WORK, Node, expect_equal  # noqa: E402
 

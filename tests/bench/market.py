@@ -27,7 +27,7 @@ import urllib.request
 from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e/rigs"))
 from sluice_node import ROOT, WORK, Node, Stream, expect, field, free_port, number_field, wait_until  # noqa: E402
 
 DAY_NS = 86400 * 10**9

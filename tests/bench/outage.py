@@ -24,7 +24,7 @@ from typing import Any
 
 sys.dont_write_bytecode = True
 here = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(here, "..", "netns"), os.path.join(here, "..", "e2e")]
+sys.path[:0] = [os.path.join(here, "..", "netns"), os.path.join(here, "..", "e2e/rigs")]
 
 from lab import why_impossible
 from measure import put, rest

@@ -24,7 +24,7 @@ import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e/rigs"))
 from measure import put  # noqa: E402
 from recovery_rig import (MODES, add_voter, cluster_of_packed_events, cluster_of_single_events, command,  # noqa: E402
                           fill_bucket)

@@ -39,7 +39,7 @@ from typing import Any
 
 sys.dont_write_bytecode = True
 here = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(here, "..", "netns"), os.path.join(here, "..", "e2e")]
+sys.path[:0] = [os.path.join(here, "..", "netns"), os.path.join(here, "..", "e2e/rigs")]
 
 from cluster_lab import INGEST
 from lab import wait_until, why_impossible

@@ -17,7 +17,7 @@ import sys
 import time
 from typing import Callable
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e/rigs"))
 from sluice_node import WORK, Node, expect_equal  # noqa: E402
 
 DAY_MS = 86400 * 1000

@@ -19,8 +19,8 @@ fi
 start_podman
 build_image
 
-# shellcheck source=tests/e2e/lib.sh
-. "$top/tests/e2e/lib.sh"
+# shellcheck source=tests/e2e/rigs/lib.sh
+. "$top/tests/e2e/rigs/lib.sh"
 cd "$top/deploy/container"
 files=() first=
 compose() { podman-compose "${files[@]}" "$@"; }

@@ -13,4 +13,4 @@ fi
 start_podman
 build_image
 trap 'podman rm --all --force --time 0 >/dev/null' EXIT # also removes the containers' cgroups
-SLUICE_BIN=build/release PYTHONPATH=$top/tests/e2e /usr/bin/python3 -B -u "$top/tests/container/shipped.py"
+SLUICE_BIN=build/release PYTHONPATH=$top/tests/e2e/rigs /usr/bin/python3 -B -u "$top/tests/container/shipped.py"

@@ -8,8 +8,8 @@ if [ "${1-}" != --built ]; then
   deploy/deps.sh build && make -s -j"$(nproc)" all >/dev/null || exit 1
   exec unshare --net "$0" --built
 fi
-# shellcheck source=tests/e2e/lib.sh
-ip link set lo up && . tests/e2e/lib.sh
+# shellcheck source=tests/e2e/rigs/lib.sh
+ip link set lo up && . tests/e2e/rigs/lib.sh
 
 has_xdp=false
 if bpftool prog list >/dev/null 2>&1 && ip link add node0 up type veth peer name wire0; then

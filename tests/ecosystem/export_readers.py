@@ -1,5 +1,5 @@
 """export_readers.py READER FILE - prints the rows of a Parquet file or an Arrow stream as a pickle, in the forms of
-tests/e2e/parquet_reader.py. test_export_readers.py runs it with the interpreter that has these libraries.
+tests/e2e/rigs/parquet_reader.py. test_export_readers.py runs it with the interpreter that has these libraries.
 """
 import pickle
 import sys

@@ -7,8 +7,8 @@
 # The other end of every veth is in the network namespace `far`. No burst is longer than what a veth holds,
 # or than the rings do: nothing can be lost, and every number is exact.
 export SLUICE_PORT=7400 SLUICE_WAIT_S=600 SLUICE_MODE=quick
-# shellcheck source=tests/e2e/lib.sh
-. "$(dirname "$0")/../e2e/lib.sh"
+# shellcheck source=tests/e2e/rigs/lib.sh
+. "$(dirname "$0")/../e2e/rigs/lib.sh"
 # shellcheck source=tests/kernel/cards.sh
 . "$(dirname "$0")/cards.sh"
 burst=200

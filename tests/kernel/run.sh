@@ -53,7 +53,7 @@ make -s -j"$(nproc)" BUILD="${bin##*/}" all "${unit[@]/#/$bin/unit/test_xdp_}" "
 # --- the initramfs ---------------------------------------------------------------------------------
 
 tree=$work/tree
-mkdir -p "$tree"/{bin,sluice/tests/{kernel,e2e},"sluice/$bin"/{unit,tests/kernel}}
+mkdir -p "$tree"/{bin,sluice/tests/{kernel,e2e/rigs},"sluice/$bin"/{unit,tests/kernel}}
 
 # program FILE [PLACE]: with the libraries that it is linked with.
 program() {
@@ -76,7 +76,7 @@ for file in sluiced sluice "${unit[@]/#/unit/test_xdp_}"; do program "$bin/$file
 cp "$bin/tests/kernel/neighbour.bpf.o" "$tree/sluice/$bin/tests/kernel/"
 "${CC:-cc}" -o "$tree/sluice/$bin/tests/kernel/fd_keeper" "$bin/tests/kernel/fd_keeper.o"
 cp tests/kernel/{checks,cards}.sh "$tree/sluice/tests/kernel/"
-cp tests/e2e/lib.sh "$tree/sluice/tests/e2e/"
+cp tests/e2e/rigs/lib.sh "$tree/sluice/tests/e2e/rigs/"
 cp tests/kernel/init.sh "$tree/init"
 chmod +x "$tree/init"
 # What libxdp loads as the dispatcher.

@@ -9,7 +9,7 @@ set -euo pipefail
 home=$top/build/kubernetes
 work=$home/work
 conda=(etcd=3.4 coredns=1.8 kubernetes-{server,node,client}=1.34)
-export PATH=$PATH:$home/programs/bin PYTHONPATH=$top/tests/e2e SLUICE_BIN=$top/build/release
+export PATH=$PATH:$home/programs/bin PYTHONPATH=$top/tests/e2e/rigs SLUICE_BIN=$top/build/release
 cluster() { "$top/tests/kubernetes/cluster.sh" "$1" "$work" "${@:2}"; }
 
 # The image of 0.7 is today's with the programs of 0.7, because both releases have the same Containerfile.

@@ -1,6 +1,6 @@
 /*
  * target_driver.h - lets a script open targets and make attempts: a line of JSON on stdin for each
- * command, and one on stdout for its answer. tests/e2e/target_checks.py is the script.
+ * command, and one on stdout for its answer. tests/e2e/rigs/target_checks.py is the script.
  *
  * SIGUSR1 stops the attempt that is under way.
  */

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""make.py - writes what every later release has to open and run (tests/e2e/test_released.py).
+"""make.py - writes what every later release has to open and run (tests/e2e/releases/test_released.py).
 
     SLUICE_BIN=DIRECTORY_OF_THE_RELEASE'S_BINARIES tests/released/make.py tests/released/COMMIT [PART...]
 
@@ -65,7 +65,7 @@ import time
 from typing import Any
 
 sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "e2e"))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "e2e/rigs"))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "userspace/python"))
 
 import archive_rig

@@ -18,7 +18,7 @@ BUILD_SECONDS = 10000
 PRIORITY_RELEASE_BUILD, PRIORITY_ASAN_UNITS, PRIORITY_LONG_WAIT = 3, 2, 1
 PYTHON = ["/usr/bin/python3", "-B"]
 PYTEST = [*PYTHON, "-m", "pytest", "-q"]
-WITHOUT_IO_URING = [*PYTHON, "tests/e2e/without_io_uring.py", "1", "/usr/bin/env"]  # 1 is EPERM, as in a container
+WITHOUT_IO_URING = [*PYTHON, "tests/e2e/rigs/without_io_uring.py", "1", "/usr/bin/env"]  # 1 is EPERM, as in a container
 HUGE_PAGES = {"GLIBC_TUNABLES": "glibc.malloc.hugetlb=1"}  # a fifth of the simulator's time is clearing small pages
 
 
@@ -101,7 +101,7 @@ def planted_programs(build: str, bug: str, *targets: str) -> Task:
 def earlier_releases(*versions: str) -> Task:
     """Builds the releases with these versions, or all of them."""
     name = "release " + ", ".join(versions) if versions else "the earlier releases"
-    task = compile_task(name, "the earlier releases", [*PYTHON, "tests/e2e/releases.py", *versions], [])
+    task = compile_task(name, "the earlier releases", [*PYTHON, "tests/e2e/rigs/releases.py", *versions], [])
     task.priority = PRIORITY_LONG_WAIT
     task.env = {"SLUICE_RELEASES": "1"}
     return task
@@ -155,7 +155,7 @@ def end_to_end(build: str, entry: Entry, full: bool = False, releases: bool = Fa
     if full and entry.path == "tests/netns/test_cluster.py":  # its rolling upgrade needs a later version
         task.needs.append(planted_programs(build, "NEXT_VERSION", "all"))
         task.seconds, task.priority = 300, PRIORITY_LONG_WAIT
-    if entry.path == "tests/e2e/test_production.py":
+    if entry.path == "tests/e2e/operations/test_production.py":
         task.packages = ["ansible"]
     if releases and uses_releases(entry.path):
         task.env["SLUICE_RELEASES"] = "1"

@@ -1,6 +1,7 @@
 """listing.py - reads tests/list.txt, which says what `make test` runs, and how long each test takes."""
 import collections
 import glob
+import os
 import sys
 from dataclasses import dataclass
 
@@ -19,27 +20,26 @@ def unit_tests() -> list[str]:
 
 
 def end_to_end_tests() -> list[str]:
-    return sorted(glob.glob("tests/e2e/test_*") + glob.glob("tests/netns/test_*.py"))
+    return sorted(glob.glob("tests/e2e/**/test_*.[ps][yh]", recursive=True) + glob.glob("tests/netns/test_*.py"))
 
 
 def read_list() -> dict[str, Entry]:
     """Every test by its path. Ends the program if a test has no row or two, or `make test` lacks a feature."""
-    features: dict[str, list[Entry]] = {}
+    listed = []
     with open(LIST, encoding="utf-8") as f:
         for line in f:
-            if line.startswith("["):
-                feature = features.setdefault(line.strip(), [])
-            elif line.strip() and not line.startswith("#"):
+            if line.strip() and not line.startswith("#"):
                 where, seconds, name = line.split()
                 if where not in ("test", "ci"):
                     sys.exit("%s: %s is for neither test nor ci" % (LIST, name))
-                feature.append(Entry("tests/" + name, float(seconds), where == "test"))
-    entries = {entry.path: entry for feature in features.values() for entry in feature}
-    faults = ["%s has no test in make test" % name for name, feature in features.items()
-              if not any(entry.in_make_test for entry in feature)]
+                listed.append(Entry("tests/" + name, float(seconds), where == "test"))
+    entries = {entry.path: entry for entry in listed}
+    covered = {os.path.dirname(entry.path) for entry in listed if entry.in_make_test}
+    faults = ["%s has no test in make test" % feature
+              for feature in sorted(set(map(os.path.dirname, end_to_end_tests())) - covered)]
     faults += ["%s is missing" % path for path in end_to_end_tests() if path not in entries]
     faults += ["%s is no test" % path for path in sorted(set(entries) - set(unit_tests() + end_to_end_tests()))]
-    rows = collections.Counter(entry.path for feature in features.values() for entry in feature)
+    rows = collections.Counter(entry.path for entry in listed)
     faults += ["%s has %d rows" % (path, n) for path, n in rows.items() if n > 1]
     if faults:
         sys.exit("\n".join("%s: %s" % (LIST, fault) for fault in faults))

@@ -13,7 +13,7 @@ from tasks import Task
 
 # The unit tests of the workers and the real disk, and the end-to-end tests of kills and of full and failing disks.
 ALWAYS_WITHOUT_IO_URING = ["tests/unit/ingest/*", "tests/unit/cluster/test_disk.c", "tests/unit/daemon/test_no_alloc.c",
-                           "tests/e2e/test_crash.py", "tests/e2e/test_disk.sh"]
+                           "tests/e2e/storage/test_crash.py", "tests/e2e/storage/test_disk.sh"]
 CLUSTERS_IN_NAMESPACES = ["tests/netns/test_cluster.py", "tests/netns/test_regions.py", "tests/netns/test_failover.py"]
 # Each of these ranges of 60 seeds reaches all rare paths of the simulator. `make sim` takes new seeds.
 SIMULATOR_FIRST_SEEDS = [1, 46, 316]
@@ -32,7 +32,7 @@ LONG_CASES_PERIOD = 3  # each long end-to-end case runs with one of so many cons
 RELEASES_IN_TURN = ["0.4", "0.5"]
 TSAN_PERIOD, TSAN_TESTS = 3, 24  # the build costs far more than its tests, so every third seed runs many of them
 LONG_FILE_SECONDS = 50  # a file that takes longer gets no plain run if it is drawn for a run without io_uring
-RELEASED = "tests/e2e/test_released.py"
+RELEASED = "tests/e2e/releases/test_released.py"
 SHIPPED_FILES = ["deploy/*", "tests/container/*", "userspace/programs/cli/deploy/*"]
 KUBERNETES_FILES = ["tests/kubernetes/*", "userspace/programs/cli/deploy/templates/kubernetes*", "deploy/examples/kubernetes/*",
                     "userspace/programs/cli/deploy/deploy_kubernetes.c", "docs/operate/kubernetes.md"]
@@ -102,7 +102,7 @@ def end_to_end_in_ci(sample: Sample) -> list[Task]:
     io_uring, or with delays. A run with delays takes the place of the plain run."""
     paths = end_to_end_tests()
     pool = [path for path in paths if path not in CLUSTERS_IN_NAMESPACES]
-    sanitized = {*sample.draw("asan", pool, 9), "tests/e2e/test_stopping.py"}  # that one is there for the sanitizers
+    sanitized = {*sample.draw("asan", pool, 9), "tests/e2e/storage/test_stopping.py"}  # that one is there for the sanitizers
     both_ways = [path for path in paths if matches(path, ALWAYS_WITHOUT_IO_URING)]
     with_epoll = {*sample.draw("epoll", pool, 10), *both_ways}
     delayed = sample.draw("delays", pool, 6)

@@ -4,7 +4,7 @@ A test exits with 0 if nothing has failed, and with 77 if it cannot run here; it
 are lines of its output:
 
     [       OK ] NAME, [  FAILED  ] NAME    from cmocka
-    ok   WORDS, FAIL WORDS                  from tests/e2e/lib.sh and tests/conftest.py
+    ok   WORDS, FAIL WORDS                  from tests/e2e/rigs/lib.sh and tests/conftest.py
     skipped: REASON                         a case that cannot run here; skips.py checks the reason
     retried: REASON                         a command, a batch or a case was repeated
 

@@ -5,7 +5,7 @@ import pathlib
 from outcome import Outcome
 
 LIST = pathlib.Path("tests/skips.txt")
-# The reasons that tests/conftest.py and tests/e2e/releases.py give for cases that belong to another task.
+# The reasons that tests/conftest.py and tests/e2e/rigs/releases.py give for cases that belong to another task.
 LONG_CASE = "a long case, which runs with SLUICE_MODE=full"
 EARLIER_RELEASE = "needs the programs of an earlier release, which SLUICE_RELEASES=1 builds"
 

@@ -33,7 +33,7 @@ class Choices(unittest.TestCase):
         self.assertLessEqual(seconds, MAKE_TEST_SECONDS_MAX, "mark a test of %s with `ci`" % LIST)
 
     def test_a_repeated_row_is_refused(self) -> None:
-        rows = kinds.source_of(LIST) + "ci 1 e2e/test_readme.py\n"
+        rows = kinds.source_of(LIST) + "ci 1 e2e/manual/test_readme.py\n"
         with mock.patch("listing.open", mock.mock_open(read_data=rows)):
             self.assertRaisesRegex(SystemExit, "test_readme.py has 2 rows", read_list)
 
@@ -42,7 +42,7 @@ class Choices(unittest.TestCase):
         for seed in range(6):
             names = {task.name for task in plan("quick", seed) + plan("ci", seed) if not task.is_extra}
             self.assertEqual(files - {name.split(",")[0] for name in names if "long cases" not in name}, set())
-            self.assertTrue(names & {"release/e2e/test_released.py", "release/e2e/test_released.py, other commits"})
+            self.assertTrue(names & {"release/e2e/releases/test_released.py", "release/e2e/releases/test_released.py, other commits"})
             self.assertIn(modes.simulator_range(1).name, names)
 
     def test_asan_comes_first_and_only_planted_bugs_are_optional(self) -> None:
@@ -89,7 +89,7 @@ class Choices(unittest.TestCase):
     def test_every_long_case_has_its_turn(self) -> None:
         names = "\n".join(name for seed in range(modes.LONG_CASES_PERIOD) for name in ci_names(seed))
         paths = list(filter(kinds.has_long_cases, end_to_end_tests()))
-        self.assertIn("tests/e2e/test_retention.py", paths)
+        self.assertIn("tests/e2e/storage/test_retention.py", paths)
         for path in paths:
             self.assertRegex(names, "release%s, (long cases|full)" % path.removeprefix("tests"))
 

@@ -7,8 +7,8 @@
 # package; without it one is built of what is committed. The first run takes minutes, the checks alone two.
 # Exit: 0, 1, or 77 with a reason when a tool, the right or the mirror is missing, and with SLUICE_MODE=quick.
 export SLUICE_MODE=${SLUICE_MODE-full} SLUICE_PORT=7400
-# shellcheck source=tests/e2e/lib.sh
-. "$(dirname "$0")/../e2e/lib.sh"
+# shellcheck source=tests/e2e/rigs/lib.sh
+. "$(dirname "$0")/../e2e/rigs/lib.sh"
 export SLUICE_SOCKET=/var/lib/sluice/admin.sock # in the machine
 
 [ "$mode" = full ] || skip "a system of its own only in full mode"
@@ -159,7 +159,7 @@ done_with "without the recommended packages, rules wait; once they are installed
 
 # --- the collector ---------------------------------------------------------------------------------
 
-exits 0 nsenter -t "$leader" -n env PYTHONPATH="$root/tests/e2e" /usr/bin/python3 -B "$root/tests/systemd/feeds.py" "$leader"
+exits 0 nsenter -t "$leader" -n env PYTHONPATH="$root/tests/e2e/rigs" /usr/bin/python3 -B "$root/tests/systemd/feeds.py" "$leader"
 sent=$((sent + 4))
 exits 0 inside systemctl disable --now sluice-collect
 expect "$(inside systemctl show -P Result sluice-collect)" success 'result of the stopped collector'
@@ -244,7 +244,7 @@ may_do_nothing
 has_all_of 1 1000
 done_with "with xdp.conf: XDP in the driver, and no capability is left"
 
-exits 0 nsenter -t "$leader" -n env PYTHONPATH="$root/tests/e2e:$root/tests/netns" \
+exits 0 nsenter -t "$leader" -n env PYTHONPATH="$root/tests/e2e/rigs:$root/tests/netns" \
   /usr/bin/python3 -B "$root/tests/systemd/restarts.py" "$leader"
 cat "$work/out"
 inside cp /root/sluiced.yaml $config

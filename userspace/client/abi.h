@@ -13,7 +13,7 @@
  *
  * sluice_join() has its own suffix, which must change when sluice_options or sluice_member grows.
  * sluice_assignment and sluice_batch can grow at their ends, and sluice_share never changes.
- * tests/e2e/test_released_headers.py enforces these rules.
+ * tests/e2e/releases/test_released_headers.py enforces these rules.
  */
 #ifndef SLUICE_CLIENT_ABI_H
 #define SLUICE_CLIENT_ABI_H

@@ -1,6 +1,6 @@
 /*
  * test_audit_notes.c - what the audit trail notes of a change that does not succeed.
- * tests/e2e/test_audit_trail.py has real nodes.
+ * tests/e2e/audit/test_audit_trail.py has real nodes.
  */
 #include <stdarg.h>
 #include <stddef.h>

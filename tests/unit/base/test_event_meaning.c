@@ -1,6 +1,6 @@
 /*
  * test_event_meaning.c - which bytes are one event, and which are two: by hand, and in pairs that
- * Google's protobuf for Python has made and judged (tests/e2e/event_meaning.py).
+ * Google's protobuf for Python has made and judged (tests/e2e/rigs/event_meaning.py).
  *
  *   SLUICE_MEANING_PAIRS  how many (4000)
  *   SLUICE_MEANING_SEED   (1)
@@ -317,7 +317,7 @@ static void python_judges_alike(void **state)
         SKIP("/usr/bin/python3 has no protobuf (package python3-protobuf)");
     snprintf(dir, sizeof dir, "/tmp/sluice-meaning-XXXXXX");
     assert_non_null(mkdtemp(dir));
-    snprintf(command, sizeof command, "/usr/bin/python3 tests/e2e/event_meaning.py %s . %s %s", dir,
+    snprintf(command, sizeof command, "/usr/bin/python3 tests/e2e/rigs/event_meaning.py %s . %s %s", dir,
              setting("SLUICE_MEANING_SEED", "1"), setting("SLUICE_MEANING_PAIRS", "4000"));
     f = popen(command, "r");
     assert_non_null(f);

@@ -1,6 +1,6 @@
 /*
  * test_xdp_peers.c - frames put together and read by scapy, with payloads by Google's protobuf for
- * Python (tests/e2e/xdp_frames.py): packet_parse() and the XDP program see in them what scapy sees.
+ * Python (tests/e2e/rigs/xdp_frames.py): packet_parse() and the XDP program see in them what scapy sees.
  *
  *   SLUICE_XDP_PEERS_FRAMES  how many (2000; in full mode 20000)
  *   SLUICE_XDP_PEERS_SEED    (1)
@@ -22,7 +22,7 @@
 #include "tests/lib/xdp_expect.h"
 
 #define PYTHON "/usr/bin/python3"
-#define SCRIPT "tests/e2e/xdp_frames.py"
+#define SCRIPT "tests/e2e/rigs/xdp_frames.py"
 
 enum kind { NOT_OURS, FRAGMENT, TCP_SEGMENT, DATAGRAM, LENGTH, KINDS };
 enum message { NEITHER, EVENT, BATCH };

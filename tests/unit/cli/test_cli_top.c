@@ -1,6 +1,6 @@
 /*
  * test_cli_top.c - `sluice top`: rates and latencies of two answers, and a picture in which names
- * stay text. tests/e2e/test_top.py has the terminal.
+ * stay text. tests/e2e/operations/test_top.py has the terminal.
  */
 #include <stdarg.h>
 #include <stddef.h>

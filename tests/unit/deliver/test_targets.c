@@ -1,6 +1,6 @@
 /*
  * test_targets.c - the targets of rules against real servers. The servers and the checks are in
- * Python (tests/e2e/target_checks.py), which starts this program again to make the attempts.
+ * Python (tests/e2e/rigs/target_checks.py), which starts this program again to make the attempts.
  *
  * Arguments go to pytest: `-k NAME` runs one check.
  */
@@ -14,7 +14,7 @@
  * has a short name there, and a name with several addresses. */
 static char script[] =
     "SLUICE_BIN=$(realpath \"${1%/*}/..\"); export SLUICE_BIN; shift\n"
-    "set -- /usr/bin/python3 -B -m pytest -q tests/e2e/target_checks.py \"$@\"\n"
+    "set -- /usr/bin/python3 -B -m pytest -q tests/e2e/rigs/target_checks.py \"$@\"\n"
     "unshare -nmu true 2>/dev/null || exec \"$@\"\n"
     "export SLUICE_TEST_NAME=several.test\n"
     "exec unshare -nmu sh -ec 'ip link set lo up; hostname short; hosts=$(mktemp)\n"

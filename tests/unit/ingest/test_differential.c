@@ -31,7 +31,7 @@
 #include "tests/lib/sample.h"
 
 #define PYTHON     "/usr/bin/python3"
-#define SCRIPT     "tests/e2e/differential.py"
+#define SCRIPT     "tests/e2e/rigs/differential.py"
 #define LINE_BYTES 16384u
 
 extern char **environ;

@@ -1,6 +1,6 @@
 /*
  * test_pattern_differential.c - patterns against a second evaluator, which is slow and simple
- * (tests/e2e/pattern_model.py), on pairs of a pattern and an event that it makes up. Each
+ * (tests/e2e/rigs/pattern_model.py), on pairs of a pattern and an event that it makes up. Each
  * event is matched as a JSON text, and as the `detail` of a stored event.
  *
  *   SLUICE_PATTERN_PAIRS  how many (8000; with SLUICE_MODE=full 500000, which are others in the
@@ -82,7 +82,7 @@ static void both_evaluators_agree(void **state)
     size_t room = 0;
     FILE *model;
 
-    snprintf(command, sizeof command, "exec /usr/bin/python3 tests/e2e/pattern_model.py %s %s",
+    snprintf(command, sizeof command, "exec /usr/bin/python3 tests/e2e/rigs/pattern_model.py %s %s",
              seed, pairs);
     model = popen(command, "r");
     assert_non_null(model);

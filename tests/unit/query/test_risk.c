@@ -1,6 +1,6 @@
 /*
  * test_risk.c - the risk score: what it makes of calm and of unusual markets, any number that an
- * event can state, and a state that is saved anywhere. tests/e2e/test_risk.py compares all scores
+ * event can state, and a state that is saved anywhere. tests/e2e/queries/test_risk.py compares all scores
  * of a log with those of another implementation.
  */
 #include <errno.h>

@@ -1,6 +1,6 @@
 /*
  * test_problems.c - the limits from which a state is a problem, the order of the list, and the ring
- * of the last hour. tests/e2e/test_problems.py has a real cluster.
+ * of the last hour. tests/e2e/operations/test_problems.py has a real cluster.
  */
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,5 +1,5 @@
 /*
- * test_columns.c - what tests/e2e/test_export.py cannot reach through a node: text that no node
+ * test_columns.c - what tests/e2e/queries/test_export.py cannot reach through a node: text that no node
  * admits, a trade with its quote, the summary of a Parquet file, and a sink that fails.
  */
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # test_query.sh - `sluice query`: a day of trades from a CSV file, found and counted as a person would ask.
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/../rigs/lib.sh"
 
 configure 'log:
   segment_bytes: 1MiB'

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # test_help.sh - what is made of the tables of --help: man pages without a word of warning, and the completion of
 # command lines, also in a shell.
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/../rigs/lib.sh"
 
 exits 0 sluice --complete ''
 mapfile -t commands < <(grep -v '^help$' "$work/out")

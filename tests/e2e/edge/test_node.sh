@@ -3,7 +3,7 @@
 # set is kept; what is stopped goes on; and every account of it balances.
 #
 # With LEDGER_MISCOUNT or DEDUPE_OFF planted, this must fail.
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/../rigs/lib.sh"
 
 n_tcp=20000 n_udp=20000
 [ "$mode" = quick ] || n_tcp=400000 n_udp=200000

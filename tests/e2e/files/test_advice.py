@@ -15,7 +15,7 @@ from multicast_rig import blocks, itch, mold, opening, pcap, stock
 from sluice_cluster import Cluster
 from sluice_node import BIN, WAIT_S, WORK, Node, at_end
 
-ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
+ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../..")
 AT, MS = "2024-01-02T14:30:00Z", "1704205800000"
 HEAD, OWN = "Time,Ticker,Last,Volume\n", "type,id,timestamp,symbol,price,size\n"
 OHLC, BAR = "Open,High,Low,Close", "1,3,1,2"

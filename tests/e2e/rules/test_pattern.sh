@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # test_pattern.sh - `sluice pattern` as people use it: answers, exit codes, errors with their place, files as
 # editors write them, text from events on a terminal, and the examples of docs/reference/patterns.md.
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/../rigs/lib.sh"
 
 cd "$work" || exit 1
 pattern() { printf '%s' "$1" >p.json; }

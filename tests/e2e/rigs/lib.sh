@@ -7,7 +7,7 @@
 # shellcheck shell=bash
 set -euo pipefail
 
-root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
+root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
 bin=${SLUICE_BIN:-build/release}
 [[ $bin = /* ]] || bin=$root/$bin
 # shellcheck disable=SC2034 # of use to those who source this

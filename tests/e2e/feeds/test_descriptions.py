@@ -19,7 +19,7 @@ from exchange_rig import ANSWERS, SYMBOLS, Exchange
 from sluice_node import BIN, WAIT_S, WORK, Node, wait_until
 from test_exchanges import READY, book_agrees, collector, variant
 
-PAGE = Path(__file__).parents[2] / "docs/collect/derivatives.md"
+PAGE = Path(__file__).parents[3] / "docs/collect/derivatives.md"
 DERIVATIVES = "funding,open_interest,liquidations,mark_prices"
 NEXT_MS, NEXT = 1798761600000, "2027-01-01T00:00:00.000000000Z"
 

@@ -2,7 +2,7 @@
 # test_privileges.sh - what a node may still do once it runs, and with how little it runs: as root it gives up
 # every capability, in every thread, and keeps two where directories are another user's; an ordinary user
 # needs none; and who has too little is told what it is.
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/../rigs/lib.sh"
 has_capability() { (((16#$(awk '$1 == "CapEff:" { print $2 }' /proc/self/status) >> $1) & 1)); }
 chown=0 dac_override=1 fowner=3 setpcap=8 net_admin=12
 may_be_nobody || skip "this process may not become another user"
@@ -96,7 +96,7 @@ done_with "root where a directory is another user's: two capabilities are kept, 
 
 # 439 is faccessat2, which older seccomp profiles refuse with EPERM.
 wrap=("$python" -c 'import runpy, sys; runpy.run_path(sys.argv[1])["block_calls"](439, 439, 1, sys.argv[2:])'
-  "$root/tests/e2e/without_io_uring.py")
+  "$root/tests/e2e/rigs/without_io_uring.py")
 mkdir -m 700 "$work/their_parent"
 chown $other "$work/their_parent"
 of_another their_parent/ours

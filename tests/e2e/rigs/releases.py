@@ -11,7 +11,7 @@ import sys
 
 import pytest
 
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), "../../.."))
 with open(os.path.join(ROOT, "tests/released/releases.txt"), encoding="ascii") as listing:
     COMMITS = dict(line.split() for line in listing if not line.startswith("#"))
 

@@ -15,7 +15,7 @@ from sluice_cluster import Cluster
 from sluice_node import BIN, FULL, WORK, Node, Stream, expect, expect_equal, stored, trade, wait_until
 from wrong_clock import wrong_clock
 
-HERE = os.path.dirname(os.path.abspath(__file__))
+RIGS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../rigs")
 SMALL = {"log.segment_bytes": "1MiB", "dedupe.memory_bytes_max": "16MiB"}
 SLUICE = os.path.join(BIN, "sluice")
 BACKUP = os.path.join(WORK, "backup")
@@ -88,7 +88,7 @@ def test_links():
 
 def killed_at(stop, *args):
     """Returns the number of stops, before and after each system call, or None if it has ended before."""
-    done = subprocess.run([sys.executable, os.path.join(HERE, "kill_at.py"), str(stop), SLUICE, *args], check=False,
+    done = subprocess.run([sys.executable, os.path.join(RIGS, "kill_at.py"), str(stop), SLUICE, *args], check=False,
                           capture_output=True, env=dict(os.environ, SLUICE_SOCKET=node.socket))
     if done.returncode == 77:
         pytest.skip("ptrace is not allowed here")

@@ -28,7 +28,7 @@ numbers = itertools.count()
 def without(answer=errno.ENOSYS):
     """The words before a command whose calls of io_uring get this answer. EPERM would be the same, but the reason
     that is given for it depends on a sysctl of this machine."""
-    return [sys.executable, str(pathlib.Path(__file__).resolve().with_name("without_io_uring.py")), str(answer)]
+    return [sys.executable, str(pathlib.Path(__file__).resolve().parents[1] / "rigs/without_io_uring.py"), str(answer)]
 
 
 def sluice(wrap, *args, code=0):

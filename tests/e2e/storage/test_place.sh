@@ -6,7 +6,7 @@ if [ -z "${SLUICE_PLACE_NS-}" ]; then
   unshare -m true 2>/dev/null || { echo "this process may not mount a file system"; exit 77; }
   SLUICE_PLACE_NS=1 exec unshare -m --propagation private bash "$0" "$@"
 fi
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/../rigs/lib.sh"
 PATH=$PATH:/usr/sbin:/sbin
 disk=$work/disk
 mkdir "$disk"

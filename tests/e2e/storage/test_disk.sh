@@ -5,7 +5,7 @@ if [ -z "${SLUICE_DISK_NS-}" ]; then
   unshare -m true 2>/dev/null || { echo "this process may not mount a file system"; exit 77; }
   SLUICE_DISK_NS=1 exec unshare -m --propagation private bash "$0" "$@"
 fi
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/../rigs/lib.sh"
 
 disk=$work/disk
 data=$disk/data

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # test_cli.sh - what the two programs say and how they end, whatever they are given: exit codes, JSON that is
 # JSON, configuration errors with a place and the nearest key, help for everything, and who may use them.
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/../rigs/lib.sh"
 
 # One document, or one a line.
 is_json() {

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # test_cert.sh - certificates: what `sluice cert` makes is what openssl's own program takes, for TLS 1.3 too; what it
 # refuses; that nothing is ever overwritten, and nothing half written stays, whenever it is killed.
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/../rigs/lib.sh"
 command -v openssl >/dev/null || skip "there is no openssl"
 
 cd "$work"
@@ -372,7 +372,7 @@ done_with "killed at random moments: $(sort states | uniq -c | tr -s ' \n' ' ')"
 
 # Before and after every system call from the lock on: some 85 of them, half of them the sanitizer's. In quick mode
 # at every fourth of these moments.
-at() { "$python" "$root/tests/e2e/kill_at.py" "$@"; }
+at() { "$python" "$root/tests/e2e/rigs/kill_at.py" "$@"; }
 rc=0
 at 0 "$bin/sluice" cert create-node --dir pki --id 1 --host a --out stops >out || rc=$?
 if [ $rc = 77 ]; then

@@ -28,7 +28,7 @@ import traceback
 if os.path.basename(sys.argv[0]).startswith("test_"):  # it would run no case, and exit with 0
     sys.exit("pytest runs this file: /usr/bin/python3 -m pytest " + sys.argv[0])
 
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), "../../.."))
 BIN = os.path.join(ROOT, os.environ.get("SLUICE_BIN", "build/release"))
 FULL = os.environ.get("SLUICE_MODE", "quick") == "full"
 SEED = int(os.environ.get("SLUICE_SEED", time.time_ns() % 100000))

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # test_index.sh - the files by which queries find events: a node makes one for each complete segment, and again
 # what is missing, damaged or of another log; `sluice index` checks and rebuilds them.
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/../rigs/lib.sh"
 
 configure 'log:
   segment_bytes: 1MiB'

@@ -178,7 +178,7 @@ def output_of(program: str, *words: str) -> str:
 
 @functools.cache
 def helps() -> dict[str, str]:
-    reference = runpy.run_path(str(Path(__file__).parents[2] / "deploy/docs/reference.py"))
+    reference = runpy.run_path(str(Path(__file__).parents[3] / "deploy/docs/reference.py"))
     return dict(reference["sluice_helps"](Path(BIN) / "sluice"))
 
 

@@ -22,7 +22,7 @@ import pytest
 from exchange_rig import ANSWERS, CHANNELS, LONG_SILENCE_MS, REFUSALS, STALE_QUIET_MS, SYMBOLS, Exchange, Levels, iso
 from sluice_node import BIN, WAIT_S, WORK, Node, ev, wait_until
 
-READY = pathlib.Path(__file__).parents[2] / "userspace/programs/collect/exchanges"
+READY = pathlib.Path(__file__).parents[3] / "userspace/programs/collect/exchanges"
 TOPICS = {"binance": "btcusdt@trade btcusdt@bookTicker btcusdt@depth@100ms", "coinbase": "matches ticker level2_batch",
           "bybit": "publicTrade.BTCUSDT orderbook.1.BTCUSDT orderbook.50.BTCUSDT", "kraken": "trade ticker book",
           "deribit": "trades.BTC-PERPETUAL.100ms quote.BTC-PERPETUAL book.BTC-PERPETUAL.100ms",

@@ -2,7 +2,7 @@
 # test_damage.sh - what happened to a data directory while nobody ran: flipped bits, cut, missing and stale
 # files. What the log alone has must be found and refused, with a sentence that names the file, and nothing
 # may be changed by the refusal; what can be made from the log again is made again, and nothing is forgotten.
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/../rigs/lib.sh"
 
 n=39000
 configure 'log:

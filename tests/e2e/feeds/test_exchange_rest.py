@@ -20,7 +20,7 @@ import pytest
 from exchange_rig import Exchange
 from sluice_node import BIN, WAIT_S, WORK, Node, ev, wait_until
 
-READY = pathlib.Path(__file__).parents[2] / "userspace/programs/collect/exchanges"
+READY = pathlib.Path(__file__).parents[3] / "userspace/programs/collect/exchanges"
 HANGS = object()
 
 

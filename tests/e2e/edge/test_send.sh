@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # test_send.sh - `sluice send` when not all goes well: a server that cannot take events now, runs that are
 # interrupted, addresses that do not answer.
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/../rigs/lib.sh"
 
 # --- a disk without room -----------------------------------------------------------------------------
 

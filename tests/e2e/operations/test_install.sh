@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # test_install.sh - `make install`: what it puts where, that a configuration is never overwritten, that the daemon starts
 # with the one that comes with it, that a producer can be linked by pkg-config alone, and what the systemd unit leaves it.
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/../rigs/lib.sh"
 
 tree=$work/tree
 put() { make -s -C "$root" BUILD="$(basename "$bin")" DESTDIR="$tree" PREFIX=/usr install; }
