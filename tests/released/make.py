@@ -1,14 +1,14 @@
 #!/usr/bin/python3
 """make.py - writes what every later release has to open and run (tests/e2e/releases/test_released.py).
 
-    SLUICE_BIN=DIRECTORY_OF_THE_RELEASE'S_BINARIES tests/released/make.py tests/released/COMMIT [PART...]
+    SLUICE_BIN=DIRECTORY_OF_THE_RELEASE'S_BINARIES tests/released/make.py tests/released/FOLDER [PART...]
 
 Without a PART it writes all but `upgraded`, `regions` and `packed_regions`. These parts are archives, each with what
 the log held at the end (`expected.json`: the chain's digest, and a hash over the place and bytes of every event).
 No event in them expires, and they have no certificates, so they do not age.
 
     one            a node alone: every type of event, assigned ids, settings, a policy, indexes, risk scores
-    upgraded       in place of `one`: that of dd0f6d2, as the binaries have taken it over. Its dedupe index has files,
+    upgraded       in place of `one`: that of 0.1, as the binaries have taken it over. Its dedupe index has files,
                    which a new node writes only after tens of thousands of events
     pruned         a node whose first segments are removed, so that its settings are in the log's base alone; its backup
     restored       two directories restored to the middle of a backup: a node has run on one, and none on the other
@@ -176,7 +176,7 @@ def one(target: str) -> None:
 
 
 def upgraded(target: str) -> None:
-    with tarfile.open(os.path.join(os.path.dirname(os.path.abspath(__file__)), "dd0f6d2", "one.tar.xz")) as archive:
+    with tarfile.open(os.path.join(os.path.dirname(os.path.abspath(__file__)), "release-0.1", "one.tar.xz")) as archive:
         archive.extractall(WORK)
     home = os.path.join(WORK, "one")
     node = kept_node(home, 1)

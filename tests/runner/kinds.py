@@ -172,8 +172,9 @@ def long_cases(entry: Entry) -> Task:
 
 def released_data(task: Task, of_last_release: bool) -> Task:
     """Limits a run of test_released.py to the cases of the last release and those without a commit, or to the rest."""
-    kept = {os.path.basename(os.path.dirname(path)) for path in glob.glob("tests/released/[0-9a-f]*/")}
-    last = [word for word in source_of("tests/released/releases.txt").split() if word in kept][-1]
+    kept = {os.path.basename(os.path.dirname(path)) for path in glob.glob("tests/released/*-*/")}
+    last = "release-" + source_of("tests/released/releases.txt").split()[-2]
+    assert last in kept, "the last release has no folder"
     others = " or ".join(sorted(kept - {last}))
     name, cases = ("the last release", "not (%s)" % others) if of_last_release else ("other commits", others)
     return dataclasses.replace(task, name="%s, %s" % (task.name, name), command=[*task.command, "-k", cases])

@@ -20,7 +20,8 @@ from test_hung_disk import metrics
 
 OUTCOMES = ("invalid", "refused", "duplicate", "conflict", "inFlight", "committed", "unaccounted")
 CODES = {"datagrams_spilled", "datagrams_queued", "datagram_queue_full", "spill_full", "spill_failing", "spill_damaged"}
-KEPT = Path(ROOT, "tests/released/24a979bb/spill.tar.xz")  # the trades 0 to 299 of send(), in at least three records
+# The trades 0 to 299 of send(), in at least three records.
+KEPT = Path(ROOT, "tests/released/format-spill/spill.tar.xz")
 SLOW = {"ingest.udp.replay_events_per_s": "100"}
 SMALL_RECORDS = {"pipeline.block_bytes_max": "16KiB", "ingest.tcp.frame_bytes_max": "8KiB",
                  "ingest.udp.datagram_bytes_max": "8KiB"}  # each has fewer than 100 events

@@ -333,7 +333,7 @@ def test_pruned():
 
 def test_upgrade():
     """indexes of version 2 answer until they are replaced, and then the scores follow from the log alone"""
-    with tarfile.open(os.path.join(ROOT, "tests/released/d02f2c5/one.tar.xz")) as archive:
+    with tarfile.open(os.path.join(ROOT, "tests/released/release-0.2/one.tar.xz")) as archive:
         archive.extractall(WORK)
     old = kept_node(os.path.join(WORK, "one"), 1)
 

@@ -118,7 +118,7 @@ def test_long_list(commit: str) -> None:
 @releases.needs_releases
 def test_release_0_6_refuses_a_long_list() -> None:
     """it fails, and does not show the events that the 257th withdrawal hides"""
-    node = kept_node(unpacked("e99c9f4e", "long_list")[0], 1)
+    node = kept_node(unpacked("format-withdrawals-many", "long_list")[0], 1)
     done = subprocess.run([releases.earlier("0.6", "sluice") + "/sluice", "query", "--dir", node.data],
                           capture_output=True, timeout=WAIT_S, check=False)
     expect(done.returncode == 1 and not done.stdout and b"Bad message" in done.stderr, done)
@@ -126,7 +126,7 @@ def test_release_0_6_refuses_a_long_list() -> None:
 
 def test_a_long_list_waits_for_the_upgrade() -> None:
     """a node that can still go back to release 0.6 takes 256 withdrawals, and no replacement stops halfway"""
-    home = unpacked("2f537ea1", "narrow")[0]  # it has two withdrawals
+    home = unpacked("format-withdrawals-narrow", "narrow")[0]  # it has two withdrawals
     with kept_node(home, 1) as node:
         def replace(symbols: int, price: int, code: int = 0) -> bytes:
             with open(home + "/day.csv", "w", encoding="ascii") as f:
@@ -146,7 +146,7 @@ def test_a_long_list_waits_for_the_upgrade() -> None:
 
 def test_narrow_withdrawals_wait_for_the_upgrade() -> None:
     """a node that can still go back to release 0.5 withdraws only whole sources"""
-    with kept_node(unpacked("ac297986", "withdrawn")[0], 1) as node:
+    with kept_node(unpacked("format-withdrawals", "withdrawn")[0], 1) as node:
         record = "1-%d" % stored(node.port, [trade("x", b"1"), trade("y", b"1")], host=node.host).index
         narrow = "withdraw", "add", "x", record, record, "--yes", "--type", "trade"
         expect(b"sluice cluster upgrade finish" in node.cli(*narrow, code=4).stderr, "the remedy")
@@ -157,7 +157,7 @@ def test_narrow_withdrawals_wait_for_the_upgrade() -> None:
 
 def test_withdrawals_wait_for_the_upgrade():
     """a node that can still go back to release 0.4 withdraws nothing"""
-    with kept_node(unpacked("905d33d5", "one")[0], 1) as node:
+    with kept_node(unpacked("release-0.4", "one")[0], 1) as node:
         record = "1-%d" % stored(node.port, [trade("wrong", b"1")], host=node.host).index
         said = node.cli("withdraw", "add", "wrong", record, record, "--yes", code=4).stderr
         expect(b"sluice cluster upgrade finish" in said, said)
@@ -531,7 +531,7 @@ def test_saved(commit):
         node.set("region.wait_ms", "1000")
         wait_until(lambda: steps() > before, "it has seen the committed log")
         expect_equal(saved_answers_of(node), expected["answers"], "the answers")
-        keeps_books = commit not in ("633725ad", "905d33d5")  # version 1 has no ranges
+        keeps_books = commit not in ("format-books", "release-0.4")  # version 1 has no ranges
         expect_equal([os.fstat(f.fileno()).st_nlink for f in files], [1, int(keeps_books)], "the files that were kept")
         wait_until(lambda: os.path.exists(files[1].name), "the node has saved states")
 
@@ -798,10 +798,10 @@ def test_python_program(commit):
     done = subprocess.run([sys.executable, "-B", os.path.join(RELEASED, commit, "program.py"),
                            "127.0.0.1:%d" % node.port, "program"], capture_output=True, text=True, timeout=120,
                           env={**os.environ, "PYTHONPATH": os.path.join(ROOT, "userspace", "python")}, check=False)
-    wanted = {"c889112c": "2 0 1 [(2, 'INVALID')]\n0 2 1 [(2, 'INVALID')]\nTrue ID_CONFLICT\n"
-                          "AAPL 187.5 100 True {'desk': 'x'}\nAAPL 187.51 5 True {'desk': 'y'}\n",
-              "905d33d5": "['A'] 1\n['B'] 1\n", "4a20594d": "[1, 2]\n", "93e77925": "3\n[1, 2]\n[3]\n",
-              "5f1c883c": "0 1 2\n1\n2 [(0, '0-0-0', False), (1, '0-0-0', False)]\n[1, 2, 3] True\n"}
+    wanted = {"release-0.3": "2 0 1 [(2, 'INVALID')]\n0 2 1 [(2, 'INVALID')]\nTrue ID_CONFLICT\n"
+                             "AAPL 187.5 100 True {'desk': 'x'}\nAAPL 187.51 5 True {'desk': 'y'}\n",
+              "release-0.4": "['A'] 1\n['B'] 1\n", "release-0.5": "[1, 2]\n", "release-0.6": "3\n[1, 2]\n[3]\n",
+              "release-0.7": "0 1 2\n1\n2 [(0, '0-0-0', False), (1, '0-0-0', False)]\n[1, 2, 3] True\n"}
     expect_equal(done.stdout, wanted[commit], done.stderr)
 
 

@@ -34,7 +34,7 @@ def run(*command, **options):
 
 def build(where, release, layout, minor):
     """Writes a given layout into the object, with the command of the upgrade notes. Returns the linker's warnings."""
-    run("cc", "-c", "-I", RELEASED / COMMITS[release], "-DRELEASE=" + minor, "-o", where / "program.o",
+    run("cc", "-c", "-I", RELEASED / f"release-{release}", "-DRELEASE=" + minor, "-o", where / "program.o",
         RELEASED / "structs.c")
     if layout:
         section = pages.section("docs/reference/upgrade-notes.md", "Objects compiled with an earlier sluice.h")
@@ -76,7 +76,7 @@ def join_symbol_of(header):
 
 @pytest.mark.parametrize("release", COMMITS)
 def test_structs_grow_only_as_abi_h_allows(release):
-    header = RELEASED / COMMITS[release] / "sluice.h"
+    header = RELEASED / f"release-{release}" / "sluice.h"
     has_same_symbols = (UNVERSIONED.get(release) or layout_of(header)) == layout_of(CURRENT)
     growing = {"receipt", "assignment", "batch"}
     if not has_same_symbols:

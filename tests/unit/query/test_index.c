@@ -696,7 +696,9 @@ static void readers_at_any_places_share_the_right_scores(void **state)
 /* A query would hide a wrong reader, because it makes an index again that seems to be damaged. */
 static void indexes_of_earlier_versions_list_all_their_events(void **state)
 {
-    static const char *const commits[] = { [2] = "d02f2c5", [3] = "ceddd8c7", [4] = "9fb735ce" };
+    static const char *const commits[] = {
+        [2] = "release-0.2", [3] = "format-index-3", [4] = "format-gaps"
+    };
     static struct index_cursor c;
     struct event_history *h = *state;
 

@@ -417,10 +417,11 @@ static void a_released_index_finds_an_event_without_its_whole_record(void **stat
     struct found first, again;
     char command[FIXTURE_DIR_BYTES + 128];
 
-    snprintf(command, sizeof command,
-             "tar -xJf tests/released/d02f2c5/one.tar.xz -C %s --strip-components=3 --wildcards "
-             "'*/log/*'",
-             r->h->dir);
+    snprintf(
+        command, sizeof command,
+        "tar -xJf tests/released/release-0.2/one.tar.xz -C %s --strip-components=3 --wildcards "
+        "'*/log/*'",
+        r->h->dir);
     assert_int_equal(system(command), 0);
     assert_int_equal(parts_open(&r->parts, r->h->dir, false), 0);
     assert_int_equal(query_events(r->parts, &q, false, 50, (struct query_place){ 0 }, note_found,
