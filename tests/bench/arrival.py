@@ -8,7 +8,8 @@ import os
 import sys
 import time
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", folder) for folder in ("e2e/rigs", "netns")]
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", folder)
+                for folder in ("e2e/rigs", "netns")]
 from lab import Node, Pair, ev, lab, quote, trade, why_impossible, xdp_node  # noqa: E402
 
 TIMED, BURSTS, BURST = 1500, 500, 40

@@ -9,7 +9,8 @@ import os
 import statistics
 import sys
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", folder) for folder in ("e2e/rigs", "netns")]
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", folder)
+                for folder in ("e2e/rigs", "netns")]
 from lab import BIN, Net, Node, node_numbers  # noqa: E402
 
 DATAGRAMS, EVENTS = 30000, 10

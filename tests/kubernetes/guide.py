@@ -188,13 +188,17 @@ def https(address: str, name: str, path: str, secret: dict[str, str]) -> str:
 def addresses() -> None:
     """the region's Service and the PodMonitor pass the name check, and only `Local` keeps a sender's address"""
     run("kubectl apply --server-side -f prod/kubernetes/clients/prometheus.yaml")
-    secret = {key: base64.b64decode(text).decode() for key, text in get("secret sluice-client-prometheus")["data"].items()}
+    secret = {key: base64.b64decode(text).decode()
+              for key, text in get("secret sluice-client-prometheus")["data"].items()}
     for name in SERVICE, "sluice-region-1.ticks.svc", "sluice-region-1":
         assert '{"ready":true}' in https(SERVICE, name, "/health/ready", secret)
-    for endpoint in yaml.safe_load(Path("prod/kubernetes/monitor/amsterdam.yaml").read_text())["spec"]["podMetricsEndpoints"]:
+    monitor = yaml.safe_load(Path("prod/kubernetes/monitor/amsterdam.yaml").read_text())
+    for endpoint in monitor["spec"]["podMetricsEndpoints"]:
         pod = pods()[int(endpoint["relabelings"][0]["regex"])]
-        assert {"name": endpoint["port"], "containerPort": 7480, "protocol": "TCP"} in pod["spec"]["containers"][0]["ports"]
-        assert "sluice_io_engine_info" in https(pod["status"]["podIP"], endpoint["tlsConfig"]["serverName"], "/metrics", secret)
+        port = {"name": endpoint["port"], "containerPort": 7480, "protocol": "TCP"}
+        assert port in pod["spec"]["containers"][0]["ports"]
+        metrics = https(pod["status"]["podIP"], endpoint["tlsConfig"]["serverName"], "/metrics", secret)
+        assert "sluice_io_engine_info" in metrics
 
     def send_from_outside(run_number: int) -> None:
         port = get("service ams1-udp")["spec"]["ports"][0]["nodePort"]
@@ -226,7 +230,8 @@ def drain() -> None:
     with events_flow(), quorum_is_kept():
         run(take)
         expect_closed_budget()
-        assert "disruption budget" in attempt(take.replace("node2", "node1") + " --pod-selector app=sluice --timeout 2s").stderr
+        second = attempt(take.replace("node2", "node1") + " --pod-selector app=sluice --timeout 2s")
+        assert "disruption budget" in second.stderr
         refused = attempt("WAIT_S=1 sh prod/kubernetes/restart.sh")
         assert refused.returncode == 1 and "node 2 has not become ready" in refused.stderr, refused
         run(give_back + " node1")
@@ -257,15 +262,21 @@ def delete_all_pods() -> None:
 
 def probes(node: int, kind: str, result: str) -> int:
     """How many probes of the node's present pod had that result."""
-    uid, metrics = pods()[node]["metadata"]["uid"], run(f"kubectl get --raw /api/v1/nodes/node{node}/proxy/metrics/probes")
+    uid = pods()[node]["metadata"]["uid"]
+    metrics = run(f"kubectl get --raw /api/v1/nodes/node{node}/proxy/metrics/probes")
     return sum(map(int, re.findall(rf'pod_uid="{uid}",probe_type="{kind}",result="{result}"}} (\d+)', metrics)))
+
+
+def remove_pod(node: int) -> None:
+    run(f"kubectl scale statefulset sluice-node-{node} --replicas 0")
+    until(lambda: node not in pods(), f"node {node} has no pod")
 
 
 def slow_start() -> None:
     """an absent pod closes the budget; no probe kills a node that reads its log, or one that waits for a leader"""
-    run("kubectl scale statefulset sluice-node-3 --replicas 0; kubectl wait --for delete pod/sluice-node-3-0 --timeout 5m")
+    remove_pod(3)
     expect_closed_budget()
-    run("kubectl scale statefulset sluice-node-2 --replicas 0; kubectl wait --for delete pod/sluice-node-2-0 --timeout 5m")
+    remove_pod(2)
     # A lease blocks a node that opens its log, as a long log would. The kernel ends a lease after 45 s.
     signal.signal(signal.SIGIO, signal.SIG_IGN)
     with contextlib.ExitStack() as leases:
@@ -336,8 +347,9 @@ def main() -> None:
         try:
             step()
         except Exception:
-            print(attempt(f"kubectl get pods -A -o wide; kubectl events | tail; kubectl logs --prefix -l app.kubernetes.io/"
-                          f"name=sluice; sluice cluster status {OPERATOR}").stdout, f"FAIL {step.__name__}", sep="\n")
+            print(attempt("kubectl get pods -A -o wide; kubectl events | tail; "
+                          "kubectl logs --prefix -l app.kubernetes.io/name=sluice; "
+                          f"sluice cluster status {OPERATOR}").stdout, f"FAIL {step.__name__}", sep="\n")
             raise
         print(f"ok   {step.__name__}, {time.monotonic() - began:.0f} s: {step.__doc__}")
 

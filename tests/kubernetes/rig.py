@@ -4,7 +4,6 @@ import contextlib
 import ctypes
 import glob
 import json
-import os
 import re
 import signal
 import socket
@@ -101,8 +100,8 @@ class Sender:
         self.receipts = Path(WORK, f"receipts-{self.run}")
         self.command = f"{BIN}/sluice send --run {Sender.runs} --time-from {time.time_ns()} {options}"
         more = "" if is_udp else f"--batch 10 --retry forever --receipts-file {self.receipts}"
-        self.process = subprocess.Popen(f"{self.command} {more} --generate 0 --rate {RATE} --quiet --json-summary".split(),
-                                        stdout=subprocess.PIPE, text=True)
+        words = f"{self.command} {more} --generate 0 --rate {RATE} --quiet --json-summary".split()
+        self.process = subprocess.Popen(words, stdout=subprocess.PIPE, text=True)
         at_end(self.process.kill)
         self.sent = 0
 

@@ -34,13 +34,15 @@ TSAN_PERIOD, TSAN_TESTS = 3, 24  # the build costs far more than its tests, so e
 LONG_FILE_SECONDS = 50  # a file that takes longer gets no plain run if it is drawn for a run without io_uring
 RELEASED = "tests/e2e/releases/test_released.py"
 SHIPPED_FILES = ["deploy/*", "tests/container/*", "userspace/programs/cli/deploy/*"]
-KUBERNETES_FILES = ["tests/kubernetes/*", "userspace/programs/cli/deploy/templates/kubernetes*", "deploy/examples/kubernetes/*",
-                    "userspace/programs/cli/deploy/deploy_kubernetes.c", "docs/operate/kubernetes.md"]
+KUBERNETES_FILES = ["tests/kubernetes/*", "userspace/programs/cli/deploy/templates/kubernetes*",
+                    "userspace/programs/cli/deploy/deploy_kubernetes.c", "deploy/examples/kubernetes/*",
+                    "docs/operate/kubernetes.md"]
 KERNEL_FILES = ["tests/kernel/*", "bpf/*", "userspace/core/ingest/xdp/*", "userspace/core/ingest/udp/afxdp*",
                 "userspace/core/ingest/udp/umem*", "userspace/common/net/free_bind.*"]
 SYSTEMD_FILES = ["tests/systemd/*", "deploy/systemd/*", "deploy/debian/rules", "deploy/debian/control",
-                 "deploy/debian/sluice.*", "userspace/programs/daemon/restart.*", "userspace/programs/daemon/supervisor.*",
-                 "userspace/programs/daemon/pipeline_stop.c", "userspace/common/net/inherited.*"]
+                 "deploy/debian/sluice.*", "userspace/programs/daemon/restart.*",
+                 "userspace/programs/daemon/supervisor.*", "userspace/programs/daemon/pipeline_stop.c",
+                 "userspace/common/net/inherited.*"]
 ASAN_UNITS = "unit tests, asan"  # the part of the summary without which CI fails
 FUZZING = "fuzzers"  # the fuzzers' part of the summary
 
@@ -102,7 +104,8 @@ def end_to_end_in_ci(sample: Sample) -> list[Task]:
     io_uring, or with delays. A run with delays takes the place of the plain run."""
     paths = end_to_end_tests()
     pool = [path for path in paths if path not in CLUSTERS_IN_NAMESPACES]
-    sanitized = {*sample.draw("asan", pool, 9), "tests/e2e/storage/test_stopping.py"}  # that one is there for the sanitizers
+    # test_stopping.py is there for the sanitizers.
+    sanitized = {*sample.draw("asan", pool, 9), "tests/e2e/storage/test_stopping.py"}
     both_ways = [path for path in paths if matches(path, ALWAYS_WITHOUT_IO_URING)]
     with_epoll = {*sample.draw("epoll", pool, 10), *both_ways}
     delayed = sample.draw("delays", pool, 6)
@@ -182,7 +185,8 @@ def shipped_image() -> Task:
 
 def on_kubernetes() -> Task:
     """It runs alone, because Kubernetes needs both CPUs to run its probes in time."""
-    task = step("tests/kubernetes/run.sh", 600, [programs("release"), kinds.earlier_releases("0.7")], packages="kubernetes")
+    task = step("tests/kubernetes/run.sh", 600, [programs("release"), kinds.earlier_releases("0.7")],
+                packages="kubernetes")
     task.weight = 2 * PROCESSORS + 2
     return task
 
@@ -211,8 +215,9 @@ def long_checks(sample: Sample, changed: list[str], with_turn: bool) -> list[Tas
                   packages="distribution")
     web = step("make -s test-web", 150, [programs("release")], packages="web")
     files: dict[Task, list[str]] = {
-        fuzz: ["tests/fuzz/*", "cluster/wire/*.c", "userspace/common/net/*.c", "userspace/common/import/*.c", "userspace/common/pattern/*.c",
-               "userspace/common/base/json/*.c", "userspace/common/base/protobuf/*.c"],
+        fuzz: ["tests/fuzz/*", "cluster/wire/*.c", "userspace/common/net/*.c", "userspace/common/import/*.c",
+               "userspace/common/pattern/*.c", "userspace/common/base/json/*.c",
+               "userspace/common/base/protobuf/*.c"],
         arm64: ["deploy/cross.sh", "userspace/common/base/hash.[ch]", "userspace/common/base/crypto/sha256_many.c",
                 "userspace/common/import/json/quick_*"],
         debian: ["Makefile", "bpf/*", "deploy/deps.sh", "deploy/libraries.sh", "tests/distribution/*"],

@@ -42,7 +42,8 @@ class Choices(unittest.TestCase):
         for seed in range(6):
             names = {task.name for task in plan("quick", seed) + plan("ci", seed) if not task.is_extra}
             self.assertEqual(files - {name.split(",")[0] for name in names if "long cases" not in name}, set())
-            self.assertTrue(names & {"release/e2e/releases/test_released.py", "release/e2e/releases/test_released.py, other commits"})
+            self.assertTrue(names & {"release/e2e/releases/test_released.py",
+                                     "release/e2e/releases/test_released.py, other commits"})
             self.assertIn(modes.simulator_range(1).name, names)
 
     def test_asan_comes_first_and_only_planted_bugs_are_optional(self) -> None:
@@ -80,7 +81,8 @@ class Choices(unittest.TestCase):
         for path in "userspace/programs/cli/deploy/templates/kubernetes_pod.in", "tests/kubernetes/guide.py":
             self.assertIn("tests/kubernetes/run.sh", ci_names(1, path))
         for seed in range(6):
-            self.assertNotIn("tests/kubernetes/run.sh", ci_names(seed, "userspace/programs/cli/deploy/templates/compose.in"))
+            self.assertNotIn("tests/kubernetes/run.sh",
+                             ci_names(seed, "userspace/programs/cli/deploy/templates/compose.in"))
 
     def test_the_corpora_run_with_every_seed(self) -> None:
         for seed in range(6):

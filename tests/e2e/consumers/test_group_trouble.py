@@ -189,7 +189,7 @@ def test_a_stall_is_a_failure_but_a_release_or_an_exit_after_progress_is_none() 
         for stall_s, code, failures in (0, wire.ERROR_NOT_READY, 0), (1, wire.ERROR_MEMBER_STALLED, 1):
             with bare_member(node, "risk", 1, stall_s=stall_s) as member:
                 assert member.next().events.assignment.granted and member.next().events.events
-                if not options:
+                if stall_s == 0:
                     node.cli("subscription", "release", "risk")
                 assert member.next().error.code == code
             assert failures_after_end() == failures

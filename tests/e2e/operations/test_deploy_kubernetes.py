@@ -58,8 +58,8 @@ def certified(host: str) -> list[str]:
 
 
 def test_the_namespace_comes_from_the_hosts_or_from_the_file() -> None:
-    said = deploy(regions={"ams": region("ams", 1), "fra": region("fra", 4, "other.svc")}, bucket={"url": "s3://ticks/p",
-                                                                                                 "region": "r"})
+    said = deploy(regions={"ams": region("ams", 1), "fra": region("fra", 4, "other.svc")},
+                  bucket={"url": "s3://ticks/p", "region": "r"})
     assert "docs/operate/kubernetes.md" in said and "kubernetes/fra.yaml" in said and "ansible" not in said
     assert (namespaces(), namespaces("restore/ams"), namespaces("monitor/fra")) == ({"ticks"}, {"ticks"}, {"other"})
     assert namespaces("clients/operator") == {None}
@@ -131,7 +131,8 @@ def test_a_certificate_gains_a_name_and_keeps_its_key() -> None:
     host = "ams1.ticks.svc.cluster.local"
     deploy()
     key, names = Path(f"prod/hosts/{host}/node.key").read_text(), certified(host)
-    assert names == [host, *("sluice-region-1" + end for end in ("", ".ticks", ".ticks.svc", ".ticks.svc.cluster.local"))]
+    assert names == [host, *("sluice-region-1" + end
+                             for end in ("", ".ticks", ".ticks.svc", ".ticks.svc.cluster.local"))]
     more = {"names": ["Ticks.example.org", "192.0.2.1", "sluice-region-1"]}
     deploy(kubernetes=more)
     assert certified(host) == [*names, "ticks.example.org", "192.0.2.1"]
@@ -141,8 +142,9 @@ def test_a_certificate_gains_a_name_and_keeps_its_key() -> None:
 
 def test_each_udp_port_gets_a_service_with_a_name_of_its_own() -> None:
     def udp_services() -> dict[str, str]:
-        return {o["metadata"]["name"]: o["spec"]["selector"]["node"] for o in objects().values() if o["kind"] == "Service"
-                and o["spec"]["ports"][0].get("protocol") == "UDP" and o["spec"]["publishNotReadyAddresses"]}
+        return {o["metadata"]["name"]: o["spec"]["selector"]["node"] for o in objects().values()
+                if o["kind"] == "Service" and o["spec"]["ports"][0].get("protocol") == "UDP"
+                and o["spec"]["publishNotReadyAddresses"]}
 
     hosts = {n: {"host": name + ".ticks.svc", "zone": f"z{n}"} for n, name in enumerate(("a", "a-udp", "b" * 60), 1)}
     deploy(regions={"ams": hosts})
@@ -175,7 +177,8 @@ node = re.search(r"sluice-node-(\\d+)", words)[1]
 pod, refused = pods[node], False
 assert words.startswith(pod["options"]), words
 if "jsonpath" in words:
-    print(re.sub(r"{[^}]*}", lambda m: str(pod["uid"] if "uid" in m[0] else "ns" if "namespace" in m[0] else pod["ready"]),
+    print(re.sub(r"{[^}]*}",
+                 lambda m: str(pod["uid"] if "uid" in m[0] else "ns" if "namespace" in m[0] else pod["ready"]),
                  words.split("jsonpath=")[1]), end="")
 elif "exec" in words and not pod["ready"]:
     refused = True
@@ -208,9 +211,9 @@ def restart(changes: dict[int, dict], wait_s: int) -> tuple[int, str, str]:
         "options": "--namespace=ticks" if n < 4 else "--context=a $b --namespace=other", "uid": 1, "ready": True,
         "role": "leader" if n == 1 else "follower" if n < 4 else "standby", "starts": True, "waits": 0, "budget": 0,
     } | changes.get(n, {}) for n in range(1, 7)}))
-    done = subprocess.run(["sh", "prod/kubernetes/restart.sh"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+    done = subprocess.run(["sh", "prod/kubernetes/restart.sh"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                           env={"PATH": f"{os.getcwd()}:/usr/bin:/bin", "WAIT_S": str(wait_s), "CONTEXT_2": "a $b"},
-                          timeout=300, check=False)
+                          text=True, timeout=300, check=False)
     return done.returncode, "".join(Path("evicted").read_text().split()), done.stdout
 
 

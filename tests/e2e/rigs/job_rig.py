@@ -1,4 +1,4 @@
-"""job_rig.py - waits for, holds, releases and delays the background jobs of a node (userspace/common/base/job/disturb.h).
+"""job_rig.py - waits for, holds, releases and delays the background jobs of a node (base/job/disturb.h).
 
     node = holdable(Node())
     with node, held(node, "archive"):

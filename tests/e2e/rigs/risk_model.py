@@ -1,6 +1,6 @@
 """risk_model.py - the risk score of docs/read/risk.md, made from the events that `sluice query` prints.
 
-Written from the steps at the head of userspace/services/query/index/risk/formula.c, with Python's integers, to be compared with
+Written from the steps at the head of query/index/risk/formula.c, with Python's integers, to be compared with
 what a node says.
 """
 from decimal import Decimal
