@@ -2,9 +2,10 @@
 """Holds the order of the source's folders, and keeps circles of files inside one folder.
 
 Reads the sources: an arrow goes from a file to each header that it includes, and to each file whose function or
-constant it names. A file may use only its own room and the rooms before it in ROOMS, so an arrow to a later room is an
-error. So is a circle of folders at any depth, and any circle of files in userspace/core/ingest/. With --count it also prints
-how many files, arrows and circles there are.
+constant it names. A file may use only its own room and the rooms before it in GROUPS, so an arrow to a later room is
+an error. So is a circle of folders at any depth, any circle of files in ingest/, and a folder that lies in another
+group than GROUPS says, or that the architecture page lacks. With --count it also prints how many files, arrows and
+circles there are.
 """
 import collections
 import os
@@ -13,23 +14,29 @@ import subprocess
 import sys
 from typing import Iterable, NamedTuple
 
-# From the lowest to the highest. A file is in the room with the longest beginning of its path.
-ROOMS = '''
-    bpf/
-    base/ config/ net/ telemetry/
-    cluster/log/ cluster/pack/ cluster/disk/ cluster/read/ cluster/write/ cluster/copy/ cluster/wire/ cluster/
-    cluster/snapshot/ cluster/raft/ cluster/repair/ cluster/failover/ cluster/peers/ cluster/node/
-    event/ import/ import/json/ import/csv/ import/mapping/ import/file/ import/multicast/ pattern/ client/
-    store/ store/dedupe/ store/gaps/ store/rules/ store/state/ store/retention/
-    ingest/stages/ ingest/xdp/ ingest/netio/ ingest/core/ ingest/transport/ ingest/udp/ ingest/feed/ ingest/spill/
-    ingest/blocks/ ingest/protocol/ ingest/
-    query/index/ query/follow/ query/engine/ query/bars/ query/market/ query/answer/ trades/
-    archive/bucket/ archive/ audit/tree/ audit/sign/ audit/trail/ archiver/ restore/
-    table/columns/ table/parquet/ table/arrow/ table/export/ table/iceberg/ table/
-    serve/ deliver/ doctor/ collect/spool/ collect/
-    daemon/state/ daemon/answer/ daemon/jobs/ daemon/
-    cli/common/ cli/files/ cli/print/ cli/
-'''.split()
+# From the lowest to the highest: each root of includes, and its rooms. A file is in the room with the longest beginning
+# of its path.
+GROUPS = [
+    ('', 'bpf/'),
+    ('userspace/common/', '''base/ config/ net/ telemetry/ event/
+        import/ import/json/ import/csv/ import/mapping/ import/file/ import/multicast/ pattern/'''),
+    ('', '''cluster/log/ cluster/pack/ cluster/disk/ cluster/read/ cluster/write/ cluster/copy/ cluster/wire/ cluster/
+        cluster/snapshot/ cluster/raft/ cluster/repair/ cluster/failover/ cluster/peers/ cluster/node/'''),
+    ('userspace/', 'client/'),
+    ('userspace/core/', '''store/ store/dedupe/ store/gaps/ store/rules/ store/state/ store/retention/
+        ingest/stages/ ingest/xdp/ ingest/netio/ ingest/core/ ingest/transport/ ingest/udp/ ingest/feed/ ingest/spill/
+        ingest/blocks/ ingest/protocol/ ingest/'''),
+    ('userspace/services/', '''query/index/ query/follow/ query/engine/ query/bars/ query/market/ query/answer/ trades/
+        archive/bucket/ archive/ audit/tree/ audit/sign/ audit/trail/ archiver/ restore/
+        table/columns/ table/parquet/ table/arrow/ table/export/ table/iceberg/ table/ serve/ deliver/'''),
+    ('userspace/programs/', '''runner/ doctor/ collect/spool/ collect/ daemon/state/ daemon/answer/ daemon/jobs/ daemon/
+        cli/common/ cli/files/ cli/print/ cli/'''),
+]
+ROOMS = [room for _, rooms in GROUPS for room in rooms.split()]
+# The root of each folder with which an include can begin.
+ROOT_OF = {room.split('/')[0]: root for root, rooms in GROUPS for room in rooms.split()}
+ROOT_OF |= dict.fromkeys(('python', 'typescript', 'java'), 'userspace/')
+ARCHITECTURE = 'docs/design/architecture.md'
 # These are used apart from the rest, so they may use less than the order allows.
 ONLY = {'cluster/': ('cluster/', 'base/', 'net/'), 'client/': ('client/', 'base/', 'net/'),
         'cli/': tuple(room for room in ROOMS if not room.startswith(('daemon/', 'ingest/')))}
@@ -88,12 +95,29 @@ class Arrow(NamedTuple):
     there: str
 
 
+def listed(*patterns: str) -> list[str]:
+    paths = subprocess.run(['git', 'ls-files', *patterns], capture_output=True, text=True, check=True).stdout
+    return [path for path in paths.splitlines() if os.path.exists(path)]
+
+
+def root_of(path: str) -> str:
+    return max((root for root, _ in GROUPS if path.startswith(root)), key=len)
+
+
 def read_sources() -> dict[str, str]:
     """By their paths as they are included."""
-    listed = subprocess.run(['git', 'ls-files', 'userspace/*.[ch]', 'cluster/*.[ch]', 'bpf/*.[ch]'],
-                            capture_output=True, text=True, check=True)
-    return {re.sub(r'^userspace/((common|core|services|programs)/)?', '', path): open(path, encoding='utf-8').read()
-            for path in listed.stdout.split() if os.path.exists(path)}
+    return {path.removeprefix(root_of(path)): open(path, encoding='utf-8').read()
+            for path in listed('userspace/*.[ch]', 'cluster/*.[ch]', 'bpf/*.[ch]')}
+
+
+def misplaced_folders() -> list[str]:
+    """Each name has one root, so two groups cannot have a folder of the same name, which an include would confuse."""
+    folders = {(root_of(path), path.removeprefix(root_of(path)).split('/')[0]) for path in listed('userspace')}
+    with open(ARCHITECTURE, encoding='utf-8') as f:
+        tree = f.read().split('```')[1].split()
+    return ([f'{root}{name} is not in that group of tests/rooms.py' for root, name in sorted(folders)
+             if ROOT_OF.get(name) != root] +
+            [f'the tree in {ARCHITECTURE} lacks {name}/' for name in ROOT_OF if name + '/' not in tree])
 
 
 def arrows_in(raw: dict[str, str]) -> list[Arrow]:
@@ -142,6 +166,8 @@ def folder_circles(arrows: list[Arrow]) -> list[str]:
 
 def main() -> int:
     os.chdir(os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'))
+    if misplaced := misplaced_folders():
+        sys.exit('\n'.join(misplaced))
     sources = read_sources()
     arrows = arrows_in(sources)
     wrong = grouped((f'{room_of(a.here)} may not use {room_of(a.there)}', f'{a.name} ({a.here})')
