@@ -487,6 +487,13 @@ docs-site: ## install MkDocs, and build the manual as a searchable site in build
 	@deploy/deps.sh site
 	@/usr/bin/python3 -B deploy/docs/build_site.py build/site
 
+# Takes the commands from a dry run, so that they are those of the build. Examples include sluice.h by its name alone.
+.PHONY: compile_commands.json
+compile_commands.json: $(GEN_H) $(SKEL_H) ## write the compiler's commands and the generated headers, for an editor with clangd
+	@$(MAKE) -nB $(patsubst %.c,$(OUT)/%.o,$(shell find bpf cluster deploy tests userspace -name '*.c' ! -path '*/node_modules/*')) | \
+	  awk -v dir='$(CURDIR)' '/ -c -o / { gsub(/[\\"]/, "\\\\&"); printf "%s\n{\"directory\": \"%s\", \"file\": \"%s\", ", n++ ? "," : "[", dir, $$NF; \
+	    printf "\"command\": \"%s -idirafter userspace/client\"}", $$0 } END { print "\n]" }' >$@
+
 tidy: ## check style, layout and dependency direction
 	@tests/tidy.sh
 
