@@ -317,8 +317,8 @@ static void python_judges_alike(void **state)
         SKIP("/usr/bin/python3 has no protobuf (package python3-protobuf)");
     snprintf(dir, sizeof dir, "/tmp/sluice-meaning-XXXXXX");
     assert_non_null(mkdtemp(dir));
-    snprintf(command, sizeof command, "/usr/bin/python3 tests/e2e/rigs/event_meaning.py %s . %s %s", dir,
-             setting("SLUICE_MEANING_SEED", "1"), setting("SLUICE_MEANING_PAIRS", "4000"));
+    snprintf(command, sizeof command, "/usr/bin/python3 tests/e2e/rigs/event_meaning.py %s . %s %s",
+             dir, setting("SLUICE_MEANING_SEED", "1"), setting("SLUICE_MEANING_PAIRS", "4000"));
     f = popen(command, "r");
     assert_non_null(f);
     while ((c = getc(f)) != EOF) {

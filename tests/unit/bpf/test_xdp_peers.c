@@ -1,6 +1,7 @@
 /*
  * test_xdp_peers.c - frames put together and read by scapy, with payloads by Google's protobuf for
- * Python (tests/e2e/rigs/xdp_frames.py): packet_parse() and the XDP program see in them what scapy sees.
+ * Python (tests/e2e/rigs/xdp_frames.py): packet_parse() and the XDP program see in them what scapy
+ * sees.
  *
  *   SLUICE_XDP_PEERS_FRAMES  how many (2000; in full mode 20000)
  *   SLUICE_XDP_PEERS_SEED    (1)

@@ -1,7 +1,7 @@
 /*
  * test_risk.c - the risk score: what it makes of calm and of unusual markets, any number that an
- * event can state, and a state that is saved anywhere. tests/e2e/queries/test_risk.py compares all scores
- * of a log with those of another implementation.
+ * event can state, and a state that is saved anywhere. tests/e2e/queries/test_risk.py compares
+ * all scores of a log with those of another implementation.
  */
 #include <errno.h>
 #include <setjmp.h>

@@ -1,6 +1,6 @@
 /*
- * test_columns.c - what tests/e2e/queries/test_export.py cannot reach through a node: text that no node
- * admits, a trade with its quote, the summary of a Parquet file, and a sink that fails.
+ * test_columns.c - what tests/e2e/queries/test_export.py cannot reach through a node: text that no
+ * node admits, a trade with its quote, the summary of a Parquet file, and a sink that fails.
  */
 #include <stdarg.h>
 #include <stddef.h>

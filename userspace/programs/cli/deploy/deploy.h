@@ -37,7 +37,8 @@ static inline const char *deploy_text(const json_t *group, const char *key)
 
 /* Adds what the manifests need to the values, from the file's key `kubernetes` or by default. The
  * user's texts become YAML. Each host gets the `other_names` for its certificate. Sets
- * `is_for_kubernetes` if the file has that key, or names Services as hosts. Returns 0 or -EINVAL. */
+ * `is_for_kubernetes` if the file has that key, or names Services as hosts.
+ * Returns 0 or -EINVAL. */
 int deploy_kubernetes_read(const struct yaml_node *root, json_t *values, struct text_fault *f);
 
 /* --- deploy_config.c --- */
