@@ -29,9 +29,10 @@ from sluice_node import BIN, ROOT, WORK
 
 GUIDE, REFERENCE = "docs/operate/kubernetes.md", "docs/reference/kubernetes.md"
 SERVICE = "sluice-region-1.ticks.svc.cluster.local"
-MORE_KEYS = {"labels": {"team": "007"}, "annotations": {"example.org/note": 'a": #$(b) {c} é'},
-             "tolerations": [{"key": "ticks", "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 60}],
-             "storage": {"size": "20Gi", "class": "local"}}
+MORE_KEYS: dict = {
+    "labels": {"team": "007"}, "annotations": {"example.org/note": 'a": #$(b) {c} é'},
+    "tolerations": [{"key": "ticks", "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 60}],
+    "storage": {"size": "20Gi", "class": "local"}}
 bucket = Bucket()
 acknowledged: set[str] = set()
 
@@ -173,6 +174,8 @@ def clients() -> None:
     run(commands("Run clients")[0] + "kubectl apply -f careless.yaml")
     for pod in run("kubectl get pods -l app=prices -o name").split():
         until(lambda: " feed-a/" in run("kubectl logs --tail 1 " + pod), pod + " gets events")
+    first = min(one for one in stored("--from first --source feed-a") if one.endswith("-0"))
+    until(lambda: f"/{first} " in run("kubectl logs --tail -1 -l app=prices"), "the group gets the first event")
     until(lambda: "defaultMode: 0440" in attempt("kubectl logs -l app=careless").stdout, "the advice")
     run("kubectl delete -f careless.yaml")
 
@@ -222,6 +225,23 @@ def addresses() -> None:
     run(expose)
     until(is_stored, "the sender keeps its address")
     assert "f000-0" not in stored("--from first --source floor")
+
+
+def leaked_token() -> None:
+    """a token that was replaced loses its access, and the reference's command hastens that"""
+    secret = {name: Path("prod/clients/prometheus", name).read_text() for name in ("ca.crt", "token")}
+    addresses = [pod["status"]["podIP"] for pod in pods().values()]
+
+    def statuses() -> set[str]:
+        return {https(address, SERVICE, "/metrics", secret).split()[1] for address in addresses}
+
+    assert statuses() == {"200"}
+    Path("prod/clients/prometheus/token").unlink()
+    run("sluice deploy prod.yaml; kubectl apply --server-side -f prod/kubernetes")
+    began = time.monotonic()
+    run(commands("Changes of clients", REFERENCE)[0])
+    until(lambda: statuses() == {"401"}, "all nodes refuse the token")
+    print(f"     the token was refused after {time.monotonic() - began:.0f} s")
 
 
 def drain() -> None:
@@ -309,10 +329,17 @@ def replace() -> None:
 
 
 def restore() -> None:
-    """all volumes are lost, and the bucket and the producers' repeats restore every acknowledged event"""
+    """a failed Job starts no node; then the bucket and the producers' repeats restore every acknowledged event"""
     flow, volumes = Flow(), uids("pvc")
     run(f"sluice wait --for archived {OPERATOR}")
-    run(commands("Restore")[0])
+    load, restart = commands("Restore")
+    job = Path("prod/kubernetes/restore/amsterdam.yaml")
+    right = job.read_text()
+    job.write_text(right.replace("s3://ticks/prod", "s3://ticks/typo"))
+    run(load)
+    assert attempt(restart.replace("20s", "1s")).returncode == 1 and not uids("pods")
+    job.write_text(right)
+    run("kubectl delete job/sluice-restore --cascade=foreground\n" + load[load.index("kubectl apply"):] + restart)
     await_health()
     flow.stop()
     ids = set(stored())
@@ -340,8 +367,8 @@ def fail_over() -> None:
 def main() -> None:
     os.environ["PATH"] = BIN + ":" + os.environ["PATH"]
     assert run("ip route show default") == ""
-    steps = [upgrade_from_0_7, start, clients, addresses, drain, hang, delete_all_pods, slow_start, replace, restore,
-             fail_over]
+    steps = [upgrade_from_0_7, start, clients, addresses, leaked_token, drain, hang, delete_all_pods, slow_start,
+             replace, restore, fail_over]
     for step in [{step.__name__: step for step in steps}[name] for name in sys.argv[1:]] or steps:
         began = time.monotonic()
         try:

@@ -61,7 +61,8 @@ class Bucket(S3Server):
         threading.Thread(target=self.follow_pods, daemon=True).start()
 
     def follow_pods(self) -> None:
-        folders, served = [kubelet / "root/run/netns" for kubelet in processes("kubelet")], set()
+        folders = [kubelet / "root/run/netns" for kubelet in processes("kubelet")]
+        served: set[Path] = set()
         while True:
             for network in {path for folder in folders for path in folder.glob("cni-*")} - served:
                 with contextlib.suppress(OSError):  # the pod's network is not complete yet, or is gone again

@@ -8,7 +8,7 @@ set -euo pipefail
 . "$(dirname "$0")/../container/podman.sh"
 home=$top/build/kubernetes
 work=$home/work
-conda=(etcd=3.4 coredns=1.8 kubernetes-{server,node,client}=1.34)
+conda=("etcd=3.4" "coredns=1.8" kubernetes-{server,node,client}"=1.34")
 export PATH=$PATH:$home/programs/bin PYTHONPATH=$top/tests/e2e/rigs SLUICE_BIN=$top/build/release
 cluster() { "$top/tests/kubernetes/cluster.sh" "$1" "$work" "${@:2}"; }
 

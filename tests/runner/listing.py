@@ -36,7 +36,7 @@ def read_list() -> dict[str, Entry]:
     entries = {entry.path: entry for entry in listed}
     covered = {os.path.dirname(entry.path) for entry in listed if entry.in_make_test}
     faults = ["%s has no test in make test" % feature
-              for feature in sorted(set(map(os.path.dirname, end_to_end_tests())) - covered)]
+              for feature in sorted({os.path.dirname(path) for path in end_to_end_tests()} - covered)]
     faults += ["%s is missing" % path for path in end_to_end_tests() if path not in entries]
     faults += ["%s is no test" % path for path in sorted(set(entries) - set(unit_tests() + end_to_end_tests()))]
     rows = collections.Counter(entry.path for entry in listed)

@@ -299,9 +299,9 @@ def test_a_members_name_is_limited_and_stays_text() -> None:
 def test_the_tail_has_a_name() -> None:
     with Node("tail") as node:
         assert b"80 bytes" in node.cli("tail", "--group", "risk", "--member-name", "x" * 81, code=2).stderr
-        for name, options in {"default": [], "given": ["--member-name", "x" * 80]}.items():
-            with subprocess.Popen([Path(BIN, "sluice"), "tail", "--socket", node.socket, "--group", name, *options],
-                                  stderr=subprocess.DEVNULL) as tail:
+        for name, options in {"default": "", "given": "--member-name " + "x" * 80}.items():
+            with subprocess.Popen([Path(BIN, "sluice"), "tail", "--socket", node.socket, "--group", name,
+                                   *options.split()], stderr=subprocess.DEVNULL) as tail:
                 try:
                     shown = wait_until(lambda: [s["memberName"] for s in shares(node, name) if s["held"]], "it reads")
                 finally:

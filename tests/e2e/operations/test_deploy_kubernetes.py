@@ -9,6 +9,7 @@ import re
 import subprocess
 import sys
 from pathlib import Path
+from typing import Any
 
 import pytest
 import yaml
@@ -33,7 +34,7 @@ def deploy(code: int = 0, **keys: object) -> str:
     done = subprocess.run([BIN + "/sluice", "deploy", "prod.yaml", "--out", "prod"], capture_output=True, text=True,
                           timeout=60, check=False)
     assert done.returncode == code, done.stderr
-    return done.stderr if code else done.stdout
+    return done.stderr if code else done.stdout + done.stderr
 
 
 def objects(name: str = "ams") -> dict[str, dict]:
@@ -65,10 +66,17 @@ def test_the_namespace_comes_from_the_hosts_or_from_the_file() -> None:
     assert namespaces("clients/operator") == {None}
     assert "in the namespace ticks" in deploy(2, kubernetes={"namespace": "other"})
     subprocess.run(["rm", "-r", "prod"], check=True)
-    for domain, keys, wanted in ("example.org", {}, None), ("example.org", {"kubernetes": {"namespace": "no"}}, "no"):
-        assert ("ansible-playbook" in deploy(regions={"ams": region("ams", 1, domain)}, **keys)) == (not keys)
+    for wanted in None, "no":
+        keys: dict = {"kubernetes": {"namespace": wanted}} if wanted else {}
+        assert ("ansible-playbook" in deploy(regions={"ams": region("ams", 1, "example.org")}, **keys)) == (not keys)
         assert namespaces() == {wanted}
         assert len(certified("ams1.example.org")) == (5 if keys else 1)
+
+
+def test_a_mistyped_namespace_gets_a_warning() -> None:
+    assert "warning" not in deploy()
+    hosts = region("ams", 1) | region("ams", 2, "tick.svc", 1)
+    assert "do not all name one namespace" in deploy(regions={"ams": hosts})
 
 
 def test_the_budget_needs_all_other_nodes() -> None:
@@ -87,6 +95,7 @@ def test_what_kubernetes_cannot_change_is_as_in_0_7() -> None:
 
 
 def test_memory_always_has_a_limit() -> None:
+    resources: Any
     for resources, limits in (({}, {"memory": "2Gi"}), ({"requests": {"memory": "8Gi"}}, {"memory": "8Gi"}),
                               ({"limits": {"cpu": 2}}, {"cpu": "2", "memory": "2Gi"}),
                               ({"requests": {"memory": "1Gi"}, "limits": {"memory": "3Gi"}}, {"memory": "3Gi"})):
@@ -223,6 +232,7 @@ def test_a_restart_waits_for_its_checks_and_takes_the_leader_last() -> None:
 
 
 def test_a_restart_ends_at_the_first_node_that_may_not_stop_or_does_not_return() -> None:
+    change: Any
     for change, wanted in ({"waits": 99}, "4"), ({"budget": 99}, "4"), ({"starts": False}, "45"):
         code, evicted, said = restart({5: change}, 0)
         assert (code, evicted) == (1, wanted) and "no further node is restarted" in said

@@ -328,6 +328,11 @@ static void want_manifests(struct folder *f, json_t *region, const json_t *value
 
     for (size_t i = 0; i < json_array_size(hosts); i++)
         add_parts(json_array_get(hosts, i), region, values);
+    if (json_is_true(json_object_get(region, "is_scattered")))
+        cli_error(CLI_OK,
+                  "warning: the hosts of %s do not all name one namespace, so its nodes would not "
+                  "find each other on Kubernetes",
+                  name);
     folder_want(f, DEPLOY_PATH("kubernetes/%s.yaml", name),
                 deploy_fill(deploy_kubernetes, region, values));
     folder_want(f, DEPLOY_PATH("kubernetes/monitor/%s.yaml", name),

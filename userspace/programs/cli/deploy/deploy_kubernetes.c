@@ -192,7 +192,7 @@ static int place_region(json_t *region, const struct yaml_node *given, struct te
 {
     const json_t *hosts = json_object_get(region, "hosts"), *host;
     char first[LABEL_BYTES_MAX + 1] = "", own[LABEL_BYTES_MAX + 1];
-    bool is_shared = namespace_of(json_array_get(hosts, 0), first);
+    bool is_shared = namespace_of(json_array_get(hosts, 0), first), has_service = false;
     size_t i;
 
     json_array_foreach (hosts, i, host) {
@@ -202,7 +202,10 @@ static int place_region(json_t *region, const struct yaml_node *given, struct te
             return spec_fault(f, given, "node %s has a host in the namespace %s, not in this one",
                               deploy_text(host, "id"), own);
         is_shared = is_shared && is_service && strcmp(own, first) == 0;
+        has_service |= is_service;
     }
+    json_object_set_new(region, "is_scattered",
+                        json_boolean(given == NULL && has_service && !is_shared));
     json_object_set_new(region, "has_namespace", json_boolean(given != NULL || is_shared));
     json_object_set_new(region, "namespace", json_string(given != NULL ? given->text : first));
     return 0;
