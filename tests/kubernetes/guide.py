@@ -233,7 +233,8 @@ def leaked_token() -> None:
     addresses = [pod["status"]["podIP"] for pod in pods().values()]
 
     def statuses() -> set[str]:
-        return {https(address, SERVICE, "/metrics", secret).split()[1] for address in addresses}
+        """A node closes the connection of a request that is under way when its token is removed."""
+        return {https(address, SERVICE, "/metrics", secret)[len("HTTP/1.1 "):][:3] for address in addresses}
 
     assert statuses() == {"200"}
     Path("prod/clients/prometheus/token").unlink()
@@ -264,6 +265,9 @@ def hang() -> None:
         for pid in node:
             os.kill(pid, signal.SIGSTOP)
         began = time.monotonic()
+        # If node 3 was the leader, the election can close the budget for a moment before that.
+        run("kubectl wait pod/sluice-node-3-0 --for condition=Ready=false --timeout 5m")
+        run("kubectl wait pod/sluice-node-1-0 pod/sluice-node-2-0 --for condition=Ready --timeout 5m")
         expect_closed_budget()
         print(f"     the budget closed after {time.monotonic() - began:.0f} s")
         assert eviction(3) == ""  # the hung pod itself holds up no drain
