@@ -1,4 +1,4 @@
-// Judges a consumer's node by its heartbeats, and looks for a better node. userspace/common/net/heartbeat.h has the rules.
+// Judges a consumer's node by its heartbeats, and looks for a better node. net/heartbeat.h has the rules.
 import type { Cluster } from '../net/cluster.js';
 import type { Connection } from '../net/connection.js';
 import { type pb, toNumber } from '../protobuf.js';

@@ -5,7 +5,7 @@ import sluice.client.internal.WireProto.Freshness;
 import sluice.client.internal.WireProto.Hello;
 
 /**
- * Looks for a better node while a consumer's node is stale, by the rules of userspace/common/net/heartbeat.h. The search has
+ * Looks for a better node while a consumer's node is stale, by the rules of net/heartbeat.h. The search has
  * its own thread, so that unreachable nodes delay no events. A finder serves one connection.
  */
 public final class Finder implements AutoCloseable {
