@@ -116,7 +116,9 @@ def test_the_leader_takes_over_from_a_follower_without_the_mount() -> None:
         run_at_home(node)
     for number in 1, 3:
         pathlib.Path(cluster[number].home, "lake").symlink_to(lake)
+    hold(holdable(cluster[2]), "table")  # if it won the first election, it would create the directory
     leader = started(cluster)[1]
+    release(cluster[2], "table")
 
     def has_rows(rows: int) -> None:
         send(leader, "up-to-%d" % rows)
