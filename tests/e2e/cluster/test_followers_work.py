@@ -102,16 +102,40 @@ def test_retention_waits_for_a_followers_table() -> None:
     cluster.stop()
 
 
+def run_at_home(node: Node) -> None:
+    launch = node.launch
+    node.launch = lambda wrap=(): launch(("env", "-C", node.home, *wrap))  # type: ignore[assignment]
+
+
+def test_a_follower_with_a_table_of_its_own_does_not_write() -> None:
+    """node 3 leads first, and creates a table where the others have a mount"""
+    lake = pathlib.Path(WORK, "real-lake")
+    lake.mkdir()
+    cluster = Cluster("stray", tls=False, table__url="/proc/self/cwd/lake", **EAGER)
+    for node in cluster:
+        run_at_home(node)
+    for number in 1, 2:
+        pathlib.Path(cluster[number].home, "lake").symlink_to(lake)
+        hold(holdable(cluster[number]), "table")
+    started(cluster, leader=3)
+    wait_until(pathlib.Path(cluster[3].data, "table-location").exists, "node 3 has made a table")
+    cluster.lead(cluster[1])
+    for number in 1, 2:
+        release(cluster[number], "table")
+    send(cluster[1], "first")
+    wait_until(lambda: cluster[1].status().table.writer == 2, "the other follower writes")
+    send(cluster[1], "second")
+    wait_until(lambda: cluster[1].json("table", "status", "--wait")["rows"] == 2 * EVENTS, "the table has the events")
+    rows = max(int(s["summary"]["total-records"]) for s in metadata(str(lake / "events"))["snapshots"])
+    expect_equal(rows, 2 * EVENTS, "the rows of the mounted table")
+    cluster.stop()
+
+
 def test_the_leader_takes_over_from_a_follower_without_the_mount() -> None:
     """each node reaches the table by a link of its own, and node 2 never has one"""
     lake = pathlib.Path(WORK, "mounted")
     lake.mkdir()
     cluster = Cluster("mounts", tls=False, table__url="/proc/self/cwd/lake", **EAGER)
-
-    def run_at_home(node: Node) -> None:
-        launch = node.launch
-        node.launch = lambda wrap=(): launch(("env", "-C", node.home, *wrap))  # type: ignore[assignment]
-
     for node in cluster:
         run_at_home(node)
     for number in 1, 3:

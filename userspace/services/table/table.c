@@ -4,8 +4,10 @@
 #include "table/table_private.h"
 
 #include <fcntl.h>
+#include <limits.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 
 #include "archive/claims.h"
 #include "archive/home.h"
@@ -341,6 +343,21 @@ static bool has_indexed_once(struct table *t)
     return t->has_indexed;
 }
 
+/* A node without the mount may have a table of its own at the same path, which no engine reads.
+ * Returns the inode that tells the two apart, or 0 for a table in S3 or one not seen yet. */
+static uint64_t folder_inode(struct table *t)
+{
+    const char *url = bucket_url(t->bucket);
+    char path[PATH_MAX];
+    struct stat st;
+
+    if (t->inode != 0 || !t->had_table || url[0] != '/')
+        return t->inode;
+    snprintf(path, sizeof path, "%s/%s/metadata", url, t->config.config->table.name);
+    t->inode = stat(path, &st) == 0 ? st.st_ino : 0;
+    return t->inode;
+}
+
 /* Reports to the leader. */
 static void end_step(struct table *t, const struct writer_moment *moment, bool may_write,
                      bool fails)
@@ -353,7 +370,7 @@ static void end_step(struct table *t, const struct writer_moment *moment, bool m
                               .has_written = t->answer.writer == t->config.config->node.id };
 
     if (may_write && (has_indexed_once(t) || t->leads))
-        r.place = (table_place(t) ^ t->config.config->table.decimals) ?: 1;
+        r.place = (table_place(t) ^ t->config.config->table.decimals ^ folder_inode(t) << 8) ?: 1;
     t->problem_ns = r.has_written && fails ? t->problem_ns ?: now_ns : 0;
     r.fails = t->problem_ns != 0 && now_ns >= t->problem_ns + FAILS_NS;
     if (t->problem_ns != 0 && !r.fails)

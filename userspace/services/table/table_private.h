@@ -38,6 +38,7 @@ struct table {
     uint64_t needs, needs_history; /* the first record that the table may lack; 0: not known */
     uint64_t needs_at;             /* the writer's position, from which that follows */
     uint64_t peek_ns;
+    uint64_t inode; /* of the table's folder of metadata, if that is in a directory; 0: not known */
     bool is_remembered, has_indexed;
     struct holes holes;
     uint64_t losses, losses_ns, holes_ns; /* the log's count, since when it is so, the next look */
