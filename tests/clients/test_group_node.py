@@ -202,7 +202,7 @@ def test_a_restore_tells_running_members_what_to_undo(programs: Programs, tmp_pa
         node.start()
         feed.store(50)
         assert len(feed.log()) == 100
-        fleet.check()
+        fleet.check(repeats_max=50)  # if the backup lacks their commit, the first events come again before the rollback
 
 
 def test_stopped_examples_follow_one_restore_but_refuse_its_replacement(programs: Programs, tmp_path: Path) -> None:
