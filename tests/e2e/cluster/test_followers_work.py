@@ -37,6 +37,7 @@ def expect_writer(cluster: Cluster, writer: int, sends: int) -> None:
 def with_table(name: str, **more: int) -> Cluster:
     cluster = started(Cluster(name, tls=False, table__url=pathlib.Path(WORK, name + "-lake"), **EAGER, **more))
     send(cluster[1], "source-1")
+    reached(cluster[1], "table")  # until then, the status may name the writer that the first leader had chosen
     return cluster
 
 
