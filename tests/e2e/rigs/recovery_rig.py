@@ -6,6 +6,7 @@ import time
 from typing import Any, NamedTuple
 
 from archive_rig import EAGER
+from job_rig import reached
 from s3_server import KEY, REGION, SECRET, S3Server
 from sluice_cluster import Cluster
 from sluice_node import BIN, WORK, Node, expect_equal, stored, trade, wait_until
@@ -25,6 +26,7 @@ def fill_bucket(s3: S3Server, packs: int, binaries: str = BIN) -> None:
             stored(node.port, [trade("old", os.urandom(64), i, padding=500) for i in range(90)])
         last = node.status().last_index
         wait_until(lambda: node.status().archive.archived_index >= last, "the events are archived")
+        reached(node, "signed")  # or a restored node would have to read late packs for its tree
     for file in bucket.rglob("*"):
         if file.is_file():
             s3.add("old/%s" % file.relative_to(bucket), file.read_bytes(), {})

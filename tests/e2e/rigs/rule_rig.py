@@ -53,10 +53,11 @@ def ids(events):
 def in_file(node, name):
     """The events in whole lines of a file target."""
     path = os.path.join(node.keys["rules.files_dir"], name)
-    if not os.path.exists(path):
+    try:
+        with open(path, encoding="utf-8") as f:
+            return [json.loads(line) for line in f.read().split("\n")[:-1]]
+    except FileNotFoundError:  # not written yet, or just rotated
         return []
-    with open(path, encoding="utf-8") as f:
-        return [json.loads(line) for line in f.read().split("\n")[:-1]]
 
 
 def check_order(events):
