@@ -193,6 +193,8 @@ def test_a_restore_tells_running_members_what_to_undo(programs: Programs, tmp_pa
         fleet.balance()
         feed.store(50)
         fleet.check()
+        # Events whose commit the backup lacks would come again before the rollback.
+        wait_until(lambda: all(s["ownLagEvents"] == 0 for s in node.json("subscription", "list")), "all is committed")
         node.cli("backup", str(tmp_path / "backup"), "--config", node.config)
         feed.store(50)
         fleet.check()
@@ -202,7 +204,7 @@ def test_a_restore_tells_running_members_what_to_undo(programs: Programs, tmp_pa
         node.start()
         feed.store(50)
         assert len(feed.log()) == 100
-        fleet.check(repeats_max=50)  # if the backup lacks their commit, the first events come again before the rollback
+        fleet.check()
 
 
 def test_stopped_examples_follow_one_restore_but_refuse_its_replacement(programs: Programs, tmp_path: Path) -> None:
