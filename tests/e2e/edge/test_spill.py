@@ -142,9 +142,15 @@ def test_heartbeats_of_an_outage_leave_no_gap_after_restarts() -> None:
     wait_until(lambda: confirmed(node) == 1, "the run begins")
     isolate(node, [cluster[1], cluster[3]])
     send_batches([2, 3, 4, 6, 7], 0)
-    for _ in range(2):
-        node.stop()
-        node.start()
+    node.stop()
+    keys = node.keys
+    node.configure({**keys, "admin.socket": WORK + "/none/admin.sock"})
+    node.launch()  # reads the spill, and fails before the job `gaps` has started
+    assert node.ended() == 1 and "admin.sock" in node.stderr()
+    node.configure(keys)
+    node.start()
+    node.stop()
+    node.start()
     send_batches([8], 1)
     send_batches([9, 10], 0)
     node.stop()

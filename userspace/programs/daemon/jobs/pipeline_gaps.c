@@ -10,7 +10,6 @@
 #include <string.h>
 
 #include "base/report.h"
-#include "cluster/freshness.h"
 #include "cluster/wire/peer_frame.h"
 #include "daemon/state/operate.h"
 #include "ingest/spill/spill.h"
@@ -323,6 +322,15 @@ static int step(void *arg, struct job *j)
                  : e || has_answered;
 }
 
+static int open_reporter(struct pipeline *p)
+{
+    p->reporter = calloc(1, sizeof *p->reporter);
+    if (p->reporter == NULL)
+        return -ENOMEM;
+    p->reporter->p = p;
+    return 0;
+}
+
 int pipeline_gaps_start(struct pipeline *p)
 {
     static const struct job_kind kind = { "gaps",
@@ -339,11 +347,7 @@ int pipeline_gaps_start(struct pipeline *p)
          p->config->ingest.feeds.n == 0 && p->multicast == NULL && !atomic_load(&p->has_reports) &&
          !atomic_load(&p->feed_producers.log_has_ranges)))
         return 0;
-    p->reporter = calloc(1, sizeof *p->reporter);
-    if (p->reporter == NULL)
-        return -ENOMEM;
-    p->reporter->p = p;
-    e = job_start(&p->gaps, &kind, p->reporter);
+    e = open_reporter(p) ?: job_start(&p->gaps, &kind, p->reporter);
     if (e < 0) {
         free(p->reporter);
         p->reporter = NULL;
@@ -374,24 +378,31 @@ static int save_waiting(struct reporter *r)
     return n > 0 ? spill_save_ranges(r->p->spill, r->received.range, n) : 0;
 }
 
-/* Release 0.7 would take a record without events for damage. */
-void pipeline_gaps_leave(struct pipeline *p)
+static int save_all(struct reporter *r)
 {
-    struct reporter *r = p->reporter;
-    bool has_more = r != NULL && p->spill != NULL && p->workers_started > 0 &&
-                    p->config->ingest.udp.spill_bytes_max > 0 &&
-                    cluster_writes(p->cluster, PEER_VERSION_REOPEN) &&
-                    freshness_of_link(p->link, clock_monotonic_ns()).lag_ms >= ASK_NS / NS_PER_MS;
+    bool has_more = true;
     int e = 0;
 
     while (has_more && e == 0) {
         has_more = collect(r);
         e = save_waiting(r);
     }
+    return e;
+}
+
+/* Ranges may wait although the job has never started, because the replay takes them off the disk at
+ * once. Release 0.7 would take a record without events for damage. */
+void pipeline_gaps_leave(struct pipeline *p)
+{
+    int e = 0;
+
+    if (p->cluster != NULL && p->config->ingest.udp.spill_bytes_max > 0 &&
+        cluster_writes(p->cluster, PEER_VERSION_REOPEN))
+        e = (p->reporter != NULL ? 0 : open_reporter(p)) ?: save_all(p->reporter);
     if (e < 0)
         report_warn("spill_not_written",
                     "the numbers of heartbeats are lost, so `sluice gaps` may list them: %s",
                     strerror(-e));
-    free(r);
+    free(p->reporter);
     p->reporter = NULL;
 }

@@ -306,8 +306,8 @@ int pipeline_gaps_start(struct pipeline *p);
 void pipeline_gaps_on_report(void *arg);
 /* While the cluster still answers. */
 void pipeline_gaps_stop(struct pipeline *p);
-/* After the workers have drained, and the spill job has stopped. If the node is cut off, saves the
- * ranges that the log has not taken in the spill. */
+/* After the workers have drained, and the spill job has stopped, also in a start that fails. Saves
+ * the ranges that the log has not taken in the spill. */
 void pipeline_gaps_leave(struct pipeline *p);
 /* pipeline_gaps_expire.c. now_ns is monotonic. */
 void pipeline_gaps_expire(struct pipeline *p, uint64_t epoch, uint64_t now_ns);
