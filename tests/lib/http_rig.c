@@ -10,6 +10,7 @@
 
 #include <arpa/inet.h>
 #include <inttypes.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,7 +24,8 @@ struct rig http_rig;
 char http_answer[HTTP_ANSWER_BYTES];
 size_t http_answer_bytes;
 
-static uint16_t free_port(void)
+/* The port stays bound until the worker has it, so that none of the worker's other sockets gets it. */
+void http_listen(void)
 {
     struct sockaddr_in a = { .sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
     socklen_t len = sizeof a;
@@ -31,15 +33,11 @@ static uint16_t free_port(void)
 
     assert_int_equal(bind(fd, (struct sockaddr *)&a, len), 0);
     assert_int_equal(getsockname(fd, (struct sockaddr *)&a, &len), 0);
-    close(fd);
-    return ntohs(a.sin_port);
-}
-
-void http_listen(void)
-{
+    assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){ 1 }, sizeof(int)), 0);
     http_rig.config.http.listen =
-        (struct config_endpoint){ http_rig.config.ingest.address.at[0].ip, free_port() };
+        (struct config_endpoint){ http_rig.config.ingest.address.at[0].ip, ntohs(a.sin_port) };
     rig_open(&http_rig);
+    close(fd);
 }
 
 void http_start(void)
@@ -55,6 +53,8 @@ int http_connect(void)
                              .sin_port = htons((uint16_t)http_rig.config.http.listen.port) };
     int fd = socket(AF_INET, SOCK_STREAM, 0);
 
+    /* Otherwise each body waits 40 ms for the acknowledgement of its head. */
+    assert_int_equal(setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int)), 0);
     assert_int_equal(connect(fd, (struct sockaddr *)&a, sizeof a), 0);
     return fd;
 }

@@ -230,20 +230,22 @@ static void a_connection_is_kept_after_a_preflight(void **state)
     rig_close(&http_rig);
 }
 
-/* Returns when the refusal of a request with many slow events, and a wrong one, is held back. */
+/* Returns when the refusal of a request with many slow events, and a wrong one, is held back. A body
+ * counts only from 200 us on. Its size is worth 180 us, so its events add the rest on any CPU. */
 static void insist(int fd)
 {
-    static char text[1 << 16];
+    static char text[360000];
     const uint64_t before = rig_snapshot(&http_rig)->receive_paused;
     char *at = stpcpy(text, "[");
 
     for (unsigned i = 0; i < 1000; i++)
         at = stpcpy(at, "{\"type\":\"trade\",\"source\":\"a\",\"price\":15e-1},");
     at = stpcpy(at, "{\"prise\":1}]");
+    memset(at, ' ', (size_t)(text + sizeof text - at));
     for (unsigned i = 0; i < 1000; i++) {
         const uint64_t refused = rig_snapshot(&http_rig)->frames_malformed;
 
-        http_post(fd, JSON, text, (size_t)(at - text));
+        http_post(fd, JSON, text, sizeof text);
         RIG_WAIT(&http_rig, l->receive_paused > before || l->frames_malformed > refused);
         if (http_rig.snap.ledger.receive_paused > before)
             return;
