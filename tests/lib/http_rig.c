@@ -24,7 +24,7 @@ struct rig http_rig;
 char http_answer[HTTP_ANSWER_BYTES];
 size_t http_answer_bytes;
 
-/* The port stays bound until the worker has it, so that none of the worker's other sockets gets it. */
+/* The port stays bound until the worker has it, so that no other socket gets it. */
 void http_listen(void)
 {
     struct sockaddr_in a = { .sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };

@@ -230,8 +230,8 @@ static void a_connection_is_kept_after_a_preflight(void **state)
     rig_close(&http_rig);
 }
 
-/* Returns when the refusal of a request with many slow events, and a wrong one, is held back. A body
- * counts only from 200 us on. Its size is worth 180 us, so its events add the rest on any CPU. */
+/* Returns when the refusal of a request with many slow events, and a wrong one, is held back.
+ * A body counts from 200 us on. Its size is worth 180 us, and its events add the rest anywhere. */
 static void insist(int fd)
 {
     static char text[360000];
