@@ -220,9 +220,9 @@ static void check_last_generation(struct group_member *m, const struct roster_ro
         refuse(m, CODE(NOT_READY), "this node has not applied this member's last generation yet");
     else
         refuse(m, CODE(SUBSCRIPTION),
-               "%s awaits a rollback, which would undo the results that this member has stored "
-               "under another name since the failover: delete that subscription first",
-               m->ask.name);
+               "this group awaits a rollback, which would undo results stored under another name "
+               "since the failover: delete the group first, or, if its results are separate, pass "
+               "its own last generation");
 }
 
 static void observe(struct group_member *m, struct roster_round *round)
