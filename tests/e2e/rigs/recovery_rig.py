@@ -21,12 +21,13 @@ def fill_bucket(s3: S3Server, packs: int, binaries: str = BIN) -> None:
     node = Node("lost", **EAGER, archive__url=str(bucket), archive__pack_bytes="64KiB", audit__sign_interval_s=1)
     node.binaries = binaries
     with node:
-        # At most 14 of these batches end a segment, and each segment fills a pack.
-        for _ in range(14 * packs + 14):
+        batches = 14 * packs + 14  # at most 14 of them end a segment, and each segment fills a pack
+        for _ in range(batches):
             stored(node.port, [trade("old", os.urandom(64), i, padding=500) for i in range(90)])
-        last = node.status().last_index
-        wait_until(lambda: node.status().archive.archived_index >= last, "the events are archived")
-        reached(node, "signed")  # or a restored node would have to read late packs for its tree
+        # A restored node reads late packs for its tree, unless the bucket has a checkpoint's record and its span.
+        reached(node, "signed")
+        reached(node, "archived")
+        wait_until(lambda: list(bucket.glob("tree/%020d-*.tiles" % (batches * 90 // 256))), "the last span is there")
     for file in bucket.rglob("*"):
         if file.is_file():
             s3.add("old/%s" % file.relative_to(bucket), file.read_bytes(), {})
