@@ -33,9 +33,9 @@
 #define PEER_MAGIC       0x50434c53u /* "SLCP" */
 #define PEER_VERSION_MIN 1u
 #ifdef PLANT_NEXT_VERSION /* no bug: a build that knows one more, for rolling upgrades in tests */
-#define PEER_VERSION_MAX 16u
+#define PEER_VERSION_MAX 17u
 #else
-#define PEER_VERSION_MAX 15u
+#define PEER_VERSION_MAX 16u
 #endif
 #define PEER_VERSION_REGION      2u /* knows REGION */
 #define PEER_VERSION_RECOVER     3u /* knows RECOVER */
@@ -61,6 +61,7 @@
 #define PEER_VERSION_REOPEN      15u /* release 0.8: knows ranges that reopen a gap */
 #define PEER_VERSION_TABLE_LEASE 15u /* writes the table only with a lease */
 #define PEER_VERSION_SKIPS       15u /* knows skips, failures and members' names in groups */
+#define PEER_VERSION_DEFAULTS    16u /* release 0.9: knows its settings, entries and messages */
 /* Formats up to this version, that of release 0.2, need no finished upgrade. */
 #define PEER_VERSION_UNASKED 5u
 

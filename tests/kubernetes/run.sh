@@ -16,7 +16,7 @@ cluster() { "$top/tests/kubernetes/cluster.sh" "$1" "$work" "${@:2}"; }
 if [ "${1-}" = images ]; then
   start_podman
   build_image
-  podman tag localhost/sluice registry.example.org/sluice:0.8.0
+  podman tag localhost/sluice registry.example.org/sluice:0.9.0
   printf 'FROM localhost/sluice\nCOPY sluiced /usr/sbin/\nCOPY sluice /usr/bin/\n' >"$home/earlier/Containerfile"
   quietly podman build --isolation=chroot --pull=never -t registry.example.org/sluice:0.7.0 "$home/earlier"
   quietly podman save --multi-image-archive -o "$home/images.tar" registry.example.org/sluice:0.{7,8}.0

@@ -55,7 +55,7 @@
 extern "C" {
 #endif
 
-#define SLUICE_VERSION "0.8.0"
+#define SLUICE_VERSION "0.9.0"
 
 /* Later releases may append members to the structs. The symbol of a function that takes one of your
  * structs names the layout, so a compiled object also works with a later library. Fill in a struct

@@ -12,7 +12,7 @@ spec:
       volumes: [{ name: profile, secret: { secretName: sluice-client-feed-a, defaultMode: 0440 } }]
       containers:
         - name: feed-a
-          image: registry.example.org/sluice:0.8.0
+          image: registry.example.org/sluice:0.9.0
           command: [sluice, send, --generate, "0", --rate, "100", --source, feed-a, --profile, /profile]
           volumeMounts: [{ name: profile, mountPath: /profile }]
           securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }

@@ -501,7 +501,7 @@ def peer_version(node):
     return answer.cluster_status.self.peer_version
 
 
-@pytest.mark.parametrize("release", ["0.5", "0.6", "0.7"])
+@pytest.mark.parametrize("release", ["0.5", "0.6", "0.7", "0.8"])
 def test_from_a_recent_release(release):
     """three nodes go to this build and back; no node finishes the upgrade while another one is old"""
     cluster, version = Cluster("from-" + release, 3), release + ".0"
@@ -653,7 +653,7 @@ def test_guide() -> None:
     """a partly upgraded cluster prints the page's plan, and the page's commands complete the upgrade"""
     page = "docs/operate/upgrade.md"
     cluster, text = Cluster("guide"), section(page, "Install the release")
-    cluster[1].binaries = cluster[3].binaries = earlier("0.7")
+    cluster[1].binaries = cluster[3].binaries = earlier("0.8")
     cluster.start()
     cluster.init()
     cluster.healthy()

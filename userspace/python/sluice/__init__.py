@@ -22,7 +22,7 @@ from ._group import Assignment, GrantedShare
 from ._producer import Producer
 from ._subscription import Batches, Subscription
 
-__version__ = "0.8.0"
+__version__ = "0.9.0"
 __all__ = ["AccessError", "Answer", "Assignment", "BarWarning", "Batch", "Batches", "Client", "CutWarning", "DataError",
            "DateWarning", "Error", "Event", "GapWarning", "GrantedShare", "HiddenRowsWarning", "InUseError",
            "IncompleteError", "Level", "LoadRange", "PrecisionWarning", "Producer", "Refusal", "RefusedError",
