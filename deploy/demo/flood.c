@@ -156,7 +156,7 @@ static void add_event(struct kind *k, unsigned run)
     k->id_at = add_field(k, 3, id, (unsigned)bytes) + (unsigned)bytes - ID_DIGITS;
     add(k, (const uint8_t[9]){ 4 << 3 | 1 }, 9);
     k->time_at = k->bytes - 8;
-    add_field(k, 5, "AAPL", 4);
+    add_field(k, 5, "DEM~", 4);
     if (k->type < 64)
         add_field(k, 6, trade, sizeof trade);
     else

@@ -72,7 +72,7 @@ SECOND = 1000000000
 
 
 def fields(n: int, type_: bytes = num(1, 1), source: bytes = text(2, "hostile"), ident: bytes | None = None,
-           when: bytes | None = None, symbol: bytes = text(5, "AAPL"), detail: bytes = text(6, TRADE),
+           when: bytes | None = None, symbol: bytes = text(5, "DEM~"), detail: bytes = text(6, TRADE),
            now: int | None = None) -> list[bytes]:
     now = time.time_ns() if now is None else now
     ident = text(3, b"h%d" % n) if ident is None else ident

@@ -17,7 +17,7 @@ YAML
 
 section "A proof that one trade is in the log, for somebody who has only the public key"
 start_node
-printf 'timestamp,type,source,id,symbol,price,size\n%s000000000,TRADE,desk,T-1,ACME,187.50,100\n' "$EPOCHSECONDS" \
+printf 'timestamp,type,source,id,symbol,price,size\n%s000000000,TRADE,desk,T-1,ACME~,187.50,100\n' "$EPOCHSECONDS" \
   >"$work/trade.csv"
 { sluice send --generate 50000 --run 1 --source demo-other --address "$address" --quiet &&
   sluice send --csv "$work/trade.csv" --address "$address" --quiet; } >/dev/null || fatal "the events cannot be sent"
@@ -33,5 +33,5 @@ forged=$(sed -n 's/^extra //p' "$work/true.proof" | base64 -d | LC_ALL=C sed 's/
 sed "s|^extra .*|extra $forged|" "$work/true.proof" >"$work/false.proof"
 ! sluice audit check "$work/false.proof" --key "$work/keys" >"$work/finding" || oops "the copy is accepted"
 grep -q '^altered' "$work/finding" || oops "the change is not named: $(cat "$work/finding")"
-[ $wrong != 0 ] || echo "  It refuses a copy in which the symbol ACME was changed to EVIL."
+[ $wrong != 0 ] || echo "  It refuses a copy in which the symbol ACME~ was changed to EVIL~."
 exit $wrong

@@ -173,11 +173,11 @@ def clients() -> None:
                                      .replace(", defaultMode: 0440", "").replace("replicas: 2", "replicas: 1"))
     run(commands("Run clients")[0] + "kubectl apply -f careless.yaml")
     for pod in run("kubectl get pods -l app=prices -o name").split():
-        until(lambda: " feed-a/" in run("kubectl logs --tail 1 " + pod), pod + " gets events")
-    first = min(one for one in stored("--from first --source feed-a") if one.endswith("-0"))
+        until(lambda: " generate/" in run("kubectl logs --tail 1 " + pod), pod + " gets events")
+    first = min(one for one in stored("--from first --source generate") if one.endswith("-0"))
     until(lambda: f"/{first} " in run("kubectl logs --tail -1 -l app=prices"), "the group gets the first event")
     until(lambda: "defaultMode: 0440" in attempt("kubectl logs -l app=careless").stdout, "the advice")
-    run("kubectl delete -f careless.yaml")
+    run("kubectl delete -f careless.yaml -f producer.yaml")
 
 
 def https(address: str, name: str, path: str, secret: dict[str, str]) -> str:

@@ -208,7 +208,7 @@ const tests = {
     await page.getByRole('link', { name: '<img src=x>' }).click()
     await sees('#bars', 'from trades')
     assert.equal(await page.locator('img').count(), 0)
-    await open('events', { symbol: 'AAA', type: 'quote' })
+    await open('events', { symbol: 'AA~', type: 'quote' })
     await sees('#bars', 'from the mid prices of quotes')
   },
   async 'it names what was refused and dropped, and shows the bytes as text'() {

@@ -6,7 +6,7 @@ import sluice.client.Trade;
 public class SendTrade {
     public static void main(String[] args) throws Exception {
         try (var producer = SluiceProducer.builder().profile(args[0]).connect()) {
-            var trade = Trade.builder("my-feed", "AAPL").price(new BigDecimal("187.50")).size(100).build();
+            var trade = Trade.builder("my-feed", "DEMO~").price(new BigDecimal("187.50")).size(100).build();
             System.out.println(producer.send(trade).get());
         }
     }

@@ -1,18 +1,19 @@
-# A producer as a pod: it sends 100 synthetic events a second, with the profile of the client feed-a.
+# A producer as a pod: it sends 100 synthetic events a second for five minutes, with the profile of the client trial.
 # Give it the name of your image. docs/operate/kubernetes.md has the steps.
-apiVersion: apps/v1
-kind: Deployment
-metadata: { name: feed-a }
+apiVersion: batch/v1
+kind: Job
+metadata: { name: trial }
 spec:
-  selector: { matchLabels: { app: feed-a } }
+  backoffLimit: 0
   template:
-    metadata: { labels: { app: feed-a } }
+    metadata: { labels: { app: trial } }
     spec:
+      restartPolicy: Never
       securityContext: { runAsNonRoot: true, fsGroup: 7400, seccompProfile: { type: RuntimeDefault } }
-      volumes: [{ name: profile, secret: { secretName: sluice-client-feed-a, defaultMode: 0440 } }]
+      volumes: [{ name: profile, secret: { secretName: sluice-client-trial, defaultMode: 0440 } }]
       containers:
-        - name: feed-a
+        - name: trial
           image: registry.example.org/sluice:0.9.0
-          command: [sluice, send, --generate, "0", --rate, "100", --source, feed-a, --profile, /profile]
+          command: [sluice, send, --generate, "30000", --rate, "100", --profile, /profile]
           volumeMounts: [{ name: profile, mountPath: /profile }]
           securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }

@@ -1,5 +1,5 @@
 // Sends trades from standard input to the cluster of $SLUICE_PROFILE. docs/reference/typescript.md shows how.
-// Each line has an id, a time, a symbol, a price and a size: T-1,2027-01-04T14:30:00.250Z,AAPL,187.50,100
+// Each line has an id, a time, a symbol, a price and a size: T-1,2027-01-04T14:30:00.250Z,DEMO~,187.50,100
 // The ids and times come from the input, so a second run stores no trade twice.
 import { createInterface } from 'node:readline';
 import { Producer } from '@sluice/client';

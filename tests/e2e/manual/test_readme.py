@@ -120,9 +120,9 @@ def test_tutorial():
         pytest.skip("this user cannot make a network namespace")
     page = Path(ROOT, "docs/tutorial.md").read_text("utf-8")
     # The first bar has another symbol if a new minute begins during the test.
-    with_dev_cluster(page.replace("Z AAA ", "Z ... "), "tutorial",
+    with_dev_cluster(page.replace("Z AA~ ", "Z ... "), "tutorial",
                      ('"accepted":1,"duplicates":0,"refused":0', '"accepted":0,"duplicates":1,"refused":0',
-                      "accepted    10000\n", "TRADE feed-1/T-1 AAPL 187.50 x 100\n", "\ntrade,feed-1,T-1,",
+                      "accepted    10000\n", "TRADE feed-1/T-1 DEMO~ 187.50 x 100\n", "\ntrade,feed-1,T-1,",
                       "\n3\n3\n3\n"), own_network())
 
 

@@ -63,6 +63,7 @@ def test_from_the_file_to_the_drill(m):
     assert m.run(first).count("changed=1") == 6
     assert "is up to date" in m.run(by_hand)
     m.run(page("Connect")[0])
+    m.run("sluice send --generate 10 --source feed-a --profile prod/clients/feed-a")
     m.env["SLUICE_PROFILE"] = "prod/clients/operator"
     has_everywhere(m, 20)
     for commands in page("Try a failover"):

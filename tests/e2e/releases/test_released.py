@@ -818,12 +818,15 @@ def follows(commit, name, run):
     expect(not wrong, "\n".join(wrong))
 
 
+GENERATED_SYMBOLS = {"AAA": "AA~", "AAB": "AB~"}
+
+
 @released("commands.txt")
 def test_script(commit):
     """a script finds every command, option, exit code and member of JSON output that it knows"""
     node = released_commands.scripted_node("script-" + commit, os.path.join(RELEASED, commit))
     released_commands.with_readers(node)
-    follows(commit, "commands", lambda script: released_commands.run(node, script))
+    follows(commit, "commands", lambda script: released_commands.run(node, script, renamed=GENERATED_SYMBOLS))
 
 
 @released("cluster.txt")

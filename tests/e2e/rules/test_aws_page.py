@@ -17,8 +17,8 @@ BEFORE = "trap 'kill $(jobs -p) 2>/dev/null || true; wait' EXIT\n"
 AFTER = """
 until sluice rule show back --json | grep -Eq '"delivered": ?9'; do sleep 0.1; done
 until sluice rule show market --json | tee market.json | grep -Eq '"succeeded": ?6'; do sleep 0.1; done
-sluice query --symbol OLDCO --source market.data --shape envelope >envelopes.jsonl
-sluice query --symbol OLDCO --source market.data --json >old.jsonl
+sluice query --symbol OLDCO~ --source market.data --shape envelope >envelopes.jsonl
+sluice query --symbol OLDCO~ --source market.data --json >old.jsonl
 sluice send --json export.jsonl --format dynamodb --history --address 127.0.0.1:7400 | tee again.txt
 sluice ledger --json >ledger.json
 sluice rule list --json >rules.json

@@ -74,8 +74,8 @@ static void the_same_options_make_the_same_bytes_from_any_start(void **state)
     generate_close(b);
 }
 
-/* The digest is FNV-1a of the results of release 0.5, for all types at every size. */
-static void the_bytes_are_those_of_earlier_releases(void **state)
+/* The digest is FNV-1a of the results of release 0.9, for all types at every size. */
+static void the_same_options_make_the_same_bytes_in_every_release(void **state)
 {
     const uint64_t prime = 0x100000001b3;
     uint64_t digest = 0xcbf29ce484222325;
@@ -101,7 +101,7 @@ static void the_bytes_are_those_of_earlier_releases(void **state)
         }
         generate_close(g);
     }
-    assert_int_equal(digest, 0xfd53bfd736b2ed69);
+    assert_int_equal(digest, 0xe2c9afe74ba641ed);
 }
 
 static void events_are_what_sluice_takes(void **state)
@@ -127,7 +127,8 @@ static void events_are_what_sluice_takes(void **state)
         assert_true(event.timestamp_ns >= before_ns && event.timestamp_ns <= clock_unix_ns());
         assert_int_equal(event.which_detail, 5 + event.type);
         assert_false(event.has_enrichment);
-        assert_true(event.symbol[0]);
+        assert_int_equal(strlen(event.symbol), 3);
+        assert_int_equal(event.symbol[2], '~');
         if (event.type == 1) {
             assert_true(event.detail.trade.price > 0 && event.detail.trade.size > 0);
             assert_true(event.detail.trade.sequence == n + 1);
@@ -255,7 +256,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_same_options_make_the_same_bytes_from_any_start),
-        cmocka_unit_test(the_bytes_are_those_of_earlier_releases),
+        cmocka_unit_test(the_same_options_make_the_same_bytes_in_every_release),
         cmocka_unit_test(events_are_what_sluice_takes),
         cmocka_unit_test(prices_wander_and_do_not_jump),
         cmocka_unit_test(exact_sizes_are_exact),

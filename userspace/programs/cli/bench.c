@@ -21,6 +21,7 @@
 #include "base/clock.h"
 #include "cli/common/cli.h"
 #include "cli/common/reach.h"
+#include "cli/generate/generate.h"
 #include "cli/print/histogram.h"
 #include "cli/print/columns.h"
 #include "client/format.h"
@@ -31,7 +32,7 @@ static const char about[] =
     "\n"
     "Sends synthetic trades over TCP at a steady rate, and measures each batch's latency from\n"
     "its scheduled time to its receipt. A receipt means that the batch is committed and on\n"
-    "disk. The events stay in the log, under the source `bench`.\n";
+    "disk. The events stay in the log, under the source `bench` and the symbols ZZA~ to ZZF~.\n";
 
 static const char examples[] =
     "Examples:\n"
@@ -43,6 +44,7 @@ static const char examples[] =
 #define BENCH_BATCH_MAX       500u
 #define BENCH_CONNECTIONS_MAX 16u
 #define BENCH_EVENT_BYTES     160u
+#define BENCH_SYMBOLS         6u
 #define CONNECT_MS_MAX        3000u
 #define FLUSH_MS_MAX          15000
 
@@ -125,7 +127,6 @@ static void on_state(void *arg, int connected, const char *sentence)
 /* Makes the next trade of this run. Its id is the run's random number and a counter. */
 static void bench_event(struct bench *b, unsigned slot)
 {
-    static const char *const symbols[] = { "AAPL", "MSFT", "NVDA", "AMZN", "GOOG", "META" };
     sluice_v1_Event e = sluice_v1_Event_init_zero;
     pb_ostream_t out = pb_ostream_from_buffer(b->event[slot], BENCH_EVENT_BYTES);
     uint64_t n = b->sequence++;
@@ -137,7 +138,8 @@ static void bench_event(struct bench *b, unsigned slot)
     memcpy(e.id.bytes + 8, &n, 8);
     e.id.size = 16;
     e.timestamp_ns = clock_unix_ns();
-    snprintf(e.symbol, sizeof e.symbol, "%s", symbols[n % (sizeof symbols / sizeof *symbols)]);
+    snprintf(e.symbol, sizeof e.symbol, "ZZ%c%c", (int)('A' + n % BENCH_SYMBOLS),
+             GENERATE_SYMBOL_END);
     e.which_detail = sluice_v1_Event_trade_tag;
     e.detail.trade.price = 1875000 + (int64_t)(n % 1000);
     e.detail.trade.price_scale = 4;

@@ -33,7 +33,7 @@
 #define ATTRIBUTE_MAX      168u /* 32 bytes of key, 128 of value, and their lengths */
 #define ATTRIBUTE_MIN      12u
 #define ATTRIBUTES_MAX     16u
-#define SYMBOL_BYTES       3u
+#define LETTERS            26u
 #define BODY_BYTES_MAX     pb_membersize(sluice_v1_Custom, body.bytes)
 
 #define TAG(message, field) sluice_v1_##message##_##field##_tag
@@ -410,11 +410,13 @@ static uint8_t *padding_put(uint8_t *to, size_t missing)
     return to;
 }
 
+static size_t symbol_letters(uint64_t symbol) { return symbol < LETTERS * LETTERS ? 2 : 3; }
+
 /* Returns how many bytes an event lacks for its exact size, or a negative number if it is too
- * large. head_bytes come before its symbol. A custom event first grows in its body. */
+ * large. head_bytes end with its symbol. A custom event first grows in its body. */
 static ssize_t exact_size_fit(struct generate *g, uint64_t n, struct detail *d, size_t head_bytes)
 {
-    const ssize_t room = g->options.event_bytes - (ssize_t)(head_bytes + field_bytes(SYMBOL_BYTES));
+    const ssize_t room = g->options.event_bytes - (ssize_t)head_bytes;
     /* The lengths of body and detail grow by at most four bytes. Attributes fill the rest. */
     const ssize_t growth =
         room - (ssize_t)field_bytes((size_t)(d->end - g->detail)) - ATTRIBUTE_MIN - 4;
@@ -426,15 +428,19 @@ static ssize_t exact_size_fit(struct generate *g, uint64_t n, struct detail *d, 
 
 /* --- events --------------------------------------------------------------------------------- */
 
-/* AAA, AAB, ...: 17,576 are enough for GENERATE_SYMBOLS_MAX. */
+_Static_assert(GENERATE_SYMBOLS_MAX <= LETTERS * LETTERS * LETTERS, "three letters are enough");
+
+/* Writes AA~, AB~, ..., ZZ~, and then BAA~, BAB~, ... */
 static uint8_t *symbol_put(uint8_t *to, uint64_t symbol, size_t dots)
 {
-    const uint64_t letters = 26;
+    const size_t letters = symbol_letters(symbol);
 
-    to = length_put(to, TAG(Event, symbol), SYMBOL_BYTES + dots);
-    *to++ = (uint8_t)('A' + symbol / letters / letters);
-    *to++ = (uint8_t)('A' + symbol / letters % letters);
-    *to++ = (uint8_t)('A' + symbol % letters);
+    to = length_put(to, TAG(Event, symbol), letters + 1 + dots);
+    if (letters == 3)
+        *to++ = (uint8_t)('A' + symbol / LETTERS / LETTERS);
+    *to++ = (uint8_t)('A' + symbol / LETTERS % LETTERS);
+    *to++ = (uint8_t)('A' + symbol % LETTERS);
+    *to++ = GENERATE_SYMBOL_END;
     return filler_put(to, '.', dots);
 }
 
@@ -470,7 +476,9 @@ ssize_t generate_event(struct generate *g, uint64_t n, uint8_t *buf)
     if (!o->without_ids)
         to = bytes_put(to, TAG(Event, id), id, generate_id(g, n, id));
     to = wire_put_fixed64(to, TAG(Event, timestamp_ns), time_ns);
-    missing = o->event_bytes ? exact_size_fit(g, n, &d, (size_t)(to - buf)) : 0;
+    const size_t head_bytes = (size_t)(to - buf) + field_bytes(symbol_letters(symbol) + 1);
+
+    missing = o->event_bytes ? exact_size_fit(g, n, &d, head_bytes) : 0;
     if (missing < 0)
         return -EMSGSIZE;
     /* If there is too little room for an attribute, the symbol grows instead. */

@@ -19,6 +19,9 @@
 #define GENERATE_EVENT_BYTES_MAX 16600u /* a custom event with the longest body */
 #define GENERATE_SYMBOLS_MAX     10000u
 #define GENERATE_ID_BYTES_MAX    40u
+/* Ends every synthetic symbol, so that its prices never mix with those of a real one. A shell and a
+ * URL need no quotes for it. */
+#define GENERATE_SYMBOL_END '~'
 
 struct generate_options {
     const char *source; /* at most 64 bytes */

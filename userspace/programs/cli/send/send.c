@@ -230,7 +230,7 @@ static const struct flag flags[] = {
     { "size", "BYTES", FLAG_NUMBER(generate.event_bytes, 1, GENERATE_EVENT_BYTES_MAX),
       "the exact length of every event" },
     { "symbols", "N", FLAG_NUMBER(generate.symbols, 1, GENERATE_SYMBOLS_MAX),
-      "how many symbols (default 100)" },
+      "how many symbols (default 100): AA~, AB~ and so on" },
     { "seed", "N", FLAG_NUMBER(generate.seed, 0, UINT64_MAX),
       "the seed of all random choices (default 1)" },
     { "run", "N", FLAG_NUMBER(generate.run, 0, INT64_MAX),
