@@ -73,6 +73,7 @@ import flow_rig
 import proof_rig
 import released_commands
 import released_requests
+import releases
 import report_rig
 import rule_rig
 import sluice
@@ -876,7 +877,8 @@ def requests(target: str) -> None:
 
 
 def protocol(target: str) -> None:
-    archive = subprocess.check_output(["git", "-C", ROOT, "archive", os.path.basename(target), "proto"])
+    commit = releases.COMMITS[os.path.basename(target).removeprefix("release-")]
+    archive = subprocess.check_output(["git", "-C", ROOT, "archive", commit, "proto"])
     subprocess.run(["tar", "-x", "-C", WORK], input=archive, check=True)
     subprocess.run(["protoc", "--include_imports", "--descriptor_set_out", os.path.join(target, "protocol.binpb")]
                    + ["proto/%s.proto" % n for n in ("event", "wire", "admin")], cwd=WORK, check=True)

@@ -802,6 +802,7 @@ def test_python_program(commit):
                              "AAPL 187.5 100 True {'desk': 'x'}\nAAPL 187.51 5 True {'desk': 'y'}\n",
               "release-0.4": "['A'] 1\n['B'] 1\n", "release-0.5": "[1, 2]\n", "release-0.6": "3\n[1, 2]\n[3]\n",
               "release-0.7": "0 1 2\n1\n2 [(0, '0-0-0', False), (1, '0-0-0', False)]\n[1, 2, 3] True\n"}
+    wanted["release-0.8"] = wanted["release-0.7"]
     expect_equal(done.stdout, wanted[commit], done.stderr)
 
 
