@@ -19,7 +19,10 @@ static void on_poll(uv_poll_t *h, int status, int events)
 {
     struct peer_link *l = h->data;
 
-    /* The next read or write returns the error. */
+    /* libuv stops polling after an error, which the next read or write returns. The socket may
+     * have bytes before the error, or survive it, so link_poll() has to start again. */
+    if (status < 0)
+        l->events = 0;
     l->ready(l, status < 0 ? UV_READABLE | UV_WRITABLE : events);
 }
 
