@@ -266,6 +266,8 @@ def test_no_room_for_a_connection():
     keeps_one = client(full.url)
     ids(keeps_one.put_events(Entries=[entry()]))
     with socket.create_connection(("127.0.0.1", full.http), WAIT_S) as s:
+        s.sendall(b"POST / HTTP/1.1\r\nHost: localhost\r\n"
+                  b"X-Amz-Target: AWSEvents.PutEvents\r\nContent-Length: 0\r\n\r\n")
         answer = http.client.HTTPResponse(s)
         answer.begin()
         expect_equal((answer.status, json.load(answer)["__type"]), (503, "ServiceUnavailable"), "the answer")

@@ -486,6 +486,7 @@ static void http_leaves_half_of_the_connections_to_producers(void **state)
         fd[i] = http_connect();
         RIG_WAIT(&http_rig, l->connections_accepted == i + 1);
     }
+    http_post(fd[4], JSON, "{}", 2);
     assert_int_equal(http_next_answer(fd[4]), 503);
     http_has("Retry-After: 1\r\n");
     rig_stream_open(&stream, &http_rig, false);
@@ -560,6 +561,36 @@ static void other_requests_are_handed_over_with_their_connection(void **state)
     rig_close(&http_rig);
 }
 
+/* Neither producers nor silent connections keep a health check out for long. */
+static void a_full_worker_still_hands_requests_over(void **state)
+{
+    static const char get[] = "GET /health/live HTTP/1.1\r\nHost: localhost\r\n\r\n";
+    static struct rig_stream stream[2];
+    int fd;
+
+    rig_init(&http_rig);
+    http_rig.config.ingest.tcp.connections_max = 2;
+    http_rig.take_http = take;
+    atomic_store(&taken_fd, -1);
+    http_start();
+    for (unsigned i = 0; i < 2; i++)
+        rig_stream_open(&stream[i], &http_rig, false);
+    fd = http_connect();
+    assert_int_equal(http_next_answer(fd), 0);
+    close(fd);
+    for (unsigned i = 0; i < 40; i++) { /* more than there are spare connections */
+        fd = http_connect();
+        rig_send(fd, get, sizeof get - 1);
+        RIG_WAIT(&http_rig, l->connections_closed == i + 2);
+        assert_string_equal(taken, get);
+        assert_int_equal(close(atomic_exchange(&taken_fd, -1)), 0);
+        close(fd);
+    }
+    for (unsigned i = 0; i < 2; i++)
+        close(stream[i].fd);
+    rig_close(&http_rig);
+}
+
 static int take_none(void *arg, int fd, struct tls *tls, const uint8_t *data, size_t bytes)
 {
     return -EAGAIN;
@@ -604,6 +635,7 @@ int main(void)
         cmocka_unit_test(http_leaves_half_of_the_connections_to_producers),
         cmocka_unit_test(usual_events_allocate_nothing),
         cmocka_unit_test(other_requests_are_handed_over_with_their_connection),
+        cmocka_unit_test(a_full_worker_still_hands_requests_over),
         cmocka_unit_test(a_browser_that_cannot_subscribe_yet_gets_no_status_that_ends_it),
     };
 

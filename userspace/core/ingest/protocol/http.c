@@ -156,6 +156,11 @@ static void head_take(struct worker *w, struct connection *c, struct http_exchan
         hand_over(w, c, x, http_request_accepts(r, HTTP_EVENT_STREAM));
         return;
     }
+    if (c->is_spare) {
+        w->ledger.connections_refused++;
+        connection_finish(w, c, sluice_v1_ErrorCode_ERROR_TOO_MANY_CONNECTIONS);
+        return;
+    }
     status = http_options_take(w, c, x, r, &error, &parameter);
     if (status != 0) {
         http_respond_error_about(w, c, x, status, parameter, error);

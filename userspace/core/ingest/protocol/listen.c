@@ -4,13 +4,16 @@
  * Thread:  listen_open() and listen_close() any; the rest the worker's.
  * Memory:  connections are allocated, their regions mapped and touched when used.
  * Limits:  ingest.tcp.connections_max, or as many as RLIMIT_NOFILE leaves. Further ones get an
- * Error, and are closed. Counts: connections_accepted, _refused, _timed_out.
+ *          Error, and are closed. HTTP has some spare connections beyond the limit, so that health
+ *          checks and other reads, which leave the worker at once, still reach a full node.
+ * Counts:  connections_accepted, _refused, _timed_out.
  */
 #include <errno.h>
 #include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -34,6 +37,8 @@
 
 #define SWEEP_INTERVAL_NS (100 * NS_PER_MS)
 #define SWEEP_SLOTS       4096u
+#define SPARES_MAX        32u
+#define SPARE_WAIT_NS     (3 * NS_PER_S) /* for the request of a spare connection */
 #define DESCRIPTORS_KEPT  320u /* for the log, the dedupe index and other parts that open files */
 
 static size_t pages(size_t bytes) { return (bytes + 4095) & ~(size_t)4095; }
@@ -70,7 +75,8 @@ static int memory_open(struct worker *w, char error[256])
     return 0;
 
 fail:
-    snprintf(error, 256, "no memory for ingest.tcp.connections_max = %u", t->connections_max);
+    snprintf(error, 256, "no memory for ingest.tcp.connections_max = %u",
+             t->connections_max - t->spares_max);
     return -ENOMEM;
 }
 
@@ -92,7 +98,8 @@ static void limits_init(struct worker *w)
     uint64_t share, room;
 
     t->backlog = w->config->ingest.tcp.backlog;
-    t->connections_max = w->config->ingest.tcp.connections_max;
+    t->spares_max = w->config->http.listen.port != 0 ? SPARES_MAX : 0;
+    t->connections_max = w->config->ingest.tcp.connections_max + t->spares_max;
     if (listeners == 0 || getrlimit(RLIMIT_NOFILE, &limit) < 0)
         return;
     kept += workers * (2 * listeners + 4) + prefilter_descriptors(w->wc.prefilter);
@@ -115,8 +122,10 @@ static void limits_init(struct worker *w)
     if (t->connections_max <= room)
         return;
     t->connections_max = room > 0 ? (uint32_t)room : 1;
-    worker_note(w, "%u of %u TCP connections: RLIMIT_NOFILE is %ju", t->connections_max,
-                w->config->ingest.tcp.connections_max, (uintmax_t)limit.rlim_cur);
+    t->spares_max = MIN(t->spares_max, t->connections_max / 8);
+    worker_note(w, "%u of %u TCP connections: RLIMIT_NOFILE is %ju",
+                t->connections_max - t->spares_max, w->config->ingest.tcp.connections_max,
+                (uintmax_t)limit.rlim_cur);
 }
 
 static int listener_open(struct worker *w, const struct in6_addr *ip, uint16_t port,
@@ -255,18 +264,38 @@ static bool is_denied(const struct worker *w, int fd)
            admission_source(rules, &peer) == SOURCE_DENY;
 }
 
-/* Makes room for another connection. Returns 0, or the error with which it is turned away. HTTP
- * gets half of the connections, so that web clients leave room for producers. */
+/* HTTP gets half of the connections, so that web clients leave room for producers. */
+static bool is_full(const struct tcp *t, uint32_t at)
+{
+    const uint32_t limit = t->connections_max - t->spares_max;
+
+    return t->connections - t->spares >= limit ||
+           (at == t->http && t->http_connections - t->spares >= (limit + 1) / 2);
+}
+
+/* Makes room for another connection. Returns 0, or the error with which it is turned away. */
 static unsigned make_room(struct tcp *t, uint32_t at)
 {
     if (t->stopped)
         return sluice_v1_ErrorCode_ERROR_STOPPING;
-    if (t->free_head == NONE32 ||
-        (at == t->http && t->http_connections >= (t->connections_max + 1) / 2))
+    if (is_full(t, at) && (at != t->http || t->spares == t->spares_max))
         return sluice_v1_ErrorCode_ERROR_TOO_MANY_CONNECTIONS;
     return reserve_reach(&t->in, t->free_head) && reserve_reach(&t->out, t->free_head)
                ? 0
                : ERROR_NO_MEMORY;
+}
+
+/* Takes the room that make_room() has found. */
+static void begin(struct worker *w, uint32_t at, int fd, struct tls *tls)
+{
+    struct tcp *t = w->tcp;
+    struct connection *c = &t->connection[t->free_head];
+    const bool is_spare = is_full(t, at);
+
+    connection_start(w, fd, tls, frames_of(w, at), at == t->http);
+    c->is_spare = is_spare;
+    t->spares += is_spare;
+    assert(t->spares <= t->spares_max);
 }
 
 void listen_on_accept(struct worker *w, uint32_t at, const struct netio_completion *done)
@@ -310,7 +339,7 @@ void listen_on_accept(struct worker *w, uint32_t at, const struct netio_completi
             if (w->wc.has_http2 != NULL && w->wc.has_http2(w->wc.take_http_arg))
                 tls_offer_http2(tls);
         }
-        connection_start(w, done->result, tls, frames_of(w, at), at == t->http);
+        begin(w, at, done->result, tls);
     }
 }
 
@@ -325,7 +354,7 @@ void listen_take_inner(struct worker *w)
 
         w->ledger.connections_accepted++;
         if (error == 0) {
-            connection_start(w, fd, tls, &http_frames, true);
+            begin(w, t->http, fd, tls);
             continue;
         }
         turn_away(w, t->http, fd, false, error);
@@ -384,6 +413,9 @@ static void look_at(struct worker *w, struct connection *c)
         timed_out(w, c, 0);
     else if (c->state == CONN_LINGER && now > c->linger_ns)
         connection_kill(w, c);
+    else if (c->is_spare && (c->state == CONN_HELLO || c->state == CONN_OPEN) &&
+             now - c->active_ns > SPARE_WAIT_NS)
+        timed_out(w, c, sluice_v1_ErrorCode_ERROR_TOO_MANY_CONNECTIONS);
     else if (c->state == CONN_HELLO && now - c->active_ns > frame_max)
         timed_out(w, c, sluice_v1_ErrorCode_ERROR_FRAME_TIMEOUT);
     else if (c->state == CONN_OPEN && c->frame_ns > 0 && now - c->frame_ns > frame_max)

@@ -203,6 +203,7 @@ static void release(struct worker *w, struct connection *c)
     assert(t->connections > 0 && t->http_connections >= c->http);
     t->connections--;
     t->http_connections -= c->http;
+    t->spares -= c->is_spare;
     w->ledger.connections_closed++;
 }
 

@@ -49,6 +49,7 @@ struct connection {
     uint8_t pause; /* enum connection_pause */
     uint8_t error; /* ErrorCode to be sent in CONN_FINISH */
     bool http;
+    bool is_spare;                  /* it is beyond the limit, and may send no events: listen.c */
     bool is_dismissed;              /* it gets no more receipts */
     bool receiving, sending, ended; /* ended: the client's side */
     bool history;                   /* an operator loads the past: Hello.history */
@@ -107,7 +108,8 @@ struct tcp {
     uint8_t *memory;
     struct connection *connection;
     uint32_t connections_max, connections, backlog;
-    uint32_t http_connections; /* of those */
+    uint32_t http_connections;   /* of those */
+    uint32_t spares_max, spares; /* of connections_max, and of http_connections */
     uint32_t free_head;
     struct paused paused, paused_late; /* PAUSE_BLOCK, PAUSE_LATE */
     struct paused paced;               /* PAUSE_PACED */
