@@ -1,7 +1,7 @@
 """guide.py [STEP...] - runs the commands of docs/operate/kubernetes.md, and disrupts the cluster while events flow.
 
 run.sh starts Kubernetes, and runs this file inside its namespaces. Each step continues the one before. With arguments,
-only those steps run, and all but `upgrade_from_0_7` need `start`. The loss of datagrams is reported, and not judged.
+only those steps run, and all but `upgrade_from_0_8` need `start`. The loss of datagrams is reported, and not judged.
 """
 import base64
 import contextlib
@@ -32,7 +32,8 @@ SERVICE = "sluice-region-1.ticks.svc.cluster.local"
 MORE_KEYS: dict = {
     "labels": {"team": "007"}, "annotations": {"example.org/note": 'a": #$(b) {c} é'},
     "tolerations": [{"key": "ticks", "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 60}],
-    "storage": {"size": "20Gi", "class": "local"}}
+    "storage": {"size": "20Gi", "class": "local"}, "imagePullSecrets": ["registry"], "user": 12345, "group": 23456,
+    "nodeSelector": {"kubernetes.io/os": "linux"}, "priorityClassName": "ticks"}
 bucket = Bucket()
 acknowledged: set[str] = set()
 
@@ -96,35 +97,34 @@ def await_health() -> None:
 
 
 @contextlib.contextmanager
-def events_flow(with_service: bool = True) -> Iterator[None]:
-    flow = Flow(with_service)
+def events_flow() -> Iterator[None]:
+    flow = Flow()
     yield
     await_health()
     flow.stop()
     print("     " + flow.check(acknowledged))
 
 
-def upgrade_from_0_7() -> None:
-    """a cluster from the manifests and the image of 0.7 keeps its volumes and its quorum"""
+def upgrade_from_0_8() -> None:
+    """a cluster from the manifests and the image of 0.8 keeps its volumes and its quorum"""
     new_desk("earlier")
     file = guide_file()
     del file["kubernetes"]
-    save(file | {"image": file["image"].replace("0.8", "0.7")})
-    run(f"PATH={releases.build(releases.COMMITS['0.7'], 'sluice')}:$PATH\n" +
-        commands("Start the cluster")[0].replace("-l app.kubernetes.io/name=sluice", "--all"))
-    assert " 0.7." in run("kubectl exec sluice-node-1-0 -- sluiced --version")
+    save(file | {"image": file["image"].replace("0.9", "0.8")})
+    run(f"PATH={releases.build(releases.COMMITS['0.8'], 'sluice')}:$PATH\n" +
+        commands("Start the cluster")[0])
+    assert " 0.8." in run("kubectl exec sluice-node-1-0 -- sluiced --version")
     volumes, old_pods = uids("pvc"), uids("pods")
     save(file | {"kubernetes": {key: MORE_KEYS[key] for key in ("labels", "annotations", "tolerations")}})
     upgrade, finish = commands("Upgrade or restart")
     *apply, restart = upgrade.splitlines()
-    run("\n".join(apply))  # the Services for UDP exist from here on
+    run("\n".join(apply))
     assert uids("pods") == old_pods
-    with events_flow(with_service=False), quorum_is_kept():
+    with events_flow(), quorum_is_kept():
         run(restart)
         run(finish)
     assert uids("pvc") == volumes and not uids("pods") & old_pods
     assert '"done"' in run(f"sluice cluster upgrade --json {OPERATOR}")
-    run(f"sluice send --generate 1 --address {SERVICE}:7400 {OPERATOR}")  # the certificates have gained that name
     run("kubectl delete namespace ticks")
 
 
@@ -148,12 +148,17 @@ def quorum_is_kept() -> Iterator[None]:
 
 
 def start() -> None:
-    """the guide's cluster runs under the policy `restricted`, with the keys of its file"""
+    """the guide's cluster runs under the policy `restricted`, with the keys of its file, once its image is corrected"""
     new_desk("guide")
     file = guide_file()
     file["kubernetes"] |= MORE_KEYS
+    save(file | {"image": "localhost/mistyped:0"})  # a kubelet asks only its own loopback interface for it
+    create, check = commands("Start the cluster")[0].split("kubectl wait")
+    assert GUIDE in run("kubectl create priorityclass ticks --value 1000\n" + create)
+    until(lambda: len(re.findall("ErrImage|ImagePull", run("kubectl get pods"))) == 3, "no pod gets its image")
     save(file)
-    assert GUIDE in run(commands("Start the cluster")[0])
+    run(commands("Upgrade or restart")[0] + "kubectl wait" + check)
+    assert run("kubectl exec sluice-node-1-0 -- stat -c %u:%g /var/lib/sluice/admin.sock") == "12345:23456\n"
     assert "restricted" in attempt("kubectl run root --image=" + file["image"]).stderr
     pod = pods()[1]
     assert pod["metadata"]["labels"]["team"] == "007" and MORE_KEYS["tolerations"][0] in pod["spec"]["tolerations"]
@@ -243,6 +248,25 @@ def leaked_token() -> None:
     run(commands("Changes of clients", REFERENCE)[0])
     until(lambda: statuses() == {"401"}, "all nodes refuse the token")
     print(f"     the token was refused after {time.monotonic() - began:.0f} s")
+
+
+def new_file() -> None:
+    """restart.sh brings a file and a memory limit without which the new configuration would not start"""
+    file = yaml.safe_load(Path("prod.yaml").read_text())
+    point = base64.urlsafe_b64encode(b"\x58" + b"\x66" * 31).decode().rstrip("=")  # the base point of Ed25519
+    Path("issuer.json").write_text(json.dumps({"keys": [{"kty": "OKP", "crv": "Ed25519", "kid": "1", "x": point}]}))
+    file["files"].append("issuer.json")
+    file["config"] |= {"auth": {"jwt": {"issuer": "a", "audiences": ["b"], "keys": "/etc/sluice/files/issuer.json"}},
+                       "dedupe": {"memory_bytes_max": "2GiB"}}
+    file["kubernetes"]["resources"]["limits"] = {"memory": "4Gi"}
+    save(file)
+    *apply, restart = commands("Upgrade or restart")[0].splitlines()
+    old_pods = uids("pods")
+    run("\n".join(apply) + "\n" + commands("Changes of clients", REFERENCE)[0])
+    until(lambda: attempt(f"sluice cluster status {OPERATOR}").stdout.count("would not start") == 3, "old pods doubt")
+    with events_flow(), quorum_is_kept():
+        run(restart)
+    assert not uids("pods") & old_pods
 
 
 def drain() -> None:
@@ -371,8 +395,8 @@ def fail_over() -> None:
 def main() -> None:
     os.environ["PATH"] = BIN + ":" + os.environ["PATH"]
     assert run("ip route show default") == ""
-    steps = [upgrade_from_0_7, start, clients, addresses, leaked_token, drain, hang, delete_all_pods, slow_start,
-             replace, restore, fail_over]
+    steps = [upgrade_from_0_8, start, clients, addresses, leaked_token, new_file, drain, hang, delete_all_pods,
+             slow_start, replace, restore, fail_over]
     for step in [{step.__name__: step for step in steps}[name] for name in sys.argv[1:]] or steps:
         began = time.monotonic()
         try:

@@ -123,12 +123,10 @@ class Sender:
 class Flow:
     """Numbered events by TCP to the profile's nodes and to the region's Service, and by UDP to each node."""
 
-    def __init__(self, with_service: bool = True) -> None:
+    def __init__(self) -> None:
         self.since = f"--from {time.strftime('%FT%TZ', time.gmtime())}"
         tcp = "--source feed-a --profile prod/clients/feed-a"
-        self.tcp = [Sender(tcp, False)]
-        if with_service:
-            self.tcp.append(Sender(tcp + " --address sluice-region-1.ticks.svc.cluster.local:7400", False))
+        self.tcp = [Sender(tcp, False), Sender(tcp + " --address sluice-region-1.ticks.svc.cluster.local:7400", False)]
         self.udp = [Sender(f"--udp --source floor --address ams{n}-udp.ticks.svc.cluster.local:7400", True)
                     for n in (1, 2, 3)]
         self.await_new_events()

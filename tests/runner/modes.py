@@ -185,7 +185,7 @@ def shipped_image() -> Task:
 
 def on_kubernetes() -> Task:
     """It runs alone, because Kubernetes needs both CPUs to run its probes in time."""
-    task = step("tests/kubernetes/run.sh", 600, [programs("release"), kinds.earlier_releases("0.7")],
+    task = step("tests/kubernetes/run.sh", 600, [programs("release"), kinds.earlier_releases("0.8")],
                 packages="kubernetes")
     task.weight = 2 * PROCESSORS + 2
     return task

@@ -122,12 +122,35 @@ def test_the_texts_of_users_stay_text() -> None:
     assert (claim["storageClassName"], claim["resources"]["requests"]["storage"]) == (ODD, ODD[:20])
 
 
+def test_the_file_places_the_pods_and_names_their_user() -> None:
+    def pod(**keys: object) -> dict:
+        deploy(bucket={"url": "s3://ticks/p", "region": "r"}, kubernetes=keys)
+        spec = objects()["StatefulSet/sluice-node-1"]["spec"]["template"]["spec"]
+        job = objects("restore/ams")["Job/sluice-restore"]["spec"]["template"]["spec"]
+        for key in "imagePullSecrets", "nodeSelector", "priorityClassName", "securityContext":
+            assert job.get(key) == spec.get(key)
+        return spec
+
+    def ids(**keys: object) -> list[int | None]:
+        return [pod(**keys)["securityContext"].get(key) for key in ("runAsUser", "runAsGroup", "fsGroup")]
+
+    spec = pod(imagePullSecrets=[ODD, {"name": "no"}], nodeSelector={ODD: ODD, "fast": True}, priorityClassName="007")
+    assert (spec["imagePullSecrets"], spec["priorityClassName"]) == ([{"name": ODD}, {"name": "no"}], "007")
+    assert spec["nodeSelector"] == {ODD: ODD, "fast": "true", "topology.kubernetes.io/zone": "z1"}
+    assert "priorityClassName" not in pod()
+    assert (ids(), ids(user=1000660000, group=0)) == ([7400] * 3, [1000660000, 0, 0])
+    assert (ids(user="platform"), ids(user="platform", group="platform")) == ([None, 7400, 7400], [None] * 3)
+
+
 def test_a_mistake_is_refused_with_its_place() -> None:
     for keys, words in (({"namespace": "a; reboot"}, "a namespace has"), ({"label": {}}, 'nearest is "labels"'),
                         ({"labels": {"node": "9"}}, 'sets the label "node"'), ({"labels": ["a"]}, "a group of keys"),
                         ({"annotations": {"a": {"b": "c"}}}, "must be a text"), ({"storage": "1Ti"}, "storage"),
                         ({"tolerations": {"key": "a"}}, "must be a list"), ({"tolerations": [{}]}, "needs a key"),
                         ({"tolerations": [{"tolerationSeconds": "x"}]}, "tolerationSeconds"),
+                        ({"user": 0}, "not root"), ({"group": "sluice"}, "`platform` or a number"),
+                        ({"imagePullSecrets": "a"}, "must be a list"), ({"imagePullSecrets": [{}]}, "needs a name"),
+                        ({"nodeSelector": {"topology.kubernetes.io/zone": "a"}}, "`zone` sets"),
                         ({"resources": {"cpu": 1}}, '"cpu"'), ({"names": ["a b"]}, "neither a DNS name"),
                         ({"names": [f"n{n}" for n in range(9)]}, "at most 8")):
         assert re.search(r"prod\.yaml:1:\d+: .*" + words, deploy(2, kubernetes=keys))
@@ -186,9 +209,16 @@ node = re.search(r"sluice-node-(\\d+)", words)[1]
 pod, refused = pods[node], False
 assert words.startswith(pod["options"]), words
 if "jsonpath" in words:
-    print(re.sub(r"{[^}]*}",
-                 lambda m: str(pod["uid"] if "uid" in m[0] else "ns" if "namespace" in m[0] else pod["ready"]),
+    is_ready = pod["ready"] and sum(other["started"] == "true" for other in pods.values()) >= 5  # a quorum
+    fields = {"uid": pod["uid"], "namespace": "ns", "started": pod["started"], "Revision": "new", "Ready": is_ready}
+    print(re.sub(r"{[^}]*}", lambda m: next(str(fields[key]) for key in fields if key in m[0]),
                  words.split("jsonpath=")[1]), end="")
+elif "controller-revision-hash=new" in words:
+    print("" if pod["outdated"] else "pod/sluice-node-" + node, end="")
+elif " delete " in words:
+    assert pod["started"] != "true"
+    pod.update(uid=pod["uid"] + 1, ready=True, started="true")
+    print(node, file=open("evicted", "a"))
 elif "exec" in words and not pod["ready"]:
     refused = True
 elif words.endswith("sluice status"):
@@ -196,8 +226,9 @@ elif words.endswith("sluice status"):
 elif "ok-to-stop" in words:
     pod = pods[words.split()[-1]]
     pod["waits"] -= 1
-    refused = pod["waits"] >= 0
-    print("wait: a clock is wrong" if refused else "it is safe")
+    refused = pod["waits"] >= 0 or pod["doubts"]
+    print("wait: a clock is wrong\\n" * (pod["waits"] >= 0) + "it is %ssafe" % ("not " * refused))
+    print("wait: node %s would not start with its present configuration" % words.split()[-1] * pod["doubts"])
 elif "/eviction" in words:
     assert json.load(sys.stdin)["deleteOptions"]["preconditions"]["uid"] == str(pod["uid"]) and pod["waits"] < 0
     pod["budget"] -= 1
@@ -219,6 +250,7 @@ def restart(changes: dict[int, dict], wait_s: int) -> tuple[int, str, str]:
     Path("pods.json").write_text(json.dumps({n: {
         "options": "--namespace=ticks" if n < 4 else "--context=a $b --namespace=other", "uid": 1, "ready": True,
         "role": "leader" if n == 1 else "follower" if n < 4 else "standby", "starts": True, "waits": 0, "budget": 0,
+        "started": "true", "doubts": False, "outdated": True,
     } | changes.get(n, {}) for n in range(1, 7)}))
     done = subprocess.run(["sh", "prod/kubernetes/restart.sh"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                           env={"PATH": f"{os.getcwd()}:/usr/bin:/bin", "WAIT_S": str(wait_s), "CONTEXT_2": "a $b"},
@@ -231,8 +263,18 @@ def test_a_restart_waits_for_its_checks_and_takes_the_leader_last() -> None:
     assert (code, evicted) == (0, "345621") and "wait: a clock is wrong" in said
 
 
+def test_a_restart_replaces_all_pods_that_have_not_started_before_it_waits_for_one() -> None:
+    code, evicted, _ = restart({2: {"started": "false", "ready": False}, 3: {"started": "", "ready": False}}, 120)
+    assert (code, evicted) == (0, "234561")
+
+
+def test_a_restart_does_not_let_an_old_pod_judge_the_start_of_a_new_one() -> None:
+    assert restart({n: {"doubts": True} for n in range(1, 7)}, 120)[:2] == (0, "456231")
+
+
 def test_a_restart_ends_at_the_first_node_that_may_not_stop_or_does_not_return() -> None:
     change: Any
-    for change, wanted in ({"waits": 99}, "4"), ({"budget": 99}, "4"), ({"starts": False}, "45"):
+    for change, wanted in ({"waits": 99}, "4"), ({"budget": 99}, "4"), ({"starts": False}, "45"), \
+            ({"doubts": True, "outdated": False}, "4"), ({"doubts": True, "waits": 99}, "4"):
         code, evicted, said = restart({5: change}, 0)
         assert (code, evicted) == (1, wanted) and "no further node is restarted" in said

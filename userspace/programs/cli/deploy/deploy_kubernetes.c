@@ -14,6 +14,9 @@
 #define LABEL_BYTES_MAX 63u  /* of a DNS label, and of the value of an object's label */
 #define KEY_BYTES_MAX   317u /* of the key of a label or annotation, with its prefix */
 #define NAMES_MAX       8u
+#define NAME_BYTES_MAX  253u  /* of an object */
+#define IMAGE_ID        7400u /* the user and the group of the image */
+#define ZONE_LABEL      "topology.kubernetes.io/zone"
 #define MEMORY_LIMIT    "2Gi" /* enough for full speed */
 
 _Static_assert(1 + 4 + NAMES_MAX <= CERTIFICATE_HOSTS_MAX, "the host, a Service, and the user's");
@@ -114,9 +117,9 @@ static int read_storage(const struct yaml_node *n, json_t *values, struct text_f
 {
     const char *size = "100Gi", *class = NULL;
 
-    if (n != NULL &&
-        (spec_keys(n, "storage", DEPLOY_KEYS("size", "class"), f) < 0 ||
-         spec_text(n, "size", 32, &size, f) < 0 || spec_text(n, "class", 253, &class, f) < 0))
+    if (n != NULL && (spec_keys(n, "storage", DEPLOY_KEYS("size", "class"), f) < 0 ||
+                      spec_text(n, "size", 32, &size, f) < 0 ||
+                      spec_text(n, "class", NAME_BYTES_MAX, &class, f) < 0))
         return -EINVAL;
     json_object_set_new(values, "storage_size", quoted(size));
     json_object_set_new(values, "has_class", json_boolean(class != NULL));
@@ -157,6 +160,56 @@ static int read_tolerations(const struct yaml_node *list, json_t *values, struct
         }
         json_array_append(all, one);
     }
+    return 0;
+}
+
+/* An item is a Secret's name, or a group with the key `name`, as in a pod. */
+static int read_pull_secrets(const struct yaml_node *list, json_t *values, struct text_fault *f)
+{
+    json_t *all = new_list(values, "pull_secrets");
+
+    if (check_list(list, f) < 0)
+        return -EINVAL;
+    for (const struct yaml_node *n = list != NULL ? list->first : NULL; n != NULL; n = n->next) {
+        const char *name = n->type == YAML_SCALAR ? n->text : "";
+
+        if (n->type != YAML_SCALAR && (spec_keys(n, "a pull secret", DEPLOY_KEYS("name"), f) < 0 ||
+                                       spec_text(n, "name", NAME_BYTES_MAX, &name, f) < 0))
+            return -EINVAL;
+        if (name[0] == '\0')
+            return spec_fault(f, n, "a pull secret needs a name");
+        json_array_append_new(all, json_pack("{so}", "secret", quoted(name)));
+    }
+    return 0;
+}
+
+static int read_placement(const struct yaml_node *n, json_t *values, struct text_fault *f)
+{
+    const struct yaml_node *selector = yaml_child(n, "nodeSelector");
+    const char *priority = NULL;
+
+    if (read_pairs(selector, new_list(values, "selectors"), f) < 0 ||
+        (n != NULL && spec_text(n, "priorityClassName", NAME_BYTES_MAX, &priority, f) < 0))
+        return -EINVAL;
+    if (yaml_child(selector, ZONE_LABEL) != NULL)
+        return spec_fault(f, yaml_child(selector, ZONE_LABEL), "each node's `zone` sets this key");
+    json_object_set_new(values, "has_priority", json_boolean(priority != NULL));
+    json_object_set_new(values, "priority", quoted(priority ?: ""));
+    return 0;
+}
+
+/* Reads `user` or `group` into a list with its `number`, which stays empty for `platform`. */
+static int read_id(const struct yaml_node *n, const char *key, json_t *ret, struct text_fault *f)
+{
+    const struct yaml_node *given = yaml_child(n, key);
+    uint32_t id = IMAGE_ID;
+
+    if (given != NULL && given->type == YAML_SCALAR && strcmp(given->text, "platform") == 0)
+        return 0;
+    if (given != NULL && spec_number(n, key, strcmp(key, "user") == 0, INT32_MAX, &id, f) < 0)
+        return spec_fault(f, given, "%s must be `platform` or a number, and the user not root",
+                          key);
+    json_array_append_new(ret, json_pack("{so}", "number", json_sprintf("%u", id)));
     return 0;
 }
 
@@ -290,7 +343,8 @@ static int read_keys(const struct yaml_node *n, json_t *values, json_t *names, s
 
     if (n != NULL && (spec_keys(n, "kubernetes",
                                 DEPLOY_KEYS("namespace", "resources", "storage", "tolerations",
-                                            "labels", "annotations", "names"),
+                                            "labels", "annotations", "names", "imagePullSecrets",
+                                            "nodeSelector", "priorityClassName", "user", "group"),
                                 f) < 0 ||
                       spec_text(n, "namespace", LABEL_BYTES_MAX, &space, f) < 0))
         return -EINVAL;
@@ -306,6 +360,10 @@ static int read_keys(const struct yaml_node *n, json_t *values, json_t *names, s
                ?: read_resources(yaml_child(n, "resources"), values, f)
                ?: read_storage(yaml_child(n, "storage"), values, f)
                ?: read_tolerations(yaml_child(n, "tolerations"), values, f)
+               ?: read_pull_secrets(yaml_child(n, "imagePullSecrets"), values, f)
+               ?: read_placement(n, values, f)
+               ?: read_id(n, "user", new_list(values, "pod_user"), f)
+               ?: read_id(n, "group", new_list(values, "pod_group"), f)
                ?: read_names(yaml_child(n, "names"), names, f);
 }
 

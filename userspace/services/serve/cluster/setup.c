@@ -125,7 +125,7 @@ void cluster_judge_clone(const sluice_v1_ClusterStatusResponse *s, uint32_t node
 void cluster_judge_restart(const sluice_v1_NodeStatus *n, const struct problem_sink *to)
 {
     datagrams_judge(n, to);
-    if (n->needs.cannot_start)
+    if (n->needs.cannot_start) /* Kubernetes' restart.sh searches the sentence's beginning */
         problem_of_node(to, PROBLEM_CANNOT_START, n->node,
                         "node %" PRIu32 " would not start with its present configuration, tokens, "
                         "identities or keys: %s",
