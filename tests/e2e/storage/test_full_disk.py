@@ -6,10 +6,13 @@ import os
 import shutil
 import subprocess
 
+import requests
+
 from job_rig import reached
 from rule_rig import in_file, put, reaches
 from sluice_cluster import Cluster
-from sluice_node import WORK, Failed, Node, Stream, expect, expect_equal, mount_tmpfs, places, trade, wait_until, wire
+from sluice_node import (WAIT_S, WORK, Failed, Node, Stream, expect, expect_equal, free_port, mount_tmpfs, places,
+                         trade, wait_until, wire)
 from target_servers import Webhook
 
 MIB = 1 << 20
@@ -229,6 +232,7 @@ def three(name):
     cluster = Cluster(name, 3, tls=False, **SMALL)
     for m in cluster:
         mount(m, 32)
+        m.configure({**m.keys, "http.listen": "127.0.0.1:%d" % free_port()})
     cluster.start()
     cluster.init()
     cluster.leader().insist("config", "set", "log.packs", "off", also=("does not answer",))
@@ -264,6 +268,29 @@ def test_all_are_full():
     cluster.together()
     load.prune(leader)
     recovers(cluster, load)
+
+
+def test_volumes_grow() -> None:
+    """full nodes stay ready for readers, may restart one at a time, and take events when their disks have grown"""
+    cluster, leader, others, load = three("grown")
+    load.fill(leader)
+    for m in cluster:
+        take_space(m)
+    for m in *others, leader:
+        wait_until(lambda: not load.batch(m) or m.status().disk_full, "it has noticed")
+    wait_until(lambda: sum(probe(m, "caught-up") == 200 for m in cluster) >= 2, "readers find a node")
+    assert [probe(m, "ready") for m in cluster] == [503] * 3
+    for m in sorted(cluster, key=lambda one: one.status().last_index):
+        wait_until(lambda: m.cli("cluster", "ok-to-stop", code=None).returncode == 0, f"node {m.number} may stop")
+        m.stop()
+        subprocess.run(["mount", "-o", "remount,size=64m", m.data], check=True)
+        m.start()
+        wait_until(lambda: probe(m, "caught-up") == 200, f"node {m.number} is back")
+    recovers(cluster, load)
+
+
+def probe(node: Node, name: str) -> int:
+    return requests.get(f"http://{node.keys['http.listen']}/health/{name}", timeout=WAIT_S).status_code
 
 
 def test_one_is_dead():
@@ -323,6 +350,8 @@ def test_one_falls_behind():
     take_space(leader, leave=16 * MIB)
     load.until(others[0], lambda _: others[0].status().last_index > leader.status().last_index + 20)
     expect(leader.status().disk_full and leader.status().role == "follower", "it has handed over the lead")
+    wait_until(lambda: probe(leader, "caught-up") == 503, "it counts as down")
+    others[0].cli("cluster", "ok-to-stop", code=1)
     others[0].insist("config", "set", "retention.disk_percent", "70")
     recovers(cluster, load)
 

@@ -26,11 +26,13 @@ static const sluice_v1_ClusterMember *member_of(const sluice_v1_ClusterStatusRes
     return NULL;
 }
 
-/* Does the cluster rely on `other` while `stopped` is down? Without `stopped`, any may be down. */
+/* Does the cluster rely on `other` while `stopped` is down? Without `stopped`, any may be down.
+ * Nodes with full disks take no events anyway, and a larger volume may need their restart. */
 static bool is_needed(const sluice_v1_ClusterMember *other, const sluice_v1_ClusterMember *stopped)
 {
     return stopped == NULL || (other != NULL && other != stopped &&
-                               cluster_region_of(other) == cluster_region_of(stopped));
+                               cluster_region_of(other) == cluster_region_of(stopped) &&
+                               !(other->status.disk_full && stopped->status.disk_full));
 }
 
 /* A problem without a node, such as quorum_at_risk, sums up others that name theirs. */

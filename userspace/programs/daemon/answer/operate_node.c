@@ -269,16 +269,19 @@ static void add_refusal(struct pipeline *p, const struct cluster_status *c,
                       : c->unready[0] != '\0'         ? c->unready
                       : c->leader == 0 || c->leader_heard_ns > CLUSTER_FORWARD_MS * NS_PER_MS
                           ? "the cluster has no leader now"
-                      : c->disk_full                    ? "the disk is full"
-                      : c->majority_is_full             ? "the disks of the followers are full"
                       : p->workers_started < p->workers ? "the node is starting"
                                                         : NULL;
+    const bool is_working = why == NULL;
 
+    if (is_working)
+        why = c->disk_full          ? "the disk is full"
+              : c->majority_is_full ? "the disks of the followers are full"
+                                    : NULL;
     if (why != NULL)
         snprintf(r->refuses, sizeof r->refuses, "%s", why);
     else
         pipeline_refusal(p, r->refuses, sizeof r->refuses);
-    r->refuses_by_setting = why == NULL && r->refuses[0] != '\0';
+    r->refuses_by_setting = is_working && r->refuses[0] != '\0';
 }
 
 static void add_dedupe(struct pipeline *p, sluice_v1_StatusResponse *r)
