@@ -39,6 +39,7 @@ class Collector:
 
     def __init__(self, port, files=None):
         self.port, self.spans, self.resource, self.headers, self.status = port, [], {}, {}, 200
+        self.troubles, self.answer = [], b""  # the statuses of the next requests; None closes the connection
         self.goes_on = threading.Event()
         self.goes_on.set()
         collector = self
@@ -47,10 +48,16 @@ class Collector:
             protocol_version = "HTTP/1.1"
 
             def do_POST(self):
-                collector.take(self.path, self.headers, self.rfile.read(int(self.headers["Content-Length"])))
-                self.send_response(collector.status)
-                self.send_header("Content-Length", "0")
-                self.end_headers()
+                body = self.rfile.read(int(self.headers["Content-Length"]))
+                status = collector.troubles.pop(0) if collector.troubles else collector.status
+                self.close_connection = status is None
+                if status == 200:
+                    collector.take(self.path, self.headers, body)
+                if status is not None:
+                    self.send_response(status)
+                    self.send_header("Content-Length", str(len(collector.answer)))
+                    self.end_headers()
+                    self.wfile.write(collector.answer)
 
             def log_message(self, *_):
                 pass
@@ -65,8 +72,6 @@ class Collector:
 
     def take(self, path, headers, body):
         self.goes_on.wait()
-        if self.status != 200:
-            return
         expect_equal((path, headers["Content-Type"]), ("/v1/traces", "application/x-protobuf"), "path and type")
         for r in otlp.ExportTraceServiceRequest.FromString(body).resource_spans:
             self.resource, self.headers = attributes(r.resource), headers
@@ -232,10 +237,26 @@ def test_hanging():
     collector.trace(parent[:16])
 
 
+def test_retries() -> None:
+    """a trace arrives once after each failure that OTLP calls retryable, and rejected spans are counted"""
+    dropped = metric("sluice_traces_dropped_total")
+    for n, troubles in enumerate(([429], [502], [503], [504], [None, None])):  # libcurl itself repeats one cut request
+        collector.troubles, parent = troubles, new_parent()
+        post(event(f"retried-{n}"), traceparent=text_of(parent))
+        collector.trace(parent[:16])
+    wait_until(lambda: metric("sluice_traces_sent_total") == sum(s.name.startswith("ingest ") for s in collector.spans),
+               "all are answered")
+    collector.answer = otlp.ExportTraceServiceResponse(partial_success={"rejected_spans": 2}).SerializeToString()
+    post(event("rejected"), traceparent=text_of(new_parent()))
+    wait_until(lambda: metric("sluice_spans_rejected_total") == 2, "the rejected spans are counted")
+    collector.answer = b""
+    expect_equal(metric("sluice_traces_dropped_total"), dropped, "dropped traces")
+
+
 def test_refusing_and_gone():
     """a collector that refuses or is gone costs traces only, and the node ends without it"""
     dropped = metric("sluice_traces_dropped_total")
-    collector.status = 503
+    collector.status = 400
     post(event("refused"), traceparent=text_of(new_parent()))
     wait_until(lambda: metric("sluice_traces_dropped_total") == dropped + 1, "the refused trace is counted")
     wait_until(lambda: "traces_dropped" in node.stderr(1000), "the log says it")
@@ -243,6 +264,9 @@ def test_refusing_and_gone():
     collector.close()
     expect_equal(post(event("gone"), traceparent=text_of(new_parent()))[0], 200, "status")
     wait_until(lambda: metric("sluice_traces_dropped_total") == dropped + 2, "the lost trace is counted")
+    collector.troubles = [None] * 99
+    post(event("waits"), traceparent=text_of(new_parent()))
+    wait_until(lambda: len(collector.troubles) < 99, "the node has a trace to repeat")
     node.ledger()
     node.stop()
 

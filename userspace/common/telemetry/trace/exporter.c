@@ -5,9 +5,12 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <pb_decode.h>
 #include <pb_encode.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/random.h>
 #include <unistd.h>
 
@@ -22,6 +25,8 @@
 #define AGAIN_NS           (1 * NS_PER_S) /* after a failure */
 #define LAST_NS            (1 * NS_PER_S) /* for what is left at the end */
 #define REPORT_NS          (600 * NS_PER_S)
+#define PAUSE_MS_MIN       500u /* between attempts, and up to twice that */
+#define PAUSE_MS_MAX       8000u
 #define CONNECT_MS_MAX     5000L
 #define ANSWER_BYTES_MAX   65536u
 #define HEADERS_BYTES_MAX  4096u
@@ -31,7 +36,7 @@ struct exporter {
     const struct config_trace *config;
     unsigned workers;
     struct trace_pool *pool;
-    _Atomic uint64_t sent, dropped;
+    _Atomic uint64_t sent, dropped, rejected_spans;
     struct thread thread;
     _Atomic uint64_t stop_ns; /* monotonic, since when it is to end; 0: it is not */
 
@@ -42,6 +47,7 @@ struct exporter {
     otlp_Span span[EXPORTER_TRACES_MAX * SPANS_MAX]; /* of the request */
     size_t spans;
     uint8_t body[EXPORTER_TRACES_MAX * SPANS_MAX * (otlp_Span_size + 4u) + RESOURCE_BYTES_MAX];
+    uint8_t answer[ANSWER_BYTES_MAX];
 };
 
 _Static_assert(otlp_Resource_size + otlp_InstrumentationScope_size + 32 < RESOURCE_BYTES_MAX,
@@ -140,8 +146,26 @@ static bool add_file(struct exporter *e)
     return ok;
 }
 
-/* Returns whether the collector has taken the request. */
-static bool post(struct exporter *e)
+/* Counts the spans that the collector has rejected although it took the request. */
+static void read_answer(struct exporter *e, size_t bytes)
+{
+    static struct report_limit limit;
+    pb_istream_t in = pb_istream_from_buffer(e->answer, bytes);
+    otlp_ExportTraceServiceResponse answer;
+
+    if (!pb_decode(&in, otlp_ExportTraceServiceResponse_fields, &answer) ||
+        answer.partial_success.rejected_spans <= 0)
+        return;
+    const size_t rejected = MIN((uint64_t)answer.partial_success.rejected_spans, e->spans);
+
+    atomic_fetch_add(&e->rejected_spans, rejected);
+    report_every(&limit, REPORT_NS, REPORT_WARN, "spans_rejected",
+                 "%.200s rejects %zu of %zu spans", e->config->endpoint, rejected, e->spans);
+}
+
+/* Returns 0 if the collector has taken the request, -EAGAIN after a failure that OTLP/HTTP calls
+ * retryable, or another negative errno. */
+static int post(struct exporter *e, size_t bytes, int64_t *ret_retry_after_s)
 {
     const struct config_trace *t = e->config;
     const bool plain = strncmp(t->endpoint, "http://", 7) == 0;
@@ -151,27 +175,60 @@ static bool post(struct exporter *e)
                                               .proxy = !plain,
                                               .connect_ms = CONNECT_MS_MAX,
                                               .ca = t->ca };
-    /* Nobody reads the answer. One without an end would hold up the thread. */
     struct transfer_request r = { .wait = { clock_monotonic_ns() + EXPORTER_MS_MAX * NS_PER_MS,
                                             &e->thread.stop, LAST_NS },
                                   .method = "POST",
                                   .body = e->body,
-                                  .answer_bytes_max = ANSWER_BYTES_MAX };
-    pb_ostream_t out = pb_ostream_from_buffer(e->body, sizeof e->body);
+                                  .body_bytes = bytes,
+                                  .answer = e->answer,
+                                  .answer_room = sizeof e->answer,
+                                  .answer_bytes_max = sizeof e->answer };
     struct transfer *x = &e->transfer;
+    int rc = transfer_open(x, &options);
+
+    if (rc < 0)
+        return rc;
+    transfer_clear_lines(x);
+    transfer_add_line(x, "Content-Type: application/x-protobuf");
+    if (t->headers_file[0] != '\0' && !add_file(e))
+        return -EINVAL;
+    rc = transfer_http(x, &r);
+    if (rc < 0)
+        return r.status == 0 ? -EAGAIN : rc;
+    if (r.status / 100 == 2) {
+        read_answer(e, r.answer_bytes);
+        return 0;
+    }
+    snprintf(x->why, sizeof x->why, "the answer is HTTP status %ld", r.status);
+    *ret_retry_after_s = transfer_retry_after_s(x);
+    return r.status == 429 || (r.status >= 502 && r.status <= 504) ? -EAGAIN : -EIO;
+}
+
+/* Sends the collected spans. The pauses between attempts double, and are random so that the nodes
+ * of a cluster do not return together. Returns whether the collector has taken the request. */
+static bool deliver(struct exporter *e)
+{
+    static struct report_limit limit;
+    const uint64_t end_ns = clock_monotonic_ns() + EXPORTER_RETRY_S_MAX * NS_PER_S;
+    pb_ostream_t out = pb_ostream_from_buffer(e->body, sizeof e->body);
 
     if (!pb_encode(&out, otlp_ExportTraceServiceRequest_fields, &e->request))
         assert(!"the buffer has room for the longest request");
-    r.body_bytes = out.bytes_written;
-    if (transfer_open(x, &options) < 0)
-        return false;
-    transfer_clear_lines(x);
-    transfer_add_line(x, "Content-Type: application/x-protobuf");
-    if ((t->headers_file[0] != '\0' && !add_file(e)) || transfer_http(x, &r) < 0)
-        return false;
-    if (r.status / 100 != 2)
-        snprintf(x->why, sizeof x->why, "the answer is HTTP status %ld", r.status);
-    return r.status / 100 == 2;
+    for (uint32_t pause_ms = PAUSE_MS_MIN;; pause_ms = MIN(2 * pause_ms, PAUSE_MS_MAX)) {
+        int64_t retry_after_s = 0;
+        const int rc = post(e, out.bytes_written, &retry_after_s);
+
+        if (rc != -EAGAIN)
+            return rc == 0;
+        report_every(&limit, REPORT_NS, REPORT_WARN, "traces_delayed", "%.200s: %s",
+                     e->config->endpoint, e->transfer.why);
+        const uint64_t ms = MAX(MIN(retry_after_s, EXPORTER_RETRY_S_MAX) * 1000,
+                                pause_ms + randombytes_uniform(pause_ms));
+        const uint64_t next_ns = clock_monotonic_ns() + ms * NS_PER_MS;
+
+        if (!thread_sleep_until(&e->thread, next_ns) || next_ns > end_ns)
+            return false;
+    }
 }
 
 /* Sends all that there is. Returns false after a failure. */
@@ -181,7 +238,7 @@ static bool send_all(struct exporter *e)
     unsigned traces;
 
     while (!is_over(e) && (traces = collect(e)) > 0) {
-        if (post(e)) {
+        if (deliver(e)) {
             atomic_fetch_add(&e->sent, traces);
             continue;
         }
@@ -262,10 +319,16 @@ struct trace_pool *exporter_pool(struct exporter *e, unsigned worker)
     return e != NULL ? &e->pool[worker] : NULL;
 }
 
-void exporter_count(const struct exporter *e, uint64_t *ret_sent, uint64_t *ret_dropped)
+struct exporter_counts exporter_count(const struct exporter *e)
 {
-    *ret_sent = e != NULL ? atomic_load(&e->sent) : 0;
-    *ret_dropped = e != NULL ? atomic_load(&e->dropped) : 0;
-    for (unsigned i = 0; e != NULL && i < e->workers; i++)
-        *ret_dropped += atomic_load(&e->pool[i].dropped);
+    struct exporter_counts ret = { 0 };
+
+    if (e == NULL)
+        return ret;
+    ret.sent = atomic_load(&e->sent);
+    ret.dropped = atomic_load(&e->dropped);
+    ret.rejected_spans = atomic_load(&e->rejected_spans);
+    for (unsigned i = 0; i < e->workers; i++)
+        ret.dropped += atomic_load(&e->pool[i].dropped);
+    return ret;
 }

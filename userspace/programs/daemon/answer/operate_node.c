@@ -227,7 +227,11 @@ static void add_files(struct pipeline *p, sluice_v1_StatusResponse *r, struct st
         tls_context_identity(p->tls, &who);
         r->certificate_until_s = who.end.until_s;
     }
-    exporter_count(p->exporter, &r->traces_sent, &r->traces_dropped);
+    const struct exporter_counts traces = exporter_count(p->exporter);
+
+    r->traces_sent = traces.sent;
+    r->traces_dropped = traces.dropped;
+    r->spans_rejected = traces.rejected_spans;
 }
 
 static void add_indexes(const struct pipeline *p, sluice_v1_StatusResponse *r,

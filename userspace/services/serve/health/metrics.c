@@ -80,6 +80,8 @@ static void put_node(struct writer *w, const sluice_v1_StatusResponse *s, size_t
     one(w, COUNTER, "traces_dropped",
         "Requests and events whose spans were dropped, since the collector is slow or gone.",
         s->traces_dropped);
+    one(w, COUNTER, "spans_rejected", "Spans that a collector has rejected in an accepted request.",
+        s->spans_rejected);
 }
 
 static void put_problems(struct writer *w, const sluice_v1_ProblemList *list)
