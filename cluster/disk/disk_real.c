@@ -75,7 +75,7 @@ static int real_open_file(struct disk *d, const char *name, bool create)
         return -EROFS;
     if (!d->buffered)
         flags |= O_DIRECT;
-    fd = openat(u->dir, name, flags | (create ? O_CREAT | O_EXCL : 0), 0640);
+    fd = openat(u->dir, name, flags | (create ? O_CREAT | O_EXCL : 0), 0600);
     return fd < 0 ? -errno : fd;
 }
 
@@ -478,7 +478,7 @@ static int take_lock(struct disk_real *u)
 {
     int flags = u->read_only ? O_RDONLY : O_RDWR | O_CREAT;
 
-    u->lock = openat(u->dir, LOCK_NAME, flags | O_CLOEXEC, 0640);
+    u->lock = openat(u->dir, LOCK_NAME, flags | O_CLOEXEC, 0600);
     if (u->lock < 0)
         return u->read_only && errno == ENOENT ? 0 : -errno;
     return wait_for_lock(u->lock, u->read_only ? LOCK_SH : LOCK_EX);

@@ -444,7 +444,6 @@ void config_table_bucket(const struct config *c, struct config_bucket *ret)
     *ret = c->archive.bucket;
     memcpy(ret->url, c->table.url, sizeof ret->url);
     ret->lock = CONFIG_LOCK_OFF;
-    ret->inherits_mode = true;
     ret->cool.days = ret->cold.days = 0;
 }
 

@@ -48,7 +48,6 @@ struct config_bucket {
     uint32_t lock; /* enum config_lock */
     uint32_t lock_days;
     struct config_storage_class cool, cold;
-    bool inherits_mode; /* in a directory, everybody who may list that may also read the objects */
 };
 
 #endif

@@ -10,6 +10,7 @@
 
 #include "audit/trail/list.h"
 #include "base/clock.h"
+#include "base/private_file.h"
 #include "base/protobuf/field_walk.h"
 #include "base/text.h"
 #include "cli/audit/audit.h"
@@ -68,7 +69,7 @@ static int load_text(const char *path)
 
 static int save_text(const char *path)
 {
-    FILE *out = path != NULL ? fopen(path, "we") : stdout;
+    FILE *out = path != NULL ? private_fopen(path, "w") : stdout;
     bool is_written = out != NULL && fwrite(w.text, 1, w.bytes, out) == w.bytes;
 
     if (path == NULL)

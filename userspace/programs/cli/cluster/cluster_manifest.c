@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/private_file.h"
 #include "cli/cluster/cluster.h"
 #include "cli/common/reach.h"
 #include "cli/common/text_file.h"
@@ -35,7 +36,7 @@ int cluster_manifest_create(const struct cluster_options *o, int *ret)
     *ret = -1;
     if (o->manifest == NULL)
         return CLI_OK;
-    *ret = open(o->manifest, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
+    *ret = private_open(AT_FDCWD, o->manifest, O_WRONLY | O_EXCL);
     if (*ret < 0 && errno == EEXIST)
         *ret = open_empty(o->manifest);
     return *ret >= 0 ? CLI_OK : cli_error(CLI_USAGE, "%s: %s", o->manifest, strerror(errno));

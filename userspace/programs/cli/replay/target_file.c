@@ -17,6 +17,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/private_file.h"
 #include "cli/common/type_names.h"
 #include "event/event_json.h"
 #include "proto/event.pb.h"
@@ -215,7 +216,6 @@ int target_file_open(struct target **ret, const struct replay_options *o, const 
     f->protobuf = o->protobuf;
     f->batch = SIZE_MAX;
     f->type_name = o->query.dir == NULL ? type_name : NULL;
-    f->fd =
-        path != NULL ? open(path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOCTTY, 0666) : STDOUT_FILENO;
+    f->fd = path != NULL ? private_open(AT_FDCWD, path, O_WRONLY | O_NOCTTY) : STDOUT_FILENO;
     return f->fd < 0 ? refused(f, errno) : take_file(f, o, place);
 }

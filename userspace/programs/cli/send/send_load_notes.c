@@ -27,6 +27,7 @@
 
 #include "base/alloc.h"
 #include "base/file.h"
+#include "base/private_file.h"
 #include "base/text.h"
 
 #define NOTE_VERSION   1u
@@ -264,7 +265,7 @@ static void line_append(struct send_load *l, const char *note, const struct load
     if (note[0] == '\0')
         return;
     send_state_make(path_of(path, l, note));
-    FILE *out = fopen(path, "ae");
+    FILE *out = private_fopen(path, "a");
 
     if (out == NULL)
         return;

@@ -15,6 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/private_file.h"
 #include "base/text.h"
 #include "cli/common/cli.h"
 
@@ -60,7 +61,7 @@ FILE *send_rejects_open(const struct send_options *o)
                    o->rejects);
         return NULL;
     }
-    file = fopen(o->rejects, "we");
+    file = private_fopen(o->rejects, "w");
     if (file == NULL)
         send_error(SEND_USAGE, "%s: %s", o->rejects, strerror(errno));
     return file;

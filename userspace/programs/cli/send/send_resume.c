@@ -22,6 +22,7 @@
 #include <xxhash.h>
 
 #include "base/file.h"
+#include "base/private_file.h"
 #include "base/text.h"
 #include "client/sluice.h"
 #include "import/mapping/mapping_set.h"
@@ -182,7 +183,7 @@ void send_resume_save(struct send_resume *s, uint64_t events, bool is_whole)
     snprintf(temporary, sizeof temporary, "%s.%d", path_of(path, s, s->name), (int)getpid());
     if (!s->is_saved)
         send_state_make(path);
-    out = fopen(temporary, "we");
+    out = private_fopen(temporary, "w");
     if (out != NULL)
         fprintf(out, "%s%" PRIu64 " %s\n", s->identity, events, is_whole ? "whole" : "part");
     if (out != NULL && fclose(out) == 0 && rename(temporary, path) == 0) {

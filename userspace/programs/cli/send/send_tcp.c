@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/private_file.h"
 #include "cli/print/print_event.h"
 #include "cli/send/send_load.h"
 #include "cli/send/send_tcp.h"
@@ -351,7 +352,8 @@ int send_tcp_open(struct send_tcp **ret, const struct send_options *o)
     pthread_mutex_init(&t->mutex, NULL);
     pthread_mutex_init(&t->files_mutex, NULL);
     if (o->receipts_file) {
-        t->receipts = strcmp(o->receipts_file, "-") == 0 ? stdout : fopen(o->receipts_file, "ae");
+        t->receipts =
+            strcmp(o->receipts_file, "-") == 0 ? stdout : private_fopen(o->receipts_file, "a");
         if (!t->receipts) {
             fprintf(stderr, "sluice: %s: %s\n", o->receipts_file, strerror(errno));
             return SEND_USAGE;

@@ -17,6 +17,7 @@
 #include <time.h>
 
 #include "base/file.h"
+#include "base/private_file.h"
 
 #define TEMPORARY       ".upload-"
 #define ABANDONED_AGE_S 86400
@@ -51,39 +52,29 @@ static int directory_open(struct bucket *b, struct bucket_call *c)
     return 0;
 }
 
-/* The permissions to read and search that a new file or folder gets for group and others. */
-static mode_t inherited_mode(const struct bucket *b)
-{
-    struct stat st;
-
-    return b->config.inherits_mode && stat(b->config.url, &st) == 0 ? st.st_mode & 02055 : 0;
-}
-
-static int make_directory(const char *path, mode_t inherited)
+static int make_directory(const char *path)
 {
     char parent[PATH_MAX + 3];
 
-    if (mkdir(path, 0777) < 0)
+    if (private_mkdir(path) < 0)
         return errno == EEXIST ? 0 : -errno;
-    if (inherited != 0)
-        (void)chmod(path, 0700 | inherited);
     snprintf(parent, sizeof parent, "%s/..", path);
     return file_sync_path(AT_FDCWD, parent);
 }
 
 /* Makes the folders that an object's name has. The bucket's own directory may be a mount that is
  * away, so only an object directly in it makes that. */
-static int make_folders(const struct bucket *b, char *folder, mode_t inherited)
+static int make_folders(const struct bucket *b, char *folder)
 {
     char *slash = strchr(folder + strlen(b->config.url), '/');
     int e = 0;
 
     while (e == 0 && slash != NULL && (slash = strchr(slash + 1, '/')) != NULL) {
         *slash = '\0';
-        e = make_directory(folder, inherited);
+        e = make_directory(folder);
         *slash = '/';
     }
-    return e ?: make_directory(folder, inherited);
+    return e ?: make_directory(folder);
 }
 
 /* NFS has links but no such renames, and SMB the other way round. A sandbox may refuse the
@@ -101,19 +92,17 @@ static int directory_write(struct bucket *b, struct bucket_call *c, struct bucke
                            const void *data, bool replaces)
 {
     char path[PATH_MAX], folder[PATH_MAX], temporary[PATH_MAX + 32];
-    const mode_t inherited = inherited_mode(b);
     int fd, e, synced;
 
     path_of(b, o->name, path);
     *strrchr(path_of(b, o->name, folder), '/') = '\0';
     snprintf(temporary, sizeof temporary, "%s/" TEMPORARY "%08" PRIx32 "%08" PRIx32, folder,
              arc4random(), arc4random());
-    e = make_folders(b, folder, inherited);
+    e = make_folders(b, folder);
     fd = e < 0 ? e : file_create(AT_FDCWD, temporary);
     if (fd < 0)
         return fail(c, fd == -ENOENT ? -ENODEV : fd, "write to", folder);
-    if (inherited != 0)
-        (void)fchmod(fd, 0600 | (inherited & 0044));
+    private_grant(fd, AT_FDCWD, temporary);
     e = file_write_paced(&(struct file_pace){ 0 }, fd, data, o->bytes, 0) ?: file_sync(fd);
     /* A check of the object is to read the disk, and not our own pages. */
     (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);

@@ -20,6 +20,7 @@
 
 #include "base/clock.h"
 #include "base/file.h"
+#include "base/private_file.h"
 #include "deliver/target/attempt.h"
 
 #define RECORD_BYTES_MAX (256 * 1024)
@@ -45,7 +46,7 @@ static void file_disconnect(struct target *t)
 
 static int file_open(struct target *t)
 {
-    const int flags = O_RDWR | O_CREAT | O_APPEND | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC;
+    const int flags = O_RDWR | O_APPEND | O_NOFOLLOW | O_NONBLOCK;
     struct file *f = t->state;
     struct stat st;
 
@@ -53,7 +54,7 @@ static int file_open(struct target *t)
     f->dir = open(t->host->config->files_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (f->dir < 0)
         return -errno;
-    f->fd = openat(f->dir, t->o->file, flags, 0640);
+    f->fd = private_open(f->dir, t->o->file, flags);
     if (f->fd < 0) {
         const int e = -errno;
 
