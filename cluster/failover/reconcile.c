@@ -294,7 +294,9 @@ static int open_next(struct cluster *c)
     }
     r->reader = (struct reconcile_reader){ .sieve = c->sieve, .request = &r->request };
     e = f->error != 0 ? f->error : orphan_reader_open(&r->reader.file, c->config.dir, f->name);
-    if (e == 0 && memcmp(f->head.cluster_id, c->state.cluster_id, sizeof f->head.cluster_id) != 0)
+    /* A restored cluster also takes the files of the cluster with which its log began. */
+    if (e == 0 && memcmp(f->head.cluster_id, c->state.cluster_id, sizeof f->head.cluster_id) != 0 &&
+        memcmp(f->head.cluster_id, state_log_id(&c->state), sizeof f->head.cluster_id) != 0)
         return end(c, -EINVAL, "node %u: %s is of another cluster", c->config.node, f->name);
     if (e < 0)
         return end(c, e, "node %u: %s cannot be read: %s", c->config.node, f->name,

@@ -5,6 +5,7 @@ What only the lost region had is made by taking events while the other one is do
 what was sent to it in its sockets.)
 """
 import base64
+import filecmp
 import json
 import os
 import signal
@@ -20,7 +21,6 @@ from sluice_cluster import Cluster
 from sluice_node import (BIN, WORK, Stream, ev, expect, expect_equal, fields_of, mount_tmpfs, only_reason, trade,
                          wait_until, wire)
 from stalls import StallMeter, excused_by_stall, repeat_after_stall
-from terminal import at_terminal
 
 seed, _ = seeded()
 LATER = {wire.NOT_LEADER, wire.OVERLOADED, wire.STOPPING, wire.REGION_UNREACHABLE}
@@ -194,10 +194,19 @@ def test_lost_by_kill():
     log = log_of(cluster[1])
     expect(not any(source == "alone" for source, _ in log), "what region 1 had alone is in the log")
     expect(cluster[4].status().applied_index < lost, "the log has grown past the backup")
-    expect_equal(cluster[4].json("backup", backup, "--dry-run")["events"], 30, "what the backup would lose")
-    no = at_terminal(cluster[4], b"n", "backup", backup)
-    expect(no.returncode == 4 and b"loses 30 events, taken from" in no.stderr, no)
-    expect(b"a failover has removed" in cluster[4].cli("backup", backup).stderr, "the backup says what it replaces")
+    expect_equal(cluster[4].json("backup", backup, "--dry-run")["events"], 30, "what the backup would set aside")
+    aside = os.path.join(backup, f"cut-1-{lost}")
+    open(blocker := os.path.join(backup, "cut.tmp"), "wb").close()
+    expect(b"cannot be kept aside" in cluster[4].cli("backup", backup, code=4).stderr, "a run that cannot keep them")
+    expect_equal(cluster[4].json("backup", backup, "--dry-run")["events"], 30, "what that run has left")
+    os.remove(blocker)
+    done = cluster[4].cli("backup", backup, "--json")
+    expect(b"with 30 events, taken from" in done.stderr and json.loads(done.stdout)["setAside"] in aside, done)
+    expect("setAside" not in cluster[2].json("backup", backup), "the next run has set something aside")
+    restored = cluster[4].json("restore", "--from", aside, "--to", aside + "-restored", "--verify")
+    expect_equal(restored["lastIndex"], lost, "what is set aside is a whole backup")
+    (orphan,) = os.listdir(os.path.join(backup, "orphans"))
+    expect(filecmp.cmp(*(os.path.join(d, "orphans", orphan) for d in (backup, cluster[2].data)), shallow=False), orphan)
     expect(b"alone" not in cluster[4].cli("query", "--dir", backup, "--group-by", "source").stdout, "in the backup")
     files = as_json(2, "orphans")["orphans"]
     expect_equal(sorted(f["node"] for f in files), [1, 2, 3], "who has set something aside")
@@ -236,6 +245,8 @@ def test_lost_by_kill():
                  "the last commands")
     expect("28 events were missing and are in the log now" in results[-2]["result"], results[-2])
     expect_equal({f["reconciled"] for f in as_json(2, "orphans")["orphans"]}, {True}, "reconciled")
+    cluster[2].cli("backup", backup)
+    expect_equal(os.listdir(os.path.join(backup, "orphans")), [orphan.replace("orphan", "reconciled")], "in the backup")
     all_well()
     log = log_of(cluster[3])
     expect_equal(sorted(ident for source, ident in log if source == "alone"),

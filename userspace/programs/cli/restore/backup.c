@@ -15,6 +15,7 @@
 #include "cli/common/cli.h"
 #include "cli/common/confirm.h"
 #include "cli/files/log_dir.h"
+#include "cli/restore/backup_aside.h"
 #include "cli/restore/backup_keys.h"
 #include "cli/files/state_dir.h"
 #include "cli/restore/backup_note.h"
@@ -53,6 +54,8 @@ struct backup {
     uint64_t replaced; /* the last record of the backup, if a failover has removed it; or 0 */
     uint64_t replaced_epoch;
     uint64_t kept; /* the last record that this failover has left; 0: not known */
+    char aside[BACKUP_ASIDE_NAME_BYTES]; /* where this run has kept the removed records; or empty */
+    char data_dir[PATH_MAX];             /* of the node */
 };
 
 #define FLAG_STRUCT struct backup
@@ -65,9 +68,9 @@ static const struct flag flags[] = {
       "node's file system" },
     { "skip-archived", NULL, FLAG_BOOL(skip_archived), "skip the events that only the bucket has" },
     { "dry-run", NULL, FLAG_BOOL(dry_run),
-      "only show which events DIR would lose because a failover removed them\n"
-      "from the cluster" },
-    { "yes", NULL, FLAG_BOOL(yes), "do not ask before DIR loses such events" },
+      "only show which events of DIR a failover has removed from the cluster;\n"
+      "a run keeps them in DIR/cut-EPOCH-INDEX" },
+    { "yes", NULL, FLAG_BOOL(yes), "no effect, because a backup deletes no events" },
     { .name = NULL },
 };
 
@@ -232,10 +235,11 @@ static int print(const struct backup *b, const struct log_copied *r)
     hex_put(digest, r->digest, sizeof r->digest);
     if (b->common.json)
         return cli_print_json(
-            json_pack("{s:I, s:I, s:I, s:s, s:I, s:I, s:I}", "firstIndex", (json_int_t)r->first,
-                      "lastIndex", (json_int_t)r->index, "timeNs", (json_int_t)r->time_ns, "digest",
-                      digest, "copiedFrom", (json_int_t)r->from, "copiedBytes",
-                      (json_int_t)(r->bytes - r->shared), "sharedBytes", (json_int_t)r->shared),
+            json_pack("{s:I, s:I, s:I, s:s, s:I, s:I, s:I, s:s*}", "firstIndex",
+                      (json_int_t)r->first, "lastIndex", (json_int_t)r->index, "timeNs",
+                      (json_int_t)r->time_ns, "digest", digest, "copiedFrom", (json_int_t)r->from,
+                      "copiedBytes", (json_int_t)(r->bytes - r->shared), "sharedBytes",
+                      (json_int_t)r->shared, "setAside", b->aside[0] != '\0' ? b->aside : NULL),
             CLI_OK);
     printf("%s has everything up to record %" PRIu64 ", of %s; %s copied", b->target.path, r->index,
            cli_time(time, r->time_ns), cli_bytes(bytes, r->bytes - r->shared));
@@ -311,28 +315,41 @@ static void count_replaced(const struct backup *b, struct replaced *ret)
     log_reader_close(nodes);
 }
 
-/* Returns -1 if the backup is to be made, or an exit code. */
-static int confirm_replaced(const struct backup *b)
+static int print_dry_run(const struct backup *b)
 {
-    char amount[CONFIRM_TEXT_BYTES], what[2 * CONFIRM_TEXT_BYTES];
+    char amount[CONFIRM_TEXT_BYTES];
     struct replaced r = { 0 };
 
     if (b->replaced > 0)
         count_replaced(b, &r);
-    snprintf(what, sizeof what, "The backup %s %s.%s", b->dry_run ? "would lose" : "loses",
-             confirm_amount(amount, r.events, "event", "taken", r.from_ns, r.to_ns),
-             r.events > 0
-                 ? " A failover has cut them from the log; give another directory to keep them."
-                 : "");
-    if (!b->dry_run)
-        return r.events > 0 ? confirm(b->yes, CONFIRM_GOES_ON, what) ?: -1 : -1;
     if (b->common.json)
         return cli_print_json(json_pack("{s:b, s:I, s:I, s:I}", "removed", false, "events",
                                         (json_int_t)r.events, "fromTimeNs", (json_int_t)r.from_ns,
                                         "toTimeNs", (json_int_t)r.to_ns),
                               CLI_OK);
-    puts(what);
+    printf("The backup would set aside %s.%s\n",
+           confirm_amount(amount, r.events, "event", "taken", r.from_ns, r.to_ns),
+           r.events > 0 ? " A failover has cut them from the log." : "");
     return cli_finish(CLI_OK);
+}
+
+/* The backup may have the only copy of the records that the run will replace. They are kept even if
+ * no event is counted, because they may be withdrawals, or lie before a damaged record. */
+static int keep_replaced(struct backup *b)
+{
+    char amount[CONFIRM_TEXT_BYTES];
+    struct replaced r = { 0 };
+    const int rc = backup_aside_keep(&b->target, b->replaced_epoch, b->replaced, b->aside);
+
+    if (rc != CLI_OK)
+        return rc;
+    count_replaced(b, &r);
+    return cli_error(CLI_OK,
+                     "warning: a failover has removed the backup's last records from the cluster, "
+                     "with %s. They are kept in %s/%s: see "
+                     "docs/operate/backup.md#after-a-failover",
+                     confirm_amount(amount, r.events, "event", "taken", r.from_ns, r.to_ns),
+                     b->target.path, b->aside);
 }
 
 /* The events of a pack that was given up may be in the node's log a second time. That stays so when
@@ -371,6 +388,8 @@ static int copy(struct backup *b)
     int rc = b->target.was != COPY_TARGET_NEW ? check_loss(b) : CLI_OK;
 
     rc = rc ?: backup_keys_choose(&b->target, b->access->ring != NULL, &c, hash_key);
+    if (rc == CLI_OK && b->replaced > 0)
+        rc = keep_replaced(b);
     if (rc != CLI_OK)
         return rc;
     /* This is quick before the copy, while the node still has a checkpoint near the last record. */
@@ -386,11 +405,6 @@ static int copy(struct backup *b)
         rc = copy_dir_finish(&b->target, b->log_id, copied.term);
     if (rc != CLI_OK)
         return rc;
-    if (b->replaced > 0)
-        fprintf(stderr,
-                "a failover has removed the last records that the backup had, up to %" PRIu64
-                "; it has those of the cluster now\n",
-                b->replaced);
     note.time_ns = complete_until_ns(b, &copied);
     note.index = copied.index;
     note.epoch = copied.term >> CLUSTER_EPOCH_SHIFT;
@@ -399,6 +413,8 @@ static int copy(struct backup *b)
     rc = backup_note_write(&note, b->target.path);
     if (rc == CLI_OK)
         rc = copy_dir_end(&b->target);
+    if (rc == CLI_OK)
+        rc = backup_aside_orphans(&b->target, b->data_dir, c.encrypt != NULL);
     return rc == CLI_OK ? print(b, &copied) : rc;
 }
 
@@ -413,10 +429,8 @@ static void warn_of_spills(const struct backup *b)
                        ? CLI_OK
                        : cli_call(&b->common, &r, ADMIN_BODY_CLUSTER_STATUS,
                                   sluice_v1_ClusterStatusResponse_fields, s);
-    char data_dir[PATH_MAX];
 
-    strcpy(data_dir, b->node.path);
-    if (spill_directory_exists(dirname(data_dir)))
+    if (spill_directory_exists(b->data_dir))
         cli_error(CLI_OK,
                   "warning: the backup lacks the datagrams in the node's spill: run it again "
                   "after their replay");
@@ -459,13 +473,16 @@ int backup_main(int argc, char **argv)
         rc = log_dir_access(cli_config_file(&b.common), NULL, &b.access)
                  ?: node_log_open(&b.node, &b.common);
     if (rc == CLI_OK) {
+        char log[PATH_MAX];
+
+        strcpy(b.data_dir, dirname(strcpy(log, b.node.path)));
         warn_of_spills(&b);
         rc = check_target(&b);
     }
     if (rc == CLI_OK && !(b.dry_run && b.target.was == COPY_TARGET_NEW))
         rc = open_target(&b);
-    if (rc == CLI_OK && (rc = confirm_replaced(&b)) < 0)
-        rc = copy(&b);
+    if (rc == CLI_OK)
+        rc = b.dry_run ? print_dry_run(&b) : copy(&b);
     if (b.node.status.unconfirmed && (rc == CLI_OK || rc == CLI_REFUSED))
         rc = fail_unconfirmed(&b.node.status);
     copy_dir_close(&b.target);

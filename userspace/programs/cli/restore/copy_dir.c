@@ -230,6 +230,13 @@ int copy_dir_end(const struct copy_dir *d)
     return e < 0 ? cli_error(CLI_REFUSED, "%s: %s", d->path, strerror(-e)) : CLI_OK;
 }
 
+bool copy_dir_holds_records(const char *name)
+{
+    const char *dot = strrchr(name, '.');
+
+    return dot != NULL && (strcmp(dot, ".seg") == 0 || strcmp(dot, ".pack") == 0);
+}
+
 uint64_t copy_dir_bytes(const char *log)
 {
     DIR *dir = opendir(log);
@@ -238,10 +245,7 @@ uint64_t copy_dir_bytes(const char *log)
     struct stat st;
 
     while (dir != NULL && (e = readdir(dir)) != NULL) {
-        const char *dot = strrchr(e->d_name, '.');
-
-        if (dot != NULL && (strcmp(dot, ".seg") == 0 || strcmp(dot, ".pack") == 0) &&
-            fstatat(dirfd(dir), e->d_name, &st, 0) == 0)
+        if (copy_dir_holds_records(e->d_name) && fstatat(dirfd(dir), e->d_name, &st, 0) == 0)
             bytes += (uint64_t)st.st_size;
     }
     if (dir != NULL)

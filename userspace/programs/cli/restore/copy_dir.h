@@ -56,6 +56,8 @@ void copy_dir_close(struct copy_dir *d);
 /* Was a copy begun in this directory, and never completed? */
 bool copy_dir_is_unfinished(const char *path);
 
+/* Is this file of a log's directory a segment or a pack? */
+bool copy_dir_holds_records(const char *name);
 /* The size of the segment files in a log's directory. */
 uint64_t copy_dir_bytes(const char *log);
 
