@@ -26,7 +26,6 @@
 #include "net/fault.h"
 #include "net/trades/trade_lease.h"
 
-#define RETENTION_DAYS  365u            /* in a new cluster, until an operator says otherwise */
 #define RETRY_NS        (1 * NS_PER_MS) /* until work without room is tried again */
 #define CHANGE_RETRY_NS (5 * NS_PER_MS) /* a change of members, for what time alone changes */
 
@@ -35,11 +34,9 @@
 
 static struct proposal *genesis_new(struct cluster *c)
 {
-    sluice_v1_Genesis g = { .created_ns = log_time_now(c),
-                            .format = BLOCK_VERSION,
-                            .retention_days = RETENTION_DAYS,
-                            .packs = true,
-                            .tree = true };
+    sluice_v1_Genesis g = {
+        .created_ns = log_time_now(c), .format = BLOCK_VERSION, .packs = true, .tree = true
+    };
     uint8_t bytes[sluice_v1_Genesis_size];
     size_t n;
 

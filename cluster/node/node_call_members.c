@@ -49,7 +49,7 @@ const char *node_newcomer(const struct cluster *c, uint32_t node, const char *pl
     /* It would refuse a log with LOG_POSITIONS, and skip settings for good. All members of this
      * release may write those at any time, and one that has not been there lately may have. */
     if (s->copies == sluice_v1_NodeStatus_Copies_UNKNOWN &&
-        (c->engine->positions_index != 0 || c->engine->genesis.retention_days != 0 ||
+        (c->engine->positions_index != 0 || version_genesis_has_settings(&c->engine->genesis) ||
          (c->peers != NULL && peers_lacking(c->peers, PEER_VERSION_POSITIONS) == 0)))
         return older;
     /* The same holds for all that came with mappings, flows and packs, and after them. */

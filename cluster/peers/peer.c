@@ -84,7 +84,8 @@ uint64_t peers_connected_ns(const struct peers *p, uint16_t node)
  * such an entry, takes no node of an earlier release. */
 static bool log_shows_upgrade(const struct engine *g)
 {
-    return g->genesis.retention_days != 0 || g->positions_index != 0 || g->begins_entry != 0;
+    return version_genesis_has_settings(&g->genesis) || g->positions_index != 0 ||
+           g->begins_entry != 0;
 }
 
 static uint16_t member_version(const struct peers *p, const struct peer_out *o)

@@ -38,6 +38,11 @@ struct cluster_lack cluster_lack(uint32_t lacking)
     return ret;
 }
 
+bool version_genesis_has_settings(const sluice_v1_Genesis *g)
+{
+    return g->retention_days != 0 || g->packs;
+}
+
 void version_take(struct cluster *c)
 {
     const struct engine *g = c->engine;

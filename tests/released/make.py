@@ -343,8 +343,8 @@ def rollbacks(target: str) -> None:
     for name in "early", "late":  # new names, whose members have results from before the restore
         with contextlib.closing(feed_member(node, name, last_generation=generations[-1])) as member:
             next(iter(member.batches()))
-    node.cli("config", "set", "retention.days.quote", "1")
-    node.cli("log", "prune", "--confirm-clock")
+    node.cli("config", "set", "retention.days.quote", "1", "--yes")
+    node.cli("log", "prune", "--confirm-clock", "--yes")
     wait_until(lambda: int(node.cli("query", "--count").stdout) == 11, "the quotes have expired")
     early = leave_at_report("early")
     fill_until_checkpoint(node)

@@ -90,7 +90,7 @@ def test_retention():
     node.stop()
     with node:
         node.cli("log", "prune", "--confirm-clock")
-        node.cli("config", "set", "retention.days.quote", "2")
+        node.cli("config", "set", "retention.days.quote", "2", "--yes")
         wait_until(lambda: node.status().table.rows == 10, "the quotes have left the table")
     with node:
         new = stored(node.port, trades("new", 1)).index

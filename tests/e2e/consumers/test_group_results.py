@@ -35,8 +35,8 @@ def wait_until_free(node: Node) -> None:
 
 
 def expire(node: Node, key: str, left: int) -> None:
-    node.cli("config", "set", key, "1")
-    node.cli("log", "prune", "--confirm-clock")
+    node.cli("config", "set", key, "1", "--yes")
+    node.cli("log", "prune", "--confirm-clock", "--yes")
     wait_until(lambda: int(node.cli("query", "--count").stdout) == left, "the old events have expired")
 
 

@@ -53,6 +53,31 @@ def test_new_clusters_begin_finished():
 
 
 @needs_releases
+@pytest.mark.parametrize("chosen, later_changes, days", [(None, 0, "0"), ("90", 0, "90"), ("365", 0, "365"),
+                                                         ("365", 40, "365")])
+def test_the_finish_lifts_only_a_year_that_nobody_chose(chosen: str | None, later_changes: int, days: str) -> None:
+    def limits() -> list[str]:
+        return [node.json("config", "get", key)[0]["value"] for key in ("retention.days", "retention.days.quote")]
+    node = Node(f"year-{chosen}-{later_changes}")
+    node.binaries = earlier("0.8")
+    with node:
+        node.set("retention.days.quote", "365")
+        if chosen:
+            node.set("retention.days", chosen)
+        for n in range(later_changes):  # the node's memory and its log lose the choice, so only the trail has it
+            node.set("skew.future_ms", str(60001 + n))
+        node.cli("log", "prune", "--before", str(stored(node.port, [trade("old", b"1")]).index), "--yes")
+    node.binaries = BIN
+    with node:
+        assert limits() == [chosen or "365", "365"]
+        assert (b"no longer expire" in node.cli("cluster", "upgrade", "finish").stdout) == (chosen is None)
+        assert limits() == [days, "365"]
+        node.set("retention.days", "365")
+        assert b"no longer expire" not in node.cli("cluster", "upgrade", "finish").stdout
+        assert limits() == ["365", "365"]
+
+
+@needs_releases
 def test_back_to_the_second_release():
     """a node of 0.2 writes no trail, bar or pack before the upgrade is finished, and so can go back"""
     node = Node("second", log__segment_bytes="1MiB")

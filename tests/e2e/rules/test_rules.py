@@ -310,8 +310,8 @@ def test_expired():
     old.stop()
     old.start()
     send(old, "aging", [1])
-    old.cli("config", "set", "retention.days.trade", "5")
-    old.cli("log", "prune", "--confirm-clock")
+    old.cli("config", "set", "retention.days.trade", "5", "--yes")
+    old.cli("log", "prune", "--confirm-clock", "--yes")
     put(old, "aging", "aging", {"file": "aging.jsonl"}, "--from", "first")
     expect("expired before the rule came" in (reaches(old, "aging", delivered=1).get("error") or ""),
            "the rule says nothing")

@@ -118,7 +118,7 @@ def test_all_clocks_are_corrected():
 
 @pytest.mark.full  # it waits for a minute
 def test_idle_hours_are_no_leap():
-    """after half a day, the leader moves the log's time, since its events will expire"""
+    """after half a day, the leader moves the log's time, so that a later limit finds no leap"""
     jump = pathlib.Path(WORK, "idle")
     c = cluster_with("idle", *[wrong_clock(13 * HOUR_S, str(jump))] * 3, audit__sign_interval_s=0,
                      log__segment_age_s_max=DAY_S)  # a checkpoint or a seal would move the time, too
@@ -154,6 +154,7 @@ def test_alone():
     jump = pathlib.Path(WORK, "alone")
     node = Node("single")
     node.start(wrong_clock(YEARS_S, str(jump)))
+    node.set("retention.days", "365")
     send(node, "before")
     jump.touch()
     send(node, "during", shift_s=YEARS_S)
@@ -189,6 +190,7 @@ def test_young_log_and_a_wrong_start():
     """a start with a wrong clock lets nothing expire, also before the log's time was ever found right"""
     node = Node("young", log__segment_age_s_max=1)
     with node:
+        node.set("retention.days", "365")
         send(node, "young")
         wait_until(lambda: fill(node) and list(pathlib.Path(node.data, "log").glob("*.idx")), "a segment is sealed")
     node.start(wrong_clock(YEARS_S))
@@ -212,6 +214,7 @@ def test_young_log_whose_beginning_is_archived():
     bucket.mkdir()
     node = Node("young-archived", archive__url=str(bucket), **EAGER)
     with node:
+        node.set("retention.days", "365")
         freed(node, send(node, "young"))
     away = bucket.rename(bucket.with_name("young-away"))
     node.start(wrong_clock(YEARS_S))
@@ -227,6 +230,7 @@ def log_ahead(name, shift_s):
     """A running node with a right clock, whose log was dated ahead after its first ten events."""
     node = Node(name, log__segment_age_s_max=1, log__segment_bytes="1MiB")
     with node:
+        node.set("retention.days", "365")
         send(node, "before")
     node.start(wrong_clock(shift_s))
     send(node, "during", shift_s=shift_s)
@@ -345,6 +349,7 @@ def aged(name):
     """A running node that has taken ten trades ten days ago, ten quotes three days ago, and ten trades now."""
     node = Node(name)
     node.start(wrong_clock(-10 * DAY_S))
+    node.set("retention.days", "365")
     send(node, "old", shift_s=-10 * DAY_S)
     node.stop()
     node.start(wrong_clock(-3 * DAY_S))
@@ -362,7 +367,7 @@ def days_ago(answer, key):
 
 
 def test_settings_ask():
-    """a setting that removes events says how many and from when, asks at a terminal, and lets a script go on"""
+    """a setting that removes events says how many and from when, asks at a terminal, and needs --yes in a script"""
     node = aged("settings")
     node.cli("log", "prune", "--confirm-clock")
     for key, value, wanted in ("days", "2", (20, 10, 2)), ("days", "5", (10, 10, 5)), ("days.quote", "1", (10, 3, 1)):
@@ -374,7 +379,9 @@ def test_settings_ask():
     expect(no.returncode == 4 and b"removes 10 events, taken from" in no.stderr and b"Go on?" in no.stderr, no)
     expect_equal(count(node), 30, "events after dry runs and a no")
     expect_equal(at_terminal(node, b"y", "config", "set", "retention.days", "5").returncode, 0, "a yes")
-    expect(b"removes 10 events" in node.cli("config", "set", "retention.days", "2").stderr, "a script is told")
+    expect(b"removes 10 events" in node.cli("config", "set", "retention.days", "2", code=2).stderr, "a script is told")
+    expect_equal(count(node), 20, "events after a script without --yes")
+    node.cli("config", "set", "retention.days", "2", "--yes")
     expect_equal(count(node), 10, "events")
     node.stop()
 

@@ -111,7 +111,7 @@ def test_defaults():
     load.goes_on(node)
     load.fill(node)
     first = node.status().first_index
-    node.cli("config", "set", "retention.disk_percent", "50")
+    node.cli("config", "set", "retention.disk_percent", "50", "--yes")
     wait_until(lambda: node.status().first_index > first, "retention moves the beginning")
     load.goes_on(node)
     load.check(node)
@@ -352,7 +352,7 @@ def test_one_falls_behind():
     expect(leader.status().disk_full and leader.status().role == "follower", "it has handed over the lead")
     wait_until(lambda: probe(leader, "caught-up") == 503, "it counts as down")
     others[0].cli("cluster", "ok-to-stop", code=1)
-    others[0].insist("config", "set", "retention.disk_percent", "70")
+    others[0].insist("config", "set", "retention.disk_percent", "70", "--yes")
     recovers(cluster, load)
 
 

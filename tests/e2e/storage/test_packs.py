@@ -103,7 +103,7 @@ def test_retention():
         node.set("log.packs", "off")
         send_singly(node, "new", 200)
         node.set("retention.days", "2")
-        node.cli("log", "prune", "--confirm-clock")
+        node.cli("log", "prune", "--confirm-clock", "--yes")
         expect_equal(node.cli("query", "--count").stdout, b"200\n", "events that are left")
         wait_until(lambda: node.status().first_index > 1, "the log begins later")
         send_singly(node, "next", 200)  # the engine forgets with the next checkpoint

@@ -90,7 +90,8 @@ def test_age():
     start_at(node, -400 * DAY_S)
     node.set("log.packs", "off")  # it looks at the files; test_packs.py has the same with packs
     days = [s["value"] for s in node.json("config", "get", "retention.days")]
-    expect_equal(days, ["365"], "a new cluster keeps a year")
+    expect_equal(days, ["0"], "a new cluster keeps everything")
+    node.cli("config", "set", "retention.days", "365")
     send(node, "first", 10)
     seal(node, "filler")
     node.stop()
@@ -106,7 +107,8 @@ def test_age():
     said = wait_until(lambda: node.json("status")["retention"]["clock"], "the status tells of the leap")
     expect("--confirm-clock" in said, said)
     expect({"first", "second", "trades", "quotes"} <= set(seen(node)), seen(node))
-    node.cli("log", "prune", "--confirm-clock")
+    node.cli("log", "prune", "--confirm-clock", code=2)
+    node.cli("log", "prune", "--confirm-clock", "--yes")
     wait_until(lambda: node.status().first_index > 1, "retention has moved the beginning, which would end a tail")
     left = seen(node)
     expect("first" not in left and "second" not in left and {"trades", "quotes"} <= set(left), left)
@@ -115,8 +117,8 @@ def test_age():
     node.stop()
 
     start_at(node, 0)
-    node.cli("config", "set", "retention.days.quote", "5")
-    node.cli("log", "prune", "--confirm-clock")
+    node.cli("config", "set", "retention.days.quote", "5", "--yes")
+    node.cli("log", "prune", "--confirm-clock", "--yes")
     left = seen(node)
     expect("quotes" not in left and "trades" in left, left)
     expect_equal((count(node, "--type", "quote"), count(node, "--source", "trades")), (0, 10), "counts")
@@ -147,6 +149,7 @@ def test_leap_while_running():
     node = Node("leap")
     jump = node.data + ".jump"
     node.start(wrong_clock(2 * DAY_S, once=jump))
+    node.set("retention.days", "365")
     send(node, "before", 1)
     node.cli("log", "prune", "--confirm-clock")
     open(jump, "wb").close()
@@ -187,7 +190,7 @@ def test_expired_in_front_of_a_reader():
     node.stop()
     start_at(node, 0)
     send(node, "new", 1)
-    node.cli("log", "prune", "--confirm-clock")
+    node.cli("log", "prune", "--confirm-clock", "--yes")
     trades = list(range(1, 12, 2))
     only = '{"source": ["mixed"]}'
 
@@ -275,7 +278,7 @@ def test_size():
     # The log grows by a few records after the dry run, so the limit lies in the middle of a segment.
     limit_mib = sum(os.path.getsize(os.path.join(node.data, "log", name)) for name in full[-16:]) // 2**20 + 3
     would = node.json("config", "set", "retention.bytes", "%dMiB" % limit_mib, "--dry-run")
-    change = node.json("config", "set", "retention.bytes", "%dMiB" % limit_mib)  # the leader looks at once
+    change = node.json("config", "set", "retention.bytes", "%dMiB" % limit_mib, "--yes")  # the leader looks at once
     expect_equal(change["value"], str(limit_mib * 2**20), "what is stored")
     wait_until(lambda: node.json("status")["firstIndex"] > 1, "the oldest events go")
     left = count(node)

@@ -659,8 +659,8 @@ static void a_node_of_an_earlier_release_gets_no_log_that_it_does_not_know(void 
     struct member m;
 
     (void)state;
-    assert_non_null(node_newcomer(c, 4, "h:7004", &s, &m)); /* it would skip retention.days */
-    c->engine->genesis.retention_days = 0; /* as if that release had begun the cluster */
+    assert_non_null(node_newcomer(c, 4, "h:7004", &s, &m)); /* it would skip log.packs */
+    c->engine->genesis.packs = false; /* as if that release had begun the cluster */
     assert_null(node_newcomer(c, 4, "h:7004", &s, &m));
     assert_non_null(p);
     assert_int_equal(propose_entry(c, p), 0);

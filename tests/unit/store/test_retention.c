@@ -405,6 +405,23 @@ static void a_log_that_is_ahead_lets_nothing_expire_early(void **state)
     assert_int_equal(x.since_ns_max, facts.unix_ns - 30 * DAY);
 }
 
+static void the_time_is_tracked_for_a_later_limit_but_not_across_a_leap(void **state)
+{
+    struct plan_facts facts;
+
+    (void)state;
+    fill_days();
+    facts = facts_now();
+    facts.tracks_time = true;
+    facts.clock_ns -= 2 * HOUR;
+    assert_int_equal(plan_of(&facts).clock_ns, facts.record_ns);
+    facts.clock_ns -= DAY;
+    assert_int_equal(plan_of(&facts).clock_ns, 0);
+    assert_false(plan_of(&facts).clock_leaps); /* it is reported only once a limit is set */
+    expire(0, 365);
+    assert_true(plan_of(&facts).clock_leaps);
+}
+
 static void the_clock_is_found_right_once_an_hour_and_only_if_something_can_expire(void **state)
 {
     struct plan_facts facts;
@@ -532,6 +549,7 @@ int main(void)
         cmocka_unit_test_setup(an_old_log_is_believed_unless_its_settings_are_as_old, set_up),
         cmocka_unit_test_setup(
             the_clock_is_found_right_once_an_hour_and_only_if_something_can_expire, set_up),
+        cmocka_unit_test_setup(the_time_is_tracked_for_a_later_limit_but_not_across_a_leap, set_up),
         cmocka_unit_test_setup(what_lies_below_the_beginning_is_gone_whatever_its_age, set_up),
         cmocka_unit_test_setup(a_stored_event_is_found_to_be_expired_by_its_type, set_up),
         cmocka_unit_test_setup(only_the_want_of_room_passes_a_hold, set_up),

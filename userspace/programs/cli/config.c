@@ -288,7 +288,7 @@ static const struct config_command {
                  "empty VALUE restores the default. See docs/reference/settings.md.\n"
                  "\n"
                  "Lowering a retention setting permanently deletes events, so try --dry-run\n"
-                 "first. Without a terminal, the command does not ask for confirmation.\n",
+                 "first. In a script, a change that deletes events needs --yes.\n",
         .options = "dry-run|yes",
         .ignores = SUBCOMMAND_ALL_OPTIONS,
         .examples = "  sluice config set type.news 64\n"

@@ -28,8 +28,8 @@
  *                                         before it; rounded down to a power of two
  *   risk.price, .size, .spread, .book     0..100: the highest score that each can have alone; 100,
  *                                         60, 80 and 50
- *   retention.days       0..36500         0, and in a new cluster 365: so many days after the log
- *                                         took it, an event is forgotten; 0: never
+ *   retention.days       0..36500         0: never; else so many days after the log took it, an
+ *                                         event is forgotten
  *   retention.days.<type>  0..36500       the same for one type; not listed: as retention.days
  *   retention.bytes      0 | 67108864..   0: no limit; else the oldest events go when the log is
  *                                         larger

@@ -148,8 +148,9 @@ static uint64_t judge_clock(struct plan *p, const struct plan_facts *f)
 {
     const uint64_t clock_ns = f->clock_ns > 0 ? f->clock_ns : first_clock_ns(f);
 
-    p->trusted_ns = any_expires(f->settings) ? clock_ns : 0;
-    p->clock_leaps = last_ns(f) > clock_ns + EXPIRY_DAY_NS && any_expires(f->settings);
+    p->expires = any_expires(f->settings);
+    p->trusted_ns = p->expires || f->tracks_time ? clock_ns : 0;
+    p->clock_leaps = last_ns(f) > clock_ns + EXPIRY_DAY_NS && p->expires;
     return expiry_time_ns(last_ns(f), clock_ns);
 }
 
@@ -162,8 +163,8 @@ static void step_clock(struct plan *p, const struct plan_facts *f, uint64_t olde
 
     if (f->clock_ns == 0 && f->begun_ns > 0 && last_ns(f) > f->begun_ns + EXPIRY_DAY_NS)
         return;
-    if (before_ns > 0 && !p->clock_leaps && last_ns(f) >= before_ns + PLAN_CLOCK_STEP_NS &&
-        any_expires(f->settings))
+    if (before_ns > 0 && p->trusted_ns != 0 && last_ns(f) <= p->trusted_ns + EXPIRY_DAY_NS &&
+        last_ns(f) >= before_ns + PLAN_CLOCK_STEP_NS)
         p->clock_ns = last_ns(f);
 }
 

@@ -121,5 +121,5 @@ int confirm_expiry(const struct cli_options *o, const sluice_v1_PruneRequest *r,
     if (response.code == 0 && goes.events == 0 && !is_doubtful)
         return -1;
     *ret_agreed = yes || isatty(STDIN_FILENO);
-    return confirm(yes, is_doubtful ? CONFIRM_NEEDS_YES : CONFIRM_GOES_ON, what) ?: -1;
+    return confirm(yes, CONFIRM_NEEDS_YES, what) ?: -1;
 }

@@ -17,9 +17,9 @@
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "base/report.h"
-#include "client/sluice.h"
 #include "daemon/answer/operate_blocked.h"
 #include "daemon/answer/operate_reconcile.h"
+#include "daemon/answer/operate_upgrade.h"
 #include "daemon/state/operate.h"
 #include "serve/cluster/datagrams.h"
 #include "audit/trail/trail.h"
@@ -625,24 +625,6 @@ static int do_reconcile(struct pipeline *p, const struct admin_asker *asker,
     return e;
 }
 
-static int do_finish_upgrade(struct pipeline *p, const struct admin_asker *asker,
-                             sluice_v1_ClusterDone *ret, char error[ADMIN_ERROR_BYTES])
-{
-    sluice_v1_Audit audit = { .time_ns = clock_unix_ns(),
-                              .command = "finish the upgrade to " SLUICE_VERSION,
-                              .result = "done" };
-    char sentence[LOG_ERROR_BYTES];
-    int64_t index;
-
-    pipeline_actor(p, asker, audit.actor, sizeof audit.actor);
-    index = cluster_finish_upgrade(p->cluster, &audit, sentence);
-    if (index < 0)
-        return refuse(error, (int)index, "%s", sentence);
-    snprintf(ret->sentence, sizeof ret->sentence,
-             "the upgrade to " SLUICE_VERSION " is finished: no node can go back");
-    return 0;
-}
-
 int pipeline_recovery(struct pipeline *p, const sluice_v1_RecoveryRequest *asked,
                       const struct admin_asker *asker, sluice_v1_ClusterDone *ret,
                       char error[ADMIN_ERROR_BYTES])
@@ -655,7 +637,7 @@ int pipeline_recovery(struct pipeline *p, const sluice_v1_RecoveryRequest *asked
     case sluice_v1_RecoveryRequest_Kind_RECONCILE:
         return do_reconcile(p, asker, ret, error);
     case sluice_v1_RecoveryRequest_Kind_FINISH_UPGRADE:
-        return do_finish_upgrade(p, asker, ret, error);
+        return pipeline_finish_upgrade(p, asker, ret, error);
     default:
         return refuse(error, -EINVAL, "no such request");
     }

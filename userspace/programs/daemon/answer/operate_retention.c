@@ -20,6 +20,7 @@
 #include "base/text.h"
 #include "base/text_fault.h"
 #include "cluster/node/packer_limits.h"
+#include "cluster/wire/peer_frame.h"
 #include "config/settings/settings_spelling.h"
 #include "daemon/state/operate.h"
 #include "query/engine/backlog.h"
@@ -171,6 +172,7 @@ static int plan_segments(struct pipeline *p, const struct cluster_status *c, uin
                             .letters = copy->letters,
                             .log_bytes = c->log_bytes,
                             .unused_bytes = c->log_bytes - c->content_bytes,
+                            .tracks_time = cluster_writes(p->cluster, PEER_VERSION_DEFAULTS),
                             .segment = segments_get,
                             .arg = segments };
     char names[RETENTION_NAMES_BYTES];
@@ -340,7 +342,7 @@ void retention_status(struct pipeline *p, sluice_v1_StatusResponse *r)
     known = p->retention_known;
     plan = p->retention;
     pthread_mutex_unlock(&p->retention_lock);
-    plan.trusted_ns = known ? plan.trusted_ns : 0;
+    plan.trusted_ns = known && plan.expires ? plan.trusted_ns : 0;
     judge_time(p, &plan, r->retention.clock, sizeof r->retention.clock);
     if (!known)
         return;
@@ -486,8 +488,8 @@ static int count_loss(struct pipeline *p, const struct expiry *before, const str
 }
 
 /* Ages go by the log's last record. An idle log gets one when events or their segment have
- * expired since. While any event still will, it also gets one after half a day, because a longer
- * pause would pass for a leap. It gets none that would be a leap, as the clocks may be wrong. */
+ * expired since. While any event still will, or may under a later limit, it also gets one after half
+ * a day, because a longer pause would pass for a leap. It gets none that would be a leap, as the clocks may be wrong. */
 bool retention_wants_record(struct pipeline *p, const struct retention_turn *t)
 {
     const struct cluster_status *c = &t->cluster;
@@ -504,6 +506,8 @@ bool retention_wants_record(struct pipeline *p, const struct retention_turn *t)
     if (t->plan.has_next && t->plan.next.events > 0 && t->plan.next_ns >= c->last_time_ns &&
         t->plan.next_ns < c->time_ns)
         return true;
+    if (!t->plan.expires)
+        return is_long;
     if (last == p->waits.settled_index)
         return false;
     copy.ret = malloc(sizeof *copy.ret);
