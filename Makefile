@@ -197,7 +197,7 @@ $(OUT)/sluice-runner:
 	@ln -sfr userspace/programs/runner/sluice_runner.py $@
 
 # What a producer links with: the client, and of the rest only frames and TLS.
-LIBSLUICE := $(patsubst %.c,$(OUT)/%.o,$(wildcard userspace/client/*.c) $(addprefix userspace/common/,net/frame.c base/protobuf/wire.c \
+LIBSLUICE := $(patsubst %.c,$(OUT)/%.o,$(wildcard userspace/client/*.c) $(addprefix userspace/common/,net/frame.c net/token_file.c base/protobuf/wire.c \
                base/utf8.c $(addprefix net/tls/,tls.c tls_context.c tls_files.c certificate.c) base/watch.c net/fault.c)) \
              $(GEN)/proto/event.pb.o $(GEN)/proto/wire.pb.o
 $(OUT)/libsluice.a: $(LIBSLUICE)

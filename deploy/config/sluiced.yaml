@@ -99,9 +99,13 @@ auth:
   # File with the sources and rates of producers, and with tokens: docs/operate/auth.md has an
   # example. It is read again when it changes. Empty: every producer may write every source.
   identities_file: ""
-  # Programs on this machine may send and read without a token or a certificate. false: they
-  # need one, and datagrams from a loopback address are dropped. The admin socket stays open.
+  # false: programs on this machine need a token or a certificate even if the node has no
+  # tokens, and datagrams from a loopback address are dropped. The admin socket stays open.
   local_access: true
+  # Networks whose clients need no token or certificate, although the node has tokens,
+  # identities or TLS. They can send events, and over loopback also read all events. Empty:
+  # none.
+  anonymous_networks: []
 
 admin:
   # The Unix socket that `sluice` connects to. Empty: admin.sock in data.dir.
@@ -226,8 +230,8 @@ ingest:
     # How many connections can wait to be accepted (the kernel's somaxconn limits it).
     # Allowed: 1 to 65535.
     backlog: 1024
-    # File with the tokens that clients must show, one on each line. It is read again when it
-    # changes. Empty: clients need no token.
+    # File with the tokens that clients must show, one of at least 16 characters on each line.
+    # A # begins a comment. The file is read again when it changes. Empty: no shared tokens.
     tokens_file: ""
 
 http:

@@ -2,7 +2,7 @@
  * fuzz_token.c - any bytes where strangers or issuers have a say about who somebody is.
  *
  * First byte: t, a token; h and c, the header and the claims of a token that is signed here, so
- * that they are looked at; k, a key set; i, an identities file.
+ * that they are looked at; k, a key set; i, an identities file; l, a tokens file.
  */
 #include <assert.h>
 #include <errno.h>
@@ -13,6 +13,7 @@
 
 #include "net/auth/identities.h"
 #include "net/auth/jwt.h"
+#include "net/token_file.h"
 #include "tests/lib/token_rig.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -86,6 +87,23 @@ static void identities(const char *text, size_t bytes)
     identities_free(i);
 }
 
+static void token_lines(const char *text, size_t bytes)
+{
+    struct token_file file = { .next = text, .end = text + bytes };
+    struct token_list *list = NULL;
+    const char *token;
+    uint32_t tokens = 0;
+
+    for (size_t n = token_file_next(&file, &token); n > 0; n = token_file_next(&file, &token)) {
+        assert(token >= text && token + n <= text + bytes && memchr(token, '\n', n) == NULL);
+        assert(token[0] != '#' && token[0] != ' ' && token[n - 1] != ' ' && token[n - 1] != '\r');
+        tokens++;
+    }
+    if (token_list_parse(&list, text, bytes) == 0)
+        assert(list->n + list->ignored.n == tokens);
+    free(list);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const char *text = (const char *)data + 1;
@@ -108,6 +126,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         key_set(text, size - 1);
     else if (data[0] == 'i')
         identities(text, size - 1);
+    else if (data[0] == 'l')
+        token_lines(text, size - 1);
     free(copy);
     return 0;
 }

@@ -687,16 +687,17 @@ def homes(target: str) -> None:
 
 def grants(target: str) -> None:
     cluster = KeptCluster("grants", 3, write=True, more={"ingest.tcp.tokens_file": "./tokens"})
+    kept, removed = "the-token-that-is-kept", "the-token-that-is-removed"
     for node in cluster:
-        pathlib.Path(node.home, "tokens").write_text("kept\nremoved\n")
+        pathlib.Path(node.home, "tokens").write_text(f"{kept}\n{removed}\n")
     cluster.start()
     cluster.init()
     saved = pathlib.Path(cluster[3].data, "grants")
     before = wait_until(lambda: saved.exists() and saved.read_bytes(), "node 3 has saved its grants")
-    pathlib.Path(cluster[1].home, "tokens").write_text("kept\n")
+    pathlib.Path(cluster[1].home, "tokens").write_text(kept + "\n")
     wait_until(lambda: saved.read_bytes() != before, "node 3 has saved the removal")
     cluster.stop()
-    pack("grants", os.path.join(WORK, "grants"), {"kept": True, "removed": False}, target)
+    pack("grants", os.path.join(WORK, "grants"), {kept: True, removed: False}, target)
 
 
 def unfinished(target: str) -> None:

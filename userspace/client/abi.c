@@ -21,10 +21,16 @@ const struct abi sluice_abi_0_4 = {
     .subscription_bytes = UP_TO(sluice_subscription, after_epoch),
     .stats_bytes = UP_TO(sluice_stats, receipts_unknown),
 };
+static const struct abi abi_0_6 = {
+    .options_bytes = UP_TO(sluice_options, retry_credentials),
+    .subscription_bytes = UP_TO(sluice_subscription, after_epoch),
+    .stats_bytes = UP_TO(sluice_stats, receipts_unknown),
+};
 
 ABI_DEFINE(_0_1, &abi_0_1)
 ABI_DEFINE(_0_2, &abi_0_2)
 ABI_DEFINE(_0_4, &sluice_abi_0_4)
+ABI_DEFINE(_0_6, &abi_0_6)
 
 void sluice_abi_options_init(const struct abi *abi, void *options)
 {
@@ -60,16 +66,28 @@ int sluice_abi_subscribe(const struct abi *abi, struct sluice_client **ret, cons
     return sluice_subscribe(ret, &o, &s);
 }
 
+static int join(struct sluice_client **ret, const void *options, const void *member,
+                size_t member_bytes)
+{
+    const struct sluice_options o = options_complete(&abi_0_6, options);
+    struct sluice_member m = { 0 };
+
+    memcpy(&m, member, member_bytes);
+    return sluice_join(ret, &o, &m);
+}
+
 int sluice_join_as_0_7(struct sluice_client **ret, const void *options,
                        const void *member) __asm__("sluice_join_0_7");
 int sluice_join_as_0_7(struct sluice_client **ret, const void *options, const void *member)
 {
-    static const struct abi abi = { .options_bytes = UP_TO(sluice_options, retry_credentials) };
-    const struct sluice_options o = options_complete(&abi, options);
-    struct sluice_member m = { 0 };
+    return join(ret, options, member, UP_TO(sluice_member, on_revoke));
+}
 
-    memcpy(&m, member, UP_TO(sluice_member, on_revoke));
-    return sluice_join(ret, &o, &m);
+int sluice_join_as_0_8(struct sluice_client **ret, const void *options,
+                       const void *member) __asm__("sluice_join_0_8");
+int sluice_join_as_0_8(struct sluice_client **ret, const void *options, const void *member)
+{
+    return join(ret, options, member, UP_TO(sluice_member, member_name));
 }
 
 void sluice_abi_stats(const struct abi *abi, struct sluice_client *c, void *ret)

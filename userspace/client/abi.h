@@ -3,7 +3,7 @@
  *
  * A caller allocates sluice_options, sluice_subscription and sluice_stats, so the library must know
  * their sizes. The symbols of the functions that take these structs therefore end in the release
- * that last changed one of them, as in sluice_open_0_6. An earlier symbol copies only the members
+ * that last changed one of them, as in sluice_open_0_9. An earlier symbol copies only the members
  * that its header had, and gives the other members their defaults.
  *
  * To add a member to one of these three structs, append the member, change the suffix in

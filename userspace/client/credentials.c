@@ -14,11 +14,14 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <netinet/in.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/file.h"
+#include "net/token_file.h"
 
 /* Returns a path that stays valid if the program changes its directory. Symbolic links are kept,
  * because a renewal may replace them. If the absolute path is unusable, for example below a
@@ -36,14 +39,15 @@ static const char *path_pin(const char *path, char buffer[PATH_MAX])
 
 int credentials_load_token(struct sluice_client *c)
 {
-    uint8_t token[CLIENT_TOKEN_BYTES_MAX + 2]; /* with the end of its line, and one too many */
+    char text[2 * CLIENT_TOKEN_BYTES_MAX]; /* with room for comments */
+    const char *token = text;
     ssize_t n;
 
     if (!c->token_file)
         return 0;
-    n = file_load(AT_FDCWD, c->token_file, token, sizeof(token));
-    if (n > 0 && token[n - 1] == '\n')
-        n--;
+    n = file_load(AT_FDCWD, c->token_file, text, sizeof(text));
+    if (n > 0 && n < (ssize_t)sizeof(text))
+        n = (ssize_t)token_file_next(&(struct token_file){ .next = text, .end = text + n }, &token);
     if (n > (ssize_t)CLIENT_TOKEN_BYTES_MAX)
         n = -EMSGSIZE;
     if (n < 0) {
@@ -55,6 +59,34 @@ int credentials_load_token(struct sluice_client *c)
     memcpy(c->token, token, (size_t)n);
     c->options.token_bytes = (size_t)n;
     return 0;
+}
+
+/* The kernel gives a socket a loopback address only if the peer has one, too. The socket's own
+ * address is still known after the server has reset the connection. */
+static bool is_over_loopback(int fd)
+{
+    struct sockaddr_storage own = { 0 };
+    const struct in6_addr *ip6 = &((struct sockaddr_in6 *)&own)->sin6_addr;
+    socklen_t bytes = sizeof(own);
+
+    if (getsockname(fd, (struct sockaddr *)&own, &bytes) < 0)
+        return false;
+    if (own.ss_family == AF_INET)
+        return ntohl(((struct sockaddr_in *)&own)->sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
+    return IN6_IS_ADDR_LOOPBACK(ip6) ||
+           (IN6_IS_ADDR_V4MAPPED(ip6) && ip6->s6_addr[12] == IN_LOOPBACKNET);
+}
+
+int credentials_check_connection(struct sluice_client *c)
+{
+    if (c->options.token_bytes == 0 || c->tls || c->options.insecure ||
+        is_over_loopback(c->connection.fd))
+        return 0;
+    client_say(c, 0,
+               "%s: the token would travel in clear text: use TLS, or allow that with "
+               "--insecure-token (in C: options.insecure)",
+               c->connection.peer);
+    return -EACCES;
 }
 
 static int tls_open(struct sluice_client *c, const struct sluice_options *o)

@@ -75,6 +75,7 @@ static void finder_start(struct sluice_client *reader)
     f->own = reader->connection.freshness;
     c = &f->client;
     c->options.connect_timeout_ms = reader->options.connect_timeout_ms;
+    c->options.insecure = reader->options.insecure;
     c->options.token_bytes = reader->options.token_bytes;
     memcpy(c->token, reader->token, sizeof(c->token));
     memcpy(c->producer, reader->producer, sizeof(c->producer));

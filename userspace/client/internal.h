@@ -218,6 +218,8 @@ struct sluice_client {
 /* credentials.c. The first two return 0 or a negative errno, and report an unusable file. */
 int credentials_open(struct sluice_client *c, const struct sluice_options *o);
 int credentials_load_token(struct sluice_client *c);
+/* -EACCES, with a sentence, if the token must not travel over this connection. */
+int credentials_check_connection(struct sluice_client *c);
 /* Does this client connect again if all servers refuse its credentials? */
 bool credentials_are_retried(struct sluice_client *c);
 void credentials_accepted(struct sluice_client *c);

@@ -586,6 +586,8 @@ int serve_greet(struct sluice_client *c, uint64_t deadline_ns)
     ssize_t bytes;
 
     (void)credentials_load_token(c);
+    if (credentials_check_connection(c) < 0)
+        return -EACCES;
     hello.reads = c->reading != NULL && !reading_request(c->reading)->has_known;
     strcpy(hello.producer, c->producer);
     hello.types_wanted = true;

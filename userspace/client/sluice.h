@@ -60,7 +60,7 @@ extern "C" {
 /* Later releases may append members to the structs. The symbol of a function that takes one of your
  * structs names the layout, so a compiled object also works with a later library. Fill in a struct
  * and pass it to the library in code that was compiled with the same header. */
-#define SLUICE_SYMBOL(name) __asm__(#name "_0_6")
+#define SLUICE_SYMBOL(name) __asm__(#name "_0_9")
 
 struct sluice_client;
 
@@ -143,9 +143,11 @@ struct sluice_options {
     int history;      /* not 0: events of any time since 1971 are taken, which skew.past_ms bounds
                   * otherwise. For operators: see Hello.history in wire.proto */
     int mark_batches; /* not 0: each batch names the producer, too (EventBatch.producer) */
-    const char *token_file; /* instead of token: its first line. It is read for each connection, so
+    const char *token_file; /* instead of token: its first token. It is read for each connection, so
                              * a token that expires can be replaced there; may be NULL */
     int retry_credentials;  /* not 0: retries refused credentials without token_file, too */
+    int insecure; /* not 0: the token may travel without TLS to an address other than loopback.
+                   * Otherwise such a server counts as refusing the client: -EACCES */
 };
 
 /* Fills in the defaults. */
@@ -315,7 +317,7 @@ struct sluice_member {
 
 /* As sluice_subscribe(), for a member. sluice_close() leaves the group. */
 int sluice_join(struct sluice_client **ret, const struct sluice_options *options,
-                const struct sluice_member *member) __asm__("sluice_join_0_8");
+                const struct sluice_member *member) __asm__("sluice_join_0_9");
 
 /* Reports that the member has dealt with all events of an assignment up to the position of a batch
  * or an event. Any thread; does not wait. -ESTALE: the assignment has ended, so its uncommitted

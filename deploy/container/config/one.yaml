@@ -6,5 +6,7 @@ ingest:
   address: [0.0.0.0]
   insecure: true
   udp: {allow: [0.0.0.0/0]}
-auth: {identities_file: /var/lib/sluice/identities.yaml}
+auth:
+  identities_file: /var/lib/sluice/identities.yaml
+  anonymous_networks: [0.0.0.0/0]  # programs that reach the ports can send without a token, but web pages cannot
 http: {listen: "0.0.0.0:7480", insecure: true}

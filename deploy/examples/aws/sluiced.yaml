@@ -4,8 +4,8 @@ ingest:
 http:
   listen: 127.0.0.1:7480
   format: open                # /ingest takes any JSON object with a type
-  cors:
-    origins: ["*"]            # every web page may call this node; the lines below require a token
+  # cors:
+  #   origins: ["https://app.example.org"]   # web pages that may call this node
 
 # auth:
 #   jwt:

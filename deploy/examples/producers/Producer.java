@@ -121,6 +121,13 @@ public final class Producer {
             System.err.println("usage: java Producer.java URL... < events.ndjson");
             System.exit(1);
         }
+        for (String url : args) {
+            if (!System.getenv().getOrDefault("SLUICE_TOKEN", "").isEmpty()
+                && !url.matches("https://.*|http://(localhost|127(\\.\\d+){3}|\\[::1\\])(:\\d+)?/?")) {
+                System.err.println("the token would reach " + url + " in clear text: use https");
+                System.exit(1);
+            }
+        }
         var producer = new Producer(List.of(args));
         // A decoder fails at bytes that are not UTF-8, where a charset would silently replace them.
         producer.sendLines(new InputStreamReader(System.in, StandardCharsets.UTF_8.newDecoder()));

@@ -16,6 +16,7 @@ import (
 	"log"
 	"net/http"
 	"os"
+	"regexp"
 	"strings"
 	"time"
 )
@@ -139,6 +140,12 @@ func (p *producer) sendLines(input io.Reader) error {
 func main() {
 	if len(os.Args) < 2 {
 		log.Fatal("usage: producer URL... < events.ndjson")
+	}
+	private := regexp.MustCompile(`^(https://|http://(localhost|127(\.\d+){3}|\[::1\])(:\d+)?/?$)`)
+	for _, url := range os.Args[1:] {
+		if os.Getenv("SLUICE_TOKEN") != "" && !private.MatchString(url) {
+			log.Fatalf("the token would reach %s in clear text: use https", url)
+		}
 	}
 	p := producer{client: http.Client{Timeout: answerWithin}, nodes: os.Args[1:]}
 	if err := p.sendLines(os.Stdin); err != nil {

@@ -84,6 +84,10 @@ class Producer {
 
 async function main(nodes) {
   if (nodes.length === 0) throw new Error('usage: node producer.mjs URL... < events.ndjson');
+  const exposed = nodes.find((url) => !/^(https:\/\/|http:\/\/(localhost|127(\.\d+){3}|\[::1\])(:\d+)?\/?$)/.test(url));
+  if (process.env.SLUICE_TOKEN && exposed) {
+    throw new Error(`the token would reach ${exposed} in clear text: use https`);
+  }
   const producer = new Producer(nodes);
   await producer.sendLines(process.stdin);
   if (producer.refused > 0) throw new Error(`refused events: ${producer.refused}`);

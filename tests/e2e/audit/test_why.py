@@ -26,7 +26,8 @@ def shared():
     with open(os.open(identities, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="utf-8") as f:
         f.write("feed-a: { token: %s }\nanalyst: { token: %s, role: reader }\n" % (FEED, READER))
         f.write("ops: { token: %s, role: admin }\n" % ADMIN)
-    node = Node(http__listen=URL[len("http://"):], auth__identities_file=identities, audit__sign_interval_s=1)
+    node = Node(http__listen=URL[len("http://"):], auth__identities_file=identities, audit__sign_interval_s=1,
+                auth__anonymous_networks="[127.0.0.0/8]")
     node.start()
 
 

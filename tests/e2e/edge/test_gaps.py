@@ -177,7 +177,8 @@ def test_name_of_another():
     identities = os.path.join(WORK, "identities.yaml")
     with open(os.open(identities, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="utf-8") as f:
         f.write("127.0.0.2/32: { sources: [feed, owned] }\n")
-    with Node("owned", auth__identities_file=identities) as owned, socket.socket(type=socket.SOCK_DGRAM) as owner:
+    with Node("owned", auth__identities_file=identities, auth__anonymous_networks="[127.0.0.0/8]") as owned, \
+            socket.socket(type=socket.SOCK_DGRAM) as owner:
         track(owned, "*")
         owner.bind(("127.0.0.2", 0))
         p, free = Producer("owned"), Producer("free")

@@ -72,7 +72,8 @@ def node() -> Node:
     identities = pathlib.Path(WORK, "identities.yaml")
     identities.write_text("owner: {sources: [owned, walled/BTCUSDT]}")
     identities.chmod(0o600)
-    one = Node(ingest__tcp__frame_bytes_max="32KiB", auth__identities_file=str(identities))
+    one = Node(ingest__tcp__frame_bytes_max="32KiB", auth__identities_file=str(identities),
+               auth__anonymous_networks="[127.0.0.0/8]")
     one.start()
     one.set("gaps.wait_ms", "50")
     return one

@@ -129,7 +129,7 @@ def test_sources_of_others() -> None:
     identities = os.path.join(WORK, "identities.yaml")
     with open(os.open(identities, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="utf-8") as f:
         f.write("127.0.0.2/32: { sources: [owned, x/owned] }\n")
-    with Node("owned", auth__identities_file=identities) as node:
+    with Node("owned", auth__identities_file=identities, auth__anonymous_networks="[127.0.0.0/8]") as node:
         for source, stream in ("owned", "owned/A"), ("own", "owned/A"), ("owned/A", "owned/A/b"), ("x", "x/owned/A"):
             expect_equal(report(node, part(stream, 1, 1), source=source).result, ANSWER.FORBIDDEN, stream)
         expect_equal(report(node, source="owned", state={"name": "a"}).result, ANSWER.FORBIDDEN, "a row")

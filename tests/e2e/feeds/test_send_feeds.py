@@ -214,7 +214,7 @@ def test_a_collector_finds_the_trades_of_a_file_in_the_only_source_that_it_may_u
     for name, text in (path, f"a: {{token: {'a' * 16}, sources: [binance]}}\n"), (token, "a" * 16):
         with open(os.open(name, os.O_WRONLY | os.O_CREAT, 0o600), "w") as f:
             f.write(text)
-    with Node("own", auth__identities_file=path) as node:
+    with Node("own", auth__identities_file=path, auth__anonymous_networks="[127.0.0.0/8]") as node:
         collect_after_file(node, "binance", "--token-file", token)
 
 

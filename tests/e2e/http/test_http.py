@@ -219,7 +219,7 @@ def test_over_https():
         node.cli("cert", *command, "--dir", certs)
     tokens = os.path.join(WORK, "tokens")
     with open(tokens, "w", encoding="utf-8") as f:
-        f.write("a-token\n")
+        f.write("a-token-of-this-test\n")
     files = {"tls__" + k: os.path.join(certs, v) for k, v in
              (("ca", "ca.crt"), ("cert", "node-1.crt"), ("key", "node-1.key"))}
 
@@ -230,7 +230,7 @@ def test_over_https():
                               timeout=WAIT_S, check=True)
         return int(done.stdout)
     own = ("--cert", os.path.join(certs, "producer-web.crt"), "--key", os.path.join(certs, "producer-web.key"))
-    token = ("-H", "Authorization: Bearer a-token")
+    token = ("-H", "Authorization: Bearer a-token-of-this-test")
     for name, more, wanted in (("by-certificate", {}, (200, 401, 401)),
                                ("by-token", {"ingest__tcp__tokens_file": tokens}, (401, 200, 401))):
         there = free_port()

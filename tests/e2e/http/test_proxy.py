@@ -185,16 +185,24 @@ def test_endings():
         node.start()
 
 
+def send_datagram(data):
+    """A datagram needs no token."""
+    had = node.status().events
+    with socket.socket(type=socket.SOCK_DGRAM) as s:
+        s.sendto(data, ("127.0.0.1", node.port))
+    wait_until(lambda: node.status().events > had, "the datagram is stored")
+
+
 def check_delivery(base, version, token=None):
     for form, prefix in (("sse", b"data: "), ("ndjson", b"")):
         name = "live-%d" % time.time_ns()
-        stored(node.port, [trade(name, b"1")])
+        send_datagram(trade(name, b"1"))
         path = "/subscribe?from=first&format=%s&where=%s" % (form, quote('{"source": ["%s"]}' % name))
         with subprocess.Popen(curl_command(base + path, "-N", version, token=token), stdout=subprocess.PIPE) as client:
             try:
                 events = (json.loads(line[len(prefix):])["id"] for line in client.stdout if line.startswith(prefix))
                 expect_equal(next(events, None), "1", "the stored event, as " + form)
-                stored(node.port, [trade(name, b"2")])
+                send_datagram(trade(name, b"2"))
                 expect_equal(next(events, None), "2", "the new event, as " + form)
             finally:
                 client.kill()
@@ -289,7 +297,7 @@ def test_open_node():
 
 def test_forwarded():
     """once a node has identities or TLS, a forwarded request has no rights of a local one"""
-    for keys in (TLS, IDENTITIES):
+    for keys in (TLS, {**IDENTITIES, "auth.anonymous_networks": "[127.0.0.0/8]"}):
         restart(keys)
         for path in ("/events?limit=1", "/metrics", "/settings", "/subscribe?to=now"):
             ask(DIRECT + path, 200)
@@ -304,6 +312,10 @@ def test_forwarded():
     ask(FORWARDING + "/events?limit=1", 403, token=PRODUCER)
     post(FORWARDING, 200, token=PRODUCER)
     restart(IDENTITIES, {"http.insecure": "true"})
+    for base in (PLAIN, FORWARDING):
+        post(base, 401)
+        ask(base + "/events?limit=1", 401)
+    restart(IDENTITIES, {"auth.anonymous_networks": "[0.0.0.0/0]"})
     post(FORWARDING, 200)
     post(FORWARDING, 403, source="local")
     ask(FORWARDING + "/events?limit=1", 403)

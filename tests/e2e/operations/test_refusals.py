@@ -21,7 +21,8 @@ def shared():
     identities = os.path.join(WORK, "identities.yaml")
     with open(os.open(identities, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="utf-8") as f:
         f.write("feed-a: { token: %s }\n" % TOKEN)
-    node = Node(http__listen=URL[len("http://"):], auth__identities_file=identities, ingest__workers=2)
+    node = Node(http__listen=URL[len("http://"):], auth__identities_file=identities, ingest__workers=2,
+                auth__anonymous_networks="[127.0.0.0/8]")
     node.start()
 
 

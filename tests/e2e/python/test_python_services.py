@@ -245,13 +245,13 @@ def test_renewed_credentials(monkeypatch, caplog):
     pki, tokens, own = Pki("pki"), pathlib.Path(WORK, "tokens"), pathlib.Path(WORK, "own")
     files = pki.client("admin", "ann")
     for path in tokens, own:
-        path.write_text("first")
+        path.write_text("the-first-long-token")
     with Node("tls", ingest__tcp__tls="true", ingest__tcp__tokens_file=tokens,
               **{"tls__" + key: value for key, value in pki.node(1).items()}) as secure:
         with monkeypatch.context() as moved:
             moved.chdir(WORK)
             patient, hasty, fixed, unwilling = clients = [connect(secure, **files, **options) for options in (
-                {"token_file": "own"}, {"token_file": "own", "retry": 0.05}, {"token": "first"},
+                {"token_file": "own"}, {"token_file": "own", "retry": 0.05}, {"token": own.read_text()},
                 {"token_file": "own", "retry_credentials": False})]
         for each in clients:
             each.send(trades(1), source="renewed")
@@ -263,7 +263,7 @@ def test_renewed_credentials(monkeypatch, caplog):
         assert patient.send(trades(1), source="renewed").duplicates == 1
         pickle.dumps(patient)
         secure.stop()
-        tokens.write_text("second")
+        tokens.write_text("the-second-long-token")
         secure.start()
         for each, start in (fixed, "127"), (unwilling, "127"), (hasty, "gave up"):
             with pytest.raises(sluice.AccessError, match="^" + start):
@@ -277,7 +277,7 @@ def test_renewed_credentials(monkeypatch, caplog):
             caplog.clear()
             sending = asyncio.create_task(asyncio.to_thread(patient.send, trades(1, 1), source="renewed"))
             await until(lambda: "no longer accepted" in caplog.text, "the refusal is logged")
-            own.write_text("second")
+            own.write_text("the-second-long-token")
             assert (await sending).accepted == 1
         asyncio.run(renew())
         patient.close()

@@ -572,7 +572,9 @@ def test_grants(commit):
         for token, is_valid in expected.items():
             answer = requests.get("http://%s/settings" % http, headers={"Authorization": "Bearer " + token},
                                   timeout=WAIT_S)
-            expect_equal(answer.status_code, 200 if is_valid else 401, "the answer to the token " + token)
+            is_ignored = len(token) < 16  # as all tokens of the older samples are
+            expect_equal(answer.status_code, 200 if is_valid and not is_ignored else 401, "the answer to " + token)
+        expect("grants_lost" not in node.stderr(1000), "the file of grants is not read")
 
 
 @released("unfinished.tar.xz")

@@ -50,7 +50,7 @@ FILES = {
     "typed/index.js": "await null; export default async () => 'typed';",
     "unsettled.cjs": "exports.handler = async () => new Promise(() => {});",
     "misspelt.js": "exports.handler = (;",
-    "token": "open-sesame\n",
+    "token": "# of the node\nopen-sesame-for-the-node\n",
 }
 MODULES = {
     "app/main": """
@@ -220,7 +220,7 @@ def test_bad_requests_reach_no_handler():
 
 def test_a_token_is_checked_and_a_busy_loop_is_killed():
     with runner("--timeout", "0.2", "--token-file", f"{WORK}/token", f"js={WORK}/common.handler") as other:
-        for token, wanted in (("wrong", 403), ("open-sesame", "Sandbox.Timedout")):
+        for token, wanted in (("wrong", 403), ("open-sesame-for-the-node", "Sandbox.Timedout")):
             connection = http.client.HTTPConnection("127.0.0.1", other, timeout=WAIT_S)
             expect_equal(invoke("js", {"way": "spins"}, connection, Authorization="Bearer " + token)[0], wanted, token)
 

@@ -21,7 +21,7 @@ from wrong_clock import wrong_clock
 SMALL = {"dedupe__memory_bytes_max": "16MiB", "log__segment_bytes": "2MiB"}
 TOKEN, OTHER = "the-token-that-is-tested", "the-token-that-stays-good"
 KEY, NEXT = Key("k"), Key("next")
-FILES = {"auth__identities_file": "desk: {token: %s, role: admin}\n" % OTHER, "ingest__tcp__tokens_file": "unused\n",
+FILES = {"auth__identities_file": "desk: {token: %s, role: admin}\n" % OTHER, "ingest__tcp__tokens_file": "# none\n",
          "auth__jwt__keys": key_set(NEXT)}
 
 
@@ -225,9 +225,9 @@ def welcomes(node, token=""):
 
 @pytest.mark.parametrize("guard", ("identities", "tls"))
 def test_local_is_no_admin(guard):
-    """on a node with identities or TLS, a local program sends, reads and loads history, and is no admin"""
-    settings = ({IDS: written("local", FILES[IDS])} if guard == "identities" else
-                {"tls__" + k: v for k, v in Pki("local-pki").node(1).items()})
+    """with TLS, or with identities and a listed network, a local program sends and reads, but is no admin"""
+    settings = ({IDS: written("local", FILES[IDS]), "auth__anonymous_networks": "[127.0.0.0/8]"}
+                if guard == "identities" else {"tls__" + k: v for k, v in Pki("local-pki").node(1).items()})
     with Node(guard, http__listen="127.0.0.1:%d" % free_port(), **settings, **SMALL) as node:
         expect_equal(statuses(node), [200, 200, 403, 403, 403, 200], "statuses")
         expect_equal(welcomes(node), [True] * 3, "welcomes")
@@ -248,7 +248,7 @@ def test_last_one_removed(key, empty):
         expect_equal(statuses(node, TOKEN)[1:], [401] * 5, "statuses")
         expect_end(producer)
         expect_end(reader)
-        expect_equal(statuses(node)[1:], [200, 403, 403, 403, 200] if key == IDS else [401] * 5, "without a token")
+        expect_equal(statuses(node)[1:], [401] * 5, "without a token")
         written(name + ".txt", full)
         reload(node, news)
         expect_equal(welcomes(node, TOKEN), [True] * 3, "welcomes, when it is back")
@@ -257,7 +257,8 @@ def test_last_one_removed(key, empty):
 def test_local_access_closed():
     """without auth.local_access, a local program needs a token for everything but health"""
     with Node("closed", http__listen="127.0.0.1:%d" % free_port(), auth__local_access="false",
-              auth__identities_file=written("closed-ids", FILES[IDS]), **SMALL) as node:
+              auth__anonymous_networks="[0.0.0.0/0]", auth__identities_file=written("closed-ids", FILES[IDS]),
+              **SMALL) as node:
         expect_equal(statuses(node), [200] + [401] * 5, "statuses")
         expect_equal(welcomes(node), [False] * 3, "welcomes")
         with socket.socket(type=socket.SOCK_DGRAM) as s:

@@ -118,13 +118,14 @@ def test_revoked_sender():
         producer.stdin.close()
         return producer
 
-    path = write("own", "first")
-    with Node("revoked", ingest__tcp__tokens_file=write("rotated", "first")) as node:
-        with revoked(WAIT_S, "second") as producer:
+    first, second, third = (word * 4 for word in ("first", "second", "third"))
+    path = write("own", first)
+    with Node("revoked", ingest__tcp__tokens_file=write("rotated", first)) as node:
+        with revoked(WAIT_S, second) as producer:
             assert "no longer accepts the token" in producer.stderr.readline()
-            write("own", "second")
+            write("own", second)
             assert producer.wait(WAIT_S) == 0
-        with revoked(1, "third") as producer:
+        with revoked(1, third) as producer:
             assert producer.wait(WAIT_S) == 3 and "(error 5)" in producer.stderr.read()
 
 

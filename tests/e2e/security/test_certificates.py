@@ -110,18 +110,18 @@ def test_tokens():
         return node.cli("send", "--generate", "1", "--address", "127.0.0.1:%d" % node.port, "--token-file",
                         tokens + ".mine", code=code)
 
-    write(tokens, "one\n")
+    write(tokens, "the-long-token-one\n")
     node.start()
-    send("one", 0)
+    send("the-long-token-one", 0)
     expect(b"token" in send("top-secret", 3).stderr, "no word of the token")
     expect_equal(node.ledger()["streams"]["connections_unauthenticated"], 1, "wrong tokens")
     says(node, "127.0.0.1: a wrong token")
     expect("top-secret" not in node.stderr(1000), "the token is in the log")
-    write(tokens, "two\n")
+    write(tokens, "the-long-token-two\n")
     node.process.send_signal(signal.SIGHUP)
     says(node, "tokens_taken")
-    send("two", 0)
-    send("one", 3)
+    send("the-long-token-two", 0)
+    send("the-long-token-one", 3)
     node.stop()
 
 

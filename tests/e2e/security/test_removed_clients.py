@@ -84,7 +84,7 @@ def test_a_node_that_was_down_refuses_what_the_others_have_removed():
     after = entry("bob", "reader") + "eve: {role: producer}\n" + CLOSED
     before = (entry("ann", "admin") + entry("bob", "admin") + "eve: {role: reader}\n" + CLOSED
               + f"aws: {{access_key_id: AKIA, secret_access_key: {SECRET}}}\n")
-    lines = [f"line-{n}" for n in range(300)]  # their removals need several answers
+    lines = [f"the-token-of-line-{n}" for n in range(300)]  # their removals need several answers
 
     def give_both(node, identities, tokens):
         pathlib.Path(node.keys[TOKENS]).write_text("\n".join(tokens))
@@ -212,7 +212,8 @@ def test_a_node_with_old_files_refuses_removed_certificates():
 
     for node in cluster:
         equip(node, **{TOKENS: node.home + "/tokens"})
-        pathlib.Path(node.keys[TOKENS]).write_text({one: "a\nb", stale: "a\nb\nc"}.get(node, "b\na\nb"))
+        letters = {one: "ab", stale: "abc"}.get(node, "bab")
+        pathlib.Path(node.keys[TOKENS]).write_text("\n".join(letter * 16 for letter in letters))
         give(node, both)
     cluster.start()
     cluster.init()
@@ -243,7 +244,7 @@ def test_a_node_with_old_files_refuses_removed_certificates():
     give(stale, both + CLOSED)
     give(stale, "")
     wait_until(lambda: "3" in problems(stale, "cannot_start"), "it says that it would not start")
-    wait_until(lambda: accepted() == [False, False, False, True], "the limits stay")
+    wait_until(lambda: accepted() == [False] * 4, "the limits stay")
     for node in (stale, one, two):
         give(node, both)
     wait_until(lambda: all(accepted()), "both limits are lifted")

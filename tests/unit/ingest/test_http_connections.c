@@ -285,7 +285,7 @@ static void a_token_is_needed_where_some_are_listed(void **state)
     int fd, file = mkstemp(path);
     size_t n = http_event(text, sizeof text, 1);
 
-    assert_int_equal(write(file, "secret\n", 7), 7);
+    assert_int_equal(write(file, "a-long-enough-secret\n", 21), 21);
     close(file);
     rig_init(&http_rig);
     snprintf(http_rig.config.ingest.tcp.tokens_file, sizeof http_rig.config.ingest.tcp.tokens_file,
@@ -296,7 +296,7 @@ static void a_token_is_needed_where_some_are_listed(void **state)
         http_post(fd,
                   i == 0   ? JSON
                   : i == 1 ? JSON "Authorization: Bearer wrong\r\n"
-                           : JSON "Authorization: bearer secret\r\n",
+                           : JSON "Authorization: bearer a-long-enough-secret\r\n",
                   text, n);
         assert_int_equal(http_next_answer(fd), i < 2 ? 401 : 200);
         if (i < 2)
@@ -349,7 +349,7 @@ static void over_tls_a_certificate_or_a_token_is_needed(void **state)
     struct pki pki;
     int file = mkstemp(path), fd;
 
-    assert_int_equal(write(file, "secret\n", 7), 7);
+    assert_int_equal(write(file, "a-long-enough-secret\n", 21), 21);
     close(file);
     pki_open(&pki);
     pki_add(&pki, "node", CERTIFICATE_NODE, 1);
@@ -365,7 +365,7 @@ static void over_tls_a_certificate_or_a_token_is_needed(void **state)
         assert_int_equal(post_secure(&pki, "producer", ""), tokens ? 401 : 200);
         assert_int_equal(post_secure(&pki, "reader", ""), tokens ? 401 : 403);
         assert_int_equal(post_secure(&pki, NULL, ""), 401);
-        assert_int_equal(post_secure(&pki, NULL, "Authorization: Bearer secret\r\n"),
+        assert_int_equal(post_secure(&pki, NULL, "Authorization: Bearer a-long-enough-secret\r\n"),
                          tokens ? 200 : 401);
         fd = http_connect(); /* one that speaks no TLS */
         http_post(fd, JSON, "{}", 2);

@@ -407,15 +407,18 @@ static void is_welcome(struct rig *r, const char *token)
 
 static void a_token_must_be_one_of_the_file(void **state)
 {
-    static const char *const wrong[] = { NULL, "", "secre", "secret1", "Secret", "secret\n", "\n" };
-    static const char *const right[] = { "first", "secret", "last" };
+#define LONG "the-long-token-"
+    static const char *const wrong[] = {
+        NULL, "", LONG "secre", LONG "secret1", LONG "Secret", LONG "secret\n", "\n"
+    };
+    static const char *const right[] = { LONG "first", LONG "secret", LONG "last" };
     char path[64] = "/tmp/sluice-tokens-XXXXXX", error[AUTH_ERROR_BYTES];
     int fd = mkstemp(path);
     struct rig r;
 
     assert_true(fd >= 0);
     close(fd);
-    write_tokens(path, "first\n\nsecret\r\nlast");
+    write_tokens(path, LONG "first\n\n" LONG "secret\r\n" LONG "last");
     rig_init(&r);
     snprintf(r.config.ingest.tcp.tokens_file, sizeof r.config.ingest.tcp.tokens_file, "%s", path);
     rig_open(&r);
@@ -431,16 +434,16 @@ static void a_token_must_be_one_of_the_file(void **state)
     assert_int_equal(auth_refresh(r.auth, AUTH_TOKENS, WATCH_CHANGED, error), 0);
     write_tokens(path, "\n\r\n");
     assert_int_equal(auth_refresh(r.auth, AUTH_TOKENS, WATCH_CHANGED, error), 1);
-    breaks(&r, "the last token is gone", false, frame, rig_hello(frame, 1, "first"),
+    breaks(&r, "the last token is gone", false, frame, rig_hello(frame, 1, LONG "first"),
            sluice_v1_ErrorCode_ERROR_UNAUTHENTICATED);
-    write_tokens(path, "next\n");
+    write_tokens(path, LONG "next\n");
     assert_int_equal(auth_refresh(r.auth, AUTH_TOKENS, WATCH_CHANGED, error), 1);
-    is_welcome(&r, "next");
-    breaks(&r, "a token that is gone", false, frame, rig_hello(frame, 1, "first"),
+    is_welcome(&r, LONG "next");
+    breaks(&r, "a token that is gone", false, frame, rig_hello(frame, 1, LONG "first"),
            sluice_v1_ErrorCode_ERROR_UNAUTHENTICATED);
     unlink(path);
     assert_int_equal(auth_refresh(r.auth, AUTH_TOKENS, WATCH_CHANGED, error), -ENOENT);
-    is_welcome(&r, "next");
+    is_welcome(&r, LONG "next");
     rig_close(&r);
 }
 

@@ -227,7 +227,7 @@ static void roles_are_what_certificate_and_token_permit(void **state)
                                     node = { CERTIFICATE_NODE, 7, "node7", 0, INT64_MAX, 0 },
                                     none = { CERTIFICATE_ROLES, 0, "", 0, INT64_MAX, 0 };
     static const struct in6_addr near = IN6ADDR_LOOPBACK_INIT, far = { .s6_addr = { 0xfd, 1 } };
-    static const char listed[] = "listed-token", own[] = "0123456789abcdef";
+    static const char listed[] = "the-listed-token", own[] = "0123456789abcdef";
     char jwt[4096];
     const struct {
         const struct certificate *certificate;
@@ -271,7 +271,7 @@ static void roles_are_what_certificate_and_token_permit(void **state)
 
         configure("ops: {token: 0123456789abcdef, role: admin}\n");
         if (rows[i].tokens)
-            put(config.ingest.tcp.tokens_file, "tokens", "listed-token\n");
+            put(config.ingest.tcp.tokens_file, "tokens", "the-listed-token\n");
         assert_int_equal(auth_open(&a, &config, error), 0);
         assert_int_equal(auth_view_open(&v, a), 0);
         for (unsigned again = 0; again < 2; again++) { /* the second time it is remembered */

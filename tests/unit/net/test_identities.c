@@ -88,7 +88,6 @@ static void a_previous_token_needs_a_different_token(void **state)
     (void)state;
     is_refused("a: {previous_token: 0123456789abcdef}", "needs a different token");
     is_refused("a: {token: 0123456789abcdef, previous_token: 0123456789abcdef}", "different");
-    is_refused("a: {token: 0123456789abcdef, previous_token: short}", "at least 16");
 }
 
 static void the_longest_network_counts(void **state)
@@ -230,7 +229,7 @@ static void a_wrong_file_is_refused_with_its_place(void **state)
         { "a: {events_per_s: 1000000001}", "from 1 to" },
         { "a: {events_per_s: 99999999999999999999999}", "from 1 to" },
         { "a: {events_per_s: [1]}", "from 1 to" },
-        { "a: {token: short}", "at least 16 characters" },
+        { "a: {token: [x]}", "a token is a text" },
         { "\"*\": {role: admin}", "cannot have a role" },
         { "127.0.0.1: {role: admin}", "cannot have a role" },
         { "a: {token: 0123456789abcdef, role: root}", "producer, reader or admin" },

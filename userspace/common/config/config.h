@@ -129,6 +129,7 @@ struct config_auth {
     struct config_jwt jwt;
     char identities_file[CONFIG_PATH_BYTES];
     bool local_access;
+    struct config_networks anonymous_networks;
 };
 
 struct config_peer {
@@ -432,6 +433,7 @@ const char *config_function_name(const char *arn);
 /* Are the files for TLS given? */
 bool config_has_tls(const struct config *c);
 
+bool config_networks_hold(const struct config_networks *nets, const struct in6_addr *ip);
 bool config_address_is_loopback(const struct in6_addr *ip);
 /* Does this http:// address lead to this machine, whatever a name server says? */
 bool config_url_is_local(const char *url);

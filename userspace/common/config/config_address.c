@@ -20,6 +20,15 @@ bool config_network_holds(const struct config_network *net, const struct in6_add
     return rest == 0 || ((net->ip.s6_addr[whole] ^ ip->s6_addr[whole]) >> (8 - rest)) == 0;
 }
 
+bool config_networks_hold(const struct config_networks *nets, const struct in6_addr *ip)
+{
+    for (uint32_t i = 0; i < nets->n; i++) {
+        if (config_network_holds(&nets->at[i], ip))
+            return true;
+    }
+    return false;
+}
+
 bool config_address_is_loopback(const struct in6_addr *ip)
 {
     return IN6_IS_ADDR_LOOPBACK(ip) || (IN6_IS_ADDR_V4MAPPED(ip) && ip->s6_addr[12] == 127);

@@ -130,8 +130,12 @@ const struct config_key config_keys[] = {
       "File with the sources and rates of producers, and with tokens: docs/operate/auth.md has an "
       "example. It is read again when it changes. Empty: every producer may write every source." },
     { "auth.local_access", TYPE_BOOL, AT(auth.local_access), NONE, "true",
-      "Programs on this machine may send and read without a token or a certificate. false: they "
-      "need one, and datagrams from a loopback address are dropped. The admin socket stays open." },
+      "false: programs on this machine need a token or a certificate even if the node has no "
+      "tokens, and datagrams from a loopback address are dropped. The admin socket stays open." },
+    { "auth.anonymous_networks", TYPE_NETWORKS, AT(auth.anonymous_networks), NONE, "[]",
+      "Networks whose clients need no token or certificate, although the node has tokens, "
+      "identities or TLS. They can send events, and over loopback also read all events. Empty: "
+      "none." },
 
     { "admin.socket", TYPE_PATH, AT(admin.socket), NONE, "",
       "The Unix socket that `sluice` connects to. Empty: admin.sock in data.dir." },
@@ -250,8 +254,8 @@ const struct config_key config_keys[] = {
     { "ingest.tcp.backlog", TYPE_NUMBER, AT(ingest.tcp.backlog), 1, 65535, "1024",
       "How many connections can wait to be accepted (the kernel's somaxconn limits it)." },
     { "ingest.tcp.tokens_file", TYPE_PATH, AT(ingest.tcp.tokens_file), NONE, "",
-      "File with the tokens that clients must show, one on each line. It is read again when it "
-      "changes. Empty: clients need no token." },
+      "File with the tokens that clients must show, one of at least 16 characters on each line. "
+      "A # begins a comment. The file is read again when it changes. Empty: no shared tokens." },
 
     { "http.listen", TYPE_ENDPOINT, AT(http.listen), NONE, "",
       "ADDRESS:PORT (usually port 7480) for HTTP. Empty: off. An address beyond loopback needs "

@@ -87,6 +87,8 @@ static const struct flag flags[] = {
       "this member's name in `sluice subscription list` (default: HOST/PID)" },
     { "token-file", "FILE", FLAG_TEXT(group.token_file, .in_full = true),
       "with --group: a reader's token for the ingest port" },
+    { "insecure-token", NULL, FLAG_BOOL(group.insecure_token, .in_full = true),
+      "send the token beyond loopback without TLS" },
     { .name = NULL },
 };
 

@@ -235,6 +235,7 @@ int tail_group_run(const struct tail_group_options *g, struct query_options *q, 
     sluice_options_init(&o);
     o.producer = "sluice-tail";
     o.token_file = g->token_file;
+    o.insecure = g->insecure_token;
     o.retry_credentials = true;
     o.on_state = on_state;
     o.arg = &t;

@@ -15,6 +15,7 @@ struct tail_group_options {
     const char *name; /* NULL: the tail is no member */
     const char *token_file, *member_name;
     uint32_t shares, stall_s;
+    bool insecure_token;
 };
 
 /* Refuses options that do not go with --group, or that need it. Returns an exit code. */

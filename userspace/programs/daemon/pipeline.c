@@ -412,7 +412,7 @@ static int leave_dispatchers(void *arg) { return prefilter_leave_dispatchers(arg
 static int open_workers(struct pipeline *p, char error[PIPELINE_ERROR_BYTES])
 {
     char sentence[AUTH_ERROR_BYTES] = "no memory";
-    int e = auth_open(&p->auth, p->config, sentence);
+    int e = files_open_auth(p, sentence);
     struct memory_limit memory;
 
     memory_limit_of(p->config, &memory);

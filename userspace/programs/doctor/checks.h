@@ -66,6 +66,7 @@ void doctor_judge_tcp_buffer(struct doctor *d, const char *name, const char *val
 void doctor_multicast(struct doctor *d);
 
 void doctor_certificates(struct doctor *d);
+void doctor_access(struct doctor *d);
 
 void doctor_rules(struct doctor *d);
 void doctor_archive(struct doctor *d);

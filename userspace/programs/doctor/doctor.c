@@ -90,6 +90,7 @@ void doctor_examine(struct doctor *d)
     doctor_network(d);
     doctor_multicast(d);
     doctor_certificates(d);
+    doctor_access(d);
     doctor_rules(d);
     doctor_archive(d);
     doctor_libraries(d);

@@ -13,6 +13,7 @@
  *   encryption.c    is that file system encrypted?
  *   network.c       ports, buffers, and the cards for XDP
  *   certificates.c  the files for TLS: do they belong together, and until when are they good?
+ *   access.c        the files of tokens, and the clients that need one
  *   rules.c         the directories for the secrets and files of rules
  *   multicast.c     what the lines of feeds need: interfaces, routes, rp_filter, limits
  *   archive.c       the keys for encryption, and the bucket

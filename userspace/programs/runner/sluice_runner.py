@@ -30,6 +30,7 @@ HERE = os.path.dirname(os.path.realpath(__file__))
 BODY_BYTES_MAX = 6 << 20  # of a request and of a result, as on Lambda
 LOAD_S = 30
 BACKGROUND_CALLS_MAX = 1000
+TOKEN_LENGTH_MIN = 16
 INVOKE = re.compile(r"/2015-03-31/functions/([^/?]+)/invocations/?(\?.*)?")
 
 
@@ -295,6 +296,20 @@ def listen(options: argparse.Namespace) -> socket.socket:
                                 family=socket.AF_INET if address.version == 4 else socket.AF_INET6)
 
 
+def read_token(path: str) -> str:
+    """Skips comments, as a node does in its file of tokens. A short token is replaced by one that no caller has."""
+    with open(path, encoding="utf-8-sig") as file:
+        lines = [re.sub(r"(^|\s)#.*", "", line).strip() for line in file]
+    token = next((line for line in lines if re.match(r"\S*[A-Za-z0-9]", line)), None)
+    if token is None:
+        raise ValueError(f"{path} is empty")
+    if len(token) >= TOKEN_LENGTH_MIN:
+        return token
+    print(f"sluice-runner: all calls are refused, because the token in {path} is shorter than {TOKEN_LENGTH_MIN} "
+          "characters", file=sys.stderr)
+    return os.urandom(32).hex()
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(prog="sluice-runner", description=__doc__, epilog=EXAMPLE,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -313,11 +328,7 @@ def main() -> int:
         functions = {function.name: function for function in (Function(one, options) for one in options.function)}
         if len(functions) < len(options.function):
             raise ValueError("two functions have the same name")
-        token = None
-        if options.token_file is not None:
-            with open(options.token_file, encoding="utf-8") as file:
-                if not (token := file.read().strip()):
-                    raise ValueError(f"{options.token_file} is empty")
+        token = read_token(options.token_file) if options.token_file is not None else None
         listener = listen(options)
     except (ValueError, OverflowError, OSError) as error:
         parser.error(str(error))

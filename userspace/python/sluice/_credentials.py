@@ -5,6 +5,7 @@ through a renewal, the last valid credentials stay in use. A pickled client take
 """
 import os
 import pathlib
+import re
 import ssl
 
 from ._errors import TLSError
@@ -21,6 +22,12 @@ def pinned(path: Path) -> Path:
     return absolute if os.path.exists(absolute) else path  # the user may not be allowed to search a parent
 
 
+def first_token(text: str) -> str:
+    """Skips comments, as a node does in its file of tokens. Returns "" if the text has no token."""
+    lines = (re.sub(r"(^|\s)#.*", "", line.lstrip("\ufeff")).strip() for line in text.split("\n"))
+    return next((line for line in lines if re.match(r"\S*[A-Za-z0-9]", line)), "")
+
+
 class TokenFile:
     def __init__(self, path: Path) -> None:
         self.path, self.last = pathlib.Path(pinned(path)), ""
@@ -30,7 +37,7 @@ class TokenFile:
 
     def __call__(self) -> str:
         try:
-            self.last = self.path.read_text().strip() or self.last
+            self.last = first_token(self.path.read_text("utf-8")) or self.last
         except OSError as e:
             if not self.last:
                 raise

@@ -240,8 +240,10 @@ int auth_refresh(struct auth *a, enum auth_file file, enum watch_when when,
     if (w->n == 0 || !watch_due(w, when))
         return 0;
     rc = load(a->config, file, &it, error);
-    if (rc == -ENODATA && file == AUTH_IDENTITIES) /* the last one was removed */
-        rc = parse_identities(&it, w->path[0], "{}", 2, error);
+    if (rc == -ENODATA && file == AUTH_IDENTITIES) {
+        it = identities_emptied(a->part[file]->it);
+        rc = it != NULL ? 0 : -ENOMEM;
+    }
     if (rc == 0) {
         rc = auth_part_take(a, file, it);
         if (rc < 0)
@@ -251,14 +253,46 @@ int auth_refresh(struct auth *a, enum auth_file file, enum watch_when when,
     return rc < 0 ? rc : 1;
 }
 
-int auth_check(const struct config *config, enum auth_file file, char error[AUTH_ERROR_BYTES])
+static void describe(const struct config *c, enum auth_file file, const void *it,
+                     char ret[AUTH_ERROR_BYTES])
+{
+    const struct identities *identities = file == AUTH_IDENTITIES ? it : NULL;
+    const struct token_list *tokens = file == AUTH_TOKENS ? it : NULL;
+    const struct short_tokens ignored = identities != NULL ? identities->ignored
+                                        : tokens != NULL   ? tokens->ignored
+                                                           : (struct short_tokens){ 0 };
+
+    ret[0] = '\0';
+    if (identities != NULL && identities->is_emptied)
+        snprintf(ret, AUTH_ERROR_BYTES,
+                 "%s is empty: its tokens are revoked, and its limits stay until it is rewritten",
+                 kind[file].key);
+    else if (ignored.n > 0)
+        snprintf(ret, AUTH_ERROR_BYTES,
+                 "%s has %u token%s shorter than %u characters, which the node ignores: see line "
+                 "%u of %.200s",
+                 kind[file].key, ignored.n, ignored.n == 1 ? "" : "s", TOKEN_BYTES_MIN,
+                 ignored.first_line, auth_path(c, file));
+}
+
+void auth_notice(struct auth *a, enum auth_file file, char ret[AUTH_ERROR_BYTES])
+{
+    assert(file < AUTH_FILES);
+    pthread_mutex_lock(&a->lock);
+    describe(a->config, file, a->part[file] != NULL ? a->part[file]->it : NULL, ret);
+    pthread_mutex_unlock(&a->lock);
+}
+
+int auth_check(const struct config *config, enum auth_file file, char sentence[AUTH_ERROR_BYTES])
 {
     void *it;
     int rc;
 
     assert(file < AUTH_FILES && auth_path(config, file)[0] != '\0');
-    rc = load(config, file, &it, error);
-    if (rc == 0)
-        kind[file].free(it);
-    return rc;
+    rc = load(config, file, &it, sentence);
+    if (rc < 0)
+        return rc;
+    describe(config, file, it, sentence);
+    kind[file].free(it);
+    return 0;
 }

@@ -11,16 +11,17 @@
  *                                             history, and is an admin if the node has no token,
  *                                             identity or TLS
  *
- * A token is required if there is a tokens_file. So it is of a client without a certificate if JSON
- * Web Tokens are accepted, or if it comes over TLS. One that is shown without need has to be good,
- * too. Without auth.local_access, being on this machine permits nothing.
+ * A client without a certificate needs a token if the node has any tokens or identities, or if it
+ * comes over TLS, unless auth.anonymous_networks lists its address. With a tokens_file, so does a
+ * client with a certificate. A token that is shown without need has to be good, too. Without
+ * auth.local_access, being on this machine permits nothing.
  *
  * auth.identities_file can limit certificates to its names and their roles. A role that another
  * member has removed from its own files is refused, even if ours grant it (removals.h).
  *
  * A proxy on this machine makes all its clients local. So once the node has any token, identity or
- * TLS, a request that says it was forwarded counts as one from another machine. Like those, it
- * needs a token or a certificate, unless http.insecure lets everybody in.
+ * TLS, a request that says it was forwarded counts as one from an unknown machine. With TLS alone,
+ * it needs a certificate, unless http.insecure lets everybody in.
  *
  * Each thread that asks has a view of its own. It holds the files in use, so asking takes no lock,
  * and the last good tokens by the SHA-256 of all their bytes, so a client that shows one with every
@@ -81,9 +82,13 @@ struct auth_client {
     struct in6_addr ip;                    /* IPv4 as a mapped address */
     bool is_forwarded, needs_proof;        /* auth_client_forwarded() */
     bool is_guarded, closes_local;         /* auth_client_at() */
+    bool is_listed;                        /* in auth.anonymous_networks */
 };
 
-/* The client has come to a node with this configuration. */
+/* Does the configuration name any tokens or identities? */
+bool auth_is_configured(const struct config *config);
+
+/* The client, whose ip is set, has come to a node with this configuration. */
 void auth_client_at(struct auth_client *client, const struct config *config);
 
 /* The client's request has a forwarding header. */
@@ -100,8 +105,12 @@ int auth_refresh(struct auth *a, enum auth_file file, enum watch_when when,
 /* Returns the path of the file, or "" if the configuration names none. */
 const char *auth_path(const struct config *c, enum auth_file file);
 
-/* Reads the file as auth_open() does, and keeps nothing. Returns 0 or a negative errno. */
-int auth_check(const struct config *config, enum auth_file file, char error[AUTH_ERROR_BYTES]);
+/* Writes a sentence if the file in use has ignored tokens or was emptied, and otherwise "". */
+void auth_notice(struct auth *a, enum auth_file file, char ret[AUTH_ERROR_BYTES]);
+
+/* Reads the file as auth_open() does, and keeps nothing. Returns a negative errno with a sentence,
+ * or 0 with the text of auth_notice(). */
+int auth_check(const struct config *config, enum auth_file file, char sentence[AUTH_ERROR_BYTES]);
 
 /* *ret is NULL if a is. 0 or -ENOMEM. */
 int auth_view_open(struct auth_view **ret, struct auth *a);

@@ -26,8 +26,6 @@ struct auth {
     struct auth_part *part[AUTH_PARTS]; /* with the lock; NULL: there is none */
 };
 
-/* Does the configuration name any tokens or identities? */
-bool auth_is_configured(const struct config *config);
 void auth_part_drop(struct auth_part *p);
 /* Takes `it`; NULL: there is none any more. Without memory, the old one stays. */
 int auth_part_take(struct auth *a, enum auth_file file, void *it);

@@ -16,8 +16,6 @@
 #include "config/quantity.h"
 #include "config/yaml.h"
 
-#define TOKEN_BYTES_MIN 16u
-
 _Static_assert(IDENTITIES_ERROR_BYTES >= YAML_ERROR_BYTES, "yaml_parse() writes into error");
 _Static_assert(YAML_NODES_MAX < UINT32_MAX / 4, "sizes fit");
 
@@ -123,16 +121,22 @@ bool identities_take(struct identities *i, uint32_t entry, uint32_t n, uint64_t 
 /* --- one entry ------------------------------------------------------------------------------
  */
 
+/* The entry of a short token stays, with its sources, and its role must not pass to a JSON Web
+ * Token of its name. So it gets the inverse of the digest, which no known token has. */
 static int set_token(struct reading *r, const struct yaml_node *n, bool *ret_has,
                      uint8_t ret_digest[TOKEN_DIGEST_BYTES])
 {
-    if (n->type != YAML_SCALAR || strlen(n->text) < TOKEN_BYTES_MIN)
-        return REFUSE(r, n,
-                      "a token needs at least %u characters: make one with `openssl rand "
-                      "-hex 32`",
-                      TOKEN_BYTES_MIN);
+    if (n->type != YAML_SCALAR)
+        return REFUSE(r, n, "a token is a text: make one with `openssl rand -hex 32`");
     *ret_has = true;
-    return token_digest(n->text, strlen(n->text), ret_digest) ? 0 : -ENOMEM;
+    if (!token_digest(n->text, strlen(n->text), ret_digest))
+        return -ENOMEM;
+    if (strlen(n->text) < TOKEN_BYTES_MIN) {
+        short_tokens_add(&r->to->ignored, n->line);
+        for (unsigned k = 0; k < TOKEN_DIGEST_BYTES; k++)
+            ret_digest[k] = (uint8_t)~ret_digest[k];
+    }
+    return 0;
 }
 
 static int set_key_id(struct reading *r, struct identity_entry *e, const struct yaml_node *n)
@@ -441,6 +445,35 @@ int identities_parse(struct identities **ret, const char *file, const char *text
     return rc;
 }
 
+static void *copy_of(const void *from, size_t bytes)
+{
+    void *to = malloc(bytes + 1);
+
+    return to != NULL ? memcpy(to, from, bytes) : NULL;
+}
+
+struct identities *identities_emptied(const struct identities *before)
+{
+    struct identities *i = copy_of(before, sizeof *i);
+
+    if (i == NULL)
+        return NULL;
+    i->at = calloc(i->n + 1, sizeof *i->at);
+    i->network = copy_of(before->network, i->networks * sizeof *i->network);
+    i->source = copy_of(before->source, (i->source_mask + (size_t)1) * sizeof *i->source);
+    i->revoked = copy_of(before->revoked, i->revoked_n * sizeof *i->revoked);
+    if (i->at == NULL || i->network == NULL || i->source == NULL || i->revoked == NULL) {
+        identities_free(i);
+        return NULL;
+    }
+    for (uint32_t e = 0; e < i->n; e++) /* without tat_ns, which other threads write */
+        memcpy(&i->at[e], &before->at[e], offsetof(struct identity_entry, tat_ns));
+    i->is_emptied = true;
+    i->ignored.n = 0;
+    i->digest = 1;
+    return i;
+}
+
 void identities_free(struct identities *i)
 {
     if (i == NULL)
@@ -502,6 +535,8 @@ unsigned identities_certificate_roles(const struct identities *i,
 
 uint32_t identities_find_token(const struct identities *i, const uint8_t digest[TOKEN_DIGEST_BYTES])
 {
+    if (i->is_emptied)
+        return IDENTITY_NONE;
     for (uint32_t e = 0; e < i->n; e++) {
         if (i->at[e].has_token && memcmp(i->at[e].token, digest, TOKEN_DIGEST_BYTES) == 0)
             return e;
@@ -516,7 +551,7 @@ uint32_t identities_find_token(const struct identities *i, const uint8_t digest[
 
 uint32_t identities_find_key(const struct identities *i, struct http_text key_id)
 {
-    for (uint32_t e = 0; e < i->n && key_id.bytes > 0; e++) {
+    for (uint32_t e = 0; e < i->n && key_id.bytes > 0 && !i->is_emptied; e++) {
         if (http_text_is(key_id, i->at[e].key_id))
             return e;
     }

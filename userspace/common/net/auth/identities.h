@@ -89,11 +89,16 @@ struct identities {
     bool is_closed;    /* to the certificates of names without an entry */
     uint64_t *revoked; /* certificate_key_mark() of each */
     uint32_t revoked_n;
+    struct short_tokens ignored;
+    bool is_emptied; /* identities_emptied() */
     uint64_t digest; /* of what the file says, in whatever order and layout; never 0 */
 };
 
 int identities_parse(struct identities **ret, const char *file, const char *text, size_t bytes,
                      char error[IDENTITIES_ERROR_BYTES]);
+/* What an emptied file means: the tokens, keys and roles of the previous contents are revoked, but
+ * their limits stay, so that a truncated file gives nobody more rights. NULL without memory. */
+struct identities *identities_emptied(const struct identities *before);
 void identities_free(struct identities *i);
 
 /* Each returns an entry's number, or IDENTITY_NONE. */

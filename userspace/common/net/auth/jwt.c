@@ -323,7 +323,7 @@ unsigned jwt_roles(const struct config_jwt *rules, const struct identities *iden
 
     if (who->proof.claimed != 0)
         return listed != 0 ? who->proof.claimed & listed : who->proof.claimed;
-    if (who->proof.is_notice)
+    if (who->proof.is_notice || (listed != 0 && identities->is_emptied))
         return 0;
     _Static_assert(ROLE_PRODUCER == 1 && ROLE_READER == 2, "the choices of auth.jwt.default_role");
     return listed != 0 ? listed : rules->default_role;

@@ -42,6 +42,14 @@ static const void *part_of(const struct auth *a, enum auth_file file)
     return a->part[file] != NULL ? a->part[file]->it : NULL;
 }
 
+/* NULL if the file was emptied, because it then grants nothing. */
+static const struct identities *granting_identities(const struct auth *a)
+{
+    const struct identities *i = part_of(a, AUTH_IDENTITIES);
+
+    return i != NULL && !i->is_emptied ? i : NULL;
+}
+
 int removals_open(struct auth *a)
 {
     struct removals *r = a->removals = calloc(1, sizeof *r);
@@ -89,7 +97,7 @@ void removals_learn(struct auth *a, const sluice_v1_GrantsPage *page)
 static int prepare_edit(struct auth *a)
 {
     struct removals *r = a->removals;
-    struct grant_set *files = grants_of_files(part_of(a, AUTH_TOKENS), part_of(a, AUTH_IDENTITIES));
+    struct grant_set *files = grants_of_files(part_of(a, AUTH_TOKENS), granting_identities(a));
     struct grant_set *recorded;
 
     if (files == NULL)
@@ -144,7 +152,7 @@ static int settle_edit(struct auth *a)
         r->state = EDIT_APPROVED;
     if (r->state == EDIT_NEW) {
         r->reason = grants_judge(&r->changes, r->recorded, r->files, part_of(a, AUTH_TOKENS),
-                                 part_of(a, AUTH_IDENTITIES));
+                                 granting_identities(a));
         r->state = r->reason != NOT_HELD ? EDIT_HELD : EDIT_APPROVED;
         if (r->state == EDIT_HELD)
             report_warn("edit_held",

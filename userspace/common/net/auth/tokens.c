@@ -9,53 +9,37 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "net/token_file.h"
+
 bool token_digest(const void *token, size_t bytes, uint8_t ret[TOKEN_DIGEST_BYTES])
 {
     return EVP_Digest(token, bytes, ret, NULL, EVP_sha256(), NULL) == 1;
-}
-
-/* Finds the token at the beginning of a line; *ret_next: the next line. */
-static size_t token_at(const char *line, const char *end, const char **ret_next)
-{
-    const char *eol = memchr(line, '\n', (size_t)(end - line));
-    size_t n = (size_t)((eol ? eol : end) - line);
-
-    while (n > 0 && (line[n - 1] == '\r' || line[n - 1] == ' '))
-        n--;
-    *ret_next = eol ? eol + 1 : end;
-    return n;
-}
-
-static uint32_t count(const char *text, size_t bytes)
-{
-    uint32_t n = 0;
-
-    for (const char *line = text, *end = text + bytes; line < end;)
-        n += token_at(line, end, &line) > 0;
-    return n;
 }
 
 static int by_digest(const void *a, const void *b) { return memcmp(a, b, TOKEN_DIGEST_BYTES); }
 
 int token_list_parse(struct token_list **ret, const char *text, size_t bytes)
 {
-    const uint32_t n = count(text, bytes);
-    struct token_list *l = malloc(sizeof *l + (size_t)n * TOKEN_DIGEST_BYTES);
+    const size_t n_max = bytes / TOKEN_BYTES_MIN;
+    struct token_list *l = calloc(1, sizeof *l + n_max * TOKEN_DIGEST_BYTES);
+    struct token_file file = { .next = text, .end = text + bytes };
+    const char *token;
 
     assert(bytes <= TOKENS_BYTES_MAX);
     if (l == NULL)
         return -ENOMEM;
-    l->n = 0;
-    for (const char *line = text, *next, *end = text + bytes; line < end; line = next) {
-        const size_t token = token_at(line, end, &next);
-
-        if (token > 0 && !token_digest(line, token, l->digest[l->n++])) {
+    for (size_t n = token_file_next(&file, &token); n > 0; n = token_file_next(&file, &token)) {
+        if (n < TOKEN_BYTES_MIN) {
+            short_tokens_add(&l->ignored, file.line);
+            continue;
+        }
+        assert(l->n < n_max);
+        if (!token_digest(token, n, l->digest[l->n++])) {
             free(l);
             return -ENOMEM;
         }
     }
-    assert(l->n == n);
-    qsort(l->digest, n, TOKEN_DIGEST_BYTES, by_digest);
+    qsort(l->digest, l->n, TOKEN_DIGEST_BYTES, by_digest);
     *ret = l;
     return 0;
 }

@@ -1,6 +1,5 @@
 /*
- * tokens.h - ingest.tcp.tokens_file: one token on each line. Blanks at the end of a line, and empty
- * lines, do not count.
+ * tokens.h - the tokens of ingest.tcp.tokens_file, whose syntax is in net/token_file.h.
  *
  * Only the tokens' SHA-256 is kept. So the time of a comparison says nothing of a token.
  *
@@ -16,9 +15,23 @@
 #include <stdint.h>
 
 #define TOKENS_BYTES_MAX   (1u << 20)
+#define TOKEN_BYTES_MIN    16u
 #define TOKEN_DIGEST_BYTES 32u
 
+/* The tokens of a file that are ignored, because they are short enough to be guessed. */
+struct short_tokens {
+    uint32_t n, first_line;
+};
+
+static inline void short_tokens_add(struct short_tokens *s, uint32_t line)
+{
+    if (s->n == 0 || line < s->first_line)
+        s->first_line = line;
+    s->n++;
+}
+
 struct token_list {
+    struct short_tokens ignored;
     uint32_t n;
     uint8_t digest[][TOKEN_DIGEST_BYTES]; /* ascending */
 };

@@ -319,12 +319,15 @@ void auth_client_at(struct auth_client *client, const struct config *config)
 {
     client->is_guarded = is_guarded(config);
     client->closes_local = !config->auth.local_access;
+    client->is_listed = config_networks_hold(&config->auth.anonymous_networks, &client->ip);
 }
 
 void auth_client_forwarded(struct auth_client *client, const struct config *config)
 {
     client->is_forwarded = is_guarded(config);
     client->needs_proof = client->is_forwarded && !config->http.insecure;
+    client->is_listed =
+        config_networks_hold(&config->auth.anonymous_networks, address_behind_proxy(&client->ip));
 }
 
 /* Whoever it is without a token. */
@@ -346,11 +349,11 @@ static void without_token(const struct auth_view *v, const struct auth_client *c
 
 static bool needs_token(const struct auth_view *v, const struct auth_client *c)
 {
-    if (v != NULL && part_of(v, AUTH_TOKENS) != NULL)
+    if (has_certificate(c))
+        return v != NULL && part_of(v, AUTH_TOKENS) != NULL;
+    if (c->closes_local && config_address_is_loopback(&c->ip))
         return true;
-    return !has_certificate(c) &&
-           (c->certificate != NULL || c->needs_proof || (v != NULL && takes_jwt(v)) ||
-            (c->closes_local && config_address_is_loopback(&c->ip)));
+    return !c->is_listed && (v != NULL || c->certificate != NULL || c->needs_proof);
 }
 
 enum auth_verdict auth_identify(struct auth_view *v, const struct auth_client *client,

@@ -3,8 +3,9 @@
  *
  * Tokens and certificates count as for frames: sender.c.
  *
- * Where neither is asked for, everybody on this machine may send. A web page in a browser on this
- * machine must not: the Host of its requests is a name of its own, also if that name leads to
+ * A web page must not send events just because its browser can reach the node, or has a
+ * certificate. A browser adds Origin to every POST, so without a token that origin has to be in
+ * http.cors.origins. The Host of a page's requests is a name of its own, also if that name leads to
  * 127.0.0.1.
  */
 #include "ingest/protocol/http_authorize.h"
@@ -13,7 +14,23 @@
 #include "ingest/protocol/http_refused.h"
 #include "ingest/transport/sender.h"
 #include "net/auth/http_bearer.h"
+#include "net/http/http_cors.h"
 #include "net/http/http_host.h"
+
+/* Returns a sentence if the request may come from a web page that nobody has allowed, or NULL. */
+static const char *page_refusal(const struct config_http *http, const struct identity *who,
+                                enum auth_verdict verdict, const struct http_request *r)
+{
+    const struct http_text origin = http_header(r, HEADER_ORIGIN);
+
+    if (verdict == AUTH_ANYBODY && !http_host_is_own(http_header(r, HEADER_HOST)) &&
+        config_address_is_loopback(&http->listen.ip))
+        return "without tokens and TLS, the URL has to name localhost or an address";
+    if (who->proof.kind == SHOWN_NO_TOKEN && origin.at != NULL &&
+        !http_cors_allows(&http->cors, origin))
+        return "http.cors.origins does not list the origin of this web page";
+    return NULL;
+}
 
 unsigned http_authorize(struct worker *w, struct connection *c, const struct http_request *r,
                         const char **ret_error)
@@ -29,11 +46,9 @@ unsigned http_authorize(struct worker *w, struct connection *c, const struct htt
         *ret_error = "the role in this certificate or token may not send events";
         return 403;
     }
-    if (verdict == AUTH_ANYBODY && !http_host_is_own(http_header(r, HEADER_HOST)) &&
-        config_address_is_loopback(&w->config->http.listen.ip)) {
-        *ret_error = "without tokens and TLS, the URL has to name localhost or an address";
-        http_refused(w, c, 403, *ret_error);
-        return 403;
-    }
-    return 0;
+    *ret_error = page_refusal(&w->config->http, &c->who, verdict, r);
+    if (*ret_error == NULL)
+        return 0;
+    http_refused(w, c, 403, *ret_error);
+    return 403;
 }

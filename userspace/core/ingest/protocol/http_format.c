@@ -12,25 +12,15 @@
 #include "ingest/transport/connection.h"
 #include "net/auth/auth.h"
 #include "net/auth/identities.h"
-#include "net/http/http_cors.h"
 
 #define ANONYMOUS "anonymous"
-
-/* A browser sends such a request for any web page, without asking the node first. */
-static bool is_from_a_foreign_page(const struct worker *w, const struct http_request *r)
-{
-    const struct http_text origin = http_header(r, HEADER_ORIGIN);
-
-    return origin.at != NULL && !http_cors_allows(&w->config->http.cors, origin);
-}
 
 bool http_format_is_default(const struct worker *w)
 {
     return mapping_is_named(w->config->http.format);
 }
 
-unsigned http_format_choose(const struct worker *w, struct http_form *form,
-                            const struct http_request *r, const char **ret_error)
+unsigned http_format_choose(const struct worker *w, struct http_form *form, const char **ret_error)
 {
     const bool is_strict = form->has_options || form->media == MEDIA_PROTOBUF;
     const char *usual = w->config->http.format;
@@ -43,10 +33,7 @@ unsigned http_format_choose(const struct worker *w, struct http_form *form,
         return 0;
     *ret_error = "a mapping reads JSON or CSV, not protobuf, and has its own keys in place of "
                  "text-ids, time-unit, numbers and round";
-    if (is_strict)
-        return 400;
-    *ret_error = "http.cors.origins does not list the origin of this web page";
-    return form->media == MEDIA_UNKNOWN && is_from_a_foreign_page(w, r) ? 403 : 0;
+    return is_strict ? 400 : 0;
 }
 
 const struct mapping *http_format_find(const struct worker *w, const char *name,

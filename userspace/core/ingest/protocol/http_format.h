@@ -12,8 +12,7 @@
 
 /* Decides whether the request is read by a mapping, after its parameters were taken. Returns 0, or
  * the status of an error. */
-unsigned http_format_choose(const struct worker *w, struct http_form *form,
-                            const struct http_request *r, const char **ret_error);
+unsigned http_format_choose(const struct worker *w, struct http_form *form, const char **ret_error);
 
 /* Returns the mapping with this name, which is valid in this turn. Without one, it returns NULL and
  * fills in the status and the sentence of `ret`. */

@@ -196,7 +196,7 @@ unsigned http_options_take(struct worker *w, struct connection *c, struct http_e
             return 400;
         }
     }
-    status = http_format_choose(w, &x->form, r, ret_error);
+    status = http_format_choose(w, &x->form, ret_error);
     if (status != 0)
         return status;
     *ret_error =

@@ -32,7 +32,7 @@ static const struct reader_row {
 struct collect {
     const char *file, *address, *token_file, *state, *metrics, *collector;
     int durability;
-    bool check, probe, history;
+    bool check, probe, history, insecure_token;
     struct cli_options common;
     struct command_words typed; /* the options before the file has added its own */
     struct yaml_doc doc;
@@ -149,6 +149,8 @@ static const struct flag flags[] = {
     { "address", "HOST:PORT", FLAG_TEXT(address),
       "the nodes, separated by commas (default 127.0.0.1:7400)" },
     { "token-file", "FILE", FLAG_TEXT(token_file), "the token that the nodes ask for" },
+    { "insecure-token", NULL, FLAG_BOOL(insecure_token, .in_full = true),
+      "send the token beyond loopback without TLS" },
     { "durability", "quorum|region", FLAG_CHOICE(durability, "quorum|region", .min = SLUICE_QUORUM),
       "the receipt that an event needs to leave the spool" },
     { "history", NULL, FLAG_BOOL(history), "also store events older than skew.past_ms" },
@@ -252,7 +254,9 @@ static int feed_add(struct collect *c, const struct yaml_node *keys)
 /* A key beside `feeds` is an option of the collector, unless the command line has that too. */
 static int option_read(struct collect *c, const struct yaml_node *k)
 {
-    const char *name = strcmp(k->name, "token_file") == 0 ? "token-file" : k->name;
+    const char *name = strcmp(k->name, "token_file") == 0       ? "token-file"
+                       : strcmp(k->name, "insecure_token") == 0 ? "insecure-token"
+                                                                : k->name;
     struct command_words *w = &c->common.words;
 
     for (unsigned i = 0; i < w->flags; i++) {
@@ -341,6 +345,7 @@ static int feeds_open(struct collect *c)
     o.cert = tls->cert;
     o.key = tls->key;
     o.token_file = c->token_file;
+    o.insecure = c->insecure_token;
     o.durability = c->durability;
     o.history = c->history;
     for (struct feed *f = c->feed; f < c->feed + c->feeds; f++) {

@@ -24,7 +24,7 @@ struct replay_options {
     struct query_options query;                               /* which events, and of whom */
     const char *name;                                         /* NULL: no state is saved */
     const char *target, *speed, *gap_max, *form, *token_file; /* as given */
-    bool history, same_cluster, retries_forever, quiet;
+    bool history, insecure_token, same_cluster, retries_forever, quiet;
     /* The values of the options. */
     bool protobuf;
     struct pace pace; /* speed 0: there is no clock */

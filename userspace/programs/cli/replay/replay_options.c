@@ -68,6 +68,8 @@ static const struct flag flags[] = {
     { "history", NULL, FLAG_BOOL(history),
       "to another Sluice: send events of any year, as `sluice send --history`" },
     { "token-file", "FILE", FLAG_TEXT(token_file), "the token that the other Sluice asks for" },
+    { "insecure-token", NULL, FLAG_BOOL(insecure_token, .in_full = true),
+      "send the token beyond loopback without TLS" },
     { "retry", "forever", FLAG_CHOICE(retries_forever, "forever", .min = 1, .in_full = true),
       "to another Sluice over TCP: retry through any outage (default: 30 s)" },
     { "same-cluster", NULL, FLAG_BOOL(same_cluster),

@@ -258,6 +258,7 @@ static int put_options(json_t *j, const struct replay_options *o)
         return -errno;
     json_object_set_new(j, "directory", json_string(here));
     json_object_set_new(j, "history", json_boolean(o->history));
+    json_object_set_new(j, "insecureToken", json_boolean(o->insecure_token));
     json_object_set_new(j, "sameCluster", json_boolean(o->same_cluster));
     json_object_set_new(j, "retryForever", json_boolean(o->retries_forever));
     return 0;
@@ -329,6 +330,7 @@ int replay_state_options(const struct replay_state *s, struct replay_options *re
         *(const char **)((char *)ret + texts[i].at) =
             json_string_value(json_object_get(s->document, texts[i].member));
     ret->history = json_is_true(json_object_get(s->document, "history"));
+    ret->insecure_token = json_is_true(json_object_get(s->document, "insecureToken"));
     ret->same_cluster = json_is_true(json_object_get(s->document, "sameCluster"));
     ret->retries_forever = json_is_true(json_object_get(s->document, "retryForever"));
     ret->name = s->name;

@@ -132,6 +132,7 @@ static struct target_send *open_any(struct target **ret, const struct replay_opt
     s->options = (struct send_options){ .address = address,
                                         .producer = o->producer,
                                         .token_file = o->token_file,
+                                        .insecure_token = o->insecure_token,
                                         .history = o->history,
                                         .mark_batches = true,
                                         .quiet = o->quiet,

@@ -265,6 +265,8 @@ static const struct flag flags[] = {
       "a name for this program that the server sees (default: sluice send;\n"
       "for groups, each run adds a random number to that)" },
     { "token-file", "FILE", FLAG_TEXT(token_file), "the token that the server asks for" },
+    { "insecure-token", NULL, FLAG_BOOL(insecure_token, .in_full = true),
+      "send the token beyond loopback without TLS" },
     { "ca", "FILE", FLAG_TEXT(tls.ca), NULL },
     { "cert", "FILE", FLAG_TEXT(tls.cert), NULL },
     { "key", "FILE", FLAG_TEXT(tls.key),

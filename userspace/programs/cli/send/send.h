@@ -123,6 +123,7 @@ struct send_options {
     struct table_options table; /* of --csv */
     const char *table_option;   /* the first of them that was given */
     const char *address, *source, *producer, *receipts_file, *token_file;
+    bool insecure_token;
     struct tls_files tls;  /* TCP; all of them, or NULL */
     const char *interface; /* for groups: names, separated by commas */
     uint32_t ttl;

@@ -301,6 +301,7 @@ static int client_open(struct send_tcp *t)
 
     sluice_options_init(&options);
     options.token_file = o->token_file;
+    options.insecure = o->insecure_token;
     options.addresses = o->address;
     send_times_set(&options, o);
     options.ca = o->tls.ca;

@@ -118,6 +118,24 @@ static void look_tls(struct pipeline *p, enum watch_when when)
     warn_of_end(p);
 }
 
+static void warn_of_ignored(struct pipeline *p, enum auth_file file)
+{
+    char notice[AUTH_ERROR_BYTES];
+
+    auth_notice(p->auth, file, notice);
+    if (notice[0] != '\0')
+        report_warn("tokens_ignored", "%s", notice);
+}
+
+int files_open_auth(struct pipeline *p, char error[AUTH_ERROR_BYTES])
+{
+    const int e = auth_open(&p->auth, p->config, error);
+
+    for (enum auth_file file = 0; p->auth != NULL && file < AUTH_FILES; file++)
+        warn_of_ignored(p, file);
+    return e;
+}
+
 static void tell_auth(struct pipeline *p, enum auth_file file, int rc, const char *error,
                       bool asked)
 {
@@ -128,11 +146,10 @@ static void tell_auth(struct pipeline *p, enum auth_file file, int rc, const cha
     };
 
     tell(&p->files_auth[file], event[file][0], rc, error, asked);
-    if (rc > 0)
-        report_info(event[file][1], "%s",
-                    file == AUTH_TOKENS ? p->config->ingest.tcp.tokens_file
-                    : file == AUTH_KEYS ? p->config->auth.jwt.keys
-                                        : p->config->auth.identities_file);
+    if (rc <= 0)
+        return;
+    report_info(event[file][1], "%s", auth_path(p->config, file));
+    warn_of_ignored(p, file);
 }
 
 /* Keys with an address are not here: net/auth/issuer.c. */
@@ -196,8 +213,11 @@ void files_status(struct pipeline *p, char *ret_line, size_t bytes,
     pthread_mutex_lock(&p->files_lock);
     for (unsigned i = 0; i < FILES_NOTES; i++) {
         const struct files_state *s = i == 0 ? &p->files_tls : &p->files_auth[i - 1];
+        char notice[AUTH_ERROR_BYTES] = "";
 
-        note[i][0] = '\0';
+        if (i > 0 && p->auth != NULL)
+            auth_notice(p->auth, i - 1, notice);
+        snprintf(note[i], FILES_NOTE_BYTES, "%.*s", (int)FILES_NOTE_BYTES - 1, notice);
         if (s->problem[0] != '\0')
             snprintf(note[i], FILES_NOTE_BYTES, "%s NOT IN USE: %.*s", name[i],
                      (int)FILES_NOTE_BYTES - 40, s->problem);

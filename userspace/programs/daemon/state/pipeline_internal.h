@@ -266,6 +266,7 @@ int pipeline_spill_open(struct pipeline *p);
 void pipeline_waiting_datagrams(void *arg, sluice_v1_Needs *ret);
 
 /* pipeline_files.c. With the process's privileges, as the key may be root's alone. */
+int files_open_auth(struct pipeline *p, char error[AUTH_ERROR_BYTES]);
 int files_open_tls(struct pipeline *p, char error[PIPELINE_ERROR_BYTES]);
 /* Loads and checks the node's TLS files. The caller frees *ret, also after a failure. */
 int files_load_tls(struct tls_context **ret, const struct config *config,

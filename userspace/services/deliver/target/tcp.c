@@ -78,6 +78,7 @@ static int client_open(struct target *t, struct target_outcome *ret)
     options.producer = producer;
     options.token = (const uint8_t *)t->secret[SECRET_TOKEN].at;
     options.token_bytes = t->secret[SECRET_TOKEN].bytes;
+    options.insecure = t->host->config->insecure;
     if (o->tls) {
         options.ca = secret_path(path[0], t->host->config, o->secret[SECRET_CA]);
         options.cert = secret_path(path[1], t->host->config, o->secret[SECRET_CERT]);

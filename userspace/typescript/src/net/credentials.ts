@@ -79,8 +79,14 @@ function callTokenFunction(getToken: () => string | Promise<string>): Promise<st
   });
 }
 
+/** Skips comments, as a node does in its file of tokens. JavaScript counts a byte order mark as white space. */
+function firstToken(text: string): string {
+  const lines = text.split('\n').map((line) => line.replace(/(^|\s)#.*/, '').trim());
+  return lines.find((line) => /^\S*[A-Za-z0-9]/.test(line)) ?? '';
+}
+
 async function loadToken({ token, tokenFile }: Sources): Promise<Buffer | undefined> {
-  const source = tokenFile ? readFileSync(tokenFile, 'utf8') : token;
+  const source = tokenFile ? firstToken(readFileSync(tokenFile, 'utf8')) : token;
   if (source === undefined) return undefined;
   const text = typeof source === 'string' ? source : await callTokenFunction(source);
   const bytes = Buffer.from(text.replace(/\r?\n$/, ''));

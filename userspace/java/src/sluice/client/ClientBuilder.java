@@ -85,11 +85,13 @@ public abstract class ClientBuilder<B extends ClientBuilder<B>> {
         return self();
     }
 
-    /** Reads the token from the first line of a file whenever the client connects. */
+    /** Reads the first token of a file, which may have comments, whenever the client connects. */
     public B tokenFile(Path file) {
         return token(() -> {
             try {
-                return Files.readString(file).lines().findFirst().orElse("");
+                return Files.readString(file).replace("\ufeff", "").lines()
+                    .map(line -> line.replaceFirst("(^|\\s)#.*", "").strip())
+                    .filter(line -> line.matches("\\S*[A-Za-z0-9].*")).findFirst().orElse("");
             } catch (IOException e) {
                 throw new ConfigException("cannot read the token file: " + Log.describe(e));
             }
