@@ -410,6 +410,7 @@ struct cluster_status {
     uint64_t pack_bytes;      /* of log_bytes */
     uint64_t start_ns;        /* how long recovery and replay took */
     uint64_t events;          /* in the log */
+    uint64_t events_index;    /* of the last record with events that is applied; 0: not known */
     uint64_t events_own;      /* of those: in blocks that this node has made in this run */
     uint64_t events_doubtful; /* that may be among those, and were answered as duplicates of their
                                * own first sending to a leader, or as refused */

@@ -155,6 +155,7 @@ struct cluster {
     uint64_t lead_index;
     uint64_t heard_ms;           /* a leader of this term spoke */
     uint64_t last_time_ns;       /* of the last record applied */
+    uint64_t events_index;       /* as in struct cluster_status */
     uint64_t members_changed_ns; /* monotonic: when such a record was last applied; 0: never */
     struct log_time time;
     uint8_t genesis_hash_key[HASH_KEY_BYTES];
@@ -167,10 +168,12 @@ struct cluster {
     bool fetching;       /* committed entries come in bulk, not through the engine (fetch.c) */
     bool quiet;          /* nothing enters the log, since the lead is handed over */
     bool changing;       /* an operation of change.c is under way */
-    bool promotes;       /* it lets standbys catch up for votes, and has no result yet */
-    bool log_changed;    /* since it was opened */
-    uint64_t shared;     /* of a fenced node: up to there it has the log that it is to get */
-    bool has_adopted;    /* a base of other nodes, with which the log is yet to be opened */
+    uint64_t joining_due_ms;   /* of the next look at the joining nodes */
+    uint64_t joining_index;    /* was committed at the last one */
+    bool promotes;             /* it lets standbys catch up for votes, and has no result yet */
+    bool log_changed;          /* since it was opened */
+    uint64_t shared;           /* of a fenced node: up to there it has the log that it is to get */
+    bool has_adopted;          /* a base of other nodes, with which the log is yet to be opened */
     uint64_t committed_before; /* the highest index known as committed when the engine stopped */
     uint64_t newer_epoch;      /* that this node has heard of; 0: none */
 #ifdef PLANT_PROMISE_NOT_KEPT
@@ -208,6 +211,7 @@ struct cluster {
     bool copies_packs;     /* a fetch waits for the job of node/pack_loan.h */
     struct job copy_job;
     _Atomic uint64_t copy_steps;  /* counts the pieces that this job has copied or checked */
+    unsigned copy_window;         /* that job's: file_loan.window after the last pack */
     uint64_t lends_until_ns;      /* another node copies this one's packs, so none are joined */
     _Atomic uint64_t pack_wanted; /* the segment with this record is to be packed anew; 0: none */
     _Atomic uint64_t free_history, free_wanted;  /* cluster_free_archived() */

@@ -4,7 +4,8 @@
  * The leader carries out one operation at a time, as a state machine that node_turn() advances.
  * Each turn reads from the configuration in force which step comes next. So an operation that ended
  * early (at its deadline, or with its leader) continues from there when an operator asks for it
- * again, and one that is already done succeeds at once. guard.c decides when a step is safe.
+ * again, and one that is already done succeeds at once. joining.c asks again for an unfinished add
+ * or replace. guard.c decides when a step is safe.
  *
  *   add       standby -> the engine's catch-up -> voter; all at once in a cluster of one
  *             (change_add.c); a node that is a member already gets the new address
@@ -121,17 +122,33 @@ int change_append(struct cluster *c, struct proposal *p)
     return cluster_fail(c, e, "change of members: %s", strerror(-e));
 }
 
-static int change_audit(struct cluster *c, const char *result, int error)
+/* The entry makes `joining` the list of the nodes that are joining, unless it is NULL. */
+static int change_audit(struct cluster *c, const char *result, int error,
+                        const sluice_v1_Joinings *joining)
 {
     sluice_v1_Audit a = { .time_ns = node_unix_ns(c), .error = error };
     uint8_t bytes[sluice_v1_Audit_size];
     size_t n;
 
+    a.has_joining = joining != NULL && cluster_writes(c, PEER_VERSION_DEFAULTS);
+    if (a.has_joining)
+        a.joining = *joining;
     snprintf(a.actor, sizeof a.actor, "%s", c->change->request.actor);
     change_describe(&c->change->request, a.command, sizeof a.command);
     snprintf(a.result, sizeof a.result, "%s", result);
     n = cluster_encode(bytes, sizeof bytes, sluice_v1_Audit_fields, &a);
     return change_append(c, proposal_new(LOG_AUDIT, bytes, n));
+}
+
+/* A refused operation adds nothing to the list. One that has run out of time goes on later. */
+static int change_audit_result(struct cluster *c)
+{
+    const struct change *h = c->change;
+    const bool is_refused = h->result < 0 && h->result != -ETIMEDOUT;
+    const sluice_v1_Joinings left =
+        joining_list(c, is_refused ? &h->joining_if_refused : &h->joining);
+
+    return change_audit(c, h->sentence, h->result, h->has_begun ? &left : NULL);
 }
 
 void change_tell_status(const struct cluster *c, char *ret, size_t bytes)
@@ -615,8 +632,10 @@ int change_turn(struct cluster *c, uint64_t now_ns)
         if (c->lead != LEAD_READY)
             return 0;
 #endif
-        e = change_audit(c, "", 0);
-        if (e == 1)
+        joining_begin(c);
+        e = change_audit(c, "", 0, &h->joining);
+        h->has_begun = e == 1;
+        if (h->has_begun)
             h->step = CHANGE_WORKS;
         break;
     case CHANGE_WORKS:
@@ -624,7 +643,7 @@ int change_turn(struct cluster *c, uint64_t now_ns)
     case CHANGE_ENDS:
         if (change_now_ms(c) >= h->deadline_ms)
             return change_tell(c);
-        e = change_audit(c, h->sentence, h->result);
+        e = change_audit_result(c);
         if (e == 1) {
             h->result_index = log_last_index(c->log);
             h->step = CHANGE_LOGGED;

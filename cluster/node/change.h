@@ -1,6 +1,6 @@
 /*
- * change.h - what change.c and change_add.c have in common: an operation and its steps. Only these
- * two include it.
+ * change.h - what change.c, change_add.c and joining.c have in common: an operation and its steps.
+ * Only these include it.
  */
 #ifndef SLUICE_CLUSTER_CHANGE_H
 #define SLUICE_CLUSTER_CHANGE_H

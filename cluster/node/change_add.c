@@ -334,6 +334,13 @@ int change_add_all(struct cluster *c, const struct change_request *r)
     if (members_voters(now.m, now.n) == 1)
         return grow(c, &now, r);
     e = change_move(c, r);
+    /* All become members first, so that the leader can finish without knowing the request. */
+    for (unsigned i = 0; e == CHANGE_DONE && r->others_n > 0 && i <= r->others_n; i++) {
+        struct member standby = *change_added(r, i);
+
+        standby.role = MEMBER_STANDBY;
+        e = change_add(c, &standby, 0);
+    }
     for (unsigned i = 0; e == CHANGE_DONE && i <= r->others_n; i++)
         e = change_add(c, change_added(r, i), 0);
     if (e != CHANGE_DONE || r->others_n == 0)

@@ -331,6 +331,7 @@ static const struct node_step {
     { NODE_FENCED | NODE_OPEN, failover_turn, failover_deadline_ns },
     { NODE_FENCED | NODE_OPEN, recovery_turn, recovery_deadline_ns },
     { NODE_OPEN, lead_turn, lead_deadline_ns },
+    { NODE_OPEN, joining_turn, joining_deadline_ns },
     { NODE_OPEN, change_turn, change_deadline_ns },
     { NODE_ANY, forward_turn, submitted_deadline_ns },
     { NODE_REPAIRS, answers_turn, NULL },

@@ -6,6 +6,7 @@
  *   change.c              changes members and leader when an operator asks for it
  *   change_add.c          adds members, also all others to a single node
  *   change_request.c      checks and describes such a request
+ *   joining.c             finishes an addition or replacement without its operator
  *   bootstrap.c           a new cluster, made from nodes that wait
  *   grow.c                a node that is alone, with its own log or a copied one
  *   node_call.c           answers the requests of operators, and of other nodes for them
@@ -57,6 +58,10 @@ struct change {
     uint16_t transfer_to;
     uint64_t transfer_due_ms;
     struct members now;
+    bool has_begun;  /* its first entry is in the log */
+    bool is_resumed; /* the leader has begun it by itself */
+    /* The nodes that are joining since its first entry, and those that remain if it is refused. */
+    sluice_v1_Joinings joining, joining_if_refused;
     /* A switchover in the other direction, which replaces it; next_done NULL: none. */
     struct change_request next;
     void (*next_done)(void *arg, int result, const char *sentence);
@@ -130,6 +135,13 @@ void change_tell_status(const struct cluster *c, char *ret, size_t bytes);
 /* change_add.c */
 /* Is `new` that member, with its directory, at another address? `was` may be NULL. */
 bool change_moves(const struct member *was, const struct member *new);
+
+/* joining.c */
+/* The rows of the list that are still unfinished. For the leader. */
+sluice_v1_Joinings joining_list(struct cluster *c, const sluice_v1_Joinings *list);
+void joining_begin(struct cluster *c); /* sets both lists of the operation that begins */
+int joining_turn(struct cluster *c, uint64_t now_ns);
+uint64_t joining_deadline_ns(const struct cluster *c, uint64_t now_ns);
 
 /* bootstrap.c */
 /* A node has connected to this one, and one of the two belongs to no cluster. */

@@ -402,7 +402,7 @@ static void node_shut(struct cluster *c)
     if (!c->engine->kept.is)
         app_drop(c);
     c->lead = LEAD_NONE;
-    c->lead_index = c->commit_index = c->applied_index = 0;
+    c->lead_index = c->commit_index = c->applied_index = c->events_index = 0;
     c->engine->raft_timeout_ms = c->heard_ms = c->engine->ticked_ms = c->engine->current_ms = 0;
     c->engine->promise = (struct promise){ .ms = 0 };
     c->engine->following = (struct following){ .term = 0 };
@@ -421,6 +421,7 @@ static void node_shut(struct cluster *c)
     c->engine->setting_index = c->engine->setting_proposed = c->engine->positions_index = 0;
     begins_set(c, NULL, 0);
     c->engine->events = 0;
+    c->engine->joining.nodes_count = 0;
     memset(c->engine->events_by_type, 0, sizeof c->engine->events_by_type);
     c->log_changed = false;
     peers_reopened(c->peers);

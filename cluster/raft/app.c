@@ -57,6 +57,7 @@ static int node_take_kept(struct cluster *c, const uint64_t *change, unsigned ch
     c->engine->events = k->events;
     memcpy(c->engine->events_by_type, k->events_by_type, sizeof c->engine->events_by_type);
     c->engine->genesis = k->genesis;
+    c->engine->joining = k->joining;
     begins_set(c, &k->begins, k->begins_entry);
     c->have_genesis = true;
     c->engine->kept.is = false;
@@ -114,7 +115,8 @@ void app_keep(struct cluster *c)
                             .events = c->engine->events,
                             .genesis = c->engine->genesis,
                             .begins = c->engine->begins,
-                            .begins_entry = c->engine->begins_entry };
+                            .begins_entry = c->engine->begins_entry,
+                            .joining = c->engine->joining };
     memcpy(k->events_by_type, c->engine->events_by_type, sizeof k->events_by_type);
     c->engine->app_open = false;
 }

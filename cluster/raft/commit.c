@@ -43,6 +43,8 @@ static void commit_count(struct cluster *c, uint64_t index, const struct block_v
     for (uint32_t i = 0; i < v->header->events; i++)
         c->engine->events_by_type[v->desc[i].type]++;
     c->engine->events += v->header->events;
+    if (v->header->events > 0)
+        c->events_index = index;
     if (own && (is_from_worker || v->header->receive_time_ns >= c->begun_unix_ns))
         c->engine->events_own += v->header->events;
 }
@@ -109,6 +111,7 @@ static int commit_apply(struct cluster *c, const struct log_record *r, const voi
     else if (r->type == LOG_BEGINS)
         return begins_apply(c, r, payload);
     if (r->type != LOG_EVENTS) {
+        fold_joining(&c->engine->joining, r, payload);
         version_fold(&c->engine->genesis, r, payload);
         version_take(c);
     }

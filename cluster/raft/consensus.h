@@ -52,6 +52,7 @@ struct kept_app {
     sluice_v1_Genesis genesis;
     sluice_v1_Begins begins;
     uint64_t begins_entry;
+    sluice_v1_Joinings joining;
 };
 
 /* read_index.c: reads that wait to know what is committed, in the order of their asking. */
@@ -248,6 +249,8 @@ struct engine {
     sluice_v1_Begins begins; /* as far as it is applied */
     uint64_t begins_entry;   /* the last one; 0: there is none */
 
+    sluice_v1_Joinings joining; /* as far as it is applied; node/joining.c */
+
     struct forget forget;
 
     /* snapshot.c */
@@ -287,6 +290,9 @@ void version_take(struct cluster *c); /* from the state that is applied */
 bool version_genesis_has_settings(const sluice_v1_Genesis *g);
 /* Raises g->version if the record says so. */
 void version_fold(sluice_v1_Genesis *g, const struct log_record *r, const void *payload);
+
+/* fold.c: takes the list of joining nodes from an entry that has one. Any thread. */
+void fold_joining(sluice_v1_Joinings *list, const struct log_record *r, const void *payload);
 
 /* begins.c */
 /* The log begins there from now on, or never did before (NULL). */

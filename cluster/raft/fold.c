@@ -37,6 +37,17 @@ static void fold_trail(sluice_v1_Checkpoint *m, const struct log_record *r)
     m->trail_index_count = m->trail_term_count = n + 1;
 }
 
+void fold_joining(sluice_v1_Joinings *list, const struct log_record *r, const void *payload)
+{
+    pb_istream_t in = pb_istream_from_buffer(payload, r->payload_bytes);
+    sluice_v1_Audit audit;
+
+    if (r->type == LOG_AUDIT &&
+        pb_decode_ex(&in, sluice_v1_Audit_fields, &audit, PB_DECODE_NULLTERMINATED) &&
+        audit.has_joining)
+        *list = audit.joining;
+}
+
 int checkpoint_fold(const struct cluster_app *app, struct cluster_checkpoint *k,
                     const struct log_record *r, const void *payload)
 {
@@ -80,6 +91,8 @@ int checkpoint_fold(const struct cluster_app *app, struct cluster_checkpoint *k,
         break;
     default:
         version_fold(&m->genesis, r, payload);
+        fold_joining(&m->joining, r, payload);
+        m->has_joining = m->joining.nodes_count > 0;
         break;
     }
     if (!ok)

@@ -199,6 +199,8 @@ int snapshot_take(struct cluster *c, const struct log_origin *end)
     m->has_begins = c->engine->begins_entry > 0;
     m->begins = c->engine->begins;
     m->begins_entry = c->engine->begins_entry;
+    m->has_joining = c->engine->joining.nodes_count > 0;
+    m->joining = c->engine->joining;
     m->index = end->index;
     m->term = end->term;
     m->record_time_ns = end->time_ns;
@@ -267,6 +269,7 @@ static int snapshot_use(struct cluster *c)
     if (m->history_count > 0)
         c->engine->setting_index = m->history[m->history_count - 1].index;
     c->engine->positions_index = m->positions_index;
+    c->engine->joining = m->joining;
     begins_set(c, &m->begins, m->begins_entry);
     version_take(c);
     return c->engine->kept.is ? 0 : c->app.load(c->app.arg, c->engine->checkpoint);

@@ -741,6 +741,31 @@ def three(target: str) -> None:
     pack("three", os.path.join(WORK, "three"), expected, target)
 
 
+def joining(target: str) -> None:
+    """Node 4 is to replace node 3, and has only begun to copy the log."""
+    cluster = KeptCluster("joining", 4, write=True, more={"peer.fetch_bytes_per_s": "4KiB"})
+    founders = [cluster[number] for number in (1, 2, 3)]
+    cluster.start()
+    cluster[1].insist("cluster", "init", *(node.place for node in founders))
+    wait_until(lambda: cluster[1].status().leader != 0, "a node leads")
+    cluster[1].insist("cluster", "transfer", "1")
+    keep_events(cluster[1])
+    fill_until_checkpoint(cluster[1])
+    cluster[1].cli("log", "prune", "--before", str(cluster[1].status().last_index), "--yes")
+    wait_until(lambda: os.path.exists(cluster[1].data + "/log/base"), "the first segment is gone")
+    fill_until_checkpoint(cluster[1])
+    with subprocess.Popen([os.path.join(BIN, "sluice"), "cluster", "replace", "3", cluster[4].place, "--yes"],
+                          env={"SLUICE_SOCKET": os.path.join(cluster[1].home, "admin.sock")}) as command:
+        wait_until(lambda: os.path.exists(cluster[4].data + "/log/base"), "the copy has begun")
+        cluster[4].kill()
+        command.kill()
+    fill_until_checkpoint(cluster[1])
+    expected = contents(cluster[1])
+    for node in founders:
+        node.kill()
+    pack("joining", os.path.join(WORK, "joining"), expected, target)
+
+
 def spilled(target: str) -> None:
     cluster = KeptCluster("spilled", 3, write=True)
     cluster.start()
@@ -903,7 +928,7 @@ def make(target: str, *parts: str) -> None:
     for write in (one, upgraded, pruned, restored, rules, subscriptions, flows, gaps, archived, lost, table, audit,
                   editions, saved, claims, three, regions, packed_regions, secret_regions, commands, cluster_commands,
                   requests, streams, wide, homes, grants, unfinished, withdrawn, narrow, groups, skips, rollbacks,
-                  long_list, spilled, reopened, heartbeats, protocol, configuration):
+                  long_list, spilled, reopened, heartbeats, joining, protocol, configuration):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions)):
             write(target)
 

@@ -283,7 +283,8 @@ bool operator_satisfied(void)
     struct change_request r;
 
     return sim.operator.final && !sim.operator.waits && l != NULL &&
-        l->c->lead == LEAD_READY && !next_request(l->c, &r);
+           l->c->lead == LEAD_READY && !next_request(l->c, &r) &&
+           joining_list(l->c, &l->c->engine->joining).nodes_count == 0;
 }
 
 /* --- asking -------------------------------------------------------------------------------------

@@ -81,6 +81,7 @@ static const struct kind {
                                        "sluice subscription show " },
     [PROBLEM_NODE_ARCHIVE] = { WARNING, "node_archive", "archive", "sluice archive status" },
     [PROBLEM_NODE_JOB] = { WARNING, "node_job", "cluster", "sluice status" },
+    [PROBLEM_NODE_JOINING] = { WARNING, "node_joining", "cluster", "sluice cluster status" },
     [PROBLEM_ARCHIVE_BEHIND] = { WARNING, "archive_behind", "archive", "sluice archive status" },
     [PROBLEM_TABLE_BEHIND] = { WARNING, "table_behind", "archive", "sluice table status" },
     [PROBLEM_TABLE_ROUNDED] = { WARNING, "table_rounded", "archive", "sluice table status" },

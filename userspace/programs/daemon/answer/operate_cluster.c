@@ -3,8 +3,8 @@
  * changes of its members, and the point up to which a read has to see the log.
  *
  * Each request has a thread of the admin server, so it may wait; cluster_interrupt() ends the
- * waiting. A change continues when the operator disconnects, but the leader is not asked again, and
- * ends the change after a minute.
+ * waiting. A change continues for up to a minute when the operator disconnects. The leader finishes
+ * the addition of a node in any case (cluster/node/joining.c).
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -18,6 +18,7 @@
 #include "base/clock.h"
 #include "base/report.h"
 #include "daemon/answer/operate_blocked.h"
+#include "daemon/answer/operate_joining.h"
 #include "daemon/answer/operate_reconcile.h"
 #include "daemon/answer/operate_upgrade.h"
 #include "daemon/state/operate.h"
@@ -36,7 +37,6 @@
 #define ORPHANS_NS_MAX  (2 * NS_PER_S)
 #define ASK_NS_MAX      (75 * NS_PER_S) /* the leader itself ends a change after a minute */
 #define SHORT_NS_MAX    (60 * NS_PER_S)
-#define CHANGE_NS_MAX   (900 * NS_PER_S) /* and is asked to go on until then: a whole log to send */
 #define PAUSE_NS        (50 * NS_PER_MS)
 
 static void pause_briefly(void)
@@ -381,12 +381,32 @@ static bool is_other_way(const sluice_v1_MembershipRequest *m, const char *under
 
 /* Asks until the change is done. The leader makes one change at a time, and gives each a minute. A
  * node that has to fetch a whole log may take longer. */
+static int ask_change(struct joining_watch *w, uint64_t epoch, sluice_v1_NodeRequest *request,
+                      sluice_v1_NodeReply *reply)
+{
+    sluice_v1_MembershipRequest *m = &request->body.membership;
+
+    for (;; m->again = true) {
+        const int e = cluster_ask_in(w->cluster, epoch, request, ASK_NS_MAX, reply);
+        int watched;
+
+        if ((e != -EBUSY && e != -ETIMEDOUT) || !*w->wanted || is_other_way(m, reply->sentence))
+            return e;
+        watched = e == -ETIMEDOUT ? joining_await(w, m, reply) : -EAGAIN;
+        if (watched != -EAGAIN || clock_monotonic_ns() >= w->until_ns)
+            return watched != -EAGAIN ? watched : e;
+        pause_briefly();
+    }
+}
+
 int pipeline_cluster_change(struct pipeline *p, const sluice_v1_MembershipRequest *asked,
                             const struct admin_asker *asker, sluice_v1_ClusterDone *ret,
                             char error[ADMIN_ERROR_BYTES])
 {
-    const uint64_t until =
-        clock_monotonic_ns() + (may_be_long(asked) ? CHANGE_NS_MAX : SHORT_NS_MAX);
+    struct joining_watch watch = {
+        p->cluster, asker->wanted,
+        .until_ns = clock_monotonic_ns() + (may_be_long(asked) ? JOINING_PATIENCE_NS : SHORT_NS_MAX)
+    };
     sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_membership_tag };
     sluice_v1_MembershipRequest *m = &request.body.membership;
     const uint64_t epoch = cluster_epoch(p->cluster, ASK_NS_MAX);
@@ -414,14 +434,7 @@ int pipeline_cluster_change(struct pipeline *p, const sluice_v1_MembershipReques
     }
     *m = *asked;
     pipeline_actor(p, asker, m->actor, sizeof m->actor);
-    for (;;) {
-        e = cluster_ask_in(p->cluster, epoch, &request, ASK_NS_MAX, reply);
-        if ((e != -EBUSY && e != -ETIMEDOUT) || clock_monotonic_ns() >= until ||
-            !atomic_load(asker->wanted) || is_other_way(m, reply->sentence))
-            break;
-        m->again = true;
-        pause_briefly();
-    }
+    e = ask_change(&watch, epoch, &request, reply);
     if (e == -EBUSY)
         refuse(error, e, "another change is under way: %s", reply->sentence);
     else if (e < 0)

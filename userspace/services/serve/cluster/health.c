@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/output/bytes_text.h"
 #include "cluster/cluster.h"
@@ -125,6 +126,7 @@ static bool is_of_use(const sluice_v1_ClusterStatusResponse *s, const sluice_v1_
 
 static void judge_voters(const sluice_v1_ClusterStatusResponse *s, const struct problem_sink *to)
 {
+    const sluice_v1_NodeStatus *leader = cluster_leader(s);
     unsigned voters = 0, answer = 0;
 
     for (pb_size_t i = 0; i < s->members_count; i++) {
@@ -132,6 +134,10 @@ static void judge_voters(const sluice_v1_ClusterStatusResponse *s, const struct 
 
         voters += s->members[i].member.voter;
         answer += counts;
+    }
+    if (voters == 1 && leader != NULL && leader->has_joining) {
+        problem_say(to, PROBLEM_ONE_VOTER, "", "only one node votes until the others have the log");
+        return;
     }
     if (voters == 1) {
         problem_say(
@@ -153,6 +159,45 @@ static void judge_voters(const sluice_v1_ClusterStatusResponse *s, const struct 
         problem_say(to, PROBLEM_EVEN_VOTERS, "",
                     "%u voters survive the loss of no more nodes than %u would", voters,
                     voters - 1);
+}
+
+/* NULL: that member has not answered. */
+static const sluice_v1_NodeStatus *status_of(const sluice_v1_ClusterStatusResponse *s,
+                                             uint32_t node)
+{
+    for (pb_size_t i = 0; i < s->members_count; i++) {
+        if (s->members[i].member.node == node && s->members[i].has_status)
+            return &s->members[i].status;
+    }
+    return NULL;
+}
+
+/* Records that have left the leader's disk are not copied, so they do not count. */
+static void judge_joining(const sluice_v1_ClusterStatusResponse *s, const struct problem_sink *to)
+{
+    const sluice_v1_NodeStatus *leader = cluster_leader(s);
+
+    for (pb_size_t i = 0; leader != NULL && i < leader->joining.nodes_count; i++) {
+        const sluice_v1_Joining *j = &leader->joining.nodes[i];
+        const sluice_v1_NodeStatus *n = status_of(s, j->node);
+        const uint64_t before = MAX(leader->first_index, 1) - 1;
+        const uint64_t all = MAX(leader->commit_index, before + 1) - before;
+        char what[48] = "being added", progress[96] = "does not answer";
+
+        if (j->replaces != 0)
+            snprintf(what, sizeof what, "replacing node %" PRIu32, j->replaces);
+        if (n != NULL) {
+            const uint64_t has = MIN(MAX(n->last_index, before) - before, all);
+
+            snprintf(progress, sizeof progress,
+                     "has %" PRIu64 " of %" PRIu64 " records (%" PRIu64 " %%)", has, all,
+                     has * 100 / all);
+        }
+        problem_of_node(to, PROBLEM_NODE_JOINING, j->node,
+                        "node %" PRIu32 " is %s, and %s: the leader finishes the change when the "
+                        "node has the log and the other voters answer",
+                        j->node, what, progress);
+    }
 }
 
 /* Finds a voter whose leader does not answer here. (A standby never forgets its leader.) */
@@ -425,6 +470,7 @@ void cluster_find_problems(const sluice_v1_ClusterStatusResponse *s, int64_t now
     }
     judge_upgrade(s, to);
     judge_epochs(s, to);
+    judge_joining(s, to);
     judge_voters(s, to);
     cluster_judge_regions(s, to);
 }
