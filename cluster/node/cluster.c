@@ -20,6 +20,7 @@
 #include "base/spool/spill_directory.h"
 #include "base/text_fault.h"
 #include "base/thread/thread.h"
+#include "cluster/disk/tiers_private.h"
 #include "cluster/raft/consensus.h"
 #include "cluster/read/recent.h"
 #include "cluster/repair/repair.h"
@@ -440,13 +441,26 @@ static int cluster_background(struct cluster *c, void (*fn)(struct cluster *),
                          background_done);
 }
 
+/* After a crash, these files would keep events that retention removes from the log. No job has
+ * begun to write them yet. */
+static void remove_temporary_files(struct cluster *c)
+{
+    static const char *const names[] = { PACK_LOAN_TEMPORARY, PACK_TEMPORARY, TIERS_UNPACK,
+                                         STUB_TEMPORARY };
+
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+        (void)c->disk->ops->remove(c->disk, names[i]);
+}
+
 static int cluster_open(struct cluster *c)
 {
     char error[LOG_ERROR_BYTES] = "";
     int e = node_prepare(c);
 
-    if (e == 0)
+    if (e == 0) {
+        remove_temporary_files(c);
         e = cluster_loop_init(c);
+    }
     if (e == 0 && c->config.peering != NULL) {
         e = peers_open(&c->peers, c, &c->loop->uv, &node_peer_handler, error);
         if (e < 0)
@@ -659,6 +673,7 @@ static void status_fill(struct cluster *c, struct cluster_status *r)
     if (r->leader != c->config.node && c->heard_ms != 0)
         r->leader_heard_ns = node_now_ns(c) - c->heard_ms * NS_PER_MS;
     r->last_time_ns = c->last_time_ns;
+    r->events_index = c->events_index;
     memcpy(r->events_by_type, c->engine->events_by_type, sizeof r->events_by_type);
     log_digest(c->log, r->digest);
     r->disk_full = node_disk_is_full(c);

@@ -18,10 +18,13 @@
 #include "cluster/node/packer.h"
 #include "cluster/read/sealed.h"
 
-#define ANSWER_NS (2 * NS_PER_S)
-#define LENDS_NS  (60 * NS_PER_S) /* after a request for a pack; a slow borrower needs so long */
+#define ANSWER_NS (2 * NS_PER_S)    /* for a piece, once the one before it is there */
+#define CALL_NS   (15 * NS_PER_S)   /* for a piece, from its request on */
+#define QUEUE_NS  (400 * NS_PER_MS) /* beyond a round trip: other answers wait behind the pieces */
+#define LENDS_NS  (60 * NS_PER_S)   /* after a request for a pack; a slow borrower needs so long */
 
 _Static_assert(FILE_LOAN_PIECE_BYTES <= PEER_POST_MAX / 2, "a piece fits into a REPLY");
+_Static_assert(FILE_LOAN_WINDOW_MAX <= MIN(PEER_CALLS_MAX, PEER_WORKS_MAX) / 2, "room for others");
 
 /* --- the lender ------------------------------------------------------------------------------- */
 
@@ -189,57 +192,120 @@ void file_loan_answer(const struct node_caller *to, const sluice_v1_FileRequest 
 
 /* --- the borrower ----------------------------------------------------------------------------- */
 
-/* Where a response goes. */
-struct destination {
-    struct file_loan *loan;
-    void *piece; /* NULL: only the stamp is wanted */
-};
-
-static int take_piece(void *arg, const void *body, size_t bytes)
+static int take_stamp(void *arg, const void *body, size_t bytes)
 {
-    const struct destination *to = arg;
-    struct file_loan *l = to->loan;
+    struct file_loan *l = arg;
 
     if (bytes < sizeof l->stamp)
         return -EBADMSG;
-    if (to->piece == NULL) {
-        memcpy(&l->stamp, body, sizeof l->stamp);
-        return 0;
-    }
-#ifndef PLANT_LOAN_MIXES_FILES
-    if (memcmp(&l->stamp, body, sizeof l->stamp) != 0)
-        return -ESTALE;
-#endif
-    if (bytes - sizeof l->stamp != l->request.bytes)
-        return -EBADMSG;
-    memcpy(to->piece, (const uint8_t *)body + sizeof l->stamp, l->request.bytes);
-    l->request.offset += l->request.bytes;
+    memcpy(&l->stamp, body, sizeof l->stamp);
     return 0;
 }
 
-static int ask(struct file_loan *l, void *piece)
+static int take_piece(void *arg, const void *body, size_t bytes)
 {
-    const sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_file_tag,
-                                            .body.file = l->request };
+    const struct file_piece *p = arg;
 
-    return node_ask_bytes(l->c, l->node, &request, ANSWER_NS, take_piece,
-                          &(struct destination){ l, piece });
+    if (bytes < sizeof(struct file_stamp))
+        return -EBADMSG;
+#ifndef PLANT_LOAN_MIXES_FILES
+    if (memcmp(&p->loan->stamp, body, sizeof(struct file_stamp)) != 0)
+        return -ESTALE;
+#endif
+    if (bytes - sizeof(struct file_stamp) != p->bytes)
+        return -EBADMSG;
+    memcpy(p->data, (const uint8_t *)body + sizeof(struct file_stamp), p->bytes);
+    return 0;
 }
 
 int file_loan_open(struct file_loan *l)
 {
+    sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_file_tag };
+    const uint64_t asked_ns = node_now_ns(l->c);
+    struct ask *a;
+    int e;
+
+    assert(l->pieces == 0 && l->window_max >= 1 && l->window_max <= FILE_LOAN_WINDOW_MAX);
     l->request.offset = l->request.bytes = 0;
-    return ask(l, NULL);
+    request.body.file = l->request;
+    e = node_ask_begin(l->c, l->node, &request, ANSWER_NS, take_stamp, l, &a);
+    e = e ?: node_ask_end(a, ANSWER_NS);
+    l->trip_ns = node_now_ns(l->c) - asked_ns;
+    l->piece_bytes = FILE_LOAN_PIECE_BYTES;
+    return e;
 }
 
+static int ask_for_piece(struct file_loan *l)
+{
+    sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_file_tag,
+                                      .body.file = l->request };
+    sluice_v1_FileRequest *q = &request.body.file;
+    struct file_piece *p = &l->piece[(l->first + l->pieces) % FILE_LOAN_WINDOW_MAX];
+    int e;
+
+    if (q->kind == sluice_v1_FileRequest_Kind_PACK) {
+        q->first = l->stamp.first;
+        q->last = l->stamp.last;
+        q->id = l->stamp.id;
+    }
+    q->offset += l->asked_bytes;
+    q->bytes = (uint32_t)MIN(l->stamp.bytes - q->offset, l->piece_bytes);
+    *p = (struct file_piece){ l, NULL, malloc(q->bytes), q->bytes, node_now_ns(l->c) };
+    e = p->data != NULL ? node_ask_begin(l->c, l->node, &request, CALL_NS, take_piece, p, &p->ask)
+                        : -ENOMEM;
+    if (e < 0) {
+        free(p->data);
+        return e;
+    }
+    l->pieces++;
+    l->asked_bytes += p->bytes;
+    return 0;
+}
+
+/* Ends the oldest request. ret_piece NULL: does not wait for it. */
+static int end_piece(struct file_loan *l, void *ret_piece)
+{
+    const struct file_piece *p = &l->piece[l->first];
+    const int e = node_ask_end(p->ask, ret_piece != NULL ? ANSWER_NS : 0);
+
+    assert(l->pieces > 0 && l->asked_bytes >= p->bytes);
+    if (e == 0 && ret_piece != NULL)
+        memcpy(ret_piece, p->data, p->bytes);
+    free(p->data);
+    l->first = (l->first + 1) % FILE_LOAN_WINDOW_MAX;
+    l->pieces--;
+    l->asked_bytes -= p->bytes;
+    return e;
+}
+
+void file_loan_close(struct file_loan *l)
+{
+    while (l->pieces > 0)
+        (void)end_piece(l, NULL);
+}
+
+/* The window doubles in each round trip, until pieces have to wait: for the link, for a disk, or
+ * for the caller's limit on its rate. */
 int file_loan_next(struct file_loan *l, void *ret_piece)
 {
+    const struct file_piece *p = &l->piece[l->first];
+    int e = 0;
+
     assert(ret_piece != NULL && l->request.offset < l->stamp.bytes);
-    if (l->request.kind == sluice_v1_FileRequest_Kind_PACK) {
-        l->request.first = l->stamp.first;
-        l->request.last = l->stamp.last;
-        l->request.id = l->stamp.id;
+    l->window = MIN(MAX(l->window, 1), l->window_max);
+    while (e == 0 && l->pieces < l->window && l->request.offset + l->asked_bytes < l->stamp.bytes)
+        e = ask_for_piece(l);
+    e = e ?: end_piece(l, ret_piece);
+    if (e < 0) {
+        file_loan_close(l);
+        l->window = 1;
+        if (e == -EBUSY) /* the lender's queue is full, or it runs release 0.8 and has none */
+            l->window_max = MAX(l->window_max / 8, 1);
+        return e;
     }
-    l->request.bytes = (uint32_t)MIN(l->stamp.bytes - l->request.offset, FILE_LOAN_PIECE_BYTES);
-    return ask(l, ret_piece) ?: l->request.offset < l->stamp.bytes;
+    l->window =
+        node_now_ns(l->c) <= p->asked_ns + l->trip_ns + QUEUE_NS ? l->window + 1 : l->window - 1;
+    l->request.bytes = p->bytes;
+    l->request.offset += p->bytes;
+    return l->request.offset < l->stamp.bytes;
 }

@@ -193,21 +193,27 @@ static bool ask_wait_watched(struct ask *a, const struct ask_watch *w)
     }
 }
 
-/* Takes a, sends its request, and waits for the answer. watch may be NULL. */
-static int ask_send(struct ask *a, uint64_t until_ns, const struct ask_watch *watch,
-                    sluice_v1_NodeReply *ret)
+/* Sends the request of a, or else frees a. */
+static int ask_send(struct ask *a, uint64_t until_ns)
 {
-    struct cluster *c = a->c;
-    uint64_t now = clock_monotonic_ns();
-    bool there, over;
+    const uint64_t now = clock_monotonic_ns();
     int e;
 
     a->timeout_ns = until_ns > now ? until_ns - now : 1;
-    e = cluster_call(c, ask_run, a);
-    if (e < 0) {
+    e = cluster_call(a->c, ask_run, a);
+    if (e < 0)
         free(a);
-        return e;
-    }
+    return e;
+}
+
+/* Takes a, and waits for its answer. watch may be NULL. */
+static int ask_receive(struct ask *a, uint64_t until_ns, const struct ask_watch *watch,
+                       sluice_v1_NodeReply *ret)
+{
+    struct cluster *c = a->c;
+    bool there, over;
+    int e;
+
     pthread_mutex_lock(&c->lock);
     there = watch != NULL ? ask_wait_watched(a, watch) : ask_wait(a, until_ns + NS_PER_MS);
     over = c->interrupted;
@@ -234,20 +240,30 @@ static int ask_once(struct cluster *c, uint16_t node, uint64_t epoch,
     if (a == NULL)
         return -ENOMEM;
     *a = (struct ask){ .c = c, .request = *request, .node = node, .epoch = epoch };
-    return ask_send(a, until_ns, watch, ret);
+    return ask_send(a, until_ns) ?: ask_receive(a, until_ns, watch, ret);
 }
 
-int node_ask_bytes(struct cluster *c, uint16_t node, const sluice_v1_NodeRequest *request,
-                   uint64_t timeout_ns, ask_take take, void *arg)
+int node_ask_begin(struct cluster *c, uint16_t node, const sluice_v1_NodeRequest *request,
+                   uint64_t timeout_ns, ask_take take, void *arg, struct ask **ret)
 {
     struct ask *a = malloc(sizeof *a);
-    sluice_v1_NodeReply refusal;
+    int e;
 
     assert(node != 0 && node != c->config.node);
     if (a == NULL)
         return -ENOMEM;
     *a = (struct ask){ .c = c, .request = *request, .node = node, .take = take, .take_arg = arg };
-    return ask_send(a, clock_monotonic_ns() + timeout_ns, NULL, &refusal);
+    e = ask_send(a, clock_monotonic_ns() + timeout_ns);
+    if (e == 0)
+        *ret = a;
+    return e;
+}
+
+int node_ask_end(struct ask *a, uint64_t wait_ns)
+{
+    sluice_v1_NodeReply refusal;
+
+    return ask_receive(a, clock_monotonic_ns() + wait_ns, NULL, &refusal);
 }
 
 struct epoch_asked {

@@ -41,11 +41,13 @@ struct node_caller {
 void ask_answered(struct ask *a, int status, const sluice_v1_NodeReply *reply);
 void ask_for_reconcile(struct cluster *c, uint64_t epoch, const sluice_v1_NodeRequest *request);
 
-/* As cluster_ask_node(), for a request to another node whose answer is plain bytes. take() gets
- * them on the cluster thread, and only while the caller still waits. Its result is returned. */
+/* As cluster_ask_node(), for a request to another node whose answer is plain bytes, and in two
+ * steps, so that several can be under way. take() gets the bytes on the cluster thread, and never
+ * after node_ask_end(). That waits for so long, frees the ask, and returns the result of take(). */
 typedef int (*ask_take)(void *arg, const void *body, size_t bytes);
-int node_ask_bytes(struct cluster *c, uint16_t node, const sluice_v1_NodeRequest *request,
-                   uint64_t timeout_ns, ask_take take, void *arg);
+int node_ask_begin(struct cluster *c, uint16_t node, const sluice_v1_NodeRequest *request,
+                   uint64_t timeout_ns, ask_take take, void *arg, struct ask **ret);
+int node_ask_end(struct ask *a, uint64_t wait_ns);
 
 /* Answers the request, now or later. */
 void node_do(const struct node_caller *to, const sluice_v1_NodeRequest *request);

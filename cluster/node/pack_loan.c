@@ -17,7 +17,6 @@
 #include "cluster/repair/repair.h"
 #include "cluster/write/pack_append.h"
 
-#define TEMPORARY       "copy.tmp"
 #define TRYING_NS       (5 * NS_PER_S) /* after the first failure, which outlasts an election */
 #define RETRY_NS        (200 * NS_PER_MS)
 #define BUSY_NS         (10 * NS_PER_MS) /* while the lender reads for others */
@@ -136,13 +135,16 @@ static int download(struct attempt *a)
     const struct file_stamp *s = &a->loan.stamp;
     void *piece = malloc(FILE_LOAN_PIECE_BYTES);
     struct pack_output o;
-    int e = pack_output_open(&o, a->disk, TEMPORARY);
+    int e = pack_output_open(&o, a->disk, PACK_LOAN_TEMPORARY);
     const struct byte_sink sink = pack_output_sink(&o);
 
+    a->loan.window = a->c->copy_window;
     if (e == 0)
         e = piece != NULL ? copy_pieces(a, &sink, piece) : -ENOMEM;
+    file_loan_close(&a->loan);
+    a->c->copy_window = a->loan.window;
     e = e ?: pack_output_finish(&o, 0, "");
-    a->pack = (struct pack_append){ TEMPORARY, o.written,
+    a->pack = (struct pack_append){ PACK_LOAN_TEMPORARY, o.written,
                                     .name = { a->from, MIN(s->last, a->to), .id = o.id } };
     pack_output_close(&o, false);
     free(piece);
@@ -194,7 +196,7 @@ static int copy(struct attempt *a)
     struct packed *p = NULL;
     int e = has_room(a) ? download(a) : -ENOSPC;
 
-    e = e ?: packed_open(&p, a->disk, a->disk->tiers->cache, &a->pack.name, TEMPORARY);
+    e = e ?: packed_open(&p, a->disk, a->disk->tiers->cache, &a->pack.name, PACK_LOAN_TEMPORARY);
     if (e == 0 && !has_own_key(p->pack))
         e = -ENOKEY;
 #ifndef PLANT_COPY_UNVERIFIED
@@ -206,7 +208,7 @@ static int copy(struct attempt *a)
     }
     packed_close(p);
     if (e < 0)
-        (void)a->disk->ops->remove(a->disk, TEMPORARY);
+        (void)a->disk->ops->remove(a->disk, PACK_LOAN_TEMPORARY);
     return e;
 }
 
@@ -262,7 +264,7 @@ static int try_repeatedly(struct attempt *a)
 static int step(void *arg, struct job *j)
 {
     static struct report_limit limit;
-    struct attempt a = { .c = arg, .job = j, .loan.c = arg };
+    struct attempt a = { .c = arg, .job = j, .loan = { arg, .window_max = FILE_LOAN_WINDOW_MAX } };
     char dir[PATH_MAX];
     int e;
 
@@ -272,7 +274,7 @@ static int step(void *arg, struct job *j)
     snprintf(dir, sizeof dir, "%s/log", a.c->config.dir);
     e = disk_real_open_beside(&a.disk, dir);
     if (e == 0) {
-        (void)a.disk->ops->remove(a.disk, TEMPORARY); /* a crash may have left it */
+        (void)a.disk->ops->remove(a.disk, PACK_LOAN_TEMPORARY); /* an earlier attempt's */
         e = try_repeatedly(&a);
         a.disk->ops->fini(a.disk);
     }

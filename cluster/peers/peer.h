@@ -44,7 +44,8 @@
 #define PEER_IN_MAX          32u        /* connections of others, with or without a HELLO */
 #define PEER_READ_BYTES      (1u << 20) /* from one connection before the next one's turn */
 #define PEER_CALLS_MAX       64u
-#define PEER_WORKS_MAX       2u /* of the four threads of libuv's pool */
+#define PEER_WORKS_MAX       64u /* that wait or run */
+#define PEER_WORKS_RUNNING   2u  /* of the four threads of libuv's pool */
 
 struct peers;
 struct hello;
@@ -134,7 +135,8 @@ void peers_reply(struct peers *p, const struct peer_caller *to, int status, cons
                  size_t bytes);
 
 /* For an answer that needs the disk: runs work() on a thread of libuv's pool, and then done() on
- * the cluster thread. Returns 0, -EBUSY (PEER_WORKS_MAX are under way) or -ESHUTDOWN. */
+ * the cluster thread. Works begin in their order. Returns 0, -EBUSY (PEER_WORKS_MAX wait or run) or
+ * -ESHUTDOWN. */
 int peers_work(struct peers *p, void (*work)(void *arg), void (*done)(void *arg), void *arg);
 
 #endif

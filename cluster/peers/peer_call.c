@@ -229,28 +229,40 @@ static void on_work(uv_work_t *request)
     w->work(w->arg);
 }
 
+static void start_works(struct peers *p);
+
 static void on_worked(uv_work_t *request, int status)
 {
     struct peer_work *w = request->data;
 
-    assert(status == 0 && w->work != NULL);
+    assert(status == 0 && w->work != NULL && w->p->works_running > 0);
     w->work = NULL;
+    w->p->works_running--;
+    start_works(w->p);
     w->done(w->arg);
+}
+
+static void start_works(struct peers *p)
+{
+    for (; p->works_running < PEER_WORKS_RUNNING && p->works_started < p->works_taken;
+         p->works_running++) {
+        struct peer_work *w = &p->work[p->works_started++ % PEER_WORKS_MAX];
+        const int e = uv_queue_work(p->loop, &w->request, on_work, on_worked);
+
+        assert(e == 0); /* it fails only without a callback */
+    }
 }
 
 int peers_work(struct peers *p, void (*work)(void *arg), void (*done)(void *arg), void *arg)
 {
+    struct peer_work *w = &p->work[p->works_taken % PEER_WORKS_MAX];
+
     if (p->closing)
         return -ESHUTDOWN;
-    for (struct peer_work *w = p->work; w < p->work + PEER_WORKS_MAX; w++) {
-        int e;
-
-        if (w->work != NULL)
-            continue;
-        *w = (struct peer_work){ .request.data = w, .work = work, .done = done, .arg = arg };
-        e = uv_queue_work(p->loop, &w->request, on_work, on_worked);
-        assert(e == 0); /* it fails only without a callback */
-        return 0;
-    }
-    return -EBUSY;
+    if (w->work != NULL)
+        return -EBUSY;
+    *w = (struct peer_work){ .request.data = w, .p = p, .work = work, .done = done, .arg = arg };
+    p->works_taken++;
+    start_works(p);
+    return 0;
 }

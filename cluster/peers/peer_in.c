@@ -14,10 +14,11 @@
 #include "net/port.h"
 #include "base/audit/notes.h"
 
-#define TWICE_NS     (10 * NS_PER_S)                       /* between two sentences about it */
-#define CLONE_NS     (3 * PEER_BACKOFF_MS_MAX * NS_PER_MS) /* a clone has dialled again by then */
-#define DIRECT_BYTES (16u << 10) /* from here on a payload is read to its place, not staged */
-#define ANSWER_MAX   (4u << 20)  /* answers that the caller does not read */
+#define TWICE_NS          (10 * NS_PER_S)                       /* between two sentences about it */
+#define CLONE_NS          (3 * PEER_BACKOFF_MS_MAX * NS_PER_MS) /* a clone has dialled again by then */
+#define DIRECT_BYTES      (16u << 10) /* from here on a payload is read to its place, not staged */
+#define ANSWER_MAX        (4u << 20)  /* answers that the caller does not read */
+#define MEMBER_ANSWER_MAX (20u << 20) /* the same for a member, which may be copying a file */
 
 static void in_ready(struct peer_link *l, int events);
 
@@ -536,6 +537,11 @@ static int in_write_answers(struct peer_in *in)
         in->answer_at += (size_t)n;
     }
     in->answer_at = in->answer_n = 0;
+    if (in->answer_cap > ANSWER_MAX) {
+        free(in->answer);
+        in->answer = NULL;
+        in->answer_cap = 0;
+    }
     return 0;
 }
 
@@ -545,9 +551,17 @@ void in_answer(struct peer_in *in, const void *frame, size_t n)
     static struct report_limit limit;
 
     assert(in->state == IN_UP && n > 0);
+    /* During a copy the buffer never drains, so the written half is dropped. */
+    if (in->answer_at > in->answer_n / 2) {
+        in->answer_n -= in->answer_at;
+        memmove(in->answer, in->answer + in->answer_at, in->answer_n);
+        in->answer_at = 0;
+    }
     if (in->answer_n + n > in->answer_cap) {
-        uint8_t *more =
-            in->answer_n + n > ANSWER_MAX ? NULL : realloc(in->answer, in->answer_n + n);
+        const size_t unread_max = in->calls_only ? ANSWER_MAX : MEMBER_ANSWER_MAX;
+        uint8_t *more = in->answer_n - in->answer_at + n > unread_max
+                            ? NULL
+                            : realloc(in->answer, in->answer_n + n);
 
         if (more == NULL) {
             report_every(&limit, NS_PER_S, REPORT_WARN, "peer_in",

@@ -208,6 +208,7 @@ void call_received(struct peer_in *in, const void *body, size_t bytes);
 /* See peers_work(). */
 struct peer_work {
     uv_work_t request;
+    struct peers *p;
     void (*work)(void *arg); /* NULL: the slot is free */
     void (*done)(void *arg);
     void *arg;
@@ -231,8 +232,10 @@ struct peers {
     struct peer_in *in[PEER_IN_MAX];
     struct peer_call call[PEER_CALLS_MAX];
     uint64_t call_id;
-    struct peer_compressor compressor; /* for the other region */
-    struct peer_work work[PEER_WORKS_MAX];
+    struct peer_compressor compressor;     /* for the other region */
+    struct peer_work work[PEER_WORKS_MAX]; /* a ring */
+    uint64_t works_taken, works_started;
+    unsigned works_running;
     uv_work_t readback_round;
     struct far *far;                           /* NULL until this node leads one */
     uint64_t seen_committed, seen_uncommitted; /* of the configuration that out[] is of */

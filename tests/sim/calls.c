@@ -7,7 +7,9 @@
 #include "tests/sim/loans.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "cluster/node/node_call.h"
 
@@ -21,6 +23,7 @@ static struct pending {
     struct pending *next;
     ask_take take; /* NULL: the answer is a NodeReply */
     void *take_arg;
+    uint64_t until_ns;
 } * pendings;
 
 static bool is_blocked(const struct sim_node *from, const struct sim_node *to)
@@ -51,25 +54,28 @@ void __wrap_peers_reply(struct peers *p, const struct peer_caller *to, int statu
     }
 }
 
-static int call_taking(struct sim_node *to, uint64_t epoch, const sluice_v1_NodeRequest *request,
-                       uint64_t timeout_ns, sluice_v1_NodeReply *ret, ask_take take, void *arg)
+/* w has its reply, and its take if it has one. call_end() follows, unless this fails. */
+static int call_begin(struct pending *w, struct sim_node *to, uint64_t epoch,
+                      const sluice_v1_NodeRequest *request, uint64_t timeout_ns)
 {
     static uint64_t ids;
     struct sim_node *n = sim.current;
-    const uint64_t until_ns = sim.now_ns + timeout_ns;
     const bool is_far = region_of(number_of(n)) != region_of(number_of(to));
-    struct pending w = { ++ids, n, ret, 1, NULL, take, arg }, **at = &pendings;
 
-    *ret = (sluice_v1_NodeReply)sluice_v1_NodeReply_init_zero;
+    w->id = ++ids;
+    w->asker = n;
+    w->status = 1;
+    w->until_ns = sim.now_ns + timeout_ns;
+    *w->reply = (sluice_v1_NodeReply)sluice_v1_NodeReply_init_zero;
     if (!fiber_pause(between(100 * NS_PER_US, is_far ? sim.wan_ns : NS_PER_MS)))
         return -ESHUTDOWN;
     if (to->c == NULL || is_blocked(n, to) || sim.now_ns < to->stopped_ns)
         return -ENOTCONN;
-    w.next = pendings;
-    pendings = &w;
+    w->next = pendings;
+    pendings = w;
     machine_enter(to);
     node_do(&(struct node_caller){ .c = to->c,
-                                   .remote = { .id = w.id,
+                                   .remote = { .id = w->id,
                                                .epoch = epoch,
                                                .node = (uint16_t)number_of(n),
                                                .member = operator_role(to->c, number_of(n)) >= 0 },
@@ -77,26 +83,60 @@ static int call_taking(struct sim_node *to, uint64_t epoch, const sluice_v1_Node
             request);
     to->turn_ns = sim.now_ns;
     machine_enter(n);
-    while (w.status > 0 && sim.now_ns < until_ns && fiber_await(until_ns)) {
+    return 0;
+}
+
+static int call_end(struct pending *w, uint64_t until_ns)
+{
+    struct pending **at = &pendings;
+
+    while (w->status > 0 && sim.now_ns < until_ns && fiber_await(until_ns)) {
     }
-    while (*at != &w)
+    while (*at != w)
         at = &(*at)->next;
-    *at = w.next;
-    return w.status <= 0 ? w.status : n->is_dying ? -ESHUTDOWN : -ETIMEDOUT;
+    *at = w->next;
+    return w->status <= 0 ? w->status : w->asker->is_dying ? -ESHUTDOWN : -ETIMEDOUT;
 }
 
 static int call(struct sim_node *to, uint64_t epoch, const sluice_v1_NodeRequest *request,
                 uint64_t timeout_ns, sluice_v1_NodeReply *ret)
 {
-    return call_taking(to, epoch, request, timeout_ns, ret, NULL, NULL);
+    struct pending w = { .reply = ret };
+
+    return call_begin(&w, to, epoch, request, timeout_ns) ?: call_end(&w, w.until_ns);
 }
 
-int calls_ask_bytes(struct sim_node *to, const sluice_v1_NodeRequest *request, uint64_t timeout_ns,
-                    ask_take take, void *arg)
-{
+/* Stands for the struct ask of node_ask.c. */
+struct asked_bytes {
+    struct pending pending;
     sluice_v1_NodeReply refusal;
+};
 
-    return call_taking(to, 0, request, timeout_ns, &refusal, take, arg);
+int calls_ask_begin(struct sim_node *to, const sluice_v1_NodeRequest *request, uint64_t timeout_ns,
+                    ask_take take, void *arg, struct ask **ret)
+{
+    struct asked_bytes *a = malloc(sizeof *a);
+    int e;
+
+    if (a == NULL)
+        return -ENOMEM;
+    a->pending = (struct pending){ .reply = &a->refusal, .take = take, .take_arg = arg };
+    e = call_begin(&a->pending, to, 0, request, timeout_ns);
+    if (e < 0)
+        free(a);
+    else
+        *ret = (struct ask *)a;
+    return e;
+}
+
+WRAP(node_ask_end);
+int __wrap_node_ask_end(struct ask *ask, uint64_t wait_ns)
+{
+    struct asked_bytes *a = (struct asked_bytes *)ask;
+    const int e = call_end(&a->pending, MIN(a->pending.until_ns, sim.now_ns + wait_ns));
+
+    free(a);
+    return e;
 }
 
 static bool failover_is_near(void)

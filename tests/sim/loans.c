@@ -194,32 +194,26 @@ int __wrap_file_loan_next(struct file_loan *l, void *piece)
     if (fiber_is_job("copy"))
         return copies_got_piece(l, piece, __real_file_loan_next(l, piece));
     a->loan = l;
+    l->piece_bytes = (uint32_t)between(1, 8 * INDEX_PAGE_BYTES); /* an index has few pages here */
     e = __real_file_loan_next(l, piece);
     if (e == 0 && a->is_forged)
         loans_reach(LOAN_PATH_WRONG_FILE);
     return e;
 }
 
-/* An index has only a few pages here, so the pieces are made smaller. */
-WRAP(node_ask_bytes);
-int __wrap_node_ask_bytes(struct cluster *c, uint16_t node, const sluice_v1_NodeRequest *request,
-                          uint64_t timeout_ns, ask_take take, void *arg)
+WRAP(node_ask_begin);
+int __wrap_node_ask_begin(struct cluster *c, uint16_t node, const sluice_v1_NodeRequest *request,
+                          uint64_t timeout_ns, ask_take take, void *arg, struct ask **ret)
 {
     struct attempt *a = own_attempt();
-    sluice_v1_NodeRequest sent = *request;
 
-    if (fiber_is_job("copy"))
-        return calls_ask_bytes(&sim.node[node], request, timeout_ns, take, arg);
-    a->asked_ns = a->asked_ns ?: sim.now_ns;
-    if (a->loan != NULL) {
-        const uint32_t bytes_max = (uint32_t)between(1, 8 * INDEX_PAGE_BYTES);
-
-        sent.body.file.bytes = a->loan->request.bytes = MIN(request->body.file.bytes, bytes_max);
-    } else if (sim.now_ns > a->asked_ns + WAIT_NS_MAX) {
-        violation("I3: node %u waits too long for the index of %" PRIu64 " from node %u",
-                  number_of(sim.current), a->segment->first, node);
+    if (!fiber_is_job("copy")) {
+        a->asked_ns = a->asked_ns ?: sim.now_ns;
+        if (a->loan == NULL && sim.now_ns > a->asked_ns + WAIT_NS_MAX)
+            violation("I3: node %u waits too long for the index of %" PRIu64 " from node %u",
+                      number_of(sim.current), a->segment->first, node);
     }
-    return calls_ask_bytes(&sim.node[node], &sent, timeout_ns, take, arg);
+    return calls_ask_begin(&sim.node[node], request, timeout_ns, take, arg, ret);
 }
 
 static void draw_fault(struct attempt *a)

@@ -51,9 +51,9 @@ enum wrong_file {
 /* main.c */
 void loans_reach(enum loan_path path);
 
-/* calls.c. As node_ask_bytes(). */
-int calls_ask_bytes(struct sim_node *to, const sluice_v1_NodeRequest *request, uint64_t timeout_ns,
-                    ask_take take, void *arg);
+/* calls.c. As node_ask_begin(). */
+int calls_ask_begin(struct sim_node *to, const sluice_v1_NodeRequest *request, uint64_t timeout_ns,
+                    ask_take take, void *arg, struct ask **ret);
 
 /* loans.c. All but the first do nothing in other runs. */
 void loans_draw(void);

@@ -5,6 +5,7 @@ The log is pruned at its beginning, because a new node otherwise fetches only a 
 import contextlib
 import os
 import pathlib
+import re
 import subprocess
 
 import pytest
@@ -102,6 +103,44 @@ def test_a_node_that_is_killed_during_a_copy_goes_on() -> None:
     cluster[1].insist("cluster", "add", node.place)
     expect(has_copies(cluster, node), "the packs are the leader's")
     expect(not os.path.exists(node.data + "/log/copy.tmp"), "the partial copy stays")
+    expect_whole(cluster, node, known)
+
+
+def test_a_start_removes_the_temporary_files_of_a_crash() -> None:
+    node = Node("leftovers")
+    node.start()
+    node.kill()
+    left = [pathlib.Path(node.data, "log", name + ".tmp") for name in ("copy", "pack", "unpack", "stub")]
+    for path in left:
+        path.write_bytes(b"events")
+    node.start()
+    expect_equal([path.name for path in left if path.exists()], [], "the files that remain")
+    node.stop()
+
+
+def test_a_replacement_finishes_without_its_command_and_its_leader() -> None:
+    """the nodes start again from snapshots that are newer than the command"""
+    cluster, known = packed("unattended")
+    node = newcomer(cluster, **{"peer.fetch_bytes_per_s": "16KiB"})
+    with subprocess.Popen([os.path.join(BIN, "sluice"), "cluster", "replace", "3", node.place, "--yes", "--config",
+                           cluster[1].config], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as command:
+        wait_until(pathlib.Path(node.data, "log/copy.tmp").exists, "a copy has begun")
+        command.kill()
+    asked = cluster[1].status().last_index
+    send_large(cluster[1], "meanwhile", 20)
+    for number in 1, 2, 3:
+        wait_until(lambda: cluster[number].status().checkpoint_index > asked, "a snapshot covers the command")
+        cluster[number].kill()
+        cluster[number].start()
+    wait_until(lambda: re.search(rb"node 4 is replacing node 3, and has \d+ of \d+ records",
+                                 cluster[2].cli("cluster", "status", code=1).stdout), "the status has the progress")
+    node.kill()
+    node.configure(node.keys | {"peer.fetch_bytes_per_s": 0})
+    node.start()
+    wait_until(lambda: [(p.node, p.voter) for p in cluster[2].status().peers] == [(1, True), (4, True)],
+               "node 4 votes in the place of node 3")
+    cluster[3].stop()
+    cluster[2].cli("wait", "--healthy")
     expect_whole(cluster, node, known)
 
 

@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/job/budget.h"
 #include "base/job/pause.h"
@@ -13,7 +14,9 @@
 #include "cluster/node/file_loan.h"
 
 #define POLL_NS          (20 * NS_PER_MS)
-#define WAIT_NS          (3 * NS_PER_S) /* for one segment, without the pauses of a burst */
+#define WAIT_NS          (3 * NS_PER_S) /* for each WAIT_BYTES of a segment, without pauses of a burst */
+#define WAIT_BYTES       (64u << 20)
+#define WINDOW           4u             /* pieces; the maker is in the same region */
 #define COPY_NS          (3 * NS_PER_S) /* for any copy, and a second for each COPY_BYTES_PER_S */
 #define COPY_BYTES_PER_S (8u << 20)
 #define RETRY_NS         (60 * NS_PER_S)
@@ -21,8 +24,17 @@
 
 static bool sleep_briefly(struct job *j) { return job_sleep_until(j, job_now_ns(j) + POLL_NS); }
 
+uint64_t index_loan_wait_ns(int dir, const struct sealed_segment *s)
+{
+    struct sealed_file file;
+    const uint64_t bytes = sealed_open(&file, dir, s) == 0 ? file.bytes : 0;
+
+    sealed_close(&file);
+    return WAIT_NS * MAX(bytes / WAIT_BYTES, 1);
+}
+
 /* Waits until the maker has the index. -EAGAIN: the job is hurried, or stops. */
-static int await_index(struct index_loan *l, struct file_loan *f)
+static int await_index(struct index_loan *l, struct file_loan *f, uint64_t wait_ns)
 {
     for (uint64_t waited_ns = 0;;) {
         const uint64_t asked_ns = job_now_ns(l->job);
@@ -34,9 +46,10 @@ static int await_index(struct index_loan *l, struct file_loan *f)
             return -EAGAIN;
         waited_ns += job_now_ns(l->job) - asked_ns;
 #ifndef PLANT_LOAN_WAITS_FOR_EVER
-        if (waited_ns >= WAIT_NS)
+        if (waited_ns >= wait_ns)
             return -ETIME;
 #endif
+        job_progress(l->job);
         job_pause_point();
     }
 }
@@ -59,6 +72,7 @@ static int copy_file(struct index_loan *l, struct file_loan *f, struct index **r
             : job_now_ns(l->job) > until_ns ? -ETIME
                                             : file_loan_next(f, image + f->request.offset);
     } while (e > 0 || (e == -EBUSY && sleep_briefly(l->job)));
+    file_loan_close(f);
     if (e == 0)
         return index_take(ret, image, f->stamp.bytes);
     free(image);
@@ -120,8 +134,9 @@ static void note_failure(struct index_loan *l, uint16_t maker, int e)
 int index_loan_take(struct index_loan *l, const struct sealed_segment *s, uint64_t origin,
                     int (*save)(void *arg, const struct index *copy), void *arg)
 {
-    struct file_loan f = { l->cluster, .request = { sluice_v1_FileRequest_Kind_INDEX, s->epoch,
-                                                    .first = s->first } };
+    struct file_loan f = { l->cluster, .window_max = WINDOW,
+                           .request = { sluice_v1_FileRequest_Kind_INDEX, s->epoch,
+                                        .first = s->first } };
     struct reservation memory = { 0 };
     struct index *copy = NULL;
     uint16_t self = 0;
@@ -135,7 +150,7 @@ int index_loan_take(struct index_loan *l, const struct sealed_segment *s, uint64
         l->maker = self;
         return 1;
     }
-    e = await_index(l, &f);
+    e = await_index(l, &f, index_loan_wait_ns(l->dir, s));
     if (e == 0)
         budget_take(&memory, BUDGET_INDEX, f.stamp.bytes, &l->job->thread.stop);
     e = e ?: copy_file(l, &f, &copy);

@@ -31,5 +31,7 @@ struct index_loan {
  * is not known. */
 int index_loan_take(struct index_loan *l, const struct sealed_segment *s, uint64_t origin,
                     int (*save)(void *arg, const struct index *copy), void *arg);
+/* For how long a node waits until the maker has the index of s. */
+uint64_t index_loan_wait_ns(int dir, const struct sealed_segment *s);
 
 #endif

@@ -27,8 +27,9 @@
 #define LOOK_NS NS_PER_S
 #define BUSY_NS                                                                                    \
     (100 * NS_PER_MS) /* between two looks under load, while the cache has the records */
-#define AWAIT_NS     (10 * NS_PER_S) /* that another job waits for an index */
-#define IDLE_NS      (5 * NS_PER_S)  /* others may remove an index, without a change of the log */
+#define AWAIT_NS                                                                                   \
+    (7 * NS_PER_S) /* that another job waits for an index, beyond the wait for a copy */
+#define IDLE_NS      (5 * NS_PER_S) /* others may remove an index, without a change of the log */
 #define AGAIN_NS     (60 * NS_PER_S)
 #define JOURNAL_NS   (10 * NS_PER_S) /* after it could not be written */
 #define RENEW_NS     (5 * NS_PER_S)  /* between two looks, so that new segments get their turn */
@@ -200,7 +201,7 @@ static bool is_at_work(void)
 
 bool indexer_await(int dir, const struct sealed_segment *s)
 {
-    const uint64_t until_ns = clock_monotonic_ns() + AWAIT_NS;
+    uint64_t until_ns;
     char name[SEALED_NAME_BYTES];
     struct pack_range range;
     bool exists = false;
@@ -208,6 +209,7 @@ bool indexer_await(int dir, const struct sealed_segment *s)
     /* With little memory, the indexer would wait for the caller's reservation. */
     if (running.indexer == NULL || budget_is_tight() || sealed_range(dir, s, &range) != -ENODATA)
         return false;
+    until_ns = clock_monotonic_ns() + index_loan_wait_ns(dir, s) + AWAIT_NS;
     sealed_index_name(s->epoch, s->first, name);
     pthread_mutex_lock(&running.lock);
     for (uint64_t now_ns = 0; !exists && now_ns < until_ns && is_at_work();
