@@ -1,6 +1,6 @@
 /*
  * fuzz_iceberg.c - any bytes as a manifest, a manifest list, a table's metadata, the name of a
- * file, and a path of the catalog. A manifest that is read is written and read again.
+ * file, a Parquet footer, and a path of the catalog. A manifest that is read is written and read again.
  */
 #include <stdlib.h>
 
@@ -8,6 +8,7 @@
 #include "table/iceberg/metadata.h"
 #include "table/iceberg/names.h"
 #include "table/iceberg/rest.h"
+#include "table/parquet/parquet_footer.h"
 
 #define FILES_MAX 3u
 
@@ -25,6 +26,7 @@ static void check_file(const struct iceberg_file *f)
     assert(iceberg_manifest_write(&w, &layout, &entry, 1, &m) == 0);
     assert(iceberg_manifest_read(w.data, w.bytes, &layout, &again, 1) == 0);
     assert(strcmp(f->name, again.name) == 0 && strcmp(f->note, again.note) == 0);
+    assert(f->counted == again.counted && memcmp(f->nulls, again.nulls, sizeof f->nulls) == 0);
     assert(f->rows == again.rows && f->day == again.day && f->bytes == again.bytes);
     free(w.data);
 }
@@ -53,6 +55,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const struct iceberg_rest_request request = iceberg_rest_read(text, "", false);
     struct iceberg_file file[FILES_MAX];
     struct iceberg_manifest *list = NULL;
+    struct parquet_nulls nulls;
     size_t manifests;
 
     if (empty == NULL)
@@ -65,6 +68,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         assert(iceberg_manifest_live(&list[0]) <= 2 * ICEBERG_MANIFEST_ENTRIES_MAX);
     free(list);
     read_metadata(data, size, empty);
+    assert(parquet_footer_nulls(data, size, &nulls) < 0 || nulls.leaves > 0);
     assert(iceberg_version_of(text) == 0 || iceberg_written_at(text) == UINT64_MAX);
     assert(request.kind != ICEBERG_REST_TABLE || strpbrk(request.table, "/.") == NULL);
     free(text);

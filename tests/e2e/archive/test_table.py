@@ -14,7 +14,7 @@ import parquet_reader
 from releases import earlier, needs_releases
 from sluice_cluster import Cluster
 from sluice_node import BIN, WORK, Node, ev, expect, expect_equal, stored, trade, wait_until
-from table_rig import DAY_NS, EAGER, expect_table, files, metadata
+from table_rig import DAY_NS, EAGER, expect_null_counts, expect_table, files, metadata
 from wrong_clock import wrong_clock
 
 
@@ -32,6 +32,19 @@ def quotes(source, n, ago_ns=0):
 
 def problem(node, words):
     wait_until(lambda: words in node.status().table.problem, "the status says %r" % words)
+
+
+def test_every_column_has_a_null_count() -> None:
+    """an empty side of a book is not null, although Parquet counts it so"""
+    node = Node("nulls", table__url=pathlib.Path(WORK, "nulls-lake"), **EAGER)
+    node.start()
+    books = [ev.Event(type=ev.ORDERBOOK, source="books", id=b"%d" % i, symbol="AAPL", timestamp_ns=time.time_ns(),
+                      orderbook=ev.OrderBook(bids=[ev.Level(price=10, size=1)] * i), attributes={"a": "b"} if i else {})
+             for i in range(3)]
+    stored(node.port, trades("trades", 5) + quotes("quotes", 2) + [book.SerializeToString() for book in books])
+    expect_table(node, 10)
+    expect_null_counts(node.status().table.location)
+    node.stop()
 
 
 def test_leaders():

@@ -21,6 +21,7 @@ import archive_rig
 import released_commands
 import released_requests
 import releases
+import table_rig
 from flow_rig import execution
 from job_rig import reached
 from kept_node import (KeptCluster, answers_of, dedupe_versions, events_of, feed_member, gaps_of, kept_node, market_of,
@@ -460,6 +461,8 @@ def test_table(commit):
     stored(node.port, [trade("later", b"1")], host=node.host)
     node.cli("table", "status", "--wait")
     node.cli("table", "verify")
+    with contextlib.chdir(home):
+        table_rig.expect_null_counts(os.path.dirname(data))
     now = set(os.listdir(data))
     expect(now - files, "a file is added")
     # The files of the day on which the table was made are merged once that day is over.

@@ -3,11 +3,13 @@ import calendar
 import json
 import pathlib
 import time
+from collections.abc import Callable
 from decimal import Decimal
+from typing import Any
 
 import parquet_reader
 from job_rig import reached
-from sluice_node import expect, expect_equal
+from sluice_node import expect, expect_equal, wait_until
 
 DAY_NS = 86400 * 10 ** 9
 EAGER = {"table__delay_s_max": 1, "table__compact_after_s": 1, "dedupe__memory_bytes_max": "16MiB"}
@@ -56,21 +58,36 @@ def metadata(location, get=from_directory):
     return json.loads(get("%s/metadata/v%d.metadata.json" % (location, version)))
 
 
+def entries(table: dict[str, Any], get: Callable[[str], bytes] = from_directory) -> list[dict[str, Any]]:
+    """What the manifests of the current snapshot say of its files."""
+    snapshot = next(s for s in table["snapshots"] if s["snapshot-id"] == table["current-snapshot-id"])
+    return [e["data_file"] for manifest in Avro(get(snapshot["manifest-list"])).records()
+            for e in Avro(get(manifest["manifest_path"].decode())).records() if e["status"] != 2]
+
+
+def expect_null_counts(location: str) -> None:
+    """Waits until each file has a null count for every column, and compares the counts with its rows."""
+    columns = {c["id"]: c["name"] for c in metadata(location)["schemas"][0]["fields"]}
+    wait_until(lambda: all(len(f["null_value_counts"]) >= len(columns) for f in entries(metadata(location))),
+               "all columns have null counts")
+    for f in entries(metadata(location)):
+        rows = parquet_reader.read(from_directory(f["file_path"].decode())).rows()
+        expect_equal({columns[c["key"]]: c["value"] for c in f["null_value_counts"]},
+                     {name: sum(r[name] is None for r in rows) for name in columns.values()}, "the null counts")
+
+
 def files(location, get=from_directory):
     """The rows of each file of the current snapshot, which are as its manifest says, and sorted."""
-    table = metadata(location, get)
-    snapshot = next(s for s in table["snapshots"] if s["snapshot-id"] == table["current-snapshot-id"])
     found = {}
-    for manifest in Avro(get(snapshot["manifest-list"])).records():
-        for f in (e["data_file"] for e in Avro(get(manifest["manifest_path"].decode())).records() if e["status"] != 2):
-            path = f["file_path"].decode()
-            data = get(path)
-            rows = found[path] = parquet_reader.read(data).rows()
-            expect_equal((len(rows), len(data)), (f["record_count"], f["file_size_in_bytes"]), "rows and bytes")
-            expect_equal({(r["time_ns"] // DAY_NS, r["type"].encode()) for r in rows}, {tuple(f["partition"].values())},
-                         "the partition of " + path)
-            order = [((r["symbol"] or "").encode(), r["time_ns"]) for r in rows]
-            expect(order == sorted(order), path, "is not sorted")
+    for f in entries(metadata(location, get), get):
+        path = f["file_path"].decode()
+        data = get(path)
+        rows = found[path] = parquet_reader.read(data).rows()
+        expect_equal((len(rows), len(data)), (f["record_count"], f["file_size_in_bytes"]), "rows and bytes")
+        expect_equal({(r["time_ns"] // DAY_NS, r["type"].encode()) for r in rows}, {tuple(f["partition"].values())},
+                     "the partition of " + path)
+        order = [((r["symbol"] or "").encode(), r["time_ns"]) for r in rows]
+        expect(order == sorted(order), path, "is not sorted")
     return found
 
 

@@ -123,7 +123,8 @@ static struct iceberg_file described(unsigned n)
     f.bytes = 1 + n % 4;
     f.time_ns_min = (20000 + n / 50) * ICEBERG_DAY_NS + n;
     f.time_ns_max = (20001 + n / 50) * ICEBERG_DAY_NS - 1;
-    f.null_symbols = n % 2;
+    iceberg_note_nulls(&f, EVENT_COLUMN_SYMBOL, n % 2);
+    iceberg_note_nulls(&f, EVENT_COLUMN_SOURCE, n % 3 > 0);
     f.level = (uint8_t)n;
     strcpy(f.type, n % 3 ? "trade" : "a_type_with_the_longest_name_31");
     strcpy(f.symbol_min, n % 5 ? "A" : "");
@@ -258,6 +259,28 @@ static void test_snapshots_are_limited_in_number(void **state)
     assert_int_equal(iceberg_metadata_expire(m, 0), ICEBERG_SNAPSHOTS_MAX - 1);
     assert_int_equal(iceberg_number(iceberg_current(m), "snapshot-id"), ICEBERG_SNAPSHOTS_MAX + 2);
     json_decref(m);
+}
+
+static void test_the_metadata_log_names_the_earlier_versions_that_exist(void **state)
+{
+    for (uint64_t version = 1; version <= ICEBERG_VERSIONS_KEPT + 3; version++) {
+        const int64_t before_ms = iceberg_number(a->metadata, "last-updated-ms");
+        const json_t *log, *entry;
+        size_t i;
+
+        assert_int_equal(append(a, "a", HOUR_MS), 0);
+        log = json_object_get(a->metadata, "metadata-log");
+        assert_int_equal(json_array_size(log), count_names(ICEBERG_METADATA_ENDING) - 1);
+        json_array_foreach(log, i, entry)
+        {
+            const char *name = iceberg_path_name(&a->layout, iceberg_text(entry, "metadata-file"));
+
+            assert_true(exists(name));
+            assert_int_equal(iceberg_version_of(name), version - json_array_size(log) + i);
+        }
+        entry = json_array_get(log, json_array_size(log) - 1);
+        assert_int_equal(iceberg_number(entry, "timestamp-ms"), before_ms);
+    }
 }
 
 static void rival_commits_once(void)
@@ -451,6 +474,7 @@ int main(void)
         TEST(test_random_commits_are_read_back_and_leave_nothing_behind),
         TEST(test_the_cost_of_a_commit_does_not_grow_with_the_table),
         TEST(test_snapshots_are_limited_in_number),
+        TEST(test_the_metadata_log_names_the_earlier_versions_that_exist),
         TEST(test_of_two_writers_one_wins),
         TEST(test_a_writer_that_slept_cannot_commit_into_a_freed_number),
         TEST(test_a_late_hint_is_put_right),

@@ -228,6 +228,7 @@ static void describe_columns(struct iceberg_file *f, const struct parquet_summar
     for (unsigned i = 0, decimals = 0; i < summary->columns; i++) {
         const struct parquet_column_summary *c = &summary->column[i];
 
+        iceberg_note_nulls(f, (uint64_t)c->id, c->nulls);
         if (!c->is_child && c->has_bounds && event_column(c->id)->type == COLUMN_DECIMAL) {
             assert(decimals < ICEBERG_DECIMALS_MAX);
             f->decimal_min[decimals] = decimal_of(c->id, &c->lower);
@@ -235,7 +236,6 @@ static void describe_columns(struct iceberg_file *f, const struct parquet_summar
         }
         if (c->id != EVENT_COLUMN_SYMBOL)
             continue;
-        f->null_symbols = c->nulls;
         if (c->has_bounds && copy_bound(f->symbol_min, &c->lower))
             (void)copy_bound(f->symbol_max, &c->upper);
     }

@@ -132,6 +132,8 @@ int iceberg_clean(struct iceberg *t, struct bucket_call *c, uint64_t keep_ms)
         return e;
     if (t->has_removals)
         return remove_due(t, c, keep_ms);
+    if ((e = iceberg_count_nulls(t, c, keep_ms)) != 0)
+        return e;
     s.unseen = json_object();
     s.unused = json_object();
     e = iceberg_find_forks(t, c, false) ?: expire(t, c, keep_ms) ?: sweep(&s, keep_ms);

@@ -1,7 +1,7 @@
 /*
  * commit.c - turns a change into a snapshot: its manifests, their list, and its summary.
  *
- * A commit writes anew only the manifests that lose a file, and small ones that are at most twice
+ * A commit writes anew only the manifests that lose a file or have new null counts, and small ones that are at most twice
  * as large as what it writes anyway. So a table has few small manifests, an entry is rewritten only
  * a few times until its manifest is half full, and full manifests are left alone.
  */
@@ -96,15 +96,16 @@ static int take_removed(struct commit *k)
     return e;
 }
 
-static int take_small_manifests(struct commit *k)
+static int take_other_manifests(struct commit *k)
 {
     const struct iceberg *t = k->table;
     int e = 0;
 
     for (size_t m = t->manifests; e == 0 && m-- > 0;) {
         const size_t live = iceberg_manifest_live(&t->manifest[m]);
+        const bool is_small = live < ICEBERG_MANIFEST_ENTRIES_MAX / 2 && live <= 2 * k->entries;
 
-        if (!k->is_dropped[m] && live < ICEBERG_MANIFEST_ENTRIES_MAX / 2 && live <= 2 * k->entries)
+        if (!k->is_dropped[m] && (is_small || t->manifest[m].has_new_counts))
             e = take_manifest(k, m, NULL);
     }
     return e;
@@ -131,7 +132,7 @@ static int take_entries(struct commit *k)
     k->total = (struct tally){ t->files + k->added.files - k->deleted.files,
                                t->rows + k->added.rows - k->deleted.rows,
                                t->bytes + k->added.bytes - k->deleted.bytes };
-    return e ?: take_small_manifests(k);
+    return e ?: take_other_manifests(k);
 }
 
 static int by_name(const void *a, const void *b)

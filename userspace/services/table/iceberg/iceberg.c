@@ -224,9 +224,9 @@ int iceberg_write(struct iceberg *t, struct bucket_call *c, struct iceberg_file 
     if (e < 0)
         return e;
     f->day = (int32_t)(f->time_ns_min / ICEBERG_DAY_NS);
-    if (f->rows == 0 || f->null_symbols > f->rows || f->time_ns_min > f->time_ns_max ||
-        f->time_ns_max / ICEBERG_DAY_NS != (uint64_t)f->day || !is_bound(f->symbol_min) ||
-        !is_bound(f->symbol_max) ||
+    if (f->rows == 0 || f->rows > UINT32_MAX || f->nulls[EVENT_COLUMN_SYMBOL] > f->rows ||
+        f->time_ns_min > f->time_ns_max || f->time_ns_max / ICEBERG_DAY_NS != (uint64_t)f->day ||
+        !is_bound(f->symbol_min) || !is_bound(f->symbol_max) ||
         (f->symbol_max[0] != '\0' && strcmp(f->symbol_min, f->symbol_max) > 0) ||
         !iceberg_data_name(f, t->name, t->version))
         return ICEBERG_FAIL(c, -EINVAL, "a file for the table %s is described wrongly", t->name);

@@ -14,7 +14,7 @@
  * finds. Two writers at once do no harm: one of them gets -ESTALE.
  *
  * Thread:  one at a time, which may wait.
- * Memory:  about 850 bytes for each data file of the table.
+ * Memory:  about 1,100 bytes for each data file of the table.
  * Errors:  those of bucket.h, with a sentence in the call's `why`, and:
  *            -ESTALE       another writer has committed meanwhile
  *            -EINPROGRESS  the store did not say whether the commit was made
@@ -58,7 +58,8 @@ struct iceberg_file {
     uint64_t time_ns_min, time_ns_max;
     /* In the order of memcmp(), and UTF-8. If symbol_max is "", the file has no such bounds. */
     char symbol_min[ICEBERG_SYMBOL_BYTES], symbol_max[ICEBERG_SYMBOL_BYTES];
-    uint64_t null_symbols; /* rows in which the symbol is null */
+    uint64_t counted; /* a bit for each field id that has a count; see iceberg_note_nulls() */
+    uint32_t nulls[EVENT_COLUMNS_END]; /* by field id: the rows in which that column is null */
     /* For each decimal column that has a value; the id 0 ends a list. Polars takes a missing bound
      * of a decimal for 0, and would skip the file. */
     struct iceberg_decimal decimal_min[ICEBERG_DECIMALS_MAX], decimal_max[ICEBERG_DECIMALS_MAX];
@@ -72,7 +73,19 @@ struct iceberg_file {
 
     /* From the commit that added it. */
     int64_t snapshot_id, sequence;
+
+    bool is_uncountable; /* iceberg_clean() could not read its footer */
 };
+_Static_assert(EVENT_COLUMNS_END <= 64, "the bits of `counted`");
+
+/* Takes the null count of a Parquet column that has no children. */
+void iceberg_note_nulls(struct iceberg_file *f, uint64_t leaf_id, uint64_t nulls);
+
+/* A file from before release 0.9 has counts only for its times, its type and its symbol. */
+static inline bool iceberg_has_all_counts(const struct iceberg_file *f)
+{
+    return f->counted >> EVENT_COLUMN_SOURCE & 1;
+}
 
 struct iceberg_property {
     const char *key, *value;
@@ -136,9 +149,10 @@ int iceberg_commit(struct iceberg *t, struct bucket_call *c, const struct iceber
 /* Expires snapshots, and removes the files that no snapshot uses, those of a crashed writer too. A
  * file goes keep_ms after a call has found that the current snapshot does not use it, so a reader
  * has that long to finish. Files that wait for their commit stay. It lists the whole table, so call
- * it about every keep_ms / 4. It may commit a version without a new snapshot.
+ * it about every keep_ms / 4. It may commit a version without a new snapshot. First it completes the
+ * null counts of files from earlier releases, in snapshots with the same rows and properties.
  *
- * So that commits need not wait, it removes only a few files. It returns 1 if more are due; the
+ * So that commits need not wait, it counts or removes only a few files. It returns 1 if more are due; the
  * next call then goes on with them, and does nothing else. */
 int iceberg_clean(struct iceberg *t, struct bucket_call *c, uint64_t keep_ms);
 

@@ -47,6 +47,8 @@ int iceberg_expect_newest(struct iceberg *t, struct bucket_call *c, uint64_t ver
 int iceberg_publish(struct iceberg *t, struct bucket_call *c, json_t *next);
 /* -EUCLEAN if the folder has metadata that another catalog has named; or else removes that. */
 int iceberg_find_forks(struct iceberg *t, struct bucket_call *c, bool removes);
+/* Completes the null counts of a few files. Returns 1 if more are due. */
+int iceberg_count_nulls(struct iceberg *t, struct bucket_call *c, uint64_t keep_ms);
 /* -EINVAL unless the writer has come this far. */
 int iceberg_require(const struct iceberg *t, struct bucket_call *c, enum iceberg_standing least);
 

@@ -136,27 +136,32 @@ static void take_number(struct avro_reader *r, void *ret, size_t bytes)
 /* ClickHouse uses a column's bounds only if it knows that the column has no nulls. */
 static void put_counts(struct buffer *w, const struct iceberg_file *f, bool of_nulls)
 {
-    const int id[] = { EVENT_COLUMN_SYMBOL, EVENT_COLUMN_TIME, EVENT_COLUMN_TYPE,
-                       EVENT_COLUMN_TIME_NS };
-    const int ids = f->time_ns_max <= INT64_MAX ? 4 : 3;
-
-    put_optional(w, ids);
-    for (int i = 0; i < ids; i++) {
-        avro_put_long(w, id[i]);
-        avro_put_long(w, (int64_t)(!of_nulls ? f->rows : i == 0 ? f->null_symbols : 0));
+    avro_put_long(w, PRESENT);
+    if (f->counted != 0)
+        avro_put_long(w, __builtin_popcountll(f->counted));
+    for (int id = 0; id < EVENT_COLUMNS_END; id++) {
+        if ((f->counted >> id & 1) == 0)
+            continue;
+        avro_put_long(w, id);
+        avro_put_long(w, (int64_t)(of_nulls ? f->nulls[id] : f->rows));
     }
     avro_put_long(w, 0);
 }
 
-static void take_counts(struct avro_reader *r, uint64_t *ret_symbol)
+static void take_counts(struct avro_reader *r, struct iceberg_file *f)
 {
-    for (int64_t n = take_optional(r); n > 0 && !r->has_failed; n--) {
+    const int64_t counts = take_optional(r);
+
+    for (int64_t n = counts; n > 0 && !r->has_failed; n--) {
         const int64_t id = avro_long(r), count = avro_long(r);
 
-        if (id == EVENT_COLUMN_SYMBOL)
-            *ret_symbol = (uint64_t)count;
+        if (id <= 0 || id >= EVENT_COLUMNS_END)
+            continue;
+        f->counted |= 1ull << id;
+        f->nulls[id] = (uint32_t)count;
     }
-    avro_expect(r, 0);
+    if (counts != 0) /* otherwise that was the end of the map */
+        avro_expect(r, 0);
 }
 
 static void put_bounds(struct buffer *w, const struct iceberg_file *f, bool upper)
@@ -275,8 +280,8 @@ static int64_t take_entry(struct avro_reader *r, const struct iceberg_layout *l,
     avro_text(r, f->type, sizeof f->type);
     f->rows = (uint64_t)avro_long(r);
     f->bytes = (uint64_t)avro_long(r);
-    take_counts(r, &f->null_symbols);
-    take_counts(r, &f->null_symbols); /* the counts of nulls come second */
+    take_counts(r, f);
+    take_counts(r, f); /* the counts of nulls come second */
     take_bounds(r, f, false);
     take_bounds(r, f, true);
     (void)take_optional(r);

@@ -38,6 +38,7 @@ struct iceberg_manifest {
     int64_t files[ICEBERG_STATUSES], rows[ICEBERG_STATUSES];
     int32_t day_min, day_max;
     char type_min[ICEBERG_TYPE_BYTES], type_max[ICEBERG_TYPE_BYTES];
+    bool has_new_counts; /* of its files, in memory: the next commit writes it again */
 };
 
 static inline size_t iceberg_manifest_live(const struct iceberg_manifest *m)

@@ -111,9 +111,32 @@ static int mark(struct iceberg *t, struct bucket_call *c)
     return warehouse_write(t->bucket, c, name, t->name, strlen(t->name));
 }
 
+/* Adds the present version to the `metadata-log` of the next one. DuckDB reads an earlier version
+ * from there if the table is newer than its transaction. The list has no gap, which release 0.8
+ * leaves when it commits, and no version that has been removed. */
+static bool log_version(const struct iceberg *t, json_t *next)
+{
+    json_t *log = json_object_get(next, "metadata-log");
+    const json_t *last = json_array_get(log, json_array_size(log) - 1);
+    const char *before = iceberg_path_name(&t->layout, iceberg_text(last, "metadata-file"));
+    char name[BUCKET_NAME_BYTES];
+
+    if (strcmp(iceberg_text(next, "table-uuid"), iceberg_text(t->metadata, "table-uuid")) != 0)
+        return true; /* the table begins anew */
+    if (before == NULL || iceberg_version_of(before) != t->version - 1)
+        json_array_clear(log);
+    while (json_array_size(log) >= ICEBERG_VERSIONS_KEPT - 1)
+        json_array_remove(log, 0);
+    iceberg_version_name(name, t->name, t->version);
+    return json_array_append_new(
+               log, json_pack("{sI ss+}", "timestamp-ms",
+                              (json_int_t)iceberg_number(t->metadata, "last-updated-ms"),
+                              "metadata-file", t->layout.root, name)) == 0;
+}
+
 int iceberg_publish(struct iceberg *t, struct bucket_call *c, json_t *next)
 {
-    char *text = iceberg_metadata_print(next);
+    char *text = log_version(t, next) ? iceberg_metadata_print(next) : NULL;
     struct warehouse_versions v;
     int e = text != NULL ? 0 : ICEBERG_NO_MEMORY(c);
 
