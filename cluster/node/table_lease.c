@@ -15,6 +15,7 @@
 #define OFFER_NS  (3 * NS_PER_S)   /* for so long, an offer counts */
 #define KEPT_NS   (60 * NS_PER_S)  /* after a follower's problem, the leader writes for so long */
 #define PASSED_NS (600 * NS_PER_S) /* and that follower does not */
+#define ORIGIN_NS (60 * NS_PER_S)  /* the table waits so long for a silent member's better scores */
 
 #define EACH_CANDIDATE(x, l)                                                                       \
     for (struct table_candidate *x = (l)->candidate; x < (l)->candidate + 2 * CLUSTER_MEMBERS_MAX; \
@@ -59,6 +60,12 @@ static void begin_term(struct decision *d)
         candidate_of(d, d->member[i].node)->writes_until_ns =
             d->now_ns + TABLE_LEASE_NS + MARGIN_NS;
 #endif
+    for (unsigned i = 0; i < d->members; i++) {
+        struct table_candidate *x = candidate_of(d, d->member[i].node);
+
+        x->risk_origin = 1; /* until its first offer, it may have the whole history */
+        x->origin_until_ns = d->now_ns + ORIGIN_NS;
+    }
 }
 
 static void take_offer(struct decision *d, uint16_t node, const sluice_v1_TableOffer *offer)
@@ -70,6 +77,8 @@ static void take_offer(struct decision *d, uint16_t node, const sluice_v1_TableO
     x->has_seen = offer->has_seen;
     x->rebuild_requests = offer->rebuild_requests;
     x->offered_ns = d->now_ns;
+    x->risk_origin = offer->risk_origin ?: UINT64_MAX;
+    x->origin_until_ns = d->now_ns + ORIGIN_NS;
     if (!offer->holds)
         x->writes_until_ns = 0;
     if (node != l->holder)
@@ -79,19 +88,52 @@ static void take_offer(struct decision *d, uint16_t node, const sluice_v1_TableO
         jobs_tell(JOB_ON_CONSUMER); /* this node's own offer fetches the report */
     l->report = *offer;
     l->needs = offer->needs ?: l->needs;
+    l->stuck_ns = node == d->c->config.node && offer->fails ? l->stuck_ns ?: d->now_ns : 0;
+    if (l->stuck_ns != 0)
+        l->kept_until_ns = 0;
     if (node == d->c->config.node || (!offer->fails && offer->place != 0))
         return;
     if (d->now_ns >= l->kept_until_ns)
-        report_info("table_writer", "node %u cannot write the table, so the leader takes over",
-                    node);
+        report_info("table_writer", "node %u cannot write the table, so another takes over", node);
     l->kept_until_ns = d->now_ns + KEPT_NS;
-    x->passed_until_ns = offer->fails ? d->now_ns + PASSED_NS : 0;
+    x->passed_until_ns = offer->fails ? d->now_ns + PASSED_NS : x->passed_until_ns;
 }
 
-static bool is_willing(const struct decision *d, const struct table_candidate *x)
+/* T4. Returns the first record that the risk scores of any member of the region follow from. */
+static uint64_t best_origin(struct decision *d)
 {
-    return x->place != 0 && x->offered_ns != 0 && d->now_ns < x->offered_ns + OFFER_NS &&
-           d->now_ns >= x->passed_until_ns;
+    uint64_t origin = UINT64_MAX;
+
+    for (const struct member *m = d->member; m < d->member + d->members; m++) {
+        const struct table_candidate *x = candidate_of(d, m->node);
+
+        if (m->region == d->c->config.region && d->now_ns < x->origin_until_ns)
+            origin = MIN(origin, x->risk_origin);
+    }
+    return origin;
+}
+
+/* Returns the follower that should write, or 0. One that has had a problem counts only if `passed`
+ * is set. A leader that is stuck tries each follower once, and then keeps the lease, so that a
+ * problem of all nodes stays in the status. */
+static uint16_t choose_follower(struct decision *d, uint64_t origin, bool passed)
+{
+    const struct table_lease *l = d->l;
+    const struct table_candidate *self = candidate_of(d, d->c->config.node);
+    uint16_t best = 0;
+
+    for (const struct member *m = d->member; m < d->member + d->members; m++) {
+        const struct table_candidate *x = candidate_of(d, m->node);
+
+        if (x == self || m->region != d->c->config.region || x->place != self->place ||
+            d->now_ns >= x->offered_ns + OFFER_NS || x->has_seen < self->has_seen ||
+            x->risk_origin > origin || (!passed && (l->stuck_ns ?: d->now_ns) < x->passed_until_ns))
+            continue;
+        if (l->report.rebuilds && x->node == l->holder)
+            return x->node;
+        best = MAX(best, x->node);
+    }
+    return best;
 }
 
 /* Returns the node that should write, or 0. */
@@ -99,25 +141,18 @@ static uint16_t choose(struct decision *d)
 {
     const struct table_lease *l = d->l;
     const struct table_candidate *self = candidate_of(d, d->c->config.node);
-    const bool is_busy = l->report.rebuilds || l->report.fails;
-    uint16_t best = 0;
+    const bool rebuilds = l->holder == self->node && l->report.rebuilds && l->stuck_ns == 0;
+    const uint64_t origin = best_origin(d);
 
     if (self->place == 0)
         return 0;
-    if (!cluster_writes(d->c, PEER_VERSION_TABLE_LEASE) || !self->has_seen ||
-        d->now_ns < l->kept_until_ns || (is_busy && l->holder == self->node))
+    if (!cluster_writes(d->c, PEER_VERSION_TABLE_LEASE))
         return self->node;
-    for (const struct member *m = d->member; m < d->member + d->members; m++) {
-        const struct table_candidate *x = candidate_of(d, m->node);
-
-        if (x == self || m->region != d->c->config.region || !is_willing(d, x) || !x->has_seen ||
-            x->place != self->place)
-            continue;
-        if (is_busy && x->node == l->holder)
-            return x->node;
-        best = MAX(best, x->node);
-    }
-    return best ?: self->node;
+    if (self->risk_origin > origin)
+        return choose_follower(d, origin, false) ?: choose_follower(d, origin, true);
+    if (!self->has_seen || d->now_ns < l->kept_until_ns || rebuilds)
+        return self->node;
+    return choose_follower(d, origin, false) ?: self->node;
 }
 
 static bool others_have_stopped(const struct decision *d, uint16_t node)
@@ -170,6 +205,7 @@ static uint64_t give_lease(struct decision *d, uint16_t node)
     if (l->holder != node) {
         l->holder = node;
         l->number++;
+        l->stuck_ns = 0;
         l->report = (sluice_v1_TableOffer)sluice_v1_TableOffer_init_zero;
     }
     candidate_of(d, node)->writes_until_ns = d->members > 1 ? until_ns + MARGIN_NS : UINT64_MAX;

@@ -16,10 +16,11 @@
 struct table_candidate {
     uint16_t node; /* 0: the place is free */
     bool has_seen;
-    uint64_t place, rebuild_requests; /* as in its last offer */
-    uint64_t offered_ns;              /* 0: it has made none */
-    uint64_t writes_until_ns;         /* T1: it may be writing until then */
-    uint64_t passed_until_ns;         /* after a problem */
+    uint64_t place, rebuild_requests;      /* as in its last offer */
+    uint64_t offered_ns;                   /* 0: it has made none */
+    uint64_t writes_until_ns;              /* T1: it may be writing until then */
+    uint64_t passed_until_ns;              /* after a problem */
+    uint64_t risk_origin, origin_until_ns; /* T4: the former counts until then */
 };
 
 struct table_lease {
@@ -31,6 +32,7 @@ struct table_lease {
     uint64_t needs;              /* the last one that a holder has reported */
     uint64_t strangers_until_ns; /* a former member may be writing until then */
     uint64_t kept_until_ns;      /* after a follower's problem, the leader writes until then */
+    uint64_t stuck_ns; /* since then, the leader has the lease and cannot write; 0: not so */
 };
 
 struct node_caller;

@@ -25,6 +25,7 @@
 #include "archive/access.h"
 #include "base/text.h"
 #include "query/index/scores.h"
+#include "query/index/state.h"
 #include "table/lease.h"
 #include "table/progress.h"
 #include "table/table.h"
@@ -58,6 +59,9 @@ int __wrap_scores_open(struct risk **ret, const struct scores_log *log, uint64_t
 
     return risk_open_lookup(ret, index, &unknown);
 }
+
+WRAP(state_log_origin);
+uint64_t __wrap_state_log_origin(int dir) { return 1; }
 
 WRAP(scores_hold);
 struct risk *__wrap_scores_hold(const struct risk *lookup) { return NULL; }

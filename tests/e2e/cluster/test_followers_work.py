@@ -103,6 +103,51 @@ def test_retention_waits_for_a_followers_table() -> None:
     cluster.stop()
 
 
+def test_a_writer_that_hangs_loses_its_lease_and_the_status_shows_the_lag() -> None:
+    """node 3 hangs, then the leader, which has taken over, and node 2 goes on"""
+    cluster = with_table("hangs")
+    leader = cluster[1]
+    expect_writer(cluster, 3, 2)
+    with held(cluster[3], "table"):
+        send(leader, "source-3")
+        table = leader.status().table
+        expect(table.behind_entries > 0 or table.rows == 3 * EVENTS, "a stale table is up to date", table)
+        wait_until(lambda: leader.status().table.rows == 3 * EVENTS, "another node has written the events")
+        expect_writer(cluster, 1, 4)
+        with held(leader, "table"):
+            send(leader, "source-5")
+            wait_until(lambda: leader.status().table.rows == 5 * EVENTS, "a third node has written the events")
+            expect_equal(leader.status().table.writer, 2, "the writer")
+    expect_table(leader, 5 * EVENTS)
+    cluster.stop()
+
+
+def test_a_node_without_the_history_of_the_scores_does_not_write() -> None:
+    """neither as the highest follower, nor as the leader when the writer fails"""
+    cluster = with_table("history")
+    leader = cluster[1]
+    last = archive_rig.send_large(leader, "pruned", 20)
+    for member in cluster:
+        reached(member, "consumed,indexed")
+    leader.insist("log", "prune", "--before", str(last), "--yes")
+    wait_until(pathlib.Path(leader.data, "log/base").exists, "the segments are removed")
+    node = cluster.member(4)
+    node.start()
+    leader.insist("cluster", "add", node.place)
+    wait_until(pathlib.Path(node.data, "table-location").exists, "the new node has seen the table")
+    send(leader, "later")
+    reached(node, "table")
+    expect_equal(leader.status().table.writer, 3, "the writer")
+    cluster.lead(node)
+    wait_until(lambda: node.status().table.writer == 3, "node 3 writes")
+    send(node, "led")
+    reached(node, "table")
+    with held(cluster[3], "table"):
+        wait_until(lambda: node.status().table.writer == 2, "the other follower with the history writes")
+    expect_equal(node.status().table.commits, 0, "the new node's commits")
+    cluster.stop()
+
+
 def run_at_home(node: Node) -> None:
     launch = node.launch
     node.launch = lambda wrap=(): launch(("env", "-C", node.home, *wrap))  # type: ignore[assignment]

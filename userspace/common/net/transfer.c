@@ -161,12 +161,24 @@ static bool begin(CURLM *multi, struct transfer *x, uint64_t deadline_ns)
            lib.curl_multi_add_handle(multi, x->easy) == CURLM_OK;
 }
 
+static void watch_bytes(struct transfer *x, const struct transfer_wait *wait, curl_off_t *seen)
+{
+    curl_off_t sent, received;
+
+    if (wait->on_bytes == NULL || !GET(SIZE_UPLOAD_T, &sent) || !GET(SIZE_DOWNLOAD_T, &received))
+        return;
+    if (sent + received > *seen)
+        wait->on_bytes();
+    *seen = sent + received;
+}
+
 int transfer_run(struct transfer *x, const struct transfer_wait *wait)
 {
     uint64_t now_ns;
     /* libcurl gets a moment to see the deadline first, because it says what it was waiting for. */
     uint64_t end_ns = wait->deadline_ns + STEP_MS * NS_PER_MS;
     CURLcode code = CURLE_OPERATION_TIMEDOUT;
+    curl_off_t bytes = 0;
     int running;
 
     assert(x->easy != NULL && end_ns > wait->deadline_ns);
@@ -175,6 +187,7 @@ int transfer_run(struct transfer *x, const struct transfer_wait *wait)
     while (lib.curl_multi_perform(x->multi, &running) == CURLM_OK) {
         const CURLMsg *message = lib.curl_multi_info_read(x->multi, &running);
 
+        watch_bytes(x, wait, &bytes);
         if (message != NULL) {
             code = message->data.result;
             break;

@@ -48,6 +48,7 @@ struct transfer_wait {
     uint64_t deadline_ns;     /* monotonic */
     const _Atomic bool *stop; /* true: nobody waits any more; may be NULL */
     uint64_t grace_ns;        /* the request may go on so long after that */
+    void (*on_bytes)(void);   /* is called when more of a body has been sent or received; or NULL */
 };
 
 struct transfer_request {

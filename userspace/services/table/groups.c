@@ -6,6 +6,7 @@
 
 #include <sys/param.h>
 
+#include "base/job/job.h"
 #include "base/job/pool.h"
 #include "table/columns/event_batch.h"
 
@@ -179,6 +180,7 @@ int groups_write_file(struct sorter *s, struct table_shape shape, type_name_fn n
         if ((e = g->failed) < 0)
             break;
         assert(series_share_file(g->file, &s->series[s->next]));
+        job_beat();
         all->written = g->at;
         was_short = event_batch_rows(g->batch)->rows < g->rows;
         if (was_short) {

@@ -3,41 +3,102 @@
  */
 #include "table/lease.h"
 
+#include <fcntl.h>
 #include <pb_decode.h>
 #include <pb_encode.h>
 #include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
 
 #include "cluster/node/table_lease.h"
 #include "cluster/wire/peer_frame.h"
+#include "query/index/state.h"
 
-#define PACE_NS   (100 * NS_PER_MS)
-#define RENEW_NS  (500 * NS_PER_MS)
-#define ANSWER_NS NS_PER_S
-#define LAG_NS    (5 * NS_PER_S) /* a follower with more lag does not write */
+#define PACE_NS      (100 * NS_PER_MS)
+#define RENEW_NS     (500 * NS_PER_MS)
+#define ANSWER_NS    NS_PER_S
+#define LAG_NS       (5 * NS_PER_S) /* a follower with more lag does not write */
+#define WAKE_NS      (3 * NS_PER_S) /* a writer that rests for so long has to show that it can go on */
+#define STALL_NS     (7 * NS_PER_S)  /* without progress: the writer gives up the table */
+#define ORIGIN_NS    (10 * NS_PER_S) /* between two looks at the indexes */
+#define UNWRITTEN_NS (15 * NS_PER_S) /* longer than a handover */
 
 _Static_assert(sluice_v1_TableStatus_size <= sizeof((sluice_v1_TableOffer *)0)->status.bytes,
                "node.options");
 _Static_assert(2 * (RENEW_NS + ANSWER_NS) < TABLE_LEASE_NS, "a lease outlasts a lost answer");
 
-/* With the lock, like the next two. */
+/* T4. A node that lags may be about to give up its log for a later part of the leader's. */
+static void find_origin(struct lease *l, const struct cluster_status *node)
+{
+    const uint64_t now_ns = job_now_ns(&l->job);
+    int dir;
+
+    if (now_ns < l->origin_due_ns && node->lag_ns < LAG_NS)
+        return;
+    dir = open(l->log_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    l->risk_origin = state_log_origin(dir);
+    l->origin_due_ns = l->risk_origin != 0 && node->lag_ns < LAG_NS ? now_ns + ORIGIN_NS : 0;
+    if (dir >= 0)
+        close(dir);
+}
+
+/* With the lock, like the next four. The job `table` cannot report that it hangs, so this job counts
+ * the time without a beat, during a lease or a step. A long pause between two looks is not counted,
+ * because then the whole process has stood still. */
+static void watch_table_job(struct lease *l, uint64_t now_ns)
+{
+    const uint64_t beats = l->table_job->beats;
+    const bool has_to_move = !l->is_over || l->is_in_any_step;
+
+    l->silent_ns = has_to_move && beats == l->table_beats && l->until_ns != UINT64_MAX
+                       ? l->silent_ns + MIN(now_ns - l->looked_ns, RENEW_NS + ANSWER_NS)
+                       : 0;
+    l->table_beats = beats;
+    l->looked_ns = now_ns;
+    if (l->silent_ns >= WAKE_NS)
+        job_wake(l->table_job);
+}
+
+bool lease_is_behind(const struct lease *l, const struct cluster_status *node, uint64_t index)
+{
+    return node->events_index > index && node->events_index >= cluster_first_index(l->cluster);
+}
+
+/* A writer that hangs cannot report its lag either. */
+static void watch_lag(struct lease *l, const struct cluster_status *node)
+{
+    const uint64_t index = l->has_other_status ? l->other_status.index : l->report.status.index;
+
+    if (index != l->lag_index || !lease_is_behind(l, node, index))
+        l->lag_unix_ns = 0;
+    l->lag_index = index;
+    if (lease_is_behind(l, node, index))
+        l->lag_unix_ns = l->lag_unix_ns ?: job_unix_ns(&l->job);
+}
+
+/* A leader that has stalled keeps its place, even one from an earlier term, so that a follower with
+ * the same table can write it. */
 static void make_offer(const struct lease *l, const struct cluster_status *node, uint64_t history,
                        sluice_v1_TableOffer *ret)
 {
     const struct lease_report *r = &l->report;
+    const bool stalls = l->silent_ns >= STALL_NS;
     pb_ostream_t out = pb_ostream_from_buffer(ret->status.bytes, sizeof ret->status.bytes);
 
     ret->term = node->term;
     ret->holds = !l->is_over || l->is_in_step;
     ret->rebuild_requests = l->rebuild_requests;
-    if (r->term != node->term || r->history != history) /* the job `table` may be stuck */
+    ret->risk_origin = l->risk_origin;
+    ret->fails = stalls;
+    if (r->history != history || (r->term != node->term && !stalls))
         return;
-    ret->place = node->state == CLUSTER_LEADER || node->lag_ns < LAG_NS ? r->place : 0;
+    ret->place = node->state == CLUSTER_LEADER || (node->lag_ns < LAG_NS && !stalls) ? r->place : 0;
     ret->has_seen = r->has_seen;
-    if (!r->has_written)
+    if (!r->has_written || r->term != node->term)
         return;
     ret->needs = r->needs;
     ret->rebuilds = r->status.rebuilds;
-    ret->fails = r->fails;
+    ret->fails |= r->fails;
     if (pb_encode(&out, sluice_v1_TableStatus_fields, &r->status))
         ret->status.size = (pb_size_t)out.bytes_written;
 }
@@ -83,21 +144,23 @@ static int step(void *arg, struct job *j)
     struct lease *l = arg;
     const uint64_t history = cluster_history(l->cluster), offered_ns = job_now_ns(j);
     struct cluster_status node;
-    struct job_status table;
     sluice_v1_NodeReply reply;
     struct lease_answer before;
     bool was_over, has_grant, is_news;
 
     cluster_status(l->cluster, &node);
-    job_status(l->table_job, &table);
+    if (asks(l, &node))
+        find_origin(l, &node);
+    else
+        l->origin_due_ns = 0;
     memset(&request.body.table, 0, sizeof request.body.table);
     pthread_mutex_lock(&j->thread.lock);
     memcpy(&before, &l->answer, sizeof before);
     was_over = l->is_over;
     if (node.term != before.term || history != before.history || !asks(l, &node))
         begin_term(l, node.term, history);
+    watch_table_job(l, offered_ns);
     make_offer(l, &node, history, &request.body.table);
-    request.body.table.fails |= table.state == JOB_STALLS;
     pthread_mutex_unlock(&j->thread.lock);
 
     has_grant = asks(l, &node) &&
@@ -106,6 +169,11 @@ static int step(void *arg, struct job *j)
     pthread_mutex_lock(&j->thread.lock);
     if (has_grant)
         take_grant(l, &reply.table, offered_ns);
+    watch_lag(l, &node);
+    l->unwritten_ns = node.state == CLUSTER_LEADER && has_grant && l->answer.writer == 0 &&
+                              request.body.table.place != 0
+                          ? l->unwritten_ns ?: offered_ns
+                          : 0;
     /* The next step may end only after the lease. */
     l->is_over = job_stops(j) || l->until_ns < job_now_ns(j) + RENEW_NS + ANSWER_NS;
     is_news = was_over != l->is_over || memcmp(&before, &l->answer, sizeof before) != 0;
@@ -145,6 +213,8 @@ bool lease_begin_step(struct lease *l, struct lease_answer *ret)
 
     pthread_mutex_lock(&l->job.thread.lock);
     *ret = l->answer;
+    l->silent_ns = 0;
+    l->is_in_any_step = true;
     writes = l->is_in_step = !l->is_over && job_now_ns(&l->job) < l->until_ns;
     pthread_mutex_unlock(&l->job.thread.lock);
     return writes;
@@ -165,21 +235,21 @@ void lease_end_step(struct lease *l, const struct lease_report *report)
     pthread_mutex_lock(&l->job.thread.lock);
     is_news = !is_same(&l->report, report);
     l->report = *report;
-    l->is_in_step = false;
+    l->is_in_step = l->is_in_any_step = false;
     pthread_mutex_unlock(&l->job.thread.lock);
     if (is_news)
         job_wake(&l->job);
 }
 
-bool lease_other_status(struct lease *l, uint16_t *ret_writer, sluice_v1_TableStatus *ret)
+void lease_view(struct lease *l, struct lease_view *ret)
 {
-    bool has;
-
     pthread_mutex_lock(&l->job.thread.lock);
-    *ret_writer = l->answer.writer;
-    has = l->has_other_status;
-    if (has)
-        *ret = l->other_status;
+    ret->writer = l->answer.writer;
+    ret->has_status = l->has_other_status;
+    if (ret->has_status)
+        ret->status = l->other_status;
+    ret->lacks_writer =
+        l->unwritten_ns != 0 && job_now_ns(&l->job) >= l->unwritten_ns + UNWRITTEN_NS;
+    ret->behind_since_ns = l->lag_unix_ns;
     pthread_mutex_unlock(&l->job.thread.lock);
-    return has;
 }

@@ -36,15 +36,24 @@ struct lease_answer {
 struct lease {
     struct cluster *cluster;
     struct job job;
+    const char *log_dir;               /* set by the owner */
     struct job *table_job;             /* is woken by each new answer */
     _Atomic bool is_over;              /* the node has no lease: a `stop` for calls to the bucket */
     _Atomic uint64_t rebuild_requests; /* any thread adds one, and wakes the job */
 
+    /* The job's. */
+    uint64_t risk_origin, origin_due_ns;
+    uint64_t table_beats, looked_ns; /* at the last step */
+
     /* With job.thread.lock. */
+    uint64_t silent_ns;    /* for so long, the job `table` has made no progress when it had to */
+    uint64_t unwritten_ns; /* since then, this node leads and finds no writer; 0: it is not so */
+    uint64_t lag_index, lag_unix_ns; /* since then, a table at that position lacks an event */
     struct lease_report report;
     struct lease_answer answer;
     uint64_t until_ns;
-    bool is_in_step, has_other_status;
+    bool is_in_any_step, is_in_step; /* the latter: one that began with a lease */
+    bool has_other_status;
     sluice_v1_TableStatus other_status; /* at the leader: of the follower that writes */
 };
 
@@ -56,8 +65,18 @@ void lease_stop(struct lease *l); /* any thread */
 bool lease_begin_step(struct lease *l, struct lease_answer *ret);
 void lease_end_step(struct lease *l, const struct lease_report *report);
 
-/* Any thread. Sets the writer, which is 0 if it is not known, and returns whether the leader has
- * that node's status, as in struct lease_report. */
-bool lease_other_status(struct lease *l, uint16_t *ret_writer, sluice_v1_TableStatus *ret);
+/* What the lease knows beyond this node's own writer. */
+struct lease_view {
+    uint16_t writer;              /* 0: not known */
+    bool has_status;              /* this node leads, and a follower writes */
+    sluice_v1_TableStatus status; /* that follower's, as in struct lease_report */
+    bool lacks_writer;            /* for some time, no node has been able to write */
+    uint64_t
+        behind_since_ns; /* Unix time when this node saw an event that the table lacks; 0: none */
+};
+
+void lease_view(struct lease *l, struct lease_view *ret); /* any thread */
+/* Has the node applied an event behind this position of the table? */
+bool lease_is_behind(const struct lease *l, const struct cluster_status *node, uint64_t index);
 
 #endif

@@ -12,6 +12,7 @@
 
 #include "base/alloc.h"
 #include "base/job/budget.h"
+#include "base/job/job.h"
 #include "base/report.h"
 #include "base/text_fault.h"
 #include "cluster/cluster.h"
@@ -294,6 +295,7 @@ int scan_step(struct scan *s, struct scan_context *c)
 
         if (e <= 0)
             return e < 0 ? e : has_read_all(s) || s->round.passes_left > 0;
+        job_beat();
         bytes += s->follower.record.payload_bytes;
     }
     return 1;

@@ -471,6 +471,7 @@ int table_start(struct table **ret, const struct table_config *config, char why[
     t->had_table = t->is_remembered;
     claims_open(&t->claims, CLUSTER_CLAIM_TABLE, config->config->data.dir, config->cluster);
     t->lease.is_over = true;
+    t->lease.log_dir = config->log_dir;
     t->hold = log_hold_get(config->consumers, "table");
     return job_start(&t->job, &table_job, t) ?: lease_start(&t->lease, config->cluster, &t->job);
 }

@@ -5,6 +5,7 @@
 
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/resource.h>
 
 #include "base/text_fault.h"
@@ -97,30 +98,43 @@ void table_put_writer(const struct table *t, sluice_v1_TableStatus *s)
 }
 
 /* With the lock. The leader has the figures and the problem of a follower that writes. The counters
- * are always this node's own. ret->behind_ns is the time since when the table is behind. */
-static void put_known(struct table *t, sluice_v1_TableStatus *ret)
+ * are always this node's own. ret->behind_ns is the time since when the table is behind. A writer's
+ * last report may be old, so the node also compares its position with its own log. */
+static void put_known(struct table *t, const struct cluster_status *node,
+                      sluice_v1_TableStatus *ret)
 {
-    sluice_v1_TableStatus other;
-    uint16_t writer;
+    struct lease_view lease;
 
+    lease_view(&t->lease, &lease);
     table_put_writer(t, ret);
     ret->behind_entries = t->behind_entries;
     ret->behind_ns = t->behind_since_ns;
-    if (lease_other_status(&t->lease, &writer, &other) && t->leads) {
-        other.commits = ret->commits;
-        other.written_bytes = ret->written_bytes;
-        other.failures = ret->failures;
-        other.overtaken_entries = ret->overtaken_entries;
-        *ret = other;
+    if (lease.has_status && t->leads) {
+        lease.status.commits = ret->commits;
+        lease.status.written_bytes = ret->written_bytes;
+        lease.status.failures = ret->failures;
+        lease.status.overtaken_entries = ret->overtaken_entries;
+        *ret = lease.status;
     }
-    ret->writer = t->leader != 0 ? writer ?: t->leader : 0;
+    ret->writer = t->leader != 0 ? lease.writer ?: t->leader : 0;
+    if (ret->is_loaded && lease_is_behind(&t->lease, node, ret->index)) {
+        ret->behind_entries = MAX(ret->behind_entries, node->events_index - ret->index);
+        ret->behind_ns = ret->behind_ns ?: lease.behind_since_ns;
+    }
+    if (lease.lacks_writer && ret->problem[0] == '\0')
+        strcpy(ret->problem, "no node writes the table: the leader lacks the history for risk "
+                             "scores, and no follower that has it can write");
 }
 
 /* Only the leader shows the figures, so that a sum over all nodes has them once. */
 void table_status(struct table *t, sluice_v1_TableStatus *ret)
 {
+    struct cluster_status node;
+
+    cluster_status(t->config.cluster, &node);
+    (void)table_note_cluster(t, &node); /* the job may hang */
     pthread_mutex_lock(&t->job.thread.lock);
-    put_known(t, ret);
+    put_known(t, &node, ret);
     if (!t->leads) {
         ret->is_loaded = ret->rebuilds = false;
         ret->version = ret->rows = ret->files = ret->bytes = ret->snapshots = ret->committed_ns = 0;
@@ -192,6 +206,18 @@ static void put_hidden(struct table *t, sluice_v1_TableStatus *s)
     snprintf(s->old_versions, sizeof s->old_versions, "%s", atomic_load(&t->hidden_note));
 }
 
+static void put_uncounted(sluice_v1_TableStatus *s, const struct iceberg_state *state)
+{
+    size_t files = 0;
+
+    for (size_t i = 0; i < state->files; i++)
+        files += !iceberg_has_all_counts(&state->file[i]);
+    if (files > 0 && s->outdated[0] == '\0')
+        snprintf(s->outdated, sizeof s->outdated,
+                 "the writer is adding null counts to %zu older files, which DuckDB 1.4 needs",
+                 files);
+}
+
 static void put_withdrawals(sluice_v1_TableStatus *s, const struct progress *p,
                             const struct record_source *log)
 {
@@ -240,6 +266,7 @@ static int look_at_table(struct table *t, struct access *a, struct bucket_call *
         if (code == FOLLOW_AHEAD && (p.at.epoch < epoch || s->writer == 0) && s->problem[0] == '\0')
             strcpy(s->problem, "the table is ahead of this node, which waits for a leader: it may "
                                "still have rows that a failover has cut from the log");
+        put_uncounted(s, &state);
         put_lost_rows(t, s, &files);
         put_withdrawals(s, &p, &a->log);
         put_hidden(t, s);
@@ -303,7 +330,7 @@ int table_answer(struct table *t, const sluice_v1_TableRequest *request,
         e = begin_verification(t, why);
     *ret = (sluice_v1_TableResponse){ .has_status = true, .has_verification = true };
     ret->verification = t->verification;
-    put_known(t, &ret->status);
+    put_known(t, &node, &ret->status);
     ret->status.behind_entries = ret->status.behind_ns = 0;
     pthread_mutex_unlock(&t->job.thread.lock);
     if (e < 0 || request->kind >= sluice_v1_TableRequest_Kind_VERIFY)

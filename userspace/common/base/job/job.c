@@ -324,6 +324,12 @@ static void sit_out_pause(struct job *j)
     j->paused_ns = 0;
 }
 
+void job_beat(void)
+{
+    if (own_job != NULL)
+        atomic_fetch_add_explicit(&own_job->beats, 1, memory_order_relaxed);
+}
+
 void job_pause_point(void)
 {
     if (own_job != NULL)

@@ -83,6 +83,7 @@ struct job {
     _Atomic uint32_t bit;
     _Atomic bool is_woken;
     _Atomic uint64_t progress_ns; /* of the step that is under way; 0: there is none */
+    _Atomic uint64_t beats;       /* see job_beat() */
     uint64_t due_ns, retry_ns, reported_ns;
     char why[JOB_TEXT_BYTES];
     bool fails_in_part;
@@ -140,6 +141,9 @@ void job_reach(struct job *j, uint64_t history, uint64_t index);
 bool job_is_hurried(const struct job *j);
 /* A long step is not stuck. */
 void job_progress(struct job *j);
+/* Counts a small piece of work in the `beats` of this thread's job, if it has one. Another thread
+ * can so tell a long step from one that hangs, within seconds. */
+void job_beat(void);
 /* For a step that limits its own rate. Counts as progress. Returns false if the job is to end. */
 bool job_sleep_until(struct job *j, uint64_t at_ns);
 

@@ -4,6 +4,7 @@
 #include "cli/table/table_status.h"
 
 #include <inttypes.h>
+#include <string.h>
 
 #include "base/clock.h"
 
@@ -31,6 +32,8 @@ void table_status_rows(struct columns *t, const sluice_v1_TableStatus *s, bool d
     columns_text(t, "table");
     if (s->behind_entries > 0)
         snprintf(lag, sizeof lag, "%.1f s behind", (double)s->behind_ns / NS_PER_S);
+    else if (s->problem[0] != '\0' || s->rebuilds)
+        strcpy(lag, "perhaps stale");
     if (!s->is_loaded)
         columns_text(t, "%s%s", s->location, details ? "" : ": see sluice table status");
     else if (s->version == 0)

@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/job/job.h"
+
 int bucket_open(struct bucket **ret, const struct config_bucket *config, char why[BUCKET_WHY_BYTES])
 {
     struct bucket *b = calloc(1, sizeof *b);
@@ -77,38 +79,46 @@ int bucket_probe(struct bucket *b, struct bucket_call *c, struct bucket_features
     return e == -EEXIST ? 0 : e;
 }
 
+/* A call that has succeeded is progress of the job that has made it. */
+static int beat(int e)
+{
+    if (e >= 0)
+        job_beat();
+    return e;
+}
+
 int bucket_create(struct bucket *b, struct bucket_call *c, struct bucket_object *o,
                   const void *data)
 {
-    return pass_gate(b, c) ?: b->kind->write(b, c, o, data, false);
+    return pass_gate(b, c) ?: beat(b->kind->write(b, c, o, data, false));
 }
 
 int bucket_replace(struct bucket *b, struct bucket_call *c, struct bucket_object *o,
                    const void *data)
 {
-    return pass_gate(b, c) ?: b->kind->write(b, c, o, data, true);
+    return pass_gate(b, c) ?: beat(b->kind->write(b, c, o, data, true));
 }
 
 int bucket_stat(struct bucket *b, struct bucket_call *c, struct bucket_object *o)
 {
-    return b->kind->stat(b, c, o);
+    return beat(b->kind->stat(b, c, o));
 }
 
 int bucket_read(struct bucket *b, struct bucket_call *c, const struct bucket_object *o, void *buf,
                 size_t bytes, uint64_t offset)
 {
-    return bytes > 0 ? b->kind->read(b, c, o, buf, bytes, offset) : 0;
+    return bytes > 0 ? beat(b->kind->read(b, c, o, buf, bytes, offset)) : 0;
 }
 
 int bucket_list(struct bucket *b, struct bucket_call *c, const struct bucket_listing *l)
 {
     assert(strchr(l->prefix, '/') != NULL && (l->after == NULL || !l->versions));
-    return b->kind->list(b, c, l);
+    return beat(b->kind->list(b, c, l));
 }
 
 int bucket_remove(struct bucket *b, struct bucket_call *c, const struct bucket_object *o)
 {
-    const int e = pass_gate(b, c) ?: b->kind->remove(b, c, o);
+    const int e = pass_gate(b, c) ?: beat(b->kind->remove(b, c, o));
 
     return e == -ENOENT ? 0 : e;
 }

@@ -18,6 +18,7 @@
 
 #include "base/file.h"
 #include "base/private_file.h"
+#include "base/job/job.h"
 
 #define TEMPORARY       ".upload-"
 #define ABANDONED_AGE_S 86400
@@ -197,6 +198,7 @@ static int directory_list(struct bucket *b, struct bucket_call *c, const struct 
 
         if (e != 0 || snprintf(o.name, sizeof o.name, "%s%s", folder, name) >= (int)sizeof o.name)
             continue;
+        job_beat();
         if (stat(path_of(b, o.name, path), &st) < 0) {
             e = errno == ENOENT ? 0 : fail(c, -errno, "read", path);
         } else if (name[0] != '.' && S_ISREG(st.st_mode)) {

@@ -12,6 +12,7 @@
 #include <time.h>
 
 #include "base/clock.h"
+#include "base/job/job.h"
 #include "base/text.h"
 #include "net/auth/sigv4.h"
 #include "net/transfer.h"
@@ -194,7 +195,8 @@ static int sign(struct exchange *x)
     return 0;
 }
 
-static int attempt(struct exchange *x)
+/* Bytes that are sent again are no progress. */
+static int attempt(struct exchange *x, bool is_first)
 {
     struct s3_request *r = x->r;
     struct transfer *t = r->transfer = &x->connection->transfer;
@@ -202,7 +204,7 @@ static int attempt(struct exchange *x)
     const uint64_t bytes = r->answer_room + r->body_bytes;
     struct transfer_request request = {
         .wait = { clock_monotonic_ns() + (DEADLINE_S + bytes / BYTES_PER_S_MIN) * NS_PER_S,
-                  .stop = x->c->stop },
+                  .stop = x->c->stop, .on_bytes = is_first ? job_beat : NULL },
         .method = r->method,
         .body = r->body,
         .body_bytes = r->body_bytes,
@@ -239,7 +241,7 @@ static int attempts(struct exchange *x)
     const unsigned attempts_max = x->c->attempts != 0 ? x->c->attempts : BUCKET_ATTEMPTS;
 
     for (unsigned n = 1, ms = BACKOFF_MS;; n++, ms = ms < BACKOFF_MS_MAX / 2 ? 2 * ms : ms) {
-        const int e = is_stopped(x->c) ? -ECANCELED : attempt(x);
+        const int e = is_stopped(x->c) ? -ECANCELED : attempt(x, n == 1);
 
         if (e < 0 && is_stopped(x->c))
             return FAIL(x, false, -ECANCELED, "it was stopped");

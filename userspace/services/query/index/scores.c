@@ -14,6 +14,7 @@
 
 #include "base/alloc.h"
 #include "base/clock.h"
+#include "base/job/job.h"
 #include "base/job/pause.h"
 #include "query/index/make.h"
 #include "query/index/state.h"
@@ -203,8 +204,10 @@ static int compute_segment(struct risk **state, struct window *w, int dir,
         w->first = s->first;
         e = state_reach(state, dir, s->first, walk.digest, NULL);
     }
-    while (e == 0 && (e = sealed_walk_next(&walk, &record, &payload, &offset)) == 1)
+    while (e == 0 && (e = sealed_walk_next(&walk, &record, &payload, &offset)) == 1) {
+        job_beat();
         e = record.index < risk_next(*state) ? 0 : compute(*state, w, &record, payload);
+    }
     sealed_walk_close(&walk);
     return e;
 }

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/job/job.h"
 #include "cluster/disk/base.h"
 #include "cluster/log/block.h"
 #include "cluster/snapshot/checkpoint.h"
@@ -186,6 +187,43 @@ static int find_in(struct risk **ret, int dir, struct sealed_list *list, uint64_
     return is_absent(e) ? begin(ret, dir, list->n > 0 ? list->at[0].first : list->tail.first) : e;
 }
 
+/* The origin of the state in front of segment i, or of the open end; 0: there is no such state. */
+static uint64_t origin_before(const struct journal *j, int dir, struct sealed_list *list, size_t i)
+{
+    const struct journal_entry *entry =
+        journal_find(j, i < list->n ? list->at[i].first : list->tail.first);
+    const size_t after = list->n - i;
+    uint64_t origin = 0;
+
+    if (i > 0 && sealed_list_expand(list, dir, i - 1) == 0)
+        origin = state_index_origin(dir, &list->at[list->n - after - 1]);
+    return entry != NULL && (origin == 0 || entry->origin < origin) ? entry->origin : origin;
+}
+
+/* A node may have taken over older scores from a copied index, and still lack them in front of that
+ * index. So the oldest local segment counts, too. */
+uint64_t state_log_origin(int dir)
+{
+    struct sealed_list list;
+    struct journal journal;
+    uint64_t newest = 0, oldest = 0;
+    size_t i = 0;
+
+    if (sealed_list_read_brief(&list, dir) < 0)
+        return 0;
+    if (journal_open(&journal, dir) == 0) {
+        for (size_t after = 0; newest == 0 && after <= list.n; after++)
+            newest = origin_before(&journal, dir, &list, list.n - after);
+        newest = newest ?: list.n > 0 ? list.at[0].first : list.tail.first;
+        while (i < list.n && list.at[i].tier >= SEALED_COLD)
+            i++;
+        oldest = i < list.n ? state_index_origin(dir, &list.at[i]) : 0;
+        journal_close(&journal);
+    }
+    sealed_list_fini(&list);
+    return oldest > newest ? oldest : newest;
+}
+
 /* Takes the records of a whole segment. */
 static int take_segment(struct risk *r, int dir, const struct sealed_segment *s,
                         const _Atomic bool *stop)
@@ -199,8 +237,10 @@ static int take_segment(struct risk *r, int dir, const struct sealed_segment *s,
 
     if (e == 0 && !risk_is_at(r, s->first, w.digest))
         e = -EILSEQ;
-    while (e == 0 && (e = sealed_walk_next(&w, &record, &payload, &offset)) == 1)
+    while (e == 0 && (e = sealed_walk_next(&w, &record, &payload, &offset)) == 1) {
+        job_beat();
         e = stop != NULL && *stop ? -ECANCELED : risk_take(r, &record, payload, scores);
+    }
     if (e == 0)
         (void)risk_end_segment(r, w.digest);
     sealed_walk_close(&w);

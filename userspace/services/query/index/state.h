@@ -37,5 +37,7 @@ int state_digest_before(int dir, const struct sealed_segment *s, uint8_t ret[SHA
 /* The origin (risk.h) of the scores in the segment's index. It is 0 if there is no good index, or
  * one of version 2. */
 uint64_t state_index_origin(int dir, const struct sealed_segment *s);
+/* The origin of the scores that readers of this log get; 0: it cannot be found now. */
+uint64_t state_log_origin(int dir);
 
 #endif
