@@ -237,8 +237,8 @@ static const char about[] =
     "Creates a cluster, changes its members, and moves it between regions.\n"
     "\n"
     "NODE is a node's node.id. HOST:PORT is its peer.advertise, or else its\n"
-    "peer.listen. To continue an interrupted change, repeat the command. Ctrl-C\n"
-    "stops only the waiting: the request continues for up to a minute.\n";
+    "peer.listen. Ctrl-C stops only the waiting. The cluster finishes add and\n"
+    "replace by itself; to continue another change, repeat the command.\n";
 
 static const char examples[] = "Examples:\n"
                                "  sluice cluster status\n"
