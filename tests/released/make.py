@@ -25,6 +25,7 @@ No event in them expires, and they have no certificates, so they do not age.
     lost           a node that has accepted the loss of a pack, and its bucket
     table          bars, cancels, a long symbol and a deep book, some of them in a pack, and their Iceberg table
     audit          the tree, signed checkpoints and the trail after a prune, with an auditor's keys and proofs
+    joining        three nodes with a replacement in their checkpoints, and the new node, which lacks the log
     editions       a node, and its bucket with two editions of an old day of the trail
     saved          a node with the saved table of last events, and saved states of a book
     claims         a node that has pruned the records of its bucket's head and of its table's position

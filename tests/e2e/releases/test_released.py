@@ -7,6 +7,7 @@ import contextlib
 import itertools
 import json
 import os
+import pathlib
 import shutil
 import subprocess
 import sys
@@ -645,6 +646,22 @@ def test_spilled(commit: str) -> None:
     total = node.ledger()["events"]["total"]
     # If the answer to an attempt is lost in an election, the next attempt counts duplicates.
     expect_equal((total["decoded"], total["committed"] + total["duplicate"]), (count, count), "the ledger")
+    cluster.stop()
+
+
+@released("joining.tar.xz")
+def test_joining(commit: str) -> None:
+    """a replacement that only the checkpoints remember is finished"""
+    _, expected = unpacked(commit, "joining")
+    cluster = KeptCluster("joining", 4)
+    config = pathlib.Path(cluster[4].config)
+    config.write_text(config.read_text(encoding="utf-8").replace("4KiB", "0"), encoding="utf-8")
+    cluster.start()
+    wait_until(lambda: [(p.node, p.voter) for p in cluster[1].status().peers] == [(2, True), (4, True)],
+               "node 4 votes in the place of node 3")
+    cluster[3].stop()
+    cluster.together()
+    holds(cluster[4], expected)
     cluster.stop()
 
 
