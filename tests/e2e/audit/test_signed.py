@@ -403,6 +403,12 @@ def test_two_regions():
     expect(len(alone["signers"]) == 1 and c[1].status().signed_status.single_ns > 0, alone)
     signed(c[1], send(c.leader(), "still-alone"))
     c[1].cli("audit", "prove", "id-0", "--source", "both", "--regions", "2", "--wait-s", "0")
+    for source, code in ("both", 0), ("alone", 1):
+        proved = c[1].cli("audit", "prove", "id-0", "--source", source, "--wait-s", "0")
+        proof = written(source + ".proof", proved.stdout.decode())
+        expect_equal(b"only one region" in proved.stderr, code == 1, "the warning of prove")
+        c[1].cli("audit", "check", proof, "--key", keys, code=code)
+        c[1].cli("audit", "check", proof, "--key", keys, "--regions", "1")
     for m in first:
         m.stop()
     for m in second:

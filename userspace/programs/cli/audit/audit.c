@@ -54,7 +54,7 @@ static const struct flag flags[] = {
     { "source", "SOURCE", FLAG_TEXT(source), "ID is the id that this source gave the event" },
     { "output", "FILE", FLAG_TEXT(output, .letter = 'o'), "write the proof to this file" },
     { "regions", "N", FLAG_NUMBER(regions, 1, 2),
-      "require signatures from N regions (default: 1)" },
+      "require signatures from N regions (default: as many as have keys)" },
     { "wait-s", "N", FLAG_NUMBER(wait_s, 0, 86400),
       "wait up to N seconds for a checkpoint (default: 70)" },
     { "from", "TIME", FLAG_TEXT(from), "only entries at or after this time" },

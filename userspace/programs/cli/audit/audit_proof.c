@@ -21,6 +21,7 @@
 
 #define LOOK_MS        100
 #define TELL_LOOKS     20 /* after so many, the user learns what the command waits for */
+#define SECOND_LOOKS   50 /* for the other region to sign, too */
 #define CATCH_UP_LOOKS 30 /* for a node that may only lag behind the new checkpoint */
 
 /* There is one for each run of the program. */
@@ -198,11 +199,31 @@ static int print_valid(const struct audit_options *o)
     return cli_finish(CLI_OK);
 }
 
+/* How many regions can sign w.proof with w.keys? A key that both regions use counts once. */
+static unsigned regions_with_keys(void)
+{
+    const uint8_t *cluster = w.proof.note.cluster_id;
+    const size_t id_bytes = sizeof w.proof.note.cluster_id;
+
+    for (const struct note_key *a = w.keys.at; a < w.keys.at + w.keys.n; a++) {
+        for (const struct note_key *b = w.keys.at; b < a; b++) {
+            if (a->region != b->region && memcmp(a->cluster_id, cluster, id_bytes) == 0 &&
+                memcmp(b->cluster_id, cluster, id_bytes) == 0 &&
+                memcmp(a->bytes, b->bytes, NOTE_KEY_BYTES) != 0)
+                return 2;
+        }
+    }
+    return 1;
+}
+
 static bool lacks_region(const struct audit_options *o, unsigned regions)
 {
-    if (regions < o->regions)
-        strcpy(w.why, "only one region has signed the checkpoint");
-    return regions < o->regions;
+    const bool lacks = regions < (o->regions ?: regions_with_keys());
+
+    if (lacks)
+        snprintf(w.why, sizeof w.why, "only one region has signed the checkpoint%s",
+                 o->regions == 0 ? ", and the keys are of two (--regions 1 accepts that)" : "");
+    return lacks;
 }
 
 /* Verifies w.proof, saves it if that is wanted, and prints the result. */
@@ -220,19 +241,49 @@ static int conclude(const struct audit_options *o)
 
 /* --- the commands ----------------------------------------------------------------------------- */
 
+/* Gets the node's own list of keys into w.keys. */
+static int ask_keys(const struct audit_options *o)
+{
+    char *text = NULL;
+    size_t bytes = 0;
+    FILE *out = open_memstream(&text, &bytes);
+    int rc = out != NULL ? audit_keys_write(o, out) : cli_error(CLI_REFUSED, "no memory");
+
+    if (out != NULL && fclose(out) != 0)
+        rc = rc ?: cli_error(CLI_REFUSED, "no memory");
+    if (rc == CLI_OK && note_keys_parse(&w.keys, text, bytes) != NULL)
+        rc = cli_unreadable();
+    free(text);
+    return rc;
+}
+
+/* Without --regions, waits a little for the second signature that `check` will require. A region
+ * that is unreachable must not keep the user from saving a proof. */
 int audit_prove(const struct audit_options *o)
 {
     struct admin_request q = { .which = ADMIN_PROOF, .proof.has_event = true };
     int rc = get_request(&q.proof.event, o->common.words.arg[0], o->source);
+    unsigned single_looks = 0;
     uint32_t error = 0;
 
     for (unsigned looks = 0; rc == CLI_OK && (rc = ask(o, &q, &error)) == CLI_OK; looks++) {
-        if (error == 0 && proof_parse(&w.proof, w.text, w.bytes, NULL, w.why) != PROOF_VALID)
+        if (error != 0) {
+            if ((error != EAGAIN && error != EBUSY) || !waits(o, looks))
+                return report_node(error);
+            continue;
+        }
+        if (proof_parse(&w.proof, w.text, w.bytes, NULL, w.why) != PROOF_VALID)
             return cli_unreadable();
-        if (error == 0 && !lacks_region(o, note_signers(&w.proof.note)))
-            return save_text(o->output);
-        if ((error != 0 && error != EAGAIN && error != EBUSY) || !waits(o, looks))
-            return report_node(error);
+        const unsigned signers = note_signers(&w.proof.note);
+
+        if (o->regions == 0 && signers == 1 && single_looks++ == 0)
+            rc = ask_keys(o);
+        if (rc != CLI_OK || !lacks_region(o, signers))
+            return rc ?: save_text(o->output);
+        if (single_looks <= SECOND_LOOKS && waits(o, looks))
+            continue;
+        return o->regions != 0 ? report_node(0)
+                               : cli_error(CLI_OK, "%s", w.why) ?: save_text(o->output);
     }
     return rc;
 }

@@ -5,13 +5,12 @@
 
 #include "cli/audit/audit.h"
 
-static int print(void *arg, const struct admin_response *r)
+static int print(void *out, const struct admin_response *r)
 {
-    (void)arg;
     if (r->which != ADMIN_BODY_SIGNED)
         return cli_unreadable();
     if (r->body_bytes > 0)
-        fwrite(r->body, 1, r->body_bytes, stdout);
+        fwrite(r->body, 1, r->body_bytes, out);
     return CLI_OK;
 }
 
@@ -21,7 +20,7 @@ static int ask(const struct audit_options *o, bool keys, uint64_t index)
                                      .signed_list = {
                                          .keys = keys, .json = o->common.json, .index = index } };
 
-    return cli_finish(cli_answer(&o->common, &q, print, NULL));
+    return cli_finish(cli_answer(&o->common, &q, print, stdout));
 }
 
 int audit_checkpoint(const struct audit_options *o)
@@ -34,3 +33,10 @@ int audit_checkpoint(const struct audit_options *o)
 }
 
 int audit_keys(const struct audit_options *o) { return ask(o, true, 0); }
+
+int audit_keys_write(const struct audit_options *o, FILE *out)
+{
+    const struct admin_request q = { .which = ADMIN_SIGNED, .signed_list.keys = true };
+
+    return cli_answer(&o->common, &q, print, out);
+}
