@@ -173,6 +173,30 @@ def test_an_accidental_edit_is_held_back_and_named() -> None:
     cluster.stop()
 
 
+def test_a_removed_node_accepts_no_token_but_a_member_without_a_leader_does() -> None:
+    cluster = Cluster("left", 4)
+    ann = cluster.pki.client("admin", "ann")
+    begin(cluster, entry("bob", "reader"))
+    removed = next(node for node in cluster if node is not cluster.leader())
+    assert get(removed, "bob") == 200 and asks(removed, ann)
+    cluster.leader().insist("cluster", "remove", str(removed.number), "--yes")
+    wait_until(lambda: get(removed, "bob") == 503, "the removed node finds out")
+    refusal = removed.cli("status", "--address", removed.keys["admin.listen"],
+                          *(f"--{name}={path}" for name, path in ann.items()), code=None)
+    assert b"removed from its cluster" in refusal.stderr
+    removed.stop()
+    removed.launch()
+    wait_until(lambda: removed.stderr(1000).count("accepts no token") == 2, "it finds out after a restart")
+    wait_until(removed.answers, "its admin socket answers")
+    alone, *others = (node for node in cluster if node is not removed)
+    for node in others:
+        node.stop()
+    alone.stop()
+    alone.start()
+    assert get(alone, "bob") == 200 and get(removed, "bob") == 503
+    cluster.stop()
+
+
 @needs_releases
 def test_edits_beside_nodes_of_the_last_release() -> None:
     cluster = Cluster("mixed", tls=False)

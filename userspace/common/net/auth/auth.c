@@ -113,6 +113,18 @@ int auth_part_take(struct auth *a, enum auth_file file, void *it)
     return 0;
 }
 
+bool auth_set_left(struct auth *a, bool has_left)
+{
+    pthread_mutex_lock(&a->lock);
+    const bool is_news = a->has_left != has_left;
+
+    a->has_left = has_left;
+    if (is_news)
+        atomic_fetch_add(&a->version, 1);
+    pthread_mutex_unlock(&a->lock);
+    return is_news;
+}
+
 static void on_keys(void *arg, struct jwks *keys) { (void)auth_part_take(arg, AUTH_KEYS, keys); }
 
 /* --- files ----------------------------------------------------------------------------------- */

@@ -52,6 +52,8 @@
 
 #define AUTH_UNLISTED "the identities of the cluster do not give this certificate its role"
 
+#define AUTH_NO_MEMBER "this node was removed from its cluster: ask another node"
+
 #define AUTH_ERROR_BYTES 768u
 #define AUTH_SIGNATURE_S 300 /* the time of a signature may differ so much from ours */
 
@@ -73,8 +75,9 @@ enum auth_verdict {
     AUTH_GOOD,
     AUTH_ANYBODY, /* nothing was asked of it */
     AUTH_REFUSED,
-    AUTH_EXPIRED, /* a token that was good once */
-    AUTH_LATER,   /* the issuer's keys are missing, or being asked for: to be shown again */
+    AUTH_EXPIRED,   /* a token that was good once */
+    AUTH_LATER,     /* the issuer's keys are missing, or being asked for: to be shown again */
+    AUTH_ELSEWHERE, /* this node is no member any more, so it cannot know what was revoked */
 };
 
 struct auth_client {
@@ -102,6 +105,9 @@ void auth_close(struct auth *a);
 /* Returns 1 if a new file is in use, 0 if there is none, or an error. Reads from the disk. */
 int auth_refresh(struct auth *a, enum auth_file file, enum watch_when when,
                  char error[AUTH_ERROR_BYTES]);
+/* A node that has left its cluster learns of no revocations, so it accepts no token or certificate.
+ * Returns whether that has changed. Any thread. */
+bool auth_set_left(struct auth *a, bool has_left);
 /* Returns the path of the file, or "" if the configuration names none. */
 const char *auth_path(const struct config *c, enum auth_file file);
 
@@ -118,8 +124,8 @@ void auth_view_close(struct auth_view *v);
 /* Takes over changes. The result of auth_identities() is gone then. */
 void auth_renew(struct auth_view *v);
 
-/* v may be NULL, like token if bytes is 0. *ret is set with AUTH_GOOD and AUTH_ANYBODY, otherwise
- * *ret_fault. */
+/* v may be NULL, like token if bytes is 0. *ret is set with AUTH_GOOD and AUTH_ANYBODY, and
+ * *ret_fault with the other verdicts but AUTH_ELSEWHERE. */
 enum auth_verdict auth_identify(struct auth_view *v, const struct auth_client *client,
                                 const void *token, size_t bytes, uint64_t now_unix_ns,
                                 struct identity *ret, enum token_fault *ret_fault);
@@ -128,6 +134,9 @@ enum auth_verdict auth_identify(struct auth_view *v, const struct auth_client *c
  * all these roles, by the files that the view has? Their expiry is left to the caller. Costs a
  * comparison unless a file has changed. v may be NULL. */
 bool auth_holds(const struct auth_view *v, struct identity *who, unsigned roles);
+
+/* As auth_set_left() has said. v may be NULL. */
+bool auth_has_left(const struct auth_view *v);
 
 /* Has the holder of this certificate all that its role permits? v may be NULL. */
 bool auth_accepts_certificate(const struct auth_view *v, const struct certificate *c);

@@ -24,6 +24,7 @@ struct auth {
     _Atomic uint32_t version;       /* grows with each change */
     pthread_mutex_t lock;
     struct auth_part *part[AUTH_PARTS]; /* with the lock; NULL: there is none */
+    bool has_left;                      /* with the lock: auth_set_left() */
 };
 
 void auth_part_drop(struct auth_part *p);

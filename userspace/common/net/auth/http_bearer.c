@@ -32,6 +32,9 @@ unsigned http_bearer_status(enum auth_verdict verdict, struct http_text token,
     case AUTH_LATER:
         *ret_error = "this node does not have the key of this token's issuer yet: try again";
         return 503;
+    case AUTH_ELSEWHERE:
+        *ret_error = AUTH_NO_MEMBER;
+        return 503;
     case AUTH_EXPIRED:
         *ret_error = "this token has expired";
         return 401;

@@ -33,6 +33,7 @@ struct seen {
 struct auth_view {
     struct auth *auth;
     uint32_t version;
+    bool has_left;
     struct auth_part *part[AUTH_PARTS];
     EVP_MD_CTX *hash;
     EVP_MD *sha256;
@@ -81,6 +82,7 @@ void auth_renew(struct auth_view *v)
     memcpy(old, v->part, sizeof old);
     pthread_mutex_lock(&v->auth->lock);
     v->version = atomic_load(&v->auth->version);
+    v->has_left = v->auth->has_left;
     for (unsigned i = 0; i < AUTH_PARTS; i++) {
         v->part[i] = v->auth->part[i];
         if (v->part[i] != NULL)
@@ -105,6 +107,8 @@ struct identities *auth_identities(const struct auth_view *v)
 }
 
 uint32_t auth_version(const struct auth_view *v) { return v->version; }
+
+bool auth_has_left(const struct auth_view *v) { return v != NULL && v->has_left; }
 
 /* The clients of a proxy on this machine are somewhere in 0.0.0.0/0 or ::/0, and not local. */
 static const struct in6_addr *address_behind_proxy(const struct in6_addr *proxy)
@@ -365,6 +369,8 @@ enum auth_verdict auth_identify(struct auth_view *v, const struct auth_client *c
     struct identity who, by_token;
 
     assert(bytes == 0 || token != NULL);
+    if (auth_has_left(v) && (bytes > 0 || has_certificate(client)))
+        return AUTH_ELSEWHERE;
     without_token(v, client, &who);
     if (!needed && (v == NULL || bytes == 0)) {
         *ret = who;
@@ -420,6 +426,8 @@ static unsigned roles_now(const struct auth_view *v, const struct identity *who)
 
 bool auth_holds(const struct auth_view *v, struct identity *who, unsigned roles)
 {
+    if (auth_has_left(v) && (who->proof.kind != SHOWN_NO_TOKEN || who->certificate.roles != 0))
+        return false;
     if (v != NULL && who->proof.version != v->version) {
         who->roles = roles_now(v, who) & certificate_limit(v, &who->certificate);
         who->proof.version = v->version;

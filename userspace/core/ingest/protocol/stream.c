@@ -128,7 +128,7 @@ static int take_hello(struct worker *w, struct connection *c, const struct frame
     if (hello.protocol != PROTOCOL)
         return sluice_v1_ErrorCode_ERROR_PROTOCOL_VERSION;
     verdict = sender_identify(w, c, hello.token.bytes, hello.token.size, hello.producer);
-    if (verdict == AUTH_LATER)
+    if (verdict == AUTH_LATER || verdict == AUTH_ELSEWHERE)
         return sluice_v1_ErrorCode_ERROR_NOT_READY;
     if (verdict == AUTH_EXPIRED)
         return sluice_v1_ErrorCode_ERROR_TOKEN_EXPIRED;

@@ -54,7 +54,7 @@ static enum auth_verdict identify(struct worker *w, struct connection *c, const 
     if (is_forwarded)
         auth_client_forwarded(&client, w->config);
     verdict = auth_identify(w->auth, &client, token, bytes, w->now_unix_ns, &c->who, &fault);
-    if (verdict == AUTH_GOOD || verdict == AUTH_ANYBODY)
+    if (verdict == AUTH_GOOD || verdict == AUTH_ANYBODY || verdict == AUTH_ELSEWHERE)
         return verdict;
     snprintf(sentence, sizeof sentence, "%s%s%s%s", token_fault_text(fault),
              producer[0] != '\0' ? ", from producer '" : "", producer,

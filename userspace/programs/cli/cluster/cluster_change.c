@@ -289,11 +289,10 @@ static int take_out(const struct cluster_options *o, const struct admin_request 
         rc = confirm(false, CONFIRM_NEEDS_YES, what);
     rc = rc ?: cluster_carry_out(o, r);
     if (rc == CLI_OK)
-        cli_error(
-            CLI_OK,
-            "stop node %u if it runs: it still serves its events, and learns of no removed tokens. "
-            "If its data directory then contains spill/, see docs/runbook.md#move-a-spill",
-            node);
+        cli_error(CLI_OK,
+                  "stop node %u if it runs, and destroy its TLS key. "
+                  "If its data directory then contains spill/, see docs/runbook.md#move-a-spill",
+                  node);
     return rc;
 }
 

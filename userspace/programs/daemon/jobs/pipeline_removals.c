@@ -1,6 +1,7 @@
 /*
  * pipeline_removals.c - the job that asks the other members which tokens and identities they have
  * removed, and whether they agree with an edit that this node holds back (net/auth/removals.h).
+ * It also finds out that this node was removed, after which nobody would tell it of a removal.
  *
  * Thread:  the start's, and then the job's. files_lock is held while the node's grants change.
  */
@@ -98,6 +99,65 @@ static int ask_voters(struct pipeline *p)
     return e;
 }
 
+static bool lists_node(const sluice_v1_NodeStatus *s, uint32_t node)
+{
+    for (pb_size_t i = 0; i < s->members_count; i++) {
+        if (s->members[i].node == node)
+            return true;
+    }
+    return false;
+}
+
+/* Returns the status that knows the members best: a leader's, or else that of a node which has a
+ * leader. A leader does not answer a removed node that connects again. NULL: there is none. */
+static const sluice_v1_NodeStatus *best_informed(const sluice_v1_NodeReply *reply, int n,
+                                                 uint32_t self)
+{
+    const sluice_v1_NodeStatus *best = NULL;
+
+    for (int i = 0; i < n; i++) {
+        const sluice_v1_NodeStatus *s = &reply[i].status;
+
+        if (!reply[i].has_status || s->node == self || s->leader == 0 || s->members_count == 0)
+            continue;
+        if (s->leader == s->node)
+            return s;
+        if (best == NULL || s->applied_index > best->applied_index)
+            best = s;
+    }
+    return best;
+}
+
+/* A removed node is not told of that, so a node that is not current asks the others. Their silence
+ * changes nothing, because a member that is cut off has to go on serving. Returns 0 or -ENOMEM. */
+static int check_membership(struct pipeline *p)
+{
+    const uint32_t self = p->config->node.id;
+    sluice_v1_Member member[CLUSTER_MEMBERS_MAX];
+    struct cluster_status node;
+    bool has_left = false;
+
+    cluster_status(p->cluster, &node);
+    if (node.lag_ns >= EVERY_NS) {
+        sluice_v1_NodeReply *reply = calloc(CLUSTER_MEMBERS_MAX, sizeof *reply);
+
+        if (reply == NULL)
+            return -ENOMEM;
+        const int n = cluster_members(p->cluster, ANSWER_NS, member, reply);
+        const sluice_v1_NodeStatus *best = best_informed(reply, n, self);
+        const bool is_known = best != NULL;
+
+        has_left = is_known && !lists_node(best, self);
+        free(reply);
+        if (!is_known)
+            return 0;
+    }
+    if (auth_set_left(p->auth, has_left) && has_left)
+        report_warn("node_removed", "this node is no member of its cluster any more, so it "
+                                    "accepts no token or certificate: stop it");
+    return 0;
+}
+
 int pipeline_removals_catch_up(struct pipeline *p)
 {
     const uint64_t until_ns = clock_monotonic_ns() + START_NS;
@@ -118,6 +178,8 @@ int pipeline_removals_catch_up(struct pipeline *p)
     pthread_mutex_lock(&p->files_lock);
     e = silent < 0 ? silent : removals_start(p->auth);
     pthread_mutex_unlock(&p->files_lock);
+    if (e == 0 && silent > 0)
+        e = check_membership(p);
     return e ?: ask_voters(p);
 }
 
@@ -127,7 +189,7 @@ int pipeline_removals_step(void *arg, struct job *j)
     struct pipeline *p = arg;
     int e = ask_members(p, 0);
 
-    e = e < 0 ? e : ask_voters(p);
+    e = e < 0 ? e : check_membership(p) ?: ask_voters(p);
     pthread_mutex_lock(&p->files_lock);
     e = e < 0 ? e : removals_save(p->auth);
     pthread_mutex_unlock(&p->files_lock);

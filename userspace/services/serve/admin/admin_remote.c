@@ -124,6 +124,8 @@ void remote_expire(struct admin_answerer *a, struct admin_connection *c)
                  "your certificate's CA is not trusted any more");
     else if (tls_peer_expired(c->tls, clock_unix_ns()))
         shut_out(a, c, "the certificate has expired", "your certificate has expired");
+    else if (auth_has_left(a->auth))
+        shut_out(a, c, AUTH_NO_MEMBER, AUTH_NO_MEMBER);
     else if (!auth_accepts_certificate(a->auth, tls_peer(c->tls)))
         shut_out(a, c, AUTH_UNLISTED, AUTH_UNLISTED);
 }
