@@ -115,7 +115,7 @@ class Adapter:
         self.reading: AsyncGenerator[sluice.Batch, None] | None = None
 
     async def op_producer(self, command: Json) -> Json:
-        self.durability = command.get("durability", "quorum")
+        self.durability = command.get("durability")
         try:
             self.client = client_of(command)
         except sluice.RequestError as e:

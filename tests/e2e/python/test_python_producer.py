@@ -222,8 +222,9 @@ def test_only_a_forced_failover_is_a_rollback_and_duplicates_reveal_it():
 
     with DevCluster(6, command=command) as cluster:
         everywhere = sluice.Client(*(each["ingest"] for each in cluster.nodes))
-        moving, both = everywhere.producer(source="moving"), everywhere.producer(source="both", durability="region")
-        staying = sluice.Client(cluster.nodes[5]["ingest"]).producer(source="staying")  # its connection survives
+        moving, both = everywhere.producer(source="moving", durability="quorum"), everywhere.producer(source="both")
+        survivor = sluice.Client(cluster.nodes[5]["ingest"])  # its connection survives
+        staying = survivor.producer(source="staying", durability="quorum")
         put_and_flush(0)
         put_and_flush(0)  # duplicates that both regions have are not at risk
         for n, region in (1, "2"), (2, "1"):
@@ -233,7 +234,6 @@ def test_only_a_forced_failover_is_a_rollback_and_duplicates_reveal_it():
         put_and_flush(3)
         operate("dev", "kill", "--region", "1")
         operate("cluster", "failover", "--to", "2", "--yes")
-        operate("config", "set", "region.unreachable", "degrade")
         for producer in moving, staying:
             producer.put(trade(0))
             with pytest.raises(sluice.RollbackError, match="has taken over") as raised:

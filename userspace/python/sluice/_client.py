@@ -23,8 +23,8 @@ from ._network import RETRY_S, Cluster, Pool, parse
 from ._producer import Outbox, Producer
 from ._progress import Progress
 from ._rows import Rules
-from ._send import QUORUM, REGION, Sender
-from ._send_async import WINDOW_ROWS, Call, Courier
+from ._send import QUORUM, REGION, WINDOW_ROWS, Sender
+from ._send_async import Call, Courier
 from ._subscription import Claim, Subscription
 
 Names = str | Iterable[str] | None
@@ -39,7 +39,8 @@ JSON_NAMES = {name: re.sub("_(.)", lambda letter: letter[1].upper(), name)
               for detail in DETAILS.values() for name in detail.names}
 UNITS_S = {"s": 1, "sec": 1, "second": 1, "m": 60, "min": 60, "minute": 60, "h": 3600, "hour": 3600, "d": 86400,
            "day": 86400, "w": 604800, "week": 604800}
-DURABILITIES = {"quorum": QUORUM, "region": REGION}
+Durability = Literal["quorum", "region"] | None
+DURABILITIES: dict[Durability, int] = {None: 0, "quorum": QUORUM, "region": REGION}
 
 
 class Client:
@@ -67,7 +68,7 @@ class Client:
                  progress: bool | None = None, profile: Path | None = None,
                  retry_credentials: bool | None = None) -> None:
         self._pool = Pool()
-        self._couriers: dict[tuple[asyncio.AbstractEventLoop, bool, str], Courier] = {}
+        self._couriers: dict[tuple[asyncio.AbstractEventLoop, bool, Durability], Courier] = {}
         found = None if profile is None else _profile.load(profile)
         if retry is None:
             retry = math.inf if found and found.retries_forever else RETRY_S
@@ -107,7 +108,7 @@ class Client:
     def send(self, data: object, *, source: str | None = None, symbol: str | None = None, type: str | None = None,
              time_zone: str | None = None, rename: Mapping[str, str] | None = None,
              other_columns: Literal["refuse", "skip", "keep"] = "refuse", ids: Literal["content", "random"] = "content",
-             durability: Literal["quorum", "region"] = "quorum", history: bool = False,
+             durability: Durability = None, history: bool = False,
              check: bool = True, generation: int | None = None) -> SendResult:
         """Stores rows as events, and returns when each has its receipt.
 
@@ -120,7 +121,8 @@ class Client:
         other_columns   Unknown columns are refused, skipped, or kept as attributes.
         ids             A row without an id gets one from its "content", so that it is a duplicate when it is sent
                         again. With "random", each call stores its rows anew.
-        durability      With "region", a receipt waits for both regions.
+        durability      By default, receipts wait for both regions, if there are two, and go on as `degraded` in an
+                        outage. "quorum" waits only for the active region, and "region" always for both.
         history         Allows events of any age. This is for admins.
         check           Raises RefusedError at the end if rows were refused.
         generation      Appends ~N to every id, so that corrected rows go in whole after `sluice withdraw`.
@@ -145,7 +147,7 @@ class Client:
                          type: str | None = None, time_zone: str | None = None, rename: Mapping[str, str] | None = None,
                          other_columns: Literal["refuse", "skip", "keep"] = "refuse",
                          ids: Literal["content", "random"] = "content",
-                         durability: Literal["quorum", "region"] = "quorum", history: bool = False, check: bool = True,
+                         durability: Durability = None, history: bool = False, check: bool = True,
                          generation: int | None = None) -> SendResult:
         """As `send`, for asyncio. `data` may also be an async iterable. Concurrent calls share one connection.
 
@@ -163,7 +165,7 @@ class Client:
     def producer(self, *, source: str | None = None, symbol: str | None = None, type: str | None = None,
                  time_zone: str | None = None, rename: Mapping[str, str] | None = None,
                  other_columns: Literal["refuse", "skip", "keep"] = "refuse",
-                 ids: Literal["content", "random"] = "content", durability: Literal["quorum", "region"] = "quorum",
+                 ids: Literal["content", "random"] = "content", durability: Durability = None,
                  history: bool = False, check: bool = True, generation: int | None = None,
                  window: int = WINDOW_ROWS) -> Producer:
         """Opens a producer, whose `put` takes one event and does not wait for the receipt.
@@ -289,10 +291,10 @@ class Client:
 
 
 def send_rules(data: object, source: str | None, symbol: str | None, type: str | None, time_zone: str | None,
-               rename: Mapping[str, str] | None, other_columns: str, ids: str, durability: str,
+               rename: Mapping[str, str] | None, other_columns: str, ids: str, durability: Durability,
                generation: int | None) -> Rules:
     for given, choices in ((other_columns, ("refuse", "skip", "keep")), (ids, ("content", "random")),
-                           (durability, ("quorum", "region"))):
+                           ("quorum" if durability is None else durability, ("quorum", "region"))):
         if given not in choices:
             raise RequestError(f"{given!r} is none of {', '.join(choices)}")
     if generation is not None and not re.fullmatch("[1-9][0-9]{0,8}", str(generation)):

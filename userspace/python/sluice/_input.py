@@ -19,6 +19,7 @@ from ._log import SENDER
 from ._rows import Chunk, Rules, chunk_of, encode_event
 
 LINGER_S = 0.1  # of a slow iterator, a batch takes the events of so long
+PAUSE_EVERY_S = 1.0  # a fast iterator's receipts are awaited so often; each time may cost a round trip between regions
 CHUNK_EVENTS = 4096
 AHEAD_ROWS = 16384  # that the caller's thread takes before it waits for the other one
 
@@ -75,11 +76,13 @@ def piece_of(item: Any, rules: Rules) -> Piece:
 
 
 def chunks(pieces: Iterable[Piece], rules: Rules, row: int = 0) -> Iterator[Chunk]:
-    """A "pause" gives an empty chunk. `row` is the number of the first row."""
+    """A "pause" gives an empty chunk, and a "wait" only ends the last one. `row` is the number of the first row."""
     for kind, group in itertools.groupby(pieces, operator.itemgetter(0)):
         values = map(operator.itemgetter(1), group)
         if kind == "pause":
             yield Chunk([], [], [])
+        elif kind == "wait":
+            continue
         elif kind == "event":
             while some := list(itertools.islice(values, CHUNK_EVENTS)):
                 yield chunk_of(some, row, rules)
@@ -164,15 +167,17 @@ class Handover:
         last = 0
         while True:
             number, piece = self.queue.get()
-            until = time.monotonic() + LINGER_S
+            until, pause_at = time.monotonic() + LINGER_S, time.monotonic() + PAUSE_EVERY_S
             with contextlib.suppress(queue.Empty):
-                while piece[0] not in ("wait", "end"):
-                    if number > last:  # after Ctrl-C, one may come twice
+                while piece[0] != "end":
+                    if piece[0] == "wait":
                         yield piece
-                    last = number
+                        self.caught_up.put(None)
+                        until = min(time.monotonic() + LINGER_S, pause_at)
+                    elif number > last:  # after Ctrl-C, one may come twice
+                        yield piece
+                        last = number
                     number, piece = self.queue.get(True, max(until - time.monotonic(), 0) if self.queue.empty() else 0)
             if piece[0] == "end":
                 return
             yield "pause", None
-            if piece[0] == "wait":
-                self.caught_up.put(None)

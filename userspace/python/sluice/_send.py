@@ -22,7 +22,8 @@ from ._network import REFUSALS, Cluster, Connection, Patience
 from ._progress import Progress
 from ._rows import Chunk, Rules, amends, source_of
 
-WINDOW = 32  # batches without a receipt
+# Without a receipt. The node must have room for the receipts of these rows, since nobody reads during a write.
+WINDOW_BATCHES, WINDOW_ROWS = 256, 65536
 REFUSALS_MAX = 100_000
 SOURCES_MAX = 255  # whose ranges of records are kept
 STRAY_S = 1.0  # a node that takes nothing for so long is left for the next one
@@ -239,9 +240,9 @@ class Pipeline(abc.ABC):
                 else:
                     self.waiting.append(Batch(chunk.rows[at:end], chunk.events[at:end]))
                 at = max(end, at + 1)
-            is_small = len(chunk.rows) < connection.batch_events_max  # the next one may be long in coming
-            while self.waiting or (self.sent and is_small):
-                self.step(is_small)
+            is_pause = not chunk.rows  # the next one may be long in coming
+            while self.waiting or (self.sent and is_pause):
+                self.step(is_pause)
         while self.waiting or self.sent:
             self.step(True)
 
@@ -256,7 +257,7 @@ class Pipeline(abc.ABC):
         try:
             if not self.connection:
                 self.connection = self.cluster.events.first(lambda at: Connection(self.cluster, at, self.history))
-            while self.waiting and len(self.sent) < WINDOW and not self.trouble:
+            while self.waiting and self.has_window() and not self.trouble:
                 batch = self.waiting.popleft()
                 if not self.connection.knows_cancels and not (batch := self.without_cancels(batch)).rows:
                     continue
@@ -274,6 +275,9 @@ class Pipeline(abc.ABC):
             self.lose_connection(e)
         except OSError as e:
             self.lose_connection(f"{self.connection.address}: {e}" if self.connection else e)
+
+    def has_window(self) -> bool:
+        return len(self.sent) < WINDOW_BATCHES and sum(len(batch.rows) for batch in self.sent.values()) < WINDOW_ROWS
 
     def lose_connection(self, why: object) -> None:
         self.trouble = why

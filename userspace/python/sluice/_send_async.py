@@ -21,9 +21,9 @@ from ._input import Piece, chunks, is_event, is_iterator, is_stream, items_of
 from ._log import SENDER
 from ._network import REUSE_S, Cluster, Pool
 from ._rows import Chunk, Rules, chunk_of, encode_event, source_of
-from ._send import DUPLICATE, Batch, Pipeline, Tally
+from ._send import DUPLICATE, WINDOW_ROWS, Batch, Pipeline, Tally
 
-WINDOW_ROWS, WINDOW_BYTES = 16384, 16 << 20  # without a result; each call may exceed them by one event or table slice
+WINDOW_BYTES = 16 << 20  # without a result; each call may exceed this and WINDOW_ROWS by one event or table slice
 CALLS_MAX = 16384  # each takes about 10 KiB
 TURN_ROWS = 256  # after so many items, a call lets other tasks run
 CANCEL_S = 2.0  # a cancelled call waits so long for the receipts of rows that it cannot read again
