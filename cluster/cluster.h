@@ -101,6 +101,10 @@ struct cluster_common {
     _Atomic bool region_reached;
     _Atomic uint64_t region_lost_ns; /* since when it could not (monotonic); 0: it could, or there
                                       * is one region */
+    _Atomic bool region_is_pair;     /* each of two regions has more than one member */
+    /* Since when the other region of a pair owes a confirmation, or is out of reach (monotonic).
+     * 0: it does not. 1: a failover has given it up, and it has not come back. */
+    _Atomic uint64_t region_owes_ns;
     /* The node has applied all that was committed at this monotonic time. 0: no such time is known.
      * UINT64_MAX: the node can have no peers, so it is always current. */
     _Atomic uint64_t current_ns;

@@ -136,6 +136,10 @@ struct region {
     uint8_t of[CLUSTER_MEMBERS_MAX];
     uint64_t seen_committed, seen_uncommitted; /* of the configuration that these are of */
     uint64_t told_index, told_ns;              /* to the others */
+    bool is_pair;     /* by the applied members, each of two regions has more than one */
+    bool is_given_up; /* the other region has not been reached since a failover */
+    /* A commit index that both regions do not have yet, and when and in which term it was noted. */
+    uint64_t awaited_index, awaited_ns, awaited_term;
 };
 
 /* Entries that the engine has sent to a standby, and that wait for their commit. */

@@ -18,6 +18,9 @@
  * silent_ms: for how long it has not heard one. A node that has just started cannot know that
  * itself.
  *
+ * Each node also notes since when the other region owes a confirmation. Receipts of the default
+ * durability stop waiting when that has lasted too long (ingest/blocks/region_receipts.c).
+ *
  * Thread: the node's. Memory: struct cluster, and what the links say to the workers. Errors: of the
  * log's configuration, which are final.
  */
@@ -26,6 +29,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "cluster/raft/consensus.h"
@@ -106,6 +110,16 @@ static uint64_t region_match(const struct cluster *c, uint8_t region, bool *ret_
     return n > 1 ? match[MAJORITY(n) - 1] : 0;
 }
 
+/* The value of cluster_common.region_owes_ns. */
+static uint64_t region_owes_ns(const struct region *g)
+{
+    if (!g->is_pair)
+        return 0;
+    if (g->lost_ns == 0)
+        return g->awaited_ns;
+    return g->is_given_up ? 1 : MIN(g->lost_ns, g->awaited_ns ?: UINT64_MAX);
+}
+
 /* Tells the workers. A worker that is about to sleep either sees the news itself, or is seen to
  * hold receipts, and is woken. */
 static void region_publish(struct cluster *c)
@@ -120,6 +134,9 @@ static void region_publish(struct cluster *c)
     to = cluster_common(c->config.link);
     atomic_store_explicit(&to->region_reached, c->engine->region.reached, memory_order_relaxed);
     atomic_store_explicit(&to->region_lost_ns, c->engine->region.lost_ns, memory_order_relaxed);
+    atomic_store_explicit(&to->region_is_pair, c->engine->region.is_pair, memory_order_relaxed);
+    atomic_store_explicit(&to->region_owes_ns, region_owes_ns(&c->engine->region),
+                          memory_order_relaxed);
     atomic_store_explicit(&to->region_epoch, epoch, memory_order_relaxed);
     atomic_store_explicit(&to->region_index, c->engine->region.index, memory_order_release);
     atomic_thread_fence(memory_order_seq_cst);
@@ -130,6 +147,7 @@ static void region_publish(struct cluster *c)
 void region_fenced(struct cluster *c)
 {
     c->engine->region.reached = false;
+    c->engine->region.is_given_up |= state_is_promised(c);
     region_publish(c);
 }
 
@@ -139,7 +157,8 @@ void region_opened(struct cluster *c)
 {
     c->engine->region.members = 0; /* they are read anew */
     c->engine->region.index = c->engine->region.told_index = 0;
-    region_publish(c);
+    c->engine->region.awaited_index = c->engine->region.awaited_ns = 0;
+    region_changed(c);
 }
 
 /* If all members are of one region, there is no other region to lose. */
@@ -147,15 +166,31 @@ void region_changed(struct cluster *c)
 {
     struct member m[CLUSTER_MEMBERS_MAX];
     int n = members_list(c->engine->configuration, c->engine->configuration_bytes, m);
+    int others = 0;
 
-    for (int i = 0; i < n; i++) {
-        if (m[i].region != 0 && m[i].region != c->config.region)
-            return;
-    }
-    if (n <= 0 || c->engine->region.lost_ns == 0)
-        return;
-    c->engine->region.lost_ns = 0;
+    for (int i = 0; i < n; i++)
+        others += m[i].region != 0 && m[i].region != c->config.region;
+    c->engine->region.is_pair = others > 1 && n - others > 1;
+    if (n > 0 && others == 0)
+        c->engine->region.lost_ns = 0;
     region_publish(c);
+}
+
+/* Notes the commit index, and when both regions have it, the next one. A new term begins anew,
+ * because no region could confirm anything while there was no leader. */
+static void region_await(struct cluster *c, uint64_t now_ns)
+{
+    struct region *g = &c->engine->region;
+    const uint64_t before_ns = g->awaited_ns;
+
+    if (g->is_pair && g->index < g->awaited_index && g->awaited_term == c->state.term)
+        return;
+    g->awaited_index = g->is_pair ? c->commit_index : 0;
+    g->awaited_term = c->state.term;
+    g->awaited_ns = g->index < g->awaited_index ? now_ns : 0;
+    if (g->awaited_ns != before_ns && c->config.links > 0)
+        atomic_store_explicit(&cluster_common(c->config.link)->region_owes_ns, region_owes_ns(g),
+                              memory_order_relaxed);
 }
 
 /* lost_ns: since when, if it is not reached; 0: nobody can say. */
@@ -173,7 +208,9 @@ static void region_know(struct cluster *c, uint64_t index, bool reached, uint64_
         g->lost_ns = lost_ns;
     }
     g->reached = reached;
+    g->is_given_up &= !reached;
     g->said_ns = now_ns;
+    region_await(c, now_ns);
     if (news)
         region_publish(c);
 }
@@ -295,6 +332,7 @@ int region_turn(struct cluster *c, uint64_t now_ns)
     struct region *g = &c->engine->region;
     int e;
 
+    region_await(c, now_ns);
     if (c->lead == LEAD_NONE || c->environment.post == NULL) {
         g->members = 0; /* another leader may have another change at the same index */
         g->follows_ns = now_ns;

@@ -80,6 +80,7 @@ class RoutedCluster(Cluster):
         self[1].insist("cluster", "init", *(node.place for node in self), also=["no node leads yet"],
                        despite="the default timeouts, on a machine that may be busy")
         self.healthy()
+        self[1].insist("config", "set", "durability.trade", "quorum")  # one producer asks for `region`
 
     def machine_beside(self, node: Node) -> Machine:
         """A new machine in the node's region. Rules may deliver only to the first one."""

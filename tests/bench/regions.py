@@ -339,6 +339,8 @@ def main() -> None:
     if not set(parts) <= set(PARTS):
         sys.exit("regions.py: the parts are " + " ".join(PARTS))
     six = begin(RegionCluster("six", tls=False, **SETTINGS))
+    for kind in "trade", "quote", "orderbook":  # the parts that measure receipts for both regions ask for them
+        six[1].cli("config", "set", "durability." + kind, "quorum")
     if "latency" in parts:
         latency(six)
     if "standby" in parts:

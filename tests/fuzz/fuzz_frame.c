@@ -122,6 +122,9 @@ static void server_body(const struct frame *f)
     case SERVER_ERROR:
         frame_get_error(&error, f);
         break;
+    case SERVER_HELD:
+        frame_get_held(&nonce, f);
+        break;
     case SERVER_EVENTS: /* for clients that are not ours */
         break;
     default:

@@ -391,8 +391,7 @@ static bool has_room(struct sluice_client *c, const struct request *r)
     if (o->requests_in_flight_max != SLUICE_IN_FLIGHT_AUTO || c->requests < WINDOW_MIN)
         return true;
     /* A broken connection may duplicate each event in flight that has no id. */
-    return !r->nameless && bytes <= o->bytes_in_flight_max / 4 &&
-           c->requests < window_requests(&c->window, clock_monotonic_ns());
+    return !r->nameless && c->requests < window_requests(&c->window, clock_monotonic_ns());
 }
 
 /* With the mutex held. Returns 0 as soon as r may be queued. */
@@ -587,7 +586,7 @@ static int start_thread(struct sluice_client *c)
 /* Owns `reading`, which is NULL for a client that sends. `member` may be NULL. */
 static int client_open(struct sluice_client **ret, const struct sluice_options *options,
                        struct reading *reading, const struct sluice_member *member,
-                       const char *format)
+                       const char *format, sluice_held_fn on_held)
 {
     struct sluice_client *c = calloc(1, sizeof(*c));
     int rc;
@@ -598,6 +597,7 @@ static int client_open(struct sluice_client **ret, const struct sluice_options *
     }
     c->reading = reading;
     c->format = format;
+    c->on_held = on_held;
     pthread_mutex_init(&c->mutex, NULL);
     c->connection.fd = -1;
     c->wake_fd = -1;
@@ -635,13 +635,19 @@ fail:
 
 int sluice_open(struct sluice_client **ret, const struct sluice_options *options)
 {
-    return client_open(ret, options, NULL, NULL, NULL);
+    return client_open(ret, options, NULL, NULL, NULL, NULL);
 }
 
 int sluice_open_for_format(struct sluice_client **ret, const struct sluice_options *options,
                            const char *name)
 {
-    return client_open(ret, options, NULL, NULL, name);
+    return client_open(ret, options, NULL, NULL, name, NULL);
+}
+
+int sluice_open_for_held(struct sluice_client **ret, const struct sluice_options *options,
+                         sluice_held_fn on_held)
+{
+    return client_open(ret, options, NULL, NULL, NULL, on_held);
 }
 
 const char *sluice_format_mapping(struct sluice_client *c)
@@ -652,18 +658,6 @@ const char *sluice_format_mapping(struct sluice_client *c)
     mapping = c->mapping;
     pthread_mutex_unlock(&c->mutex);
     return mapping;
-}
-
-void sluice_recall_if(struct sluice_client *c, bool (*is_stale)(void *arg, void *user))
-{
-    c->is_stale = is_stale;
-}
-
-void sluice_retry_on(struct sluice_client *c)
-{
-    pthread_mutex_lock(&c->mutex);
-    c->options.retry_ms_max = SLUICE_RETRY_FOREVER;
-    pthread_mutex_unlock(&c->mutex);
 }
 
 size_t sluice_batch_bytes_max(struct sluice_client *c)
@@ -701,7 +695,7 @@ int sluice_ask_trades(struct sluice_client **ret, const struct sluice_options *o
     int rc = how->on_events && how->on_reading ? reading_check(options, how, NULL) : -EINVAL;
 
     rc = rc ?: reading_new(&reading, how, q, on_refusal);
-    return rc < 0 ? rc : client_open(ret, options, reading, NULL, NULL);
+    return rc < 0 ? rc : client_open(ret, options, reading, NULL, NULL, NULL);
 }
 
 int sluice_join(struct sluice_client **ret, const struct sluice_options *options,
@@ -719,7 +713,7 @@ int sluice_join(struct sluice_client **ret, const struct sluice_options *options
     const int rc =
         reading_check(options, &s, m->member_name) ?: reading_new(&reading, &s, NULL, NULL);
 
-    return rc ?: client_open(ret, options, reading, m, NULL);
+    return rc ?: client_open(ret, options, reading, m, NULL, NULL);
 }
 
 void sluice_close(struct sluice_client *c)

@@ -13,6 +13,11 @@
 /* As sluice_open(). The name is borrowed until sluice_close(), and may be NULL. */
 int sluice_open_for_format(struct sluice_client **ret, const struct sluice_options *options,
                            const char *name);
+/* Learns that a batch has its place in the log, and only waits for the other region (Held in
+ * wire.proto). It runs like on_receipt, at most once for each attempt. */
+typedef void (*sluice_held_fn)(void *arg, void *user);
+int sluice_open_for_held(struct sluice_client **ret, const struct sluice_options *options,
+                         sluice_held_fn on_held);
 /* Gets a node's Error frame, on the client's thread: its kind (net/fault.h), and a sentence. */
 typedef void (*sluice_refusal_fn)(void *arg, sluice_v1_FaultKind kind, const char *sentence);
 /* As sluice_subscribe(), with a producer's rights. The answer comes as the only event. Unless

@@ -182,6 +182,7 @@ struct sluice_client {
     uint64_t heard_ns;
     bool no_retries;
     bool (*is_stale)(void *arg, void *user); /* format.h; may be NULL */
+    void (*on_held)(void *arg, void *user);  /* format.h; may be NULL */
     uint64_t epoch;                          /* of the last welcome */
     uint8_t
         cluster_id[CLIENT_CLUSTER_ID_BYTES]; /* as the server's last welcome said; 0: it did not */

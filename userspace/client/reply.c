@@ -1,5 +1,5 @@
 /*
- * reply.c - takes the frames of the server: welcome, receipt, error, pong.
+ * reply.c - takes the frames of the server: welcome, receipt, held, error, pong.
  *
  * A receipt counts only if it is consistent: every position is in the batch and named once, and the
  * counts are those of the events. Any other receipt ends the connection, and the request is sent
@@ -331,6 +331,21 @@ static int pong_take(struct sluice_client *c, const struct frame *f)
     return 0;
 }
 
+static int held_take(struct sluice_client *c, const struct frame *f)
+{
+    uint64_t number;
+
+    if (frame_get_held(&number, f) < 0 || c->on_held == NULL)
+        return nonsense(c, "a frame");
+    const struct request *r = client_find(c, number);
+
+    if (r != NULL && r->connection == c->connection.number) {
+        c->connection.useless = 0;
+        c->on_held(c->options.arg, r->user);
+    }
+    return 0;
+}
+
 int reply_take(struct sluice_client *c, const struct frame *f)
 {
     if (!c->connection.welcome && f->kind != SERVER_WELCOME && f->kind != SERVER_ERROR)
@@ -346,6 +361,8 @@ int reply_take(struct sluice_client *c, const struct frame *f)
         return error_take(c, f);
     case SERVER_PONG:
         return pong_take(c, f);
+    case SERVER_HELD:
+        return held_take(c, f);
     case SERVER_FEED_ANSWER:
         return feed_report_answered(c, f) < 0 ? nonsense(c, "an answer") : 0;
     case SERVER_EVENTS:

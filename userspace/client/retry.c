@@ -142,3 +142,15 @@ void retry_stray(struct sluice_client *c, const struct request *r)
                               : "%s: does not reach the other region",
                conn->peer);
 }
+
+void sluice_recall_if(struct sluice_client *c, bool (*is_stale)(void *arg, void *user))
+{
+    c->is_stale = is_stale;
+}
+
+void sluice_retry_on(struct sluice_client *c)
+{
+    pthread_mutex_lock(&c->mutex);
+    c->options.retry_ms_max = SLUICE_RETRY_FOREVER;
+    pthread_mutex_unlock(&c->mutex);
+}

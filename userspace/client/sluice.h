@@ -66,12 +66,13 @@ struct sluice_client;
 
 /* The places where events are durable. Numbers are sluice.v1.Durability. */
 enum sluice_durability {
-    SLUICE_TYPES_FLOOR = 0, /* as the settings say for the events' types */
+    SLUICE_TYPES_FLOOR = 0, /* as the settings say for the events' types. With two regions, that is
+                             * SLUICE_REGION by default, or SLUICE_DEGRADED in an outage */
     SLUICE_QUORUM = 1,      /* on a majority of the active region's nodes */
     SLUICE_REGION = 2,      /* on a majority of the other region's, too: survives the loss of
                              * either */
     SLUICE_DEGRADED = 3,    /* in receipts: as SLUICE_QUORUM, where more was wanted; the other
-                             * region did not confirm, and the settings say to go on */
+                             * region did not confirm in time */
 };
 
 /* The result for one event of a batch. Numbers are sluice.v1.Reason; 0 is accepted. */
@@ -113,8 +114,7 @@ typedef void (*sluice_state_fn)(void *arg, int connected, const char *sentence);
 #define SLUICE_RETRY_FOREVER UINT32_MAX
 
 /* The default of requests_in_flight_max. The limit starts at 64 batches, and grows to this number
- * while receipts come quickly. Batches beyond 64 need ids, and are taken only within a quarter of
- * bytes_in_flight_max. Any other number from 1 to 65536 is a fixed limit. */
+ * while receipts come quickly. Batches beyond 64 need ids. Any other number from 1 to 65536 is a fixed limit. */
 #define SLUICE_IN_FLIGHT_AUTO 8191u
 
 struct sluice_options {
@@ -132,7 +132,7 @@ struct sluice_options {
     uint32_t backoff_ms_max;         /* default 2000 */
     uint32_t retry_ms_max;           /* default 30000; 0: refusals are reported at once */
     int durability;                  /* enum sluice_durability, but for DEGRADED: what receipts wait
-                                      * for; default: the types' floors */
+                                      * for; default: SLUICE_TYPES_FLOOR */
     int allow_missing_ids;
     sluice_receipt_fn on_receipt;
     sluice_state_fn on_state;

@@ -174,6 +174,17 @@ def test_refusal_in_one_book(node: Node) -> None:
         c.stop()
 
 
+def test_a_burst_beyond_the_spool_is_read_more_slowly(x: Exchange, node: Node) -> None:
+    """nothing is dropped while the cluster takes events"""
+    node.set("admit.trade", "rate 2000 burst 100")
+    c = Collector(x, [node], "burst", "--spool-size", "64KiB")
+    trades(x, 3000)
+    c.has(3000, "stored", "lost")
+    c.stop()
+    node.set("admit.trade", "accept")
+    assert sorted(numbers(node, "burst")) == [t.number for t in x.trades]
+
+
 def test_full_spool(x: Exchange, node: Node) -> None:
     """a spool survives kill -9, and what it had no room for is a gap, also at the end of the feed"""
     node.stop()

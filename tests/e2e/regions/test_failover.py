@@ -68,12 +68,12 @@ def leader_of(region):
     return cluster.leader()
 
 
-def taken_alone(source, node, events, durability=wire.QUORUM):
+def taken_alone(source, node, events):
     """Events that the node's region takes while the other one hears nothing: orphans to be, on each of its nodes."""
-    with Stream(cluster[node].port) as s:
+    with Stream(cluster[node].port, durability=wire.QUORUM) as s:
         batch = [trade(source, b"%s-%d" % (source.encode(), i), i) for i in range(events)]
         r = s.batch(batch)
-        expect_equal((r.accepted, r.durability), (events, durability), "taken by the region that is to be lost")
+        expect_equal((r.accepted, r.durability), (events, wire.QUORUM), "taken by the region that is to be lost")
 
     def all_have_them():
         logs = [cluster[n].status() for n in (ONE if node in ONE else TWO)]

@@ -75,8 +75,9 @@ def test_both_regions():
             expect_equal((r.accepted, r.durability), (20, wire.REGION), "accepted, durability")
             again = s.batch(events)
             expect_equal((again.duplicates, again.durability), (20, wire.REGION), "duplicates, durability")
-        with Stream(cluster[n].port) as s:
-            expect_equal(s.batch(events_of(b"one-%d" % n)).durability, wire.QUORUM, "durability")
+        for asked, reached in (0, wire.REGION), (wire.QUORUM, wire.QUORUM):
+            with Stream(cluster[n].port, durability=asked) as s:
+                expect_equal(s.batch(events_of(b"asked-%d-%d" % (asked, n))).durability, reached, "durability")
     done = json.loads(cluster[1].cli("send", "--generate", "500", "--durability", "region", "--json-summary",
                                      "--address", "127.0.0.1:%d" % cluster[1].port).stdout)
     expect_equal((done["accepted"], done["degraded"]), (500, 0), "of sluice send")
@@ -131,7 +132,7 @@ def test_one_standby_is_enough_to_lose():
         cluster[1].cli(*feed, text=line % 0)
         cluster[1].cli(*feed, "--durability", "region", "--give-up", "1", text=line % 1, code=3)
         with Stream(cluster[1].port) as other:
-            expect_equal(other.batch(events_of(b"quorum")).durability, wire.QUORUM, "durability")
+            expect_equal(other.batch(events_of(b"default")).durability, wire.DEGRADED, "durability")
         cluster[5].start()
 
         def durable():
@@ -152,7 +153,8 @@ def test_region_is_stopped():
     s = cluster[1].cluster_status()
     expect(not s["healthy"] and any("0 of 3 nodes of region 2 answer" in p for p in s["problems"]), s["problems"])
     cluster[1].cli("config", "set", "region.wait_ms", "30000")
-    with Stream(cluster[1].port, durability=wire.REGION) as both, Stream(cluster[2].port) as one:
+    with Stream(cluster[1].port, durability=wire.REGION) as both, \
+            Stream(cluster[2].port, durability=wire.QUORUM) as one:
         for policy in ("fail", "degrade"):
             cluster[1].cli("config", "set", "region.unreachable", policy)
             for m in (cluster[1], cluster[2], cluster[3]):
@@ -164,7 +166,7 @@ def test_region_is_stopped():
                 expect_equal((r.accepted, r.durability), (5, wire.DEGRADED), "accepted, durability")
             expect_equal(one.batch(events_of(b"meanwhile-" + policy.encode())).durability, wire.QUORUM, "durability")
     cluster[1].cli("config", "set", "region.stop_after_s", "1")
-    with Stream(cluster[3].port) as one:
+    with Stream(cluster[3].port, durability=wire.QUORUM) as one:
         def stopped():
             r = one.batch(events_of(b"alone-%d" % one.requests))
             return r.refused and only_reason(r) == {"REGION_UNREACHABLE"}

@@ -17,12 +17,12 @@ from sluice_node import BIN, WAIT_S, WORK, Node, ev, expect, wait_until
 class Reader:
     """`sluice collect` without the environment's proxies. It has to stop well, unless it was killed."""
 
-    def __init__(self, port: int, *words: str) -> None:
+    def __init__(self, port: int, *words: str, host: str = "127.0.0.1") -> None:
         home = tempfile.mkdtemp(dir=WORK)
         self.log = Path(home, "log")
         with self.log.open("wb") as log:
             self.process = subprocess.Popen(
-                [os.path.join(BIN, "sluice"), "collect", *words, "--address", f"127.0.0.1:{port}", "--state", home],
+                [os.path.join(BIN, "sluice"), "collect", *words, "--address", f"{host}:{port}", "--state", home],
                 stdout=log, stderr=log, env={k: v for k, v in os.environ.items() if "proxy" not in k.lower()})
 
     def __enter__(self) -> "Reader":

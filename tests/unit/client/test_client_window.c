@@ -68,11 +68,11 @@ static void an_explicit_limit_is_fixed(void **state)
     sluice_close(c);
 }
 
-static void the_window_grows_only_within_a_quarter_of_the_bytes(void **state)
+static void the_window_grows_up_to_the_limit_of_bytes(void **state)
 {
     struct sluice_options o = options_make();
 
-    o.bytes_in_flight_max = 16000;
+    o.bytes_in_flight_max = 4000;
     struct sluice_client *c = begin(o);
 
     answer(c, fill(c));
@@ -161,7 +161,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(the_window_grows_with_receipts_and_shrinks_without_them),
         TEST(an_explicit_limit_is_fixed),
-        TEST(the_window_grows_only_within_a_quarter_of_the_bytes),
+        TEST(the_window_grows_up_to_the_limit_of_bytes),
         TEST(the_window_does_not_grow_for_events_without_ids),
         TEST(a_full_window_outlasts_a_reconnect_and_an_overload),
         cmocka_unit_test(waiting_requests_come_out_in_the_order_of_their_times),

@@ -77,6 +77,33 @@ static void one_that_starts_learns_since_when_the_other_region_is_lost(void **st
     assert_int_equal(lost_ns(l), 0);
 }
 
+static uint64_t owes_ns(unsigned n) { return regions_node[n].link.common.region_owes_ns; }
+
+/* Default receipts degrade when the debt is old, so an election must not leave an old one. */
+static void the_other_region_owes_from_its_loss_but_not_from_an_election(void **state)
+{
+    const unsigned was = regions_leader_of(1);
+
+    regions_pass_ms(1000);
+    regions_stop(was);
+    for (unsigned ms = 0; ms < 5000; ms++) {
+        regions_turn();
+        for (unsigned n = 1; n <= 3; n++)
+            assert_true(n == was || owes_ns(n) == 0 || regions_now_ns - owes_ns(n) < NS_PER_S);
+    }
+    const unsigned leader = regions_leader_of(1);
+    const uint64_t parted_ns = regions_now_ns;
+
+    assert_true(regions_node[leader].link.common.region_is_pair);
+    assert_int_equal(owes_ns(leader), 0);
+    regions_part(true);
+    regions_pass_ms(5000);
+    assert_in_range(owes_ns(leader), parted_ns, parted_ns + NS_PER_S);
+    regions_part(false);
+    regions_pass_ms(1000);
+    assert_int_equal(owes_ns(leader), 0);
+}
+
 /* It has heard nobody for long itself, which says nothing of the other region. */
 static void who_was_cut_off_does_not_date_the_loss(void **state)
 {
@@ -142,6 +169,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_change_of_leader_does_not_lose_the_other_region),
         TEST(one_that_starts_learns_since_when_the_other_region_is_lost),
+        TEST(the_other_region_owes_from_its_loss_but_not_from_an_election),
         TEST(who_was_cut_off_does_not_date_the_loss),
         TEST(a_region_without_members_is_not_lost),
     };

@@ -43,21 +43,23 @@ static void lists(const char *key, const char *value)
 
 static void durability_has_a_floor_for_each_type(void **state)
 {
-    lists("durability.trade", "quorum");
+    lists("durability.trade", "auto");
     lists("region.unreachable", "wait");
     lists("region.wait_ms", "2000");
     lists("region.stop_after_s", "0");
     takes("durability.trade", "region");
     lists("durability.trade", "region");
     assert_int_equal(s.durability[1], SETTINGS_REGION);
+    assert_int_equal(s.durability[2], SETTINGS_AUTO);
+    takes("durability.quote", "quorum");
     assert_int_equal(s.durability[2], SETTINGS_QUORUM);
     assert_null(settings_listed(&s, "durability.99"));
     takes("durability.99", "region");
     takes("type.news", "99");
     lists("durability.news", "region");
     takes("durability.news", "");
-    lists("durability.news", "quorum");
-    refuses("durability.trade", "both", "must be quorum or region, not \"both\"");
+    lists("durability.news", "auto");
+    refuses("durability.trade", "both", "must be auto, quorum or region, not \"both\"");
     refuses("durability.nothing", "region", "there is no type of that name");
     refuses("shadow.durability.trade", "quorum", "there is no setting");
     takes("region.unreachable", "degrade");

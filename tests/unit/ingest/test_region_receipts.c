@@ -189,6 +189,69 @@ static void where_the_settings_degrade_the_receipt_says_so(void **state)
     end();
 }
 
+static void begin_with_two_regions(void)
+{
+    begin("wait", "30000");
+    r.cluster.link.common.region_is_pair = true;
+    fake_cluster_region(&r.cluster, 0, true);
+}
+
+static void by_default_a_receipt_waits_for_both_regions(void **state)
+{
+    rig_init(&r);
+    begin_with_two_regions();
+    send_batch(1, 10, 1, 0);
+    RIG_WAIT(&r, l->committed[1] == 10);
+    send_batch(2, 10, 11, QUORUM);
+    next_receipt(2, QUORUM);
+    fake_cluster_region(&r.cluster, 1, true);
+    next_receipt(1, REGION);
+    r.cluster.link.common.region_is_pair = false; /* a region has only one node */
+    send_batch(3, 10, 21, 0);
+    next_receipt(3, QUORUM);
+    end();
+}
+
+static void a_type_can_be_set_to_quorum(void **state)
+{
+    rig_init(&r);
+    rig_set(&r, "durability.trade", "quorum");
+    begin_with_two_regions();
+    send_batch(1, 10, 1, REGION);
+    RIG_WAIT(&r, l->committed[1] == 10);
+    send_batch(2, 10, 11, 0);
+    next_receipt(2, QUORUM);
+    fake_cluster_region(&r.cluster, 1, true);
+    next_receipt(1, REGION);
+    end();
+}
+
+static void default_receipts_degrade_in_order_and_pass_those_that_need_both(void **state)
+{
+    rig_init(&r);
+    begin_with_two_regions();
+    for (uint64_t n = 1; n <= 4; n++) {
+        send_batch(n, 10, 10 * n, n % 2 == 1 ? REGION : 0);
+        RIG_WAIT(&r, l->committed[1] == 10 * n);
+    }
+    assert_int_equal(r.snap.ledger.receipts, 0);
+    r.cluster.link.common.region_owes_ns = 1;
+    fake_cluster_region(&r.cluster, 0, false);
+    send_batch(5, 10, 50, 0);
+    next_receipt(2, DEGRADED);
+    next_receipt(4, DEGRADED);
+    next_receipt(5, DEGRADED);
+    r.cluster.link.common.region_owes_ns = 0;
+    send_batch(6, 10, 60, 0);
+    RIG_WAIT(&r, l->committed[1] == 60);
+    fake_cluster_region(&r.cluster, 6, true);
+    next_receipt(1, REGION);
+    next_receipt(3, REGION);
+    next_receipt(6, REGION);
+    RIG_WAIT(&r, l->region_degraded == 3 && l->region_receipts == 3);
+    end();
+}
+
 static void where_they_fail_it_is_refused_before_it_is_taken(void **state)
 {
     rig_init(&r);
@@ -389,6 +452,9 @@ int main(void)
         cmocka_unit_test(a_duplicate_waits_for_the_first_one),
         cmocka_unit_test(what_is_late_is_to_be_sent_again),
         cmocka_unit_test(where_the_settings_degrade_the_receipt_says_so),
+        cmocka_unit_test(by_default_a_receipt_waits_for_both_regions),
+        cmocka_unit_test(a_type_can_be_set_to_quorum),
+        cmocka_unit_test(default_receipts_degrade_in_order_and_pass_those_that_need_both),
         cmocka_unit_test(where_they_fail_it_is_refused_before_it_is_taken),
         cmocka_unit_test(after_so_long_alone_nothing_is_taken),
         cmocka_unit_test(a_waiting_receipt_reserves_only_its_own_size),

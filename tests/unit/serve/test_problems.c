@@ -89,6 +89,15 @@ static void a_region_is_behind_or_down(void **state)
     assert_string_equal(of_node(), "region_down node_down node_down node_down");
 }
 
+static void degraded_receipts_are_critical(void **state)
+{
+    status.degrades = true;
+    assert_string_equal(of_node(), "receipts_degraded");
+    for (unsigned i = 3; i < 6; i++)
+        cluster.members[i].has_status = false;
+    assert_string_equal(of_node(), "region_down node_down node_down node_down");
+}
+
 static void disks_and_certificates_warn_before_they_end(void **state)
 {
     status.disk_free_bytes = 1999;
@@ -295,6 +304,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(a_region_is_behind_or_down, two_healthy_regions),
+        cmocka_unit_test_setup(degraded_receipts_are_critical, two_healthy_regions),
         cmocka_unit_test_setup(disks_and_certificates_warn_before_they_end, two_healthy_regions),
         cmocka_unit_test_setup(the_archive_and_the_table_are_late_or_fail, two_healthy_regions),
         cmocka_unit_test_setup(earlier_releases_are_not_compared, two_healthy_regions),

@@ -244,6 +244,22 @@ static void fill_settings(struct settings *s)
     }
 }
 
+static void the_history_of_an_earlier_checkpoint_shows_a_chosen_quorum(void **state)
+{
+    static struct cluster_checkpoint saved = {
+        .message.history_count = 3,
+        .message.history = { { .key = "durability.trade", .value = "quorum" },
+                             { .key = "durability.quote", .value = "quorum" },
+                             { .key = "durability.quote", .value = "" } },
+    };
+    static struct settings s;
+
+    settings_init(&s);
+    assert_int_equal(saved_get_settings(&saved, &s), 0);
+    assert_int_equal(s.durability[1], SETTINGS_QUORUM);
+    assert_int_equal(s.durability[2], SETTINGS_AUTO);
+}
+
 /* More than 64 KiB of them, which is where nanopb's own arrays end. */
 static void a_checkpoint_holds_as_many_settings_as_there_can_be(void **state)
 {
@@ -445,6 +461,7 @@ int main(void)
         T(an_event_is_accepted_once_over_blocks_restarts_and_a_lost_index),
         T(an_event_below_the_beginning_is_new_once_more),
         T(a_setting_is_applied_once_whether_a_checkpoint_has_it_or_not),
+        T(the_history_of_an_earlier_checkpoint_shows_a_chosen_quorum),
         T(a_checkpoint_holds_as_many_settings_as_there_can_be),
         T(a_checkpoint_holds_as_many_positions_as_there_can_be),
         T(a_setting_that_is_rolled_back_is_not_in_force),

@@ -139,7 +139,7 @@ int frame_parse_client(struct frame *ret, const void *data, size_t bytes, uint32
 
 int frame_parse_server(struct frame *ret, const void *data, size_t bytes, uint32_t frame_bytes_max)
 {
-    return frame_parse(ret, data, bytes, frame_bytes_max, SERVER_FEED_ANSWER);
+    return frame_parse(ret, data, bytes, frame_bytes_max, SERVER_HELD);
 }
 
 static int message_get(const pb_msgdesc_t *fields, void *ret, const struct frame *f)
@@ -159,7 +159,7 @@ int frame_get_hello(sluice_v1_Hello *ret, const struct frame *f)
     return r;
 }
 
-/* Ping and Pong: a nonce in field 1. */
+/* Ping, Pong and Held: a number in field 1. */
 static int nonce_get(uint64_t *ret, const struct frame *f)
 {
     static const struct member members[] = { [sluice_v1_Ping_nonce_tag] = { 0, sizeof *ret,
@@ -212,6 +212,13 @@ int frame_get_pong(uint64_t *ret_nonce, const struct frame *f)
     _Static_assert(sluice_v1_Ping_nonce_tag == sluice_v1_Pong_nonce_tag, "nonce_get() reads both");
     assert(f->kind == SERVER_PONG);
     return nonce_get(ret_nonce, f);
+}
+
+int frame_get_held(uint64_t *ret_request, const struct frame *f)
+{
+    _Static_assert(sluice_v1_Ping_nonce_tag == sluice_v1_Held_request_tag, "for nonce_get()");
+    assert(f->kind == SERVER_HELD);
+    return nonce_get(ret_request, f);
 }
 
 static int batch_take(void *to, const uint8_t *data, uint32_t bytes)
@@ -550,6 +557,11 @@ ssize_t frame_put_error(uint8_t *buf, size_t buf_bytes, const sluice_v1_Error *e
 ssize_t frame_put_pong(uint8_t *buf, size_t buf_bytes, uint64_t nonce)
 {
     return frame_put(buf, buf_bytes, SERVER_PONG, nonce_body, &nonce, 0);
+}
+
+ssize_t frame_put_held(uint8_t *buf, size_t buf_bytes, uint64_t request)
+{
+    return frame_put(buf, buf_bytes, SERVER_HELD, nonce_body, &request, 0);
 }
 
 /* --- writing a receipt ---------------------------------------------------------------------- */

@@ -41,6 +41,7 @@ enum server_frame {
     SERVER_PONG = 4,
     SERVER_EVENTS = 5,
     SERVER_FEED_ANSWER = 6,
+    SERVER_HELD = 7,
 };
 
 struct frame {
@@ -131,6 +132,7 @@ int frame_get_welcome(sluice_v1_Welcome *ret, const struct frame *f);
 int frame_get_error(sluice_v1_Error *ret, const struct frame *f);
 int frame_get_feed_answer(sluice_v1_FeedAnswer *ret, const struct frame *f);
 int frame_get_pong(uint64_t *ret_nonce, const struct frame *f);
+int frame_get_held(uint64_t *ret_request, const struct frame *f);
 
 ssize_t frame_put_welcome(uint8_t *buf, size_t buf_bytes, const sluice_v1_Welcome *welcome);
 ssize_t frame_put_receipt(uint8_t *buf, size_t buf_bytes, const struct receipt *r);
@@ -145,5 +147,6 @@ ssize_t frame_put_events_head(uint8_t *buf, size_t buf_bytes, uint32_t body_byte
 ssize_t frame_put_error(uint8_t *buf, size_t buf_bytes, const sluice_v1_Error *error);
 ssize_t frame_put_feed_answer(uint8_t *buf, size_t buf_bytes, const sluice_v1_FeedAnswer *answer);
 ssize_t frame_put_pong(uint8_t *buf, size_t buf_bytes, uint64_t nonce);
+ssize_t frame_put_held(uint8_t *buf, size_t buf_bytes, uint64_t request);
 
 #endif

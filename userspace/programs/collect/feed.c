@@ -16,6 +16,7 @@
 #define DESCRIPTORS_MAX 512u
 #define BACK_OFF_MS_MIN 125u /* it doubles eight times */
 #define ROOM_WAIT_MS    10
+#define STALL_NS        (3 * NS_PER_S)    /* longer than the default of region.wait_ms */
 #define STAMP_STEP_NS   (100 * NS_PER_MS) /* arrivals within one step share a stamp */
 #define NAMES_AGE_NS    NS_PER_S
 
@@ -54,6 +55,22 @@ static bool cluster_await(struct feed *f)
     if (f->kind->watch != NULL)
         f->kind->watch(f->reader);
     return !f->is_abandoned;
+}
+
+/* Waits a moment for room in the spool, which has been full since full_ns. Returns false if the
+ * batch has to be dropped. A burst only slows a connection down while the cluster takes events. In
+ * an outage the reader goes on, because an exchange would close the connection. */
+static bool room_await(struct feed *f, uint64_t full_ns)
+{
+    const uint64_t taken_ns = f->taken_ns;
+
+    if (f->kind->can_wait)
+        return cluster_await(f);
+    if (!f->kind->can_slow_down || f->batch.failed || f->misses_cluster || f->is_stopping ||
+        clock_monotonic_ns() >= MAX(full_ns, taken_ns) + STALL_NS)
+        return false;
+    (void)poll(&(struct pollfd){ f->stop_fd, POLLIN, 0 }, 1, ROOM_WAIT_MS);
+    return true;
 }
 
 /* The names of types come only with a new connection. Returns true if it has begun one. */
@@ -151,9 +168,12 @@ static void batch_flush(struct feed *f)
         return;
     if (f->added > f->flushed)
         f->heard_ns = clock_monotonic_ns();
-    while (!f->is_dropping && !f->is_abandoned) {
+    for (uint64_t full_ns = 0; !f->is_dropping && !f->is_abandoned;) {
         rc = f->batch.failed ? rc : spool_append(&f->spool, f->batch.at, f->batch.bytes, false);
-        if (rc == 0 || !cluster_await(f))
+        if (rc == 0)
+            break;
+        full_ns = full_ns ?: clock_monotonic_ns();
+        if (!room_await(f, full_ns))
             break;
     }
     if (rc == 0)

@@ -24,6 +24,7 @@ enum feed_probed { FEED_PROBED_WORKS, FEED_PROBED_QUIET, FEED_PROBED_FAILED };
 struct feed_reader {
     const char *const *keys; /* its own, beside those of all feeds; NULL ends the list */
     bool can_wait;           /* the other side keeps its messages, so there is no spool */
+    bool can_slow_down;      /* the other side's messages wait in a connection for some seconds */
     /* Checks the keys, which outlive it, and connects nowhere. `from` names the exchange or the
      * protocol. Returns 0 or a negative errno. */
     int (*open)(void **ret, struct feed *f, const char *file, const struct yaml_node *keys,

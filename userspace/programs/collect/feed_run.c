@@ -79,7 +79,7 @@ static void on_state(void *feed, int is_connected, const char *sentence)
 static int client_renew(struct feed *f)
 {
     struct sluice_client *old = f->client, *c;
-    const int rc = sluice_open(&c, &f->options);
+    const int rc = sluice_open_for_held(&c, &f->options, feed_on_held);
     struct sluice_stats stats;
 
     if (rc < 0)
@@ -295,6 +295,8 @@ int feed_open(struct feed *f, const char *folder, char error[YAML_ERROR_BYTES])
         coverage_rewind(&f->coverage);
     f->heard_ns = clock_monotonic_ns();
     f->options.retry_ms_max = 0; /* the client's own retries would change the order */
+    f->options.requests_in_flight_max = FEED_IN_FLIGHT_MAX + 1; /* and a report */
+    f->options.bytes_in_flight_max = 2 * FEED_ROUND_BYTES_MAX;
     f->options.on_receipt = feed_on_receipt;
     f->options.on_state = on_state;
     f->options.arg = f;

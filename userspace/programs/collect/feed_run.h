@@ -19,6 +19,8 @@
 #define FEED_LOG_LINES          16u /* of one kind, in FEED_LOG_NS */
 #define FEED_LOG_NS             (30 * NS_PER_S)
 #define FEED_TROUBLE_NAME_BYTES 128u
+#define FEED_ROUND_BYTES_MAX    (16u << 20)
+#define FEED_IN_FLIGHT_MAX      1024u /* batches without a receipt */
 
 enum book_loss {
     BOOK_NEVER_LOST,
@@ -58,6 +60,7 @@ struct feed {
     _Atomic uint64_t added, settled, heard_ns, stored, duplicates, conflicts, lost, lag_ms;
     _Atomic uint64_t doubt_end; /* books before this position of the spool may lack an event */
     _Atomic uint64_t late_end;  /* records before it may be of a fill, or of an earlier process */
+    _Atomic uint64_t taken_ns;  /* when the cluster last took a whole batch */
     struct report_limit log_limit[FEED_LOG_LINES], cluster_log_limit, rewind_log_limit;
     struct report_limit failure_log_limit[FEED_LOG_LINES], recovery_log_limit[FEED_LOG_LINES];
     struct report_limit notice_log_limit[FEED_LOG_LINES];
@@ -92,6 +95,8 @@ struct feed {
     struct feed_progress progress;
     struct buffer parcels, unsent;
     _Atomic unsigned in_flight;
+    unsigned unplaced; /* of those batches, the ones that may still lack their place in the log */
+    bool waits_for_region; /* a receipt of this round has waited for the other region */
     unsigned batch_events_max;
     uint64_t receipt_epoch;
     bool is_held_up, must_rewind, has_foreign_source;
@@ -124,6 +129,7 @@ struct report_limit *feed_log_turn(struct report_limit limit[FEED_LOG_LINES]);
 void feed_read(void *feed);
 void feed_send(void *feed);
 void feed_on_receipt(void *feed, const struct sluice_receipt *r);
+void feed_on_held(void *feed, void *parcels);
 bool feed_is_stale(void *feed, void *parcels);
 /* Sets a flag under the thread's lock, unless it is NULL, and wakes the thread. */
 void feed_wake(struct thread *t, bool *flag);

@@ -2,9 +2,11 @@
  * feed_send.c - sends the spool in rounds. A round ends when each of its events is stored or
  * refused for good, and only then its ranges count.
  *
- * A batch can overtake one that is refused for now. So only one batch with books is in flight, and
- * after such a refusal only one at all. Within a batch, the node keeps the order of books, unless
- * it is of an earlier release or needs an unreadable pack. Their places in the log show that.
+ * A batch can overtake one that is refused for now. So nothing follows a batch with books until it
+ * has its place in the log, and after such a refusal that holds for all batches. The node tells of
+ * the place by the receipt, or by a Held frame if the receipt waits for the other region. Within a
+ * batch, the node keeps the order of books, unless it is of an earlier release or needs an
+ * unreadable pack. Their places in the log show that.
  */
 #include "collect/feed_run.h"
 
@@ -23,10 +25,11 @@
 #define MIXED_EPOCHS     UINT64_MAX /* every cluster answers that it is stale */
 #define BOOK             sluice_v1_EventType_ORDERBOOK
 #define SEQUENCE         sluice_v1_OrderBook_sequence_tag
-#define ROUND_BYTES      (900u << 10)
+#define ROUND_BYTES_MIN  (900u << 10)
+#define ROUND_NS         (500 * NS_PER_MS) /* rounds shrink if they take longer */
 #define BATCH_EVENTS_MAX 1000u
 #define BATCH_BYTES_MAX  (160u << 10)
-#define IN_FLIGHT_MAX    32u
+#define UNPLACED_MAX     32u
 #define RANGES_BYTES_MAX (4u << 20) /* that wait for a report */
 /* The feed reports early once this many sent items are not yet acknowledged to their broker,
  * because a broker stops delivering when too many messages are unacknowledged. */
@@ -42,7 +45,7 @@ struct parcel {
     uint32_t bytes, reason;
     uint64_t type, time_ns, arrival_ns;
     uint64_t place, place_max; /* in the log, or 0; the highest one of the round up to here */
-    bool is_alone;             /* in its batch */
+    bool is_alone, is_placed;  /* of a batch's first parcel: it has no others; it has its place */
 };
 
 static struct parcel parcel_of(const struct item *i, uint64_t arrival_ns)
@@ -165,6 +168,25 @@ static void hold_tell(struct feed *f, uint32_t reason)
         feed_stream_fail(f, ALL_STREAMS, "%s", text);
 }
 
+/* The caller holds f->sending.lock. */
+static void batch_place(struct feed *f, struct parcel *first)
+{
+    assert(f->unplaced <= f->in_flight && (first->is_placed || f->unplaced > 0));
+    f->unplaced -= !first->is_placed;
+    first->is_placed = true;
+}
+
+void feed_on_held(void *feed, void *parcels)
+{
+    struct feed *f = feed;
+
+    pthread_mutex_lock(&f->sending.lock);
+    batch_place(f, *(struct parcel **)parcels);
+    f->waits_for_region = true;
+    pthread_mutex_unlock(&f->sending.lock);
+    pthread_cond_signal(&f->sending.changed);
+}
+
 void feed_on_receipt(void *feed, const struct sluice_receipt *r)
 {
     struct parcel **p = r->user;
@@ -193,7 +215,10 @@ void feed_on_receipt(void *feed, const struct sluice_receipt *r)
     f->is_held_up |= held != 0 || r->status < 0;
     if (held != 0 && (held != REASON(TIMESTAMP_PAST) || can_judge_age))
         hold_tell(f, held);
+    if (held == 0 && r->status == 0)
+        f->taken_ns = clock_monotonic_ns();
     assert(f->in_flight > 0);
+    batch_place(f, p[0]);
     f->in_flight--;
     pthread_mutex_unlock(&f->sending.lock);
     pthread_cond_signal(&f->sending.changed);
@@ -210,13 +235,16 @@ static void change_wait(struct feed *f)
     pthread_mutex_lock(&f->sending.lock);
 }
 
-/* Waits until at most n batches are in flight. Returns the size of the next one, or 0 for none. */
-static unsigned receipts_await(struct feed *f, unsigned n)
+/* Waits until at most so many batches are in flight, and so many of them without their place.
+ * Returns the size of the next one, or 0 for none. */
+static unsigned receipts_await(struct feed *f, unsigned in_flight_max, unsigned unplaced_max)
 {
     pthread_mutex_lock(&f->sending.lock);
-    while (f->in_flight > n && !thread_stops(&f->sending))
+    while ((f->in_flight > in_flight_max || f->unplaced > unplaced_max) &&
+           !thread_stops(&f->sending))
         change_wait(f);
-    n = f->is_held_up || thread_stops(&f->sending) ? 0 : f->batch_events_max;
+    const unsigned n = f->is_held_up || thread_stops(&f->sending) ? 0 : f->batch_events_max;
+
     pthread_mutex_unlock(&f->sending.lock);
     return n;
 }
@@ -245,10 +273,10 @@ static bool parcels_send(struct feed *f, struct parcel **p, size_t left, bool is
         size_t bytes[BATCH_EVENTS_MAX], sum = 0;
         int rc;
 
-        n_max = receipts_await(f, is_wary || has_books ? 0 : IN_FLIGHT_MAX);
+        n_max = receipts_await(f, FEED_IN_FLIGHT_MAX - 1, is_wary || has_books ? 0 : UNPLACED_MAX);
         if (n_max == 0)
             break;
-        assert(n_max <= BATCH_EVENTS_MAX && (!has_books || f->in_flight == 0));
+        assert(n_max <= BATCH_EVENTS_MAX && (!has_books || f->unplaced == 0));
         for (n = 0, has_books = false; n < MIN(left, n_max); n++) {
             event[n] = p[n]->event;
             bytes[n] = p[n]->bytes;
@@ -258,7 +286,11 @@ static bool parcels_send(struct feed *f, struct parcel **p, size_t left, bool is
             has_books |= p[n]->type == BOOK;
         }
         p[0]->is_alone = n == 1;
+        p[0]->is_placed = false;
+        pthread_mutex_lock(&f->sending.lock);
         f->in_flight++;
+        f->unplaced++;
+        pthread_mutex_unlock(&f->sending.lock);
         f->check.in_flight += f->check.due_ns == TRADE_LEASED;
         pthread_mutex_lock(&f->client_lock);
         rc = sluice_send_fenced(f->client, event, bytes, n, p, 0, f->check.fence);
@@ -266,7 +298,7 @@ static bool parcels_send(struct feed *f, struct parcel **p, size_t left, bool is
         if (rc < 0)
             feed_on_receipt(f, &(struct sluice_receipt){ .user = p, .status = rc });
     }
-    return receipts_await(f, 0) > 0;
+    return receipts_await(f, 0, 0) > 0;
 }
 
 static bool check_gives_up(void *feed, uint64_t waited_ms)
@@ -374,7 +406,7 @@ static bool round_send(struct feed *f, struct trade_check *c)
 }
 
 /* Returns false without memory. */
-static bool round_load(struct feed *f, struct buffer *items, uint64_t *at)
+static bool round_load(struct feed *f, struct buffer *items, size_t bytes, uint64_t *at)
 {
     const uint64_t end = f->spool.end;
     uint64_t arrival_ns = 0;
@@ -382,7 +414,7 @@ static bool round_load(struct feed *f, struct buffer *items, uint64_t *at)
     buffer_reset(items);
     buffer_reset(&f->parcels);
     buffer_reset(&f->unsent);
-    for (uint64_t from; (from = *at) < end && items->bytes < ROUND_BYTES && !items->failed;) {
+    for (uint64_t from; (from = *at) < end && items->bytes < bytes && !items->failed;) {
         if (spool_read(&f->spool, at, items) != -EILSEQ)
             continue;
         feed_lose(f, "%ju bytes of the spool are torn or damaged", (uintmax_t)(*at - from));
@@ -530,8 +562,20 @@ static void round_settle(struct feed *f, const struct buffer *items, uint64_t at
         feed_wake(&f->reporting, &f->is_report_due);
 }
 
+/* Returns the size of the next round. A round ends with one idle round trip to the other region, so
+ * it has to be long beside that. But it releases nothing until its end, so it must not take long,
+ * or most of the spool. The caller has the lock. */
+static size_t round_resize(const struct feed *f, size_t sent_bytes, uint64_t took_ns)
+{
+    const size_t bytes_max = MIN(FEED_ROUND_BYTES_MAX, f->spool.bytes_max / 2);
+    const size_t bytes = took_ns < ROUND_NS ? sent_bytes * 4 : sent_bytes / 2;
+
+    return f->waits_for_region ? MAX(MIN(bytes, bytes_max), ROUND_BYTES_MIN) : ROUND_BYTES_MIN;
+}
+
 void feed_send(void *feed)
 {
+    size_t round_bytes = ROUND_BYTES_MIN;
     struct buffer items = { 0 };
     struct feed *f = feed;
 
@@ -552,12 +596,15 @@ void feed_send(void *feed)
             continue;
         }
         f->receipt_epoch = 0;
+        f->waits_for_region = false;
         pthread_mutex_unlock(&f->sending.lock);
-        const bool is_settled = round_load(f, &items, &at) && round_send(f, &f->check);
+        const uint64_t began_ns = clock_monotonic_ns();
+        const bool is_settled = round_load(f, &items, round_bytes, &at) && round_send(f, &f->check);
 
         if (!is_settled)
             thread_sleep_until(&f->sending, clock_monotonic_ns() + NS_PER_S);
         pthread_mutex_lock(&f->sending.lock);
+        round_bytes = round_resize(f, items.bytes, clock_monotonic_ns() - began_ns);
         if (is_settled)
             round_settle(f, &items, at);
     }

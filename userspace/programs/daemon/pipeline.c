@@ -87,6 +87,7 @@
 #include "daemon/state/privileges.h"
 #include "daemon/state/relay.h"
 #include "daemon/state/start_check.h"
+#include "ingest/blocks/region_receipts.h"
 #include "net/auth/removals.h"
 #include "net/tls/tls.h"
 #include "audit/trail/trail.h"
@@ -337,19 +338,21 @@ static int take_reader(void *arg, int fd, struct tls *tls, const struct identity
     return readers_take(readers, fd, tls, who, subscribe, subscribe_bytes);
 }
 
-static bool trade_is_durable(void *arg, uint64_t index, bool wants_region, bool *ret_degraded)
+static bool trade_is_durable(void *arg, uint64_t index, uint32_t asked, bool *ret_degraded)
 {
     struct pipeline *p = arg;
     const struct cluster_common *c = &p->link[0].common;
 
     pthread_mutex_lock(&p->policy_lock);
     const struct settings *s = &p->policy->admission.settings;
+    const uint32_t durability = hold_durability(c, s, sluice_v1_EventType_TRADE, asked);
+    const bool lacks_region = durability != sluice_v1_Durability_QUORUM && index > c->region_index;
+    const bool degrades =
+        durability == sluice_v1_Durability_REGION
+            ? !c->region_reached && s->region_unreachable == SETTINGS_REGION_DEGRADE
+            : clock_monotonic_ns() >= hold_degrades_ns(c, s);
 
-    wants_region |= s->durability[sluice_v1_EventType_TRADE] == SETTINGS_REGION;
-    const bool lacks_region = wants_region && index > c->region_index;
-
-    *ret_degraded =
-        lacks_region && !c->region_reached && s->region_unreachable == SETTINGS_REGION_DEGRADE;
+    *ret_degraded = lacks_region && degrades;
     pthread_mutex_unlock(&p->policy_lock);
     return !lacks_region || *ret_degraded;
 }

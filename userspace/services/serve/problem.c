@@ -30,6 +30,7 @@ static const struct kind {
     [PROBLEM_CERTIFICATE_EXPIRED] = { CRITICAL, "certificate_expired", "cluster",
                                       "sluice cert --help" },
     [PROBLEM_REGION_DOWN] = { CRITICAL, "region_down", "cluster", "sluice cluster status" },
+    [PROBLEM_DEGRADED] = { CRITICAL, "receipts_degraded", "cluster", "sluice cluster status" },
     [PROBLEM_LOG_STALLED] = { CRITICAL, "log_stalled", "cluster", "sluice cluster status" },
     [PROBLEM_LOG_DAMAGED] = { CRITICAL, "log_damaged", "cluster", "sluice cluster status" },
     [PROBLEM_ARCHIVE_CONTESTED] = { CRITICAL, "archive_contested", "archive",
@@ -154,6 +155,7 @@ enum problem_bar problem_bars(enum problem_kind kind)
         return PROBLEM_BARS_SUBJECT;
     case PROBLEM_DISK_FULL:
     case PROBLEM_REGION_DOWN:
+    case PROBLEM_DEGRADED:
     case PROBLEM_LOG_STALLED:
     case PROBLEM_NODE_DOWN:
     case PROBLEM_QUORUM_AT_RISK:

@@ -263,11 +263,10 @@ bool trade_search_has_collector(struct trade_search *s)
 
 bool trade_search_confirm(struct trade_search *s, uint64_t index, uint32_t durability)
 {
-    const bool wants_region = durability == sluice_v1_Durability_REGION;
     bool is_degraded = false;
 
     if (s->query.result == 0 && index > 0 && s->node.is_durable != NULL &&
-        !s->node.is_durable(s->node.arg, index, wants_region, &is_degraded)) {
+        !s->node.is_durable(s->node.arg, index, durability, &is_degraded)) {
         s->query.result = -EAGAIN;
         s->query.fault = FAULT_KIND(REGION_UNCONFIRMED);
         strcpy(s->query.error, KNOWN_UNCONFIRMED);

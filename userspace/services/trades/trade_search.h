@@ -20,7 +20,7 @@ struct trade_node {
     struct store *store;
     const _Atomic bool *stop; /* becomes true when the search has to end soon */
     /* Tells whether the entry at `index` is durable enough for a receipt. NULL skips this check. */
-    bool (*is_durable)(void *arg, uint64_t index, bool wants_region, bool *ret_degraded);
+    bool (*is_durable)(void *arg, uint64_t index, uint32_t durability, bool *ret_degraded);
     void *arg;
 };
 

@@ -422,6 +422,8 @@ void settings_respell(const struct settings *s, const char *key, char value[SETT
         snprintf(stored, sizeof stored, "%s", on ? "on" : "off");
     else if (f->set == set_number && f->max == 1 && quantity_switch(value, &on))
         snprintf(stored, sizeof stored, "%d", on);
+    else if (f->set == settings_set_durability && strcmp(value, "auto") == 0)
+        stored[0] = '\0';
     else if (quantity_read(f->prefix, value, &number) == 0)
         snprintf(stored, sizeof stored, "%ju", (uintmax_t)number);
     else

@@ -12,11 +12,14 @@
  *   skew.past_ms         0..31622400000   604800000 (7 days): an older event is refused
  *   skew.future_ms       0..86400000      5000
  *   event.bytes_max      256..65535       16384
- *   durability.<type>    quorum           its events are receipted when they are durable in the
- *                                         active region, or later, if their producer asks for that
+ *   durability.<type>    auto             unless their producer chooses, its events are receipted
+ *                                         when both regions have them, or as degraded if the other
+ *                                         one does not confirm in time; with one region, as quorum
+ *                        quorum           when they are durable in the active region, or later, if
+ *                                         their producer asks for that
  *                        region           never before they are durable in both
- *   region.unreachable   wait             what is not confirmed by the other region in time is told
- *                                         to be sent again
+ *   region.unreachable   wait             what needs `region`, and is not confirmed by the other
+ *                                         region in time, is told to be sent again
  *                        fail             the same, and while that region is known to be out of
  *                                         reach, at once, before it is taken
  *                        degrade          it is receipted as durable in the active region alone
@@ -92,7 +95,7 @@
 #define SETTINGS_LIMITS              4u
 #define SETTINGS_DAYS_MAX            36500u
 
-enum settings_durability { SETTINGS_QUORUM, SETTINGS_REGION };
+enum settings_durability { SETTINGS_AUTO, SETTINGS_REGION, SETTINGS_QUORUM };
 enum settings_unreachable { SETTINGS_REGION_WAIT, SETTINGS_REGION_FAIL, SETTINGS_REGION_DEGRADE };
 enum settings_packs { SETTINGS_PACKS_AUTO, SETTINGS_PACKS_ON, SETTINGS_PACKS_OFF };
 enum settings_action { SETTINGS_ACCEPT, SETTINGS_DROP, SETTINGS_SAMPLE, SETTINGS_RATE };
@@ -141,7 +144,7 @@ struct settings_envelope {
 
 struct settings {
     uint8_t known[SETTINGS_TYPES];      /* 1: built in, or named; an unknown type is never taken */
-    uint8_t durability[SETTINGS_TYPES]; /* enum settings_durability: its floor */
+    uint8_t durability[SETTINGS_TYPES]; /* enum settings_durability */
     char name[SETTINGS_TYPES][SETTINGS_NAME_BYTES];
     uint64_t audit_reads; /* 1: the audit trail records reads of events */
     uint64_t skew_past_ms;

@@ -9,6 +9,7 @@
 #include <string.h>
 
 static const char *const durabilities[] = {
+    [SETTINGS_AUTO] = "auto",
     [SETTINGS_QUORUM] = "quorum",
     [SETTINGS_REGION] = "region",
 };
@@ -42,8 +43,9 @@ int settings_set_durability(struct settings *s, const struct settings_family *f,
     if (type < 0)
         return type;
     assert(type < (int)SETTINGS_TYPES);
-    if (settings_read_word(c->value, durabilities, 2, &number) < 0)
-        return REFUSE(c->error, "%s must be quorum or region, not \"%.40s\"", c->key, c->value);
+    if (settings_read_word(c->value, durabilities, 3, &number) < 0)
+        return REFUSE(c->error, "%s must be auto, quorum or region, not \"%.40s\"", c->key,
+                      c->value);
     s->durability[type] = (uint8_t)number;
     return 0;
 }
@@ -55,12 +57,11 @@ void settings_list_durability(const struct settings *s, const struct settings_fa
     for (uint32_t t = 1; t < SETTINGS_TYPES; t++) {
         struct setting_line line = { 0 };
 
-        if (!s->known[t] && s->durability[t] == SETTINGS_QUORUM)
+        if (!s->known[t] && s->durability[t] == SETTINGS_AUTO)
             continue;
         settings_type_key(s, "", f->prefix, t, &line);
         snprintf(line.value, sizeof line.value, "%s", durabilities[s->durability[t]]);
-        snprintf(line.value_default, sizeof line.value_default, "%s",
-                 durabilities[SETTINGS_QUORUM]);
+        snprintf(line.value_default, sizeof line.value_default, "%s", durabilities[SETTINGS_AUTO]);
         l->line(l->arg, &line);
     }
 }

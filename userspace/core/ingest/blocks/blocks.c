@@ -412,17 +412,22 @@ void admit_single(struct worker *w, struct slice event, bool decided)
         admit_flush(w);
 }
 
-/* The highest of the types' floors and the requested durability. */
+/* The request's own durability counts, unless one of its types needs `region`. Without one, it
+ * keeps the default, unless all its types are set to `quorum`. */
 static uint8_t durability_of(const struct worker *w, const struct block *b,
                              const struct block_request *q)
 {
-    const uint8_t *floor = w->stages.admission->settings.durability;
+    const uint8_t *of_type = w->stages.admission->settings.durability;
+    bool is_quorum = q->first < b->events;
 
-    for (uint32_t i = q->first; w->stages.admission->floors && i < b->events; i++) {
-        if (floor[b->type[i]] == SETTINGS_REGION)
+    if (!w->stages.admission->has_durabilities)
+        return q->durability;
+    for (uint32_t i = q->first; i < b->events; i++) {
+        if (of_type[b->type[i]] == SETTINGS_REGION)
             return sluice_v1_Durability_REGION;
+        is_quorum &= of_type[b->type[i]] == SETTINGS_QUORUM;
     }
-    return q->durability;
+    return q->durability ?: is_quorum ? sluice_v1_Durability_QUORUM : 0;
 }
 
 void admit_events(struct worker *w, const struct slice *slices, uint32_t n,

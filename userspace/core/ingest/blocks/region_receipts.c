@@ -10,6 +10,11 @@
  * the earlier epoch have to be sent again with every policy, because the failover may have lost
  * them.
  *
+ * That policy is for requests that need `region`. A request of the default durability waits in the
+ * same ring, but always degrades. Once the other region has owed a confirmation for region.wait_ms,
+ * such requests do not wait at all, and overtake the others. So an outage, or a region that catches
+ * up, does not limit a producer to one window for each region.wait_ms.
+ *
  *   | struct held | receipt | zeros to a multiple of 8 |  one after the other, oldest first, in a
  *                                                       ring; none of them goes around its end
  *
@@ -18,7 +23,7 @@
  * Limits:  pipeline.held_bytes_max. If there is no room, the oldest receipt is sent early: as late,
  *          unless both regions have confirmed it. So only clients that want both regions
  *          are affected.
- * Order:   receipts for both regions keep the order of their requests.
+ * Order:   receipts of the same durability keep the order of their requests.
  * Counts:  region_receipts, region_degraded, region_late.
  */
 #include <assert.h>
@@ -38,11 +43,12 @@
 
 #define DRAIN_NS            (1 * NS_PER_S) /* a worker that ends waits no longer than that */
 #define LATE_HEAD_BYTES_MAX 64u
+#define HELD_FRAME_BYTES    16u
 #define CUT_OFF_MS_MIN      1000u
 
 struct held {
     uint32_t bytes;         /* of all this */
-    uint32_t receipt_bytes; /* 0: an unused rest of the ring */
+    uint32_t receipt_bytes; /* 0: an unused rest of the ring, or a receipt that has overtaken */
     uint64_t index, epoch;  /* the index that it waits for, and its epoch */
     uint64_t deadline_ns;
     struct block_request request;
@@ -67,9 +73,16 @@ int hold_open(struct worker *w, char error[256])
 
 void hold_close(struct worker *w) { alloc_unmap(w->hold->ring, w->hold->bytes); }
 
-static struct held *oldest(const struct hold *h)
+static struct held *held_at(const struct hold *h, uint64_t at)
 {
-    return (struct held *)(h->ring + h->head % h->bytes);
+    return (struct held *)(h->ring + at % h->bytes);
+}
+
+static struct held *oldest(const struct hold *h) { return held_at(h, h->head); }
+
+static bool is_default(const struct block_request *q)
+{
+    return q->durability == sluice_v1_Durability_DURABILITY_UNSPECIFIED;
 }
 
 static void pop(struct hold *h)
@@ -108,6 +121,36 @@ static bool region_is_reached(const struct worker *w)
 static enum settings_unreachable policy(const struct worker *w)
 {
     return (enum settings_unreachable)w->stages.admission->settings.region_unreachable;
+}
+
+static bool has_pair(const struct cluster_common *c)
+{
+    return atomic_load_explicit(&c->region_is_pair, memory_order_relaxed);
+}
+
+uint32_t hold_durability(const struct cluster_common *c, const struct settings *s, unsigned type,
+                         uint32_t asked)
+{
+    if (s->durability[type] == SETTINGS_REGION)
+        return sluice_v1_Durability_REGION;
+    if (asked == 0 && (s->durability[type] == SETTINGS_QUORUM || !has_pair(c)))
+        return sluice_v1_Durability_QUORUM;
+    return asked;
+}
+
+uint64_t hold_degrades_ns(const struct cluster_common *c, const struct settings *s)
+{
+    const uint64_t since_ns = atomic_load_explicit(&c->region_owes_ns, memory_order_relaxed);
+
+    return since_ns > 1 ? since_ns + s->region_wait_ms * NS_PER_MS : since_ns == 1 ? 0 : UINT64_MAX;
+}
+
+/* The same for this worker. Receipts may also be left from a time when there were two regions. */
+static uint64_t degrades_ns(const struct worker *w)
+{
+    const struct cluster_common *c = cluster_common(w->link);
+
+    return has_pair(c) ? hold_degrades_ns(c, &w->stages.admission->settings) : 0;
 }
 
 /* Has the other region been lost for so long that the active one has to stop? */
@@ -166,12 +209,12 @@ static bool tell_stored(struct worker *w, struct held *e)
 }
 
 /* Sends the answer for events that are not confirmed by both regions. */
-static void release_late(struct worker *w)
+static void send_late(struct worker *w, struct held *e)
 {
-    struct held *e = oldest(w->hold);
     uint8_t *receipt = (uint8_t *)(e + 1);
 
-    if (policy(w) == SETTINGS_REGION_DEGRADE && is_of_now(w, e->epoch)) {
+    if ((is_default(&e->request) || policy(w) == SETTINGS_REGION_DEGRADE) &&
+        is_of_now(w, e->epoch)) {
         frame_set_durability(receipt, e->receipt_bytes, e->request.transport == TRANSPORT_UDP,
                              sluice_v1_Durability_DEGRADED);
         w->ledger.region_degraded++;
@@ -181,27 +224,40 @@ static void release_late(struct worker *w)
         if (!tell_stored(w, e))
             receipt_refuse(w, &e->request, sluice_v1_Reason_REGION_UNREACHABLE);
     }
-    pop(w->hold);
 }
 
-static void release_confirmed(struct worker *w)
+/* Ends the wait of a receipt, with the result so far. pop_unused() frees its room. */
+static void release(struct worker *w, struct held *e)
 {
-    struct held *e = oldest(w->hold);
-
-    w->ledger.region_receipts += e->index > 0;
-    receipt_send(w, &e->request, (const uint8_t *)(e + 1), e->receipt_bytes);
-    pop(w->hold);
+    assert(e->receipt_bytes > 0 && w->hold->defaults >= is_default(&e->request));
+    w->hold->defaults -= is_default(&e->request);
+    if (is_confirmed(w, e->index, e->epoch)) {
+        w->ledger.region_receipts += e->index > 0;
+        receipt_send(w, &e->request, (const uint8_t *)(e + 1), e->receipt_bytes);
+    } else {
+        send_late(w, e);
+    }
+    e->receipt_bytes = 0;
 }
 
-/* Ends the wait of the oldest receipt, with the result so far. */
-static void release(struct worker *w)
+static void pop_unused(struct hold *h)
 {
-    const struct held *e = oldest(w->hold);
+    while (h->head < h->tail && oldest(h)->receipt_bytes == 0)
+        pop(h);
+}
 
-    if (is_confirmed(w, e->index, e->epoch))
-        release_confirmed(w);
-    else
-        release_late(w);
+static void release_defaults(struct worker *w)
+{
+    struct hold *h = w->hold;
+
+    for (uint64_t at = h->head; h->defaults > 0; at += held_at(h, at)->bytes) {
+        struct held *e = held_at(h, at);
+
+        assert(at < h->tail);
+        if (e->receipt_bytes > 0 && is_default(&e->request))
+            release(w, e);
+    }
+    pop_unused(h);
 }
 
 /* The time when the oldest receipt is late. */
@@ -211,15 +267,15 @@ static uint64_t late_ns(const struct worker *w)
 
     if (e->index > 0 && !is_of_now(w, e->epoch))
         return 0;
-    if (policy(w) != SETTINGS_REGION_WAIT && !region_is_reached(w))
+    if (!is_default(&e->request) && policy(w) != SETTINGS_REGION_WAIT && !region_is_reached(w))
         return 0;
     return w->draining && w->hold->drain_ns < e->deadline_ns ? w->hold->drain_ns : e->deadline_ns;
 }
 
-static void skip_end(struct hold *h)
+/* The time when all receipts of the default durability are late, if there are any. */
+static uint64_t defaults_late_ns(const struct worker *w)
 {
-    if (h->head < h->tail && oldest(h)->receipt_bytes == 0)
-        pop(h);
+    return w->hold->defaults > 0 ? degrades_ns(w) : UINT64_MAX;
 }
 
 void hold_turn(struct worker *w)
@@ -231,11 +287,13 @@ void hold_turn(struct worker *w)
     w->stages.is_cut_off = is_cut_off(w);
     if (w->draining && h->drain_ns == 0)
         h->drain_ns = w->now_ns + DRAIN_NS;
-    for (; h->head < h->tail; skip_end(h)) {
+    for (; h->head < h->tail; pop_unused(h)) {
         if (oldest(h)->index > region_index(w) && w->now_ns < late_ns(w))
             break;
-        release(w);
+        release(w, oldest(h));
     }
+    if (w->now_ns >= defaults_late_ns(w))
+        release_defaults(w);
     cluster_link_hold(w->link, h->head < h->tail);
 }
 
@@ -243,12 +301,12 @@ bool hold_due(const struct worker *w)
 {
     const struct hold *h = w->hold;
 
-    return h->head < h->tail && (oldest(h)->index <= region_index(w) || late_ns(w) == 0);
+    return h->head < h->tail && (oldest(h)->index <= region_index(w) || hold_deadline_ns(w) == 0);
 }
 
 uint64_t hold_deadline_ns(const struct worker *w)
 {
-    return hold_is_empty(w) ? UINT64_MAX : late_ns(w);
+    return hold_is_empty(w) ? UINT64_MAX : MIN(late_ns(w), defaults_late_ns(w));
 }
 
 /* --- holding -----------------------------------------------------------------------------------
@@ -262,8 +320,8 @@ static struct held *hold_room(struct worker *w, size_t bytes)
     struct held *e;
 
     while (h->tail + all - h->head > h->bytes && h->head < h->tail) {
-        release(w);
-        skip_end(h);
+        release(w, oldest(h));
+        pop_unused(h);
     }
     if (h->head == h->tail) /* pop() has reset the ring */
         left = h->bytes;
@@ -281,11 +339,12 @@ static struct held *hold_room(struct worker *w, size_t bytes)
 static bool hold_takes(const struct worker *w, const struct block_request *q, uint64_t index,
                        uint64_t epoch)
 {
+    const bool may_overtake = is_default(q) ? w->hold->defaults == 0 : hold_is_empty(w);
+
 #ifdef PLANT_REGION_NOT_HELD
     return false;
 #endif
-    return q->durability == sluice_v1_Durability_REGION &&
-           (!hold_is_empty(w) || !is_confirmed(w, index, epoch));
+    return !may_overtake || !is_confirmed(w, index, epoch);
 }
 
 /* A request has reserved output for an exception on each event. Its receipt is known now, so the
@@ -316,6 +375,7 @@ static void hold_add(struct worker *w, const struct block_request *q, uint64_t i
                         .deadline_ns = w->now_ns + wait_ns,
                         .request = *q };
     memcpy(e + 1, receipt, bytes);
+    w->hold->defaults += is_default(q);
     cluster_link_hold(w->link, true);
     shrink_reservation(w, e);
 }
@@ -335,23 +395,72 @@ static uint64_t named_index(const struct receipt *r)
     return index;
 }
 
+/* Is each event stored, or refused for a reason that a second attempt does not change? */
+static bool is_final(const struct receipt *r)
+{
+    for (uint32_t i = 0; i < r->exceptions; i++) {
+        switch (r->exception[i].reason) {
+        case sluice_v1_Reason_DUPLICATE:
+        case sluice_v1_Reason_ID_CONFLICT:
+        case sluice_v1_Reason_WITHDRAWN:
+        case sluice_v1_Reason_SAMPLED_OUT:
+        case sluice_v1_Reason_TYPE_NOT_ADMITTED:
+        case sluice_v1_Reason_VALUE_OUT_OF_RANGE:
+            break;
+        default:
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Lets a client that keeps its batches in order send the next one during the round trip. */
+static void tell_held(struct worker *w, const struct block_request *q, const struct receipt *r)
+{
+    struct connection *c = connection_of(w, q);
+    uint8_t frame[HELD_FRAME_BYTES];
+
+    if (c == NULL || c->http || !c->held_wanted || c->state != CONN_OPEN || !is_final(r) ||
+        !connection_has_room(w, c, sizeof frame))
+        return;
+    const ssize_t bytes = frame_put_held(frame, sizeof frame, q->request);
+
+    assert(bytes > 0);
+    connection_write(w, c, frame, (size_t)bytes);
+}
+
+/* Returns REGION if the receipt has to wait for both regions, or else what it says at once. */
+static uint32_t durability_of(const struct worker *w, const struct block_request *q, uint64_t index,
+                              uint64_t epoch)
+{
+    if (!is_default(q))
+        return q->durability;
+    if (w->hold->defaults > 0) /* it must not overtake them */
+        return sluice_v1_Durability_REGION;
+    if (!has_pair(cluster_common(w->link)))
+        return sluice_v1_Durability_QUORUM;
+    if (w->now_ns >= degrades_ns(w) && is_of_now(w, epoch) && !is_confirmed(w, index, epoch))
+        return sluice_v1_Durability_DEGRADED;
+    return sluice_v1_Durability_REGION;
+}
+
 void hold_deliver(struct worker *w, const struct block_request *q, uint64_t epoch,
                   struct receipt *receipt)
 {
-    uint64_t index = named_index(receipt);
+    const uint64_t index = named_index(receipt);
+    const uint32_t durability = durability_of(w, q, index, epoch);
     size_t bytes;
 
     if (receipt->refused > 0)
         receipt_note(w, q, receipt);
-    receipt->durability = index == 0 ? 0
-                          : q->durability == sluice_v1_Durability_REGION
-                              ? sluice_v1_Durability_REGION
-                              : sluice_v1_Durability_QUORUM;
+    receipt->durability = index == 0 ? 0 : durability;
     bytes = receipt_encode(q, receipt, w->hold->scratch, sizeof w->hold->scratch);
-    if (bytes > 0 && hold_takes(w, q, index, epoch)) {
+    if (bytes > 0 && durability == sluice_v1_Durability_REGION && hold_takes(w, q, index, epoch)) {
         hold_add(w, q, index, epoch, w->hold->scratch, bytes);
+        tell_held(w, q, receipt);
         return;
     }
-    w->ledger.region_receipts += q->durability == sluice_v1_Durability_REGION && index > 0;
+    w->ledger.region_receipts += receipt->durability == sluice_v1_Durability_REGION;
+    w->ledger.region_degraded += receipt->durability == sluice_v1_Durability_DEGRADED;
     receipt_send(w, q, w->hold->scratch, bytes);
 }

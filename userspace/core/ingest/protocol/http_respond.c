@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "ingest/blocks/region_receipts.h"
 #include "ingest/protocol/http_format.h"
 #include "ingest/protocol/http_refused.h"
 #include "ingest/protocol/http_reply.h"
@@ -159,8 +160,8 @@ void http_respond_receipt(struct worker *w, struct connection *c, const uint8_t 
     struct http_exchange *x = http_exchange_of(w, c);
     char message[HTTP_MESSAGE_BYTES];
     const bool wants_region =
-        x->durability == sluice_v1_Durability_REGION ||
-        w->stages.admission->settings.durability[sluice_v1_EventType_TRADE] == SETTINGS_REGION;
+        hold_durability(cluster_common(w->link), &w->stages.admission->settings,
+                        sluice_v1_EventType_TRADE, x->durability) != sluice_v1_Durability_QUORUM;
     const struct http_ids ids = {
         http_ids_of(w, c),    x->events,    x->long_event > 0 ? message : NULL,
         http_trades_known(x), wants_region, x->form.is_shipper,

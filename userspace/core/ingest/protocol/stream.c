@@ -143,6 +143,7 @@ static int take_hello(struct worker *w, struct connection *c, const struct frame
         return sluice_v1_ErrorCode_ERROR_HISTORY_NOT_PERMITTED;
     c->history = hello.history;
     c->reads = hello.reads;
+    c->held_wanted = hello.held_wanted;
     c->state = CONN_OPEN;
     send_welcome(w, c, &hello);
     return 0;

@@ -132,7 +132,9 @@ void admission_init(struct admission *a, const struct settings *settings,
     a->withdrawn_last = 0;
     a->shadow = settings_shadow(settings, &shadow);
     a->shadow_number = a->shadow;
-    a->floors = memchr(settings->durability, SETTINGS_REGION, sizeof settings->durability) != NULL;
+    a->has_durabilities = false;
+    for (unsigned t = 0; t < SETTINGS_TYPES; t++)
+        a->has_durabilities |= settings->durability[t] != SETTINGS_AUTO;
     policy_init(&a->policy[POLICY_ACTIVE], settings, &settings->policy);
     policy_init(&a->policy[POLICY_SHADOW], settings, &shadow);
     sources_init(&a->sources[POLICY_ACTIVE], &settings->policy, allow);

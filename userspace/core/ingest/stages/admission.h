@@ -40,8 +40,8 @@ struct admission {
     uint64_t withdrawn_last;            /* for Welcome; the caller sets it */
     struct policy policy[POLICY_N];
     struct source_rules sources[POLICY_N];
-    bool floors; /* some type has to be durable in both regions */
-    bool shadow; /* there is a shadow; otherwise it equals the active policy */
+    bool has_durabilities; /* the durability of some type is set */
+    bool shadow;           /* there is a shadow; otherwise it equals the active policy */
     uint64_t
         shadow_number; /* grows with each that is begun, which is to count from 0; 0: none was */
 };

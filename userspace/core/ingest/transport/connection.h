@@ -54,6 +54,7 @@ struct connection {
     bool receiving, sending, ended; /* ended: the client's side */
     bool history;                   /* an operator loads the past: Hello.history */
     bool reads;                     /* the client reads events, and sends none: Hello.reads */
+    bool held_wanted;               /* Hello.held_wanted */
     uint32_t in_start, in_end;      /* unread bytes in the region */
     uint32_t in_touched;            /* highest byte ever used since it was given back */
     uint32_t out_start, out_bytes, out_touched;

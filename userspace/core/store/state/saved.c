@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/wire/peer_frame.h"
 #include "store/state/apply.h"
 #include "store/gaps/gaps.h"
 
@@ -41,6 +42,27 @@ void saved_put_settings(struct cluster_checkpoint *c, const struct settings *s,
     }
 }
 
+/* `quorum` was the default durability up to release 0.8, so its checkpoints have that choice only
+ * in their history. A node that reads the choice from the log must not come to another result. */
+static int restore_quorum(const sluice_v1_Checkpoint *m, struct settings *s)
+{
+    struct settings *chosen = malloc(sizeof *chosen);
+
+    if (chosen == NULL)
+        return -ENOMEM;
+    *chosen = *s;
+    for (pb_size_t i = 0; i < m->history_count; i++) {
+        if (strncmp(m->history[i].key, "durability.", strlen("durability.")) == 0)
+            (void)settings_apply(chosen, m->history[i].key, m->history[i].value);
+    }
+    for (unsigned t = 0; t < SETTINGS_TYPES; t++) {
+        if (s->durability[t] == SETTINGS_AUTO && chosen->durability[t] == SETTINGS_QUORUM)
+            s->durability[t] = SETTINGS_QUORUM;
+    }
+    free(chosen);
+    return 0;
+}
+
 int saved_get_settings(const struct cluster_checkpoint *c, struct settings *s)
 {
     for (uint32_t i = 0; i < c->settings; i++) {
@@ -48,7 +70,7 @@ int saved_get_settings(const struct cluster_checkpoint *c, struct settings *s)
             settings_apply(s, c->setting[i].key, c->setting[i].value) < 0)
             return -EBADMSG;
     }
-    return 0;
+    return c->message.genesis.version < PEER_VERSION_DEFAULTS ? restore_quorum(&c->message, s) : 0;
 }
 
 /* Release 0.5 saved a withdrawal without its author and time. The history has both if the change is

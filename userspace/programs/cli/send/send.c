@@ -288,7 +288,8 @@ static const struct flag flags[] = {
       "which implies --give-up 0" },
     { "durability", "D", FLAG_CHOICE(durability, "quorum|region", .min = SLUICE_QUORUM),
       "over TCP: quorum or region: where events must be durable to count as\n"
-      "accepted. A stricter setting durability.TYPE takes precedence" },
+      "accepted. Default: both regions, or the active one while the other is\n"
+      "unreachable. The setting durability.TYPE region takes precedence" },
     { "receipts", NULL, FLAG_BOOL(udp_receipts),
       "over UDP: ask for receipts, and resend what gets none" },
     { "wait", "S", FLAG_CALL(wait_s, take_real, .takes = "seconds"),

@@ -360,6 +360,7 @@ static const char *const reader_keys[] = { "symbols",     "channels", "depth",  
 const struct feed_reader exchange_reader = {
     .keys = reader_keys,
     .can_wait = false,
+    .can_slow_down = true,
     .open = reader_open,
     .run = reader_run,
     .close = reader_close,

@@ -24,6 +24,7 @@
 #include "daemon/state/operate.h"
 #include "daemon/state/pipeline_memory.h"
 #include "daemon/state/relay.h"
+#include "ingest/blocks/region_receipts.h"
 #include "ingest/xdp/bypass.h"
 #include "net/fault.h"
 #include "store/gaps/list.h"
@@ -252,6 +253,13 @@ static void add_region(struct pipeline *p, sluice_v1_StatusResponse *r)
     r->region_index = atomic_load(&p->link[0].common.region_index);
     if (lost_ns != 0)
         r->region_lost_ns = now > lost_ns ? now - lost_ns : 1;
+    pthread_mutex_lock(&p->policy_lock);
+    const struct settings *s = &p->policy->admission.settings;
+
+    for (unsigned t = 1; t < SETTINGS_TYPES; t++)
+        r->degrades |= s->known[t] && s->durability[t] == SETTINGS_AUTO;
+    r->degrades &= now >= hold_degrades_ns(&p->link[0].common, s);
+    pthread_mutex_unlock(&p->policy_lock);
 }
 
 static void add_readers(struct pipeline *p, sluice_v1_StatusResponse *r)

@@ -78,6 +78,15 @@ static void check_lags(const struct problem_sink *to, const sluice_v1_ClusterSta
     }
 }
 
+/* The other region may answer, and still not confirm. A graver cause has its own problem. */
+static void check_degraded(const struct problem_sink *to, const sluice_v1_StatusResponse *s)
+{
+    if (s->degrades && !problems_reach(to->list, sluice_v1_Problem_Severity_CRITICAL))
+        problem_say(to, PROBLEM_DEGRADED, "",
+                    "the other region does not confirm the log in time: receipts say DEGRADED, and "
+                    "a failover would lose their events");
+}
+
 static void check_disk(const struct problem_sink *to, const sluice_v1_StatusResponse *s,
                        uint64_t reserve_bytes)
 {
@@ -252,6 +261,7 @@ void problems_check_node(const struct problem_sink *to, const sluice_v1_StatusRe
     drop_own(to->list, "node_archive", s->node);
     drop_own(to->list, "node_job", s->node);
     check_lags(to, cluster);
+    check_degraded(to, s);
     check_disk(to, s, limits->reserve_bytes);
     check_archive_and_table(to, s, limits, now_ns);
     check_collectors(to, s, now_ns);

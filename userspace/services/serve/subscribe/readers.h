@@ -38,7 +38,7 @@ struct readers_config {
     const char *(*(*type_names)(void *arg))(unsigned type);
     void *type_names_arg;
     /* Would a trade of this committed record get its receipt now? It takes the same argument. */
-    bool (*trade_is_durable)(void *arg, uint64_t index, bool wants_region, bool *ret_degraded);
+    bool (*trade_is_durable)(void *arg, uint64_t index, uint32_t durability, bool *ret_degraded);
     const struct config *node_config; /* names the admin socket; may be NULL */
 };
 

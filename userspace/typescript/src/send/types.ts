@@ -5,7 +5,7 @@ import type { ConnectOptions } from '../options.js';
 export interface ProducerOptions extends ConnectOptions {
   /** The producer's name in the nodes' logs. Default: `typescript`. */
   name?: string | undefined;
-  /** Wait for a majority of the active region, or also of the other region. Default: the cluster's setting. */
+  /** Wait for a majority of the active region, or also of the other region. Default: of both, except in an outage. */
   durability?: 'quorum' | 'region' | undefined;
   /** Allows events of any age. This needs an admin's credentials, or a connection from the node's machine. */
   history?: boolean | undefined;
@@ -23,7 +23,7 @@ export interface Receipt {
   id: string;
   /** The log had the event already, from an earlier call or from the client's own retry. */
   duplicate: boolean;
-  /** What was reached. `degraded` means that `region` was wanted, but only `quorum` was reached. */
+  /** What was reached. `degraded` means that the other region did not confirm, so only `quorum` was reached. */
   durability: 'quorum' | 'region' | 'degraded';
   /** The latest epoch that the node has named, or 0 if it has named none. Each failover begins a new epoch. */
   epoch: number;
