@@ -642,6 +642,21 @@ def narrow(target: str) -> None:
     pack("narrow", home, {"list": expected}, target)
 
 
+def reopened_stream(target: str) -> None:
+    home, stream = os.path.join(WORK, "reopened_stream"), "file/A/trades"
+    with kept_node(home, 1, {"node.id": 1}) as node:
+        keep_events(node)
+        now_ns = time.time_ns()
+        report_rig.commit(node, *[report_rig.part(stream, n, n, from_ns=now_ns + n, to_ns=now_ns + n) for n in (1, 3)],
+                          source="file")
+        wait_until(lambda: gaps_of(node)["open"] == [[2, 2]], "the gap")
+        first = stored(node.port, [trade("file", b"2", when=now_ns + 2)], host=node.host).index
+        report_rig.commit(node, report_rig.part(stream, 2, 2, only_closes=True), source="file")
+        node.cli("withdraw", "add", "file", f"1-{first}", f"1-{first}", "--yes")
+        expected = {"gaps": gaps_of(node)}
+    pack("reopened_stream", home, expected, target)
+
+
 def long_list(target: str) -> None:
     home = os.path.join(WORK, "long_list")
     with kept_node(home, 1, {"node.id": 1}) as node:
@@ -929,7 +944,7 @@ def make(target: str, *parts: str) -> None:
     for write in (one, upgraded, pruned, restored, rules, subscriptions, flows, gaps, archived, lost, table, audit,
                   editions, saved, claims, three, regions, packed_regions, secret_regions, commands, cluster_commands,
                   requests, streams, wide, homes, grants, unfinished, withdrawn, narrow, groups, skips, rollbacks,
-                  long_list, spilled, reopened, heartbeats, joining, protocol, configuration):
+                  long_list, spilled, reopened, reopened_stream, heartbeats, joining, protocol, configuration):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions)):
             write(target)
 

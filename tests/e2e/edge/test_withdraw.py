@@ -294,7 +294,7 @@ def test_bad_input() -> None:
 
 
 def test_closed_gaps() -> None:
-    """the dry run warns of a gap that the load has closed, and of no other"""
+    """a withdrawal opens the gap that its load has closed, and no other"""
     with Node("gaps", **SMALL) as node:
         node.set("gaps.wait_ms", "10")
         node.set("gaps.producers", "feed")
@@ -303,8 +303,25 @@ def test_closed_gaps() -> None:
         first = stored(node.port, [trade("other", b"1")]).index
         send_numbered(node, 2, when=BEGUN_NS)
         ends = "1-%d" % first, "1-%d" % node.status().applied_index
-        expect(b"closed 1 gap " in node.cli("withdraw", "add", "feed", *ends, "--dry-run").stderr, "a warning")
+        expect(b"closed 1 gap," in node.cli("withdraw", "add", "feed", *ends, "--dry-run").stderr, "a warning")
         expect(b"gap" not in node.cli("withdraw", "add", "other", *ends, "--dry-run").stderr, "of another load")
+        node.cli("withdraw", "add", "other", *ends, "--yes")
+        expect_equal(node.status().gaps.gaps, 0, "gaps after dry runs and another load's withdrawal")
+        expect(b"opens again" in node.cli("withdraw", "add", "feed", *ends, "--yes").stderr, "a notice")
+        expect_equal([(int(g["first"]), int(g["last"])) for g in node.json("gaps", code=1)["gaps"]], [(2, 2)], "gaps")
+
+
+def test_numbers_are_not_reused() -> None:
+    """also not after a restart, and many other changes of settings"""
+    with Node("numbers", **SMALL) as node:
+        at = "1-%d" % stored(node.port, [trade("file", b"1")]).index
+        for number, changes in (1, 0), (2, 40), (3, 0):
+            expect_equal(node.json("withdraw", "add", "file", at, at, "--yes")["number"], number, "the number")
+            node.cli("withdraw", "undo", str(number), "--yes")
+            for n in range(changes):
+                node.set("skew.future_ms", str(60001 + n))
+            node.stop()
+            node.start()
 
 
 def test_a_full_list() -> None:

@@ -202,11 +202,17 @@ def test_a_file_finds_collected_trades_after_a_restart_and_reports_other_sizes(n
 
 def test_a_file_closes_the_gaps_that_it_fills(node: Node) -> None:
     node.set("gaps.wait_ms", "50")
-    ranges = [{"stream": "binance-futures/G_PERP/trades", "first": i, "last": i} for i in (1, 9)]
+    ranges = [{"stream": "binance-futures/G_PERP/trades", "first": i, "last": i, "from_ns": (MS + i) * 10**6,
+               "to_ns": (MS + i) * 10**6} for i in (1, 9)]
     commit(node, *ranges, source="binance-futures")
+    wait_until(lambda: node.json("gaps", code=None)["gaps"], "the gap is open")
     load(node, "G-trades-2025-03-04.csv", [f"{i},{int(i != 3)},2,21,{MS + i},true" for i in (1, 2, 3, 4, 6, 7, 8, 20)])
     wait_until(lambda: [(int(g["first"]), int(g["last"])) for g in node.json("gaps", code=None)["gaps"]] == [(5, 5)],
                "only the trade that the file lacks is missing")
+    ends = "1-1", f"1-{node.status().applied_index}"
+    node.cli("withdraw", "add", "binance-trades", *ends, "--symbol", "G_PERP", "--yes", "--while-running")
+    gaps = node.json("gaps", code=1)["gaps"]
+    assert [n for g in gaps for n in range(int(g["first"]), int(g["last"]) + 1)] == list(range(2, 9))
 
 
 def test_a_collector_finds_the_trades_of_a_file_in_the_only_source_that_it_may_use() -> None:

@@ -311,7 +311,8 @@ def test_the_count_shows_a_simultaneous_load_in_the_range():
         summary = json.loads(slow.communicate(timeout=WAIT_S)[0])
     assert "  (3 events)\n" in out and f"the cluster at 127.0.0.1:{node.port}" in out
     load, = summary["withdraw"]
-    counted = json.loads(run(load["command"] + " --dry-run --json --while-running")[0])
+    assert "another load or feed" in run(load["command"] + " --yes --while-running", 4)[1]
+    counted = json.loads(run(load["command"] + " --dry-run --json --while-running", 4)[0])
     assert load["events"] == summary["accepted"] == counted["events"] - 3
     assert "simultaneous load" in run(sending(ticks("R", 5000) + " --source moved --replace"), 1)[1]
     run(load["command"] + " --symbol R --yes --while-running")

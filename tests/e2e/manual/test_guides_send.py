@@ -59,7 +59,7 @@ def test_withdraw(node: Node, tmp_path: Path) -> None:
     """the range that a load prints withdraws that load"""
     [command] = re.findall(r"to undo +(.*)", run(section(FILES, "Load a CSV file"), tmp_path, node))
     text = section("docs/send/withdraw.md", "Withdraw a load")
-    run(text.replace("sluice withdraw add file 1-4 1-4", command), tmp_path, node)
+    run(text.replace("sluice withdraw add --events-max 3 file 1-4 1-4", command), tmp_path, node)
 
 
 def test_capture(node: Node, tmp_path: Path) -> None:

@@ -8,6 +8,7 @@ import base64
 import filecmp
 import json
 import os
+import shutil
 import signal
 import subprocess
 import tempfile
@@ -18,7 +19,7 @@ import pytest
 
 from recorder import Recorder, all_have_receipts, check_receipts, more_receipts, seeded
 from sluice_cluster import Cluster
-from sluice_node import (BIN, WORK, Stream, ev, expect, expect_equal, fields_of, mount_tmpfs, only_reason, trade,
+from sluice_node import (BIN, WORK, Node, Stream, ev, expect, expect_equal, fields_of, mount_tmpfs, only_reason, trade,
                          wait_until, wire)
 from stalls import StallMeter, excused_by_stall, repeat_after_stall
 
@@ -167,7 +168,8 @@ def test_lost_by_kill():
     alone = taken_alone("alone", 1, 30)
     cluster[1].cli("config", "set", "skew.past_ms", "86400000")
     record = cluster[1].json("get", "--source", "alone", "alone-0")["enrichment"]["ingestionId"].rsplit("-", 1)[0]
-    cluster[1].insist("withdraw", "add", "alone", record, record, "--yes")
+    done = cluster[1].insist("withdraw", "add", "alone", record, record, "--yes")
+    expect(b"a failover may lose it" in done.stderr, done)
     backup = os.path.join(cluster[1].home, "backup")
     cluster[1].insist("query", "--count", "--barrier")
     for i in range(20):  # the backup is longer than the log after the failover
@@ -207,6 +209,11 @@ def test_lost_by_kill():
     expect_equal(restored["lastIndex"], lost, "what is set aside is a whole backup")
     (orphan,) = os.listdir(os.path.join(backup, "orphans"))
     expect(filecmp.cmp(*(os.path.join(d, "orphans", orphan) for d in (backup, cluster[2].data)), shallow=False), orphan)
+    copy = Node("with-orphans")
+    cluster[2].cli("restore", "--from", backup, "--to", copy.data)
+    shutil.copytree(os.path.join(backup, "orphans"), os.path.join(copy.data, "orphans"))
+    with copy:
+        expect_equal(copy.json("cluster", "reconcile")["accepted"], 30, "what a restored cluster recovers")
     expect(b"alone" not in cluster[4].cli("query", "--dir", backup, "--group-by", "source").stdout, "in the backup")
     files = as_json(2, "orphans")["orphans"]
     expect_equal(sorted(f["node"] for f in files), [1, 2, 3], "who has set something aside")

@@ -106,6 +106,16 @@ def test_narrow(commit: str) -> None:
             expect_equal([json.loads(row)["id"] for row in rows], ["A0", "B0", "B1"], "the events")
 
 
+@released("reopened_stream.tar.xz")
+def test_reopened_stream(commit: str) -> None:
+    """the log alone has a stream's gap that a withdrawal has reopened"""
+    home, expected = unpacked(commit, "reopened_stream")
+    node = kept_node(home, 1)
+    shutil.rmtree(os.path.join(node.data, "checkpoint"), ignore_errors=True)
+    with node:
+        assert gaps_of(node) == expected["gaps"] == {"open": [[2, 2]], "closed": [[2, 2]]}
+
+
 @released("long_list.tar.xz")
 def test_long_list(commit: str) -> None:
     """more than 256 withdrawals, in a checkpoint and after it, hide their events, with a node and without one"""

@@ -322,4 +322,10 @@ def test_restored():
     kept = [(s["key"], s["value"]) for s in copy.json("config", "get") if s["key"].startswith("retention.")]
     expect_equal(kept, [("retention.days", "0"), ("retention.bytes", "0"), ("retention.disk_percent", "0")], "limits")
     expect_equal(seen(copy), ["first"], "events")
+
+    def is_reported() -> bool:
+        return "retention_lifted" in [p["code"] for p in copy.json("status")["problems"]]
+    wait_until(is_reported, "the status tells of the lifted limits")
+    copy.cli("config", "set", "retention.days", "0")
+    wait_until(lambda: not is_reported(), "somebody has chosen to keep everything")
     copy.stop()

@@ -100,6 +100,8 @@ static const struct kind {
     [PROBLEM_CONFIG_DIFFERS] = { WARNING, "config_differs", "cluster", "sluice cluster status" },
     [PROBLEM_SET_ASIDE] = { WARNING, "events_set_aside", "cluster", "sluice cluster orphans" },
     [PROBLEM_CLOCK] = { WARNING, "clock", "cluster", "sluice doctor" },
+    [PROBLEM_RETENTION_LIFTED] = { WARNING, "retention_lifted", "cluster",
+                                   "sluice config history" },
     [PROBLEM_CERTIFICATE_DUE] = { INFO, "certificate_due", "cluster", "sluice cert --help" },
     [PROBLEM_FEED_NOTICE] = { INFO, "feed_notice", "overview", "sluice status" },
     [PROBLEM_CHANGE] = { INFO, "change_under_way", "cluster", "sluice cluster status" },

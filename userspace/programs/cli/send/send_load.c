@@ -181,18 +181,23 @@ static void duplicate_take(struct send_load *l, struct load_source *s, struct lo
 
         if (at.index < r->first.index || strcmp(r->source, s->name) != 0)
             continue;
+        r->has_uncounted |= may_be_own || (r->is_open && r->run != l->run);
         if (at.index <= r->last.index)
             return;
         if (r->is_open && is_earlier_start(l, r, l->open_file))
             killed = r;
     }
     for (size_t i = l->ranges; i > 0; i--) { /* files that overlap are usually neighbours */
-        if (range_has(&l->range[i - 1], s, at.index))
+        if (range_has(&l->range[i - 1], s, at.index)) {
+            l->range[i - 1].has_uncounted |= may_be_own;
             return;
+        }
     }
     if (may_be_own && l->begin.index > 0 && l->begin.epoch == at.epoch &&
         l->begin.index <= at.index) {
         stored_take(l, s, at);
+        if (s->range > 0)
+            l->range[s->range - 1].has_uncounted = true;
     } else if (killed != NULL && killed->last.epoch == at.epoch &&
                !l->file[l->open_file].has_stored) {
         range_widen(killed, at); /* the rows up to the first new one are those that it has sent */

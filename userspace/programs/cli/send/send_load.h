@@ -49,6 +49,7 @@ struct load_range {
     bool has_originals; /* rows of this run were not stored, because this range has them */
     bool is_own;        /* it is of this run, or of one that this run continues */
     bool is_unsaved;
+    bool has_uncounted; /* `events` lacks those whose receipts were lost */
 };
 
 struct load_source {

@@ -86,6 +86,7 @@ static struct choice choice_make(const struct send_load *l, enum purpose purpose
             before->part = r.part;
             before->file = r.file;
             before->is_open |= r.is_open;
+            before->has_uncounted |= r.has_uncounted;
             before->events += r.events;
         } else {
             c.range[c.n++] = r;
@@ -133,11 +134,18 @@ static void range_print(FILE *out, const struct send_load *l, const struct load_
             (uintmax_t)r->last.epoch, (uintmax_t)r->last.index);
 }
 
+static bool is_counted(const struct load_range *r)
+{
+    return !r->is_open && !r->has_uncounted && r->events > 0;
+}
+
 static void withdraw_print(FILE *out, const struct send_load *l, const struct load_range *r)
 {
     fputs("sluice withdraw add ", out);
     if (r->run != l->run) /* it may be withdrawn or pruned by now */
         fputs("--if-needed ", out);
+    if (is_counted(r))
+        fprintf(out, "--events-max %ju ", (uintmax_t)r->events);
     range_print(out, l, r);
 }
 
@@ -243,11 +251,16 @@ static void command_print_json(const struct send_load *l, const struct load_rang
  * they may even share a record with this load. */
 static void checks_print(FILE *out, const struct send_load *l, const struct choice *c)
 {
+    bool are_counted = true;
+
     if (c->n == 0)
         return;
-    fputs(
-        "  (if `withdraw` counts more events, it would also hide those of another load or feed)\n",
-        out);
+    for (size_t i = 0; i < c->n; i++)
+        are_counted &= is_counted(&c->range[i]);
+    if (!are_counted)
+        fputs("  (if `withdraw` counts more events, it would also hide those of another load or "
+              "feed)\n",
+              out);
     if (l->options->is_address_given && l->options->admin.socket == NULL &&
         l->options->admin.config == NULL)
         fprintf(out, "  (`withdraw` asks %s: make sure that it is of the cluster at %s)\n",

@@ -59,10 +59,15 @@ static bool take_withdrawal(pb_istream_t *in, const pb_field_t *field, void **ar
 static int take_answer(void *arg, const struct admin_response *r)
 {
     struct withdraw_answer *a = arg;
+    int rc;
 
     a->withdrawals_count = 0;
     a->head.withdrawals = (pb_callback_t){ .funcs.decode = take_withdrawal, .arg = a };
-    return cli_decode(r, ADMIN_BODY_WITHDRAW, sluice_v1_WithdrawResponse_fields, &a->head);
+    rc = cli_decode(r, ADMIN_BODY_WITHDRAW, sluice_v1_WithdrawResponse_fields, &a->head);
+    if (rc == CLI_OK && a->head.lacks_region)
+        cli_error(CLI_OK, "warning: the other region has not confirmed this change of the "
+                          "withdrawals, so a failover may lose it");
+    return rc;
 }
 
 int withdraw_ask(const struct cli_options *o, const sluice_v1_WithdrawRequest *request,
@@ -73,7 +78,7 @@ int withdraw_ask(const struct cli_options *o, const sluice_v1_WithdrawRequest *r
     r.withdraw.has_withdrawal = r.withdraw.knows_scopes = true;
     if (request->kind == sluice_v1_WithdrawRequest_Kind_ADD && request->withdrawal.has_scope)
         r.withdraw.kind = sluice_v1_WithdrawRequest_Kind_ADD_NARROW;
-    /* An undo is not repeated, because its number may be reused meanwhile. Without while_running,
+    /* An undo is not repeated, because an older node may reuse its number. Without while_running,
      * EBUSY can mean that the source is still sending. */
     if (request->kind == sluice_v1_WithdrawRequest_Kind_UNDO || !request->while_running)
         return cli_answers(o, &r, take_answer, ret);

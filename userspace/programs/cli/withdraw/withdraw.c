@@ -38,6 +38,7 @@ struct withdraw_options {
     struct cli_options common;
     bool dry_run, yes, while_running, if_needed;
     const char *symbol, *types, *from, *to, *zone;
+    uint64_t events_max; /* 0: no limit */
 };
 
 /* Refuses a second value, since the events of the first one would silently stay visible. */
@@ -59,6 +60,9 @@ static const struct flag flags[] = {
       "proceed even if the source is still sending" },
     { "if-needed", NULL, FLAG_BOOL(if_needed),
       "succeed even if the range is already withdrawn or deleted" },
+    { "events-max", "N", FLAG_NUMBER(events_max, 1, INT64_MAX),
+      "refuse to hide more than N events, which would include those of\n"
+      "another load or feed" },
     { "symbol", "SYMBOL", FLAG_CALL(symbol, take_once), "only events of this symbol" },
     { "type", "TYPE,...", FLAG_CALL(types, take_once), "only events of these types" },
     { "from", "TIME", FLAG_TEXT(from), "only events with this timestamp or later" },
@@ -157,8 +161,8 @@ static int take_count(void *arg, const struct admin_response *r)
     if (r->which == ADMIN_BODY_QUERY_END) {
         rc = cli_decode(r, ADMIN_BODY_QUERY_END, sluice_v1_QueryEnd_fields, &end);
         return end.late || end.full
-                   ? cli_error(CLI_REFUSED,
-                               "the events cannot be counted in time; --yes does without the count")
+                   ? cli_error(CLI_REFUSED, "the events cannot be counted in time; --yes without "
+                                            "--events-max skips the count")
                    : rc;
     }
     rc = cli_decode(r, ADMIN_BODY_QUERY_COUNT, sluice_v1_QueryCount_fields, &count);
@@ -232,6 +236,45 @@ static void warn_of_overlaps(void)
           stderr);
 }
 
+static void tell_of_gaps(const sluice_v1_WithdrawResponse *r)
+{
+    if (r->reopened_gaps > 0)
+        cli_error(CLI_OK,
+                  "this load seems to have closed %" PRIu32
+                  " gap%s, which the withdrawal opens again: see `sluice gaps`",
+                  r->reopened_gaps, r->reopened_gaps == 1 ? "" : "s");
+    if (r->closed_gaps > 0)
+        cli_error(
+            CLI_OK,
+            "warning: this load seems to have closed %" PRIu32
+            " gap%s (see `sluice gaps --closed`). Until the upgrade is finished, a withdrawal "
+            "opens no gap, so nothing will report these events as missing",
+            r->closed_gaps, r->closed_gaps == 1 ? "" : "s");
+}
+
+static int check_count(const struct withdraw_options *o, const struct counting *c)
+{
+    if (o->events_max == 0 || (uint64_t)c->events <= o->events_max)
+        return CLI_OK;
+    return cli_error(
+        CLI_REFUSED,
+        "the range has %lld events of that source, and the load only %" PRIu64
+        ": the others are of another load or feed. Narrow the withdrawal with --symbol, "
+        "--type, --from and --to, or omit --events-max to hide them all",
+        c->events, o->events_max);
+}
+
+/* With --yes, the events are only counted for --events-max. The node checks the range first. */
+static int count_quietly(const struct withdraw_options *o, const sluice_v1_WithdrawRequest *r,
+                         struct withdraw_answer *answer)
+{
+    struct counting c = { .symbols = json_object() };
+    const int rc = ask(o, r, true, answer) ?: count_load(o, &r->withdrawal, &c);
+
+    json_decref(c.symbols);
+    return rc ?: check_count(o, &c);
+}
+
 /* Says what the withdrawal would hide: as the output of a dry run, or else before the question. */
 static int preview(const struct withdraw_options *o, const sluice_v1_WithdrawRequest *r,
                    struct withdraw_answer *answer)
@@ -242,22 +285,20 @@ static int preview(const struct withdraw_options *o, const sluice_v1_WithdrawReq
     if (rc == CLI_OK && o->dry_run && o->common.json) {
         json_t *all = change_json(o, answer);
 
-        json_object_update_new(all, json_pack("{s:I, s:O, s:I}", "events", c.events, "symbols",
-                                              c.symbols, "closedGaps",
-                                              (json_int_t)answer->head.closed_gaps));
+        json_object_update_new(
+            all,
+            json_pack("{s:I, s:O, s:I}", "events", c.events, "symbols", c.symbols, "closedGaps",
+                      (json_int_t)answer->head.closed_gaps + answer->head.reopened_gaps));
         rc = cli_print_json(all, CLI_OK);
     } else if (rc == CLI_OK) {
         print_load(o->dry_run ? stdout : stderr, &r->withdrawal, &c);
         rc = cli_finish(CLI_OK);
     }
-    if (rc == CLI_OK && answer->head.closed_gaps > 0)
-        fprintf(stderr,
-                "sluice: this load seems to have closed %" PRIu32
-                " gap%s (see `sluice gaps --closed`). A closed gap stays closed, so nothing will "
-                "report these events as missing until you send them again\n",
-                answer->head.closed_gaps, answer->head.closed_gaps == 1 ? "" : "s");
-    if (rc == CLI_OK)
+    rc = rc ?: check_count(o, &c);
+    if (rc == CLI_OK) {
+        tell_of_gaps(&answer->head);
         warn_of_overlaps();
+    }
     json_decref(c.symbols);
     return rc;
 }
@@ -388,7 +429,8 @@ static int report_known(const struct withdraw_options *o, const sluice_v1_Withdr
 static int add(const struct withdraw_options *o, struct withdraw_answer *answer)
 {
     sluice_v1_WithdrawRequest r = { .kind = sluice_v1_WithdrawRequest_Kind_ADD,
-                                    .while_running = o->while_running };
+                                    .while_running = o->while_running,
+                                    .reopens_gaps = true };
     sluice_v1_Withdrawal *w = &r.withdrawal;
     const char *source = o->common.words.arg[0];
     char range[RANGE_BYTES];
@@ -408,11 +450,15 @@ static int add(const struct withdraw_options *o, struct withdraw_answer *answer)
         rc = preview(o, &r, answer)
                  ?: confirm(false, CONFIRM_NEEDS_YES,
                             "No reader will get these events, unless the withdrawal is undone.");
+    else if (rc == CLI_OK && o->events_max > 0)
+        rc = count_quietly(o, &r, answer);
     rc = rc ?: ask(o, &r, false, answer);
     if (rc != CLI_OK)
         return rc;
-    if (o->yes)
+    if (o->yes) {
+        tell_of_gaps(&answer->head);
         warn_of_overlaps();
+    }
     if (o->common.json)
         return cli_print_json(change_json(o, answer), CLI_OK);
     printf("withdrawal %" PRIu32 " hides %s\n", answer->withdrawals[0].number,
@@ -505,7 +551,7 @@ static const struct withdraw_command {
                  "\n"
                  "FIRST and LAST have the form EPOCH-INDEX, as `sluice send` prints them. An\n"
                  "ingestion id stands for its whole record.\n",
-        .options = "dry-run|yes|while-running|if-needed|symbol|type|from|to|time-zone",
+        .options = "dry-run|yes|while-running|if-needed|events-max|symbol|type|from|to|time-zone",
         .option_help = { { "dry-run", "only count the events by symbol" },
                          { "yes", "skip the count and the confirmation; required without a\n"
                                   "terminal" } },

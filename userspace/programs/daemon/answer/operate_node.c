@@ -577,12 +577,12 @@ static int give_change(const sluice_v1_Setting *h, admin_setting_fn each, void *
     return each(each_arg, &entry);
 }
 
-static int read_change(struct pipeline *p, uint64_t index, sluice_v1_Setting *ret)
+int pipeline_read_setting(struct committed *log, uint64_t index, sluice_v1_Setting *ret)
 {
     struct log_record record;
     const void *payload;
     pb_istream_t in;
-    int e = committed_get(p->committed, index, &record, &payload);
+    int e = committed_get(log, index, &record, &payload);
 
     if (e < 0)
         return e;
@@ -608,7 +608,8 @@ static int older_changes(struct pipeline *p, uint64_t newest, admin_setting_fn e
     for (uint64_t at = newest;
          at != 0 && n + STORE_HISTORY_MAX < HISTORY_CHANGES_MAX && clock_monotonic_ns() < until_ns;
          at = change[n++].previous) {
-        e = ALLOC_GROW(change, room, n + 1) ? read_change(p, at, &change[n]) : -ENOMEM;
+        e = ALLOC_GROW(change, room, n + 1) ? pipeline_read_setting(p->committed, at, &change[n])
+                                            : -ENOMEM;
         if (e < 0)
             break;
     }

@@ -49,7 +49,29 @@ struct settings_copy {
     struct settings *ret;
     uint64_t letters;  /* as in struct plan_facts */
     uint64_t begun_ns; /* the same */
+    bool is_lifted;    /* as in RetentionStatus */
 };
+
+static bool has_limit(const struct settings *s)
+{
+    for (uint32_t t = 0; t < SETTINGS_TYPES; t++) {
+        if (settings_days(s, t) > 0)
+            return true;
+    }
+    return s->retention_bytes > 0 || s->retention_disk_percent > 0;
+}
+
+/* Only a restore removes a limit without a change in the history of settings. */
+static bool is_lifted(const struct store *store)
+{
+    size_t n;
+    const sluice_v1_Setting *history = store_history(store, &n);
+
+    while (n > 0 && strncmp(history[n - 1].key, "retention.", strlen("retention.")) != 0)
+        n--;
+    return n > 0 && strtoull(history[n - 1].value, NULL, 10) != 0 &&
+           !has_limit(store_settings(store));
+}
 
 static void copy_settings(void *arg)
 {
@@ -59,6 +81,7 @@ static void copy_settings(void *arg)
     store_expiry(c->store, &expiry);
     c->begun_ns = expiry.begun_ns;
     *c->ret = *store_settings(c->store);
+    c->is_lifted = is_lifted(c->store);
     c->letters = rules_oldest_letter(store_rules(c->store));
 }
 
@@ -206,6 +229,8 @@ static int make_plan(struct pipeline *p, const sluice_v1_Begins *now, struct ret
     bool packs;
     int e = settings != NULL ? cluster_call(p->cluster, copy_settings, &copy) : -ENOMEM;
 
+    if (e == 0)
+        atomic_store(&p->retention_is_lifted, copy.is_lifted);
     if (e == 0 && has_archive(p, now))
         lift_size_limits(p, now->archived, settings);
     packs = e == 0 && tell_packer(p, settings, &t->packing.begun_ns) && !c->disk_full;
@@ -335,7 +360,8 @@ void retention_status(struct pipeline *p, sluice_v1_StatusResponse *r)
     bool known;
 
     r->has_retention = true;
-    r->retention = (sluice_v1_RetentionStatus){ .first_index = r->first_index };
+    r->retention = (sluice_v1_RetentionStatus){ .first_index = r->first_index,
+                                                .is_lifted = atomic_load(&p->retention_is_lifted) };
     pthread_mutex_lock(&p->retention_lock);
     strcpy(r->retention.waits_for, p->retention_waits_for);
     r->retention.waits_since_ns = p->retention_waits_for[0] != '\0' ? p->retention_waits_ns : 0;
@@ -488,8 +514,9 @@ static int count_loss(struct pipeline *p, const struct expiry *before, const str
 }
 
 /* Ages go by the log's last record. An idle log gets one when events or their segment have
- * expired since. While any event still will, or may under a later limit, it also gets one after half
- * a day, because a longer pause would pass for a leap. It gets none that would be a leap, as the clocks may be wrong. */
+ * expired since. While any event still will, or may under a later limit, it also gets one after
+ * half a day, because a longer pause would pass for a leap. It gets none that would be a leap, as
+ * the clocks may be wrong. */
 bool retention_wants_record(struct pipeline *p, const struct retention_turn *t)
 {
     const struct cluster_status *c = &t->cluster;

@@ -99,7 +99,7 @@ static int lift_limit(struct pipeline *p, const struct admin_asker *asker, bool 
                       " days, so repeat the command: %s",
                       why);
     if (*is_unasked)
-        report_warn("retention_lifted", LIFTED);
+        report_warn("retention_default_lifted", LIFTED);
     return 0;
 }
 

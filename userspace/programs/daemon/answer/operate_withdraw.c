@@ -10,16 +10,24 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "base/text.h"
 #include "base/utf8.h"
 #include "cluster/wire/peer_frame.h"
 #include "daemon/state/operate.h"
+#include "net/trades/known_trades.h"
+#include "net/trades/trade_exchanges.h"
 #include "query/answer/answer.h"
+#include "store/gaps/reopen.h"
+#include "store/gaps/stream_name.h"
 #include "store/withdrawal_message.h"
 
 #define SEARCH_NS (60 * NS_PER_S) /* for all checks together */
 #define RECENT_NS (5 * NS_PER_S)  /* a source with such young events may still be sending */
 #define WATCH_NS  (2 * NS_PER_S)  /* it has finished if it is silent for so long */
 #define REPORT_NS (60 * NS_PER_S) /* a sender closes gaps so soon after its last event */
+#define REOPEN_NS (10 * NS_PER_S)
+#define REGION_NS (5 * NS_PER_S)
+#define LOOK_NS   (5 * NS_PER_MS) /* between two looks at the other region */
 
 _Static_assert((WITHDRAWN_MAX + 1) * (sluice_v1_Withdrawal_size + 3) <=
                    pb_membersize(struct admin_rule_answer, data),
@@ -148,6 +156,24 @@ static void copy_closed(void *arg)
     memcpy(to->at, g->closed, to->n * sizeof *to->at);
 }
 
+static bool concerns_stream(const struct withdrawal *w, const char *stream)
+{
+    sluice_v1_QueryRequest q = { .sources_count = 1,
+                                 .symbols_count = w->scope.by_symbol ? 2 : 0,
+                                 .types_count = w->scope.types };
+
+    /* An exchange's daily files close the gaps of its collector, whose source is another one. */
+    snprintf(q.sources[0], sizeof q.sources[0], "%.*s", (int)strcspn(stream, "/"), stream);
+    if (strcmp(trade_files_source(q.sources[0]) ?: "", w->source) != 0)
+        strcpy(q.sources[0], w->source);
+    strcpy(q.symbols[0], w->scope.symbol);
+    /* A daily file may name a perpetual future without the ending that its stream has. */
+    snprintf(q.symbols[1], sizeof q.symbols[1], "%.70s" KNOWN_PERPETUAL, w->scope.symbol);
+    for (unsigned i = 0; i < w->scope.types; i++)
+        q.types[i] = w->scope.type[i];
+    return stream_name_concerns(stream, &q);
+}
+
 /* The log does not say who has closed a gap. The load may have done so if it was running then, and
  * has an event of the gap's time. Returns 1, 0 or an error. */
 static int may_have_closed(const struct check *c, const sluice_v1_GapEntry *g)
@@ -157,7 +183,8 @@ static int may_have_closed(const struct check *c, const sluice_v1_GapEntry *g)
     uint64_t until = 0, since = 0;
     int e;
 
-    if (g->accepted_by[0] != '\0')
+    if (g->accepted_by[0] != '\0' ||
+        (g->gap.unit != GAPS_BATCHES && !concerns_stream(w, g->producer)))
         return 0;
     e = parts_find_time(c->p->parts, q.last, g->closed_ns, &until)
             ?: parts_find_time(c->p->parts, q.last, g->closed_ns - REPORT_NS, &since);
@@ -170,27 +197,126 @@ static int may_have_closed(const struct check *c, const sluice_v1_GapEntry *g)
     return has_event(c, q, w->first, w->last);
 }
 
-static int count_closed_gaps(const struct check *c, uint32_t *count)
+/* Leaves the gaps in `closed` that the load may have closed. */
+static int find_closed_gaps(const struct check *c, struct closed_gaps *closed)
 {
+    uint32_t found = 0;
+    int e;
+
+    closed->store = c->p->store;
+    e = cluster_call(c->p->cluster, copy_closed, closed);
+    for (uint32_t i = 0; e >= 0 && i < closed->n; i++) {
+        e = may_have_closed(c, &closed->at[i]);
+        if (e > 0)
+            closed->at[found++] = closed->at[i];
+    }
+    closed->n = found;
+    return MIN(e, 0);
+}
+
+/* Lists these gaps as missing, and opens them without the usual wait for their events. A range
+ * names a gap by its neighbours, so the lowest and the highest number stay closed. */
+static int reopen_gaps(struct pipeline *p, uint64_t epoch, const sluice_v1_GapEntry *at, uint32_t n,
+                       char error[ADMIN_ERROR_BYTES])
+{
+    struct gaps_entry missing = { .head = { .kind = GAPS_RECEIVED, .epoch = epoch } };
+    struct gaps_entry open = { .head = { .kind = GAPS_OPEN, .epoch = epoch } };
+    uint32_t ranges = 0;
+
+    assert(n <= GAPS_ENTRY_RANGES);
+    for (const sluice_v1_GapEntry *g = at; g < at + n; g++) {
+        sluice_v1_Gap gap = g->gap;
+
+        gap.first = MAX(gap.first, 1);
+        gap.last = MIN(gap.last, UINT64_MAX - 1);
+        if (gap.first > gap.last)
+            continue;
+        missing.range[ranges] = open.range[ranges] = reopen_range(g->producer, &gap);
+        open.range[ranges].first = gap.first;
+        open.range[ranges].last = gap.last;
+        open.range[ranges++].flags &= RANGE_STREAM;
+    }
+    return pipeline_gaps_commit(p, &missing, gaps_entry_bytes(ranges), REOPEN_NS, error)
+               ?: pipeline_gaps_commit(p, &open, gaps_entry_bytes(ranges), REOPEN_NS, error);
+}
+
+/* The gaps open before the events are hidden, so that a failure in between hides no loss. */
+static int settle_gaps(const struct check *c, const sluice_v1_WithdrawRequest *r, uint64_t epoch,
+                       sluice_v1_WithdrawResponse *ret)
+{
+    const bool reopens = r->reopens_gaps && cluster_writes(c->p->cluster, PEER_VERSION_DEFAULTS);
     struct closed_gaps *closed = calloc(1, sizeof *closed);
     int e;
 
     if (closed == NULL)
         return refuse(c->error, -ENOMEM, "no memory");
-    closed->store = c->p->store;
-    e = cluster_call(c->p->cluster, copy_closed, closed);
-    for (uint32_t i = 0; e >= 0 && i < closed->n; i++) {
-        e = may_have_closed(c, &closed->at[i]);
-        *count += e > 0;
-    }
+    e = find_closed_gaps(c, closed);
+    *(reopens ? &ret->reopened_gaps : &ret->closed_gaps) = closed->n;
+    for (uint32_t i = 0; e == 0 && reopens && !r->dry_run && i < closed->n; i += GAPS_ENTRY_RANGES)
+        e = reopen_gaps(c->p, epoch, &closed->at[i], MIN(closed->n - i, GAPS_ENTRY_RANGES),
+                        c->error);
     free(closed);
-    return MIN(e, 0);
+    return e;
+}
+
+/* --- numbers ---------------------------------------------------------------------------------- */
+
+struct history {
+    const struct store *store;
+    size_t n;
+    sluice_v1_Setting at[STORE_HISTORY_MAX];
+};
+
+/* Runs on the cluster thread. */
+static void copy_history(void *arg)
+{
+    struct history *to = arg;
+    const sluice_v1_Setting *at = store_history(to->store, &to->n);
+
+    memcpy(to->at, at, to->n * sizeof *at);
+}
+
+/* Raises *number to that of the withdrawal that is changed. Returns whether the change adds one. */
+static bool note_number(const sluice_v1_Setting *change, uint64_t *number)
+{
+    uint64_t own = 0;
+
+    if (!withdrawn_is_key(change->key))
+        return false;
+    (void)text_number(change->key + strlen(WITHDRAWN_KEY), &own);
+    *number = MAX(*number, own);
+    return change->value[0] != '\0';
+}
+
+/* Returns a number that no undone withdrawal has had. The latest addition has the highest one, so
+ * the history of settings is read back to there, or as far as the log can be read. */
+static uint32_t next_number(struct pipeline *p, const struct withdrawn *list)
+{
+    struct history history = { .store = p->store };
+    struct committed *log = NULL;
+    sluice_v1_Setting change;
+    uint64_t highest = 0;
+    bool is_found = false;
+
+    for (uint32_t i = 0; i < withdrawn_count(list); i++)
+        highest = MAX(highest, list->at[i].number);
+    (void)cluster_call(p->cluster, copy_history, &history);
+    for (size_t i = 0; i < history.n; i++)
+        is_found |= note_number(&history.at[i], &highest);
+    change.previous = history.at[0].previous;
+    if (!is_found && committed_open_shared(&log, p->cluster, p->store, p->log_dir) == 0) {
+        while (!is_found && change.previous != 0 &&
+               pipeline_read_setting(log, change.previous, &change) == 0)
+            is_found = note_number(&change, &highest);
+        committed_close(log);
+    }
+    return (uint32_t)highest + 1;
 }
 
 /* --- the requests ----------------------------------------------------------------------------- */
 
-static int check_log(struct pipeline *p, const sluice_v1_WithdrawRequest *r,
-                     const struct withdrawal *w, uint32_t *closed_gaps,
+static int check_log(struct pipeline *p, const sluice_v1_WithdrawRequest *r, uint64_t epoch,
+                     const struct withdrawal *w, sluice_v1_WithdrawResponse *ret,
                      char error[ADMIN_ERROR_BYTES])
 {
     struct expiry expiry;
@@ -217,12 +343,12 @@ static int check_log(struct pipeline *p, const sluice_v1_WithdrawRequest *r,
     e = e ?: check_source(&c);
     if (e == 0 && !r->while_running)
         e = check_finished(&c);
-    if (e == 0 && r->dry_run)
-        e = count_closed_gaps(&c, closed_gaps);
+    if (e == 0 && (r->dry_run || r->reopens_gaps))
+        e = settle_gaps(&c, r, epoch, ret);
     return e;
 }
 
-/* Makes the withdrawal that is asked for, with the next number, if the list can take it. */
+/* Makes the withdrawal that is asked for, without its number, if the list can take it. */
 static int make_next(const struct withdrawn *list, const sluice_v1_Withdrawal *asked,
                      struct withdrawal *w, char error[ADMIN_ERROR_BYTES])
 {
@@ -232,9 +358,6 @@ static int make_next(const struct withdrawn *list, const sluice_v1_Withdrawal *a
                       "symbol only with by_symbol",
                       WITHDRAWN_TYPE_LAST);
     w->is_extra = withdrawn_count(list) >= WITHDRAWN_OLD_MAX;
-    w->number = 1;
-    for (uint32_t i = 0; i < withdrawn_count(list); i++)
-        w->number = MAX(w->number, list->at[i].number + 1);
     if (w->first == 0 || w->first > w->last)
         return refuse(error, -EINVAL,
                       "the range must begin at index 1 or later, and not end before it begins");
@@ -278,7 +401,7 @@ static void put_withdrawal(struct response *to, const struct withdrawal *w)
 }
 
 /* Checks an addition or an undo, and writes its setting and the answer. */
-static int prepare(struct pipeline *p, const sluice_v1_WithdrawRequest *r,
+static int prepare(struct pipeline *p, const sluice_v1_WithdrawRequest *r, uint64_t epoch,
                    sluice_v1_Setting *change, struct response *answer,
                    char error[ADMIN_ERROR_BYTES])
 {
@@ -307,13 +430,28 @@ static int prepare(struct pipeline *p, const sluice_v1_WithdrawRequest *r,
         return 0;
     }
     e = make_next(x.withdrawn, &r->withdrawal, &added, error) ?: check_extra(p, &added, error);
-    e = e ?: check_log(p, r, &added, &answer->head.closed_gaps, error);
+    e = e ?: check_log(p, r, epoch, &added, &answer->head, error);
     if (e < 0)
         return e;
+    added.number = next_number(p, x.withdrawn);
     put_withdrawal(answer, &added);
     return withdrawal_to_setting(&added, change)
                ? 0
                : refuse(error, -EINVAL, "the range and the source are too long");
+}
+
+/* Waits until a failover would keep the record. Returns false if the other region does not confirm
+ * it. A cluster with one region has neither a region's index nor a lost region. */
+static bool await_region(struct pipeline *p, uint64_t index)
+{
+    const struct cluster_common *c = &p->link[0].common;
+    const struct timespec pause = clock_timespec(LOOK_NS);
+    const uint64_t until_ns = clock_monotonic_ns() + REGION_NS;
+
+    while (c->region_index != 0 && c->region_index < index && c->region_lost_ns == 0 &&
+           clock_monotonic_ns() < until_ns)
+        nanosleep(&pause, NULL);
+    return c->region_index >= index || (c->region_index == 0 && c->region_lost_ns == 0);
 }
 
 static int change_list(struct pipeline *p, const sluice_v1_WithdrawRequest *r,
@@ -323,7 +461,7 @@ static int change_list(struct pipeline *p, const sluice_v1_WithdrawRequest *r,
     const uint64_t epoch = cluster_epoch(p->cluster, UINT64_MAX);
     sluice_v1_Setting change = sluice_v1_Setting_init_zero;
     char sentence[LOG_ERROR_BYTES] = "";
-    const int e = pipeline_barrier(p, error) ?: prepare(p, r, &change, answer, error);
+    const int e = pipeline_barrier(p, error) ?: prepare(p, r, epoch, &change, answer, error);
     int64_t index;
 
     if (e < 0 || r->dry_run)
@@ -333,6 +471,7 @@ static int change_list(struct pipeline *p, const sluice_v1_WithdrawRequest *r,
         return refuse(error, (int)index, "%s",
                       sentence[0] != '\0' ? sentence : strerror((int)-index));
     answer->head.index = (uint64_t)index;
+    answer->head.lacks_region = !await_region(p, (uint64_t)index);
     return 0;
 }
 

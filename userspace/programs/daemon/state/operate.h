@@ -30,6 +30,8 @@ void pipeline_xdp_source(struct admin_source *ret);
  * memory. Any thread. */
 int pipeline_recent_settings(void *arg, bool history, admin_setting_fn each, void *each_arg);
 
+/* operate_node.c: reads the change of a setting at that index. */
+int pipeline_read_setting(struct committed *log, uint64_t index, sluice_v1_Setting *ret);
 /* operate_node.c: commits a change that was checked in this epoch, in the asker's name. Returns its
  * index, or a negative errno with a sentence, also if it has had no effect. */
 int64_t pipeline_commit_setting(struct pipeline *p, uint64_t epoch, sluice_v1_Setting *change,

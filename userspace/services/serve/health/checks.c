@@ -275,6 +275,11 @@ void problems_check_node(const struct problem_sink *to, const sluice_v1_StatusRe
     }
     if (s->retention.clock[0] != '\0')
         problem_of_node(to, PROBLEM_CLOCK, s->node, "%s", s->retention.clock);
+    if (s->retention.is_lifted)
+        problem_say(
+            to, PROBLEM_RETENTION_LIFTED, "",
+            "the restore has lifted the limits of retention, so that it deletes no restored "
+            "event: set them again, or keep all events with `sluice config set retention.days 0`");
     check_notes(to, list, s->node);
     for (size_t i = 0; i < list->jobs_count; i++)
         check_job(to, &list->jobs[i]);
