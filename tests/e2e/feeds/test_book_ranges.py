@@ -122,6 +122,21 @@ def test_odd_level(node: Node, name: str, level: tuple[str, str]) -> None:
             book_agrees(node, x, source)
 
 
+def test_renewed_snapshot() -> None:
+    """a renewal stores a new snapshot, so a book outlives the removal of its first one"""
+    def has_new_snapshot() -> bool:
+        x.change(level=("99.5", "%d.000" % next(sizes)))
+        return node.cli("query", "--where", '{"isSnapshot": [true]}', "--json", code=None).stdout != b""
+
+    sizes, pace = iter(range(1, 10**6)), dict(hold_ms=1, renew_ms=1500, overlap_ms=100)
+    with Node("lasting") as node, Exchange("kraken") as x, collector(node, x, "lasting", "books", **pace):
+        book_agrees(node, x, "lasting")
+        node.set("gaps.wait_ms", "999")  # the last record always stays
+        node.cli("log", "prune", "--before", str(node.status().commit_index), "--yes")
+        wait_until(has_new_snapshot, "a new snapshot")
+        book_agrees(node, x, "lasting")
+
+
 def test_dormant_pair(node: Node) -> None:
     """its old snapshot gives a book, which a second collector does not spoil, and which can wake up"""
     with Exchange("kraken") as x:

@@ -120,6 +120,22 @@ def test_nats_gaps(node: Node) -> None:
         expect_gaps(node, "gaps", [(2, 3), (4, 4), (5, 5), (9, 9)])
 
 
+def test_nats_work_queue(node: Node) -> None:
+    """a message that cannot be read stays in a work queue, holds up no other, and is stored with the right format"""
+    mapping = Path(WORK, "queue.yaml")
+    mapping.write_text("fields: {type: {value: trade}, symbol: {value: A}, price: p, size: p}\n")
+    with Nats(retention="workqueue") as nats:
+        publish(nats, tick(1), b'{"p":2}', tick(3))
+        with from_nats(node.port, nats, "queue"):
+            expect_prices(node, "queue", [1, 3])
+            expect_gaps(node, "queue", [(2, 2)])
+            wait_until(lambda: (c := consumer(nats))["num_redelivered"] == 1 == c["num_ack_pending"], "one comes again")
+        with from_nats(node.port, nats, "queue", "--format", str(mapping)):
+            expect_prices(node, "queue", [1, 2, 3])
+            expect_gaps(node, "queue", [])
+            drained(nats)
+
+
 @pytest.mark.parametrize("kind, message", [("json", b'{"p":7} {"p":7}'), ("csv", b"p\n7\n7")])
 def test_mappings(node: Node, kind: str, message: bytes) -> None:
     """equal records stay apart, and a message gives the same events wherever reading begins"""
@@ -184,7 +200,7 @@ def test_nats_login(node: Node) -> None:
 
 @pytest.mark.parametrize("words, sentence", [
     ("kafka a", "needs servers"), ("nats a.b --servers nats://127.0.0.1:1", "one stream"),
-    ("kafka a --servers 127.0.0.1:1 --user me --password missing", "the secret missing in secrets_dir"),
+    ("kafka a --servers 127.0.0.1:1 --user me --password missing", 'the secret "missing" in secrets_dir'),
     ("nats a --servers nats://127.0.0.1:1 --format missing", "no ready format")])
 def test_mistakes(node: Node, words: str, sentence: str) -> None:
     """a wrong key is named"""

@@ -139,6 +139,17 @@ def test_derivatives(node: Node, name: str, interest: Any, liquidated: Any) -> N
     assert len(query(node, *shlex.split(command), "--source", name)) == (liquidated[2] is not None)
 
 
+def test_equal_liquidations(node: Node) -> None:
+    """an equal liquidation counts if it comes in another message, but not if the message is repeated"""
+    with Replay("bybit") as x:
+        topic, one = "allLiquidation." + x.symbol, dict(T=x.ms, s=x.symbol, S="Buy", v="2", p="50")
+        first, second = (dict(topic=topic, ts=x.ms + n, data=[one, one]) for n in (1, 2))
+        x.script = {topic: [first, second, first, dict(first, data=[dict(one, v="7")])]}
+        with collecting(node, *x.words("liquidations"), "--source", "equal"):
+            wait_until(lambda: any(e["extra"]["size"] == 7 for e in events(node, "equal")), "the last liquidation")
+    assert sorted(e["extra"]["size"] for e in events(node, "equal")) == [2, 2, 2, 2, 7]
+
+
 def test_odd_liquidations(node: Node) -> None:
     """both sides of a trade and equal trades count, a repeated one does not, and a bad size is reported"""
     with Replay("deribit") as x:

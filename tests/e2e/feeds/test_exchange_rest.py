@@ -208,6 +208,26 @@ def test_patterns(node: Node) -> None:
             wait_until(lambda: stored(node, "listed"), "a trade of the new symbol")
 
 
+def test_newly_listed(node: Node) -> None:
+    """a symbol's trades between its listing and the next list are fetched, and its quotes are a gap"""
+    with Venue() as x:
+        new = x.beside("NEWUSDT")
+        x.lists(x.symbol)
+        both = dict(feed(x, "fresh", "trades", "*USDT", list_ms=20), channels=["trades", "quotes"])
+        with collector(node, both):
+            x.wait_subscribed("trades")
+            x.wait_subscribed("quotes")
+            new.ms = time.time_ns() // 10**6 + 1000
+            new.trade()
+            new.trade()
+            x.lists(x.symbol, new.symbol)
+            new.wait_subscribed("trades")
+            new.trade()
+            wait_until(lambda: sum(e.type == ev.TRADE for e in stored(node, "fresh")) == 3, "all trades")
+            wait_until(lambda: "fresh/NEWUSDT_PERP/quotes" in node.cli("gaps", code=None).stdout.decode(), "a gap")
+            assert {gap[0] for gap in gaps(node, "fresh")} == {"NEWUSDT"}
+
+
 def test_reload(node: Node) -> None:
     """SIGHUP changes symbols and leaves the others alone; it names other changes, and a bad file changes nothing"""
     with Venue() as x:

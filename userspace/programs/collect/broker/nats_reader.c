@@ -371,6 +371,9 @@ static int message_take(struct reader *n, natsMsg *m, const jsMsgMetaData *meta)
     n->has_read = true;
     feed_arrival(n->b.feed, time_ns);
     broker_take(&n->b, r, broker_digest(n->b.topics->text, 0, time_ns, text, bytes), text, bytes);
+    /* The stream would delete the only copy. So the message comes again, until it can be read. */
+    if (r->is_missing && !s->keeps_read)
+        return PULL_OPEN;
     buffer_put(&s->acks, reply, strlen(reply) + 1);
     s->unacknowledged++;
     return s->acks.failed ? nats_api_fail(&n->api, strerror(ENOMEM)) : PULL_OPEN;

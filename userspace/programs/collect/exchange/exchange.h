@@ -108,10 +108,11 @@ struct exchange_symbol {
     char name[FEED_NAME_BYTES]; /* as the exchange has it */
     const char *suffix;         /* that it is stored with */
     struct exchange_group *group;
-    size_t slot;       /* its index in the group, and in each connection of the group */
-    bool is_known;     /* the exchange has shown that it has this symbol */
-    bool is_rejected;  /* its list or its REST API has shown the opposite */
-    uint64_t added_ns; /* monotonic: when it got its first connection */
+    size_t slot;          /* its index in the group, and in each connection of the group */
+    bool is_known;        /* the exchange has shown that it has this symbol */
+    bool is_rejected;     /* its list or its REST API has shown the opposite */
+    uint64_t unlisted_ms; /* Unix: the last list that lacked it, if a pattern was waiting; or 0 */
+    uint64_t added_ns;    /* monotonic: when it got its first connection */
     /* On any connection: the Unix time that its last event has covered, and when that came. */
     uint64_t covered_ms[CHANNELS], event_ns[CHANNELS];
     uint64_t pause_ns[CHANNELS]; /* its longest silence of late, which spaces renewals */
@@ -230,6 +231,7 @@ struct exchange {
     struct exchange_channel channel[CHANNELS];
     struct exchange_choice *choice;
     _Atomic(struct exchange_choice *) next_choice; /* from a reload, or NULL */
+    uint64_t listed_ms; /* Unix: the request for the last list that these patterns saw; or 0 */
     struct exchange_rest rest;
     struct exchange_quota quota;
     struct debt_file debts;
@@ -321,8 +323,9 @@ int exchange_choice_read(struct exchange *x, const char *file, const struct yaml
                          char error[YAML_ERROR_BYTES]);
 bool exchange_choice_matches(const struct exchange *x, const struct choice_word *w,
                              const char *name);
-/* Adds and removes symbols by a complete list. */
-void exchange_choice_follow(struct exchange *x, const struct exchange_list *list);
+/* Adds and removes symbols by a complete list, which was asked for at that monotonic time. */
+void exchange_choice_follow(struct exchange *x, const struct exchange_list *list,
+                            uint64_t asked_ns);
 /* Shows in the feed's status that the list cannot be read, until it can. */
 void exchange_choice_fail(struct exchange *x, const char *why);
 

@@ -167,18 +167,19 @@ static void symbols_remove(struct exchange *x, const struct exchange_list *list)
     change_report(x, &removed, "removed");
 }
 
-/* Writes `why` only if the symbol cannot be collected. */
-static void symbol_add(struct exchange *x, const char *name, struct change *added,
-                       char why[FEED_ERROR_BYTES])
+/* Returns the symbol if it is new. Writes `why` only if it cannot be collected. */
+static struct exchange_symbol *symbol_add(struct exchange *x, const char *name,
+                                          struct change *added, char why[FEED_ERROR_BYTES])
 {
     if (exchange_symbol_find(x, name, strlen(name)) != NULL)
-        return;
+        return NULL;
     const int e = exchange_symbol_add(x, name);
 
     if (e == 0)
         change_note(added, name);
     else
         snprintf(why, FEED_ERROR_BYTES, "not collected: \"%s\" %s", name, refusal_of(x, e));
+    return e == 0 ? exchange_symbol_find(x, name, strlen(name)) : NULL;
 }
 
 static void pattern_add(struct exchange *x, const struct choice_word *w,
@@ -189,8 +190,11 @@ static void pattern_add(struct exchange *x, const struct choice_word *w,
 
     for (size_t i = 0; i < list->names; i++) {
         if (exchange_choice_matches(x, w, list->name[i])) {
+            struct exchange_symbol *symbol = symbol_add(x, list->name[i], added, why);
+
             matches++;
-            symbol_add(x, list->name[i], added, why);
+            if (symbol != NULL)
+                symbol->unlisted_ms = x->listed_ms;
         }
     }
     if (matches == 0)
@@ -219,7 +223,7 @@ static void symbols_add(struct exchange *x, const struct exchange_list *list)
     change_report(x, &added, "added");
 }
 
-void exchange_choice_follow(struct exchange *x, const struct exchange_list *list)
+void exchange_choice_follow(struct exchange *x, const struct exchange_list *list, uint64_t asked_ns)
 {
     assert(list->names > 0);
     word_report(x, LIST_WORD, "");
@@ -228,6 +232,8 @@ void exchange_choice_follow(struct exchange *x, const struct exchange_list *list
                             "so no symbol is removed");
     symbols_remove(x, list);
     symbols_add(x, list);
+    if (!list->is_partial || x->listed_ms == 0)
+        x->listed_ms = exchange_to_unix_ns(x, asked_ns) / NS_PER_MS;
 }
 
 void exchange_choice_fail(struct exchange *x, const char *why)
@@ -268,6 +274,10 @@ bool exchange_choice_renew(struct exchange *x)
     for (size_t i = 0; i < old->words; i++)
         if (!choice_has(x->choice, old->word[i].text))
             word_report(x, old->word[i].text, "");
+    /* The matches of a new pattern are not newly listed. */
+    for (size_t i = 0; i < x->choice->words; i++)
+        if (x->choice->word[i].is_pattern && !choice_has(old, x->choice->word[i].text))
+            x->listed_ms = 0;
     free(old);
     if (x->choice->patterns == 0)
         word_report(x, LIST_WORD, "");

@@ -114,21 +114,26 @@ void exchange_debts_save(struct exchange *x, bool is_last)
     buffer_fini(&all);
 }
 
-/* Takes over the debt that an earlier process has left for the stream, if there is one. */
+/* Opens the debt of a stream that may have had events before its first subscription: an earlier
+ * process has left a debt for it, or its symbol has been listed since the previous list. */
 static void debt_inherit(const struct exchange_stream *s)
 {
     const struct buffer *inherited = &s->line->channel->exchange->debts.inherited;
     struct debt_record *r = (void *)inherited->at;
+    uint64_t since_ms = s->symbol->unlisted_ms;
 
     for (size_t i = 0; i < inherited->bytes / sizeof *r; i++) {
         if (r[i].since_ms == 0 || strcmp(r[i].stream, s->range.stream) != 0)
             continue;
-        debt_of(s)->since_ms = MIN(r[i].since_ms, clock_unix_ns() / NS_PER_MS);
+        since_ms = r[i].since_ms;
         r[i].since_ms = 0;
-        debt_move(s, DEBT_OPEN);
-        exchange_debt_interrupt(s);
-        return;
+        break;
     }
+    if (since_ms == 0 || s->line->channel->kind == CHANNEL_BOOKS)
+        return;
+    debt_of(s)->since_ms = MIN(since_ms, clock_unix_ns() / NS_PER_MS);
+    debt_move(s, DEBT_OPEN);
+    exchange_debt_interrupt(s);
 }
 
 /* --- a stream's debt -------------------------------------------------------------------------- */

@@ -228,20 +228,29 @@ static void book_part_take(struct reading *r, struct exchange_stream *s, const s
 }
 
 /* Events without a number may be equal within one timestamp, as when a quote goes back to what it
- * was. Returns how many such came before it. A quote that is only repeated gets the same count. */
-static uint64_t equals_count(struct exchange_stream *s, uint64_t hash, uint64_t time_ns)
+ * was. Returns how many such came before it. A quote that is only repeated gets the same count, and
+ * so does a liquidation whose whole message is repeated byte for byte. */
+static uint64_t equals_count(struct reading *r, struct exchange_stream *s, uint64_t hash,
+                             uint64_t time_ns)
 {
-    const uint64_t *seen = (const void *)s->moment.at;
-    const size_t n = time_ns == s->moment_ns ? s->moment.bytes / sizeof hash : 0;
+    const bool may_repeat = s->line->channel->kind == CHANNEL_LIQUIDATIONS;
+    const struct sighting {
+        uint64_t hash, message;
+    } now = { hash, may_repeat ? XXH3_64bits(r->text.at, (size_t)(r->text.end - r->text.at)) : 0 };
+    const struct sighting *seen = (const void *)s->moment.at;
+    const size_t n = time_ns == s->moment_ns ? s->moment.bytes / sizeof now : 0;
     uint64_t count = 0;
 
-    for (size_t i = 0; i < n; i++)
-        count += seen[i] == hash;
-    if (n > 0 && seen[n - 1] == hash && is_state(s->line->channel->kind))
+    for (size_t i = 0; i < n; i++) {
+        if (may_repeat && seen[i].hash == hash && seen[i].message == now.message)
+            return count;
+        count += seen[i].hash == hash;
+    }
+    if (n > 0 && seen[n - 1].hash == hash && is_state(s->line->channel->kind))
         return count - 1;
     s->moment_ns = time_ns;
-    s->moment.bytes = MIN(n, MOMENT_EVENTS_MAX) * sizeof hash;
-    buffer_put(&s->moment, &hash, sizeof hash);
+    s->moment.bytes = MIN(n, MOMENT_EVENTS_MAX) * sizeof now;
+    buffer_put(&s->moment, &now, sizeof now);
     return count;
 }
 
@@ -276,13 +285,11 @@ static void tick_take(struct reading *r, struct exchange_stream *s, const struct
 
     if (is_fill && (number < rest->first || number > rest->last))
         return;
-    /* Equal liquidations come in one message, where the mapper tells them apart. In a further
-     * message, an equal one is a repeat. */
-    if (number == 0 && m->has_content_id && r->line->channel->kind != CHANNEL_LIQUIDATIONS &&
+    if (number == 0 && m->has_content_id &&
         !(is_trade && f->texts >> sluice_v1_Trade_trade_id_tag & 1)) {
         const uint64_t hash = XXH3_64bits(f->id, f->id_bytes);
 
-        edit.seed = equals_count(s, hash, time_ns) * (hash | 1);
+        edit.seed = equals_count(r, s, hash, time_ns) * (hash | 1);
     }
     const char *why = tick_store(s, m, &edit);
 

@@ -301,7 +301,7 @@ static uint64_t list_end(struct exchange *x, struct exchange_request *q,
     if (step != LIST_COMPLETE)
         exchange_choice_fail(x, q->why);
     else if (x->choice->patterns > 0)
-        exchange_choice_follow(x, list);
+        exchange_choice_follow(x, list, q->started_ns);
     symbols_check(x, step == LIST_COMPLETE ? list : NULL);
     exchange_list_fini(list);
     return step == LIST_COMPLETE ? x->now_ns + x->keys.list_ms * NS_PER_MS : 0;
