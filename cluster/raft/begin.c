@@ -102,6 +102,7 @@ static size_t keep_all(const struct cluster *c, uint64_t time_ns,
 {
     sluice_v1_Begins b = { .clock_ns = time_ns, .reason = "a copied log", .keeps_all = true };
 
+    b.pauses_rules = true; /* their targets are those of the old cluster, which may still run */
     /* The log may have been restored to a point before the entry that let these records go. */
     b.index = c->config.log.base.index > 0 ? c->config.log.base.index + 1 : 0;
     /* To the new bucket, the archived records are a gap, so new ones need not wait for them. */

@@ -5,9 +5,7 @@ rules:
   - name: errors
     alarm: errors > 10 in 5m, 2 times
     target: {webhook: "http://localhost:8080/alarms"}
-    retry: {attempts: 10}
 
   - name: slow
     alarm: latency > 5s in 5m, 3 times
     target: {webhook: "http://localhost:8080/alarms"}
-    retry: {attempts: 10}

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "deliver/definition.h"
+#include "deliver/credentials.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -62,6 +62,8 @@ static void check(struct rule_definition *d)
         check_target(&d->target[i], &again.target[i]);
     if (d->is_alarm)
         check_alarm(&d->alarm);
+    e = credentials_find(d, NULL, sentence);
+    assert(e == 0 || e == -EINVAL);
     d->name = "rule";
     e = rule_loop_find(all, 1, 0, sentence, sizeof sentence);
     assert(e == 0 || (e == -ELOOP && rule_makes_events(d)));

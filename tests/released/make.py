@@ -13,6 +13,7 @@ No event in them expires, and they have no certificates, so they do not age.
     pruned         a node whose first segments are removed, so that its settings are in the log's base alone; its backup
     restored       two directories restored to the middle of a backup: a node has run on one, and none on the other
     rules          rules, an alarm and dead letters, of which some are in a checkpoint, and the others only in the log
+    paused         rules that a restore has paused, and a dead letter that does not age
     subscriptions  named subscriptions, with positions in a checkpoint and after it
     groups         a consumer group in a checkpoint, whose member has left, and one after it with held shares
     skips          groups with a skip, failures and a member's name, one in a checkpoint and one after it
@@ -374,7 +375,7 @@ def rules(target: str) -> None:
         s.batch([trade("feed", b"%d" % n, n) for n in range(5, 8)])
     rule_rig.reaches(node, "lost", deadLetters=8)
     rule_rig.reaches(node, "kept", delivered=8)
-    node.cli("deadletter", "drop", "--where", '{"symbol": ["SYM2"]}')
+    node.cli("deadletter", "drop", "--where", '{"symbol": ["SYM2"]}', "--yes")
     expected = contents(node)
     lasting = ("enabled", "definition", "delivered", "failedAttempts", "failed", "deadLetters")
     expected["rules"] = {name: {key: value for key, value in rule_rig.reaches(node, name).items() if key in lasting}
@@ -384,6 +385,23 @@ def rules(target: str) -> None:
     node.kill()
     shutil.rmtree(os.path.join(home, "out"))
     pack("rules", home, expected, target)
+
+
+def paused(target: str) -> None:
+    home, origin = os.path.join(WORK, "paused"), Node("unpaused", rules__files_dir=WORK)
+    origin.start()
+    rule_rig.put(origin, "lost", "feed", {"udp": "127.0.0.1:1"}, retry={"attempts": 1})
+    rule_rig.put(origin, "off", "feed", {"file": "off.jsonl"}, enabled=False, history=True)
+    rule_rig.send(origin, "feed", [0])
+    rule_rig.reaches(origin, "lost", deadLetters=1)
+    origin.stop()
+    node = kept_node(home, 1, {"node.id": 1})
+    origin.cli("restore", "--from", origin.data, "--to", node.data)
+    node.start()
+    fill_until_checkpoint(node)
+    expected = contents(node)
+    node.kill()
+    pack("paused", home, expected, target)
 
 
 def flows(target: str) -> None:
@@ -944,7 +962,7 @@ def make(target: str, *parts: str) -> None:
     for write in (one, upgraded, pruned, restored, rules, subscriptions, flows, gaps, archived, lost, table, audit,
                   editions, saved, claims, three, regions, packed_regions, secret_regions, commands, cluster_commands,
                   requests, streams, wide, homes, grants, unfinished, withdrawn, narrow, groups, skips, rollbacks,
-                  long_list, spilled, reopened, reopened_stream, heartbeats, joining, protocol, configuration):
+                  long_list, spilled, reopened, reopened_stream, heartbeats, joining, paused, protocol, configuration):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions)):
             write(target)
 

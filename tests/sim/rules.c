@@ -244,6 +244,7 @@ static void record(struct sim_node *n)
     }
     r->commit = on_commit;
     r->rules = &recording.rules;
+    r->keeps_letters = cluster_writes(n->c, PEER_VERSION_DEFAULTS);
     r->epoch = b->term >> CLUSTER_EPOCH_SHIFT;
     recorder_begin(r);
     (void)recorder_forget(r, cluster_first_index(n->c), NULL, NULL);
@@ -251,7 +252,7 @@ static void record(struct sim_node *n)
         if (b->run[i].id != 0)
             report_run(&b->run[i], end);
     }
-    if (recorder_end(r, false) < 0) {
+    if (recorder_end(r) < 0) {
         trace("node %u may have lost progress, and begins its rules again", number_of(n));
         b->term = 0;
     }

@@ -153,7 +153,7 @@ exits 0 inside env DEBIAN_FRONTEND=noninteractive "${libraries[@]}"
 for name in "${!target[@]}"; do
   until_true "the rule $name tries its server" rule_says "$name" 'connect|no server'
   exits 0 inside grep -q "/lib$name.so" "/proc/$process/maps"
-  exits 0 sluice rule delete "$name" --force
+  exits 0 sluice rule delete "$name" --force --yes
 done
 done_with "without the recommended packages, rules wait; once they are installed, the running service loads them"
 

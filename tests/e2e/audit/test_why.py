@@ -90,7 +90,7 @@ def test_rules_and_subscriptions():
     steps = {(s["rule"], s["outcome"]): s for s in why["rules"]}
     expect_equal(steps["flaky", "delivered"]["attempts"], 3, why)
     expect_equal((steps["off", "waits"]["error"], why["deadLetters"]), ("the rule is disabled", ["picky"]), why)
-    node.cli("deadletter", "drop", "--all")
+    node.cli("deadletter", "drop", "--all", "--yes")
     expect_equal(node.json("why", "ruled", "2")["deadLetters"], [], "after the drop")
     for name, place in ("early", {"from_first": True}), ("exact", {"after": why["ingestionId"]}):
         with subscribed(node, name=name, session=1, **place) as s:

@@ -116,7 +116,7 @@ def test_a_failing_rule_is_the_same_everywhere():
     expect_equal((first["deadLetters"] + rest["deadLetters"], rest["next"]), (lines(node, "deadletter", "list"), None),
                  "two pages of dead letters")
 
-    node.insist("rule", "delete", "store", "--force")
+    node.insist("rule", "delete", "store", "--force", "--yes")
     hook.answer = 200
     node.insist("rule", "enable", "quiet")
     has(("alarm_raised", "quiet"))

@@ -394,6 +394,20 @@ def test_rules(commit):
         node.verify()
 
 
+@released("paused.tar.xz")
+@pytest.mark.parametrize("has_checkpoint", (True, False))
+def test_paused(commit: str, has_checkpoint: bool) -> None:
+    """a rule that a restore has paused stays paused, and keeps its dead letter"""
+    home, expected = unpacked(commit, "paused")
+    node = kept_node(home, 1)
+    if not has_checkpoint:
+        shutil.rmtree(os.path.join(node.data, "checkpoint"))
+    node.start()
+    holds(node, expected)
+    reaches(node, "lost", state="paused", deadLetters=1)
+    expect(reaches(node, "off", state="disabled")["definition"]["history"], "the key history")
+
+
 @released("flows.tar.xz")
 def test_flows(commit):
     """a mapping, a flow and its traces come from a checkpoint, or from the log alone, and both go on working"""

@@ -70,10 +70,10 @@ def test_only_bad_ones_die(status, batch):
 
 @pytest.mark.parametrize("status, requests", [(500, 5 + 16), (503, 5)])
 def test_outage(status, requests):
-    """a target that takes nothing opens its breaker after one dead letter"""
+    """with a stated limit, a target that takes nothing opens its breaker after one dead letter"""
     name = "out%d" % status
     with Picky(range(50), status) as hook:
-        put(node, name, name, {"webhook": hook.url}, retry=QUICK, breaker=STAYS_OPEN)
+        put(node, name, name, {"webhook": hook.url}, retry={"attempts": 3, **QUICK}, breaker=STAYS_OPEN)
         send(node, name, range(50))
         reaches(node, name, breaker="open", deadLetters=1, failedAttempts=requests)
 
@@ -99,7 +99,7 @@ def test_early_batch_comes_again_as_it_was(failure):
 def test_unanswered_batch_is_not_split():
     """the receiver may have processed it, and would not know the keys of its parts"""
     with Webhook() as hook:
-        put(node, "whole", "whole", {"webhook": hook.url, "batch": 2}, retry=QUICK)
+        put(node, "whole", "whole", {"webhook": hook.url, "batch": 2}, retry={"attempts": 3, **QUICK})
         hook.script.extend([504, 500, 500])
         send(node, "whole", [0, 1])
         reaches(node, "whole", deadLetters=2)

@@ -85,14 +85,29 @@ def test_drop():
     for command in ("deadletter", "drop", "--all"), ("rule", "delete", "store", "--force"):
         told = b"%d dead letters, given up from" % (N - 14)
         expect(told in node.cli(*command, "--dry-run").stderr, "a dry run of", command)
+        expect(told in node.cli(*command, code=2).stderr, "a script without --yes")
         no = at_terminal(node, b"n", *command)
         expect(no.returncode == 4 and told in no.stderr, no)
     expect_equal(node.json("deadletter", "drop", "--all", "--dry-run")["letters"], N - 14, "a dry run")
-    expect_equal(node.json("deadletter", "drop", ingestion_id(node, "lost", 0))["letters"], 1, "by id")
-    expect_equal(node.json("deadletter", "drop", "--where", '{"symbol": ["SYM0", "SYM7"]}')["letters"], 13,
+    expect_equal(node.json("deadletter", "drop", ingestion_id(node, "lost", 0), "--yes")["letters"], 1, "by id")
+    expect_equal(node.json("deadletter", "drop", "--where", '{"symbol": ["SYM0", "SYM7"]}', "--yes")["letters"], 13,
                  "by a pattern")
     expect_equal(ids(x["event"] for x in letters()), [n for n in range(N) if n % 50 not in (0, 7)], "the others")
     expect(b"deadletter drop: 13 letters" in node.cli("log", "audit", node.data).stdout, "the audit lacks the drop")
+
+
+def test_risk() -> None:
+    """a letter is listed and redriven with the risk score that its rule has delivered"""
+    with Webhook() as risky:
+        risky.script.append(400)
+        put(node, "risky", None, {"webhook": risky.url}, pattern={"source": ["risky"], "risk": [{"exists": True}]})
+        send(node, "risky", [1])
+        reaches(node, "risky", deadLetters=1)
+        listed, = letters("--rule", "risky", "--where", '{"risk": [{"exists": true}]}')
+        node.cli("deadletter", "redrive", "--rule", "risky")
+        reaches(node, "risky", redriven=1)
+        expect_equal(risky.events(), [listed["event"]] * 2, "deliveries")
+    node.cli("rule", "delete", "risky")
 
 
 def test_drop_in_redrive():
@@ -104,7 +119,8 @@ def test_drop_in_redrive():
         reaches(node, "undone", deadLetters=10)
         node.cli("deadletter", "redrive", "--rule", "undone")
         wait_until(lambda: len(late.requests) == 11, "the redrive begins")
-        node.cli("deadletter", "drop", "--rule", "undone", "--where", '{"symbol": [{"anything-but": ["SYM9"]}]}')
+        node.cli("deadletter", "drop", "--rule", "undone", "--yes",
+                 "--where", '{"symbol": [{"anything-but": ["SYM9"]}]}')
         reaches(node, "undone", deadLetters=0, redriven=1)
         expect_equal(ids(late.events()[10:]), [0, 9], "redriven events")
     node.cli("rule", "delete", "undone")
@@ -122,7 +138,7 @@ def test_kept():
     node.cli("deadletter", "redrive", "--all")
     reaches(node, "store", deadLetters=0, redriven=N - 14)
     node.stop()
-    copy = Node("copy", rules__files_dir=OUT, rules__enabled="false")
+    copy = Node("copy", rules__files_dir=OUT)
     node.cli("restore", "--at", str(index), "--from", node.data, "--to", copy.data)
     copy.launch()
     wait_until(lambda: copy.cli("status", code=None).returncode != 3, "the copy answers")
@@ -180,7 +196,7 @@ def test_pruned_events():
     reaches(node, "behind", deadLetters=0, redriven=50)
     expect_equal(ids(in_file(node, "behind.jsonl")), list(range(100, 150)), "redriven")
     for name in ("behind", "resting", "late"):
-        node.cli("rule", "delete", name, "--force")
+        node.cli("rule", "delete", name, "--force", "--yes")
 
 
 @pytest.mark.needs("test_kept")

@@ -74,7 +74,7 @@ def fresh():
     yield
     server.gate.set()
     for rule in node.json("rule", "list"):
-        node.insist("rule", "delete", rule["name"], "--force")
+        node.insist("rule", "delete", rule["name"], "--force", "--yes")
 
 
 def number_of(call):
@@ -151,7 +151,7 @@ def test_refusals():
     refused(4, "the state B: rules.functions of the configuration has no function nowhere",
             flow(machine(A=task("check", Next="B"), B=task("nowhere"))))
     refused(4, "rules.hosts does not allow the host functions.invalid", flow(machine(A=task("foreign"))))
-    refused(4, "the secret missing", flow(machine(A=task("keyless"))))
+    refused(4, 'the secret "missing"', flow(machine(A=task("keyless"))))
     for function, more in (("only:dev", {}), ("only", {}), ("only:prod", {"Qualifier": "dev"})):
         state = task(function)
         state["Parameters"].update(more)
@@ -226,7 +226,7 @@ def test_errors_have_lambdas_names():
 
 def test_a_cut_call_is_repeated_once_at_most():
     """also if many other connections are open"""
-    put(node, "cut", "cut", flow(machine(A=task("odd"))))
+    put(node, "cut", "cut", flow(machine(A=task("odd", Retry=retry(attempts=0)))))
     server.does["odd"] = lambda c: "cut" if number_of(c) == 10 else server.held()
     send(node, "cut", range(10))
     wait_until(lambda: len(server.calls) == 10, "ten connections are open")
@@ -468,7 +468,8 @@ def test_loops_without_end():
 def test_breaker():
     """a function that is down opens its breaker, which holds calls and uses no attempts; one that throws does not"""
     put(node, "throws", "throws", flow(machine(A=task("odd"))), breaker={"failures": 1, "pause": "1h"})
-    put(node, "down", "down", flow(machine(A=task("flaky"))), breaker={"failures": 1, "pause": "2s"})
+    put(node, "down", "down", flow(machine(A=task("flaky", Retry=retry(attempts=0)))),
+        breaker={"failures": 1, "pause": "2s"})
     put(node, "stays", "down", flow(machine(A=task("gone", TimeoutSeconds=1, Catch=catch("B")), B=task("undo"))),
         breaker={"failures": 1, "pause": "1h"})
     server.does.update(odd=lambda c: throw("Bad"), flaky=lambda c: reply(b"", 503) if number_of(c) == 0 else None)

@@ -134,7 +134,7 @@ def test_memory():
             node, "rule", "trace", ingestion_id(node, "feed", 20), code=None)), "they have waited for a second")
         shown = reaches(node, "early", failed=0)["executions"]
         expect(shown["started"] < 64, shown)
-        node.insist("rule", "delete", "early", "--force")
+        node.insist("rule", "delete", "early", "--force", "--yes")
 
         server.does["work"] = server.held
         node.insist("rule", "set", "late", *large(First=task("work", Next="Grow")), "--from", "first")

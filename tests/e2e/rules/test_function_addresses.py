@@ -5,7 +5,7 @@ import urllib.request
 
 import pytest
 
-from flow_rig import Functions, catch, flow, machine, reply, task, throw
+from flow_rig import Functions, catch, flow, machine, reply, retry, task, throw
 from rule_rig import put, reaches, send
 from sluice_node import Node, expect, expect_equal, free_port, wait_until
 from target_servers import Refusing
@@ -45,7 +45,7 @@ def counts(function, *more):
 
 
 def start(function, n=1, **more):
-    put(node, function, function, flow(machine(Call=task(function, **more))))
+    put(node, function, function, flow(machine(Call=task(function, Retry=retry(attempts=0), **more))))
     send(node, function, range(n))
 
 

@@ -127,7 +127,7 @@ def test_bad_event():
         expect(b"\x1b" not in node.cli("deadletter", "list").stdout, "no control characters")
         expect("rule_gives_up" in node.stderr(), node.stderr())
         expect_equal(taken, [n for n in range(50) if n != 13], "delivered")
-    node.cli("rule", "delete", "picky", "--force")
+    node.cli("rule", "delete", "picky", "--force", "--yes")
 
 
 def test_conflict():
@@ -146,7 +146,7 @@ def test_conflict():
         reaches(node, "twice", lagSeconds=0, delivered=5, failed=2)
         expect_equal(ids(hook.events()), [n for n, script in enumerate(scripts) for _ in script] + [6] * 3, "requests")
         expect_equal(ids(c["event"] for c in in_file(node, "undone.jsonl")), [4, 5], "compensated")
-    node.cli("rule", "delete", "twice", "--force")
+    node.cli("rule", "delete", "twice", "--force", "--yes")
 
 
 def test_rate():
@@ -392,7 +392,7 @@ def test_digest():
         reaches(node, "storm", delivered=2995, deadLetters=5)
         expect(2 <= len(smtp.mails) < 30, "mails:", len(smtp.mails))
         expect('"id":"5"' in smtp.mails[1].message.get_content(), smtp.mails[1].message.get_content())
-    node.cli("rule", "delete", "storm", "--force")
+    node.cli("rule", "delete", "storm", "--force", "--yes")
 
 
 def test_digest_of_failures():
@@ -407,7 +407,7 @@ def test_digest_of_failures():
         send(node, "patient", range(300))
         reaches(node, "patient", deadLetters=300, compensated=1, lagSeconds=0)
         expect_equal(told(smtp), [1], "mails while the digest waits")
-        node.cli("rule", "delete", "patient", "--force")
+        node.cli("rule", "delete", "patient", "--force", "--yes")
         smtp.mails.clear()
         begun = time.monotonic()
         put(node, "grave", "grave", {"webhook": hook.url}, on_failure=dict(mail, wait="1s"), concurrency=4)
@@ -416,7 +416,7 @@ def test_digest_of_failures():
         expect(sum(told(smtp)) == 300 and 2 <= len(smtp.mails) <= 1 + time.monotonic() - begun, "mails:", told(smtp))
         text = max(smtp.mails, key=lambda m: len(m.message.get_content())).message.get_content()
         expect("422" in text and "more events failed in the rule grave" in text, text)
-    node.cli("rule", "delete", "grave", "--force")
+    node.cli("rule", "delete", "grave", "--force", "--yes")
 
 
 def test_flow():
@@ -459,7 +459,7 @@ def test_flow():
                                                                        ingestion_id(node, "flow", 3)).stdout, "text")
     node.ledger()
     for name in ("validate", "enrich", "store"):
-        node.cli("rule", "delete", name, "--force")
+        node.cli("rule", "delete", name, "--force", "--yes")
 
 
 @pytest.mark.needs("test_flow")
@@ -519,7 +519,7 @@ def test_malformed_frames():
     with Webhook() as hook:
         put(node, "garbage", None, {"webhook": hook.url}, alarm="errors > 0 in 1s")
         wait_until(alarmed, "the alarm is told")
-        node.cli("rule", "delete", "garbage", "--force")
+        node.cli("rule", "delete", "garbage", "--force", "--yes")
 
 
 @pytest.mark.needs("test_flow")

@@ -111,7 +111,7 @@ def test_refused_record():
             expect_equal(bodies(kafka.messages()), [n for n in range(1000) if n != 500], "the topic")
             letters = lines(node, "deadletter", "list", "--rule", "picky%d" % ms)
             expect_equal(ids(x["event"] for x in letters), [500], "dead letters")
-            node.cli("rule", "delete", "picky%d" % ms, "--force")
+            node.cli("rule", "delete", "picky%d" % ms, "--force", "--yes")
 
 
 def test_cut_connections():

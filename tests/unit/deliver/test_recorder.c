@@ -110,21 +110,19 @@ static void nothing_is_written_without_news(void **state)
     recorder_report(&recorder, &r, false);
     r.progress.placed--;
     recorder_report(&recorder, &r, true);
-    assert_int_equal(recorder_end(&recorder, false), 0);
+    assert_int_equal(recorder_end(&recorder), 0);
     assert_int_equal(commits, 0);
     r.progress.placed = a;
     recorder_report(&recorder, &r, true);
-    assert_int_equal(recorder_end(&recorder, false), 0);
+    assert_int_equal(recorder_end(&recorder), 0);
     assert_int_equal(t->rule[0].place, r.progress.place);
     r.progress.health = (sluice_v1_RuleHealth){ .failing = true, .error = "no", .waiting_ns = 5 };
     for (unsigned i = 0; i < 2; i++) {
         recorder_report(&recorder, &r, true);
-        assert_int_equal(recorder_end(&recorder, false), 0);
+        assert_int_equal(recorder_end(&recorder), 0);
     }
     assert_true(t->rule[0].health.failing && t->rule[0].health.waiting_ns == 5);
     assert_int_equal(commits, 2);
-    assert_int_equal(recorder_end(&recorder, true), 0);
-    assert_int_equal(commits, 3);
     assert_int_equal(t->table.progress_index, rules_rig.index);
 }
 
@@ -162,7 +160,7 @@ static void steps_overflow_into_entries_that_lead_to_each_other(void **state)
 
     report_dead(a, 200, 3);
     report_dead(b, 100, 64);
-    assert_int_equal(recorder_end(&recorder, false), 0);
+    assert_int_equal(recorder_end(&recorder), 0);
     assert_in_range(commits, 6, 7);
     for (unsigned i = 0; i < commits; i++)
         check_entry(i, letter_entry);
@@ -177,7 +175,7 @@ static void an_entry_has_room_for_its_link_however_full_it_is(void **state)
         for (unsigned i = 0; i < alarms; i++)
             recorder_alarm(&recorder, &(sluice_v1_RuleAlarm){ .rule = b });
         report_dead(a, 90, 1);
-        assert_int_equal(recorder_end(&recorder, false), 0);
+        assert_int_equal(recorder_end(&recorder), 0);
         assert_int_equal(t->table.link.in_group, 2);
         assert_given_up(a, 90);
     }
@@ -187,7 +185,7 @@ static void entries_that_are_lost_or_doubled_count_once(void **state)
 {
     fates = "ll2ulc";
     report_dead(a, 250, 2);
-    assert_int_equal(recorder_end(&recorder, false), 0);
+    assert_int_equal(recorder_end(&recorder), 0);
     assert_int_equal(commits, 7);
     assert_int_equal(entry[0].bytes, entry[2].bytes);
     assert_memory_equal(entry[0].data, entry[2].data, entry[0].bytes);
@@ -203,14 +201,14 @@ static void behind_a_lost_entry_no_place_is_written(void **state)
         fates = losses[i];
         report_dead(a, 250, 2);
         report_dead(b, 1, 1);
-        assert_int_equal(recorder_end(&recorder, true), -ESTALE);
+        assert_int_equal(recorder_end(&recorder), -ESTALE);
         assert_int_equal(commits, strlen(losses[i]));
         assert_true(rules_letters(t, a, NULL) < 500);
         assert_int_equal(t->rule[0].place, place_make(EVENTS_INDEX, 0));
         assert_given_up(b, 0);
         recorder_begin(&recorder);
         report_dead(b, 1, 1);
-        assert_int_equal(recorder_end(&recorder, false), 0);
+        assert_int_equal(recorder_end(&recorder), 0);
         assert_given_up(b, 1);
     }
 }
@@ -245,7 +243,7 @@ static void a_runners_place_stays_before_the_first_event_that_waits(void **state
     runner_report(r, recorder_letter_room(&recorder, a), &report);
     runner_close(r);
     recorder_report(&recorder, &report, true);
-    assert_int_equal(recorder_end(&recorder, false), 0);
+    assert_int_equal(recorder_end(&recorder), 0);
     assert_int_equal(t->rule[0].place, place_make(EVENTS_INDEX + 1, 3));
     assert_int_equal(t->rule[0].health.waiting_ns, 5);
 }
@@ -316,7 +314,7 @@ static void the_lists_of_all_rules_fit_into_a_snapshot(void **state)
         commits = 0;
         recorder_begin(&recorder);
         recorder_report(&recorder, &r, true);
-        assert_int_equal(recorder_end(&recorder, false), 0);
+        assert_int_equal(recorder_end(&recorder), 0);
         assert_int_equal(rules_find_id(t, id)->unfinished.size > 0, i < fitting);
     }
 }
@@ -331,7 +329,7 @@ static void the_last_report_of_a_deleted_rule_leaves_no_letters(void **state)
     rules_rig_change(&(sluice_v1_RuleChange){ sluice_v1_RuleChange_Kind_DELETE, .name = "a" });
     rules_rig_apply(&rules_rig.entry);
     recorder_report(&recorder, &r, true);
-    assert_int_equal(recorder_end(&recorder, false), 0);
+    assert_int_equal(recorder_end(&recorder), 0);
     assert_int_equal(t->rows, 0);
 }
 
@@ -355,14 +353,14 @@ static void all_letters_fit_that_room_was_promised_for(void **state)
     rules_rig_fill_rows(make_rule("full"), CLUSTER_LETTER_ROWS_MAX - 9);
     recorder_begin(&recorder);
     report_dead(a, 1, 63);
-    assert_int_equal(recorder_end(&recorder, false), 0);
+    assert_int_equal(recorder_end(&recorder), 0);
     recorder_begin(&recorder);
     room = recorder_letter_room(&recorder, a);
     assert_int_equal(room, 5 * 64);
     rules_rig.time_ns += RULES_DAY_NS;
     report_dead(a, room, 1);
     assert_int_equal(recorder_letter_room(&recorder, b), 0); /* also before they are committed */
-    assert_int_equal(recorder_end(&recorder, false), 0);
+    assert_int_equal(recorder_end(&recorder), 0);
     assert_given_up(a, 63 + room);
 }
 
@@ -372,13 +370,13 @@ static void letters_are_closed_when_the_log_forgets_their_entries(void **state)
 
     report_dead(a, 1, 64);
     report_dead(b, 1, 5);
-    assert_int_equal(recorder_end(&recorder, false), 0);
+    assert_int_equal(recorder_end(&recorder), 0);
     report_dead(a, 1, 2);
-    assert_int_equal(recorder_end(&recorder, false), 0);
+    assert_int_equal(recorder_end(&recorder), 0);
     second = rules_rig.index;
     assert_int_equal(recorder_forget(&recorder, second - 1, NULL, NULL), 0);
     assert_int_equal(recorder_forget(&recorder, second, NULL, NULL), 69);
-    assert_int_equal(recorder_end(&recorder, false), 0);
+    assert_int_equal(recorder_end(&recorder), 0);
     assert_true(t->rows == 1 && t->row[0].rule == a && t->row[0].open == 3);
 }
 
@@ -391,7 +389,7 @@ static void very_many_forgotten_letters_are_all_closed(void **state)
     for (unsigned round = 0; round < 5; round++) {
         recorder_begin(&recorder);
         forgotten += recorder_forget(&recorder, rules_rig.index + 1, NULL, NULL);
-        assert_int_equal(recorder_end(&recorder, false), 0);
+        assert_int_equal(recorder_end(&recorder), 0);
     }
     assert_int_equal(t->rows, 0);
     assert_int_equal(forgotten, 5000);

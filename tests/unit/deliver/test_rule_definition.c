@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "deliver/definition.h"
+#include "deliver/credentials.h"
 
 #define SIMPLE    "pattern: all\ntarget: {file: out}\n"
 #define RULES_MAX 4u
@@ -49,18 +49,83 @@ static void only_a_flow_without_a_pause_begins_with_a_short_one(void **state)
     }
 }
 
-static void an_output_waits_for_the_log_unless_the_rule_has_retries(void **state)
+static void a_target_waits_out_outages_unless_its_attempts_are_stated(void **state)
 {
-    static const char *const text[] = { FLOW "}\non_success: {log: a}",
-                                        FLOW "}\non_success: {log: a}\nretry: {jitter: true}",
-                                        FLOW "}\non_success: {file: a}",
-                                        SIMPLE "on_success: {log: a}" };
     struct rule_definition d;
 
-    for (unsigned i = 0; i < sizeof text / sizeof *text; i++) {
-        parse(&d, text[i]);
-        assert_int_equal(d.target[ROLE_ON_SUCCESS].retry.attempts, i == 0 ? 1000000 : 3);
-        rule_definition_fini(&d);
+    parse(&d, SIMPLE "retry: {jitter: true}\non_success: {file: a, retry: {attempts: 3}}");
+    assert_true(d.target[ROLE_TARGET].retry.waits_out_outages);
+    assert_false(d.target[ROLE_ON_SUCCESS].retry.waits_out_outages);
+    rule_definition_fini(&d);
+    parse(&d, SIMPLE "retry: {attempts: 3}\non_success: {file: a, retry: {jitter: true}}");
+    assert_false(d.target[ROLE_ON_SUCCESS].retry.waits_out_outages);
+    rule_definition_fini(&d);
+}
+
+#define HOOK(path, more) "pattern: all\ntarget: {webhook: 'https://a.example" path "', " more "}"
+#define PASS(parameters)                                                                           \
+    "pattern: all\ntarget: {flow: {StartAt: A, States: {A: {Type: Pass, End: true, "               \
+    "Parameters: " parameters "}}}}"
+
+static int credentials_of(const char *text, const char *stored_text)
+{
+    struct rule_definition d, stored;
+    char error[TARGET_ERROR_BYTES];
+    int e;
+
+    parse(&d, text);
+    parse(&stored, stored_text);
+    e = credentials_find(&d, &stored, error);
+    assert_null(strcasestr(error, "madeup"));
+    rule_definition_fini(&d);
+    rule_definition_fini(&stored);
+    return e;
+}
+
+static void a_credential_is_refused_unless_the_stored_rule_has_it(void **state)
+{
+    static const char *const text[] = {
+        HOOK("/?a=b&token=madeup", ""),
+        HOOK("?api_key=madeup", ""),
+        HOOK("/?code=madeup0123456789abc", ""),
+        HOOK("/hooks/MadeUp0123456789abcdefgh", ""),
+        HOOK("/", "headers: {X-API-Key: madeup}"),
+        HOOK("/", "headers: {X-Who: Bearer madeup}"),
+        HOOK("/", "body: '{\"s\": {{symbol}}, \"password\" : \"madeup\"}'"),
+        HOOK("/",
+             "content_type: application/x-www-form-urlencoded, body: 's={{symbol}}&secret=madeup'"),
+        SIMPLE "on_failure: {webhook: 'https://hooks.slack.com/services/madeup'}",
+        SIMPLE "on_success: {log: a, attributes: {access_token: madeup}}",
+        PASS("{apiKey: madeup}"),
+        "pattern: all\ntarget: {flow: {StartAt: A, States: {A: {Type: Task, Resource: "
+        "'arn:aws:states:::sns:publish', End: true}}}, "
+        "tasks: {'arn:aws:states:::sns:publish': {webhook: 'https://a.example/?token=madeup'}}}",
+    };
+
+    for (size_t i = 0; i < sizeof text / sizeof *text; i++) {
+        if (credentials_of(text[i], SIMPLE) != -EINVAL || credentials_of(text[i], text[i]) != 0)
+            fail_msg("%s", text[i]);
+    }
+    assert_int_equal(credentials_of(HOOK("/?token=new", ""), text[0]), -EINVAL);
+}
+
+static void ordinary_names_and_named_secrets_are_no_credentials(void **state)
+{
+    static const char *const text[] = {
+        HOOK("/v2/market-events-of-the-desk-2026/?token=BTC&key=symbol&code=200&author=me", ""),
+        HOOK("/orders/3f2b8c1e-7a44-4d0e-9c55-0b1d2e3f4a5b?tokens=5&token=", ""),
+        HOOK("/", "headers: {X-Partition-Key: desk-7, X-Token: '{{symbol}}'}"),
+        HOOK("/", "token: billing, secret: signing, secret_headers: {X-Api-Key: billing}"),
+        HOOK("/",
+             "body: '{\"token\": \"{{secret}}\", \"text\": \"password\"}', secret_body: pager"),
+        "pattern: all\ntarget: {webhook: 'https://hooks.slack.com/services/', secret_path: slack}",
+        "pattern: {extra: {token: [wrapped]}}\ntarget: {file: out}",
+        PASS("{token.$: $.symbol}"),
+    };
+
+    for (size_t i = 0; i < sizeof text / sizeof *text; i++) {
+        if (credentials_of(text[i], SIMPLE) != 0)
+            fail_msg("%s", text[i]);
     }
 }
 
@@ -305,7 +370,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_simple_rule_has_the_defaults),
-        cmocka_unit_test(an_output_waits_for_the_log_unless_the_rule_has_retries),
+        cmocka_unit_test(a_target_waits_out_outages_unless_its_attempts_are_stated),
+        cmocka_unit_test(a_credential_is_refused_unless_the_stored_rule_has_it),
+        cmocka_unit_test(ordinary_names_and_named_secrets_are_no_credentials),
         cmocka_unit_test(only_a_flow_without_a_pause_begins_with_a_short_one),
         cmocka_unit_test(booleans_may_have_capitals_and_a_symbol_stays_text),
         cmocka_unit_test(a_target_has_the_patience_of_its_rule_unless_it_names_its_own),

@@ -304,8 +304,7 @@ static void a_segment_without_an_index_goes_only_for_want_of_room(void **state)
     assert_int_equal(plan_of(&facts).first, 10);
 }
 
-static void
-open_dead_letters_keep_their_segments_from_aging_but_not_from_the_size_limits(void **state)
+static void dead_letters_keep_their_segments_for_14_days_but_not_from_the_size_limits(void **state)
 {
     static const uint64_t first[] = { 10, 1, 1, 1, 4, 4, 4, 7, 7, 7, 10, 10 };
     struct plan_facts facts;
@@ -319,8 +318,14 @@ open_dead_letters_keep_their_segments_from_aging_but_not_from_the_size_limits(vo
     for (facts.letters = 0; facts.letters < RECORDS; facts.letters++) {
         p = plan_of(&facts);
         assert_int_equal(p.first, first[facts.letters]);
-        assert_false(p.has_next);
+        assert_int_equal(p.has_next, p.first < 10);
     }
+    facts.letters = 2;
+    facts.clock_ns = facts.record_ns = facts.unix_ns = history.ns[3] + PLAN_LETTERS_NS;
+    assert_int_equal(plan_of(&facts).first, 1);
+    facts.clock_ns = facts.record_ns = ++facts.unix_ns;
+    assert_int_equal(plan_of(&facts).first, 4);
+    facts = facts_now();
     facts.letters = 2;
     facts.disks = 1;
     facts.disk[0] = (struct plan_disk){ 1000 << 20, 199 << 20, facts.log_bytes };
@@ -543,7 +548,7 @@ int main(void)
                                set_up),
         cmocka_unit_test_setup(a_segment_without_an_index_goes_only_for_want_of_room, set_up),
         cmocka_unit_test_setup(
-            open_dead_letters_keep_their_segments_from_aging_but_not_from_the_size_limits, set_up),
+            dead_letters_keep_their_segments_for_14_days_but_not_from_the_size_limits, set_up),
         cmocka_unit_test_setup(a_clock_that_jumps_ahead_lets_a_day_expire_at_most, set_up),
         cmocka_unit_test_setup(a_log_that_is_ahead_lets_nothing_expire_early, set_up),
         cmocka_unit_test_setup(an_old_log_is_believed_unless_its_settings_are_as_old, set_up),

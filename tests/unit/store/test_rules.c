@@ -177,11 +177,11 @@ static void an_entry_of_another_epoch_has_no_effect(void **state)
     const uint64_t a = rules_rig_set("a", "x");
 
     for (uint64_t epoch = RULES_RIG_EPOCH - 1; epoch <= RULES_RIG_EPOCH + 1; epoch += 2) {
-        rule_entry_begin(&rules_rig.entry, &(sluice_v1_RuleHead){ epoch, a, 0 });
+        rule_entry_begin(&rules_rig.entry, &(sluice_v1_RuleHead){ .epoch = epoch, .previous = a });
         rules_rig_add(PART_CHANGE,
                       &(sluice_v1_RuleChange){ KIND(ENABLE), "a", .place = place_make(9, 0) });
         assert_no_effect(&rules_rig.entry);
-        rule_entry_begin(&rules_rig.entry, &(sluice_v1_RuleHead){ epoch, 0, 1 });
+        rule_entry_begin(&rules_rig.entry, &(sluice_v1_RuleHead){ .epoch = epoch, .token = 1 });
         rules_rig_add(PART_PROGRESS,
                       &(sluice_v1_RuleProgress){ a, a, .place = place_make(a + 2, 0) });
         assert_no_effect(&rules_rig.entry);
@@ -408,6 +408,22 @@ static void letters_stay_14_days_and_each_day_has_rows_of_its_own(void **state)
     assert_int_equal(t->rows, 0);
 }
 
+static void letters_do_not_age_once_the_leader_keeps_them(void **state)
+{
+    const uint64_t a = rules_rig_set("a", "x");
+    sluice_v1_RuleHead head = { .epoch = RULES_RIG_EPOCH, .token = 1, .keeps_letters = true };
+
+    give_up(a, 0, 50, 3);
+    for (unsigned i = 0; i < 400; i++) {
+        rules_rig.time_ns += DAY;
+        head.previous = t->table.progress_index;
+        rule_entry_begin(&rules_rig.entry, &head);
+        apply();
+        assert_int_equal(t->table.progress_index, rules_rig.index);
+    }
+    assert_letters(a, 3, 0);
+}
+
 static void a_clock_that_leaps_takes_one_day_from_the_letters(void **state)
 {
     const uint64_t a = rules_rig_set("a", "x");
@@ -495,6 +511,7 @@ int main(void)
         cmocka_unit_test_setup(a_letter_without_room_harms_no_other, rules_rig_setup),
         cmocka_unit_test_setup(letters_stay_14_days_and_each_day_has_rows_of_its_own,
                                rules_rig_setup),
+        cmocka_unit_test_setup(letters_do_not_age_once_the_leader_keeps_them, rules_rig_setup),
         cmocka_unit_test_setup(a_clock_that_leaps_takes_one_day_from_the_letters, rules_rig_setup),
         cmocka_unit_test_setup(a_checkpoint_has_the_whole_state_or_is_refused, rules_rig_setup),
     };

@@ -294,7 +294,7 @@ const struct config_key config_keys[] = {
       "Send spans and headers to another machine without TLS." },
 
     { "rules.enabled", TYPE_BOOL, AT(rules.enabled), NONE, "true",
-      "Run the cluster's rules while this node leads. Switch it off in a restored copy." },
+      "Run the cluster's rules while this node leads." },
     { "rules.hosts", TYPE_TEXTS, AT(rules.hosts), NONE, "[\"localhost\", \"127.0.0.1\", \"::1\"]",
       "Hosts that rules may deliver to: a name, \"*.example.org\" or an address, each with or "
       "without \":PORT\"." },

@@ -22,6 +22,7 @@
 #include "base/report.h"
 #include "base/text_fault.h"
 #include "base/thread/thread.h"
+#include "cluster/wire/peer_frame.h"
 #include "deliver/append.h"
 #include "deliver/flow/calls.h"
 #include "deliver/lost_letters.h"
@@ -35,7 +36,6 @@
 #define FIGURES_NS  (300 * NS_PER_MS) /* between two samples, while there are alarms */
 #define RECORD_NS   NS_PER_S          /* between two reports */
 #define PLACES_NS   (10 * NS_PER_S)   /* between two places of a rule that delivers nothing */
-#define EXPIRE_NS   (3600 * NS_PER_S) /* between two entries, while there are dead letters */
 #define COMMIT_NS   (2 * NS_PER_S)
 #define RUNNERS_MAX (2 * CLUSTER_RULES_MAX) /* those of deleted rules may still be ending */
 
@@ -64,7 +64,7 @@ struct bus {
     struct watcher *watcher;
     struct runner *runner[RUNNERS_MAX];
     uint32_t runners;
-    uint64_t recorded_ns, places_ns, expired_ns; /* monotonic */
+    uint64_t recorded_ns, places_ns; /* monotonic */
     struct recorder recorder;
     struct lost_letters lost_letters;
     struct cluster_rules *rules;
@@ -228,14 +228,13 @@ static int record(struct bus *b, bool all)
 {
     struct recorder *r = &b->recorder;
     const uint64_t now_ns = clock_monotonic_ns();
-    const bool expires = b->rules->rows > 0 && now_ns - b->expired_ns >= EXPIRE_NS;
     sluice_v1_RuleAlarm alarm;
     struct report report;
 
     all = all || now_ns - b->places_ns >= PLACES_NS;
     b->recorded_ns = now_ns;
     b->places_ns = all ? now_ns : b->places_ns;
-    b->expired_ns = expires ? now_ns : b->expired_ns;
+    r->keeps_letters = cluster_writes(b->config.cluster, PEER_VERSION_DEFAULTS);
     recorder_begin(r);
     lost_letters_close(&b->lost_letters, r, &b->config);
     for (uint32_t i = 0; i < b->runners; i++) {
@@ -248,7 +247,7 @@ static int record(struct bus *b, bool all)
         tell_alarm(b, &alarm);
         recorder_alarm(r, &alarm);
     }
-    return recorder_end(r, expires);
+    return recorder_end(r);
 }
 
 static void pause_scanner(struct bus *b)
@@ -394,7 +393,6 @@ static void begin_lead(struct bus *b, uint64_t term, uint64_t epoch)
     b->recorder.epoch = epoch;
     b->lost_letters = (struct lost_letters){ 0 };
     b->recorded_ns = b->places_ns = clock_monotonic_ns();
-    b->expired_ns = b->recorded_ns - EXPIRE_NS;
 }
 
 /* records: the runners' last reports may be written. */
@@ -539,9 +537,7 @@ static uint64_t report_due_ns(const struct bus *b)
         b->lost_letters.first_index != cluster_first_index(b->config.cluster) ||
         b->lost_letters.progress_index != b->rules->table.progress_index)
         return next_ns;
-    if (b->places_ns <= b->active_ns)
-        return MAX(next_ns, b->places_ns + PLACES_NS);
-    return b->rules->rows > 0 ? MAX(next_ns, b->expired_ns + EXPIRE_NS) : THREAD_FOREVER;
+    return b->places_ns <= b->active_ns ? MAX(next_ns, b->places_ns + PLACES_NS) : THREAD_FOREVER;
 }
 
 /* Returns when the next turn is due without a call. */

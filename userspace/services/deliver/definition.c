@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "deliver/flow/calls.h"
+#include "deliver/target/options.h"
 #include "pattern/pattern_set.h"
 #include "store/rules/rules.h"
 
@@ -23,7 +24,8 @@ static const struct rule_target defaults = {
                .timeout_ms = 10000,
                .interval_ms = 2000,
                .delay_ms_max = 300000,
-               .backoff = 2 },
+               .backoff = 2,
+               .waits_out_outages = true },
     .breaker = { .failures = 5, .window = 20, .pause_ms = 30000 },
 };
 
@@ -36,6 +38,8 @@ static int read_retry(struct retry *r, const struct yaml_node *n, struct text_fa
 
     if (n == NULL)
         return 0;
+    if (yaml_child(n, "attempts") != NULL)
+        r->waits_out_outages = false;
     return spec_keys(n, "retry", keys, f) < 0 ||
                    spec_number(n, "attempts", 1, 1000000, &r->attempts, f) < 0 ||
                    spec_time(n, "timeout", 10, HOUR_MS, &r->timeout_ms, f) < 0 ||
@@ -149,22 +153,6 @@ static int read_flow(struct rule_definition *d, const struct rule_target *all,
                                                     : e;
 }
 
-/* A log that takes no events now says nothing about an execution, and a redrive would run all its
- * functions again. So an output waits, unless the rule says otherwise. */
-static struct rule_target defaults_of(const struct rule_definition *d,
-                                      const struct rule_target *all, unsigned role,
-                                      const struct yaml_node *n)
-{
-    struct rule_target t = *all;
-
-    if (d->flow.machine != NULL && role == ROLE_ON_SUCCESS && yaml_child(n, "log") != NULL &&
-        yaml_child(d->node, "retry") == NULL) {
-        t.retry.attempts = 1000000;
-        t.retry.delay_ms_max = 30000;
-    }
-    return t;
-}
-
 static int read_targets(struct rule_definition *d, struct text_fault *f)
 {
     struct rule_target all = defaults;
@@ -178,12 +166,10 @@ static int read_targets(struct rule_definition *d, struct text_fault *f)
             return spec_fault(f, d->node, "a rule needs a target");
         if (n == NULL)
             continue;
-        const struct rule_target own = defaults_of(d, &all, role, n);
-
         if (role == ROLE_TARGET && yaml_child(n, "flow") != NULL)
-            e = read_flow(d, &own, n, f);
+            e = read_flow(d, &all, n, f);
         else
-            e = read_target(t, &own, rule_role_names[role], n, f);
+            e = read_target(t, &all, rule_role_names[role], n, f);
         if (e == 0 && t->spec.serial && role == ROLE_TARGET && d->concurrency > 1)
             return spec_fault(
                 f, n, "this target takes one delivery at a time: the rule's concurrency must be 1");
@@ -294,11 +280,11 @@ static int read_trace(struct rule_definition *d, struct text_fault *f)
 
 static int read_group(struct rule_definition *d, const struct yaml_node *n, struct text_fault *f)
 {
-    static const char *const keys[] = { "name",  "description",  "enabled",      "pattern",
-                                        "alarm", "target",       "on_success",   "on_failure",
-                                        "retry", "breaker",      "concurrency",  "rate",
-                                        "trace", "dead_letters", "tell_no_data", "shape",
-                                        NULL };
+    static const char *const keys[] = {
+        "name",       "description",  "enabled",      "pattern", "alarm",       "target",
+        "on_success", "on_failure",   "retry",        "breaker", "concurrency", "rate",
+        "trace",      "dead_letters", "tell_no_data", "shape",   "history",     NULL
+    };
     unsigned shape = EVENT_SHAPE_FLAT;
     bool enabled = true;
     int e;
@@ -310,6 +296,8 @@ static int read_group(struct rule_definition *d, const struct yaml_node *n, stru
         spec_text(n, "name", SIZE_MAX, &d->name, f) < 0 ||
         spec_bool(n, "enabled", &enabled, f) < 0 ||
         spec_bool(n, "dead_letters", &d->dead_letters, f) < 0 ||
+        spec_bool(yaml_child(n, "history") != NULL ? n : yaml_child(n, "target"), "history",
+                  &d->history, f) < 0 ||
         spec_word(n, "shape", event_shape_name, &shape, f) < 0 ||
         spec_number(n, "concurrency", 1, RULE_CONCURRENCY_MAX, &d->concurrency, f) < 0 ||
         spec_number(n, "rate", 0, 1000000000, &d->rate, f) < 0)
@@ -376,7 +364,7 @@ void rule_definition_fini(struct rule_definition *d)
 
 char *rule_definition_json(const struct rule_definition *d, bool for_log)
 {
-    struct yaml_node group = *d->node, kept[16], **link = &group.first;
+    struct yaml_node group = *d->node, kept[17], **link = &group.first;
     const struct yaml_node *unused;
     unsigned n = 0;
 
@@ -404,6 +392,20 @@ const char *rule_recent_part(const struct rule_definition *d)
         if (d->target[role].spec.has_recent_field)
             return "a template with fields of the envelope or of extra";
     return NULL;
+}
+
+const char *rule_newest_key(const struct rule_definition *d)
+{
+    for (unsigned i = 0; i < RULE_TARGETS_MAX; i++) {
+        if (d->target[i].is_there && d->target[i].spec.options->body.has_secret)
+            return "secret_body";
+    }
+    return yaml_child(d->node, "history") != NULL ? "history" : NULL;
+}
+
+bool rule_wants_risk(const struct rule_definition *d)
+{
+    return d->pattern != NULL && pattern_asks_for(d->pattern, "risk");
 }
 
 int rule_functions_check(const struct rule_definition *d, const struct config_rules *config,

@@ -43,6 +43,7 @@ struct rule_definition {
     uint32_t rate;  /* events a second; 0: no limit */
     uint32_t trace; /* one of so many successes is recorded; 0: none */
     bool dead_letters;
+    bool history; /* it also delivers backfills */
 };
 
 extern const char *const rule_role_names[TARGET_ROLES]; /* the keys: "target", ... */
@@ -62,6 +63,9 @@ char *rule_definition_json(const struct rule_definition *d, bool for_log);
 /* Names a part of it that nodes before peer version 7 cannot read, or returns NULL. */
 const char *rule_recent_part(const struct rule_definition *d);
 
+/* Names a key of it that nodes before PEER_VERSION_DEFAULTS cannot read, or returns NULL. */
+const char *rule_newest_key(const struct rule_definition *d);
+
 /* The target that stands for this function or resource of its flow, or NULL. */
 const struct rule_target *rule_task(const struct rule_definition *d, const char *name);
 
@@ -70,6 +74,9 @@ const struct rule_target *rule_task(const struct rule_definition *d, const char 
  * called. */
 int rule_functions_check(const struct rule_definition *d, const struct config_rules *config,
                          const char **ret_state, char error[TARGET_ERROR_BYTES]);
+
+/* Do its events get their risk scores? */
+bool rule_wants_risk(const struct rule_definition *d);
 
 /* Does one of its targets add events to the log? */
 bool rule_makes_events(const struct rule_definition *d);

@@ -188,7 +188,16 @@ static void on_answer(void *context, const char *failure)
         snprintf(e->failure, sizeof e->failure, "%s", failure);
 }
 
-static void on_late_keys(void *context) { ((struct execution *)context)->has_lacked_keys = true; }
+static void on_held(void *context, const char *failure)
+{
+    struct execution *x = context;
+
+    x->was_held = true;
+    if (failure == NULL)
+        return;
+    x->executor->counts.failures++;
+    snprintf(x->executor->failure, sizeof x->executor->failure, "%s", failure);
+}
 
 /* --- traces ----------------------------------------------------------------------------------- */
 
@@ -292,12 +301,12 @@ static void end(struct executor *e, struct execution *x, uint64_t now_ns)
         STAILQ_INSERT_TAIL(&e->ended, x, link);
 }
 
-/* If its time has run out after its own long wait for keys, that is not the event's fault. */
+/* If its time has run out after a wait for a function or for keys, the event is not at fault. */
 static bool begins_again(struct executor *e, struct execution *x, uint64_t now_ns)
 {
-    if (!x->has_lacked_keys || now_ns - x->started_ns < e->limit_ns)
+    if (!x->was_held || now_ns - x->started_ns < e->limit_ns)
         return false;
-    x->has_lacked_keys = false;
+    x->was_held = false;
     heap_remove(e, x);
     asl_free(x->asl);
     x->asl = NULL;
@@ -572,7 +581,7 @@ static int open_calls(struct executor *e)
                                          .stop = &r->stop,
                                          .role_wait = &e->role_wait,
                                          .on_answer = on_answer,
-                                         .on_late_keys = on_late_keys };
+                                         .on_held = on_held };
     int result = calls_open(&e->calls, &config);
 
     for (unsigned i = TARGET_ROLES; i < RULE_TARGETS_MAX && d->target[i].is_there && result == 0;

@@ -6,9 +6,10 @@
  *      +---- given up ---+--> on_failure --> dead letter
  *
  * Each target is tried as its retry and its breaker allow. While a breaker is open, the events wait
- * and use up no attempts, and the same holds while the target's library is missing. The events that
- * a target has confirmed go on at once, even if the attempt has failed. Only the others are sent
- * again, and their attempts are counted anew. Meanwhile, later events may pass them (overtake.c).
+ * and use up no attempts. The same holds while the target's library is missing, and in an outage
+ * unless the rule states its `attempts`. The events that a target has confirmed go on at once, even
+ * if the attempt has failed. Only the others are sent again, and their attempts are counted anew.
+ * Meanwhile, later events may pass them (overtake.c).
  *
  * If the target is a flow, the lane gets events whose executions have ended, and does the rest.
  *
@@ -19,6 +20,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -115,21 +117,36 @@ static bool wait_for_turn(struct lane *l, enum target_role role, size_t n, uint6
     return goes_on;
 }
 
+/* Is the attempt's failure one that uses none of `attempts`? With the lock. */
+static bool is_outage(const struct runner *r, enum target_role role, const struct item *first,
+                      const struct target_outcome *o)
+{
+    const bool others_pass = role == ROLE_TARGET && first->is_suspect &&
+                             first->last_successes != r->evidence[role].successes;
+
+    if (o->result != TARGET_FAILED || !r->definition.target[role].retry.waits_out_outages)
+        return false;
+    return o->blame == BLAME_OUTAGE || (o->blame == BLAME_GATEWAY && !others_pass);
+}
+
 /* Returns whether the breaker is to overlook the attempt's failure. With the lock. */
 static bool weigh_attempt(struct runner *r, const struct ending *end, struct item *const *item,
                           size_t n, bool progress, const struct target_outcome *o)
 {
+    const struct rule_target *t = &r->definition.target[end->role];
     struct evidence *v = &r->evidence[end->role];
     const bool failed = o->result == TARGET_FAILED, is_extra = end->turn != TURN_REGULAR;
     /* A failure_rate asks to spare a target that fails only now and then. A leader of release 0.3
-     * would erase the places of groups. */
-    const bool is_selective = failed && o->is_selective &&
-                              r->definition.target[end->role].breaker.share == 0 &&
+     * would erase the places of groups. With stated `attempts`, a gateway needs no test. */
+    const bool is_selective = failed && o->is_selective && t->breaker.share == 0 &&
+                              (o->blame != BLAME_GATEWAY || t->retry.waits_out_outages) &&
                               cluster_writes(r->host->config->cluster, PEER_VERSION_FINISH);
 
     assert(!is_selective || !progress);
+    v->is_out = is_outage(r, end->role, item[0], o);
     for (size_t i = 0; i < n && is_selective && end->role == ROLE_TARGET; i++) {
         item[i]->successes = item[i]->is_suspect ? item[i]->successes : v->successes;
+        item[i]->last_successes = v->successes;
         item[i]->is_suspect = true;
     }
     v->successes += progress;
@@ -139,8 +156,8 @@ static bool weigh_attempt(struct runner *r, const struct ending *end, struct ite
                     : is_selective && end->role == ROLE_TARGET && overtake_blames(r, item[0]);
 }
 
-static void tell_attempt(struct lane *l, const struct ending *end, struct item *const *item,
-                         size_t n, bool probe, bool progress, const struct target_outcome *o)
+static void tell_attempt(struct lane *l, struct ending *end, struct item *const *item, size_t n,
+                         bool probe, bool progress, const struct target_outcome *o)
 {
     struct runner *r = l->runner;
     const enum target_role role = end->role;
@@ -155,6 +172,7 @@ static void tell_attempt(struct lane *l, const struct ending *end, struct item *
         breaker_hold(&r->breaker[role], now_ns, o->retry_after_ms);
     if (failed && r->breaker[role].until_ns > now_ns)
         r->resumes_ns = clock_unix_ns() + (r->breaker[role].until_ns - now_ns);
+    end->met_outage = r->evidence[role].is_out;
     r->failing[role] = o->result != TARGET_DONE;
     r->counts.failures += failed;
     if (o->result != TARGET_DONE)
@@ -433,6 +451,18 @@ static int send_halves(struct lane *l, struct ending end, struct item **item, si
                       : send_batch(l, end, item + n / 2, n - n / 2, 0, cause);
 }
 
+/* Draws the pause behind so many failures. It stays short in an outage, whose end is not known. */
+static uint64_t next_attempt_ns(struct lane *l, const struct ending *end, uint32_t failures)
+{
+    const struct retry *retry = &l->runner->definition.target[end->role].retry;
+    const uint32_t outage_ms = MAX(RETRY_OUTAGE_MS_MAX, retry->interval_ms);
+    uint32_t ms;
+
+    l->random = l->random * 1664525u + 1013904223u;
+    ms = retry_delay_ms(retry, MAX(failures, 1), l->random);
+    return clock_monotonic_ns() + (end->met_outage ? MIN(ms, outage_ms) : ms) * NS_PER_MS;
+}
+
 /* Returns 0, a negative errno, or 1 if an early attempt has left events for their turn. */
 static int send_batch(struct lane *l, struct ending end, struct item **item, size_t n,
                       uint64_t more, const struct cause *cause)
@@ -452,7 +482,8 @@ static int send_batch(struct lane *l, struct ending end, struct item **item, siz
                           .stop = &r->stop };
     struct target_outcome o;
     uint64_t from_ns = 0;
-    uint32_t used = 0; /* attempts since the last one that has delivered an event */
+    uint32_t used = 0,
+             waited = 0; /* since an event was delivered: attempts, and those in outages */
 
     if (role == ROLE_TARGET && end.turn == TURN_REGULAR) {
         end.attempts = item[0]->early_batch != 0;
@@ -468,12 +499,12 @@ static int send_batch(struct lane *l, struct ending end, struct item **item, siz
         d.n -= (size_t)passed;
         if (d.n == 0)
             return 0;
-        used = delivered > 0 ? 0 : used + 1;
-        l->random = l->random * 1664525u + 1013904223u;
-        from_ns = clock_monotonic_ns() +
-                  retry_delay_ms(&target->retry, used > 0 ? used : 1, l->random) * NS_PER_MS;
-    } while (o.result == TARGET_FAILED && used < target->retry.attempts &&
-             end.turn == TURN_REGULAR);
+        used = delivered > 0 ? 0 : used + !end.met_outage;
+        waited = delivered > 0 ? 0 : waited + end.met_outage;
+        from_ns = next_attempt_ns(l, &end, end.met_outage ? waited : used);
+    } while (o.result == TARGET_FAILED &&
+             (end.turn == TURN_REGULAR ? used < target->retry.attempts
+                                       : end.turn == TURN_LAST && end.met_outage));
     if (o.result == TARGET_REFUSED && d.n > 1 && !target->spec.digest)
         return send_halves(l, end, item, d.n, cause);
     if (o.result == TARGET_FAILED && end.turn == TURN_EARLY) {

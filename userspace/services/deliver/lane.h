@@ -27,6 +27,7 @@ struct item {
     bool unanswered;             /* after the early attempt: see struct delivery */
     bool is_suspect;             /* ROLE_TARGET has failed it selectively, */
     uint32_t successes;          /* first when its evidence had so many */
+    uint32_t last_successes;     /* and last when it had so many */
     struct execution *execution; /* owned; NULL unless the target is a flow */
     uint8_t data[];
 };
@@ -40,6 +41,7 @@ struct ending {
         TURN_LAST,  /* one attempt for a part of a batch that has used up its own */
     } turn;
     bool failed;
+    bool met_outage; /* the last attempt has, and so it does not count */
     uint32_t attempts;
     uint64_t begun_ns, ended_ns; /* Unix */
     char error[TARGET_ERROR_BYTES];
@@ -65,7 +67,7 @@ struct execution {
     struct asl_execution *asl; /* while it runs */
     struct call_origin origin;
     struct history history;
-    bool has_errors, has_lacked_keys;
+    bool has_errors, was_held;
     uint32_t heap_at, told_steps;
     uint64_t started_ns, due_ns, tell_ns;
     struct execution *next_symbol, *follower, *last_follower;
@@ -117,6 +119,7 @@ struct evidence {
     uint32_t successes; /* attempts that have delivered an event */
     uint32_t misses;    /* since the last of them: failed attempts beyond those of `retry` */
     bool is_down;       /* the last attempt has failed, and not selectively */
+    bool is_out;        /* it has met an outage, for whose end its events wait */
 };
 
 struct runner {

@@ -22,7 +22,7 @@ static void begin_entry(struct recorder *r)
     r->low = UINT64_MAX;
     r->high = r->letter_rule = 0;
     r->has_parts = false;
-    head = (sluice_v1_RuleHead){ r->epoch, r->previous, r->token };
+    head = (sluice_v1_RuleHead){ r->epoch, r->previous, r->token, r->keeps_letters };
     rule_entry_begin(&r->entry, &head);
 }
 
@@ -172,9 +172,9 @@ uint64_t recorder_forget(struct recorder *r, uint64_t first_index,
     return n;
 }
 
-int recorder_end(struct recorder *r, bool always)
+int recorder_end(struct recorder *r)
 {
-    if (r->has_parts || always)
+    if (r->has_parts)
         commit_entry(r);
     return r->error;
 }

@@ -18,7 +18,8 @@ struct recorder {
     void *arg;
     const struct cluster_rules *rules;
     uint64_t epoch;
-    uint64_t token; /* of the last entry; a random number at first */
+    uint64_t token;     /* of the last entry; a random number at first */
+    bool keeps_letters; /* for RuleHead */
 
     /* Its own. */
     struct rule_entry entry;
@@ -42,8 +43,7 @@ void recorder_alarm(struct recorder *r, const sluice_v1_RuleAlarm *alarm);
 uint64_t recorder_forget(struct recorder *r, uint64_t first_index,
                          uint64_t (*lost)(void *arg, const sluice_v1_RuleLetterRow *row),
                          void *arg);
-/* Commits the rest; with `always`, also an empty entry, by which old dead letters expire. Returns 0
- * or -ESTALE. */
-int recorder_end(struct recorder *r, bool always);
+/* Commits the rest. Returns 0 or -ESTALE. */
+int recorder_end(struct recorder *r);
 
 #endif

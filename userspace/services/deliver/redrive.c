@@ -36,6 +36,8 @@ static int read_event(struct redrive *d, unsigned bit)
     if (e == 0)
         e = rule_event_find(&d->event, &record, payload, place_slot(place),
                             d->lane->runner->rule.name);
+    if (e == 0 && rule_wants_risk(&d->lane->runner->definition))
+        e = committed_add_risk(d->log, &record, payload, &d->event.out);
     if (e < 0)
         return e == -ENOENT ? 0 : e;
     d->item[bit] = item_make(&d->event.out, d->event.key, d->event.symbol_hash);

@@ -443,6 +443,13 @@ void runner_skipped(struct runner *r)
     pthread_mutex_unlock(&r->lock);
 }
 
+void runner_passed_backfill(struct runner *r, uint32_t events)
+{
+    pthread_mutex_lock(&r->lock);
+    r->counts.backfilled += events;
+    pthread_mutex_unlock(&r->lock);
+}
+
 /* A lane that waits for its target holds the rule's place back. The others' places keep the next
  * runner from repeating all that they have delivered since. */
 static void tell_lanes(const struct runner *r, uint64_t scanned, sluice_v1_RuleProgress *ret)
@@ -511,7 +518,8 @@ static void tell_health(const struct runner *r, sluice_v1_RuleHealth *ret)
     ret->resumes_ns = r->resumes_ns > clock_unix_ns() ? r->resumes_ns : 0;
     for (unsigned role = 0; role < TARGET_ROLES; role++) {
         /* A compensation is not tried again until another event fails. */
-        const bool counts = role != ROLE_ON_FAILURE || r->queued_bytes > 0;
+        const bool counts =
+            role != ROLE_ON_FAILURE || r->queued_bytes > 0 || r->evidence[role].is_out;
 
         ret->failing |= r->failing[role] && counts;
         if (ret->breaker == sluice_v1_RuleHealth_Breaker_CLOSED && counts)

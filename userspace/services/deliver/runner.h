@@ -94,6 +94,8 @@ bool runner_is_idle(struct runner *r);
 /* Counts that it has lost events to retention. The next error replaces a complaint, but not
  * this. */
 void runner_skipped(struct runner *r);
+/* So many matching events were loaded as history, and are not given. */
+void runner_passed_backfill(struct runner *r, uint32_t events);
 /* Says in the reports why it does not get on, or has lost events. */
 void runner_complain(struct runner *r, bool failing, const char *format, ...)
     __attribute__((format(printf, 3, 4)));

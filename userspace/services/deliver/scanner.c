@@ -8,18 +8,21 @@
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
 #include "base/clock.h"
 #include "base/report.h"
 #include "base/thread/thread.h"
+#include "cluster/wire/peer_frame.h"
 #include "pattern/pattern_set.h"
 #include "query/follow/committed.h"
 #include "query/follow/follower.h"
 
 #define SLICE_RECORDS 32u
-#define AGAIN_NS      NS_PER_S /* after the log could not be read */
+#define AGAIN_NS      NS_PER_S           /* after the log could not be read */
+#define BACKFILL_NS   (7 * RULES_DAY_NS) /* a younger event is none, however low skew.past_ms is */
 #define WORDS         (BLOCK_EVENTS_MAX / 64)
 
 /* Reads on at one place of the log. */
@@ -32,9 +35,11 @@ struct cursor {
 
 struct reader {
     struct runner *runner;
-    uint64_t next;     /* the record that it needs */
-    uint64_t place;    /* it has got its events before this one; see scan_record() */
-    uint64_t again_ns; /* it is not served before; 0: it has no trouble */
+    uint64_t next;       /* the record that it needs */
+    uint64_t place;      /* it has got its events before this one; see scan_record() */
+    uint64_t again_ns;   /* it is not served before; 0: it has no trouble */
+    uint64_t live_from;  /* backfills from this record on are passed over */
+    uint32_t backfilled; /* so many of the record at hand */
     bool wants_risk;
     bool is_served, has_matches, has_expired; /* by the record at hand */
 };
@@ -51,6 +56,7 @@ struct scanner {
     uint64_t slices;
     _Atomic uint64_t served_index; /* all readers have had the records up to this one */
     _Atomic bool is_told;          /* scanner_tell() */
+    uint64_t backfill_ns; /* the age of a backfill, for the record at hand; 0: not read yet */
     struct pattern_set *set;
     bool needs_enrichment; /* a pattern does */
     struct cursor cursor[SCANNER_CURSORS];
@@ -111,6 +117,45 @@ static void give_matches(struct scanner *s, const struct cursor *c, uint32_t i,
         put_off(r, "an event cannot be queued", -ENOMEM);
 }
 
+/* On the cluster thread. */
+static void read_backfill_age(void *arg)
+{
+    struct scanner *s = arg;
+
+    s->backfill_ns = MAX(BACKFILL_NS, store_settings(s->config->store)->skew_past_ms * NS_PER_MS);
+}
+
+/* The log does not say which events an operator has loaded as history. But only such a load can
+ * store an event that is older than skew.past_ms on its arrival. Until the upgrade is finished, no
+ * rule can ask for them with its key `history`, so all rules get them. */
+static bool is_backfill(struct scanner *s, const struct block_view *view, uint32_t slot)
+{
+    const uint64_t received_ns = view->header->receive_time_ns;
+    const uint64_t age_ns = received_ns - MIN(view->desc[slot].timestamp_ns, received_ns);
+
+    /* A rule's event keeps the timestamp of its original, and a reconciled one comes late. */
+    if (age_ns <= BACKFILL_NS || view->header->node == 0)
+        return false;
+    if (s->backfill_ns == 0) {
+        s->backfill_ns = UINT64_MAX;
+        if (cluster_writes(s->config->cluster, PEER_VERSION_DEFAULTS))
+            (void)cluster_call(s->config->cluster, read_backfill_age, s);
+    }
+    return age_ns > s->backfill_ns;
+}
+
+static void tell_backfill(struct reader *r)
+{
+    static struct report_limit limit;
+
+    report_every(&limit, 60 * NS_PER_S, REPORT_WARN, "rule_passes_backfill",
+                 "the rule %s passes over events that were loaded as history; its key `history: "
+                 "true` delivers them",
+                 runner_rule(r->runner)->name);
+    runner_passed_backfill(r->runner, r->backfilled);
+    r->backfilled = 0;
+}
+
 static void match_event(struct scanner *s, const struct cursor *c, const struct log_record *record,
                         const struct block_view *view, uint32_t slot)
 {
@@ -138,6 +183,10 @@ static void match_event(struct scanner *s, const struct cursor *c, const struct 
         r->has_expired |= r->is_served && expired;
         if (!r->is_served || expired)
             continue;
+        if (record->index >= r->live_from && is_backfill(s, view, slot)) {
+            r->backfilled++;
+            continue;
+        }
         if (!has_out)
             event_out_init(&s->out[slot], record, view, slot);
         has_out = true;
@@ -165,6 +214,7 @@ static void scan_events(struct scanner *s, const struct cursor *c)
     const struct log_record *record = &c->follower.record;
     const struct block_view *view = &c->follower.view;
 
+    s->backfill_ns = 0;
     for (uint32_t slot = 0; slot < view->header->events && s->patterns > 0; slot++) {
         const struct block_desc *d = &view->desc[slot];
 
@@ -176,6 +226,8 @@ static void scan_events(struct scanner *s, const struct cursor *c)
 
         if (r->has_expired)
             tell_expired(r, record->index);
+        if (r->backfilled > 0)
+            tell_backfill(r);
         if (r->has_matches)
             give_matches(s, c, i, view);
         if (r->is_served)
@@ -540,8 +592,10 @@ static int add_readers(struct scanner *s, struct runner *const *runner, uint32_t
                 .runner = runner[i],
                 .next = place_index(place),
                 .place = place,
+                /* An operator who rewinds a rule asks for the past. */
+                .live_from = d->history ? UINT64_MAX : runner_rule(runner[i])->placed,
                 .again_ns = 1, /* a complaint of the last start ends with the next record */
-                .wants_risk = d->pattern != NULL && pattern_asks_for(d->pattern, "risk"),
+                .wants_risk = rule_wants_risk(d),
             };
             wants_risk |= s->reader[s->n++].wants_risk;
         }

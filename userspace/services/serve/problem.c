@@ -57,6 +57,7 @@ static const struct kind {
     [PROBLEM_LATEST_UNSAVED] = { WARNING, "latest_unsaved", "overview", "sluice doctor" },
     [PROBLEM_ALARM] = { WARNING, "alarm_raised", "alarms", "sluice rule show " },
     [PROBLEM_RULE_FAILING] = { WARNING, "rule_failing", "rules", "sluice rule show " },
+    [PROBLEM_RULE_PAUSED] = { WARNING, "rule_paused", "rules", "sluice rule enable " },
     [PROBLEM_PROOFS] = { WARNING, "proofs", "audit", "sluice audit checkpoint" },
     [PROBLEM_ARCHIVE_FAILING] = { WARNING, "archive_failing", "archive", "sluice archive status" },
     [PROBLEM_TABLE_FAILING] = { WARNING, "table_failing", "archive", "sluice table status" },
@@ -133,7 +134,7 @@ static const bool is_healthy_with[PROBLEM_KINDS] = {
     [PROBLEM_LINK_SLOW] = true,         [PROBLEM_MEMORY_SHORT] = true,
     [PROBLEM_LATEST_UNSAVED] = true,    [PROBLEM_CAP_NEAR] = true,
     [PROBLEM_SPILL_DAMAGED] = true,     [PROBLEM_GROUP_UNREAD] = true,
-    [PROBLEM_GROUP_STUCK] = true,
+    [PROBLEM_GROUP_STUCK] = true,       [PROBLEM_RULE_PAUSED] = true,
 };
 
 /* A later release may list a code that this one does not know. */

@@ -191,8 +191,9 @@ int plan_make(struct plan *ret, const struct plan_facts *f)
             oldest_ns = s.first_ns;
             begun = true;
         }
-        p.next_ns =
-            f->letters != 0 && f->letters < s.next ? UINT64_MAX : kept_until_ns(f->settings, &s);
+        p.next_ns = kept_until_ns(f->settings, &s);
+        if (f->letters != 0 && f->letters < s.next && p.next_ns < s.last_ns + PLAN_LETTERS_NS)
+            p.next_ns = s.last_ns + PLAN_LETTERS_NS;
         if (s.is_away || (p.next_ns >= time_ns && room_wanted(&over, &gone) == PLAN_NOTHING)) {
             p.held_ns = s.first_ns;
             p.has_next = p.next_ns != UINT64_MAX;

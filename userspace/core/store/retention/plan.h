@@ -19,6 +19,8 @@
 
 #define PLAN_DISKS_MAX     16u
 #define PLAN_CLOCK_STEP_NS 3600000000000ull /* so often the log's time is found right again */
+/* However short the retention is, a segment with open dead letters stays for 14 days. */
+#define PLAN_LETTERS_NS (14 * 86400000000000ull)
 
 struct plan_segment {
     uint64_t first, next; /* its records */
@@ -44,7 +46,7 @@ struct plan_facts {
     uint64_t begun_ns;     /* then: since when any type expires; 0: not known */
     uint64_t record_ns;    /* of its last record */
     uint64_t unix_ns;      /* the cluster's time */
-    uint64_t letters;      /* dead letters keep the records from here on from aging; 0: none */
+    uint64_t letters;      /* dead letters need the records from here on; 0: none */
     uint64_t hold;         /* consumers need the records from here on; 0: none */
     uint64_t log_bytes;    /* of this node's segments */
     uint64_t unused_bytes; /* of log_bytes: the free room in the last segment */

@@ -171,6 +171,7 @@ void rule_counts_add(sluice_v1_RuleCounts *to, const sluice_v1_RuleCounts *from)
     to->redriven += from->redriven;
     to->skips += from->skips;
     to->caught += from->caught;
+    to->backfilled += from->backfilled;
     to->executions_started += from->executions_started;
     to->executions_succeeded += from->executions_succeeded;
     to->executions_failed += from->executions_failed;
@@ -349,6 +350,7 @@ static uint64_t change_rule(struct cluster_rules *t, const struct log_record *r,
         return id;
     }
     rule->enabled = c->kind == KIND(SET) ? !c->disabled : c->kind == KIND(ENABLE);
+    rule->restored = rule->restored && c->kind == KIND(SET) && !rule->enabled;
     rule->alarm = (sluice_v1_RuleAlarm)sluice_v1_RuleAlarm_init_zero;
     if (c->place != 0 || (rule->place == 0 && rule->enabled)) {
         rule->place = c->place != 0 ? c->place : place_make(r->index + 1, 0);
@@ -376,6 +378,14 @@ static uint64_t apply_change(struct cluster_rules *t, const struct log_record *r
             redrive_letters(t, &part->letters, rate);
     }
     return 0;
+}
+
+void rules_pause_restored(struct cluster_rules *t)
+{
+    for (sluice_v1_RuleState *rule = t->rule; rule < t->rule + t->n; rule++) {
+        rule->restored = rule->restored || rule->enabled;
+        rule->enabled = false;
+    }
 }
 
 /* --- the leader's progress -------------------------------------------------------------------- */
@@ -452,7 +462,8 @@ static void apply_progress(struct cluster_rules *t, const struct log_record *r, 
     }
 }
 
-/* A clock that jumps ahead takes at most one day from the life of dead letters. */
+/* Up to release 0.8, dead letters expire by this clock, so it runs for the entries that such a node
+ * may apply. A clock that jumps ahead takes at most one day from their life. */
 static void advance_clock(sluice_v1_RuleTable *t, uint64_t record_ns)
 {
     const uint64_t passed = record_ns > t->record_ns ? record_ns - t->record_ns : 0;
@@ -482,7 +493,8 @@ bool rules_apply(struct cluster_rules *t, const struct log_record *r, const void
             return true;
         deleted = changes ? apply_change(t, r, head.previous, &w, &part) : 0;
     } else if (head.previous == t->table.progress_index && t->table.change_index != 0) {
-        advance_clock(&t->table, r->time_ns);
+        if (!head.keeps_letters)
+            advance_clock(&t->table, r->time_ns);
         t->table.progress_index = r->index;
         t->table.token = head.token;
         apply_progress(t, r, &w, &part);

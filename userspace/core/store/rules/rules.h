@@ -24,7 +24,7 @@
 #define RULE_NAME_MAX         (sizeof((sluice_v1_RuleState *)0)->name - 1)
 #define RULE_DEFINITION_BYTES sizeof((sluice_v1_RuleChange *)0)->definition /* with its NUL */
 #define RULES_DAY_NS          86400000000000ull
-#define RULES_LETTER_DAYS     14u
+#define RULES_LETTER_DAYS     14u /* by RuleTable.clock_ns, while that runs */
 #define RULES_ROW_LETTERS     64u
 #define RULES_GROUP_ENTRIES   256u /* see RuleLink */
 
@@ -38,6 +38,9 @@ const char *rule_change_name(sluice_v1_RuleChange_Kind kind);
 /* Applies a committed LOG_RULES. Returns true if it was about a format (formats.h). */
 bool rules_apply(struct cluster_rules *t, const struct log_record *r, const void *payload);
 
+/* Disables the rules that are enabled, for a copied log that begins a cluster. */
+void rules_pause_restored(struct cluster_rules *t);
+
 void rules_copy(struct cluster_rules *to, const struct cluster_rules *from);
 
 /* NULL: there is none. */
@@ -50,8 +53,8 @@ const char *rules_definition(const struct cluster_rules *t, const sluice_v1_Rule
 uint32_t rules_row_from(const struct cluster_rules *t, uint64_t rule, uint64_t number);
 /* The number of a rule's open dead letters; ret_redriving may be NULL. */
 uint64_t rules_letters(const struct cluster_rules *t, uint64_t rule, uint64_t *ret_redriving);
-/* The number for a rule's next letter. Each day begins a new row, because a row stays as long as
- * its last letter. */
+/* The number for a rule's next letter. Each day of the table's clock begins a new row, because a
+ * row stays as long as its last letter. */
 uint64_t rules_letter_number(const struct cluster_rules *t, const sluice_v1_RuleState *rule);
 /* The lowest index that open dead letters need; 0: there are none. */
 uint64_t rules_oldest_letter(const struct cluster_rules *t);

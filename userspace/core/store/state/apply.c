@@ -102,6 +102,12 @@ static int apply_genesis(struct store *s, const struct log_record *r, const void
 }
 
 /* Every node forgets the events below the beginning at this entry. */
+static void tell_rules(struct store *s)
+{
+    if (s->config.on_rules != NULL)
+        s->config.on_rules(s->config.arg);
+}
+
 static int apply_begins(struct store *s, const struct log_record *r, const void *payload)
 {
     pb_istream_t in = pb_istream_from_buffer(payload, r->payload_bytes);
@@ -113,6 +119,10 @@ static int apply_begins(struct store *s, const struct log_record *r, const void 
     dedupe_commit(s->dedupe, r->index);
     dedupe_forget(s->dedupe, b.index);
     dedupe_lose(s->dedupe, b.lost, s->event_ns_max ?: UINT64_MAX);
+    if (b.pauses_rules && r->index > s->loaded_index) {
+        rules_pause_restored(s->rules);
+        tell_rules(s);
+    }
     expiry_set_beginning(&s->expiry, &b);
     if (b.keeps_all && r->index > s->loaded_index) {
         settings_keep_all(&s->settings);
@@ -122,12 +132,6 @@ static int apply_begins(struct store *s, const struct log_record *r, const void 
 }
 
 /* --- struct cluster_app ----------------------------------------------------------------------- */
-
-static void tell_rules(struct store *s)
-{
-    if (s->config.on_rules != NULL)
-        s->config.on_rules(s->config.arg);
-}
 
 static void tell_late(struct store *s)
 {

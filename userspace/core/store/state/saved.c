@@ -200,6 +200,8 @@ int saved_fold(void *arg, struct cluster_checkpoint *c, const struct log_record 
     (void)arg;
     c->message.event_ns_max = saved_event_ns_max(c->message.event_ns_max, r, payload);
     gaps_apply(&c->gaps, NULL, r, payload);
+    if (r->type == LOG_BEGINS && c->message.begins.pauses_rules)
+        rules_pause_restored(&c->rules);
     if (r->type == LOG_SETTING)
         return fold_setting(c, r, payload);
     if (r->type == LOG_GENESIS || (r->type == LOG_BEGINS && c->message.begins.keeps_all))

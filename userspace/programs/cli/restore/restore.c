@@ -399,6 +399,7 @@ static int print(const struct restore *o, const struct log_copied *r)
                o->bucket.log.since > 1 ? "was not asked for older ones" : "has no older ones");
     if (o->bucket.log.chain.n > 0)
         print_bucket(o, r);
+    puts("its rules, flows and alarms start paused; `sluice rule enable --restored` resumes them");
     puts("if a consumer group has read from an earlier restore that this one replaces, rebuild "
          "its results");
     printf("digest %s%s\n", digest, o->verify ? ", verified" : "");

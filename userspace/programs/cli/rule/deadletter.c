@@ -19,7 +19,7 @@ static const char about[] =
     "sluice deadletter SUBCOMMAND [options]\n"
     "\n"
     "Manages dead letters: events that a rule failed to deliver and no longer\n"
-    "retries. A dead letter is kept for 14 days.\n";
+    "retries. A dead letter stays as long as its event.\n";
 
 static const char examples[] = "Examples:\n"
                                "  sluice deadletter list --rule store\n"
@@ -147,13 +147,13 @@ int rule_confirm_drop(const struct cli_options *o, const sluice_v1_RuleRequest *
     r.dry_run = r.force = false;
     rc = rule_ask(o, &r, &a);
     if (rc == CLI_REFUSED && !dry_run) /* letters that cannot be read can still be dropped */
-        return confirm(yes, CONFIRM_GOES_ON, "It is not known which dead letters this drops.");
+        return confirm(yes, CONFIRM_NEEDS_YES, "It is not known which dead letters this drops.");
     if (rc != CLI_OK || a.steps == 0)
         return rc;
     snprintf(what, sizeof what, "This %s %s. Their events stay in the log.",
              dry_run ? "would drop" : "drops",
              confirm_amount(amount, a.steps, "dead letter", "given up", g.from_ns, g.to_ns));
-    return confirm(yes || dry_run, CONFIRM_GOES_ON, what);
+    return confirm(yes || dry_run, CONFIRM_NEEDS_YES, what);
 }
 
 static int mark(struct letters_options *o, sluice_v1_RuleRequest_Kind kind, const char *done)
@@ -201,8 +201,7 @@ static const struct letters_command {
     { { .name = "list",
         .args = { 0, 0, "no argument" },
         .summary = "lists the dead letters",
-        .about = "Lists the dead letters, oldest first, each with its rule and error. A dead\n"
-                 "letter expires after 14 days.\n",
+        .about = "Lists the dead letters, oldest first, each with its rule and error.\n",
         .options = "rule|where|limit",
         .examples = "  sluice deadletter list --rule store\n" },
       list },
@@ -237,7 +236,7 @@ static const struct letters_command {
         .summary = "permanently discards dead letters",
         .about = "Discards dead letters, so that they can never be redriven. Their events stay\n"
                  "in the log. Select them by an ingestion id, --rule or --where, or give --all.\n"
-                 "Without a terminal, the command does not ask for confirmation.\n",
+                 "Without a terminal, the command needs --yes.\n",
         .options = "rule|where|all|dry-run|yes",
         .examples = "  sluice deadletter drop --rule store --dry-run\n",
         .exits = SUBCOMMAND_EXITS("the event ID has no dead letter") },

@@ -31,7 +31,7 @@ struct rule_options {
     const char *key[RULE_KEYS];
     const char *file, *from, *to, *zone;
     uint32_t samples;
-    bool dry_run, force, yes;
+    bool dry_run, force, yes, restored;
     bool only_tries; /* so the rule needs no target */
 };
 

@@ -174,7 +174,43 @@ static int change(const struct rule_options *o, sluice_v1_RuleRequest_Kind kind,
     return rc;
 }
 
-int rule_enable(const struct rule_options *o) { return change(o, KIND(ENABLE), "enabled"); }
+struct paused {
+    char name[CLUSTER_RULES_MAX][RULE_NAME_MAX + 1];
+    size_t n;
+};
+
+static int note_paused(void *arg, const sluice_v1_RuleListed *rule)
+{
+    struct paused *p = arg;
+
+    if (rule->state.restored && p->n < CLUSTER_RULES_MAX)
+        strcpy(p->name[p->n++], rule->state.name);
+    return CLI_OK;
+}
+
+static int enable_restored(const struct rule_options *o)
+{
+    struct paused *p = cli_alloc(sizeof *p);
+    struct rule_options one = *o;
+    int rc = rule_each(&o->common, note_paused, p);
+
+    for (size_t i = 0; i < p->n && rc == CLI_OK; i++) {
+        one.name = p->name[i];
+        rc = change(&one, KIND(ENABLE), "enabled");
+    }
+    if (rc == CLI_OK && p->n == 0 && !o->common.json)
+        puts("no rule is paused");
+    free(p);
+    return rc;
+}
+
+int rule_enable(const struct rule_options *o)
+{
+    if ((o->name != NULL) == o->restored)
+        return cli_usage("enable takes the name of one rule, or --restored");
+    return o->restored ? enable_restored(o) : change(o, KIND(ENABLE), "enabled");
+}
+
 int rule_disable(const struct rule_options *o) { return change(o, KIND(DISABLE), "disabled"); }
 
 int rule_delete(const struct rule_options *o)

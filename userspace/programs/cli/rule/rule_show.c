@@ -141,6 +141,9 @@ static int show(void *arg, const sluice_v1_RuleListed *l)
         printf("lost events   %" PRIu64
                " times, retention removed events before the rule had delivered them\n",
                r->counts.skips);
+    if (r->counts.backfilled > 0)
+        printf("passed over   %" PRIu64 " events that were loaded as history\n",
+               r->counts.backfilled);
     printf("dead letters  %" PRIu64 "; %" PRIu64 " are being redriven\n", l->letters, l->redriving);
     if (r->health.error_ns != 0)
         printf("last error    %s: %s\n", cli_time(time, r->health.error_ns), r->health.error);

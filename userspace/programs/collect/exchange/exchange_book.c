@@ -25,8 +25,8 @@
 #include "query/index/format/fields.h"
 
 #define WAITING_BYTES_MAX (1u << 20)
-/* An older snapshot gets a new stamp. So the daily renewal stores each book anew, before the shortest
- * retention removes its last snapshot. */
+/* An older snapshot gets a new stamp. So the daily renewal stores each book anew, before the
+ * shortest retention removes its last snapshot. */
 #define DORMANT_NS        (12 * 3600 * NS_PER_S)
 #define DORMANT_QUIETS    6u /* its book is expected to pause for so many times quiet_ms */
 #define MINUTE_NS         (60 * NS_PER_S)

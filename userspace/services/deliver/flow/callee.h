@@ -20,10 +20,12 @@ struct call {
     const struct call_origin *origin; /* is valid until then */
     struct key128 key;
     uint64_t timeout_ns;
-    uint64_t last_ns;  /* monotonic: a little after the end of its execution's time */
-    uint64_t since_ns; /* monotonic: when it was queued, and then when it was sent */
+    uint64_t last_ns;   /* monotonic: a little after the end of its execution's time */
+    uint64_t since_ns;  /* monotonic: when it was queued, and then when it was sent */
+    uint64_t failed_ns; /* monotonic: when it has last failed and was kept; 0: never */
+    uint32_t doubts;    /* such failures that its payload may have caused */
     uint32_t attempt;
-    bool is_sent, is_probe, asynchronous;
+    bool is_sent, is_resting, is_probe, asynchronous;
     size_t bytes;
     char payload[];
 };
@@ -48,6 +50,9 @@ struct callee {
     struct function_counts *counts;
     TAILQ_ENTRY(callee) link;
     TAILQ_HEAD(, call) queue;
+    TAILQ_HEAD(, call)
+    resting;       /* kept after a failure, the oldest first; they return to the queue */
+    uint32_t kept; /* calls that have been kept, and have not ended yet */
     uint32_t sent; /* and not ended yet */
     struct breaker breaker;
     uint64_t answered_ns, swept_ns;          /* monotonic */
@@ -61,7 +66,7 @@ struct callee {
 void calls_add(struct calls *c, struct callee *callee);
 /* For has_room(): notes whether calls have to wait for the keys of a role. */
 void callee_tell_keys(struct callee *c, bool has_keys);
-/* Answers a call that was sent, and frees it. */
+/* Takes a call that was sent. Answers and frees it, or keeps it to send it again. */
 void call_end(struct call *call, const struct function_answer *answer);
 
 /* Both are for the budget, which may be NULL. A first connection is always there. */

@@ -19,6 +19,8 @@
 #define GRACE_NS    NS_PER_S          /* an execution's own timeout comes before that of its call */
 #define HANG_NS     (5 * NS_PER_S)
 #define KEYS_NS     (500 * NS_PER_MS) /* keys that come sooner are never late */
+#define REST_NS     NS_PER_S /* before a kept call is sent again; the breaker adds longer pauses */
+#define DOUBTS_MAX  3u       /* failures of a call that its payload may have caused */
 
 TAILQ_HEAD(callees, callee);
 
@@ -50,7 +52,16 @@ void connection_give_back(struct connection_budget *b)
 static void call_free(struct call *call)
 {
     call->callee->calls->bytes -= sizeof *call + call->bytes;
+    call->callee->kept -= call->failed_ns != 0;
     free(call);
+}
+
+static const char *describe(char ret[TARGET_ERROR_BYTES], const char *name,
+                            const struct function_answer *a)
+{
+    snprintf(ret, TARGET_ERROR_BYTES, "%.64s: %s: %.*s", name, a->error, (int)a->bytes, a->body);
+    utf8_make_plain(ret);
+    return ret;
 }
 
 static void answer(struct calls *c, const char *name, struct asl_call *asl,
@@ -59,14 +70,10 @@ static void answer(struct calls *c, const char *name, struct asl_call *asl,
     char failure[TARGET_ERROR_BYTES];
 
     function_answer_give(a, asl);
-    if (a->result != FUNCTION_RETURNED) {
-        snprintf(failure, sizeof failure, "%.64s: %s: %.*s", name, a->error, (int)a->bytes,
-                 a->body);
-        utf8_make_plain(failure);
-    }
     c->has_answered = true;
     if (c->config.on_answer != NULL)
-        c->config.on_answer(origin->context, a->result != FUNCTION_RETURNED ? failure : NULL);
+        c->config.on_answer(origin->context,
+                            a->result != FUNCTION_RETURNED ? describe(failure, name, a) : NULL);
 }
 
 /* A few events that a function cannot deal with fail in a row, when they time out or are retried
@@ -77,8 +84,8 @@ static bool is_own_fault(const struct call *call, const struct function_answer *
 
     if (strcmp(a->error, "States.Timeout") == 0 && answered_ns > call->since_ns)
         return true;
-    return call->attempt > 1 && answered_ns != 0 && a->retry_after_ms == 0 &&
-           strcmp(a->error, FUNCTION_CLIENT_ERROR) != 0;
+    return (call->attempt > 1 || call->failed_ns != 0) && answered_ns != 0 &&
+           a->retry_after_ms == 0 && strcmp(a->error, FUNCTION_CLIENT_ERROR) != 0;
 }
 
 static void count(const struct call *call, const struct function_answer *a, uint64_t now_ns)
@@ -90,6 +97,34 @@ static void count(const struct call *call, const struct function_answer *a, uint
     c->count[FUNCTION_ERRORS] += a->result != FUNCTION_RETURNED;
     c->sum_us += (now_ns - call->since_ns) / NS_PER_US;
     c->durations[rule_duration_bucket(now_ns - call->since_ns)]++;
+}
+
+static bool is_left_to_us(const struct call *call, const char *error)
+{
+    return call->callee->calls->config.on_held != NULL && !asl_call_handles(call->asl, error);
+}
+
+/* Keeps a failed call for a later try, if an outage may be the cause. Returns whether it has. */
+static bool keep(struct call *call, const struct function_answer *a, uint64_t now_ns)
+{
+    struct callee *to = call->callee;
+    const bool others_pass = call->failed_ns != 0 && to->answered_ns > call->failed_ns;
+    char failure[TARGET_ERROR_BYTES];
+
+    if (a->result != FUNCTION_FAILED || a->blame == BLAME_EVENT || call->asl == NULL ||
+        !is_left_to_us(call, a->error))
+        return false;
+    call->doubts += a->blame == BLAME_CUT || (a->blame == BLAME_GATEWAY && others_pass);
+    if (call->doubts == DOUBTS_MAX)
+        return false;
+    to->kept += call->failed_ns == 0;
+    call->failed_ns = call->since_ns = now_ns;
+    call->is_sent = false;
+    call->is_resting = true;
+    TAILQ_INSERT_TAIL(&to->resting, call, link);
+    to->calls->waiting++;
+    to->calls->config.on_held(call->origin->context, describe(failure, to->name, a));
+    return true;
 }
 
 void call_end(struct call *call, const struct function_answer *a)
@@ -113,6 +148,8 @@ void call_end(struct call *call, const struct function_answer *a)
     }
     if (!failed && call->since_ns > to->answered_ns)
         to->answered_ns = call->since_ns;
+    if (keep(call, a, now_ns))
+        return;
     if (call->asl != NULL)
         answer(to->calls, to->name, call->asl, call->origin, a);
     call_free(call);
@@ -142,12 +179,16 @@ static bool keys_were_late(const struct call *call)
 static void dequeue(struct call *call)
 {
     if (keys_were_late(call))
-        call->callee->calls->config.on_late_keys(call->origin->context);
-    TAILQ_REMOVE(&call->callee->queue, call, link);
+        call->callee->calls->config.on_held(call->origin->context, NULL);
+    if (call->is_resting)
+        TAILQ_REMOVE(&call->callee->resting, call, link);
+    else
+        TAILQ_REMOVE(&call->callee->queue, call, link);
     call->callee->calls->waiting--;
 }
 
-/* Fails the calls that a breaker has held for their whole time limit. */
+/* Fails the calls that a breaker has held for their whole time limit, if their state machine has
+ * asked for that error. The others go on waiting. */
 static void sweep(struct callee *to, uint64_t now_ns)
 {
     const struct function_answer late =
@@ -157,7 +198,10 @@ static void sweep(struct callee *to, uint64_t now_ns)
     to->swept_ns = now_ns;
     for (struct call *call = TAILQ_FIRST(&to->queue), *next; call != NULL; call = next) {
         next = TAILQ_NEXT(call, link);
-        if (call->since_ns + call->timeout_ns > now_ns)
+        if (to->calls->config.on_held != NULL)
+            to->calls->config.on_held(call->origin->context, NULL);
+        if (call->since_ns + call->timeout_ns > now_ns || call->failed_ns != 0 ||
+            is_left_to_us(call, late.error))
             continue;
         dequeue(call);
         answer(to->calls, to->name, call->asl, call->origin, &late);
@@ -170,7 +214,7 @@ static struct call *probe_of(struct callee *to)
 {
     struct call *call = TAILQ_FIRST(&to->queue);
 
-    while (call != NULL && call->attempt > 1)
+    while (call != NULL && (call->attempt > 1 || call->failed_ns != 0))
         call = TAILQ_NEXT(call, link);
     return call != NULL ? call : TAILQ_FIRST(&to->queue);
 }
@@ -181,6 +225,12 @@ static bool send_due(struct callee *to)
     struct call *call;
     bool has_sent = false;
 
+    while ((call = TAILQ_FIRST(&to->resting)) != NULL &&
+           call->failed_ns + REST_NS <= clock_monotonic_ns()) {
+        TAILQ_REMOVE(&to->resting, call, link);
+        call->is_resting = false;
+        TAILQ_INSERT_TAIL(&to->queue, call, link);
+    }
     while ((call = TAILQ_FIRST(&to->queue)) != NULL && to->driver->has_room(to)) {
         const uint64_t now_ns = clock_monotonic_ns();
         bool is_probe;
@@ -241,6 +291,7 @@ void calls_add(struct calls *c, struct callee *callee)
     callee->calls = c;
     callee->counts = function_counts_of(callee->name);
     TAILQ_INIT(&callee->queue);
+    TAILQ_INIT(&callee->resting);
     TAILQ_INSERT_TAIL(&c->all, callee, link);
     c->callees++;
 }
@@ -249,7 +300,7 @@ static void close_idle(struct calls *c)
 {
     for (struct callee *to = TAILQ_FIRST(&c->all), *next; to != NULL; to = next) {
         next = TAILQ_NEXT(to, link);
-        if (to->is_target || to->sent > 0 || !TAILQ_EMPTY(&to->queue))
+        if (to->is_target || to->sent > 0 || to->kept > 0 || !TAILQ_EMPTY(&to->queue))
             continue;
         TAILQ_REMOVE(&c->all, to, link);
         to->driver->close(to);
@@ -372,7 +423,7 @@ struct calls_health calls_health(const struct calls *c)
     struct calls_health h = { .hanging = NULL };
 
     for (const struct callee *to = TAILQ_FIRST(&c->all); to != NULL; to = TAILQ_NEXT(to, link)) {
-        h.failing |= to->failing;
+        h.failing |= to->failing || to->kept > 0;
         if (hangs(to, now_ns))
             h.hanging = to->name;
         if (h.breaker == sluice_v1_RuleHealth_Breaker_CLOSED)

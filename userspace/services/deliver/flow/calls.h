@@ -3,8 +3,10 @@
  *
  * Each function has a queue, a limit of calls at a time, and a circuit breaker. A call's time limit
  * begins when it is sent, so a busy function causes no timeouts. While a breaker is open, its calls
- * wait, but no longer than their time limit. A call that is cancelled after it was sent runs to its
- * end, but hardly beyond its execution's time, and its answer is dropped.
+ * wait, but no longer than their time limit if the state machine handles States.Timeout. A call
+ * that meets an outage is kept and sent again, unless the state machine handles its error. A call
+ * that is cancelled after it was sent runs to its end, but hardly beyond its execution's time, and
+ * its answer is dropped.
  *
  * Thread:  one.
  * Memory:  a copy of each call's payload, and for each connection the longest answer.
@@ -37,8 +39,9 @@ struct calls_config {
     /* A call of this execution has been answered, so asl_run() is due. failure: a sentence, or
      * NULL. It must not use the calls. May be NULL. */
     void (*on_answer)(void *context, const char *failure);
-    /* With role_wait: a call has waited for keys for most of its execution's remaining time. */
-    void (*on_late_keys)(void *context);
+    /* An outage, a breaker or the keys of a role have cost this execution time. failure: a sentence
+     * if a call has failed and is kept, or NULL. If on_held is NULL, no call is kept. */
+    void (*on_held)(void *context, const char *failure);
 };
 
 /* An execution, as its calls see it. */
@@ -52,7 +55,7 @@ struct call_origin {
 
 /* Of all functions together. */
 struct calls_health {
-    bool failing;        /* the last call of a function has not reached it */
+    bool failing;        /* the last call of a function has not reached it, or one is kept */
     const char *hanging; /* the name of one whose calls hang, until the next call; or NULL */
     sluice_v1_RuleHealth_Breaker breaker;
     uint64_t resumes_ns; /* monotonic: until then, the calls of a function are held; or 0 */

@@ -8,6 +8,7 @@
 #define SLUICE_DELIVER_FLOW_FUNCTION_ANSWER_H
 
 #include "deliver/flow/language/asl.h"
+#include "deliver/target/retry.h"
 
 #define FUNCTION_ERROR_BYTES  80u
 #define FUNCTION_CLIENT_ERROR "Lambda.SdkClientException" /* no answer has come */
@@ -19,6 +20,7 @@ struct function_answer {
         FUNCTION_REFUSED, /* it works, but not with this call */
         FUNCTION_FAILED,  /* it was not reached, or does not work; its breaker counts that */
     } result;
+    enum blame blame;                 /* FUNCTION_FAILED */
     char error[FUNCTION_ERROR_BYTES]; /* the name, unless it has returned */
     const char *body;                 /* borrowed: the result, or the cause */
     size_t bytes;
@@ -34,7 +36,8 @@ struct function_reply {
 };
 
 struct function_answer function_answer_read(const struct function_reply *r);
-/* Of a call that has got no answer. Borrows the sentence. */
+/* Of a call that has got no answer, which is an outage unless the caller sets its blame. Borrows
+ * the sentence. */
 struct function_answer function_answer_lost(const char *error, const char *sentence);
 void function_answer_give(const struct function_answer *a, struct asl_call *call);
 

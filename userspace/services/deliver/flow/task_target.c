@@ -59,7 +59,7 @@ static void deliver(struct sender *s, struct deliverings *batch)
     for (x = STAILQ_FIRST(batch); x != NULL; x = STAILQ_NEXT(x, link)) {
         d.event[d.n++] = x->event;
         d.timeout_ns = x->call->timeout_ns < d.timeout_ns ? x->call->timeout_ns : d.timeout_ns;
-        d.unanswered |= x->call->attempt > 1;
+        d.unanswered |= x->call->attempt > 1 || x->call->failed_ns != 0;
     }
     target_send(s->target, &d, &outcome);
     for (x = STAILQ_FIRST(batch); x != NULL; x = STAILQ_NEXT(x, link)) {
@@ -180,6 +180,7 @@ void task_target_collect(struct task_target *t)
         a.result = result == TARGET_DONE      ? FUNCTION_RETURNED
                    : result == TARGET_REFUSED ? FUNCTION_REFUSED
                                               : FUNCTION_FAILED;
+        a.blame = x->outcome.blame;
         a.retry_after_ms = x->outcome.retry_after_ms;
         next = STAILQ_NEXT(x, link);
         call_end(x->call, &a);

@@ -22,6 +22,7 @@ enum field {
     FIELD_ERROR,
     FIELD_ATTEMPTS,
     FIELD_COUNT,
+    FIELD_SECRET,
     FIELD_EVENT,
     FIELD_MEMBER,
     FIELD_ATTRIBUTE,
@@ -30,7 +31,8 @@ enum field {
     FIELD_NONE,     /* the author's own text */
 };
 
-static const char *const field_name[] = { "rule", "key", "error", "attempts", "count", "event" };
+static const char *const field_name[] = { "rule",  "key",    "error", "attempts",
+                                          "count", "secret", "event" };
 
 struct template_part {
     enum field field;
@@ -217,6 +219,7 @@ int template_read(struct template *ret, const struct yaml_node *n, enum template
         if (field_read(&ret->part[ret->parts], n, open + 2, close, f) < 0)
             return -EINVAL;
         ret->is_recent |= is_recent(&ret->part[ret->parts]);
+        ret->has_secret |= ret->part[ret->parts].field == FIELD_SECRET;
         ret->of_event |= ret->part[ret->parts++].field >= FIELD_EVENT;
         at = close + 2;
     }
@@ -416,6 +419,8 @@ static struct value value_of(const struct template_part *p, const struct templat
         return text_of(VALUE_TEXT, v->key);
     case FIELD_ERROR:
         return text_of(VALUE_TEXT, v->error);
+    case FIELD_SECRET:
+        return text_of(VALUE_TEXT, v->secret);
     case FIELD_ATTEMPTS:
     case FIELD_COUNT:
         buffer_print(v->scratch, "%" PRIu64, p->field == FIELD_COUNT ? v->count : v->attempts);

@@ -35,8 +35,9 @@ struct template
     struct template_part *part; /* NULL: there is no template */
     uint32_t parts;
     enum template_context context;
-    bool of_event;  /* a field comes from the event */
-    bool is_recent; /* one comes from its envelope or Event.extra, which earlier releases lack */
+    bool of_event;   /* a field comes from the event */
+    bool has_secret; /* one is {{secret}} */
+    bool is_recent;  /* one comes from its envelope or Event.extra, which earlier releases lack */
 };
 
 struct template_values {
@@ -44,7 +45,7 @@ struct template_values {
     enum event_shape shape;   /* of {{event}} */
     struct json_slice result; /* of a flow; if there is one, it is {{event}} */
     const char *rule, *key;
-    const char *error; /* may be NULL */
+    const char *error, *secret; /* may be NULL */
     unsigned attempts;
     uint64_t count;         /* of the events in the delivery */
     struct buffer *scratch; /* for the renderer's own use */

@@ -150,6 +150,7 @@ bool attempt_look(struct target *t, struct delivery *d, size_t i)
         .rule = t->rule,
         .key = attempt_key(t->key, e->key),
         .error = error_of(t, d),
+        .secret = t->secret[SECRET_BODY].at,
         .attempts = t->role == ROLE_ON_FAILURE ? d->attempts : d->attempt,
         .count = d->n + d->more,
         .scratch = &t->scratch,

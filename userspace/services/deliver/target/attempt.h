@@ -45,7 +45,8 @@ struct target {
     struct buffer scratch, extra;
 };
 
-/* Ends the attempt as TARGET_FAILED. Returns -EIO. */
+/* Ends the attempt as TARGET_FAILED. That is an outage, unless the kind sets ret->blame. Returns
+ * -EIO. */
 int attempt_fail(struct target_outcome *ret, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 /* The same, because it is too late or nobody waits. `whom` has not answered. */

@@ -308,6 +308,10 @@ static int reports_take(struct target *t, const struct delivery *d, struct targe
         return -EIO;
     if (k->refusal == RD_KAFKA_RESP_ERR__INCONSISTENT)
         return attempt_fail(ret, "Kafka has not confirmed every event");
+    if (k->refusal == RD_KAFKA_RESP_ERR_INVALID_MSG ||
+        k->refusal == RD_KAFKA_RESP_ERR_POLICY_VIOLATION ||
+        k->refusal == RD_KAFKA_RESP_ERR_INVALID_TIMESTAMP)
+        ret->blame = BLAME_EVENT;
     if (k->refusal != 0)
         return attempt_fail(ret, "Kafka: %s", lib.rd_kafka_err2str(k->refusal));
     if (k->why[0] != '\0')

@@ -35,7 +35,7 @@ struct mail {
     char ehlo[HOST_NAME_BYTES]; /* empty: this machine's own name */
     size_t sent;
     uint64_t deadline_ns;
-    bool is_sent; /* libcurl has read the end of the message */
+    _Atomic bool is_sent; /* libcurl has read the end of the message */
     int result;
     long status;                   /* of the server's last reply */
     char said[TARGET_ERROR_BYTES]; /* its text */
@@ -352,6 +352,9 @@ static void mail_send(struct target *t, struct delivery *d, struct target_outcom
         attempt_give_up(ret, d, "the mail server");
     else
         attempt_fail(ret, "too many earlier attempts still wait for the mail server");
+    /* A reply of 4xx asks for a later attempt. But the message itself may make a server hang. */
+    if (m->is_sent && (e != 0 || m->status < 400))
+        ret->blame = BLAME_EVENT;
     errand_leave(&m->errand);
 }
 

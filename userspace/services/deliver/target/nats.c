@@ -27,6 +27,7 @@
 #define INBOX_BYTES       64u
 #define SYMBOL_SLOTS      4096u /* symbols that share a slot only wait for each other */
 #define WRITE_MS_MAX      10000
+#define ASK_MS            1000 /* for JetStream's list of streams */
 /* libnats 3.4 leaves out a signature whose first byte is 0, so the server refuses one login by key
  * in 256. Each connection has another nonce, and four in a row fail once in 2^32. */
 #define KEY_LOGINS 4u
@@ -48,7 +49,7 @@
     F(natsOptions_SetServers) F(natsOptions_SetTimeout) F(natsOptions_SetToken) \
     F(natsOptions_SetUserCredentialsFromFiles) F(natsOptions_SetUserInfo) \
     F(natsOptions_SetWriteDeadline) F(natsStatus_GetText) F(natsSubscription_Destroy) \
-    F(natsSubscription_NextMsg) F(nats_GetLastError)
+    F(natsSubscription_NextMsg) F(nats_GetLastError) F(natsConnection_RequestString)
 static struct { FUNCTIONS(LIBRARY_POINTER) } lib;
 /* clang-format on */
 
@@ -77,6 +78,8 @@ struct publishing {
     uint64_t timeout_ns;
     uint32_t logins; /* how many may be tried */
     bool in_order;
+    bool has_event_subjects; /* fields of the event are in the subject */
+    bool lacks_stream;       /* nobody has listened to a message */
     struct target_outcome outcome;
     bool slot_waits[SYMBOL_SLOTS]; /* its last message is neither stored nor refused */
     size_t n, waiting;
@@ -132,6 +135,8 @@ static void answer_judge(struct publishing *p, struct message *m, natsMsg *answe
         attempt_fail(&p->outcome, "NATS: the answer is not from a stream");
     else
         m->is_stored = true;
+    if (!m->is_stored && json_integer_value(json_object_get(error, "code")) / 100 == 4)
+        p->outcome.blame = BLAME_EVENT;
     json_decref(json);
     m->waits = false;
     p->waiting--;
@@ -155,6 +160,7 @@ static int answer_take(struct publishing *p)
 
     if (s == NATS_NO_RESPONDERS || (s == NATS_OK && lib.natsMsg_IsNoResponders(answer))) {
         attempt_fail(&p->outcome, "NATS: no stream takes the subject");
+        p->lacks_stream = true;
         p->waiting--; /* libnats does not say which message it is, so its slot goes on waiting */
     } else if (s == NATS_OK) {
         const char *dot = strrchr(lib.natsMsg_GetSubject(answer), '.');
@@ -166,6 +172,7 @@ static int answer_take(struct publishing *p)
         e = attempt_fail(&p->outcome, "NATS: %s", lib.natsStatus_GetText(s));
     } else if (lib.natsConnection_GetLastError(p->link.connection, &words) == NATS_NOT_PERMITTED) {
         e = attempt_fail(&p->outcome, "NATS: this user may not use the subject or an inbox");
+        p->outcome.blame = p->has_event_subjects ? BLAME_EVENT : BLAME_OUTAGE;
     }
     lib.natsMsg_Destroy(answer);
     return e;
@@ -194,6 +201,39 @@ static int message_publish(struct publishing *p, struct message *m)
     return 0;
 }
 
+/* Nobody listens while a stream is down, but also if no stream covers the subject that an event has
+ * made. Only a working JetStream answers which streams cover the first unanswered subject. */
+static bool is_uncovered(const struct publishing *p)
+{
+    const struct message *m = p->message;
+    natsMsg *answer = NULL;
+    json_t *json;
+    char *question;
+    bool has_none = false;
+
+    while (m < p->message + p->n && !m->waits)
+        m++;
+    if (m == p->message + p->n)
+        return false;
+    json = json_pack("{s:s}", "subject", lib.natsMsg_GetSubject(m->msg));
+    question = json_dumps(json, JSON_COMPACT);
+    json_decref(json);
+    if (question != NULL &&
+        lib.natsConnection_RequestString(&answer, p->link.connection, "$JS.API.STREAM.NAMES",
+                                         question, ASK_MS) == NATS_OK) {
+        json = json_loadb(lib.natsMsg_GetData(answer), (size_t)lib.natsMsg_GetDataLength(answer), 0,
+                          0);
+        const json_t *total = json_object_get(json, "total");
+
+        has_none = json_object_get(json, "error") == NULL && json_is_integer(total) &&
+                   json_integer_value(total) == 0;
+        json_decref(json);
+    }
+    lib.natsMsg_Destroy(answer);
+    free(question);
+    return has_none;
+}
+
 static void publishing_work(struct errand *errand)
 {
     struct publishing *p = (struct publishing *)errand;
@@ -203,6 +243,8 @@ static void publishing_work(struct errand *errand)
         e = message_publish(p, &p->message[i]);
     while (p->waiting > 0 && e == 0)
         e = answer_take(p);
+    if (e == 0 && p->lacks_stream && p->has_event_subjects && is_uncovered(p))
+        p->outcome.blame = BLAME_EVENT;
     if (p->outcome.result != TARGET_DONE || e < 0) {
         errand_answer(errand);
         link_close(&p->link);
@@ -361,6 +403,7 @@ static int publishing_make(struct target *t, struct delivery *d, struct publishi
     p->timeout_ns = d->timeout_ns;
     p->logins = t->o->secret[SECRET_CREDS] || t->o->secret[SECRET_NKEY] ? KEY_LOGINS : 1;
     p->in_order = t->o->in_order;
+    p->has_event_subjects = t->o->subject.of_event;
     p->first = p->link.numbered;
     if (p->link.connection == NULL && (s = options_make(t, d, p)) != NATS_OK)
         return attempt_fail(ret, "NATS: %s", nats_words(s));

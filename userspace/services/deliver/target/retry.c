@@ -10,6 +10,15 @@
 
 #define STATE(name) sluice_v1_RuleHealth_Breaker_##name
 
+enum blame blame_of_status(long status, bool has_retry_after)
+{
+    if (status == 401 || status == 408 || status == 429 || status == 503)
+        return BLAME_OUTAGE;
+    if (status == 502 || status == 504)
+        return BLAME_GATEWAY;
+    return has_retry_after && status >= 500 ? BLAME_OUTAGE : BLAME_EVENT;
+}
+
 uint32_t retry_delay_ms(const struct retry *r, uint32_t failed, uint32_t random)
 {
     double ms;

@@ -18,11 +18,26 @@
 #define RETRY_AFTER_MS_MAX 86400000u /* a target that asks for a longer pause gets this one */
 #define BREAKER_WINDOW_MAX 64u
 
+#define RETRY_OUTAGE_MS_MAX                                                                        \
+    30000u /* between two attempts in an outage, unless `interval` is longer */
+
+/* What a failed attempt says about its cause. */
+enum blame {
+    BLAME_OUTAGE,  /* the target cannot be reached, or takes no events now */
+    BLAME_GATEWAY, /* a proxy has had no answer: an outage, unless other events get through */
+    BLAME_CUT,     /* the target has got the events, and has closed the connection */
+    BLAME_EVENT,   /* these events may fail however often they are sent */
+};
+
+/* Of an HTTP status that is no success. */
+enum blame blame_of_status(long status, bool has_retry_after);
+
 struct retry {
     uint32_t attempts; /* the first one included */
     uint32_t timeout_ms, interval_ms, delay_ms_max;
     double backoff;
     bool jitter;
+    bool waits_out_outages; /* the rule states no `attempts`, so an outage uses none */
 };
 
 /* The pause behind so many failed attempts. With jitter it lies between 0 and that, by `random`. */

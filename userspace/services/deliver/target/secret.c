@@ -84,7 +84,7 @@ int secret_read(struct buffer *ret, const struct config_rules *config, const cha
     buffer_reset(ret);
     if (config->secrets_dir[0] == '\0')
         return text_fail(error, TARGET_ERROR_BYTES, -EACCES,
-                         "the secret %s needs rules.secrets_dir", name);
+                         "the secret \"%s\" needs rules.secrets_dir", name);
     /* Links are followed: the directory is the operator's, and Kubernetes makes secrets so. */
     fd = open(secret_path(path, config, name), O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     const int code = fd < 0 && errno == EACCES ? -EPERM : -EACCES;
@@ -97,7 +97,7 @@ int secret_read(struct buffer *ret, const struct config_rules *config, const cha
     if (why == NULL)
         return 0;
     return text_fail(error, TARGET_ERROR_BYTES, code,
-                     "the secret %s in rules.secrets_dir cannot be used: %s", name, why);
+                     "the secret \"%s\" in rules.secrets_dir cannot be used: %s", name, why);
 }
 
 void secret_fini(struct buffer *b)

@@ -3,7 +3,8 @@
  *
  * Thread:  any; no state.
  * Errors:  -EACCES with a sentence, which has the secret's name and never its bytes. It is
- *          -EPERM if the file's permissions keep this user from reading it.
+ *          -EPERM if the file's permissions keep this user from reading it. The name is in quotes,
+ *          which keeps it out of the audit trail: an author may have written the secret itself.
  */
 #ifndef SLUICE_DELIVER_TARGET_SECRET_H
 #define SLUICE_DELIVER_TARGET_SECRET_H
@@ -27,6 +28,7 @@ enum secret {
     SECRET_NKEY,
     SECRET_TOKEN,
     SECRET_PATH,
+    SECRET_BODY,
     SECRET_HEADER, /* the first of SECRET_HEADERS_MAX */
     SECRETS = SECRET_HEADER + SECRET_HEADERS_MAX,
 };

@@ -215,6 +215,8 @@ static int steps_send(struct target *t, struct delivery *d, unsigned type, bool 
     d->deadline_ns = made.deadline_ns;
     if (result < 0)
         ret->result = TARGET_FAILED;
+    if (result == -EBADMSG)
+        ret->blame = BLAME_EVENT;
     return result < 0 ? -EIO : 0;
 }
 

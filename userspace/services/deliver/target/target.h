@@ -19,6 +19,7 @@
 #include "base/hash.h"
 #include "config/config.h"
 #include "config/spec.h"
+#include "deliver/target/retry.h"
 #include "event/event_json.h"
 
 #define TARGET_ERROR_BYTES   192u
@@ -120,6 +121,7 @@ enum target_result {
 
 struct target_outcome {
     enum target_result result;
+    enum blame blame;        /* TARGET_FAILED */
     bool is_selective;       /* TARGET_FAILED: it may well take other events; see overtake.c */
     uint32_t retry_after_ms; /* TARGET_FAILED: the target asks for this pause; 0: for none */
     char error[TARGET_ERROR_BYTES]; /* unless TARGET_DONE: UTF-8 without control characters */

@@ -19,6 +19,8 @@
 #define URL_BYTES    2048u
 #define HOUR_MS      3600000u
 
+#define SECRET_FIELD_FAULT "{{secret}} is for the body of a webhook that has secret_body"
+
 /* One definition while it is read. `at` is the value of the key that names its kind. */
 struct reading {
     struct target_spec *spec;
@@ -127,9 +129,16 @@ static int secret_name_read(struct reading *r, const struct yaml_node *n, enum s
 static int secrets_read(struct reading *r)
 {
     static const char *const key[SECRET_HEADER] = {
-        [SECRET_CA] = "ca",          [SECRET_CERT] = "cert",   [SECRET_KEY] = "key",
-        [SECRET_SIGNING] = "secret", [SECRET_CREDS] = "creds", [SECRET_PASSWORD] = "password",
-        [SECRET_NKEY] = "nkey",      [SECRET_TOKEN] = "token", [SECRET_PATH] = "secret_path",
+        [SECRET_CA] = "ca",
+        [SECRET_CERT] = "cert",
+        [SECRET_KEY] = "key",
+        [SECRET_SIGNING] = "secret",
+        [SECRET_CREDS] = "creds",
+        [SECRET_PASSWORD] = "password",
+        [SECRET_NKEY] = "nkey",
+        [SECRET_TOKEN] = "token",
+        [SECRET_PATH] = "secret_path",
+        [SECRET_BODY] = "secret_body",
     };
 
     for (enum secret i = 0; i < SECRET_HEADER; i++)
@@ -148,6 +157,8 @@ static int template_of(struct reading *r, const char *key, enum template_context
     const int e = has(r, key) ? template_read(ret, yaml_child(r->group, key), context, r->f) : 0;
 
     r->spec->has_recent_field |= ret->is_recent;
+    if (e == 0 && ret->has_secret && !has(r, "secret_body"))
+        return refuse(r, key, SECRET_FIELD_FAULT);
     return e;
 }
 
@@ -194,6 +205,8 @@ static int named_read(struct reading *r, const char *key, enum template_context 
         if (e < 0)
             return e;
         r->spec->has_recent_field |= named->value.is_recent;
+        if (named->value.has_secret)
+            return spec_fault(r->f, n, SECRET_FIELD_FAULT);
         if (context == TEMPLATE_HEADER && named->value.of_event && r->spec->batch > 1)
             return spec_fault(r->f, n, "a header can have an event's fields only with batch: 1");
     }
@@ -269,6 +282,8 @@ static int webhook_read(struct reading *r)
         return e;
     if (r->o->body.context == TEMPLATE_FORM && r->spec->batch > 1)
         return refuse(r, "batch", "a form has one event, so it needs batch: 1");
+    if (has(r, "secret_body") && !r->o->body.has_secret)
+        return refuse(r, "secret_body", "secret_body needs a body with {{secret}}");
     return secret_headers_read(r);
 }
 
@@ -495,7 +510,7 @@ static const struct kind {
 } kinds[TARGET_KINDS] = {
     [TARGET_WEBHOOK] = { webhook_read, 1, 0,
                          KEYS("webhook", "format", BODY_KEYS, "headers", "secret", "token",
-                              "secret_headers", "secret_path", TLS_KEYS) },
+                              "secret_headers", "secret_path", "secret_body", TLS_KEYS) },
     [TARGET_MAIL] = { mail_read, 20, 30000,
                       KEYS("mail", "from", "to", "subject", "body", "user", "password", "tls",
                            "ehlo", TLS_KEYS) },

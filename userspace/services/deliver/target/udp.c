@@ -167,7 +167,10 @@ static int receipt_judge(struct target *t, struct delivery *d, const struct rece
     }
     if (explained >= receipt->refused)
         return outgoing_judge(t, d, &u->outgoing, first, n, ret);
-    return n > 1 ? -EMSGSIZE : attempt_fail(ret, "the other cluster refuses without a reason");
+    if (n > 1)
+        return -EMSGSIZE;
+    ret->blame = BLAME_EVENT;
+    return attempt_fail(ret, "the other cluster refuses without a reason");
 }
 
 static int datagrams_send(struct target *t, struct delivery *d, struct target_outcome *ret)

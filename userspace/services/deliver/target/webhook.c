@@ -168,8 +168,9 @@ static void status_judge(const struct transfer *x, const struct delivery *d, lon
                  : refuses && *said != '\0' ? ": "
                                             : "",
                  refuses ? said : "");
-    ret->is_selective = !refuses && pause_s == 0 && status > 401 && status <= 500 &&
-                        status != 408 && status != 409 && status != 429;
+    ret->blame = blame_of_status(status, pause_s > 0);
+    ret->is_selective = !refuses && pause_s == 0 && ret->blame != BLAME_OUTAGE && status != 409 &&
+                        ((status >= 400 && status <= 500) || ret->blame == BLAME_GATEWAY);
     if (refuses)
         ret->result = TARGET_REFUSED;
     else
@@ -196,6 +197,8 @@ static void webhook_send(struct target *t, struct delivery *d, struct target_out
     r.body_bytes = t->out.bytes;
     e = transfer_http(&w->transfer, &r);
     d->unanswered |= r.sent > 1 || is_unanswered(&w->transfer, r.status);
+    if (r.sent > 0)
+        ret->blame = e == -ETIMEDOUT ? BLAME_EVENT : BLAME_CUT;
     /* The status counts even if the rest of the answer is cut or too long. */
     if (r.status >= 200)
         status_judge(&w->transfer, d, r.status, said, ret);

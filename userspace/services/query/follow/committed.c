@@ -13,6 +13,7 @@
 #include "cluster/failover/orphan.h"
 #include "cluster/freshness.h"
 #include "cluster/read/recent.h"
+#include "query/index/risk/follow.h"
 #include "query/index/scores.h"
 #include "query/index/summary.h"
 #include "store/state/positions.h"
@@ -540,6 +541,21 @@ static int source_risk(void *arg, uint64_t index, struct risk **ret)
         c->scores = scores_hold(*ret);
         c->scores_until_ns = clock_monotonic_ns() + SCORES_KEPT_NS;
     }
+    return e;
+}
+
+int committed_add_risk(struct committed *c, const struct log_record *record, const void *payload,
+                       struct event_out *event)
+{
+    struct risk_follow scores = { .risk = NULL };
+    int e;
+
+    if (record->type != LOG_EVENTS)
+        return 0;
+    e = source_risk(c, record->index, &scores.risk) ?: risk_follow_take(&scores, record, payload);
+    if (e == 0)
+        risk_follow_add(&scores, event);
+    risk_close(scores.risk);
     return e;
 }
 

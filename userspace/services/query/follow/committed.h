@@ -42,6 +42,11 @@ void committed_rest(struct committed *c);
 int committed_get(struct committed *c, uint64_t index, struct log_record *ret,
                   const void **ret_payload);
 
+/* Adds its risk score to an event of the record that committed_get() has just read. Returns 0 or an
+ * error of query/index/scores.h. */
+int committed_add_risk(struct committed *c, const struct log_record *record, const void *payload,
+                       struct event_out *event);
+
 /* The first record that the log took at that time or later (record.time_ns); one above the commit
  * index if there is none yet. */
 int committed_since(struct committed *c, uint64_t time_ns, uint64_t *ret_index);

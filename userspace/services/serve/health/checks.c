@@ -295,6 +295,10 @@ void problems_check_rule(const struct problem_sink *to, const sluice_v1_RuleStat
     if (letters > 0)
         problem_say(to, PROBLEM_DEAD_LETTERS, r->name, "the %s %s has %" PRIu64 " dead letter%s",
                     what, r->name, letters, plural(letters));
+    if (r->restored)
+        problem_say(to, PROBLEM_RULE_PAUSED, r->name,
+                    "the %s %s is paused since a restore; `sluice rule enable %s` resumes it", what,
+                    r->name, r->name);
     if (!r->enabled)
         return;
     if (r->alarm.state == sluice_v1_RuleAlarm_State_ALARM)

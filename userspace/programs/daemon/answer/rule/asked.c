@@ -99,6 +99,9 @@ int asked_event(struct asked *a, uint64_t place)
         type_name = a->type_name;
     else if (e == 0 && (alarm = rules_find_id(&a->rules, a->event.key.lo)) != NULL)
         e = rule_event_find(&a->event, &record, payload, place_slot(place), alarm->name);
+    if (e == 0 && a->wants_risk &&
+        (e = committed_add_risk(a->log, &record, payload, &a->event.out)) < 0)
+        return asked_refuse(a, e, "the risk scores are not known now: %s", tiers_strerror(e));
     if (e == 0)
         e = event_view_init(&a->view, out->event, out->event_bytes, out->enrichment,
                             out->enrichment_bytes, type_name);
@@ -175,7 +178,7 @@ int64_t asked_commit(struct asked *a, const struct rule_entry *entry)
 
 void asked_begin_entry(struct asked *a, sluice_v1_RuleChange *change, struct rule_entry *ret)
 {
-    const sluice_v1_RuleHead head = { a->epoch, a->rules.table.change_index, 0 };
+    const sluice_v1_RuleHead head = { .epoch = a->epoch, .previous = a->rules.table.change_index };
     bool ok;
 
     memcpy(change->name, a->request->name, sizeof change->name);

@@ -27,6 +27,7 @@ struct asked {
     struct committed *log;              /* NULL: not needed yet */
     struct rule_definition *definition; /* of each rule; NULL: not needed yet */
     const char *(*type_name)(unsigned type);
+    bool wants_risk; /* asked_event() adds the score */
     struct rule_event event;
     struct event_view view;
     struct cluster_rules rules;

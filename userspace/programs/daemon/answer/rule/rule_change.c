@@ -10,6 +10,7 @@
 #include "base/distance.h"
 #include "cluster/wire/peer_frame.h"
 #include "daemon/answer/rule/asked.h"
+#include "deliver/credentials.h"
 #include "store/rules/unfinished.h"
 
 #define CHANGE(name) sluice_v1_RuleChange_Kind_##name
@@ -67,7 +68,24 @@ static int check_targets(struct asked *a, const struct rule_definition *d)
                                 "type.%s NUMBER` makes it, with a number from 64 to 127",
                                 d->name, d->target[i].name, s->log_type, s->log_type);
     }
-    return check_members(a, d->name, PEER_VERSION_FLOWS, "", rule_recent_part(d));
+    return check_members(a, d->name, PEER_VERSION_FLOWS, "", rule_recent_part(d))
+               ?: check_members(a, d->name, PEER_VERSION_DEFAULTS, "the key ", rule_newest_key(d));
+}
+
+/* rule: the one that d replaces, or NULL. */
+static int check_credentials(struct asked *a, const struct rule_definition *d,
+                             const sluice_v1_RuleState *rule)
+{
+    struct rule_definition stored = { .name = NULL };
+    char why[TARGET_ERROR_BYTES];
+    struct text_fault f;
+    const bool has_stored =
+        rule != NULL && rule_definition_parse(&stored, rules_definition(&a->rules, rule),
+                                              rule->definition_bytes, &f) == 0;
+    const int e = credentials_find(d, has_stored ? &stored : NULL, why);
+
+    rule_definition_fini(&stored);
+    return e < 0 ? asked_refuse(a, e, "%s: %s", d->name, why) : 0;
 }
 
 #define TYPO_DISTANCE 2u
@@ -225,6 +243,8 @@ static int make_set(struct asked *a, const sluice_v1_RuleState *rule, sluice_v1_
         e = asked_refuse(a, -EINVAL, "%s is %s: delete it first", rule->name,
                          rule->is_alarm ? "an alarm" : "no alarm");
     if (e == 0)
+        e = check_credentials(a, &kept, rule);
+    if (e == 0)
         e = check_targets(a, &kept);
     if (e == 0)
         e = check_functions(a, &kept);
@@ -286,7 +306,7 @@ static int make_change(struct asked *a, sluice_v1_RuleChange *c)
             a, -EBUSY, "%s has dead letters: redrive or drop them first, or delete it with --force",
             r->name);
     if (r->kind == KIND(ENABLE) || r->kind == KIND(DISABLE))
-        a->answer.unchanged = rule->enabled == (r->kind == KIND(ENABLE));
+        a->answer.unchanged = rule->enabled == (r->kind == KIND(ENABLE)) && !rule->restored;
     if (r->kind == KIND(DISABLE))
         e = check_repeats(a, rule, true);
     if (r->kind == KIND(ENABLE) || r->kind == KIND(SET))

@@ -34,8 +34,6 @@ static int read_choice(struct asked *a, struct choice *c)
     if (e == -EINVAL)
         return asked_refuse(a, e, "the pattern, line %u, column %u: %.400s", f.line, f.column,
                             f.sentence);
-    if (e == 0 && pattern_asks_for(c->pattern, "risk"))
-        return asked_refuse(a, -EINVAL, "dead letters have no risk score");
     return e;
 }
 
@@ -78,6 +76,11 @@ static int choose(struct asked *a, struct choice *c, const sluice_v1_RuleLetterR
         *bits = 0;
     if (*bits == 0 || (!lists && c->pattern == NULL && c->place == 0 && row->oldest >= begins))
         return 0;
+    if (a->definition == NULL && (e = asked_definitions(a)) < 0)
+        return e;
+    a->wants_risk =
+        (c->pattern != NULL && pattern_asks_for(c->pattern, "risk")) ||
+        rule_wants_risk(&a->definition[rules_find_id(&a->rules, row->rule) - a->rules.rule]);
     e = letters_read(&c->letters, a->log, begins, row, *bits);
     if (e < 0)
         return asked_refuse(a, e, "dead letters cannot be read: %s", strerror(-e));

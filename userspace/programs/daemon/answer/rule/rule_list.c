@@ -26,6 +26,7 @@ static void keep_public(sluice_v1_RuleListed *l)
 
     *r = (sluice_v1_RuleState){ .enabled = all.enabled,
                                 .is_alarm = all.is_alarm,
+                                .restored = all.restored,
                                 .place = place_make(place_index(all.place), 0),
                                 .has_counts = true,
                                 .counts = all.counts,

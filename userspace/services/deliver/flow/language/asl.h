@@ -169,6 +169,10 @@ const struct asl_outcome *asl_outcome(const struct asl_execution *x);
 /* At any time; it cancels the calls that are open. It takes NULL. */
 void asl_free(struct asl_execution *x);
 
+/* Would a Retry or Catch of the call's state, or of one around it, deal with this error? The name
+ * needs no escapes in JSON. */
+bool asl_call_handles(const struct asl_call *call, const char *error);
+
 /* Each call gets one of these four answers, unless it is cancelled. They copy their arguments and
  * run nothing, so asl_run() is due afterwards. */
 

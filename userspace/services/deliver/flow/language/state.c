@@ -3,6 +3,7 @@
  */
 #include <assert.h>
 #include <math.h>
+#include <stdio.h>
 #include <xxhash.h>
 
 #include "base/clock.h"
@@ -336,9 +337,8 @@ static void enter(struct asl_turn *t)
 /* --- errors ----------------------------------------------------------------------------------- */
 
 /* As on AWS, nothing handles States.Runtime, and States.TaskFailed stands for all but a timeout. */
-static bool handles(struct asl_turn *t, struct asl_text errors, struct asl_text quoted)
+static bool names(struct asl_text errors, struct asl_text quoted)
 {
-    t->e.work += errors.bytes;
     if (asl_same(quoted, ASL_TEXT("\"" ASL_RUNTIME "\"")))
         return false;
     for (struct asl_entry entry = { .whole = errors }; asl_entry_next(&entry);) {
@@ -346,6 +346,31 @@ static bool handles(struct asl_turn *t, struct asl_text errors, struct asl_text 
             (asl_same(entry.value, ASL_TEXT("\"States.TaskFailed\"")) &&
              !asl_same(quoted, ASL_TEXT("\"" ASL_TIMEOUT "\""))))
             return true;
+    }
+    return false;
+}
+
+static bool handles(struct asl_turn *t, struct asl_text errors, struct asl_text quoted)
+{
+    t->e.work += errors.bytes;
+    return names(errors, quoted);
+}
+
+bool asl_call_handles(const struct asl_call *call, const char *error)
+{
+    char text[ASL_ERROR_BYTES_MAX + 3];
+    const struct asl_text quoted = { text, (size_t)snprintf(text, sizeof text, "\"%.*s\"",
+                                                            (int)ASL_ERROR_BYTES_MAX, error) };
+
+    for (const struct asl_branch *b = (const struct asl_branch *)call; b != NULL; b = b->parent) {
+        for (uint32_t i = 0; i < b->state->retriers; i++) {
+            if (names(b->state->retrier[i].errors, quoted))
+                return true;
+        }
+        for (const struct asl_transition *c = b->state->catchers; c != NULL; c = c->next) {
+            if (names(c->errors, quoted))
+                return true;
+        }
     }
     return false;
 }

@@ -8,7 +8,7 @@ export function alarms(view) {
     /** @type {{ alarms: Rule[], note: string }} */
     const answer = await view.json('/alarms')
     return [answer.note && note(answer.note), table(answer.alarms, 'There are no alarms. "sluice rule set NAME --alarm" makes one.', [
-      ['Name', r => link(make('b', {}, r.name), 'rules', { name: r.name })], ['State', r => badge(r.enabled ? r.alarm?.state ?? r.state : 'disabled')],
+      ['Name', r => link(make('b', {}, r.name), 'rules', { name: r.name })], ['State', r => badge(r.enabled ? r.alarm?.state ?? r.state : r.state)],
       ['Time (UTC)', r => moment(r.alarm?.time), 'whole'], ['Condition', r => r.alarm?.summary, 'text'], ['Target', r => r.target], ['Last error', r => r.error, 'text']])]
   })
 }
