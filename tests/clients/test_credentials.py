@@ -67,6 +67,17 @@ def test_a_wrong_credential_is_named(programs: Programs, node: Node, valid: Cred
     assert not list(node.tail())
 
 
+def test_a_token_file_may_have_comments(programs: Programs, node: Node, valid: Credentials) -> None:
+    token, saved = valid.client["token_file"].read_text().strip(), valid.client["token_file"].with_name("saved")
+    saved.write_bytes(f"\ufeff# the desk's token\r\n// since May\r\n\r\n  {token}\t# keep it secret\r\n".encode())
+
+    def scenario(p: Program) -> None:
+        for open_client in p.open_producer, p.open_consumer:
+            open_client(addresses=addresses(node), **{**valid.client, "token_file": saved})
+        p.round_trip()
+    programs.run(scenario)
+
+
 def test_a_missing_certificate_is_named(programs: Programs, node: Node, valid: Credentials) -> None:
     options = {"addresses": addresses(node), "ca": valid.client["ca"], "token_file": valid.client["token_file"]}
     programs.run(lambda p: expect_one_error(p, options, "Auth", "(needs a client|wants a) certificate"), without=("c",))
