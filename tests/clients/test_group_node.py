@@ -1,6 +1,5 @@
 """test_group_node.py - consumer groups at one node: stalls, the operator's commands, old data and bad input."""
 import json
-import re
 import shutil
 import socket
 from collections.abc import Iterator
@@ -13,7 +12,7 @@ import releases
 from adapters import ClientError
 from example_rig import Example
 from group_rig import SHARES, Feed, Fleet, Member, blocked
-from programs_rig import Program, Programs, addresses, ids, single_node
+from programs_rig import Program, Programs, addresses, fails, ids, single_node
 from sluice_cluster import Cluster
 from sluice_node import BIN, Node, wait_until
 from tcp_relay import Relay
@@ -146,7 +145,7 @@ def test_another_pattern_or_number_of_shares_is_refused(programs: Programs, node
         fleet.check()
 
 
-def test_the_warning_of_a_new_pattern_leads_back_to_the_skipped_events(programs: Programs, node: Node) -> None:
+def test_a_stopped_group_refuses_a_pattern_that_would_skip_its_events(programs: Programs, node: Node) -> None:
     feed, other = Feed([node]), Feed([node])
     with Fleet(programs.pools, feed) as fleet:
         fleet.join()
@@ -156,15 +155,7 @@ def test_the_warning_of_a_new_pattern_leads_back_to_the_skipped_events(programs:
         wait_until_released(node)
         feed.store(50)
         other.store(1)
-        for group in fleet.groups:
-            for adapter in fleet.adapters.values():
-                adapter.log.clear()
-            mistaken = group.join(pattern=json.dumps({"source": [other.source]}))
-            wait_until(mistaken.ids, "the member has passed the group's trades")
-            advice = wait_until(lambda: re.search(r"seek NAME --to (\S+)`", "".join(mistaken.adapter.log)), group.name)
-            group.members.pop().leave()
-            wait_until_released(node)
-            node.cli("subscription", "seek", group.name, "--to", advice[1])
+        expect_refusal(fleet.join(pattern=json.dumps({"source": [other.source]})), "subscription seek NAME --to ")
         fleet.join()
         fleet.check()
 
@@ -205,6 +196,52 @@ def test_a_restore_tells_running_members_what_to_undo(programs: Programs, tmp_pa
         feed.store(50)
         assert len(feed.log()) == 100
         fleet.check()
+
+
+def test_a_restarted_fixed_consumer_is_told_of_a_restore(programs: Programs, tmp_path: Path) -> None:
+    def back_up() -> None:
+        wait_until_released(node)
+        node.cli("backup", str(tmp_path / "backup"), "--config", node.config)
+
+    def restore() -> None:
+        node.stop()
+        shutil.rmtree(node.data)
+        node.cli("restore", "--from", str(tmp_path / "backup"), "--to", node.data)
+        node.start()
+
+    def send(p: Program) -> list[dict]:
+        trades = p.trades(5)
+        p.open_producer(addresses=addresses([node]))
+        assert p.producer.call("send", events=trades)["failed"] == []
+        p.close(p.producer)
+        return trades
+
+    def consume(p: Program, *sent: list[dict] | None) -> None:
+        """Starts with only the name. None stands for a rollback."""
+        consumer = p.open_consumer(addresses=addresses([node]), wait=True)
+        for trades in sent:
+            if trades is None:
+                with fails("Rollback"):
+                    consumer.call("read")
+                continue
+            got: list[dict] = []
+            while len(got) < len(trades):
+                got += consumer.call("read")["events"]
+            assert ids(got) == ids(trades)
+            consumer.call("commit")
+        p.close(consumer)
+
+    def scenario(p: Program) -> None:
+        consume(p, send(p))
+        kept = send(p)
+        p.together(back_up)
+        consume(p, kept + send(p))
+        p.together(restore)
+        consume(p, kept, None, send(p))
+        consume(p, send(p))
+
+    with single_node() as node:
+        programs.run(scenario)
 
 
 def test_stopped_examples_follow_one_restore_but_refuse_its_replacement(programs: Programs, tmp_path: Path) -> None:

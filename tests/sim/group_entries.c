@@ -14,7 +14,46 @@
 struct changes {
     sluice_v1_PositionChange at[ROSTER_CHANGES_MAX];
     size_t n;
+    bool has_other; /* the entry is one of the other group */
 };
+
+/* An entry with a skip, or with a generation of the other group. */
+struct mark {
+    uint64_t index, term;
+    uint64_t skip; /* as skip_of(); 0 for a generation */
+    struct mark *older;
+};
+
+static struct mark *marks;
+
+static void add_mark(const struct log_record *r, uint64_t skip)
+{
+    struct mark *m = malloc(sizeof *m);
+
+    if (m == NULL)
+        violation("no memory");
+    *m = (struct mark){ r->index, r->term, skip, marks };
+    marks = m;
+}
+
+static uint64_t find_mark(const struct history *h, uint64_t last, uint64_t skip)
+{
+    for (const struct mark *m = marks; m != NULL; m = m->older) {
+        if (m->skip == skip && m->index <= last && h->entry[m->index].term == m->term)
+            return m->index;
+    }
+    return 0;
+}
+
+uint64_t group_other_generation(const struct history *h, uint64_t last)
+{
+    return find_mark(h, last, 0);
+}
+
+bool group_was_skipped(const struct history *h, const struct ingestion_id *id)
+{
+    return find_mark(h, h->committed, skip_of(id->index, id->slot)) != 0;
+}
 
 bool group_wants(const struct committed_entry *e, uint32_t slot, bool trades_only)
 {
@@ -56,6 +95,19 @@ static void check_beginning(const struct group_connection *c, const struct inges
                   ID_OF(place));
 }
 
+/* Rule 5. */
+static void check_other_generation(const struct group_connection *c)
+{
+    const struct group_state *state = c->log->entry[cluster_commit_index(c->node->c)].group;
+    bool may_have_lost = state == NULL;
+
+    for (uint32_t k = 0; state != NULL && k < group_options.shares; k++)
+        may_have_lost |= state->share[k].rollback_epoch != 0 ||
+                         state->share[k].term >> CLUSTER_EPOCH_SHIFT < c->log->epoch;
+    if (may_have_lost)
+        violation("connection %u passes for up to date with another group's generation", c->number);
+}
+
 /* Invariants 1 to 3. */
 void group_entries_check_prepared(const sluice_v1_PositionChange *change)
 {
@@ -65,6 +117,8 @@ void group_entries_check_prepared(const sluice_v1_PositionChange *change)
     const bool is_of_assignment =
         a != NULL && a->log == c->log && a->generation == change->generation;
 
+    if (c->has_other_generation && c->renewed_ns == 0)
+        check_other_generation(c);
     if (change->results_epoch != c->results_epoch &&
         (change->results_epoch != 0 || c->renewed_ns == 0))
         violation("connection %u hides or invents results of an earlier epoch", c->number);
@@ -97,7 +151,7 @@ static bool is_of_member(const sluice_v1_PositionChange *c)
     return c->kind == KIND(WANT) || c->kind == KIND(JOIN) || c->kind == KIND(LEAVE);
 }
 
-/* Invariants 2 and 6: works out the share's position, and whether it needs a rollback. */
+/* Invariant 2, and rules 1 and 3: works out the share's position, and whether it needs a rollback. */
 static void expect_commit(struct share_state *s, uint32_t share, const struct log_record *r,
                           const sluice_v1_PositionChange *c)
 {
@@ -108,6 +162,11 @@ static void expect_commit(struct share_state *s, uint32_t share, const struct lo
         s->rollback_epoch = s->rollback_epoch ?: s->term >> CLUSTER_EPOCH_SHIFT;
         s->is_new = false;
     }
+    if (s->began_epoch == 0 && s->rollback_epoch == 0 && !s->is_used) {
+        s->began_epoch = r->term >> CLUSTER_EPOCH_SHIFT;
+        s->began = s->at;
+    }
+    s->is_used = true;
     if (s->term != r->term)
         s->renewed_ns = r->time_ns;
     s->term = r->term;
@@ -122,7 +181,23 @@ static void expect_commit(struct share_state *s, uint32_t share, const struct lo
         s->at = place;
 }
 
-/* Invariant 9. Only a share that the group has adopted can be confirmed. */
+/* Rule 4. */
+static void expect_back(struct share_state *s, const sluice_v1_PositionChange *c)
+{
+    const struct ingestion_id resume = { c->resume.epoch, c->resume.index, c->resume.slot };
+
+    if (!c->has_resume || s->began_epoch <= c->results_epoch ||
+        !position_is_after(&s->began, &resume))
+        return;
+    groups_reach(GROUP_PATH_WENT_BACK);
+    s->at = s->floor = s->began = resume;
+    s->rollback_epoch = SHARE_ROLLBACK_AT_POSITION;
+    s->knows_epoch = c->results_epoch;
+    s->generation = s->connection = 0;
+    s->is_new = false;
+}
+
+/* Rule 4. Only a share that the group has adopted can be confirmed. */
 static void expect_confirmed(struct share_state *s, const sluice_v1_NamedPosition *is,
                              const sluice_v1_PositionChange *c)
 {
@@ -173,9 +248,6 @@ static void follow_share(struct share_state *s, const sluice_v1_NamedPosition *i
     const unsigned holder = (unsigned)atoi(is->holder);
     bool may_end = false, is_renewed = false;
 
-    if (!s->is_adopted) /* it has had no holder, and so no results */
-        *s = new_share(&s->at, &s->floor, r);
-    s->is_adopted = share_is_of_group(is);
     for (const sluice_v1_PositionChange *c = all->at; c < all->at + all->n; c++) {
         may_end |= may_end_hold(s, is->share, c);
         if (c->kind == KIND(RELEASE) && c->share == is->share)
@@ -183,6 +255,8 @@ static void follow_share(struct share_state *s, const sluice_v1_NamedPosition *i
         if (!is_of_member(c))
             continue;
         expect_commit(s, is->share, r, c);
+        if (!group_has_other_pattern(is - is->share, c->pattern_digest))
+            expect_back(s, c);
         expect_confirmed(s, is, c);
         is_renewed |= groups_connection(c->holder)->number == holder;
         /* A later commit in this entry may have come after the grant. */
@@ -207,6 +281,8 @@ static void follow_share(struct share_state *s, const sluice_v1_NamedPosition *i
     s->session = is->session;
     s->connection = holder;
     s->is_wanted = is->wanted_by != 0;
+    for (pb_size_t i = 0; i < GROUP_SKIPS_MAX; i++)
+        s->skips[i] = i < is->skips_count ? skip_of(is->skips[i].index, is->skips[i].slot) : 0;
 }
 
 /* A seek has no effect while a share is held. */
@@ -221,7 +297,7 @@ static void follow_seek(struct group_state *state, const sluice_v1_NamedPosition
         if (position_is_after(to, &s->at) && position_is_after(to, &s->floor))
             s->floor = *to;
         s->at = *to;
-        s->session = s->generation = 0;
+        s->session = s->generation = s->began.index = s->began.slot = 0;
     }
     state->seek_index = r->index;
     state->seek_term = r->term;
@@ -244,6 +320,12 @@ static const struct group_state *follow(const struct group_state *was,
         memcpy(state, was, bytes);
     for (uint32_t k = 0; was == NULL && k < first->shares; k++)
         state->share[k] = new_share(&begin, &begin, r);
+    if (all->at[0].kind == KIND(HOLD)) {
+        groups_reach(GROUP_PATH_COPIED);
+        return state;
+    }
+    if (last->kind == KIND(SKIP))
+        add_mark(r, skip_of(last->index, last->slot));
     if (last->kind == KIND(SEEK))
         follow_seek(state, first, r, &place);
     for (uint32_t k = 0; k < first->shares; k++)
@@ -257,6 +339,7 @@ static bool decode_change(pb_istream_t *in, const pb_field_t *field, void **arg)
 
     if (!pb_decode(in, sluice_v1_PositionChange_fields, &all->at[all->n]))
         return false;
+    all->has_other |= strcmp(all->at[all->n].name, GROUP_OTHER_NAME) == 0;
     all->n += strcmp(all->at[all->n].name, GROUP_NAME) == 0;
     return true;
 }
@@ -285,9 +368,10 @@ void group_entries_note(const struct sim_node *n, struct history *h, const struc
         groups_reach(GROUP_PATH_DELETED);
         e->group = NULL;
     }
-    if (r->type != LOG_POSITIONS || first == NULL)
+    if (r->type != LOG_POSITIONS)
         return;
     all.n = 0;
+    all.has_other = false;
     if (!pb_decode_ex(&in, sluice_v1_PositionChanges_fields, &message, PB_DECODE_NULLTERMINATED))
         violation("entry %" PRIu64 " cannot be read", r->index);
     for (const sluice_v1_PositionChange *c = all.at; c < all.at + all.n; c++)
@@ -295,6 +379,8 @@ void group_entries_note(const struct sim_node *n, struct history *h, const struc
               ", " ID ", wants %" PRIx64,
               r->index, (uint64_t)((r->time_ns - sim.bootstrap.time_ns) / NS_PER_S), c->holder,
               c->kind, c->generation, ID_OF(c), c->wanted);
-    if (all.n > 0)
+    if (all.has_other)
+        add_mark(r, 0);
+    if (all.n > 0 && first != NULL && message.epoch == r->term >> CLUSTER_EPOCH_SHIFT)
         e->group = follow(e->group, first, r, &all);
 }

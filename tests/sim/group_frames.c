@@ -50,7 +50,7 @@ static bool decode_shares(pb_istream_t *in, const pb_field_t *field, void **arg)
 
 /* --- assignments ------------------------------------------------------------------------------ */
 
-/* Invariants 1 and 6. */
+/* Invariant 1 and rule 1. */
 static void check_granted(const struct group_connection *c, struct assignment *a,
                           const sluice_v1_GrantedShare *g)
 {
@@ -68,6 +68,26 @@ static void check_granted(const struct group_connection *c, struct assignment *a
         if (a->catching_up == 0 || position_is_after(&a->start, &s->at))
             a->start = s->at;
         a->catching_up |= share_bit(g->share);
+    }
+}
+
+/* Rule 4: a group that a failover has removed reads on from each member's commit. Only a later seek
+ * may take it further. */
+static void check_backlog(const struct group_connection *c, const struct group_state *state)
+{
+    const struct assignment *a = c->lost.assignment;
+
+    if (a == NULL || state->seek_index != 0 ||
+        c->lost.at.index >= group_first_in_doubt(c->log, a->log->epoch) - 1)
+        return;
+    for (const struct share_state *s = state->share; s < state->share + group_options.shares; s++) {
+        if (s->began_epoch <= a->log->epoch)
+            continue;
+        groups_reach(GROUP_PATH_BACKLOG_LOST);
+        if (position_is_after(&s->floor, &c->lost.at) &&
+            reader_checks_last_event(c->log, s->floor.index).index > c->lost.at.index)
+            violation("connection %u has committed " ID ", and its group begins after " ID,
+                      c->number, ID_OF(&c->lost.at), ID_OF(&s->floor));
     }
 }
 
@@ -104,6 +124,8 @@ static void take_assignment(struct group_connection *c, const sluice_v1_Assignme
     a->granted = c->log->entry[a->generation].group;
     if (epoch != c->log->epoch || a->granted == NULL)
         violation("connection %u gets the unknown generation %s", c->number, m->generation);
+    check_backlog(c, a->granted);
+    c->lost.assignment = NULL;
     a->sent.index = UINT64_MAX;
     for (const sluice_v1_GrantedShare *g = m->granted; g < m->granted + m->granted_count; g++) {
         check_granted(c, a, g);
@@ -156,6 +178,10 @@ static void check_skipped(const struct decoded *d, const struct ingestion_id *id
     const sluice_v1_Missed *m = &d->message.missed;
     const bool has_expired = expired(e, d->expiry.since_ns[TYPE_QUOTE]) >> id->slot & 1;
 
+    if (group_was_skipped(c->log, id)) {
+        groups_reach(GROUP_PATH_SKIPPED);
+        return;
+    }
     if (!has_expired && id->index >= d->expiry.first)
         violation("connection %u skips " ID ", which the log has", c->number, ID_OF(id));
     if (memchr(m->shares.bytes, e->share[id->slot], m->shares.size) != NULL ||
@@ -164,6 +190,16 @@ static void check_skipped(const struct decoded *d, const struct ingestion_id *id
     if (!has_expired || (!c->assignment->was_told && !group_results_was_told(e->share[id->slot])))
         violation("connection %u passes " ID ", and is not told of that loss", c->number,
                   ID_OF(id));
+}
+
+/* Invariant 8. */
+static void check_not_skipped(const struct group_connection *c, const struct ingestion_id *id,
+                              uint32_t share)
+{
+    for (size_t i = 0; i < GROUP_SKIPS_MAX; i++) {
+        if (c->assignment->granted->share[share].skips[i] == skip_of(id->index, id->slot))
+            violation("connection %u gets " ID ", which its group skips", c->number, ID_OF(id));
+    }
 }
 
 static void add_event(struct group_frame *f, const struct ingestion_id *id, bool is_missed)
@@ -190,7 +226,9 @@ static void take_events(const struct decoded *d, struct group_frame *f)
             const bool is_sent = next < d->events && position_is_same(&d->id[next], &id) &&
                                  d->share[next] == e->share[id.slot];
 
-            if (!is_sent)
+            if (is_sent)
+                check_not_skipped(d->connection, &id, e->share[id.slot]);
+            else
                 check_skipped(d, &id);
             add_event(f, &id, !is_sent);
             next += is_sent;
@@ -221,7 +259,7 @@ static void take_report(const struct decoded *d, struct group_frame *f)
     a->was_told |= f->reports_range;
 }
 
-/* Invariant 6: a share gets no event of a later epoch before its rollback. */
+/* Rule 2: a share gets no event of a later epoch before its rollback. */
 static void check_caught_up(const struct group_connection *c, const struct group_frame *f)
 {
     const struct assignment *a = f->assignment;
@@ -329,8 +367,10 @@ void group_frames_check_code(struct group_connection *c, unsigned code)
         groups_reach(GROUP_PATH_LEASE_ENDED);
     if (code == CODE(MEMBER_STALLED) && is_awaited)
         groups_reach(GROUP_PATH_STALLED);
+    else if (code == CODE(SUBSCRIPTION) && c->has_other_generation)
+        groups_reach(GROUP_PATH_OTHER_REFUSED);
     else if (code == CODE(SUBSCRIPTION) && group_options.is_narrowed)
-        trace("connection %u: the holds of the old pattern have not expired yet", c->number);
+        group_options.needs_seek = true;
     else if (code != 0 && code != CODE(NOT_READY))
         violation("connection %u ends with the error %u", c->number, code);
     else if (code == 0 && now_ns >= c->silent_ns + c->stall_s * NS_PER_S)

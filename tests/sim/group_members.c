@@ -124,6 +124,8 @@ static void join(struct consumer_program *p)
     static sluice_v1_Subscribe q;
     struct sim_node *n = &sim.node[between(1, sim.nodes)];
 
+    if (group_options.region != 0 && region_of(number_of(n)) != group_options.region)
+        return;
     if (!is_in_cluster(n) && (sim.healing || chance(80)))
         return;
     q = (sluice_v1_Subscribe){ .name = GROUP_NAME,
@@ -234,12 +236,15 @@ static void turn(struct consumer_program *p)
 void group_members_step(void)
 {
     for (struct consumer_program *p = programs; p < programs + CONSUMERS; p++) {
-        if (p->session == 0 && (sim.healing ? p == programs : draw(250) == 0))
+        if (p->session == 0 &&
+            (sim.healing ? p == programs : draw(group_options.region != 0 ? 50 : 250) == 0))
             start_program(p);
+        if (p->last.at.index != 0)
+            p->wakes_ns = MAX(p->wakes_ns, group_options.outage_ns + NS_PER_S / 10);
         if (p->session == 0 || sim.now_ns < p->wakes_ns ||
             (!sim.healing && !chance(p->speed_percent)))
             continue;
-        if (!sim.healing && !p->is_steady)
+        if (!sim.healing && !p->is_steady && group_options.region == 0)
             disturb(p);
         if (p->session != 0 && sim.now_ns >= p->wakes_ns)
             turn(p);

@@ -89,12 +89,14 @@ static void delete_after(struct share_row *row, const struct ingestion_id *to)
         row->floor = *to;
 }
 
-/* Invariant 8. */
+/* Rule 2. */
 static void check_undone(const struct assignment *a, uint32_t share)
 {
     const struct share_state *s = &a->granted->share[share];
     const uint64_t in_doubt = group_first_in_doubt(a->log, s->rollback_epoch);
 
+    if (s->rollback_epoch == SHARE_ROLLBACK_AT_POSITION)
+        return;
     for (uint64_t i = s->at.index; i < in_doubt; i++) {
         if ((rows[share].of[i].stored & ~slots_to(&s->at, i)) == 0)
             continue;

@@ -21,15 +21,16 @@
 #define ASK_NS          (2 * NS_PER_S)
 #define STABLE_NS       (6 * NS_PER_S) /* every member is renewed in this time */
 #define FINISH_NS       (60 * NS_PER_S)
+#define OUTAGE_NS       (3 * NS_PER_S)
 #define CONNECTIONS_MAX 20000u
 
 /* An entry on its way to the leader. */
 struct request {
-    struct sim_node *from;
-    uint64_t epoch, due_ns;
+    struct sim_node *from, *leader;
+    uint64_t epoch, term, due_ns;
     struct proposal *proposal;
     int64_t result; /* its index, or a negative errno; 0: there is none yet */
-    bool is_given_up;
+    bool is_given_up, is_copy;
     struct request *next;
 };
 
@@ -48,6 +49,7 @@ static struct writer writers[NODES + 1];
 static struct request *under_way, *arrived;
 static struct group_connection *connections[CONNECTIONS_MAX], *open_connections;
 static uint64_t turn_ns = UINT64_MAX;
+static enum { OUTAGE_NONE, OUTAGE_BEGUN, OUTAGE_FAILED_OVER, OUTAGE_RESUMED } outage;
 
 /* Odd seeds have two regions. Three runs in four have no jobs, which makes them quick. */
 void groups_draw(void)
@@ -60,6 +62,8 @@ void groups_draw(void)
     turn_ns = draw(6 * NS_PER_S);
     sim.two = sim.seed % 2 == 1;
     sim.grows &= !sim.two;
+    group_options.waits_for_outage = sim.seed % 4 == 1;
+    group_options.from_first &= !group_options.waits_for_outage;
     if (sim.seed % 8 < 6) {
         sim.packs = sim.archives = sim.signs = sim.has_trail = false;
         sim.has_rules = sim.backs_up = sim.remembers = false;
@@ -96,6 +100,13 @@ static struct request *send_changes(struct sim_node *from, uint64_t epoch,
     return r;
 }
 
+void groups_send(struct sim_node *from, const sluice_v1_PositionChange *change, size_t n)
+{
+    const uint64_t epoch = history_of(from, from->c->state.term)->epoch;
+
+    send_changes(from, epoch, change, &n)->is_copy = change->kind == KIND(HOLD);
+}
+
 static void on_committed(struct proposal *p, int64_t index_or_error)
 {
     struct request *r = p->arg;
@@ -119,6 +130,17 @@ static struct sim_node *leader_for(const struct request *r)
     return NULL;
 }
 
+/* The real command reports a copy that comes after the group's first member as a failure. */
+static bool is_late_copy(const struct request *r, const struct sim_node *leader)
+{
+    bool is_late = positions_find(store_positions(leader->store), GROUP_NAME) != NULL;
+
+    for (const struct request *other = arrived; r->is_copy && other != NULL; other = other->next)
+        is_late |= other != r && other->result == 0 && other->leader == leader &&
+                   other->term == leader->c->state.term;
+    return r->is_copy && is_late;
+}
+
 static void propose(struct request *r)
 {
     struct sim_node *leader = leader_for(r);
@@ -126,7 +148,9 @@ static void propose(struct request *r)
 
     r->proposal->committed = on_committed;
     r->proposal->arg = r;
-    if (leader != NULL) {
+    if (leader != NULL && !is_late_copy(r, leader)) {
+        r->leader = leader;
+        r->term = leader->c->state.term;
         e = propose_entry(leader->c, r->proposal);
         leader->turn_ns = sim.now_ns;
     }
@@ -158,11 +182,10 @@ static void begin_round(struct sim_node *n, struct writer *w)
 
     w->began_ns = sim.now_ns;
     round->positions = store_positions(n->store);
-    round->applied = cluster_commit_index(n->c);
     round->now_ns = machine_monotonic_ns(n);
     round->unix_ns = machine_unix_ns(n);
     round->epoch = freshness_of_cluster(n->c, round->now_ns).epoch;
-    round->knows_skips = true;
+    round->knows_skips = round->keeps_rollbacks = true;
     roster_prepare(w->roster, round);
     if (round->n == 0)
         return;
@@ -215,10 +238,26 @@ static void check_opened(const struct group_connection *c, const struct record_s
         violation("connection %u has read another history, and is not told", c->number);
 }
 
+/* A program that has just started passes the greatest generation of both its groups. */
+static bool takes_other_generation(const struct group_connection *c,
+                                   const struct record_source *log, sluice_v1_Membership *group)
+{
+    const uint64_t other = group_other_generation(c->log, log->last(log->arg));
+
+    if (c->log->epoch == 1 || other < log->first(log->arg) || c->commit.at.index != 0 ||
+        c->log->entry[other].term >> CLUSTER_EPOCH_SHIFT != c->log->epoch || sim.healing ||
+        !chance(30))
+        return false;
+    snprintf(group->generation, sizeof group->generation, "%014u-%016u-00000000",
+             (unsigned)c->log->epoch, (unsigned)other);
+    return true;
+}
+
 struct group_connection *groups_connect(struct sim_node *n, const sluice_v1_Subscribe *request,
                                         const struct group_commit *last)
 {
     static unsigned count;
+    static sluice_v1_Subscribe sent;
     const struct record_source log = readers_source(n);
     struct writer *w = &writers[number_of(n)];
     struct group_connection *c;
@@ -245,15 +284,23 @@ struct group_connection *groups_connect(struct sim_node *n, const sluice_v1_Subs
                                     .commit = *last,
                                     .quotes_at_open_ns = x.since_ns[TYPE_QUOTE],
                                     .next_open = open_connections };
-    if (last->assignment != NULL && last->assignment->log->epoch < c->log->epoch)
-        c->results_epoch = last->assignment->log->epoch;
+    sent = *request;
+    c->has_other_generation = takes_other_generation(c, &log, &sent.group);
+    if (c->has_other_generation)
+        c->commit.assignment = NULL;
+    const struct assignment *a = c->commit.assignment;
+
+    if (a != NULL && a->log->epoch < c->log->epoch)
+        c->results_epoch = a->log->epoch;
+    if (c->results_epoch != 0 && last->at.index >= log.first(n) &&
+        c->log->entry[a->generation].term >> CLUSTER_EPOCH_SHIFT != a->log->epoch)
+        c->lost = *last;
     connections[count] = open_connections = c;
     snprintf(address, sizeof address, "%u", count);
-    c->error = member_stream_open(&c->stream, w->roster, &log, request, address,
+    c->error = member_stream_open(&c->stream, w->roster, &log, &sent, address,
                                   machine_monotonic_ns(n), &error);
     trace("connection %u: member %" PRIu64 " joins at node %u, with '%s' '%s'. %s", count,
-          c->session, number_of(n), request->group.generation, request->group.committed,
-          error.message);
+          c->session, number_of(n), sent.group.generation, sent.group.committed, error.message);
     check_opened(c, &log);
     readers_source_close();
     return c;
@@ -326,48 +373,7 @@ void groups_lost(const struct sim_node *n)
     w->request = NULL;
 }
 
-/* --- faults and the operator ------------------------------------------------------------------ */
-
-/* RELEASE releases some shares. SEEK and REMOVE release all, and then move the group, which is
- * mostly backwards, or delete it. */
-static void operate(struct sim_node *n, sluice_v1_PositionChange_Kind kind)
-{
-    static sluice_v1_PositionChange change[POSITIONS_SHARES_MAX + 1];
-    const sluice_v1_NamedPosition *first = positions_find(store_positions(n->store), GROUP_NAME);
-    const uint64_t last = cluster_commit_index(n->c);
-    const struct history *h = history_of(n, n->c->state.term);
-    size_t changes = 0;
-
-    if (first == NULL || last == 0)
-        return;
-    for (const sluice_v1_NamedPosition *at = first; at < first + first->shares; at++) {
-        if (at->holder[0] == '\0' || (kind == KIND(RELEASE) && chance(60)))
-            continue;
-        change[changes] = (sluice_v1_PositionChange){ .kind = KIND(RELEASE),
-                                                      .name = GROUP_NAME,
-                                                      .share = at->share,
-                                                      .shares = at->shares,
-                                                      .session = at->session,
-                                                      .epoch = at->epoch,
-                                                      .index = at->index,
-                                                      .slot = at->slot };
-        memcpy(change[changes++].holder, at->holder, sizeof at->holder);
-    }
-    if (kind == KIND(REMOVE))
-        change[changes++] = (sluice_v1_PositionChange){ .kind = kind, .name = GROUP_NAME };
-    if (kind == KIND(SEEK)) {
-        const uint64_t index = between(1, last);
-
-        change[changes++] =
-            (sluice_v1_PositionChange){ .kind = KIND(SEEK),
-                                        .name = GROUP_NAME,
-                                        .epoch = h->entry[index].term >> CLUSTER_EPOCH_SHIFT,
-                                        .index = index,
-                                        .slot = chance(50) ? 0 : POSITION_RECORD_END };
-    }
-    if (changes > 0)
-        (void)send_changes(n, h->epoch, change, &changes);
-}
+/* --- faults ----------------------------------------------------------------------------------- */
 
 /* Stops all programs, and lets them start again with a narrower pattern, a deleted group, or both.
  * Entries that were on their way are lost, as the operator waits long enough. */
@@ -387,7 +393,7 @@ static void deploy(struct sim_node *n)
     }
     if (!narrows || chance(50)) {
         group_options.was_deleted = true;
-        operate(n, KIND(REMOVE));
+        group_operator_change(n, KIND(REMOVE));
     }
 }
 
@@ -405,9 +411,65 @@ static void disturb(struct sim_node *n)
     else if (what < 6)
         close_connections(n); /* as for an orderly restart */
     else if (what < 10)
-        operate(n, what == 9 ? KIND(SEEK) : KIND(RELEASE));
+        group_operator_change(n, what == 9 ? KIND(SEEK) : KIND(RELEASE));
     else if (what == 10)
         deploy(n);
+    else if (what < 20)
+        group_operator_skip(n);
+    else if (what < 30)
+        group_operator_run_other(n);
+    else if (what < 70)
+        group_operator_copy(n);
+}
+
+/* Cuts the regions apart once the log has a backlog, and creates the group behind that cut. */
+static void begin_outage(struct sim_node *n)
+{
+    group_options.waits_for_outage = sim.fails_over && !sim.healing;
+    if (!group_options.waits_for_outage || !is_running(n) || !has_log(n) ||
+        n->c->lead != LEAD_READY || cluster_commit_index(n->c) < 50)
+        return;
+    trace("the regions are cut apart, and the group begins");
+    for (unsigned i = 1; i <= sim.nodes; i++) {
+        for (unsigned k = 1; k <= sim.nodes; k++) {
+            if (region_of(i) != region_of(k))
+                sim.link[i][k].blocked_ns = sim.now_ns + 3 * OUTAGE_NS;
+        }
+    }
+    group_operator_copy(n);
+    outage = OUTAGE_BEGUN;
+    sim.failover_ns = sim.now_ns + 3 * OUTAGE_NS;
+    group_options.region = region_of(number_of(n));
+    group_options.outage_ns = sim.now_ns + 2 * OUTAGE_NS;
+    group_options.waits_for_outage = false;
+}
+
+/* The other region takes over, and then the members move there. */
+static void continue_outage(void)
+{
+    const uint64_t resume_ns = group_options.outage_ns;
+
+    if (sim.healing || sim.now_ns > resume_ns + OUTAGE_NS) {
+        outage = OUTAGE_NONE;
+        group_options.region = 0;
+    } else if (outage == OUTAGE_BEGUN && sim.now_ns + OUTAGE_NS > resume_ns) {
+        outage = OUTAGE_FAILED_OVER;
+        failover_to(3 - group_options.region);
+    } else if (outage == OUTAGE_FAILED_OVER && sim.now_ns > resume_ns) {
+        outage = OUTAGE_RESUMED;
+        group_options.region = 3 - group_options.region;
+        for (unsigned i = 1; i <= sim.nodes; i++)
+            close_connections(&sim.node[i]);
+    }
+}
+
+/* The operator allows a narrower pattern. */
+static void seek_if_needed(struct sim_node *n)
+{
+    if (!group_options.needs_seek || !is_running(n) || !has_log(n))
+        return;
+    group_options.needs_seek = false;
+    group_operator_change(n, KIND(SEEK));
 }
 
 /* --- a run ------------------------------------------------------------------------------------ */
@@ -417,8 +479,14 @@ void groups_step(void)
     if (sim.now_ns < turn_ns)
         return;
     turn_ns = sim.now_ns + TURN_NS;
+    if (group_options.waits_for_outage) {
+        begin_outage(&sim.node[between(1, sim.nodes)]);
+        return;
+    }
+    continue_outage();
     if (!sim.healing)
         disturb(&sim.node[between(1, sim.nodes)]);
+    seek_if_needed(&sim.node[between(1, sim.nodes)]);
     group_members_step();
     serve_connections();
     for (unsigned i = 1; i <= sim.nodes; i++) {
@@ -448,17 +516,34 @@ static const char *unfinished(const struct history *h)
     return group_members_imbalance(state);
 }
 
+/* The log's time stands still after a leader's clock was ahead, and then no hold expires. The
+ * operator releases the shares. */
+static void release_if_time_stands(uint64_t time_ns)
+{
+    if (sim.newest->entry[sim.newest->committed].time_ns != time_ns)
+        return;
+    for (struct sim_node *n = &sim.node[1]; n <= &sim.node[sim.nodes]; n++) {
+        if (is_running(n) && has_log(n) && n->c->lead == LEAD_READY)
+            group_operator_change(n, KIND(RELEASE));
+    }
+}
+
 /* Invariant 4. */
 void groups_finish(void)
 {
     const uint64_t until_ns = sim.now_ns + FINISH_NS;
-    uint64_t stable_ns = sim.now_ns + STABLE_NS;
+    const uint64_t time_ns = sim.newest->entry[sim.newest->committed].time_ns;
+    uint64_t stable_ns = sim.now_ns + STABLE_NS, release_ns = sim.now_ns + FINISH_NS / 2;
 
     while (sim.now_ns < stable_ns) {
         const char *why = unfinished(sim.newest);
 
         if (why != NULL && sim.now_ns > until_ns)
             violation("the group does not settle: %s", why);
+        if (why != NULL && sim.now_ns > release_ns) {
+            release_if_time_stands(time_ns);
+            release_ns = UINT64_MAX;
+        }
         if (why != NULL)
             stable_ns = sim.now_ns + STABLE_NS;
         for (const uint64_t next_ns = turn_ns; turn_ns == next_ns;)

@@ -2,13 +2,14 @@
  * groups.h - runs in which programs read as one consumer group (docs/design/groups.md), through the
  * real roster and member_stream. Their faults last twice as long, so that holds expire.
  *
- * groups.c         the nodes' connections and writers, the operator, and the end of a run
+ * groups.c         the nodes' connections and writers, the faults, and the end of a run
+ * group_operator.c the operator's releases, seeks, skips, copies and deletions
  * group_members.c  the programs, which follow docs/reference/group-protocol.md
  * group_results.c  their shared database, and its comparison with the log
  * group_entries.c  checks of the group's entries
  * group_frames.c   checks of the frames that the nodes send
  *
- * The numbers of invariants are those of the design page.
+ * The numbers of invariants and rules are those of the design page.
  */
 #ifndef SLUICE_TESTS_SIM_GROUPS_H
 #define SLUICE_TESTS_SIM_GROUPS_H
@@ -19,7 +20,8 @@
 #define GROUPS_FIRST_SEED 9000000u
 #define GROUPS_SEEDS      1000000u
 #define GROUP_NAME        READER_NAME "group"
-#define GROUP_ACKS_MAX    64u /* under way on one connection */
+#define GROUP_OTHER_NAME  READER_NAME "other" /* a second group of the same programs */
+#define GROUP_ACKS_MAX    64u                 /* under way on one connection */
 
 #define GROUP_RARE_PATHS(X)                                                                        \
     X(SPARE, "a member is a spare")                                                                \
@@ -36,6 +38,11 @@
     X(CONFIRMED, "a member's last generation gives a new group a rollback")                        \
     X(REBUILT, "the operator has to rebuild a share's results")                                    \
     X(DELETED, "the operator deletes the group")                                                   \
+    X(COPIED, "the operator creates the group from another one")                                   \
+    X(BACKLOG_LOST, "a failover removes a group that has an older backlog")                        \
+    X(WENT_BACK, "a late member takes a new group back")                                           \
+    X(OTHER_REFUSED, "a member with another group's generation is refused")                        \
+    X(SKIPPED, "a member passes a skipped event")                                                  \
     X(NARROWED, "a deployment narrows the pattern")                                                \
     X(PRUNED, "a member is told of pruned events")                                                 \
     X(EXPIRED, "a member is told of expired events")                                               \
@@ -54,6 +61,10 @@ struct group_options {
     uint32_t shares;
     bool trades_only, from_first;
     bool is_narrowed, was_deleted; /* by a deployment in this run */
+    bool waits_for_outage;         /* the group begins only when a failover is going to remove it */
+    uint64_t outage_ns;            /* until then, its members pause after their first commit */
+    uint8_t region;  /* until a moment after that, they join only its nodes; 0: any node */
+    bool needs_seek; /* a member was refused for its narrower pattern */
 };
 
 extern struct group_options group_options;
@@ -65,10 +76,13 @@ struct share_state {
     uint64_t session, generation;
     uint64_t renewed_ns, term; /* of the holder's last change, and of the group's last entry */
     unsigned connection;       /* of the holder; 0: the share is free */
-    bool is_wanted, is_adopted;
-    uint64_t rollback_epoch; /* it awaits a rollback from the end of this epoch; 0: it does not */
-    uint64_t knows_epoch;    /* the group does not know of results from earlier epochs */
-    bool is_new;             /* since a failover, and without a commit */
+    bool is_wanted, is_used;
+    uint64_t rollback_epoch;   /* it awaits a rollback from the end of this epoch; 0: it does not */
+    uint64_t knows_epoch;      /* the group does not know of results from earlier epochs */
+    bool is_new;               /* since a failover, and without a commit */
+    uint64_t began_epoch;      /* in which the group first read it; 0: it has not */
+    struct ingestion_id began; /* index 0 after a seek */
+    uint64_t skips[GROUP_SKIPS_MAX];
 };
 
 struct group_state {
@@ -129,7 +143,10 @@ struct group_connection {
     uint64_t history;
     struct assignment *assignment;    /* NULL: it has none, or the program has ended it */
     const struct assignment *revoked; /* the last one that the program has ended */
-    uint64_t results_epoch; /* of the last generation, if that has ended; 0 once it has shares */
+    uint64_t results_epoch;    /* of the last generation, if that has ended; 0 once it has shares */
+    bool has_other_generation; /* its member has brought one of the other group */
+    struct group_commit
+        lost; /* the commit that it has brought, if a failover took its generation */
     struct group_commit commit; /* the last one that has reached the node */
     uint64_t sent, finished;    /* frames with events */
     bool is_revoking, is_expected_back, has_made_name;
@@ -151,6 +168,18 @@ void groups_finish(void);
 struct group_connection *groups_connect(struct sim_node *n, const sluice_v1_Subscribe *request,
                                         const struct group_commit *last);
 struct group_connection *groups_connection(const char *address);
+/* Sends an operator's entry. One that creates the group is dropped if it might come too late. */
+void groups_send(struct sim_node *from, const sluice_v1_PositionChange *change, size_t n);
+
+/* group_operator.c. Each writes one entry, or none. */
+/* RELEASE releases some shares. SEEK and REMOVE release all, and then move the group, which is
+ * mostly backwards, or delete it. */
+void group_operator_change(struct sim_node *n, sluice_v1_PositionChange_Kind kind);
+void group_operator_skip(struct sim_node *n);
+/* Creates the group with a backlog, as `sluice subscription create --from` does. */
+void group_operator_copy(struct sim_node *n);
+/* Lets a member of the other group join and leave. */
+void group_operator_run_other(struct sim_node *n);
 
 /* group_members.c */
 void group_members_step(void);
@@ -172,6 +201,10 @@ void group_results_check_end(const struct group_state *state);
 void group_entries_note(const struct sim_node *n, struct history *h, const struct log_record *r,
                         const void *payload);
 void group_entries_check_prepared(const sluice_v1_PositionChange *change);
+/* The latest generation that this log has granted to the other group up to an entry, or 0. */
+uint64_t group_other_generation(const struct history *h, uint64_t last);
+/* Has an entry of this log told the group to skip that event? */
+bool group_was_skipped(const struct history *h, const struct ingestion_id *id);
 /* Does the pattern match this event? */
 bool group_wants(const struct committed_entry *e, uint32_t slot, bool trades_only);
 /* The first entry after those that the failover at the end of this epoch has surely kept. */

@@ -11,6 +11,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "store/state/share_rollback.h"
+
 #define NAMES       6u
 #define SESSIONS    3u
 #define CHANGES_MAX 4u
@@ -111,14 +113,16 @@ static bool was_moved(const struct positions *p, const char *name)
     return true;
 }
 
-/* The events of a name may only be given again if an operator has moved it. */
+/* The events of a name may only be given again if an operator has moved it, or after a failover
+ * (group_entries.c checks that case). */
 static void check_moves(const struct positions *before, const struct positions *now, uint64_t index)
 {
     for (uint32_t i = 0; i < now->n; i += now->at[i].shares) {
         const char *name = now->at[i].name;
         const sluice_v1_NamedPosition *was = earliest(before, name), *is = earliest(now, name);
 
-        if (was != NULL && is_before(is, was) && !was_moved(now, name))
+        if (was != NULL && is_before(is, was) && !was_moved(now, name) &&
+            is->rollback_epoch != SHARE_ROLLBACK_AT_POSITION)
             violation("entry %" PRIu64 " moves %s back from %" PRIu64 " slot %u to %" PRIu64
                       " slot %u",
                       index, name, was->index, was->slot, is->index, is->slot);

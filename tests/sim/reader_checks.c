@@ -161,6 +161,29 @@ void reader_checks_opened(struct program *p, const struct record_source *log)
     expect_from(p, log, &p->opened, p->after.index == 0);
 }
 
+/* A new run of a named program has to learn of the lost events that earlier runs have got, unless
+ * the name is lost, too, or two failovers have competed. */
+static void note_untold(struct program *p, const struct record_source *log)
+{
+    const struct history *was = p->read_from, *h = p->log;
+
+    if (h->entry[p->named_index].term != p->named_term || p->named_index == 0) {
+        p->named_index = log->last(log->arg);
+        p->named_term = h->entry[p->named_index].term;
+        p->untold = 0;
+        return;
+    }
+    if (p->after.index != 0 || was == NULL || h->parent != was)
+        return;
+    for (uint64_t i = was->committed; i > p->named_index; i--) {
+        if (p->has[i] != 0 && epoch_at(h, i) != epoch_at(was, i) &&
+            epoch_at(h, h->committed) == h->epoch) {
+            p->untold = i;
+            p->untold_in = h;
+        }
+    }
+}
+
 void reader_checks_begun(struct program *p, const struct record_source *log,
                          const struct subscription_name *name)
 {
@@ -170,6 +193,8 @@ void reader_checks_begun(struct program *p, const struct record_source *log,
     const uint64_t first = log->first(log->arg);
     struct ingestion_id begun;
 
+    if (name != NULL)
+        note_untold(p, log);
     subscription_begun(p->subscription, &begun);
     if (!position_is_same(&begun, stays ? &p->opened : &name->at))
         violation("reader %u had " ID ", and begins after " ID, p->number, ID_OF(&p->after),
@@ -213,6 +238,11 @@ void reader_checks_event(struct program *p, const struct ingestion_id *id, uint3
                   ID_OF(id), ID_OF(&p->after));
     if (withdrawals_hidden(withdrawals_at(p->node, p->log), p->log, id->index) >> id->slot & 1)
         violation("reader %u gets " ID ", which is withdrawn", p->number, ID_OF(id));
+    if (p->log != p->untold_in)
+        p->untold = 0;
+    if (p->untold != 0 && id->epoch == p->log->epoch)
+        violation("reader %u gets " ID ", and was not told that entry %" PRIu64 " is lost",
+                  p->number, ID_OF(id), p->untold);
     p->has[id->index] |= 1u << id->slot;
     p->given = *id;
     sim.reader_events++;
@@ -257,11 +287,27 @@ void reader_checks_taken_back(struct program *p, const struct record_source *log
                   ID_OF(&p->after));
     undo(p, resume);
     p->after = p->taken_back_to = *resume;
+    p->untold = 0;
     p->has_undone = true;
     reader_checks_complete(p);
     if (sim.reader_twins != twins && end + 1 >= log->first(log->arg))
         violation("reader %u is taken back to " ID ", and keeps an entry of another term",
                   p->number, ID_OF(resume));
+    sim.reader_take_backs++;
+}
+
+/* The name's rollback comes after all events that the log has surely kept. */
+void reader_checks_rolled_back(struct program *p, const struct record_source *log,
+                               const struct ingestion_id *resume)
+{
+    p->log = p->log ?: p->read_from;
+    if (p->log == p->untold_in && p->untold != 0 && p->untold <= resume->index)
+        violation("reader %u is rolled back to " ID ", and keeps entry %" PRIu64, p->number,
+                  ID_OF(resume), p->untold);
+    p->untold = 0;
+    p->after = *resume;
+    reader_checks_broken(p, log);
+    reader_checks_complete(p);
     sim.reader_take_backs++;
 }
 
@@ -349,6 +395,11 @@ void reader_checks_missed(struct program *p, const struct record_source *log,
     if (resume->index + 1 == log->first(log->arg) || resume->index + 1 == x.first ||
         (!have_expired && resume->index < x.first && has_begun_at(p->log, resume->index + 1))) {
         check_pruned(p, &x, resume);
+        return;
+    }
+    if (p->awaits_rollback && resume->index < log->first(log->arg)) { /* it ends at the parting */
+        undo(p, resume);
+        p->floor = *resume;
         return;
     }
     if (!have_expired)

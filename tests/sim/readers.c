@@ -133,7 +133,8 @@ static sluice_v1_PositionChange change_of(const struct program *p, unsigned kind
                                    .session = p->session,
                                    .epoch = at->epoch,
                                    .index = at->index,
-                                   .slot = at->slot };
+                                   .slot = at->slot,
+                                   .keeps_rollbacks = true };
 
     snprintf(c.name, sizeof c.name, "%s", p->name);
     snprintf(c.holder, sizeof c.holder, "%s", p->holder);
@@ -167,6 +168,15 @@ static void move_name(const struct program *p, const struct ingestion_id *to)
     send_changes(p, &c, 1);
 }
 
+static void note_told(const struct program *p)
+{
+    sluice_v1_PositionChange c = change_of(p, KIND(MOVE), &(struct ingestion_id){ 0 });
+
+    c.told_epoch = subscription_told_epoch(p->subscription);
+    if (c.told_epoch != 0)
+        send_changes(p, &c, 1);
+}
+
 /* The hold of a run that has crashed is released for it, since it would last most of a run. */
 static void ask_for_name(struct program *p)
 {
@@ -191,7 +201,7 @@ static void disconnect(struct program *p)
     subscription_close(p->subscription);
     p->subscription = NULL;
     p->node = NULL;
-    p->reads = false;
+    p->reads = p->awaits_rollback = false;
 }
 
 /* A new run of the program knows no position. One without a name also has none of its events. */
@@ -211,7 +221,11 @@ static void take_error(struct program *p, const struct record_source *log,
     trace("reader %u at node %u: %s", p->number, number_of(p->node), error->message);
     if (error->position[0] != '\0' && ingestion_id_parse(&resume, error->position) < 0)
         violation("reader %u is given the position '%s'", p->number, error->position);
-    if (error->code == CODE(TAKEN_BACK)) {
+    if (error->code == CODE(TAKEN_BACK) && p->awaits_rollback &&
+        resume.slot == POSITION_RECORD_END && !position_is_after(&p->after, &resume)) {
+        reader_checks_rolled_back(p, log, &resume);
+        note_told(p);
+    } else if (error->code == CODE(TAKEN_BACK)) {
         reader_checks_taken_back(p, log, &resume);
     } else if (error->code == CODE(LOG_BEGINS_LATER)) {
         /* A subscription reports this one frame after it found it. If the node was fenced in
@@ -371,8 +385,11 @@ static void wait_for_name(struct program *p, const struct record_source *log)
     name = subscription_name_of(held);
     code = subscription_resume(p->subscription, log, &name, &error);
     p->reads = true;
+    p->awaits_rollback = name.rollback_epoch != 0;
     if (code != CODE(NOT_READY))
         reader_checks_begun(p, log, &name);
+    if (code == 0)
+        note_told(p);
     if (code != 0)
         take_error(p, log, &error);
 }

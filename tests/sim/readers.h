@@ -45,6 +45,10 @@ struct program {
     struct expiry not_expected; /* nor those that had expired by this one */
     struct expiry node_expiry;  /* the node's retention when it last had a log */
     bool has_undone, was_told;
+    bool awaits_rollback;             /* by its name's state when this connection got it */
+    uint64_t named_index, named_term; /* an entry after which its name existed */
+    uint64_t untold; /* an earlier run has events of this entry, which are lost in untold_in */
+    const struct history *untold_in;
     uint64_t checked;        /* it has all of the entries in front of this one */
     uint32_t has[INDEX_MAX]; /* a bit for each event that it has got, or was told to have missed */
     uint32_t was_hidden[INDEX_MAX]; /* and for each that was withdrawn while this connection read */
@@ -72,9 +76,11 @@ void reader_checks_complete(struct program *p);
 /* Is it at the last event of the newest log? */
 bool reader_checks_has_all(const struct program *p);
 
-/* These three are the errors that a program is told. */
+/* These four are the errors that a program is told. */
 void reader_checks_taken_back(struct program *p, const struct record_source *log,
                               const struct ingestion_id *resume);
+void reader_checks_rolled_back(struct program *p, const struct record_source *log,
+                               const struct ingestion_id *resume);
 void reader_checks_missed(struct program *p, const struct record_source *log,
                           const struct ingestion_id *resume);
 void reader_checks_refused(struct program *p, const struct record_source *log);

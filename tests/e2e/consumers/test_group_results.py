@@ -1,4 +1,5 @@
 """test_group_results.py - a consumer group's results through restores, retention and a change of its filter."""
+import contextlib
 import shutil
 import threading
 import time
@@ -120,6 +121,7 @@ def test_a_new_group_undoes_nothing_after_an_earlier_restore(tmp_path: Path) -> 
     send(node, range(20, 21))
     program.run(node, until=20)
     send(node, range(21, 22))
+    node.cli("subscription", "create", "renamed", "--from", "store")
     program.run(node, until=21, name="renamed", where={"symbol": ["S0"]})
     assert program.ids() == list(range(22)) and program.rollbacks == 0
     node.stop()
@@ -172,16 +174,15 @@ def test_a_new_name_is_undone_from_the_parting_however_late_it_starts(tmp_path: 
         assert program.ids() == [*range(10), 20]
 
 
-def test_a_start_time_after_the_restore_gets_a_warning(tmp_path: Path) -> None:
+def test_a_start_time_after_the_restore_gives_way_to_the_parting(tmp_path: Path) -> None:
     with Node("timed", dedupe__memory_bytes_max="16MiB") as node:
         program = Program()
         lose_ten_results(node, program, tmp_path / "backup")
         send(node, range(20, 21))
         start = datetime.now(timezone.utc)
         send(node, range(21, 22))
-        with pytest.warns(sluice.GapWarning, match="can leave results of lost events"):
-            program.run(node, until=21, name="renamed", start=start)
-        assert 20 not in program.ids()
+        program.run(node, until=21, name="renamed", start=start)
+        assert program.ids() == [*range(10), 20, 21]
 
 
 def test_an_old_name_does_not_undo_the_results_of_a_newer_one(tmp_path: Path) -> None:
@@ -195,8 +196,107 @@ def test_an_old_name_does_not_undo_the_results_of_a_newer_one(tmp_path: Path) ->
             with pytest.raises(sluice.Error, match="under another name"):
                 program.run(node, until=30)
         node.cli("subscription", "delete", "store")
+        node.cli("subscription", "create", "store", "--from", "newer")
         program.run(node, until=30)
         assert program.ids() == [*range(10), *range(20, 31)] and program.rollbacks == 16
+
+
+@pytest.mark.parametrize("second", ["lost", "kept", "deleted"])
+def test_a_second_group_needs_its_own_generation(tmp_path: Path, second: str) -> None:
+    with Node("second-" + second, dedupe__memory_bytes_max="16MiB") as node:
+        one, two = Program(), Program()
+        send(node, range(10))
+        if second != "lost":
+            two.run(node, until=9, name="two")
+        node.cli("backup", str(tmp_path / "backup"), "--config", node.config)
+        send(node, range(10, 20))
+        two.run(node, until=19, name="two")
+        restore(node, tmp_path / "backup")
+        send(node, range(20, 21))
+        one.run(node, until=20, name="one")
+        if second == "deleted":
+            node.cli("subscription", "delete", "two")
+        own, two.generation = two.generation, one.generation
+        with pytest.raises(sluice.Error, match="another group's"):
+            two.run(node, until=20, name="two")
+        two.generation = own
+        two.run(node, until=20, name="two")
+        assert two.ids() == [*range(10), 20]
+
+
+def test_a_lost_copy_of_a_group_reads_on_from_its_members_commit(tmp_path: Path) -> None:
+    with Node("copy-lost", dedupe__memory_bytes_max="16MiB") as node:
+        send(node, range(10))
+        Program().run(node, until=9, name="old")
+        send(node, range(10, 40))
+        node.cli("backup", str(tmp_path / "backup"), "--config", node.config)
+        node.cli("subscription", "create", "new", "--from", "old")
+        got: list[int] = []
+        with contextlib.closing(client(node).subscribe("new", group=True)) as member:
+            for batch in member.batches(size=5):
+                got += [int(event.id) for event in batch]
+                batch.commit()
+                if len(got) == 5:
+                    restore(node, tmp_path / "backup")
+                    send(node, range(40, 41))
+                if got[-1] == 40:
+                    break
+        assert sorted(set(got)) == list(range(10, 41))
+
+
+def test_a_group_that_began_too_late_goes_back_to_the_parting(tmp_path: Path) -> None:
+    with Node("late", dedupe__memory_bytes_max="16MiB") as node:
+        program = Program()
+        lose_ten_results(node, program, tmp_path / "backup")
+        send(node, range(20, 25))
+        Program().run(node, until=24, name="other")
+        node.cli("subscription", "create", "copy", "--from", "other")
+        send(node, range(25, 26))
+        program.run(node, until=25, name="copy")
+        assert program.ids() == [*range(10), *range(20, 26)]
+
+
+def read_by_name(node: Node, name: str = "fixed", **options: Any) -> list[int | str]:
+    """One run of a fixed consumer that exits at a rollback, whose position it returns after the ids."""
+    got: list[int | str] = []
+    try:
+        for batch in client(node).subscribe(name, start="first", end="now", **options).batches(wait=0):
+            got += [int(event.id) for event in batch]
+            batch.commit()
+    except sluice.RollbackError as error:
+        got.append("rollback after record %d" % place(error.position)[0])
+    wait_until_free(node)
+    return got
+
+
+def test_a_fixed_consumer_that_exits_at_its_rollback_gets_past_it(tmp_path: Path) -> None:
+    with Node("fixed", dedupe__memory_bytes_max="16MiB") as node:
+        send(node, range(3))
+        assert read_by_name(node) == read_by_name(node, "moved") == [0, 1, 2]
+        send(node, range(3, 6))
+        rollback = "rollback after record %d" % node.status().applied_index
+        node.cli("backup", str(tmp_path / "backup"), "--config", node.config)
+        send(node, range(6, 9))
+        assert read_by_name(node) == [*range(3, 9)]
+        restore(node, tmp_path / "backup")
+        send(node, range(9, 12))
+        assert [read_by_name(node) for _ in range(4)] == [[3, 4, 5, rollback], [rollback], [9, 10, 11], []]
+        node.cli("subscription", "seek", "moved", "--to", "now")
+        assert [read_by_name(node, "moved") for _ in range(2)] == [[rollback], []]
+        with pytest.warns(sluice.GapWarning, match="this name is new"):
+            assert read_by_name(node, "new") == [*range(6), 9, 10, 11]
+
+
+def test_a_member_inherits_the_rollback_of_a_fixed_consumer(tmp_path: Path) -> None:
+    with Node("inherited", dedupe__memory_bytes_max="16MiB") as node:
+        send(node, range(3))
+        read_by_name(node)
+        node.cli("backup", str(tmp_path / "backup"), "--config", node.config)
+        restore(node, tmp_path / "backup")
+        send(node, range(3, 6))
+        program = Program()
+        program.run(node, until=5, name="fixed", shares=1)
+        assert program.ids() == [3, 4, 5] and program.rollbacks == 1
 
 
 @pytest.mark.parametrize("commits", [True, False])

@@ -134,10 +134,12 @@ def test_a_running_member_ends_if_one_restore_replaces_another(tmp_path: Path) -
         assert member.process.wait(WAIT_S) == 4 and "another history" in member.log.read_text()
 
 
-def test_only_the_member_that_changes_a_pattern_is_warned(node: Node) -> None:
-    warned = ["warning" in first_words(node, "changed", "--where", pattern)
-              for pattern in ('{"symbol":["A"]}', '{"symbol": ["A"]}', '{"symbol":["B"]}', '{"symbol":["B"]}')]
-    assert warned == [False, False, True, False]
+def test_a_stopped_group_takes_a_narrower_pattern_only_after_a_seek(node: Node) -> None:
+    for pattern in '{"symbol":["A"]}', '{"symbol": ["A"]}', '{"symbol":["A","B"]}':
+        assert "warning" not in first_words(node, "changed", "--where", pattern)
+    refused = node.cli("tail", "--group", "changed", "--where", '{"symbol":["B"]}', code=4).stderr.decode()
+    node.cli("subscription", "seek", "changed", "--to", refused.partition("seek NAME --to ")[2].partition("`")[0])
+    assert "warning" not in first_words(node, "changed", "--where", '{"symbol":["B"]}')
 
 
 def test_a_certificate_for_the_ingest_port_goes_with_the_admin_socket() -> None:

@@ -26,7 +26,8 @@ static struct roster *roster[NODES];
 static bool is_down[NODES];
 static const struct roster_failure *failure; /* NULL: entries are written */
 static struct group_member *member[MEMBERS];
-static sluice_v1_Subscribe request; /* of the next member */
+static sluice_v1_Subscribe request;  /* of the next member */
+static struct member_request brings; /* what that member brings from an ended epoch */
 
 static uint64_t epoch(void) { return record.term >> CLUSTER_EPOCH_SHIFT; }
 
@@ -50,6 +51,7 @@ static void run_round(void)
         round[i].epoch = epoch();
         round[i].now_ns = round[i].unix_ns = record.time_ns;
         round[i].n = 0;
+        round[i].knows_skips = round[i].keeps_rollbacks = true;
         if (!is_down[i])
             roster_prepare(roster[i], &round[i]);
     }
@@ -80,7 +82,11 @@ static void rejoin(unsigned i, unsigned node, uint64_t generation, uint64_t comm
     const struct member_request r = { .subscribe = &request,
                                       .address = address,
                                       .epoch = epoch(),
-                                      .begin = { 1, 10, 0 },
+                                      .begin = brings.resume.index != 0
+                                                   ? brings.resume
+                                                   : (struct ingestion_id){ 1, 10, 0 },
+                                      .results_epoch = brings.results_epoch,
+                                      .resume = brings.resume,
                                       .generation = generation,
                                       .committed = { 1, committed, 0 } };
 
@@ -88,6 +94,7 @@ static void rejoin(unsigned i, unsigned node, uint64_t generation, uint64_t comm
     request.session = 1 + i * 37 % 101;
     member[i] = member_add(roster[node], &r, record.time_ns);
     assert_non_null(member[i]);
+    brings = (struct member_request){ 0 };
 }
 
 static void join(unsigned i) { rejoin(i, i % NODES, 0, 0); }
@@ -282,6 +289,7 @@ static void another_pattern_or_division_is_refused_while_members_run(void **stat
     run_s(1);
     strcpy(request.pattern, "{\"type\": [\"trade\"]}");
     join(1);
+    request.pattern[0] = '\0';
     request.shares = 4;
     join(2);
     run_s(3);
@@ -294,6 +302,74 @@ static void another_pattern_or_division_is_refused_while_members_run(void **stat
     leave(0, false);
     run_s(2);
     assert_int_equal(shares_of(1), 4);
+}
+
+static void a_stopped_groups_pattern_narrows_only_after_a_seek(void **state)
+{
+    const sluice_v1_PositionChange seek = {
+        .kind = sluice_v1_PositionChange_Kind_SEEK, .name = "risk", .epoch = 1, .index = 10
+    };
+
+    strcpy(request.pattern, "{\"symbol\": [\"A\"]}");
+    join(0);
+    run_s(1);
+    leave(0, false);
+    strcpy(request.pattern, "{\"symbol\": [\"B\", \"A\"]}");
+    join(0);
+    run_s(2);
+    assert_int_equal(shares_of(0), 16);
+    leave(0, false);
+    run_s(1);
+    const uint64_t last = record.index;
+
+    strcpy(request.pattern, "{\"symbol\": [\"B\"]}");
+    join(0);
+    join(1);
+    run_round();
+    leave(1, false);
+    run_s(2);
+    assert_refused(0, CODE(SUBSCRIPTION), "seek NAME --to 1-10-0`");
+    run_s(1);
+    assert_int_equal(record.index, last);
+    append(&seek, &(size_t){ 1 });
+    join(0);
+    run_s(1);
+    assert_int_equal(shares_of(0), 16);
+}
+
+static void only_a_wider_pattern_covers_another(void **state)
+{
+    static const char *const widening[] = {
+        "{\"a\":[1],\"b\":{\"c\":[{\"prefix\":\"x\"}]}}",
+        "{\"a\":[2,1],\"b\":{\"c\":[{\"prefix\":\"x\"}]}}",
+        "{\"a\":[2,1],\"b\":{\"c\":[\"y\",{\"prefix\":\"x\"}]}}",
+        "{\"a\":[1,2]}",
+        "",
+    };
+
+    for (size_t i = 0; i < sizeof widening / sizeof *widening; i++) {
+        for (size_t k = 0; k < sizeof widening / sizeof *widening; k++)
+            assert_int_equal(pattern_covers(widening[i], widening[k]), i >= k);
+    }
+    assert_false(
+        pattern_covers("{\"a\":[{\"anything-but\":[1,2]}]}", "{\"a\":[{\"anything-but\":[1]}]}"));
+}
+
+static void a_lost_group_goes_back_to_the_earliest_commit_of_its_members(void **state)
+{
+    static const uint64_t commits[] = { 70, 50, 60 }, starts[] = { 70, 50, 90 };
+
+    record.term += 1u << CLUSTER_EPOCH_SHIFT;
+    for (unsigned i = 0; i < 3; i++) {
+        brings = (struct member_request){ .results_epoch = 1, .resume = { 1, commits[i], 0 } };
+        join(i);
+        run_s(1);
+        assert_int_equal(grant_of(i).shares.after[5].index, starts[i]);
+        assert_int_equal(grant_of(i).rollback, i < 2 ? 0xffff : 0);
+        commit(i, 90);
+        leave(i, false);
+        run_s(1);
+    }
 }
 
 static void members_take_only_the_shares_that_fixed_consumers_leave(void **state)
@@ -370,6 +446,9 @@ int main(void)
         T(a_member_brings_its_last_commit_to_the_next_node),
         T(a_rollback_stays_until_the_first_commit),
         T(another_pattern_or_division_is_refused_while_members_run),
+        T(a_stopped_groups_pattern_narrows_only_after_a_seek),
+        T(only_a_wider_pattern_covers_another),
+        T(a_lost_group_goes_back_to_the_earliest_commit_of_its_members),
         T(members_take_only_the_shares_that_fixed_consumers_leave),
         T(only_a_new_member_waits_at_a_stale_node),
         T(a_patterns_digest_ignores_only_its_spelling),

@@ -6,6 +6,8 @@
 #include <assert.h>
 #include <string.h>
 
+#include "store/state/share_rollback.h"
+
 #define KIND(name) sluice_v1_PositionChange_Kind_##name
 
 _Static_assert(POSITIONS_SHARES_MAX <= 64, "a set of shares is one word");
@@ -34,19 +36,13 @@ bool group_is_in_use(const sluice_v1_NamedPosition *first)
     return false;
 }
 
-const sluice_v1_NamedPosition *group_find_other_pattern(const sluice_v1_NamedPosition *first,
-                                                        uint64_t digest, enum group_shares among)
+bool group_has_other_pattern(const sluice_v1_NamedPosition *first, uint64_t digest)
 {
-    const sluice_v1_NamedPosition *slowest = NULL;
-
     for (const sluice_v1_NamedPosition *at = first; at < first + first->shares; at++) {
-        if (!share_is_of_group(at) || at->pattern_digest == digest ||
-            (among == GROUP_SHARES_IN_USE && !is_in_use(at)))
-            continue;
-        if (slowest == NULL || position_is_before(at, slowest->index, slowest->slot))
-            slowest = at;
+        if (share_is_of_group(at) && at->pattern_digest != digest && is_in_use(at))
+            return true;
     }
-    return slowest;
+    return false;
 }
 
 bool group_has_expired(const sluice_v1_NamedPosition *first, uint64_t time_ns)
@@ -61,12 +57,6 @@ bool group_has_expired(const sluice_v1_NamedPosition *first, uint64_t time_ns)
 static void end_hold(sluice_v1_NamedPosition *at) { memset(at->holder, 0, sizeof at->holder); }
 static void end_want(sluice_v1_NamedPosition *at) { at->wanted_by = at->wanted_ns = 0; }
 
-static void end_rollback(sluice_v1_NamedPosition *at)
-{
-    at->rollback = at->failed_over = false;
-    at->rollback_epoch = 0;
-}
-
 void group_forget_report(sluice_v1_NamedPosition *at)
 {
     at->has_reported = false;
@@ -77,28 +67,8 @@ void group_forget(sluice_v1_NamedPosition *at)
 {
     end_want(at);
     at->pattern_digest = at->term = at->generation = 0;
-    end_rollback(at);
+    share_rollback_end(at);
     group_forget_report(at);
-}
-
-uint64_t group_rollback_epoch(const sluice_v1_NamedPosition *first, uint32_t shares)
-{
-    uint64_t earliest = 0;
-
-    for (const sluice_v1_NamedPosition *at = first; at < first + shares; at++) {
-        const uint64_t epoch = at->rollback_epoch ?: at->epoch ?: 1;
-
-        if (at->failed_over && (earliest == 0 || epoch < earliest))
-            earliest = epoch;
-    }
-    return earliest;
-}
-
-void group_await_rollback(sluice_v1_NamedPosition *at, uint64_t epoch)
-{
-    if (!at->failed_over)
-        at->rollback_epoch = epoch;
-    at->rollback = at->failed_over = true;
 }
 
 static bool is_of_connection(const sluice_v1_NamedPosition *at, const sluice_v1_PositionChange *c)
@@ -110,17 +80,16 @@ static bool is_of_connection(const sluice_v1_NamedPosition *at, const sluice_v1_
  * because no member could renew its holds without a leader. */
 static void enter_term(sluice_v1_NamedPosition *at, const struct log_record *r)
 {
-    if (at->term >> CLUSTER_EPOCH_SHIFT != r->term >> CLUSTER_EPOCH_SHIFT) {
+    if (share_rollback_is_due(at, r->term >> CLUSTER_EPOCH_SHIFT)) {
         end_hold(at);
         end_want(at);
 #ifndef PLANT_GROUP_OLD_EPOCH
         at->generation = 0;
 #endif
-        group_await_rollback(at, at->term >> CLUSTER_EPOCH_SHIFT);
     } else if (at->holder[0] != '\0') {
         at->renewed_ns = r->time_ns;
     }
-    at->term = r->term;
+    share_rollback_note_use(at, r);
 }
 
 void group_age(sluice_v1_NamedPosition *first, const struct log_record *r,
@@ -129,6 +98,8 @@ void group_age(sluice_v1_NamedPosition *first, const struct log_record *r,
     for (sluice_v1_NamedPosition *at = first; at < first + first->shares; at++) {
         if (share_is_of_group(at) && at->term != r->term)
             enter_term(at, r);
+        else if (c->keeps_rollbacks)
+            share_rollback_note_use(at, r);
         if (is_of_connection(at, c))
             at->renewed_ns = r->time_ns;
         if (hold_has_expired(at, r->time_ns))
@@ -147,7 +118,7 @@ static void commit(sluice_v1_NamedPosition *at, const struct log_record *r,
         at->generation != c->generation)
         return;
     if ((c->catching_up & share_bit(at->share)) == 0)
-        end_rollback(at);
+        share_rollback_end(at);
     if (c->has_reported) {
         at->has_reported = true;
         at->reported = c->reported;
@@ -169,15 +140,14 @@ static void adopt(sluice_v1_NamedPosition *at, const struct log_record *r,
     at->pattern_digest = c->pattern_digest;
 }
 
-/* A member whose last generation is of an earlier epoch shows that a new share has results. The
- * share's present holder has not been told, so its generation ends. */
-static void confirm_rollback(sluice_v1_NamedPosition *at, const sluice_v1_PositionChange *c)
+/* Notes where a share stands before the group first reads it. */
+static void note_beginning(sluice_v1_NamedPosition *at, const struct log_record *r)
 {
-    if (c->results_epoch == 0 || !at->rollback || at->failed_over)
+    if (at->began_epoch != 0 || share_is_of_group(at) || at->failed_over)
         return;
-    group_await_rollback(at, c->results_epoch);
-    end_hold(at);
-    at->generation = 0;
+    at->began_epoch = r->term >> CLUSTER_EPOCH_SHIFT;
+    at->began_index = at->index;
+    at->began_slot = at->slot;
 }
 
 /* The latest want of a share wins. A member that wants its own share cancels another's want. */
@@ -222,9 +192,14 @@ void group_apply(sluice_v1_NamedPosition *first, const struct log_record *r,
     for (sluice_v1_NamedPosition *at = first; at < first + first->shares; at++) {
         if (share_is_fixed(at))
             continue;
+        if (c->keeps_rollbacks)
+            note_beginning(at, r);
         commit(at, r, c);
         want(at, r, c);
-        confirm_rollback(at, c);
+        if (share_rollback_note_results(at, r, c)) {
+            end_hold(at);
+            at->generation = 0;
+        }
         if (c->kind == KIND(JOIN))
             join(at, r, c);
         else if (c->kind == KIND(LEAVE) && is_of_connection(at, c))

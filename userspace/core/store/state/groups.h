@@ -44,11 +44,8 @@ static inline uint64_t share_member(const sluice_v1_NamedPosition *at)
 /* Is any share held or wanted? */
 bool group_is_in_use(const sluice_v1_NamedPosition *first);
 
-enum group_shares { GROUP_SHARES_ALL, GROUP_SHARES_IN_USE };
-
-/* Returns the slowest of those shares that have another pattern, or NULL. */
-const sluice_v1_NamedPosition *group_find_other_pattern(const sluice_v1_NamedPosition *first,
-                                                        uint64_t digest, enum group_shares among);
+/* Is a share held or wanted with another pattern? */
+bool group_has_other_pattern(const sluice_v1_NamedPosition *first, uint64_t digest);
 /* Would a change at this Unix time end a hold or a want? */
 bool group_has_expired(const sluice_v1_NamedPosition *first, uint64_t time_ns);
 
@@ -59,15 +56,9 @@ void group_age(sluice_v1_NamedPosition *first, const struct log_record *r,
 /* Applies the rest of the change. */
 void group_apply(sluice_v1_NamedPosition *first, const struct log_record *r,
                  const sluice_v1_PositionChange *c);
-/* Takes a share out of its group. */
+/* Takes a share out of its group, and forgets its rollback. */
 void group_forget(sluice_v1_NamedPosition *at);
 /* The share's next holder is told of all expired events again. */
 void group_forget_report(sluice_v1_NamedPosition *at);
-
-/* Returns the earliest epoch from whose end one of these shares awaits a rollback, or 0. Release
- * 0.7 has not stored that epoch, and then the epoch of the share's position stands in. */
-uint64_t group_rollback_epoch(const sluice_v1_NamedPosition *first, uint32_t shares);
-/* Lets a share await a rollback from the end of this epoch, unless it awaits one already. */
-void group_await_rollback(sluice_v1_NamedPosition *at, uint64_t epoch);
 
 #endif

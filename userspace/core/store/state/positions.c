@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "store/state/groups.h"
+#include "store/state/share_rollback.h"
 #include "store/state/stuck.h"
 
 #define KIND(name) sluice_v1_PositionChange_Kind_##name
@@ -51,6 +52,33 @@ size_t positions_encode(uint64_t epoch, const sluice_v1_PositionChange *change, 
     assert(ok);
     *n = i;
     return out.bytes_written;
+}
+
+size_t positions_copy(const sluice_v1_NamedPosition *source, const sluice_v1_PositionChange *like,
+                      sluice_v1_PositionChange *ret)
+{
+    const sluice_v1_NamedPosition *slowest = source;
+
+    for (uint32_t k = 0; k < source->shares; k++) {
+        sluice_v1_PositionChange *hold = &ret[2 * k], *release = hold + 1;
+
+        if (!position_is_before(slowest, source[k].index, source[k].slot))
+            slowest = &source[k];
+        *hold = *like;
+        hold->kind = KIND(HOLD);
+        hold->share = k;
+        hold->shares = source->shares;
+        strcpy(hold->holder, "copy");
+        *release = *hold;
+        release->kind = KIND(RELEASE);
+        release->epoch = source[k].epoch;
+        release->index = source[k].index;
+        release->slot = source[k].slot;
+    }
+    ret->epoch = slowest->epoch;
+    ret->index = slowest->index;
+    ret->slot = slowest->slot;
+    return 2 * (size_t)source->shares;
 }
 
 /* The place of a name's first share, or the place where it would be inserted. */
@@ -115,12 +143,25 @@ static bool make_room(struct positions *p, uint32_t i, uint32_t had, uint32_t sh
     return true;
 }
 
+/* Takes a share out of its group, for a change that finds it awaiting this rollback, or 0. */
+static void reset(sluice_v1_NamedPosition *at, const struct log_record *r,
+                  const sluice_v1_PositionChange *c, uint64_t rollback_epoch)
+{
+    group_forget(at);
+    stuck_forget(at);
+    if (c->keeps_rollbacks)
+        at->term = r->term;
+    if (rollback_epoch != 0 && (c->keeps_rollbacks || c->kind != KIND(HOLD)))
+        share_rollback_await(at, rollback_epoch);
+}
+
 /* All shares of a name begin at one place: the place in the change, or the earliest one that they
  * had while there was another number of shares. */
 static bool begin(const struct applying *a, uint32_t i, uint32_t had,
                   const sluice_v1_PositionChange *c)
 {
     struct positions *p = a->p;
+    const uint64_t rollback_epoch = share_rollback_epoch(&p->at[i], had);
     sluice_v1_NamedPosition first = { .shares = c->shares };
 
     if (had == 0)
@@ -131,8 +172,7 @@ static bool begin(const struct applying *a, uint32_t i, uint32_t had,
     }
     if (!make_room(p, i, had, c->shares))
         return false;
-    group_forget(&first);
-    stuck_forget(&first);
+    reset(&first, a->record, c, rollback_epoch);
     first.shares = c->shares;
     first.session = first.held_ns = first.renewed_ns = 0;
     memset(first.holder, 0, sizeof first.holder);
@@ -156,14 +196,17 @@ static void hold(const struct applying *a, uint32_t i, uint32_t had,
             if (position_is_held(&a->p->at[i + k], now_ns))
                 return;
         }
+        for (uint32_t k = 0; c->keeps_rollbacks && k < had; k++)
+            share_rollback_note_use(&a->p->at[i + k], a->record);
         if (!begin(a, i, had, c))
             return;
     }
     at = &a->p->at[i + c->share];
     if (at->session != c->session && position_is_held(at, now_ns))
         return;
-    group_forget(at);
-    stuck_forget(at);
+    if (c->keeps_rollbacks)
+        share_rollback_note_use(at, a->record);
+    reset(at, a->record, c, share_rollback_epoch(at, 1));
     position_hold(at, a->record, c);
 }
 
@@ -177,6 +220,8 @@ static void go_on(const struct applying *a, sluice_v1_NamedPosition *at,
         memset(at->holder, 0, sizeof at->holder); /* otherwise, it already reads at another node */
     else
         at->renewed_ns = a->record->time_ns;
+    if (c->keeps_rollbacks)
+        share_rollback_note_move(at, a->record, c);
 #ifdef PLANT_POSITION_BACK
     if (c->index != 0)
 #else
@@ -202,6 +247,7 @@ static void seek_or_remove(const struct applying *a, uint32_t i, uint32_t had,
         stuck_forget(&a->p->at[i + k]);
         group_forget_report(&a->p->at[i + k]);
         a->p->at[i + k].session = a->p->at[i + k].generation = 0;
+        a->p->at[i + k].began_index = a->p->at[i + k].began_slot = 0;
         memset(a->p->at[i + k].holder, 0, sizeof a->p->at[i + k].holder);
     }
 }
@@ -233,15 +279,12 @@ static void change_group(const struct applying *a, uint32_t i, uint32_t had,
         group_age(first, a->record, c);
     if (had != c->shares) {
         const bool may_begin = had != 0 ? !group_is_in_use(first) : c->generation == 0;
-        const uint64_t rollback_epoch = group_rollback_epoch(first, had);
 
         if (c->kind == KIND(LEAVE) || !may_begin || !begin(a, i, had, c))
             return;
-        for (uint32_t k = 0; rollback_epoch != 0 && k < c->shares; k++)
-            group_await_rollback(&first[k], rollback_epoch);
     }
     note_member(first, a->record, c);
-    if (group_find_other_pattern(first, c->pattern_digest, GROUP_SHARES_IN_USE) == NULL)
+    if (!group_has_other_pattern(first, c->pattern_digest))
         group_apply(first, a->record, c);
 }
 
@@ -288,6 +331,35 @@ static bool decode_change(pb_istream_t *s, const pb_field_t *field, void **arg)
 #endif
     apply_change(a, &c);
     return true;
+}
+
+struct join_search {
+    const char *name;
+    bool is_found;
+};
+
+static bool find_join(pb_istream_t *s, const pb_field_t *field, void **arg)
+{
+    struct join_search *search = *arg;
+    sluice_v1_PositionChange c = sluice_v1_PositionChange_init_zero;
+
+    if (!pb_decode(s, sluice_v1_PositionChange_fields, &c))
+        return false;
+    search->is_found |= c.kind == KIND(JOIN) && strcmp(c.name, search->name) == 0;
+    return true;
+}
+
+bool positions_has_join(const struct log_record *r, const void *payload, const char *name)
+{
+    pb_istream_t in = pb_istream_from_buffer(payload, r->payload_bytes);
+    struct join_search search = { .name = name };
+    sluice_v1_PositionChanges message = { .changes = { .funcs.decode = find_join,
+                                                       .arg = &search } };
+
+    return r->type == LOG_POSITIONS &&
+           pb_decode_ex(&in, sluice_v1_PositionChanges_fields, &message,
+                        PB_DECODE_NULLTERMINATED) &&
+           search.is_found;
 }
 
 int positions_apply(struct positions *p, const struct log_record *r, const void *payload)

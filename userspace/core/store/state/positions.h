@@ -11,8 +11,9 @@
  * POSITIONS_HOLD_NS without that, another program may take over. The members of a consumer group
  * hold shares, too (groups.h).
  *
- * A position only moves forward, with two exceptions: an operator's POSITIONS_SEEK, and a new
- * number of shares. Then all shares begin at the earliest position, so that no event is missed.
+ * A position only moves forward, with three exceptions: an operator's POSITIONS_SEEK, a group that
+ * has begun too late after a failover (share_rollback.h), and a new number of shares. Then all
+ * shares begin at the earliest position, so that no event is missed.
  *
  * Thread:  one at a time.
  * Memory:  700 KiB.
@@ -50,6 +51,15 @@ size_t positions_encode(uint64_t epoch, const sluice_v1_PositionChange *change, 
 
 /* Applies a committed LOG_POSITIONS. Returns 0, or -EBADMSG if it cannot be read. */
 int positions_apply(struct positions *p, const struct log_record *r, const void *payload);
+
+/* Does this LOG_POSITIONS have a JOIN of that name? */
+bool positions_has_join(const struct log_record *r, const void *payload, const char *name);
+
+/* Makes the changes that create a name at the positions of another one: those that fixed consumers
+ * would write if they began at the slowest share, and read up to the source's positions. `like` has
+ * the name, session and keeps_rollbacks. Returns their number, which is twice that of the shares. */
+size_t positions_copy(const sluice_v1_NamedPosition *source, const sluice_v1_PositionChange *like,
+                      sluice_v1_PositionChange *ret);
 
 /* Finds the first share of a name, with the others behind it, or returns NULL. */
 const sluice_v1_NamedPosition *positions_find(const struct positions *p, const char *name);

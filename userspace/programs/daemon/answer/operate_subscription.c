@@ -19,6 +19,7 @@
 #include "query/follow/follower.h"
 #include "serve/subscribe/holds.h"
 #include "store/state/groups.h"
+#include "store/state/share_rollback.h"
 #include "store/state/stuck.h"
 
 #define CHANGE_NS   (10 * NS_PER_S)
@@ -279,13 +280,12 @@ static int check_free(const struct positions *positions, const char *name,
     return 0;
 }
 
-/* Checks that no share of a group awaits a rollback, which a seek would move along with the
- * position. A share gets its flag only with the group's first entry in the new epoch. */
+/* Checks that no share awaits a rollback. */
 static int check_no_rollback(const sluice_v1_NamedPosition *first, uint64_t epoch,
                              char error[ADMIN_ERROR_BYTES])
 {
     for (const sluice_v1_NamedPosition *at = first; at < first + first->shares; at++) {
-        if (at->rollback || (share_is_of_group(at) && at->term >> CLUSTER_EPOCH_SHIFT < epoch))
+        if (at->rollback || share_rollback_is_due(at, epoch))
             return refuse(error, -EBUSY,
                           "share %u of '%s' may still have results of events that a failover or "
                           "restore has removed: run the group until it has committed once, or "
@@ -318,6 +318,15 @@ static int change(struct pipeline *p, uint64_t epoch, const sluice_v1_PositionCh
     return e < 0 ? e : take_known(p, ret_known, error);
 }
 
+static bool has_group(const sluice_v1_NamedPosition *first)
+{
+    for (uint32_t k = 0; k < first->shares; k++) {
+        if (share_is_of_group(&first[k]))
+            return true;
+    }
+    return false;
+}
+
 static bool is_done(const struct positions *positions, const sluice_v1_PositionChange *c)
 {
     const sluice_v1_NamedPosition *at = positions_find(positions, c->name);
@@ -342,8 +351,11 @@ int pipeline_subscription_set(struct pipeline *p, const sluice_v1_SubscriptionSe
     memcpy(c.name, request->name, sizeof c.name);
     pipeline_actor(p, asker, c.actor, sizeof c.actor);
     e = check_free(&known->positions, c.name, error);
-    if (e == 0 && !request->remove)
-        e = check_no_rollback(positions_find(&known->positions, c.name), epoch, error);
+    const sluice_v1_NamedPosition *first = positions_find(&known->positions, c.name);
+
+    /* An assignment has one position for both undoing and reading, so a seek would move both. */
+    if (e == 0 && !request->remove && has_group(first))
+        e = check_no_rollback(first, epoch, error);
     free(known);
     if (e == 0 && !request->remove)
         e = find_place(p, request, &c, error);
@@ -418,40 +430,6 @@ int pipeline_subscription_release(struct pipeline *p,
 
 /* --- starting at the positions of another name ------------------------------------------------ */
 
-#define COPY_HOLDER "copy" /* holds each share within one entry */
-
-/* Makes the changes that consumers with fixed shares would write if they began at the slowest share
- * and read up to the source's positions. So all releases apply them alike. Returns their number. */
-static size_t copy_changes(const sluice_v1_NamedPosition *source, const char *name,
-                           uint64_t session, sluice_v1_PositionChange *ret)
-{
-    const sluice_v1_NamedPosition *slowest = source;
-
-    for (const sluice_v1_NamedPosition *at = source; at < source + source->shares; at++) {
-        if (!position_is_before(slowest, at->index, at->slot))
-            slowest = at;
-    }
-    for (uint32_t k = 0; k < source->shares; k++) {
-        sluice_v1_PositionChange *hold = &ret[2 * k], *release = hold + 1;
-
-        *hold = (sluice_v1_PositionChange){ .kind = sluice_v1_PositionChange_Kind_HOLD,
-                                            .share = k,
-                                            .shares = source->shares,
-                                            .session = session,
-                                            .holder = COPY_HOLDER };
-        snprintf(hold->name, sizeof hold->name, "%s", name);
-        *release = *hold;
-        release->kind = sluice_v1_PositionChange_Kind_RELEASE;
-        release->epoch = source[k].epoch;
-        release->index = source[k].index;
-        release->slot = source[k].slot;
-    }
-    ret->epoch = slowest->epoch;
-    ret->index = slowest->index;
-    ret->slot = slowest->slot;
-    return 2 * (size_t)source->shares;
-}
-
 static int check_copy(const struct positions *positions, const sluice_v1_SubscriptionCopyRequest *r,
                       uint64_t epoch, char error[ADMIN_ERROR_BYTES])
 {
@@ -505,7 +483,13 @@ int pipeline_subscription_copy(struct pipeline *p, const sluice_v1_SubscriptionC
     e = e ?: check_copy(&before->positions, request, epoch, error);
     if (e == 0) {
         const sluice_v1_NamedPosition *source = positions_find(&before->positions, request->source);
-        const size_t n = copy_changes(source, request->name, clock_unix_ns(), changes);
+        sluice_v1_PositionChange like = {
+            .session = clock_unix_ns(),
+            .keeps_rollbacks = cluster_writes(p->cluster, PEER_VERSION_DEFAULTS),
+        };
+
+        snprintf(like.name, sizeof like.name, "%s", request->name);
+        const size_t n = positions_copy(source, &like, changes);
 
         pipeline_actor(p, asker, changes->actor, sizeof changes->actor);
         e = change(p, epoch, changes, n, &after, error)

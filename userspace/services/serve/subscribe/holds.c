@@ -15,6 +15,7 @@
 #include "base/format_rest.h"
 #include "base/thread/thread.h"
 #include "cluster/freshness.h"
+#include "cluster/wire/peer_frame.h"
 #include "net/fault.h"
 #include "net/heartbeat.h"
 
@@ -33,7 +34,7 @@ _Static_assert(HEARTBEAT_STALE_MS < 2 * PATIENCE_NS / NS_PER_MS, "see give_up()"
 struct hold {
     struct holds *all;
     struct hold *next;
-    sluice_v1_PositionChange ask; /* constant, except for the program's place */
+    sluice_v1_PositionChange ask; /* constant, except for the place and told_epoch */
     uint64_t history;             /* of the log that has this place */
     _Atomic int state;            /* enum hold_state */
     bool tried;                   /* the entry may be committed */
@@ -224,6 +225,7 @@ static void make_changes(struct holds *h, uint64_t history)
         }
         *c = hold->ask;
         c->kind = hold->released ? KIND(RELEASE) : asks ? KIND(HOLD) : KIND(MOVE);
+        c->keeps_rollbacks = cluster_writes(h->config.cluster, PEER_VERSION_DEFAULTS);
         if (c->kind != KIND(HOLD)) {
             c->pattern[0] = '\0';
             if (asks || !hold->moved || hold->history != history)
@@ -457,6 +459,13 @@ void hold_move(struct hold *hold, const struct ingestion_id *at, uint64_t histor
     hold->ask.slot = at->slot;
     hold->history = history;
     hold->moved = true;
+    pthread_mutex_unlock(&hold->all->thread.lock);
+}
+
+void hold_note_told(struct hold *hold, uint64_t epoch)
+{
+    pthread_mutex_lock(&hold->all->thread.lock);
+    hold->ask.told_epoch = epoch;
     pthread_mutex_unlock(&hold->all->thread.lock);
 }
 

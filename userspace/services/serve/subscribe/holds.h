@@ -65,6 +65,8 @@ enum hold_state hold_state(const struct hold *hold);
 
 /* Reports that the program has dealt with all events up to there. */
 void hold_move(struct hold *hold, const struct ingestion_id *at, uint64_t history);
+/* Reports that the program knows what the log of this epoch has lost. 0 reports nothing. */
+void hold_note_told(struct hold *hold, uint64_t epoch);
 /* Reports that the program has gone. The caller must not use the hold any more. Safe on NULL. */
 void hold_release(struct hold *hold);
 

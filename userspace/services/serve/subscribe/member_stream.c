@@ -4,6 +4,7 @@
 #include "serve/subscribe/member_stream.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <inttypes.h>
 #include <pb_encode.h>
 #include <stdio.h>
@@ -35,8 +36,9 @@ struct member_stream {
     uint64_t epoch, history; /* of the log when the member connected */
     char log_id[LOG_ID_DIGITS + 1];
     uint32_t shares, stall_s;
+    bool from_first;
     bool begins_now; /* a group that this member creates would begin at the end of the log */
-    bool has_last_generation;
+    enum last_generation last_generation;
 
     uint64_t grants;                   /* the number of the last assignment that was sent */
     char generation[GENERATION_BYTES]; /* of that assignment; "": it has ended, or has no shares */
@@ -47,7 +49,6 @@ struct member_stream {
     uint64_t catching_up;               /* those shares of the last assignment */
     struct ingestion_id catch_up_start; /* the earliest of their starts */
     bool has_caught_up;                 /* its frames have reached the parting of the logs */
-    bool began_late;                    /* a share's rollback begins beyond that parting */
     uint64_t sent, finished;            /* frames with events */
     uint64_t awaited_ns; /* since when the program has made no progress, while it owes some */
     bool has_stalled;
@@ -71,33 +72,35 @@ static bool generation_parse(struct ingestion_id *ret, const char *text)
     return ret->epoch != 0 && ret->epoch <= UINT64_MAX >> CLUSTER_EPOCH_SHIFT && ret->index != 0;
 }
 
-/* A share is undone from its position, so a new group must not begin beyond the parting of the
- * logs: the results in between would stay. Only a time that the log still has is respected. */
-static unsigned begin_by_parting(struct member_request *m, const struct record_source *log,
-                                 sluice_v1_Error *ret_error)
+/* Rule 4: finds the place after which a member with results of an ended epoch needs all events. Its
+ * commit counts if the failover has removed its generation, and so perhaps its group. */
+static unsigned find_resume(struct member_request *m, const struct record_source *log,
+                            const struct ingestion_id *granted,
+                            const struct ingestion_id *committed, sluice_v1_Error *ret_error)
 {
-    struct ingestion_id parting;
+    struct ingestion_id resume;
     struct follow_fault fault;
 
-    if (m->results_epoch == 0 ||
-        (m->subscribe->from_time_ns != 0 && m->begin.index >= log->first(log->arg)))
-        return 0;
-    if (position_of_parting(log, m->results_epoch, &parting, &fault) != FOLLOW_OK)
+    if (position_of_parting(log, granted->epoch, &resume, &fault) != FOLLOW_OK)
         return subscription_fail(ret_error, CODE(NOT_READY), "%s", fault.message);
-    if (position_is_after(&m->begin, &parting))
-        m->begin = parting;
+#ifndef PLANT_GROUP_FORGETS_BACKLOG
+    if (committed->index != 0 && position_is_after(&resume, committed) &&
+        position_check(log, granted, &fault) == FOLLOW_TAKEN_BACK)
+        resume = *committed;
+#endif
+    if (position_is_after(&m->begin, &resume))
+        m->begin = resume;
+    /* Going back undoes results, which the log has to deliver again. */
+    if (resume.index >= log->first(log->arg))
+        m->resume = resume;
     return 0;
 }
 
-/* The failover that ended this generation may also have removed the whole group. The group then
- * begins again where the two logs part, because "now" would skip events.
- *
- * If this log has never had the generation's epoch, two failovers have competed, or one restore has
+/* If this log has never had the generation's epoch, two failovers have competed, or one restore has
  * replaced another. The stored positions may then be past results of the other history, which no
  * rollback would undo. */
-static unsigned begin_before_failover(struct member_request *m, const struct record_source *log,
-                                      const struct ingestion_id *granted,
-                                      sluice_v1_Error *ret_error)
+static unsigned check_history(const struct member_request *m, const struct record_source *log,
+                              const struct ingestion_id *granted, sluice_v1_Error *ret_error)
 {
     const struct reader_name reader = { .epoch = granted->epoch };
     struct follow_fault fault;
@@ -116,10 +119,34 @@ static unsigned begin_before_failover(struct member_request *m, const struct rec
                                  "this member has read another history, which %s has given up: "
                                  "delete the group and its results, and start it again",
                                  position_cause_text(fault.cause));
-    if ((code == FOLLOW_TAKEN_BACK || code == FOLLOW_PRUNED) && !m->subscribe->from_first &&
-        m->subscribe->from_time_ns == 0)
-        m->begin = fault.resume;
-    return begin_by_parting(m, log, ret_error);
+    return 0;
+}
+
+/* Rule 5: asks the log whether a generation of the present epoch is one of this group. */
+static unsigned check_owner(struct member_request *m, const struct record_source *log,
+                            uint64_t generation, sluice_v1_Error *ret_error)
+{
+    struct follow_fault fault;
+    struct log_record record;
+    const void *payload;
+
+    if (m->epoch == 1 || generation < log->first(log->arg) ||
+        (log->archived != NULL && generation <= log->archived(log->arg)))
+        return 0;
+    const int e = log->get(log->arg, generation, &record, &payload);
+
+    if (e == -EAGAIN)
+        return subscription_fail(ret_error, CODE(NOT_READY),
+                                 "this node has not applied this member's last generation yet");
+    if (e < 0) {
+        (void)fault_unreadable(&fault, generation, e);
+        return subscription_fail(ret_error, CODE(NOT_READY), "%s", fault.message);
+    }
+#ifndef PLANT_GROUP_ANY_GENERATION
+    if (!positions_has_join(&record, payload, m->subscribe->name))
+        m->last_generation = LAST_GENERATION_OF_OTHER_GROUP;
+#endif
+    return 0;
 }
 
 /* Takes the last commit of an earlier connection. A commit from another epoch does not count,
@@ -146,13 +173,20 @@ static unsigned take_last_commit(struct member_request *m, const struct record_s
     m->generation = granted.index;
     m->committed = committed;
 #endif
-    m->results_epoch = granted.epoch < m->epoch ? granted.epoch : 0;
-    if (granted.epoch != m->epoch)
-        return begin_before_failover(m, log, &granted, ret_error);
+    if (granted.epoch != m->epoch) {
+        m->last_generation = LAST_GENERATION_ENDED;
+        m->results_epoch = granted.epoch < m->epoch ? granted.epoch : 0;
+        return check_history(m, log, &granted, ret_error)
+                   ?: m->results_epoch != 0 ? find_resume(m, log, &granted, &committed, ret_error)
+                                            : 0;
+    }
+    m->last_generation = LAST_GENERATION_OWN;
+    if (check_owner(m, log, granted.index, ret_error) != 0)
+        return ret_error->code;
     code = committed.index != 0 ? position_check(log, &committed, &fault) : FOLLOW_OK;
     if (code == FOLLOW_NOT_READY || code == FOLLOW_AHEAD)
         return subscription_fail(ret_error, CODE(NOT_READY), "%s", fault.message);
-    if (code == FOLLOW_OK || code == FOLLOW_PRUNED) {
+    if (m->last_generation == LAST_GENERATION_OWN && (code == FOLLOW_OK || code == FOLLOW_PRUNED)) {
         m->generation = granted.index;
         m->committed = committed;
     }
@@ -180,7 +214,8 @@ unsigned member_stream_open(struct member_stream **ret, struct roster *roster,
         return subscription_fail(ret_error, CODE(NOT_READY), "no memory for the subscription");
     *s = (struct member_stream){ .epoch = m.epoch,
                                  .history = history,
-                                 .has_last_generation = request->group.generation[0] != '\0',
+                                 .from_first = request->from_first,
+                                 .begins_now = !request->from_first && request->from_time_ns == 0,
                                  .shares = request->shares ?: GROUP_SHARES_DEFAULT,
                                  .stall_s = request->group.stall_s ?: STALL_S_DEFAULT };
     text_hex_put(s->log_id, log->log_id != NULL ? log->log_id(log->arg) : no_id, LOG_ID_DIGITS / 2);
@@ -188,11 +223,8 @@ unsigned member_stream_open(struct member_stream **ret, struct roster *roster,
     if (code == 0) {
         subscription_begun(s->subscription, &m.begin);
         subscription_start_heartbeats(s->subscription, now_ns);
-        const struct ingestion_id asked = m.begin;
-
         code = take_last_commit(&m, log, s->log_id, ret_error);
-        s->begins_now = !request->from_first && request->from_time_ns == 0 &&
-                        position_is_same(&asked, &m.begin);
+        s->last_generation = m.last_generation;
     }
     s->member = code == 0 ? member_add(roster, &m, now_ns) : NULL;
     if (s->member == NULL) {
@@ -292,32 +324,28 @@ bool member_stream_is_due(const struct member_stream *s, const struct record_sou
     return next_step(s, log, now_ns) != STEP_NONE;
 }
 
-/* Adds a warning if the member's start may skip events that the group was meant to read. The log
- * cannot tell a new group from one whose creation a failover has removed. */
+/* Adds a warning if the log cannot tell whether the group skips events, or keeps lost ones. A new
+ * group looks like one whose creation a failover has removed. */
 static void warn_of_start(const struct member_stream *s, const struct member_grant *g,
                           sluice_v1_Events *frame)
 {
-    const struct ingestion_id *read_to = &g->old_pattern.read_to;
-    char text[POSITION_TEXT_BYTES];
+    const bool is_new = g->shares.is_new && s->epoch > 1;
+    const char *warning = "";
 
-    if (s->began_late)
-        snprintf(frame->warning, sizeof frame->warning,
-                 "this group begins after a failover or restore, so its rollback can leave results "
-                 "of lost events: rebuild the results from that time");
-    else if (g->old_pattern.is_replaced)
-        snprintf(frame->warning, sizeof frame->warning,
-                 "this member changes the group's pattern, and skips events that match only the "
-                 "old one. To go back, stop it and run `sluice subscription seek NAME --to %s`",
-                 read_to->index != 0 ? position_text(text, read_to) : "first");
-    else if (g->shares.is_new && s->begins_now && s->epoch > 1)
-        snprintf(
-            frame->warning, sizeof frame->warning,
-            "this group is new, and begins now. If it existed before a failover or restore, it "
-            "skips the events since then: stop its members, and use `sluice subscription seek`");
-    else if (g->shares.is_new && !s->has_last_generation && s->epoch > 1)
-        snprintf(frame->warning, sizeof frame->warning,
-                 "this group is new. If it existed before a failover or restore, the results from "
-                 "then are not rolled back, because this member has no last generation");
+    if (is_new && s->last_generation == LAST_GENERATION_ENDED && !s->from_first)
+        warning =
+            "this group starts again after a failover or restore. If it was made with `create "
+            "--from`, it skips the backlog of members that were restarted since: use `sluice "
+            "subscription seek`";
+    else if (is_new && s->last_generation != LAST_GENERATION_ENDED && s->begins_now)
+        warning = "this group is new, and begins now. If it existed before a failover or restore, "
+                  "it skips the events since then: stop its members, and use `sluice subscription "
+                  "seek`";
+    else if ((is_new && s->last_generation == LAST_GENERATION_NONE) ||
+             (g->is_unproven && s->last_generation == LAST_GENERATION_OF_OTHER_GROUP))
+        warning = "this group is new. If it existed before a failover or restore, the results from "
+                  "then are not rolled back, because this member has no last generation of it";
+    snprintf(frame->warning, sizeof frame->warning, "%s", warning);
 }
 
 /* Returns the shares that have just caught up, if the program has committed none of their events.
@@ -333,7 +361,7 @@ static uint64_t shares_never_committed(const struct member_stream *s, const stru
 }
 
 /* Lets the shares that await a rollback first read up to where the logs part, so that the rollback
- * undoes nothing that this log has kept (invariant 8). Sets g->shares.until, and takes those shares
+ * undoes nothing that this log has kept (rule 2). Sets g->shares.until, and takes those shares
  * out of g->rollback. Returns 0 or an ErrorCode. */
 static unsigned plan_catch_up(struct member_stream *s, const struct record_source *log,
                               struct member_grant *g, sluice_v1_Error *ret_error)
@@ -343,7 +371,6 @@ static unsigned plan_catch_up(struct member_stream *s, const struct record_sourc
     uint64_t parted_epoch = 0, behind = 0;
     struct follow_fault fault;
 
-    s->began_late = false;
     for (uint32_t k = 0; k < s->shares; k++) {
         const uint64_t epoch = g->rollback_epoch[k];
 
@@ -352,8 +379,6 @@ static unsigned plan_catch_up(struct member_stream *s, const struct record_sourc
         if (epoch != parted_epoch && position_of_parting(log, epoch, &parting, &fault) != FOLLOW_OK)
             return subscription_fail(ret_error, CODE(NOT_READY), "%s", fault.message);
         parted_epoch = epoch;
-        s->began_late |= g->shares.after[k].epoch > MAX(epoch, parting.epoch) &&
-                         position_is_after(&g->shares.after[k], &parting);
         if (!position_is_after(&parting, &g->shares.after[k]))
             continue;
         behind |= share_bit(k);
@@ -384,7 +409,7 @@ static unsigned assign(struct member_stream *s, const struct record_source *log,
     member_grant(s->member, &g);
     if (plan_catch_up(s, log, &g, ret_error) != 0)
         return ret_error->code;
-    if (s->grants == 0 || s->began_late)
+    if (s->grants == 0)
         warn_of_start(s, &g, frame);
     frame->has_assignment = true;
     s->grants = g.number;

@@ -67,9 +67,44 @@ static uint64_t digest_of(json_t *value)
     }
 }
 
+static bool list_has(json_t *list, json_t *item)
+{
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        if (digest_of(json_array_get(list, i)) == digest_of(item))
+            return true;
+    }
+    return false;
+}
+
+/* An event has to match all members of an object, and one item of a list. */
+static bool covers(json_t *wide, json_t *narrow)
+{
+    bool does = narrow != NULL && json_typeof(wide) == json_typeof(narrow);
+
+    if (!json_is_object(wide) && !json_is_array(wide))
+        return false;
+    for (void *i = json_object_iter(wide); does && i != NULL; i = json_object_iter_next(wide, i))
+        does = covers(json_object_iter_value(i), json_object_get(narrow, json_object_iter_key(i)));
+    for (size_t i = 0; does && i < json_array_size(narrow); i++)
+        does = list_has(wide, json_array_get(narrow, i));
+    return does;
+}
+
+static json_t *parse(const char *pattern)
+{
+    return json_loads(pattern[0] != '\0' ? pattern : "{}", JSON_ALLOW_NUL, NULL);
+}
+
+bool pattern_covers(const char *wide, const char *narrow)
+{
+    json_auto_t *w = parse(wide), *n = parse(narrow);
+
+    return w != NULL && covers(w, n);
+}
+
 uint64_t pattern_digest(const char *pattern)
 {
-    json_auto_t *value = json_loads(pattern[0] != '\0' ? pattern : "{}", JSON_ALLOW_NUL, NULL);
+    json_auto_t *value = parse(pattern);
 
     /* jansson refuses some valid patterns, such as those with numbers beyond 63 bits. */
     return (value != NULL ? digest_of(value) : XXH64(pattern, strlen(pattern), 0)) ?: 1;

@@ -263,6 +263,8 @@ static void put_fault(struct reader *r, const struct record_source *log, sluice_
 
     if (r->hold != NULL && subscription_skips(r->subscription, &at))
         hold_move(r->hold, &at, log->history(log->arg));
+    if (r->hold != NULL)
+        hold_note_told(r->hold, subscription_told_epoch(r->subscription));
     put_error(r, error);
 }
 
@@ -280,10 +282,12 @@ static bool begin_named(struct reader *r, const struct record_source *log)
         put_error(r, &error);
     if (state != HOLD_HELD)
         return false;
-    if (subscription_resume(r->subscription, log, &name, &error) == 0)
-        return true;
-    put_fault(r, log, &error);
-    return false;
+    if (subscription_resume(r->subscription, log, &name, &error) != 0) {
+        put_fault(r, log, &error);
+        return false;
+    }
+    hold_note_told(r->hold, subscription_told_epoch(r->subscription));
+    return true;
 }
 
 /* Returns false if it is not open yet, or if it is refused, with an error for the client. */

@@ -32,6 +32,9 @@ struct group_member {
     struct group_member *next;
     sluice_v1_PositionChange ask; /* constant; its place is where a new name begins */
     uint64_t epoch, results_epoch;
+    struct ingestion_id resume;
+    enum last_generation last_generation;
+    char *pattern; /* the whole text */
     bool has_heartbeats;
 
     enum member_state state;
@@ -42,7 +45,6 @@ struct group_member {
     uint64_t catching_up;            /* as PositionChange.catching_up */
     sluice_v1_ExpiryReport reported; /* in grant.generation; all zero: nothing was */
     bool has_made_name;
-    struct old_pattern old_pattern;
     struct skipped_events skipped;
     uint64_t skips;  /* as member_status.skips */
     uint64_t failed; /* as PositionChange.failed */
@@ -53,6 +55,7 @@ struct group_member {
     bool has_failed;
     uint64_t written_ns; /* when its last confirmed entry was prepared, or when it began to wait */
     uint64_t misfit_ns;  /* since when it does not fit the group; 0: it fits */
+    uint64_t barred_ns;  /* since when even its first entry would do harm; 0: it would not */
 
     bool is_removed, is_expected_back;
     bool is_last_change; /* this round's change was made after its removal */
@@ -76,6 +79,12 @@ struct roster *roster_new(void (*on_added)(void *arg), void *arg)
     return r;
 }
 
+static void member_free(struct group_member *m)
+{
+    free(m->pattern);
+    free(m);
+}
+
 void roster_free(struct roster *r)
 {
     while (r != NULL && r->first != NULL) {
@@ -83,7 +92,7 @@ void roster_free(struct roster *r)
 
         assert(m->is_removed);
         r->first = m->next;
-        free(m);
+        member_free(m);
     }
     free(r);
 }
@@ -119,7 +128,7 @@ static const sluice_v1_NamedPosition *group_of(const struct group_member *m,
     const sluice_v1_NamedPosition *first = positions_find(p, m->ask.name);
 
     return first != NULL && first->shares == m->ask.shares &&
-                   !group_find_other_pattern(first, m->ask.pattern_digest, GROUP_SHARES_IN_USE)
+                   !group_has_other_pattern(first, m->ask.pattern_digest)
                ? first
                : NULL;
 }
@@ -194,35 +203,74 @@ static void free_those_done(struct roster *r)
 
         if (m->is_removed && m->is_done) {
             *at = m->next;
-            free(m);
+            member_free(m);
         } else {
             at = &m->next;
         }
     }
 }
 
-/* The member has a generation of this epoch, but its group has had no entry in this epoch. So its
- * results were stored under another name, and this group's rollback would undo them. */
-static void check_last_generation(struct group_member *m, const struct roster_round *round)
+/* Rule 5: a generation of this epoch shows nothing about the results of another group. A group that
+ * has had no entry in this epoch cannot have granted it. */
+static bool hides_results(const struct group_member *m, const sluice_v1_NamedPosition *first)
+{
+    const bool is_of_other = m->last_generation == LAST_GENERATION_OF_OTHER_GROUP;
+    bool hides = is_of_other && first == NULL;
+
+    for (uint32_t k = 0; first != NULL && k < first->shares; k++) {
+        hides |= is_of_other && first[k].failed_over;
+        hides |= (is_of_other || m->last_generation == LAST_GENERATION_OWN) &&
+                 share_rollback_is_due(&first[k], m->epoch);
+    }
+    return hides;
+}
+
+/* Returns the slowest share if the member would skip events that the group's pattern matches, or
+ * NULL. A seek, which clears the sessions, allows any pattern. */
+static const sluice_v1_NamedPosition *skips_events(const struct group_member *m,
+                                                   const sluice_v1_NamedPosition *first)
+{
+    const sluice_v1_NamedPosition *slowest = first;
+    bool skips = false;
+
+    for (uint32_t k = 0; first != NULL && k < first->shares; k++) {
+        const sluice_v1_NamedPosition *at = &first[k];
+
+        if (!position_is_before(slowest, at->index, at->slot))
+            slowest = at;
+        skips = skips || (share_is_of_group(at) && at->session != 0 &&
+                          at->pattern_digest != m->ask.pattern_digest &&
+                          !pattern_covers(m->pattern, at->pattern));
+    }
+    return skips ? slowest : NULL;
+}
+
+/* Keeps a new member out of the log if it would harm its group. Even a LEAVE would. */
+static void check_new(struct group_member *m, const struct roster_round *round)
 {
     const sluice_v1_NamedPosition *first = positions_find(round->positions, m->ask.name);
-    bool has_slept = false;
+    const sluice_v1_NamedPosition *slowest = skips_events(m, first);
+    char text[POSITION_TEXT_BYTES] = "first";
 
-    if (m->state != MEMBER_NEW || m->grant.generation == 0)
+    m->barred_ns = slowest != NULL || hides_results(m, first) ? m->barred_ns ?: round->now_ns : 0;
+    if (m->barred_ns == 0 || (!m->is_removed && round->now_ns < m->barred_ns + REFUSE_NS))
         return;
-    for (uint32_t k = 0; first != NULL && k < first->shares; k++)
-        has_slept |=
-            share_is_of_group(&first[k]) && first[k].term >> CLUSTER_EPOCH_SHIFT < m->epoch;
-    if (!has_slept)
-        return;
-    m->is_done = true; /* even a LEAVE would be the group's first entry in this epoch */
-    if (round->applied < m->grant.generation)
-        refuse(m, CODE(NOT_READY), "this node has not applied this member's last generation yet");
+    m->is_done = true;
+    if (slowest != NULL && slowest->index != 0)
+        position_text(text,
+                      &(struct ingestion_id){ slowest->epoch, slowest->index, slowest->slot });
+    if (round->is_behind)
+        refuse(m, CODE(NOT_READY), "this node is behind its cluster");
+    else if (slowest != NULL)
+        refuse(m, CODE(SUBSCRIPTION),
+               "this group has another pattern, whose unread events would be skipped. To change "
+               "it, stop all members, and run `sluice subscription seek NAME --to %s`",
+               text);
     else
         refuse(m, CODE(SUBSCRIPTION),
-               "this group awaits a rollback, which would undo results stored under another name "
-               "since the failover: delete the group first, or, if its results are separate, pass "
-               "its own last generation");
+               "the last generation is another group's: pass this group's own, if any. To continue "
+               "results stored under another name, make this one anew with `sluice subscription "
+               "create --from`");
 }
 
 static void observe(struct group_member *m, struct roster_round *round)
@@ -235,7 +283,8 @@ static void observe(struct group_member *m, struct roster_round *round)
         m->is_done = true;
         refuse(m, CODE(NOT_READY), "a failover is changing the log of this node: join again");
     }
-    check_last_generation(m, round);
+    if (m->state == MEMBER_NEW)
+        check_new(m, round);
     check_assignment(m, round->positions);
     copy_skips(m, group_of(m, round->positions));
     round->has_news |= m->state != before;
@@ -296,6 +345,8 @@ static enum urgency urgency_of(const struct group_member *m, const struct roster
 
     if (!is_active(m))
         return m->is_removed && !m->is_done ? DUE_NOW : NOT_DUE;
+    if (m->barred_ns != 0)
+        return NOT_DUE;
     if (m->misfit_ns != 0)
         return soon;
     if (first == NULL || m->state == MEMBER_NEW || m->state == MEMBER_JOINING || m->has_failed ||
@@ -306,20 +357,13 @@ static enum urgency urgency_of(const struct group_member *m, const struct roster
     return round->now_ns >= m->written_ns + RENEW_NS / 2 ? DUE_WITH_OTHERS : NOT_DUE;
 }
 
-static void note_old_pattern(struct group_member *m, const sluice_v1_NamedPosition *first)
-{
-    const sluice_v1_NamedPosition *at =
-        group_find_other_pattern(first, m->ask.pattern_digest, GROUP_SHARES_ALL);
-
-    if (at != NULL)
-        m->old_pattern = (struct old_pattern){ true, { at->epoch, at->index, at->slot } };
-}
-
 /* Adds the fields about rollbacks and reports, which release 0.7 does not know. */
 static void add_results(sluice_v1_PositionChange *c, const struct group_member *m)
 {
     if (m->grant.generation == 0) {
         c->results_epoch = m->results_epoch;
+        c->has_resume = c->keeps_rollbacks && m->results_epoch != 0 && m->resume.index != 0;
+        c->resume = (sluice_v1_ResumePlace){ m->resume.epoch, m->resume.index, m->resume.slot };
     } else if (c->generation != 0) {
         c->catching_up = m->catching_up;
         c->has_reported = m->reported.before_ns != 0;
@@ -334,11 +378,10 @@ static void add_change(struct roster_round *round, struct group_member *m)
     const bool makes_name = is_active(m) && first == NULL;
     sluice_v1_PositionChange *c = &round->change[round->n];
 
-    if (m->state == MEMBER_NEW && first != NULL)
-        note_old_pattern(m, first);
     round->member[round->n++] = m;
     m->is_last_change = m->is_removed;
     *c = m->ask;
+    c->keeps_rollbacks = round->keeps_rollbacks;
     c->wanted = shares_to_want(m, &s);
     if (m->is_removed && !m->is_expected_back)
         c->kind = KIND(LEAVE);
@@ -437,8 +480,7 @@ static void take_grant(struct group_member *m, const sluice_v1_NamedPosition *fi
     struct member_grant *g = &m->grant;
 
     *g = (struct member_grant){ .number = g->number + 1,
-                                .shares = { .mask = held, .is_new = m->has_made_name },
-                                .old_pattern = m->old_pattern };
+                                .shares = { .mask = held, .is_new = m->has_made_name } };
     for (uint32_t k = 0; k < first->shares; k++) {
         const sluice_v1_NamedPosition *at = &first[k];
 
@@ -450,7 +492,8 @@ static void take_grant(struct group_member *m, const sluice_v1_NamedPosition *fi
         g->shares.reported[k] = at->reported;
         if (at->failed_over || (at->rollback && m->results_epoch != 0))
             g->rollback |= share_bit(k);
-        g->rollback_epoch[k] = may_catch_up ? group_rollback_epoch(at, 1) : 0;
+        g->rollback_epoch[k] = may_catch_up ? share_rollback_epoch(at, 1) : 0;
+        g->is_unproven |= at->rollback && !at->failed_over;
     }
     m->results_epoch = held != 0 ? 0 : m->results_epoch;
     m->catching_up = 0;
@@ -528,9 +571,13 @@ struct group_member *member_add(struct roster *r, const struct member_request *r
 {
     const sluice_v1_Subscribe *q = request->subscribe;
     struct group_member *m = malloc(sizeof *m), **last = &r->first;
+    char *pattern = strdup(q->pattern);
 
-    if (m == NULL)
+    if (m == NULL || pattern == NULL) {
+        free(m);
+        free(pattern);
         return NULL;
+    }
     *m = (struct group_member){ .all = r,
                                 .ask = { .shares = q->shares ?: GROUP_SHARES_DEFAULT,
                                          .session = q->session,
@@ -543,6 +590,9 @@ struct group_member *member_add(struct roster *r, const struct member_request *r
                                 .grant.generation = request->generation,
                                 .committed = request->committed,
                                 .results_epoch = request->results_epoch,
+                                .resume = request->resume,
+                                .last_generation = request->last_generation,
+                                .pattern = pattern,
                                 /* The earlier connection may have been catching up. */
                                 .catching_up = UINT64_MAX,
                                 .written_ns = now_ns };

@@ -34,10 +34,11 @@ bool roster_is_empty(struct roster *r);
 struct roster_round {
     /* The caller sets these. */
     const struct positions *positions; /* as this node has applied them */
-    uint64_t applied;                  /* the index of the last entry that they include */
+    bool is_behind;                    /* the node may lack recent entries */
     uint64_t epoch;                    /* the node's, read before the positions; 0: it has none */
     uint64_t now_ns, unix_ns;          /* when the round began */
     bool knows_skips;                  /* the cluster may write the formats of PEER_VERSION_SKIPS */
+    bool keeps_rollbacks;              /* and those of PEER_VERSION_DEFAULTS */
 
     /* roster_prepare() sets these. The caller lowers n to the changes that fit into its entry. */
     sluice_v1_PositionChange change[ROSTER_CHANGES_MAX];
@@ -60,6 +61,14 @@ void roster_failed(struct roster *r, struct roster_round *round, const struct ro
 
 /* --- members ---------------------------------------------------------------------------------- */
 
+/* The generation that a member brings. */
+enum last_generation {
+    LAST_GENERATION_NONE,
+    LAST_GENERATION_ENDED, /* it is of another epoch */
+    LAST_GENERATION_OWN,   /* or the log no longer knows to which group it has granted it */
+    LAST_GENERATION_OF_OTHER_GROUP,
+};
+
 struct member_request {
     const sluice_v1_Subscribe *subscribe;
     const char *address;
@@ -67,7 +76,9 @@ struct member_request {
     struct ingestion_id begin; /* of a new name */
     uint64_t generation;       /* of an earlier connection in this epoch, or 0 */
     struct ingestion_id committed;
-    uint64_t results_epoch; /* as PositionChange.results_epoch */
+    uint64_t results_epoch;     /* as PositionChange.results_epoch */
+    struct ingestion_id resume; /* as PositionChange.resume; index 0: none */
+    enum last_generation last_generation;
 };
 
 /* Returns NULL without memory. */
@@ -96,12 +107,6 @@ struct member_status {
 };
 struct member_status member_status(struct group_member *m);
 
-/* The pattern of a stopped group, if a new member replaces it. */
-struct old_pattern {
-    bool is_replaced;
-    struct ingestion_id read_to; /* in all shares */
-};
-
 struct member_grant {
     uint64_t number; /* as member_status.grants */
     uint64_t generation;
@@ -110,7 +115,7 @@ struct member_grant {
     /* The epoch from whose end each of them is undone. 0: the cluster's upgrade is not finished, so
      * the share cannot catch up first, and is undone from its position. */
     uint64_t rollback_epoch[POSITIONS_SHARES_MAX];
-    struct old_pattern old_pattern;
+    bool is_unproven; /* a share is new since a failover, and nothing shows if it had results */
 };
 /* Gives the latest assignment. */
 void member_grant(struct group_member *m, struct member_grant *ret);

@@ -30,7 +30,6 @@ static void copy_positions(void *arg)
     struct roster_writer *w = arg;
     const struct positions *from = store_positions(w->config.store);
 
-    w->round.applied = cluster_commit_index(w->config.cluster);
     w->positions.n = from->n;
     memcpy(w->positions.at, from->at, from->n * sizeof from->at[0]);
 }
@@ -95,7 +94,11 @@ static bool run_round(struct roster_writer *w)
 
     round->now_ns = clock_monotonic_ns();
     round->unix_ns = clock_unix_ns();
-    round->epoch = epoch_of(w);
+    const sluice_v1_Freshness node = freshness_of_cluster(w->config.cluster, round->now_ns);
+
+    round->epoch = node.epoch;
+    round->is_behind = node.lag_ms >= HEARTBEAT_CURRENT_MS;
+    round->keeps_rollbacks = cluster_writes(w->config.cluster, PEER_VERSION_DEFAULTS);
     round->knows_skips = cluster_writes(w->config.cluster, PEER_VERSION_SKIPS);
     if (cluster_call(w->config.cluster, copy_positions, w) < 0)
         return false;

@@ -20,6 +20,7 @@
 #include "query/engine/filter.h"
 #include "query/follow/follower.h"
 #include "serve/subscribe/expiry_report.h"
+#include "serve/subscribe/fixed_rollback.h"
 #include "store/state/groups.h"
 
 #define CODE(name)           sluice_v1_ErrorCode_ERROR_##name
@@ -63,7 +64,8 @@ struct subscription {
     bool has_name, has_after;
     uint64_t after_epoch;
     struct follower follower;
-    struct follow_fault fault;   /* it is told after the events in front of it */
+    struct follow_fault fault; /* it is told after the events in front of it */
+    struct fixed_rollback rollback;
     struct follow_fault warning; /* about `after` */
     bool is_name_past_doubt;     /* the warning is that of warn_of_moved_name() */
     struct ingestion_id begun;   /* the position after which it began */
@@ -314,8 +316,8 @@ static void say_forgotten(struct follow_fault *fault, const struct ingestion_id 
 
 /* A program that has had the name all the time knows best what it has: it may have undone events
  * that it had acknowledged. */
-unsigned subscription_resume(struct subscription *s, const struct record_source *log,
-                             const struct subscription_name *name, sluice_v1_Error *ret_error)
+static void start_at_name(struct subscription *s, const struct record_source *log,
+                          const struct subscription_name *name)
 {
     const uint64_t epoch = s->follower.name.epoch;
     struct ingestion_id at = name->at, last;
@@ -327,7 +329,7 @@ unsigned subscription_resume(struct subscription *s, const struct record_source 
     if (stays && position_is_after(&s->begun, &at))
         s->had = s->begun;
     if (stays && s->fault.code == FOLLOW_OK)
-        return 0;
+        return;
     if (stays)
         at = s->begun;
     /* An Ack may name a slot after the last one of its record. */
@@ -343,7 +345,35 @@ unsigned subscription_resume(struct subscription *s, const struct record_source 
         s->fault.cause == FOLLOW_CAUSE_NONE)
         say_forgotten(&s->fault, &at);
     s->follower.name.epoch = epoch;
+}
+
+unsigned subscription_resume(struct subscription *s, const struct record_source *log,
+                             const struct subscription_name *name, sluice_v1_Error *ret_error)
+{
+    const struct fixed_reader reader = { name->rollback_epoch, name->at,
+                                         s->has_after ? s->begun : (struct ingestion_id){ 0 },
+                                         s->after_epoch };
+
+    start_at_name(s, log, name);
+    if (name->rollback_epoch != 0)
+        fixed_rollback_plan(&s->rollback, log, &reader, &s->follower, &s->fault);
+    fixed_rollback_check(&s->rollback, &s->follower, &s->begun, &s->fault);
+    if (name->is_new && !s->has_after && s->follower.name.epoch > 1)
+        s->warning = (struct follow_fault){
+            .code = FOLLOW_TAKEN_BACK,
+            .message = "this name is new. If it existed before a failover or restore, its consumer "
+                       "may have processed events that are lost, and may skip others",
+        };
     return tell_fault(s, ret_error);
+}
+
+/* A consumer that has got events may have exited without reading the error behind them. */
+uint64_t subscription_told_epoch(const struct subscription *s)
+{
+    const bool is_told_first = s->rollback.parting.index != 0 && !s->has_after &&
+                               s->fault.code == FOLLOW_TAKEN_BACK && s->given.index == 0;
+
+    return s->rollback.is_known || is_told_first ? s->follower.name.epoch : 0;
 }
 
 /* Is a position between the start and the last frame one of this log? A member's follower restarts
@@ -394,10 +424,12 @@ bool subscription_end(const struct subscription *s, const struct record_source *
 }
 
 /* Events in front of expired ones are still in the log, so the name stays until the program has
- * dealt with them. */
+ * dealt with them. A rollback waits too, because its error ends the connection. */
 static bool waits_for_ack(const struct subscription *s)
 {
-    return s->fault.code == FOLLOW_EXPIRED && owes_ack(s);
+    const bool is_rollback = s->fault.code == FOLLOW_TAKEN_BACK && s->rollback.parting.index != 0;
+
+    return (s->fault.code == FOLLOW_EXPIRED || is_rollback) && owes_ack(s);
 }
 
 bool subscription_skips(const struct subscription *s, struct ingestion_id *ret_to)
@@ -628,6 +660,8 @@ unsigned subscription_fill(struct subscription *s, const struct record_source *l
         s->matcher.type_name = log->type_names(log->arg);
     if (s->fault.code == FOLLOW_OK)
         (void)follower_run(&s->follower, log, &receiver, RECORDS_PER_FILL, &s->fault);
+    fixed_rollback_check(&s->rollback, &s->follower, s->told_ns != 0 ? &s->told : &s->begun,
+                         &s->fault);
     if (s->body.events == 0 && s->fault.code != FOLLOW_OK && !owes_epoch(s))
         return is_fault_due(s, now_ns) ? tell_fault(s, ret_error) : 0;
     if (s->body.events == 0 && !s->follower.ended && !is_progress_due(s, now_ns))
@@ -684,7 +718,6 @@ void subscription_assign(struct subscription *s, const struct record_source *log
                          const struct assigned_shares *shares)
 {
     struct subscription_name earliest = { .at.index = UINT64_MAX };
-    sluice_v1_Error ignored; /* subscription_fill() reports the fault */
 
     assert(s->member != NULL && shares->mask != 0);
     for (uint32_t k = 0; k < s->shares; k++) {
@@ -698,7 +731,7 @@ void subscription_assign(struct subscription *s, const struct record_source *log
     s->member->reports = (struct sent_reports){ 0 };
     s->follower.is_untold = true; /* the shares' reports take the place of the scout */
     s->follower.last = shares->until.index ?: UINT64_MAX;
-    (void)subscription_resume(s, log, &earliest, &ignored);
+    start_at_name(s, log, &earliest); /* subscription_fill() reports a fault */
     keep_expiry_at_open(s);
 }
 

@@ -19,6 +19,7 @@
 #include "proto/entry.pb.h"
 #include "proto/wire.pb.h"
 #include "query/follow/position.h"
+#include "store/state/share_rollback.h"
 #include "store/state/stuck.h"
 
 #define SUBSCRIPTION_SHARES_MAX 1024u
@@ -45,22 +46,27 @@ const struct follow_fault *subscription_warning(const struct subscription *s);
 
 /* The state of a name in the cluster, at the moment when a program has got it. */
 struct subscription_name {
-    struct ingestion_id at; /* the last position that was acknowledged */
-    bool continued;         /* the program had the name before, and no other program since */
-    bool is_new;            /* this request has made the name */
+    struct ingestion_id at;  /* the last position that was acknowledged */
+    bool continued;          /* the program had the name before, and no other program since */
+    bool is_new;             /* this request has made the name */
+    uint64_t rollback_epoch; /* it awaits a rollback from the end of this epoch, or 0 */
 };
 
 static inline struct subscription_name subscription_name_of(const sluice_v1_NamedPosition *held)
 {
     return (struct subscription_name){ .at = { held->epoch, held->index, held->slot },
                                        .continued = held->continued,
-                                       .is_new = held->moved_ns == held->renewed_ns };
+                                       .is_new = held->moved_ns == held->renewed_ns,
+                                       .rollback_epoch = share_rollback_epoch(held, 1) };
 }
 
 /* A subscription with a name calls this once, before it is filled. It then begins where the cluster
  * or the program says. Returns as subscription_open(). */
 unsigned subscription_resume(struct subscription *s, const struct record_source *log,
                              const struct subscription_name *name, sluice_v1_Error *ret_error);
+/* After subscription_resume() or an error: returns the log's epoch if the name's rollback is done
+ * with, or else 0. */
+uint64_t subscription_told_epoch(const struct subscription *s);
 /* Takes an acknowledgement. Returns false for a position that another connection has given, or
  * that a failover has taken back. */
 bool subscription_ack(struct subscription *s, const struct record_source *log,

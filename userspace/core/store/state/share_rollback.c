@@ -1,0 +1,88 @@
+/*
+ * share_rollback.c - see share_rollback.h.
+ */
+#include "store/state/share_rollback.h"
+
+#include <assert.h>
+
+#include "store/state/stuck.h"
+
+static uint64_t epoch_of(const struct log_record *r) { return r->term >> CLUSTER_EPOCH_SHIFT; }
+
+uint64_t share_rollback_epoch(const sluice_v1_NamedPosition *first, uint32_t shares)
+{
+    uint64_t earliest = 0;
+
+    for (const sluice_v1_NamedPosition *at = first; at < first + shares; at++) {
+        const uint64_t epoch = at->rollback_epoch ?: at->epoch ?: 1;
+
+        if (at->failed_over && (earliest == 0 || epoch < earliest))
+            earliest = epoch;
+    }
+    return earliest;
+}
+
+void share_rollback_await(sluice_v1_NamedPosition *at, uint64_t epoch)
+{
+    if (!at->failed_over)
+        at->rollback_epoch = epoch;
+    at->rollback = at->failed_over = true;
+}
+
+void share_rollback_end(sluice_v1_NamedPosition *at)
+{
+    at->rollback = at->failed_over = false;
+    at->rollback_epoch = 0;
+}
+
+/* Release 0.8 has stored no term for a fixed consumer, so its position's epoch stands in. */
+void share_rollback_note_use(sluice_v1_NamedPosition *at, const struct log_record *r)
+{
+    const uint64_t used = at->term != 0 ? at->term >> CLUSTER_EPOCH_SHIFT : at->epoch ?: 1;
+
+    if (used < epoch_of(r))
+        share_rollback_await(at, used);
+    at->term = r->term;
+}
+
+/* A consumer gets no position of the present epoch before it has been told. */
+void share_rollback_note_move(sluice_v1_NamedPosition *at, const struct log_record *r,
+                              const sluice_v1_PositionChange *c)
+{
+    assert(c->keeps_rollbacks);
+    if (c->told_epoch != epoch_of(r) && (c->index == 0 || c->epoch != epoch_of(r)))
+        return;
+    share_rollback_end(at);
+    at->term = r->term;
+}
+
+static bool began_too_late(const sluice_v1_NamedPosition *at, const sluice_v1_PositionChange *c)
+{
+#ifdef PLANT_GROUP_STAYS_AHEAD
+    return false;
+#endif
+    return c->has_resume && at->began_epoch > c->results_epoch &&
+           (c->resume.index < at->began_index ||
+            (c->resume.index == at->began_index && c->resume.slot < at->began_slot));
+}
+
+/* A share that goes back is undone from there, without catching up: a program that skips the
+ * events up to its own stored position would otherwise never fill the hole. */
+bool share_rollback_note_results(sluice_v1_NamedPosition *at, const struct log_record *r,
+                                 const sluice_v1_PositionChange *c)
+{
+    if (began_too_late(at, c)) {
+        at->epoch = c->resume.epoch;
+        at->index = at->began_index = c->resume.index;
+        at->slot = at->began_slot = c->resume.slot;
+        at->moved_ns = r->time_ns;
+        stuck_note_move(at);
+        share_rollback_end(at);
+        share_rollback_await(at, SHARE_ROLLBACK_AT_POSITION);
+        return true;
+    }
+    if (c->results_epoch == 0 || !at->rollback || at->failed_over)
+        return false;
+    share_rollback_await(at, c->results_epoch);
+    return true;
+}
