@@ -111,7 +111,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     ask(&q);
     expect(backlog_open(&backlog, parts, UINT64_MAX));
     expect(backlog_behind(&backlog, &(struct ingestion_id){ .index = 2, .slot = 3 }, &behind));
-    struct share_lags lags = { .shares = 3, .at = { { .index = 2 } }, .deadline_ns = UINT64_MAX };
+    struct share_lags lags = { .shares = 3,
+                               .at = { { .index = 2 } },
+                               .deadline_ns = UINT64_MAX,
+                               .exact_until_ns = size % 4 < 2 ? UINT64_MAX : 0 };
     const int e = share_lag_count(&backlog, &lags);
 
     expect(e == -ENODATA ? 0 : e);

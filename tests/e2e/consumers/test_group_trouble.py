@@ -15,6 +15,7 @@ from typing import Any, Iterator
 import pytest
 
 import sluice
+from job_rig import held, holdable
 from pages import blocks, section
 from releases import earlier, needs_releases
 from sluice_cluster import Cluster
@@ -276,6 +277,45 @@ def test_each_share_shows_its_own_lag() -> None:
             assert [s["ownLagEvents"] for s in json.loads(get(port, "/subscriptions")[1])["subscriptions"]] == own
         rows = node.cli("subscription", "show", "risk").stdout.decode().splitlines()[1:]
         assert sorted(int(row.split()[2]) for row in rows) == [0, 16]
+
+
+def test_a_scrape_counts_the_lags_of_many_groups_and_indexes_nothing() -> None:
+    """the positions lie in indexed segments, in one that waits for its index, and in the open one"""
+    port = free_port()
+    node = holdable(Node("scraped", http__listen="127.0.0.1:%d" % port, log__segment_bytes="1MiB",
+                         log__pack_padded_after_s=86400))
+    with node:
+        def fill(records: range) -> None:
+            with node.stream() as s:
+                for r in records:
+                    s.batch([trade("feed", b"%d" % n, n) for n in range(3 * r, 3 * r + 3)])
+
+        fill(range(300))
+        node.cli("wait", "--for", "indexed")
+        with held(node, "index"):
+            fill(range(300, 700))
+            with consumer([node], "first", shares=5) as events:
+                wait_until(lambda: len(events) == 2100, "the group has read all events")
+            wait_until_free(node, "first")
+            passed = {"g%02d" % n: 1 + n * (17 if n < 35 else 50) for n in range(42)}
+            with contextlib.ExitStack() as stack:
+                for member in [stack.enter_context(bare_member(node, name, 5)) for name in passed]:
+                    assert member.next().events.assignment.granted
+            for name, count in passed.items():
+                wait_until_free(node, name)
+                node.cli("subscription", "seek", name, "--to", str(events[count - 1].ingestion_id))
+            indexed = metrics(port)["index_events_total"]
+            fill(range(700, 701))
+            with consumer([node], "first", shares=5) as last:
+                wait_until(lambda: len(last) == 3, "the group has read the last record")
+            later = [e.share for e in last]
+            for _ in range(2):
+                scraped = metrics(port)
+                for name, count in passed.items():
+                    counted = collections.Counter([e.share for e in events[count:]] + later)
+                    lag = 'group_share_lag_events{subscription="%s",share="%%d"}' % name
+                    assert [scraped[lag % k] for k in range(5)] == [counted[k] for k in range(5)], name
+            assert metrics(port)["index_events_total"] == indexed
 
 
 def test_a_members_name_is_limited_and_stays_text() -> None:

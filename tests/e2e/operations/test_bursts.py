@@ -72,8 +72,7 @@ def test_a_scrape_of_a_groups_lags_leaves_the_pause_alone() -> None:
         node.cli("tail", "--group", "risk", "--from", "first", "--count", "1")
         await_pause(node, PAUSING)
         metrics = requests.get("http://127.0.0.1:%d/metrics" % port, timeout=WAIT_S).text
-        expect("\nsluice_group_share_stuck{" in metrics and "\nsluice_group_share_lag_events{" not in metrics,
-               "the group's metrics lack only the lags")
+        expect("\nsluice_group_share_lag_events{" in metrics, "the group's lags are there")
         node.cli("wait", "--for", "consumed", "--no-hurry", "--timeout", "1", code=1)
         expect_equal(paused(node), PAUSING, "after the scrape")
 

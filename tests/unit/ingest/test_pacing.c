@@ -80,11 +80,15 @@ static int end(void **state)
 /* Uses up the period, and returns the request that has to wait. */
 static uint64_t saturate(void)
 {
+    const uint64_t slowed = jobs_slowed_count();
     uint64_t held;
 
     store(&fast, PACING_WORKER_EVENTS);
     held = send_batch(&fast);
     RIG_WAIT(&r, l->receive_paused == 1);
+    assert_int_equal(jobs_slowed_count(), slowed + 1);
+    assert_true(jobs_slow_producers(worker_ns));
+    assert_false(jobs_slow_producers(worker_ns + 5 * NS_PER_S));
     return held;
 }
 
@@ -116,10 +120,13 @@ static void pacing_ends_with_the_pass(void **state)
 
 static void a_short_pass_and_a_hung_one_slow_nobody(void **state)
 {
+    const uint64_t slowed = jobs_slowed_count();
+
     begin(PACING_AFTER_NS - 1);
     store(&fast, 2 * PACING_WORKER_EVENTS);
     jobs_set_index_pass_ns(worker_ns - PACING_UNTIL_NS);
     store(&fast, 2 * PACING_WORKER_EVENTS);
+    assert_int_equal(jobs_slowed_count(), slowed);
 }
 
 static void a_backlog_of_the_jobs_paces_until_its_time_is_over(void **state)

@@ -517,7 +517,9 @@ static void retention_takes_the_first_segments_of_a_pack(void **state)
 /* The shares are at different events from this one on. The second count comes from the notes. */
 static void expect_share_lags(const struct rig *r, const struct backlog *b, size_t from)
 {
-    struct share_lags asked = { .shares = 5, .deadline_ns = UINT64_MAX };
+    struct share_lags asked = { .shares = 5,
+                                .deadline_ns = UINT64_MAX,
+                                .exact_until_ns = UINT64_MAX };
     uint64_t own[5] = { 0 };
 
     for (uint32_t k = 0; k < asked.shares; k++) {

@@ -17,6 +17,7 @@
 #include "ingest/spill/spill.h"
 #include "ingest/worker_sockets.h"
 #include "net/tls/tls.h"
+#include "query/engine/lags.h"
 
 /* Until the last receipt is out; the workers bound it by ingest.tcp.output_s_max. */
 static void drain_workers(struct pipeline *p, bool keeps_sockets)
@@ -98,6 +99,7 @@ static void stop(struct pipeline *p, bool keeps_sockets)
     table_close(p->table);
     tree_close(p->tree);
     committed_close(p->tree_log);
+    lags_close(p->lags);
     parts_close(p->parts);
     cluster_stop(p->cluster);
     for (unsigned i = 0; i < p->workers; i++)

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/clock.h"
 #include "store/state/groups.h"
 
 _Static_assert(sizeof "shares" + 3 * POSITIONS_SHARES_MAX <= SHARES_TEXT_BYTES, "any set fits");
@@ -100,4 +101,12 @@ const char *shares_text(char ret[SHARES_TEXT_BYTES], uint64_t set)
         separator = ',';
     }
     return ret;
+}
+
+void shares_ask_lags_until(sluice_v1_SubscriptionsRequest *request, uint64_t until_ns)
+{
+    const uint64_t now_ns = clock_monotonic_ns();
+
+    request->lags_ms = now_ns < until_ns ? (uint32_t)((until_ns - now_ns) / NS_PER_MS) : 0;
+    request->positions_only = request->lags_ms == 0;
 }

@@ -33,4 +33,7 @@ uint64_t shares_stuck_with(struct shares s, uint32_t share, uint32_t *ret_failur
 /* Writes a set that has a bit for each share as "share 3" or "shares 0-3,8". Returns ret. */
 const char *shares_text(char ret[SHARES_TEXT_BYTES], uint64_t set);
 
+/* Lets the request for a page ask for lags only if there is time until this monotonic one. */
+void shares_ask_lags_until(sluice_v1_SubscriptionsRequest *request, uint64_t until_ns);
+
 #endif

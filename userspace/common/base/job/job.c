@@ -247,7 +247,7 @@ void jobs_demand(void) { is_demanded = true; }
 bool jobs_take_demand(void) { return atomic_exchange(&is_demanded, false); }
 bool jobs_are_paused(uint64_t now_ns) { return now_ns < pause_until_ns; }
 
-static _Atomic uint64_t index_pass_ns, pace_until_ns;
+static _Atomic uint64_t index_pass_ns, pace_until_ns, slowed_until_ns, slowed_count;
 static _Atomic uint32_t paced_per_s;
 
 void jobs_set_index_pass_ns(uint64_t begun_ns) { index_pass_ns = begun_ns; }
@@ -260,6 +260,15 @@ void jobs_pace_until(uint64_t until_ns, uint32_t events_per_s)
 }
 
 uint32_t jobs_paced_per_s(uint64_t now_ns) { return now_ns < pace_until_ns ? paced_per_s : 0; }
+
+void jobs_note_slowed(uint64_t now_ns)
+{
+    slowed_until_ns = now_ns + 5 * NS_PER_S;
+    slowed_count++;
+}
+
+uint64_t jobs_slowed_count(void) { return slowed_count; }
+bool jobs_slow_producers(uint64_t now_ns) { return now_ns < slowed_until_ns; }
 
 static uint64_t backlog_of(const struct job *j)
 {

@@ -45,6 +45,12 @@ void jobs_pace_until(uint64_t until_ns, uint32_t events_per_s);
 /* Returns that limit, or 0 if there is none now. */
 uint32_t jobs_paced_per_s(uint64_t now_ns);
 
+/* Notes that a worker holds a connection back, for that limit or for a pass of the index. */
+void jobs_note_slowed(uint64_t now_ns);
+uint64_t jobs_slowed_count(void);
+/* Has that happened in the last 5 seconds? */
+bool jobs_slow_producers(uint64_t now_ns);
+
 /* Sleeps through a pause if the calling thread is that of a job which can pause. It is for loops in
  * long steps. The caller must hold no lock that another thread may wait for. */
 void job_pause_point(void);

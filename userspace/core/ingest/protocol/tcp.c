@@ -70,6 +70,7 @@ bool tcp_pace(struct worker *w, struct connection *c)
 {
     if (!pacing_holds(&w->tcp->pacing, &c->pacing))
         return false;
+    jobs_note_slowed(w->now_ns);
     connection_pause(w, c, PAUSE_PACED);
     return true;
 }

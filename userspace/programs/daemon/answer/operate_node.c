@@ -14,6 +14,7 @@
 #include "base/clock.h"
 #include "base/file.h"
 #include "base/io_engine.h"
+#include "base/job/pause.h"
 #include "base/text_fault.h"
 #include "client/sluice.h"
 #include "cluster/failover/orphan.h"
@@ -185,6 +186,7 @@ static void status_workers(struct pipeline *p, sluice_v1_StatusResponse *r,
     struct worker_snapshot s;
     bool late = false;
 
+    r->slows_producers = jobs_slow_producers(clock_monotonic_ns());
     pthread_mutex_lock(&p->snapshot_lock);
     for (unsigned i = 0; i < p->workers; i++) {
         worker_snapshot(p->worker[i], &s);

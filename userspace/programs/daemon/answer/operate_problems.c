@@ -86,7 +86,7 @@ int pipeline_problems(struct pipeline *p, sluice_v1_ClusterStatusResponse *clust
     c.node_lag_ns = g->status.lag_ns;
     if (e == 0 && g->status.commit_index > 0)
         e = pipeline_subscriptions_each(p, LAGS_NONE, note_still, &c, error);
-    /* Lags need an index of the log's end, which is too much work for every scrape. */
+    /* Only a share that stands still needs its lag. */
     if (e == 0 && c.has_any)
         e = pipeline_subscriptions_each(p, c.has_still ? LAGS_OF_LOG : LAGS_NONE,
                                         check_subscription, &c, error);

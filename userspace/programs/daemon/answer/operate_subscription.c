@@ -14,7 +14,7 @@
 #include "cluster/wire/peer_frame.h"
 #include "daemon/state/operate.h"
 #include "query/answer/live.h"
-#include "query/engine/share_lag.h"
+#include "query/engine/lags.h"
 #include "query/follow/committed.h"
 #include "query/follow/follower.h"
 #include "serve/subscribe/holds.h"
@@ -22,8 +22,8 @@
 #include "store/state/share_rollback.h"
 #include "store/state/stuck.h"
 
-#define CHANGE_NS   (10 * NS_PER_S)
-#define OWN_LAGS_NS (3 * NS_PER_S) /* for one answer */
+#define CHANGE_NS (10 * NS_PER_S)
+#define LAGS_MS   3000u /* for one answer */
 
 _Static_assert(POSITIONS_SHARES_MAX <= SHARE_LAG_SHARES_MAX, "all shares are counted together");
 _Static_assert(POSITIONS_SHARES_MAX <= sizeof((sluice_v1_SubscriptionsResponse *)0)->subscriptions /
@@ -77,84 +77,79 @@ static uint64_t age_ns(uint64_t since_ns, uint64_t now_ns)
     return since_ns != 0 && now_ns > since_ns ? now_ns - since_ns : 0;
 }
 
-static void tell_lag(struct backlog *b, uint64_t first, uint64_t now_ns,
-                     sluice_v1_SubscriptionEntry *entry)
+/* Adds the lags to the entries of one name. */
+static void tell_lags(struct lags *lags, bool wants_own, uint64_t first, uint64_t now_ns,
+                      sluice_v1_SubscriptionEntry *entry)
 {
-    const struct ingestion_id at = start_of(&entry->position, first);
-    struct behind behind;
+    struct name_lags name = { .own.shares = entry->position.shares, .wants_own = wants_own };
 
-    entry->lag_events = entry->lag_bytes = entry->lag_ns = UINT64_MAX;
-    if (b->sum == NULL || backlog_behind(b, &at, &behind) < 0)
+    for (uint32_t k = 0; k < name.own.shares; k++)
+        name.own.at[k] = start_of(&entry[k].position, first);
+    if (lags_count(lags, &name) < 0)
         return;
-    entry->lag_events = behind.events;
-    entry->lag_bytes = behind.events > 0 ? behind.bytes : 0; /* readers may not see the rest */
-    entry->lag_ns = age_ns(behind.since_ns, now_ns);
-}
+    for (uint32_t k = 0; k < name.own.shares; k++) {
+        const struct behind *all = &name.all[k];
 
-/* Adds the own lags to the entries of one name, which have the lags of the whole log. */
-static void tell_own_lags(const struct backlog *b, uint64_t first, uint64_t now_ns,
-                          uint64_t deadline_ns, sluice_v1_SubscriptionEntry *entry)
-{
-    struct share_lags lags = { .shares = entry->position.shares, .deadline_ns = deadline_ns };
-    bool is_behind = false;
-
-    for (uint32_t k = 0; k < lags.shares; k++) {
-        if (entry[k].lag_events == UINT64_MAX)
-            return;
-        is_behind |= entry[k].lag_events > 0;
-        lags.at[k] = start_of(&entry[k].position, first);
-    }
-    if (lags.shares > 1 && is_behind && share_lag_count(b, &lags) < 0)
-        return;
-    for (uint32_t k = 0; k < lags.shares; k++) {
-        sluice_v1_ShareLag *own = &entry[k].own_lag;
-
-        entry[k].has_own_lag = true;
-        own->events = MIN(lags.shares > 1 ? lags.of[k].events : UINT64_MAX, entry[k].lag_events);
-        own->ns = lags.shares > 1 ? age_ns(lags.of[k].since_ns, now_ns) : entry[k].lag_ns;
-        own->is_estimate = (lags.estimated & share_bit(k)) != 0;
+        entry[k].lag_events = all->events;
+        entry[k].lag_bytes = all->events > 0 ? all->bytes : 0; /* readers may not see the rest */
+        entry[k].lag_ns = age_ns(all->since_ns, now_ns);
+        entry[k].has_own_lag = name.has_own;
+        entry[k].own_lag = (sluice_v1_ShareLag){
+            .events = MIN(name.own.of[k].events, all->events),
+            .ns = age_ns(name.own.of[k].since_ns, now_ns),
+            .is_estimate = (name.own.estimated & share_bit(k)) != 0,
+        };
     }
 }
 
-static void open_backlog(struct pipeline *p, struct backlog *b)
+/* Lags that cannot be counted in time stay unknown. */
+static void add_lags(struct pipeline *p, const sluice_v1_SubscriptionsRequest *request,
+                     sluice_v1_SubscriptionsResponse *ret)
 {
-    parts_follow(p->parts, cluster_history(p->cluster));
-    (void)backlog_open(b, p->parts, cluster_commit_index(p->cluster));
+    const uint64_t deadline_ns =
+        clock_monotonic_ns() + MIN(request->lags_ms ?: LAGS_MS, LAGS_MS) * NS_PER_MS;
+    const uint64_t first = cluster_first_index(p->cluster);
+    struct committed *committed;
+
+    if (committed_open(&committed, p->cluster, p->store, p->log_dir) < 0)
+        return;
+    const struct record_source log = committed_source(committed, pipeline_type_names, p);
+
+    if (lags_begin(p->lags, &log, deadline_ns) == 0) {
+        for (uint32_t i = 0; i < ret->subscriptions_count;
+             i += ret->subscriptions[i].position.shares)
+            tell_lags(p->lags, request->own_lags, first, clock_unix_ns(), &ret->subscriptions[i]);
+        lags_end(p->lags);
+    }
+    committed_close(committed);
 }
 
 /* Adds whole names from `from` on, until the answer is full, or one name only. */
 static void tell(struct pipeline *p, const struct positions *positions, uint32_t from, bool one,
-                 enum lags lags, sluice_v1_SubscriptionsResponse *ret)
+                 const sluice_v1_SubscriptionsRequest *request,
+                 sluice_v1_SubscriptionsResponse *ret)
 {
     const uint32_t room = sizeof ret->subscriptions / sizeof ret->subscriptions[0];
-    const uint64_t now_ns = clock_unix_ns(), deadline_ns = clock_monotonic_ns() + OWN_LAGS_NS;
-    const uint64_t first = cluster_first_index(p->cluster);
+    const uint64_t now_ns = clock_unix_ns();
     uint32_t end = from;
-    struct backlog b = { 0 };
 
     while (end < positions->n && end - from + positions->at[end].shares <= room &&
            !(one && end > from))
         end += positions->at[end].shares;
     ret->more = !one && end < positions->n;
-    const bool with_lag = lags != LAGS_NONE && end > from;
-
-    if (with_lag)
-        open_backlog(p, &b);
     ret->subscriptions_count = (pb_size_t)(end - from);
-    for (uint32_t i = end; i > from; i--) {
-        sluice_v1_SubscriptionEntry *entry = &ret->subscriptions[i - 1 - from];
+    for (uint32_t i = from; i < end; i++) {
+        sluice_v1_SubscriptionEntry *entry = &ret->subscriptions[i - from];
 
         entry->has_position = true;
-        entry->position = positions->at[i - 1];
+        entry->position = positions->at[i];
         entry->held = position_is_held(&entry->position, now_ns);
         entry->stuck = stuck_at_time(&entry->position, now_ns);
         entry->has_own_lag = false;
-        tell_lag(&b, first, now_ns, entry);
-        if (lags == LAGS_OWN && entry->position.share == 0)
-            tell_own_lags(&b, first, now_ns, deadline_ns, entry);
+        entry->lag_events = entry->lag_bytes = entry->lag_ns = UINT64_MAX;
     }
-    if (with_lag)
-        backlog_close(&b);
+    if (!request->positions_only && end > from)
+        add_lags(p, request, ret);
 }
 
 static int tell_one(struct pipeline *p, const struct positions *positions, const char *name,
@@ -164,7 +159,8 @@ static int tell_one(struct pipeline *p, const struct positions *positions, const
 
     if (at == NULL)
         return refuse(error, -ENOENT, "there is no subscription '%s'", name);
-    tell(p, positions, (uint32_t)(at - positions->at), true, LAGS_OWN, ret);
+    tell(p, positions, (uint32_t)(at - positions->at), true,
+         &(sluice_v1_SubscriptionsRequest){ .own_lags = true }, ret);
     return 0;
 }
 
@@ -183,27 +179,24 @@ int pipeline_subscriptions(struct pipeline *p, const sluice_v1_SubscriptionsRequ
     } else {
         while (from < c->positions.n && strcmp(c->positions.at[from].name, request->after) <= 0)
             from++;
-        tell(p, &c->positions, from, false,
-             request->positions_only ? LAGS_NONE
-             : request->own_lags     ? LAGS_OWN
-                                     : LAGS_OF_LOG,
-             ret);
+        tell(p, &c->positions, from, false, request, ret);
     }
     free(c);
     return e;
 }
 
-int pipeline_subscriptions_each(struct pipeline *p, enum lags lags,
+int pipeline_subscriptions_each(struct pipeline *p, enum lag_detail lags,
                                 void (*each)(void *arg, struct shares s), void *arg,
                                 char error[ADMIN_ERROR_BYTES])
 {
     sluice_v1_SubscriptionsResponse *r = malloc(sizeof *r);
-    sluice_v1_SubscriptionsRequest request = { .positions_only = lags == LAGS_NONE,
-                                               .own_lags = lags == LAGS_OWN };
+    sluice_v1_SubscriptionsRequest request = { .own_lags = lags == LAGS_OWN };
+    const uint64_t deadline_ns = lags != LAGS_NONE ? clock_monotonic_ns() + LAGS_MS * NS_PER_MS : 0;
     int e = r != NULL ? 0 : -ENOMEM;
 
     for (bool more = true; e == 0 && more; more = r->more && r->subscriptions_count > 0) {
         memset(r, 0, sizeof *r);
+        shares_ask_lags_until(&request, deadline_ns);
         e = pipeline_subscriptions(p, &request, &(struct admin_asker){ .name = "" }, r, error);
         for (struct shares s = { 0 }; shares_next(&s, r->subscriptions, r->subscriptions_count);) {
             each(arg, s);

@@ -75,8 +75,8 @@ void pipeline_actor(const struct pipeline *p, const struct admin_asker *asker, c
 void pipeline_endpoints(const struct pipeline *p, sluice_v1_StatusResponse *r);
 
 /* operate_subscription.c: lists the named subscriptions. */
-enum lags { LAGS_NONE, LAGS_OF_LOG, LAGS_OWN /* as well */ };
-int pipeline_subscriptions_each(struct pipeline *p, enum lags lags,
+enum lag_detail { LAGS_NONE, LAGS_OF_LOG, LAGS_OWN /* as well */ };
+int pipeline_subscriptions_each(struct pipeline *p, enum lag_detail lags,
                                 void (*each)(void *arg, struct shares s), void *arg,
                                 char error[ADMIN_ERROR_BYTES]);
 

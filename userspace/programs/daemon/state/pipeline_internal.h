@@ -122,6 +122,7 @@ struct pipeline {
     _Atomic bool has_trade_node, trades_stop;
     struct forecast forecast;
     struct parts *parts; /* of the log, for queries */
+    struct lags *lags;
     struct cluster_peering peering;
     unsigned workers;
     _Atomic unsigned workers_started;

@@ -54,6 +54,12 @@ void parts_only_sealed(struct parts *p, uint64_t committed)
     p->stale = true;
 }
 
+void parts_only_indexed(struct parts *p, uint64_t committed)
+{
+    parts_only_sealed(p, committed);
+    p->ends_early = true;
+}
+
 void parts_borrow(struct parts *p, struct parts *other) { p->lender = other; }
 
 struct parts_memo *parts_memo(struct parts *p, enum parts_memo_kind kind) { return &p->memo[kind]; }
@@ -353,6 +359,8 @@ static int read_segments(struct parts *p, const _Atomic bool *stop)
         if (e == 0)
             e = s.tier == SEALED_PLAIN ? read_segment(p, &s, &maker, &without) : read_packed(p, &s);
     }
+    if (e == -EAGAIN && p->ends_early)
+        e = 0;
     p->before_tail = p->n > 0 ? list.at[list.n - 1] : (struct sealed_segment){ 0 };
     index_close(completed);
     take_back(p, &maker, without > 0);

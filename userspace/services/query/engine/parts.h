@@ -57,8 +57,8 @@ struct part {
      * begun. Then the times, the events and the digest are still those of all. */
     bool is_cut;
     uint8_t digest[SHA256_BYTES];
-    struct index *memory; /* NULL: the index is a file, or the part is not PART_INDEXED */
-    struct part_note *_Atomic notes; /* of share_lag.h; they are only added, at the front */
+    struct index *memory;    /* NULL: the index is a file, or the part is not PART_INDEXED */
+    struct part_note *notes; /* of share_lag.h, the most recently used first */
 };
 
 static inline bool part_has_file(const struct part *part)
@@ -94,6 +94,8 @@ bool parts_is_owner(const struct parts *p);
 /* For a job, which must not make indexes: from now on, parts_get() leaves out the open end. It
  * returns -EAGAIN while a sealed segment has no index, or has records after this one. */
 void parts_only_sealed(struct parts *p, uint64_t committed);
+/* The same, but parts_get() gives the parts in front of such a segment. */
+void parts_only_indexed(struct parts *p, uint64_t committed);
 /* From now on, it uses the parts of packs that `other` has, too, and not copies of them. `other` is
  * of the same directory, and is closed later. */
 void parts_borrow(struct parts *p, struct parts *other);

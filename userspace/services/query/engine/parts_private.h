@@ -37,6 +37,7 @@ struct parts {
     _Atomic unsigned waiting;    /* queries, for the lock; they go before parts_keep_up() */
     _Atomic uint64_t watched_ns; /* parts_watched_ns() */
     uint64_t sealed_max;         /* of parts_only_sealed(); 0: it was not called */
+    bool ends_early;             /* of parts_only_indexed() */
     struct parts *lender;        /* of parts_borrow(), or NULL */
     struct parts_memo memo[PARTS_MEMOS];
 };

@@ -18,6 +18,7 @@
 struct tally {
     struct part_note note;
     uint64_t estimated;
+    bool is_hurried; /* a later count can be exact */
     struct share_lag of[];
 };
 
@@ -107,20 +108,30 @@ static int read_events(const struct part *part, const struct index *x, const uin
     return e;
 }
 
-/* Assumes that each share's events are spread evenly over a packed segment. */
-static int estimate_packed(const struct backlog *b, const struct part *part,
-                           const struct share_lags *l, struct tally *t)
+/* Assumes that each share's events are spread evenly over the segment. */
+static int estimate(const struct backlog *b, const struct part *part, const struct index *x,
+                    const struct share_lags *l, struct tally *t)
 {
     for (uint32_t k = 0; k < l->shares; k++) {
+        const struct ingestion_id *at = &l->at[k];
+        struct index_record row = { .record_time_ns = part->first_record_ns };
         uint64_t rest = part->events;
-        const int e = is_inside(part, &l->at[k]) ? backlog_rest(b, part, &l->at[k], &rest) : 0;
+        int e = 0;
 
+        if (part->form == PART_PACKED) {
+            e = is_inside(part, at) ? backlog_rest(b, part, at, &rest) : 0;
+        } else if (is_inside(part, at)) {
+            e = index_get_record(x, (uint32_t)(at->index - part->first), &row);
+            rest -= MIN(rest, row.first_event + MIN(at->slot + 1ull, row.events));
+        } else {
+            e = index_get_record(x, 0, &row);
+        }
         if (e < 0)
             return e;
         if (t->of[k].events > 0 && rest > 0 && rest < part->events)
             t->estimated |= 1ull << k;
         t->of[k].events = howmany(t->of[k].events * rest, part->events);
-        t->of[k].since_ns = part->first_record_ns;
+        t->of[k].since_ns = row.record_time_ns;
     }
     return 0;
 }
@@ -135,9 +146,12 @@ static int tally_segment(const struct backlog *b, const struct part *part,
 
     if (e == 0)
         e = share_of_row != NULL ? read_symbols(x.index, l->shares, share_of_row, t) : -ENOMEM;
-    if (e == 0 && needs_events(part, l, t))
-        e = part->form == PART_PACKED ? estimate_packed(b, part, l, t)
-                                      : read_events(part, x.index, share_of_row, l, t);
+    if (e == 0 && needs_events(part, l, t)) {
+        t->is_hurried = part->form != PART_PACKED && clock_monotonic_ns() > l->exact_until_ns;
+        e = part->form == PART_PACKED || t->is_hurried
+                ? estimate(b, part, x.index, l, t)
+                : read_events(part, x.index, share_of_row, l, t);
+    }
     free(share_of_row);
     part_index_close(&x);
     return e;
@@ -174,22 +188,44 @@ static void add_tally(const struct part *part, const struct tally *t, struct sha
     l->estimated |= t->estimated;
 }
 
+/* Takes the note with this key out of the part's list. If there is none, it makes room for one. */
+static struct tally *take_note(struct part *part, uint64_t key)
+{
+    uint32_t notes = 0;
+
+    for (struct part_note **at = &part->notes; *at != NULL; at = &(*at)->next) {
+        struct part_note *note = *at;
+
+        if (note->key != key && ++notes < NOTES_MAX)
+            continue;
+        *at = note->next;
+        if (note->key == key)
+            return (struct tally *)note;
+        free(note);
+        break;
+    }
+    return NULL;
+}
+
+static void put_note(struct part *part, uint64_t key, struct tally *t)
+{
+    t->note = (struct part_note){ .next = part->notes, .key = key };
+    part->notes = &t->note;
+}
+
 static int count_part(const struct backlog *b, struct part *part, struct share_lags *l)
 {
     const uint64_t key = key_of(part, l);
-    struct part_note *newest = atomic_load(&part->notes);
-    uint32_t notes = 0;
+    struct tally *t = take_note(part, key);
 
-    for (const struct part_note *note = newest; note != NULL; note = note->next, notes++) {
-        if (note->key == key) {
-            add_tally(part, (const struct tally *)note, l);
-            return 0;
-        }
+    if (t != NULL) {
+        add_tally(part, t, l);
+        put_note(part, key, t);
+        return 0;
     }
     if (clock_monotonic_ns() > l->deadline_ns)
         return -ETIMEDOUT;
-    struct tally *t = calloc(1, sizeof *t + l->shares * sizeof *t->of);
-
+    t = calloc(1, sizeof *t + l->shares * sizeof *t->of);
     if (t == NULL)
         return -ENOMEM;
     const int e =
@@ -197,10 +233,10 @@ static int count_part(const struct backlog *b, struct part *part, struct share_l
 
     if (e == 0)
         add_tally(part, t, l);
-    t->note = (struct part_note){ .next = newest, .key = key };
-    if (e < 0 || notes == NOTES_MAX ||
-        !atomic_compare_exchange_strong(&part->notes, &newest, &t->note))
+    if (e < 0 || t->is_hurried)
         free(t);
+    else
+        put_note(part, key, t);
     return e;
 }
 

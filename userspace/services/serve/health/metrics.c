@@ -292,6 +292,11 @@ static void put_workers(struct writer *w, const struct metrics_of *m)
            "Free blocks; at 0, TCP clients wait and datagrams are dropped.");
     for (pb_size_t i = 0; i < s->workers_count; i++)
         sample_numbered(w, "worker", s->workers[i].worker, s->workers[i].blocks_free);
+    one(w, GAUGE, "producers_slowed",
+        "1 if the node has slowed its fastest producers in the last 5 s, so that its jobs keep up.",
+        s->slows_producers);
+    one(w, COUNTER, "producer_waits", "Times that a connection was held back for up to 20 ms.",
+        jobs_slowed_count());
     family(w, GAUGE, "pause_tolerance_seconds",
            "How long a pause may last at the present rate before a datagram is lost.");
     sample_seconds(w, "of", "disk",

@@ -9,9 +9,7 @@
 
 #include "base/alloc.h"
 #include "base/clock.h"
-#include "base/job/pause.h"
 #include "event/event_json.h"
-#include "query/engine/keep_up.h"
 #include "serve/cluster/state.h"
 #include "serve/health/view_request.h"
 #include "serve/http/audit_answer.h"
@@ -29,7 +27,7 @@
 
 /* --- figures and health ----------------------------------------------------------------------- */
 
-#define SCRAPE_LAGS_NS (2 * NS_PER_S) /* after this time, a scrape asks for no more lags */
+#define SCRAPE_LAGS_NS (3 * NS_PER_S) /* a scrape omits the lags that it has not counted by then */
 
 struct scrape {
     struct operation_answer problems;
@@ -49,7 +47,7 @@ static void take_subscriptions(const struct admin_source *ask, struct metrics_of
     for (bool more = answer != NULL; more;) {
         const sluice_v1_SubscriptionsResponse *page = &answer->subscriptions;
 
-        request.subscriptions.positions_only = clock_monotonic_ns() >= lags_until_ns;
+        shares_ask_lags_until(&request.subscriptions, lags_until_ns);
         const int e = ask->operate(ask->arg, &request, &asker, answer, error);
         const uint32_t n = page->subscriptions_count;
 
@@ -64,23 +62,21 @@ static void take_subscriptions(const struct admin_source *ask, struct metrics_of
     free(answer);
 }
 
-/* Lags need an index of the log's end, so only a cluster with a consumer group pays for them.
- * Scrapes come all the time, so they must neither end nor prevent the pause of a burst. */
+/* Only a cluster with a consumer group pays for lags. The problems may have counted some of them
+ * already, so their time counts, too. */
 static void run_scrape(struct task *t)
 {
     struct scrape *scrape = (struct scrape *)t;
     struct metrics_of *m = &scrape->metrics;
+    const uint64_t until_ns = clock_monotonic_ns() + SCRAPE_LAGS_NS;
     bool has_group = false;
 
     http_operate(t);
     take_subscriptions(scrape->problems.source, m, 0);
     for (struct shares s = { 0 }; shares_next(&s, m->shares, m->shares_count);)
         has_group |= shares_are_group(s);
-    if (!has_group || jobs_are_paused(clock_monotonic_ns()))
-        return;
-    parts_keep_pause(true);
-    take_subscriptions(scrape->problems.source, m, clock_monotonic_ns() + SCRAPE_LAGS_NS);
-    parts_keep_pause(false);
+    if (has_group)
+        take_subscriptions(scrape->problems.source, m, until_ns);
 }
 
 static void free_scrape(struct task *t) { alloc_sparse_free(t, sizeof(struct scrape)); }
