@@ -388,7 +388,7 @@ static bool has_room(struct sluice_client *c, const struct request *r)
 
     if (c->requests >= o->requests_in_flight_max || bytes > o->bytes_in_flight_max)
         return false;
-    if (o->requests_in_flight_max != SLUICE_IN_FLIGHT_AUTO || c->requests < WINDOW_MIN)
+    if (!c->has_window || c->requests < WINDOW_MIN)
         return true;
     /* A broken connection may duplicate each event in flight that has no id. */
     return !r->nameless && c->requests < window_requests(&c->window, clock_monotonic_ns());
@@ -549,6 +549,9 @@ static int options_copy(struct sluice_client *c, const struct sluice_options *o)
         strcpy(c->producer, o->producer);
     if (o->token_bytes)
         memcpy(c->token, o->token, o->token_bytes);
+    c->has_window = o->requests_in_flight_max == SLUICE_IN_FLIGHT_AUTO;
+    if (c->has_window)
+        c->options.requests_in_flight_max = WINDOW_MAX;
     c->options.addresses = NULL;
     c->options.producer = c->producer;
     c->options.token = c->token;

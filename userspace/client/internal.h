@@ -181,6 +181,7 @@ struct sluice_client {
     uint64_t busy_ns; /* since when something waits */
     uint64_t heard_ns;
     bool no_retries;
+    bool has_window; /* the limit of requests in flight follows the receipts (window.h) */
     bool (*is_stale)(void *arg, void *user); /* format.h; may be NULL */
     void (*on_held)(void *arg, void *user);  /* format.h; may be NULL */
     uint64_t epoch;                          /* of the last welcome */

@@ -14,6 +14,7 @@
 #include "base/clock.h"
 
 #define WINDOW_MIN       64u
+#define WINDOW_MAX       32768u /* half a million single events a second, at 60 ms */
 #define WINDOW_GAIN      4u
 #define WINDOW_PERIOD_NS (250 * NS_PER_MS)
 

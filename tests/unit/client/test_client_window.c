@@ -44,7 +44,7 @@ static unsigned answer(struct sluice_client *c, unsigned n)
 
 static void the_window_grows_with_receipts_and_shrinks_without_them(void **state)
 {
-    static const unsigned sizes[] = { 64, 320, 1600, 8000, SLUICE_IN_FLIGHT_AUTO };
+    static const unsigned sizes[] = { 64, 320, 1600, 8000, 32768 };
     struct sluice_client *c = begin(options_make());
 
     for (unsigned i = 0; i < sizeof sizes / sizeof *sizes; i++) {

@@ -43,6 +43,7 @@
 
 #define DRAIN_NS            (1 * NS_PER_S) /* a worker that ends waits no longer than that */
 #define LATE_HEAD_BYTES_MAX 64u
+#define REFUSAL_BYTES_MAX   32u /* of receipt_refuse() */
 #define HELD_FRAME_BYTES    16u
 #define CUT_OFF_MS_MIN      1000u
 
@@ -348,10 +349,13 @@ static bool hold_takes(const struct worker *w, const struct block_request *q, ui
 }
 
 /* A request has reserved output for an exception on each event. Its receipt is known now, so the
- * rest can admit further requests during the round trip. An HTTP response is not encoded yet. */
+ * rest can admit further requests during the round trip. An HTTP response is not encoded yet.
+ * tell_stored() never answers a request of the default durability. */
 static void shrink_reservation(struct worker *w, struct held *e)
 {
-    const uint32_t needed = e->receipt_bytes + LATE_HEAD_BYTES_MAX, reserved = e->request.bytes;
+    const uint32_t reserved = e->request.bytes;
+    const uint32_t needed = is_default(&e->request) ? MAX(e->receipt_bytes, REFUSAL_BYTES_MAX)
+                                                    : e->receipt_bytes + LATE_HEAD_BYTES_MAX;
     struct connection *c = connection_of(w, &e->request);
 
     if (c == NULL || c->http || needed >= reserved)

@@ -260,7 +260,7 @@ static const struct flag flags[] = {
       "for FILE... without --rate, as many as fit)" },
     { "in-flight", "N", FLAG_NUMBER(requests_in_flight, 1, 65536),
       "over TCP: at most N batches without a receipt (default: 64, and up\n"
-      "to 8191 or 4 MiB while receipts come quickly)" },
+      "to 32768 or 16 MiB while receipts come quickly)" },
     { "producer", "NAME", FLAG_CALL(producer, take_producer, .takes = "at most 64 bytes"),
       "a name for this program that the server sees (default: sluice send;\n"
       "for groups, each run adds a random number to that)" },

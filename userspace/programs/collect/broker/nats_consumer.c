@@ -12,7 +12,7 @@
 
 #define CLAIM               "sluice-subjects="
 #define CLAIM_WAIT_NS       (200 * NS_PER_MS) /* for a claim that is made at the same time */
-#define PENDING_MAX         20000
+#define PENDING_MAX         60000 /* several round trips between regions, at the highest rate */
 #define JS_PENDING_EXCEEDED 10121
 
 /* What the server has said about the stream. */

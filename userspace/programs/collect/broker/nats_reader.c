@@ -15,7 +15,7 @@
 #define PULL_NS         NS_PER_S
 #define TEND_NS         (NS_PER_S / 2)
 #define BATCH           256u
-#define ACKS_BYTES_MAX  (1u << 20)
+#define ACKS_BYTES_MAX  (4u << 20)
 #define IGNORED_MAX     3u /* requests in a row without an answer, although messages wait */
 #define STALLED_STEP_MS 5  /* of a wait while the server waits for acknowledgments */
 
