@@ -3,10 +3,11 @@
 
 Six nodes have a round trip of 60 ms between their regions, and the senders use their defaults at the leader. The two
 durabilities take turns. The exit code is 1 if a median is below one half. It needs root, and `make clients` for
-TypeScript and Java.
+TypeScript and Java. `python_tables` runs by default only if pyarrow is installed.
 
     ratio default_over_quorum_SENDER N      once for each pair of runs
 """
+import importlib.util
 import itertools
 import json
 import os
@@ -17,6 +18,7 @@ import tempfile
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime, timezone
 from functools import cache, partial
 from pathlib import Path
 from typing import Any
@@ -158,10 +160,14 @@ def collect(exchange: list[str], frames: bytes, count: int, durability: str | No
 
 
 def collect_books(count: int, durability: str | None) -> float:
-    second = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(time.time() - 1)).encode()
-    head = b'{"product_id":"BTC-USD","time":"' + second + b'.%09dZ",'
-    texts = [head % 0 + b'"type":"snapshot","bids":[["99","1"]],"asks":[["101","1"]]}']
-    texts += [head % n + b'"type":"l2update","changes":[["buy","%d","%d"]]}' % (90 + n % 9, n) for n in range(1, count)]
+    """The collector holds the changes of the newest millisecond back, so some more follow those that count."""
+    def head(n: int) -> bytes:
+        at = datetime.fromtimestamp(began + n / 100_000, timezone.utc)
+        return b'{"product_id":"BTC-USD","time":"%sZ",' % at.isoformat(timespec="microseconds")[:-6].encode()
+    began = time.time() - count / 100_000
+    texts = [head(0) + b'"type":"snapshot","bids":[["99","1"]],"asks":[["101","1"]]}']
+    texts += [head(n) + b'"type":"l2update","changes":[["buy","%d","%d"]]}' % (90 + n % 9, n)
+              for n in range(1, count + 1000)]
     return collect(["coinbase", "BTC-USD", "--channels", "books"], b"".join(map(text_frame, texts)), count, durability)
 
 
@@ -225,7 +231,7 @@ def main() -> None:
     if why := why_impossible():
         print(why)
         sys.exit(77)
-    names = sys.argv[1:] or list(SENDERS)
+    names = sys.argv[1:] or [name for name in SENDERS if name != "python_tables" or importlib.util.find_spec("pyarrow")]
     if not set(names) <= set(SENDERS):
         sys.exit("region_rates.py: the senders are " + " ".join(SENDERS))
     os.environ["SLUICE_BENCH"] = "1"

@@ -515,20 +515,20 @@ def through_failures():
             for i in range(4):
                 yield trades(900, 900 * i)
                 if self.steps:
-                    if len(self.steps) == 1:
-                        seen.extend(next(events) for _ in range(2700))
+                    if i > 0:  # the frames so far are stored
+                        seen.extend(next(events) for _ in range(900 * (i + 1) - len(seen)))
                     ask(self.steps.pop(0))
 
     def once():
         yield trades(1)
-        result = client.send(Frames(), source="feed")
+        result = client.send(Frames(), source="feed", durability="quorum")
         assert (result.accepted + result.duplicates, result.refused) == (3600, 0)
         yield trades(1, 1)
     subscription, seen = client.subscribe("reader", {"source": ["feed"]}, start="first"), []
     events = iter(subscription)
     assert client.send(trades(5), source="both", durability="region") == sluice.SendResult(accepted=5)
     with raises(sluice.RollbackError, "send all rows again"):
-        client.send(once(), source="iterator")
+        client.send(once(), source="iterator", durability="quorum")
     with raises(sluice.RollbackError, "failover"):
         next(events)
     seen[1800:] = itertools.islice(subscription, 1800)

@@ -146,7 +146,7 @@ class RegionLoad(list):
         self.tls.load_verify_locations(self.files["ca"])
         self.tls.load_cert_chain(self.files["cert"], self.files["key"])
         super().__init__(Paced(cluster, cluster[n], "at-%d-%d" % (n, d), seed, self.LATER, d, self.tls)
-                         for n, d in ((1, 0), (2, wire.REGION), (4, 0), (5, wire.REGION)))
+                         for n, d in ((1, wire.QUORUM), (2, wire.REGION), (4, wire.QUORUM), (5, wire.REGION)))
 
     def start(self):
         for p in self:

@@ -13,7 +13,7 @@ import time
 
 import pytest
 
-from lab import BIN, WORK, expect, expect_equal, wait_until
+from lab import BIN, WORK, expect, expect_equal, wait_until, wire
 from region_lab import RegionCluster, RegionLoad
 from recorder import all_have_receipts, check_receipts, more_receipts, receipts, seeded
 
@@ -28,7 +28,7 @@ def shared():
 
 
 def of_quorum(region):
-    return [p for p in producers if not p.durability and p.node in cluster.region(region)]
+    return [p for p in producers if p.durability == wire.QUORUM and p.node in cluster.region(region)]
 
 
 def asked(node, *words):

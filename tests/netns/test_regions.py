@@ -24,8 +24,8 @@ def shared():
     global cluster, producers, one, both
     cluster = RegionCluster("regions", ledger__save_ms=50, log__segment_bytes="4MiB", dedupe__memory_bytes_max="32MiB")
     producers = RegionLoad(cluster, seed)
-    one = [p for p in producers if not p.durability]   # whose receipts are for the active region
-    both = [p for p in producers if p.durability]
+    one = [p for p in producers if p.durability == wire.QUORUM]
+    both = [p for p in producers if p.durability == wire.REGION]
 
 
 def check(what):
@@ -62,7 +62,7 @@ def test_init():
     cluster.init()
     cluster.healthy()
     leader = cluster.leader()
-    quorum, region, there = latency(leader, 0), latency(leader, wire.REGION), latency(cluster[4], 0)
+    quorum, region, there = latency(leader, wire.QUORUM), latency(leader, 0), latency(cluster[4], wire.QUORUM)
     expect(region >= 0.06, "there and back is 60 ms, a receipt for both took", region)
     print("     quorum %.1f ms, both %.1f ms, quorum from the other region %.1f ms" %
           (quorum * 1000, region * 1000, there * 1000))

@@ -134,8 +134,8 @@ def test_only_a_forced_failover_threatens_events_that_one_region_had() -> None:
     cluster.start()
     cluster.init(1)
     cluster.healthy()
-    moving, both = Pipe("moving", cluster), Pipe("both", cluster, "--durability", "region")
-    staying = Pipe("staying", [cluster[6]])  # its connection may outlive the failover
+    moving, both = Pipe("moving", cluster, "--durability", "quorum"), Pipe("both", cluster)
+    staying = Pipe("staying", [cluster[6]], "--durability", "quorum")  # its connection may outlive the failover
     pipes = moving, staying, both
     for n, region in enumerate([None, "2", "1"]):
         if region:
@@ -146,7 +146,6 @@ def test_only_a_forced_failover_threatens_events_that_one_region_had() -> None:
     for n in 1, 2, 3:
         cluster[n].kill()
     cluster[4].insist("cluster", "failover", "--to", "2", "--yes")
-    cluster[4].insist("config", "set", "region.unreachable", "degrade")
     for pipe in pipes:
         pipe.store(3)
         pipe.store(3)  # a receipt for a duplicate alone has no epoch

@@ -535,6 +535,34 @@ def test_from_a_recent_release(release):
         m.verify()
 
 
+def test_default_receipts_beside_0_8():
+    """each node waits for both regions from its own upgrade on, and keeps a `quorum` that 0.8 was told"""
+    def durabilities():
+        found = []
+        for m in cluster:
+            with Stream(m.port) as s:
+                found.append(s.batch([trade("defaults", b"%d" % time.time_ns())]).durability)
+        return found
+
+    def has_setting(value):
+        cluster[4].insist("config", "set", "durability.trade", value)
+        wait_until(lambda: value.encode() in cluster[4].cli("config", "get", "durability.trade").stdout, "the setting")
+
+    cluster = Cluster("defaults", 5, tls=False, second_region=4)
+    begin(cluster, "0.8")
+    cluster[4].insist("config", "set", "region.wait_ms", "30000")
+    has_setting("quorum")
+    cluster[4].stop()
+    cluster[4].binaries = BIN
+    cluster[4].start()
+    cluster.healthy()
+    cluster.together()
+    expect_equal(durabilities(), [wire.QUORUM] * 5, "as chosen")
+    has_setting("auto")
+    expect_equal(durabilities(), [wire.REGION if m.number == 4 else wire.QUORUM for m in cluster], "the defaults")
+    cluster.stop()
+
+
 def test_groups_and_spills_beside_0_7():
     """a group continues under a leader of either release, and each release replays the other one's spill"""
     cluster = Cluster("edge", tls=False)
