@@ -78,15 +78,19 @@ void joining_begin(struct cluster *c)
     struct change *h = c->change;
     const struct change_request *r = &h->request;
     const bool adds = r->kind == CHANGE_ADD || r->kind == CHANGE_REPLACE;
+    struct members now;
 
     h->joining = h->joining_if_refused = joining_list(c, &c->engine->joining);
-    if (!adds || !cluster_writes(c, PEER_VERSION_DEFAULTS))
+    if (!adds || !cluster_writes(c, PEER_VERSION_DEFAULTS) || change_members(c, &now) < 0)
         return;
     for (unsigned i = 0; i <= r->others_n; i++) {
         const struct member *new = change_added(r, i);
+        const struct member *was = members_find(now.m, now.n, new->node);
         const sluice_v1_Joining before = take_row(&h->joining, new->node);
         sluice_v1_Joining j = { new->node, .votes = new->role == MEMBER_VOTER };
 
+        if (before.node == 0 && was != NULL && was->role == MEMBER_VOTER)
+            continue; /* it has nothing to copy */
         if (r->kind == CHANGE_REPLACE) {
             j.replaces = r->node;
             j.dead = r->dead;

@@ -331,6 +331,18 @@ static void answered(void *arg, int result, const char *sentence)
         violation("node %u is not removed", r->node);
 }
 
+WRAP(joining_turn);
+int __wrap_joining_turn(struct cluster *c, uint64_t now_ns)
+{
+    const int begun = __real_joining_turn(c, now_ns);
+
+    if (begun > 0) {
+        trace("node %u goes on adding node %u", c->config.node, c->change->request.member.node);
+        reach(RARE_JOINING_RESUMED);
+    }
+    return begun;
+}
+
 static void turned_back(void *arg, int result, const char *sentence)
 {
     trace("instead, of node %u: %s (%d)", number_of(arg), sentence, result);

@@ -447,6 +447,20 @@ static void a_refused_request_neither_ends_nor_begins_an_addition(void **state)
     assert_int_equal(role_at(leader(), 5), MEMBER_STANDBY);
 }
 
+static void a_node_that_votes_already_is_not_joining(void **state)
+{
+    const unsigned l = wait_leader(), f = follower();
+    struct change_request r = replace(f, l);
+
+    version_raise(regions_node[l].c, PEER_VERSION_DEFAULTS);
+    assert_int_equal(ask(l, add(4)), 0);
+    silence(4, true);
+    regions_pass_ms(3000);
+    r.timeout_ms = 500;
+    assert_int_equal(ask(l, r), -ETIMEDOUT);
+    assert_int_equal(joining(), 0);
+}
+
 static void removing_the_new_node_calls_a_replacement_off(void **state)
 {
     const unsigned old = follower();
@@ -772,6 +786,7 @@ int main(void)
         test(a_restarted_cluster_finishes_a_replacement_even_of_its_leader),
         test(all_nodes_of_an_unfinished_request_get_their_votes),
         test(a_refused_request_neither_ends_nor_begins_an_addition),
+        test(a_node_that_votes_already_is_not_joining),
         test(removing_the_new_node_calls_a_replacement_off),
         test(the_lead_goes_to_whom_it_is_sent),
         test(blocks_wait_while_the_lead_moves_and_go_on_if_it_does_not),
