@@ -118,6 +118,7 @@ static bool may_write(void *node) { return true; }
 static bool is_paused(void *node) { return false; }
 static bool shows_restart(void *node, const struct block_range *r) { return false; }
 static void save_ledger(void *node) {}
+static void on_ranges(void *node) { abort(); } /* no simulated batch has a number */
 static bool has_two_regions(void *node) { return sim.two; }
 
 static const uint8_t *hash_key(void *node)
@@ -149,7 +150,8 @@ void spills_start(struct sim_node *n)
                   .hash_key = hash_key,
                   .spare_bytes = spare_bytes,
                   .shows_restart = shows_restart,
-                  .save_ledger = save_ledger },
+                  .save_ledger = save_ledger,
+                  .on_ranges = on_ranges },
     };
     int e;
 

@@ -16,6 +16,7 @@ from kept_node import gaps_of, restart_feed_in_outage
 from sluice_cluster import Cluster
 from sluice_node import ROOT, WORK, Node, batch_bytes, ev, free_port, mount_tmpfs, stored as receipt, trade, wait_until
 from test_datagram_queue import delivered, lists, send, spilled, started, stored
+from test_gaps import threads
 from test_hung_disk import metrics
 
 OUTCOMES = ("invalid", "refused", "duplicate", "conflict", "inFlight", "committed", "unaccounted")
@@ -123,7 +124,7 @@ def test_a_spilled_event_names_its_node_and_counts_as_its_own_only_in_that_run()
     cluster.stop()
 
 
-def test_heartbeats_of_an_outage_leave_no_gap_after_restarts() -> None:
+def test_heartbeats_of_an_outage_leave_no_gap_after_restarts_and_a_kill() -> None:
     started(cluster := Cluster("idle", tls=False))
     node = cluster[2]
     node.insist("config", "set", "gaps.wait_ms", "10")
@@ -150,6 +151,9 @@ def test_heartbeats_of_an_outage_leave_no_gap_after_restarts() -> None:
     node.configure(keys)
     node.start()
     node.stop()
+    node.start()
+    wait_until(lambda: "sluice-gaps" in threads(node), "the job `gaps` has the saved numbers")
+    node.kill()
     node.start()
     send_batches([8], 1)
     send_batches([9, 10], 0)

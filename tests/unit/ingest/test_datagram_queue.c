@@ -460,7 +460,7 @@ static bool never(void *arg) { return false; }
 static bool has_two_regions(void *arg) { return two_regions; }
 static uint64_t spare_bytes(void *arg) { return spare; }
 static bool no_restart(void *arg, const struct block_range *range) { return false; }
-static void no_ledger(void *arg) {}
+static void nothing(void *arg) {}
 static const uint8_t *hash_key(void *arg) { return r.worker->stages.hash_key; }
 
 static int disk(enum file_op op, int fd)
@@ -501,8 +501,8 @@ static void open_spill(void)
         .bytes_max = 1 << 20,
         .events_per_s = 1000, /* so a block joins at most 20 events */
         .link = &replay_cluster.link,
-        .node = { NULL, always, never, has_two_regions, hash_key, spare_bytes, no_restart,
-                  no_ledger },
+        .node = { NULL, always, never, has_two_regions, hash_key, spare_bytes, no_restart, nothing,
+                  nothing },
     };
 
     assert_int_equal(spill_open(&spill, &config), 0);
@@ -531,9 +531,19 @@ static int setup_spill(void **state)
 }
 
 /* Fails if the spill has left a file. */
+/* Plays the job `gaps`, and returns whether the spill's files are gone. */
+static bool confirm_ranges(void)
+{
+    while (spill_take_range(spill, &(struct worker_range){ .epoch = 0 }))
+        ;
+    spill_confirm_ranges(spill);
+    return status_later().is_known && access(spill_path, F_OK) < 0;
+}
+
 static int teardown_spill(void **state)
 {
     sync_hangs = false;
+    RIG_WAIT(&r, confirm_ranges());
     spill_stop(spill);
     fake_cluster_stop(&replay_cluster);
     teardown(state);
@@ -616,7 +626,7 @@ static void replayed_events_are_unchanged_and_report_their_ranges(void **state)
     assert_int_equal(status().duplicates, 14);
     while (spill_take_range(spill, &range))
         batches += range.range.last - range.range.first + 1;
-    assert_int_equal(batches, 7);
+    assert_true(batches == 7 && access(spill_path, F_OK) == 0); /* until they are confirmed */
 }
 
 static void a_stop_spills_and_damage_costs_only_its_record(void **state)

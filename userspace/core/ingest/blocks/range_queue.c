@@ -35,7 +35,7 @@ static void push(struct range_queue *q, const struct block *b, const struct bloc
 {
     struct worker_range *item = &q->item[q->pushed % ITEMS];
 
-    *item = (struct worker_range){ *r, b->term >> CLUSTER_EPOCH_SHIFT };
+    *item = (struct worker_range){ .range = *r, .epoch = b->term >> CLUSTER_EPOCH_SHIFT };
     if (ring_push(&q->ring, item))
         q->pushed++;
     else

@@ -126,7 +126,9 @@ void worker_snapshot(struct worker *w, struct worker_snapshot *ret);
 /* Numbers of tracked batches that brought no new event, and so are not in the log yet. */
 struct worker_range {
     struct block_range range;
-    uint64_t epoch; /* whose log has their events; 0: they have none */
+    uint64_t epoch;     /* whose log has their events; 0: they have none */
+    bool is_from_spill; /* the spill waits for spill_confirm_ranges() */
+    bool is_on_disk;    /* in a record of the spill, so a stop need not save it */
 };
 /* Returns false if there is none. Any one thread. */
 bool worker_take_range(struct worker *w, struct worker_range *ret);

@@ -61,15 +61,16 @@ struct spill {
     struct buffer notes;  /* struct block_range, for `waited` */
     struct buffer ranges; /* struct worker_range */
     size_t ranges_taken_bytes;
+    bool has_unconfirmed; /* ranges that were taken: spill_confirm_ranges() */
 };
 
 /* --- the numbers of batches ------------------------------------------------------------------- */
 
 /* Keeps a range for the job that writes it to the log. */
-static void keep_range(void *arg, const struct block_range *r, uint64_t epoch)
+static void keep_range(struct spill *s, const struct block_range *r, uint64_t epoch,
+                       bool is_on_disk)
 {
-    const struct worker_range item = { *r, epoch };
-    struct spill *s = arg;
+    const struct worker_range item = { *r, epoch, .is_from_spill = true, .is_on_disk = is_on_disk };
     size_t before;
 
     pthread_mutex_lock(&s->lock);
@@ -79,7 +80,7 @@ static void keep_range(void *arg, const struct block_range *r, uint64_t epoch)
     if (s->ranges.bytes == before)
         s->status.unreported += r->last >= r->first ? r->last - r->first + 1 : 1;
     pthread_mutex_unlock(&s->lock);
-    jobs_tell(JOB_ON_RANGES);
+    s->config.node.on_ranges(s->config.node.arg);
 }
 
 bool spill_take_range(struct spill *s, struct worker_range *ret)
@@ -91,6 +92,7 @@ bool spill_take_range(struct spill *s, struct worker_range *ret)
     if (has_one) {
         memcpy(ret, s->ranges.data + s->ranges_taken_bytes, sizeof *ret);
         s->ranges_taken_bytes += sizeof *ret;
+        s->has_unconfirmed = true;
     } else {
         buffer_reset(&s->ranges);
         s->ranges_taken_bytes = 0;
@@ -99,7 +101,35 @@ bool spill_take_range(struct spill *s, struct worker_range *ret)
     return has_one;
 }
 
-static void reopen_gap(void *arg, const struct block_range *r) { keep_range(arg, r, 0); }
+void spill_confirm_ranges(struct spill *s)
+{
+    bool had_unconfirmed;
+
+    pthread_mutex_lock(&s->lock);
+    had_unconfirmed = s->has_unconfirmed;
+    s->has_unconfirmed = false;
+    pthread_mutex_unlock(&s->lock);
+    if (had_unconfirmed)
+        job_wake(&s->job);
+}
+
+/* Does the log still lack a range that keep_range() was given? */
+static bool owes_ranges(struct spill *s)
+{
+    bool owes;
+
+    pthread_mutex_lock(&s->lock);
+    owes = s->has_unconfirmed || s->ranges_taken_bytes < s->ranges.bytes;
+    pthread_mutex_unlock(&s->lock);
+    return owes;
+}
+
+static void on_range_left(void *arg, const struct block_range *r, uint64_t epoch)
+{
+    keep_range(arg, r, epoch, true);
+}
+
+static void reopen_gap(void *arg, const struct block_range *r) { keep_range(arg, r, 0, false); }
 
 static void on_submit(void *arg, const struct block_range *r)
 {
@@ -269,7 +299,7 @@ static int open_files(struct spill *s)
         return e;
     }
     replay_init(&s->replay, &s->config, &s->spool,
-                (struct replay_owner){ s, on_submit, keep_range, on_offer });
+                (struct replay_owner){ s, on_submit, on_range_left, on_offer });
     survey_init(&s->found, &s->spool);
     if (s->waited.bytes == 0 && s->spool.summary.bytes % sizeof(struct block_range) == 0)
         buffer_put(&s->waited, s->spool.summary.data, s->spool.summary.bytes);
@@ -424,6 +454,7 @@ static int replay_and_release(struct spill *s, struct job *j)
     static struct report_limit limit;
     const uint64_t now_ns = job_now_ns(j), damaged_before = s->replay.damaged_bytes;
     uint64_t position;
+    bool is_at_end, may_release;
     int e;
 
     s->replay.is_ending = s->is_ending;
@@ -439,7 +470,9 @@ static int replay_and_release(struct spill *s, struct job *j)
         report_every(&limit, REPORT_NS, REPORT_WARN, "spill_damaged",
                      "%s: skipped %" PRIu64 " damaged bytes so far; their events are lost", s->path,
                      s->status.damaged_bytes);
-    if (position == s->spool.end && s->replay.parts == 0) {
+    is_at_end = position == s->spool.end && s->replay.parts == 0;
+    may_release = !owes_ranges(s); /* S7 */
+    if (is_at_end && may_release && s->waited.bytes == 0) {
         publish(s);
         prepare_release(s);
         e = spool_remove(&s->spool, s->path);
@@ -449,14 +482,24 @@ static int replay_and_release(struct spill *s, struct job *j)
         s->config.node.save_ledger(s->config.node.arg); /* which finds the missing events */
         return e;
     }
-    if (position > s->spool.released && (now_ns >= s->release_ns || s->replay.is_ending)) {
+    if (position > s->spool.released && may_release &&
+        (now_ns >= s->release_ns || s->replay.is_ending || is_at_end)) {
         publish(s);
         prepare_release(s);
         spool_release(&s->spool, position);
         s->release_ns = now_ns + RELEASE_NS;
     }
-    job_due(j, replay_deadline_ns(&s->replay, now_ns));
+    job_due(j, is_at_end ? now_ns + NOTES_NS : replay_deadline_ns(&s->replay, now_ns));
     return e;
+}
+
+/* Without a leader, the log cannot take the ranges that hold the release back. */
+static bool has_finished_replay(const struct spill *s)
+{
+    const struct replay *r = &s->replay;
+
+    return r->is_ending && r->parts == 0 &&
+           (replay_position(r) <= s->spool.released || r->wait != SPILL_WAIT_NONE);
 }
 
 static int step(void *arg, struct job *j)
@@ -468,7 +511,7 @@ static int step(void *arg, struct job *j)
     if (s->is_open)
         e = replay_and_release(s, j);
     follow_numbers(s);
-    if (s->is_ending && (!s->is_open || (s->replay.is_ending && s->replay.parts == 0)))
+    if (s->is_ending && (!s->is_open || has_finished_replay(s)))
         s->has_ended = true;
     if (!s->is_open && cluster_common(s->config.link)->queued.events == 0)
         s->status.write_error = 0;

@@ -1,6 +1,6 @@
 /*
  * spill.h - the job that moves queued datagrams to the disk, and replays them when there is a
- * leader. docs/design/datagram-queue.md has its invariants, S1 to S6.
+ * leader. docs/design/datagram-queue.md has its invariants, S1 to S7.
  *
  * The files are a spool (base/spool/spool.h). Each record is the payload of a sealed block. A block
  * without events has the ranges that a stop has saved.
@@ -65,6 +65,9 @@ void spill_settle(struct spill *s, struct ledger *before, const struct ledger *r
                   struct ledger *ret_now);
 /* As worker_take_range(), for replayed blocks. */
 bool spill_take_range(struct spill *s, struct worker_range *ret);
+/* The log has all ranges that were taken so far, or needs them no more. Until then, the spill
+ * releases no record (S7). For the thread that takes the ranges. */
+void spill_confirm_ranges(struct spill *s);
 
 /* --- for the workers -------------------------------------------------------------------------- */
 

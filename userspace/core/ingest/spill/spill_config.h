@@ -19,6 +19,7 @@ struct spill_node {
     uint64_t (*spare_bytes)(void *arg);    /* free disk space beyond the log's reserve */
     bool (*shows_restart)(void *arg, const struct block_range *r); /* gaps_shows_restart() */
     void (*save_ledger)(void *arg); /* durably, with what spill_settle() gives it */
+    void (*on_ranges)(void *arg);   /* spill_take_range() has something */
 };
 
 struct spill_config {

@@ -57,6 +57,8 @@ void waited_add(struct buffer *list, const struct block_range *range, const stru
         if (before == NULL || x->received_ns >= before->received_ns)
             before = x;
     }
+    if (before != NULL && r.latest_ns == 0 && r.first == r.last && r.last == before->last)
+        return; /* an idle sender repeats its heartbeat */
     if (before != NULL && continues(before, &r)) {
         r.earliest_ns = r.earliest_ns ?: before->earliest_ns;
         extend(before, &r);

@@ -1,12 +1,16 @@
 /*
- * runs.h - the sorted array of runs in struct cluster_gaps, for gaps.c and streams.c.
+ * runs.h - the sorted array of runs in struct cluster_gaps.
  */
 #ifndef SLUICE_STORE_GAPS_RUNS_H
 #define SLUICE_STORE_GAPS_RUNS_H
 
 #include <string.h>
 
+#include "base/clock.h"
 #include "store/gaps/gaps.h"
+#include "store/gaps/missing.h"
+
+#define RUNS_ACTIVE_NS (600 * NS_PER_S)
 
 /* The place of the first run with this name, or for one. A stream comes before a producer. */
 static inline uint32_t runs_find(const struct cluster_gaps *g, const char *name)
@@ -33,6 +37,14 @@ static inline bool runs_is_stream(const struct cluster_gaps *g, uint32_t at, con
 static inline bool runs_is_channel(const char *stream, const char *ending)
 {
     return strcmp(strrchr(stream, '/') ?: "", ending) == 0;
+}
+
+/* A producer's run without gaps gives way in a full table. If it was still active, its next gap is
+ * missed. */
+static inline bool runs_is_in_use(const struct cluster_gaps *g, const sluice_v1_ProducerRun *run,
+                                  uint64_t now_ns)
+{
+    return run->heard_ns + RUNS_ACTIVE_NS > now_ns || missing_has(g, run->id, 0, UINT64_MAX);
 }
 
 static inline void runs_insert(struct cluster_gaps *g, uint32_t at,

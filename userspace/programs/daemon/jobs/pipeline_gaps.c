@@ -14,6 +14,7 @@
 #include "daemon/state/operate.h"
 #include "ingest/spill/spill.h"
 #include "store/gaps/reopen.h"
+#include "store/gaps/runs.h"
 #include "store/gaps/streams.h"
 
 #define TURN_NS       (50 * NS_PER_MS)
@@ -31,6 +32,7 @@ struct reporter {
     struct gaps_entry received, due;
     uint32_t due_n;
     bool has_looked, has_unopened; /* gaps, due or not */
+    bool had_idle_run;             /* when a run was last evicted */
     char error[ADMIN_ERROR_BYTES];
     sluice_v1_GapCounts counts;
     uint64_t first;                              /* where the log began in the last step */
@@ -38,6 +40,16 @@ struct reporter {
     uint32_t reports_n, packed_n, answered_n;
     size_t packed_bytes; /* in `received` */
 };
+
+/* Senders with random names leave idle runs behind, whose eviction is no sign of a full table. */
+static bool has_idle_run(const struct cluster_gaps *g, uint64_t now_ns)
+{
+    for (const sluice_v1_ProducerRun *run = g->run; run < g->run + g->runs; run++) {
+        if (run->unit == GAPS_BATCHES && !runs_is_in_use(g, run, now_ns))
+            return true;
+    }
+    return false;
+}
 
 /* On the cluster thread. Most ranges are second copies, whose first one the log has. */
 static void look(void *arg)
@@ -57,6 +69,8 @@ static void look(void *arg)
     r->looked_n = looked;
     r->has_unopened = gaps_due(g, UINT64_MAX, r->due.range) > 0;
     r->due_n = r->has_unopened ? gaps_due(g, job_unix_ns(&r->p->gaps) - wait_ns, r->due.range) : 0;
+    if (g->counts.evicted > r->counts.evicted)
+        r->had_idle_run = has_idle_run(g, job_unix_ns(&r->p->gaps));
     r->counts = g->counts;
 }
 
@@ -66,7 +80,7 @@ static bool is_of_heartbeats(const struct worker_range *x)
 }
 
 /* Adds the range. A heartbeat extends its producer's last range if it can, so that those of a long
- * outage do not fill the workers' queues. */
+ * outage do not fill the workers' queues. An idle sender may also repeat its last heartbeat. */
 static void add_waiting(struct reporter *r, const struct worker_range *x)
 {
     struct worker_range *last = NULL;
@@ -76,7 +90,8 @@ static void add_waiting(struct reporter *r, const struct worker_range *x)
             last = &r->waiting[i];
     }
     if (last != NULL && is_of_heartbeats(last) && last->range.flags == x->range.flags &&
-        x->range.first != 0 && x->range.first - 1 == last->range.last)
+        !last->is_from_spill && x->range.first != 0 &&
+        (x->range.first == last->range.last || x->range.first - 1 == last->range.last))
         last->range.last = x->range.last;
     else
         r->waiting[r->waiting_n++] = *x;
@@ -157,8 +172,9 @@ static int open_due(struct reporter *r, uint64_t epoch)
     return e;
 }
 
-static void tell_limits(const sluice_v1_GapCounts *before, const sluice_v1_GapCounts *now)
+static void tell_limits(const struct reporter *r, const sluice_v1_GapCounts *before)
 {
+    const sluice_v1_GapCounts *now = &r->counts;
     static struct report_limit jumps, gaps, runs, streams;
 
     if (now->streams_untracked > before->streams_untracked)
@@ -172,11 +188,21 @@ static void tell_limits(const sluice_v1_GapCounts *before, const sluice_v1_GapCo
         report_every(&gaps, MESSAGE_NS, REPORT_WARN, "gaps_joined",
                      "the table of gaps is full, so neighbours are joined: send the batches "
                      "again, or use `sluice gaps accept`");
-    if (now->evicted + now->untracked > before->evicted + before->untracked)
-        report_every(&runs, MESSAGE_NS, REPORT_WARN, "too_many_producers",
-                     "there are more than %u runs of producers, so not all are tracked: name fewer "
-                     "in gaps.producers, or accept old gaps",
-                     CLUSTER_RUNS_MAX);
+    if (now->untracked > before->untracked || (now->evicted > before->evicted && !r->had_idle_run))
+        report_every(
+            &runs, MESSAGE_NS, REPORT_WARN, "too_many_producers",
+            "there are more than %u runs of producers, so not all are tracked: exclude some "
+            "in gaps.producers, or accept old gaps",
+            CLUSTER_RUNS_MAX);
+}
+
+static bool has_ranges_of_spill(const struct reporter *r)
+{
+    for (uint32_t i = 0; i < r->waiting_n; i++) {
+        if (r->waiting[i].is_from_spill)
+            return true;
+    }
+    return false;
 }
 
 /* A range waits for one turn, because this node may not have applied its first copy yet. Returns
@@ -191,7 +217,7 @@ static int turn(struct reporter *r, bool is_last)
     if (cluster_call(r->p->cluster, look, r) < 0)
         return 0;
     if (r->has_looked)
-        tell_limits(&before, &r->counts);
+        tell_limits(r, &before);
     r->has_looked = true;
     reports = r->looked_n > 0 || r->waiting_n == GAPS_ENTRY_RANGES || (is_last && r->waiting_n > 0);
     if (reports || r->due_n > 0) {
@@ -204,6 +230,8 @@ static int turn(struct reporter *r, bool is_last)
             more |= r->due_n == GAPS_ENTRY_RANGES;
         }
     }
+    if (!has_ranges_of_spill(r))
+        spill_confirm_ranges(r->p->spill);
     r->looked_n = r->waiting_n;
     return e ?: more;
 }
@@ -371,7 +399,7 @@ static int save_waiting(struct reporter *r)
     uint32_t n = 0;
 
     for (const struct worker_range *x = r->waiting; x < r->waiting + r->waiting_n; x++) {
-        if (is_of_heartbeats(x) || reopen_is_range(&x->range))
+        if (!x->is_on_disk && (is_of_heartbeats(x) || reopen_is_range(&x->range)))
             r->received.range[n++] = x->range;
     }
     r->waiting_n = 0;
@@ -390,8 +418,8 @@ static int save_all(struct reporter *r)
     return e;
 }
 
-/* Ranges may wait although the job has never started, because the replay takes them off the disk at
- * once. Release 0.7 would take a record without events for damage. */
+/* Ranges may wait although the job has never started.
+ * Release 0.7 would take a record without events for damage. */
 void pipeline_gaps_leave(struct pipeline *p)
 {
     int e = 0;

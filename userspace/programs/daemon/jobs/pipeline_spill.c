@@ -99,7 +99,7 @@ int pipeline_spill_open(struct pipeline *p)
         .events_per_s = p->config->ingest.udp.replay_events_per_s,
         .link = &p->link[p->workers + 1],
         .node = { p, may_write, is_paused, has_two_regions, hash_key, spare_bytes, shows_restart,
-                  save_ledger },
+                  save_ledger, pipeline_gaps_on_report },
     };
 
     snprintf(path, sizeof path, "%s/" SPILL_DIRECTORY, p->config->data.dir);

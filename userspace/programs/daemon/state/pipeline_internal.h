@@ -191,7 +191,7 @@ struct pipeline {
     struct feed_producers feed_producers;
     struct job gaps; /* pipeline_gaps.c; it is started with policy_lock */
     struct reporter *reporter;
-    _Atomic bool has_reports; /* a collector has reported to this node */
+    _Atomic bool has_reports; /* a collector or the spill has given the job `gaps` work */
     bool gaps_stop;           /* with policy_lock */
 
     /* operate_node.c, admin thread only */

@@ -9,15 +9,13 @@
 #include "config/settings/settings.h"
 #include "import/mapping/mapping_set.h"
 #include "serve/health/caps.h"
-#include "store/gaps/missing.h"
+#include "store/gaps/runs.h"
 #include "store/gaps/streams.h"
 #include "store/rules/formats.h"
 #include "store/rules/rules.h"
 #include "store/state/positions.h"
 
-/* A run without gaps gives way in a full table. If it was still active, its next gap is missed. */
-#define ACTIVE_RUN_NS (600 * NS_PER_S)
-#define UNUSED_NAMES  3u
+#define UNUSED_NAMES 3u
 
 void caps_count_gaps(struct caps *caps, const struct cluster_gaps *g, bool may_widen,
                      uint64_t now_ns)
@@ -27,8 +25,7 @@ void caps_count_gaps(struct caps *caps, const struct cluster_gaps *g, bool may_w
 
     for (const sluice_v1_ProducerRun *run = g->run; run < g->run + g->runs; run++) {
         if (run->unit == GAPS_BATCHES)
-            runs +=
-                run->heard_ns + ACTIVE_RUN_NS > now_ns || missing_has(g, run->id, 0, UINT64_MAX);
+            runs += runs_is_in_use(g, run, now_ns);
         else
             streams += !streams_is_spare(g, run, now_ns);
     }
