@@ -358,7 +358,7 @@ def test_large_objects():
     large.start()
     lines = ['{"type":"blob","b":"%s"}' % ("x" * n) for n in (30000, 10, 59000, 59000)]
     words = "event 2 has 30\\d+ bytes, and the setting event.bytes_max allows 16384"
-    expect(re.fullmatch(words, post(lines[1] + lines[0], at=large)["message"]), "the answer")
+    expect(re.fullmatch(words, post(lines[1] + lines[0], status=422, at=large)["message"]), "the answer")
     expect("event.bytes_max allows 16384" in large.ledger()["refusals"][0]["message"], "the ledger")
     options = ("--json", write("large.jsonl", "\n".join(lines)), "--format", "open")
     said = large.cli("send", "--address", "127.0.0.1:%d" % large.port, *options, code=1).stdout.decode()

@@ -120,7 +120,7 @@ def test_wrong_requests():
     post(c, "[" * 100000, status=400)
     post(c, '{"attributes":' * 10000, status=400)
     post(c, [event(str(i)) for i in range(1025)], status=413)
-    mixed = post(c, [event("w-1"), event("w-old", timestamp="2001-01-01T00:00:00Z")])
+    mixed = post(c, [event("w-1"), event("w-old", timestamp="2001-01-01T00:00:00Z")], status=422)
     expect_equal([(e["status"], e.get("reason")) for e in mixed["events"]],
                  [("accepted", None), ("refused", "timestamp_past")], "one good, one bad")
     expect_equal(post(c, event("a", timestamp=17), status=400)["field"], "timestamp_ns", "the field")

@@ -145,7 +145,8 @@ def test_paused(node: Node) -> None:
 def test_what_to_withdraw() -> None:
     """a receipt names the record and the sources of the events that it has stored, and of no others"""
     post(line("known", id="1"), "")
-    answer = post(line("known", id="1") + line('a"b') + line("old", timestamp="2001-01-01T00:00:00Z") + line("c"), "")
+    answer = post(line("known", id="1") + line('a"b') + line("old", timestamp="2001-01-01T00:00:00Z") + line("c"), "",
+                  status=422)
     record = answer["events"][1]["ingestionId"].rpartition("-")[0]
     expect_equal(answer["withdraw"], {"first": record, "last": record, "sources": ['a"b', "c"]}, "what to withdraw")
     expect("withdraw" not in post(line("known", id="1"), ""), "a duplicate is not this request's")
@@ -165,7 +166,8 @@ def test_warnings(node: Node, tmp_path: Path) -> None:
 
 def test_generation() -> None:
     """a generation is appended to each id, or refused"""
-    answer = post(line("gen", id="own") + line("gen") + line("gen", id="x" * 63), "generation=2", key="k")
+    answer = post(line("gen", id="own") + line("gen") + line("gen", id="x" * 63), "generation=2", status=422,
+                  key="k")
     expect_equal([e.get("reason", e["id"]) for e in answer["events"]], ["own~2", "k/1~2", "decode_bounds"], "the ids")
     expect_equal(post(trade("gen", b"pb"), "generation=12", PROTOBUF)["events"][0]["id"], "pb~12", "in protobuf")
     for query in "generation=0", "generation=", "generation=2x", "generation=4294967298", "shipper=yes":

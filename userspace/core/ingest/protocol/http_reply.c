@@ -180,23 +180,24 @@ unsigned http_reply_status(unsigned reason)
     }
 }
 
-/* 200 if anything of it is stored. Else the reason of the first event says it, unless it helps to
- * send the request again. */
-static unsigned status_of(const struct receipt *r)
+/* 200 if all events are stored, and 422 if some are: no client repeats that request by itself,
+ * which would store events without ids twice. Else the reason of the first event says it, unless it
+ * helps to send the request again. */
+static unsigned status_of(const struct receipt *r, uint32_t known_trades)
 {
     struct receipt_exception e;
     unsigned status = 200;
     size_t at = 0;
 
     if (r->accepted + r->duplicates > 0)
-        return 200;
+        return r->refused > 0 ? 422 : 200;
     while (receipt_next_exception(r, &at, &e)) {
         if (is_temporary(e.reason))
             return 503;
         if (status == 200)
             status = http_reply_status(e.reason);
     }
-    return status;
+    return known_trades > 0 && status != 200 && status <= 409 ? 422 : status;
 }
 
 /* A shipper reads only the status. It repeats a body after 429 and 5xx, so it gets one of those if
@@ -448,9 +449,8 @@ size_t http_reply_receipt(char *to, size_t cap, const struct http_ids *ids, cons
     assert(rc == 0 && f.kind == SERVER_RECEIPT);
     rc = frame_get_receipt(&r, f.body, f.body_bytes);
     assert(rc == 0 && cap >= HEAD_BYTES + RECEIPT_BYTES + ids->n * ENTRY_BYTES);
-    status = ids->is_shipper ? shipper_status_of(&r, known_count(ids, false)) : status_of(&r);
-    if (status <= 409 && known_count(ids, false) > 0)
-        status = 200; /* sending it again would not help */
+    status = ids->is_shipper ? shipper_status_of(&r, known_count(ids, false))
+                             : status_of(&r, known_count(ids, false));
     /* The events are in the log, but the other region has not confirmed them. */
     if (r.stored != NULL && frame_get_receipt(&stored, r.stored, r.stored_bytes) == 0) {
         at = PUT(put_begin(at, head, false),
