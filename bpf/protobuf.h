@@ -57,8 +57,8 @@ struct walk {
     __u8 type[WALK_EVENTS]; /* 0: none, or out of range */
 };
 
-/* Wire types of EventBatch's fields 1 to 4, plus one. */
-#define BATCH_WIRE(field) ((field) >= 1 && (field) <= 4 ? ((field) <= 2 ? 3u : 1u) : 0u)
+/* Wire types of EventBatch's fields 1 to 5, plus one. */
+#define BATCH_WIRE(field) ((field) >= 1 && (field) <= 5 ? ((field) <= 2 ? 3u : 1u) : 0u)
 
 /* A varint at offset *at, below end. Returns 0, or -1 past the end or past 64 bits. */
 static __always_inline int walk_varint(const __u8 *data, const __u8 *frame_end, __u32 *at,

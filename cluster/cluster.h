@@ -116,6 +116,7 @@ struct cluster_common {
     _Atomic uint32_t member_without_gaps;  /* for PEER_VERSION_GAPS */
     _Atomic uint32_t member_without_bars;  /* for PEER_VERSION_BARS */
     _Atomic uint32_t member_without_audit; /* and for PEER_VERSION_AUDIT */
+    _Atomic bool tracks_consecutive;       /* all members know EventBatch.consecutive */
     struct wake *wake;                     /* the cluster thread's; cluster_start() sets it */
 
     _Alignas(RING_CACHE_LINE) struct pulse pulse; /* changes in every turn */

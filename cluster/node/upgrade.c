@@ -97,4 +97,6 @@ void upgrade_turn(struct cluster *c)
     tell(&to->member_without_gaps, any != 0 ? upgrade_lacking(c, PEER_VERSION_GAPS) : 0);
     tell(&to->member_without_bars, any != 0 ? upgrade_lacking(c, PEER_VERSION_BARS) : 0);
     tell(&to->member_without_audit, any);
+    if (!to->tracks_consecutive && cluster_writes(c, PEER_VERSION_DEFAULTS))
+        to->tracks_consecutive = true;
 }

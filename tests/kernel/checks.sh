@@ -109,7 +109,8 @@ port_is() {
 }
 
 send_udp() { # send_udp ADDRESS COUNT
-  ip netns exec far "$bin/sluice" send --address "$1:$port" --udp --generate "$2" --quiet >"$work/sent" 2>&1 ||
+  ip netns exec far "$bin/sluice" send --address "$1:$port" --udp --producer "" --generate "$2" --quiet \
+    >"$work/sent" 2>&1 ||
     fail "send over UDP: $(cat "$work/sent")"
 }
 send_tcp() {

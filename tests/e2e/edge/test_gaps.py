@@ -1,5 +1,6 @@
 """test_gaps.py - batch numbers that no node has stored become gaps in the log, which later arrivals close."""
 import glob
+import itertools
 import json
 import os
 import random
@@ -9,11 +10,13 @@ import time
 import pytest
 import requests
 
+import releases
 from archive_rig import EAGER, archived, freed, send
 from report_rig import ANSWER, commit, covered, part, report
 from sluice_cluster import Cluster
 from sluice_node import (WAIT_S, WORK, Node, batch_bytes, client_frame, expect, expect_equal, field, free_port,
                          number_field, stored, trade, wait_until)
+from test_datagram_queue import started
 
 URL = "http://127.0.0.1:%d" % free_port()
 UDP = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
@@ -82,6 +85,60 @@ def test_untracked():
     expect(b"with 1 batch; 1 producer," in node.cli("status").stdout, "status counts in the singular")
     node.cli("gaps", "accept", "--all")
     expect_equal(node.cli("gaps").stdout, b"there are no open gaps\n", "an empty list")
+
+
+def tapped(at: Node, *options: str) -> list[bytes]:
+    """The datagrams of a `sluice send --udp` of five events."""
+    with socket.socket(type=socket.SOCK_DGRAM) as tap:
+        tap.bind(("127.0.0.1", 0))
+        tap.settimeout(WAIT_S)
+        at.cli("send", "--udp", "--generate", "5", "--address", "%s:%d" % tap.getsockname(), *options)
+        return [tap.recv(1 << 16) for _ in range(5 + 1)]
+
+
+def test_sluice_send_is_tracked_without_a_setting() -> None:
+    """The heartbeat reveals the loss of the last event. Processes with one name have no false gaps."""
+    with Node("unasked") as at:
+        at.set("gaps.wait_ms", "50")
+        lossy, shared_name = tapped(at), zip(tapped(at, "--producer", "same"), tapped(at, "--producer", "same"))
+        Producer("free").udp(at, 1, 2, 3, 10)
+        for datagram in *itertools.chain(*shared_name), lossy[0], *lossy[2:4], lossy[5]:
+            UDP.sendto(datagram, ("127.0.0.1", at.port))
+        wait_until(lambda: ranges(at) == [(2, 2), (5, 5)], "exactly the lost datagrams are gaps")
+        assert sorted(run["producer"][:11] for run in listed(at, "--runs")["runs"]) == ["same", "same", "sluice send"]
+
+        at.set("gaps.producers", "!sluice*,free")
+        for datagram in tapped(at)[::2]:
+            UDP.sendto(datagram, ("127.0.0.1", at.port))
+        Producer("free").udp(at, 1, 3)
+        has(at, Producer("free"), (2, 2))
+        assert len(listed(at, "--runs")["runs"]) == 4
+
+
+@releases.needs_releases
+def test_the_mark_counts_only_after_the_upgrade() -> None:
+    """A node of release 0.8 would store some batches without their numbers."""
+    cluster = Cluster("marked", tls=False)
+    new = cluster[1].binaries
+    for at in cluster:
+        at.binaries = releases.earlier("0.8")
+    started(cluster)
+    for at in cluster:
+        at.stop()
+        at.binaries = new
+        at.start()
+        cluster.together()
+        for i, datagram in enumerate(tapped(at)):
+            UDP.sendto(datagram, ("127.0.0.1", cluster[1 + i % 3].port))
+        wait_until(lambda at=at: int(at.insist("query", "--count", "--barrier").stdout) == 5 * at.number,
+                   "all events are stored")
+    assert not listed(cluster[1], "--runs")["runs"]
+    cluster[1].insist("cluster", "upgrade", "finish")
+    cluster.together()
+    for datagram in tapped(cluster[1])[::2]:
+        UDP.sendto(datagram, ("127.0.0.1", cluster[1].port))
+    wait_until(lambda: ranges(cluster[1]) == [(2, 2), (4, 4)], "the lost datagrams are gaps")
+    cluster.stop()
 
 
 def test_life_of_a_gap():

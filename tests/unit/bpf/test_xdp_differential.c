@@ -96,7 +96,7 @@ static enum fault plain_value(struct plain *p, unsigned wire)
 /* The first thing that is wrong at the top level, and in which field. */
 static enum fault fault_of(const uint8_t *data, size_t bytes, bool batch, uint32_t *ret_field)
 {
-    static const unsigned batch_wire[] = { 9, 2, 2, 0, 0 };
+    static const unsigned batch_wire[] = { 9, 2, 2, 0, 0, 0 };
     struct plain p = { .data = data, .end = bytes };
 
     while (p.at < p.end) {
@@ -112,7 +112,7 @@ static enum fault fault_of(const uint8_t *data, size_t bytes, bool batch, uint32
         wire = p.value & 7;
         if (*ret_field == 0)
             return FIELD_0;
-        if (batch && *ret_field <= 4 && wire != batch_wire[*ret_field])
+        if (batch && *ret_field <= 5 && wire != batch_wire[*ret_field])
             return WRONG_WIRE;
         fault = plain_value(&p, wire);
         if (fault != WELL)
@@ -140,7 +140,7 @@ static bool nanopb_takes(const struct edit *e, bool batch)
 
 static bool nanopb_knows(bool batch, uint32_t field)
 {
-    return batch ? field <= 4 : field <= 11 || field == 15;
+    return batch ? field <= 5 : field <= 11 || field == 15;
 }
 
 /* --- one message ----------------------------------------------------------------------------- */

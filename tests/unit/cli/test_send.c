@@ -516,7 +516,7 @@ static void over_udp_each_event_is_a_datagram_unless_batched(void **state)
     server_stop();
     assert_int_equal(rc, SEND_OK);
     assert_int_equal(server.events, 300);
-    assert_int_equal(server.batches, 300);
+    assert_int_equal(server.batches, 301); /* with the last heartbeat */
     memset(&server, 0, sizeof(server));
     server_start(SOCK_DGRAM);
     rc = run("--generate", "300", "--udp", "--batch", "100", "--size", "200", "--address",
@@ -524,8 +524,8 @@ static void over_udp_each_event_is_a_datagram_unless_batched(void **state)
     server_stop();
     assert_int_equal(rc, SEND_OK);
     assert_int_equal(server.events, 300);
-    assert_int_equal(figure("batches"), 51); /* 6 in 1,336 bytes: 17 to a hundred */
-    assert_int_equal(server.batches, 51);
+    assert_int_equal(figure("batches"), 51 + 1); /* 6 in 1,336 bytes: 17 to a hundred */
+    assert_int_equal(server.batches, 51 + 1);
 }
 
 static void over_udp_receipts_are_counted_when_asked_for(void **state)

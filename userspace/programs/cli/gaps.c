@@ -28,8 +28,9 @@ static const char about[] =
     "\n"
     "Shows and resolves gaps. A gap is a range of batch numbers (EventBatch.seq)\n"
     "that no node has stored, and closes when these batches arrive. A producer is\n"
-    "tracked if it sends by multicast, or if the setting gaps.producers names it.\n"
-    "The streams of collectors are tracked too, by numbers or times.\n";
+    "tracked if it marks its batches as consecutive, as Sluice's UDP senders do, if\n"
+    "it sends by multicast, or if the setting gaps.producers names it. The streams\n"
+    "of collectors are tracked too, by numbers or times.\n";
 
 static const char examples[] = "Examples:\n"
                                "  sluice config set gaps.producers 'feed-*'\n"

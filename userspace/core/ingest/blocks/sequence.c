@@ -22,15 +22,23 @@ static bool cluster_takes_ranges(const struct worker *w)
            atomic_load_explicit(&w->wc.feed_producers->log_has_ranges, memory_order_relaxed);
 }
 
-struct numbered sequence_match(const struct worker *w, struct slice encoded, struct slice producer,
-                               uint64_t number, bool is_feed)
+/* A node of release 0.8 ignores the mark, so the batches that it takes would count as missing. */
+static bool asks_for_tracking(const struct worker *w, const struct batch_walk *walk)
 {
+    return walk->consecutive &&
+           atomic_load_explicit(&cluster_common(w->link)->tracks_consecutive, memory_order_relaxed);
+}
+
+struct numbered sequence_match(const struct worker *w, struct slice encoded,
+                               const struct batch_walk *walk, bool is_feed)
+{
+    const struct slice producer = walk->producer;
     const struct numbered untracked = { .number = 0 };
     const enum settings_tracking tracking =
         settings_tracking(&w->stages.admission->settings, producer.data, producer.bytes);
     uint8_t flags = is_feed ? RANGE_FEED : 0;
 
-    if (tracking == SETTINGS_UNNAMED && !is_feed) {
+    if (tracking == SETTINGS_UNNAMED && !is_feed && !asks_for_tracking(w, walk)) {
         if (!atomic_load_explicit(
                 feed_producers_flag(w->wc.feed_producers, producer.data, producer.bytes),
                 memory_order_relaxed))
@@ -40,7 +48,7 @@ struct numbered sequence_match(const struct worker *w, struct slice encoded, str
     if (tracking == SETTINGS_UNTRACKED || memchr(producer.data, 0, producer.bytes) != NULL ||
         !cluster_takes_ranges(w))
         return untracked;
-    return (struct numbered){ producer, encoded, number, flags };
+    return (struct numbered){ producer, encoded, walk->seq, flags };
 }
 
 /* Counts the events that were refused although they are valid and wanted. A batch with such an

@@ -12,7 +12,7 @@
 
 #include "ingest/blocks/blocks.h"
 #include "ingest/core/core.h"
-#include "ingest/stages/event.h"
+#include "ingest/stages/stages.h"
 #include "store/gaps/feed_producers.h"
 
 /* A batch as far as its number is concerned. */
@@ -23,18 +23,19 @@ struct numbered {
     uint8_t flags; /* of struct block_range */
 };
 
-struct numbered sequence_match(const struct worker *w, struct slice encoded, struct slice producer,
-                               uint64_t number, bool is_feed);
+struct numbered sequence_match(const struct worker *w, struct slice encoded,
+                               const struct batch_walk *walk, bool is_feed);
 
 /* is_feed: the batch came by multicast. */
 static inline struct numbered sequence_of(const struct worker *w, struct slice encoded,
-                                          struct slice producer, uint64_t number, bool is_feed)
+                                          const struct batch_walk *walk, bool is_feed)
 {
-    if (producer.bytes == 0 || w->wc.feed_producers == NULL ||
-        (!is_feed && w->stages.admission->settings.gaps_producers[0] == '\0' &&
+    if (walk->producer.bytes == 0 || w->wc.feed_producers == NULL ||
+        (!is_feed && !walk->consecutive &&
+         w->stages.admission->settings.gaps_producers[0] == '\0' &&
          !atomic_load_explicit(&w->wc.feed_producers->has_any, memory_order_relaxed)))
         return (struct numbered){ .number = 0 };
-    return sequence_match(w, encoded, producer, number, is_feed);
+    return sequence_match(w, encoded, walk, is_feed);
 }
 
 /* The bytes that the batch needs in a block besides its events. */

@@ -351,7 +351,7 @@ static bool events_admit(struct worker *w, struct connection *c, struct http_exc
         return true;
     }
     ns = clock_monotonic_ns();
-    e->producer.bytes = 0;
+    e->walk.producer.bytes = 0;
     if (x->is_put_events)
         http_put_events_read(w, c, x, &call);
     else
@@ -366,7 +366,7 @@ static bool events_admit(struct worker *w, struct connection *c, struct http_exc
     request.events = e->n;
     request.event_bytes = e->bytes;
     request.arrival = x->is_put_events || x->form.format[0] != '\0' ? DESC_MAPPED : DESC_HTTP;
-    request.batch = sequence_of(w, e->encoded, e->producer, e->seq, false);
+    request.batch = sequence_of(w, e->encoded, &e->walk, false);
     if (x->is_put_events) {
         request.is_retry = call.is_retry;
         request.answer_bytes = PUT_EVENTS_ANSWER_BYTES;

@@ -628,9 +628,8 @@ static bool protobuf_read(struct reading *x, const uint8_t *body, size_t bytes)
         return refuse(x->ret, 400,
                       "the body is neither a sluice.v1.Event, which begins with its "
                       "type, nor a sluice.v1.EventBatch");
-    x->ret->producer = walk.producer;
+    x->ret->walk = walk;
     x->ret->encoded = (struct slice){ body, (uint32_t)bytes };
-    x->ret->seq = walk.seq;
     x->ret->n = walk.events;
     x->ret->bytes = walk.event_bytes;
     return ids_add(x);

@@ -27,7 +27,7 @@
 #include "import/event_form.h"
 #include "import/mapping/mapper.h"
 #include "import/mapping/mapping_set.h"
-#include "ingest/stages/event.h"
+#include "ingest/stages/stages.h"
 #include "net/http/http_request.h"
 
 #define HTTP_KEY_BYTES_MAX 56u /* of Idempotency-Key, so that an id made of it fits */
@@ -73,9 +73,8 @@ struct http_events {
     unsigned notices;       /* of a mapping: bits of enum csv_notice */
     bool has_arrival_times; /* a mapping has given some of them the time of arrival */
     bool has_digest_ids;    /* a shipper has sent some without ids, and they have got digests */
-    struct slice producer;  /* of an EventBatch */
+    struct batch_walk walk; /* of an EventBatch */
     struct slice encoded;   /* that EventBatch as a whole */
-    uint64_t seq;
     /* Of a shipper's body: the error of the first record that could not be read, or NULL. It is
      * valid as long as the slices. */
     const struct http_events *unreadable;

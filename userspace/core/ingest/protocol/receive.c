@@ -137,7 +137,7 @@ static enum admit serve_batch(struct worker *w, const struct datagram *d)
         w->turn_events += d->bytes.bytes / REJECTED_BYTES_PER_EVENT;
         return ADMIT_OK;
     }
-    batch = sequence_of(w, d->bytes, walk.producer, walk.seq, false);
+    batch = sequence_of(w, d->bytes, &walk, false);
     a = admit_request(w, walk.events, walk.event_bytes + sequence_bytes(&batch),
                       walk.receipt_wanted);
     if (a == ADMIT_WAIT)
@@ -218,8 +218,7 @@ static enum admit serve_feed(struct worker *w, const struct feed_datagram *f)
     admit_flush(w);
     w->blocks->arrival_ns = f->datagram.arrival_ns;
     if (walk_feed(w, &f->datagram, &walk)) {
-        const struct numbered batch =
-            sequence_of(w, f->datagram.bytes, walk.producer, walk.seq, true);
+        const struct numbered batch = sequence_of(w, f->datagram.bytes, &walk, true);
         const enum admit a =
             admit_request(w, walk.events, walk.event_bytes + sequence_bytes(&batch), false);
 

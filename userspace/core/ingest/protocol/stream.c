@@ -184,8 +184,8 @@ static int take_batch(struct worker *w, struct connection *c, const struct frame
         .durability = (uint8_t)batch.durability,
         .too_large = rc == -E2BIG,
         .fence = batch.fence,
-        .batch = sequence_of(w, (struct slice){ batch.batch, (uint32_t)batch.batch_bytes },
-                             walk.producer, walk.seq, false),
+        .batch = sequence_of(w, (struct slice){ batch.batch, (uint32_t)batch.batch_bytes }, &walk,
+                             false),
     };
     return tcp_admit(w, c, &request) ? 0 : TAKE_LATER;
 }

@@ -32,7 +32,7 @@ size_t stages_run(struct stages *s, struct event *ev, size_t n);
 struct batch_walk {
     struct slice producer;
     uint64_t seq;
-    bool receipt_wanted;
+    bool receipt_wanted, consecutive;
     uint32_t events;      /* how many */
     uint32_t event_bytes; /* of all of them together */
 };

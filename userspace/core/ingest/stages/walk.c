@@ -30,10 +30,12 @@ static int batch_field(struct batch_walk *b, uint32_t number, struct wire *w)
     case sluice_v1_EventBatch_seq_tag:
         return wire_varint(w, &b->seq) ? 0 : -EBADMSG;
     default:
-        assert(number == sluice_v1_EventBatch_receipt_wanted_tag);
         if (!wire_varint(w, &value))
             return -EBADMSG;
-        b->receipt_wanted = value != 0;
+        if (number == sluice_v1_EventBatch_consecutive_tag)
+            b->consecutive = value != 0;
+        else
+            b->receipt_wanted = value != 0;
         return 0;
     }
 }
@@ -46,6 +48,7 @@ int batch_walk(struct batch_walk *ret, struct slice *slices, uint32_t max, const
         [sluice_v1_EventBatch_producer_tag] = WIRE_LENGTH,
         [sluice_v1_EventBatch_seq_tag] = WIRE_VARINT,
         [sluice_v1_EventBatch_receipt_wanted_tag] = WIRE_VARINT,
+        [sluice_v1_EventBatch_consecutive_tag] = WIRE_VARINT,
     };
     struct wire w = wire_init(data, bytes);
     struct batch_walk b = { 0 };

@@ -263,7 +263,8 @@ static const struct flag flags[] = {
       "to 32768 or 16 MiB while receipts come quickly)" },
     { "producer", "NAME", FLAG_CALL(producer, take_producer, .takes = "at most 64 bytes"),
       "a name for this program that the server sees (default: sluice send;\n"
-      "for groups, each run adds a random number to that)" },
+      "over UDP, each run adds a random number to that). With an empty\n"
+      "name, the cluster cannot report lost datagrams as gaps" },
     { "token-file", "FILE", FLAG_TEXT(token_file), "the token that the server asks for" },
     { "insecure-token", NULL, FLAG_BOOL(insecure_token, .in_full = true),
       "send the token beyond loopback without TLS" },
@@ -401,8 +402,8 @@ static int options_check(struct send_options *o, const struct cli_options *commo
         return cli_usage("--text-ids and --base64-ids contradict each other");
     o->to_groups = send_is_to_groups(o->address);
     o->udp |= o->to_groups;
-    if (o->producer == NULL) /* nodes track a group's producers, and each run counts from 1 */
-        o->producer = o->to_groups ? o->run_name : "sluice send";
+    if (o->producer == NULL) /* nodes track the datagrams, and each run counts from 1 */
+        o->producer = o->udp ? o->run_name : "sluice send";
     if (o->to_groups && o->udp_receipts)
         return cli_usage("--receipts is not for multicast groups: no node answers those");
     if (!o->to_groups && (o->interface || o->ttl != 1))

@@ -128,7 +128,7 @@ struct send_options {
     const char *interface; /* for groups: names, separated by commas */
     uint32_t ttl;
     bool to_groups;
-    char run_name[32]; /* the default producer for groups */
+    char run_name[32]; /* the default producer for UDP */
     bool history;      /* over TCP: events of any year */
     bool mark_batches; /* over TCP: each names the producer */
     bool udp, udp_receipts, now, allow_missing_ids, skip_bad, json_summary, quiet, text_ids;

@@ -1,9 +1,11 @@
 /*
  * send_udp.c - `sluice send` over UDP: datagrams of one event or of a batch, by sendmmsg().
  *
- * Without receipts, it is not known whether a datagram has arrived. With them, each datagram is a
- * batch with a number, and is sent again with the same bytes until its receipt arrives or --retry
- * has passed. An event without an id gets one here, so that the cluster recognises every repeat.
+ * Each datagram is a numbered batch, so that the cluster lists lost ones as gaps. Only a producer
+ * with an empty name sends bare events. Without receipts, a heartbeat follows the last datagram
+ * before a pause or the end. With receipts, a datagram is sent again with the same bytes until its
+ * receipt arrives or --retry has passed. An event without an id then gets one here, so that the
+ * cluster recognises every repeat.
  *
  * Thread:  the caller's alone.
  * Memory:  UDP_HELD datagrams of the largest size, and copies of those that wait for a receipt: at
@@ -27,14 +29,16 @@
 #include "cli/send/send_times.h"
 #include "net/frame.h"
 
-#define UDP_HELD      64u
-#define UDP_BYTES_MAX 65507u
-#define UDP_TAIL_MAX  96u            /* producer, number, receipt wanted */
-#define UDP_WAITING   65536u         /* a power of two */
-#define SILENCE_NS    (3 * NS_PER_S) /* sent without any receipt that was asked for */
-#define TAG_PRODUCER  (2u << 3 | 2)
-#define TAG_SEQ       (3u << 3 | 0)
-#define TAG_RECEIPT   (4u << 3 | 0)
+#define UDP_HELD        64u
+#define UDP_BYTES_MAX   65507u
+#define UDP_TAIL_MAX    96u            /* producer, number, and two flags */
+#define UDP_WAITING     65536u         /* a power of two */
+#define SILENCE_NS      (3 * NS_PER_S) /* sent without any receipt that was asked for */
+#define TAG_PRODUCER    (2u << 3 | 2)
+#define TAG_SEQ         (3u << 3 | 0)
+#define TAG_RECEIPT     (4u << 3 | 0)
+#define TAG_CONSECUTIVE (5u << 3 | 0)
+#define HEARTBEAT_NS    NS_PER_S
 
 #define UDP_COPIES_BYTES (16u << 20)
 #define ID_BYTES         16u /* as long as an id that a node assigns */
@@ -69,10 +73,11 @@ struct send_udp {
     unsigned held;
     struct mmsghdr message[UDP_HELD];
     struct iovec iov[UDP_HELD];
-    uint32_t events[UDP_HELD]; /* 0: it is a repeat */
+    uint32_t events[UDP_HELD]; /* 0: it is a repeat or a heartbeat */
     uint64_t place[UDP_HELD];
     uint8_t (*data)[UDP_BYTES_MAX];
     uint64_t seq, waits;
+    bool is_idle;      /* the last number is a heartbeat's */
     uint64_t asked_ns; /* since when receipts are missing; 0: none is */
     struct waiting *waiting;
     TAILQ_HEAD(, waiting) resends; /* in the order of last_ns */
@@ -89,6 +94,22 @@ struct send_udp {
 /* --- opening -------------------------------------------------------------------------------- */
 
 static bool resends(const struct send_udp *u) { return u->waiting && u->options->retry_s > 0; }
+
+/* Does the sender ask for tracking? The nodes track a multicast group's producers unasked. */
+static bool is_marked(const struct send_udp *u)
+{
+    return u->options->producer[0] != '\0' && !u->options->to_groups;
+}
+
+static bool is_numbered(const struct send_udp *u)
+{
+    return is_marked(u) || u->waiting || u->groups.n > 0;
+}
+
+static bool sends_heartbeats(const struct send_udp *u)
+{
+    return is_marked(u) && !u->waiting && u->totals.events > 0;
+}
 
 /* Opens each name of a list. One that cannot be reached is left out, as its region may be lost. */
 static int names_open(struct send_udp *u, const char *list)
@@ -139,6 +160,9 @@ int send_udp_open(struct send_udp **ret, const struct send_options *o)
 
     if (random_bytes != ID_BYTES)
         return send_error(SEND_USAGE, "no random numbers: %s", strerror(errno));
+    /* Other processes may have the same name. Numbers that are far apart make separate runs. */
+    if (is_marked(u) && o->producer != o->run_name)
+        u->seq = u->oldest_seq = u->next_id[0] >> 8;
     return names_open(u, o->address);
 
 no_memory:
@@ -303,7 +327,7 @@ static void sent(struct send_udp *u, unsigned from, unsigned n)
     if (u->waiting && u->asked_ns == 0)
         u->asked_ns = u->sent_ns;
     for (unsigned i = from; i < from + n; i++) {
-        if (u->events[i] == 0)
+        if (u->events[i] == 0 && u->waiting) /* a repeat */
             continue;
         u->totals.batches++;
         u->totals.events += u->events[i];
@@ -400,13 +424,51 @@ static int resend(struct send_udp *u)
     return held_send(u);
 }
 
+/* Writes the fields behind the events of a batch: the producer, the number, and the flags. */
+static uint8_t *tail_put(const struct send_udp *u, uint8_t *at)
+{
+    const char *producer = u->options->producer;
+
+    if (*producer) {
+        *at++ = TAG_PRODUCER;
+        at = wire_put_varint(at, strlen(producer));
+        at = mempcpy(at, producer, strlen(producer));
+    }
+    if (is_numbered(u)) {
+        *at++ = TAG_SEQ;
+        at = wire_put_varint(at, u->seq);
+    }
+    if (u->waiting) {
+        *at++ = TAG_RECEIPT;
+        *at++ = 1;
+    }
+    if (is_marked(u)) {
+        *at++ = TAG_CONSECUTIVE;
+        *at++ = 1;
+    }
+    return at;
+}
+
+/* Sends an empty batch, which reveals the loss of the previous datagrams. All heartbeats of a pause
+ * have the same number, so a lost one leaves no gap. */
+static int heartbeat(struct send_udp *u)
+{
+    assert(u->held == 0);
+    u->seq += !u->is_idle;
+    u->is_idle = true;
+    held_add(u, (size_t)(tail_put(u, u->data[0]) - u->data[0]), 0, u->totals.lost_place);
+    return held_send(u);
+}
+
 int send_udp_flush(struct send_udp *u)
 {
-    const int rc = held_send(u);
+    int rc = held_send(u);
 
     /* During a pause, no further datagram brings the error of the last one to light. */
     if (rc == 0 && (u->waiting || (u->follows && clock_monotonic_ns() - u->sent_ns >= IDLE_NS)))
         receipts_take(u);
+    if (rc == 0 && sends_heartbeats(u) && clock_monotonic_ns() - u->sent_ns >= HEARTBEAT_NS)
+        rc = heartbeat(u);
     if (rc != 0 || !u->waiting)
         return rc;
     send_stall_check(&u->stall, u->options, &u->totals);
@@ -415,7 +477,7 @@ int send_udp_flush(struct send_udp *u)
 
 bool send_udp_needs_tending(const struct send_udp *u)
 {
-    return u->follows || !TAILQ_EMPTY(&u->resends);
+    return u->follows || sends_heartbeats(u) || !TAILQ_EMPTY(&u->resends);
 }
 
 int send_udp_tend(struct send_udp *u, int fd, uint64_t until_ns)
@@ -491,28 +553,6 @@ static uint8_t *id_put(struct send_udp *u, uint8_t *at)
     return mempcpy(at, u->next_id, ID_BYTES);
 }
 
-/* Writes the fields behind the events of a batch: the producer, the number, and the request for a
- * receipt. */
-static uint8_t *tail_put(struct send_udp *u, uint8_t *at)
-{
-    const char *producer = u->options->producer;
-
-    if (producer && *producer) {
-        *at++ = TAG_PRODUCER;
-        at = wire_put_varint(at, strlen(producer));
-        at = mempcpy(at, producer, strlen(producer));
-    }
-    if (!u->waiting && u->groups.n == 0)
-        return at;
-    *at++ = TAG_SEQ;
-    at = wire_put_varint(at, ++u->seq);
-    if (!u->waiting)
-        return at;
-    *at++ = TAG_RECEIPT;
-    *at++ = 1;
-    return at;
-}
-
 static int datagram_hold(struct send_udp *u, size_t bytes, uint32_t events, uint64_t place)
 {
     held_add(u, bytes, events, place);
@@ -542,6 +582,8 @@ static int datagram_make(struct send_udp *u, const struct send_batch *batch, siz
             at = id_put(u, at);
     }
     *ret_next = i;
+    u->seq++;
+    u->is_idle = false;
     at = tail_put(u, at);
     if (u->waiting)
         waiting_add(u, begin, (size_t)(at - begin), (uint32_t)(i - from), batch->due_ns);
@@ -550,7 +592,7 @@ static int datagram_make(struct send_udp *u, const struct send_batch *batch, siz
 
 int send_udp_batch(struct send_udp *u, const struct send_batch *batch)
 {
-    bool bare = u->options->batch == 1 && !u->waiting && u->groups.n == 0;
+    bool bare = u->options->batch == 1 && !is_numbered(u);
     int rc = 0;
 
     for (size_t i = 0; i < batch->n; i++)
@@ -573,6 +615,8 @@ int send_udp_finish(struct send_udp *u)
 {
     int rc = send_udp_flush(u);
 
+    if (rc == 0 && sends_heartbeats(u))
+        rc = heartbeat(u);
     u->progress_ns = clock_monotonic_ns();
     while (u->waits > 0 && rc == 0 && may_wait(u))
         rc = send_udp_tend(u, -1, UINT64_MAX);

@@ -22,7 +22,7 @@ static const struct cap_kind {
     [CAP_PRODUCER_RUNS] = { .name = "producer_runs",
                             "producer runs that are active or have gaps",
                             "gaps of some producers are missed",
-                            "narrow gaps.producers, " ACCEPT_GAPS },
+                            "exclude names in gaps.producers, " ACCEPT_GAPS },
     [CAP_STREAMS] = { .name = "streams",
                       "streams that are active or have gaps",
                       "new streams are not tracked",

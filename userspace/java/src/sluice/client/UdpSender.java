@@ -37,15 +37,16 @@ public final class UdpSender implements AutoCloseable {
 
     private final Address address;
     private final DatagramSocket socket;
-    private final EventProto.EventBatch.Builder trailer = EventProto.EventBatch.newBuilder();
+    private final EventProto.EventBatch.Builder trailer = EventProto.EventBatch.newBuilder().setConsecutive(true);
     private final byte[] datagram;
     private final int room; // for events
     private final Failures failures = new Failures();
     private final AtomicInteger doubt = new AtomicInteger(); // for so many seconds, each one resolves the name
     private final Thread flusher = Threads.create("udp-flush", this::flushPeriodically);
     private final Thread resolver = Threads.create("udp-resolve", this::resolvePeriodically);
-    private final Thread exitHook = Threads.create("udp-exit", this::flush);
+    private final Thread exitHook = Threads.create("udp-exit", this::onExit);
     private CodedOutputStream out;
+    private boolean idle; // the last number is a heartbeat's
 
     private UdpSender(Builder options) throws IOException {
         address = options.address;
@@ -138,11 +139,22 @@ public final class UdpSender implements AutoCloseable {
         }
     }
 
+    private synchronized void onExit() {
+        if (hasEvents()) {
+            transmit();
+        }
+        heartbeat();
+        failures.report();
+    }
+
     private boolean hasEvents() {
         return out.getTotalBytesWritten() > 0;
     }
 
-    /** Sends a batch without events, by which the cluster notices the loss of the previous datagram. */
+    /**
+     * Sends a batch without events, by which the cluster notices the loss of the previous datagram. All heartbeats of a
+     * pause have the same number, so a lost one leaves no gap.
+     */
     private void heartbeat() {
         if (trailer.getSeq() > 0 && !socket.isClosed()) {
             transmit();
@@ -150,8 +162,12 @@ public final class UdpSender implements AutoCloseable {
     }
 
     private void transmit() {
+        if (hasEvents() || !idle) {
+            trailer.setSeq(trailer.getSeq() + 1);
+        }
+        idle = !hasEvents();
         try {
-            trailer.setSeq(trailer.getSeq() + 1).build().writeTo(out);
+            trailer.build().writeTo(out);
             DatagramPacket packet = new DatagramPacket(datagram, out.getTotalBytesWritten());
             try {
                 socket.send(packet);
