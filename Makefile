@@ -445,6 +445,7 @@ install: all ## install under PREFIX (/usr/local) and /etc/sluice, or all of it 
 	sed -e 's|@SBINDIR@|$(SBINDIR)|' deploy/systemd/sluiced.service >$(DESTDIR)$(UNITDIR)/sluiced.service
 	sed -e 's|@BINDIR@|$(BINDIR)|' deploy/systemd/sluice-collect.service >$(DESTDIR)$(UNITDIR)/sluice-collect.service
 	install -D -m644 deploy/systemd/sysusers.conf $(DESTDIR)$(PREFIX)/lib/sysusers.d/sluice.conf
+	install -D -m644 deploy/systemd/sysctl.conf $(DESTDIR)$(PREFIX)/lib/sysctl.d/30-sluice.conf
 	install -D -m644 deploy/systemd/tmpfiles.conf $(DESTDIR)$(PREFIX)/lib/tmpfiles.d/sluice.conf
 	install -D -m644 -t $(DOC) README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md STYLE.md LICENSE deploy/systemd/xdp.conf deploy/container/seccomp.json
 	for d in $(sort $(dir $(wildcard docs/*.md docs/*/*.md docs/*/*/*.md))); do install -D -m644 -t $(DOC)/$$d $$d*.* || exit 1; done

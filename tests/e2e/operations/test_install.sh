@@ -8,6 +8,7 @@ put() { make -s -C "$root" BUILD="$(basename "$bin")" DESTDIR="$tree" PREFIX=/us
 exits 0 put
 
 for f in usr/bin/sluice usr/sbin/sluiced usr/include/sluice.h usr/lib/libsluice.a usr/lib/systemd/system/sluiced.service \
+  usr/lib/sysctl.d/30-sluice.conf \
   usr/lib/sysusers.d/sluice.conf usr/lib/tmpfiles.d/sluice.conf usr/share/man/man1/sluice.1 usr/share/man/man8/sluiced.8 \
   usr/share/man/man1/sluice-status.1 usr/share/bash-completion/completions/sluice usr/share/zsh/site-functions/_sluice \
   usr/share/doc/sluice/prometheus/sluice.rules.yml usr/share/doc/sluice/grafana/sluice.json \
