@@ -72,12 +72,17 @@ class Relay:
             while (data := source.recv(1 << 16)) and not self.has_vanished:
                 if source in self.node_sides:
                     self.bytes_from_node += len(data)
+                    data = self.rewrite(source, data)
                 if source not in self.muted:
                     target.sendall(data)
         if not self.has_vanished:
             self.sockets -= {source, target}
             with contextlib.suppress(OSError):
                 target.shutdown(socket.SHUT_WR)
+
+    def rewrite(self, source: socket.socket, data: bytes) -> bytes:
+        """What the client gets in place of these bytes from the node."""
+        return data
 
     def drop_responses(self) -> None:
         """Discards what the node sends on the current connections."""

@@ -260,6 +260,8 @@ static bool field_take(struct sluice_client *c, struct wire *w, size_t *n, char 
         r->frame_is_heartbeat = true;
         return pb_decode(&in, sluice_v1_Freshness_fields, &c->connection.freshness);
     }
+    if (bytes == 0 && number != sluice_v1_Events_events_tag) /* as if the field were absent */
+        return true;
     if (number == sluice_v1_Events_warning_tag) {
         client_say(c, 1, "warning: %.*s", (int)bytes, (const char *)data);
         return true;

@@ -277,6 +277,12 @@ static json_t *op_send(json_t *command)
     return results();
 }
 
+static json_t *op_queue(json_t *command)
+{
+    caller_run(&(struct caller){ .events = json_object_get(command, "events"), .step = 1 });
+    return json_object();
+}
+
 static uint8_t *put_bytes(uint8_t *to, unsigned field, const void *data, size_t bytes)
 {
     *to = field << 3 | WIRE_LENGTH;
@@ -554,7 +560,7 @@ static json_t *execute(json_t *command)
         { "taken", op_taken },       { "drain", op_drain }, { "bench", op_bench },
         { "consumer", op_consumer }, { "read", op_read },   { "commit", op_commit },
         { "close", op_close },       { "work", op_work },   { "join", op_join },
-        { "leave", op_leave },
+        { "leave", op_leave },       { "queue", op_queue },
     };
 
     for (size_t i = 0; i < sizeof(ops) / sizeof(ops[0]); i++) {

@@ -7,6 +7,7 @@ import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
 import java.io.PrintStream;
+import java.lang.reflect.Method;
 import java.math.BigDecimal;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
@@ -20,6 +21,7 @@ import java.util.HexFormat;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.TreeMap;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
@@ -72,6 +74,7 @@ public final class Adapter {
         return switch (text(command, "op")) {
             case "producer" -> openProducer(command);
             case "send" -> send(command);
+            case "queue" -> queue(command);
             case "flood" -> flood(text(command, "source"));
             case "taken" -> Map.of("taken", taken.get());
             case "drain" -> drain();
@@ -79,6 +82,7 @@ public final class Adapter {
             case "udp" -> udp(command);
             case "consumer" -> openConsumer(command);
             case "read" -> read();
+            case "inspect" -> inspect();
             case "commit" -> commit();
             case "handle" -> handle(text(command, "fail_at"));
             case "work" -> work(command);
@@ -132,6 +136,11 @@ public final class Adapter {
         }
         int accepted = results.size() - duplicates - failed.size();
         return Map.of("accepted", accepted, "duplicates", duplicates, "failed", failed);
+    }
+
+    private Map<String, Object> queue(JsonObject command) {
+        command.getAsJsonArray("events").forEach(event -> sendOne(event.getAsJsonObject()));
+        return OK;
     }
 
     private CompletableFuture<Receipt> sendOne(JsonObject event) {
@@ -234,6 +243,29 @@ public final class Adapter {
         lastBatch = consumer.poll(ChronoUnit.FOREVER.getDuration());
         return Map.of("events", lastBatch.events().stream().map(Adapter::describe).toList(),
             "position", lastBatch.position().toString());
+    }
+
+    private Map<String, Object> inspect() throws InterruptedException {
+        return Map.of("events", consumer.poll(ChronoUnit.FOREVER.getDuration()).events().stream()
+            .map(stored -> fieldsOf(stored.event())).toList());
+    }
+
+    /** Calls all getters of an event, except those of its id and its bytes. */
+    private static Map<String, String> fieldsOf(Object event) {
+        Map<String, String> fields = new TreeMap<>();
+        for (Method getter : event.getClass().getMethods()) {
+            if (getter.getParameterCount() > 0 || getter.getDeclaringClass() == Object.class
+                || getter.getName().matches("id|idBytes|toByteArray|hashCode|toString")) {
+                continue;
+            }
+            try {
+                Object value = getter.invoke(event);
+                fields.put(getter.getName(), value instanceof byte[] b ? HexFormat.of().formatHex(b) : "" + value);
+            } catch (ReflectiveOperationException e) {
+                throw new IllegalStateException(e);
+            }
+        }
+        return fields;
     }
 
     private Map<String, Object> commit() {

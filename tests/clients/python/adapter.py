@@ -17,6 +17,7 @@ KINDS = {sluice.AccessError: "Auth", sluice.TLSError: "Auth", sluice.Unavailable
          sluice.DataError: "Data", sluice.RefusedError: "Refused", sluice.WindowFullError: "WindowFull",
          sluice.RequestError: "Request", sluice.InUseError: "InUse", sluice.RollbackError: "Rollback",
          sluice.RetentionError: "Retention"}
+OWN_FIELDS = "id", "ingestion_id", "receive_time_ns", "record_time_ns"
 
 
 def describe(error: Exception) -> Json:
@@ -112,6 +113,7 @@ class Adapter:
     def __init__(self) -> None:
         self.client = sluice.Client()
         self.members: dict[str, Member] = {}
+        self.producer: sluice.Producer | None = None
         self.reading: AsyncGenerator[sluice.Batch, None] | None = None
 
     async def op_producer(self, command: Json) -> Json:
@@ -140,6 +142,12 @@ class Adapter:
                 response["failed"].append({"error": kind, "index": indexes[row], "reason": reason, "message": message})
         await asyncio.gather(*(caller(range(first, len(events), callers)) for first in range(callers)))
         return response
+
+    async def op_queue(self, command: Json) -> Json:
+        self.producer = self.client.producer()
+        for event in command["events"]:
+            self.producer.put(row_of(event))
+        return {}
 
     async def op_flood(self, command: Json) -> Json:
         async def trades() -> AsyncIterator[Json]:
@@ -186,6 +194,11 @@ class Adapter:
              **{key: str(getattr(event, key)) for key in ("source", "id", "symbol", "time_ns", "price", "size")}}
             for event in self.batch]}
 
+    async def op_inspect(self, command: Json) -> Json:
+        await self.op_read(command)
+        return {"events": [{key: repr(value) for key, value in vars(event).items() if key not in OWN_FIELDS}
+                           for event in self.batch]}
+
     async def op_commit(self, command: Json) -> Json:
         self.batch.commit()
         return {}
@@ -220,7 +233,9 @@ class Adapter:
     async def op_close(self, command: Json) -> Json:
         if self.reading:
             await self.reading.aclose()
-        self.reading = None
+        if self.producer:
+            self.producer.close()
+        self.reading = self.producer = None
         self.client.close()
         return {}
 

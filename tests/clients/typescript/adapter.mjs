@@ -2,6 +2,7 @@
 import { appendFileSync, existsSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { setTimeout } from 'node:timers/promises';
+import { inspect } from 'node:util';
 import { AbortError, Consumer, FlushError, Producer, SluiceError, UdpSender } from '@sluice/client';
 
 const members = new Map();
@@ -92,6 +93,10 @@ const commands = {
     };
   },
 
+  queue({ events }) {
+    for (const event of events) client.send(toEvent(event));
+  },
+
   flood({ source }) {
     flood = { taken: 0, limit: Infinity };
     flood.failure = generate(source, flood).catch(describe);
@@ -115,7 +120,8 @@ const commands = {
   async consumer(command) {
     const { name, pattern, after, shares, share, batch_events: batchEvents, batch_ms: batchMs } = command;
     client = await Consumer.connect({
-      ...connectOptions(command), name, pattern, after, shares, share, batchEvents, batchMs,
+      ...connectOptions(command), name, pattern, shares, share, batchEvents, batchMs,
+      ...after !== undefined && { after },
       from: command.from_first ? 'first' : undefined,
       waitForName: command.wait,
     });
@@ -124,6 +130,14 @@ const commands = {
   async read() {
     batch = await client.next();
     return { events: batch.events.map(fromEvent), position: batch.position };
+  },
+
+  async inspect() {
+    const { events } = await client.next();
+    return {
+      events: events.map(({ id, ingestionId, position, receiveTime, recordTime, bytes, ...rest }) => (
+        inspect(rest, { depth: null, sorted: true }))),
+    };
   },
 
   commit: () => batch.commit(),

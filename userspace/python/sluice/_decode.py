@@ -16,14 +16,17 @@ Members = dict[str, Any]
 TIME_AND_SYMBOL = struct.Struct("<BQBB")  # a tag and the time, and a tag and the symbol's length
 TWO_TIMES = struct.Struct("<QQ")
 # The fields 2 to 7 of Enrichment.
-ENRICHMENT = re.compile(rb"\x11(.{8})(?:\x18([\0-\x7f])|)(?:\x20([\0-\x7f])|)(?:\x28([\0-\x7f])|)\x31(.{8})(\x38\x01|)",
+ENRICHMENT = re.compile(rb"\x11(.{8})(?:\x18([\1-\x7f])|)(?:\x20([\1-\x7f])|)(?:\x28([\1-\x7f])|)\x31(.{8})(\x38\x01|)",
                         re.DOTALL)
 UNITS = [Decimal(f"1e-{scale}") for scale in range(19)]
 multiply = Context(prec=40, Emin=-99, Emax=99, clamp=0).multiply  # exact, whatever the program's own context is
 
 
 def read_fields(data: bytes, at: int, end: int, plain: Mapping[int, str], out: Members) -> dict[int, int]:
-    """Puts the fields whose tags are in `plain` into `out`. Returns all others by their tags: they must be varints."""
+    """Puts the fields whose tags are in `plain` into `out`. Returns all others by their tags: they must be varints.
+
+    A field with its default value counts as absent.
+    """
     numbers = {}
     while at < end:
         tag, value = data[at], data[at + 1]
@@ -38,12 +41,13 @@ def read_fields(data: bytes, at: int, end: int, plain: Mapping[int, str], out: M
                     at += 2
                 else:
                     value, at = pb.read_varint(data, at - 1)
-            numbers[tag] = value
+            if value:
+                numbers[tag] = value
         elif tag & 1:
-            out[plain[tag]] = int.from_bytes(data[at - 1:at + 7], "little")
+            out[plain[tag]] = int.from_bytes(data[at - 1:at + 7], "little") or None
             at += 7
         elif value < 128:
-            out[plain[tag]] = data[at:at + value].decode()
+            out[plain[tag]] = data[at:at + value].decode() or None
             at += value
         else:
             raise ValueError

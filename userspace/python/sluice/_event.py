@@ -186,7 +186,8 @@ def read_detail(data: bytes, detail: Detail, out: dict[str, Any], own_trade_fiel
     fields = pb.fields(data)
     if detail.type == 1 and (own_trade_fields or not amends([value for field, value in fields if field in (12, 13)])):
         fields = [(field, value) for field, value in fields if field < 12]
-    given = {detail.names[field - 1]: value for field, value in fields if field <= len(detail.names)}
+    fields = [(field, value) for field, value in fields if value != 0]  # an empty level stays
+    given = {detail.names[field - 1]: value for field, value in fields if field <= len(detail.names) and value}
     price_scale, size_scale = given.pop("price_scale", 0), given.pop("size_scale", 0)
     if detail.type == 1 and "cancels" not in given:
         given = {"price": 0, "size": 0} | given
@@ -237,8 +238,9 @@ def read_event(data: bytes, own_types: Mapping[int, str]) -> Event:
         out["traceparent"] = f"00-{trace[:32]}-{trace[32:48]}-{trace[48:]}"
     if 12 in top:
         out.update(read_extra(top[12]))
-    event = Event(**out, ingestion_id=added.get(1, b"").decode(), receive_time_ns=added.get(2), node=added.get(3),
-                  region=added.get(4), session=SESSIONS.get(added.get(5, 0)), record_time_ns=added.get(6),
+    event = Event(**out, ingestion_id=added.get(1, b"").decode(), receive_time_ns=added.get(2) or None,
+                  node=added.get(3) or None, region=added.get(4) or None, session=SESSIONS.get(added.get(5, 0)),
+                  record_time_ns=added.get(6) or None,
                   id_assigned=bool(added.get(7)), risk=dict(pb.fields(added[8])).get(1, 0) if 8 in added else None)
     event._raw = data
     return event
