@@ -46,6 +46,15 @@ def test_explicit_options_replace_those_of_the_profile(tmp_path: Path, monkeypat
     assert settings("b") == ("b:7400", "b:7480", math.inf)
 
 
+def test_the_environment_names_the_default_profile(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "profile.yaml").write_text("nodes:\n- ingest: a:7400\n")
+    monkeypatch.setenv("SLUICE_PROFILE", str(tmp_path))
+    assert [str(c._cluster.events.addresses[0]) for c in (sluice.Client(), sluice.Client("b"))] == ["a:7400", "b:7400"]
+    monkeypatch.setenv("SLUICE_PROFILE", str(tmp_path / "missing"))
+    with pytest.raises(sluice.RequestError, match="cannot read the profile"):
+        sluice.Client()
+
+
 def test_mutated_profiles_and_events_cause_no_other_exception() -> None:
     chance, rules = random.Random(1), _rows.Rules({}, {}, "refuse", None, False)
     for _ in range(5000):

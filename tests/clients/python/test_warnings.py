@@ -19,12 +19,19 @@ def client() -> Iterator[sluice.Client]:
 
 @pytest.mark.filterwarnings("error")
 @pytest.mark.parametrize("doubtful, fix, text", [({"shares": 4}, {"share": 0}, "only share 0"),
-                                                 ({"name": ""}, {"name": None}, "no position"),
-                                                 ({"after": ""}, {"start": "first"}, "skips")])
+                                                 ({"name": ""}, {"name": None}, "no position")])
 def test_doubtful_subscription(client: sluice.Client, doubtful: dict[str, Any], fix: dict[str, Any], text: str) -> None:
     with pytest.warns(UserWarning, match=text):
         assert client.subscribe(**doubtful).share == 0
     client.subscribe(**doubtful | fix)
+
+
+@pytest.mark.parametrize("after", [None, ""])
+def test_a_missing_position_needs_a_start(client: sluice.Client, after: str | None) -> None:
+    with pytest.raises(sluice.RequestError, match='start="first" or start="now"'):
+        client.subscribe(after=after)
+    assert not client.subscribe(after=after, start="first").position
+    assert client.subscribe(after="1-2-3", start="first").position == "1-2-3"
 
 
 def test_underscore_in_a_number() -> None:

@@ -206,3 +206,8 @@ test("a retried start causes a warning with the node's reason", async (t) => {
   await (await connecting).close();
   assert.match(warnings.join(), /will retry.*FRAME_TIMEOUT/);
 });
+
+test('after: undefined needs a start', async (t) => {
+  await assert.rejects(Consumer.connect({ after: undefined }), { name: 'ConfigError', message: /from: 'first'/ });
+  assert.ok((await start(t, { after: undefined, from: 'first' }, [])).peer.request.fromFirst);
+});

@@ -8,6 +8,7 @@ import re
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import date, datetime, timedelta, tzinfo
+from types import EllipsisType
 from typing import Any, Literal
 
 from . import _profile, _protobuf as pb, _values as values
@@ -50,6 +51,7 @@ class Client:
                 An address at the default port, 7400 or 7480, stands for both.
     profile     The name, directory or file of a profile, as `sluice deploy` and `sluice dev` write it. The profile
                 supplies the addresses, `ca`, `cert`, `key` and `retry`, unless these are given.
+                Without a profile or addresses, the client uses $SLUICE_PROFILE, and then localhost.
     token       A token, or a function that gives the current one. `token_file` is read for each connection.
     ca          The cluster's CA. It switches TLS on, and so does `cert`, the client's certificate, with its `key`.
     insecure    Allows a token to travel in clear text beyond this machine.
@@ -69,6 +71,9 @@ class Client:
                  retry_credentials: bool | None = None) -> None:
         self._pool = Pool()
         self._couriers: dict[tuple[asyncio.AbstractEventLoop, bool, Durability], Courier] = {}
+        listed = [address for given in addresses for address in ([given] if isinstance(given, str) else given)]
+        if profile is None and not listed:
+            profile = os.environ.get("SLUICE_PROFILE") or None
         found = None if profile is None else _profile.load(profile)
         if retry is None:
             retry = math.inf if found and found.retries_forever else RETRY_S
@@ -76,7 +81,6 @@ class Client:
             raise RequestError("give either token or token_file")
         if not (timeout > 0 and retry >= 0):
             raise RequestError("timeout must be above 0, and retry at least 0")
-        listed = [address for given in addresses for address in ([given] if isinstance(given, str) else given)]
         token = TokenFile(token_file) if token_file else token
         if retry_credentials is None:
             retry_credentials = callable(token) or found is not None
@@ -177,8 +181,9 @@ class Client:
         rules = send_rules(None, source, symbol, type, time_zone, rename, other_columns, ids, durability, generation)
         return Producer(Outbox(self._cluster, rules, history, DURABILITIES[durability], window), check)
 
-    def subscribe(self, name: str | None = None, where: Pattern = None, *, start: Time = None, after: str | None = None,
-                  end: Time = None, time_zone: str | None = None, share: int | Literal["any"] | None = None,
+    def subscribe(self, name: str | None = None, where: Pattern = None, *, start: Time = None,
+                  after: str | None | EllipsisType = ..., end: Time = None, time_zone: str | None = None,
+                  share: int | Literal["any"] | None = None,
                   shares: int = 0, after_epoch: int = 0, wait_for_name: bool = False, group: bool = False,
                   on_assign: Callable[[Assignment], object] | None = None,
                   on_revoke: Callable[[Assignment], object] | None = None,
@@ -191,6 +196,7 @@ class Client:
         start, end      "first" or "now", or a time as for `query` at which the log accepted events. By default, the
                         subscription begins when its loop does, and has no end.
         after           A position or an ingestion id to continue after. It may include the epoch, as "1-42-7@2" does.
+                        If it is None or empty, as on a first run, `start` is required, and counts instead.
         after_epoch     The subscription's `epoch` at that position. The node checks it against failovers.
         share, shares   Takes this share of the symbols, counted from 0. With a name, "any" waits for a free share.
         wait_for_name   Waits while another program reads the name, and then takes over.
@@ -213,6 +219,8 @@ class Client:
             except ValueError as e:
                 raise RequestError(str(e)) from None
 
+        lacks_position = after in (None, "") and not start
+        after = None if after is ... else after
         membership = Membership(on_assign, on_revoke, on_missed, stall_s, last_generation, member_name)
         begin = moment(None if start == "now" else start, "first", 3)
         if last_generation and not re.fullmatch(r"[0-9]{14}-[0-9]{16}-[0-9a-f]{8}", str(last_generation)):
@@ -227,10 +235,8 @@ class Client:
         if any(given is not None for given in membership):
             raise RequestError("on_assign, on_revoke, on_missed, stall_s, last_generation and member_name "
                                "need group=True")
-        if after and start:
-            raise RequestError("give either start or after")
-        if after == "" and not start:
-            warnings.warn('after="" skips all stored events: give start="first" or start="now"', stacklevel=2)
+        if lacks_position:
+            raise RequestError('after has no position, so say where to begin: add start="first" or start="now"')
         if name == "":
             warnings.warn("the name is empty, so the cluster stores no position", stacklevel=2)
         if share is None:

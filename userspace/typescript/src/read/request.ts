@@ -59,6 +59,9 @@ export function baseRequest(options: ConsumerOptions): pb.ISubscribe {
   if (!group && (share === undefined) !== (shares === undefined)) {
     throw new ConfigError("give 'share' and 'shares' together");
   }
+  if (!group && 'after' in options && options.after === undefined && from === undefined) {
+    throw new ConfigError("'after' has no position, so say where to begin: add from: 'first' or from: 'now'");
+  }
   if (share === 'any' && (!name || options.after !== undefined)) {
     throw new ConfigError("share: 'any' needs a 'name', and cannot be combined with 'after'");
   }

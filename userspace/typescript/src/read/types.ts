@@ -28,7 +28,7 @@ export interface ConsumerOptions extends ConnectOptions {
   from?: 'first' | 'now' | TimeInput | undefined;
   /**
    * Begins after this position of a batch or an event. If the name's stored position is later, that one counts.
-   * `''` begins at the log's first event. So does `null`, unless `from` is given.
+   * `''` begins at the log's first event. So does `null`, unless `from` is given. An explicit `undefined` needs `from`.
    */
   after?: string | null | undefined;
   /** Where to end. Default: never. */
