@@ -126,6 +126,25 @@ def test_datagrams_are_small_and_numbered(programs: Programs, node: Node) -> Non
     programs.run(scenario, without=("c", "python"))
 
 
+def test_a_lost_datagram_is_a_gap_without_a_setting(programs: Programs, node: Node) -> None:
+    """The last datagram with events is lost, and so is the first heartbeat, which is no gap."""
+    def scenario(p: Program) -> None:
+        with socket.socket(type=socket.SOCK_DGRAM) as tap:
+            tap.bind(("127.0.0.1", 0))
+            tap.settimeout(WAIT_S)
+            p.adapter().request("udp", address="%s:%d" % tap.getsockname(), events=p.trades(100), stay=True)
+            batches: list[ev.EventBatch] = []
+            while sum(len(batch.events) for batch in batches) < 100 or any(b.events for b in batches[-2:]):
+                batches.append(ev.EventBatch.FromString(tap.recv(1 << 16)))
+            p.kill()
+            *received, lost, _, heartbeat = batches
+            for batch in *received, heartbeat:
+                tap.sendto(batch.SerializeToString(), (node.host, node.port))
+        gaps = wait_until(lambda: node.json("gaps", "--producer", lost.producer, code=None)["gaps"], "a gap opens")
+        assert [(int(gap["first"]), int(gap["last"])) for gap in gaps] == [(lost.seq, lost.seq)]
+    programs.run(scenario, without=("c", "python"))
+
+
 def test_a_consumer_resumes_after_the_position_of_a_batch(programs: Programs, node: Node) -> None:
     """The batch ends within a frame, except in libsluice, which passes on whole frames."""
     def scenario(p: Program) -> None:

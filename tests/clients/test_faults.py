@@ -180,7 +180,6 @@ def test_a_producer_outlasts_a_node_that_stops_during_the_last_batch(programs: P
 
 
 def test_an_exit_reports_the_events_without_a_receipt(programs: Programs, node: Node) -> None:
-    """libsluice has no hook at the exit, and leaves this to the program's callback."""
     def scenario(p: Program) -> None:
         p.open_producer(addresses=addresses(node), deadline_ms=120_000)
         p.send(p.trades(1))
@@ -190,7 +189,36 @@ def test_an_exit_reports_the_events_without_a_receipt(programs: Programs, node: 
         p.producer.process.stdin.close()
         p.producer.process.wait(WAIT_S)
         wait_until(lambda: re.search("(no|without a) receipt", "".join(p.producer.log)), "the client reports the loss")
-    programs.run(scenario, without=("c",))
+    programs.run(scenario)
+
+
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP], ids=lambda number: number.name)
+def test_a_producer_sends_its_queue_before_a_signal_ends_it(programs: Programs, node: Node, number: int) -> None:
+    def scenario(p: Program) -> None:
+        p.open_producer(addresses=addresses(node))
+        events = p.trades(1)
+        p.send(events)
+        p.together(lambda: node.cli("cluster", "pause"))
+        p.producer.call("queue", events=(queued := p.trades(50)))
+        p.together(lambda: None)
+        p.producer.process.send_signal(number)
+        p.together(lambda: node.cli("cluster", "resume"))
+        assert p.producer.process.wait(WAIT_S) == (128 + number if p.language == "java" else -number)
+        assert sorted(ids(p.in_log(node))) == sorted(ids(events + queued))
+    programs.run(scenario)
+
+
+def test_a_signal_reports_the_events_without_a_receipt(programs: Programs, node: Node) -> None:
+    def scenario(p: Program) -> None:
+        p.open_producer(addresses=addresses(node))
+        p.send(p.trades(1))
+        p.together(lambda: node.cli("cluster", "pause"))
+        p.producer.call("queue", events=p.trades(50))
+        p.producer.process.terminate()
+        assert p.producer.process.wait(WAIT_S) != 0
+        wait_until(lambda: re.search("50 events|without a receipt: 50$", "".join(p.producer.log), re.MULTILINE),
+                   "the client reports the loss")
+    programs.run(scenario)
 
 
 def test_a_node_stops_during_a_consumers_last_batch(programs: Programs, node: Node) -> None:

@@ -314,6 +314,12 @@ struct sluice_client *client_open_default(void)
     return client_open(&o);
 }
 
+void client_give_up(struct sluice_client *c)
+{
+    (void)sluice_flush(c, 0);
+    sluice_close(c);
+}
+
 /* Answers one batch correctly on a new connection, which shows that the client has rejected all
  * earlier answers. */
 void settle_on_a_new_connection(struct sluice_client *c, uint64_t request)

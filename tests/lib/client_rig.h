@@ -85,6 +85,8 @@ int client_rig_teardown(void **state);
 struct sluice_options options_make(void);
 struct sluice_client *client_open(const struct sluice_options *o);
 struct sluice_client *client_open_default(void);
+/* Closes the client without waiting for its receipts. */
+void client_give_up(struct sluice_client *c);
 void settle_on_a_new_connection(struct sluice_client *c, uint64_t request);
 uint64_t batch_of_two(struct sluice_client *c);
 

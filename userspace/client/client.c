@@ -23,6 +23,7 @@
 #include "base/clock.h"
 #include "base/protobuf/wire.h"
 #include "base/thread/thread.h"
+#include "client/ending.h"
 #include "client/group.h"
 #include "client/ids.h"
 #include "client/waiting.h"
@@ -141,8 +142,11 @@ struct request *client_find(struct sluice_client *c, uint64_t number)
     return r;
 }
 
-static void count_outcomes(struct sluice_stats *stats, const struct sluice_receipt *receipt)
+/* Returns the number of refused events. */
+static uint64_t count_outcomes(struct sluice_stats *stats, const struct sluice_receipt *receipt)
 {
+    const uint64_t refused_before = stats->events_refused;
+
     stats->receipts += receipt->status == 0;
     for (size_t i = 0; i < receipt->outcomes; i++) {
         uint32_t reason = receipt->outcome[i].reason;
@@ -154,11 +158,13 @@ static void count_outcomes(struct sluice_stats *stats, const struct sluice_recei
         else
             stats->events_refused++;
     }
+    return stats->events_refused - refused_before;
 }
 
 void client_complete(struct sluice_client *c, struct request *r, struct sluice_receipt *receipt)
 {
     const uint64_t now_ns = clock_monotonic_ns();
+    uint64_t refused;
 
     receipt->request = r->number;
     receipt->user = r->user;
@@ -167,12 +173,15 @@ void client_complete(struct sluice_client *c, struct request *r, struct sluice_r
     /* Makes room first, because the callback may send. sluice_flush() waits for `calling` too. */
     pthread_mutex_lock(&c->mutex);
     request_unlink(c, r);
-    count_outcomes(&c->stats, receipt);
+    refused = count_outcomes(&c->stats, receipt);
+    c->cancelled += receipt->status == -ECANCELED ? r->events : 0;
     if (receipt->status == 0)
         window_count_receipt(&c->window, now_ns);
     c->calling = true;
     pthread_mutex_unlock(&c->mutex);
     c->options.on_receipt(c->options.arg, receipt);
+    if (c->is_watched)
+        sluice_ending_settle(r->events, receipt->status != 0 ? r->events : (uint32_t)refused);
     free(r->kept);
     free(r);
     pthread_mutex_lock(&c->mutex);
@@ -401,7 +410,7 @@ static int room_get(struct sluice_client *c, const struct request *r, int timeou
     int rc;
 
     for (;;) {
-        if (c->closing)
+        if (c->closing || c->is_finishing)
             return -ECANCELED;
         if (c->failed)
             return c->failed;
@@ -419,6 +428,7 @@ static int room_get(struct sluice_client *c, const struct request *r, int timeou
 static int batch_send(struct sluice_client *c, const void *const *event, const size_t *event_bytes,
                       size_t n, void *user, int timeout_ms, uint64_t fence, uint64_t *ret_request)
 {
+    const bool may_halt = !thread_is_self(&c->thread); /* a callback's thread has to send on */
     struct request *r;
     int rc;
 
@@ -429,7 +439,7 @@ static int batch_send(struct sluice_client *c, const void *const *event, const s
     rc = request_make(&r, c, event, event_bytes, n, user);
     if (rc < 0)
         return rc;
-    if (thread_is_self(&c->thread))
+    if (!may_halt)
         timeout_ms = 0;
     pthread_mutex_lock(&c->mutex);
     rc = room_get(c, r, timeout_ms);
@@ -439,6 +449,9 @@ static int batch_send(struct sluice_client *c, const void *const *event, const s
             *ret_request = r->number;
         request_link(c, r);
         c->stats.requests++;
+        c->has_given_up = false;
+        if (c->is_watched)
+            sluice_ending_queue(r->events);
         if (c->asleep) {
             c->asleep = false;
             client_wake(c);
@@ -447,6 +460,8 @@ static int batch_send(struct sluice_client *c, const void *const *event, const s
     pthread_mutex_unlock(&c->mutex);
     if (rc < 0)
         free(r);
+    if (may_halt)
+        sluice_ending_halt();
     return rc;
 }
 
@@ -476,6 +491,7 @@ int sluice_flush(struct sluice_client *c, int timeout_ms)
         rc = 0;
     else if (c->closing)
         rc = -ECANCELED;
+    c->has_given_up = rc == -ETIMEDOUT;
     pthread_mutex_unlock(&c->mutex);
     return rc;
 }
@@ -638,7 +654,16 @@ fail:
 
 int sluice_open(struct sluice_client **ret, const struct sluice_options *options)
 {
-    return client_open(ret, options, NULL, NULL, NULL, NULL);
+    int rc = sluice_ending_open();
+
+    if (rc < 0)
+        return rc;
+    rc = client_open(ret, options, NULL, NULL, NULL, NULL);
+    if (rc < 0)
+        sluice_ending_close(0);
+    else
+        (*ret)->is_watched = true;
+    return rc;
 }
 
 int sluice_open_for_format(struct sluice_client **ret, const struct sluice_options *options,
@@ -719,11 +744,28 @@ int sluice_join(struct sluice_client **ret, const struct sluice_options *options
     return rc ?: client_open(ret, options, reading, m, NULL, NULL);
 }
 
+/* Waits for the last receipts, unless the program has just stopped waiting for them. */
+static void finish(struct sluice_client *c)
+{
+    bool waits;
+
+    sluice_ending_halt();
+    pthread_mutex_lock(&c->mutex);
+    c->is_finishing = true;
+    waits = !c->has_given_up;
+    pthread_cond_broadcast(&c->room);
+    pthread_mutex_unlock(&c->mutex);
+    if (waits)
+        (void)sluice_flush(c, ENDING_WAIT_MS);
+}
+
 void sluice_close(struct sluice_client *c)
 {
     if (!c)
         return;
     assert(!thread_is_self(&c->thread));
+    if (c->is_watched)
+        finish(c);
     pthread_mutex_lock(&c->mutex);
     c->closing = true;
     client_wake(c);
@@ -733,65 +775,7 @@ void sluice_close(struct sluice_client *c)
     pthread_mutex_unlock(&c->mutex);
     thread_join(&c->thread);
     assert(c->requests == 0);
+    if (c->is_watched)
+        sluice_ending_close(c->cancelled);
     client_free(c);
-}
-
-/* --- reasons -------------------------------------------------------------------------------- */
-
-const char *sluice_reason_name(uint32_t reason)
-{
-#define NAME(name) [sluice_v1_Reason_##name] = #name
-    static const char *const names[] = {
-        [sluice_v1_Reason_REASON_NONE] = "ACCEPTED",
-        NAME(DECODE_MALFORMED),
-        NAME(DECODE_BOUNDS),
-        NAME(TYPE_UNKNOWN),
-        NAME(TYPE_NOT_ADMITTED),
-        NAME(TYPE_DETAIL_MISMATCH),
-        NAME(SOURCE_MISSING),
-        NAME(UTF8_INVALID),
-        NAME(TIMESTAMP_MISSING),
-        NAME(TIMESTAMP_PAST),
-        NAME(TIMESTAMP_FUTURE),
-        NAME(VALUE_OUT_OF_RANGE),
-        NAME(ENRICHMENT_PRESENT),
-        NAME(ID_CONFLICT),
-        NAME(OVERLOADED),
-        NAME(DISK_FULL),
-        NAME(STOPPING),
-        NAME(STAGE_TIMEOUT),
-        NAME(BATCH_TOO_LARGE),
-        NAME(FIELD_REPEATED),
-        NAME(SAMPLED_OUT),
-        NAME(RATE_LIMITED),
-        NAME(NOT_LEADER),
-        NAME(REGION_UNREACHABLE),
-        NAME(PAUSED),
-        NAME(SOURCE_NOT_PERMITTED),
-        NAME(SENDER_RATE_LIMITED),
-        NAME(EXTRA_INVALID),
-        NAME(UPGRADE_UNFINISHED),
-        NAME(ARCHIVE_UNREADABLE),
-        NAME(TRADES_UNCHECKED),
-        NAME(WITHDRAWN),
-        NAME(DUPLICATE),
-    };
-#undef NAME
-
-    _Static_assert(sizeof(names) / sizeof(names[0]) == _sluice_v1_Reason_MAX + 1,
-                   "every reason has a name");
-    if (reason < sizeof(names) / sizeof(names[0]) && names[reason])
-        return names[reason];
-    return "UNKNOWN";
-}
-
-int sluice_reason_is_transient(uint32_t reason)
-{
-    return reason == sluice_v1_Reason_NOT_LEADER || reason == sluice_v1_Reason_OVERLOADED ||
-           reason == sluice_v1_Reason_DISK_FULL || reason == sluice_v1_Reason_STOPPING ||
-           reason == sluice_v1_Reason_STAGE_TIMEOUT ||
-           reason == sluice_v1_Reason_REGION_UNREACHABLE || reason == sluice_v1_Reason_PAUSED ||
-           reason == sluice_v1_Reason_SENDER_RATE_LIMITED ||
-           reason == sluice_v1_Reason_UPGRADE_UNFINISHED ||
-           reason == sluice_v1_Reason_ARCHIVE_UNREADABLE;
 }

@@ -10,7 +10,8 @@
 #include "client/sluice.h"
 #include "proto/wire.pb.h"
 
-/* As sluice_open(). The name is borrowed until sluice_close(), and may be NULL. */
+/* As sluice_open(), but the caller deals with signals and with events that have no receipt, and
+ * sluice_close() does not wait. The name is borrowed until sluice_close(), and may be NULL. */
 int sluice_open_for_format(struct sluice_client **ret, const struct sluice_options *options,
                            const char *name);
 /* Learns that a batch has its place in the log, and only waits for the other region (Held in

@@ -146,6 +146,7 @@ struct sluice_client {
     struct membership *group; /* NULL: it is no member of a group */
 
     /* Does not change after sluice_open(). */
+    bool is_watched;  /* by ending.h */
     bool assigns_ids; /* ids.h; sluice_retry_on() does not set it, so a feed keeps `idAssigned` */
     struct sluice_options options;
     struct address address[CLIENT_ADDRESSES_MAX];
@@ -174,6 +175,9 @@ struct sluice_client {
     bool calling; /* a callback runs */
     bool asleep;  /* the thread must be woken for a new request */
     bool closing;
+    bool is_finishing;  /* sluice_close() waits for the last receipts, and takes no new batch */
+    bool has_given_up;  /* sluice_flush() has timed out since the last batch */
+    uint64_t cancelled; /* events that sluice_close() has given up */
     _Atomic bool has_events; /* a reader's program has got some */
     enum last_commit last_commit;
     int failed; /* for good */

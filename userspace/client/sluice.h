@@ -41,6 +41,11 @@
  * after all servers have refused it. That leaves time to replace the files. on_state gets each
  * refusal.
  *
+ * If SIGTERM, SIGINT or SIGHUP would kill the process while events wait, the library first sends
+ * them, for up to 5 seconds, and prints to stderr how many got no receipt. The program runs on
+ * meanwhile, until it calls sluice_send(), sluice_close() or exit(). A signal that the program
+ * handles, ignores or blocks is left alone. exit() without sluice_close() only prints the number.
+ *
  * Functions return 0 or a negative errno. They may be called from any number of threads at once,
  * sluice_send() and sluice_stats() also from the callbacks, where sluice_send() never waits.
  * C and C++. Link with -lsluice -lprotobuf-nanopb -lssl -lcrypto -lpthread.
@@ -350,10 +355,12 @@ const char *sluice_reason_name(uint32_t reason);
  * reason. */
 int sluice_reason_is_transient(uint32_t reason);
 
-/* Ends the thread. Requests without a receipt get their callback with -ECANCELED, and callers that
- * wait return it. If a callback is running, this waits for it. A connected subscription with a name
- * sends its last acknowledgement, and waits up to a second for the node to get it. If the
- * acknowledgement may be lost, on_state gets a warning. Safe on NULL. */
+/* Ends the thread. A client that sends first waits up to 5 seconds for its receipts, unless
+ * sluice_flush() has timed out since the last batch. Requests without a receipt then get their
+ * callback with -ECANCELED, and the number of their events is printed to stderr. Callers that
+ * wait return -ECANCELED. If a callback is running, this waits for it. A connected subscription
+ * with a name sends its last acknowledgement, and waits up to a second for the node to get it. If
+ * the acknowledgement may be lost, on_state gets a warning. Safe on NULL. */
 void sluice_close(struct sluice_client *c);
 
 #ifdef __cplusplus

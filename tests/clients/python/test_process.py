@@ -184,7 +184,7 @@ def test_sigterm_prints_the_events_without_a_receipt(script: Script) -> None:
     script.node.cli("cluster", "pause")
     try:
         said = script.run("""
-            sluice._producer.SIGTERM_S = 0.2
+            sluice._producer.SIGNAL_S = 0.2
             feed()
             os.kill(os.getpid(), signal.SIGTERM)
             own().flush()
@@ -213,7 +213,7 @@ def test_sigterm_for_a_new_child_spares_the_parent(script: Script) -> None:
             child.join()
             assert child.exitcode == -signal.SIGTERM
         own().close()
-        assert sluice._sigterm.handler() is None
+        assert not any(map(sluice._signals.handler, (signal.SIGTERM, signal.SIGHUP)))
     """)
     assert script.ids() == numbers(100) and not said
 

@@ -192,6 +192,22 @@ test('a process without close waits for its receipts, and exits with 1 after an 
   await Promise.all([assert.rejects(run('process.exit(0)'), { code: 1, stderr: /1 event got no/ }), node.accept()]);
 });
 
+test('a signal waits for the receipts only if the program leaves it to the default action', async (t) => {
+  const node = await fakeNode(t);
+  const run = (listener) => promisify(execFile)(process.execPath, ['-e', `
+    require(process.argv[1]).Producer.connect({ addresses: '${node.address}' }).then(async (producer) => {
+      process.on('SIGINT', function listener() { ${listener} });
+      await new Promise(setImmediate);
+      producer.send(${JSON.stringify(trade('a'))}).then(() => console.log('stored'));
+      process.kill(process.pid, 'SIGINT');
+    })`, load.resolve('./index.js')]);
+  const answer = async () => (await (await node.accept()).batch()).answer();
+  const [own] = await Promise.all([run("console.log('own', process.listenerCount('SIGINT'))"), answer()]);
+  assert.equal(own.stdout, 'own 1\nstored\n');
+  const handBack = "process.off('SIGINT', listener); process.kill(process.pid, 'SIGINT')";
+  await Promise.all([assert.rejects(run(handBack), { signal: 'SIGINT', stdout: 'stored\n', stderr: '' }), answer()]);
+});
+
 test('datagrams are small and numbered, and end with a heartbeat', async (t) => {
   const socket = createSocket('udp4').bind(0, '127.0.0.1');
   t.after(() => socket.close());

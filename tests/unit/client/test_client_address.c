@@ -101,7 +101,7 @@ static void accepted_at(struct server *s, struct sluice_client *c)
     server_receipt(s, server_read_batch(s, &f), 2);
     assert_int_equal(sluice_flush(c, -1), 0);
     assert_int_equal(reports.result[1].status, 0);
-    sluice_close(c);
+    client_give_up(c);
 }
 
 static void a_server_that_refuses_us_is_left_for_the_next_of_its_name(void **state)
@@ -138,7 +138,7 @@ static void when_all_of_a_name_refuse_us_the_client_ends(void **state)
     refuse_at(&second, sluice_v1_ErrorCode_ERROR_UNAUTHENTICATED);
     assert_int_equal(sluice_flush(c, -1), 0);
     assert_int_equal(reports.result[1].status, -EACCES);
-    sluice_close(c);
+    client_give_up(c);
 }
 
 /* Nobody listens at the first one. */
@@ -153,7 +153,7 @@ static void one_that_refuses_is_enough_when_no_other_answers(void **state)
     refuse_at(&second, sluice_v1_ErrorCode_ERROR_UNAUTHENTICATED);
     assert_int_equal(sluice_flush(c, -1), 0);
     assert_int_equal(reports.result[1].status, -EACCES);
-    sluice_close(c);
+    client_give_up(c);
 }
 
 static void a_name_is_looked_up_again_for_each_connection(void **state)
@@ -176,7 +176,7 @@ static void a_resolver_that_hangs_does_not_keep_a_client_from_closing(void **sta
     struct sluice_client *c = open_by_name();
 
     sem_wait(&hangs);
-    sluice_close(c);
+    client_give_up(c);
     assert_int_equal(reports.result[1].status, -ECANCELED);
     sem_post(&go_on);
     sem_wait(&hangs);
@@ -211,7 +211,7 @@ static void a_dead_address_is_left_early_and_keeps_its_full_turn(void **state)
     refuse_at(&second, sluice_v1_ErrorCode_ERROR_STOPPING);
     server_accept(&second);
     assert_true(sluice_has_untried(c));
-    sluice_close(c);
+    client_give_up(c);
     close(queued);
 }
 

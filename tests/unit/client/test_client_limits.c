@@ -31,7 +31,7 @@ static void fails_for_good(sluice_v1_ErrorCode code, int status)
     assert_int_equal(reports.result[1].outcomes, 0);
     assert_int_equal(batch_send(c, 3, 1, -1, NULL), status);
     assert_int_equal(sluice_failed(c), status);
-    sluice_close(c);
+    client_give_up(c);
     assert_int_equal(reports.n, 2);
 }
 
@@ -61,7 +61,7 @@ static void a_batch_that_is_refused_whole_is_told_event_by_event(void **state)
     server_write(&server, buf, frame_put_receipt(buf, sizeof(buf), &r));
     assert_int_equal(sluice_flush(c, -1), 0);
     sluice_stats(c, &stats);
-    sluice_close(c);
+    client_give_up(c);
     assert_int_equal(reports.result[1].status, 0);
     assert_int_equal(reports.result[1].outcomes, 3);
     assert_int_equal(stats.events_refused, 3);
@@ -93,7 +93,7 @@ static void what_a_server_says_commands_no_terminal(void **state)
     server_hello(&server);
     server_write(&server, buf, frame_put_error(buf, sizeof(buf), &error));
     assert_false(server_read(&server, &(struct frame){ 0 }));
-    sluice_close(c);
+    client_give_up(c);
     assert_non_null(strstr(said, "no?[2J ??J\xc3\xa9"));
 }
 
@@ -141,7 +141,7 @@ static void without_retries_transient_refusals_are_reported(void **state)
     sluice_stats(c, &stats);
     assert_int_equal(stats.in_flight, 0);
     assert_int_equal(stats.resent, 0);
-    sluice_close(c);
+    client_give_up(c);
 }
 
 static void no_more_requests_than_allowed_are_in_flight(void **state)
@@ -161,7 +161,7 @@ static void no_more_requests_than_allowed_are_in_flight(void **state)
     assert_int_equal(batch_send(c, 3, 1, -1, NULL), 0); /* waits for the receipt */
     assert_int_equal(batch_send(c, 4, 1, 0, NULL), -EAGAIN);
     assert_int_equal(sluice_flush(c, 0), -ETIMEDOUT);
-    sluice_close(c);
+    client_give_up(c);
 }
 
 static void no_more_bytes_than_allowed_are_in_flight(void **state)
@@ -181,7 +181,7 @@ static void no_more_bytes_than_allowed_are_in_flight(void **state)
     size_t bytes = 110;
 
     assert_int_equal(sluice_send(c, &event, &bytes, 1, NULL, -1, NULL), -EMSGSIZE);
-    sluice_close(c);
+    client_give_up(c);
     for (unsigned i = 0; i < taken; i++) {
         assert_int_equal(reports.result[i].reports, 1);
         assert_int_equal(reports.result[i].status, -ECANCELED);
@@ -211,7 +211,7 @@ static void what_the_server_says_it_takes_is_respected(void **state)
     server_receipt(&server, server_read_batch(&server, &f), 1);
     assert_int_equal(sluice_flush(c, -1), 0);
     assert_int_equal(batch_send(c, 5, 4, -1, NULL), -EMSGSIZE);
-    sluice_close(c);
+    client_give_up(c);
 }
 
 static int send_raw(struct sluice_client *c, const char *data, size_t bytes)
@@ -236,11 +236,11 @@ static void events_that_nobody_could_take_are_refused_at_once(void **state)
     assert_int_equal(send_raw(c, "\x08\x01\x12\x01s\x1a\x01i\x0f", 9), -EINVAL);
     assert_int_equal(send_raw(c, "", 0), -EINVAL);
     assert_int_equal(sluice_send(c, NULL, NULL, 0, NULL, 0, NULL), -EINVAL);
-    sluice_close(c);
+    client_give_up(c);
     o.allow_missing_ids = 1;
     c = client_open(&o);
     assert_int_equal(send_raw(c, "\x08\x01\x12\x01s", 5), 0);
-    sluice_close(c);
+    client_give_up(c);
 }
 
 static void closing_tells_what_has_no_receipt(void **state)
@@ -254,7 +254,7 @@ static void closing_tells_what_has_no_receipt(void **state)
     server_receipt(&server, server_read_batch(&server, &f), 1);
     server_read_batch(&server, &f);
     reports_wait(1);
-    sluice_close(c);
+    client_give_up(c);
     assert_int_equal(reports.n, 3);
     assert_int_equal(reports.result[0].status, 0);
     assert_int_equal(reports.result[1].status, -ECANCELED);
@@ -311,7 +311,7 @@ static void a_caller_that_waits_gets_the_room_of_an_answered_request(void **stat
     server_read_batch(&server, &f);
     pthread_join(thread, NULL);
     assert_int_equal(s.rc, 0);
-    sluice_close(s.client);
+    client_give_up(s.client);
     assert_int_equal(reports.result[2].status, -ECANCELED);
 }
 
@@ -321,7 +321,7 @@ static void closing_wakes_a_caller_that_waits_for_room(void **state)
     pthread_t thread;
 
     sender_start(&s, &thread);
-    sluice_close(s.client);
+    client_give_up(s.client);
     pthread_join(thread, NULL);
     assert_int_equal(s.rc, -ECANCELED);
     assert_int_equal(reports.n, 1);
@@ -342,7 +342,7 @@ static void a_callback_may_send_but_does_not_wait(void **state)
     server_receipt(&server, server_read_batch(&server, &f), 1);
     server_receipt(&server, server_read_batch(&server, &f), 1);
     reports_wait(2);
-    sluice_close(c);
+    client_give_up(c);
     assert_true(reports.sent_from_callback);
     assert_int_equal(reports.result[1000].status, 0);
 }
@@ -365,7 +365,7 @@ static void addresses_are_tried_in_turn(void **state)
     server_welcome(&server);
     server_receipt(&server, server_read_batch(&server, &f), 1);
     reports_wait(1);
-    sluice_close(c);
+    client_give_up(c);
     server_end(&other);
 }
 
@@ -433,7 +433,7 @@ static void an_address_that_is_silent_leaves_time_for_the_next(void **state)
     server_welcome(&server);
     server_receipt(&server, server_read_batch(&server, &f), 1);
     reports_wait(1);
-    sluice_close(c);
+    client_give_up(c);
     for (int i = 0; i < 4; i++)
         close(waits[i]);
     close(full);
@@ -502,7 +502,7 @@ static void nothing_is_lost_or_told_twice_over_many_breaks(void **state)
         reports_wait(answered);
     }
     assert_int_equal(sluice_flush(c, -1), 0);
-    sluice_close(c);
+    client_give_up(c);
     assert_int_equal(reports.n, BATCHES);
     for (unsigned i = 0; i < BATCHES; i++) {
         assert_int_equal(reports.result[i].reports, 1);

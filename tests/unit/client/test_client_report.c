@@ -87,7 +87,7 @@ static void a_node_that_commits_no_report_is_pinged_and_left(void **state)
         answer(0, sluice_v1_FeedAnswer_Result_AGAIN);
     assert_int_equal(
         poll(&(struct pollfd){ server.listen_fd, POLLIN, 0 }, 1, 1000 * PATIENCE_S / 2), 1);
-    sluice_close(c);
+    client_give_up(c);
 }
 
 static void reports_fit_their_node_and_get_their_own_answers(void **state)
@@ -127,7 +127,7 @@ static void reports_fit_their_node_and_get_their_own_answers(void **state)
     expect_status(-EAGAIN);
     server_welcome(&server);
     assert_int_equal(sluice_feed_report(c, &report, -1, NULL), -EOPNOTSUPP);
-    sluice_close(c);
+    client_give_up(c);
 }
 
 int main(void)

@@ -51,7 +51,7 @@ static void what_cannot_be_taken_now_is_sent_again(void **state)
     assert_int_equal(stats.connects, 1);
     assert_int_equal(stats.events_refused, 0);
     assert_int_equal(stats.events_accepted, 2);
-    sluice_close(c);
+    client_give_up(c);
 }
 
 /* Programs that know what to do about a full disk are told at once, unless they ask for this. */
@@ -76,7 +76,7 @@ static void a_full_disk_is_told_at_once_or_waited_for(void **state)
         reports_wait(i);
         assert_int_equal(reports.result[i].outcome[1].reason,
                          i == 2 ? 0 : sluice_v1_Reason_DISK_FULL);
-        sluice_close(c);
+        client_give_up(c);
     }
 }
 
@@ -133,7 +133,7 @@ static void what_was_decided_stays_decided(void **state)
     assert_int_equal(stats.events_accepted, 2);
     assert_int_equal(stats.events_duplicate, 0);
     assert_int_equal(stats.events_refused, 1);
-    sluice_close(c);
+    client_give_up(c);
 }
 
 /* Late is refused as a whole, and the second sending finds it there. */
@@ -173,7 +173,7 @@ static void what_is_not_durable_in_both_regions_in_time_comes_again(void **state
     assert_int_equal(reports.result[1].attempts, 3);
     assert_int_equal(reports.result[1].durability, SLUICE_REGION);
     assert_int_equal(reports.result[1].outcome[1].index, 50);
-    sluice_close(c);
+    client_give_up(c);
 }
 
 /* Three events: one is in the log, one was there before, one is refused for itself. */
@@ -218,7 +218,7 @@ static void what_is_stored_is_told_from_what_is_refused(void **state)
     assert_int_equal(got->outcome[1].slot, 1);
     assert_int_equal(got->outcome[2].reason, sluice_v1_Reason_TIMESTAMP_PAST);
     assert_int_equal(got->outcome[2].index, 0);
-    sluice_close(c);
+    client_give_up(c);
 }
 
 /* One event is durable in one region alone, the other, later, in both: all of it in one. */
@@ -262,7 +262,7 @@ static void of_a_batch_the_least_durability_is_told(void **state)
         assert_int_equal(sluice_flush(c, -1), 0);
         assert_int_equal(reports.result[i + 1].durability, cases[i].told);
     }
-    sluice_close(c);
+    client_give_up(c);
 }
 
 /* Refuses the first batch of two, lets that time pass, and reads the batch again. */
@@ -292,7 +292,7 @@ static void after_the_deadline_the_refusal_is_told(void **state)
     assert_int_equal(reports.result[1].reports, 1);
     assert_int_equal(reports.result[1].attempts, 3);
     assert_int_equal(reports.result[1].outcome[0].reason, sluice_v1_Reason_OVERLOADED);
-    sluice_close(c);
+    client_give_up(c);
 }
 
 static void retries_can_go_on_forever(void **state)
@@ -311,7 +311,7 @@ static void retries_can_go_on_forever(void **state)
     server_receipt(&server, 1, 2);
     reports_wait(1);
     assert_int_equal(reports.result[1].outcome[0].reason, 0);
-    sluice_close(c);
+    client_give_up(c);
 }
 
 /* For a program that is to end, and wants to know where things stand. */
@@ -337,7 +337,7 @@ static void retries_can_be_given_up(void **state)
     assert_int_equal(sluice_flush(c, -1), 0);
     assert_int_equal(reports.result[1].outcome[0].reason, sluice_v1_Reason_OVERLOADED);
     assert_int_equal(sluice_silence_ms(c), 0);
-    sluice_close(c);
+    client_give_up(c);
 }
 
 /* Such an event could not be recognised when it comes again. */
@@ -361,7 +361,7 @@ static void a_batch_with_an_assigned_id_is_not_sent_again(void **state)
     assert_int_equal(reports.result[1].attempts, 1);
     assert_memory_equal(reports.result[1].id, "abcd", 4);
     assert_int_equal(reports.result[1].outcome[1].reason, sluice_v1_Reason_OVERLOADED);
-    sluice_close(c);
+    client_give_up(c);
 }
 
 /* Nor could one without an id, of a batch that may be in the log though it is refused. */
@@ -385,7 +385,7 @@ static void a_batch_without_ids_that_may_be_taken_is_not_sent_again(void **state
     assert_int_equal(sluice_flush(c, 5000), 0);
     assert_int_equal(reports.result[1].attempts, 2);
     assert_int_equal(reports.result[1].outcome[0].reason, sluice_v1_Reason_REGION_UNREACHABLE);
-    sluice_close(c);
+    client_give_up(c);
 }
 
 static void a_client_that_waits_forever_assigns_missing_ids(void **state)
@@ -414,7 +414,7 @@ static void a_client_that_waits_forever_assigns_missing_ids(void **state)
     assert_int_equal(got->outcome[1].id_bytes, 0);
     assert_int_equal(got->outcome[0].id_bytes, sizeof got->id);
     assert_non_null(memmem(sent, f.frame_bytes, got->id, sizeof got->id));
-    sluice_close(c);
+    client_give_up(c);
 }
 
 static void a_feed_that_lifts_its_limit_leaves_ids_to_the_server(void **state)
@@ -434,7 +434,7 @@ static void a_feed_that_lifts_its_limit_leaves_ids_to_the_server(void **state)
     server_receipt(&server, server_read_batch(&server, &f), 1);
     assert_int_equal(sluice_flush(c, -1), 0);
     assert_int_equal(reports.result[1].outcome[0].id_bytes, 0);
-    sluice_close(c);
+    client_give_up(c);
 }
 
 /* The first answer was lost with its region: all of the batch has another place now. */
@@ -462,7 +462,7 @@ static void after_a_failover_the_last_place_is_told(void **state)
         assert_int_equal(got->outcome[i].index, 90);
         assert_int_equal(got->outcome[i].slot, i);
     }
-    sluice_close(c);
+    client_give_up(c);
 }
 
 /* What waits does not keep others from being sent, and takes its place in flight. */
@@ -492,7 +492,7 @@ static void others_go_on_while_one_waits(void **state)
     server_receipt(&server, first, 2);
     assert_int_equal(sluice_flush(c, -1), 0);
     assert_int_equal(reports.result[1].attempts, 49);
-    sluice_close(c);
+    client_give_up(c);
 }
 
 /* A connection that breaks meanwhile changes nothing; closing tells what still waits. */
@@ -515,7 +515,7 @@ static void what_waits_outlives_a_break_and_not_a_close(void **state)
     refuse(&server, request, 2, sluice_v1_Reason_NOT_LEADER);
     server_receipt(&server, request,
                    2); /* for what this connection does not owe any more, or for it */
-    sluice_close(c);
+    client_give_up(c);
     assert_int_equal(reports.n, 1);
     assert_true(reports.result[1].status == -ECANCELED || reports.result[1].status == 0);
 }
@@ -561,7 +561,7 @@ static void what_a_server_has_is_answered_before_it_is_left(void **state)
     assert_int_equal(sluice_flush(c, -1), 0);
     assert_int_equal(reports.result[2].attempts, 1);
     assert_int_equal(reports.result[2].outcome[0].reason, 0);
-    sluice_close(c);
+    client_give_up(c);
     server_end(&other);
 }
 
@@ -584,7 +584,7 @@ static void is_left_for_the_next(uint32_t reason)
     assert_int_equal(sluice_flush(c, -1), 0);
     assert_int_equal(reports.result[1].reports, 1);
     assert_int_equal(reports.result[1].outcome[0].reason, 0);
-    sluice_close(c);
+    client_give_up(c);
     server_end(&other);
 }
 

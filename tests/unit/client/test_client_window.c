@@ -53,7 +53,7 @@ static void the_window_grows_with_receipts_and_shrinks_without_them(void **state
     }
     time_pass(c, 500);
     assert_int_equal(fill(c), 64);
-    sluice_close(c);
+    client_give_up(c);
 }
 
 static void an_explicit_limit_is_fixed(void **state)
@@ -65,7 +65,7 @@ static void an_explicit_limit_is_fixed(void **state)
 
     assert_int_equal(answer(c, fill(c)), 100);
     assert_int_equal(fill(c), 100);
-    sluice_close(c);
+    client_give_up(c);
 }
 
 static void the_window_grows_up_to_the_limit_of_bytes(void **state)
@@ -77,7 +77,7 @@ static void the_window_grows_up_to_the_limit_of_bytes(void **state)
 
     answer(c, fill(c));
     assert_in_range(fill(c), 65, 4000 / 20); /* an event and its frame are over 20 bytes */
-    sluice_close(c);
+    client_give_up(c);
 }
 
 static void the_window_does_not_grow_for_events_without_ids(void **state)
@@ -95,7 +95,7 @@ static void the_window_does_not_grow_for_events_without_ids(void **state)
     while (sluice_send(c, &event, &bytes, 1, NULL, 0, NULL) == 0)
         n++;
     assert_int_equal(n, 64);
-    sluice_close(c);
+    client_give_up(c);
 }
 
 static void a_full_window_outlasts_a_reconnect_and_an_overload(void **state)
@@ -129,7 +129,7 @@ static void a_full_window_outlasts_a_reconnect_and_an_overload(void **state)
     sluice_stats(c, &stats);
     assert_int_equal(stats.events_accepted, before + n);
     assert_int_equal(reports.n, before + n);
-    sluice_close(c);
+    client_give_up(c);
 }
 
 static void waiting_requests_come_out_in_the_order_of_their_times(void **state)

@@ -33,6 +33,7 @@ int main()
             std::fprintf(stderr, "sluice_send failed\n");
             return 1;
         }
+    sluice_flush(client, 0); // so the close does not wait for a server
     sluice_close(client);
     if (canceled != 3 || std::strcmp(sluice_reason_name(100), "DUPLICATE") != 0) {
         std::fprintf(stderr, "%d of 3 batches came back\n", canceled);

@@ -180,7 +180,7 @@ static int bench_connect(struct bench *b)
         options.on_receipt = on_receipt;
         options.on_state = on_state;
         options.arg = c;
-        rc = sluice_open(&c->client, &options);
+        rc = sluice_open_for_format(&c->client, &options, NULL);
         if (rc < 0)
             return cli_usage("%s: %s", c->sentence[0] ? c->sentence : b->address, strerror(-rc));
     }

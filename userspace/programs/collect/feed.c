@@ -9,6 +9,7 @@
 #include "base/format_rest.h"
 #include "base/text_fault.h"
 #include "base/utf8.h"
+#include "client/format.h"
 #include "import/mapping/mapping_set.h"
 
 #define BATCH_BYTES     (32u << 10)
@@ -84,7 +85,7 @@ static bool names_renew(struct feed *f)
     sluice_close(f->names);
     f->names = NULL;
     f->names_ns = clock_monotonic_ns();
-    return sluice_open(&f->names, &o) == 0;
+    return sluice_open_for_format(&f->names, &o, NULL) == 0;
 }
 
 static int type_of(void *feed, const char *name)

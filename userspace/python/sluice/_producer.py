@@ -31,13 +31,13 @@ from ._rows import Rules, chunk_of, encode_event
 from ._send import Batch, Sender, span
 from ._send_async import TURN_ROWS, WINDOW_BYTES
 from ._shapes import Parts
-from ._sigterm import Watch
+from ._signals import Watches
 
 Given = Event | Mapping[str, Any] | bytes
-SIGTERM_S = 5.0  # below the 10 seconds after which Docker sends SIGKILL
+SIGNAL_S = 5.0  # below the 10 seconds after which Docker sends SIGKILL
 EXIT_THREAD = "sluice-exit"
 unclosed: set["Producer"] = set()
-killer = 0  # the thread that waits for the receipts after SIGTERM, and then kills the process
+killer = 0  # the thread that waits for the receipts after a signal, and then kills the process
 exit_watched_in = 0  # the process that has a thread in close_after_threads()
 
 
@@ -417,17 +417,17 @@ def show_beneath(report: BaseException, replaced: BaseException) -> None:
 # --- the end of the process ------------------------------------------------------------------------------------------
 
 def remember(producer: Producer) -> None:
-    with sigterm.lock:
-        sigterm.start()
+    with signals.lock:
+        signals.start()
         unclosed.add(producer)
     watch_child_exit()
 
 
 def forget(producer: Producer) -> None:
-    with sigterm.lock:
+    with signals.lock:
         unclosed.discard(producer)
         if not unclosed and not killer:
-            sigterm.stop()
+            signals.stop()
 
 
 def settle_all(seconds: float, closes: bool, occasion: str = "a producer was not closed, and has failed") -> None:
@@ -465,13 +465,13 @@ class AfterAtexit:
 
 
 @contextlib.contextmanager
-def settled_for_sigterm() -> Iterator[None]:
+def settled_for_signal(name: str) -> Iterator[None]:
     """The program runs on meanwhile, but its calls of producers wait, so they take no event and hide no failure."""
     global killer
     killer = threading.get_ident()
     try:
         with contextlib.suppress(Exception):  # nothing may keep the process alive
-            settle_all(SIGTERM_S, closes=False, occasion="SIGTERM ends the process, and a producer has failed")
+            settle_all(SIGNAL_S, closes=False, occasion=f"{name} ends the process, and a producer has failed")
         yield
     finally:
         killer = 0
@@ -494,7 +494,7 @@ def watch_child_exit() -> None:
     That of ThreadPoolExecutor does fail in a child that one of its threads has forked, so a flush runs before it.
     """
     global exit_watched_in
-    with sigterm.lock:
+    with signals.lock:
         if exit_watched_in != os.getpid() and skips_atexit():
             threading.Thread(target=close_after_threads, name=EXIT_THREAD, daemon=False).start()
             exit_watched_in = os.getpid()
@@ -535,4 +535,4 @@ def disown_all() -> None:
 atexit.register(AfterAtexit())
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=disown_all)
-sigterm = Watch(settled_for_sigterm)
+signals = Watches(settled_for_signal)

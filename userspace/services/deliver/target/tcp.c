@@ -10,7 +10,7 @@
 #include <pthread.h>
 #include <string.h>
 
-#include "client/sluice.h"
+#include "client/format.h"
 #include "deliver/target/outgoing.h"
 #include "proto/wire.pb.h"
 
@@ -93,7 +93,7 @@ static int client_open(struct target *t, struct target_outcome *ret)
     c->frame_bytes = FRAME_BYTES;
     c->why[0] = '\0';
     pthread_mutex_init(&c->mutex, NULL);
-    e = sluice_open(&c->client, &options);
+    e = sluice_open_for_format(&c->client, &options, NULL);
     if (e == 0)
         return 0;
     pthread_mutex_destroy(&c->mutex);

@@ -10,7 +10,7 @@ import {
 } from '../options.js';
 import { pb } from '../protobuf.js';
 import { Clock, onAbort, throwIfAborted, TICK_MS } from '../wait.js';
-import { checkAtExit } from './exit.js';
+import { watchExit } from './exit.js';
 import { Link } from './link.js';
 import { Outbox } from './outbox.js';
 import type { SendSettings } from './session.js';
@@ -47,7 +47,7 @@ export class Producer implements AsyncDisposable {
   readonly #slabs = new SlabWriter();
   readonly #clock = new Clock(() => this.#tick());
   readonly #outbox = new Outbox((isBusy) => this.#clock.keepProcessAlive(isBusy));
-  readonly #forgetExitCheck = checkAtExit(() => this.#describeLoss());
+  readonly #forgetExit = watchExit({ isBusy: () => this.pending > 0, describeLoss: () => this.#describeLoss() });
   #warned = { atMs: -Infinity, failures: 0 };
   #closing: Promise<void> | undefined;
 
@@ -143,7 +143,7 @@ export class Producer implements AsyncDisposable {
   #release(): void {
     this.#link.close();
     this.#clock.stop();
-    this.#forgetExitCheck();
+    this.#forgetExit();
   }
 
   #tick(): void {

@@ -15,7 +15,7 @@ import { parseAddress } from '../net/address.js';
 import { checkOptions, FUNCTION, integer, NAME, type Rules, TEXT, type Warn, warnerOf } from '../options.js';
 import { pb } from '../protobuf.js';
 import { Condition } from '../wait.js';
-import { checkAtExit } from './exit.js';
+import { watchExit } from './exit.js';
 
 /** The options of `UdpSender.connect`. UDP has no TLS, so it takes no profile. */
 export interface UdpOptions {
@@ -31,7 +31,7 @@ export interface UdpOptions {
 
 const RULES: Rules<UdpOptions> = { address: TEXT, name: NAME, datagramBytes: integer(256, 65507), onWarning: FUNCTION };
 const NO_TYPE_NAMES: TypeNames = new Map();
-const BATCH_OVERHEAD_BYTES = 12; // the sequence number, and the tag and length of the name
+const BATCH_OVERHEAD_BYTES = 14; // the sequence number, its mark, and the tag and length of the name
 const BATCH_EVENTS_MAX = 1024;
 const QUEUED_BYTES_MAX = 16 * 1024 * 1024;
 const HEARTBEAT_MS = 1000;
@@ -62,7 +62,11 @@ export class UdpSender implements AsyncDisposable {
   readonly #roomBytes: number;
   readonly #slabs = new SlabWriter();
   readonly #progress = new Condition();
-  readonly #forgetExitCheck = checkAtExit(() => this.#describeLoss());
+  readonly #forgetExit = watchExit({
+    isBusy: () => this.#finished < this.#started || this.#events.length > 0,
+    describeLoss: () => this.#describeLoss(),
+    onSignal: () => this.#closing || this.#sendRest(),
+  });
   /** An empty batch after the last events lets the cluster notice that their datagram was lost. */
   readonly #heartbeat = setInterval(() => this.#sendHeartbeat(), HEARTBEAT_MS).unref();
   #socket: Socket;
@@ -74,8 +78,11 @@ export class UdpSender implements AsyncDisposable {
   #events: Uint8Array[] = [];
   #bytes = 0;
   #immediate: NodeJS.Immediate | undefined;
-  /** The number of the last datagram, and how many datagrams the socket has finished. */
+  /** The number of the last datagram. All heartbeats of a pause have the same one, so a lost one leaves no gap. */
   #seq = 0;
+  #isIdle = false;
+  /** How many datagrams the socket was given, and has finished. */
+  #started = 0;
   #finished = 0;
   #queuedBytes = 0;
   #error: UnavailableError | undefined;
@@ -122,7 +129,7 @@ export class UdpSender implements AsyncDisposable {
   /** Waits until the kernel has all earlier events. Throws if the network has reported an error since the last call. */
   async flush(): Promise<void> {
     if (this.#events.length > 0) this.#sendDatagram();
-    const last = this.#seq;
+    const last = this.#started;
     while (this.#finished < last) await this.#progress.wait();
     const error = this.#error;
     this.#error = undefined;
@@ -133,10 +140,9 @@ export class UdpSender implements AsyncDisposable {
   close(): Promise<void> {
     if (this.#closing) return this.#closing.catch(() => {});
     clearInterval(this.#heartbeat);
-    if (this.#events.length > 0) this.#sendDatagram();
-    if (this.#seq > 0) this.#sendDatagram(); // the last heartbeat
+    this.#sendRest();
     this.#closing = this.flush().finally(() => {
-      this.#forgetExitCheck();
+      this.#forgetExit();
       this.#socket.close();
     });
     return this.#closing;
@@ -145,6 +151,11 @@ export class UdpSender implements AsyncDisposable {
   /** Closes the sender at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  #sendRest(): void {
+    if (this.#events.length > 0) this.#sendDatagram();
+    if (this.#seq > 0) this.#sendDatagram(); // the last heartbeat
   }
 
   #sendHeartbeat(): void {
@@ -173,7 +184,11 @@ export class UdpSender implements AsyncDisposable {
   }
 
   #sendDatagram(): void {
-    const datagram = pb.EventBatch.encode({ events: this.#events, producer: this.#name, seq: ++this.#seq }).finish();
+    if (this.#events.length > 0 || !this.#isIdle) this.#seq++;
+    this.#isIdle = this.#events.length === 0;
+    this.#started++;
+    const batch = { events: this.#events, producer: this.#name, seq: this.#seq, consecutive: true };
+    const datagram = pb.EventBatch.encode(batch).finish();
     clearImmediate(this.#immediate);
     this.#immediate = undefined;
     this.#events = [];

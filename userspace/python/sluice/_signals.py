@@ -1,8 +1,8 @@
-"""Lets a thread finish some work before SIGTERM kills the process. A program's own handler is never replaced.
+"""Lets a thread finish some work before a signal kills the process. A program's own handler is never replaced.
 
 A handler from signal.signal() would not do. Only the main thread can install and run one, so a main thread that waits
-in a C library would make the process ignore SIGTERM. The module faulthandler has a handler in C, which writes to a
-file. Here that file is a pipe, and its reader does the work, restores the default action, and sends the signal again.
+in a C library would make the process ignore the signal. The module faulthandler has a handler in C, which writes to
+a file. Here that file is a pipe, and its reader does the work, restores the default action, and sends the signal again.
 """
 import contextlib
 import faulthandler
@@ -12,7 +12,8 @@ import signal
 import threading
 from collections.abc import Callable
 
-Work = Callable[[], contextlib.AbstractContextManager[None]]  # the process is killed within this context
+Work = Callable[[str], contextlib.AbstractContextManager[None]]  # gets the signal's name; the process dies inside
+SIGNALS = [getattr(signal, name) for name in ("SIGTERM", "SIGINT", "SIGHUP") if hasattr(signal, name)]
 
 
 @functools.cache
@@ -25,17 +26,16 @@ def handler_getter() -> Callable[[int], int | None] | None:
         return None
 
 
-def handler() -> int | None:
+def handler(number: int) -> int | None:
     getter = handler_getter()
-    return getter(signal.SIGTERM) if getter else None
+    return getter(number) if getter else None
 
 
 class Watch:
-    """Any thread may call start() and stop()."""
+    """Watches one signal."""
 
-    def __init__(self, work: Work) -> None:
-        self.work = work
-        self.lock = threading.RLock()
+    def __init__(self, number: signal.Signals, watches: "Watches") -> None:
+        self.number, self.watches, self.lock = number, watches, watches.lock
         self.pipe: tuple[int, int] | None = None
         self.own_handler: int | None = None
         self.has_blocked = False  # the signal, during a fork
@@ -43,11 +43,11 @@ class Watch:
             os.register_at_fork(before=self.before_fork, after_in_parent=self.after_fork, after_in_child=self.in_child)
 
     def start(self) -> None:
-        """Does nothing unless SIGTERM would kill the process. The kernel spares a container's first process."""
+        """Does nothing unless the signal would kill the process. The kernel spares a container's first process."""
         if not (hasattr(faulthandler, "register") and handler_getter()) or os.getpid() == 1:
             return
         with self.lock:
-            if handler() is not None:
+            if handler(self.number) is not None:
                 return
             if not self.pipe:
                 self.pipe = os.pipe()
@@ -58,41 +58,64 @@ class Watch:
                     os.close(self.pipe[0])
                     self.stop()
                     raise
-            faulthandler.unregister(signal.SIGTERM)  # it may not know that the program has removed its handler
-            faulthandler.register(signal.SIGTERM, self.pipe[1], all_threads=False)
-            self.own_handler = handler()
+            faulthandler.unregister(self.number)  # it may not know that the program has removed its handler
+            faulthandler.register(self.number, self.pipe[1], all_threads=False)
+            self.own_handler = handler(self.number)
 
     def stop(self) -> None:
         with self.lock:
             pipe, self.pipe = self.pipe, None
             if pipe:
-                if handler() == self.own_handler:
-                    faulthandler.unregister(signal.SIGTERM)
+                if handler(self.number) == self.own_handler:
+                    faulthandler.unregister(self.number)
                 os.close(pipe[1])
 
     def serve(self, reader: int) -> None:
         """Ends when the pipe is closed. A later handler that passes the signal on to this one decides by itself."""
         while os.read(reader, 1 << 16):
-            if handler() in (None, self.own_handler):
-                with self.work(), self.lock:
+            if handler(self.number) in (None, self.own_handler):
+                with self.watches.turn, self.watches.work(self.number.name), self.lock:
                     self.stop()
-                    os.kill(os.getpid(), signal.SIGTERM)
+                    os.kill(os.getpid(), self.number)
         os.close(reader)
 
     def before_fork(self) -> None:
         """Blocks the signal, because a child that gets it too early would write to its parent's pipe."""
         self.lock.acquire()
         if self.pipe:
-            self.has_blocked = signal.SIGTERM not in signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+            self.has_blocked = self.number not in signal.pthread_sigmask(signal.SIG_BLOCK, [self.number])
 
     def after_fork(self) -> None:
         has_blocked, self.has_blocked = self.has_blocked, False
         self.lock.release()
         if has_blocked:
-            signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGTERM])
+            signal.pthread_sigmask(signal.SIG_UNBLOCK, [self.number])
 
     def in_child(self) -> None:
         if self.pipe:
             os.close(self.pipe[0])
         self.stop()
         self.after_fork()
+
+
+class Watches:
+    """Watches all SIGNALS. Any thread may call start() and stop()."""
+
+    def __init__(self, work: Work) -> None:
+        self.work = work
+        self.lock = threading.RLock()
+        self.new_turn()
+        self.all = [Watch(number, self) for number in SIGNALS]
+        if hasattr(os, "register_at_fork"):
+            os.register_at_fork(after_in_child=self.new_turn)
+
+    def new_turn(self) -> None:
+        self.turn = threading.Lock()  # a second signal waits for the work of the first
+
+    def start(self) -> None:
+        for watch in self.all:
+            watch.start()
+
+    def stop(self) -> None:
+        for watch in self.all:
+            watch.stop()
