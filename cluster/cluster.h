@@ -30,7 +30,7 @@
 #define CLUSTER_ELECTION_MS   300u
 #define CLUSTER_TRAILING      65536u /* costs no memory */
 #define CLUSTER_FORWARD_MS    5000u  /* until a block without a leader's word is refused */
-#define CLUSTER_SETTINGS_MAX  2046u  /* in a checkpoint */
+#define CLUSTER_SETTINGS_MAX  2047u  /* in a checkpoint */
 #define CLUSTER_POSITIONS_MAX 1000u  /* in a checkpoint, and of named subscriptions in all */
 #define CLUSTER_LOOKUPS_MAX   32u    /* blocks that the app may have at once: cluster_app.admit */
 
@@ -607,6 +607,8 @@ int cluster_found(struct cluster *c, const sluice_v1_Member *member, unsigned me
  * (cluster/wire/peer_frame.h)? From PEER_VERSION_FINISH on, all members read them then. Cheap; any
  * thread. */
 bool cluster_writes(const struct cluster *c, uint16_t version);
+/* Raises g->version to what a committed record shows. */
+void version_fold(sluice_v1_Genesis *g, const struct log_record *r, const void *payload);
 /* Says what keeps the cluster from writing these formats: a member that is not known to read them,
  * CLUSTER_UNFINISHED, or 0 for nothing. -ESHUTDOWN is its error. Waits for the cluster thread. */
 int cluster_lacking(struct cluster *c, uint16_t version);

@@ -292,8 +292,6 @@ void version_raise(struct cluster *c, uint32_t version);
 void version_take(struct cluster *c); /* from the state that is applied */
 /* Has a release after 0.1 written this genesis? Release 0.1 would skip its settings. */
 bool version_genesis_has_settings(const sluice_v1_Genesis *g);
-/* Raises g->version if the record says so. */
-void version_fold(sluice_v1_Genesis *g, const struct log_record *r, const void *payload);
 
 /* fold.c: takes the list of joining nodes from an entry that has one. Any thread. */
 void fold_joining(sluice_v1_Joinings *list, const struct log_record *r, const void *payload);

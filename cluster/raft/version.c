@@ -5,7 +5,7 @@
  * with an entry. The state keeps it in its copy of the genesis, so checkpoints and bases have it.
  * Release 0.3 and earlier ones named no version. Their logs show it by the entries that they have.
  *
- * Thread: the node's, except version_fold() and the functions of cluster.h.
+ * Thread: the node's, except the functions of cluster.h.
  */
 #include <assert.h>
 #include <pb_decode.h>

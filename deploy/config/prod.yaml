@@ -1,4 +1,5 @@
 name: prod
+time_zone: Europe/Amsterdam                     # for times that you type without a zone
 regions:
   amsterdam:                                    # region 1
     1: { host: ams1.example.org, zone: ams-a }  # the node's id, its name or address, and its rack or building

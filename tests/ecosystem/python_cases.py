@@ -385,18 +385,19 @@ def questions():
     assert recent.ask_price.isna().tolist() == [True, True]
     assert prices(start=at[2].value // 10 ** 6) == [12]
     assert client.bars("A&B", "1h", times="ms").to_arrow()["time"].to_pylist() == [NOW // 10 ** 6]
-    assert client.bars("A&B", "1mo", times="rfc3339").to_polars()["time"][0].endswith("-01T00:00:00.000000000Z")
+    assert client.bars("A&B", "1mo", times="rfc3339", time_zone="UTC").to_polars()["time"][0].endswith(
+        "-01T00:00:00.000000000Z")
     with raises(sluice.CutWarning, "first bar"):
         client.bars("A&B", "1h", start=at[2]).to_arrow()
     daily = dict(type="bar", time="2024-01-10T21:00:00Z", length_ns=86400 * 10 ** 9, open=1, high=1, low=1, close=1)
     client.send([daily], source="closes", symbol="CLOSE", history=True)
     with raises(sluice.DateWarning, "further east"):
-        client.bars("CLOSE", "1d", end="2024-01-11").to_arrow()
+        client.bars("CLOSE", "1d", end="2024-01-11", time_zone="America/New_York").to_arrow()
     client.send([dict(type="trade", time="2024-02-01T10:00:00Z", price=2, size=1),
                  {**daily, "time": "2024-01-31T00:00:00Z"}], source="closes", symbol="MIXED", history=True)
     with raises(sluice.BarWarning, "with_stored"):
-        client.bars("MIXED", "1d").to_arrow()
-    assert client.bars("MIXED", "1d", with_stored=True).to_pandas().close.tolist() == [1, 2]
+        client.bars("MIXED", "1d", time_zone="UTC").to_arrow()
+    assert client.bars("MIXED", "1d", with_stored=True, time_zone="UTC").to_pandas().close.tolist() == [1, 2]
     assert client.send(quoted).duplicates == 2
     bars = client.bars("A&B", pd.Timedelta("1h")).to_pandas()
     assert bars[["open", "close", "volume", "trades"]].values.tolist() == [[10, 12, 5, 2]]
@@ -404,7 +405,7 @@ def questions():
     assert bars.to_pandas()[["close", "volume"]].values.tolist() == [[10, 2], [12, 3], [12, 0]]
     assert bars.to_polars()["vwap"].to_list()[:2] == [10, 12]
     assert client.bars("A&B", "1h", price="spread").to_pandas().close.tolist() == [2]
-    assert client.latest("A&B", as_of=at[2] - pd.Timedelta(1)).to_pandas().price.dropna().tolist() == [10]
+    assert client.latest("A&B", end=at[2]).to_pandas().price.dropna().tolist() == [10]
     book = client.book("A&B", at=at[1]).to_pandas()
     assert book[["side", "level", "price", "size"]].values.tolist() == [
         ["bid", 1, 9, 1], ["bid", 2, 8, 2], ["ask", 1, 11, 3]]

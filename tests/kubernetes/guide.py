@@ -109,7 +109,7 @@ def upgrade_from_0_8() -> None:
     """a cluster from the manifests and the image of 0.8 keeps its volumes and its quorum"""
     new_desk("earlier")
     file = guide_file()
-    del file["kubernetes"]
+    del file["kubernetes"], file["time_zone"]
     save(file | {"image": file["image"].replace("0.9", "0.8")})
     run(f"PATH={releases.build(releases.COMMITS['0.8'], 'sluice')}:$PATH\n" +
         commands("Start the cluster")[0])

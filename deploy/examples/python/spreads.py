@@ -38,7 +38,7 @@ print(client.send(ticks, source="example", time_zone="America/New_York", history
 # Ask for the quotes of that day, and plot the mean spread of every five minutes.
 
 # %%
-quotes = client.query("DEMO~", type="quote", start="2024-03-04", end="2024-03-05",
+quotes = client.query("DEMO~", type="quote", start="2024-03-04", end="2024-03-05", time_zone="America/New_York",
                       columns=["time", "bid_price", "ask_price"]).to_pandas()
 quotes = quotes.set_index("time").tz_convert("America/New_York")
 spread = (100 * (quotes.ask_price - quotes.bid_price)).resample("5min").mean()

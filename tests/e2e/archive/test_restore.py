@@ -148,8 +148,8 @@ def test_bad_input():
     for args, words, code in (
             (("--at", "1"), b"had not begun", 4),
             (("--at", str(10**9)), b"no record 1000000000", 4),
-            (("--at", "1971-01-01"), b"the log begins at", 4),
-            (("--at", "2200-01-01"), b"in the future", 2),
+            (("--at", "1971-01-01T00:00Z"), b"the log begins at", 4),
+            (("--at", "2200-01-01T00:00Z"), b"in the future", 2),
             (("--at", "yesterdy"), b"--at", 2),
             (("--at", "0"), b"the first record", 2),
             (("--at", "now"), b"Without --at", 4)):

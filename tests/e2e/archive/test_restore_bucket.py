@@ -151,7 +151,7 @@ def test_points():
     end = "ends with record %d" % done["bucket"]["lastIndex"]
     refused("s3://ticks/old", end, "--at", "now", code=4)
     refused("s3://ticks/old", end, "--at", "99999", code=4)
-    refused("s3://ticks/old", "the log begins at", "--at", "2001-01-01", code=4)
+    refused("s3://ticks/old", "the log begins at", "--at", "2001-01-01T00:00Z", code=4)
     refused("s3://ticks/typo", "has no packs", code=4)
 
 

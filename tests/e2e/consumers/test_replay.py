@@ -283,7 +283,7 @@ def test_refused():
             (2, "--target is missing", []),
             (2, "knows no ftp://", ["--target", "ftp://example.invalid/"]),
             (2, "write tcp://127.0.0.1:1 for a node", ["--target", "127.0.0.1:1"]),
-            (2, "range ends .* before it begins", ["--target", "-", "--from", "10:05", "--to", "10:00"]),
+            (2, "range ends .* before it begins", ["--target", "-", "--from", "1h ago", "--to", "2h ago"]),
             (2, "is no time", ["--target", "-", "--from", "25:61"]),
             (2, "--speed takes", ["--target", "-", "--speed", "fast"]),
             (2, "--speed takes", ["--target", "-", "--speed", "-1x"]),

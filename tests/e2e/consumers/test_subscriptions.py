@@ -327,8 +327,8 @@ def test_names():
     wait_until(lambda: not position(node)["held"], "it has gone")
     expect_equal(node.json("subscription", "seek", "prices", "--to", events[1].enrichment.ingestion_id)[0]["lagEvents"],
                  8, "behind the place")
-    said = node.cli("subscription", "seek", "prices", "--to", "2099-01-01", code=2).stderr
-    expect(b"this is in the future" in said, said)
+    said = node.cli("subscription", "seek", "prices", "--to", "2099-01-01T00:00Z", code=2).stderr
+    expect(b"2099-01-01T00:00:00.000Z is in the future" in said, said)
     three, got = first_events(node, 3)
     expect_equal(got, list(range(2, 10)), "from there on")
     sends(node, 10, 1)

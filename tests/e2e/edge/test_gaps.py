@@ -178,7 +178,8 @@ def test_queries():
     p.udp(node, 1, 3)
     has(node, p, (2, 2))
     gap = listed(node)["gaps"][0]
-    for times, count in (({}, 1), ({"from": gap["to"]}, 1), ({"to": gap["from"]}, 0), ({"from": "2099-01-01"}, 0)):
+    for times, count in (({}, 1), ({"from": gap["to"]}, 1), ({"to": gap["from"]}, 0),
+                         ({"from": "2099-01-01T00:00Z"}, 0)):
         options = [word for key, value in times.items() for word in ("--" + key, value)]
         for where in ([], ["--dir", node.data]):
             done = node.cli("query", "--count", *options, *where)

@@ -55,8 +55,9 @@ def test_replay_looks_up_while_it_waits_for_the_next_event(network: Network) -> 
         with Stream(node.port) as stream:
             batch = [trade("s", b"1", when=now_ns - 100 * 10**9), trade("s", b"2", when=now_ns)]
             assert stream.batch(batch).accepted == 2
-        with network.running(BIN + "/sluice", "replay", "--socket", node.socket, "--from", "2020-01-01", "--to",
-                             "2200-01-01", "--speed", "1x", "--quiet", "--target", "udp://" + ADDRESS) as replay:
+        with network.running(BIN + "/sluice", "replay", "--socket", node.socket, "--from", "2020-01-01T00:00Z",
+                             "--to", "2200-01-01T00:00Z", "--speed", "1x", "--quiet",
+                             "--target", "udp://" + ADDRESS) as replay:
             network.await_lookups(3 - network.lookups)
             assert replay.poll() is None
 

@@ -228,6 +228,7 @@ class Bench:
         self.node = Node("examples", archive__url=HOME / "bucket", table__url=HOME / "lake", table__delay_s_max=1,
                          rules__files_dir=HOME / "out")
         self.node.start()
+        self.node.set("time.zone", "America/New_York")
         self.values = {"web": "127.0.0.1:%d" % web.server_port, "ingest": "127.0.0.1:%d" % self.node.port,
                        "unused": str(free_port()), "position": self.store_events()}
         self.values["moment"] = datetime.now(timezone.utc).isoformat()

@@ -2,6 +2,7 @@
 import base64
 import json
 import pathlib
+import re
 import shutil
 import subprocess
 
@@ -367,3 +368,12 @@ def test_install_gives_a_host_what_xdp_and_udp_need():
     for text in edge, SAMPLE:
         install(text)
         assert drop_in.read_text() == "# the operator's own\n"
+
+
+def test_all_nodes_get_the_time_zone_of_the_file() -> None:
+    plain = re.sub(r"(?m)^time_zone:.*\n", "", SAMPLE)
+    deploy(plain + "time_zone: Asia/Tokyo\n")
+    assert [yaml.safe_load((OUT / name).read_text())["time"] for name in on_hosts("sluiced.yaml")] == [
+        {"zone": "Asia/Tokyo"}] * len(on_hosts("sluiced.yaml"))
+    assert "no time zone 'Asia/Tokio'" in refused(plain + "time_zone: Asia/Tokio\n", 2)
+    assert "the same on every host" in refused(plain + "time_zone: local\n", 2)

@@ -206,3 +206,13 @@ def test_mistakes_get_a_reason_and_change_no_file() -> None:
 def test_an_inconsistent_profile_is_refused(keys: str, node: str, said: str) -> None:
     Path("p.yaml").write_text("%s\nnodes:\n  - { id: 1, name: a, %s }\n" % (keys, node))
     assert said in sluice("status --profile ./p.yaml", 2)
+
+
+def test_nodes_take_the_machines_time_zone_and_say_so(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("TZ", "Asia/Tokyo")
+    dev = Dev("--dir", "data")
+    dev.run("send --generate 1 --history --time-from 2024-03-04T15:30:00Z")
+    assert dev.run("query --count --from 2024-03-05", TZ="UTC") == "1\n"
+    assert "this machine's time zone, Asia/Tokyo" in Path("data/hosts/node1/sluiced.log").read_text()
+    dev.run("config set time.zone UTC")
+    assert dev.run("query --count --from 2024-03-05") == "0\n"

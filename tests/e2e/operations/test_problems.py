@@ -318,8 +318,8 @@ def test_restarted_standbys_know_what_they_have(monkeypatch):
     soon = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + 4))
     commands = (("query", "--count"), ("query", "--order", "log"), ("tail", "--no-follow"), backup, replay, ("gaps",),
                 ("tail", "--from", "first", "--to", soon), ("replay", "--target", "stdout"))
-    recorders = [begin_tail(m, "--from", begin, "--to", "2100-01-01", "--count", "1")
-                 for begin in ("first", "2001-01-01")]
+    recorders = [begin_tail(m, "--from", begin, "--to", "2100-01-01T00:00Z", "--count", "1")
+                 for begin in ("first", "2001-01-01T00:00Z")]
     with ThreadPoolExecutor(len(commands)) as pool:  # each waits for a leader
         for done in pool.map(lambda command: m.cli(*command, code=4), commands):
             expect(b"may lack" in done.stderr, done)
@@ -357,7 +357,7 @@ def test_the_past_is_read_without_a_leader():
     three.stop()
     m.launch()
     wait_until(lambda: m.answers() and m.status().unconfirmed, "it waits for a leader")
-    with begin_tail(m, "--from", "2001-01-01", "--count", str(total)) as tail:
+    with begin_tail(m, "--from", "2001-01-01T00:00Z", "--count", str(total)) as tail:
         known = m.cli("replay", "--target", "stdout", code=4).stdout.splitlines()
         expect(0 < len(known) < total, "the checkpoint has a part of the events", len(known))
         url = "http://127.0.0.1:%d/subscribe?format=ndjson&from=2001-01-01T00:00:00Z" % m.http

@@ -59,14 +59,15 @@ def test_trades_displace_stored_bars_with_a_warning():
     send("BOTH", bar("03-04", 4), trade("03-06 10:00", 6), zone="Asia/Tokyo")
     send("STORED", bar("03-04", 2), source="t")
     send("LIVE", trade("03-06 10:00", 3), source="t")
-    assert bars("length=1d&symbol=BOTH", "stored-bars-left-out") == [(6, 6, 1)]
-    assert bars("length=1d&symbol=BOTH&from=2024-03-04", "stored-bars-left-out", "utc-days") == [(6, 6, 1)]
-    assert bars("length=1d&source=t", "stored-bars-left-out") == [(3, 3, 1)]
-    for choice in "type=trade", "from=2024-03-05&time-zone=UTC":
-        assert bars("length=1d&symbol=BOTH&" + choice) == [(6, 6, 1)]
-    assert bars("length=1d&symbol=BOTH&to=2024-03-06") == [(4, 4, 100)]
+    assert bars("length=1d&symbol=BOTH", "stored-bars-left-out", "utc-days") == [(6, 6, 1)]
+    days = "length=1d&time-zone=UTC&"
+    assert bars(days + "symbol=BOTH&from=2024-03-04", "stored-bars-left-out") == [(6, 6, 1)]
+    assert bars(days + "source=t", "stored-bars-left-out") == [(3, 3, 1)]
+    for choice in "type=trade", "from=2024-03-05":
+        assert bars(days + "symbol=BOTH&" + choice) == [(6, 6, 1)]
+    assert bars(days + "symbol=BOTH&to=2024-03-06") == [(4, 4, 100)]
     for both in "symbol=LIVE&symbol=STORED", "source=t&with-stored=true":
-        assert bars("length=1d&" + both) == [(3, 3, 1), (2, 2, 100)]
+        assert bars(days + both) == [(3, 3, 1), (2, 2, 100)]
 
 
 @pytest.mark.parametrize("stored_in", ["UTC", "Asia/Tokyo", "America/New_York"])
@@ -79,14 +80,14 @@ def test_trades_count_only_on_days_without_a_stored_bar(stored_in):
     assert bars(query + "1w") == [(40, 80, 203)]
     for time in "", "T00:00:00":
         assert bars(query + f"1mo&from=2024-03-05{time}&to=2024-03-07{time}") == [(5, 60, 101)]
-    bars(f"symbol={stored_in}&with-stored=true&length=1d", *["utc-days"] * (stored_in != "UTC"))
+    bars(f"symbol={stored_in}&with-stored=true&length=1d", "utc-days")
 
 
 def test_trades_continue_a_stored_bar_within_a_minute_or_after_a_month():
     send("SHORT", bar("03-05 10:00", 1, "30s"), trade("03-05 10:00:29.999", 2), trade("03-05 10:00:30", 3))
     assert bars("symbol=SHORT&length=1m&with-stored=true") == [(1, 3, 101)]
     send("LONG", bar("01-02", 1, "1mo"), trade("01-31 23:59", 2), trade("02-01 00:00", 3))
-    assert bars("symbol=LONG&length=1mo&with-stored=true") == [(1, 1, 100), (3, 3, 1)]
+    assert bars("symbol=LONG&length=1mo&with-stored=true&time-zone=UTC") == [(1, 1, 100), (3, 3, 1)]
     assert b"takes no type" in node.cli("query", "--bars", "1d", "--with-stored", "--type", "bar", code=2).stderr
 
 
@@ -112,7 +113,7 @@ def test_a_day_that_is_stored_in_two_zones_gets_a_warning(zone, time):
     send(symbol, (moment, {**event, "id": symbol}), zone=zone)
     assert bars(f"symbol={symbol}&length=1d", "day-twice") == [(6, 6, 100)] * 2
     if zone in ("Australia/Sydney", "America/Chicago"):  # these times tell no date, so the week is not refused
-        assert bars(f"symbol={symbol}&length=1w", "day-twice") == [(6, 6, 200)]
+        assert bars(f"symbol={symbol}&length=1w", *["utc-days"] * bool(time), "day-twice") == [(6, 6, 200)]
 
 
 def test_short_days_revisions_venues_and_hours_are_not_a_day_twice():
@@ -124,14 +125,14 @@ def test_short_days_revisions_venues_and_hours_are_not_a_day_twice():
     for symbol in "DST", "SOUTH", "EARLY", "REVISED", "VENUES":
         assert bars(f"symbol={symbol}&length=1d") == [(1, 1, 100), (2, 2, 100)]
     send("HALVES", bar("03-04", 1, "12h"), bar("03-04 12:00", 2, "12h"))
-    assert bars("symbol=HALVES&length=1d") == [(1, 2, 200)]
+    assert bars("symbol=HALVES&length=1d&time-zone=UTC") == [(1, 2, 200)]
 
 
-def test_dates_mean_days_of_utc_with_a_warning():
+def test_without_a_zone_days_are_those_of_utc_with_a_warning():
     send("NY", trade("01-09 19:30", 9), trade("01-10 10:00", 10), zone="America/New_York")
     send("HOURS", bar("01-10 10:00", 1, "1h"))
-    day = "&from=2024-01-10&to=2024-01-11&length="
+    day = "&from=2024-01-10T00:00Z&to=2024-01-11T00:00Z&length="
     assert bars(f"symbol=NY{day}1d", "utc-days") == bars(f"symbol=NY{day}1d&time-zone=UTC") == [(9, 10, 2)]
-    assert bars(f"symbol=NY{day}1h") == bars(f"symbol=NY{day}1d&session=regular") == [(10, 10, 1)]
+    assert bars(f"symbol=NY{day}1h") == [(9, 9, 1), (10, 10, 1)]
+    assert bars(f"symbol=NY{day}1d&session=regular") == [(10, 10, 1)]
     assert bars(f"symbol=HOURS{day}1d", "utc-days") == [(1, 1, 100)]
-    assert bars("symbol=NY&from=2024-01-10T00:00:00&length=1d", "utc-days") == [(10, 10, 1)]

@@ -93,8 +93,9 @@ def test_cancels(node):
          ("2024-11-13 09:00", {"cancels": "1"}))
     days = ["2024-11-04T00:00Z,19,19,19,19,100,1", "2024-11-05T00:00Z,20,22,20,22,105,2"]
     expect_equal(bars(node, "BUST", "1d"), days, "both days")
-    expect_equal(bars(node, "BUST", "1d --to 2024-11-05"), days[:1], "the id is used again after the range")
-    expect_equal(bars(node, "BUST", "1d --to 2024-11-06"), days, "the correction is after the range")
+    expect_equal(bars(node, "BUST", "1d --time-zone UTC --to 2024-11-05"), days[:1],
+                 "the id is used again after the range")
+    expect_equal(bars(node, "BUST", "1d --time-zone UTC --to 2024-11-06"), days, "the correction is after the range")
     expect_equal(bars(node, "BUST", "1d --as-of %d" % before)[1], "2024-11-05T00:00Z,20,21,20,21,200,2", "before it")
     send(node, "BUST", ("2024-11-07 09:01", {"cancels": "4"}))
     expect_equal(bars(node, "BUST", "1d")[1], "2024-11-05T00:00Z,20,20,20,20,100,1", "the correction is cancelled")
@@ -187,7 +188,7 @@ def test_own_tables_and_mistakes(node):
                          ({"conditions": "/etc/passwd"}, "a table is cta, utp"), ({"length": "8d"}, "length takes"),
                          ({"session": "regular", "calendar": "mars"}, "no calendar 'mars'"),
                          ({"price": "mid", "vwap": "true"}, "no vwap"), ({"type": "orderbook"}, "one type"),
-                         ({"length": "1s", "fill": "true", "to": "2024-11-06"}, "more than a million bars")):
+                         ({"length": "1s", "fill": "true", "to": "2024-11-06T05:00Z"}, "more than a million bars")):
         status, body = get(node, symbol="OWN", **options)
         expect(status == 400 and why in body, status, body)
 
@@ -262,7 +263,7 @@ def load(node, ticks):
 
 
 def any_question(r, ticks):
-    options = {"length": r.choice(["1s", "45s", "1m", "1m", "7m", "11m", "1h", "5h", "1d", "1d", "3d", "7d", "1w"])}
+    options = {"length": r.choice(["1s", "45s", "1m", "1m", "7m", "11m", "1h", "5h", "1d", "1d", "3d", "6d", "1w"])}
     choices = {"symbol": ["A", "B", "JP"], "source": "ab", "time-zone": ["America/New_York", "Asia/Kolkata"],
                "as-of": [r.choice(ticks).place[0]], "from": [r.choice(ticks[:400]).ns],
                "to": [r.choice(ticks[400:]).ns + 1]}

@@ -16,6 +16,8 @@ PY
 exits 0 sluice send --address "$to" --csv "$work/trades.csv" --history --quiet
 exits 0 sluice send --address "$to" --generate 30000 --quiet
 
+exits 0 sluice config set time.zone America/New_York
+
 # What has its receipt is found at once.
 for i in $(seq 20); do
   exits 0 sluice send --address "$to" --generate 3 --source "new-$i" --quiet

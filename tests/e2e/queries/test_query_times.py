@@ -27,6 +27,7 @@ def node():
     with Node("times", http__listen="127.0.0.1:%d" % port, calendars=CALENDARS, log__segment_bytes="4MiB",
               dedupe__memory_bytes_max="16MiB") as n:
         n.http = port
+        n.set("time.zone", "America/New_York")
         yield n
 
 
@@ -59,8 +60,7 @@ def refusal(node, target):
 def ask(node, query, cut=None, warning=None):
     """The rows for the parameters of a URL. The command must give the same ones, from the node and with --dir."""
     answer = json.loads(get(node, ("/bars?" if "length=" in query else "/events?") + query))
-    of_dates = [code for code in answer.get("warnings", []) if code != "utc-days"]  # test_bar_warnings.py has that one
-    assert (answer.get("cut"), of_dates) == (cut, [warning] if warning else [])
+    assert (answer.get("cut"), answer.get("warnings", [])) == (cut, [warning] if warning else [])
     assert warning is None or answer["warning"] == warning
     rows = next(iter(answer.values()))
     words = [word for name, value in urllib.parse.parse_qsl(query)
@@ -173,6 +173,7 @@ def test_a_frozen_pack_of_the_day_before_fails_no_query():
             done = n.cli("query", "--json", *words)
             return [json.loads(line) for line in done.stdout.splitlines()], b"were not read" in done.stderr
 
+        n.set("time.zone", "America/New_York")
         archive({**bar("2024-03-05T00:00:00Z", 1), "symbol": "DAY"},
                 *[{**bar("2024-03-04T15:0%d:00Z" % i, 1, "1m"), "symbol": "MINUTES"} for i in range(9)],
                 trade("2024-03-05T01:00:00Z", symbol="TICKS"))
@@ -225,9 +226,10 @@ def test_a_date_gives_one_whole_bar_of_trades_and_a_time_may_cut_it(node):
     send(node, "JP", *[trade("2024-03-0%dT%s:00Z" % (day, time), day, venue="XTKS")
                        for day in (5, 6) for time in ("00:30", "05:30")])
     day = "&length=1d&from=2024-03-05&to=2024-03-06"
-    assert brief(ask(node, "symbol=DAYS" + day)) == [(5, 5, 2)]
+    assert brief(ask(node, "symbol=DAYS" + day)) == [(5, 6, 2)]
+    assert brief(ask(node, "symbol=DAYS&time-zone=UTC" + day)) == [(5, 5, 2)]
     assert brief(ask(node, "symbols=DAYS,JP&session=regular&fill=true" + day)) == [(5, 5, 1), (5, 5, 2)]
-    assert len(ask(node, "symbol=DAYS&length=1d&from=2024-03-05+00:00&to=2024-03-06+00:00", "both")) == 2
+    assert len(ask(node, "symbol=DAYS&length=1d&from=2024-03-05+01:00&to=2024-03-06+12:00", "both")) == 2
     assert len(ask(node, "symbol=DAYS&length=1d&session=regular&from=2024-03-05+09:30&to=2024-03-05+17:00")) == 1
     assert len(ask(node, "symbol=DAYS&length=1w&session=regular&from=2024-03-05&to=2024-03-09", "from")) == 1
     assert len(ask(node, "symbol=JP&length=1d&session=regular&to=2024-03-05T03:00Z", "to")) == 1  # in the break

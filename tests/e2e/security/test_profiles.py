@@ -103,7 +103,8 @@ def test_a_replay_takes_a_profile_for_each_side(six: Cluster) -> None:
     sluice("send --generate 7 --source replayed --profile prod")
     six.together()
     with staging, plain:
-        sluice(line.removeprefix("sluice ").replace("--to today", "--to now") + " --source replayed", **ours)
+        sluice(line.removeprefix("sluice ").replace("--to today", "--to now --time-zone UTC") + " --source replayed",
+               **ours)
         sluice("replay --profile prod --source replayed --target profile://./plain.yaml", **ours)
         assert (staging.status().events, plain.status().events) == (7, 7)
     for target, code, said in (("prod", 4, "--same-cluster"), ("none", 2, "sluice/none/profile.yaml"),

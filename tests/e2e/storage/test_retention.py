@@ -256,7 +256,7 @@ def test_prune():
     node.stop()
     node.start()
     expect_equal(seen(node), ["first", "second"], "after a restart")
-    node.cli("log", "prune", "--before", "2200-01-01", "--yes", code=4)
+    node.cli("log", "prune", "--before", "2200-01-01T00:00Z", "--yes", code=4)
     expect_equal(seen(node), ["first", "second"], "after a prune up to a time in the future")
     node.cli("log", "prune", "--before", "now", "--yes")
     expect_equal(seen(node), [], "after a prune up to a time that is later than the last record")

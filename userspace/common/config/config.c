@@ -21,6 +21,7 @@
 #include "base/file.h"
 #include "base/format_rest.h"
 #include "base/text_fault.h"
+#include "base/time/zone.h"
 #include "config/config_table.h"
 
 /* --- laying the tree over the table ------------------------------------------------------------
@@ -289,6 +290,17 @@ static int check_auth(struct walk *w)
     return 0;
 }
 
+static int check_zone(struct walk *w)
+{
+    char error[ZONE_ERROR_BYTES];
+    struct zone *z = NULL;
+
+    if (w->c->time.zone[0] != '\0' && zone_open(&z, w->c->time.zone, error) < 0)
+        return broken(w, "time.zone", "time.zone: %s", error);
+    zone_close(z);
+    return 0;
+}
+
 static int check_founders(struct walk *w)
 {
     const struct config_peer *p = &w->c->peer;
@@ -517,7 +529,7 @@ static int check_relations(struct walk *w)
     if (error == 0)
         error = check_auth(w);
     if (error == 0)
-        error = check_founders(w);
+        error = check_zone(w) ?: check_founders(w);
     if (error == 0)
         error = check_origins(w);
     if (error == 0)

@@ -332,6 +332,9 @@ enum config_io_engine { CONFIG_IO_AUTO, CONFIG_IO_URING, CONFIG_IO_EPOLL };
 
 struct config {
     char environment[CONFIG_NAME_BYTES]; /* "": it has no name */
+    struct {
+        char zone[128]; /* "": none; "local": this machine's */
+    } time;
     struct config_node node;
     struct {
         char dir[CONFIG_PATH_BYTES];

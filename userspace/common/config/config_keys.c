@@ -46,6 +46,11 @@ const struct config_key config_keys[] = {
       "What this installation is for, like dev or prod: the same name on all of its nodes. `sluice "
       "status`, `sluice endpoints` and the metrics show it. Empty: no name." },
 
+    { "time.zone", TYPE_PATH, AT(time.zone), NONE, "",
+      "The zone of times that users give without one, like Europe/London. The cluster takes it as "
+      "its setting time.zone if that is empty. `local` is this machine's zone: it applies only to "
+      "this node, and only while the setting is empty." },
+
     { "node.id", TYPE_NUMBER, AT(node.id), 1, 65535, "1",
       "This node's number, unique in the cluster." },
     { "node.name", TYPE_NAME, AT(node.name), NONE, "node1", "This node's display name." },

@@ -13,6 +13,7 @@
 #include "cli/common/read_point.h"
 #include "cli/files/gaps_dir.h"
 #include "cli/files/log_dir.h"
+#include "cli/files/zone_dir.h"
 #include "cli/common/subcommand.h"
 #include "cli/common/times.h"
 #include "cli/print/columns.h"
@@ -48,9 +49,7 @@ static const struct flag flags[] = {
     { "producer", "NAME", FLAG_TEXT(producer), "only gaps of this producer or stream" },
     { "from", "TIME", FLAG_TEXT(from), "only gaps that may affect events at or after this time" },
     { "to", "TIME", FLAG_TEXT(to), "only gaps that may affect events before this time" },
-    { "time-zone", "ZONE", FLAG_TEXT(zone),
-      "the time zone for times that have none\n"
-      "(default: " TIMES_ZONE ")" },
+    { "time-zone", "ZONE", FLAG_TEXT(zone), TIMES_ZONE_HELP },
     { "closed", NULL, FLAG_BOOL(closed), "list the latest gaps that were recovered or accepted" },
     { "runs", NULL, FLAG_BOOL(runs), "list the producers, with a row for each restart" },
     { "dir", "DIR", FLAG_TEXT(dir), "read a data directory, a backup or a bucket, without a node" },
@@ -239,7 +238,8 @@ static int ask_directory(const struct gaps_options *o, const sluice_v1_GapsReque
 static int read_request(const struct gaps_options *o, sluice_v1_GapsRequest *ret)
 {
     const uint64_t now_ns = clock_unix_ns();
-    struct zone *z = NULL;
+    const struct times_source source = { o->zone, &o->common, .dir = o->dir,
+                                         .read_dir = zone_dir_read };
     int rc = o->producer != NULL ? take_producer(o->producer, ret->producer) : CLI_OK;
 
     if (o->closed && o->runs)
@@ -247,10 +247,8 @@ static int read_request(const struct gaps_options *o, sluice_v1_GapsRequest *ret
     ret->kind = o->runs     ? sluice_v1_GapsRequest_Kind_RUNS
                 : o->closed ? sluice_v1_GapsRequest_Kind_CLOSED
                             : sluice_v1_GapsRequest_Kind_OPEN;
-    if (rc == CLI_OK && (o->from != NULL || o->to != NULL))
-        rc = times_zone_open(&z, o->zone) ?: times_read("from", o->from, z, now_ns, &ret->from_ns)
-                 ?: times_read("to", o->to, z, now_ns, &ret->to_ns);
-    zone_close(z);
+    rc = rc ?: times_from(&source) ?: times_read("from", o->from, now_ns, &ret->from_ns)
+                 ?: times_read("to", o->to, now_ns, &ret->to_ns);
     return rc == CLI_OK && o->to != NULL && ret->from_ns >= ret->to_ns
                ? cli_usage("the range ends before it begins")
                : rc;
@@ -337,9 +335,11 @@ static int accept_gaps(const struct gaps_options *o)
     if (w->args > 1 && !cli_number(w->arg[1], UINT64_MAX, &q.gaps_accept.first)) {
         if (strchr(w->arg[1], ':') == NULL)
             return cli_usage("'%s' is not the number of a batch", w->arg[1]);
-        if (times_read_past("accept", w->arg[1], NULL, false, clock_unix_ns(),
-                            &q.gaps_accept.first) != CLI_OK)
-            return CLI_USAGE;
+        rc = times_from(&(struct times_source){ o->zone, &o->common, .changes = true })
+                 ?: times_read_past("accept", w->arg[1], false, clock_unix_ns(),
+                                    &q.gaps_accept.first);
+        if (rc != CLI_OK)
+            return rc;
         q.gaps_accept.first /= NS_PER_MS;
     }
     if (w->args > 1)
@@ -406,7 +406,7 @@ static const struct gaps_command {
         .about = "Closes a producer's open gaps, and records their batches as lost. This\n"
                  "recovers no events, and does not ask for confirmation. NUMBER selects the gap\n"
                  "that contains this batch. For a stream without numbers, give a time.\n",
-        .options = "run|all",
+        .options = "run|all|time-zone",
         .examples = "  sluice gaps accept feed-a 4711\n",
         .exits = SUBCOMMAND_EXITS("there is no such open gap") },
       accept_gaps },

@@ -10,6 +10,7 @@
 
 #include "base/clock.h"
 #include "cli/common/type_names.h"
+#include "cli/common/times.h"
 #include "cli/print/event_line.h"
 #include "cli/query/query.h"
 #include "cli/tail_follow.h"
@@ -59,9 +60,7 @@ static const struct flag flags[] = {
     { "to", "TIME", FLAG_TEXT(query.to),
       "only events that happened before this time; exit after the events\n"
       "that the node knows to be committed by then" },
-    { "time-zone", "ZONE", FLAG_TEXT(query.zone),
-      "the zone of these times (default: America/New_York); `local` is this\n"
-      "machine's" },
+    { "time-zone", "ZONE", FLAG_TEXT(query.zone), TIMES_ZONE_HELP },
     { "no-follow", NULL, FLAG_BOOL(no_follow),
       "end at the last event that is committed now; begins at the first index\n"
       "without --from" },

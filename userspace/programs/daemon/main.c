@@ -18,6 +18,7 @@
 #include "base/job/disturb.h"
 #include "base/options/command_line.h"
 #include "base/report.h"
+#include "base/time/zone.h"
 #include "client/sluice.h"
 #include "cluster/raft/engine.h"
 #include "daemon/restart.h"
@@ -60,7 +61,8 @@ static const struct flag flags[] = {
       "the data directory; overrides data.dir of the file" },
     { "dev", NULL, FLAG_BOOL(dev),
       "for trying Sluice out: also serve HTTP and the web page on 127.0.0.1:7480\n"
-      "(or on http.listen of the file, if it is set), and print the address" },
+      "(or on http.listen of the file, if it is set), and print the address;\n"
+      "read times without a zone in this machine's zone" },
     { "check", NULL, FLAG_BOOL(check),
       "only check the configuration, and whether this host suits it" },
     { "help", NULL, FLAG_BOOL(help, .letter = 'h', .last = true), "print this text" },
@@ -110,11 +112,26 @@ static int load_config(const struct arguments *a, struct config *config)
         }
         snprintf(config->data.dir, sizeof config->data.dir, "%s", a->data_dir);
     }
+    if (a->dev && config->time.zone[0] == '\0')
+        strcpy(config->time.zone, "local");
     if (a->dev && config->http.listen.port == 0) {
         (void)inet_pton(AF_INET6, "::ffff:127.0.0.1", &config->http.listen.ip);
         config->http.listen.port = DEV_HTTP_PORT;
     }
     return 0;
+}
+
+static void report_zone(const struct config *config)
+{
+    char name[ZONE_NAME_BYTES];
+
+    if (strcmp(config->time.zone, "local") != 0)
+        return;
+    zone_machine_name(name);
+    report_info("time_zone",
+                "times without a zone are read in this machine's time zone, %s, unless the setting "
+                "time.zone names another",
+                name);
 }
 
 /* --dev: the only line on stdout, printed when the port answers, so a script can wait for it. */
@@ -310,6 +327,7 @@ int main(int argc, char **argv)
     report_info("started", "node %u, region %u, data in %s, port %u, with %s (%s)", config.node.id,
                 config.node.region, config.data.dir, config.ingest.port, io_engine_name(io.engine),
                 io.reason);
+    report_zone(&config);
     if (out >= 0)
         print_http_address(out, &config.http);
     supervisor_tell("READY=1");

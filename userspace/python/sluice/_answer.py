@@ -25,13 +25,15 @@ DATE_DOUBTS = {
     "ambiguous-date": "a daily bar was chosen by its timestamp, which may be the next day's midnight further east",
     "unread-date": "archived bars of the hours before a date were not read, and may include daily bars",
 }
+NEW_YORK_TIME = ("a time without a zone is read as New York time until the upgrade is finished; give time_zone, or set "
+                 "the cluster's time.zone then")
 BAR_WARNINGS = {
     "stored-bars-left-out": "stored bars were left out, because the range also has trades; with_stored=True uses both "
                             "if the stored bars fit the periods, "
                             "and type='bar' or 'trade' chooses one",
     "sources-added": "stored bars of several sources were added up, so a volume may count twice; source= chooses one",
-    "utc-days": "these bars have the days of UTC, while other queries read a date in New York; give time_zone or "
-                "session",
+    "utc-days": "these bars have the days of UTC, because no time zone is chosen; give time_zone or session, or set "
+                "the cluster's time.zone",
     "day-twice": "one source has two stored bars for the same day, as after two loads with different time zones, so a "
                  "volume may count twice; withdraw the wrong load",
 }
@@ -122,6 +124,8 @@ class Answer:
             for code in codes.split(", "):
                 if doubt := DATE_DOUBTS.get(code):
                     warnings.warn(f"{doubt}; give the daily bars' time_zone, or add 00:00 to the dates", DateWarning, 4)
+                if code == "new-york-time":
+                    warnings.warn(NEW_YORK_TIME, DateWarning, 4)
                 if code in BAR_WARNINGS:
                     warnings.warn(BAR_WARNINGS[code], BarWarning, 4)
             lag = response.getheader("Sluice-Lag-Ms", "0")
@@ -189,6 +193,24 @@ class Answer:
             raise UnavailableError(message)
         raise (AccessError if response.status in (401, 403) else RequestError if response.status < 500 else Error)(
             message)
+
+
+def cluster_zone(cluster: Cluster, time: str) -> str:
+    """Returns the zone for a time without one. A node lists no `time.zone` until the upgrade to 0.9 is finished."""
+    refusal = f"{time!r} has no time zone: give time_zone="
+    answer = Answer(cluster, "/settings", [], False)
+    answer._target = "/settings"
+    try:
+        with Progress("read", False) as progress, answer._ask(progress) as response:
+            settings = {line["key"]: line["value"] for line in json.load(response)["settings"]}
+    except (Error, OSError, http.client.HTTPException) as e:
+        raise RequestError(f"{refusal}, because the cluster's time.zone cannot be read over HTTP: {e}") from None
+    if "time.zone" not in settings:
+        warnings.warn(NEW_YORK_TIME, DateWarning, 4)
+        return "America/New_York"
+    if not settings["time.zone"]:
+        raise RequestError(f"{refusal}, or choose the cluster's zone with `sluice config set time.zone ZONE`")
+    return str(settings["time.zone"])
 
 
 class Body:

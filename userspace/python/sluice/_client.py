@@ -12,7 +12,7 @@ from types import EllipsisType
 from typing import Any, Literal
 
 from . import _profile, _protobuf as pb, _values as values
-from ._answer import Answer
+from ._answer import Answer, cluster_zone
 from ._batches import Position
 from ._credentials import Path, TokenFile
 from ._errors import Error, RequestError, RetentionError, SendResult
@@ -27,6 +27,8 @@ from ._rows import Rules
 from ._send import QUORUM, REGION, WINDOW_ROWS, Sender
 from ._send_async import Call, Courier
 from ._subscription import Claim, Subscription
+
+LOCAL_TIME = re.compile(r"(today|yesterday|\d{4}-\d\d-\d\d)?[ T]?(\d\d?:[\d:.]+)?")
 
 Names = str | Iterable[str] | None
 Time = str | datetime | date | int | None
@@ -213,7 +215,9 @@ class Client:
                 return pb.number(field + 1, given == word)
             given = from_milliseconds(given)
             is_text = isinstance(given, str) or type(given) is date
-            zone = values.zone(time_zone or "America/New_York") if time_zone or is_text else None
+            needs_zone = is_text and LOCAL_TIME.fullmatch(str(given))
+            zone_name = time_zone or (cluster_zone(self._cluster, str(given)) if needs_zone else None)
+            zone = values.zone(zone_name) if zone_name else None
             try:
                 return pb.fixed(field, values.nanoseconds(dated(str(given), zone) if is_text else given, zone))
             except ValueError as e:
@@ -268,9 +272,9 @@ class Client:
         """Bars of this length. `options` are those of `sluice query --bars`, with `_` for `-`."""
         return self._ask("/bars", options, symbol=symbol, length=length, start=start, end=end)
 
-    def latest(self, symbol: Names = None, *, as_of: Time = None, **options: object) -> Answer:
-        """The last trade and the last quote of each symbol, now or at a time."""
-        return self._ask("/latest", options, symbol=symbol, as_of=as_of)
+    def latest(self, symbol: Names = None, *, end: Time = None, as_of: Time = None, **options: object) -> Answer:
+        """The last trade and the last quote of each symbol: now, before `end`, or as the log had them `as_of`."""
+        return self._ask("/latest", options, symbol=symbol, end=end, as_of=as_of)
 
     def book(self, symbol: str, at: Time = None, *, depth: int | None = None, **options: object) -> Answer:
         """The order book, now or at a time, with a row for each level. A doubtful one gives a GapWarning."""
@@ -364,7 +368,7 @@ def pattern(where: Pattern) -> str:
 
 def dated(text: str, zone: tzinfo | None) -> str | datetime:
     """Completes the times of docs/read/query.md that depend on the present."""
-    now = datetime.now(zone)
+    now = datetime.now(zone or EPOCH.tzinfo)
     if text == "now" or re.fullmatch(r"(\d+ ?[a-z]+ ?)+ ago", text):
         parts = [(int(n), UNITS_S.get(unit, UNITS_S.get(unit.removesuffix("s"), 0) * (len(unit) > 2)))
                  for n, unit in re.findall(r"(\d+) ?([a-z]+)", text)]

@@ -28,14 +28,13 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
     ROW(NOT_BOOK | SUBSCRIBE | GAPS, "from", "TIME", FLAG_TEXT(from), "at this time or later") \
     ROW(NOT_BOOK | SUBSCRIBE | GAPS, "to", "TIME", FLAG_TEXT(to), "before this time") \
     ROW(ANY_QUERY | SUBSCRIBE | GAPS, "time-zone", "ZONE", FLAG_TEXT(zone), \
-        "the zone of these times (default: America/New_York): a name, an\n" \
-        "offset like +03:00, or `local` for this machine's. With this option,\n" \
-        "daily bars are the zone's days, and not those of UTC") \
+        "the zone of times that have none, and of the days of bars: a name,\n" \
+        "an offset like +03:00, or `local` for this machine's (default: the\n" \
+        "cluster's setting time.zone)") \
     ROW(NOT_BOOK | SUBSCRIBE, "where", "PATTERN", FLAG_TEXT(where), \
         "events that match this pattern: a file, or JSON (docs/reference/patterns.md)") \
     ROW(ANY_QUERY, "as-of", "POINT", FLAG_TEXT(as_of), \
-        "answer as if the log ended at this time, index or event id;\n" \
-        "with --latest, a time applies to the events' timestamps") \
+        "answer as if the log ended at this time, index or event id") \
     HEADING("\nWhat to print:") \
     ROW(NOT_BOOK, "limit", "N", FLAG_NUMBER(request.limit, 1, UINT64_MAX), \
         "only the first N events, groups or bars") \
@@ -52,8 +51,8 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
     ROW(NO_ROUTE, "bars", "LENGTH", FLAG_CALL(request, bars_take_length, .takes = BARS_LENGTHS), \
         "open, high, low, close and volume: 1s, 5m, 1h, 1d, 1w, 1mo and so on") \
     ROW(NO_ROUTE, "latest", NULL, FLAG_SET(request.market, sluice_v1_QueryRequest_Market_LATEST), \
-        "the last trade and quote of each symbol; with --as-of TIME, those of\n" \
-        "that moment") \
+        "the last trade and quote of each symbol; with --to TIME, those\n" \
+        "before that moment") \
     ROW(EVENTS, "with-quote", NULL, \
         FLAG_SET(request.market, sluice_v1_QueryRequest_Market_WITH_QUOTE), \
         "trades, each with the quote that was in force") \

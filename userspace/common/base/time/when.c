@@ -141,19 +141,38 @@ static size_t read_day(const char *text, int64_t today, int64_t *ret_s)
     return bytes;
 }
 
+/* Reads a day, a time, or both. */
+static bool read_clock(const char *text, int64_t today, int64_t *ret_day_s, uint64_t *ret_time_ns)
+{
+    const size_t used = read_day(text, today, ret_day_s);
+
+    *ret_time_ns = 0;
+    return text[0] != '\0' &&
+           (text[used] == '\0' || read_time(text + used + (used > 0), ret_time_ns));
+}
+
+bool when_needs_zone(const char *text)
+{
+    uint64_t time_ns;
+    int64_t day_s;
+
+    return text != NULL && read_clock(skip_spaces(text), 0, &day_s, &time_ns);
+}
+
 static int read_local(const char *text, const struct zone *z, uint64_t now_ns, uint64_t *ret_ns,
                       char error[WHEN_ERROR_BYTES])
 {
     int64_t day_s, unix_s;
-    size_t used = read_day(text, today_s(z, now_ns), &day_s);
-    uint64_t time_ns = 0;
+    uint64_t time_ns;
     int e;
 
-    if (text[0] == '\0' || (text[used] != '\0' && !read_time(text + used + (used > 0), &time_ns)))
+    if (!read_clock(text, z != NULL ? today_s(z, now_ns) : 0, &day_s, &time_ns))
         return REFUSE(error,
                       "'%.60s' is no time; write 10:00, 2026-12-21, \"2026-12-21 10:00\", "
                       "2026-12-21T10:00:00Z, yesterday, or \"15m ago\"",
                       text);
+    if (z == NULL)
+        return REFUSE(error, "'%.60s' has no time zone", text);
     e = zone_unix_s(z, day_s + (int64_t)(time_ns / NS_PER_S), &unix_s);
     /* A day has a beginning even where clocks skip its midnight, or show it twice. */
     if (time_ns == 0) {
@@ -202,7 +221,7 @@ uint32_t when_date(const char *text, const struct zone *z, uint64_t now_ns)
     int64_t day_s;
     size_t used;
 
-    if (text == NULL)
+    if (text == NULL || z == NULL)
         return 0;
     text = skip_spaces(text);
     used = read_day(text, today_s(z, now_ns), &day_s);

@@ -21,12 +21,15 @@
 
 #define WHEN_ERROR_BYTES 256u
 
-/* now_ns, and what is returned: Unix time. */
+/* Is the text a time whose meaning depends on a zone? NULL is none. */
+bool when_needs_zone(const char *text);
+
+/* now_ns, and what is returned: Unix time. z may be NULL, and then such a time is refused. */
 int when_read(const char *text, const struct zone *z, uint64_t now_ns, uint64_t *ret_ns,
               char error[WHEN_ERROR_BYTES]);
 
-/* If the text names a day without a time, returns that date in days since 1970. Otherwise, and for
- * NULL, returns 0. */
+/* If the text names a day without a time, returns that date in days since 1970. Otherwise, and if
+ * the text or the zone is NULL, returns 0. */
 uint32_t when_date(const char *text, const struct zone *z, uint64_t now_ns);
 
 /* Decides whether a number that could be an index of the log is a time in milliseconds. */

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <unistd.h>
 
 #include "base/file.h"
 #include "base/date.h"
@@ -323,6 +324,25 @@ int zone_open(struct zone **ret, const char *name, char error[ZONE_ERROR_BYTES])
                  "Europe/London, an offset like +03:00, or a POSIX rule",
                  name, directory);
     return e == -ENOENT ? -EINVAL : e;
+}
+
+void zone_machine_name(char ret[ZONE_NAME_BYTES])
+{
+    const char *name = secure_getenv("TZ"), *in_database;
+    char link[PATH_MAX] = "";
+
+    if (name != NULL)
+        name += *name == ':';
+    if (name == NULL || strcmp(name, "/etc/localtime") == 0)
+        name = readlink("/etc/localtime", link, sizeof link - 1) > 0 ? link
+               : errno == ENOENT                                     ? "UTC"
+                                                                     : "local";
+    in_database = strstr(name, "zoneinfo/");
+    if (in_database != NULL)
+        name = in_database + strlen("zoneinfo/");
+    else if (name == link)
+        name = "local";
+    snprintf(ret, ZONE_NAME_BYTES, "%.*s", (int)ZONE_NAME_BYTES - 1, *name != '\0' ? name : "UTC");
 }
 
 void zone_close(struct zone *z) { free(z); }

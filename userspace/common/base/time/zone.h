@@ -17,6 +17,7 @@
 #include <stdint.h>
 
 #define ZONE_ERROR_BYTES 256u
+#define ZONE_NAME_BYTES  65u
 
 struct zone;
 
@@ -27,6 +28,9 @@ struct zone_span {
 };
 
 int zone_open(struct zone **ret, const char *name, char error[ZONE_ERROR_BYTES]);
+/* Names the zone in which this process sees the time: that of $TZ, or else of /etc/localtime. The
+ * name is `local` if that file is no link into the tz database. */
+void zone_machine_name(char ret[ZONE_NAME_BYTES]);
 /* Opens a POSIX rule in its POSIX meaning, also one that zone_open() refuses as ambiguous. */
 int zone_open_posix(struct zone **ret, const char *text);
 /* Opens a zone from a file's contents, RFC 8536. */

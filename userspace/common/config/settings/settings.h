@@ -49,6 +49,7 @@
  *                                         multicast feeds are
  *   audit.reads          off | on         the audit trail records reads of events
  *   gaps.wait_ms         10..3600000      1000: numbers that are missing for so long are a gap
+ *   time.zone            a zone           not set: times without a zone are refused
  *   source.<network>     allow | deny     not listed
  *   limit.source_per_s   0..10000000      0: datagrams a second of one source; 0 is no limit
  *   limit.source_burst   1..10000000      1000
@@ -159,7 +160,7 @@ struct settings {
     uint32_t risk_price, risk_size, risk_spread, risk_book;
     uint16_t log_packs, audit_tree; /* enum settings_packs */
     uint32_t gaps_wait_ms;
-    char gaps_producers[SETTINGS_VALUE_BYTES];
+    char gaps_producers[SETTINGS_VALUE_BYTES], time_zone[SETTINGS_VALUE_BYTES];
     uint32_t retention_days;
     uint16_t retention_type_days[SETTINGS_TYPES]; /* + 1; 0: not set. See settings_days() */
     struct settings_envelope envelope;
@@ -172,7 +173,7 @@ _Static_assert(sizeof(struct settings_admit) == 12 && sizeof(struct settings_sou
                    sizeof(struct settings_overlay) ==
                        2 * SETTINGS_TYPES + SETTINGS_LIMITS + sizeof(struct settings_policy) &&
                    sizeof(struct settings) ==
-                       SETTINGS_TYPES * (4 + SETTINGS_NAME_BYTES) + 92 + SETTINGS_VALUE_BYTES +
+                       SETTINGS_TYPES * (4 + SETTINGS_NAME_BYTES) + 92 + 2 * SETTINGS_VALUE_BYTES +
                            sizeof(struct settings_envelope) + sizeof(struct settings_policy) +
                            sizeof(struct settings_overlay),
                "no padding: compared as bytes");
@@ -200,7 +201,7 @@ struct setting_line {
  * and in the shadow. */
 #define SETTINGS_TYPES_SET (5u + SETTINGS_TYPES - SETTINGS_CUSTOM_MIN)
 #define SETTINGS_LINES_MAX                                                                         \
-    ((SETTINGS_TYPES - SETTINGS_CUSTOM_MIN) + 24u + 2u * SETTINGS_TYPES_SET +                      \
+    ((SETTINGS_TYPES - SETTINGS_CUSTOM_MIN) + 25u + 2u * SETTINGS_TYPES_SET +                      \
      2u * (2u * SETTINGS_TYPES_SET + SETTINGS_LIMITS + SETTINGS_SOURCES_MAX))
 
 /* Calls line() for every known key, in the order of the table above, then by type number or

@@ -43,9 +43,7 @@ struct archive_options {
 static const struct flag flags[] = {
     { "from", "TIME", FLAG_TEXT(from), "only packs with events stored at or after this time" },
     { "to", "TIME", FLAG_TEXT(to), "only packs with events stored before this time" },
-    { "time-zone", "ZONE", FLAG_TEXT(zone),
-      "the time zone for times that have none\n"
-      "(default: " TIMES_ZONE ")" },
+    { "time-zone", "ZONE", FLAG_TEXT(zone), TIMES_ZONE_HELP },
     { "days", "N", FLAG_NUMBER(days, 1, 3650),
       "how many days the packs stay on disk (default: 7)" },
     { "wait", NULL, FLAG_BOOL(wait), "wait until the object store has thawed the packs" },
@@ -124,23 +122,15 @@ static int choice_read(const struct archive_options *o, struct choice *ret)
 {
     const char *record = o->common.words.arg[0];
     struct ingestion_id id = { 0 };
-    struct zone *z;
-    int rc;
 
     *ret = (struct choice){ .to_ns = UINT64_MAX };
     if (record != NULL && ingestion_id_parse(&id, record) < 0 &&
         (!cli_number(record, INT64_MAX, &id.index) || id.index == 0))
         return cli_usage("'%s' is neither the index of a record nor an event's id", record);
     ret->index = id.index;
-    if (o->from == NULL && o->to == NULL)
-        return CLI_OK;
-    rc = times_zone_open(&z, o->zone);
-    if (rc != CLI_OK)
-        return rc;
-    rc = times_read("from", o->from, z, clock_unix_ns(), &ret->from_ns)
-             ?: times_read("to", o->to, z, clock_unix_ns(), &ret->to_ns);
-    zone_close(z);
-    return rc;
+    return times_from(&(struct times_source){ .zone = o->zone, .common = &o->common })
+               ?: times_read("from", o->from, clock_unix_ns(), &ret->from_ns)
+               ?: times_read("to", o->to, clock_unix_ns(), &ret->to_ns);
 }
 
 /* A pack's time is that of its last record, in whole seconds. It begins where the one before ends.

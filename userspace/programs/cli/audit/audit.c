@@ -59,9 +59,7 @@ static const struct flag flags[] = {
       "wait up to N seconds for a checkpoint (default: 70)" },
     { "from", "TIME", FLAG_TEXT(from), "only entries at or after this time" },
     { "to", "TIME", FLAG_TEXT(to), "only entries before this time" },
-    { "time-zone", "ZONE", FLAG_TEXT(zone),
-      "the time zone for times that have none\n"
-      "(default: " TIMES_ZONE ")" },
+    { "time-zone", "ZONE", FLAG_TEXT(zone), TIMES_ZONE_HELP },
     { "actor", "NAME", FLAG_TEXT(list.actor), "only this actor, such as alice or 'uid 1000'" },
     { "action", "WORDS", FLAG_TEXT(list.action),
       "only actions that begin with WORDS, such as rule" },

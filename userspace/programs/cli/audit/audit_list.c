@@ -29,8 +29,7 @@ struct listing {
 static int read_request(const struct audit_options *o, sluice_v1_AuditRequest *ret)
 {
     const char *r = o->list.result;
-    struct zone *z = NULL;
-    int rc = CLI_OK;
+    int rc;
 
     if (r != NULL && strcmp(r, "ok") != 0 && strcmp(r, "refused") != 0 &&
         strcmp(r, "failed") != 0 && strcmp(r, "started") != 0)
@@ -40,11 +39,9 @@ static int read_request(const struct audit_options *o, sluice_v1_AuditRequest *r
         return cli_usage("the actor, action or cursor is too long");
     if (o->list.csv && o->common.json)
         return cli_usage("give one of --csv and --json");
-    if (o->from != NULL || o->to != NULL)
-        rc = times_zone_open(&z, o->zone)
-                 ?: times_read("from", o->from, z, clock_unix_ns(), &ret->from_ns)
-                 ?: times_read("to", o->to, z, clock_unix_ns(), &ret->to_ns);
-    zone_close(z);
+    rc = times_from(&(struct times_source){ .zone = o->zone, .common = &o->common })
+                 ?: times_read("from", o->from, clock_unix_ns(), &ret->from_ns)
+                 ?: times_read("to", o->to, clock_unix_ns(), &ret->to_ns);
     return rc == CLI_OK && o->to != NULL && ret->from_ns >= ret->to_ns
                ? cli_usage("the range ends before it begins")
                : rc;

@@ -16,6 +16,7 @@
 #include "base/clock.h"
 #include "base/time/time_left.h"
 #include "cli/cluster/cluster.h"
+#include "cli/common/times.h"
 #include "cli/common/confirm.h"
 #include "cluster/copy/copy.h"
 #include "serve/cluster/datagrams.h"
@@ -236,6 +237,7 @@ static int describe_orphans(const struct cluster_options *o, uint32_t node, char
     }
     for (pb_size_t i = 0; rc == CLI_OK && i < done->silent_count; i++)
         is_silent |= done->silent[i] == node;
+    times_from_node(&o->common);
     if (is_silent)
         snprintf(ret, bytes, " It does not answer, so it is not known which events only it has.");
     else

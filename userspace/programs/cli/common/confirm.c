@@ -11,6 +11,7 @@
 
 #include "base/clock.h"
 #include "base/json/json_make.h"
+#include "cli/common/times.h"
 
 #define CLOCKS_APART_NS (600 * NS_PER_S) /* more than nodes of one cluster may be */
 
@@ -31,14 +32,14 @@ int confirm(bool yes, enum confirm_script script, const char *what)
 const char *confirm_amount(char ret[CONFIRM_TEXT_BYTES], uint64_t n, const char *noun,
                            const char *verb, uint64_t from_ns, uint64_t to_ns)
 {
-    char from[CLI_TIME_BYTES], to[CLI_TIME_BYTES];
+    char from[TIMES_TEXT_BYTES], to[TIMES_TEXT_BYTES];
     const int at =
         snprintf(ret, CONFIRM_TEXT_BYTES, "%" PRIu64 " %s%s", n, noun, n == 1 ? "" : "s");
 
     if (n > 0 && from_ns != 0)
         snprintf(ret + at, CONFIRM_TEXT_BYTES - (size_t)at, ", %s from %s %s%s", verb,
-                 cli_time(from, from_ns), to_ns != 0 ? "to " : "on",
-                 to_ns != 0 ? cli_time(to, to_ns) : "");
+                 times_text(from, from_ns), to_ns != 0 ? "to " : "on",
+                 to_ns != 0 ? times_text(to, to_ns) : "");
     return ret;
 }
 
@@ -107,6 +108,7 @@ int confirm_expiry(const struct cli_options *o, const sluice_v1_PruneRequest *r,
     if (response.code != 0 && dry_run)
         return cli_error(CLI_REFUSED, "%s", response.error);
     is_doubtful = add_doubt(&goes);
+    times_from_node(o);
     if (response.code != 0)
         snprintf(what, sizeof what, "It is not known which events this removes: %s.",
                  response.error);

@@ -1,8 +1,11 @@
 /*
  * times.h - times, and points in the log, as people write them in options.
  *
- * The functions return CLI_OK, or CLI_USAGE after an error message that names the option. A zone
- * that is given by name is that of --time-zone; NULL means TIMES_ZONE.
+ * A time without a zone is read in the zone of --time-zone, or else in the cluster's
+ * (config/settings/settings_zone.h). Without both, it is refused. A command first says where its
+ * zone comes from. The cluster is asked only when the zone is needed, and only once.
+ *
+ * The functions return CLI_OK, or an exit code after an error message that names the option.
  */
 #ifndef SLUICE_CLI_COMMON_TIMES_H
 #define SLUICE_CLI_COMMON_TIMES_H
@@ -10,18 +13,35 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/time/zone.h"
+#include "cli/common/options.h"
+#include "config/settings/settings_zone.h"
 #include "store/event_out.h"
 
-#define TIMES_ZONE "America/New_York" /* the exchange's */
+#define TIMES_ZONE_HELP                                                                            \
+    "the zone of times that have none, like UTC or Europe/London; `local` is\n"                    \
+    "this machine's (default: the cluster's setting time.zone)"
 
-int times_zone_open(struct zone **ret, const char *zone);
+struct times_source {
+    const char *zone; /* of --time-zone; NULL: not given */
+    const struct cli_options *common;
+    bool changes; /* the command deletes or moves something, so no zone is assumed for it */
+    /* Finds the cluster's zone in `dir` instead of asking a node, unless that is NULL. */
+    const char *dir;
+    int (*read_dir)(const struct times_source *source, struct cluster_zone *ret);
+};
+
+/* Checks --time-zone. Copies the source, and borrows its members until the command ends. */
+int times_from(const struct times_source *source);
+/* For a command that prints times_text(). It does nothing after times_from(). */
+void times_from_node(const struct cli_options *common);
+
 /* text: NULL if the option was not given, and then *ret_ns stays as it is. */
-int times_read(const char *option, const char *text, const struct zone *z, uint64_t now_ns,
-               uint64_t *ret_ns);
+int times_read(const char *option, const char *text, uint64_t now_ns, uint64_t *ret_ns);
 /* The same for a time that must not be in the future. short_form: "2h" means "2h ago". */
-int times_read_past(const char *option, const char *text, const char *zone, bool short_form,
-                    uint64_t now_ns, uint64_t *ret_ns);
+int times_read_past(const char *option, const char *text, bool short_form, uint64_t now_ns,
+                    uint64_t *ret_ns);
+/* As when_date(), for a text that times_read() has taken. */
+uint32_t times_date(const char *text, uint64_t now_ns);
 
 /* index: the last record up to that point. 0: the point is a time, and the last record at ns or
  * before counts. */
@@ -31,7 +51,16 @@ struct as_of {
 };
 
 /* Reads a time, an index, or the id of an event. */
-int times_read_point(const char *option, const char *text, const char *zone, uint64_t now_ns,
-                     struct as_of *ret);
+int times_read_point(const char *option, const char *text, uint64_t now_ns, struct as_of *ret);
+
+/* Gives the zone that the user has chosen by the option or the setting, or NULL and "". Both are
+ * borrowed. */
+struct zone;
+int times_chosen_zone(const struct zone **ret, const char **ret_name);
+
+/* For prompts: "2026-12-21T15:00:00.000Z (2026-12-21 10:00:00 in America/New_York)". The second
+ * part is missing if no zone is chosen, or if its clocks show UTC. */
+#define TIMES_TEXT_BYTES 128u
+const char *times_text(char ret[TIMES_TEXT_BYTES], uint64_t unix_ns);
 
 #endif

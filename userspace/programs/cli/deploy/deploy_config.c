@@ -114,6 +114,7 @@ json_t *deploy_config(const char *file, const char *own, const struct yaml_node 
                       const struct yaml_node *host, char error[YAML_ERROR_BYTES])
 {
     const struct yaml_node *bucket = yaml_child(root, "bucket");
+    const struct yaml_node *time_zone = yaml_child(root, "time_zone");
     struct yaml_node tree = { .type = YAML_MAPPING };
     struct joined *j = cli_alloc(sizeof *j);
     struct yaml_doc doc;
@@ -125,6 +126,16 @@ json_t *deploy_config(const char *file, const char *own, const struct yaml_node 
         archive.name = "archive";
         archive.next = NULL;
         join(j, &tree, &(struct yaml_node){ .first = &archive });
+    }
+    if (time_zone != NULL) {
+        struct yaml_node zone = *time_zone, time = *time_zone;
+
+        zone.name = "zone";
+        zone.next = time.next = NULL;
+        time.name = "time";
+        time.type = YAML_MAPPING;
+        time.first = time.last = &zone;
+        join(j, &tree, &(struct yaml_node){ .first = &time });
     }
     join(j, &tree, yaml_child(root, "config"));
     join(j, &tree, yaml_child(host, "config"));

@@ -210,19 +210,23 @@ static int read_root(struct reading *r, const struct yaml_node *root)
 {
     const struct yaml_node *regions = yaml_child(root, "regions");
     const struct yaml_node *bucket = yaml_child(root, "bucket");
-    const char *name = "", *image = "localhost/sluice", *url = "";
+    const char *name = "", *image = "localhost/sluice", *url = "", *time_zone = "";
 
     r->config = yaml_child(root, "config");
     if (spec_keys(root, "the file",
-                  DEPLOY_KEYS("name", "regions", "bucket", "producers", "readers", "admins",
-                              "config", "files", "image", "kubernetes"),
+                  DEPLOY_KEYS("name", "time_zone", "regions", "bucket", "producers", "readers",
+                              "admins", "config", "files", "image", "kubernetes"),
                   &r->fault) < 0 ||
         need_text(r, root, "name", &name) < 0 ||
         check_name(r, yaml_child(root, "name"), name) < 0 ||
+        spec_text(root, "time_zone", 127, &time_zone, &r->fault) < 0 ||
         spec_text(root, "image", 255, &image, &r->fault) < 0 || check_group(r, regions) < 0 ||
         check_group(r, r->config) < 0 || check_group(r, bucket) < 0 ||
         (bucket != NULL && need_text(r, bucket, "url", &url) < 0))
         return -EINVAL;
+    if (strcmp(time_zone, "local") == 0)
+        return REFUSE(r, yaml_child(root, "time_zone"),
+                      "time_zone must mean the same on every host, like UTC or Europe/London");
     for (const char *c = image; *c != '\0'; c++) {
         if (!isalnum((unsigned char)*c) && (c == image || strchr("._-/:@", *c) == NULL))
             return REFUSE(r, yaml_child(root, "image"),

@@ -11,7 +11,8 @@
 #include "cli/dev/dev.h"
 
 /* --config may replace these. Each node allocates two segments at once, and /tmp is often small. */
-static const char default_keys[] = "config: { log: { segment_bytes: 16MiB } }";
+static const char default_keys[] =
+    "config: { log: { segment_bytes: 16MiB }, time: { zone: local } }";
 
 /* Unused listeners are set to "", so that --config cannot open them beyond loopback. */
 static const char config_template[] =

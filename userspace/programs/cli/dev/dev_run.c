@@ -12,8 +12,10 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/time/zone.h"
 #include "cli/deploy/deploy.h"
 #include "cli/dev/dev.h"
+#include "config/settings/settings_zone.h"
 
 #define READY_S_MAX    60
 #define PARENT_POLL_MS 200
@@ -53,6 +55,28 @@ static int wait_until_ready(struct dev_cluster *c)
     return rc;
 }
 
+static int print_zone_setting(void *arg, const sluice_v1_SettingEntry *e)
+{
+    const char *machine = arg;
+
+    if (strcmp(e->key, SETTINGS_ZONE_KEY) == 0 && e->value[0] != '\0')
+        printf("Zone:     %s (%s), for times without a zone\n", e->value,
+               strcmp(e->value, machine) == 0 ? "this machine's time zone" : "time.zone");
+    return CLI_OK;
+}
+
+static void print_zone(const struct dev_cluster *c)
+{
+    char machine[ZONE_NAME_BYTES];
+
+    zone_machine_name(machine);
+    DEV_EACH_NODE (n, c) {
+        if (cli_settings_each(&(struct cli_options){ .socket = DEV_SOCKET(c, n) }, false,
+                              print_zone_setting, machine) == CLI_OK)
+            return;
+    }
+}
+
 static int announce(const struct dev_cluster *c, const struct dev_options *o)
 {
     json_auto_t *status = dev_status(c);
@@ -62,6 +86,7 @@ static int announce(const struct dev_cluster *c, const struct dev_options *o)
     if (rc != CLI_OK || o->common.json)
         return rc;
     printf("\nConsole:  %s\nProfile:  %s\n", deploy_text(status, "console"), profile);
+    print_zone(c);
     if (c->tls)
         printf("Token:    %s/token\n", profile);
     printf("Data:     %s (%s)\n\n"

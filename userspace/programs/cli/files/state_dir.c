@@ -1,6 +1,6 @@
 /*
  * state_dir.c - finds the newest stored state of a data directory, a backup or a bucket, and
- * follows the withdrawals from there through the records.
+ * follows the withdrawals and the time zone from there through the records.
  */
 #include "cli/files/state_dir.h"
 
@@ -18,6 +18,7 @@
 #include "cluster/log/record.h"
 #include "cluster/read/sealed.h"
 #include "cluster/snapshot/checkpoint.h"
+#include "cluster/wire/peer_frame.h"
 #include "query/index/state.h"
 #include "store/state/saved.h"
 
@@ -48,16 +49,24 @@ struct cluster_checkpoint *state_dir_checkpoint(int dir, uint64_t first, uint64_
     return NULL;
 }
 
-/* The withdrawals that are in force at one record. */
+/* What is in force at one record. */
 struct known {
     uint64_t index;
     struct withdrawn *list;
+    char zone[SETTINGS_VALUE_BYTES];
+    sluice_v1_Genesis genesis; /* has the version of the last finished upgrade */
 };
 
 static void move_to(struct known *at, uint64_t index, struct withdrawn *list)
 {
     free(at->list);
-    *at = (struct known){ index, list };
+    *at = (struct known){ .index = index, .list = list };
+}
+
+static void take_zone(struct known *at, const sluice_v1_Setting *s)
+{
+    if (strcmp(s->key, SETTINGS_ZONE_KEY) == 0)
+        snprintf(at->zone, sizeof at->zone, "%.*s", (int)sizeof at->zone - 1, s->value);
 }
 
 /* Moves on to the state, if there is one and it is later. Frees it. */
@@ -65,8 +74,12 @@ static void take_state(struct known *at, struct cluster_checkpoint *k)
 {
     struct withdrawn *list;
 
-    if (k != NULL && k->message.index > at->index && saved_get_withdrawn(k, &list) == 0)
+    if (k != NULL && k->message.index > at->index && saved_get_withdrawn(k, &list) == 0) {
         move_to(at, k->message.index, list);
+        at->genesis = k->message.genesis;
+        for (uint32_t i = 0; i < k->settings; i++)
+            take_zone(at, &k->setting[i]);
+    }
     free(k);
 }
 
@@ -141,7 +154,17 @@ static int take_setting(struct known *at, const struct log_record *r, const void
 
     if (!pb_decode_ex(&in, sluice_v1_Setting_fields, &change, PB_DECODE_NULLTERMINATED))
         return -EBADMSG;
+    take_zone(at, &change);
     return withdrawn_replace(&at->list, &change, r->index) == -ENOMEM ? -ENOMEM : 0;
+}
+
+static int take_genesis(struct known *at, const struct log_record *r, const void *payload)
+{
+    pb_istream_t in = pb_istream_from_buffer(payload, r->payload_bytes);
+
+    return pb_decode_ex(&in, sluice_v1_Genesis_fields, &at->genesis, PB_DECODE_NULLTERMINATED)
+               ? 0
+               : -EBADMSG;
 }
 
 static int take_records(struct known *at, struct log_reader *reader, uint64_t last)
@@ -154,33 +177,61 @@ static int take_records(struct known *at, struct log_reader *reader, uint64_t la
         e = log_reader_get(reader, at->index + 1, NULL, LOG_RECORD_BYTES_MAX, &record, &payload);
         if (e == 0 && record.type == LOG_SETTING)
             e = take_setting(at, &record, payload);
+        if (e == 0 && record.type == LOG_GENESIS)
+            e = take_genesis(at, &record, payload);
+        if (e == 0)
+            version_fold(&at->genesis, &record, payload);
     }
     return e;
 }
 
-int state_dir_withdrawn(const char *log, uint64_t last, struct withdrawn **list)
+/* A note skips records, after which only the withdrawals are known. */
+static int follow(struct known *at, const char *log, uint64_t last, bool takes_notes)
 {
     const int dir = open(log, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     struct cluster_checkpoint *base = NULL;
     struct log_reader *reader = NULL;
-    struct known at = { 0 };
     int e = dir >= 0 ? log_reader_open(&reader, log) : -errno;
 
     if (e == 0) {
         log_reader_bound(reader, last);
         (void)state_read_base(dir, &base);
-        take_state(&at, base);
-        take_state(&at, state_dir_checkpoint(dir, at.index, last));
-        take_note(&at, reader, dir, "backup.json", last);
-        take_note(&at, reader, dir, RESTORED_NOTE, last);
-        take_pack_base(&at, dir, last);
-        e = take_records(&at, reader, last);
+        take_state(at, base);
+        take_state(at, state_dir_checkpoint(dir, at->index, last));
+        if (takes_notes) {
+            take_note(at, reader, dir, "backup.json", last);
+            take_note(at, reader, dir, RESTORED_NOTE, last);
+        }
+        take_pack_base(at, dir, last);
+        e = take_records(at, reader, last);
     }
     log_reader_close(reader);
     if (dir >= 0)
         close(dir);
+    return e;
+}
+
+int state_dir_withdrawn(const char *log, uint64_t last, struct withdrawn **list)
+{
+    struct known at = { 0 };
+    const int e = follow(&at, log, last, true);
+
     *list = at.list;
     return e;
+}
+
+int state_dir_zone(const char *log, uint64_t last, struct cluster_zone *ret)
+{
+    struct known at = { 0 };
+    const int e = follow(&at, log, last, false);
+
+    free(at.list);
+    if (e < 0)
+        return e;
+    *ret = CLUSTER_ZONE_ASSUMED;
+    if (at.genesis.version >= PEER_VERSION_DEFAULTS)
+        settings_zone_take(ret, SETTINGS_ZONE_KEY, at.zone);
+    return 0;
 }
 
 bool state_dir_has_none_withdrawn(const char *log, uint64_t last)

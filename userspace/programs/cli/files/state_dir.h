@@ -5,6 +5,7 @@
 #define SLUICE_CLI_FILES_STATE_DIR_H
 
 #include "cluster/cluster.h"
+#include "config/settings/settings_zone.h"
 #include "store/withdrawn.h"
 
 /* This member of backup.json is true if no withdrawal is in force at the backup's last record. */
@@ -17,6 +18,9 @@ struct cluster_checkpoint *state_dir_checkpoint(int dir, uint64_t first, uint64_
 /* Finds the withdrawals that are in force at the record `last`. Returns 0, or a negative errno of
  * the log's reader; *list then has those up to that record. The caller frees it in both cases. */
 int state_dir_withdrawn(const char *log, uint64_t last, struct withdrawn **list);
+/* Finds the cluster's time zone at that record. Returns 0 or a negative errno. In a backup, this
+ * reads all records, because its note says nothing about settings. */
+int state_dir_zone(const char *log, uint64_t last, struct cluster_zone *ret);
 /* Is it certain that no withdrawal is in force at that record? */
 bool state_dir_has_none_withdrawn(const char *log, uint64_t last);
 

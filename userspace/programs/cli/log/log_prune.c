@@ -21,9 +21,7 @@ const struct flag prune_flags[] = {
     { "before", "POINT", FLAG_TEXT(before),
       "delete the events stored before this time, or before the record\n"
       "with this index" },
-    { "time-zone", "ZONE", FLAG_TEXT(zone),
-      "the zone of the time (default: America/New_York); `local` is this\n"
-      "machine's" },
+    { "time-zone", "ZONE", FLAG_TEXT(zone), TIMES_ZONE_HELP },
     { "dry-run", NULL, FLAG_BOOL(dry_run), "only show what would be deleted" },
     { "yes", NULL, FLAG_BOOL(yes), "do not ask for confirmation" },
     { "confirm-clock", NULL, FLAG_BOOL(confirm_clock),
@@ -36,13 +34,13 @@ static int read_point(const struct prune_options *o, sluice_v1_PruneRequest *ret
 {
     const uint64_t now_ns = clock_unix_ns();
     struct as_of point, earlier; /* as it would have been read a day ago */
-    int rc = times_read_point("before", o->before, o->zone, now_ns, &point);
+    int rc = times_read_point("before", o->before, now_ns, &point);
 
     if (rc != CLI_OK)
         return rc;
     if (point.event.index != 0 || (point.index == 0 && point.ns == 0))
         return cli_usage("--before takes a time, or the index of a record");
-    rc = times_read_point("before", o->before, o->zone, now_ns - DAY_NS, &earlier);
+    rc = times_read_point("before", o->before, now_ns - DAY_NS, &earlier);
     if (rc != CLI_OK)
         return rc;
     ret->now_ns = earlier.ns != point.ns ? now_ns : 0;
@@ -107,7 +105,8 @@ static int confirm_clock(const struct cli_options *common, const struct prune_op
 /* Afterwards, r removes exactly the events that were shown. */
 static int ask(const struct cli_options *common, struct admin_request *r)
 {
-    char amount[CONFIRM_TEXT_BYTES], what[2 * CONFIRM_TEXT_BYTES + 160];
+    char amount[CONFIRM_TEXT_BYTES], what[2 * CONFIRM_TEXT_BYTES + 320];
+    char time[TIMES_TEXT_BYTES], before[TIMES_TEXT_BYTES + 16] = "";
     sluice_v1_PruneResponse goes;
     int rc;
 
@@ -115,8 +114,11 @@ static int ask(const struct cli_options *common, struct admin_request *r)
     rc = cli_call(common, r, ADMIN_BODY_PRUNE, sluice_v1_PruneResponse_fields, &goes);
     if (rc != CLI_OK) /* a script learns that it lacks --yes before the day on which it counts */
         return isatty(STDIN_FILENO) ? rc : confirm(false, CONFIRM_NEEDS_YES, "nothing was changed");
+    if (r->prune.before_ns != 0)
+        snprintf(before, sizeof before, "--before is %s.\n", times_text(time, r->prune.before_ns));
     r->prune = (sluice_v1_PruneRequest){ .before_index = goes.first_index };
-    snprintf(what, sizeof what, "This removes %s. Only a backup can bring them back.%s%s%s",
+    snprintf(what, sizeof what, "%sThis removes %s. Only a backup can bring them back.%s%s%s",
+             before,
              confirm_amount(amount, goes.events, "event", "taken", goes.from_ns, goes.to_ns),
              goes.overtakes[0] != '\0' ? " It overtakes what has not yet read them: " : "",
              goes.overtakes, goes.overtakes[0] != '\0' ? "." : "");
@@ -135,7 +137,8 @@ int prune_run(const struct cli_options *common, const struct prune_options *o)
         return confirm_clock(common, o);
     if (o->before == NULL)
         return cli_usage("--before says what to remove");
-    rc = read_point(o, &r.prune);
+    rc = times_from(&(struct times_source){ o->zone, common, .changes = true })
+             ?: read_point(o, &r.prune);
     if (rc == CLI_OK && !o->dry_run && !o->yes)
         rc = ask(common, &r);
     if (rc == CLI_OK)

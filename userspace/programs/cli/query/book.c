@@ -40,8 +40,7 @@ struct book_options {
 static const struct flag flags[] = {
     { .help = "Options:" },
     { "at", "TIME", FLAG_TEXT(at), "include events up to and including this time (default: all)" },
-    { "time-zone", "ZONE", FLAG_TEXT(query.zone),
-      "the zone of that time (default: " TIMES_ZONE ")" },
+    { "time-zone", "ZONE", FLAG_TEXT(query.zone), TIMES_ZONE_HELP },
     { "source", "SOURCE", FLAG_CALL(query, query_take_source),
       "the book of this source; if repeated, the sources feed one book" },
     { "venue", "VENUE", FLAG_TEXT(venue), "the book of this venue" },
@@ -141,7 +140,6 @@ static int read_options(struct book_options *o)
 {
     const struct command_words *w = &o->query.common.words;
     sluice_v1_QueryRequest *r = &o->query.request;
-    struct zone *z;
     int rc;
 
     if (o->query.format == QUERY_CHART)
@@ -157,11 +155,10 @@ static int read_options(struct book_options *o)
     rc = rc ?: query_options_end(&o->query) ?: query_print_open(&o->query);
     if (r->book_depth == 0 && o->query.format == QUERY_TABLE)
         r->book_depth = LADDER_DEPTH;
-    if (rc != CLI_OK || o->at == NULL || (rc = times_zone_open(&z, o->query.zone)) != CLI_OK)
+    if (rc != CLI_OK || o->at == NULL)
         return rc;
-    rc = times_read("at", o->at, z, clock_unix_ns(), &r->to_ns);
+    rc = times_read("at", o->at, clock_unix_ns(), &r->to_ns);
     r->to_ns++;
-    zone_close(z);
     return rc;
 }
 

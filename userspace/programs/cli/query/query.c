@@ -124,6 +124,5 @@ int query_main(int argc, char **argv)
     if (rc == CLI_OK)
         rc = o.dir != NULL ? query_local(&o) : query_node(&o);
     export_close(o.export);
-    zone_close(o.bar_zone);
     return rc;
 }

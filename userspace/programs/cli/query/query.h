@@ -16,7 +16,7 @@ struct query_options {
     struct cli_options common;
     const char *dir; /* NULL: a node is asked */
     const char *zone;
-    struct zone *bar_zone; /* owned; only if request.bar_zone is set */
+    const struct zone *bar_zone; /* only if request.bar_zone is set */
     const char *from, *to, *as_of, *after, *where, *conditions;
     const char *type[32];
     unsigned types;

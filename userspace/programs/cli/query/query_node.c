@@ -89,7 +89,9 @@ static int take(struct reading *reading, const struct admin_response *r)
     case ADMIN_BODY_QUERY_BAR:
         if (!decode(r, sluice_v1_QueryBar_fields, &bar))
             return -EBADMSG;
-        return begins_a_day(o->bar_zone, bar.time_ns) ? query_print_bar(o, &bar) : -EDOM;
+        return o->request.bar_zone_is_default || begins_a_day(o->bar_zone, bar.time_ns)
+                   ? query_print_bar(o, &bar)
+                   : -EDOM;
     case ADMIN_BODY_QUERY_END:
         return decode(r, sluice_v1_QueryEnd_fields, &reading->end) ? 0 : -EBADMSG;
     default:
@@ -162,9 +164,9 @@ int query_node(struct query_options *o)
     event_copy_fini(&r.quote);
     if (r.result == -EDOM)
         return cli_error(CLI_REFUSED,
-                         "the node's days are not those of --time-zone %s: it runs an earlier "
+                         "the node's days are not those of the time zone %s: it runs an earlier "
                          "release, or has another zone of that name",
-                         o->zone);
+                         o->request.bar_zone);
     if (r.result < 0)
         return r.result == -EBADMSG ? cli_unreadable()
                                     : cli_error(r.result == -ERANGE ? CLI_NEGATIVE : CLI_REFUSED,

@@ -15,6 +15,7 @@
 #include "cli/common/times.h"
 #include "cli/common/type_names.h"
 #include "cli/common/where.h"
+#include "cli/files/zone_dir.h"
 #include "config/settings/settings.h"
 #include "query/market/market.h"
 #include "store/event_out.h"
@@ -187,8 +188,7 @@ static int read_types(struct query_options *o)
 static int read_as_of(struct query_options *o, uint64_t now_ns)
 {
     struct as_of point = { 0 };
-    int rc =
-        o->as_of != NULL ? times_read_point("as-of", o->as_of, o->zone, now_ns, &point) : CLI_OK;
+    int rc = o->as_of != NULL ? times_read_point("as-of", o->as_of, now_ns, &point) : CLI_OK;
 
     if (point.event.index == 0 && when_number_is_time(point.index))
         point = (struct as_of){ .ns = point.index * NS_PER_MS };
@@ -199,27 +199,31 @@ static int read_as_of(struct query_options *o, uint64_t now_ns)
     return rc;
 }
 
+static int read_bar_zone(struct query_options *o)
+{
+    sluice_v1_QueryRequest *r = &o->request;
+    const bool has_days = r->bar_minutes > 0 && r->bar_minutes % 1440 == 0;
+    const char *name = "";
+    const int rc = (o->zone != NULL ? has_days : bars_need_zone(r))
+                       ? times_chosen_zone(&o->bar_zone, &name)
+                       : CLI_OK;
+
+    r->bar_zone_is_default = o->zone == NULL && name[0] != '\0';
+    snprintf(r->bar_zone, sizeof r->bar_zone, "%s", name);
+    return rc;
+}
+
 static int read_times(struct query_options *o)
 {
-    uint64_t now_ns = clock_unix_ns();
-    struct zone *z;
-    int rc = times_zone_open(&z, o->zone);
+    const struct times_source source = { o->zone, &o->common, .dir = o->dir,
+                                         .read_dir = zone_dir_read };
+    const uint64_t now_ns = clock_unix_ns();
+    const int rc = times_from(&source) ?: times_read("from", o->from, now_ns, &o->request.from_ns)
+             ?: times_read("to", o->to, now_ns, &o->request.to_ns)
+             ?: read_as_of(o, now_ns) ?: read_bar_zone(o);
 
-    if (rc != CLI_OK)
-        return rc;
-    rc = times_read("from", o->from, z, now_ns, &o->request.from_ns);
-    if (rc == CLI_OK)
-        rc = times_read("to", o->to, z, now_ns, &o->request.to_ns);
-    if (rc == CLI_OK)
-        rc = read_as_of(o, now_ns);
-    o->request.from_date = when_date(o->from, z, now_ns);
-    o->request.to_date = when_date(o->to, z, now_ns);
-    if (o->zone != NULL && o->request.bar_minutes > 0 && o->request.bar_minutes % 1440 == 0) {
-        snprintf(o->request.bar_zone, sizeof o->request.bar_zone, "%s", o->zone);
-        o->bar_zone = z;
-    } else {
-        zone_close(z);
-    }
+    o->request.from_date = times_date(o->from, now_ns);
+    o->request.to_date = times_date(o->to, now_ns);
     if (rc == CLI_OK && o->to != NULL && o->request.from_ns >= o->request.to_ns) {
         char from[CLI_TIME_BYTES], to[CLI_TIME_BYTES];
 

@@ -2,6 +2,7 @@
  * replay_options.c - the options of `sluice replay`, and its help.
  */
 #include "cli/replay/replay.h"
+#include "cli/common/times.h"
 
 #include <ctype.h>
 #include <stdio.h>
@@ -39,9 +40,7 @@ static const struct flag flags[] = {
     { .help = "Which events:" },
     { "from", "TIME", FLAG_TEXT(query.from), "that happened at this time or later" },
     { "to", "TIME", FLAG_TEXT(query.to), "before this time" },
-    { "time-zone", "ZONE", FLAG_TEXT(query.zone),
-      "the zone of these times (default: America/New_York); `local` is this\n"
-      "machine's" },
+    { "time-zone", "ZONE", FLAG_TEXT(query.zone), TIMES_ZONE_HELP },
     { "symbol", "SYMBOL", FLAG_CALL(query, query_take_symbol),
       "of this symbol; --symbol, --source and --type may be repeated" },
     { "source", "SOURCE", FLAG_CALL(query, query_take_source), "from this source" },

@@ -18,6 +18,7 @@
 #include "cli/common/incomplete.h"
 #include "cli/files/bucket_dir.h"
 #include "cli/files/log_dir.h"
+#include "cli/files/zone_dir.h"
 #include "cli/files/state_dir.h"
 #include "cli/common/times.h"
 #include "cli/restore/backup_note.h"
@@ -80,9 +81,7 @@ static const struct flag flags[] = {
     { "at", "POINT", FLAG_TEXT(at),
       "restore everything up to this time, index or event id (default: all that\n"
       "DIR has)" },
-    { "time-zone", "ZONE", FLAG_TEXT(zone),
-      "the zone of the time (default: America/New_York); `local` is this\n"
-      "machine's" },
+    { "time-zone", "ZONE", FLAG_TEXT(zone), TIMES_ZONE_HELP },
     { "verify", NULL, FLAG_BOOL(verify),
       "afterwards, read and check all of NEW_DIR, and all of a source bucket" },
     { "link", NULL, FLAG_BOOL(link),
@@ -195,8 +194,8 @@ static int find_point(struct restore *o, struct log_reader *r, void *buf)
                                          : CLI_OK; /* then the log had no later records */
     /* Only now, because the log's time may be ahead of this machine's. */
     if (o->point.ns > clock_unix_ns())
-        return cli_usage("--at: %s is in the future; a time without a zone was read in %s",
-                         cli_time(asked, o->point.ns), o->zone ? o->zone : TIMES_ZONE);
+        return cli_usage("--at: %s is in the future",
+                         times_text((char[TIMES_TEXT_BYTES]){ 0 }, o->point.ns));
     if (o->bucket.log.chain.n > 0)
         return refuse_beyond_bucket(o);
     return cli_error(CLI_REFUSED,
@@ -576,8 +575,10 @@ static void warn_of_events_left(const char *from)
 
 static int run(struct restore *o)
 {
-    int rc =
-        o->at != NULL ? times_read_point("at", o->at, o->zone, clock_unix_ns(), &o->point) : CLI_OK;
+    const struct times_source source = { o->zone, &o->common, true, o->from, zone_dir_read_apart };
+    int rc = o->at != NULL
+                 ? times_from(&source) ?: times_read_point("at", o->at, clock_unix_ns(), &o->point)
+                 : CLI_OK;
 
     if (rc == CLI_OK)
         rc = copy_dir_look(&o->target, o->to);

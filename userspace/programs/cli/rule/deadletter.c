@@ -5,6 +5,7 @@
 #include <inttypes.h>
 
 #include "cli/common/confirm.h"
+#include "cli/common/times.h"
 #include "cli/common/subcommand.h"
 #include "cli/common/type_names.h"
 #include "cli/common/where.h"
@@ -150,6 +151,7 @@ int rule_confirm_drop(const struct cli_options *o, const sluice_v1_RuleRequest *
         return confirm(yes, CONFIRM_NEEDS_YES, "It is not known which dead letters this drops.");
     if (rc != CLI_OK || a.steps == 0)
         return rc;
+    times_from_node(o);
     snprintf(what, sizeof what, "This %s %s. Their events stay in the log.",
              dry_run ? "would drop" : "drops",
              confirm_amount(amount, a.steps, "dead letter", "given up", g.from_ns, g.to_ns));

@@ -2,6 +2,7 @@
  * rule.c - `sluice rule`: its options, and its commands.
  */
 #include "cli/rule/rule.h"
+#include "cli/common/times.h"
 
 #include "cli/common/subcommand.h"
 #include "cli/common/type_names.h"
@@ -62,9 +63,7 @@ static const struct flag flags[] = {
       "an event was stored (2h is two hours ago). This skips or\n"
       "repeats events" },
     { "to", "TIME", FLAG_TEXT(to), "only events before this time" },
-    { "time-zone", "ZONE", FLAG_TEXT(zone),
-      "the time zone for times that have none (default:\n"
-      "America/New_York)" },
+    { "time-zone", "ZONE", FLAG_TEXT(zone), TIMES_ZONE_HELP },
     { "samples", "N", FLAG_NUMBER(samples, 0, SAMPLES_MAX),
       "print N matching events (default: 5)" },
     { "restored", NULL, FLAG_BOOL(restored), "all rules and alarms that a restore has paused" },

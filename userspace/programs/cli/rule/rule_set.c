@@ -27,7 +27,8 @@ static int read_from(const struct rule_options *o, sluice_v1_RuleRequest *r)
     if (ingestion_id_parse(&id, o->from) == 0)
         snprintf(r->event, sizeof r->event, "%s", o->from);
     else if (!r->from_now && !r->from_first)
-        return times_read_past("from", o->from, o->zone, true, clock_unix_ns(), &r->from_time_ns);
+        return times_from(&(struct times_source){ o->zone, &o->common, .changes = true })
+                   ?: times_read_past("from", o->from, true, clock_unix_ns(), &r->from_time_ns);
     return CLI_OK;
 }
 

@@ -133,11 +133,12 @@ static int try_rule(const struct rule_options *o, const struct rule_definition *
     if (d->is_alarm)
         return cli_error(CLI_OK, "%s is an alarm, and the log has no past figures to try it with",
                          d->name);
-    if (o->from == NULL || strcmp(o->from, "first") != 0)
-        rc = times_read_past("from", o->from != NULL ? o->from : "1h", o->zone, true,
-                             clock_unix_ns(), &t.ask.query.from_ns);
+    rc = times_from(&(struct times_source){ .zone = o->zone, .common = &o->common });
+    if (rc == CLI_OK && (o->from == NULL || strcmp(o->from, "first") != 0))
+        rc = times_read_past("from", o->from != NULL ? o->from : "1h", true, clock_unix_ns(),
+                             &t.ask.query.from_ns);
     if (rc == CLI_OK && o->to != NULL)
-        rc = times_read_past("to", o->to, o->zone, true, clock_unix_ns(), &t.ask.query.to_ns);
+        rc = times_read_past("to", o->to, true, clock_unix_ns(), &t.ask.query.to_ns);
     if (rc == CLI_OK)
         rc = query(&t, WHAT(COUNT));
     if (rc == CLI_OK && d->shape == EVENT_SHAPE_ENVELOPE)

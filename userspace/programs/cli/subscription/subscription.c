@@ -44,9 +44,7 @@ static const struct flag flags[] = {
       "now, first, the ingestion id of the last processed event, or a\n"
       "time as in `sluice query`: reading continues with the events\n"
       "stored since then" },
-    { "time-zone", "ZONE", FLAG_TEXT(zone),
-      "the time zone for times that have none\n"
-      "(default: " TIMES_ZONE ")" },
+    { "time-zone", "ZONE", FLAG_TEXT(zone), TIMES_ZONE_HELP },
     { .name = NULL },
 };
 
@@ -298,7 +296,8 @@ static int read_place(const struct subscription_options *o, sluice_v1_Subscripti
         snprintf(ret->after, sizeof ret->after, "%s", o->to);
         return CLI_OK;
     }
-    return times_read_past("to", o->to, o->zone, false, clock_unix_ns(), &ret->from_time_ns);
+    return times_from(&(struct times_source){ o->zone, &o->common, .changes = true })
+               ?: times_read_past("to", o->to, false, clock_unix_ns(), &ret->from_time_ns);
 }
 
 /* The node has checked a position that comes with the epoch of its log. */

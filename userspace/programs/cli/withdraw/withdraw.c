@@ -69,7 +69,7 @@ static const struct flag flags[] = {
     { "to", "TIME", FLAG_TEXT(to), "only events with an earlier timestamp" },
     { "time-zone", "ZONE", FLAG_TEXT(zone),
       "the time zone of --from and --to; required for a date\n"
-      "(default: " TIMES_ZONE ")" },
+      "(default: the cluster's setting time.zone)" },
     { .name = NULL },
 };
 
@@ -205,7 +205,7 @@ static int count_load(const struct withdraw_options *o, const sluice_v1_Withdraw
 
 static void print_load(FILE *out, const sluice_v1_Withdrawal *w, const struct counting *c)
 {
-    char range[RANGE_BYTES];
+    char range[RANGE_BYTES], time[TIMES_TEXT_BYTES];
     const char *symbol;
     json_t *events;
     size_t shown = 0;
@@ -226,6 +226,10 @@ static void print_load(FILE *out, const sluice_v1_Withdrawal *w, const struct co
     if (json_object_size(c->symbols) > shown)
         fprintf(out, "and %zu more, which --dry-run --json lists\n",
                 json_object_size(c->symbols) - shown);
+    if (w->scope.from_ns != 0)
+        fprintf(out, "From:   %s\n", times_text(time, w->scope.from_ns));
+    if (w->scope.to_ns != 0)
+        fprintf(out, "Before: %s\n", times_text(time, w->scope.to_ns));
 }
 
 /* A duplicate leaves no trace in the log, so the node cannot tell whether such files exist. */
@@ -366,14 +370,13 @@ static bool is_date(const char *text)
 static int read_times(const struct withdraw_options *o, sluice_v1_WithdrawalScope *s)
 {
     const uint64_t now_ns = clock_unix_ns();
-    struct zone *z = NULL;
     int rc;
 
     if (o->zone == NULL && (is_date(o->from) || is_date(o->to)))
         return cli_usage("a date needs --time-zone: give the zone in which the events were loaded");
-    rc = times_zone_open(&z, o->zone) ?: times_read("from", o->from, z, now_ns, &s->from_ns);
-    rc = rc ?: times_read("to", o->to, z, now_ns, &s->to_ns);
-    zone_close(z);
+    rc = times_from(&(struct times_source){ o->zone, &o->common, .changes = true })
+             ?: times_read("from", o->from, now_ns, &s->from_ns)
+             ?: times_read("to", o->to, now_ns, &s->to_ns);
     if (rc == CLI_OK && o->to != NULL && s->from_ns >= s->to_ns)
         return cli_usage("--to must be later than --from");
     return rc;

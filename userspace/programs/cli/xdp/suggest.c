@@ -14,7 +14,7 @@ static int from_read(struct suggestion *s, const char *text)
     int rc;
 
     s->to_ns = clock_unix_ns();
-    rc = times_read_past("from", text, NULL, true, s->to_ns, &s->from_ns);
+    rc = times_read_past("from", text, true, s->to_ns, &s->from_ns);
     return rc != CLI_OK || s->from_ns < s->to_ns ? rc
                                                  : cli_usage("--from: this is not in the past");
 }
@@ -81,7 +81,8 @@ int xdp_policy_suggest(const struct xdp_options *o)
         has_memory &= (s->type[i].rules = json_array()) != NULL;
         has_memory &= (s->type[i].subscriptions = json_array()) != NULL;
     }
-    rc = has_memory ? from_read(s, o->from != NULL ? o->from : "1d")
+    rc = has_memory ? times_from(&(struct times_source){ .zone = o->zone, .common = &o->common })
+                          ?: from_read(s, o->from != NULL ? o->from : "1d")
                     : cli_error(CLI_REFUSED, "no memory");
     if (rc == CLI_OK)
         rc = suggest_ask(s);

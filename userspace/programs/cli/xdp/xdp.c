@@ -2,6 +2,7 @@
  * xdp.c - `sluice xdp`: the prefilter in the driver. See xdp.h for its parts.
  */
 #include "cli/xdp/xdp.h"
+#include "cli/common/times.h"
 
 #include "cli/common/subcommand.h"
 
@@ -27,6 +28,7 @@ static const struct flag flags[] = {
     { "file", "FILE", FLAG_TEXT(file), "read the payload from a file; - is standard input" },
     { "event", "JSON", FLAG_TEXT(event), "one event, as `sluice send --json` reads it" },
     { "from", "WHERE", FLAG_TEXT(from), "" },
+    { "time-zone", "ZONE", FLAG_TEXT(zone), TIMES_ZONE_HELP },
     { .name = NULL },
 };
 
@@ -100,7 +102,7 @@ static const struct xdp_command {
         .about = "Lists the event types that no rule and no named subscription uses, and prints\n"
                  "the commands to drop them. Changes nothing. Check first that no query needs\n"
                  "these types.\n",
-        .options = "from",
+        .options = "from|time-zone",
         .option_help = { { "from", "count events since this time, written as in `sluice query`\n"
                                    "(default: 1d ago)" } },
         .examples = "  sluice xdp policy suggest --from '7 days ago'\n" },

@@ -18,8 +18,8 @@
 struct xdp_options {
     struct cli_options common;
     bool shadow;
-    uint64_t interval_ms, count;           /* of top; count 0: for ever */
-    const char *hex, *file, *event, *from; /* of policy test and suggest; NULL: not given */
+    uint64_t interval_ms, count;                  /* of top; count 0: for ever */
+    const char *hex, *file, *event, *from, *zone; /* of policy test and suggest; NULL: not given */
 };
 
 int xdp_status(const struct xdp_options *o);

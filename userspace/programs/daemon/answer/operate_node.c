@@ -21,6 +21,7 @@
 #include "cluster/wire/peer_frame.h"
 #include "base/utf8.h"
 #include "config/settings/settings_spelling.h"
+#include "config/settings/settings_zone.h"
 #include "daemon/answer/operate_blocked.h"
 #include "daemon/state/operate.h"
 #include "daemon/state/pipeline_memory.h"
@@ -536,6 +537,8 @@ static void settings_line(void *arg, const struct setting_line *line)
     snprintf(entry.key, sizeof entry.key, "%s", line->key);
     snprintf(entry.value, sizeof entry.value, "%s", line->value);
     entry.is_default = strcmp(line->value, line->value_default) == 0;
+    if (strcmp(line->key, SETTINGS_ZONE_KEY) == 0 && !pipeline_zone_list(e->call->p, entry.value))
+        return;
     for (size_t i = e->call->n; i > 0; i--) {
         const sluice_v1_Setting *h = &e->call->history[i - 1];
 
@@ -671,7 +674,7 @@ static bool has_effect(struct settings_call *call, uint64_t index)
 _Static_assert(SINCE_RISK == PEER_VERSION_RISK && SINCE_BEGINS == PEER_VERSION_BEGINS &&
                    SINCE_FLOWS == PEER_VERSION_FLOWS && SINCE_PACKS == PEER_VERSION_PACKS &&
                    SINCE_GAPS == PEER_VERSION_GAPS && SINCE_BARS == PEER_VERSION_BARS &&
-                   SINCE_AUDIT == PEER_VERSION_AUDIT,
+                   SINCE_AUDIT == PEER_VERSION_AUDIT && SINCE_DEFAULTS == PEER_VERSION_DEFAULTS,
                "the settings name versions between nodes");
 
 /* Nodes of earlier releases ignore a setting that they do not know, for good. So all members must
@@ -724,6 +727,8 @@ static int64_t set(struct settings_call *call, sluice_v1_Setting *change,
         settings_respell(&call->settings, change->key, change->value);
         index = settings_check(&call->settings, change->key, change->value, sentence);
     }
+    if (index == 0 && strcmp(change->key, SETTINGS_ZONE_KEY) == 0)
+        index = pipeline_zone_check(change->value, sentence);
     if (index == 0)
         index = check_version(call, change->key, sentence);
     return index ?: pipeline_commit_setting(call->p, epoch, change, asker, sentence);

@@ -99,11 +99,27 @@ static int find_as_of(const struct asking *a, uint64_t *ret, char error[ANSWER_E
         "it had at that time: give an index or an event's id");
 }
 
+/* With `latest`, a time alone may mean the log or the market at that time, so the result has to be
+ * the same for both. Before the log began, only the market can be meant. */
+static int take_as_of_time(struct asking *a, char error[ANSWER_ERROR_BYTES])
+{
+    const sluice_v1_QueryRequest *r = a->request;
+    uint64_t index;
+    const int e = find_as_of(a, &index, error);
+
+    if (e < 0)
+        return e;
+    if (r->market == sluice_v1_QueryRequest_Market_LATEST && r->to_ns == 0)
+        a->query.known_last = index;
+    else if (index < a->query.last)
+        a->query.last = index;
+    return 0;
+}
+
 static int take_request(struct asking *a, char error[ANSWER_ERROR_BYTES])
 {
     const sluice_v1_QueryRequest *r = a->request;
     struct query *q = &a->query;
-    uint64_t index;
     int e;
 
     q->from_ns = r->from_ns;
@@ -140,12 +156,9 @@ static int take_request(struct asking *a, char error[ANSWER_ERROR_BYTES])
     }
     if (r->as_of_index != 0 && r->as_of_index < q->last)
         q->last = r->as_of_index;
-    if (r->as_of_ns != 0 && r->market != sluice_v1_QueryRequest_Market_LATEST) {
-        e = find_as_of(a, &index, error);
-        if (e < 0)
-            return e;
-        q->last = index < q->last ? index : q->last;
-    }
+    e = r->as_of_ns != 0 ? take_as_of_time(a, error) : 0;
+    if (e < 0)
+        return e;
     e = take_names(a, error);
     if (e < 0 || (r->pattern[0] == '\0' && r->other_types_count == 0))
         return e;
@@ -275,6 +288,9 @@ const char *query_sentence(int e)
     case -ERANGE:
         return "the prices or sizes of the book, or of a bid and its ask, need more than 18 digits "
                "at one scale; ask for fewer levels, or for other symbols";
+    case -ENOTUNIQ:
+        return "a latest event was stored after the time of --as-of: give --to TIME instead to "
+               "include late arrivals, or both options to leave them out";
     case BUDGET_SHORT:
         return BUDGET_REFUSAL;
     case -EOPNOTSUPP:

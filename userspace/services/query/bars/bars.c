@@ -28,8 +28,8 @@ const struct bar_warning_text bar_warning_texts[BAR_WARNINGS] = {
                              "stored bars of several sources were added up, so a volume may count "
                              "twice; --source chooses one" },
     [BARS_UTC_DAYS] = { "utc-days",
-                        "these bars have the days of UTC, while other queries read a date in New "
-                        "York; give --time-zone, such as America/New_York or UTC, or --session" },
+                        "these bars have the days of UTC, because no time zone is chosen; give "
+                        "--time-zone or --session, or set the cluster's time.zone" },
     [BARS_DAY_TWICE] = { "day-twice", "one source has two stored bars for the same day, as after "
                                       "two loads with different time zones, so a volume may count "
                                       "twice; withdraw the wrong load" },
@@ -316,22 +316,12 @@ static uint64_t period_time_ns(const struct making *m, const struct bar *b)
         .time_ns;
 }
 
-/* That is how a bound such as "2024-03-05 00:00" arrives. */
-static bool may_be_midnight_in_new_york(uint64_t ns)
-{
-    return ns % DAY_NS == 4 * 3600 * NS_PER_S || ns % DAY_NS == 5 * 3600 * NS_PER_S;
-}
-
-/* Was this bar made of the days of UTC, where the user may have other days in mind? A stored bar of
+/* Was this bar made of the days of UTC, which the user has not chosen? A stored bar of
  * whole days brings its own day. */
 static bool has_assumed_utc(const struct making *m, const struct bar *b)
 {
-    const bool has_dates = m->asked.from_date != 0 || m->asked.to_date != 0 ||
-                           may_be_midnight_in_new_york(m->asked.from_ns) ||
-                           may_be_midnight_in_new_york(m->asked.to_ns);
-
     return periods_are_days(&m->periods) && m->periods.zone == NULL && m->periods.sessions == 0 &&
-           !b->is_of_dates && !b->is_whole && (has_dates || m->has_other_midnights);
+           !b->is_of_dates && !b->is_whole;
 }
 
 static int give_all(const struct making *m, const struct bars_wanted *wanted, uint64_t now_ns)

@@ -65,7 +65,6 @@ struct making {
     struct stale_minute *stale;
     uint32_t stales, stales_room;
     struct bar_cover cover;
-    bool has_other_midnights; /* a daily bar in the cover is stored in another time zone */
     struct bar_set set;
 
     struct run run;

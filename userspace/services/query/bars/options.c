@@ -42,6 +42,8 @@ int bars_take_length(void *request, const char *name, const char *value)
         s > WEEK_S / unit_s[unit - units])
         return -EINVAL;
     s *= unit_s[unit - units];
+    if (s == WEEK_S && *unit != 'w') /* periods count from 1970, which began on a Thursday */
+        return -EINVAL;
     r->bar_months = 0;
     r->bar_from_monday = *unit == 'w';
     r->bar_minutes = s % 60 == 0 ? (uint32_t)s / 60 : 0;
@@ -114,6 +116,12 @@ const char *bars_options_end(sluice_v1_QueryRequest *r)
     if (r->bar_with_stored && (r->types_count > 0 || r->bar_price != 0))
         return "with-stored combines stored bars and trades, so it takes no type or price";
     return check_type(r);
+}
+
+bool bars_need_zone(const sluice_v1_QueryRequest *r)
+{
+    return r->bar_minutes > 0 && r->bar_minutes % (PERIODS_DAY_S / 60) == 0 &&
+           r->bar_session == sluice_v1_QueryRequest_Hours_ALL_DAY;
 }
 
 bool bars_have_options(const sluice_v1_QueryRequest *r)

@@ -9,7 +9,7 @@
 #include "proto/admin.pb.h"
 
 #define BARS_LENGTHS                                                                               \
-    "a length from a second to a week, like 1s, 5m, 1h, 1d or 1w, or 1mo, 3mo, 6mo or 12mo"
+    "a length of less than 7 days, like 1s, 5m, 1h or 1d; or 1w, 1mo, 3mo, 6mo or 12mo"
 
 /* For FLAG_CALL with a QueryRequest. They return 0, or -EINVAL for a wrong value. */
 int bars_take_length(void *request, const char *name, const char *value);
@@ -28,5 +28,7 @@ static inline int64_t bars_length_s(const sluice_v1_QueryRequest *r)
         return 86400;
     return r->bar_seconds ?: 60 * (int64_t)(r->bar_minutes ?: 1);
 }
+/* Do the bars begin at midnight in some zone? Those of a session have their calendar's zone. */
+bool bars_need_zone(const sluice_v1_QueryRequest *r);
 
 #endif

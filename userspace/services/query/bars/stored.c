@@ -107,6 +107,12 @@ static int place_by_date(struct making *m, const struct stored *s, uint64_t *ret
     return 1;
 }
 
+/* Has the query itself named a zone? Otherwise, a stored daily bar keeps its own day. */
+static bool has_own_zone(const struct making *m)
+{
+    return m->periods.zone != NULL && !m->request->bar_zone_is_default;
+}
+
 /* Finds the time of the bar that takes this one. Returns 1, 0 outside the sessions, or an error. */
 static int place(struct making *m, const struct stored *s, uint64_t *ret_ns)
 {
@@ -119,7 +125,7 @@ static int place(struct making *m, const struct stored *s, uint64_t *ret_ns)
         return refuse(m, s, "does not divide that length");
     *ret_ns = s->ns;
     if (length_ns == wanted_ns && m->periods.months == 0 && m->periods.sessions == 0 &&
-        !m->request->bar_with_stored && (short_day_ns == 0 || m->periods.zone == NULL))
+        !m->request->bar_with_stored && (short_day_ns == 0 || !has_own_zone(m)))
         return 1;
     if (s->date != 0)
         return place_by_date(m, s, ret_ns);
@@ -177,7 +183,6 @@ static int cover(struct making *m, const struct stored *s)
 
     if (is_used <= 0) /* a bar outside the session must not hide the closing auction */
         return is_used;
-    m->has_other_midnights |= span.from_ns % DAY_NS != s->ns % DAY_NS;
     return bar_cover_add(&m->cover, span);
 }
 
@@ -224,7 +229,7 @@ static bool is_same_day(const struct stored *a, const struct stored *b)
  * given as they are stored, so the answer shows both. */
 static bool is_date_twice(const struct making *m, const struct stored *a, const struct stored *b)
 {
-    const bool are_joined = m->periods.zone != NULL || m->periods.months > 0 ||
+    const bool are_joined = has_own_zone(m) || m->periods.months > 0 ||
                             m->request->bar_with_stored || !has_wanted_length(m, b);
 
     return a->date != 0 && a->date == b->date && a->ns != b->ns && are_joined;

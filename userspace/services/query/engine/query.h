@@ -57,6 +57,7 @@ struct query {
     uint64_t from_ns, to_ns;     /* to_ns: not included; UINT64_MAX: no end */
     uint64_t last;               /* highest index of the log that counts */
     uint64_t first;              /* lowest one; counts skip only whole segments before it */
+    uint64_t known_last;         /* -ENOTUNIQ if a latest event is in a later record; 0: any is */
     uint64_t history;            /* of the log that has `last` */
     const struct expiry *expiry; /* events that have expired are not there; NULL: all are */
     /* Does the event match? 1, 0 or a negative errno. NULL: all do. */

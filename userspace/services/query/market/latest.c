@@ -264,5 +264,7 @@ int latest_prepare(struct market *m)
     if (e == 0 && !is_plain)
         e = search_anew(m, &table);
     last_events_fini(&table);
+    for (size_t i = 0; e == 0 && q->known_last != 0 && i < m->events.n; i++)
+        e = m->events.event[i].out.index > q->known_last ? -ENOTUNIQ : 0;
     return e;
 }

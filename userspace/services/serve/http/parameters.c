@@ -13,11 +13,12 @@
 #include "base/time/when.h"
 #include "config/quantity.h"
 #include "net/http/http_query.h"
+#include "config/settings/settings_zone.h"
+#include "serve/admin/admin.h"
 #include "serve/query_flags.h"
 #include "telemetry/ledger.h"
 #include "query/follow/position.h"
 
-#define EXCHANGE_ZONE "America/New_York"
 #define TIMEOUT_S     60u
 #define TIMEOUT_S_MAX 86400u
 
@@ -44,7 +45,7 @@ struct reading {
     enum event_shape shape;
     enum time_form times;
     uint32_t timeout_s, lag_s_max, heartbeat_s, decimals;
-    bool verbatim, barrier, has_limit, has_all_others;
+    bool verbatim, barrier, has_limit, has_all_others, assumes_zone;
     char *error;
     char values[HTTP_HEAD_BYTES_MAX];
 };
@@ -296,18 +297,67 @@ static int read_as_of(struct reading *r, const struct zone *z)
     return 0;
 }
 
+static int take_setting(void *zone, const sluice_v1_SettingEntry *e)
+{
+    settings_zone_take(zone, e->key, e->value);
+    return 0;
+}
+
+static int find_cluster_zone(struct reading *r, struct cluster_zone *ret)
+{
+    const struct admin_source *node = r->with->node;
+
+    *ret = node != NULL ? CLUSTER_ZONE_ASSUMED : (struct cluster_zone){ 0 };
+    if (node != NULL && node->settings(node->arg, false, take_setting, ret) < 0)
+        return REFUSE(r->error, "the cluster's time zone is not known now: give time-zone");
+    return 0;
+}
+
+/* Opens the zone of time-zone, or the cluster's if a time needs it. Otherwise *ret stays NULL. */
+static int open_zone(struct reading *r, struct zone **ret)
+{
+    const char *const times[] = { r->from, r->to, r->at, r->as_of }, *in_need = NULL;
+    char error[ZONE_ERROR_BYTES];
+    struct cluster_zone cluster;
+
+    if (is_given(r->zone))
+        return zone_open(ret, r->zone, error) == 0 ? 0 : REFUSE(r->error, "time-zone: %s", error);
+    for (size_t i = 0; i < COUNT_OF(times) && in_need == NULL; i++)
+        in_need = when_needs_zone(times[i]) ? times[i] : NULL;
+    if (in_need == NULL)
+        return 0;
+    if (find_cluster_zone(r, &cluster) < 0)
+        return -EINVAL;
+    if (cluster.name[0] == '\0')
+        return REFUSE(r->error, "'%.60s' has no time zone: give time-zone, " SETTINGS_ZONE_ADVICE,
+                      in_need);
+    r->assumes_zone = cluster.is_assumed;
+    return zone_open(ret, cluster.name, error) == 0
+               ? 0
+               : REFUSE(r->error, "the setting " SETTINGS_ZONE_KEY ": %s", error);
+}
+
+static int read_bar_zone(struct reading *r)
+{
+    struct cluster_zone cluster = { 0 };
+    const int e =
+        !is_given(r->zone) && bars_need_zone(&r->request) ? find_cluster_zone(r, &cluster) : 0;
+
+    r->request.bar_zone_is_default = !is_given(r->zone);
+    snprintf(r->request.bar_zone, sizeof r->request.bar_zone, "%s",
+             is_given(r->zone)    ? r->zone
+             : cluster.is_assumed ? ""
+                                  : cluster.name);
+    return e;
+}
+
 static int read_times(struct reading *r, uint64_t *from_ns, uint64_t *to_ns)
 {
-    char error[ZONE_ERROR_BYTES];
-    struct zone *z;
-    int e;
+    struct zone *z = NULL;
+    int e = open_zone(r, &z);
 
-    if (!is_given(r->from) && !is_given(r->to) && !is_given(r->as_of) && !is_given(r->at) &&
-        !is_given(r->zone))
-        return 0; /* without a look at the system's files */
-    e = zone_open(&z, is_given(r->zone) ? r->zone : EXCHANGE_ZONE, error);
     if (e < 0)
-        return REFUSE(r->error, "time-zone: %s", error);
+        return e;
     e = read_when(r, "from", r->from, z, from_ns);
     if (e == 0)
         e = read_when(r, "to", r->to, z, to_ns);
@@ -342,8 +392,7 @@ static int end_request(struct reading *r, uint64_t *ret_log_epoch)
     e = e ?: read_after(r, ret_log_epoch) ?: read_times(r, &q->from_ns, &q->to_ns);
     if (e < 0 || q->what != sluice_v1_QueryRequest_What_BARS)
         return e;
-    snprintf(q->bar_zone, sizeof q->bar_zone, "%s", r->zone ?: "");
-    e = COPY(r, "conditions", q->bar_conditions, r->conditions);
+    e = read_bar_zone(r) ?: COPY(r, "conditions", q->bar_conditions, r->conditions);
     wrong = bars_options_end(q);
     return e == 0 && wrong != NULL ? REFUSE(r->error, "%s", wrong) : e;
 }
@@ -373,6 +422,7 @@ int parameters_query(sluice_v1_QueryRequest *ret, struct http_output *ret_output
     if (e < 0)
         return e;
     *ret = r.request;
+    ret_output->assumes_zone = r.assumes_zone;
     events = ret->what == sluice_v1_QueryRequest_What_EVENTS;
     /* Only events as JSON can say that more follow. All other answers would be cut silently. */
     is_export = events && ret_output->format > FORMAT_JSON;
@@ -402,11 +452,13 @@ int parameters_gaps(struct gaps_parameters *ret, const struct parameters_from *f
                     char error[PARAMETERS_ERROR_BYTES])
 {
     struct reading r = { .with = from, .gaps.limit = PARAMETERS_LIMIT, .error = error };
-    const int e = take_all(&r, GAPS);
+    int e = take_all(&r, GAPS);
 
     *ret = r.gaps;
-    return e ?: COPY(&r, "producer", ret->request.producer, r.producer)
-             ?: read_times(&r, &ret->request.from_ns, &ret->request.to_ns);
+    e = e ?: COPY(&r, "producer", ret->request.producer, r.producer)
+          ?: read_times(&r, &ret->request.from_ns, &ret->request.to_ns);
+    ret->assumes_zone = r.assumes_zone;
+    return e;
 }
 
 int parameters_subscribe(sluice_v1_Subscribe *ret, struct http_output *ret_output,
@@ -427,7 +479,9 @@ int parameters_subscribe(sluice_v1_Subscribe *ret, struct http_output *ret_outpu
     ret->to_now = r.to != NULL && strcmp(r.to, "now") == 0;
     r.from = ret->from_first ? NULL : r.from;
     r.to = ret->to_now ? NULL : r.to;
-    return read_times(&r, &ret->from_time_ns, &ret->to_time_ns);
+    e = read_times(&r, &ret->from_time_ns, &ret->to_time_ns);
+    ret_output->assumes_zone = r.assumes_zone;
+    return e;
 }
 
 /* --- paths ------------------------------------------------------------------------------------ */

@@ -33,6 +33,11 @@ enum http_format {
     FORMAT_SSE
 };
 
+/* The code of the warning that a time was read in the zone of an unfinished upgrade. */
+#define PARAMETERS_ZONE_WARNING "new-york-time"
+
+struct admin_source;
+
 /* type_name: of the users' own types. now_ns: Unix time, for "15m ago". accepted: the
  * format of a query's answer if no parameter names one. */
 struct parameters_from {
@@ -41,6 +46,7 @@ struct parameters_from {
     uint64_t now_ns;
     enum http_format accepted;
     bool expects_other_types;
+    const struct admin_source *node; /* has the cluster's time zone; NULL: there is none */
 };
 
 /* How current the answer is, and how it is written. */
@@ -53,6 +59,7 @@ struct http_output {
     enum time_form times;
     bool verbatim; /* CSV has no guard for spreadsheets */
     bool has_columns, has_decimals;
+    bool assumes_zone; /* see PARAMETERS_ZONE_WARNING */
     unsigned decimals;
     char columns[EXPORT_COLUMNS_BYTES];
 };
@@ -72,6 +79,7 @@ int parameters_subscribe(sluice_v1_Subscribe *ret, struct http_output *ret_outpu
 struct gaps_parameters {
     sluice_v1_GapsRequest request;
     uint64_t skip, limit;
+    bool assumes_zone;
 };
 int parameters_gaps(struct gaps_parameters *ret, const struct parameters_from *from,
                     char error[PARAMETERS_ERROR_BYTES]);

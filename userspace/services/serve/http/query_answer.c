@@ -252,6 +252,7 @@ static void refuse(struct query_stream *q, struct http_connection *c)
 
     switch (q->query.result) {
     case -EINVAL:
+    case -ENOTUNIQ:
     case -E2BIG:
     case -EOVERFLOW:
     case -ERANGE:
@@ -283,14 +284,15 @@ static const char *cutting_bounds(const struct query_stream *q)
     return end->to_cuts_bar ? "to" : "";
 }
 
-#define WARNINGS_BYTES 96u /* of all codes with their separators */
+#define WARNINGS_BYTES 128u /* of all codes with their separators */
 
 /* Lists the codes of the response's warnings, the most serious one first. Returns that first code,
  * or "". Released clients expect a single code, so it also has a header and a field of its own. */
-static const char *list_warnings(const struct live_query *q, const char *separator,
+static const char *list_warnings(const struct query_stream *stream, const char *separator,
                                  char ret[WARNINGS_BYTES])
 {
-    const char *codes[2 + BAR_WARNINGS] = { "" };
+    const struct live_query *q = &stream->query;
+    const char *codes[3 + BAR_WARNINGS] = { "" };
     size_t n = 0, used = 0;
 
     if (q->end.warning[0] != '\0')
@@ -300,6 +302,8 @@ static const char *list_warnings(const struct live_query *q, const char *separat
     for (unsigned i = 0; i < BAR_WARNINGS; i++)
         if ((q->end.bar_warnings & 1u << i) != 0)
             codes[n++] = bar_warning_texts[i].code;
+    if (stream->output.assumes_zone)
+        codes[n++] = PARAMETERS_ZONE_WARNING;
     ret[0] = '\0';
     for (size_t i = 0; i < n; i++) {
         used += (size_t)snprintf(ret + used, WARNINGS_BYTES - used, "%s%s", i > 0 ? separator : "",
@@ -309,13 +313,13 @@ static const char *list_warnings(const struct live_query *q, const char *separat
     return codes[0];
 }
 
-static void add_warning_headers(const struct live_query *q, struct http_connection *c)
+static void add_warning_headers(const struct query_stream *q, struct http_connection *c)
 {
     char all[WARNINGS_BYTES];
     const char *first = list_warnings(q, ", ", all);
 
-    if (q->end.warning[0] != '\0')
-        http_warn_of_doubt(c, &q->resume);
+    if (q->query.end.warning[0] != '\0')
+        http_warn_of_doubt(c, &q->query.resume);
     else
         http_add_header(c, "Sluice-Warning", first);
     http_add_header(c, "Sluice-Warnings", all);
@@ -353,7 +357,7 @@ static bool begin(struct query_stream *q, struct http_connection *c)
                  hole->first, hole->last);
     http_add_header(c, "Sluice-Cut", cutting_bounds(q));
     live_query_check_after(&q->query, &q->source->log);
-    add_warning_headers(&q->query, c);
+    add_warning_headers(q, c);
     http_put_head(c, media_type(q->query.is_get ? FORMAT_JSON : q->output.format), q->gaps);
     if (q->output.format == FORMAT_JSON)
         http_put(c, head, (size_t)snprintf(head, sizeof head, "{\"%s\":[\n", rows_name(q)));
@@ -382,7 +386,7 @@ static void finish(struct query_stream *q, struct http_connection *c)
     bool goes_on = q->sent > 0 && market_can_continue(r) && (q->query.limited || ends_early(q));
     char next[104] = "null", lag[32] = "null", gaps[32] = "", lost[128] = "", cut[16] = "",
          codes[WARNINGS_BYTES], warning[64 + WARNINGS_BYTES] = "", tail[600];
-    const char *first_code = list_warnings(&q->query, "\",\"", codes);
+    const char *first_code = list_warnings(q, "\",\"", codes);
     const struct tiers_hole *hole = q->query.hole;
 
     if (q->output.format != FORMAT_JSON) {
@@ -556,10 +560,13 @@ void http_answer_slow_event(struct http_answerer *a, struct http_connection *c,
 static void answer(struct http_answerer *a, struct http_connection *c, enum query_route route)
 {
     const struct admin_source *ask = &a->config->source;
-    const struct parameters_from from = { c->request.query, ask->log.type_names(ask->log.arg),
-                                          clock_unix_ns(), accepted(c),
+    const struct parameters_from from = { c->request.query,
+                                          ask->log.type_names(ask->log.arg),
+                                          clock_unix_ns(),
+                                          accepted(c),
                                           ask->expects_other_types != NULL &&
-                                              ask->expects_other_types(ask->arg) };
+                                              ask->expects_other_types(ask->arg),
+                                          ask };
     struct query_stream *q = calloc(1, sizeof *q);
     char error[PARAMETERS_ERROR_BYTES];
 

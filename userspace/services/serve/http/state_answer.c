@@ -229,7 +229,9 @@ int http_ask_gaps(const void *source, const sluice_v1_GapsRequest *request,
 
 void http_answer_gaps(struct http_answerer *a, struct http_connection *c)
 {
-    const struct parameters_from from = { .query = c->request.query, .now_ns = clock_unix_ns() };
+    const struct parameters_from from = { .query = c->request.query,
+                                          .now_ns = clock_unix_ns(),
+                                          .node = &a->config->source };
     const uint64_t lag_ns = a->config->source.lag_ns(a->config->source.arg);
     char error[PARAMETERS_ERROR_BYTES];
     struct gaps_parameters asked;
@@ -240,6 +242,7 @@ void http_answer_gaps(struct http_answerer *a, struct http_connection *c)
         http_refuse(c, 400, "%s", error);
         return;
     }
+    http_add_header(c, "Sluice-Warnings", asked.assumes_zone ? PARAMETERS_ZONE_WARNING : "");
     e = gaps_json(http_ask_gaps, &a->config->source, &asked.request, asked.skip, asked.limit, &all);
     http_answer_json(c, state_json_note_lag(all, lag_ns), "the gaps", e);
 }

@@ -454,7 +454,8 @@ void http_answer_subscribe(struct http_answerer *a, struct http_connection *c)
 {
     const struct parameters_from from = { .query = c->request.query,
                                           .now_ns = clock_unix_ns(),
-                                          .accepted = FORMAT_ANY };
+                                          .accepted = FORMAT_ANY,
+                                          .node = &a->config->source };
     sluice_v1_Subscribe *request = malloc(sizeof *request);
     struct follower *f = calloc(1, sizeof *f);
     char error[PARAMETERS_ERROR_BYTES];
@@ -468,6 +469,7 @@ void http_answer_subscribe(struct http_answerer *a, struct http_connection *c)
         http_refuse(c, 400, "%s", error);
         free(f);
     } else {
+        http_add_header(c, "Sluice-Warnings", output.assumes_zone ? PARAMETERS_ZONE_WARNING : "");
         f->shape = output.shape;
         f->times = output.times;
         f->lag_ms_max = output.read_point.lag_ms_max;

@@ -20,7 +20,8 @@ const WARNINGS = {
   'unread-date': 'Archived daily bars at an end of the range may be missing: give their zone.',
   'stored-bars-left-out': 'Stored bars are left out, because the range also has trades: choose the type bar to see them.',
   'sources-added': 'Stored bars of several sources are added up, so a volume may count twice: choose a source.',
-  'utc-days': 'These bars have the days of UTC, while the list of events has those of New York: give a zone.',
+  'utc-days': 'These bars have the days of UTC: give a zone, or set time.zone for the cluster.',
+  'new-york-time': 'Until the upgrade is finished, a time without a zone is read as New York time.',
   'day-twice': 'One source has two stored bars for the same day, as after loads in two zones: withdraw the wrong load.'
 }
 

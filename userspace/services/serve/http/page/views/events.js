@@ -61,7 +61,7 @@ function search(view) {
   const form = view.form([
     { name: 'symbol', label: 'Symbol', hint: 'AAPL' }, { name: 'type', label: 'Type', choices: ['all', 'trade', 'quote', 'orderbook', 'bar'] },
     { name: 'source', label: 'Source' }, { name: 'from', label: 'From', hint: '1h ago' }, { name: 'to', label: 'To', hint: '16:00' },
-    { name: 'time-zone', label: 'Zone of these times', hint: 'America/New_York' }, { name: 'length', label: 'Bars', choices: ['auto', ...Object.keys(LENGTHS)] },
+    { name: 'time-zone', label: 'Zone of these times', hint: "the cluster's time.zone" }, { name: 'length', label: 'Bars', choices: ['auto', ...Object.keys(LENGTHS)] },
     { name: 'where', label: 'Pattern', hint: '{"price": [{"numeric": [">", 100]}]}', kind: 'long' }, { name: 'paused', label: 'Pause', kind: 'check' }])
   const types = /** @type {HTMLSelectElement} */ (form.elements.namedItem('type'))
   follow(view.signal, now => {
