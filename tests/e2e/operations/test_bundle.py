@@ -31,7 +31,7 @@ messages = os.path.join(WORK, "messages")
 def shared():
     global node
     with open(tokens, "w", encoding="utf-8") as f:
-        f.write("%s\n%s\n" % (SECRETS[0], SECRETS[1]))
+        f.write("%s\n  %s # token: of the desk\n" % (SECRETS[0], SECRETS[1]))
     with open(messages, "w", encoding="utf-8") as f:
         f.write(MESSAGES)
     node = Node("bundled", environment="staging", ingest__tcp__tokens_file=tokens)

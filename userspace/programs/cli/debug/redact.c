@@ -10,6 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "net/token_file.h"
+
 #define HIDDEN      "***"
 #define KNOWN_SHORT 8u /* a shorter secret counts as a whole word only */
 
@@ -215,6 +217,17 @@ static int learn(struct redact *r, const char *line, size_t n)
     return 0;
 }
 
+/* A line of a tokens file may have more than its token, such as a comment. */
+static int learn_trimmed(struct redact *r, const char *line, size_t n)
+{
+    const char *token;
+    const size_t bytes =
+        token_file_next(&(struct token_file){ .next = line, .end = line + n }, &token);
+    const bool is_yaml = bytes > 0 && memmem(token, bytes, ": ", 2) != NULL;
+
+    return bytes > 0 && bytes < n && !is_yaml ? learn(r, token, bytes) : 0;
+}
+
 /* A line may have several entries in braces, and each of them a token and a key. */
 static int learn_line(struct redact *r, const char *line)
 {
@@ -236,7 +249,7 @@ static int learn_line(struct redact *r, const char *line)
     }
     while (n > 0 && line[n - 1] == ' ')
         n--;
-    return is_named ? e : learn(r, line, n);
+    return e ?: learn_trimmed(r, line, n) ?: is_named ? 0 : learn(r, line, n);
 }
 
 int redact_learn(struct redact *r, const char *path)
