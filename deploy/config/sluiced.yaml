@@ -276,7 +276,7 @@ trace:
   insecure: false
 
 rules:
-  # Run the cluster's rules while this node leads. Switch it off in a restored copy.
+  # Run the cluster's rules while this node leads.
   enabled: true
   # Hosts that rules may deliver to: a name, "*.example.org" or an address, each with or
   # without ":PORT".
