@@ -37,7 +37,7 @@ struct file_piece {
     uint64_t asked_ns;
 };
 
-/* The caller sets the first four members, and zeroes the rest. It must not move while it is open. */
+/* The caller sets the first four members, and zeroes the rest. It must not move afterwards. */
 struct file_loan {
     struct cluster *c;
     uint16_t node;

@@ -57,6 +57,13 @@ sluice_v1_Joinings joining_list(struct cluster *c, const sluice_v1_Joinings *lis
     return unfinished(c, list, &now);
 }
 
+void joining_tell_status(struct cluster *c, sluice_v1_NodeStatus *ret)
+{
+    if (consensus_leads(c))
+        ret->joining = joining_list(c, &c->engine->joining);
+    ret->has_joining = ret->joining.nodes_count > 0;
+}
+
 /* Takes the node's row out of the list, and returns it; its node is 0 if there was none. */
 static sluice_v1_Joining take_row(sluice_v1_Joinings *list, uint16_t node)
 {

@@ -139,6 +139,7 @@ bool change_moves(const struct member *was, const struct member *new);
 /* joining.c */
 /* The rows of the list that are still unfinished. For the leader. */
 sluice_v1_Joinings joining_list(struct cluster *c, const sluice_v1_Joinings *list);
+void joining_tell_status(struct cluster *c, sluice_v1_NodeStatus *ret);
 void joining_begin(struct cluster *c); /* sets both lists of the operation that begins */
 int joining_turn(struct cluster *c, uint64_t now_ns);
 uint64_t joining_deadline_ns(const struct cluster *c, uint64_t now_ns);

@@ -230,9 +230,7 @@ void node_tell_status(struct cluster *c, sluice_v1_NodeStatus *ret)
     node_tell_members(member, consensus_newest_members(c, member), ret->members,
                       &ret->members_count);
     change_tell_status(c, ret->change, sizeof ret->change);
-    if (consensus_leads(c))
-        ret->joining = joining_list(c, &c->engine->joining);
-    ret->has_joining = ret->joining.nodes_count > 0;
+    joining_tell_status(c, ret);
     if (c->state.copied && !log_has_room(c->log))
         snprintf(ret->change, sizeof ret->change,
                  "begin with the copied log: the disk of node %u is full", c->config.node);

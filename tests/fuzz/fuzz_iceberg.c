@@ -1,6 +1,7 @@
 /*
  * fuzz_iceberg.c - any bytes as a manifest, a manifest list, a table's metadata, the name of a
- * file, a Parquet footer, and a path of the catalog. A manifest that is read is written and read again.
+ * file, a Parquet footer, and a path of the catalog. A manifest that is read is written and read
+ * again.
  */
 #include <stdlib.h>
 

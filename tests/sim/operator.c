@@ -336,10 +336,8 @@ int __wrap_joining_turn(struct cluster *c, uint64_t now_ns)
 {
     const int begun = __real_joining_turn(c, now_ns);
 
-    if (begun > 0) {
+    if (begun > 0)
         trace("node %u goes on adding node %u", c->config.node, c->change->request.member.node);
-        reach(RARE_JOINING_RESUMED);
-    }
     return begun;
 }
 

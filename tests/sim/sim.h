@@ -104,7 +104,6 @@
     X(FREED, "archived entries are freed")                                                         \
     X(CHAIN_SHARED, "a node leaves a pack's hash chain to its checker")                            \
     X(TABLE_AT_FOLLOWER, "a follower commits to the table")                                        \
-    X(JOINING_RESUMED, "a leader goes on adding a node by itself")                                 \
     X(JOB_DISK_FAILS, "a disk fails under a job")                                                  \
     X(CRASH_IN_REQUEST, "a node crashes in a request to the bucket")                               \
     X(BUCKET_AWAY, "the bucket is away")                                                           \

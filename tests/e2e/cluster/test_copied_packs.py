@@ -199,3 +199,13 @@ def test_a_leader_of_the_last_release_sends_records() -> None:
     cluster[1].insist("cluster", "add", node.place)
     node.heard("it runs an older release")
     expect_whole(cluster, node, known)
+
+
+@needs_releases
+def test_a_leader_without_a_queue_for_pieces_lends_its_packs() -> None:
+    cluster, known = packed("unqueued", earlier("0.8"))
+    node = newcomer(cluster)
+    cluster[1].insist("cluster", "add", node.place)
+    expect(has_copies(cluster, node), "the packs are the leader's")
+    expect("pack_not_copied" not in node.stderr(1000), "a copy has failed")
+    expect_whole(cluster, node, known)

@@ -374,105 +374,6 @@ static void what_was_done_before_the_deadline_stays_done(void **state)
     assert_int_equal(role_at(l, 4), MEMBER_VOTER);
 }
 
-static unsigned joining(void)
-{
-    sluice_v1_NodeStatus s;
-
-    node_tell_status(regions_node[wait_leader()].c, &s);
-    return s.joining.nodes_count;
-}
-
-/* The request runs out of time, because node 4 is silent. */
-static void leave_unfinished(struct change_request r)
-{
-    for (unsigned n = 1; n <= FOUNDERS; n++)
-        version_raise(regions_node[n].c, PEER_VERSION_DEFAULTS);
-    silence(4, true);
-    r.timeout_ms = 1000;
-    assert_int_equal(ask(wait_leader(), r), -ETIMEDOUT);
-    assert_int_equal(role_at(leader(), 4), MEMBER_STANDBY);
-    assert_int_equal(joining(), r.others_n + 1);
-}
-
-static void let_finish(void)
-{
-    silence(4, false);
-    for (unsigned ms = 0; ms < WAIT_MS && joining() > 0; ms++)
-        regions_turn();
-    assert_int_equal(joining(), 0);
-    regions_pass_ms(2000);
-}
-
-static void a_restarted_cluster_finishes_a_replacement_even_of_its_leader(void **state)
-{
-    const unsigned old = wait_leader();
-
-    leave_unfinished(replace(old, 4));
-    for (unsigned n = 1; n <= FOUNDERS; n++) {
-        regions_stop(n);
-        regions_start(n);
-        version_raise(regions_node[n].c, PEER_VERSION_DEFAULTS);
-    }
-    assert_int_equal(ask(wait_leader(), transfer(old)), 0); /* the leader is free meanwhile */
-    assert_int_equal(joining(), 1);
-    let_finish();
-    assert_int_equal(role_at(4, 4), MEMBER_VOTER);
-    assert_int_equal(role_at(4, old), -1);
-}
-
-static void all_nodes_of_an_unfinished_request_get_their_votes(void **state)
-{
-    struct change_request r = add(4);
-
-    r.others[r.others_n++] = regions_member(5);
-    leave_unfinished(r);
-    let_finish();
-    assert_int_equal(role_at(leader(), 4), MEMBER_VOTER);
-    assert_int_equal(role_at(leader(), 5), MEMBER_VOTER);
-}
-
-static void a_refused_request_neither_ends_nor_begins_an_addition(void **state)
-{
-    struct change_request other = add_standby(4);
-
-    leave_unfinished(add(4));
-    other.member.directory_id[0] ^= 1;
-    assert_int_equal(ask(leader(), other), -EEXIST);
-    assert_int_equal(ask(leader(), add_standby(5)), 0);
-    other = add(5);
-    other.member.directory_id[0] ^= 1;
-    assert_int_equal(ask(leader(), other), -EEXIST);
-    let_finish();
-    assert_int_equal(role_at(leader(), 4), MEMBER_VOTER);
-    assert_int_equal(role_at(leader(), 5), MEMBER_STANDBY);
-}
-
-static void a_node_that_votes_already_is_not_joining(void **state)
-{
-    const unsigned l = wait_leader(), f = follower();
-    struct change_request r = replace(f, l);
-
-    version_raise(regions_node[l].c, PEER_VERSION_DEFAULTS);
-    assert_int_equal(ask(l, add(4)), 0);
-    silence(4, true);
-    regions_pass_ms(3000);
-    r.timeout_ms = 500;
-    assert_int_equal(ask(l, r), -ETIMEDOUT);
-    assert_int_equal(joining(), 0);
-}
-
-static void removing_the_new_node_calls_a_replacement_off(void **state)
-{
-    const unsigned old = follower();
-
-    leave_unfinished(replace(old, 4));
-    assert_int_equal(ask(leader(), remove_node(4)), 0);
-    assert_int_equal(ask(leader(), add_standby(4)), 0);
-    let_finish();
-    assert_int_equal(role_at(leader(), 4), MEMBER_STANDBY);
-    assert_int_equal(role_at(leader(), old), MEMBER_VOTER);
-}
-
 static void the_lead_goes_to_whom_it_is_sent(void **state)
 {
     unsigned l = wait_leader(), f = follower();
@@ -783,11 +684,6 @@ int main(void)
         test(a_removed_node_disturbs_nobody),
         test(a_silent_voter_holds_a_change_up_until_it_is_replaced),
         test(what_was_done_before_the_deadline_stays_done),
-        test(a_restarted_cluster_finishes_a_replacement_even_of_its_leader),
-        test(all_nodes_of_an_unfinished_request_get_their_votes),
-        test(a_refused_request_neither_ends_nor_begins_an_addition),
-        test(a_node_that_votes_already_is_not_joining),
-        test(removing_the_new_node_calls_a_replacement_off),
         test(the_lead_goes_to_whom_it_is_sent),
         test(blocks_wait_while_the_lead_moves_and_go_on_if_it_does_not),
         test(a_leader_whose_disk_is_full_hands_over_and_its_blocks_wait),

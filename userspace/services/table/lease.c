@@ -17,8 +17,8 @@
 #define PACE_NS      (100 * NS_PER_MS)
 #define RENEW_NS     (500 * NS_PER_MS)
 #define ANSWER_NS    NS_PER_S
-#define LAG_NS       (5 * NS_PER_S) /* a follower with more lag does not write */
-#define WAKE_NS      (3 * NS_PER_S) /* a writer that rests for so long has to show that it can go on */
+#define LAG_NS       (5 * NS_PER_S)  /* a follower with more lag does not write */
+#define WAKE_NS      (3 * NS_PER_S)  /* a writer that rests so long is woken, as a check */
 #define STALL_NS     (7 * NS_PER_S)  /* without progress: the writer gives up the table */
 #define ORIGIN_NS    (10 * NS_PER_S) /* between two looks at the indexes */
 #define UNWRITTEN_NS (15 * NS_PER_S) /* longer than a handover */
@@ -42,9 +42,9 @@ static void find_origin(struct lease *l, const struct cluster_status *node)
         close(dir);
 }
 
-/* With the lock, like the next four. The job `table` cannot report that it hangs, so this job counts
- * the time without a beat, during a lease or a step. A long pause between two looks is not counted,
- * because then the whole process has stood still. */
+/* With the lock, like the next four. The job `table` cannot report that it hangs, so this job
+ * counts the time without a beat, during a lease or a step. A long pause between two looks is not
+ * counted, because then the whole process has stood still. */
 static void watch_table_job(struct lease *l, uint64_t now_ns)
 {
     const uint64_t beats = l->table_job->beats;

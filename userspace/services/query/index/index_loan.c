@@ -14,7 +14,7 @@
 #include "cluster/node/file_loan.h"
 
 #define POLL_NS          (20 * NS_PER_MS)
-#define WAIT_NS          (3 * NS_PER_S) /* for each WAIT_BYTES of a segment, without pauses of a burst */
+#define WAIT_NS          (3 * NS_PER_S) /* per WAIT_BYTES of a segment, apart from pauses */
 #define WAIT_BYTES       (64u << 20)
 #define WINDOW           4u             /* pieces; the maker is in the same region */
 #define COPY_NS          (3 * NS_PER_S) /* for any copy, and a second for each COPY_BYTES_PER_S */

@@ -1,9 +1,10 @@
 /*
  * commit.c - turns a change into a snapshot: its manifests, their list, and its summary.
  *
- * A commit writes anew only the manifests that lose a file or have new null counts, and small ones that are at most twice
- * as large as what it writes anyway. So a table has few small manifests, an entry is rewritten only
- * a few times until its manifest is half full, and full manifests are left alone.
+ * A commit writes anew only the manifests that lose a file or have new null counts, and small ones
+ * that are at most twice as large as what it writes anyway. So a table has few small manifests, an
+ * entry is rewritten only a few times until its manifest is half full, and full manifests are left
+ * alone.
  */
 #include "table/iceberg/iceberg_private.h"
 

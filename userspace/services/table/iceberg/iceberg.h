@@ -149,11 +149,11 @@ int iceberg_commit(struct iceberg *t, struct bucket_call *c, const struct iceber
 /* Expires snapshots, and removes the files that no snapshot uses, those of a crashed writer too. A
  * file goes keep_ms after a call has found that the current snapshot does not use it, so a reader
  * has that long to finish. Files that wait for their commit stay. It lists the whole table, so call
- * it about every keep_ms / 4. It may commit a version without a new snapshot. First it completes the
- * null counts of files from earlier releases, in snapshots with the same rows and properties.
+ * it about every keep_ms / 4. It may commit a version without a new snapshot. First it completes
+ * the null counts of files from earlier releases, in snapshots with the same rows and properties.
  *
- * So that commits need not wait, it counts or removes only a few files. It returns 1 if more are due; the
- * next call then goes on with them, and does nothing else. */
+ * So that commits need not wait, it counts or removes only a few files. It returns 1 if more are
+ * due; the next call then goes on with them, and does nothing else. */
 int iceberg_clean(struct iceberg *t, struct bucket_call *c, uint64_t keep_ms);
 
 #endif

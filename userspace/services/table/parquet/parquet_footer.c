@@ -1,6 +1,6 @@
 /*
- * parquet_footer.c - walks through a footer in Thrift's compact protocol, and recognises a number by
- * the fields that lead to it.
+ * parquet_footer.c - walks through a footer in Thrift's compact protocol, and recognises a number
+ * by the fields that lead to it.
  */
 #include "table/parquet/parquet_footer.h"
 
