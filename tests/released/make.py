@@ -388,7 +388,7 @@ def rules(target: str) -> None:
 
 
 def paused(target: str) -> None:
-    home, origin = os.path.join(WORK, "paused"), Node("unpaused", rules__files_dir=WORK)
+    home, origin = os.path.join(WORK, "paused"), Node("unpaused", rules__files_dir=WORK, log__segment_bytes="1MiB")
     origin.start()
     rule_rig.put(origin, "lost", "feed", {"udp": "127.0.0.1:1"}, retry={"attempts": 1})
     rule_rig.put(origin, "off", "feed", {"file": "off.jsonl"}, enabled=False, history=True)

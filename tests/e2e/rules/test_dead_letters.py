@@ -98,16 +98,16 @@ def test_drop():
 
 def test_risk() -> None:
     """a letter is listed and redriven with the risk score that its rule has delivered"""
-    with Webhook() as risky:
+    with Node("risky") as node, Webhook() as risky:
+        send(node, "earlier", range(1, 50 * 200, 50))  # a symbol's first trades have no score
         risky.script.append(400)
         put(node, "risky", None, {"webhook": risky.url}, pattern={"source": ["risky"], "risk": [{"exists": True}]})
         send(node, "risky", [1])
         reaches(node, "risky", deadLetters=1)
-        listed, = letters("--rule", "risky", "--where", '{"risk": [{"exists": true}]}')
+        listed, = letters("--rule", "risky", "--where", '{"risk": [{"exists": true}]}', at=node)
         node.cli("deadletter", "redrive", "--rule", "risky")
         reaches(node, "risky", redriven=1)
         expect_equal(risky.events(), [listed["event"]] * 2, "deliveries")
-    node.cli("rule", "delete", "risky")
 
 
 def test_drop_in_redrive():

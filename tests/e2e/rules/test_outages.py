@@ -1,10 +1,10 @@
 """test_outages.py - an outage of a target or a function delays events and gives none up, while a bad event still ends
 as a dead letter, and a stated retry limit is kept.
 """
-import contextlib
 import json
 import os
 from collections.abc import Callable, Iterator
+from contextlib import ExitStack
 from typing import Any
 
 import pytest
@@ -15,24 +15,29 @@ from sluice_node import WORK, Node, expect, expect_equal, free_port, wait_until
 from target_servers import Kafka, Nats, Request, Smtp, Webhook
 
 OUT = os.path.join(WORK, "out")
-HASTY = {"retry": {**QUICK, "backoff": 1}, "breaker": {"pause": "10ms"}}  # no number of attempts
+HASTY: dict[str, Any] = {"retry": {"interval": "1ms", "backoff": 1}, "breaker": {"pause": "10ms"}}
+LATE_PORT = free_port()
 FAILURES = 8  # more than the attempts, and than the breaker needs
 Outage = tuple[dict[str, Any], Callable[[], object]]
 
 
-@pytest.fixture(scope="module", autouse=True)
-def shared() -> None:
-    global node, server, late_port
+@pytest.fixture(scope="module")
+def server() -> Functions:
+    return Functions()
+
+
+@pytest.fixture(scope="module")
+def node(server: Functions) -> Node:
     os.mkdir(OUT)
-    server, late_port = Functions(), free_port()
-    functions = {"late": {"http": "http://127.0.0.1:%d/late" % late_port}, "*": {"lambda": server.base}}
-    node = Node(rules__files_dir=OUT, rules__functions=json.dumps(functions))
-    node.start()
+    functions = {"late": {"http": "http://127.0.0.1:%d/late" % LATE_PORT}, "*": {"lambda": server.base}}
+    one = Node(rules__files_dir=OUT, rules__functions=json.dumps(functions))
+    one.start()
+    return one
 
 
 @pytest.fixture
-def stack() -> Iterator[contextlib.ExitStack]:
-    with contextlib.ExitStack() as servers:
+def stack(node: Node, server: Functions) -> Iterator[ExitStack]:
+    with ExitStack() as servers:
         yield servers
         for rule in node.json("rule", "list"):
             node.insist("rule", "delete", rule["name"], "--force", "--yes")
@@ -40,7 +45,7 @@ def stack() -> Iterator[contextlib.ExitStack]:
     server.does.clear()
 
 
-def outlasts(name: str, mend: Callable[[], object], failures: int = FAILURES, events: int = 3) -> None:
+def outlasts(node: Node, name: str, mend: Callable[[], object], failures: int = FAILURES, events: int = 3) -> None:
     send(node, name, range(events))
     wait_until(lambda: reaches(node, name)["failedAttempts"] >= failures, "many attempts have failed")
     shown = reaches(node, name)
@@ -49,62 +54,62 @@ def outlasts(name: str, mend: Callable[[], object], failures: int = FAILURES, ev
     reaches(node, name, delivered=events, failed=0, deadLetters=0, state="ok")
 
 
-def webhook(stack: contextlib.ExitStack) -> Outage:
+def webhook(stack: ExitStack) -> Outage:
     port = free_port()
     return {"webhook": "http://127.0.0.1:%d/" % port}, lambda: stack.enter_context(Webhook(port=port))
 
 
-def mail(stack: contextlib.ExitStack) -> Outage:
+def mail(stack: ExitStack) -> Outage:
     smtp = stack.enter_context(Smtp())
     smtp.script.extend(["451 later"] * 100000)
     target = {"mail": smtp.url, "tls": False, "wait": "0s", "from": "a@example.org", "to": "b@example.org"}
     return target, smtp.script.clear
 
 
-def file(stack: contextlib.ExitStack) -> Outage:
+def file(stack: ExitStack) -> Outage:
     os.mkdir(os.path.join(OUT, "blocked"))
     return {"file": "blocked"}, lambda: os.rmdir(os.path.join(OUT, "blocked"))
 
 
-def sluice(kind: str, stack: contextlib.ExitStack) -> Outage:
+def sluice(kind: str, stack: ExitStack) -> Outage:
     other = Node(kind)
     stack.callback(other.stop)
     return {kind: "127.0.0.1:%d" % other.port}, other.start
 
 
-def nats(stack: contextlib.ExitStack) -> Outage:
+def nats(stack: ExitStack) -> Outage:
     broker = stack.enter_context(Nats())
     broker.close()
     return {"nats": broker.url, "subject": "events.{{symbol}}"}, broker.start
 
 
-def kafka(stack: contextlib.ExitStack) -> Outage:
+def kafka(stack: ExitStack) -> Outage:
     broker = stack.enter_context(Kafka())
     broker.mock("broker_set_down", 1)
     return {"kafka": broker.address, "topic": "events"}, lambda: broker.mock("broker_set_up", 1)
 
 
-KINDS: dict[str, Callable[[contextlib.ExitStack], Outage]] = {
+KINDS: dict[str, Callable[[ExitStack], Outage]] = {
     "webhook": webhook, "mail": mail, "file": file, "nats": nats, "kafka": kafka,
     "tcp": lambda stack: sluice("tcp", stack), "udp": lambda stack: sluice("udp", stack)}
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_a_target_of_any_kind_gets_all_events_after_its_outage(kind: str, stack: contextlib.ExitStack) -> None:
+def test_a_target_of_any_kind_gets_all_events_after_its_outage(kind: str, node: Node, stack: ExitStack) -> None:
     target, mend = KINDS[kind](stack)
     put(node, kind, kind, target, **HASTY)
-    outlasts(kind, mend)
+    outlasts(node, kind, mend)
 
 
 @pytest.mark.parametrize("status", [401, 429, 502, 503, 504])
-def test_a_status_of_an_outage_uses_no_attempts(status: int, stack: contextlib.ExitStack) -> None:
+def test_a_status_of_an_outage_uses_no_attempts(status: int, node: Node, stack: ExitStack) -> None:
     hook, name = stack.enter_context(Webhook()), "status%d" % status
     hook.answer = status
     put(node, name, name, {"webhook": hook.url}, **HASTY)
-    outlasts(name, lambda: setattr(hook, "answer", 200), failures=30)
+    outlasts(node, name, lambda: setattr(hook, "answer", 200), failures=30)
 
 
-def test_a_compensation_outlasts_an_outage(stack: contextlib.ExitStack) -> None:
+def test_a_compensation_outlasts_an_outage(node: Node, stack: ExitStack) -> None:
     hook, undo = stack.enter_context(Webhook()), stack.enter_context(Webhook())
     hook.answer = 400
     undo.script.extend([503] * FAILURES)
@@ -113,14 +118,14 @@ def test_a_compensation_outlasts_an_outage(stack: contextlib.ExitStack) -> None:
     reaches(node, "undone", compensated=1, deadLetters=1)
 
 
-def test_stated_attempts_are_kept_in_an_outage(stack: contextlib.ExitStack) -> None:
+def test_stated_attempts_are_kept_in_an_outage(node: Node, stack: ExitStack) -> None:
     put(node, "stated", "stated", webhook(stack)[0], retry={"attempts": 2, **QUICK})
     send(node, "stated", [1])
     reaches(node, "stated", deadLetters=1, failedAttempts=2)
 
 
 @pytest.mark.parametrize("answer", [500, "cut"])
-def test_a_bad_event_does_not_block_its_symbol(answer: int | str, stack: contextlib.ExitStack) -> None:
+def test_a_bad_event_does_not_block_its_symbol(answer: int | str, node: Node, stack: ExitStack) -> None:
     hook, name = stack.enter_context(Webhook()), "bad-%s" % answer
     hook.answer = lambda request: answer if json.loads(request.body)["id"] == "0" else 200
     put(node, name, name, {"webhook": hook.url}, **HASTY)
@@ -128,7 +133,7 @@ def test_a_bad_event_does_not_block_its_symbol(answer: int | str, stack: context
     reaches(node, name, delivered=1, deadLetters=1)
 
 
-def test_a_gateway_error_counts_while_other_events_get_through(stack: contextlib.ExitStack) -> None:
+def test_a_gateway_error_counts_while_other_events_get_through(node: Node, stack: ExitStack) -> None:
     def answer(request: Request) -> int:
         return 502 if json.loads(request.body)["id"] == "0" else 200
 
@@ -144,25 +149,26 @@ def test_a_gateway_error_counts_while_other_events_get_through(stack: contextlib
     expect_equal(ids(x["event"] for x in lines(node, "deadletter", "list")), [0], "dead letters")
 
 
-def test_a_subject_that_no_stream_covers_is_a_bad_event(stack: contextlib.ExitStack) -> None:
+def test_a_subject_that_no_stream_covers_is_a_bad_event(node: Node, stack: ExitStack) -> None:
     broker = stack.enter_context(Nats(subjects=["events.SYM1"]))
     put(node, "uncovered", "uncovered", {"nats": broker.url, "subject": "events.{{symbol}}", "batch": 1}, **HASTY)
     send(node, "uncovered", [0, 1])
     reaches(node, "uncovered", delivered=1, deadLetters=1)
 
 
-def test_a_flow_waits_for_its_function_beyond_its_time_limit(stack: contextlib.ExitStack) -> None:
+def test_a_flow_waits_for_its_function_beyond_its_time_limit(node: Node, server: Functions, stack: ExitStack) -> None:
     def mend() -> None:
         wait_until(lambda: reaches(node, "late")["executions"]["started"] > 3, "an execution has begun again")
-        stack.enter_context(Webhook(port=late_port))
+        stack.enter_context(Webhook(port=LATE_PORT))
 
     definition = {**machine(First=task("first", Next="Late"), Late=task("late", TimeoutSeconds=1)), "TimeoutSeconds": 3}
     put(node, "late", "late", flow(definition), breaker={"pause": "2s"})
-    outlasts("late", mend, failures=4)
+    outlasts(node, "late", mend, failures=4)
     expect_equal(len({call.key for call in server.of("first")}), 3, "keys of the calls before the outage")
 
 
-def test_a_flow_waits_for_a_busy_function_and_for_the_target_of_a_task(stack: contextlib.ExitStack) -> None:
+def test_a_flow_waits_for_a_busy_function_and_for_the_target_of_a_task(
+        node: Node, server: Functions, stack: ExitStack) -> None:
     def mend() -> None:
         server.does.clear()
         mend_task()
@@ -172,10 +178,10 @@ def test_a_flow_waits_for_a_busy_function_and_for_the_target_of_a_task(stack: co
     branches = [machine(Busy=task("busy")), machine(Post=task("post"))]
     definition = machine(Both={"Type": "Parallel", "Branches": branches, "End": True})
     put(node, "busy", "busy", flow(definition, tasks={"post": target}), breaker={"pause": "10ms"})
-    outlasts("busy", mend)
+    outlasts(node, "busy", mend)
 
 
-def test_a_flow_keeps_its_own_retry_and_catch(stack: contextlib.ExitStack) -> None:
+def test_a_flow_keeps_its_own_retry_and_catch(node: Node, server: Functions, stack: ExitStack) -> None:
     server.does["busy"] = lambda _: reply(b"", 503)
     put(node, "retried", "handled", flow(machine(Busy=task("busy", Retry=retry()))))
     inner = {"Type": "Parallel", "Branches": [machine(Busy=task("busy"))], "Catch": catch("Other"), "End": True}
@@ -187,7 +193,7 @@ def test_a_flow_keeps_its_own_retry_and_catch(stack: contextlib.ExitStack) -> No
     expect_equal(in_file(node, "caught")[0]["error"]["Error"], "Lambda.ServiceException", "the caught error")
 
 
-def test_a_call_that_is_always_cut_fails_its_execution(stack: contextlib.ExitStack) -> None:
+def test_a_call_that_is_always_cut_fails_its_execution(node: Node, server: Functions, stack: ExitStack) -> None:
     server.does["fragile"] = lambda call: "cut" if call.payload["id"] == "0" else None
     put(node, "fragile", "fragile", flow(machine(Fragile=task("fragile"))))
     send(node, "fragile", [0, 1])

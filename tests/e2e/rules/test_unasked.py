@@ -28,7 +28,7 @@ def paused(node: Node) -> dict[str, str]:
 def test_a_restored_copy_delivers_only_once_its_rules_are_enabled(source: str) -> None:
     place = os.path.join(WORK, source)
     os.mkdir(place)
-    keys = {**EAGER, "archive__url": "file://" + place} if source == "bucket" else {}
+    keys: dict[str, object] = dict(EAGER, archive__url="file://" + place) if source == "bucket" else {}
     node, copy = new_node("of-" + source, **keys), new_node("from-" + source)
     node.start()
     with Webhook() as hook:

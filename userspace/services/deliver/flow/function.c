@@ -533,6 +533,7 @@ static struct function_answer answer_of(struct function *f, struct connection *c
     const int64_t pause_s = is_good ? 0 : transfer_retry_after_s(x);
     const struct function_reply reply = {
         .of_lambda = f->is->lambda[0] != '\0',
+        .has_retry_after = pause_s > 0,
         .status = c->request.status,
         .function_error = transfer_header(x, "X-Amz-Function-Error"),
         .error_type = is_good ? NULL : transfer_header(x, "X-Amzn-ErrorType"),

@@ -50,8 +50,7 @@ struct function_answer function_answer_read(const struct function_reply *r)
     } else if (r->of_lambda || is_busy || !read_error_type(r, a.error)) {
         a.result = s == 400 || s == 409 || s == 413 || s == 415 || s == 422 ? FUNCTION_REFUSED
                                                                             : FUNCTION_FAILED;
-        /* Lambda reports the errors of a handler with status 200. */
-        a.blame = r->of_lambda && s == 500 ? BLAME_GATEWAY : blame_of_status(s, false);
+        a.blame = blame_of_status(s, r->has_retry_after);
         if (r->of_lambda || is_busy)
             name_lambda_error(r, a.error);
         else

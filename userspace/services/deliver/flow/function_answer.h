@@ -28,7 +28,7 @@ struct function_answer {
 };
 
 struct function_reply {
-    bool of_lambda;
+    bool of_lambda, has_retry_after;
     long status;
     const char *function_error, *error_type; /* X-Amz-Function-Error, X-Amzn-ErrorType; or NULL */
     const char *body;
