@@ -1,5 +1,4 @@
 name: prod
-time_zone: Europe/Amsterdam                     # for times that you type without a zone
 regions:
   amsterdam:                                    # region 1
     1: { host: ams1.example.org, zone: ams-a }  # the node's id, its name or address, and its rack or building
@@ -17,3 +16,4 @@ files: [aws-credentials]                        # copied to /etc/sluice/files on
 producers:
   feed-a: { sources: [feed-a] }
 readers: [dashboards]
+time_zone: Europe/Amsterdam                     # for times that you type without a zone

@@ -238,9 +238,10 @@ def test_a_date_gives_its_daily_bar_or_there_is_a_warning(zone, warns):
     said = send(write("daily", "date,symbol,open,high,low,close,volume\n" + rows) + " --time-zone " + zone)[1]
     assert said.count("cannot tell the dates") == (warns == "send")
     assert run(f"sluice send --dry-run daily --time-zone {zone}")[1].count("cannot tell the dates") == (warns == "send")
+    node.set("time.zone", "America/New_York")
     query = f"sluice query --symbol {zone} --from 2024-01-11 --to 2024-01-12 --bars 1d --json"
-    assert ("chosen by its timestamp" in run(query + " --time-zone America/New_York")[1]) == (warns == "query")
-    assert json.loads(run(f"{query} --time-zone {zone if warns else 'America/New_York'}")[0])["volume"] == 11
+    assert ("chosen by its timestamp" in run(query)[1]) == (warns == "query")
+    assert json.loads(run(query + bool(warns) * f" --time-zone {zone}")[0])["volume"] == 11
 
 
 def test_send_stops_at_withdrawn_rows_and_says_how_to_go_on():

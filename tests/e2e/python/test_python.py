@@ -286,7 +286,8 @@ def test_shares():
     with pytest.raises(sluice.RequestError, match="share"):
         list(client.subscribe(share=3, **wanted))
     for start in "yesterday", "yesterday 9:30", "1h30m ago", "2 days ago":
-        assert ids(client.subscribe(where={"source": ["shared"], "bid_price": [8]}, start=start, end="now")) == [7]
+        assert ids(client.subscribe(where={"source": ["shared"], "bid_price": [8]}, start=start, end="now",
+                                    time_zone="UTC")) == [7]
     assert ids(client.subscribe(start="0s ago", end="now")) == []
     with pytest.raises(sluice.RequestError, match="no time"):
         client.subscribe(start="2 ms ago")

@@ -315,7 +315,7 @@ def test_random_histories(seed):
         for q, wanted in cases:
             expect_rows(get(node, **parameters(q))[1], wanted, parameters(q))
         expect_equal(bars(node, "STORED", "1h"), ["2020-01-02T15:00Z,1,1,1,1,0,0"], "a stored bar")
-        dated = "query", "--symbol", "DATED", "--count"
+        dated = "query", "--symbol", "DATED", "--count", "--time-zone", "America/New_York"
         expect_equal([int(node.cli(*dated, bound, "2020-01-03").stdout) for bound in ("--from", "--to")], [1, 0],
                      "a daily bar of UTC, by its date")
         for q in moments:

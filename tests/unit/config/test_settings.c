@@ -489,7 +489,7 @@ static void the_list_of_defaults_is_short_and_says_so(void **state)
         assert_string_equal(l->at[i].value, l->at[i].value_default);
     }
     assert_string_equal(l->at[12].value, "16384");
-    assert_string_equal(l->at[40].value, "1000");
+    assert_string_equal(l->at[41].value, "1000");
 }
 
 static void values_are_listed_in_one_form(void **state)

@@ -394,8 +394,8 @@ static int change(struct settings *s, const char *key, const char *value, char *
         "admit.TYPE, skew.past_ms, skew.future_ms, event.bytes_max, "
         "durability.TYPE, region.unreachable, region.wait_ms, region.stop_after_s, ingest.paused, "
         "risk.PART, retention.LIMIT, log.packs, audit.PART, gaps.PART, time.zone, "
-        "envelope.MEMBER, source.NETWORK, limit.source_per_s, limit.source_burst, "
-        "limit.syn_per_s, limit.syn_burst, shadow, and shadow. before a key of "
+        "envelope.MEMBER, source.NETWORK, limit.NAME, "
+        "shadow, and shadow. before a key of "
         "class, admit, source or limit",
         key);
 }

@@ -3,7 +3,6 @@
  */
 #include <errno.h>
 #include <inttypes.h>
-#include <pb_decode.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -20,8 +19,6 @@
 #include "cluster/failover/orphan.h"
 #include "cluster/wire/peer_frame.h"
 #include "base/utf8.h"
-#include "config/settings/settings_spelling.h"
-#include "config/settings/settings_zone.h"
 #include "daemon/answer/operate_blocked.h"
 #include "daemon/state/operate.h"
 #include "daemon/state/pipeline_memory.h"
@@ -30,10 +27,6 @@
 #include "ingest/xdp/bypass.h"
 #include "net/fault.h"
 #include "store/gaps/list.h"
-
-#define HISTORY_CHANGES_MAX 2000u             /* in one response, however large they are */
-#define HISTORY_NS_MAX      (500 * NS_PER_MS) /* no other request is answered meanwhile */
-_Static_assert(SETTINGS_ERROR_BYTES <= ADMIN_ERROR_BYTES, "a refused setting's sentence is whole");
 
 static uint64_t rss_bytes(void)
 {
@@ -504,268 +497,6 @@ static void on_unwatch(void *arg, struct wake *w)
     cluster_unwatch(((struct pipeline *)arg)->cluster, w);
 }
 
-struct settings_call {
-    struct pipeline *p;
-    struct settings settings;
-    sluice_v1_Setting history[STORE_HISTORY_MAX];
-    size_t n;
-};
-
-static void settings_run(void *arg)
-{
-    struct settings_call *s = arg;
-    const sluice_v1_Setting *history = store_history(s->p->store, &s->n);
-
-    s->settings = *store_settings(s->p->store);
-    memcpy(s->history, history, s->n * sizeof *history);
-}
-
-struct settings_each {
-    struct settings_call *call;
-    admin_setting_fn each;
-    void *arg;
-    int result;
-};
-
-static void settings_line(void *arg, const struct setting_line *line)
-{
-    struct settings_each *e = arg;
-    sluice_v1_SettingEntry entry = sluice_v1_SettingEntry_init_zero;
-
-    if (e->result != 0)
-        return;
-    snprintf(entry.key, sizeof entry.key, "%s", line->key);
-    snprintf(entry.value, sizeof entry.value, "%s", line->value);
-    entry.is_default = strcmp(line->value, line->value_default) == 0;
-    if (strcmp(line->key, SETTINGS_ZONE_KEY) == 0 && !pipeline_zone_list(e->call->p, entry.value))
-        return;
-    for (size_t i = e->call->n; i > 0; i--) {
-        const sluice_v1_Setting *h = &e->call->history[i - 1];
-
-        if (strcmp(h->key, line->key) == 0) {
-            entry.index = h->index;
-            entry.uid = h->uid;
-            memcpy(entry.by, h->by, sizeof entry.by);
-            entry.time_ns = h->time_ns;
-            break;
-        }
-    }
-    e->result = e->each(e->arg, &entry);
-}
-
-/* Fits the value of a narrow withdrawal into an entry. `sluice withdraw list` shows all of it. */
-static void abridge(char ret[SETTINGS_VALUE_BYTES], const char *value)
-{
-    const size_t room = SETTINGS_VALUE_BYTES - sizeof "...";
-    size_t bytes = strlen(value);
-
-    while (bytes > 0 && value[bytes - 1] == ' ')
-        bytes--;
-    *(char *)mempcpy(ret, value, bytes < room ? bytes : room) = '\0';
-    utf8_end_whole(ret);
-    if (bytes > room)
-        memcpy(ret + strlen(ret), "...", sizeof "...");
-}
-
-static int give_change(const sluice_v1_Setting *h, admin_setting_fn each, void *each_arg)
-{
-    sluice_v1_SettingEntry entry = sluice_v1_SettingEntry_init_zero;
-
-    snprintf(entry.key, sizeof entry.key, "%s", h->key);
-    snprintf(entry.value, sizeof entry.value, "%.*s", (int)sizeof entry.value - 1, h->value);
-    if (strlen(h->value) >= sizeof entry.value)
-        abridge(entry.value, h->value);
-    entry.index = h->index;
-    entry.uid = h->uid;
-    memcpy(entry.by, h->by, sizeof entry.by);
-    entry.time_ns = h->time_ns;
-    return each(each_arg, &entry);
-}
-
-int pipeline_read_setting(struct committed *log, uint64_t index, sluice_v1_Setting *ret)
-{
-    struct log_record record;
-    const void *payload;
-    pb_istream_t in;
-    int e = committed_get(log, index, &record, &payload);
-
-    if (e < 0)
-        return e;
-    in = pb_istream_from_buffer(payload, record.payload_bytes);
-    if (record.type != LOG_SETTING ||
-        !pb_decode_ex(&in, sluice_v1_Setting_fields, ret, PB_DECODE_NULLTERMINATED) ||
-        ret->previous >= index)
-        return -EILSEQ;
-    ret->index = index;
-    return 0;
-}
-
-/* Reads the changes before those in memory. The log has them, and each names the one before it.
- * They are found from the newest to the oldest, as many as there is time for, and returned in the
- * opposite order. */
-static int older_changes(struct pipeline *p, uint64_t newest, admin_setting_fn each, void *each_arg)
-{
-    const uint64_t until_ns = clock_monotonic_ns() + HISTORY_NS_MAX;
-    sluice_v1_Setting *change = NULL;
-    size_t n = 0, room = 0;
-    int e = 0;
-
-    for (uint64_t at = newest;
-         at != 0 && n + STORE_HISTORY_MAX < HISTORY_CHANGES_MAX && clock_monotonic_ns() < until_ns;
-         at = change[n++].previous) {
-        e = ALLOC_GROW(change, room, n + 1) ? pipeline_read_setting(p->committed, at, &change[n])
-                                            : -ENOMEM;
-        if (e < 0)
-            break;
-    }
-    while (e == 0 && n > 0)
-        e = give_change(&change[--n], each, each_arg);
-    free(change);
-    return e;
-}
-
-_Static_assert(HISTORY_CHANGES_MAX *(sluice_v1_SettingEntry_size + 8) < ADMIN_RESPONSE_BYTES_MAX,
-               "a listing is one response");
-
-static int list_settings(void *arg, bool history, bool older, admin_setting_fn each, void *each_arg)
-{
-    static _Thread_local struct settings_call call; /* too large for a stack */
-    struct settings_each walk = { &call, each, each_arg, 0 };
-    int e;
-
-    call.p = arg;
-    e = cluster_call(call.p->cluster, settings_run, &call);
-    if (e < 0)
-        return e;
-    if (!history) {
-        settings_list(&call.settings, settings_line, &walk);
-        return walk.result;
-    }
-    if (older && call.n > 0)
-        e = older_changes(call.p, call.history[0].previous, each, each_arg);
-    for (size_t i = 0; i < call.n && e == 0; i++)
-        e = give_change(&call.history[i], each, each_arg);
-    return e;
-}
-
-static int on_settings_list(void *arg, bool history, admin_setting_fn each, void *each_arg)
-{
-    return list_settings(arg, history, true, each, each_arg);
-}
-
-int pipeline_recent_settings(void *arg, bool history, admin_setting_fn each, void *each_arg)
-{
-    return list_settings(arg, history, false, each, each_arg);
-}
-
-/* Two changes that were checked at the same time may exclude each other, and then the later one
- * changes nothing (store/state/apply.c). Had the change at this index an effect? */
-static bool has_effect(struct settings_call *call, uint64_t index)
-{
-    if (cluster_call(call->p->cluster, settings_run, call) < 0)
-        return true;
-    for (size_t i = call->n; i > 0 && call->history[i - 1].index >= index; i--) {
-        if (call->history[i - 1].index == index)
-            return true;
-    }
-    return call->n > 0 && call->history[0].index > index; /* it is among those that came before */
-}
-
-_Static_assert(SINCE_RISK == PEER_VERSION_RISK && SINCE_BEGINS == PEER_VERSION_BEGINS &&
-                   SINCE_FLOWS == PEER_VERSION_FLOWS && SINCE_PACKS == PEER_VERSION_PACKS &&
-                   SINCE_GAPS == PEER_VERSION_GAPS && SINCE_BARS == PEER_VERSION_BARS &&
-                   SINCE_AUDIT == PEER_VERSION_AUDIT && SINCE_DEFAULTS == PEER_VERSION_DEFAULTS,
-               "the settings name versions between nodes");
-
-/* Nodes of earlier releases ignore a setting that they do not know, for good. So all members must
- * be known to support it, even if another node leads. */
-static int check_version(const struct settings_call *call, const char *key,
-                         char sentence[LOG_ERROR_BYTES])
-{
-    const uint16_t version = settings_version(&call->settings, key);
-    const int node = version != 0 ? cluster_lacking(call->p->cluster, version) : 0;
-
-    if (node <= 0)
-        return node;
-    return text_fail(sentence, LOG_ERROR_BYTES, -EOPNOTSUPP, "%s: earlier releases do not know %s",
-                     cluster_lack((uint32_t)node).text,
-                     version == SINCE_BARS ? "bars" : "this setting");
-}
-
-int64_t pipeline_commit_setting(struct pipeline *p, uint64_t epoch, sluice_v1_Setting *change,
-                                const struct admin_asker *asker, char sentence[LOG_ERROR_BYTES])
-{
-    struct settings_call *call = malloc(sizeof *call);
-    int64_t index;
-
-    if (call == NULL)
-        return -ENOMEM;
-    call->p = p;
-    change->uid = asker->uid;
-    change->time_ns = clock_unix_ns();
-    snprintf(change->by, sizeof change->by, "%s", asker->name);
-    index = cluster_propose_setting(p->cluster, epoch, change, sentence);
-    if (index > 0 && !has_effect(call, (uint64_t)index))
-        index =
-            text_fail(sentence, LOG_ERROR_BYTES, -EAGAIN,
-                      "another change came first, and excludes this one: check it, and try again");
-    free(call);
-    return index;
-}
-
-static int64_t set(struct settings_call *call, sluice_v1_Setting *change,
-                   const struct admin_asker *asker, char sentence[LOG_ERROR_BYTES])
-{
-    const uint64_t epoch = cluster_epoch(call->p->cluster, UINT64_MAX);
-    int64_t index = cluster_call(call->p->cluster, settings_run, call);
-
-    _Static_assert(LOG_ERROR_BYTES >= SETTINGS_ERROR_BYTES, "for both");
-    if (withdrawn_is_key(change->key))
-        return text_fail(sentence, LOG_ERROR_BYTES, -EINVAL,
-                         "only `sluice withdraw` changes the withdrawals");
-    if (index == 0) {
-        settings_respell(&call->settings, change->key, change->value);
-        index = settings_check(&call->settings, change->key, change->value, sentence);
-    }
-    if (index == 0 && strcmp(change->key, SETTINGS_ZONE_KEY) == 0)
-        index = pipeline_zone_check(change->value, sentence);
-    if (index == 0)
-        index = check_version(call, change->key, sentence);
-    return index ?: pipeline_commit_setting(call->p, epoch, change, asker, sentence);
-}
-
-int pipeline_set(struct pipeline *p, const sluice_v1_SettingSetRequest *r,
-                 const struct admin_asker *asker, sluice_v1_SettingEntry *ret,
-                 char error[ADMIN_ERROR_BYTES])
-{
-    struct settings_call *call = malloc(sizeof *call);
-    sluice_v1_Setting change = sluice_v1_Setting_init_zero;
-    char sentence[LOG_ERROR_BYTES] = "";
-    int64_t index;
-
-    if (call == NULL)
-        return -ENOMEM;
-    call->p = p;
-    memcpy(change.key, r->key, sizeof change.key);
-    memcpy(change.value, r->value, sizeof r->value);
-    index = set(call, &change, asker, sentence);
-    free(call);
-    if (index < 0) {
-        snprintf(error, ADMIN_ERROR_BYTES, "%s",
-                 sentence[0] != '\0' ? sentence : strerror((int)-index));
-        return (int)index;
-    }
-    /* The change is in force when this returns, also in the driver. If the driver does not take it,
-     * it is committed all the same, and `xdp status` reports that. */
-    (void)policy_wait(p);
-    *ret = (sluice_v1_SettingEntry){ .index = (uint64_t)index, .uid = asker->uid };
-    memcpy(ret->key, r->key, sizeof ret->key);
-    memcpy(ret->value, change.value, sizeof ret->value);
-    snprintf(ret->by, sizeof ret->by, "%s", asker->name);
-    ret->is_default = r->value[0] == '\0';
-    return 0;
-}
-
 static int on_config(void *arg, bool json, FILE *f)
 {
     struct pipeline *p = arg;
@@ -801,7 +532,7 @@ void pipeline_admin_source(struct pipeline *p, struct committed *committed,
         .gaps = { pipeline_gaps_count, p },
         .watch = on_watch,
         .unwatch = on_unwatch,
-        .settings = on_settings_list,
+        .settings = pipeline_list_settings,
         .config = on_config,
         .operate = pipeline_operate,
     };

@@ -26,13 +26,14 @@ __attribute__((format(printf, 3, 4))) static inline int refuse(char error[ADMIN_
 void pipeline_admin_source(struct pipeline *p, struct committed *committed,
                            struct admin_source *ret);
 void pipeline_xdp_source(struct admin_source *ret);
-/* operate_node.c: as admin_source.settings(), but the history has only the changes that are in
- * memory. Any thread. */
+/* operate_settings.c: admin_source.settings(). */
+int pipeline_list_settings(void *arg, bool history, admin_setting_fn each, void *each_arg);
+/* The same, but the history has only the changes that are in memory. Any thread. */
 int pipeline_recent_settings(void *arg, bool history, admin_setting_fn each, void *each_arg);
 
-/* operate_node.c: reads the change of a setting at that index. */
+/* Reads the change of a setting at that index. */
 int pipeline_read_setting(struct committed *log, uint64_t index, sluice_v1_Setting *ret);
-/* operate_node.c: commits a change that was checked in this epoch, in the asker's name. Returns its
+/* Commits a change that was checked in this epoch, in the asker's name. Returns its
  * index, or a negative errno with a sentence, also if it has had no effect. */
 int64_t pipeline_commit_setting(struct pipeline *p, uint64_t epoch, sluice_v1_Setting *change,
                                 const struct admin_asker *asker, char sentence[LOG_ERROR_BYTES]);
