@@ -134,10 +134,8 @@ const commands = {
 
   async inspect() {
     const { events } = await client.next();
-    return {
-      events: events.map(({ id, ingestionId, position, receiveTime, recordTime, bytes, ...rest }) => (
-        inspect(rest, { depth: null, sorted: true }))),
-    };
+    const blank = { id: '', ingestionId: '', position: '', receiveTime: 0n, recordTime: 0n, bytes: undefined };
+    return { events: events.map((event) => inspect({ ...event, ...blank }, { depth: null, sorted: true })) };
   },
 
   commit: () => batch.commit(),
