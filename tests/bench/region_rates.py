@@ -221,8 +221,8 @@ def median_ratio(name: str) -> float:
     for default, quorum in pairs:
         print("ratio default_over_quorum_%s %.3f" % (name, default / quorum), flush=True)
     median = statistics.median(default / quorum for default, quorum in pairs)
-    print("# %s: the median ratio is %.2f (%.0f over %.0f events/s)"
-          % (name, median, *map(statistics.median, zip(*pairs))), flush=True)
+    rates = " over ".join("%.0f" % statistics.median(side) for side in zip(*pairs))
+    print("# %s: the median ratio is %.2f (%s events/s)" % (name, median, rates), flush=True)
     return median
 
 

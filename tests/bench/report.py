@@ -362,7 +362,7 @@ alone. On another system, put `nats-server` 2.15 or later there, because earlier
 bench` includes the cost of TLS between nodes, and `SLUICE_BENCH_NODE_ONLY=engines` makes `node` compare epoll with
 io_uring. Each file in [tests/bench/](../../tests/bench) describes its figures.
 
-- **Ingest:** `node`, `cluster`, `regions`, `disk`, `http`, `files`, `collect`, `itch` and `dedupe`.
+- **Ingest:** `node`, `cluster`, `regions`, `region_rates`, `disk`, `http`, `files`, `collect`, `itch` and `dedupe`.
 - **Datagrams:** `netns` for the rate without loss, `pause` for the longest stall without loss, `class` for class 0 in a
   flood, `xdp`, and `feeds` for multicast.
 - **Reading:** `query`, `subscribe`, `market`, `replay`, `export`, and `dataframes`, which needs pandas and pyarrow.

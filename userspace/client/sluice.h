@@ -118,8 +118,9 @@ typedef void (*sluice_state_fn)(void *arg, int connected, const char *sentence);
  * operator has failed over. The limits in flight still bound the client's memory. */
 #define SLUICE_RETRY_FOREVER UINT32_MAX
 
-/* The default of requests_in_flight_max. The limit starts at 64 batches, and grows to 32768
- * while receipts come quickly. Batches beyond 64 need ids. Any other number from 1 to 65536 is a fixed limit. */
+/* The default of requests_in_flight_max. The limit starts at 64 batches, and grows to 32768 while
+ * receipts come quickly. Batches beyond 64 need ids. Any other number from 1 to 65536 is a fixed
+ * limit. */
 #define SLUICE_IN_FLIGHT_AUTO 8191u
 
 struct sluice_options {

@@ -22,6 +22,7 @@
 #include "daemon/answer/operate_reconcile.h"
 #include "daemon/answer/operate_upgrade.h"
 #include "daemon/state/operate.h"
+#include "ingest/blocks/region_receipts.h"
 #include "serve/cluster/datagrams.h"
 #include "audit/trail/trail.h"
 
@@ -70,6 +71,22 @@ void pipeline_peers(struct pipeline *p, sluice_v1_StatusResponse *r)
         }
     }
     free(self);
+}
+
+void pipeline_region(struct pipeline *p, sluice_v1_StatusResponse *r)
+{
+    uint64_t lost_ns = atomic_load(&p->link[0].common.region_lost_ns), now = clock_monotonic_ns();
+
+    r->region_index = atomic_load(&p->link[0].common.region_index);
+    if (lost_ns != 0)
+        r->region_lost_ns = now > lost_ns ? now - lost_ns : 1;
+    pthread_mutex_lock(&p->policy_lock);
+    const struct settings *s = &p->policy->admission.settings;
+
+    for (unsigned t = 1; t < SETTINGS_TYPES; t++)
+        r->degrades |= s->known[t] && s->durability[t] == SETTINGS_AUTO;
+    r->degrades &= now >= hold_degrades_ns(&p->link[0].common, s);
+    pthread_mutex_unlock(&p->policy_lock);
 }
 
 void pipeline_refusal(struct pipeline *p, char *ret, size_t bytes)

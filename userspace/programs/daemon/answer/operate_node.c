@@ -23,7 +23,6 @@
 #include "daemon/state/operate.h"
 #include "daemon/state/pipeline_memory.h"
 #include "daemon/state/relay.h"
-#include "ingest/blocks/region_receipts.h"
 #include "ingest/xdp/bypass.h"
 #include "net/fault.h"
 #include "store/gaps/list.h"
@@ -242,22 +241,6 @@ static void add_indexes(const struct pipeline *p, sluice_v1_StatusResponse *r,
     work->indexes_copied = counts.copied;
 }
 
-static void add_region(struct pipeline *p, sluice_v1_StatusResponse *r)
-{
-    uint64_t lost_ns = atomic_load(&p->link[0].common.region_lost_ns), now = clock_monotonic_ns();
-
-    r->region_index = atomic_load(&p->link[0].common.region_index);
-    if (lost_ns != 0)
-        r->region_lost_ns = now > lost_ns ? now - lost_ns : 1;
-    pthread_mutex_lock(&p->policy_lock);
-    const struct settings *s = &p->policy->admission.settings;
-
-    for (unsigned t = 1; t < SETTINGS_TYPES; t++)
-        r->degrades |= s->known[t] && s->durability[t] == SETTINGS_AUTO;
-    r->degrades &= now >= hold_degrades_ns(&p->link[0].common, s);
-    pthread_mutex_unlock(&p->policy_lock);
-}
-
 static void add_readers(struct pipeline *p, sluice_v1_StatusResponse *r)
 {
     const struct readers *readers = atomic_load(&p->readers);
@@ -459,7 +442,7 @@ static void fill_status(struct pipeline *p, sluice_v1_StatusResponse *r, struct 
     add_indexes(p, r, &list->work);
     if (p->archiver != NULL)
         list->work.chain_checker = archiver_chain_checker(p->archiver);
-    add_region(p, r);
+    pipeline_region(p, r);
     add_refusal(p, &c, r);
     add_readers(p, r);
     add_files(p, r, list);

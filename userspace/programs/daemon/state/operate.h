@@ -65,6 +65,8 @@ int pipeline_operate(void *arg, const struct admin_request *request,
                      const struct admin_asker *asker, union admin_operation_answer *ret,
                      char error[ADMIN_ERROR_BYTES]);
 void pipeline_peers(struct pipeline *p, sluice_v1_StatusResponse *r);
+/* Adds what this node knows of the other region. Any thread. */
+void pipeline_region(struct pipeline *p, sluice_v1_StatusResponse *r);
 /* Why events are refused by a setting, in a sentence; empty: they are not. Any thread. */
 void pipeline_refusal(struct pipeline *p, char *ret, size_t bytes);
 
