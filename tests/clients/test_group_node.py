@@ -211,14 +211,14 @@ def test_a_restarted_fixed_consumer_is_told_of_a_restore(programs: Programs, tmp
 
     def send(p: Program) -> list[dict]:
         trades = p.trades(5)
-        p.open_producer(addresses=addresses([node]))
+        p.open_producer(addresses=addresses(node))
         assert p.producer.call("send", events=trades)["failed"] == []
         p.close(p.producer)
         return trades
 
     def consume(p: Program, *sent: list[dict] | None) -> None:
         """Starts with only the name. None stands for a rollback."""
-        consumer = p.open_consumer(addresses=addresses([node]), wait=True)
+        consumer = p.open_consumer(addresses=addresses(node), wait=True)
         for trades in sent:
             if trades is None:
                 with fails("Rollback"):

@@ -18,6 +18,7 @@ No event in them expires, and they have no certificates, so they do not age.
     groups         a consumer group in a checkpoint, whose member has left, and one after it with held shares
     skips          groups with a skip, failures and a member's name, one in a checkpoint and one after it
     rollbacks      groups that await a rollback and were told of expired events, in a checkpoint and after it
+    fixed          fixed consumers that await a rollback, and groups that have gone back, in a checkpoint and after it
     flows          a mapping, events with further members, and a flow with an output, a dead letter and their traces
     gaps           open, recovered and accepted gaps, some of them in a checkpoint and a pack, and others after both
     streams        gaps of streams and rows of feeds, before and after a checkpoint, and a collector's spool
@@ -353,6 +354,53 @@ def rollbacks(target: str) -> None:
     expected = {"committed": {"early": early, "late": leave_at_report("late")}, "shares": shares_of(node)}
     node.kill()
     pack("rollbacks", home, expected, target)
+
+
+def fixed(target: str) -> None:
+    home = os.path.join(WORK, "fixed")
+    node, backup = kept_node(home, 1, {"node.id": 1}), os.path.join(home, "backup")
+
+    def send(*numbers: int) -> None:
+        with node.stream() as s:
+            s.batch([trade("feed", b"%d" % n, n) for n in numbers])
+
+    def read_one(subscription: sluice.Subscription) -> None:
+        with contextlib.closing(subscription), contextlib.closing(iter(subscription.batches(size=1))) as batches:
+            next(batches).commit()
+        wait_until(lambda: not any(s["held"] for s in node.json("subscription", "list")), "the reader has left")
+
+    def go_on(name: str) -> None:
+        """Leaves a fixed consumer before its rollback, and a copy of a group that has gone back."""
+        read_one(sluice.Client("%s:%d" % (node.host, node.port)).subscribe(name, {"source": ["feed"]}))
+        node.cli("subscription", "create", name + "-group", "--from", "ahead")
+        with contextlib.closing(feed_member(node, name + "-group", last_generation=generations[-1])) as member:
+            next(iter(member.batches()))
+        wait_until(lambda: not any(s["held"] for s in node.json("subscription", "list")), "the member has left")
+
+    generations: list[str] = []
+    node.start()
+    keep_events(node)
+    send(0, 1, 2, 3)
+    for name in "early", "late":
+        read_one(sluice.Client("%s:%d" % (node.host, node.port)).subscribe(name, {"source": ["feed"]}, start="first"))
+    with contextlib.chdir(home):
+        node.cli("backup", "backup")
+    read_one(feed_member(node, "lost", on_assign=lambda a: generations.append(a.generation)))
+    node.stop()
+    shutil.rmtree(node.data)
+    node.cli("restore", "--from", backup, "--to", node.data)
+    shutil.rmtree(backup)
+    node.start()
+    send(4)
+    read_one(feed_member(node, "ahead"))
+    node.cli("subscription", "seek", "ahead", "--to", "now")
+    send(5)
+    go_on("early")
+    fill_until_checkpoint(node)
+    go_on("late")
+    expected = {"shares": shares_of(node)}
+    node.kill()
+    pack("fixed", home, expected, target)
 
 
 def rules(target: str) -> None:
@@ -962,7 +1010,8 @@ def make(target: str, *parts: str) -> None:
     for write in (one, upgraded, pruned, restored, rules, subscriptions, flows, gaps, archived, lost, table, audit,
                   editions, saved, claims, three, regions, packed_regions, secret_regions, commands, cluster_commands,
                   requests, streams, wide, homes, grants, unfinished, withdrawn, narrow, groups, skips, rollbacks,
-                  long_list, spilled, reopened, reopened_stream, heartbeats, joining, paused, protocol, configuration):
+                  fixed, long_list, spilled, reopened, reopened_stream, heartbeats, joining, paused, protocol,
+                  configuration):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions)):
             write(target)
 

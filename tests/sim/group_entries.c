@@ -151,7 +151,7 @@ static bool is_of_member(const sluice_v1_PositionChange *c)
     return c->kind == KIND(WANT) || c->kind == KIND(JOIN) || c->kind == KIND(LEAVE);
 }
 
-/* Invariant 2, and rules 1 and 3: works out the share's position, and whether it needs a rollback. */
+/* Invariant 2, and rules 1 and 3: works out the share's position and its rollback. */
 static void expect_commit(struct share_state *s, uint32_t share, const struct log_record *r,
                           const sluice_v1_PositionChange *c)
 {

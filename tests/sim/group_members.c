@@ -107,7 +107,7 @@ static void start_program(struct consumer_program *p)
         p->last.assignment = last;
     p->session = draw(9) * 1000 + ++sessions; /* in no order, because sessions break ties */
     p->speed_percent = chance(30) ? 5 : 80;
-    p->commit_percent = chance(40) ? 1 : 80;
+    p->commit_percent = chance(40) && !group_options.is_paused ? 1 : 80;
     p->is_steady = chance(25);
 }
 
@@ -239,8 +239,10 @@ void group_members_step(void)
         if (p->session == 0 &&
             (sim.healing ? p == programs : draw(group_options.region != 0 ? 50 : 250) == 0))
             start_program(p);
-        if (p->last.at.index != 0)
-            p->wakes_ns = MAX(p->wakes_ns, group_options.outage_ns + NS_PER_S / 10);
+        if (group_options.is_paused && p->last.at.index != 0) {
+            group_options.has_commit = true;
+            p->wakes_ns = sim.now_ns + draw(NS_PER_S) + 1;
+        }
         if (p->session == 0 || sim.now_ns < p->wakes_ns ||
             (!sim.healing && !chance(p->speed_percent)))
             continue;

@@ -49,7 +49,9 @@ static struct writer writers[NODES + 1];
 static struct request *under_way, *arrived;
 static struct group_connection *connections[CONNECTIONS_MAX], *open_connections;
 static uint64_t turn_ns = UINT64_MAX;
-static enum { OUTAGE_NONE, OUTAGE_BEGUN, OUTAGE_FAILED_OVER, OUTAGE_RESUMED } outage;
+static struct {
+    uint64_t epoch, until_ns;
+} outage;
 
 /* Odd seeds have two regions. Three runs in four have no jobs, which makes them quick. */
 void groups_draw(void)
@@ -430,36 +432,38 @@ static void begin_outage(struct sim_node *n)
         n->c->lead != LEAD_READY || cluster_commit_index(n->c) < 50)
         return;
     trace("the regions are cut apart, and the group begins");
-    for (unsigned i = 1; i <= sim.nodes; i++) {
-        for (unsigned k = 1; k <= sim.nodes; k++) {
-            if (region_of(i) != region_of(k))
-                sim.link[i][k].blocked_ns = sim.now_ns + 3 * OUTAGE_NS;
-        }
-    }
     group_operator_copy(n);
-    outage = OUTAGE_BEGUN;
-    sim.failover_ns = sim.now_ns + 3 * OUTAGE_NS;
+    outage.epoch = sim.newest->epoch;
+    outage.until_ns = sim.now_ns + 5 * OUTAGE_NS;
     group_options.region = region_of(number_of(n));
-    group_options.outage_ns = sim.now_ns + 2 * OUTAGE_NS;
+    group_options.is_paused = true;
     group_options.waits_for_outage = false;
 }
 
-/* The other region takes over, and then the members move there. */
+/* Keeps the regions apart. The other one takes over after a commit, and the members move there. */
 static void continue_outage(void)
 {
-    const uint64_t resume_ns = group_options.outage_ns;
-
-    if (sim.healing || sim.now_ns > resume_ns + OUTAGE_NS) {
-        outage = OUTAGE_NONE;
+    if (sim.healing || sim.now_ns > outage.until_ns) {
         group_options.region = 0;
-    } else if (outage == OUTAGE_BEGUN && sim.now_ns + OUTAGE_NS > resume_ns) {
-        outage = OUTAGE_FAILED_OVER;
-        failover_to(3 - group_options.region);
-    } else if (outage == OUTAGE_FAILED_OVER && sim.now_ns > resume_ns) {
-        outage = OUTAGE_RESUMED;
+        group_options.is_paused = false;
+    }
+    if (!group_options.is_paused)
+        return;
+    for (unsigned i = 1; i <= sim.nodes; i++) {
+        for (unsigned k = 1; k <= sim.nodes; k++) {
+            if (region_of(i) != region_of(k))
+                sim.link[i][k].blocked_ns = sim.now_ns + 5 * TURN_NS;
+        }
+    }
+    sim.failover_ns = sim.now_ns + OUTAGE_NS;
+    if (sim.newest->epoch > outage.epoch) {
+        outage.until_ns = sim.now_ns + OUTAGE_NS;
         group_options.region = 3 - group_options.region;
+        group_options.is_paused = false;
         for (unsigned i = 1; i <= sim.nodes; i++)
             close_connections(&sim.node[i]);
+    } else if (group_options.has_commit && chance(2)) {
+        failover_to(3 - group_options.region);
     }
 }
 
@@ -484,7 +488,7 @@ void groups_step(void)
         return;
     }
     continue_outage();
-    if (!sim.healing)
+    if (!sim.healing && !group_options.is_paused)
         disturb(&sim.node[between(1, sim.nodes)]);
     seek_if_needed(&sim.node[between(1, sim.nodes)]);
     group_members_step();

@@ -62,9 +62,10 @@ struct group_options {
     bool trades_only, from_first;
     bool is_narrowed, was_deleted; /* by a deployment in this run */
     bool waits_for_outage;         /* the group begins only when a failover is going to remove it */
-    uint64_t outage_ns;            /* until then, its members pause after their first commit */
-    uint8_t region;  /* until a moment after that, they join only its nodes; 0: any node */
-    bool needs_seek; /* a member was refused for its narrower pattern */
+    bool is_paused;                /* in that outage, a member pauses after its first commit */
+    bool has_commit;               /* one has done so */
+    uint8_t region;                /* members join only its nodes; 0: any node */
+    bool needs_seek;               /* a member was refused for its narrower pattern */
 };
 
 extern struct group_options group_options;

@@ -22,6 +22,7 @@ import archive_rig
 import released_commands
 import released_requests
 import releases
+import sluice
 import table_rig
 from flow_rig import execution
 from job_rig import reached
@@ -360,6 +361,30 @@ def test_rollbacks(commit: str, has_checkpoint: bool) -> None:
                     break
         unread = [n for n in range(0, 20, 2) if n not in expected["committed"][name]]
         expect_equal(seen, ["assigned", *unread, "rollback", 20], "what %s gets" % name)
+
+
+@released("fixed.tar.xz")
+@pytest.mark.parametrize("has_checkpoint", [True, False])
+def test_fixed(commit: str, has_checkpoint: bool) -> None:
+    """a fixed consumer gets its rollback after the surviving trades, and a group where it has gone back to"""
+    home, expected = unpacked(commit, "fixed")
+    node = kept_node(home, 1)
+    if not has_checkpoint:
+        shutil.rmtree(os.path.join(node.data, "checkpoint"))
+    node.start()
+    expect(not has_checkpoint or node.status().checkpoint_index > 0, "it has not read its checkpoint")
+    expect_equal(shares_of(node), expected["shares"], "the shares")
+    for name in "early", "late":
+        seen: list[int] = []
+        client = sluice.Client("%s:%d" % (node.host, node.port))
+        with pytest.raises(sluice.RollbackError):
+            for event in client.subscribe(name, {"source": ["feed"]}, end="now"):
+                seen.append(int(str(event.id)))
+        expect_equal(seen, [2, 3], "what %s gets before its rollback" % name)
+        given: list[sluice.Assignment] = []
+        with contextlib.closing(feed_member(node, name + "-group", on_assign=given.append)) as member:
+            expect_equal(int(str(next(iter(member)).id)), 4, "the first event of the group")
+        expect(all(share.rollback for share in given[0].granted), "the group's rollback")
 
 
 @released("rules.tar.xz")

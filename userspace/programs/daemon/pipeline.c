@@ -324,7 +324,8 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
     e = cluster_start(&p->cluster, &cluster, &app, sentence);
     if (e < 0)
         return text_fail(error, PIPELINE_ERROR_BYTES, e, "%s", sentence);
-    e = store_start(p->store) ?: parts_open(&p->parts, p->log_dir, true) ?: lags_open(&p->lags, p->log_dir, p->parts);
+    e = store_start(p->store) ?: parts_open(&p->parts, p->log_dir, true);
+    e = e ?: lags_open(&p->lags, p->log_dir, p->parts);
     return e ?: spill_start(p->spill) ?: start_jobs(p, &app, error);
 }
 

@@ -57,7 +57,7 @@ bool positions_has_join(const struct log_record *r, const void *payload, const c
 
 /* Makes the changes that create a name at the positions of another one: those that fixed consumers
  * would write if they began at the slowest share, and read up to the source's positions. `like` has
- * the name, session and keeps_rollbacks. Returns their number, which is twice that of the shares. */
+ * the name, session and keeps_rollbacks. Returns their number: two for each share. */
 size_t positions_copy(const sluice_v1_NamedPosition *source, const sluice_v1_PositionChange *like,
                       sluice_v1_PositionChange *ret);
 

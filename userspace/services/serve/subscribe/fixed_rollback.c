@@ -59,3 +59,12 @@ void fixed_rollback_check(const struct fixed_rollback *r, const struct follower 
         fault->resume = r->parting;
     }
 }
+
+void fixed_rollback_warn_of_new_name(struct follow_fault *ret)
+{
+    *ret = (struct follow_fault){
+        .code = FOLLOW_TAKEN_BACK,
+        .message = "this name is new. If it existed before a failover or restore, its consumer may "
+                   "have processed events that are lost, and may skip others",
+    };
+}

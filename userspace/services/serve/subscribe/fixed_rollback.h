@@ -36,5 +36,7 @@ void fixed_rollback_plan(struct fixed_rollback *ret, const struct record_source 
  * a report of missed events from leading past it. at: the consumer has all events up to there. */
 void fixed_rollback_check(const struct fixed_rollback *r, const struct follower *f,
                           const struct ingestion_id *at, struct follow_fault *fault);
+/* The log cannot tell a new name from one that a failover has removed. */
+void fixed_rollback_warn_of_new_name(struct follow_fault *ret);
 
 #endif

@@ -15,8 +15,8 @@
 
 /* Never returns 0. The empty pattern is the same as {}. */
 uint64_t pattern_digest(const char *pattern);
-/* Does `wide` surely match all events that `narrow` matches? It does if it only has fewer fields, or
- * more values. An empty `narrow` stands for an unknown pattern. */
+/* Does `wide` surely match all events that `narrow` matches? It does if it only has fewer fields,
+ * or more values. An empty `narrow` stands for an unknown pattern. */
 bool pattern_covers(const char *wide, const char *narrow);
 
 #endif

@@ -350,20 +350,15 @@ static void start_at_name(struct subscription *s, const struct record_source *lo
 unsigned subscription_resume(struct subscription *s, const struct record_source *log,
                              const struct subscription_name *name, sluice_v1_Error *ret_error)
 {
-    const struct fixed_reader reader = { name->rollback_epoch, name->at,
-                                         s->has_after ? s->begun : (struct ingestion_id){ 0 },
-                                         s->after_epoch };
+    const struct ingestion_id after = s->has_after ? s->begun : (struct ingestion_id){ 0 };
+    const struct fixed_reader reader = { name->rollback_epoch, name->at, after, s->after_epoch };
 
     start_at_name(s, log, name);
     if (name->rollback_epoch != 0)
         fixed_rollback_plan(&s->rollback, log, &reader, &s->follower, &s->fault);
     fixed_rollback_check(&s->rollback, &s->follower, &s->begun, &s->fault);
     if (name->is_new && !s->has_after && s->follower.name.epoch > 1)
-        s->warning = (struct follow_fault){
-            .code = FOLLOW_TAKEN_BACK,
-            .message = "this name is new. If it existed before a failover or restore, its consumer "
-                       "may have processed events that are lost, and may skip others",
-        };
+        fixed_rollback_warn_of_new_name(&s->warning);
     return tell_fault(s, ret_error);
 }
 
