@@ -59,6 +59,7 @@ def scripted_node(name, folder=""):
         with open(keys, encoding="utf-8") as f:
             node.configure({**node.keys, **json.loads(f.read().replace("@dir", os.path.join(WORK, name)))})
     node.start()
+    node.cli("config", "set", "retention.days", "365")  # the recorded statuses say what expires next
     node.cli("config", "set", "type.imbalance", "64")
     return node
 
