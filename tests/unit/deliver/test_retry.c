@@ -20,10 +20,10 @@ static const struct breaker_config by_count = { .failures = 3, .window = 20, .pa
 
 static void the_pauses_grow_by_the_backoff(void **state)
 {
-    const struct retry validate = { 3, 0, 2000, 300000, 2, false };
-    const struct retry enrich = { 2, 0, 1000, 300000, 1.5, false };
-    const struct retry store = { 3, 0, 1000, 300000, 2, false };
-    const struct retry even = { 9, 0, 250, 300000, 1, false };
+    const struct retry validate = { 3, 0, 2000, 300000, 2, false, false };
+    const struct retry enrich = { 2, 0, 1000, 300000, 1.5, false, false };
+    const struct retry store = { 3, 0, 1000, 300000, 2, false, false };
+    const struct retry even = { 9, 0, 250, 300000, 1, false, false };
     static const uint32_t ms[][3] = { { 2000, 1000, 1000 },
                                       { 4000, 1500, 2000 },
                                       { 8000, 2250, 4000 } };
