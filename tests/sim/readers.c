@@ -394,11 +394,20 @@ static void wait_for_name(struct program *p, const struct record_source *log)
         take_error(p, log, &error);
 }
 
+/* In some runs, a named program that first meets another log has lost its position. */
+static bool restarts_at_failover(const struct program *p, struct sim_node *n)
+{
+    return sim.has_groups && sim.seed % 4 == 3 && p->name[0] != '\0' && p->after.index != 0 &&
+           p->read_from != history_of(n, n->c->state.term);
+}
+
 static void turn(struct program *p, struct sim_node *n)
 {
     const struct record_source log = readers_source(n);
     const bool has_log = n->opened && !n->c->fenced;
 
+    if (p->subscription == NULL && has_log && restarts_at_failover(p, n))
+        restart(p);
     p->node = n;
     p->log = has_log ? history_of(n, n->c->state.term) : NULL;
     if (has_log)
