@@ -199,24 +199,24 @@ def test_a_restore_tells_running_members_what_to_undo(programs: Programs, tmp_pa
 
 
 def test_a_restarted_fixed_consumer_is_told_of_a_restore(programs: Programs, tmp_path: Path) -> None:
-    def back_up() -> None:
+    def back_up(node: Node) -> None:
         wait_until_released(node)
         node.cli("backup", str(tmp_path / "backup"), "--config", node.config)
 
-    def restore() -> None:
+    def restore(node: Node) -> None:
         node.stop()
         shutil.rmtree(node.data)
         node.cli("restore", "--from", str(tmp_path / "backup"), "--to", node.data)
         node.start()
 
-    def send(p: Program) -> list[dict]:
+    def send(p: Program, node: Node) -> list[dict]:
         trades = p.trades(5)
         p.open_producer(addresses=addresses(node))
         assert p.producer.call("send", events=trades)["failed"] == []
         p.close(p.producer)
         return trades
 
-    def consume(p: Program, *sent: list[dict] | None) -> None:
+    def consume(p: Program, node: Node, *sent: list[dict] | None) -> None:
         """Starts with only the name. None stands for a rollback."""
         consumer = p.open_consumer(addresses=addresses(node), wait=True)
         for trades in sent:
@@ -231,16 +231,15 @@ def test_a_restarted_fixed_consumer_is_told_of_a_restore(programs: Programs, tmp
             consumer.call("commit")
         p.close(consumer)
 
-    def scenario(p: Program) -> None:
-        consume(p, send(p))
-        kept = send(p)
-        p.together(back_up)
-        consume(p, kept + send(p))
-        p.together(restore)
-        consume(p, kept, None, send(p))
-        consume(p, send(p))
-
-    with single_node() as node:
+    with single_node() as started:
+        def scenario(p: Program) -> None:
+            consume(p, started, send(p, started))
+            kept = send(p, started)
+            p.together(lambda: back_up(started))
+            consume(p, started, kept + send(p, started))
+            p.together(lambda: restore(started))
+            consume(p, started, kept, None, send(p, started))
+            consume(p, started, send(p, started))
         programs.run(scenario)
 
 
