@@ -14,10 +14,11 @@
 #include "net/port.h"
 #include "base/audit/notes.h"
 
-#define TWICE_NS          (10 * NS_PER_S)                       /* between two sentences about it */
-#define CLONE_NS          (3 * PEER_BACKOFF_MS_MAX * NS_PER_MS) /* a clone has dialled again by then */
-#define DIRECT_BYTES      (16u << 10) /* from here on a payload is read to its place, not staged */
-#define ANSWER_MAX        (4u << 20)  /* answers that the caller does not read */
+#define TWICE_NS     (10 * NS_PER_S)                       /* between two sentences about it */
+#define CLONE_NS     (3 * PEER_BACKOFF_MS_MAX * NS_PER_MS) /* a clone has dialled again by then */
+#define DIRECT_BYTES (16u << 10) /* from here on a payload is read to its place, not staged */
+#define ANSWER_MAX   (4u << 20)  /* answers that the caller does not read */
+
 #define MEMBER_ANSWER_MAX (20u << 20) /* for a member, which may be copying a file */
 
 static void in_ready(struct peer_link *l, int events);
