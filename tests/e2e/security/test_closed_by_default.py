@@ -108,14 +108,15 @@ def test_a_shipped_configuration_lets_programs_send_but_no_web_page(path: str) -
 
 def test_comments_and_short_lines_of_a_tokens_file_are_no_tokens() -> None:
     good = [TOKEN, "a-token-with-a-#-in-it", "//a+token/in+base64==", "the-last-token-without-newline"]
-    comments = ["# the tokens of the producers", "#" + OLD, "// the tokens of the desk", "-" * 20, "short"]
+    comments = ["# the tokens of the producers", "#" + OLD, "// the tokens of the desk", "-" * 20, "short",
+                "Tokens for the trading floor", ";" + OLD]
     text = f"\ufeff{comments[0]}\r\n  {good[0]}\t# the desk\r\n\n" + "\n".join(comments[1:] + good[1:])
     with http_node("comments", ingest__tcp__tokens_file=written("comments.txt", text)) as node:
         assert all(is_welcome(node, token) for token in good)
         assert not any(is_welcome(node, token) for token in [*comments, OLD, "#", "\ufeff" + comments[0]])
         node.heard("tokens_ignored")
         reports = [*node.json("status")["notes"], findings(node)[0]["what"]]
-        assert sum("1 token shorter than 16" in report and "line 7" in report for report in reports) == 2
+        assert sum("3 tokens shorter than 16" in report and "line 7" in report for report in reports) == 2
         node.cli("send", "--generate", "1", "--address", f"127.0.0.1:{node.port}", "--token-file",
                  node.keys["ingest.tcp.tokens_file"])
         written("comments.txt", TOKEN)

@@ -281,9 +281,10 @@ static void describe(const struct config *c, enum auth_file file, const void *it
                  kind[file].key);
     else if (ignored.n > 0)
         snprintf(ret, AUTH_ERROR_BYTES,
-                 "%s has %u token%s shorter than %u characters, which the node ignores: see line "
+                 "%s has %u token%s shorter than %u characters%s, which the node ignores: see line "
                  "%u of %.200s",
                  kind[file].key, ignored.n, ignored.n == 1 ? "" : "s", TOKEN_BYTES_MIN,
+                 tokens != NULL ? ", or with a blank or a leading semicolon" : "",
                  ignored.first_line, auth_path(c, file));
 }
 

@@ -18,6 +18,13 @@ bool token_digest(const void *token, size_t bytes, uint8_t ret[TOKEN_DIGEST_BYTE
 
 static int by_digest(const void *a, const void *b) { return memcmp(a, b, TOKEN_DIGEST_BYTES); }
 
+/* A heading without a #, or a line that is disabled as in an INI file, is no secret. */
+static bool may_be_comment(const char *token, size_t bytes)
+{
+    return token[0] == ';' || memchr(token, ' ', bytes) != NULL ||
+           memchr(token, '\t', bytes) != NULL;
+}
+
 int token_list_parse(struct token_list **ret, const char *text, size_t bytes)
 {
     const size_t n_max = bytes / TOKEN_BYTES_MIN;
@@ -29,7 +36,7 @@ int token_list_parse(struct token_list **ret, const char *text, size_t bytes)
     if (l == NULL)
         return -ENOMEM;
     for (size_t n = token_file_next(&file, &token); n > 0; n = token_file_next(&file, &token)) {
-        if (n < TOKEN_BYTES_MIN) {
+        if (n < TOKEN_BYTES_MIN || may_be_comment(token, n)) {
             short_tokens_add(&l->ignored, file.line);
             continue;
         }
