@@ -89,6 +89,7 @@ static void a_credential_is_refused_unless_the_stored_rule_has_it(void **state)
         HOOK("?api_key=madeup", ""),
         HOOK("/?code=madeup0123456789abc", ""),
         HOOK("/hooks/MadeUp0123456789abcdefgh", ""),
+        HOOK("/write?u=admin&p=Zx8Kq2Lm9Pw4Rt7Y", ""),
         HOOK("/", "headers: {X-API-Key: madeup}"),
         HOOK("/", "headers: {X-Who: Bearer madeup}"),
         HOOK("/", "body: '{\"s\": {{symbol}}, \"password\" : \"madeup\"}'"),
@@ -121,6 +122,7 @@ static void ordinary_names_and_named_secrets_are_no_credentials(void **state)
         "pattern: all\ntarget: {webhook: 'https://hooks.slack.com/services/', secret_path: slack}",
         "pattern: {extra: {token: [wrapped]}}\ntarget: {file: out}",
         PASS("{token.$: $.symbol}"),
+        HOOK("/v2/MarketDataIngestionService2024/PutTrades?p=2", ""),
     };
 
     for (size_t i = 0; i < sizeof text / sizeof *text; i++) {

@@ -57,6 +57,22 @@ static size_t count(struct span s, int (*is_kind)(int))
     return n;
 }
 
+/* Does it consist mostly of words, like MarketDataService2024? */
+static bool is_camel_case(struct span s)
+{
+    size_t in_words = 0, letters = 0;
+
+    for (size_t i = 0; i <= s.bytes; i++) {
+        if (i < s.bytes && islower((unsigned char)s.at[i])) {
+            letters++;
+            continue;
+        }
+        in_words += letters >= 3 ? letters : 0;
+        letters = 0;
+    }
+    return in_words * 5 >= s.bytes * 3;
+}
+
 /* Has it a run of so many letters and digits, of both? Words with dashes between them have none. */
 static bool has_random_run(struct span s, size_t bytes_min, bool needs_both_cases)
 {
@@ -66,7 +82,8 @@ static bool has_random_run(struct span s, size_t bytes_min, bool needs_both_case
         for (; at < s.bytes && isalnum((unsigned char)s.at[at]); at++)
             run.bytes++;
         if (run.bytes >= bytes_min && count(run, isdigit) > 0 && count(run, isalpha) > 0 &&
-            (!needs_both_cases || (count(run, islower) > 0 && count(run, isupper) > 0)))
+            (!needs_both_cases ||
+             (count(run, islower) > 0 && count(run, isupper) > 0 && !is_camel_case(run))))
             return true;
     }
     return false;
@@ -91,8 +108,10 @@ static bool is_credential(struct span name, struct span value)
         return false;
     if (value.bytes > KEY_BYTES / 2 && strncasecmp(value.at, "Bearer ", 7) == 0)
         return true;
-    return ends_with_any(name, sure) ||
-           (ends_with_any(name, likely) && has_random_run(value, KEY_BYTES, false));
+    const bool is_influx_password = name.bytes == 1 && name.at[0] == 'p';
+
+    return ends_with_any(name, sure) || ((is_influx_password || ends_with_any(name, likely)) &&
+                                         has_random_run(value, KEY_BYTES, false));
 }
 
 static bool is_in(const char *text, struct span s)
