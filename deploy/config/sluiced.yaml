@@ -7,6 +7,12 @@
 # status`, `sluice endpoints` and the metrics show it. Empty: no name.
 environment: ""
 
+time:
+  # The zone of times that users give without one, like Europe/London. The cluster takes it as
+  # its setting time.zone if that is empty. `local` is this machine's zone: it applies only to
+  # this node, and only while the setting is empty.
+  zone: ""
+
 node:
   # This node's number, unique in the cluster. Allowed: 1 to 65535.
   id: 1
