@@ -250,7 +250,8 @@ def test_prune():
     expect_equal(subscribed(node.port, after=error.position), ["second"] * 100, "from there on")
     send(node, "first", 100)  # they are new again
     expect_equal(seen(node), ["first", "second"], "after a late resend")
-    for point, code in ((str(place), 1), ("1", 1), ("1971-01-01", 1), ("1000000", 4), ("1-4-0", 2), ("soon", 2)):
+    for point, code in ((str(place), 1), ("1", 1), ("1971-01-01T00:00:00Z", 1), ("1971-01-01", 2), ("1000000", 4),
+                        ("1-4-0", 2), ("soon", 2)):
         node.cli("log", "prune", "--before", point, "--yes", code=code)
     node.cli("log", "prune", "--yes", code=2)
     node.stop()
@@ -312,7 +313,8 @@ def test_restored():
     """a restored log keeps everything, whatever limits it had"""
     node = Node("original")
     node.start()
-    for key, value in (("days", "7"), ("days.trade", "3"), ("bytes", "100000000"), ("disk_percent", "90")):
+    limits = {"days": "7", "days.trade": "3", "bytes": "100000000", "disk_percent": "90", "days.quote": "0"}
+    for key, value in limits.items():
         node.cli("config", "set", "retention." + key, value)
     send(node, "first", 10)
     node.stop()
@@ -326,6 +328,7 @@ def test_restored():
     def is_reported() -> bool:
         return "retention_lifted" in [p["code"] for p in copy.json("status")["problems"]]
     wait_until(is_reported, "the status tells of the lifted limits")
-    copy.cli("config", "set", "retention.days", "0")
+    for key in limits:
+        copy.cli("config", "set", "retention." + key, "0")
     wait_until(lambda: not is_reported(), "somebody has chosen to keep everything")
     copy.stop()

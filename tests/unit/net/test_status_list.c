@@ -14,7 +14,8 @@
 #include "net/fault.h"
 #include "net/status_list.h"
 
-#define LAYOUT_OF_0_5 UINT64_C(0x9264ff110a64f9b1)
+/* That of release 0.5, and the number RuleCounts.backfilled, which an older decoder skips. */
+#define LAYOUT_OF_0_5 UINT64_C(0x928ba63ad9440947)
 
 /* Hashes the number, type and limits of each field, also in the messages within (FNV-1a). */
 static uint64_t hash_layout(uint64_t hash, const pb_msgdesc_t *message)
@@ -75,6 +76,7 @@ static void pages_of_any_size_have_each_item_once(void **state)
 
     l.memory.limit_bytes = 1;
     l.work.index_maker = 2;
+    l.facts.spans_rejected = 3;
     for (uint32_t items_max = 0; items_max <= 70; items_max++) {
         struct status_list got =
             read_pages(&l, (sluice_v1_StatusPageRequest){ .items_max = items_max });
@@ -83,6 +85,7 @@ static void pages_of_any_size_have_each_item_once(void **state)
         assert_int_equal(got.notes_count, 24);
         assert_int_equal(got.memory.limit_bytes, 1);
         assert_int_equal(got.work.index_maker, 2);
+        assert_int_equal(got.facts.spans_rejected, 3);
         for (size_t i = 0; i < got.jobs_count; i++)
             assert_int_equal(got.jobs[i].steps, i);
         assert_memory_equal(got.notes, l.notes, 24 * sizeof *l.notes);

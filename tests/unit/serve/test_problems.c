@@ -18,6 +18,7 @@
 #define AGO(s) ((NOW_S - (s)) * NS_PER_S)
 
 static sluice_v1_ProblemList list;
+static sluice_v1_NodeFacts facts;
 static const struct problem_sink to = { .list = &list };
 static sluice_v1_StatusResponse status;
 static sluice_v1_ClusterStatusResponse cluster;
@@ -39,7 +40,7 @@ static const char *found(void)
 
 static const char *of_node(void)
 {
-    struct status_list items = { 0 };
+    struct status_list items = { .facts = facts };
 
     status_list_add_frozen(&items, &status);
     problems_check_node(&to, &status, &items, &cluster, &limits, AGO(0));
@@ -51,6 +52,7 @@ static int two_healthy_regions(void **state)
 {
     memset(&cluster, 0, sizeof cluster);
     memset(&status, 0, sizeof status);
+    memset(&facts, 0, sizeof facts);
     limits = (struct problem_limits){ .reserve_bytes = 1000, .archive_s = 900, .table_s = 900 };
     status.node = 1;
     status.commit_index = status.events = 5000;
@@ -91,7 +93,7 @@ static void a_region_is_behind_or_down(void **state)
 
 static void degraded_receipts_are_critical(void **state)
 {
-    status.degrades = true;
+    facts.degrades = true;
     assert_string_equal(of_node(), "receipts_degraded");
     for (unsigned i = 3; i < 6; i++)
         cluster.members[i].has_status = false;

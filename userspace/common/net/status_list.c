@@ -81,7 +81,8 @@ void status_list_page(const struct status_list *l, const sluice_v1_StatusPageReq
     const size_t notes = (sections & STATUS_SECTION(note)) != 0 ? l->notes_count : 0;
     const bool has_memory = (sections & STATUS_SECTION(memory)) != 0 && l->memory.limit_bytes > 0;
     const bool has_work = (sections & STATUS_SECTION(work)) != 0;
-    const size_t items = jobs + notes + has_memory + has_work;
+    const bool has_facts = (sections & STATUS_SECTION(facts)) != 0;
+    const size_t items = jobs + notes + has_memory + has_work + has_facts;
     const size_t items_max = MIN(request->items_max ?: UINT32_MAX, STATUS_PAGE_ITEMS);
     size_t at = request->first;
 
@@ -98,10 +99,13 @@ void status_list_page(const struct status_list *l, const sluice_v1_StatusPageReq
         } else if (at < jobs + notes + has_memory) {
             item->which_section = sluice_v1_StatusItem_memory_tag;
             item->section.memory = l->memory;
-        } else {
-            assert(has_work && at + 1 == items);
+        } else if (at < jobs + notes + has_memory + has_work) {
             item->which_section = sluice_v1_StatusItem_work_tag;
             item->section.work = l->work;
+        } else {
+            assert(has_facts && at + 1 == items);
+            item->which_section = sluice_v1_StatusItem_facts_tag;
+            item->section.facts = l->facts;
         }
     }
     ret->next = at < items ? (uint32_t)at : 0;
@@ -121,6 +125,8 @@ void status_list_add_page(struct status_list *l, const sluice_v1_StatusPage *pag
             l->memory = item->section.memory;
         else if (item->which_section == sluice_v1_StatusItem_work_tag)
             l->work = item->section.work;
+        else if (item->which_section == sluice_v1_StatusItem_facts_tag)
+            l->facts = item->section.facts;
     }
 }
 

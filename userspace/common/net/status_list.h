@@ -1,5 +1,6 @@
 /*
- * status_list.h - the parts of a node's status that can grow: jobs, notes, memory and shared work.
+ * status_list.h - the parts of a node's status that can grow: jobs, notes, memory, shared work
+ * and single facts.
  *
  * StatusResponse is frozen, because released commands decode it into arrays of fixed sizes. The
  * complete lists travel in the pages of a StatusPageRequest. To add a section to the status, add a
@@ -17,7 +18,8 @@
 
 #define STATUS_SECTION(member) (UINT64_C(1) << sluice_v1_StatusItem_##member##_tag)
 #define STATUS_SECTIONS                                                                            \
-    (STATUS_SECTION(job) | STATUS_SECTION(note) | STATUS_SECTION(memory) | STATUS_SECTION(work))
+    (STATUS_SECTION(job) | STATUS_SECTION(note) | STATUS_SECTION(memory) | STATUS_SECTION(work) |  \
+     STATUS_SECTION(facts))
 #define STATUS_PAGE_ITEMS pb_arraysize(sluice_v1_StatusPage, items)
 #define STATUS_NOTE_BYTES pb_membersize(sluice_v1_StatusNote, text)
 
@@ -27,6 +29,7 @@ struct status_list {
     size_t jobs_count, jobs_room, notes_count, notes_room;
     sluice_v1_MemoryStatus memory; /* limit_bytes is 0 if the node has not sent it */
     sluice_v1_SharedWork work;     /* zeros if the node has not sent it */
+    sluice_v1_NodeFacts facts;     /* the same */
     int error;                     /* 0, or -ENOMEM if the list is incomplete */
 };
 

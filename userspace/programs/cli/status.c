@@ -135,7 +135,8 @@ static json_t *status_json(const sluice_v1_StatusResponse *s, const struct statu
                events, log_bytes, disk_free_bytes),
         FIELDS(s, dedupe_keys, dedupe_memory_bytes, dedupe_runs, dedupe_disk_bytes,
                dedupe_lookups_waiting, dedupe_lookups_per_s, dedupe_lookup_ns, dedupe_repeated,
-               rss_bytes, slows_producers),
+               rss_bytes),
+        FIELDS(&list->facts, slows_producers),
         FIELDS(&list->work, index_maker, indexes_copied, chain_checker),
         MEMBER("workers",
                JSON_LIST(w, s->workers,
@@ -409,7 +410,7 @@ static void print_text(const sluice_v1_StatusResponse *s, const struct status_li
         columns_text(t, "%" PRIu32 " connections, %" PRIu32 " of %" PRIu32 " blocks free",
                      s->workers[i].connections, s->workers[i].blocks_free, s->workers[i].blocks);
     }
-    if (s->slows_producers)
+    if (list->facts.slows_producers)
         columns_pair(t, "producers",
                      "the fastest are slowed, so that the index and the tree keep up");
     if (s->has_pause)

@@ -73,7 +73,7 @@ void pipeline_peers(struct pipeline *p, sluice_v1_StatusResponse *r)
     free(self);
 }
 
-void pipeline_region(struct pipeline *p, sluice_v1_StatusResponse *r)
+void pipeline_region(struct pipeline *p, sluice_v1_StatusResponse *r, sluice_v1_NodeFacts *facts)
 {
     uint64_t lost_ns = atomic_load(&p->link[0].common.region_lost_ns), now = clock_monotonic_ns();
 
@@ -84,8 +84,8 @@ void pipeline_region(struct pipeline *p, sluice_v1_StatusResponse *r)
     const struct settings *s = &p->policy->admission.settings;
 
     for (unsigned t = 1; t < SETTINGS_TYPES; t++)
-        r->degrades |= s->known[t] && s->durability[t] == SETTINGS_AUTO;
-    r->degrades &= now >= hold_degrades_ns(&p->link[0].common, s);
+        facts->degrades |= s->known[t] && s->durability[t] == SETTINGS_AUTO;
+    facts->degrades &= now >= hold_degrades_ns(&p->link[0].common, s);
     pthread_mutex_unlock(&p->policy_lock);
 }
 

@@ -179,7 +179,7 @@ static void status_workers(struct pipeline *p, sluice_v1_StatusResponse *r,
     struct worker_snapshot s;
     bool late = false;
 
-    r->slows_producers = jobs_slow_producers(clock_monotonic_ns());
+    list->facts.slows_producers = jobs_slow_producers(clock_monotonic_ns());
     pthread_mutex_lock(&p->snapshot_lock);
     for (unsigned i = 0; i < p->workers; i++) {
         worker_snapshot(p->worker[i], &s);
@@ -227,7 +227,7 @@ static void add_files(struct pipeline *p, sluice_v1_StatusResponse *r, struct st
 
     r->traces_sent = traces.sent;
     r->traces_dropped = traces.dropped;
-    r->spans_rejected = traces.rejected_spans;
+    list->facts.spans_rejected = traces.rejected_spans;
 }
 
 static void add_indexes(const struct pipeline *p, sluice_v1_StatusResponse *r,
@@ -442,13 +442,14 @@ static void fill_status(struct pipeline *p, sluice_v1_StatusResponse *r, struct 
     add_indexes(p, r, &list->work);
     if (p->archiver != NULL)
         list->work.chain_checker = archiver_chain_checker(p->archiver);
-    pipeline_region(p, r);
+    pipeline_region(p, r, &list->facts);
     add_refusal(p, &c, r);
     add_readers(p, r);
     add_files(p, r, list);
     pipeline_peers(p, r);
     pipeline_endpoints(p, r);
     retention_status(p, r);
+    list->facts.retention_is_lifted = atomic_load(&p->retention_is_lifted);
     pipeline_archive_status(p, r);
     r->has_table = p->table != NULL;
     if (r->has_table)

@@ -49,7 +49,7 @@ struct settings_copy {
     struct settings *ret;
     uint64_t letters;  /* as in struct plan_facts */
     uint64_t begun_ns; /* the same */
-    bool is_lifted;    /* as in RetentionStatus */
+    bool is_lifted;    /* as in NodeFacts */
 };
 
 static bool has_limit(const struct settings *s)
@@ -61,16 +61,27 @@ static bool has_limit(const struct settings *s)
     return s->retention_bytes > 0 || s->retention_disk_percent > 0;
 }
 
+/* Is history[at] a limit of retention that no later change has replaced? */
+static bool is_last_limit(const sluice_v1_Setting *history, size_t n, size_t at)
+{
+    for (size_t later = at + 1; later < n; later++) {
+        if (strcmp(history[later].key, history[at].key) == 0)
+            return false;
+    }
+    return strncmp(history[at].key, "retention.", strlen("retention.")) == 0 &&
+           strtoull(history[at].value, NULL, 10) != 0;
+}
+
 /* Only a restore removes a limit without a change in the history of settings. */
 static bool is_lifted(const struct store *store)
 {
     size_t n;
     const sluice_v1_Setting *history = store_history(store, &n);
+    bool had_limit = false;
 
-    while (n > 0 && strncmp(history[n - 1].key, "retention.", strlen("retention.")) != 0)
-        n--;
-    return n > 0 && strtoull(history[n - 1].value, NULL, 10) != 0 &&
-           !has_limit(store_settings(store));
+    for (size_t i = 0; i < n; i++)
+        had_limit |= is_last_limit(history, n, i);
+    return had_limit && !has_limit(store_settings(store));
 }
 
 static void copy_settings(void *arg)
@@ -360,8 +371,7 @@ void retention_status(struct pipeline *p, sluice_v1_StatusResponse *r)
     bool known;
 
     r->has_retention = true;
-    r->retention = (sluice_v1_RetentionStatus){ .first_index = r->first_index,
-                                                .is_lifted = atomic_load(&p->retention_is_lifted) };
+    r->retention = (sluice_v1_RetentionStatus){ .first_index = r->first_index };
     pthread_mutex_lock(&p->retention_lock);
     strcpy(r->retention.waits_for, p->retention_waits_for);
     r->retention.waits_since_ns = p->retention_waits_for[0] != '\0' ? p->retention_waits_ns : 0;

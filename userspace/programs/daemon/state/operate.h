@@ -66,7 +66,7 @@ int pipeline_operate(void *arg, const struct admin_request *request,
                      char error[ADMIN_ERROR_BYTES]);
 void pipeline_peers(struct pipeline *p, sluice_v1_StatusResponse *r);
 /* Adds what this node knows of the other region. Any thread. */
-void pipeline_region(struct pipeline *p, sluice_v1_StatusResponse *r);
+void pipeline_region(struct pipeline *p, sluice_v1_StatusResponse *r, sluice_v1_NodeFacts *facts);
 /* Why events are refused by a setting, in a sentence; empty: they are not. Any thread. */
 void pipeline_refusal(struct pipeline *p, char *ret, size_t bytes);
 

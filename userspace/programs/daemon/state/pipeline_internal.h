@@ -183,7 +183,7 @@ struct pipeline {
     pthread_mutex_t retention_lock; /* operate_retention.c */
     struct plan retention;          /* the last one */
     bool retention_known;
-    _Atomic bool retention_is_lifted; /* as in RetentionStatus */
+    _Atomic bool retention_is_lifted; /* as in NodeFacts */
     char retention_waits_for[RETENTION_NAMES_BYTES];
     uint64_t retention_waits_ns; /* Unix */
 

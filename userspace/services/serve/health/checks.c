@@ -79,9 +79,9 @@ static void check_lags(const struct problem_sink *to, const sluice_v1_ClusterSta
 }
 
 /* The other region may answer, and still not confirm. A graver cause has its own problem. */
-static void check_degraded(const struct problem_sink *to, const sluice_v1_StatusResponse *s)
+static void check_degraded(const struct problem_sink *to, const sluice_v1_NodeFacts *facts)
 {
-    if (s->degrades && !problems_reach(to->list, sluice_v1_Problem_Severity_CRITICAL))
+    if (facts->degrades && !problems_reach(to->list, sluice_v1_Problem_Severity_CRITICAL))
         problem_say(to, PROBLEM_DEGRADED, "",
                     "the other region does not confirm the log in time: receipts say DEGRADED, and "
                     "a failover would lose their events");
@@ -261,7 +261,7 @@ void problems_check_node(const struct problem_sink *to, const sluice_v1_StatusRe
     drop_own(to->list, "node_archive", s->node);
     drop_own(to->list, "node_job", s->node);
     check_lags(to, cluster);
-    check_degraded(to, s);
+    check_degraded(to, &list->facts);
     check_disk(to, s, limits->reserve_bytes);
     check_archive_and_table(to, s, limits, now_ns);
     check_collectors(to, s, now_ns);
@@ -275,11 +275,11 @@ void problems_check_node(const struct problem_sink *to, const sluice_v1_StatusRe
     }
     if (s->retention.clock[0] != '\0')
         problem_of_node(to, PROBLEM_CLOCK, s->node, "%s", s->retention.clock);
-    if (s->retention.is_lifted)
+    if (list->facts.retention_is_lifted)
         problem_say(
             to, PROBLEM_RETENTION_LIFTED, "",
             "the restore has lifted the limits of retention, so that it deletes no restored "
-            "event: set them again, or keep all events with `sluice config set retention.days 0`");
+            "event: set them again, or keep all events by setting each of them to 0");
     check_notes(to, list, s->node);
     for (size_t i = 0; i < list->jobs_count; i++)
         check_job(to, &list->jobs[i]);

@@ -31,7 +31,8 @@
 
 /* --- the node --------------------------------------------------------------------------------- */
 
-static void put_node(struct writer *w, const sluice_v1_StatusResponse *s, size_t notes)
+static void put_node(struct writer *w, const sluice_v1_StatusResponse *s,
+                     const struct status_list *list)
 {
     static const char *const roles[] = { "starting", "waiting", "repairing", "fenced",
                                          "follower", "leader",  "failed",    "stopped" };
@@ -70,7 +71,7 @@ static void put_node(struct writer *w, const sluice_v1_StatusResponse *s, size_t
         s->refuses[0] == '\0');
     one_seconds(w, GAUGE, "uptime_seconds", "Time since the start.", s->uptime_ns);
     one(w, GAUGE, "resident_memory_bytes", "Memory that the process has in RAM.", s->rss_bytes);
-    one(w, GAUGE, "warnings", "Notes that `sluice status` shows now.", notes);
+    one(w, GAUGE, "warnings", "Notes that `sluice status` shows now.", list->notes_count);
     family(w, GAUGE, "certificate_expiry_timestamp_seconds",
            "Unix time when the node's certificate or a CA of it expires; none without TLS.");
     if (s->certificate_until_s > 0)
@@ -81,7 +82,7 @@ static void put_node(struct writer *w, const sluice_v1_StatusResponse *s, size_t
         "Requests and events whose spans were dropped, since the collector is slow or gone.",
         s->traces_dropped);
     one(w, COUNTER, "spans_rejected", "Spans that a collector has rejected in an accepted request.",
-        s->spans_rejected);
+        list->facts.spans_rejected);
 }
 
 static void put_problems(struct writer *w, const sluice_v1_ProblemList *list)
@@ -294,7 +295,7 @@ static void put_workers(struct writer *w, const struct metrics_of *m)
         sample_numbered(w, "worker", s->workers[i].worker, s->workers[i].blocks_free);
     one(w, GAUGE, "producers_slowed",
         "1 if the node has slowed its fastest producers in the last 5 s, so that its jobs keep up.",
-        s->slows_producers);
+        m->list.facts.slows_producers);
     one(w, COUNTER, "producer_waits", "Times that a connection was held back for up to 20 ms.",
         jobs_slowed_count());
     family(w, GAUGE, "pause_tolerance_seconds",
@@ -716,7 +717,7 @@ void metrics_write(FILE *out, const struct metrics_of *m, bool open_metrics)
     struct writer w = { .out = out, .open_metrics = open_metrics };
     const bool is_blocked = status_list_find_note(&m->list, FAULT_KIND(NO_PROGRESS)) != NULL;
 
-    put_node(&w, &m->status, m->list.notes_count);
+    put_node(&w, &m->status, &m->list);
     put_problems(&w, m->problems);
     put_cluster(&w, &m->status);
     one(&w, GAUGE, "events_set_aside",
