@@ -275,7 +275,7 @@ static void restore(void)
     start(&r, c.to);
     check_id(r.c->state.cluster_id);
     backup_check_events(r.store, h, report.first_index, c.last);
-    (void)rule_checks_at(r.store, c.last, h->entry[c.last].term, "from a restored log");
+    rule_checks_restored(r.store, c.last, h->entry[c.last].term);
     trace("a node has begun a cluster with the backup, up to entry %" PRIu64, c.last);
     node_free(r.c);
     store_fini(r.store);

@@ -3,6 +3,7 @@
  * node gets that state in another way: from a checkpoint, a base or a restored log.
  *
  *   - all nodes have the same state at the same entry
+ *   - a cluster that begins with a restored log has that state, but with its enabled rules paused
  *   - a place is one of this log, and goes back only when an operator moves it
  *   - since an operator last moved a rule, each event that its place has passed was delivered, or
  *     has a dead letter in this log
@@ -37,7 +38,7 @@ struct letter {
 
 /* The rules behind an entry. It never changes, and later entries share it. */
 struct rule_model {
-    uint8_t digest[SHA256_BYTES];
+    uint8_t digest[SHA256_BYTES], paused_digest[SHA256_BYTES];
     struct model_rule {
         uint64_t id, placed, place; /* id 0: there is none of this name */
         const struct letter *last;  /* of all that it ever had */
@@ -75,8 +76,8 @@ static void put(pb_ostream_t *out, const pb_msgdesc_t *fields, const void *messa
         violation("the rules cannot be written: %s", PB_GET_ERROR(out));
 }
 
-/* Zeros for a log that never had rules. */
-static void digest_of(const struct cluster_rules *t, uint8_t ret[SHA256_BYTES])
+/* Zeros for a log that never had rules. as_paused: of the rules that a restore makes of these. */
+static void digest_of(const struct cluster_rules *t, bool as_paused, uint8_t ret[SHA256_BYTES])
 {
     uint8_t bytes[sluice_v1_RuleTable_size + RULE_NAMES * sluice_v1_RuleState_size];
     pb_ostream_t out = pb_ostream_from_buffer(bytes, sizeof bytes);
@@ -84,35 +85,57 @@ static void digest_of(const struct cluster_rules *t, uint8_t ret[SHA256_BYTES])
     _Static_assert(sizeof t->row[0] == 7 * sizeof(uint64_t), "a row has no padding");
     memset(ret, 0, SHA256_BYTES);
     put(&out, sluice_v1_RuleTable_fields, &t->table);
-    for (uint32_t i = 0; i < t->n; i++)
-        put(&out, sluice_v1_RuleState_fields, &t->rule[i]);
+    for (uint32_t i = 0; i < t->n; i++) {
+        sluice_v1_RuleState rule = t->rule[i];
+
+        if (as_paused && rule.enabled) {
+            rule.enabled = false;
+            rule.restored = true;
+        }
+        put(&out, sluice_v1_RuleState_fields, &rule);
+    }
     if (out.bytes_written + t->text_bytes + t->rows == 0)
         return;
     sha256(ret, bytes, out.bytes_written, t->text, t->text_bytes);
     sha256(ret, ret, SHA256_BYTES, t->row, t->rows * sizeof t->row[0]);
 }
 
-static void check_same(const struct store *s, const struct applied *a, const char *how)
+static void check_same(const struct store *s, const uint8_t expected[SHA256_BYTES], uint64_t index,
+                       const char *how)
 {
     uint8_t digest[SHA256_BYTES];
 
-    digest_of(store_rules(s), digest);
-    if (memcmp(digest, a->model->digest, sizeof digest) != 0)
-        violation("a node has other rules at entry %" PRIu64 ", %s, than another one", a->index,
-                  how);
+    digest_of(store_rules(s), false, digest);
+    if (memcmp(digest, expected, sizeof digest) != 0)
+        violation("a node has other rules at entry %" PRIu64 ", %s, than another one", index, how);
+}
+
+static struct applied *applied_at(uint64_t index, uint64_t term, const char *how)
+{
+    struct applied *a = index > 0 ? find(index, term) : &root;
+
+    if (a == NULL)
+        violation("a node is at entry %" PRIu64 ", %s, which no node has applied", index, how);
+    return a;
 }
 
 struct applied *rule_checks_at(const struct store *s, uint64_t index, uint64_t term,
                                const char *how)
 {
-    struct applied *a = index > 0 ? find(index, term) : &root;
-
     if (!sim.has_rules)
         return NULL;
-    if (a == NULL)
-        violation("a node is at entry %" PRIu64 ", %s, which no node has applied", index, how);
-    check_same(s, a, how);
+    struct applied *a = applied_at(index, term, how);
+
+    check_same(s, a->model->digest, index, how);
     return a;
+}
+
+void rule_checks_restored(const struct store *s, uint64_t index, uint64_t term)
+{
+    static const char how[] = "from a restored log";
+
+    if (sim.has_rules)
+        check_same(s, applied_at(index, term, how)->model->paused_digest, index, how);
 }
 
 /* --- dead letters ----------------------------------------------------------------------------- */
@@ -305,7 +328,8 @@ static const struct rule_model *follow(const struct cluster_rules *t, const stru
             m, &w, head.head.token == 0 && change.change.kind == sluice_v1_RuleChange_Kind_REDRIVE,
             now->index, t->table.clock_ns / RULES_DAY_NS);
     check_rules(m, t, head.head.token == 0 ? &change.change : NULL, now);
-    digest_of(t, m->digest);
+    digest_of(t, false, m->digest);
+    digest_of(t, true, m->paused_digest);
     return m;
 }
 
@@ -333,7 +357,7 @@ void rule_checks_applied(struct sim_node *n, const struct log_record *r, const v
         if (r->type == LOG_RULES)
             a->model = follow(store_rules(n->store), a, wire_init(payload, r->payload_bytes));
     } else if (r->type == LOG_RULES) {
-        check_same(n->store, a, "which it has applied");
+        check_same(n->store, a->model->digest, a->index, "which it has applied");
     }
     n->rules_at = a;
 }

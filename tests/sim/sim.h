@@ -518,10 +518,10 @@ void readers_note_beginning(struct sim_node *leader, sluice_v1_Begins *b);
 /* rules.c. The simulation may continue within the call. */
 void rules_send(void);
 
-/* rule_checks.c */
-/* Checks that a store has the rules of that entry, and returns it; NULL in a run without rules. */
+/* rule_checks.c. Checks that a store has the rules of that entry. Returns it, or NULL: no rules. */
 struct applied *rule_checks_at(const struct store *s, uint64_t index, uint64_t term,
                                const char *how);
+void rule_checks_restored(const struct store *s, uint64_t index, uint64_t term);
 void rule_checks_applied(struct sim_node *n, const struct log_record *r, const void *payload);
 /* A target has got an event, from a rule that was last placed by the entry `placed`. */
 void rule_checks_delivered(struct applied *a, uint64_t placed, uint32_t slot);

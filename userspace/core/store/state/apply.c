@@ -101,13 +101,13 @@ static int apply_genesis(struct store *s, const struct log_record *r, const void
     return 0;
 }
 
-/* Every node forgets the events below the beginning at this entry. */
 static void tell_rules(struct store *s)
 {
     if (s->config.on_rules != NULL)
         s->config.on_rules(s->config.arg);
 }
 
+/* Every node forgets the events below the beginning at this entry. */
 static int apply_begins(struct store *s, const struct log_record *r, const void *payload)
 {
     pb_istream_t in = pb_istream_from_buffer(payload, r->payload_bytes);
