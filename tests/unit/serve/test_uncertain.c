@@ -270,6 +270,50 @@ static void a_consumer_is_warned_if_a_spare_has_moved_its_name_past_the_doubt(vo
     assert_false(is_warned("1-15-0", 1, "spare"));
 }
 
+/* The node applies the failover's entry between a consumer's request and the grant of its name,
+ * which awaits a rollback. Then the log begins at `pruned_to`. Returns the error that follows. */
+static sluice_v1_Error error_after_late_failover(uint64_t pruned_to)
+{
+    static const sluice_v1_Subscribe q = { .name = "behind", .session = 1, .from_first = true };
+    static const sluice_v1_NamedPosition held = {
+        .epoch = 1, .index = 3, .term = 3ull << CLUSTER_EPOCH_SHIFT, .failed_over = true
+    };
+    const struct subscription_name name = subscription_name_of(&held);
+    static uint8_t body[SUBSCRIPTION_ROOM_MIN];
+    struct subscription *s;
+    sluice_v1_Error error;
+    size_t bytes;
+
+    failover.uncertain = 8;
+    applied = EPOCH_END;
+    begins = 1;
+    assert_int_equal(subscription_open(&s, &source, &q, &error), 0);
+    applied = EPOCH_END + 1;
+    begins = pruned_to;
+    (void)subscription_resume(s, &source, &name, &error);
+    for (uint64_t now_ns = 1; error.code == 0 && now_ns < 10; now_ns++)
+        (void)subscription_fill(s, &source, now_ns, body, sizeof body, &bytes, &error);
+    subscription_close(s);
+    return error;
+}
+
+static void a_failover_during_the_request_rolls_back_to_the_parting(void **state)
+{
+    const sluice_v1_Error error = error_after_late_failover(1);
+
+    assert_int_equal(error.code, sluice_v1_ErrorCode_ERROR_TAKEN_BACK);
+    assert_string_equal(error.position, "1-7-2047");
+}
+
+static void a_report_of_missed_events_names_no_position_past_the_parting(void **state)
+{
+    const sluice_v1_Error error = error_after_late_failover(EPOCH_END);
+
+    assert_int_equal(error.code, sluice_v1_ErrorCode_ERROR_LOG_BEGINS_LATER);
+    assert_string_equal(error.position, "1-7-2046");
+    assert_non_null(strstr(error.message, error.position));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -282,6 +326,8 @@ int main(void)
         cmocka_unit_test(a_reader_begins_with_the_log_only_in_the_new_epoch),
         cmocka_unit_test(a_frame_gives_the_new_epoch_before_events_are_missed),
         cmocka_unit_test(a_consumer_is_warned_if_a_spare_has_moved_its_name_past_the_doubt),
+        cmocka_unit_test(a_failover_during_the_request_rolls_back_to_the_parting),
+        cmocka_unit_test(a_report_of_missed_events_names_no_position_past_the_parting),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -5,6 +5,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <stdio.h>
 #include <sys/param.h>
 
 #include "cluster/log/epoch.h"
@@ -56,7 +57,12 @@ void fixed_rollback_check(const struct fixed_rollback *r, const struct follower 
             .cause = r->cause,
         };
     } else if (has_missed && position_is_after(&fault->resume, &r->parting)) {
+        char text[POSITION_TEXT_BYTES];
+
         fault->resume = r->parting;
+        snprintf(fault->message, sizeof fault->message,
+                 "retention has removed events before they were read: continue after %s",
+                 position_text(text, &r->parting));
     }
 }
 

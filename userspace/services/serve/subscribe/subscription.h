@@ -50,6 +50,7 @@ struct subscription_name {
     bool continued;          /* the program had the name before, and no other program since */
     bool is_new;             /* this request has made the name */
     uint64_t rollback_epoch; /* it awaits a rollback from the end of this epoch, or 0 */
+    uint64_t epoch;          /* of the entry that gave the program the name, or an earlier one */
 };
 
 static inline struct subscription_name subscription_name_of(const sluice_v1_NamedPosition *held)
@@ -57,7 +58,8 @@ static inline struct subscription_name subscription_name_of(const sluice_v1_Name
     return (struct subscription_name){ .at = { held->epoch, held->index, held->slot },
                                        .continued = held->continued,
                                        .is_new = held->moved_ns == held->renewed_ns,
-                                       .rollback_epoch = share_rollback_epoch(held, 1) };
+                                       .rollback_epoch = share_rollback_epoch(held, 1),
+                                       .epoch = held->term >> CLUSTER_EPOCH_SHIFT };
 }
 
 /* A subscription with a name calls this once, before it is filled. It then begins where the cluster
