@@ -161,20 +161,19 @@ static void send_changes(const struct program *p, const sluice_v1_PositionChange
     }
 }
 
+/* As in serve/subscribe/holds.c, each move says whether the name's rollback is done with. */
 static void move_name(const struct program *p, const struct ingestion_id *to)
 {
-    const sluice_v1_PositionChange c = change_of(p, KIND(MOVE), to);
+    sluice_v1_PositionChange c = change_of(p, KIND(MOVE), to);
 
+    c.told_epoch = subscription_told_epoch(p->subscription);
     send_changes(p, &c, 1);
 }
 
 static void note_told(const struct program *p)
 {
-    sluice_v1_PositionChange c = change_of(p, KIND(MOVE), &(struct ingestion_id){ 0 });
-
-    c.told_epoch = subscription_told_epoch(p->subscription);
-    if (c.told_epoch != 0)
-        send_changes(p, &c, 1);
+    if (subscription_told_epoch(p->subscription) != 0)
+        move_name(p, &(struct ingestion_id){ 0 });
 }
 
 /* The hold of a run that has crashed is released for it, since it would last most of a run. */
@@ -386,6 +385,8 @@ static void wait_for_name(struct program *p, const struct record_source *log)
     code = subscription_resume(p->subscription, log, &name, &error);
     p->reads = true;
     p->awaits_rollback = name.rollback_epoch != 0;
+    if (code == 0 && p->after.index == 0) /* a first position comes with its frame's epoch */
+        p->epoch = name.epoch;
     if (code != CODE(NOT_READY))
         reader_checks_begun(p, log, &name);
     if (code == 0)
