@@ -393,6 +393,12 @@ def test_file_rotation():
     expect_equal(sorted(n for n in os.listdir(FILES) if n[0] == "r"), ["r", "r.1", "r.2", "r.3"], "files")
     kept = sum((lines(name) for name in ("r.3", "r.2", "r.1", "r")), [])
     expect(kept == [e.id for e in events[-len(kept):]] and 800 < len(read("r.1")) <= 1024, kept)
+    target({"file": "all", "rotate_size": "1KiB"})
+    large = [Event(desk="d" * 600) for _ in range(15)]
+    for event in large:
+        send([event])
+    expect_equal([lines(name) for name in (*("all.%d" % n for n in range(14, 0, -1)), "all")],
+                 [[e.id] for e in large], "the files of a target without `keep`")
     target({"file": "aged", "rotate_age": "1ms"})
     wait_until(lambda: send([Event()]) and os.path.exists(os.path.join(FILES, "aged.1")), "a rotation by age")
 

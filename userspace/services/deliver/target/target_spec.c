@@ -378,7 +378,7 @@ static int file_read(struct reading *r)
     r->o->file = name;
     r->o->format = format;
     r->o->rotate_bytes = 64u << 20;
-    r->o->keep = 10;
+    r->o->keep = UINT32_MAX;
     if (size_read(r, "rotate_size", &r->o->rotate_bytes) < 0 ||
         spec_time(r->group, "rotate_age", 1, 31 * 24 * HOUR_MS, &r->o->rotate_ms, r->f) < 0)
         return -EINVAL;
