@@ -109,6 +109,14 @@ def test_a_status_of_an_outage_uses_no_attempts(status: int, node: Node, stack: 
     outlasts(node, name, lambda: setattr(hook, "answer", 200), failures=30)
 
 
+def test_a_frozen_webhook_uses_no_attempts(node: Node, stack: ExitStack) -> None:
+    hook = stack.enter_context(Webhook())
+    hook.answer = "never"
+    put(node, "frozen", "frozen", {"webhook": hook.url}, retry={**HASTY["retry"], "timeout": "300ms"},
+        breaker=HASTY["breaker"])
+    outlasts(node, "frozen", lambda: setattr(hook, "answer", 200))
+
+
 def test_a_compensation_outlasts_an_outage(node: Node, stack: ExitStack) -> None:
     hook, undo = stack.enter_context(Webhook()), stack.enter_context(Webhook())
     hook.answer = 400
@@ -133,20 +141,28 @@ def test_a_bad_event_does_not_block_its_symbol(answer: int | str, node: Node, st
     reaches(node, name, delivered=1, deadLetters=1)
 
 
-def test_a_gateway_error_counts_while_other_events_get_through(node: Node, stack: ExitStack) -> None:
-    def answer(request: Request) -> int:
-        return 502 if json.loads(request.body)["id"] == "0" else 200
-
+def gives_up_only_the_first(node: Node, name: str) -> None:
+    """Sends event 0, and then others until there is a dead letter."""
     def has_given_up() -> bool:
-        send(node, "gateway", [next(others)])
-        return bool(reaches(node, "gateway")["deadLetters"])
+        send(node, name, [next(others)])
+        return bool(reaches(node, name)["deadLetters"])
 
-    hook, others = stack.enter_context(Webhook()), iter(range(1, 1000000))
-    hook.answer = answer
-    put(node, "gateway", "gateway", {"webhook": hook.url}, retry={"interval": "600ms", "backoff": 1})
-    send(node, "gateway", [0])
+    others = iter(range(1, 1000000))
+    send(node, name, [0])
     wait_until(has_given_up, "the bad event is a dead letter")
     expect_equal(ids(x["event"] for x in lines(node, "deadletter", "list")), [0], "dead letters")
+
+
+@pytest.mark.parametrize("silence, timeout", [(502, "1h"), ("never", "1s")])
+def test_silence_counts_while_other_events_get_through(
+        silence: int | str, timeout: str, node: Node, stack: ExitStack) -> None:
+    def answer(request: Request) -> int | str:
+        return silence if json.loads(request.body)["id"] == "0" else 200
+
+    hook, name = stack.enter_context(Webhook()), "silent-%s" % silence
+    hook.answer = answer
+    put(node, name, name, {"webhook": hook.url}, retry={"interval": "600ms", "backoff": 1, "timeout": timeout})
+    gives_up_only_the_first(node, name)
 
 
 def test_a_subject_that_no_stream_covers_is_a_bad_event(node: Node, stack: ExitStack) -> None:
@@ -179,6 +195,21 @@ def test_a_flow_waits_for_a_busy_function_and_for_the_target_of_a_task(
     definition = machine(Both={"Type": "Parallel", "Branches": branches, "End": True})
     put(node, "busy", "busy", flow(definition, tasks={"post": target}), breaker={"pause": "10ms"})
     outlasts(node, "busy", mend)
+
+
+def test_a_flow_waits_for_a_frozen_function(node: Node, server: Functions, stack: ExitStack) -> None:
+    server.does["frozen"] = lambda _: "never"
+    put(node, "thawed", "thawed", flow(machine(Frozen=task("frozen", TimeoutSeconds=1))), breaker={"pause": "10ms"})
+    outlasts(node, "thawed", server.does.clear, failures=12)
+
+
+@pytest.mark.parametrize("limit_s", [300, 4])  # 4: the execution's time ends before the third timeout
+def test_a_call_that_hangs_while_others_get_through_fails_its_execution(
+        limit_s: int, node: Node, server: Functions, stack: ExitStack) -> None:
+    name = "hangs-%d" % limit_s
+    server.does["hangs"] = lambda call: "never" if call.payload["id"] == "0" else None
+    put(node, name, name, flow({**machine(Hangs=task("hangs", TimeoutSeconds=1)), "TimeoutSeconds": limit_s}))
+    gives_up_only_the_first(node, name)
 
 
 def test_a_flow_keeps_its_own_retry_and_catch(node: Node, server: Functions, stack: ExitStack) -> None:

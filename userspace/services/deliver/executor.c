@@ -188,11 +188,11 @@ static void on_answer(void *context, const char *failure)
         snprintf(e->failure, sizeof e->failure, "%s", failure);
 }
 
-static void on_held(void *context, const char *failure)
+static void on_held(void *context, const char *failure, bool is_suspect)
 {
     struct execution *x = context;
 
-    x->was_held = true;
+    x->was_held |= !is_suspect;
     if (failure == NULL)
         return;
     x->executor->counts.failures++;

@@ -126,7 +126,7 @@ static bool is_outage(const struct runner *r, enum target_role role, const struc
 
     if (o->result != TARGET_FAILED || !r->definition.target[role].retry.waits_out_outages)
         return false;
-    return o->blame == BLAME_OUTAGE || (o->blame == BLAME_GATEWAY && !others_pass);
+    return o->blame == BLAME_OUTAGE || (o->blame == BLAME_SILENCE && !others_pass);
 }
 
 /* Returns whether the breaker is to overlook the attempt's failure. With the lock. */
@@ -137,9 +137,9 @@ static bool weigh_attempt(struct runner *r, const struct ending *end, struct ite
     struct evidence *v = &r->evidence[end->role];
     const bool failed = o->result == TARGET_FAILED, is_extra = end->turn != TURN_REGULAR;
     /* A failure_rate asks to spare a target that fails only now and then. A leader of release 0.3
-     * would erase the places of groups. With stated `attempts`, a gateway needs no test. */
+     * would erase the places of groups. With stated `attempts`, silence needs no test. */
     const bool is_selective = failed && o->is_selective && t->breaker.share == 0 &&
-                              (o->blame != BLAME_GATEWAY || t->retry.waits_out_outages) &&
+                              (o->blame != BLAME_SILENCE || t->retry.waits_out_outages) &&
                               cluster_writes(r->host->config->cluster, PEER_VERSION_FINISH);
 
     assert(!is_selective || !progress);

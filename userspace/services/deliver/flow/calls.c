@@ -108,13 +108,14 @@ static bool is_left_to_us(const struct call *call, const char *error)
 static bool keep(struct call *call, const struct function_answer *a, uint64_t now_ns)
 {
     struct callee *to = call->callee;
-    const bool others_pass = call->failed_ns != 0 && to->answered_ns > call->failed_ns;
+    const bool is_suspect =
+        a->blame == BLAME_SILENCE && to->answered_ns > (call->failed_ns ?: call->since_ns);
     char failure[TARGET_ERROR_BYTES];
 
     if (a->result != FUNCTION_FAILED || a->blame == BLAME_EVENT || call->asl == NULL ||
         !is_left_to_us(call, a->error))
         return false;
-    call->doubts += a->blame == BLAME_CUT || (a->blame == BLAME_GATEWAY && others_pass);
+    call->doubts += a->blame == BLAME_CUT || is_suspect;
     if (call->doubts == DOUBTS_MAX)
         return false;
     to->kept += call->failed_ns == 0;
@@ -123,7 +124,7 @@ static bool keep(struct call *call, const struct function_answer *a, uint64_t no
     call->is_resting = true;
     TAILQ_INSERT_TAIL(&to->resting, call, link);
     to->calls->waiting++;
-    to->calls->config.on_held(call->origin->context, describe(failure, to->name, a));
+    to->calls->config.on_held(call->origin->context, describe(failure, to->name, a), is_suspect);
     return true;
 }
 
@@ -179,7 +180,7 @@ static bool keys_were_late(const struct call *call)
 static void dequeue(struct call *call)
 {
     if (keys_were_late(call))
-        call->callee->calls->config.on_held(call->origin->context, NULL);
+        call->callee->calls->config.on_held(call->origin->context, NULL, false);
     if (call->is_resting)
         TAILQ_REMOVE(&call->callee->resting, call, link);
     else
@@ -199,7 +200,7 @@ static void sweep(struct callee *to, uint64_t now_ns)
     for (struct call *call = TAILQ_FIRST(&to->queue), *next; call != NULL; call = next) {
         next = TAILQ_NEXT(call, link);
         if (to->calls->config.on_held != NULL)
-            to->calls->config.on_held(call->origin->context, NULL);
+            to->calls->config.on_held(call->origin->context, NULL, false);
         if (call->since_ns + call->timeout_ns > now_ns || call->failed_ns != 0 ||
             is_left_to_us(call, late.error))
             continue;

@@ -40,8 +40,9 @@ struct calls_config {
      * NULL. It must not use the calls. May be NULL. */
     void (*on_answer)(void *context, const char *failure);
     /* An outage, a breaker or the keys of a role have cost this execution time. failure: a sentence
-     * if a call has failed and is kept, or NULL. If on_held is NULL, no call is kept. */
-    void (*on_held)(void *context, const char *failure);
+     * if a call has failed and is kept, or NULL. is_suspect: other calls got through meanwhile, so
+     * the execution may have lost the time by its own fault. Without on_held, no call is kept. */
+    void (*on_held)(void *context, const char *failure, bool is_suspect);
 };
 
 /* An execution, as its calls see it. */

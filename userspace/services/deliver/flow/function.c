@@ -581,7 +581,7 @@ void function_take(struct transfer *x, int result)
         snprintf(x->why, sizeof x->why, "the function did not answer within %g s",
                  (double)c->call->timeout_ns / 1e9);
         a = function_answer_lost("States.Timeout", x->why);
-        a.blame = BLAME_EVENT;
+        a.blame = BLAME_SILENCE;
     } else {
         a = function_answer_lost(FUNCTION_CLIENT_ERROR, x->why);
         a.blame = c->request.sent > 0 ? BLAME_CUT : BLAME_OUTAGE;

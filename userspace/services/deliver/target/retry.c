@@ -15,7 +15,7 @@ enum blame blame_of_status(long status, bool has_retry_after)
     if (status == 401 || status == 408 || status == 429 || status == 503)
         return BLAME_OUTAGE;
     if (status == 502 || status == 504)
-        return BLAME_GATEWAY;
+        return BLAME_SILENCE;
     return has_retry_after && status >= 500 ? BLAME_OUTAGE : BLAME_EVENT;
 }
 

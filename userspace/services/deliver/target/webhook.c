@@ -170,7 +170,7 @@ static void status_judge(const struct transfer *x, const struct delivery *d, lon
                  refuses ? said : "");
     ret->blame = blame_of_status(status, pause_s > 0);
     ret->is_selective = !refuses && pause_s == 0 && ret->blame != BLAME_OUTAGE && status != 409 &&
-                        ((status >= 400 && status <= 500) || ret->blame == BLAME_GATEWAY);
+                        ((status >= 400 && status <= 500) || ret->blame == BLAME_SILENCE);
     if (refuses)
         ret->result = TARGET_REFUSED;
     else
@@ -198,7 +198,8 @@ static void webhook_send(struct target *t, struct delivery *d, struct target_out
     e = transfer_http(&w->transfer, &r);
     d->unanswered |= r.sent > 1 || is_unanswered(&w->transfer, r.status);
     if (r.sent > 0)
-        ret->blame = e == -ETIMEDOUT ? BLAME_EVENT : BLAME_CUT;
+        ret->blame = e == -ETIMEDOUT ? BLAME_SILENCE : BLAME_CUT;
+    ret->is_selective = ret->blame == BLAME_SILENCE && r.status < 200;
     /* The status counts even if the rest of the answer is cut or too long. */
     if (r.status >= 200)
         status_judge(&w->transfer, d, r.status, said, ret);
