@@ -136,6 +136,26 @@ def test_nats_work_queue(node: Node) -> None:
             drained(nats)
 
 
+@pytest.mark.parametrize("retention", ["workqueue", "interest"])
+def test_nats_keeps_a_refused_message(retention: str) -> None:
+    """only the messages with a refused event stay in the stream, and they are stored once the cluster takes them"""
+    old = {"timestamp": (NOW_MS - 7200000) * 10**6}
+    with Node(retention) as strict, Nats(retention=retention) as nats:
+        strict.set("gaps.wait_ms", "100")
+        strict.set("skew.past_ms", "3600000")
+        with from_nats(strict.port, nats, "kept"):
+            wait_until(lambda: "num_pending" in consumer(nats), "the consumer exists")
+            publish(nats, tick(1), tick(2, **old), tick(3), b"", tick(5) + tick(6, **old), tick(7))
+            expect_prices(strict, "kept", [1, 3, 5, 7])
+            expect_gaps(strict, "kept", [(2, 2), (5, 5)])
+            wait_until(lambda: (c := consumer(nats))["num_redelivered"] == 2 == c["num_ack_pending"], "two come again")
+            wait_until(lambda: nats.ask([("STREAM.INFO.events", {})])[0]["state"]["messages"] == 2, "only they stay")
+            strict.set("skew.past_ms", "86400000")
+            expect_prices(strict, "kept", [1, 2, 3, 5, 6, 7])
+            expect_gaps(strict, "kept", [])
+            drained(nats)
+
+
 @pytest.mark.parametrize("kind, message", [("json", b'{"p":7} {"p":7}'), ("csv", b"p\n7\n7")])
 def test_mappings(node: Node, kind: str, message: bytes) -> None:
     """equal records stay apart, and a message gives the same events wherever reading begins"""

@@ -11,6 +11,7 @@
 #include <poll.h>
 #include <stdio.h>
 
+#include "base/output/buffer.h"
 #include "client/feed_report.h"
 #include "config/yaml.h"
 #include "import/mapping/mapper.h"
@@ -24,6 +25,7 @@ enum feed_probed { FEED_PROBED_WORKS, FEED_PROBED_QUIET, FEED_PROBED_FAILED };
 struct feed_reader {
     const char *const *keys; /* its own, beside those of all feeds; NULL ends the list */
     bool can_wait;           /* the other side keeps its messages, so there is no spool */
+    bool takes_refusals;     /* it calls feed_refusals_take() */
     bool can_slow_down;      /* the other side's messages wait in a connection for some seconds */
     /* Checks the keys, which outlive it, and connects nowhere. `from` names the exchange or the
      * protocol. Returns 0 or a negative errno. */
@@ -75,6 +77,9 @@ bool feed_gaps_take(struct feed *f, struct feed_gaps *ret);
 /* With can_wait: counts the added events and ranges, and the first ones that are reported. */
 uint64_t feed_added(const struct feed *f);
 uint64_t feed_settled(struct feed *f);
+/* Takes the events that the cluster has refused among the first `settled` of that count. Appends
+ * their numbers, which begin at 1, to ret as ascending uint64_t. If ret fails, some are unknown. */
+void feed_refusals_take(struct feed *f, uint64_t settled, struct buffer *ret);
 /* Reports what is stored without the usual pause, because the other side waits for that. */
 void feed_hurry(struct feed *f);
 /* Is the spool more than half full? A reader that catches up or fills a gap then pauses. */

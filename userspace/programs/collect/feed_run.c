@@ -333,5 +333,6 @@ void feed_fini(struct feed *f)
     buffer_fini(&f->batch);
     buffer_fini(&f->parcels);
     buffer_fini(&f->unsent);
+    buffer_fini(&f->refusals);
     buffer_fini(&f->troubles);
 }

@@ -94,6 +94,7 @@ struct feed {
     struct coverage coverage;
     struct feed_progress progress;
     struct buffer parcels, unsent;
+    struct buffer refusals; /* for feed_refusals_take() */
     _Atomic unsigned in_flight;
     unsigned unplaced; /* of those batches, the ones that may still lack their place in the log */
     bool waits_for_region; /* a receipt of this round has waited for the other region */

@@ -456,6 +456,32 @@ static bool is_stored_liquidation(const struct feed *f, const struct parcel *p)
                NULL;
 }
 
+/* Returns the bytes of f->refusals that concern the first `items`. The caller has the lock. */
+static size_t refusals_bytes(const struct feed *f, uint64_t items)
+{
+    const uint64_t *number = (const void *)f->refusals.at;
+    size_t n = 0;
+
+    while (n < f->refusals.bytes / sizeof *number && number[n] <= items)
+        n++;
+    return n * sizeof *number;
+}
+
+void feed_refusals_take(struct feed *f, uint64_t settled, struct buffer *ret)
+{
+    assert(f->kind->takes_refusals && settled <= f->settled);
+    pthread_mutex_lock(&f->sending.lock);
+    const size_t bytes = refusals_bytes(f, settled);
+
+    if (bytes > 0) {
+        buffer_put(ret, f->refusals.at, bytes);
+        f->refusals.bytes -= bytes;
+        memmove(f->refusals.at, f->refusals.at + bytes, f->refusals.bytes);
+    }
+    ret->failed |= f->refusals.failed;
+    pthread_mutex_unlock(&f->sending.lock);
+}
+
 /* Counts a refused event. Returns true if it leaves no gap. */
 static bool refusal_count(struct feed *f, const struct parcel *p)
 {
@@ -468,6 +494,8 @@ static bool refusal_count(struct feed *f, const struct parcel *p)
     feed_error(f, "the cluster has refused the event %.*s as %s",
                field == sluice_v1_Event_id_tag ? (int)bytes : 0, id, sluice_reason_name(p->reason));
     ++*(p->reason == REASON(ID_CONFLICT) ? &f->conflicts : &f->lost);
+    if (f->kind->takes_refusals)
+        buffer_put(&f->refusals, &f->progress.items, sizeof f->progress.items);
     /* An exchange's id names one event, but a broker's producer may have used it for two. */
     return p->reason == REASON(ID_CONFLICT) && !f->kind->can_wait;
 }
@@ -586,6 +614,7 @@ void feed_send(void *feed)
     while (!thread_stops(&f->sending)) {
         if (f->must_rewind) {
             f->progress = (struct feed_progress){ f->spool.released, f->settled, 0 };
+            f->refusals.bytes = refusals_bytes(f, f->progress.items);
             coverage_rewind(&f->coverage);
             f->must_rewind = false;
         }

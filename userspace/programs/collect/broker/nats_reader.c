@@ -28,6 +28,11 @@ struct hole {
     uint64_t from_ns, to_ns;
 };
 
+/* A message's events and ranges, as feed_added() has counted before and after it. */
+struct items {
+    uint64_t before, after;
+};
+
 /* The state that ends with a connection, because the stream may be made anew meanwhile. */
 struct session {
     natsSubscription *messages;
@@ -48,7 +53,8 @@ struct session {
     bool had_pending;    /* so later messages than the floor may be acknowledged */
     bool is_next_large;  /* the next message alone has more bytes than a request may ask for */
     struct buffer holes; /* of struct hole, since the last tend() */
-    /* Subjects with a NUL each. The first `due` bytes wait for the feed to settle up to `mark`. */
+    /* For each message, its struct items and a subject with a NUL. The first `due` bytes wait for
+     * the feed to settle up to `mark`. */
     struct buffer acks;
     uint64_t due, mark, unacknowledged;
 };
@@ -300,17 +306,43 @@ static int tend(struct reader *n, bool is_idle)
 
 /* --- messages --------------------------------------------------------------------------------- */
 
+/* Acknowledges the due messages. A stream that would then delete the only copy of a refused event
+ * gets no acknowledgment for that message, and so delivers it again. */
+static void acknowledge_due(struct reader *n)
+{
+    struct session *s = &n->s;
+    struct buffer refusals = { 0 };
+
+    feed_refusals_take(n->b.feed, s->mark, &refusals);
+    const uint64_t *refused = (const void *)refusals.at;
+    const size_t count = refusals.bytes / sizeof *refused;
+
+    for (size_t at = 0, i = 0; at < s->due;) {
+        const char *subject = s->acks.at + at + sizeof(struct items);
+        struct items items;
+
+        memcpy(&items, s->acks.at + at, sizeof items);
+        assert(s->unacknowledged > 0 && items.after <= s->mark);
+        while (i < count && refused[i] <= items.before)
+            i++;
+        const bool is_refused = refusals.failed || (i < count && refused[i] <= items.after);
+
+        if (s->keeps_read || !is_refused)
+            nats_lib.natsConnection_PublishString(n->api.connection, subject, "");
+        s->unacknowledged--;
+        at += sizeof items + strlen(subject) + 1;
+    }
+    buffer_fini(&refusals);
+}
+
 static void acknowledge(struct reader *n)
 {
     struct session *s = &n->s;
 
     while (s->acks.bytes > 0 && (s->due == 0 || feed_settled(n->b.feed) >= s->mark)) {
         assert(s->due <= s->acks.bytes);
-        for (const char *at = s->acks.at; at < s->acks.at + s->due; at += strlen(at) + 1) {
-            assert(s->unacknowledged > 0);
-            nats_lib.natsConnection_PublishString(n->api.connection, at, "");
-            s->unacknowledged--;
-        }
+        if (s->due > 0)
+            acknowledge_due(n);
         s->acks.bytes -= s->due;
         memmove(s->acks.at, s->acks.at + s->due, s->acks.bytes);
         s->due = s->acks.bytes;
@@ -349,6 +381,7 @@ static int message_take(struct reader *n, natsMsg *m, const jsMsgMetaData *meta)
     const bool is_wanted = nats_subjects_take(&n->subjects, nats_lib.natsMsg_GetSubject(m));
     const size_t bytes = is_wanted ? (size_t)nats_lib.natsMsg_GetDataLength(m) : 0;
     struct feed_range *r = number < s->own_from ? &s->plain : &s->own;
+    struct items items = { .before = feed_added(n->b.feed) };
     int e = 0;
 
     if (number < s->taken && time_ns > s->taken_ns)
@@ -374,6 +407,8 @@ static int message_take(struct reader *n, natsMsg *m, const jsMsgMetaData *meta)
     /* The stream would delete the only copy. So the message comes again, until it can be read. */
     if (r->is_missing && !s->keeps_read)
         return PULL_OPEN;
+    items.after = feed_added(n->b.feed);
+    buffer_put(&s->acks, &items, sizeof items);
     buffer_put(&s->acks, reply, strlen(reply) + 1);
     s->unacknowledged++;
     return s->acks.failed ? nats_api_fail(&n->api, strerror(ENOMEM)) : PULL_OPEN;
@@ -552,6 +587,7 @@ static const char *const reader_keys[] = {
 const struct feed_reader nats_reader = {
     .keys = reader_keys,
     .can_wait = true,
+    .takes_refusals = true,
     .open = reader_open,
     .run = reader_run,
     .close = reader_close,
