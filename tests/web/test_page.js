@@ -422,9 +422,9 @@ const tests = {
     const port = await freePort(), token = '0123456789abcdef'
     const site = http.createServer((_, answer) => answer.setHeader('Content-Type', 'text/html').end()).listen(port, '127.0.0.1')
     node = await Node.make('tokens', n => {
-      fs.writeFileSync(path.join(n.home, 'tokens'), token + '\n', { mode: 0o600 })
+      fs.writeFileSync(path.join(n.home, 'identities'), `desk: {token: ${token}, role: admin}\n`, { mode: 0o600 })
       return {
-        ingest: { tcp: { tokens_file: path.join(n.home, 'tokens') } },
+        auth: { identities_file: path.join(n.home, 'identities') },
         http: { listen: n.url.slice('http://'.length), cors: { origins: [`http://127.0.0.1:${port}`] } }
       }
     })

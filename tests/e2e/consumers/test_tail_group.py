@@ -156,7 +156,10 @@ def test_a_certificate_for_the_ingest_port_goes_with_the_admin_socket() -> None:
 def test_a_token_for_the_ingest_port(tmp_path: Path) -> None:
     token = tmp_path / "token"
     token.write_text("the-token-of-this-test\n")
-    with Node("token", dedupe__memory_bytes_max="16MiB", ingest__tcp__tokens_file=token) as node:
+    identities = tmp_path / "identities.yaml"
+    identities.write_text("desk: {token: the-token-of-this-test, role: reader}\n")
+    identities.chmod(0o600)
+    with Node("token", dedupe__memory_bytes_max="16MiB", auth__identities_file=identities) as node:
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
             udp.sendto(trade("token", b"7", 7), (node.host, node.port))
         assert b"token" in node.cli(*tail("token"), code=4).stderr

@@ -322,9 +322,10 @@ def test_forwarded():
 
 
 def test_listed_tokens():
-    """through a proxy, a token of the list may send as from another machine, and each request counts for itself"""
+    """a token of the list only sends, through a proxy as from another machine, and each request counts for itself"""
     restart(IDENTITIES, TOKENS)
-    ask(DIRECT + "/events?limit=1", 200, token=LISTED)
+    for base in (DIRECT, PLAIN):
+        ask(base + "/events?limit=1", 403, token=LISTED)
     expect(b"proxy" in ask(FORWARDING + "/events?limit=1", 403, token=LISTED)[1], "the reason is said")
     with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=WAIT_S)) as c:
         via = {"Via": "1.1 a"}
@@ -335,7 +336,7 @@ def test_listed_tokens():
             expect_equal(answer.status, status, "%s with %s: %s" % (source, more, answer.read()))
     restart(TLS, TOKENS, {"http.tls": "true"})
     for version in VERSIONS:
-        ask(DIRECT_TLS + "/events?limit=1", 200, version, token=LISTED)
+        ask(DIRECT_TLS + "/events?limit=1", 403, version, token=LISTED)
         ask(DIRECT_TLS + "/events?limit=1", 403, version, "-H", "Forwarded: for=::1", token=LISTED)
         ask(MANUAL + "/events?limit=1", 403, version, token=LISTED)
         post(MANUAL, 200, version, token=LISTED)

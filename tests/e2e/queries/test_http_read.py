@@ -363,7 +363,7 @@ def test_tokens():
     node.start()
     get("/events", 401)
     get("/events", 401, Authorization="Bearer secret-of-the-tes")
-    get("/events?limit=1", Authorization="Bearer secret-of-the-test")
+    get("/events?limit=1", 403, Authorization="Bearer secret-of-the-test")
     becomes_ready()
     node.stop()
 

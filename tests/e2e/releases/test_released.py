@@ -626,7 +626,8 @@ def test_grants(commit):
             answer = requests.get("http://%s/settings" % http, headers={"Authorization": "Bearer " + token},
                                   timeout=WAIT_S)
             is_ignored = len(token) < 16  # as all tokens of the older samples are
-            expect_equal(answer.status_code, 200 if is_valid and not is_ignored else 401, "the answer to " + token)
+            wanted = 403 if is_valid and not is_ignored else 401  # a shared token that is accepted may not read
+            expect_equal(answer.status_code, wanted, "the answer to " + token)
         expect("grants_lost" not in node.stderr(1000), "the file of grants is not read")
 
 

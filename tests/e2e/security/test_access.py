@@ -98,8 +98,8 @@ CHANGES = {  # the token, the file, and what that has before and afterwards; ROL
 }
 
 
-@pytest.mark.parametrize("change", CHANGES)
-@pytest.mark.parametrize("role", ("producer", "reader"))
+@pytest.mark.parametrize("role, change", [(role, change) for role in ("producer", "reader") for change in CHANGES
+                                          if (role, change) != ("reader", "tokens_file")])  # such a token cannot read
 def test_withdrawn(node, role, change):
     """a connection outlasts a change of the files that leaves it its right, and ends with one that does not"""
     token_of, key, *texts = CHANGES[change]
@@ -240,18 +240,18 @@ def test_last_one_removed(key, empty):
     name, full = "last-%s" % ident().decode(), entry("admin") if key == IDS else TOKEN + "\n"
     news = "identities_" if key == IDS else "tokens_"
     with Node(name, http__listen="127.0.0.1:%d" % free_port(), **{key: written(name + ".txt", full)}, **SMALL) as node:
-        producer, reader = hello(node, TOKEN), subscribed(node, TOKEN)
+        producer, other = hello(node, TOKEN), (subscribed if key == IDS else hello)(node, TOKEN)
         expect_equal(producer.batch([trade("feed", ident())]).accepted, 1, "events, while it may send")
         written(name + ".txt", empty)
         reload(node, news)
         expect_equal(welcomes(node, TOKEN), [False] * 3, "welcomes")
         expect_equal(statuses(node, TOKEN)[1:], [401] * 5, "statuses")
         expect_end(producer)
-        expect_end(reader)
+        expect_end(other)
         expect_equal(statuses(node)[1:], [401] * 5, "without a token")
         written(name + ".txt", full)
         reload(node, news)
-        expect_equal(welcomes(node, TOKEN), [True] * 3, "welcomes, when it is back")
+        expect_equal(welcomes(node, TOKEN), [True, key == IDS, key == IDS], "welcomes, when it is back")
 
 
 def test_local_access_closed():

@@ -80,7 +80,20 @@ def test_only_a_listed_network_needs_no_token(key: str, text: str) -> None:
         assert [post(node), get(node, "/events"), get(node, "/metrics"), get(node, "/audit")] == [200, 200, 200, 403]
         assert [is_welcome(node), is_welcome(node, OLD), is_welcome(node, sender="127.0.0.2")] == [True, False, False]
         assert post(node, Via="1.1 proxy") == 401
-        assert findings(node) == []
+        assert not any("anonymous_networks" in str(note) for note in findings(node))
+
+
+def test_a_shared_token_only_sends_over_loopback_too() -> None:
+    def error_of(**hello: bool) -> int:
+        with socket.create_connection(("127.0.0.1", node.port), WAIT_S) as s:
+            s.sendall(client_frame(1, wire.Hello(protocol=1, token=TOKEN.encode(), **hello).SerializeToString()))
+            return int(wire.ServerFrame.FromString(next(frames(s))).error.code)
+
+    with http_node("shared", ingest__tcp__tokens_file=written("shared.txt", TOKEN)) as node:
+        assert post(node, TOKEN) == 200 and is_welcome(node, TOKEN)
+        assert [get(node, path, TOKEN) for path in ("/events", "/subscribe?to=now", "/metrics")] == [403] * 3
+        assert error_of(reads=True) and error_of(history=True)
+        assert any("can only send" in note["what"] for note in findings(node))
 
 
 def test_a_web_page_needs_a_token_or_a_listed_origin() -> None:

@@ -93,7 +93,8 @@ def test_a_node_that_was_down_refuses_what_the_others_have_removed():
     def rights():
         assert get(late, "bob") == 200
         return {get(late, "ann") == 200, asks(late, ann), get(late, "bob", "/audit") != 403, knows_key(late),
-                *(get(late, "", token=token) == 200 for token in [KEY.token("eve", "reader"), *lines[::30]])}
+                get(late, "", token=KEY.token("eve", "reader")) == 200,
+                *(get(late, "", token=token) == 403 for token in lines[::30])}  # accepted, but only to send
 
     for node in cluster:
         give_both(equip(node, **{TOKENS: node.home + "/tokens"}), before, lines)

@@ -253,7 +253,7 @@ static void roles_are_what_certificate_and_token_permit(void **state)
         { NULL, false, &far, listed, AUTH_REFUSED, 0, "" },
         /* With one. */
         { NULL, true, &far, listed, AUTH_GOOD, ROLE_PRODUCER, "" },
-        { NULL, true, &near, listed, AUTH_GOOD, ROLE_ALL, "" },
+        { NULL, true, &near, listed, AUTH_GOOD, ROLE_PRODUCER, "" },
         { NULL, true, &far, jwt, AUTH_GOOD, ROLE_PRODUCER, "feed-a" },
         { &admin, true, &far, listed, AUTH_GOOD, ROLE_ALL, "alice" },
         { &admin, true, &far, "", AUTH_REFUSED, 0, "" },

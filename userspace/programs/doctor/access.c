@@ -69,4 +69,11 @@ void doctor_access(struct doctor *d)
     check_file(d, AUTH_TOKENS);
     check_file(d, AUTH_IDENTITIES);
     check_listing(d);
+    if (d->config->ingest.tcp.tokens_file[0] != '\0' && d->config->auth.local_access) {
+        doctor_say(d, DOCTOR_NOTE, "access",
+                   "a token of ingest.tcp.tokens_file can only send, also on this machine");
+        doctor_cost(d, "with such a token and no certificate, a local Prometheus, consumer or web "
+                       "console cannot read, and `sluice send` cannot load history");
+        doctor_mend(d, "give them tokens with a role in auth.identities_file");
+    }
 }

@@ -6,7 +6,7 @@
  *   certificate                its name       its role; a node's may send and read
  *   JSON Web Token, or one     its subject    its own; with a certificate, what both permit
  *   of auth.identities_file
- *   ingest.tcp.tokens_file     -              as without a token
+ *   ingest.tcp.tokens_file     -              sends; with a certificate, that one's role
  *   nothing                    -              sends; on this machine it also reads and loads
  *                                             history, and is an admin if the node has no token,
  *                                             identity or TLS

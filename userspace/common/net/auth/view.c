@@ -389,6 +389,9 @@ enum auth_verdict auth_identify(struct auth_view *v, const struct auth_client *c
     if (by_token.roles != 0) {
         who = by_token;
         who.roles &= who.proof.limit;
+    } else if (who.is_local) { /* a shared token gives the same rights at every address */
+        who.is_local = false;
+        who.roles = ROLE_PRODUCER;
     }
     who.proof = by_token.proof;
     *ret = who;
