@@ -686,7 +686,7 @@ def withdrawn(target: str) -> None:
             node.cli("withdraw", "add", source, record, record, "--yes")
         fill_until_checkpoint(node)
         node.cli("withdraw", "add", "c", record, record, "--yes")
-        node.cli("withdraw", "undo", "2")
+        node.cli("withdraw", "undo", "2", "--yes")
         expected = node.json("withdraw", "list")
     pack("withdrawn", home, {"list": expected}, target)
 

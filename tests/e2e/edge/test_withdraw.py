@@ -96,7 +96,9 @@ def test_every_reader() -> None:
     expect_equal(count(node, "--dir", node.data), 8, "events of the directory")
     with node:
         expect_equal(answers(node), before, "the answers after a restart")
-        expect(b"count twice" in node.cli("withdraw", "undo", "1").stderr, "a warning")
+        expect(b"count twice" in node.cli("withdraw", "undo", "1", code=2).stderr, "a script needs --yes")
+        expect_equal(answers(node), before, "the answers after a refused undo")
+        node.cli("withdraw", "undo", "1", "--yes")
         expect_equal(answers(node), loaded, "the answers after an undo")
         expect_equal([w["number"] for w in node.json("withdraw", "list")], [2], "the list")
 
@@ -158,7 +160,7 @@ def test_cancels_and_corrections() -> None:
         expect_equal(volumes(), [8], "with the amendments")
         withdraw(node, "file", amendments)
         expect_equal(volumes(), [3], "without them")
-        node.cli("withdraw", "undo", "1")
+        node.cli("withdraw", "undo", "1", "--yes")
         withdraw(node, "file", trades)
         expect_equal(volumes(), [], "without the trades")
 
@@ -248,7 +250,7 @@ def test_table_and_archive() -> None:
         node.cli("get", "1-%d-0" % index, code=1)
         with node.stream() as s:
             expect_equal(only_reason(s.batch(wrong)), {"WITHDRAWN"}, "the same load again")
-        node.cli("withdraw", "undo", "1")
+        node.cli("withdraw", "undo", "1", "--yes")
         table_rig.expect_table(node, 7)
         index = stored(node.port, load("file", 0)).index
         withdraw(node, "file", 1, index, "--symbol", "A", "--type", "quote,bar")
@@ -337,7 +339,8 @@ def test_a_full_list() -> None:
         node.insist("log", "prune", "--before", str(last), "--yes")
     with node:
         expect_equal([w["removed"] for w in node.json("withdraw", "list")], 1024 * [True], "the list")
-        expect(b"these records shows them again." in node.cli("withdraw", "undo", "1").stderr, "a word on backups")
+        said = node.cli("withdraw", "undo", "1", "--yes").stderr
+        expect(b"these records shows them again." in said, "a word on backups")
         pruned = node.json("withdraw", "add", "s0", "1-%d" % index, "1-%d" % index, "--if-needed")
         expect_equal((pruned["number"], pruned["removed"]), (0, True), "a pruned load needs no withdrawal")
         withdraw(node, "new", 1, last)

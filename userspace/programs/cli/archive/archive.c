@@ -432,8 +432,8 @@ static int accept_loss(const struct archive_options *o)
              confirm_amount(amount, p->events, "event", "taken", p->first_ns, p->last_ns),
              p->state == STATE(DAMAGED) ? " Some of them may still be readable." : "");
     q.archive.dry_run = false;
-    if (!o->dry_run && (rc = confirm(o->yes, CONFIRM_NEEDS_YES, what)
-                                 ?: cli_answers(&o->common, &q, take_response, r)) != CLI_OK)
+    if (!o->dry_run &&
+        (rc = confirm(o->yes, what) ?: cli_answers(&o->common, &q, take_response, r)) != CLI_OK)
         return rc;
     if (o->common.json)
         return cli_print_json(json_pack("{s:b, s:I, s:I, s:I, s:I, s:I}", "accepted", !o->dry_run,
@@ -450,7 +450,7 @@ static int take_over(const struct archive_options *o)
 {
     sluice_v1_ArchiveResponse *r = &(sluice_v1_ArchiveResponse){ 0 };
     const int rc =
-        confirm(o->yes, CONFIRM_NEEDS_YES,
+        confirm(o->yes,
                 "This node will write to the bucket and the table, and remove all that "
                 "it has pruned. If the original still runs, it may lose its archived events.")
             ?: ask(o, KIND(TAKE_OVER), "", r);

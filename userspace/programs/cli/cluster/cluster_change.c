@@ -288,7 +288,7 @@ static int take_out(const struct cluster_options *o, const struct admin_request 
         return cli_finish(CLI_OK);
     }
     if (rc == CLI_OK && !o->yes)
-        rc = confirm(false, CONFIRM_NEEDS_YES, what);
+        rc = confirm(false, what);
     rc = rc ?: cluster_carry_out(o, r);
     if (rc == CLI_OK)
         cli_error(CLI_OK,

@@ -126,7 +126,7 @@ static int fail_over(const struct cluster_options *o, sluice_v1_ClusterDone *don
         return rc;
     }
     describe(&done->failover, q, what, sizeof what);
-    rc = o->yes ? CLI_OK : confirm(false, CONFIRM_NEEDS_YES, what);
+    rc = o->yes ? CLI_OK : confirm(false, what);
     q->dry_run = false;
     if (rc == CLI_OK)
         rc = cluster_ask_long(o, &r, done);

@@ -15,12 +15,12 @@
 
 #define CLOCKS_APART_NS (600 * NS_PER_S) /* more than nodes of one cluster may be */
 
-int confirm(bool yes, enum confirm_script script, const char *what)
+int confirm(bool yes, const char *what)
 {
     const bool asks = !yes && isatty(STDIN_FILENO);
     char line[16];
 
-    if (!yes && !asks && script == CONFIRM_NEEDS_YES)
+    if (!yes && !asks)
         return cli_error(
             CLI_USAGE, "%s\nThere is no terminal to ask for confirmation: --yes confirms it", what);
     fprintf(stderr, "%s\n%s", what, asks ? "Go on? [y/N] " : "");
@@ -123,5 +123,5 @@ int confirm_expiry(const struct cli_options *o, const sluice_v1_PruneRequest *r,
     if (response.code == 0 && goes.events == 0 && !is_doubtful)
         return -1;
     *ret_agreed = yes || isatty(STDIN_FILENO);
-    return confirm(yes, CONFIRM_NEEDS_YES, what) ?: -1;
+    return confirm(yes, what) ?: -1;
 }

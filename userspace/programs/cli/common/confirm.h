@@ -8,15 +8,9 @@
 
 #define CONFIRM_TEXT_BYTES 512u
 
-/* Without a terminal nobody can be asked. */
-enum confirm_script {
-    CONFIRM_NEEDS_YES,
-    CONFIRM_GOES_ON, /* scripts of earlier releases run the command without --yes */
-};
-
-/* Prints `what` on stderr, and asks unless --yes was given. Returns CLI_OK to go on, or an exit
- * code. */
-int confirm(bool yes, enum confirm_script script, const char *what);
+/* Prints `what` on stderr, and asks unless --yes was given. Without a terminal, it refuses
+ * instead. Returns CLI_OK to go on, or an exit code. */
+int confirm(bool yes, const char *what);
 
 /* "3 events, taken from TIME to TIME", for n of `noun` and that verb. to_ns 0: it is not known. */
 const char *confirm_amount(char ret[CONFIRM_TEXT_BYTES], uint64_t n, const char *noun,

@@ -113,7 +113,7 @@ static int ask(const struct cli_options *common, struct admin_request *r)
     r->prune.dry_run = true;
     rc = cli_call(common, r, ADMIN_BODY_PRUNE, sluice_v1_PruneResponse_fields, &goes);
     if (rc != CLI_OK) /* a script learns that it lacks --yes before the day on which it counts */
-        return isatty(STDIN_FILENO) ? rc : confirm(false, CONFIRM_NEEDS_YES, "nothing was changed");
+        return isatty(STDIN_FILENO) ? rc : confirm(false, "nothing was changed");
     if (r->prune.before_ns != 0)
         snprintf(before, sizeof before, "--before is %s.\n", times_text(time, r->prune.before_ns));
     r->prune = (sluice_v1_PruneRequest){ .before_index = goes.first_index };
@@ -122,7 +122,7 @@ static int ask(const struct cli_options *common, struct admin_request *r)
              confirm_amount(amount, goes.events, "event", "taken", goes.from_ns, goes.to_ns),
              goes.overtakes[0] != '\0' ? " It overtakes what has not yet read them: " : "",
              goes.overtakes, goes.overtakes[0] != '\0' ? "." : "");
-    return confirm(false, CONFIRM_NEEDS_YES, what);
+    return confirm(false, what);
 }
 
 int prune_run(const struct cli_options *common, const struct prune_options *o)

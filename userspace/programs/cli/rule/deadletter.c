@@ -148,14 +148,14 @@ int rule_confirm_drop(const struct cli_options *o, const sluice_v1_RuleRequest *
     r.dry_run = r.force = false;
     rc = rule_ask(o, &r, &a);
     if (rc == CLI_REFUSED && !dry_run) /* letters that cannot be read can still be dropped */
-        return confirm(yes, CONFIRM_NEEDS_YES, "It is not known which dead letters this drops.");
+        return confirm(yes, "It is not known which dead letters this drops.");
     if (rc != CLI_OK || a.steps == 0)
         return rc;
     times_from_node(o);
     snprintf(what, sizeof what, "This %s %s. Their events stay in the log.",
              dry_run ? "would drop" : "drops",
              confirm_amount(amount, a.steps, "dead letter", "given up", g.from_ns, g.to_ns));
-    return confirm(yes || dry_run, CONFIRM_NEEDS_YES, what);
+    return confirm(yes || dry_run, what);
 }
 
 static int mark(struct letters_options *o, sluice_v1_RuleRequest_Kind kind, const char *done)

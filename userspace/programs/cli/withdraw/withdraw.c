@@ -451,7 +451,7 @@ static int add(const struct withdraw_options *o, struct withdraw_answer *answer)
         return rc ?: preview(o, &r, answer);
     if (rc == CLI_OK && !o->yes)
         rc = preview(o, &r, answer)
-                 ?: confirm(false, CONFIRM_NEEDS_YES,
+                 ?: confirm(false,
                             "No reader will get these events, unless the withdrawal is undone.");
     else if (rc == CLI_OK && o->events_max > 0)
         rc = count_quietly(o, &r, answer);
@@ -494,7 +494,7 @@ static int undo(const struct withdraw_options *o, struct withdraw_answer *answer
                  "twice until you withdraw that.",
                  range);
     if (!o->dry_run)
-        rc = confirm(o->yes, CONFIRM_GOES_ON, what) ?: ask(o, &r, false, answer);
+        rc = confirm(o->yes, what) ?: ask(o, &r, false, answer);
     if (rc != CLI_OK)
         return rc;
     if (o->common.json)
@@ -572,8 +572,8 @@ static const struct withdraw_command {
         .summary = "makes withdrawn events visible again",
         .about = "Makes the events of a withdrawal visible again. NUMBER is from\n"
                  "`sluice withdraw list`. If a corrected load has replaced these events, both\n"
-                 "versions count until you withdraw one. Without a terminal, the command does\n"
-                 "not ask for confirmation.\n",
+                 "versions count until you withdraw one. Without a terminal, the command needs\n"
+                 "--yes.\n",
         .options = "dry-run|yes",
         .examples = "  sluice withdraw undo 1\n",
         .exits = SUBCOMMAND_EXITS("there is no such withdrawal") },
