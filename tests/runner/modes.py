@@ -15,7 +15,7 @@ from tasks import Task
 ALWAYS_WITHOUT_IO_URING = ["tests/unit/ingest/*", "tests/unit/cluster/test_disk.c", "tests/unit/daemon/test_no_alloc.c",
                            "tests/e2e/storage/test_crash.py", "tests/e2e/storage/test_disk.sh"]
 CLUSTERS_IN_NAMESPACES = ["tests/netns/test_cluster.py", "tests/netns/test_regions.py", "tests/netns/test_failover.py"]
-# Each of these ranges of 60 seeds reaches all rare paths of the simulator. `make sim` takes new seeds.
+# With the further seeds that -r takes, each range reaches all rare paths of the simulator. `make sim` takes new seeds.
 SIMULATOR_FIRST_SEEDS = [1, 46, 316]
 TRADES_FIRST_SEED = 5000000  # of the runs with trades, as in tests/sim/trades.h
 WITHDRAWALS_FIRST_SEED = 6000000  # as in tests/sim/withdrawals.h
