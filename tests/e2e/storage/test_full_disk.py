@@ -5,14 +5,15 @@ import itertools
 import os
 import shutil
 import subprocess
+from pathlib import Path
 
 import requests
 
 from job_rig import reached
 from rule_rig import in_file, put, reaches
 from sluice_cluster import Cluster
-from sluice_node import (WAIT_S, WORK, Failed, Node, Stream, expect, expect_equal, free_port, mount_tmpfs, places,
-                         trade, wait_until, wire)
+from sluice_node import (BIN, WAIT_S, WORK, Failed, Node, Stream, expect, expect_equal, free_port, mount_tmpfs,
+                         places, trade, wait_until, wire)
 from target_servers import Webhook
 
 MIB = 1 << 20
@@ -287,6 +288,28 @@ def test_volumes_grow() -> None:
         m.start()
         wait_until(lambda: probe(m, "caught-up") == 200, f"node {m.number} is back")
     recovers(cluster, load)
+
+
+def test_a_member_is_told_why_it_waits() -> None:
+    """a group's member that starts on full disks hears the reason, and reads after a prune"""
+    cluster, leader, others, load = three("member")
+    load.fill(leader)
+    for m in cluster:
+        take_space(m)
+    wait_until(lambda: b"disk full" in leader.cli("query", "--count", "--barrier", code=None).stderr,
+               "barriers are refused")
+    log = Path(WORK, "member.log")
+    with log.open("wb") as errors:
+        member = subprocess.Popen([os.path.join(BIN, "sluice"), "tail", "--socket", others[0].socket, "--group", "g",
+                                   "--from", "first", "--count", "1"], stdout=subprocess.PIPE, stderr=errors)
+    try:
+        wait_until(lambda: "g cannot be held now: disk full" in log.read_text(), "the member is told")
+        load.prune(cluster.leader())
+        recovers(cluster, load)
+        assert member.communicate(timeout=WAIT_S)[0].count(b"\n") == 1
+    finally:
+        member.kill()
+        member.wait()
 
 
 def probe(node: Node, name: str) -> int:

@@ -414,6 +414,23 @@ static void only_a_new_member_waits_at_a_stale_node(void **state)
     assert_int_equal(shares_of(1), 16);
 }
 
+static void a_new_member_is_soon_told_of_full_disks(void **state)
+{
+    static const struct roster_failure full = { .sentence = "disk full",
+                                                .is_stale = true,
+                                                .is_full = true };
+
+    join(0);
+    run_s(1);
+    failure = &full;
+    join(1);
+    run_s(8);
+    assert_refused(1, CODE(NOT_READY), "disk full");
+    assert_int_equal(member_status(member[0]).state, MEMBER_READING);
+    run_s(20);
+    assert_refused(0, CODE(NOT_READY), "disk full");
+}
+
 static void a_patterns_digest_ignores_only_its_spelling(void **state)
 {
     static const char *const same[][2] = {
@@ -451,6 +468,7 @@ int main(void)
         T(a_lost_group_goes_back_to_the_earliest_commit_of_its_members),
         T(members_take_only_the_shares_that_fixed_consumers_leave),
         T(only_a_new_member_waits_at_a_stale_node),
+        T(a_new_member_is_soon_told_of_full_disks),
         T(a_patterns_digest_ignores_only_its_spelling),
     };
 

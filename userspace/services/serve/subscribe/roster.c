@@ -540,13 +540,18 @@ void roster_written(struct roster *r, struct roster_round *round)
 }
 
 /* A new member with heartbeats may wait while the node is stale, because it looks for a better node
- * itself. Other members must go: a node that lags could renew their holds without ever knowing. */
+ * itself. Other members must go: a node that lags could renew their holds without ever knowing.
+ * Full disks do not pass like an election, so a member that has nothing to lose is told soon. */
 static void failed(struct group_member *m, uint64_t now_ns, const struct roster_failure *why)
 {
+    const bool is_hopeless =
+        why->lacks_groups || (why->is_full && is_active(m) && m->grant.number == 0);
+
     m->has_failed = true;
-    if (is_active(m) && m->state == MEMBER_NEW && m->has_heartbeats && why->is_stale)
+    if (is_active(m) && m->state == MEMBER_NEW && m->has_heartbeats && why->is_stale &&
+        !why->is_full)
         m->written_ns = now_ns;
-    if (now_ns < m->written_ns + (why->lacks_groups ? REFUSE_NS : PATIENCE_NS))
+    if (now_ns < m->written_ns + (is_hopeless ? REFUSE_NS : PATIENCE_NS))
         return;
     m->is_done = true;
     if (why->lacks_groups)

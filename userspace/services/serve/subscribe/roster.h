@@ -51,6 +51,7 @@ struct roster_round {
 struct roster_failure {
     const char *sentence;
     bool is_stale;     /* the node is behind its cluster, which heartbeats tell the members */
+    bool is_full;      /* the cluster has no room for the entry */
     bool lacks_groups; /* the cluster's upgrade is not finished */
 };
 

@@ -39,10 +39,12 @@ static uint64_t epoch_of(const struct roster_writer *w)
     return freshness_of_cluster(w->config.cluster, clock_monotonic_ns()).epoch;
 }
 
-static void report_failure(struct roster_writer *w, bool knows_groups, const char *sentence)
+static void report_failure(struct roster_writer *w, bool knows_groups, int e, const char *sentence)
 {
     const sluice_v1_Freshness node = freshness_of_cluster(w->config.cluster, clock_monotonic_ns());
-    struct roster_failure why = { .sentence = sentence, .is_stale = heartbeat_is_stale(&node) };
+    struct roster_failure why = { .sentence = sentence,
+                                  .is_stale = heartbeat_is_stale(&node),
+                                  .is_full = e == -ENOSPC };
 
     /* Only a current node can tell that the upgrade is not finished. */
     why.lacks_groups = !knows_groups && node.lag_ms < HEARTBEAT_CURRENT_MS;
@@ -82,7 +84,7 @@ static bool write_entry(struct roster_writer *w)
     if (e == 0)
         roster_written(w->roster, round);
     else
-        report_failure(w, knows_groups, sentence[0] != '\0' ? sentence : strerror(-e));
+        report_failure(w, knows_groups, e, sentence[0] != '\0' ? sentence : strerror(-e));
     return e == 0;
 }
 
