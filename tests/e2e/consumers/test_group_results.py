@@ -234,7 +234,7 @@ def test_a_lost_copy_of_a_group_reads_on_from_its_members_commit(tmp_path: Path)
         got: list[int] = []
         with contextlib.closing(client(node).subscribe("new", group=True)) as member:
             for batch in member.batches(size=5):
-                got += [int(event.id) for event in batch]
+                got += [int(str(event.id)) for event in batch]
                 batch.commit()
                 if len(got) == 5:
                     restore(node, tmp_path / "backup")
@@ -242,6 +242,48 @@ def test_a_lost_copy_of_a_group_reads_on_from_its_members_commit(tmp_path: Path)
                 if got[-1] == 40:
                     break
         assert sorted(set(got)) == list(range(10, 41))
+
+
+@pytest.mark.parametrize("shares", [16, 4])
+def test_a_lost_copy_is_made_again_and_inherits_the_rollback(tmp_path: Path, shares: int) -> None:
+    with Node("copy-again-%d" % shares, dedupe__memory_bytes_max="16MiB") as node:
+        program = Program()
+        send(node, range(10))
+        Program().run(node, until=9, name="old")
+        send(node, range(10, 20))
+        node.cli("backup", str(tmp_path / "backup"), "--config", node.config)
+        send(node, range(20, 30))
+        node.cli("subscription", "create", "new", "--from", "old")
+        program.run(node, until=29, name="new", shares=shares)
+        restore(node, tmp_path / "backup")
+        send(node, range(30, 32))
+        node.cli("subscription", "create", "new", "--from", "old")
+        node.cli("subscription", "create", "unread", "--from", "new")
+        node.cli("subscription", "delete", "old")
+        assert b"may still have results" in node.cli("subscription", "seek", "new", "--to", "now", code=4).stderr
+        program.generation = ""  # only the copy knows of the rollback
+        for name, reader in ("new", program), ("unread", Program()):
+            reader.run(node, until=31, name=name, shares=shares, start="now")
+            assert reader.ids() == [*range(10, 20), 30, 31] and reader.rollbacks == shares
+
+
+def test_a_copy_that_inherits_a_rollback_goes_back_to_its_members_commit(tmp_path: Path) -> None:
+    with Node("copy-ahead", dedupe__memory_bytes_max="16MiB") as node:
+        send(node, range(20))
+        Program().run(node, until=19, name="old")
+        node.cli("backup", str(tmp_path / "backup"), "--config", node.config)
+        got: list[int] = []
+        with contextlib.closing(client(node).subscribe("new", group=True, start="first")) as member:
+            for batch in member.batches(size=5):
+                got += [int(str(event.id)) for event in batch]
+                batch.commit()
+                if len(got) == 5:
+                    restore(node, tmp_path / "backup")
+                    node.cli("subscription", "create", "new", "--from", "old")
+                    send(node, range(20, 21))
+                if got[-1] == 20:
+                    break
+        assert sorted(set(got)) == list(range(21))
 
 
 def test_a_group_that_began_too_late_goes_back_to_the_parting(tmp_path: Path) -> None:
@@ -261,7 +303,7 @@ def read_by_name(node: Node, name: str = "fixed", **options: Any) -> list[int | 
     got: list[int | str] = []
     try:
         for batch in client(node).subscribe(name, start="first", end="now", **options).batches(wait=0):
-            got += [int(event.id) for event in batch]
+            got += [int(str(event.id)) for event in batch]
             batch.commit()
     except sluice.RollbackError as error:
         got.append("rollback after record %d" % place(error.position)[0])
@@ -280,7 +322,9 @@ def test_a_fixed_consumer_that_exits_at_its_rollback_gets_past_it(tmp_path: Path
         assert read_by_name(node) == [*range(3, 9)]
         restore(node, tmp_path / "backup")
         send(node, range(9, 12))
-        assert [read_by_name(node) for _ in range(4)] == [[3, 4, 5, rollback], [rollback], [9, 10, 11], []]
+        node.cli("subscription", "create", "copy", "--from", "fixed")
+        for name in "fixed", "copy":
+            assert [read_by_name(node, name) for _ in range(4)] == [[3, 4, 5, rollback], [rollback], [9, 10, 11], []]
         node.cli("subscription", "seek", "moved", "--to", "now")
         assert [read_by_name(node, "moved") for _ in range(2)] == [[rollback], []]
         with pytest.warns(sluice.GapWarning, match="this name is new"):

@@ -6,6 +6,7 @@ import glob
 import os
 import re
 import shutil
+import subprocess
 import time
 
 import pytest
@@ -50,6 +51,26 @@ def test_new_clusters_begin_finished():
         expect(b"finish" not in alone.cli("log", "audit", alone.data).stdout, "an entry was written")
         alone.cli("cluster", "upgrade", "start", code=2)
     cluster.stop()
+
+
+@needs_releases
+def test_a_copy_inherits_a_rollback_only_after_the_finish() -> None:
+    node, backup = Node("copy"), os.path.join(WORK, "copy-backup")
+    node.binaries = earlier("0.8")
+    with node:
+        stored(node.port, [trade("old", b"1")])
+        node.cli("tail", "--group", "old", "--from", "first", "--count", "1")
+        wait_until(lambda: not any(s["held"] for s in node.json("subscription", "list")), "its commit is stored")
+        node.cli("backup", backup)
+    shutil.rmtree(node.data)
+    subprocess.run([os.path.join(node.binaries, "sluice"), "restore", "--from", backup, "--to", node.data], check=True)
+    with node:
+        stored(node.port, [trade("old", b"2")])
+        restart(node, BIN)
+        assert b"upgrade finish" in node.cli("subscription", "create", "new", "--from", "old", code=4).stderr
+        node.cli("cluster", "upgrade", "finish")
+        node.cli("subscription", "create", "new", "--from", "old")
+        assert b"starts again after" in node.cli("tail", "--group", "new", "--count", "1", code=1).stderr
 
 
 @needs_releases

@@ -45,11 +45,26 @@ void share_rollback_note_use(sluice_v1_NamedPosition *at, const struct log_recor
     at->term = r->term;
 }
 
+/* A copy awaits its source's rollback. It is also a new name, whose beginning rule 4 needs. */
+static void inherit(sluice_v1_NamedPosition *at, const struct log_record *r,
+                    const sluice_v1_PositionChange *c)
+{
+    at->began_epoch = epoch_of(r);
+    at->began_index = c->index;
+    at->began_slot = c->slot;
+    if (c->results_epoch != epoch_of(r))
+        share_rollback_await(at, c->results_epoch);
+}
+
 /* A consumer gets no position of the present epoch before it has been told. */
 void share_rollback_note_move(sluice_v1_NamedPosition *at, const struct log_record *r,
                               const sluice_v1_PositionChange *c)
 {
     assert(c->keeps_rollbacks);
+    if (c->results_epoch != 0) {
+        inherit(at, r, c);
+        return;
+    }
     if (c->told_epoch != epoch_of(r) && (c->index == 0 || c->epoch != epoch_of(r)))
         return;
     share_rollback_end(at);

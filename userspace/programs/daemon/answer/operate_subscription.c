@@ -275,15 +275,14 @@ static int check_free(const struct positions *positions, const char *name,
 
 /* Checks that no share awaits a rollback. */
 static int check_no_rollback(const sluice_v1_NamedPosition *first, uint64_t epoch,
-                             char error[ADMIN_ERROR_BYTES])
+                             const char *remedy, char error[ADMIN_ERROR_BYTES])
 {
     for (const sluice_v1_NamedPosition *at = first; at < first + first->shares; at++) {
         if (at->rollback || share_rollback_is_due(at, epoch))
             return refuse(error, -EBUSY,
                           "share %u of '%s' may still have results of events that a failover or "
-                          "restore has removed: run the group until it has committed once, or "
-                          "delete the group and rebuild its results",
-                          at->share, at->name);
+                          "restore has removed: %s",
+                          at->share, at->name, remedy);
     }
     return 0;
 }
@@ -311,10 +310,12 @@ static int change(struct pipeline *p, uint64_t epoch, const sluice_v1_PositionCh
     return e < 0 ? e : take_known(p, ret_known, error);
 }
 
+/* Members may also come to a copy that has inherited a rollback, and is still where it began. */
 static bool has_group(const sluice_v1_NamedPosition *first)
 {
-    for (uint32_t k = 0; k < first->shares; k++) {
-        if (share_is_of_group(&first[k]))
+    for (const sluice_v1_NamedPosition *at = first; at < first + first->shares; at++) {
+        if (share_is_of_group(at) ||
+            (at->began_epoch != 0 && at->began_index == at->index && at->began_slot == at->slot))
             return true;
     }
     return false;
@@ -348,7 +349,10 @@ int pipeline_subscription_set(struct pipeline *p, const sluice_v1_SubscriptionSe
 
     /* An assignment has one position for both undoing and reading, so a seek would move both. */
     if (e == 0 && !request->remove && has_group(first))
-        e = check_no_rollback(first, epoch, error);
+        e = check_no_rollback(first, epoch,
+                              "run the group until it has committed once, or delete the group and "
+                              "rebuild its results",
+                              error);
     free(known);
     if (e == 0 && !request->remove)
         e = find_place(p, request, &c, error);
@@ -424,7 +428,7 @@ int pipeline_subscription_release(struct pipeline *p,
 /* --- starting at the positions of another name ------------------------------------------------ */
 
 static int check_copy(const struct positions *positions, const sluice_v1_SubscriptionCopyRequest *r,
-                      uint64_t epoch, char error[ADMIN_ERROR_BYTES])
+                      uint64_t epoch, bool keeps_rollbacks, char error[ADMIN_ERROR_BYTES])
 {
     const sluice_v1_NamedPosition *source = positions_find(positions, r->source);
 
@@ -439,8 +443,34 @@ static int check_copy(const struct positions *positions, const sluice_v1_Subscri
         return refuse(error, -ENOSPC,
                       "a cluster has at most %u named subscriptions, counting each share",
                       CLUSTER_POSITIONS_MAX);
-    /* The source may be deleted next, and its pending rollback would be lost with it. */
-    return check_no_rollback(source, epoch, error);
+    if (keeps_rollbacks)
+        return 0;
+    /* Release 0.8 would drop the copy's rollback, and the source may be deleted next. */
+    return check_no_rollback(source, epoch, "run `sluice cluster upgrade finish` first", error);
+}
+
+/* Adds the rollbacks that the source's next reader would find to the changes of positions_copy().
+ * A share without one gets the present epoch. */
+static void pass_on_rollbacks(const sluice_v1_NamedPosition *source, uint64_t epoch,
+                              sluice_v1_PositionChange *changes)
+{
+    const struct log_record now = { .term = epoch << CLUSTER_EPOCH_SHIFT };
+    uint64_t awaited[POSITIONS_SHARES_MAX];
+    bool awaits = false;
+
+    for (uint32_t k = 0; k < source->shares; k++) {
+        sluice_v1_NamedPosition at = source[k];
+
+        share_rollback_note_use(&at, &now);
+        awaited[k] = share_rollback_epoch(&at, 1);
+        awaits |= awaited[k] != 0;
+    }
+    for (uint32_t k = 0; awaits && k < source->shares; k++) {
+        sluice_v1_PositionChange *release = &changes[2 * k + 1];
+
+        assert(release->kind == sluice_v1_PositionChange_Kind_RELEASE && release->share == k);
+        release->results_epoch = awaited[k] ?: epoch;
+    }
 }
 
 /* Checks that no share of the new name is ahead of the source, as it was read. A consumer that has
@@ -468,22 +498,25 @@ int pipeline_subscription_copy(struct pipeline *p, const sluice_v1_SubscriptionC
                                sluice_v1_SubscriptionsResponse *ret, char error[ADMIN_ERROR_BYTES])
 {
     const uint64_t epoch = cluster_epoch(p->cluster, UINT64_MAX);
+    const bool keeps_rollbacks = cluster_writes(p->cluster, PEER_VERSION_DEFAULTS);
     sluice_v1_PositionChange *changes = calloc(2 * POSITIONS_SHARES_MAX, sizeof *changes);
     struct known *before = NULL, *after = NULL;
     int e = changes != NULL ? 0 : refuse(error, -ENOMEM, "no memory");
 
     e = e ?: pipeline_barrier(p, error) ?: take_known(p, &before, error);
-    e = e ?: check_copy(&before->positions, request, epoch, error);
+    e = e ?: check_copy(&before->positions, request, epoch, keeps_rollbacks, error);
     if (e == 0) {
         const sluice_v1_NamedPosition *source = positions_find(&before->positions, request->source);
         sluice_v1_PositionChange like = {
             .session = clock_unix_ns(),
-            .keeps_rollbacks = cluster_writes(p->cluster, PEER_VERSION_DEFAULTS),
+            .keeps_rollbacks = keeps_rollbacks,
         };
 
         snprintf(like.name, sizeof like.name, "%s", request->name);
         const size_t n = positions_copy(source, &like, changes);
 
+        if (keeps_rollbacks)
+            pass_on_rollbacks(source, epoch, changes);
         pipeline_actor(p, asker, changes->actor, sizeof changes->actor);
         e = change(p, epoch, changes, n, &after, error)
                 ?: check_copied(&after->positions, source, changes, error);
