@@ -110,6 +110,18 @@ static bool has_room(const struct attempt *a)
     return free_bytes > (int64_t)kept && (uint64_t)free_bytes - kept >= a->loan.stamp.bytes;
 }
 
+/* At a low rate, one piece takes minutes. Each second of that counts as a step, or the status would
+ * say that the log has stalled. Returns false if the job has to stop. */
+static bool pace(struct attempt *a, uint64_t until_ns)
+{
+    do {
+        a->c->copy_steps++;
+        if (!job_sleep_until(a->job, MIN(until_ns, job_now_ns(a->job) + NS_PER_S)))
+            return false;
+    } while (job_now_ns(a->job) < until_ns);
+    return true;
+}
+
 static int copy_pieces(struct attempt *a, const struct byte_sink *sink, void *piece)
 {
     const uint64_t rate = a->c->config.fetch_bytes_per_s;
@@ -121,9 +133,7 @@ static int copy_pieces(struct attempt *a, const struct byte_sink *sink, void *pi
 
         if (e < 0 || (e = sink->write(sink->arg, piece, a->loan.request.bytes, offset)) < 0)
             return e;
-        a->c->copy_steps++;
-        if (!job_sleep_until(a->job,
-                             asked_ns + (rate > 0 ? a->loan.request.bytes * NS_PER_S / rate : 0)))
+        if (!pace(a, asked_ns + (rate > 0 ? a->loan.request.bytes * NS_PER_S / rate : 0)))
             return -ESHUTDOWN;
     }
     return 0;

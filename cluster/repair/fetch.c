@@ -130,6 +130,9 @@ static void fetch_refill(struct cluster *c, uint64_t now_ns)
     f->tokens += (int64_t)((double)rate * (double)past / (double)NS_PER_S);
     if (f->tokens > tokens_max)
         f->tokens = tokens_max;
+    /* A log that waits only for this node's own limit has not stalled (lag.c). */
+    if (rate != 0 && f->tokens < FETCH_GRANT_MIN && f->silences == 0)
+        c->copy_steps++;
 }
 
 /* Bytes that may be asked for now. */
