@@ -18,8 +18,8 @@
  *
  * An operation writes two entries to the log: one when it begins, and one with its result. A leader
  * that hands over the lead cannot write the second one. While an operation waits, others are
- * refused until its deadline, with one exception: a switchover in the other direction takes the
- * place of the one under way. A switchover that cannot finish in time is taken back.
+ * refused until its deadline, unless they take its place (takes_place()). A switchover that cannot
+ * finish in time is taken back.
  *
  * Thread: the node's. Memory: struct change. Errors: a negative errno is final for the node; if an
  * operation fails, that is its result.
@@ -140,11 +140,12 @@ static int change_audit(struct cluster *c, const char *result, int error,
     return change_append(c, proposal_new(LOG_AUDIT, bytes, n));
 }
 
-/* A refused operation adds nothing to the list. One that has run out of time goes on later. */
+/* A refused operation adds nothing to the list. One that was cut short goes on later. */
 static int change_audit_result(struct cluster *c)
 {
     const struct change *h = c->change;
-    const bool is_refused = h->result < 0 && h->result != -ETIMEDOUT;
+    const bool is_refused = h->result < 0 && h->result != -ETIMEDOUT && h->result != -ECANCELED &&
+                            h->result != -EINPROGRESS;
     const sluice_v1_Joinings left =
         joining_list(c, is_refused ? &h->joining_if_refused : &h->joining);
 
@@ -172,6 +173,42 @@ static uint64_t change_ms(const struct change_request *r)
     return r->kind == CHANGE_SWITCHOVER ? ms / 2 : ms; /* there, and back */
 }
 
+static bool is_added(const struct change_request *r, uint16_t node)
+{
+    for (unsigned i = 0; i <= r->others_n; i++) {
+        if (change_added(r, i)->node == node)
+            return true;
+    }
+    return false;
+}
+
+/* Does the operation under way end for r? A switchover ends for one in the other direction. An
+ * operator's addition ends for the removal of a new node, and for a transfer if the next leader can
+ * finish it. */
+static bool takes_place(const struct change *h, const struct change_request *r)
+{
+    const enum change_kind kind = h->request.kind;
+
+    if (kind == CHANGE_SWITCHOVER)
+        return r->kind == CHANGE_SWITCHOVER && r->region != h->request.region && !r->again;
+    if ((kind != CHANGE_ADD && kind != CHANGE_REPLACE) || h->is_resumed || h->step > CHANGE_WORKS)
+        return false;
+    if (r->kind == CHANGE_TRANSFER)
+        return h->catching_up != 0 && h->joining.nodes_count > 0;
+    return r->kind == CHANGE_REMOVE && is_added(&h->request, r->node);
+}
+
+static int give_way(struct cluster *c)
+{
+    const struct change_request *next = &c->change->next;
+
+    if (next->kind == CHANGE_TRANSFER)
+        return change_end(c, -EINPROGRESS, "the next leader finishes the change");
+    if (next->kind == CHANGE_REMOVE)
+        return change_end(c, -ECANCELED, "node %u is to be removed instead", next->node);
+    return change_end(c, -ECANCELED, "region %u is to be the active one instead", next->region);
+}
+
 int change_begin(struct cluster *c, const struct change_request *r,
                  void (*done)(void *arg, int result, const char *sentence), void *arg)
 {
@@ -183,8 +220,7 @@ int change_begin(struct cluster *c, const struct change_request *r,
         done(arg, -EINVAL, wrong);
         return -EINVAL;
     }
-    if (h->step != CHANGE_NONE && h->next_done == NULL && h->request.kind == CHANGE_SWITCHOVER &&
-        r->kind == CHANGE_SWITCHOVER && r->region != h->request.region && !r->again) {
+    if (h->step != CHANGE_NONE && h->next_done == NULL && takes_place(h, r)) {
         h->next = *r;
         h->next_done = done;
         h->next_arg = arg;
@@ -552,8 +588,7 @@ static int change_work(struct cluster *c)
     int e = CHANGE_WAITS;
 
     if (h->next_done != NULL && h->transfer_to == 0)
-        return change_end(c, -ECANCELED, "region %u is to be the active one instead",
-                          h->next.region);
+        return give_way(c);
     if (change_now_ms(c) >= h->deadline_ms && h->transfer_to == 0 && !turns_back(c))
         return change_end(c, -ETIMEDOUT, "not done in time; ask again%s%s",
                           h->waits[0] != '\0' ? ": " : "", h->waits);
@@ -604,7 +639,7 @@ void change_stop(struct cluster *c)
 {
     struct change *h = c->change;
 
-    while (h->step != CHANGE_NONE) { /* a switchover that was to replace it begins, and ends, too */
+    while (h->step != CHANGE_NONE) { /* an operation that was to replace it begins, and ends, too */
         h->result = -EAGAIN;
         snprintf(h->sentence, sizeof h->sentence,
                  "a failover has begun meanwhile; ask again when it has ended");

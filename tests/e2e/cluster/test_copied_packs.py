@@ -157,6 +157,33 @@ def test_a_log_has_not_stalled_while_its_next_pack_arrives() -> None:
     cluster.stop()
 
 
+@pytest.mark.parametrize("rate, copies_pack", [("1KiB", False), ("16KiB", True)])
+def test_a_very_slow_copy_has_not_stalled_and_a_removal_ends_it(rate: str, copies_pack: bool) -> None:
+    """the node waits for its limit: before its first request for records, or after the first piece of a pack"""
+    cluster, _ = packed("cancelled%d" % copies_pack)
+    node = newcomer(cluster, **{"peer.fetch_bytes_per_s": rate})
+    with subprocess.Popen([os.path.join(BIN, "sluice"), "cluster", "add", node.place, "--config", cluster[1].config],
+                          stdout=subprocess.DEVNULL, stderr=subprocess.PIPE) as command:
+        try:
+            if copies_pack:
+                wait_until(pathlib.Path(node.data, "log/copy.tmp").exists, "a copy has begun")
+            still = []
+
+            def restarts() -> int:
+                still.append(node.status().still_ns)
+                return sum(0 < after < before for before, after in zip(still, still[1:]))
+            wait_until(lambda: restarts() >= 3, "the time until log_stalled restarts without a new piece")
+            if copies_pack:
+                cluster[1].cli("cluster", "transfer", "2")
+            cluster[1].cli("cluster", "remove", "4", "--yes")
+            said = command.communicate(timeout=60)[1]
+        finally:
+            command.kill()
+    expect(command.returncode == 4 and b"removed" in said, "the add has ended with %r" % said)
+    wait_until(lambda: [p.node for p in cluster[1].status().peers] == [2, 3], "node 4 is no member")
+    cluster.stop()
+
+
 def test_the_leader_does_not_replace_a_pack_while_it_is_copied() -> None:
     cluster, known = packed("busy")
     with copying_slowly(cluster) as node:

@@ -306,7 +306,7 @@ static void one_operation_at_a_time_and_only_the_leader_s(void **state)
     (void)state;
     begin(l, add(4));
     assert_int_equal(outcome.told, 0);
-    begin(l, remove_node(4));
+    begin(l, remove_node(f));
     assert_int_equal(outcome.result, -EBUSY);
     assert_said("add node 4, node4:7400/1/0404");
     assert_int_equal(outcome.told, 1);

@@ -160,6 +160,49 @@ static void removing_the_new_node_calls_a_replacement_off(void **state)
     assert_int_equal(role_of(old), MEMBER_VOTER);
 }
 
+/* The request waits for node 4, which is silent. */
+static void leave_waiting(struct change_request r, int *ret)
+{
+    for (unsigned n = 1; n <= FOUNDERS; n++)
+        version_raise(regions_node[n].c, PEER_VERSION_DEFAULTS);
+    regions_cut_off(4, true);
+    *ret = PENDING;
+    assert_int_equal(change_begin(regions_node[leader()].c, &r, told, ret), 0);
+    regions_pass_ms(1000);
+    assert_int_equal(role_of(4), MEMBER_STANDBY);
+}
+
+static void a_waiting_addition_ends_for_the_removal_of_its_node(void **state)
+{
+    struct change_request r = add(4, MEMBER_VOTER);
+    int result;
+
+    r.others[r.others_n++] = regions_member(5);
+    leave_waiting(r, &result);
+    assert_int_equal(ask((struct change_request){ CHANGE_REMOVE, .node = 3 }), -EBUSY);
+    assert_int_equal(result, PENDING);
+    assert_int_equal(ask((struct change_request){ CHANGE_REMOVE, .node = 4 }), 0);
+    assert_int_equal(result, -ECANCELED);
+    let_finish();
+    assert_int_equal(role_of(4), -1);
+    assert_int_equal(role_of(5), MEMBER_VOTER);
+}
+
+static void a_waiting_replacement_lets_the_lead_move_and_is_finished(void **state)
+{
+    const unsigned old = leader(), next = follower();
+    int result;
+
+    leave_waiting(replace(old, 4), &result);
+    assert_int_equal(ask((struct change_request){ CHANGE_TRANSFER, .node = (uint16_t)next }), 0);
+    assert_int_equal(result, -EINPROGRESS);
+    assert_int_equal(leader(), next);
+    assert_int_equal(joining(), 1);
+    let_finish();
+    assert_int_equal(role_of(4), MEMBER_VOTER);
+    assert_int_equal(role_of(old), -1);
+}
+
 int main(void)
 {
 #define test(name) cmocka_unit_test_setup_teardown(name, setup, regions_teardown)
@@ -169,6 +212,8 @@ int main(void)
         test(a_refused_request_neither_ends_nor_begins_an_addition),
         test(a_node_that_votes_already_is_not_joining),
         test(removing_the_new_node_calls_a_replacement_off),
+        test(a_waiting_addition_ends_for_the_removal_of_its_node),
+        test(a_waiting_replacement_lets_the_lead_move_and_is_finished),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -407,9 +407,10 @@ static int ask_change(struct joining_watch *w, uint64_t epoch, sluice_v1_NodeReq
         const int e = cluster_ask_in(w->cluster, epoch, request, ASK_NS_MAX, reply);
         int watched;
 
-        if ((e != -EBUSY && e != -ETIMEDOUT) || !*w->wanted || is_other_way(m, reply->sentence))
+        if ((e != -EBUSY && e != -ETIMEDOUT && e != -EINPROGRESS) || !*w->wanted ||
+            is_other_way(m, reply->sentence))
             return e;
-        watched = e == -ETIMEDOUT ? joining_await(w, m, reply) : -EAGAIN;
+        watched = e != -EBUSY ? joining_await(w, m, e == -EINPROGRESS, reply) : -EAGAIN;
         if (watched != -EAGAIN || clock_monotonic_ns() >= w->until_ns)
             return watched != -EAGAIN ? watched : e;
         pause_briefly();

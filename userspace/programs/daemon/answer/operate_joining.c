@@ -12,6 +12,7 @@
 
 #define LOOK_NS   (500 * NS_PER_MS)
 #define STATUS_NS (2 * NS_PER_S)
+#define STILL_MS  5000u
 
 #define END(ret, e, ...) text_fail((ret)->sentence, sizeof(ret)->sentence, e, __VA_ARGS__)
 
@@ -30,10 +31,18 @@ static unsigned count_new(const sluice_v1_MembershipRequest *m, uint32_t node)
     return m->all_count == 0 && m->node == node;
 }
 
+/* A log grows by whole packs, and one pack can take longer than the command's patience. But each
+ * step of its copy restarts still_ms, which is 0 if the node knows of nothing that it lacks. */
+static bool is_copying(const sluice_v1_NodeStatus *s)
+{
+    return s->still_ms > 0 && s->still_ms < STILL_MS;
+}
+
 static int look(struct joining_watch *w, const sluice_v1_MembershipRequest *m, struct look *l)
 {
     const int n = cluster_members(w->cluster, STATUS_NS, l->member, l->reply);
     uint64_t records = 0;
+    bool copies = false;
 
     l->leader = NULL;
     for (int i = 0; i < n; i++) {
@@ -41,10 +50,12 @@ static int look(struct joining_watch *w, const sluice_v1_MembershipRequest *m, s
 
         if (strcmp(s->role, "leader") == 0 && (l->leader == NULL || s->term > l->leader->term))
             l->leader = s;
-        if (count_new(m, s->node) > 0 && s->behind_ms > 0)
-            records += s->last_index + s->applied_index;
+        if (count_new(m, s->node) == 0 || s->behind_ms == 0)
+            continue;
+        records += s->last_index + s->applied_index;
+        copies |= is_copying(s);
     }
-    if (records != w->records)
+    if (copies || records != w->records)
         w->until_ns = clock_monotonic_ns() + JOINING_PATIENCE_NS;
     w->records = records;
     return n;
@@ -79,9 +90,9 @@ static int conclude(const sluice_v1_MembershipRequest *m, const sluice_v1_NodeSt
 }
 
 static int watch(struct joining_watch *w, const sluice_v1_MembershipRequest *m, struct look *l,
-                 sluice_v1_NodeReply *ret)
+                 bool was_listed, sluice_v1_NodeReply *ret)
 {
-    for (bool was_listed = false;; was_listed = true) {
+    for (;; was_listed = true) {
         if (look(w, m, l) < 0)
             return END(ret, -ESHUTDOWN, "this node is being stopped: see sluice cluster status");
         if (l->leader != NULL ? !is_joining(m, l->leader) : !was_listed)
@@ -95,7 +106,7 @@ static int watch(struct joining_watch *w, const sluice_v1_MembershipRequest *m, 
     }
 }
 
-int joining_await(struct joining_watch *w, const sluice_v1_MembershipRequest *m,
+int joining_await(struct joining_watch *w, const sluice_v1_MembershipRequest *m, bool was_listed,
                   sluice_v1_NodeReply *ret)
 {
     struct look *l;
@@ -106,7 +117,7 @@ int joining_await(struct joining_watch *w, const sluice_v1_MembershipRequest *m,
         m->kind != sluice_v1_MembershipRequest_Kind_REPLACE)
         return -EAGAIN;
     l = calloc(1, sizeof *l);
-    e = l != NULL ? watch(w, m, l, ret) : END(ret, -ENOMEM, "no memory");
+    e = l != NULL ? watch(w, m, l, was_listed, ret) : END(ret, -ENOMEM, "no memory");
     free(l);
     return e;
 }

@@ -20,8 +20,9 @@ struct joining_watch {
 };
 
 /* Waits while the leader lists a new node of m as joining. Returns -EAGAIN if the request should be
- * sent again. Any other result is final, and sets ret->sentence. */
-int joining_await(struct joining_watch *w, const sluice_v1_MembershipRequest *m,
+ * sent again. Any other result is final, and sets ret->sentence. was_listed: the leader has said
+ * that it lists them. */
+int joining_await(struct joining_watch *w, const sluice_v1_MembershipRequest *m, bool was_listed,
                   sluice_v1_NodeReply *ret);
 
 #endif

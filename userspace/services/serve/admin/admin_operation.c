@@ -4,9 +4,10 @@
  *
  * The connection gets its answer when the operation has ended. The operation continues if the
  * connection is closed. A second request for the same change gets the answer of the one that is
- * under way. This node makes one change at a time, and refuses others until then, with two
- * exceptions: a switchover back replaces the one that is under way (cluster/node/change.c), and a
- * failover waits for no other change.
+ * under way. This node makes one change at a time, and refuses others until then, with three
+ * exceptions: a switchover back replaces the one that is under way (cluster/node/change.c), a
+ * transfer or the removal of a new node interrupts an addition, and a failover waits for no other
+ * change.
  *
  * Thread:  the server's. An operation's thread sets `ended`, and from then on the operation belongs
  *          to the server again.
@@ -79,10 +80,34 @@ static unsigned places(const struct admin_connection *c, const struct admin_requ
                                          : ADMIN_OPERATIONS_MAX - 4;
 }
 
+static bool adds(const sluice_v1_MembershipRequest *m, uint32_t node)
+{
+    for (pb_size_t i = 0; i < m->all_count; i++) {
+        if (m->all[i].node == node)
+            return true;
+    }
+    return m->all_count == 0 && m->node == node;
+}
+
+static bool interrupts_addition(const struct admin_request *r, const struct admin_request *other)
+{
+    const sluice_v1_MembershipRequest *m = &r->cluster_change, *o = &other->cluster_change;
+
+    if (r->which != ADMIN_CLUSTER_CHANGE || other->which != ADMIN_CLUSTER_CHANGE ||
+        (o->kind != sluice_v1_MembershipRequest_Kind_ADD &&
+         o->kind != sluice_v1_MembershipRequest_Kind_ADD_ALL &&
+         o->kind != sluice_v1_MembershipRequest_Kind_REPLACE))
+        return false;
+    return m->kind == sluice_v1_MembershipRequest_Kind_TRANSFER ||
+           (m->kind == sluice_v1_MembershipRequest_Kind_REMOVE && adds(o, m->node));
+}
+
 /* May r begin beside that change? */
 static bool may_begin(const struct admin_request *r, const struct admin_request *other)
 {
-    return is_failover(r) ? !is_failover(other) : is_switchover(r) && is_switchover(other);
+    if (is_failover(r))
+        return !is_failover(other);
+    return (is_switchover(r) && is_switchover(other)) || interrupts_addition(r, other);
 }
 
 static void operation_main(void *arg)
