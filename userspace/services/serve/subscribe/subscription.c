@@ -353,8 +353,7 @@ unsigned subscription_resume(struct subscription *s, const struct record_source 
     const struct ingestion_id after = s->has_after ? s->begun : (struct ingestion_id){ 0 };
     const struct fixed_reader reader = { name->rollback_epoch, name->at, after, s->after_epoch };
 
-    /* The node may have learnt of a failover since the subscription was opened. */
-    s->follower.name.epoch = MAX(s->follower.name.epoch, name->epoch);
+    s->follower.name.epoch = MAX(s->follower.name.epoch, name->epoch); /* a failover meanwhile */
     start_at_name(s, log, name);
     if (name->rollback_epoch != 0)
         fixed_rollback_plan(&s->rollback, log, &reader, &s->follower, &s->fault);
