@@ -109,12 +109,13 @@ def test_a_status_of_an_outage_uses_no_attempts(status: int, node: Node, stack: 
     outlasts(node, name, lambda: setattr(hook, "answer", 200), failures=30)
 
 
-def test_a_frozen_webhook_uses_no_attempts(node: Node, stack: ExitStack) -> None:
+@pytest.mark.parametrize("silence", ["never", "cut"])  # a frozen server; a TCP proxy without its backend
+def test_a_silent_webhook_uses_no_attempts(silence: str, node: Node, stack: ExitStack) -> None:
     hook = stack.enter_context(Webhook())
-    hook.answer = "never"
-    put(node, "frozen", "frozen", {"webhook": hook.url}, retry={**HASTY["retry"], "timeout": "300ms"},
+    hook.answer = silence
+    put(node, silence, silence, {"webhook": hook.url}, retry={**HASTY["retry"], "timeout": "300ms"},
         breaker=HASTY["breaker"])
-    outlasts(node, "frozen", lambda: setattr(hook, "answer", 200))
+    outlasts(node, silence, lambda: setattr(hook, "answer", 200))
 
 
 def test_a_compensation_outlasts_an_outage(node: Node, stack: ExitStack) -> None:
@@ -132,10 +133,9 @@ def test_stated_attempts_are_kept_in_an_outage(node: Node, stack: ExitStack) -> 
     reaches(node, "stated", deadLetters=1, failedAttempts=2)
 
 
-@pytest.mark.parametrize("answer", [500, "cut"])
-def test_a_bad_event_does_not_block_its_symbol(answer: int | str, node: Node, stack: ExitStack) -> None:
-    hook, name = stack.enter_context(Webhook()), "bad-%s" % answer
-    hook.answer = lambda request: answer if json.loads(request.body)["id"] == "0" else 200
+def test_a_bad_event_does_not_block_its_symbol(node: Node, stack: ExitStack) -> None:
+    hook, name = stack.enter_context(Webhook()), "bad"
+    hook.answer = lambda request: 500 if json.loads(request.body)["id"] == "0" else 200
     put(node, name, name, {"webhook": hook.url}, **HASTY)
     send(node, name, [0, 50])
     reaches(node, name, delivered=1, deadLetters=1)
@@ -153,7 +153,7 @@ def gives_up_only_the_first(node: Node, name: str) -> None:
     expect_equal(ids(x["event"] for x in lines(node, "deadletter", "list")), [0], "dead letters")
 
 
-@pytest.mark.parametrize("silence, timeout", [(502, "1h"), ("never", "1s")])
+@pytest.mark.parametrize("silence, timeout", [(502, "1h"), ("cut", "1h"), ("never", "1s")])
 def test_silence_counts_while_other_events_get_through(
         silence: int | str, timeout: str, node: Node, stack: ExitStack) -> None:
     def answer(request: Request) -> int | str:
@@ -197,10 +197,12 @@ def test_a_flow_waits_for_a_busy_function_and_for_the_target_of_a_task(
     outlasts(node, "busy", mend)
 
 
-def test_a_flow_waits_for_a_frozen_function(node: Node, server: Functions, stack: ExitStack) -> None:
-    server.does["frozen"] = lambda _: "never"
-    put(node, "thawed", "thawed", flow(machine(Frozen=task("frozen", TimeoutSeconds=1))), breaker={"pause": "10ms"})
-    outlasts(node, "thawed", server.does.clear, failures=12)
+@pytest.mark.parametrize("silence", ["never", "cut"])
+def test_a_flow_waits_for_a_silent_function(silence: str, node: Node, server: Functions, stack: ExitStack) -> None:
+    name = "thawed-" + silence
+    server.does["frozen"] = lambda _: silence
+    put(node, name, name, flow(machine(Frozen=task("frozen", TimeoutSeconds=1))), breaker={"pause": "10ms"})
+    outlasts(node, name, server.does.clear, failures=12)
 
 
 @pytest.mark.parametrize("limit_s", [300, 4])  # 4: the execution's time ends before the third timeout
@@ -224,8 +226,8 @@ def test_a_flow_keeps_its_own_retry_and_catch(node: Node, server: Functions, sta
     expect_equal(in_file(node, "caught")[0]["error"]["Error"], "Lambda.ServiceException", "the caught error")
 
 
-def test_a_call_that_is_always_cut_fails_its_execution(node: Node, server: Functions, stack: ExitStack) -> None:
+def test_a_call_that_is_cut_while_others_get_through_fails_its_execution(
+        node: Node, server: Functions, stack: ExitStack) -> None:
     server.does["fragile"] = lambda call: "cut" if call.payload["id"] == "0" else None
     put(node, "fragile", "fragile", flow(machine(Fragile=task("fragile"))))
-    send(node, "fragile", [0, 1])
-    reaches(node, "fragile", delivered=1, deadLetters=1)
+    gives_up_only_the_first(node, "fragile")

@@ -115,7 +115,7 @@ static bool keep(struct call *call, const struct function_answer *a, uint64_t no
     if (a->result != FUNCTION_FAILED || a->blame == BLAME_EVENT || call->asl == NULL ||
         !is_left_to_us(call, a->error))
         return false;
-    call->doubts += a->blame == BLAME_CUT || is_suspect;
+    call->doubts += is_suspect;
     if (call->doubts == DOUBTS_MAX)
         return false;
     to->kept += call->failed_ns == 0;

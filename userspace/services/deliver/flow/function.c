@@ -584,7 +584,7 @@ void function_take(struct transfer *x, int result)
         a.blame = BLAME_SILENCE;
     } else {
         a = function_answer_lost(FUNCTION_CLIENT_ERROR, x->why);
-        a.blame = c->request.sent > 0 ? BLAME_CUT : BLAME_OUTAGE;
+        a.blame = c->request.sent > 0 ? BLAME_SILENCE : BLAME_OUTAGE;
     }
     if (a.retry_after_ms * NS_PER_MS > rest_ns)
         rest_ns = a.retry_after_ms * NS_PER_MS;

@@ -25,7 +25,6 @@
 enum blame {
     BLAME_OUTAGE,  /* the target cannot be reached, or takes no events now */
     BLAME_SILENCE, /* no answer, to us or to a proxy: an outage, unless other events get through */
-    BLAME_CUT,     /* the target has got the events, and has closed the connection */
     BLAME_EVENT,   /* these events may fail however often they are sent */
 };
 

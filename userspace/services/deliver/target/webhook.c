@@ -198,7 +198,7 @@ static void webhook_send(struct target *t, struct delivery *d, struct target_out
     e = transfer_http(&w->transfer, &r);
     d->unanswered |= r.sent > 1 || is_unanswered(&w->transfer, r.status);
     if (r.sent > 0)
-        ret->blame = e == -ETIMEDOUT ? BLAME_SILENCE : BLAME_CUT;
+        ret->blame = BLAME_SILENCE;
     ret->is_selective = ret->blame == BLAME_SILENCE && r.status < 200;
     /* The status counts even if the rest of the answer is cut or too long. */
     if (r.status >= 200)
