@@ -318,7 +318,7 @@ const tests = {
     await open('overview')
     await sees('.tile', /^Alarms raised1$/)
     await fits('problems')
-    for (const name of ['quiet', 'market', 'store']) await node.cli('rule', 'delete', name, '--force')
+    for (const name of ['quiet', 'market', 'store']) await node.cli('rule', 'delete', name, '--force', '--yes')
     await sees('#health', 'No problems')
   },
   async 'a subscription is shown with its lag'() {

@@ -38,7 +38,8 @@ def expect_all(nodes, numbers, kept=None, leader=None, signatures=1, listed=1000
         wait_until(lambda: changes(node, listed) == numbers[-listed:], "the trail of node %d" % node.number)
         checkpoint(node, len(numbers) * EVENTS, signatures)
         for number in {kept[0], kept[-1]}:
-            node.cli("audit", "check", prove(node, "s%d" % number, 0), "--key", keys(node), "--regions", str(signatures))
+            node.cli("audit", "check", prove(node, "s%d" % number, 0), "--key", keys(node),
+                     "--regions", str(signatures))
     if leader:
         wait_until(lambda: leader.json("table", "status", code=None).get("rows") == len(kept) * EVENTS, "the rows")
         expect_table(leader, len(kept) * EVENTS)

@@ -83,14 +83,14 @@ static void end(void)
 
 static struct transfer_request request(const char *method, const char *body)
 {
-    return (
-        struct transfer_request){ .wait = { clock_monotonic_ns() + 60 * NS_PER_S, &server.stop, 0 },
-                                  .method = method,
-                                  .body = body,
-                                  .body_bytes = body != NULL ? strlen(body) : 0,
-                                  .answer = answer,
-                                  .answer_room = sizeof answer,
-                                  .answer_bytes_max = sizeof answer };
+    return (struct transfer_request){ .wait = { clock_monotonic_ns() + 60 * NS_PER_S,
+                                                .stop = &server.stop },
+                                      .method = method,
+                                      .body = body,
+                                      .body_bytes = body != NULL ? strlen(body) : 0,
+                                      .answer = answer,
+                                      .answer_room = sizeof answer,
+                                      .answer_bytes_max = sizeof answer };
 }
 
 static void requests_of_any_method_share_a_connection_but_no_header(void **state)

@@ -176,7 +176,7 @@ static int post(struct exporter *e, size_t bytes, int64_t *ret_retry_after_s)
                                               .connect_ms = CONNECT_MS_MAX,
                                               .ca = t->ca };
     struct transfer_request r = { .wait = { clock_monotonic_ns() + EXPORTER_MS_MAX * NS_PER_MS,
-                                            &e->thread.stop, LAST_NS },
+                                            .stop = &e->thread.stop, .grace_ns = LAST_NS },
                                   .method = "POST",
                                   .body = e->body,
                                   .body_bytes = bytes,
