@@ -237,7 +237,7 @@ def test_hanging():
     collector.trace(parent[:16])
 
 
-def test_retries() -> None:
+def test_retries():
     """a trace arrives once after each failure that OTLP calls retryable, and rejected spans are counted"""
     dropped = metric("sluice_traces_dropped_total")
     for n, troubles in enumerate(([429], [502], [503], [504], [None, None])):  # libcurl itself repeats one cut request
