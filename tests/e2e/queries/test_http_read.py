@@ -227,7 +227,7 @@ def test_described():
                 "with-stored": "false",
                 "fill": "false", "producer": "feed-1", "skip": 1, "reason": "bad_request", "address": "127.0.0.1",
                 "identity": "feed-1", "id": "t-1", "transport": "http",
-                "from": "2020-01-01", "to": "now", "time-zone": "UTC", "where": '{"symbol": ["SYM1"]}',
+                "from": "2020-01-01T00:00Z", "to": "now", "time-zone": "UTC", "where": '{"symbol": ["SYM1"]}',
                 "as-of": "9999999",
                 "type": "trade", "timeout": "10", "scan-max": "1000000", "limit": "3", "source": "feed-1",
                 "symbol": "SYM1", "length": "1h", "count": "", "verbatim": "true",
