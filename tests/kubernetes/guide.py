@@ -384,7 +384,7 @@ def fail_over() -> None:
     file["regions"] |= yaml.safe_load(blocks(section(REFERENCE, "Two regions"), "yaml")[0])
     save(file)
     run(commands("Two regions", REFERENCE)[0])
-    run(f"sluice send --generate 100 --run {0xf002} --durability region {OPERATOR}")
+    run(f"sluice send --generate 100 --run {0xf002} --source probe --durability region {OPERATOR}")
     run("kubectl delete statefulset -l app.kubernetes.io/name=sluice --cascade=foreground")
     run(commands("Fail over")[0])
     run(f"sluice send --generate 100 --run {0xf003} --source feed-a --profile prod/clients/feed-a")
