@@ -195,6 +195,17 @@ def test_the_tables_of_varints_are_right() -> None:
         assert pb.varint(n) == varint(n)
 
 
+def test_a_default_replaces_an_earlier_value_of_its_field() -> None:
+    level = b"\x08\x0a\x08\x00\x10\x01"  # the price 5, then the price 0, and the size 1
+    book = b"\x0a\x06" + level + b"\x30\x07\x30\x00"  # the sequence 7, then 0
+    fast: dict[str, Any] = {}
+    general: dict[str, Any] = {}
+    _decode.read_book(book, 0, len(book), fast)
+    _event.read_detail(book, _event.DETAILS["orderbook"], general, False)
+    for read in fast, general:
+        assert read["bids"] == [(0, 1, 0)] and read.get("sequence") is None
+
+
 def test_valid_and_damaged_events_are_decoded_alike() -> None:
     def shown(event: sluice.Event) -> object:  # repr() tells 1.0 from 1.00, and 1 from True
         return repr(vars(event)), event.raw

@@ -25,7 +25,7 @@ multiply = Context(prec=40, Emin=-99, Emax=99, clamp=0).multiply  # exact, whate
 def read_fields(data: bytes, at: int, end: int, plain: Mapping[int, str], out: Members) -> dict[int, int]:
     """Puts the fields whose tags are in `plain` into `out`. Returns all others by their tags: they must be varints.
 
-    A field with its default value counts as absent.
+    An empty text or a time of 0 counts as absent.
     """
     numbers = {}
     while at < end:
@@ -41,8 +41,7 @@ def read_fields(data: bytes, at: int, end: int, plain: Mapping[int, str], out: M
                     at += 2
                 else:
                     value, at = pb.read_varint(data, at - 1)
-            if value:
-                numbers[tag] = value
+            numbers[tag] = value
         elif tag & 1:
             out[plain[tag]] = int.from_bytes(data[at - 1:at + 7], "little") or None
             at += 7
@@ -72,7 +71,7 @@ def read_trade(data: bytes, at: int, end: int, out: Members) -> dict[int, int]:
     out["price"] = multiply(price >> 1 ^ -(price & 1), UNITS[numbers.pop(0x10, 0)])
     out["size"] = multiply(numbers.pop(0x18, 0), UNITS[numbers.pop(0x20, 0)])
     if numbers:
-        out["sequence"], out["aggressor"] = numbers.pop(0x38, None), SIDES.get(numbers.pop(0x48, 0))
+        out["sequence"], out["aggressor"] = numbers.pop(0x38, 0) or None, SIDES.get(numbers.pop(0x48, 0))
     return numbers
 
 
@@ -81,11 +80,11 @@ def read_quote(data: bytes, at: int, end: int, out: Members) -> dict[int, int]:
     price_unit, size_unit = UNITS[numbers.pop(0x28, 0)], UNITS[numbers.pop(0x30, 0)]
     for price_tag, size_tag, price_name, size_name in ((0x08, 0x10, "bid_price", "bid_size"),
                                                        (0x18, 0x20, "ask_price", "ask_size")):
-        if price_tag in numbers or size_tag in numbers:
-            price = numbers.pop(price_tag, 0)
+        price, size = numbers.pop(price_tag, 0), numbers.pop(size_tag, 0)
+        if price or size:
             out[price_name] = multiply(price >> 1 ^ -(price & 1), price_unit)
-            out[size_name] = multiply(numbers.pop(size_tag, 0), size_unit)
-    out["sequence"] = numbers.pop(0x50, None)
+            out[size_name] = multiply(size, size_unit)
+    out["sequence"] = numbers.pop(0x50, 0) or None
     return numbers
 
 
@@ -103,7 +102,7 @@ def read_book(data: bytes, at: int, end: int, out: Members) -> dict[int, int]:
             price = level.get(0x08, 0)
             side.append(tuple.__new__(Level, (multiply(price >> 1 ^ -(price & 1), price_unit),
                                               multiply(level.get(0x10, 0), size_unit), level.get(0x18, 0))))
-    out["sequence"], out["is_snapshot"] = numbers.pop(0x30, None), bool(numbers.pop(0x38, 0))
+    out["sequence"], out["is_snapshot"] = numbers.pop(0x30, 0) or None, bool(numbers.pop(0x38, 0))
     return numbers
 
 

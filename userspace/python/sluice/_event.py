@@ -186,8 +186,9 @@ def read_detail(data: bytes, detail: Detail, out: dict[str, Any], own_trade_fiel
     fields = pb.fields(data)
     if detail.type == 1 and (own_trade_fields or not amends([value for field, value in fields if field in (12, 13)])):
         fields = [(field, value) for field, value in fields if field < 12]
+    given = {detail.names[field - 1]: value for field, value in dict(fields).items()
+             if field <= len(detail.names) and value}
     fields = [(field, value) for field, value in fields if value != 0]  # an empty level stays
-    given = {detail.names[field - 1]: value for field, value in fields if field <= len(detail.names) and value}
     price_scale, size_scale = given.pop("price_scale", 0), given.pop("size_scale", 0)
     if detail.type == 1 and "cancels" not in given:
         given = {"price": 0, "size": 0} | given
