@@ -30,7 +30,7 @@ def derived(node, segments):
 
 def answers(node):
     texts = [node.cli(*words).stdout for words in (
-        ("query", "--format", "csv", "--type", "trade"), ("query", "--format", "csv", "--symbol", "ABC"),
+        ("query", "--format", "csv", "--type", "trade"), ("query", "--format", "csv", "--symbol", "AB~"),
         ("replay", "--format", "protobuf", "--target", "stdout"))]
     expect(all(len(text) > 2000 for text in texts), "each answer has events")
     return list(map(digest, texts))
