@@ -210,7 +210,7 @@ struct cluster {
     struct job pack_job;   /* the packer's */
     bool copies_packs;     /* a fetch waits for the job of node/pack_loan.h */
     struct job copy_job;
-    _Atomic uint64_t copy_steps;  /* counts the pieces that this job has copied or checked */
+    _Atomic uint64_t copy_steps;  /* grows while a copy moves or waits for its rate limit */
     unsigned copy_window;         /* that job's: file_loan.window after the last pack */
     uint64_t lends_until_ns;      /* another node copies this one's packs, so none are joined */
     _Atomic uint64_t pack_wanted; /* the segment with this record is to be packed anew; 0: none */

@@ -62,7 +62,7 @@ struct change {
     bool is_resumed; /* the leader has begun it by itself */
     /* The nodes that are joining since its first entry, and those that remain if it is refused. */
     sluice_v1_Joinings joining, joining_if_refused;
-    /* A switchover in the other direction, which replaces it; next_done NULL: none. */
+    /* The operation that takes its place (change.c); next_done NULL: none. */
     struct change_request next;
     void (*next_done)(void *arg, int result, const char *sentence);
     void *next_arg;

@@ -16,7 +16,7 @@
 
 #define GROUP_LISTS (S_IRGRP | S_IXGRP)
 
-/* What a directory grants to the files that are created in it. */
+/* The access that a directory grants to its new files. */
 struct grant {
     bool exists;
     bool is_inherited; /* the kernel gives a new file the group, or the ACL */

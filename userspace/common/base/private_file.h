@@ -2,12 +2,12 @@
  * private_file.h - creates the files and directories with events that other programs may want to
  * read: outputs of commands, files of rules, and buckets and tables in a directory.
  *
- * Whatever the umask, only their owner can read them, unless the parent directory grants a group.
+ * Under any umask, only their owner can read them, unless the parent directory grants a group.
  * That group may then read them, too. A directory grants its group if the group may list it, and
  * either other users may not (0750) or it has the setgid bit (2755). It also grants the groups of
  * its default ACL. A file that already exists keeps its permissions.
  *
- * What only Sluice reads, such as a data directory, a backup or a spool, is always private: see
+ * Sluice's own files, such as a data directory, a backup or a spool, are always private: see
  * file_create().
  *
  * Thread:  any.

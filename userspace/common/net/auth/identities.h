@@ -96,7 +96,7 @@ struct identities {
 
 int identities_parse(struct identities **ret, const char *file, const char *text, size_t bytes,
                      char error[IDENTITIES_ERROR_BYTES]);
-/* What an emptied file means: the tokens, keys and roles of the previous contents are revoked, but
+/* After the file is emptied, the tokens, keys and roles of the previous contents are revoked, but
  * their limits stay, so that a truncated file gives nobody more rights. NULL without memory. */
 struct identities *identities_emptied(const struct identities *before);
 void identities_free(struct identities *i);

@@ -49,7 +49,7 @@ struct cluster_checkpoint *state_dir_checkpoint(int dir, uint64_t first, uint64_
     return NULL;
 }
 
-/* What is in force at one record. */
+/* The state that is in force at one record. */
 struct known {
     uint64_t index;
     struct withdrawn *list;

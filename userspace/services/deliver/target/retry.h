@@ -21,7 +21,7 @@
 #define RETRY_OUTAGE_MS_MAX                                                                        \
     30000u /* between two attempts in an outage, unless `interval` is longer */
 
-/* What a failed attempt says about its cause. */
+/* The likely cause of a failed attempt. */
 enum blame {
     BLAME_OUTAGE,  /* the target cannot be reached, or takes no events now */
     BLAME_SILENCE, /* no answer, to us or to a proxy: an outage, unless other events get through */
