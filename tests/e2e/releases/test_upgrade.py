@@ -63,7 +63,7 @@ def test_a_copy_inherits_a_rollback_only_after_the_finish() -> None:
         wait_until(lambda: not any(s["held"] for s in node.json("subscription", "list")), "its commit is stored")
         node.cli("backup", backup)
     shutil.rmtree(node.data)
-    subprocess.run([os.path.join(node.binaries, "sluice"), "restore", "--from", backup, "--to", node.data], check=True)
+    subprocess.run([earlier("0.8", "sluice") + "/sluice", "restore", "--from", backup, "--to", node.data], check=True)
     with node:
         stored(node.port, [trade("old", b"2")])
         restart(node, BIN)
