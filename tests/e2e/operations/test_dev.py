@@ -149,10 +149,10 @@ def test_a_secure_cluster_resumes_from_its_directory() -> None:
 @pytest.mark.parametrize("victim", ["group", "parent"])
 def test_sigkill_leaves_no_node_and_no_file(victim: str) -> None:
     """The parent starts the command from a thread that ends early, which must not stop the cluster."""
-    parent = """import signal, subprocess, sys, threading
+    parent = """import os, signal, subprocess, sys, threading
 lines = []
 thread = threading.Thread(target=lambda: lines.append(subprocess.Popen(sys.argv[1:], stdout=-1).stdout.readline()))
-thread.start(); thread.join(); print(lines[0].decode(), flush=True); signal.pause()"""
+thread.start(); thread.join(); os.write(1, lines[0]); signal.pause()"""
     dev = Dev("--name", "dev", program=(sys.executable, "-c", parent, SLUICE))
     dev.run("send --generate 1 --profile dev")
     Path("mine").mkdir()
