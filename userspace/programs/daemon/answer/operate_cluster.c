@@ -453,6 +453,10 @@ int pipeline_cluster_change(struct pipeline *p, const sluice_v1_MembershipReques
     *m = *asked;
     pipeline_actor(p, asker, m->actor, sizeof m->actor);
     e = ask_change(&watch, epoch, &request, reply);
+    /* The leader refuses this node as soon as the change has taken it out. */
+    if (e == -EACCES && m->kind == sluice_v1_MembershipRequest_Kind_REPLACE &&
+        m->old == p->config->node.id)
+        e = joining_await(&watch, m, true, reply);
     if (e == -EBUSY)
         refuse(error, e, "another change is under way: %s", reply->sentence);
     else if (e < 0)
