@@ -338,14 +338,15 @@ static bool in_is_modest(const struct peer_in *in)
 
 /* If this node lags behind, the leader may be a node that it does not know as a member. So
  * strangers are heard, but not while this node leads or hears a leader that it knows. Otherwise a
- * removed node that still has its certificate could make the cluster elect leaders for ever. */
+ * removed node that still has its certificate could make the cluster elect leaders for ever, and
+ * could fetch the log. */
 static bool in_is_heard(const struct peer_in *in, uint32_t type)
 {
     const struct cluster *c = in->p->c;
     const struct peer_out *o = peers_out(in->p, in->node);
 
     if ((o != NULL && o->member) || type == PEER_CALL || type == PEER_PING ||
-        type == PEER_RECOVER || type == PEER_FETCH || type == PEER_FETCHED || !c->raft_open)
+        type == PEER_RECOVER || type == PEER_FETCHED || !c->raft_open)
         return true;
     return !consensus_leads(c) &&
            (consensus_leader(c) == in->node || consensus_leader(c) == 0 ||

@@ -21,6 +21,8 @@
 #include "cluster/wire/handshake.h"
 #include "cluster/raft/consensus.h"
 #include "cluster/peers/peer.h"
+#include "cluster/repair/repair.h"
+#include "cluster/wire/peer_fetch.h"
 #include "tests/lib/peers_rig.h"
 
 /* The end of a stopped node's io_uring interrupts this thread. The kernel restarts poll() then, but
@@ -253,6 +255,59 @@ static void a_stranger_s_term_is_not_the_last_one(void **state)
     peers_rig_blocks(peers_rig_leader(), 5, 100);
 }
 
+struct serving {
+    struct cluster *c;
+    bool stranger;
+};
+
+static void look_at_requests(void *arg)
+{
+    struct serving *s = arg;
+
+    for (unsigned i = 0; i < CLUSTER_MEMBERS_MAX; i++)
+        s->stranger |= s->c->fetch->request[i].node == 9;
+}
+
+/* The request is for entries that are not written yet, so a node that takes it keeps it. */
+static bool takes_a_stranger_s_fetch(int i, uint64_t epoch)
+{
+    uint8_t frame[PEER_HEADER_BYTES + PEER_FETCH_BYTES] __attribute__((aligned(8)));
+    sluice_v1_NodeRequest r = { .which_body = sluice_v1_NodeRequest_status_tag };
+    sluice_v1_NodeReply reply = sluice_v1_NodeReply_init_zero;
+    struct serving s = { .c = rig_app[i].cluster };
+    sluice_v1_NodeStatus self;
+    const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+    peer_fetch_put(frame + PEER_HEADER_BYTES,
+                   &(struct peer_fetch){ .from = 1000, .to = 2000, .bytes = 4096 });
+    peer_frame_put(frame, PEER_FETCH, 1, PEER_FETCH_BYTES, 0);
+    assert_int_equal(cluster_self(s.c, &self, NULL), 0);
+    stranger_says(fd, i, self.cluster_id, epoch);
+    stranger_is_welcome(fd);
+    assert_int_equal(send(fd, frame, sizeof frame, 0), sizeof frame);
+    assert_int_equal(call(fd, &r, &reply), 0); /* the request has been looked at */
+    assert_int_equal(cluster_call(s.c, look_at_requests, &s), 0);
+    close(fd);
+    return s.stranger;
+}
+
+/* A node without a leader may lag, and a member that it does not know yet may need its log. */
+static void a_stranger_fetches_only_from_a_node_without_a_leader(void **state)
+{
+    int lead;
+
+    (void)state;
+    peers_rig_start();
+    peers_rig_found(0);
+    lead = peers_rig_leader();
+    peers_rig_together(lead);
+    assert_false(takes_a_stranger_s_fetch(lead, 0));
+    for (int i = 0; i < NODES; i++)
+        test_app_stop(&rig_app[i]);
+    test_app_start(&rig_app[0]);
+    assert_true(takes_a_stranger_s_fetch(0, 1));
+}
+
 /* Of these no cluster could be made, and the node would end of it. */
 static void a_beginning_that_cannot_be_is_refused(void **state)
 {
@@ -425,6 +480,7 @@ int main(void)
         TEST(there_is_no_node_0),
         TEST(a_stranger_s_vote_disturbs_nobody),
         TEST(a_stranger_s_term_is_not_the_last_one),
+        TEST(a_stranger_fetches_only_from_a_node_without_a_leader),
         TEST(a_beginning_that_cannot_be_is_refused),
         TEST(idle_strangers_keep_no_member_out),
         TEST(who_leads_lets_in_a_stranger_of_an_earlier_epoch),
