@@ -50,6 +50,8 @@
  *   audit.reads          off | on         the audit trail records reads of events
  *   gaps.wait_ms         10..3600000      1000: numbers that are missing for so long are a gap
  *   time.zone            a zone           not set: times without a zone are refused
+ *   bars.conditions      none | cta | utp  not set: bars of trades with special sale conditions are
+ *                                         refused, unless the query chooses
  *   source.<network>     allow | deny     not listed
  *   limit.source_per_s   0..10000000      0: datagrams a second of one source; 0 is no limit
  *   limit.source_burst   1..10000000      1000
@@ -147,7 +149,8 @@ struct settings {
     uint8_t known[SETTINGS_TYPES];      /* 1: built in, or named; an unknown type is never taken */
     uint8_t durability[SETTINGS_TYPES]; /* enum settings_durability */
     char name[SETTINGS_TYPES][SETTINGS_NAME_BYTES];
-    uint64_t audit_reads; /* 1: the audit trail records reads of events */
+    uint32_t audit_reads;     /* 1: the audit trail records reads of events */
+    uint32_t bars_conditions; /* enum bars_conditions */
     uint64_t skew_past_ms;
     uint64_t skew_future_ms;
     uint64_t retention_bytes, retention_disk_percent; /* 0: no limit */
@@ -201,7 +204,7 @@ struct setting_line {
  * and in the shadow. */
 #define SETTINGS_TYPES_SET (5u + SETTINGS_TYPES - SETTINGS_CUSTOM_MIN)
 #define SETTINGS_LINES_MAX                                                                         \
-    ((SETTINGS_TYPES - SETTINGS_CUSTOM_MIN) + 25u + 2u * SETTINGS_TYPES_SET +                      \
+    ((SETTINGS_TYPES - SETTINGS_CUSTOM_MIN) + 26u + 2u * SETTINGS_TYPES_SET +                      \
      2u * (2u * SETTINGS_TYPES_SET + SETTINGS_LIMITS + SETTINGS_SOURCES_MAX))
 
 /* Calls line() for every known key, in the order of the table above, then by type number or
