@@ -32,6 +32,7 @@
 #define CLUSTER_FORWARD_MS    5000u  /* until a block without a leader's word is refused */
 #define CLUSTER_SETTINGS_MAX  2047u  /* in a checkpoint */
 #define CLUSTER_POSITIONS_MAX 1000u  /* in a checkpoint, and of named subscriptions in all */
+#define CLUSTER_LOADS_MAX     10000u /* in a checkpoint, and in the cluster */
 #define CLUSTER_LOOKUPS_MAX   32u    /* blocks that the app may have at once: cluster_app.admit */
 
 struct cluster;
@@ -164,6 +165,12 @@ static inline void cluster_link_hold(struct cluster_link *l, bool holds)
         atomic_fetch_xor(holders, bit);
 }
 
+/* The newest loads of files, oldest first. store/state/loads.h gives them their meaning. */
+struct cluster_loads {
+    uint32_t n;
+    sluice_v1_Load at[CLUSTER_LOADS_MAX];
+};
+
 /* A checkpoint in memory. The message's settings, positions and rules, its largest parts, are in
  * arrays. */
 struct cluster_checkpoint {
@@ -173,6 +180,7 @@ struct cluster_checkpoint {
     sluice_v1_NamedPosition position[CLUSTER_POSITIONS_MAX];
     struct cluster_rules rules;
     struct cluster_gaps gaps;
+    struct cluster_loads loads;
 };
 
 /* How an entry comes to be applied. */

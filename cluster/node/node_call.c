@@ -413,12 +413,19 @@ static bool decode_position_change(pb_istream_t *s, const pb_field_t *field, voi
     return pb_decode(s, sluice_v1_PositionChange_fields, &change);
 }
 
-/* The app decides about such an entry when it is committed. Nodes of earlier releases refuse a log
- * that has one, so before the first one, all members must be known to read it. */
-static void propose_for_app(const struct node_caller *to, enum log_type type, uint64_t epoch,
-                            bool is_change, const void *bytes, size_t n)
+static bool note_load(pb_istream_t *s, const pb_field_t *field, void **has_loads)
 {
-    const uint16_t lacking = to->c->engine->positions_index != 0
+    *(bool *)*has_loads = true;
+    return pb_read(s, NULL, s->bytes_left);
+}
+
+/* The app decides about such an entry when it is committed. Nodes of earlier releases refuse a log
+ * that has one, so before the first one, all members must be known to read it. With
+ * is_known, a finished upgrade has shown that. */
+static void propose_for_app(const struct node_caller *to, enum log_type type, uint64_t epoch,
+                            bool is_change, bool is_known, const void *bytes, size_t n)
+{
+    const uint16_t lacking = is_known || to->c->engine->positions_index != 0
                                  ? 0
                                  : peers_lacking(to->c->peers, PEER_VERSION_POSITIONS);
 
@@ -439,13 +446,16 @@ static void propose_for_app(const struct node_caller *to, enum log_type type, ui
 static void do_positions(const struct node_caller *to, const void *bytes, size_t n)
 {
     pb_istream_t in = pb_istream_from_buffer(bytes, n);
-    sluice_v1_PositionChanges changes = { .changes.funcs.decode = decode_position_change };
+    bool has_loads = false;
+    sluice_v1_PositionChanges changes = { .changes.funcs.decode = decode_position_change,
+                                          .loads = { .funcs.decode = note_load,
+                                                     .arg = &has_loads } };
 
     assert(n <= sizeof(((sluice_v1_NodeRequest *)0)->body.positions.bytes));
     if (!node_leads(to))
         return;
     if (pb_decode(&in, sluice_v1_PositionChanges_fields, &changes))
-        propose_for_app(to, LOG_POSITIONS, changes.epoch, false, bytes, n);
+        propose_for_app(to, LOG_POSITIONS, changes.epoch, false, has_loads, bytes, n);
     else
         node_refuse(to, -EBADMSG, "the positions cannot be read: %s", PB_GET_ERROR(&in));
 }
@@ -462,7 +472,7 @@ static void do_rules(const struct node_caller *to, const uint8_t *bytes, size_t 
         return;
     if (n > 0 && bytes[0] == (1 << 3 | PB_WT_STRING) &&
         pb_decode_ex(&in, sluice_v1_RuleHead_fields, &head, PB_DECODE_DELIMITED))
-        propose_for_app(to, LOG_RULES, head.epoch, head.token == 0, bytes, n);
+        propose_for_app(to, LOG_RULES, head.epoch, head.token == 0, false, bytes, n);
     else
         node_refuse(to, -EBADMSG, "the entry for the rules has no head");
 }

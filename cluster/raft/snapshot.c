@@ -193,6 +193,7 @@ int snapshot_take(struct cluster *c, const struct log_origin *end)
         return 0;
     memset(m, 0, sizeof *m);
     c->engine->checkpoint->settings = c->engine->checkpoint->positions = 0;
+    c->engine->checkpoint->loads.n = 0;
     cluster_rules_clear(&c->engine->checkpoint->rules);
     cluster_gaps_clear(&c->engine->checkpoint->gaps);
     m->positions_index = c->engine->positions_index;

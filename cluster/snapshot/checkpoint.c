@@ -34,6 +34,7 @@ _Static_assert(sizeof(struct checkpoint_header) + 2 * sizeof(sluice_v1_Checkpoin
                        CLUSTER_LETTER_ROWS_MAX * (3 + sluice_v1_RuleLetterRow_size) +
                        CLUSTER_FEEDS_MAX * (4 + sluice_v1_CollectedFeed_size) +
                        CLUSTER_ALL_RUNS_MAX * (4 + sluice_v1_ProducerRun_size) +
+                       CLUSTER_LOADS_MAX * (4 + sluice_v1_Load_size) +
                        CLUSTER_GAPS_MAX * (3 + sluice_v1_Gap_size) +
                        CLUSTER_CLOSED_GAPS_MAX * (4 + sluice_v1_GapEntry_size) <=
                    CHECKPOINT_BYTES_MAX,
@@ -53,7 +54,7 @@ struct list {
         type##_fields, array, sizeof *(array), &(count), sizeof(array) / sizeof *(array)           \
     }
 
-enum { LISTS = 10 };
+enum { LISTS = 11 };
 
 static bool encode_list(pb_ostream_t *s, const pb_field_t *field, void *const *arg)
 {
@@ -101,8 +102,9 @@ static void connect_lists(struct cluster_checkpoint *k, struct list list[LISTS],
     sluice_v1_Checkpoint *m = &k->message;
     struct cluster_rules *r = &k->rules;
     pb_callback_t *field[LISTS] = {
-        &m->settings, &m->positions, &m->rules, &m->rule_letters, &m->rule_definitions,
-        &m->formats,  &m->runs,      &m->gaps,  &m->closed_gaps,  &m->feeds
+        &m->settings,         &m->positions, &m->rules, &m->rule_letters,
+        &m->rule_definitions, &m->formats,   &m->runs,  &m->gaps,
+        &m->closed_gaps,      &m->feeds,     &m->loads
     };
 
     list[0] = LIST(sluice_v1_Setting, k->setting, k->settings);
@@ -115,6 +117,7 @@ static void connect_lists(struct cluster_checkpoint *k, struct list list[LISTS],
     list[7] = LIST(sluice_v1_Gap, k->gaps.gap, k->gaps.n);
     list[8] = LIST(sluice_v1_GapEntry, k->gaps.closed, k->gaps.closed_n);
     list[9] = LIST(sluice_v1_CollectedFeed, k->gaps.feed, k->gaps.feeds);
+    list[10] = LIST(sluice_v1_Load, k->loads.at, k->loads.n);
     for (unsigned i = 0; i < LISTS; i++) {
         field[i]->arg = &list[i];
         if (encodes)
@@ -203,7 +206,7 @@ int checkpoint_decode(const void *bytes, size_t n, struct cluster_checkpoint *k)
     s = pb_istream_from_buffer(body, h.bytes);
     memset(m, 0, sizeof *m);
     connect_lists(k, list, false);
-    k->settings = k->positions = 0;
+    k->settings = k->positions = k->loads.n = 0;
     cluster_rules_clear(&k->rules);
     cluster_gaps_clear(&k->gaps);
     if (!pb_decode(&s, sluice_v1_Checkpoint_fields, m))

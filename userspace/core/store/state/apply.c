@@ -18,6 +18,7 @@
 #include "cluster/disk/tiers.h"
 #include "proto/wire.pb.h"
 #include "store/gaps/gaps.h"
+#include "store/state/loads.h"
 #include "store/state/marks.h"
 #include "store/state/saved.h"
 
@@ -249,7 +250,7 @@ static void store_close(void *arg)
     settings_init(&s->settings);
     s->expiry.first = s->expiry.clock_ns = s->expiry.record_ns = s->expiry.begun_ns = 0;
     publish_withdrawn(s, NULL);
-    s->history_n = s->positions.n = 0;
+    s->history_n = s->positions.n = s->loads->n = 0;
     cluster_rules_clear(s->rules);
     cluster_gaps_clear(s->gaps);
     tell_rules(s);
@@ -455,6 +456,12 @@ static void apply_rules(struct store *s, const struct log_record *r, const void 
     tell_rules(s);
 }
 
+static int apply_positions(struct store *s, const struct log_record *r, const void *payload)
+{
+    loads_apply(s->loads, r, payload);
+    return positions_apply(&s->positions, r, payload);
+}
+
 static int store_apply(void *arg, const struct log_record *r, const void *payload,
                        enum cluster_apply how)
 {
@@ -466,7 +473,7 @@ static int store_apply(void *arg, const struct log_record *r, const void *payloa
     else if (r->type == LOG_SETTING && r->index > s->loaded_index)
         e = apply_setting(s, r, payload);
     else if (r->type == LOG_POSITIONS && r->index > s->loaded_index)
-        e = positions_apply(&s->positions, r, payload);
+        e = apply_positions(s, r, payload);
     else if (r->type == LOG_RULES && r->index > s->loaded_index)
         apply_rules(s, r, payload);
     else if (r->type == LOG_GENESIS)
@@ -512,6 +519,7 @@ static void store_save(void *arg, struct cluster_checkpoint *c)
 #endif
     m->event_ns_max = s->event_ns_max;
     gaps_copy(&c->gaps, s->gaps);
+    loads_copy(&c->loads, s->loads);
     m->history_count = (pb_size_t)s->history_n;
     memcpy(m->history, s->history, s->history_n * sizeof s->history[0]);
 #ifndef PLANT_POSITIONS_NOT_SAVED
@@ -547,6 +555,7 @@ static int store_load(void *arg, const struct cluster_checkpoint *c)
     memcpy(s->history, m->history, m->history_count * sizeof s->history[0]);
     s->positions.n = c->positions;
     memcpy(s->positions.at, c->position, c->positions * sizeof c->position[0]);
+    loads_copy(s->loads, &c->loads);
     gaps_copy(s->gaps, &c->gaps);
     gaps_tell_feeds(s->gaps, s->config.feed_producers);
     rules_copy(s->rules, &c->rules);
@@ -617,7 +626,8 @@ int store_init(struct store **ret, const struct store_config *config)
     s->wake.fd = s->look_up_wake.fd = -1;
     s->rules = malloc(sizeof *s->rules); /* most of it is never touched */
     s->gaps = malloc(sizeof *s->gaps);
-    if (s->rules == NULL || s->gaps == NULL)
+    s->loads = calloc(1, sizeof *s->loads);
+    if (s->rules == NULL || s->gaps == NULL || s->loads == NULL)
         return -ENOMEM;
     cluster_rules_clear(s->rules);
     cluster_gaps_clear(s->gaps);
@@ -645,6 +655,7 @@ void store_fini(struct store *s)
     }
     free(s->rules);
     free(s->gaps);
+    free(s->loads);
     free(s);
 }
 
@@ -663,6 +674,8 @@ const struct positions *store_positions(const struct store *s) { return &s->posi
 const struct cluster_rules *store_rules(const struct store *s) { return s->rules; }
 
 const struct cluster_gaps *store_gaps(const struct store *s) { return s->gaps; }
+
+const struct cluster_loads *store_loads(const struct store *s) { return s->loads; }
 
 void store_find_recent(struct store *s, const void *source, size_t source_bytes, const void *id,
                        size_t id_bytes, struct store_find *f)

@@ -87,6 +87,7 @@ const sluice_v1_Setting *store_history(const struct store *s, size_t *ret_n);
 const struct positions *store_positions(const struct store *s);
 const struct cluster_rules *store_rules(const struct store *s);
 const struct cluster_gaps *store_gaps(const struct store *s);
+const struct cluster_loads *store_loads(const struct store *s);
 
 /* Finds an event by source and id: store_find_recent() in memory, on the cluster thread; then
  * store_find() in the files, on any other thread. If there are several such events, the one with

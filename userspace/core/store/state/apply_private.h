@@ -29,6 +29,7 @@ struct store {
     struct positions positions;
     struct cluster_rules *rules;
     struct cluster_gaps *gaps;
+    struct cluster_loads *loads;
     uint64_t loaded_index; /* settings, positions and rules up to here came with the checkpoint */
     struct dedupe_place first[BLOCK_EVENTS_MAX];
     uint64_t content[BLOCK_EVENTS_MAX]; /* of the entry content_index */

@@ -13,6 +13,7 @@
 #include "cluster/wire/peer_frame.h"
 #include "store/state/apply.h"
 #include "store/gaps/gaps.h"
+#include "store/state/loads.h"
 
 static void put_setting(void *arg, const struct setting_line *line)
 {
@@ -172,6 +173,7 @@ static int fold_positions(struct cluster_checkpoint *c, const struct log_record 
 
     if (p == NULL)
         return -ENOMEM;
+    loads_apply(&c->loads, r, payload);
     p->n = c->positions;
     memcpy(p->at, c->position, c->positions * sizeof c->position[0]);
     e = positions_apply(p, r, payload);

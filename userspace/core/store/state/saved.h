@@ -1,6 +1,6 @@
 /*
  * saved.h - the store's part of a checkpoint: settings, their last changes, positions, rules,
- * gaps.
+ * gaps, loads.
  *
  * saved_fold() changes it as the records of the log do, without a running store: for the state at
  * the place where the log begins (cluster/raft/forget.c).
