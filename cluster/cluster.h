@@ -30,7 +30,7 @@
 #define CLUSTER_ELECTION_MS   300u
 #define CLUSTER_TRAILING      65536u /* costs no memory */
 #define CLUSTER_FORWARD_MS    5000u  /* until a block without a leader's word is refused */
-#define CLUSTER_SETTINGS_MAX  2047u  /* in a checkpoint */
+#define CLUSTER_SETTINGS_MAX  2056u  /* in a checkpoint */
 #define CLUSTER_POSITIONS_MAX 1000u  /* in a checkpoint, and of named subscriptions in all */
 #define CLUSTER_LOADS_MAX     10000u /* in a checkpoint, and in the cluster */
 #define CLUSTER_LOOKUPS_MAX   32u    /* blocks that the app may have at once: cluster_app.admit */
