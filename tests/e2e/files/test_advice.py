@@ -192,6 +192,7 @@ NO_ADVICE = [
     "dbn --csv",  # a program of Databento
     "--format NAME reads it by a mapping",  # [test_files.py: ..._by_the_printed_mapping]
     "to send the rest, add", "--restart sends",  # [test_send.sh, test_files.py: a second start]
+    "to go on, send the same input", "--skip-bad goes on",  # [test_files.py: a pipe stops at its bad row]
     "sent with --restart, mends",  # [test_trade_twins.py]
     "--replace", "--generation", " --from-line 1", " --count 0", "--profile ", "--if-needed",
     "query --order log",  # [test_replace.py]
@@ -263,7 +264,7 @@ def advice_in_the_source():
     """The pieces of messages that name an option. The files that are left out only check the command line."""
     paths = glob.glob(ROOT + "/userspace/common/import/**/*.[ch]", recursive=True)
     for path in paths + glob.glob(ROOT + "/userspace/programs/cli/send/*.c"):
-        if os.path.basename(path) in ("send.c", "send_table.c", "send_groups.c", "send_to.c", "send_rejects.c",
+        if os.path.basename(path) in ("send.c", "send_table.c", "send_to.c", "send_rejects.c",
                                       "send_udp.c"):
             continue
         with open(path, encoding="utf-8") as f:

@@ -320,12 +320,13 @@ def test_yfinance_within_a_day_and_under_another_symbol():
 
 def test_the_rows_of_a_second_download_do_not_get_the_ticker_of_the_first():
     events, said = load(write("two", wide(["C"]) + "\n" + wide(["^X"])), "--skip-bad", code=4)
-    assert pick(events, "close") == [2, 6] and "line 6: another header" in said, said
+    assert events == [] and "line 6: another header" in said, said
 
 
 def test_a_run_that_ends_within_a_line_goes_on_at_that_line():
-    path = write("cut", wide(["C", "^X"]).replace(",22,", ",x,"))
-    assert send(path, "--source", next(sources), code=4)[0]["next_line"] == 4
+    text = wide(["C", "^X"]).replace(",22,", ",x,") + "\n"
+    done = run("-", "--json-summary", "--source", next(sources), code=4, stdin=text)
+    assert json.loads(done.stdout)["next_line"] == 4
 
 
 # --- OKX and Kraken -------------------------------------------------------------------------------

@@ -259,7 +259,7 @@ def test_an_ambiguous_file_is_refused_with_the_option_that_settles_it(text, opti
 def test_a_row_that_contradicts_the_first_ones_is_refused(first, later):
     n = 300000 // len(first)
     summary, said = send(write("contradicts", HEADER + (first + "\n") * n + later + "\n"), code=4)
-    expect(summary["sent"] == n and "line %d" % (n + 2) in said and "%d events were sent and stored" % n in said, said)
+    expect(summary["sent"] == 0 and "line %d" % (n + 2) in said and "nothing was sent" in said, said)
 
 
 def shown(path, *options):
@@ -313,7 +313,7 @@ def test_an_id_that_pandas_has_written_as_a_float_is_the_same_id():
 def test_a_second_table_with_other_columns_ends_the_run_also_with_skip_bad():
     table = HEADER + rows("TWO", 2) + HEADER + rows("TWO", 1, 2) + "Time,Ticker,Volume,Last\n" + rows("TWO", 2, 3)
     summary, said = send(write("two", table), "--skip-bad", code=4)
-    expect(summary["accepted"] == 3 and "line 6: another header" in said, said)
+    expect(summary["sent"] == 0 and "line 6: another header" in said, said)
 
 
 def tarred(data):
@@ -343,12 +343,63 @@ def test_other_kinds_of_files_are_named_with_the_way_to_load_them():
 
 # --- bad input ------------------------------------------------------------------------------------
 
-def failure(*args, **more):
-    """The one sentence of a run that has stored some events before."""
-    summary, said = send(*args, "--quiet", code=4, **more)
-    events = summary["accepted"] + summary["duplicates"]
-    expect(said.count("\n") == 1 and said.endswith("; %d events were sent and stored before that\n" % events), said)
+def failure(*args):
+    """The one sentence of a run that the check has stopped."""
+    summary, said = send(*args, "--quiet", code=4)
+    expect(said.count("\n") == 1 and "; nothing was sent" in said and summary["sent"] == 0, said)
     return said
+
+
+LATE_BAD = HEADER + rows("LATE", 12000) + "1704205900000,LATE,x,1\n" + rows("LATE", 5, 12000)
+
+
+def count(source):
+    return int(node.cli("query", "--source", source, "--count").stdout)
+
+
+def test_a_bad_row_in_the_last_file_stops_the_load_of_all_files():
+    args = [write("good", HEADER + rows("GOOD", 3)), write("late", zipped({"a": HEADER + rows("A", 2), "b": LATE_BAD})),
+            "--source", "late"]
+    expect(re.search("late/b: line 12002, .*--skip-bad", failure(*args)))
+    expect_equal(count("late"), 0, "after the refusal")
+    expect_equal(send(*args, "--count", "12005")[0]["accepted"], 12005, "the rows before it, by their count")
+    summary = send(*args, "--skip-bad", code=4)[0]
+    expect_equal((summary["bad_lines"], count("late")), (1, 12010), "with --skip-bad")
+
+
+def test_a_file_as_standard_input_is_checked_and_sent_from_its_offset():
+    for text, code, events in (LATE_BAD, 4, 0), (HEADER + rows("A", 3), 0, 3):
+        with open(write("redirected", "PAR1" + text), "rb", buffering=0) as f:
+            f.read(4)
+            with start("-", "--source", "redirected", stdin=f) as p:
+                p.communicate(timeout=WAIT_S)
+        expect_equal((p.returncode, count("redirected")), (code, events), "the exit code and the events")
+
+
+def test_a_pipe_stops_at_its_bad_row_and_says_how_to_go_on():
+    out, said = run("-", "--source", "piped", text=LATE_BAD.encode(), code=4)
+    expect("12000 events were sent and stored" in said and "--from-line 12002," in said and "--skip-bad" in out, said)
+    summary = send("-", "--source", "piped", "--from-line", "12002", text=LATE_BAD.replace(",x,", ",1,").encode())[0]
+    expect_equal((summary["sent"], count("piped")), (6, 12006), "the rest")
+
+
+def test_files_beside_a_pipe_are_checked_before_it_is_read():
+    text = (HEADER + rows("PIPE", 2)).encode()
+    send("-", write("beside", LATE_BAD), "--source", "beside", text=text, code=4)
+    expect_equal(count("beside"), 0, "beside a bad file")
+    send("-", write("beside", HEADER + rows("A", 3)), "--source", "beside", text=text)
+    expect_equal(count("beside"), 5, "beside a good file")
+
+
+def test_a_file_that_changes_after_its_check_is_not_sent():
+    path = write("changing", HEADER + rows("A", 3))
+    with start("-", path, "--source", "changing") as p:
+        p.stdin.write((HEADER + rows("PIPE", 1)).encode())
+        p.stdin.flush()
+        wait_until(lambda: count("changing") == 1, "the check is over, and the pipe's row is stored")
+        write("changing", LATE_BAD)
+        said = p.communicate(timeout=WAIT_S)[1].decode()
+    expect(p.returncode == 4 and "has changed since it was checked" in said and count("changing") == 1, said)
 
 
 @pytest.mark.parametrize("pack", [gzip.compress, zstd, lambda data: zipped({"a": data}),
@@ -357,6 +408,8 @@ def test_a_truncated_archive_ends_with_a_sentence_and_no_cut_row_is_stored(pack)
     data, source = pack((HEADER + rows("CUT", 9000)).encode()), "cut%d" % chance.randrange(10 ** 9)
     path = write("cut", data[:len(data) * chance.randrange(75, 90) // 100])
     expect("is truncated" in failure(path, "--source", source))
+    said = send(path, "--source", source, "--skip-bad", code=4)[1]
+    expect("is truncated" in said and said.endswith("; %d events were sent and stored before that\n" % count(source)))
     last = json.loads(node.cli("query", "--json", "--source", source, "--order", "newest", "--limit", "1").stdout)
     expect(",CUT,%s,%d\n" % (last["price"], last["size"]) in rows("CUT", 9000), last)
 
@@ -382,7 +435,7 @@ def test_a_bomb_and_a_line_of_100_mb_end_the_run():
     expect("line 5: longer than 262144 bytes" in failure(f.name))
 
 
-def test_a_file_that_grows_ends_with_a_sentence_and_without_its_last_half_row():
+def test_a_file_that_grows_is_refused_with_a_sentence():
     path = write("grows", HEADER + rows("GROW", 20000) + "1704205900000,GROW,10.25,1")
     node.pause()
     with start(path, "--source", "grows", "--connect-timeout", "60") as p:
@@ -391,7 +444,7 @@ def test_a_file_that_grows_ends_with_a_sentence_and_without_its_last_half_row():
             f.write("00\n")
         node.resume()
         said = p.communicate(timeout=WAIT_S)[1].decode()
-    expect(p.returncode == 4 and re.search("has grown while it was read.*; 20000 events were sent", said), said)
+    expect(p.returncode == 4 and re.search("has grown while it was read.*; nothing was sent", said), said)
 
 
 def test_a_list_on_one_line_is_streamed_and_must_have_its_end():
@@ -477,8 +530,8 @@ def test_a_second_start_sends_a_row_whose_type_has_got_its_name_since():
     table = "type,source,id,timestamp\n" + "".join("%s,named,%d,2024-01-02T14:30:00Z\n" % (kind, i)
                                                    for i, kind in enumerate((64, "halt", 64, 64)))
     node.cli("config", "set", "type.first", "64")
-    paths = [write("named", table), write("unknown", b"PAR1")]
-    expect_equal(send(*paths, "--skip-bad", code=4)[0]["accepted"], 3, "before the second file")
+    paths = [write("named", table), "-"]
+    expect_equal(send(*paths, "--skip-bad", text=b"PAR1", code=4)[0]["accepted"], 3, "before the second file")
     node.cli("config", "set", "type.halt", "65")
     summary = send(paths[0])[0]
     expect_equal((summary["sent_before"], summary["accepted"], summary["duplicates"]), (1, 1, 2), "the second start")
@@ -549,7 +602,7 @@ def test_the_name_of_a_zone_has_to_agree_with_the_option():
 
 def test_a_snapshot_that_waits_for_a_time_is_sent_before_a_broken_end():
     snapshot = '{"type":"snapshot","product_id":"CUT","bids":[["10","1"]],"asks":[["11","1"]]}\n'
-    expect_equal(send(write("cut", snapshot + snapshot[:40]), code=4)[0]["accepted"], 1, "events")
+    expect_equal(send(write("cut", snapshot + snapshot[:40]), "--skip-bad", code=4)[0]["accepted"], 1, "events")
 
 
 def test_the_printed_mapping_scales_only_the_prices_that_the_options_scale():

@@ -246,6 +246,18 @@ static void file_write(const char *text)
     fclose(f);
 }
 
+/* Makes standard input a pipe that has this short text, and then ends. */
+static void stdin_pipe(const char *text)
+{
+    int ends[2];
+
+    assert_int_equal(pipe(ends), 0);
+    assert_int_equal(write(ends[1], text, strlen(text)), strlen(text));
+    assert_int_equal(dup2(ends[0], STDIN_FILENO), STDIN_FILENO);
+    close(ends[0]);
+    close(ends[1]);
+}
+
 /* `sluice send` with its output in files. The arguments end with NULL. */
 static int run(const char *first, ...)
 {
@@ -368,9 +380,14 @@ static void a_decimal_beside_a_scale_ends_the_run_whatever_is_skipped(void **sta
 
     file_write(csv);
     server_start(SOCK_STREAM);
-    int rc =
-        run("--csv", file_name, "--address", server.address, "--skip-bad", "--json-summary", NULL);
+    int rc = run("--csv", file_name, "--address", server.address, "--skip-bad", NULL);
 
+    server_stop();
+    assert_int_equal(rc, SEND_BAD_INPUT);
+    assert_int_equal(server.events, 0);
+    stdin_pipe(csv);
+    server_start(SOCK_STREAM);
+    rc = run("--csv", "-", "--address", server.address, "--skip-bad", "--json-summary", NULL);
     server_stop();
     assert_int_equal(rc, SEND_BAD_INPUT);
     assert_int_equal(server.events, 1); /* what had not left yet stays here */
@@ -379,8 +396,9 @@ static void a_decimal_beside_a_scale_ends_the_run_whatever_is_skipped(void **sta
     assert_non_null(strstr(contents(err_name), "--numbers value"));
     assert_non_null(strstr(contents(err_name), "no whole number beside a scale was stored"));
     server.events = 0;
+    stdin_pipe(csv);
     server_start(SOCK_STREAM);
-    rc = run("--csv", file_name, "--address", server.address, "--batch", "2", "--skip-bad", NULL);
+    rc = run("--csv", "-", "--address", server.address, "--batch", "2", "--skip-bad", NULL);
     server_stop();
     assert_int_equal(rc, SEND_BAD_INPUT);
     assert_int_equal(server.events, 2);
@@ -458,7 +476,7 @@ static void lines_that_are_no_events_are_named(void **state)
 
     server_stop();
     assert_int_equal(rc, SEND_BAD_INPUT);
-    assert_int_equal(server.events, 1); /* what stood before it */
+    assert_int_equal(server.events, 0);
     assert_int_equal(figure("bad_lines"), 1);
     assert_non_null(strstr(contents(err_name), "line 2: has no id"));
     server.events = 0;

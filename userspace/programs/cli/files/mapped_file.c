@@ -55,7 +55,7 @@ static int result_take(void *arg, const struct mapped *r)
     if (r->kind == MAPPED_SKIPPED) {
         f->left_out++;
         f->skipped = r->is_error ? "an error message" : r->why;
-        if (r->is_error)
+        if (r->is_error && !f->is_quiet)
             mapped_error_say(r);
         return 0;
     }

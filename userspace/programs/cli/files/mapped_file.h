@@ -21,7 +21,8 @@ struct mapped_file {
     const struct mapping *mapping;
     struct mapper *mapper;
     bool is_csv;
-    bool is_live; /* set by the caller: the input may pause */
+    bool is_live;  /* set by the caller: the input may pause */
+    bool is_quiet; /* likewise: the feed's error messages are not printed */
     struct read_json json;
     struct mapping_rows rows;
     struct lines *lines; /* of one of these */

@@ -204,7 +204,9 @@ static const struct flag flags[] = {
       "accept events of any time since 1971, regardless of the setting\n"
       "skew.past_ms. Needs an admin's certificate, or without TLS the node's\n"
       "own machine. With FILE..., this is the default where permitted" },
-    { "skip-bad", NULL, FLAG_BOOL(skip_bad), "skip lines that are not valid events" },
+    { "skip-bad", NULL, FLAG_BOOL(skip_bad),
+      "skip lines that are not valid events. Without it, such a line in a\n"
+      "file stops the load before anything is sent" },
     { "numbers", "HOW", FLAG_CALL(numbers, take_numbers, .takes = "value or scaled"),
       "how to read prices and sizes that have a price_scale or size_scale:\n"
       "`value` (as written) or `scaled` (already multiplied by 10^scale, as\n"
@@ -473,24 +475,38 @@ static int input_open(struct send_events *e)
     return rc < 0 ? SEND_BAD_INPUT : 0;
 }
 
+/* Are there files to check? A pipe before them stays unopened until its turn to be sent. */
+static bool has_regular_files(const struct send_options *o)
+{
+    for (unsigned i = 0; i < o->files_n; i++) {
+        if (!send_file_is_pipe(o->files[i]))
+            return true;
+    }
+    return false;
+}
+
 /* The server may have the mapping of --format, and --json connects before its input begins. */
 static int run_open(struct send_run *r)
 {
     const struct send_options *o = r->options;
     struct send_events *e = &r->events;
+    const bool checks = has_regular_files(o);
+    const bool opens = !checks || !send_file_is_pipe(o->files[0]);
     int rc = send_events_open(e, o);
 
     if (rc == 0 && o->dry_run)
         return o->format ? send_format_find(e) : 0;
-    if (rc == 0 && !o->format && (o->recognises || o->from == SEND_FROM_CSV))
+    if (rc == 0 && opens && !o->format && (o->recognises || o->from == SEND_FROM_CSV))
         rc = input_open(e);
     if (rc == 0)
         rc = o->udp ? send_udp_open(&r->udp, o) : send_tcp_open(&r->tcp, o);
     rc = rc ? rc : send_types_open(e, r->tcp);
-    if (rc == 0 && o->format && (rc = send_format_find(e)) == 0)
+    if (rc == 0 && o->format && (rc = send_format_find(e)) == 0 && opens)
         rc = input_open(e);
     if (rc == 0 && o->rejects && !o->only_plans && (r->rejects = send_rejects_open(o)) == NULL)
         return SEND_USAGE;
+    if (rc == 0 && checks)
+        rc = send_check(r, NULL);
     if (rc == 0 && r->tcp) {
         send_tcp_rejects(r->tcp, r->rejects);
         send_resume_init(&r->resume, o);
@@ -534,6 +550,8 @@ static int run(const struct send_options *o)
         rc = send_summary(r, rc ? rc : finish);
     } else if (send_is_interrupted()) {
         rc = SEND_INTERRUPTED;
+    } else if (r->check_failed && o->json_summary) {
+        rc = send_summary(r, rc);
     }
     send_tcp_close(r->tcp);
     send_udp_close(r->udp);

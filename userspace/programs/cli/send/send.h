@@ -2,6 +2,7 @@
  * send.h - shared by the parts of `sluice send`.
  *
  * send.c          options, and the steps of a run
+ * send_check.c    reads the files once before anything is sent
  * send_run.c      the loop that paces
  * send_files.c    goes through the files and their members, and opens a reader for each
  * send_recognise.c finds out what a file has
@@ -23,8 +24,7 @@
  * send_table.c    the options of tables
  * send_tcp.c      libsluice
  * send_udp.c      datagrams, sendmmsg
- * send_to.c       the address that datagrams go to
- * send_groups.c   the multicast groups that they go to
+ * send_to.c       the address or the multicast groups that datagrams go to
  * send_stop.c     signals
  * send_summary.c  the results, and the place to continue from after a run that ended early
  *
@@ -186,8 +186,9 @@ struct send_events {
     struct send_tcp *tcp; /* NULL until it is connected, and over UDP */
     struct generate *generate;
     uint64_t next;
-    unsigned passes; /* over the files that --replace has begun */
-    bool only_reads; /* the events are compared, and not sent */
+    bool only_reads;              /* the events are checked or compared, and not sent */
+    struct checked_file *checked; /* for each file: its state when send_check() read it */
+    bool is_checked;              /* the open file was read before, and its warnings are printed */
 
     const char *path; /* of the open file */
     unsigned files;   /* that were opened */
@@ -267,6 +268,8 @@ uint64_t send_events_behind(const struct send_events *e);
 /* Appends one event. Returns 1, 0 if there are no more, -EINVAL for a bad line (see e->error),
  * -ECANCELED after a signal, or another error (see e->error). */
 int send_events_next(struct send_events *e, struct send_batch *batch);
+/* Does the run go on after this error of send_events_next()? */
+bool send_events_skips(const struct send_events *e, int rc);
 /* Appends a suffix to the id of event i. `event` is that event or a copy, with room to grow. */
 void send_batch_suffix(struct send_batch *batch, size_t i, uint8_t *event, size_t id_at,
                        const char *suffix);
@@ -280,6 +283,12 @@ void send_file_close(struct send_events *e);
 /* Makes send_file_next() open the first file again. */
 void send_files_rewind(struct send_events *e);
 bool send_files_have_pipe(const struct send_options *o);
+/* Can it be read only once? Standard input may also be a regular file. */
+bool send_file_is_pipe(const char *path);
+/* Notes the state of the open file. send_file_next() refuses it if it has changed by then. */
+void send_file_checked(struct send_events *e);
+/* Of all files, before they are unpacked. */
+uint64_t send_files_bytes_read(const struct send_events *e);
 /* Closes the member, and opens a reader for the file's next one. Returns likewise. */
 int send_member_next(struct send_events *e);
 
@@ -497,7 +506,6 @@ bool send_to_next(struct send_to *to);
 /* After one datagram: waits a moment for an error. Returns true if there was none. */
 bool send_to_prove(struct send_to *to);
 
-/* --- send_groups.c --- */
 struct send_groups {
     int fd[SEND_TO_MAX];
     unsigned n;
@@ -559,6 +567,7 @@ struct send_run {
     uint64_t from_ns, from_bytes; /* where the estimate of the time left begins */
     unsigned noted_files;         /* events.files when its note was read */
     bool progress;
+    bool check_failed;        /* send_check() has stopped the run, and has said why */
     bool member_ended, ended; /* all of it, or of all the input, was read */
     bool failed;              /* events.error has ended the run, and was not reported yet */
 };
@@ -567,6 +576,18 @@ int send_run_all(struct send_run *r);
 /* Notes how far the open file is done. */
 void send_run_note(struct send_run *r);
 void send_run_totals(const struct send_run *r, struct send_totals *ret);
+
+/* --- send_check.c --- */
+struct send_watcher {
+    /* For each event that the run will send, in order. e->files - 1 is the number of its file. */
+    void (*on_event)(void *arg, const struct send_events *e, const void *event, size_t bytes);
+    /* After the last event of a file that was read to its end. The file is still open. */
+    void (*on_file_end)(void *arg, const struct send_events *e);
+    void *arg;
+};
+/* Reads all files but pipes, and rewinds them. The watcher may be NULL. Returns 0, or an exit code
+ * after a message on stderr. */
+int send_check(struct send_run *r, const struct send_watcher *watcher);
 
 /* --- send_compare.c --- */
 struct send_compare *send_compare_open(struct send_run *r);

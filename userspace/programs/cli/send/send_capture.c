@@ -58,7 +58,10 @@ int send_capture_groups_take(void *choice, const char *name, const char *value)
 
 static void on_warning(void *events, const char *sentence)
 {
-    send_error(0, "%s: warning: %s", ((const struct send_events *)events)->name, sentence);
+    const struct send_events *e = events;
+
+    if (!e->is_checked)
+        send_error(0, "%s: warning: %s", e->name, sentence);
 }
 
 int send_capture_open(struct send_events *e)

@@ -41,6 +41,7 @@ void send_events_close(struct send_events *e)
     free(e->plan);
     free(e->range);
     free(e->hidden);
+    free(e->checked);
 }
 
 static void batch_took(struct send_batch *batch, size_t bytes, const void *id, size_t id_bytes)
@@ -150,6 +151,11 @@ uint64_t send_events_behind(const struct send_events *e)
            !(e->is_json ? send_events_lines(e)->number == e->place : row->tickers_left > 0);
 }
 
+bool send_events_skips(const struct send_events *e, int rc)
+{
+    return rc == -EINVAL && e->options->skip_bad && !e->form.ambiguous;
+}
+
 /* Counts a row that is no event if it is a total or a note. */
 static bool footer_take(struct send_events *e)
 {
@@ -182,7 +188,7 @@ static int form_read(struct send_events *e, struct send_batch *batch)
                        : read_csv_next(&e->csv, &e->form);
         if (is_cut(e) || (rc < 0 && send_is_interrupted()))
             return -ECANCELED;
-        if (e->is_planned)
+        if (e->is_planned && !e->is_checked)
             send_doubts_follow(e, rc);
         if (rc != 0)
             e->place = e->mapped ? e->mapped->line
@@ -320,7 +326,7 @@ int send_events_next(struct send_events *e, struct send_batch *batch)
 
     if (rc > 0 && e->options->generation > 0)
         rc = generation_append(e, batch);
-    if (rc <= 0 || e->hidden == NULL)
+    if (rc <= 0 || e->hidden == NULL || e->is_checked)
         return rc;
     const uint8_t *event = batch->event[batch->n - 1]; /* it begins with the tag of its type */
 

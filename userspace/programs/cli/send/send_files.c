@@ -15,14 +15,25 @@
 
 #define refuse(e, ...) text_refuse((e)->error, sizeof((e)->error), __VA_ARGS__)
 
+struct checked_file {
+    struct stat stat; /* all 0 if the file was not checked */
+    off_t offset;     /* where its contents begin: standard input may have been read before */
+};
+
 static bool is_stdin(const char *path) { return strcmp(path, "-") == 0; }
 
-bool send_files_have_pipe(const struct send_options *o)
+bool send_file_is_pipe(const char *path)
 {
     struct stat st;
 
+    return (is_stdin(path) ? fstat(STDIN_FILENO, &st) : stat(path, &st)) == 0 &&
+           !S_ISREG(st.st_mode);
+}
+
+bool send_files_have_pipe(const struct send_options *o)
+{
     for (unsigned i = 0; i < o->files_n; i++) {
-        if (is_stdin(o->files[i]) || (stat(o->files[i], &st) == 0 && !S_ISREG(st.st_mode)))
+        if (is_stdin(o->files[i]) || send_file_is_pipe(o->files[i]))
             return true;
     }
     return false;
@@ -33,6 +44,7 @@ int send_files_check(struct send_events *e)
     const struct send_options *o = e->options;
     bool has_pipe = false;
 
+    e->checked = cli_alloc(o->files_n * sizeof *e->checked);
     for (unsigned i = 0; i < o->files_n; i++) {
         const char *path = o->files[i];
         struct stat st;
@@ -185,7 +197,7 @@ static void kind_say(struct send_events *e)
     static char said[sizeof e->kind];
 
     if (e->kind[0] != '\0' && strcmp(said, e->kind) != 0 && !e->options->quiet &&
-        !e->options->dry_run && e->passes <= 1)
+        !e->options->dry_run && !e->is_checked)
         fprintf(stderr, "sluice send: %s: %s\n", e->name, e->kind);
     strcpy(said, e->kind);
 }
@@ -202,7 +214,7 @@ int send_member_next(struct send_events *e)
         if (rc <= 0)
             return rc < 0 ? refuse(e, "%s", u->error) : 0;
         rc = is_document(u->member) ? 0 : member_open(e);
-        if (rc == 0 && !e->options->quiet && e->passes <= 1)
+        if (rc == 0 && !e->options->quiet && !e->is_checked)
             fprintf(stderr, "sluice send: %s: is %s, and left out\n", e->name,
                     is_document(u->member) ? "a document" : "empty");
     } while (rc == 0);
@@ -232,12 +244,30 @@ void send_file_close(struct send_events *e)
 void send_files_rewind(struct send_events *e)
 {
     send_file_close(e);
-    e->passes++;
     e->files = 0;
     e->named_day = 0;
     e->next = e->options->start;
     e->bytes_before = e->unpack.packed_bytes_max = 0;
     e->members = e->checked_member = e->footers = e->filtered = e->noted_filtered = 0;
+}
+
+uint64_t send_files_bytes_read(const struct send_events *e)
+{
+    return e->bytes_before + e->unpack.packed_bytes - (e->unpack.raw_end - e->unpack.raw_at);
+}
+
+void send_file_checked(struct send_events *e)
+{
+    const struct unpack *u = &e->unpack;
+
+    e->checked[e->files - 1] =
+        (struct checked_file){ u->stat, u->stat.st_size - (off_t)u->packed_bytes_max };
+}
+
+static bool is_unchanged(const struct stat *a, const struct stat *b)
+{
+    return a->st_dev == b->st_dev && a->st_ino == b->st_ino && a->st_size == b->st_size &&
+           a->st_mtim.tv_sec == b->st_mtim.tv_sec && a->st_mtim.tv_nsec == b->st_mtim.tv_nsec;
 }
 
 int send_file_next(struct send_events *e)
@@ -253,5 +283,14 @@ int send_file_next(struct send_events *e)
     if (e->fd < 0)
         return refuse(e, "%s", strerror(errno));
     send_stop_input(e->fd);
-    return unpack_init(&e->unpack, e->fd) < 0 ? refuse(e, "%s", e->unpack.error) : 1;
+    const struct checked_file *checked = &e->checked[e->files - 1];
+
+    e->is_checked = S_ISREG(checked->stat.st_mode);
+    if (e->is_checked && lseek(e->fd, checked->offset, SEEK_SET) < 0)
+        return refuse(e, "%s", strerror(errno));
+    if (unpack_init(&e->unpack, e->fd) < 0)
+        return refuse(e, "%s", e->unpack.error);
+    if (e->is_checked && !is_unchanged(&checked->stat, &e->unpack.stat))
+        return refuse(e, "has changed since it was checked; send it again when it is complete");
+    return 1;
 }

@@ -285,6 +285,7 @@ int send_format_open(struct send_events *e)
         e->input.separator = o->table.separator;
     e->mapped = cli_alloc(sizeof *e->mapped);
     e->mapped->is_live = !e->unpack.is_file;
+    e->mapped->is_quiet = e->is_checked;
     e->mapped->context = send_format_context(e);
     e->mapped->context.fraction_credit = fraction_credit;
     if (mapped_file_open(e->mapped, e->mapping, &e->input, !e->is_json) < 0)

@@ -10,6 +10,7 @@
 #include "import/mapping/mapping_set.h"
 
 struct trial {
+    bool is_quiet;
     bool is_skipped, is_error;
 };
 
@@ -17,7 +18,7 @@ static int result_take(void *trial, const struct mapped *r)
 {
     struct trial *t = trial;
 
-    if (r->is_error)
+    if (r->is_error && !t->is_quiet)
         mapped_error_say(r);
     t->is_skipped |= r->kind == MAPPED_SKIPPED;
     t->is_error |= r->is_error;
@@ -29,7 +30,7 @@ static bool is_greeting(struct send_events *e, const char *text, size_t bytes, u
 {
     const struct mapping_sample sample = { .json = text, .json_bytes = bytes, .vendor = e->vendor };
     const char *const end = mapping_ready_list + mapping_ready_list_bytes;
-    struct trial t = { false, false };
+    struct trial t = { .is_quiet = e->is_checked };
     const struct mapping_context c = { .symbol = "A", .take = result_take, .take_arg = &t };
     const struct named_mapping *m;
     struct mapping_fault fault;

@@ -230,9 +230,8 @@ static void on_stray(void *events, enum csv_notice notice, const char *sentence)
     if (e->layout.is_list || e->input.list_depth > 0)
         snprintf(record, sizeof record, ", record %" PRIu64, e->records + 1);
     e->notices_said |= notice;
-    if (e->passes <= 1)
-        send_error(0, "%s: line %" PRIu64 "%s: warning: %s%s", e->name, e->mapped->json.line_number,
-                   record, sentence, send_advice_end(e));
+    send_error(0, "%s: line %" PRIu64 "%s: warning: %s%s", e->name, e->mapped->json.line_number,
+               record, sentence, send_advice_end(e));
 }
 
 /* A file is judged again at its end, when all evidence is there. A pipe may never end. */

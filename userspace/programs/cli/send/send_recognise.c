@@ -292,7 +292,7 @@ static void guessed_length_check(struct send_events *e, const struct survey_colu
         last = day;
     }
     survey_walk_fini(&w);
-    if (2 * long_gaps > gaps || (gaps >= 3 && fitting_gaps == 0)) {
+    if (!e->is_checked && (2 * long_gaps > gaps || (gaps >= 3 && fitting_gaps == 0))) {
         e->notices_said |= CSV_NOTICE_BAR_LENGTH;
         send_error(0,
                    "%s: warning: the bars are taken to have the length %s, but most dates lie "

@@ -42,17 +42,12 @@ void send_run_note(struct send_run *r)
     send_resume_save(&r->resume, stored, false);
 }
 
-static uint64_t bytes_read(const struct send_events *e)
-{
-    return e->bytes_before + e->unpack.packed_bytes - (e->unpack.raw_end - e->unpack.raw_at);
-}
-
 /* Prints how much of the input is read, and how long the rest takes at the rate so far. */
 static void rest_print(const struct send_run *r, uint64_t now_ns)
 {
     const struct send_events *e = &r->events;
     const uint64_t all = e->generate ? r->options->count : e->bytes_all;
-    const uint64_t done = e->generate ? r->made : bytes_read(e);
+    const uint64_t done = e->generate ? r->made : send_files_bytes_read(e);
 
     if (all == 0 || done <= r->from_bytes || done > all)
         return;
@@ -147,7 +142,7 @@ static void event_count(struct send_run *r)
     r->sent_before++;
     if (r->ordinal % 4096 == 0 || r->ordinal == r->resume.events) {
         r->from_ns = clock_monotonic_ns();
-        r->from_bytes = bytes_read(&r->events);
+        r->from_bytes = send_files_bytes_read(&r->events);
         each_second(r);
     }
 }
@@ -157,7 +152,7 @@ static int error_take(struct send_run *r, int rc)
 {
     const struct send_options *o = r->options;
     struct send_events *e = &r->events;
-    const bool goes_on = rc == -EINVAL && o->skip_bad && !e->form.ambiguous;
+    const bool goes_on = send_events_skips(e, rc);
 
     r->failed = !goes_on && o->recognises;
     if (!r->failed && (!goes_on || !r->rejects))

@@ -52,6 +52,12 @@ static void failure_print(const struct send_run *r, const struct send_totals *t)
     else
         fprintf(stderr, "%" PRIu64 " %s %s before that\n", events,
                 events == 1 ? "event was" : "events were", r->tcp ? "sent and stored" : "sent");
+    if (events > 0 && t->lines_bad > 0 && !r->options->skip_bad && !r->events.form.ambiguous &&
+        has_lines(r))
+        send_error(0,
+                   "to go on, send the same input with --from-line %" PRIu64
+                   ", and correct that row or add --skip-bad",
+                   place_to_go_on(r, t));
 }
 
 static void rest_print(const struct send_run *r, const struct send_totals *t)
