@@ -27,10 +27,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
 static struct form form;
 static struct plan plan;
 
-static void on_doubt(void *arg, enum csv_notice notice, const char *sentence)
+static void on_doubt(void *arg, const char *sentence)
 {
     (void)arg;
-    assert(notice != 0 && strstr(sentence, " --") != NULL);
+    assert(strstr(sentence, " --") != NULL);
 }
 
 static void doubts_find(const struct layout *l)

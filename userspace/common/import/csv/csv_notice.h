@@ -30,14 +30,10 @@ enum csv_notice {
     CSV_NOTICE_FRACTION = 32768,       /* a count of small units has decimals */
     CSV_NOTICE_RIVAL_COLUMN = 1 << 16, /* an unused column fits a field as well as the chosen one */
     CSV_NOTICE_TIME_PART = 1 << 17,    /* an unused column has a part of the time */
-    CSV_NOTICE_SPELLING = 1 << 18,     /* the values of a column have a second reading */
     CSV_NOTICE_32NDS = 1 << 19,        /* a price like 110'165 */
     CSV_NOTICE_SHORT_CLOCK = 1 << 20,  /* a time of day like 34200 */
-    CSV_NOTICE_OTHER_SOURCE = 1 << 21, /* an event overrides --source */
     CSV_NOTICE_ONLY_TICKS = 1 << 22,   /* bars count ticks, and have no volume */
-    CSV_NOTICE_BAR_LENGTH = 1 << 23,   /* the dates contradict the guessed length of bars */
     CSV_NOTICE_SHARED_SYMBOL = 1 << 24, /* several instruments seem to have one symbol */
-    CSV_NOTICE_OTHER_VENDOR = 1 << 25,  /* the file has the columns of another vendor's format */
     CSV_NOTICE_NO_SYMBOL = 1 << 26,     /* a row lacks the symbol that its file has a place for */
 };
 

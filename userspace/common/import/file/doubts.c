@@ -12,9 +12,7 @@
  *   doubts_quotes.c    the columns of quotes are in another order than their names
  *   doubts_strays.c    a JSON record has a key that the first records lack
  *
- * A doubt never changes the plan, because the ids of rows that are loaded already depend on it.
- * Each sentence names the options that settle its doubt. It quotes no value, so it is the same for
- * similar files.
+ * A doubt stops the load. Its sentence names the option for each plausible reading.
  */
 #include <string.h>
 
@@ -23,14 +21,14 @@
 #include "import/csv/csv_header.h"
 #include "import/file/doubts_private.h"
 
-void doubts_say(const struct doubts *d, enum csv_notice notice, const char *format, ...)
+void doubts_say(const struct doubts *d, const char *format, ...)
 {
     char sentence[4 * PLAN_OPTION_BYTES];
 
     FORMAT_REST(sentence, sizeof sentence, format);
     utf8_make_plain(sentence);
     if (d->on_doubt != NULL)
-        d->on_doubt(d->arg, notice, sentence);
+        d->on_doubt(d->arg, sentence);
 }
 
 const char *doubts_field(const struct doubts *d, const struct survey_column *c)
@@ -171,8 +169,13 @@ void plan_doubts_find(const struct plan *p, const struct layout *l,
     outer_check(&d);
     doubts_quotes_check(&d);
     doubts_bars_check(&d);
-    doubts_release_check(&d);
     doubts_numbers_check(&d);
+}
+
+bool plan_is_said(const struct plan *p, const struct table_options *given,
+                  const struct survey_column *c)
+{
+    return doubts_is_said(&(struct doubts){ .plan = p, .given = given }, c);
 }
 
 bool plan_is_other_clock(const struct plan *p, const struct table_options *given,

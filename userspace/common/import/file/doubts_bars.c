@@ -113,7 +113,7 @@ void doubts_bars_check(const struct doubts *d)
 
     if (d->bar_start != NULL)
         doubts_say(
-            d, CSV_NOTICE_RIVAL_COLUMN,
+            d,
             "the bars begin at the time in \"%s\", but that may be their end, and \"%s\" "
             "their beginning: %s %s reads that column instead, and %s confirms the choice",
             time->name, d->bar_start->name,
@@ -121,7 +121,7 @@ void doubts_bars_check(const struct doubts *d)
             MAP(time, PLAN_LEFT_OUT), CONFIRM(d, time));
     if (open != NULL && has_ticks(d, open) && !doubts_is_said(d, open))
         doubts_say(
-            d, CSV_NOTICE_SPELLING,
+            d,
             "rows with 0 in \"%s\" are read as bars, but may be ticks: --type trade %s reads "
             "all rows as trades, and %s confirms the reading",
             open->name, MAP(d->price, "price"), CONFIRM(d, open));

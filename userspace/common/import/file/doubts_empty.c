@@ -87,7 +87,7 @@ void doubts_empty_check(const struct doubts *d, const struct survey_column *c)
 
     if (field != NULL)
         doubts_say(
-            d, CSV_NOTICE_RIVAL_COLUMN,
+            d,
             "the events have no %s, but \"%s\" may have it: %s reads it, and %s says that it "
             "does not",
             field, c->name, MAP(c, field), CONFIRM(d, c));

@@ -30,8 +30,8 @@ struct doubts {
 };
 
 /* doubts.c */
-void doubts_say(const struct doubts *d, enum csv_notice notice, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
+void doubts_say(const struct doubts *d, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
 #define MAP(c, field) plan_map_put((char[PLAN_OPTION_BYTES]){ "" }, (c)->name, field)
 /* The option that repeats the plan's choice for a column, and so changes no event. */
 #define CONFIRM(d, c) MAP(c, (d)->plan->field[(c) - (d)->plan->survey.column])
@@ -84,8 +84,6 @@ void doubts_bars_check(const struct doubts *d);
 /* doubts_time.c */
 /* Returns the time of the column's first value, in UTC unless it names a zone, or 0. */
 uint64_t doubts_first_ns(const struct doubts *d, const struct survey_column *c);
-/* Warns if release 0.6 took the time from another column. */
-void doubts_release_check(const struct doubts *d);
 /* Has the unused column other times or days than the chosen one? */
 bool doubts_is_rival_time(const struct doubts *d, const struct survey_column *c,
                           const struct survey_column *chosen);

@@ -51,7 +51,7 @@ void doubts_quotes_check(const struct doubts *d)
         2 * s.shifted > s.rows && s.rows >= SHIFTED_ROWS_MIN && size->looks != NUMBER_WHOLE;
 
     if (is_far || is_swapped || is_shifted)
-        doubts_say(d, CSV_NOTICE_SPELLING,
+        doubts_say(d,
                    "\"%s\" is %s \"%s\", so the columns may be in another order than their names: "
                    "correct the names in the file, or confirm the reading with %s",
                    bid->name, is_far || is_swapped ? "above" : "far from", ask->name,

@@ -101,7 +101,7 @@ static void namesakes_say(const struct doubts *d, const struct survey_column *c,
     unused = strcmp(unused, PLAN_LEFT_OUT) == 0 ? "" : unused;
     plan_columns_put(instead, s, "", chosen, unused);
     plan_columns_put(confirm, s, "", c, unused);
-    doubts_say(d, CSV_NOTICE_RIVAL_COLUMN,
+    doubts_say(d,
                "two columns are called \"%s\", and the %s is read from column %d: %s reads column "
                "%d instead, and %s confirms the choice",
                c->name, field, (int)(chosen - s->column) + 1, instead, (int)(c - s->column) + 1,
@@ -122,7 +122,7 @@ bool doubts_rivals_check(const struct doubts *d, const struct survey_column *c)
             namesakes_say(d, c, chosen, field);
         else
             doubts_say(
-                d, CSV_NOTICE_RIVAL_COLUMN,
+                d,
                 "the %s is read from \"%s\", but \"%s\" may have it, too: %s reads that column "
                 "instead, and %s confirms the choice",
                 field, chosen->name, c->name, MAP(c, field), CONFIRM(d, c));

@@ -44,14 +44,14 @@ static void no_trade_check(const struct doubts *d, const struct survey_column *c
 
     if (marks_quotes(d, c))
         doubts_say(
-            d, CSV_NOTICE_RIVAL_COLUMN,
+            d,
             "\"%s\" marks rows as bids and asks, but they are read as trades: --format with a "
             "mapping reads them as quotes, and %s says that they are trades",
             c->name, CONFIRM(d, c));
     else if ((is_flag || has_word || plan_may_mark_cancels(c->name)) &&
              d->given->rest == TABLE_REST_REFUSE)
         doubts_say(
-            d, CSV_NOTICE_RIVAL_COLUMN,
+            d,
             "\"%s\" may mark rows that are cancelled, corrected or no trades, but they are read "
             "as trades: leave them out with a mapping, or accept them with %s",
             c->name, CONFIRM(d, c));
@@ -82,7 +82,7 @@ static void symbol_part_check(const struct doubts *d, const struct survey_column
     if (d->has_bars || d->given->symbol_parts > 0 || !is_named || !varies_within_symbol(d, c))
         return;
     doubts_say(
-        d, CSV_NOTICE_SHARED_SYMBOL,
+        d,
         "\"%s\" varies within one symbol, and may tell instruments apart: --add-to-symbol adds "
         "such columns to the symbol, and %s says that it does not",
         c->name, CONFIRM(d, c));

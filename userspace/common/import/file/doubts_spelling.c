@@ -108,13 +108,13 @@ void doubts_spelling_check(const struct doubts *d, const struct survey_column *c
     const char *reading = second_reading(d, c) ?: is_said ? NULL : second_meaning(d, c);
 
     if (reading != NULL && !doubts_is_confirmed(d, c))
-        doubts_say(d, CSV_NOTICE_SPELLING, "\"%s\" %s, or confirm the reading with %s", c->name,
-                   reading, CONFIRM_CHOSEN(d, c));
+        doubts_say(d, "\"%s\" %s, or confirm the reading with %s", c->name, reading,
+                   CONFIRM_CHOSEN(d, c));
     /* The plan refuses such dates if the file's beginning shows them. */
     if (c == (d->day ?: d->time) && c->changes[1] > c->changes[0] &&
         d->plan->options.date_order == DATE_ORDER_UNSAID)
         doubts_say(
-            d, CSV_NOTICE_SPELLING,
+            d,
             "dates like 24-Mar-13 are read with the day first, but their last number changes more "
             "often: --date-order ymd reads the year first, and --date-order dmy confirms the "
             "reading");
@@ -164,13 +164,12 @@ void doubts_numbers_check(const struct doubts *d)
 {
     if (!d->given->numbers.on && has_32nds(d))
         doubts_say(
-            d, CSV_NOTICE_SPELLING,
+            d,
             "prices like 110.16 are read as decimals, but no fraction is above .31, so they may "
             "count 32nds: convert them in the file, or confirm the reading with --thousands %c",
             d->plan->options.numbers.mark == ',' ? '.' : ',');
     if (is_mark_guessed(d))
         doubts_say(
-            d, CSV_NOTICE_SPELLING,
-            "numbers like 1.234 are read with a decimal point, but it may separate thousands: "
-            "--thousands . says that it does, and --thousands , confirms the reading");
+            d, "numbers like 1.234 are read with a decimal point, but it may separate thousands: "
+               "--thousands . says that it does, and --thousands , confirms the reading");
 }

@@ -177,13 +177,13 @@ bool doubts_time_check(const struct doubts *d, const struct survey_column *c)
 
     if (d->given->date != NULL && d->day == NULL && has_other_days(d, c, time))
         doubts_say(
-            d, CSV_NOTICE_TIME_PART,
+            d,
             "all rows get the day of --date, but \"%s\" has other days: %s reads them if they "
             "have no time of day, and %s confirms --date",
             c->name, MAP(c, "day"), CONFIRM(d, c));
     else if (is_date && !is_one_unit && may_be_clock(d, c, time))
         doubts_say(
-            d, CSV_NOTICE_TIME_PART,
+            d,
             "the rows are stored at midnight of \"%s\", but \"%s\" may have their time of day: "
             "%s reads it%s, and %s says that it is no time",
             time->name, c->name, MAP(c, "timestamp"),
@@ -193,7 +193,7 @@ bool doubts_time_check(const struct doubts *d, const struct survey_column *c)
              (!d->has_bars && runs_like_fraction(c, time) && has_whole_seconds(d, time)) ||
              ((is_date || has_only_midnights(d, time, c)) && may_be_clock(d, c, time)))
         doubts_say(
-            d, CSV_NOTICE_TIME_PART,
+            d,
             "the time is read from \"%s\", but \"%s\" may have a further part of it: join the "
             "two in the file, or accept the time as it is with %s",
             time->name, c->name, CONFIRM(d, c));
@@ -235,37 +235,6 @@ bool doubts_is_rival_day(const struct doubts *d, const struct survey_column *c)
 {
     return (c->first_kinds & SURVEY_DAY) != 0 &&
            doubts_first_ns(d, c) != doubts_first_ns(d, d->day);
-}
-
-/* Release 0.6 saw no time in an unnamed column like 20240102;093000, and took a count like 14400000
- * for a date. It loaded such a file only if another column had a date or a time. */
-void doubts_release_check(const struct doubts *d)
-{
-    const struct survey_column *time = d->time;
-
-    if (time == NULL || doubts_is_said(d, time))
-        return;
-    const bool is_index = time->name[0] == '\0' && strspn(time->first, "0123456789") == 8 &&
-                          time->first[8] == ';' && strchr(time->first, ':') == NULL;
-
-    if (!is_index && (time->first_kinds & SURVEY_DAY) == 0)
-        return;
-    SURVEY_EACH (c, &d->plan->survey) {
-        const bool has_dates = (c->first_kinds & (SURVEY_DAY | SURVEY_SERIAL | SURVEY_LOCAL |
-                                                  SURVEY_ZONED | SURVEY_EPOCH)) != 0;
-
-        if (c == time || !has_dates ||
-            (c != d->day && column_name_rank(c->name, "timestamp") == 0 &&
-             column_name_rank(c->name, "day") == 0))
-            continue;
-        doubts_say(
-            d, CSV_NOTICE_RIVAL_COLUMN,
-            "release 0.6 took this file's times from \"%s\" alone, so the rows that it has "
-            "loaded have other times, and count twice: withdraw such a load, and confirm the "
-            "new times with %s",
-            c->name, CONFIRM(d, time));
-        return;
-    }
 }
 
 /* In a file that is sorted by this column, the clock starts again with each of its values. Values

@@ -46,7 +46,7 @@ bool doubts_zone_check(const struct doubts *d, const struct survey_column *c, co
     if (!column_name_is_zone(c->name) || !uses_given_zone(d) ||
         (c->runs <= 1 && strcasecmp(c->first, d->given->time_zone) == 0))
         return false;
-    doubts_say(d, CSV_NOTICE_TIME_PART,
+    doubts_say(d,
                "all rows get the zone of --time-zone, but \"%s\" may name other zones: load each "
                "zone's rows with that zone, or confirm the option with %s",
                c->name, confirm);
@@ -108,7 +108,7 @@ void doubts_zone_name_check(const struct doubts *d, const struct survey_column *
         fits |= noon_ns(d, zones[i].zone) == used_ns;
     }
     if (named != NULL && !fits)
-        doubts_say(d, CSV_NOTICE_TIME_PART,
+        doubts_say(d,
                    "all rows get the zone of --time-zone, but the name \"%s\" seems to have "
                    "another: give --time-zone %s, or confirm the option with %s",
                    c->name, named, CONFIRM_CHOSEN(d, c));

@@ -724,7 +724,6 @@ int plan_settle(struct plan *p, struct layout *l)
     memset(p->field, 0, sizeof p->field);
     p->error[0] = '\0';
     p->is_own = true;
-    p->strays = 0;
     float_dates_mark(p);
     maps_take(p, l);
     for (unsigned i = 0; i < p->options.symbol_parts; i++) {

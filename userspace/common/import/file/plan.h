@@ -19,7 +19,6 @@
 
 #define PLAN_LEFT_OUT     "-"
 #define PLAN_OPTION_BYTES (8 * SURVEY_NAME_BYTES + 64)
-#define PLAN_STRAYS_MAX   32u
 
 struct plan {
     struct survey survey;
@@ -38,9 +37,6 @@ struct plan {
     uint64_t length_ns, first_ns;
     bool has_end_times; /* the times of the first rows seem to be the ends of the bars */
     bool is_own;        /* all columns are fields by their own names */
-    /* The digests of the keys that plan_strays_find() has reported. */
-    uint64_t stray[PLAN_STRAYS_MAX];
-    unsigned strays;
     char error[1024];
 };
 
@@ -78,12 +74,15 @@ void plan_volume_find(struct plan *p);
 
 /* doubts.c: reports each choice of a settled plan that may be wrong, unless the user's own
  * options (`given`) have settled it. The function borrows the sentence. */
-typedef void (*plan_doubt_fn)(void *arg, enum csv_notice notice, const char *sentence);
+typedef void (*plan_doubt_fn)(void *arg, const char *sentence);
 void plan_doubts_find(const struct plan *p, const struct layout *l,
                       const struct table_options *given, plan_doubt_fn on_doubt, void *arg);
-/* doubts_strays.c: reports the values of a JSON record that have no column, once for each key. */
-void plan_strays_find(struct plan *p, const struct table_options *given,
+/* doubts_strays.c: reports the first value of a JSON record that has no column. */
+void plan_strays_find(const struct plan *p, const struct table_options *given,
                       const struct json_tree *record, plan_doubt_fn on_doubt, void *arg);
+/* Has the user said what the column is? */
+bool plan_is_said(const struct plan *p, const struct table_options *given,
+                  const struct survey_column *c);
 /* Has this unused column times of day that are beyond doubt not those of the rows' dates? */
 bool plan_is_other_clock(const struct plan *p, const struct table_options *given,
                          const struct survey_column *c);

@@ -15,8 +15,8 @@
  * send_dry_run.c  shows how a file is understood
  * send_resume.c   notes how far each file is done, for a second start
  * send_rejects.c  keeps the rows that were left out
- * send_meaning.c  warnings about input that may not mean what its sender thinks
- * send_hidden.c   warns about rows with one symbol and time, which hide each other
+ * send_meaning.c  doubts and warnings about input that may not mean what its sender thinks
+ * send_hidden.c   finds rows with one symbol and time, which hide each other
  * send_midnight.c warns about daily bars whose dates queries cannot tell
  * send_load*.c    finds and prints what to withdraw; see send_load.h
  * send_compare.c  compares rows with the cluster
@@ -243,10 +243,9 @@ struct send_events {
     struct send_hidden *hidden;
     bool compares_all; /* send_hidden_check() wants every event, and not only bars */
     bool uuid_said, left_out_said;
-    unsigned notices_said;    /* enum csv_notice */
-    uint64_t doubt_said[256]; /* the digests of the first sentences of send_doubts_say() */
-    unsigned doubts_said;
-    unsigned row_notices_said; /* those of notices_said that send_notices_say() has printed */
+    unsigned notices_said;     /* enum csv_notice */
+    bool has_doubt;            /* `error` has the doubts about the member */
+    unsigned row_notices_said; /* those of notices_said that send_notices_check() has printed */
     bool expects_symbols;      /* the member has a column of symbols, or an event with one */
     uint64_t symbolless_line;  /* the member's first event of market data without one, or 0 */
     uint64_t records;          /* that were read of a planned member, good or bad */
@@ -326,8 +325,8 @@ void send_trades_doubt(struct send_events *e, uint64_t ms);
 /* --- send_hidden.c --- */
 /* For each member that was opened. */
 void send_hidden_begin(struct send_events *e);
-/* Compares the event that was read last with earlier ones, and warns once a run. */
-void send_hidden_check(struct send_events *e, const void *event, size_t bytes);
+/* Compares the event that was read last with earlier ones. Returns as send_doubt(), or 0. */
+int send_hidden_check(struct send_events *e, const void *event, size_t bytes);
 /* May further rows of this member lead to that warning, judging by those so far? */
 bool send_hidden_is_watching(const struct send_events *e);
 
@@ -389,18 +388,22 @@ int send_types_open(struct send_events *e, struct send_tcp *t);
 const char *send_advice_end(const struct send_events *e);
 /* Warns once a run about an id that looks like a UUID. */
 void send_uuid_say(struct send_events *e);
-/* Warns once a run about an event whose own source overrides --source. */
-void send_source_say(struct send_events *e, const char *source, size_t bytes);
-/* Warns once a run about each enum csv_notice of the row that was read last. */
-void send_notices_say(struct send_events *e, unsigned of_row);
-/* Warns, once a run, about market data without a symbol in a member that expects symbols. */
-void send_symbol_check(struct send_events *e, const uint8_t *event, size_t bytes);
-/* Warns once a run about each doubtful choice of a plan. */
-void send_doubts_say(struct send_events *e);
+/* Adds a doubt to e->error. Returns -EILSEQ, which stops a run in spite of --skip-bad. The next
+ * four return 0 or that. */
+int send_doubt(struct send_events *e, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+/* Does the event's own source contradict --source? */
+int send_source_check(struct send_events *e, const char *source, size_t bytes);
+/* For the enum csv_notice of the row that was read last. Each warning comes once a run. */
+int send_notices_check(struct send_events *e, unsigned of_row);
+/* For the choices of a plan. */
+int send_doubts_check(struct send_events *e);
 /* Looks for further doubts in a planned member. rc: the reader's result for its next record. */
-void send_doubts_follow(struct send_events *e, int rc);
-/* Warns once a run about a file of BitMEX that was recognised as Bybit's. */
-void send_vendor_say(struct send_events *e);
+int send_doubts_follow(struct send_events *e, int rc);
+/* Returns -EINVAL for market data without a symbol in a member that expects symbols, or 0. */
+int send_symbol_check(struct send_events *e, const uint8_t *event, size_t bytes);
+/* Is it a file of BitMEX that was recognised as Bybit's, which has the same columns? */
+bool send_is_bitmex(const struct send_events *e);
 /* Warns once a run about a recognised file with a count of ticks beside a volume of 0. */
 void send_ticks_say(struct send_events *e);
 /* A number has shown that earlier ones may have been misread. Removes the first of them that was

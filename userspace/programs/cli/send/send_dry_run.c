@@ -94,8 +94,9 @@ static bool events_print(struct send_events *e, struct send_batch *batch)
     return is_good;
 }
 
-/* Reads on, so that the warnings cover more than the first rows. It does not wait for a pipe. */
-static void rest_compare(struct send_events *e, struct send_batch *batch, unsigned *compared)
+/* Reads on, to find doubts beyond the first rows, and returns false if there is one. It does not
+ * wait for a pipe. */
+static bool rest_compare(struct send_events *e, struct send_batch *batch, unsigned *compared)
 {
     int rc = 1;
 
@@ -104,14 +105,15 @@ static void rest_compare(struct send_events *e, struct send_batch *batch, unsign
         if (*compared == ROWS_COMPARED_MAX || !send_events_ready(e)) {
             printf("# Rows after line %ju were not checked.\n", (uintmax_t)e->place);
             if (e->is_planned)
-                send_doubts_say(e);
-            return;
+                send_doubts_check(e);
+            break;
         }
         ++*compared;
         batch->n = batch->bytes = 0;
         rc = send_events_next(e, batch);
         send_midnight_check(e->options, batch);
     }
+    return !e->has_doubt || send_error(false, "%s: %s", e->name, e->error);
 }
 
 static void feeds_print(struct capture *c)
@@ -236,7 +238,7 @@ int send_dry_run(struct send_events *e)
             columns_print(e);
             is_good &= rc > 0 && events_print(e, batch);
             if (is_good)
-                rest_compare(e, batch, &compared);
+                is_good = rest_compare(e, batch, &compared);
             if (e->capture != NULL)
                 feeds_print(e->capture);
             if (e->is_planned)

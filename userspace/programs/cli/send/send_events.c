@@ -188,12 +188,12 @@ static int form_read(struct send_events *e, struct send_batch *batch)
                        : read_csv_next(&e->csv, &e->form);
         if (is_cut(e) || (rc < 0 && send_is_interrupted()))
             return -ECANCELED;
-        if (e->is_planned && !e->is_checked)
-            send_doubts_follow(e, rc);
         if (rc != 0)
             e->place = e->mapped ? e->mapped->line
                        : json    ? e->json.line_number
                                  : e->csv.row_line_number;
+        if (e->is_planned && !e->is_checked && send_doubts_follow(e, rc) < 0)
+            return -EILSEQ;
     } while (((rc > 0 || rc == -EINVAL) && e->place < from) || (rc == -EINVAL && footer_take(e)));
     if (rc == 0 && e->place + 1 < from)
         return text_fail(e->error, sizeof(e->error), -ERANGE,
@@ -233,7 +233,8 @@ static int event_append(struct send_events *e, struct send_batch *batch)
     if (e->json.written > 0) {
         const struct quick_event event = quick_json_event(e->json.quick);
 
-        send_source_say(e, event.source, event.source_bytes);
+        if (send_source_check(e, event.source, event.source_bytes) < 0)
+            return -EILSEQ;
         batch->scaled[batch->n] = event.scaled;
         batch_took(batch, e->json.written, event.id, event.id_bytes);
         return 1;
@@ -241,12 +242,12 @@ static int event_append(struct send_events *e, struct send_batch *batch)
     if (e->mapped) {
         const struct quick_event event = mapped_file_event(e->mapped);
 
-        send_source_say(e, event.source, event.source_bytes);
+        if (send_source_check(e, event.source, event.source_bytes) < 0 ||
+            (e->mapped->notices != 0 && send_notices_check(e, mapped_notices(e)) < 0))
+            return -EILSEQ;
         send_left_out_say(e);
         if (e->tcp != NULL && !e->only_reads)
             send_trades_note(e, batch->data + batch->bytes, e->mapped_bytes);
-        if (e->mapped->notices != 0)
-            send_notices_say(e, mapped_notices(e));
         if (*send_market_suffix(e->market) != '\0')
             e->mapped_bytes = send_market_rename(
                 e->market, batch->data + batch->bytes, e->mapped_bytes,
@@ -265,8 +266,9 @@ static int event_append(struct send_events *e, struct send_batch *batch)
                            (uintmax_t)e->place, SEND_EVENT_BYTES_MAX);
     if (e->form.uuid)
         send_uuid_say(e);
-    send_source_say(e, e->form.event.source, strlen(e->form.event.source));
-    send_notices_say(e, e->csv.values.notices);
+    if (send_source_check(e, e->form.event.source, strlen(e->form.event.source)) < 0 ||
+        (e->csv.values.notices != 0 && send_notices_check(e, e->csv.values.notices) < 0))
+        return -EILSEQ;
     batch->scaled[batch->n] = e->form.scaled;
     batch_took(batch, (size_t)bytes, e->form.event.id.bytes, e->form.event.id.size);
     return 1;
@@ -326,13 +328,17 @@ int send_events_next(struct send_events *e, struct send_batch *batch)
 
     if (rc > 0 && e->options->generation > 0)
         rc = generation_append(e, batch);
-    if (rc <= 0 || e->hidden == NULL || e->is_checked)
+    if (rc <= 0 || e->hidden == NULL || (e->is_checked && !e->options->skip_bad))
         return rc;
     const uint8_t *event = batch->event[batch->n - 1]; /* it begins with the tag of its type */
+    const size_t bytes = batch->event_bytes[batch->n - 1];
 
-    if (e->capture == NULL)
-        send_symbol_check(e, event, batch->event_bytes[batch->n - 1]);
-    if (event[1] == sluice_v1_EventType_BAR || e->compares_all)
-        send_hidden_check(e, event, batch->event_bytes[batch->n - 1]);
+    rc = e->capture == NULL ? send_symbol_check(e, event, bytes) : 0;
+    if (rc == 0 && !e->is_checked && (event[1] == sluice_v1_EventType_BAR || e->compares_all))
+        rc = send_hidden_check(e, event, bytes);
+    if (rc == 0)
+        return 1;
+    batch->n--;
+    batch->bytes -= bytes;
     return rc;
 }

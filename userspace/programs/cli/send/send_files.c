@@ -176,6 +176,7 @@ static int member_open(struct send_events *e)
     full_name_make(e);
     e->kind[0] = '\0';
     e->place = e->records = 0;
+    e->has_doubt = false;
     if (unpack_look(&e->unpack, o->recognises) < 0)
         return refuse(e, "%s", e->unpack.error);
     const int captured = send_capture_open(e);
@@ -223,7 +224,9 @@ int send_member_next(struct send_events *e)
     kind_say(e);
     e->is_open = true;
     e->members++;
-    e->expects_symbols = e->is_planned && plan_column(e->plan, "symbol") != NULL;
+    e->expects_symbols = e->is_planned
+                             ? plan_column(e->plan, "symbol") != NULL
+                             : !e->csv.header.is_export && csv_header_has(&e->csv.header, "symbol");
     e->symbolless_line = 0;
     send_hidden_begin(e);
     return 1;

@@ -110,6 +110,7 @@ struct mapping_context send_format_context(struct send_events *e)
 
     return (struct mapping_context){
         .source = o->source != NULL         ? o->source
+                  : send_is_bitmex(e)       ? "bitmex"
                   : e->mapping_name != NULL ? e->mapping_name
                                             : SEND_SOURCE,
         .now_ns = clock_unix_ns(),

@@ -1,9 +1,9 @@
 /*
- * send_hidden.c - warns about rows of several instruments that have one symbol and time.
+ * send_hidden.c - finds rows of several instruments that have one symbol and time.
  *
  * A query takes only the last of the bars with one source, symbol, venue and time, so two such bars
- * with different values get the warning. Trades and quotes often share a time. They get it only if
- * they also differ in a column such as Strike.
+ * with different values are a doubt, unless the second one only revises the first. Trades and
+ * quotes often share a time. They are a doubt only if they also differ in a column such as Strike.
  *
  * Memory:  16 MiB, of which a short file touches little.
  * Limits:  each bucket of the table keeps its newest rows, and the one with the lowest key. So it
@@ -27,8 +27,9 @@
 struct row {
     uint64_t key; /* a digest of what rows that hide each other have in common; 0: none */
     uint64_t line;
-    uint32_t values; /* a digest of what must differ for the warning */
-    uint32_t member;
+    uint32_t values; /* a digest of what must differ for a doubt */
+    uint16_t open;   /* a digest of a bar's open, which a revision keeps */
+    uint16_t member;
     uint8_t cell[SUSPECTS_MAX]; /* a digest of each suspect's value */
 };
 
@@ -40,14 +41,17 @@ struct send_hidden {
     /* The member's columns that may tell instruments apart. The first `named` say so by their
      * names, and the others have texts. */
     unsigned suspect[SUSPECTS_MAX], suspects, named;
-    bool has_bars, has_warned;
+    bool has_bars;
     struct bucket bucket[BUCKETS];
 };
 
 /* --- columns -------------------------------------------------------------------------------- */
 
-static void suspects_add(struct send_hidden *h, const struct plan *p, bool are_named)
+static void suspects_add(const struct send_events *e, bool are_named)
 {
+    struct send_hidden *h = e->hidden;
+    const struct plan *p = e->plan;
+
     for (unsigned i = 0; i < p->survey.columns && h->suspects < SUSPECTS_MAX; i++) {
         const struct survey_column *c = &p->survey.column[i];
         bool is_free = strncasecmp(p->field[i], "attributes.", 11) == 0 ||
@@ -57,8 +61,7 @@ static void suspects_add(struct send_hidden *h, const struct plan *p, bool are_n
         const bool is_named = column_name_is_instrument(c->name) ||
                               (has_texts && survey_is_among(c->first, " call put "));
 
-        for (unsigned k = 0; k < p->options.symbol_parts; k++)
-            is_free &= !csv_name_is(p->options.symbol_part[k], c->name);
+        is_free &= !plan_is_said(p, &e->options->table, c);
         if (is_free && c->name[0] != '\0' && strchr(c->name, ',') == NULL &&
             is_named == are_named && (is_named || has_texts))
             h->suspect[h->suspects++] = i;
@@ -74,16 +77,16 @@ void send_hidden_begin(struct send_events *e)
     h->suspects = h->named = 0;
     h->has_bars = false;
     if (e->is_planned) {
-        suspects_add(h, e->plan, true);
+        suspects_add(e, true);
         h->named = h->suspects;
-        suspects_add(h, e->plan, false);
+        suspects_add(e, false);
     }
     e->compares_all = h->named > 0;
 }
 
 bool send_hidden_is_watching(const struct send_events *e)
 {
-    return !e->hidden->has_warned && (e->hidden->has_bars || e->compares_all);
+    return e->hidden->has_bars || e->compares_all;
 }
 
 /* --- rows ----------------------------------------------------------------------------------- */
@@ -153,7 +156,7 @@ static struct row row_make(const struct send_events *e, struct wire event, struc
     const struct send_hidden *h = e->hidden;
     /* A recording of a feed repeats a bar while its period lasts, always with the same open. */
     const bool may_be_feed = e->is_json ? !e->is_planned : !e->mapped && e->csv.header.is_export;
-    struct row row = { .line = e->place, .member = (uint32_t)e->members };
+    struct row row = { .line = e->place, .member = (uint16_t)e->members };
 
     row.key = fields_digest(may_be_feed, event,
                             1u << sluice_v1_Event_type_tag | 1u << sluice_v1_Event_source_tag |
@@ -168,6 +171,7 @@ static struct row row_make(const struct send_events *e, struct wire event, struc
         row.cell[i] = (uint8_t)cell;
         row.values += i < h->named ? (uint32_t)cell : 0;
     }
+    row.open = (uint16_t)open_digits(bar);
     if (wire_left(&bar) > 0)
         row.values = may_be_feed ? open_digits(bar) : (uint32_t)digest_add(0, bar);
     return row;
@@ -193,7 +197,7 @@ static const struct row *row_find_or_add(struct send_hidden *h, struct row row)
     return NULL;
 }
 
-/* --- the warning ---------------------------------------------------------------------------- */
+/* --- the doubt ------------------------------------------------------------------------------ */
 
 /* Such a number makes a symbol hard to read, so it is the last choice among the named suspects. */
 static bool is_security_number(const struct send_events *e, unsigned suspect)
@@ -203,12 +207,14 @@ static bool is_security_number(const struct send_events *e, unsigned suspect)
     return csv_name_is(name, "isin") || csv_name_is(name, "cusip");
 }
 
-/* Prints the first suspect in which the rows differ. If that has an instrument's name, it prints
- * all such columns, since later rows may differ in the expiry where these differ in the strike. */
-static void columns_print(const struct send_events *e, const struct row *a, const struct row *b)
+/* Returns the first suspect in which the rows differ, or NULL, and writes its name. If that is an
+ * instrument's name, it writes all such columns, since later rows may differ in the expiry where
+ * these differ in the strike. */
+static const struct survey_column *columns_put(const struct send_events *e, const struct row *a,
+                                               const struct row *b, char *names)
 {
     const struct send_hidden *h = e->hidden;
-    char names[SUSPECTS_MAX * SURVEY_NAME_BYTES + 1] = "COLUMN", *at = names;
+    char *at = names;
     unsigned first = h->suspects;
 
     for (unsigned i = 0; i < h->suspects; i++) {
@@ -222,41 +228,57 @@ static void columns_print(const struct send_events *e, const struct row *a, cons
         if (i == first || (first < h->named && i < h->named && !is_security_number(e, i)))
             at = stpcpy(stpcpy(at, at > names ? "," : ""), name);
     }
-    send_word_print(stderr, names);
+    return first < h->suspects ? &e->plan->survey.column[h->suspect[first]] : NULL;
 }
 
-void send_hidden_check(struct send_events *e, const void *data, size_t bytes)
+static int rows_judge(struct send_events *e, const struct row *earlier, const struct row *row,
+                      struct wire symbol)
+{
+    char fact[256], names[SUSPECTS_MAX * SURVEY_NAME_BYTES + 1] = "", option[PLAN_OPTION_BYTES];
+    const struct survey_column *c = columns_put(e, earlier, row, names);
+    const struct survey_column *open = e->is_planned ? plan_column(e->plan, "open") : NULL;
+    const char *quote = strchr(names, ' ') != NULL ? "'" : "";
+
+    snprintf(fact, sizeof fact,
+             "this row and one in line %ju%s have the same time and the symbol \"%.*s\", but they "
+             "differ",
+             (uintmax_t)earlier->line, earlier->member != row->member ? " of an earlier file" : "",
+             (int)wire_left(&symbol), (const char *)symbol.at);
+    utf8_make_plain(fact);
+    if (c != NULL)
+        return send_doubt(
+            e,
+            "line %ju: %s: if they are different instruments, --add-to-symbol %s%s%s "
+            "gives each its own symbol, and %s says that they are not",
+            (uintmax_t)row->line, fact, quote, names, quote,
+            plan_map_put(option, c->name, e->plan->field[c - e->plan->survey.column]));
+    if (open != NULL && earlier->open != row->open && earlier->member == row->member &&
+        !plan_is_said(e->plan, &e->options->table, open))
+        return send_doubt(e,
+                          "line %ju: %s: if they are different instruments, --add-to-symbol COLUMN "
+                          "gives each its own symbol, and %s says that the later row revises the "
+                          "bar",
+                          (uintmax_t)row->line, fact, plan_map_put(option, open->name, "open"));
+    if ((e->notices_said & CSV_NOTICE_SHARED_SYMBOL) == 0)
+        send_error(0, "%s: line %ju: warning: %s, and queries for bars take only the last one",
+                   e->name, (uintmax_t)row->line, fact);
+    e->notices_said |= CSV_NOTICE_SHARED_SYMBOL;
+    return 0;
+}
+
+int send_hidden_check(struct send_events *e, const void *data, size_t bytes)
 {
     struct send_hidden *h = e->hidden;
 
     /* The vendors' streams revise their bars, even the open, and their symbols are complete. */
-    if (h->has_warned || (e->is_json && e->mapping_name != NULL))
-        return;
+    if (e->is_json && e->mapping_name != NULL)
+        return 0;
     const struct wire event = wire_init(data, bytes),
                       bar = wire_find(event, sluice_v1_Event_bar_tag);
     const struct row row = row_make(e, event, bar), *earlier = row_find_or_add(h, row);
 
     h->has_bars |= wire_left(&bar) > 0;
-    if (earlier == NULL || earlier->values == row.values)
-        return;
-    const struct wire symbol = wire_find(event, sluice_v1_Event_symbol_tag);
-
-    h->has_warned = true;
-    e->notices_said |= CSV_NOTICE_SHARED_SYMBOL;
-    fprintf(stderr,
-            "sluice send: %s: line %ju: warning: this row and one in line %ju%s have the same time "
-            "and the symbol \"",
-            e->name, (uintmax_t)row.line, (uintmax_t)earlier->line,
-            earlier->member != row.member ? " of an earlier file" : "");
-    text_plain_print(stderr, (const char *)symbol.at, wire_left(&symbol));
-    fprintf(stderr, "\", but they differ, and %s. If they are different instruments, ",
-            wire_left(&bar) > 0 ? "queries for bars take only the last one" : "queries mix them");
-    if (!e->is_planned && (e->mapped || e->is_json)) {
-        fputs("give each its own symbol, as a mapping does with `join`", stderr);
-    } else {
-        fputs("--add-to-symbol ", stderr);
-        columns_print(e, earlier, &row);
-        fputs(" gives each its own symbol", stderr);
-    }
-    fprintf(stderr, "%s\n", send_advice_end(e));
+    return earlier == NULL || earlier->values == row.values
+               ? 0
+               : rows_judge(e, earlier, &row, wire_find(event, sluice_v1_Event_symbol_tag));
 }

@@ -1,6 +1,6 @@
 /*
- * send_meaning.c - the warnings of `sluice send` about input that may not mean what its sender
- * thinks.
+ * send_meaning.c - the doubts and warnings of `sluice send` about input that may not mean what its
+ * sender thinks. A doubt stops the load. A warning is about values that are stored rightly.
  */
 #include "cli/send/send.h"
 
@@ -9,8 +9,8 @@
 #include <inttypes.h>
 #include <stdarg.h>
 #include <string.h>
-#include <xxhash.h>
 
+#include "base/format_rest.h"
 #include "base/protobuf/wire.h"
 #include "base/text.h"
 
@@ -75,43 +75,55 @@ void send_uuid_say(struct send_events *e)
         e->name, (uintmax_t)e->place, (int)id->size, (const char *)id->bytes, send_advice_end(e));
 }
 
-void send_source_say(struct send_events *e, const char *source, size_t bytes)
+int send_doubt(struct send_events *e, const char *format, ...)
+{
+    size_t used = e->has_doubt ? strlen(e->error) : 0;
+
+    if (used > sizeof e->error / 2) /* the next run names the others */
+        return -EILSEQ;
+    used = (size_t)(stpcpy(e->error + used, e->has_doubt ? "; and " : "") - e->error);
+    FORMAT_REST(e->error + used, sizeof e->error - used, format);
+    utf8_make_plain(e->error);
+    e->has_doubt = true;
+    return -EILSEQ;
+}
+
+int send_source_check(struct send_events *e, const char *source, size_t bytes)
 {
     const char *given = e->options->source;
-    const bool is_table = !e->is_json && !e->mapped;
 
-    if (!given || (e->notices_said & CSV_NOTICE_OTHER_SOURCE) != 0 ||
-        (strlen(given) == bytes && memcmp(given, source, bytes) == 0))
-        return;
-    e->notices_said |= CSV_NOTICE_OTHER_SOURCE;
-    fprintf(stderr, "sluice send: %s: line %" PRIu64 ": warning: the source \"", e->name, e->place);
-    text_plain_print(stderr, source, bytes);
-    fprintf(stderr, "\" overrides --source %s, which is only for events that have none%s%s\n",
-            given, is_table ? "; --map COLUMN=- leaves the source column out" : "",
-            is_table ? send_advice_end(e) : "");
+    if (!given || (strlen(given) == bytes && memcmp(given, source, bytes) == 0))
+        return 0;
+    return send_doubt(e,
+                      "line %" PRIu64 ": the source \"%.*s\" contradicts --source %s: leave the "
+                      "option out, or %s",
+                      e->place, (int)bytes, source, given,
+                      e->is_planned || (!e->is_json && !e->mapped)
+                          ? "the column with --map COLUMN=-"
+                          : "change the source in the file or its mapping");
 }
 
 static const struct {
     enum csv_notice notice;
-    bool names_option;
+    bool is_doubt;
     const char *text;
 } notices[] = {
     { CSV_NOTICE_OTHER_TYPE, true,
-      "the type column overrides --type, which is only for rows that "
-      "have none; --map COLUMN=- leaves it out" },
+      "the type column contradicts --type: leave the option out, or the column with --map "
+      "COLUMN=-" },
     { CSV_NOTICE_OTHER_SYMBOL, true,
-      "the symbol column overrides --symbol, which is only for rows "
-      "that have none; --map COLUMN=- leaves it out" },
+      "the symbol column contradicts --symbol: leave the option out, or the column with --map "
+      "COLUMN=-" },
     { CSV_NOTICE_OTHER_DAY, true,
-      "the day column overrides --date, which is only for rows that have "
-      "none; --map COLUMN=- leaves it out" },
-    { CSV_NOTICE_NO_SIZE, true,
+      "the day column contradicts --date: leave the option out, or the column with --map "
+      "COLUMN=-" },
+    { CSV_NOTICE_NO_SIZE, false,
       "no column gives the size, so trades are stored with size 0; --map "
       "COLUMN=size names one" },
-    { CSV_NOTICE_NO_QUOTE_SIZE, true,
+    { CSV_NOTICE_NO_QUOTE_SIZE, false,
       "no column gives the size of a bid or an ask, so it is stored as 0; --map "
       "COLUMN=bid_size and --map COLUMN=ask_size name them" },
-    { CSV_NOTICE_NO_VOLUME, true,
+    { CSV_NOTICE_NO_VOLUME, false,
       "no column gives the volume, so bars are stored with volume 0; "
       "--map COLUMN=volume names one" },
     { CSV_NOTICE_EMPTY_VOLUME, false,
@@ -123,12 +135,14 @@ static const struct {
     { CSV_NOTICE_OTHER_UNIT, false,
       "this time has another unit than the first one; each time is read "
       "in the unit that gives a year from 1980 until now" },
-    { CSV_NOTICE_NEARLY_ZERO, false,
-      "a price without a point counts the format's small units, and this one is nearly 0; if "
-      "a program has dropped the points, send the original file" },
+    { CSV_NOTICE_NEARLY_ZERO, true,
+      "a price without a point counts the format's small units, and this one would be nearly 0: if "
+      "the file has plain prices, send it as a plain table with --columns or --map. Otherwise give "
+      "--format a mapping with a fixed `unit`" },
     { CSV_NOTICE_FRACTION, true,
-      "this price has decimals, and is read as a count of the format's small units like the "
-      "others; if the file has plain prices, this format stores them too small" },
+      "this price has decimals, but the format reads counts of small units: if the file has plain "
+      "prices, send it as a plain table with --columns or --map. Otherwise send it from its "
+      "vendor's folders" },
     { CSV_NOTICE_BOOK_UNBEGUN, false,
       "no clear or whole snapshot comes before this order. Such books are left out and are "
       "doubtful until they get one, but their trades are stored. New files of Databento have "
@@ -162,80 +176,78 @@ static const struct {
       "which" },
 };
 
-void send_notices_say(struct send_events *e, unsigned of_row)
+int send_notices_check(struct send_events *e, unsigned of_row)
 {
-    unsigned unsaid = of_row & ~e->row_notices_said;
+    const struct lines *l = send_events_lines(e);
+    const unsigned unsaid = of_row & ~e->row_notices_said;
 
+    for (size_t i = 0; unsaid && i < sizeof notices / sizeof *notices; i++) {
+        if ((unsaid & notices[i].notice) != 0 && notices[i].is_doubt)
+            return send_doubt(e, "line %" PRIu64 " (%.*s): %s", e->place,
+                              (int)(l->record_bytes < 100 ? l->record_bytes : 100), l->record ?: "",
+                              notices[i].text);
+    }
     e->row_notices_said |= unsaid;
     e->notices_said |= unsaid;
     for (size_t i = 0; unsaid && i < sizeof notices / sizeof *notices; i++)
         if (unsaid & notices[i].notice)
-            fprintf(stderr, "sluice send: %s: line %" PRIu64 ": warning: %s%s\n", e->name, e->place,
-                    notices[i].text, notices[i].names_option ? send_advice_end(e) : "");
+            fprintf(stderr, "sluice send: %s: line %" PRIu64 ": warning: %s\n", e->name, e->place,
+                    notices[i].text);
+    return 0;
 }
 
-void send_symbol_check(struct send_events *e, const uint8_t *event, size_t bytes)
+int send_symbol_check(struct send_events *e, const uint8_t *event, size_t bytes)
 {
     const uint8_t type = event[1]; /* the event begins with the tag of its type */
 
-    if (type > sluice_v1_EventType_BAR || (e->notices_said & CSV_NOTICE_NO_SYMBOL) != 0)
-        return;
+    if (type > sluice_v1_EventType_BAR)
+        return 0;
     struct wire symbol = wire_find(wire_init(event, bytes), sluice_v1_Event_symbol_tag);
 
     while (wire_left(&symbol) > 0 && *symbol.at == ' ')
         symbol.at++;
-    if (wire_left(&symbol) > 0)
-        e->expects_symbols = true;
-    else if (e->symbolless_line == 0)
+    const bool has_symbol = wire_left(&symbol) > 0;
+
+    /* A producer's own JSON and an export say exactly what their events are. */
+    if (!has_symbol && e->expects_symbols &&
+        (e->is_planned || (!e->is_json && !e->csv.header.is_export)))
+        return text_refuse(e->error, sizeof e->error,
+                           "line %" PRIu64 ": this row has no symbol: write it in the file",
+                           e->place);
+    e->expects_symbols |= has_symbol;
+    if (!has_symbol && e->symbolless_line == 0)
         e->symbolless_line = e->place;
-    if (!e->expects_symbols || e->symbolless_line == 0)
-        return;
-    const bool takes_option = (!e->is_json || e->mapped) && e->options->table.symbol == NULL;
-
+    if (!e->expects_symbols || e->symbolless_line == 0 ||
+        (e->notices_said & CSV_NOTICE_NO_SYMBOL) != 0)
+        return 0;
     e->notices_said |= CSV_NOTICE_NO_SYMBOL;
-    send_error(0,
-               "%s: line %" PRIu64 ": warning: this row has no symbol, so no query by symbol finds "
-               "it: write the symbols of such rows in the file%s%s",
-               e->name, e->symbolless_line,
-               takes_option ? ", or give all of them one with --symbol NAME" : "",
-               send_advice_end(e));
+    return send_error(0,
+                      "%s: line %" PRIu64 ": warning: this row has no symbol, so no query by "
+                      "symbol finds it",
+                      e->name, e->symbolless_line);
 }
 
-static void on_doubt(void *events, enum csv_notice notice, const char *sentence)
-{
-    struct send_events *e = events;
-    const uint64_t digest = XXH3_64bits(sentence, strlen(sentence));
+static void on_doubt(void *events, const char *sentence) { send_doubt(events, "%s", sentence); }
 
-    for (unsigned i = 0; i < e->doubts_said; i++) {
-        if (e->doubt_said[i] == digest)
-            return;
-    }
-    if (e->doubts_said < sizeof e->doubt_said / sizeof *e->doubt_said)
-        e->doubt_said[e->doubts_said++] = digest;
-    e->notices_said |= notice;
-    send_error(0, "%s: warning: %s%s", e->name, sentence, send_advice_end(e));
-}
-
-void send_doubts_say(struct send_events *e)
+int send_doubts_check(struct send_events *e)
 {
     plan_doubts_find(e->plan, &e->layout, &e->options->table, on_doubt, e);
+    return e->has_doubt ? -EILSEQ : 0;
 }
 
 /* All records of a list may be in one line, so there the message also counts them. */
-static void on_stray(void *events, enum csv_notice notice, const char *sentence)
+static void on_stray(void *events, const char *sentence)
 {
     struct send_events *e = events;
     char record[32] = "";
 
     if (e->layout.is_list || e->input.list_depth > 0)
         snprintf(record, sizeof record, ", record %" PRIu64, e->records + 1);
-    e->notices_said |= notice;
-    send_error(0, "%s: line %" PRIu64 "%s: warning: %s%s", e->name, e->mapped->json.line_number,
-               record, sentence, send_advice_end(e));
+    send_doubt(e, "line %" PRIu64 "%s: %s", e->mapped->json.line_number, record, sentence);
 }
 
 /* A file is judged again at its end, when all evidence is there. A pipe may never end. */
-void send_doubts_follow(struct send_events *e, int rc)
+int send_doubts_follow(struct send_events *e, int rc)
 {
     struct survey *s = &e->plan->survey;
     bool is_new = false;
@@ -247,25 +259,22 @@ void send_doubts_follow(struct send_events *e, int rc)
         plan_strays_find(e->plan, &e->options->table, mapper_tree(e->mapped->mapper), on_stray, e);
     e->records++;
     if (rc == 0 || (is_new && !e->unpack.is_file))
-        send_doubts_say(e);
+        return send_doubts_check(e);
+    return e->has_doubt ? -EILSEQ : 0;
 }
 
 /* Only BitMEX writes times like 2024-01-02D09:30:00, calls bitcoin XBT, or has a column trdType. */
-void send_vendor_say(struct send_events *e)
+bool send_is_bitmex(const struct send_events *e)
 {
     bool is_bitmex = false;
 
-    if (e->options->format != NULL || e->options->source != NULL || e->mapping_name == NULL ||
-        strcmp(e->mapping_name, "bybit-trades") != 0)
-        return;
+    if (e->options->format_name != NULL || e->options->source != NULL || e->plan == NULL ||
+        e->mapping_name == NULL || strcmp(e->mapping_name, "bybit-trades") != 0)
+        return false;
     SURVEY_EACH (c, &e->plan->survey)
         is_bitmex |= (c->hours != 0 && strchr(c->first, 'D') != NULL) ||
                      strncmp(c->first, "XBT", 3) == 0 || strcmp(c->name, "trdType") == 0;
-    if (is_bitmex)
-        on_doubt(e, CSV_NOTICE_OTHER_VENDOR,
-                 "the trades get the source bybit-trades, but seem to come from BitMEX, which has "
-                 "the same columns: --source bitmex keeps them apart, and --format bybit-trades "
-                 "confirms the source");
+    return is_bitmex;
 }
 
 void send_ticks_say(struct send_events *e)
@@ -289,9 +298,8 @@ void send_ticks_say(struct send_events *e)
         (e->is_planned ? plan_column(p, "volume") == ticks : e->mapping_name == NULL))
         return;
     e->notices_said |= CSV_NOTICE_ONLY_TICKS;
-    send_error(0, "%s: warning: the first bars only count ticks, and are stored with volume 0%s%s",
-               e->name, e->is_planned ? "; --map COLUMN=volume takes the ticks instead" : "",
-               e->is_planned ? send_advice_end(e) : "");
+    send_error(0, "%s: warning: the first bars only count ticks, and are stored with volume 0%s",
+               e->name, e->is_planned ? "; --map COLUMN=volume takes the ticks instead" : "");
 }
 
 int send_types_open(struct send_events *e, struct send_tcp *t)

@@ -267,8 +267,7 @@ static const char *days_length_find(struct layout *l, enum date_order order)
     return gap >= 5 && gap <= 7 ? "1w" : gap >= 28 && gap <= 31 ? "1mo" : NULL;
 }
 
-/* Warns if the length of the bars is a guess, and most dates in the column lie further apart. The
- * guess itself stays, because it is part of the ids of rows that are loaded already. */
+/* It is a doubt if the length of the bars is a guess, and most dates lie further apart. */
 static void guessed_length_check(struct send_events *e, const struct survey_column *dates)
 {
     const struct table_options *o = &e->plan->options;
@@ -292,13 +291,11 @@ static void guessed_length_check(struct send_events *e, const struct survey_colu
         last = day;
     }
     survey_walk_fini(&w);
-    if (!e->is_checked && (2 * long_gaps > gaps || (gaps >= 3 && fitting_gaps == 0))) {
-        e->notices_said |= CSV_NOTICE_BAR_LENGTH;
-        send_error(0,
-                   "%s: warning: the bars are taken to have the length %s, but most dates lie "
-                   "further apart; --bar-length gives the length (1d, 1w, 1mo)%s",
-                   e->name, length, send_advice_end(e));
-    }
+    if (2 * long_gaps > gaps || (gaps >= 3 && fitting_gaps == 0))
+        send_doubt(e,
+                   "the bars would get the length %s, but most dates from \"%s\" on lie further "
+                   "apart: --bar-length gives the length (1d, 1w, 1mo, 3mo)",
+                   length, dates->first);
 }
 
 /* A holiday's file has only its header. */
@@ -689,12 +686,12 @@ int send_recognise(struct send_events *e)
     else if (e->market == SEND_MARKET_UNKNOWN)
         say(e, "; if these are futures, --source NAME keeps them apart from spot%s",
             send_advice_end(e));
-    if (rc > 0) {
+    if (rc > 0 && send_is_bitmex(e))
+        say(e, "; from BitMEX, so the source is bitmex");
+    if (rc > 0)
         send_ticks_say(e);
-        send_vendor_say(e);
-    }
     if (rc > 0 && e->is_planned)
-        send_doubts_say(e);
+        send_doubts_check(e);
     e->keeps_old_ids = *suffix != '\0' || (e->is_planned && plan_id_lacks_volume(e->plan));
-    return rc;
+    return rc > 0 && e->has_doubt ? -EILSEQ : rc;
 }

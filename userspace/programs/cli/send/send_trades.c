@@ -17,7 +17,7 @@
 static void member_begin(struct send_events *e, struct trade_check *c)
 {
     const struct trade_format *k = trade_format_find(e->mapping_name);
-    const char *source = e->options->source;
+    const char *source = send_is_bitmex(e) ? "bitmex" : e->options->source;
 
     if (k == NULL)
         return;
