@@ -180,7 +180,7 @@ static int take_event(struct index_build *b, const struct block_view *view, uint
 
     item_prefetch_later(item);
     index_fields_at(&f, view, slot);
-    score = b->risk != NULL ? risk_take_event(b->risk, &f) : scores[slot];
+    score = b->risk != NULL ? risk_take_event(b->risk, view, slot, &f) : scores[slot];
     symbol = names_get_hinted(&b->symbols, &hint->symbol, 0, f.symbol, f.symbol_bytes);
     kind = names_get_hinted(&b->kinds, &hint->kind,
                             f.amends && d->type == sluice_v1_EventType_TRADE ? d->type | TAG_AMENDS

@@ -260,7 +260,7 @@ int index_verify(int dir, const struct sealed_segment *s, struct index_maker *m)
         e = compare(x, image, bytes);
     if (e == -EILSEQ && image != NULL &&
         (x->header.version < INDEX_VERSION || x->header.risk_origin != 1 || log_begins_late(dir) ||
-         (m->risk != NULL && risk_has_own_fields(m->risk))))
+         (m->risk != NULL && risk_differs_from_earlier(m->risk))))
         e = index_check(x);
     index_maker_rest(&once);
     free(image);

@@ -34,7 +34,7 @@ struct risk {
     struct risk_weights weights;
     bool begun_late; /* the log's beginning is missing, and RISK_BEGUN_EVENTS have not come yet */
     bool placed;     /* the digest is set; otherwise no record was taken yet */
-    bool has_own_fields;
+    bool differs_from_earlier;
     uint64_t origin, next;
     uint8_t digest[SHA256_BYTES];
     uint64_t now; /* counts events that have a symbol */
@@ -259,38 +259,52 @@ static bool is_full(const struct risk_usual *u, const struct risk_weights *w)
     return u->prices >> w->memory != 0 || u->sides >> w->memory != 0;
 }
 
-#define NAME_DIGEST_BYTES (1 + sizeof(XXH128_hash_t))
-
-/* A long symbol goes by its hash, after a NUL, which no symbol has. */
-static inline void shorten_name(const uint8_t **name, uint32_t *bytes,
-                                uint8_t digest[NAME_DIGEST_BYTES])
+static bool is_backfill(const struct block_view *view, uint32_t slot)
 {
-    if (*bytes <= RISK_SYMBOL_BYTES)
-        return;
-    const XXH128_hash_t all = XXH3_128bits(*name, *bytes);
+    const uint64_t received_ns = view->header->receive_time_ns;
 
-    digest[0] = 0;
-    memcpy(digest + 1, &all, sizeof all);
-    *name = digest;
-    *bytes = NAME_DIGEST_BYTES;
+    return received_ns > RISK_BACKFILL_NS &&
+           view->desc[slot].timestamp_ns < received_ns - RISK_BACKFILL_NS;
 }
 
-int risk_take_event(struct risk *r, const struct index_fields *f)
+/* Turns a symbol into the name of its means, with the help of NUL, which no symbol has. A long
+ * symbol goes by its hash, after a NUL. The name for backfills ends with a further NUL. */
+static inline void make_name(const uint8_t **name, uint32_t *bytes, bool of_backfill,
+                             uint8_t room[RISK_SYMBOL_BYTES])
 {
+    if (*bytes + of_backfill > RISK_SYMBOL_BYTES) {
+        const XXH128_hash_t all = XXH3_128bits(*name, *bytes);
+
+        room[0] = 0;
+        memcpy(room + 1, &all, sizeof all);
+        *name = room;
+        *bytes = 1 + sizeof all;
+    }
+    if (of_backfill) {
+        *name = memmove(room, *name, *bytes);
+        room[(*bytes)++] = 0;
+    }
+}
+
+int risk_take_event(struct risk *r, const struct block_view *view, uint32_t slot,
+                    const struct index_fields *f)
+{
+    const bool of_backfill = is_backfill(view, slot);
     const uint8_t *name = f->symbol;
     struct risk_sight sight;
     uint32_t name_bytes = f->symbol_bytes, hash;
-    uint8_t digest[NAME_DIGEST_BYTES];
+    uint8_t room[RISK_SYMBOL_BYTES];
     struct known *k;
     unsigned score;
     bool is_known;
 
     if (f->may_be_trade && f->has_trade)
-        r->has_own_fields = true;
+        r->differs_from_earlier = true;
     risk_sight_of(&sight, f);
     if (name_bytes == 0 || (!sight.has_price && !sight.has_sides))
         return 0;
-    shorten_name(&name, &name_bytes, digest);
+    r->differs_from_earlier |= of_backfill;
+    make_name(&name, &name_bytes, of_backfill, room);
     hash = hash_name(name, name_bytes);
     k = find(r, name, name_bytes, hash);
     if (k == NULL)
@@ -305,7 +319,7 @@ int risk_take_event(struct risk *r, const struct index_fields *f)
     return is_known ? (int)score : (int)RISK_UNKNOWN;
 }
 
-bool risk_has_own_fields(const struct risk *r) { return r->has_own_fields; }
+bool risk_differs_from_earlier(const struct risk *r) { return r->differs_from_earlier; }
 
 static int take_events(struct risk *r, const struct log_record *record, const void *payload,
                        uint8_t *scores)
@@ -317,7 +331,7 @@ static int take_events(struct risk *r, const struct log_record *record, const vo
         struct index_fields f;
 
         index_fields_at(&f, &view, i);
-        e = risk_take_event(r, &f);
+        e = risk_take_event(r, &view, i, &f);
         scores[i] = (uint8_t)(e < 0 ? 0 : e);
     }
     return e < 0 ? e : 0;
@@ -618,12 +632,13 @@ void risk_list_record_symbols(const struct log_record *record, const void *paylo
     if (record->type != LOG_EVENTS || block_view(&view, payload, record->payload_bytes) < 0)
         return;
     for (uint32_t i = 0; i < view.header->events; i++) {
-        uint8_t digest[NAME_DIGEST_BYTES];
+        uint8_t room[RISK_SYMBOL_BYTES];
         struct index_fields f;
 
         index_fields_at(&f, &view, i);
-        shorten_name(&f.symbol, &f.symbol_bytes, digest);
-        if (f.symbol_bytes > 0)
-            to->each(to->arg, hash_name(f.symbol, f.symbol_bytes));
+        if (f.symbol_bytes == 0)
+            continue;
+        make_name(&f.symbol, &f.symbol_bytes, is_backfill(&view, i), room);
+        to->each(to->arg, hash_name(f.symbol, f.symbol_bytes));
     }
 }

@@ -5,6 +5,9 @@
  * Its state depends only on the records in front of that place. So two of them at the same place of
  * the same log are equal, even if one of them was saved and loaded.
  *
+ * A symbol has one set of means for its live events and one for its backfills. Each set counts as a
+ * symbol in the limits and in the saved form.
+ *
  * Thread:  one owner.
  * Memory:  some KiB, and about 160 bytes for each symbol; 190 MB with RISK_SYMBOLS_MAX.
  * Limits:  RISK_SYMBOLS_MAX symbols. When another one comes, all but the RISK_SYMBOLS_KEPT that
@@ -22,7 +25,10 @@
 
 #define RISK_SYMBOLS_KEPT 1000000u
 #define RISK_SYMBOLS_MAX  1250000u
-#define RISK_UNKNOWN      255u /* in place of a score */
+/* An event that is older on its arrival is a backfill. Feeds with the usual delay of 15 minutes
+ * still count as live. */
+#define RISK_BACKFILL_NS (20 * 60 * UINT64_C(1000000000))
+#define RISK_UNKNOWN     255u /* in place of a score */
 /* With events of symbols. After so many, the missing beginning of the log does not matter. */
 #define RISK_BEGUN_EVENTS (1u << 20)
 
@@ -54,9 +60,12 @@ int risk_take(struct risk *r, const struct log_record *record, const void *paylo
 /* For a caller that reads the events' fields anyway: it gives them to a state of its own one by
  * one, and then their record to risk_take(), with scores NULL. Returns the score, or -ENOMEM. */
 struct index_fields;
-int risk_take_event(struct risk *r, const struct index_fields *f);
-/* Has it taken a trade, since it was opened, that release 0.3 took for a cancel or a correction? */
-bool risk_has_own_fields(const struct risk *r);
+struct block_view;
+int risk_take_event(struct risk *r, const struct block_view *view, uint32_t slot,
+                    const struct index_fields *f);
+/* Has it taken an event, since it was opened, that an earlier release scored in another way? That
+ * is a backfill, or a trade that release 0.3 took for a cancel or a correction. */
+bool risk_differs_from_earlier(const struct risk *r);
 
 /* --- its place -------------------------------------------------------------------------------- */
 
