@@ -25,9 +25,7 @@ static const char about[] =
     "sluice status [--check] [--json]\n"
     "\n"
     "Shows the node's role, log, deduplication, memory and workers, and then all problems,\n"
-    "the most severe first. Exit code 1 if the node has failed, its disk is full, or\n"
-    "replication to it has stalled. The leader also exits with 1 if replication to any\n"
-    "follower has stalled.\n";
+    "the most severe first. Exit code 1 if a problem is critical.\n";
 
 static const char examples[] = "Examples:\n"
                                "  sluice status\n"
@@ -40,8 +38,7 @@ struct status_options {
 #define FLAG_STRUCT struct status_options
 static const struct flag flags[] = {
     { .help = "Options:" },
-    { "check", NULL, FLAG_BOOL(check),
-      "also exit with 1 for any other problem more severe than a note" },
+    { "check", NULL, FLAG_BOOL(check), "also exit with 1 for a warning" },
     { .name = NULL },
 };
 
@@ -423,7 +420,7 @@ static void print_text(const sluice_v1_StatusResponse *s, const struct status_li
         print_feeds(s);
 }
 
-/* Scripts rely on these few causes. So a leader's own slow disk counts only with --check. */
+/* Finds the critical problems that the status shows by itself, without the list of problems. */
 static int judge(const sluice_v1_StatusResponse *s)
 {
     char problem[CLUSTER_PROBLEM_BYTES];
@@ -435,23 +432,35 @@ static int judge(const sluice_v1_StatusResponse *s)
                : CLI_OK;
 }
 
+static bool ask_problems(const struct cli_options *o, bool is_patient,
+                         sluice_v1_ClusterStatusResponse *ret)
+{
+    const sluice_v1_ClusterStatusRequest quick = PROBLEMS_REQUEST, patient = { .problems = true };
+    const struct admin_request q = { .which = ADMIN_CLUSTER_STATUS,
+                                     .cluster_status = is_patient ? patient : quick };
+
+    return cli_call(o, &q, ADMIN_BODY_CLUSTER_STATUS, sluice_v1_ClusterStatusResponse_fields,
+                    ret) == CLI_OK &&
+           ret->has_problems;
+}
+
 /* The problems need the other members. If they cannot be had, the rest is shown without them. */
 static int show(const struct cli_options *o, bool check, const sluice_v1_StatusResponse *s,
                 const struct status_list *list)
 {
-    /* For an exit code, the members get as much time as `sluice cluster status` gives them. */
-    const sluice_v1_ClusterStatusRequest quick = PROBLEMS_REQUEST, patient = { .problems = true };
-    const struct admin_request q = { .which = ADMIN_CLUSTER_STATUS,
-                                     .cluster_status = check ? patient : quick };
     sluice_v1_ClusterStatusResponse *c = cli_alloc(sizeof *c);
-    const bool known = cli_call(o, &q, ADMIN_BODY_CLUSTER_STATUS,
-                                sluice_v1_ClusterStatusResponse_fields, c) == CLI_OK &&
-                       c->has_problems;
+    bool known = ask_problems(o, check, c);
     int rc = judge(s);
 
+    /* Members that are only slow look like a lost quorum or region. Before that decides the exit
+     * code, they get as much time as `sluice cluster status` gives them. */
+    if (known && !check && rc == CLI_OK && s->leader != 0 &&
+        problems_reach(&c->problems, sluice_v1_Problem_Severity_CRITICAL))
+        known = ask_problems(o, true, c);
     if (check && !known)
         rc = cli_error(CLI_REFUSED, "--check needs the list of problems, and the node gave none");
-    else if (check && problems_reach(&c->problems, sluice_v1_Problem_Severity_WARNING))
+    else if (known && problems_reach(&c->problems, check ? sluice_v1_Problem_Severity_WARNING
+                                                         : sluice_v1_Problem_Severity_CRITICAL))
         rc = CLI_NEGATIVE;
     if (o->json) {
         json_t *all = status_json(s, list);

@@ -24,6 +24,8 @@ struct listing {
     char warning[2048];
 };
 
+#define TABLE_ENTRIES 100u
+
 #define TAKE(to, text) ((size_t)snprintf(to, sizeof to, "%s", (text) ?: "") < sizeof to)
 
 static int read_request(const struct audit_options *o, sluice_v1_AuditRequest *ret)
@@ -230,7 +232,7 @@ static int print(const struct audit_options *o, json_t *entries, const char *nex
 
 int audit_list(const struct audit_options *o)
 {
-    const size_t limit = o->list.limit != 0 ? o->list.limit : 100;
+    const size_t limit = o->list.limit ?: o->list.csv || o->common.json ? SIZE_MAX : TABLE_ENTRIES;
     struct listing *l = cli_alloc(sizeof *l);
     sluice_v1_AuditRequest *q = &l->request.audit;
     json_t *entries = json_array();

@@ -59,7 +59,7 @@ static const struct flag flags[] = {
       "only events that match this pattern: JSON, or a file" },
     { "all", NULL, FLAG_BOOL(all), "all dead letters of all rules" },
     { "limit", "N", FLAG_NUMBER(request.limit, 0, 1000000000),
-      "print at most N dead letters (default: 100; 0: all)" },
+      "print at most N dead letters (default: 100, or all with --json; 0: all)" },
     { "rate", "N", FLAG_NUMBER(request.rate, 0, 1000000000),
       "deliver at most N events a second for each rule" },
     { "dry-run", NULL, FLAG_BOOL(request.dry_run), "only count the dead letters" },
@@ -110,6 +110,8 @@ static int list(struct letters_options *o)
     int rc;
 
     o->request.kind = KIND(LETTERS);
+    if (o->common.json && !command_line_given(&o->common.words, "limit"))
+        o->request.limit = 0;
     rc = rule_ask(&o->common, &o->request, &a);
     if (rc == CLI_OK && o->printed == 0 && o->request.event[0] != '\0')
         return none_found(o);

@@ -1,9 +1,11 @@
 /*
- * audit_answer.c - gives admins a page of the audit trail, and notes who reads events over HTTP.
+ * audit_answer.c - gives admins the audit trail, and notes who reads events over HTTP.
  */
 #include "serve/http/audit_answer.h"
 
 #include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
 
 #include "audit/trail/list.h"
 #include "base/audit/notes.h"
@@ -11,24 +13,46 @@
 #include "net/http/http_query.h"
 #include "serve/http/task_answer.h"
 
-static void answer_csv(struct http_connection *c, const struct admin_rule_answer *a)
+#define PIECE_BYTES (512u << 10)
+#define TYPE_CSV    "text/csv; charset=utf-8"
+
+/* A page of the trail as CSV. */
+struct csv_page {
+    char *text; /* to be freed; NULL: there was no memory */
+    size_t bytes;
+    char next[sizeof((sluice_v1_AuditRequest *)0)->cursor];
+    bool is_incomplete;
+};
+
+static struct csv_page csv_page_of(const struct admin_rule_answer *a, bool with_header)
 {
     json_t *page = json_loadb((const char *)a->data, a->bytes, 0, NULL);
-    char *text = NULL;
-    size_t bytes = 0;
-    FILE *out = page != NULL ? open_memstream(&text, &bytes) : NULL;
+    struct csv_page csv = { .is_incomplete = json_object_get(page, "warning") != NULL };
+    FILE *out = page != NULL ? open_memstream(&csv.text, &csv.bytes) : NULL;
 
-    if (out != NULL)
-        trail_print_csv(out, json_object_get(page, "entries"), true);
-    http_add_header(c, "Sluice-Next", lines_text(page, "next"));
-    http_add_header(c, "Sluice-Warning",
-                    json_object_get(page, "warning") != NULL ? "incomplete" : "");
-    if (out != NULL && fclose(out) == 0)
-        http_answer(c, 200, "text/csv; charset=utf-8", text, bytes);
+    if (out != NULL) {
+        trail_print_csv(out, json_object_get(page, "entries"), with_header);
+        snprintf(csv.next, sizeof csv.next, "%s", lines_text(page, "next"));
+    }
+    if (out != NULL && fclose(out) != 0) {
+        free(csv.text);
+        csv.text = NULL;
+    }
+    json_decref(page);
+    return csv;
+}
+
+static void answer_csv(struct http_connection *c, const struct admin_rule_answer *a)
+{
+    const struct csv_page page = csv_page_of(a, true);
+
+    http_add_header(c, "Sluice-Next", page.next);
+    http_add_header(c, "Sluice-Warning", page.is_incomplete ? "incomplete" : "");
+    if (page.text != NULL)
+        http_answer(c, 200, TYPE_CSV, page.text, page.bytes);
     else
         http_refuse(c, 503, "no memory");
-    free(text);
-    json_decref(page);
+    free(page.text);
 }
 
 static void finish_json(struct task_answer *t, struct http_connection *c)
@@ -49,6 +73,36 @@ static void finish_csv(struct task_answer *t, struct http_connection *c)
         finish_json(t, c);
     else
         answer_csv(c, &q->answer.rule);
+}
+
+/* Gives one page of a CSV that has all pages. If a page fails, or is the first to have a warning
+ * after the head was sent, the response ends with a reset. */
+static void finish_export(struct task_answer *t, struct http_connection *c)
+{
+    struct operation_answer *q = (struct operation_answer *)t;
+    const bool is_first = t->turns == 1;
+    struct csv_page page = { .text = NULL };
+
+    if (q->result == 0)
+        page = csv_page_of(&q->answer.rule, is_first);
+    if (is_first && (page.text == NULL || page.next[0] == '\0')) {
+        finish_csv(t, c);
+    } else if (page.text == NULL || (!is_first && page.is_incomplete && !q->has_warned)) {
+        http_abort(c);
+    } else {
+        if (is_first) {
+            q->has_warned = page.is_incomplete;
+            http_add_header(c, "Sluice-Warning", page.is_incomplete ? "incomplete" : "");
+            http_put_head(c, TYPE_CSV, 0);
+        }
+        for (size_t at = 0; at < page.bytes; at += PIECE_BYTES)
+            http_put(c, page.text + at, MIN(page.bytes - at, PIECE_BYTES));
+        strcpy(q->request.audit.cursor, page.next);
+        t->begun = page.next[0] == '\0'; /* otherwise the task runs again */
+        if (t->begun && !c->is_head)
+            http_end(c);
+    }
+    free(page.text);
 }
 
 #define TAKE(to) (http_unescape(value, true, to, sizeof to) >= 0)
@@ -100,11 +154,17 @@ void http_answer_audit(struct http_answerer *a, struct http_connection *c)
     struct admin_request request = { .which = ADMIN_AUDIT, .audit = { 0 } };
     bool is_csv = http_accepts(c, "text/csv");
     const char *wrong = http_audit_query_read(&request.audit, &is_csv, c->request.query);
+    const bool is_export = is_csv && request.audit.limit == 0;
 
+    if (is_export)
+        request.audit.limit = TRAIL_PAGE_MAX;
     if (wrong != NULL)
         http_refuse(c, 400, "%s", wrong);
     else
-        http_answer_by_operation(a, c, &request, is_csv ? finish_csv : finish_json);
+        http_answer_by_operation(a, c, &request,
+                                 is_export ? finish_export
+                                 : is_csv  ? finish_csv
+                                           : finish_json);
 }
 
 bool http_role_check(struct http_connection *c, const struct admin_row *row)

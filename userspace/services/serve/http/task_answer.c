@@ -23,12 +23,16 @@ static void work(struct http_stream *s, struct http_connection *c, uint64_t now_
 {
     struct task_answer *t = of(s);
 
-    if (t->begun)
+    if (t->begun) {
         t->finish(t, c);
-    else if (task_start(&t->task) == 0)
+    } else if (task_start(&t->task) == 0) {
         t->begun = true;
-    else
+        t->turns++;
+    } else if (t->turns == 0) {
         http_refuse(c, 503, "no thread for the request");
+    } else {
+        http_abort(c);
+    }
 }
 
 static void leave(struct http_stream *s) { task_leave(&of(s)->task); }

@@ -13,11 +13,12 @@
 /* The first member of the request's own struct. The caller sets task.run, task.free and finish. */
 struct task_answer {
     struct task task;
-    /* Answers, once run() has returned. */
+    /* Answers, once run() has returned. If it clears `begun`, both are called again. */
     void (*finish)(struct task_answer *t, struct http_connection *c);
     struct http_answerer *answerer; /* for finish() */
     struct http_stream stream;
     bool begun;
+    unsigned turns; /* how often run() was started */
 };
 
 /* Takes t. */
@@ -30,6 +31,7 @@ struct operation_answer {
     struct admin_request request;
     union admin_operation_answer answer;
     int result;
+    bool has_warned;               /* for a finish() that answers in several turns */
     char error[ADMIN_ERROR_BYTES]; /* has a sentence if the result is negative */
 };
 
