@@ -5,14 +5,15 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/json/json_make.h"
 #include "base/text.h"
 #include "cli/common/cli.h"
 #include "cli/common/read_point.h"
-#include "cli/files/gaps_dir.h"
 #include "cli/files/log_dir.h"
+#include "cli/files/state_dir.h"
 #include "cli/files/zone_dir.h"
 #include "cli/common/subcommand.h"
 #include "cli/common/times.h"
@@ -50,7 +51,8 @@ static const struct flag flags[] = {
     { "from", "TIME", FLAG_TEXT(from), "only gaps that may affect events at or after this time" },
     { "to", "TIME", FLAG_TEXT(to), "only gaps that may affect events before this time" },
     { "time-zone", "ZONE", FLAG_TEXT(zone), TIMES_ZONE_HELP },
-    { "closed", NULL, FLAG_BOOL(closed), "list the latest gaps that were recovered or accepted" },
+    { "closed", NULL, FLAG_BOOL(closed),
+      "list the latest gaps that were recovered, accepted or dismissed" },
     { "runs", NULL, FLAG_BOOL(runs), "list the producers, with a row for each restart" },
     { "dir", "DIR", FLAG_TEXT(dir), "read a data directory, a backup or a bucket, without a node" },
     { "run", "N", FLAG_NUMBER(run, 1, UINT32_MAX), "only gaps in this run of the producer" },
@@ -149,6 +151,18 @@ static bool is_summed(const struct gaps_options *o, const json_t *row)
     return !is_filtered(o) && json_is_true(json_object_get(row, "permanent"));
 }
 
+static bool is_accepted(const json_t *row)
+{
+    return strcmp(json_string_value(json_object_get(row, "state")) ?: "", "accepted") == 0;
+}
+
+/* Does this listed gap make the exit code 1? Accepting a gap ends that, unless a filter asks
+ * whether certain data is complete. */
+static bool counts(const struct gaps_options *o, const json_t *row)
+{
+    return is_filtered(o) || (!is_summed(o, row) && !is_accepted(row));
+}
+
 /* Prints one row for each stream of these permanent gaps, which are sorted by stream and time. */
 static void print_sums(const json_t *gaps)
 {
@@ -170,16 +184,25 @@ static void print_sums(const json_t *gaps)
     puts("Permanent gaps need no action. --producer, --from or --to lists each one.");
 }
 
-/* Prints the sums first, so that the gaps that need action stay on the screen. */
+/* Prints the accepted gaps and the sums first, so that the gaps that need action stay on the screen. */
 static void print_rows(const struct gaps_options *o, const json_t *rows)
 {
-    json_t *single = json_array(), *summed = json_array();
+    json_t *single = json_array(), *summed = json_array(), *accepted = json_array();
 
     for (size_t i = 0; i < json_array_size(rows); i++) {
         json_t *row = json_array_get(rows, i);
 
-        json_array_append(is_summed(o, row) ? summed : single, row);
+        json_array_append(is_accepted(row) && !o->closed ? accepted
+                          : is_summed(o, row)            ? summed
+                                                         : single,
+                          row);
     }
+    if (json_array_size(accepted) > 0) {
+        print_table(o, accepted);
+        puts("These gaps are accepted as lost. Queries of their times report them.");
+    }
+    if (json_array_size(accepted) > 0 && json_array_size(accepted) < json_array_size(rows))
+        putchar('\n');
     if (json_array_size(summed) > 0)
         print_sums(summed);
     if (json_array_size(summed) > 0 && json_array_size(single) > 0)
@@ -188,6 +211,7 @@ static void print_rows(const struct gaps_options *o, const json_t *rows)
         print_table(o, single);
     json_decref(single);
     json_decref(summed);
+    json_decref(accepted);
 }
 
 /* --- commands --------------------------------------------------------------------------------- */
@@ -226,9 +250,9 @@ static int ask_directory(const struct gaps_options *o, const sluice_v1_GapsReque
         parts_close(parts);
     }
     if (e == 0)
-        e = gaps_dir_read(log, false, last, g);
+        e = state_dir_gaps(log, last, true, g);
     if (e == 0)
-        e = gaps_json(ask_memory, g, request, 0, UINT64_MAX, ret);
+        e = gaps_json(ask_memory, g, request, true, 0, UINT64_MAX, ret);
     free(g);
     return e < 0 ? cli_error(CLI_REFUSED, "%s: %s", o->dir,
                              e == -ENOENT ? "there is no log" : tiers_strerror(e))
@@ -268,14 +292,17 @@ static void print_why_untracked(const struct gaps_options *o)
 }
 
 /* Finds out whether the node knows enough of its log to say that there is no gap. */
-static int check_node(const struct gaps_options *o, bool *ret_is_sure)
+static int check_node(const struct gaps_options *o, uint64_t to_ns, bool *ret_is_sure)
 {
     sluice_v1_StatusResponse *s = cli_alloc(sizeof *s);
     const int rc = read_point_status(&o->common, s);
 
     if (rc == CLI_OK) {
+        const uint64_t now_ns = clock_unix_ns(), known_ns = now_ns - MIN(s->lag_ns, now_ns);
+
         read_point_note(s);
-        *ret_is_sure = s->applied_index > 0 && !s->unconfirmed;
+        *ret_is_sure = s->applied_index > 0 && !s->unconfirmed &&
+                       (!read_point_is_stale(s) || (to_ns != 0 && to_ns <= known_ns));
     }
     free(s);
     return rc;
@@ -290,15 +317,15 @@ static int list(const struct gaps_options *o)
     int rc = read_request(o, &request);
 
     if (rc == CLI_OK && o->dir == NULL)
-        rc = check_node(o, &is_sure);
+        rc = check_node(o, request.to_ns, &is_sure);
     if (rc == CLI_OK)
         rc = o->dir != NULL ? ask_directory(o, &request, &all)
-                            : gaps_json(ask_node, &o->common, &request, 0, UINT64_MAX, &all);
+                            : gaps_json(ask_node, &o->common, &request, true, 0, UINT64_MAX, &all);
     if (rc != CLI_OK)
         return rc < 0 ? cli_error(CLI_REFUSED, "%s", strerror(-rc)) : rc;
     rows = json_object_get(all, o->runs ? "runs" : "gaps");
     for (size_t i = 0; i < json_array_size(rows) && !o->runs && !o->closed; i++)
-        if (!is_summed(o, json_array_get(rows, i)))
+        if (counts(o, json_array_get(rows, i)))
             rc = CLI_NEGATIVE;
     if (rc == CLI_OK && !is_sure)
         rc = cli_error(CLI_REFUSED, "the answer may lack gaps: no leader has confirmed the log of "
@@ -321,30 +348,38 @@ static int list(const struct gaps_options *o)
     return cli_finish(rc);
 }
 
-static int accept_gaps(const struct gaps_options *o)
+/* Reads the arguments PRODUCER [NUMBER] of that subcommand. */
+static int read_choice(const struct gaps_options *o, const char *verb,
+                       sluice_v1_GapsAcceptRequest *ret)
 {
     const struct command_words *w = &o->common.words;
-    struct admin_request q = { .which = ADMIN_GAPS_ACCEPT,
-                               .gaps_accept = { .run = o->run, .last = UINT64_MAX } };
+
+    *ret = (sluice_v1_GapsAcceptRequest){ .run = o->run, .last = UINT64_MAX };
+    if (w->args > 1 && !cli_number(w->arg[1], UINT64_MAX, &ret->first)) {
+        if (strchr(w->arg[1], ':') == NULL)
+            return cli_usage("'%s' is not the number of a batch", w->arg[1]);
+        const int rc = times_from(&(struct times_source){ o->zone, &o->common, .changes = true })
+                           ?: times_read_past(verb, w->arg[1], false, clock_unix_ns(), &ret->first);
+
+        if (rc != CLI_OK)
+            return rc;
+        ret->first /= NS_PER_MS;
+    }
+    if (w->args > 1)
+        ret->last = ret->first;
+    return w->args > 0 ? take_producer(w->arg[0], ret->producer) : CLI_OK;
+}
+
+static int accept_gaps(const struct gaps_options *o)
+{
+    struct admin_request q = { .which = ADMIN_GAPS_ACCEPT };
     sluice_v1_GapsResponse *r;
     uint64_t accepted, of_streams;
     int rc;
 
-    if (o->all == (w->args > 0) || (o->all && o->run != 0))
+    if (o->all == (o->common.words.args > 0) || (o->all && o->run != 0))
         return cli_usage("accept takes a producer, or --all alone");
-    if (w->args > 1 && !cli_number(w->arg[1], UINT64_MAX, &q.gaps_accept.first)) {
-        if (strchr(w->arg[1], ':') == NULL)
-            return cli_usage("'%s' is not the number of a batch", w->arg[1]);
-        rc = times_from(&(struct times_source){ o->zone, &o->common, .changes = true })
-                 ?: times_read_past("accept", w->arg[1], false, clock_unix_ns(),
-                                    &q.gaps_accept.first);
-        if (rc != CLI_OK)
-            return rc;
-        q.gaps_accept.first /= NS_PER_MS;
-    }
-    if (w->args > 1)
-        q.gaps_accept.last = q.gaps_accept.first;
-    if (!o->all && (rc = take_producer(w->arg[0], q.gaps_accept.producer)) != CLI_OK)
+    if ((rc = read_choice(o, "accept", &q.gaps_accept)) != CLI_OK)
         return rc;
     r = cli_alloc(sizeof *r);
     rc = cli_call(&o->common, &q, ADMIN_BODY_GAPS, sluice_v1_GapsResponse_fields, r);
@@ -363,6 +398,35 @@ static int accept_gaps(const struct gaps_options *o)
         printf("gaps of streams that are accepted as lost: %" PRIu64 "\n", of_streams);
     if (accepted > 0)
         printf("batches that are accepted as lost: %" PRIu64 "\n", accepted);
+    return cli_finish(CLI_OK);
+}
+
+static int dismiss(const struct gaps_options *o)
+{
+    struct admin_request q = { .which = ADMIN_GAPS_ACCEPT };
+    sluice_v1_GapsAcceptRequest *a = &q.gaps_accept;
+    sluice_v1_GapsResponse *r;
+    uint64_t dismissed;
+    int rc = read_choice(o, "dismiss", a);
+
+    if (rc != CLI_OK)
+        return rc;
+    a->has_dismisses = true;
+    a->dismisses = (sluice_v1_GapNumbers){ a->first, a->last };
+    a->first = 1;
+    a->last = 0;
+    r = cli_alloc(sizeof *r);
+    rc = cli_call(&o->common, &q, ADMIN_BODY_GAPS, sluice_v1_GapsResponse_fields, r);
+    dismissed = r->dismissed;
+    free(r);
+    if (rc != CLI_OK)
+        return rc;
+    if (dismissed == 0)
+        return cli_error(CLI_NEGATIVE, "there is no such open or accepted gap, or the node runs a "
+                                       "release that cannot dismiss gaps");
+    if (o->common.json)
+        return cli_print_json(JSON_MAKE(MEMBER("dismissed", dismissed)), CLI_OK);
+    printf("gaps that are dismissed as false: %" PRIu64 "\n", dismissed);
     return cli_finish(CLI_OK);
 }
 
@@ -388,28 +452,40 @@ static const struct gaps_command {
     { { .name = "list",
         .is_default = true,
         .args = { 0, 0, "no argument" },
-        .summary = "lists the open gaps (the default)",
-        .about = "Lists the open gaps of tracked producers and of collectors' streams.\n"
+        .summary = "lists the open and accepted gaps (the default)",
+        .about = "Lists the open and accepted gaps of producers and of collectors' streams.\n"
                  "\n"
                  "A gap that no exchange can fill becomes permanent. Without --producer, --from\n"
-                 "or --to, permanent gaps are summarised for each stream, and do not affect the\n"
-                 "exit code.\n",
+                 "or --to, permanent gaps are summarised for each stream, and neither they nor\n"
+                 "accepted gaps affect the exit code.\n",
         .options = "producer|from|to|time-zone|closed|runs|dir",
         .examples = "  sluice gaps list --closed\n",
-        .exits = SUBCOMMAND_EXITS("an open gap is listed") },
+        .exits = SUBCOMMAND_EXITS("a gap is open, or matches the filter") },
       list },
     { { .name = "accept",
         .usage = "PRODUCER [NUMBER]\n"
                  "--all",
         .args = { 0, 2, "a producer and perhaps a number" },
         .summary = "accepts open gaps as lost",
-        .about = "Closes a producer's open gaps, and records their batches as lost. This\n"
-                 "recovers no events, and does not ask for confirmation. NUMBER selects the gap\n"
-                 "that contains this batch. For a stream without numbers, give a time.\n",
+        .about = "Records a producer's open gaps as lost, which ends their alert. They stay\n"
+                 "listed, and queries still report them. NUMBER selects the gap that contains\n"
+                 "this batch. For a stream without numbers, give a time.\n",
         .options = "run|all|time-zone",
         .examples = "  sluice gaps accept feed-a 4711\n",
         .exits = SUBCOMMAND_EXITS("there is no such open gap") },
       accept_gaps },
+    { { .name = "dismiss",
+        .usage = "PRODUCER [NUMBER]",
+        .args = { 1, 2, "a producer and perhaps a number" },
+        .summary = "dismisses gaps that lack no events",
+        .about = "Records that a producer's open and accepted gaps lack no events: the numbers\n"
+                 "were never used, or you have loaded the events in another way. Queries no\n"
+                 "longer report these gaps. This cannot be undone. NUMBER selects one gap, as\n"
+                 "for `accept`.\n",
+        .options = "run|time-zone",
+        .examples = "  sluice gaps dismiss feed-a 4711\n",
+        .exits = SUBCOMMAND_EXITS("there is no such gap") },
+      dismiss },
     { { .name = "forget",
         .usage = "NAME",
         .args = { 1, 1, "a collector or a stream" },

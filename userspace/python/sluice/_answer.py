@@ -129,7 +129,7 @@ class Answer:
                 if code in BAR_WARNINGS:
                     warnings.warn(BAR_WARNINGS[code], BarWarning, 4)
             lag = response.getheader("Sluice-Lag-Ms", "0")
-            if self._warns_of_lag and (not lag.isdigit() or int(lag) > LAG_TOLD_MS):
+            if self._warns_of_lag and ("stale" in codes or not lag.isdigit() or int(lag) > LAG_TOLD_MS):
                 behind = f"may be {int(lag) / 1000:.1f} s behind" if lag.isdigit() else "has not heard from a leader"
                 warnings.warn(f"the node {behind}, so the answer may lack events", StaleWarning, 4)
             try:
@@ -185,10 +185,14 @@ class Answer:
         fault = response.getheader("Sluice-Fault") or fault_of_sentence(response.status, message)
         if fault == "limit":  # also status 503, but another attempt would end in the same way
             raise IncompleteError(message)
+        if fault == "doubtful":
+            raise IncompleteError(message.replace("the option allow-doubtful", "allow_doubtful=True"))
         if fault == "too-old":
             raise UpgradeError("the node runs an earlier release, which has no answers in Arrow")
         if fault == "behind" and "barrier=true" in self._target:
-            message += " (barrier=False accepts an answer that may lack events)"
+            message += " (allow_stale=True accepts an answer that may lack events)"
+        elif fault == "behind":
+            message = message.replace("the option allow-stale", "allow_stale=True")
         if response.status in (429, 502, 503):
             raise UnavailableError(message)
         raise (AccessError if response.status in (401, 403) else RequestError if response.status < 500 else Error)(

@@ -277,7 +277,10 @@ class Client:
         return self._ask("/latest", options, symbol=symbol, end=end, as_of=as_of)
 
     def book(self, symbol: str, at: Time = None, *, depth: int | None = None, **options: object) -> Answer:
-        """The order book, now or at a time, with a row for each level. A doubtful one gives a GapWarning."""
+        """The order book, now or at a time, with a row for each level.
+
+        A doubtful book raises IncompleteError. With `allow_doubtful=True` it only gives a GapWarning.
+        """
         return self._ask("/book", options, symbol=symbol, at=at, depth=depth)
 
     def _ask(self, path: str, options: Mapping[str, object], **named: object) -> Answer:
@@ -290,7 +293,7 @@ class Client:
         if given.get("limit") == 0:  # the node would take that for all
             raise RequestError("limit is at least 1, or None for all rows")
         if given.get("barrier") is None:
-            given["barrier"] = given.get("max_lag_s") is None
+            given["barrier"] = given.get("max_lag_s") is None and not given.get("allow_stale")
         if isinstance(given["symbol"], Iterable) and not isinstance(given["symbol"], str):
             symbols = given["symbol"] = list(given["symbol"])
             where = given.get("where") or {}

@@ -15,6 +15,8 @@
 
 enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
 
+#define QUERY_STALE_HELP "let a node that is cut off from its cluster answer with what it has"
+
 /* clang-format off */
 #define QUERY_FLAGS(HEADING, ROW, TAKE) \
     HEADING("Which events:") \
@@ -100,10 +102,11 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
         "use stored bars where they exist, and trades at all other times") \
     HEADING("\nLimits:") \
     ROW(ANY_QUERY, "timeout", "S", FLAG_NUMBER(timeout_s, 1, 86400, .unit = "seconds"), \
-        "end after S seconds (default: 60; a day for Parquet and Arrow)") \
+        "end after S seconds (default: 60; a day for exports)") \
     ROW(ANY_QUERY, "scan-max", "N", FLAG_NUMBER(request.scan_max, 1, UINT64_MAX), \
         "end after reading N events") \
     HEADING("\nWhere:") \
+    ROW(ANY_QUERY, "allow-stale", NULL, FLAG_BOOL(request.allows_stale), QUERY_STALE_HELP) \
     ROW(NO_ROUTE, "dir", "DIR", FLAG_TEXT(dir), \
         "read a data directory, a backup or a bucket (s3://...), without a node;\n" \
         "--config FILE gives keys and credentials")

@@ -367,6 +367,7 @@ static void decide(struct cluster_gaps *g, const struct gaps_head *head,
                    const struct block_range *r, uint64_t now_ns)
 {
     const uint32_t end = r->producer[0] != '\0' ? runs_of(g, r->producer).end : g->runs;
+    const char *actor = head->actor[0] != '\0' ? head->actor : "?";
 
     for (uint32_t at = runs_find(g, r->producer); at < end; at++) {
         if ((r->run != 0 || (r->flags & RANGE_STREAM) != 0) && r->run != g->run[at].number)
@@ -374,8 +375,10 @@ static void decide(struct cluster_gaps *g, const struct gaps_head *head,
         if (head->kind == GAPS_OPEN)
             missing_open(g, g->run[at].id, r);
         else
-            missing_accept(g, &g->run[at], r, head->actor[0] != '\0' ? head->actor : "?", now_ns);
+            missing_accept(g, &g->run[at], r, actor, now_ns);
     }
+    if (head->kind == GAPS_ACCEPT && (r->flags & RANGE_DISMISS) != 0)
+        missing_dismiss(g, r, actor, now_ns);
 }
 
 /* Writes only if that changes the flag, because the workers keep it in their caches. */

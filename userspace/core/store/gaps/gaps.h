@@ -28,6 +28,15 @@
 
 /* Further flags of a range, in a GAPS_OPEN. */
 enum { RANGE_STREAM = 4, RANGE_TIME = 8 };
+/* In a GAPS_ACCEPT: the open and accepted gaps of the range are false. Needs
+ * PEER_VERSION_DEFAULTS. */
+enum { RANGE_DISMISS = 32 };
+
+/* Are the events of this closed gap still missing? */
+static inline bool gaps_is_accepted(const sluice_v1_GapEntry *e)
+{
+    return e->accepted_by[0] != '\0' && !e->is_dismissed;
+}
 
 struct gaps_entry {
     struct gaps_head head;

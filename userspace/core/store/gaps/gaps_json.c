@@ -31,7 +31,7 @@ json_t *gaps_status_json(const sluice_v1_GapsStatus *s)
                      FIELDS(&s->counts, opened, received, recovered), FIELDS(s, awaited, missing),
                      FIELDS(&s->counts, accepted, restarts, jumps, joined, evicted, untracked),
                      FIELDS(s, unreported, stream_gaps, permanent_gaps),
-                     FIELDS(&s->counts, streams, streams_untracked));
+                     FIELDS(&s->counts, streams, streams_untracked, dismissed));
 }
 
 static json_t *feed_json(const sluice_v1_CollectedFeed *f, uint64_t now_ns)
@@ -61,9 +61,10 @@ static json_t *unit_json(sluice_v1_GapUnit unit)
 
 static json_t *gap_json(const sluice_v1_GapEntry *e)
 {
-    const char *state = e->closed_ns == 0           ? "open"
-                        : e->accepted_by[0] != '\0' ? "accepted"
-                                                    : "recovered";
+    const char *state = e->closed_ns == 0     ? "open"
+                        : e->is_dismissed     ? "dismissed"
+                        : gaps_is_accepted(e) ? "accepted"
+                                              : "recovered";
     const bool is_permanent = gaps_is_permanent(e->producer, &e->gap, clock_unix_ns());
 
     return JSON_ADD(
@@ -89,8 +90,8 @@ static json_t *run_json(const sluice_v1_RunEntry *e)
                     MEMBER("heard", time_json(r->heard_ns)));
 }
 
-int gaps_json(gaps_ask_fn ask, const void *arg, const sluice_v1_GapsRequest *request, uint64_t skip,
-              uint64_t limit, json_t **ret)
+int gaps_json(gaps_ask_fn ask, const void *arg, const sluice_v1_GapsRequest *request,
+              bool with_accepted, uint64_t skip, uint64_t limit, json_t **ret)
 {
     const bool of_runs = request->kind >= sluice_v1_GapsRequest_Kind_RUNS;
     sluice_v1_GapsResponse *page = malloc(sizeof *page);
@@ -102,6 +103,8 @@ int gaps_json(gaps_ask_fn ask, const void *arg, const sluice_v1_GapsRequest *req
     while (e == 0 && !more) {
         e = ask(arg, &next, memset(page, 0, sizeof *page));
         for (pb_size_t i = 0; e == 0 && i < (of_runs ? page->runs_count : page->gaps_count); i++) {
+            if (next.kind != request->kind && !gaps_is_accepted(&page->gaps[i]))
+                continue;
             if (skip > 0)
                 skip--;
             else if (json_array_size(list) == limit)
@@ -110,10 +113,13 @@ int gaps_json(gaps_ask_fn ask, const void *arg, const sluice_v1_GapsRequest *req
                                                          : gap_json(&page->gaps[i])) < 0)
                 e = -ENOMEM;
         }
-        if (!page->has_next)
-            break;
-        next.has_after = true;
+        next.has_after = page->has_next;
         next.after = page->next;
+        if (page->has_next)
+            continue;
+        if (!with_accepted || next.kind != sluice_v1_GapsRequest_Kind_OPEN)
+            break;
+        next.kind = sluice_v1_GapsRequest_Kind_CLOSED;
     }
     if (e == 0) {
         *ret = json_pack("{s:o, s:O, s:b}", "totals", gaps_status_json(&page->status),

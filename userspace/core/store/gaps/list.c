@@ -103,6 +103,28 @@ static uint32_t count_for_query(const struct cluster_gaps *g, const struct gaps_
     return n;
 }
 
+/* The gap of several streams has a star in its name, in place of their symbols or sources. Unless
+ * it names a channel, it may include a broker's stream, whose events have any source. */
+static bool accepted_concerns(const sluice_v1_GapEntry *e, const sluice_v1_QueryRequest *query)
+{
+    if (query == NULL || e->gap.unit == GAPS_BATCHES)
+        return true;
+    if (e->gap.run_id != 0)
+        return stream_concerns(e->producer, query);
+    return e->producer[0] == '*' || !runs_has_no_books(e->producer) ||
+           untracked_concerns(e->producer, query);
+}
+
+static uint32_t count_accepted(const struct cluster_gaps *g, const struct gaps_question *q)
+{
+    uint32_t n = 0;
+
+    for (const sluice_v1_GapEntry *e = g->closed; e < g->closed + g->closed_n; e++)
+        n += gaps_is_accepted(e) && is_during(&e->gap, q->from_ns, q->to_ns) &&
+             accepted_concerns(e, q->query);
+    return n;
+}
+
 static bool has_any_source(const sluice_v1_ProducerRun *run)
 {
     return run->unit == GAPS_BATCHES || stream_name_has_any_source(run->producer);
@@ -167,6 +189,27 @@ static bool has_stopped(const struct cluster_gaps *g, const sluice_v1_ProducerRu
                q->now_ns;
 }
 
+/* own: the name of the book's stream. */
+static bool accepted_concerns_book(const sluice_v1_GapEntry *e, const struct gaps_question *q,
+                                   const char *own)
+{
+    if (!is_during(&e->gap, q->from_ns, q->to_ns))
+        return false;
+    if (q->source == NULL)
+        return e->gap.unit == GAPS_BATCHES || strcmp(e->producer, "*") == 0 ||
+               stream_name_has_any_source(e->producer);
+    if (e->gap.unit == GAPS_BATCHES)
+        return false;
+    if (e->gap.run_id == 0) /* of several streams */
+        return strncmp(e->producer, own, strcspn(e->producer, "*")) == 0 &&
+               !runs_has_no_books(e->producer);
+    if (strcmp(e->producer, own) == 0)
+        return e->gap.to_ns > q->from_ns;
+    return has_any_book(e->producer, q->source) &&
+           (e->gap.to_ns >= q->whole_ns ||
+            stream_name_is_topic(e->producer + strlen(q->source) + 1));
+}
+
 /* A gap of a book's own stream ends at the time of the snapshot that makes it irrelevant. Accepted
  * gaps count too, because accepting mends no book. Its numbers prove nothing with a broker, whose
  * lost message may share its number with a stored one. A gap in time counts before it opens, or
@@ -177,7 +220,7 @@ uint32_t gaps_count(const struct cluster_gaps *g, const struct gaps_question *q)
     uint32_t n = 0;
 
     if (q->symbol == NULL)
-        return count_for_query(g, q) + untracked_may_hide_gap(g, q);
+        return count_for_query(g, q) + count_accepted(g, q) + untracked_may_hide_gap(g, q);
     if (q->source != NULL)
         snprintf(own, sizeof own, "%s/%s/books", q->source, q->symbol);
     if (q->source != NULL && q->is_untracked != NULL) {
@@ -203,24 +246,22 @@ uint32_t gaps_count(const struct cluster_gaps *g, const struct gaps_question *q)
         if (is_own && q->source != NULL && q->feeds != NULL)
             *q->feeds = feeds_count(g, q->source, q->feeds_ns);
     }
-    for (const sluice_v1_GapEntry *e = g->closed; e < g->closed + g->closed_n; e++) {
-        if (q->source == NULL || e->accepted_by[0] == '\0' || e->gap.unit == GAPS_BATCHES)
-            continue;
-        if (e->gap.run_id == 0) /* of several streams */
-            n += strncmp(e->producer, own, strcspn(e->producer, "*")) == 0 &&
-                 is_during(&e->gap, q->from_ns, q->to_ns);
-        else if (strcmp(e->producer, own) == 0)
-            n += is_during(&e->gap, q->from_ns + 1, q->to_ns);
-        else if (has_any_book(e->producer, q->source) && is_during(&e->gap, q->from_ns, q->to_ns))
-            n += e->gap.to_ns >= q->whole_ns ||
-                 stream_name_is_topic(e->producer + strlen(q->source) + 1);
-    }
+    for (const sluice_v1_GapEntry *e = g->closed; e < g->closed + g->closed_n; e++)
+        n += gaps_is_accepted(e) && accepted_concerns_book(e, q, own);
     return n;
 }
 
 static bool is_wanted(const sluice_v1_GapsRequest *q, const char *producer)
 {
     return q->producer[0] == '\0' || strcmp(q->producer, producer) == 0;
+}
+
+/* An accepted gap of several producers may be that of the wanted one. */
+static bool is_wanted_entry(const sluice_v1_GapsRequest *q, const sluice_v1_GapEntry *e)
+{
+    return is_wanted(q, e->producer) ||
+           (e->gap.run_id == 0 &&
+            strncmp(q->producer, e->producer, strcspn(e->producer, "*")) == 0);
 }
 
 /* Is this place after the request's cursor? If so and the page is full, there is a next page. If
@@ -248,7 +289,7 @@ static void list_closed(const struct cluster_gaps *g, const sluice_v1_GapsReques
     for (uint32_t i = 0; i < g->closed_n; i++) {
         const sluice_v1_GapEntry *e = &g->closed[i];
 
-        if (is_wanted(q, e->producer) && is_during(&e->gap, q->from_ns, q->to_ns) &&
+        if (is_wanted_entry(q, e) && is_during(&e->gap, q->from_ns, q->to_ns) &&
             page_takes(q, "", 0, g->counts.closed - g->closed_n + i, ret))
             ret->gaps[ret->gaps_count++] = *e;
     }

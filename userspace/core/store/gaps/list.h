@@ -43,7 +43,7 @@ struct gaps_question {
     bool *is_untracked; /* if set, it becomes true if the book may have had an untracked stream */
 };
 
-/* The question for the open gaps that may concern a query, other than of a book. Borrows it. */
+/* The question for the open and accepted gaps of a query, other than of a book. Borrows it. */
 struct gaps_question gaps_question_of(const sluice_v1_QueryRequest *query);
 uint32_t gaps_count(const struct cluster_gaps *g, const struct gaps_question *q);
 

@@ -103,25 +103,36 @@ void missing_add(struct cluster_gaps *g, const sluice_v1_Gap *gap)
     insert(g, missing_find(g, gap->run_id, gap->first), gap);
 }
 
-static bool may_doubt_books(const sluice_v1_GapEntry *e)
+/* The channel that both streams have, if it has no books; otherwise "". */
+static const char *common_channel(const sluice_v1_GapEntry *a, const sluice_v1_GapEntry *b)
 {
-    return e->accepted_by[0] != '\0' && e->gap.unit != GAPS_BATCHES &&
-           !runs_is_channel(e->producer, "/trades") && !runs_is_channel(e->producer, "/quotes");
+    return runs_has_no_books(a->producer) && runs_is_channel(b->producer, strrchr(a->producer, '/'))
+               ? strrchr(b->producer, '/')
+               : "";
 }
 
-/* The gap of several streams is named SOURCE/ and a star, or only a star. */
+/* The gap of several producers or streams is named SOURCE/ and a star, or only a star. If they
+ * all have trades, or all have quotes, the name ends with that channel. */
 static void closed_join(sluice_v1_GapEntry *to, const sluice_v1_GapEntry *e)
 {
+    const bool are_streams = to->gap.unit != GAPS_BATCHES && e->gap.unit != GAPS_BATCHES;
+    const char *channel = are_streams ? common_channel(to, e) : "";
     const size_t n = strcspn(to->producer, "/") + 1;
-    const bool has_source = n + 1 < sizeof e->producer && to->producer[n - 1] == '/' &&
+    const bool has_source = are_streams && n + 1 + strlen(channel) < sizeof e->producer &&
+                            to->producer[n - 1] == '/' &&
                             strncmp(to->producer, e->producer, n) == 0;
 
+    assert(gaps_is_accepted(to) && gaps_is_accepted(e));
     to->gap.from_ns = MIN(to->gap.from_ns, e->gap.from_ns);
     to->gap.to_ns = MAX(to->gap.to_ns, e->gap.to_ns);
     to->closed_ns = MAX(to->closed_ns, e->closed_ns);
-    if (strcmp(to->producer, e->producer) != 0) {
-        strcpy(to->producer + (has_source ? n : 0), "*");
+    const bool are_several = strcmp(to->producer, e->producer) != 0 || to->gap.unit != e->gap.unit;
+
+    if (are_several) {
+        stpcpy(stpcpy(to->producer + (has_source ? n : 0), "*"), channel);
         to->gap.run_id = 0;
+    }
+    if (are_several && (to->gap.unit != GAPS_BATCHES || e->gap.unit != GAPS_BATCHES)) {
         to->gap.unit = sluice_v1_GapUnit_MILLISECONDS;
         to->gap.first = to->gap.from_ns / NS_PER_MS;
         to->gap.last = to->gap.to_ns / NS_PER_MS;
@@ -129,7 +140,8 @@ static void closed_join(sluice_v1_GapEntry *to, const sluice_v1_GapEntry *e)
         to->gap.first = MIN(to->gap.first, e->gap.first);
         to->gap.last = MAX(to->gap.last, e->gap.last);
     }
-    to->gap.missing = to->gap.last - to->gap.first + 1;
+    to->gap.missing = to->gap.unit == GAPS_BATCHES ? to->gap.missing + e->gap.missing
+                                                   : to->gap.last - to->gap.first + 1;
 }
 
 static uint64_t time_between(const sluice_v1_GapEntry *e)
@@ -137,7 +149,7 @@ static uint64_t time_between(const sluice_v1_GapEntry *e)
     return MAX(e[1].gap.from_ns, e[0].gap.to_ns) - e[0].gap.to_ns;
 }
 
-/* Frees an eighth of the closed gaps' places. Those that keep books doubtful are never dropped:
+/* Frees an eighth of the closed gaps' places. Accepted ones are never dropped:
  * among the oldest quarter, the nearest in time are joined. */
 static void forget_closed(struct cluster_gaps *g)
 {
@@ -145,7 +157,7 @@ static void forget_closed(struct cluster_gaps *g)
     sluice_v1_GapEntry *e = g->closed;
 
     for (uint32_t i = 0; i < g->closed_n; i++) {
-        if (due > 0 && !may_doubt_books(&e[i]))
+        if (due > 0 && !gaps_is_accepted(&e[i]))
             due--;
         else
             e[kept++] = e[i];
@@ -278,16 +290,36 @@ void missing_open(struct cluster_gaps *g, uint64_t run_id, const struct block_ra
 void missing_accept(struct cluster_gaps *g, const sluice_v1_ProducerRun *run,
                     const struct block_range *range, const char *actor, uint64_t now_ns)
 {
+    const bool dismisses = (range->flags & RANGE_DISMISS) != 0;
     uint32_t kept = missing_find(g, run->id, range->first), at;
 
     for (at = kept; missing_is_at(g, at, run->id, range->last); at++) {
         if (g->gap[at].is_open) {
-            g->counts.accepted += run->unit == GAPS_BATCHES ? g->gap[at].missing : 0;
-            g->counts.stream_gaps_accepted += run->unit != GAPS_BATCHES;
             note_closed(g, run, &g->gap[at], actor, now_ns);
+            g->closed[g->closed_n - 1].is_dismissed = dismisses;
+            if (dismisses)
+                g->counts.dismissed++;
+            else if (run->unit == GAPS_BATCHES)
+                g->counts.accepted += g->gap[at].missing;
+            else
+                g->counts.stream_gaps_accepted++;
         } else {
             g->gap[kept++] = g->gap[at];
         }
     }
     remove_gaps(g, kept, at);
+}
+
+void missing_dismiss(struct cluster_gaps *g, const struct block_range *range, const char *actor,
+                     uint64_t now_ns)
+{
+    for (sluice_v1_GapEntry *e = g->closed; e < g->closed + g->closed_n; e++) {
+        if (!gaps_is_accepted(e) || e->gap.first > range->last || e->gap.last < range->first ||
+            strcmp(e->producer, range->producer) != 0 || (range->run != 0 && range->run != e->run))
+            continue;
+        e->is_dismissed = true;
+        e->closed_ns = now_ns;
+        snprintf(e->accepted_by, sizeof e->accepted_by, "%s", actor);
+        g->counts.dismissed++;
+    }
 }

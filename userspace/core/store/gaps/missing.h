@@ -36,5 +36,8 @@ uint64_t missing_fill(struct cluster_gaps *g, const sluice_v1_ProducerRun *run,
 void missing_open(struct cluster_gaps *g, uint64_t run_id, const struct block_range *range);
 void missing_accept(struct cluster_gaps *g, const sluice_v1_ProducerRun *run,
                     const struct block_range *range, const char *actor, uint64_t now_ns);
+/* Marks the accepted gaps of the range as false. They need no run. */
+void missing_dismiss(struct cluster_gaps *g, const struct block_range *range, const char *actor,
+                     uint64_t now_ns);
 
 #endif

@@ -39,6 +39,11 @@ static inline bool runs_is_channel(const char *stream, const char *ending)
     return strcmp(strrchr(stream, '/') ?: "", ending) == 0;
 }
 
+static inline bool runs_has_no_books(const char *stream)
+{
+    return runs_is_channel(stream, "/trades") || runs_is_channel(stream, "/quotes");
+}
+
 /* A producer's run without gaps gives way in a full table. If it was still active, its next gap is
  * missed. */
 static inline bool runs_is_in_use(const struct cluster_gaps *g, const sluice_v1_ProducerRun *run,

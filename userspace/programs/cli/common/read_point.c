@@ -15,6 +15,7 @@
 
 #include "base/clock.h"
 #include "cluster/cluster.h"
+#include "net/heartbeat.h"
 #include "serve/health/state_json.h"
 
 #define LAG_S_MAX (UINT32_MAX / 1000)
@@ -61,16 +62,26 @@ int read_point(const struct cli_options *o)
     return rc;
 }
 
+static bool awaits_leader(const sluice_v1_StatusResponse *s)
+{
+    return s->unconfirmed || (s->applied_index > 0 && s->lag_ns == UINT64_MAX);
+}
+
 int read_point_status(const struct cli_options *o, sluice_v1_StatusResponse *ret)
 {
     const uint64_t deadline_ns = clock_monotonic_ns() + CLUSTER_RECEIPTED_NS;
     int rc = cli_status(o, ret);
 
-    while (rc == CLI_OK && ret->unconfirmed && clock_monotonic_ns() < deadline_ns) {
+    while (rc == CLI_OK && awaits_leader(ret) && clock_monotonic_ns() < deadline_ns) {
         nanosleep(&(struct timespec){ .tv_nsec = LOOK_NS }, NULL);
         rc = cli_status(o, ret);
     }
     return rc;
+}
+
+bool read_point_is_stale(const sluice_v1_StatusResponse *s)
+{
+    return s->lag_ns >= HEARTBEAT_STALE_MS * NS_PER_MS;
 }
 
 void read_point_note(const sluice_v1_StatusResponse *s)

@@ -17,6 +17,9 @@ int read_point(const struct cli_options *o);
  * leader. The caller has to look at ret->unconfirmed. */
 int read_point_status(const struct cli_options *o, sluice_v1_StatusResponse *ret);
 
+/* Is the node so far behind that it refuses queries of the present? */
+bool read_point_is_stale(const sluice_v1_StatusResponse *s);
+
 /* Says on stderr if the node's replicated state may be old. */
 void read_point_note(const sluice_v1_StatusResponse *s);
 /* The same, but it asks for the status, and returns an exit code. Call it before the read. */

@@ -1,6 +1,6 @@
 /*
  * state_dir.c - finds the newest stored state of a data directory, a backup or a bucket, and
- * follows the withdrawals and the time zone from there through the records.
+ * follows the withdrawals, prunes, gaps and the time zone from there through the records.
  */
 #include "cli/files/state_dir.h"
 
@@ -10,6 +10,7 @@
 #include <inttypes.h>
 #include <pb_decode.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "base/file.h"
@@ -20,12 +21,14 @@
 #include "cluster/snapshot/checkpoint.h"
 #include "cluster/wire/peer_frame.h"
 #include "query/index/state.h"
+#include "store/gaps/list.h"
+#include "store/gaps/gaps.h"
 #include "store/state/saved.h"
 
 #define RESTORED_NOTE "restored.json"
 
 /* The names sort by index. A node removes checkpoints before it cuts the log below them. */
-struct cluster_checkpoint *state_dir_checkpoint(int dir, uint64_t first, uint64_t last)
+static struct cluster_checkpoint *read_checkpoint(int dir, uint64_t first, uint64_t last)
 {
     struct cluster_checkpoint *k = cli_alloc(sizeof *k);
     uint8_t *bytes = cli_alloc(CHECKPOINT_BYTES_MAX + 1);
@@ -55,12 +58,19 @@ struct known {
     struct withdrawn *list;
     char zone[SETTINGS_VALUE_BYTES];
     sluice_v1_Genesis genesis; /* has the version of the last finished upgrade */
+    uint64_t begins;
+    struct cluster_gaps *gaps; /* borrowed; NULL: they are not wanted */
 };
 
-static void move_to(struct known *at, uint64_t index, struct withdrawn *list)
+/* What the caller needs, which decides whether a note may stand in for the records before it. */
+enum need { NEED_WITHDRAWN, NEED_GAPS, NEED_RUNS, NEED_SETTINGS };
+
+static void move_to(struct known *at, uint64_t index, struct withdrawn *list, uint64_t begins)
 {
     free(at->list);
-    *at = (struct known){ .index = index, .list = list };
+    *at = (struct known){ .index = index, .list = list, .begins = begins, .gaps = at->gaps };
+    if (at->gaps != NULL)
+        cluster_gaps_clear(at->gaps);
 }
 
 static void take_zone(struct known *at, const sluice_v1_Setting *s)
@@ -75,7 +85,9 @@ static void take_state(struct known *at, struct cluster_checkpoint *k)
     struct withdrawn *list;
 
     if (k != NULL && k->message.index > at->index && saved_get_withdrawn(k, &list) == 0) {
-        move_to(at, k->message.index, list);
+        move_to(at, k->message.index, list, k->message.begins.index);
+        if (at->gaps != NULL)
+            gaps_copy(at->gaps, &k->gaps);
         at->genesis = k->message.genesis;
         for (uint32_t i = 0; i < k->settings; i++)
             take_zone(at, &k->setting[i]);
@@ -101,11 +113,21 @@ static bool has_digest(struct log_reader *reader, uint64_t index, const char *di
     return e == 0 && digest != NULL && strcmp(hex_put(hex, found, sizeof found), digest) == 0;
 }
 
-/* A copy has no checkpoints. Its note saves reading all records, if nothing is withdrawn. Notes of
- * releases without withdrawals lack the member. A backup that was interrupted after a failover has
- * the note of another history, which the digest shows. */
+/* A note of an earlier release lacks members, and so says too little. */
+static bool note_suffices(const json_t *note, enum need need, bool is_at_end)
+{
+    if (need == NEED_WITHDRAWN)
+        return json_is_true(json_object_get(note, "noneWithdrawn")) &&
+               json_is_integer(json_object_get(note, "begins"));
+    return need != NEED_SETTINGS &&
+           (json_is_true(json_object_get(note, "noneTracked")) ||
+            (need == NEED_GAPS && is_at_end && json_is_true(json_object_get(note, "noneMissing"))));
+}
+
+/* A backup that was interrupted after a failover has the note of another history, which the digest
+ * shows. */
 static void take_note(struct known *at, struct log_reader *reader, int dir, const char *name,
-                      uint64_t last)
+                      uint64_t last, enum need need)
 {
     char path[64];
     json_t *note;
@@ -114,10 +136,9 @@ static void take_note(struct known *at, struct log_reader *reader, int dir, cons
     snprintf(path, sizeof path, "/proc/self/fd/%d/../%s", dir, name);
     note = json_load_file(path, 0, NULL);
     index = (uint64_t)json_integer_value(json_object_get(note, "index"));
-    if (!json_is_false(json_object_get(note, STATE_DIR_NONE_WITHDRAWN)) && index > at->index &&
-        index <= last &&
+    if (note_suffices(note, need, index == last) && index > at->index && index <= last &&
         has_digest(reader, index, json_string_value(json_object_get(note, "digest"))))
-        move_to(at, index, NULL);
+        move_to(at, index, NULL, (uint64_t)json_integer_value(json_object_get(note, "begins")));
     json_decref(note);
 }
 
@@ -167,14 +188,32 @@ static int take_genesis(struct known *at, const struct log_record *r, const void
                : -EBADMSG;
 }
 
+static int take_begins(struct known *at, const struct log_record *r, const void *payload)
+{
+    pb_istream_t in = pb_istream_from_buffer(payload, r->payload_bytes);
+    sluice_v1_Begins begins;
+
+    if (!pb_decode_ex(&in, sluice_v1_Begins_fields, &begins, PB_DECODE_NULLTERMINATED))
+        return -EBADMSG;
+    at->begins = MAX(at->begins, begins.index);
+    return 0;
+}
+
 static int take_records(struct known *at, struct log_reader *reader, uint64_t last)
 {
     struct log_record record;
+    struct block_view view;
     const void *payload;
     int e = 0;
 
     for (; e == 0 && at->index < last; at->index++) {
         e = log_reader_get(reader, at->index + 1, NULL, LOG_RECORD_BYTES_MAX, &record, &payload);
+        if (e == 0 && at->gaps != NULL && record.type == LOG_EVENTS)
+            e = block_view(&view, payload, record.payload_bytes);
+        if (e == 0 && at->gaps != NULL)
+            gaps_apply(at->gaps, NULL, &record, payload);
+        if (e == 0 && record.type == LOG_BEGINS)
+            e = take_begins(at, &record, payload);
         if (e == 0 && record.type == LOG_SETTING)
             e = take_setting(at, &record, payload);
         if (e == 0 && record.type == LOG_GENESIS)
@@ -185,8 +224,8 @@ static int take_records(struct known *at, struct log_reader *reader, uint64_t la
     return e;
 }
 
-/* A note skips records, after which only the withdrawals are known. */
-static int follow(struct known *at, const char *log, uint64_t last, bool takes_notes)
+/* A note skips records, after which only the needed part of the state is known. */
+static int follow(struct known *at, const char *log, uint64_t last, enum need need)
 {
     const int dir = open(log, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     struct cluster_checkpoint *base = NULL;
@@ -197,11 +236,9 @@ static int follow(struct known *at, const char *log, uint64_t last, bool takes_n
         log_reader_bound(reader, last);
         (void)state_read_base(dir, &base);
         take_state(at, base);
-        take_state(at, state_dir_checkpoint(dir, at->index, last));
-        if (takes_notes) {
-            take_note(at, reader, dir, "backup.json", last);
-            take_note(at, reader, dir, RESTORED_NOTE, last);
-        }
+        take_state(at, read_checkpoint(dir, at->index, last));
+        take_note(at, reader, dir, "backup.json", last, need);
+        take_note(at, reader, dir, RESTORED_NOTE, last, need);
         take_pack_base(at, dir, last);
         e = take_records(at, reader, last);
     }
@@ -211,19 +248,31 @@ static int follow(struct known *at, const char *log, uint64_t last, bool takes_n
     return e;
 }
 
-int state_dir_withdrawn(const char *log, uint64_t last, struct withdrawn **list)
+int state_dir_withdrawn(const char *log, uint64_t last, struct withdrawn **list, uint64_t *begins)
 {
     struct known at = { 0 };
-    const int e = follow(&at, log, last, true);
+    const int e = follow(&at, log, last, NEED_WITHDRAWN);
 
     *list = at.list;
+    *begins = at.begins;
+    return e;
+}
+
+int state_dir_gaps(const char *log, uint64_t last, bool with_runs, struct cluster_gaps *ret)
+{
+    struct known at = { .gaps = ret };
+    int e;
+
+    cluster_gaps_clear(ret);
+    e = follow(&at, log, last, with_runs ? NEED_RUNS : NEED_GAPS);
+    free(at.list);
     return e;
 }
 
 int state_dir_zone(const char *log, uint64_t last, struct cluster_zone *ret)
 {
     struct known at = { 0 };
-    const int e = follow(&at, log, last, false);
+    const int e = follow(&at, log, last, NEED_SETTINGS);
 
     free(at.list);
     if (e < 0)
@@ -234,22 +283,42 @@ int state_dir_zone(const char *log, uint64_t last, struct cluster_zone *ret)
     return 0;
 }
 
-bool state_dir_has_none_withdrawn(const char *log, uint64_t last)
+struct state_note state_dir_make_note(const char *log, uint64_t last)
 {
+    struct cluster_gaps *g = cli_alloc(sizeof *g);
+    struct state_note note = { 0 };
     struct withdrawn *list;
-    const int e = state_dir_withdrawn(log, last, &list);
-    const bool has_none = e == 0 && withdrawn_count(list) == 0;
 
+    note.none_withdrawn =
+        state_dir_withdrawn(log, last, &list, &note.begins) == 0 && withdrawn_count(list) == 0;
+    if (state_dir_gaps(log, last, true, g) == 0) {
+        note.none_missing = gaps_count(g, &(struct gaps_question){ .from_ns = 0 }) == 0;
+        note.none_tracked = note.none_missing && g->counts.runs == 0 && g->feeds == 0;
+    }
     free(list);
-    return has_none;
+    free(g);
+    return note;
 }
 
-void state_dir_note_restored(int data_dir, uint64_t last, const uint8_t digest[SHA256_BYTES])
+void state_dir_put_note(json_t *to, const struct state_note *note)
 {
-    char hex[2 * SHA256_BYTES + 1], text[192];
-    const int bytes =
-        snprintf(text, sizeof text, "{\"index\": %" PRIu64 ", \"digest\": \"%s\", \"%s\": true}\n",
-                 last, hex_put(hex, digest, SHA256_BYTES), STATE_DIR_NONE_WITHDRAWN);
+    json_object_set_new(to, "noneWithdrawn", json_boolean(note->none_withdrawn));
+    json_object_set_new(to, "noneTracked", json_boolean(note->none_tracked));
+    json_object_set_new(to, "noneMissing", json_boolean(note->none_missing));
+    json_object_set_new(to, "begins", json_integer((json_int_t)note->begins));
+}
 
-    (void)file_replace(data_dir, RESTORED_NOTE ".tmp", RESTORED_NOTE, text, (size_t)bytes, false);
+void state_dir_note_restored(int data_dir, uint64_t last, const uint8_t digest[SHA256_BYTES],
+                             const struct state_note *note)
+{
+    char hex[2 * SHA256_BYTES + 1], text[256];
+    json_t *o = json_pack("{s:I, s:s}", "index", (json_int_t)last, "digest",
+                          hex_put(hex, digest, SHA256_BYTES));
+    size_t bytes;
+
+    state_dir_put_note(o, note);
+    bytes = json_dumpb(o, text, sizeof text, 0);
+    json_decref(o);
+    assert(bytes <= sizeof text);
+    (void)file_replace(data_dir, RESTORED_NOTE ".tmp", RESTORED_NOTE, text, bytes, false);
 }

@@ -4,28 +4,38 @@
 #ifndef SLUICE_CLI_FILES_STATE_DIR_H
 #define SLUICE_CLI_FILES_STATE_DIR_H
 
+#include <jansson.h>
+
 #include "cluster/cluster.h"
 #include "config/settings/settings_zone.h"
 #include "store/withdrawn.h"
 
-/* This member of backup.json is true if no withdrawal is in force at the backup's last record. */
-#define STATE_DIR_NONE_WITHDRAWN "noneWithdrawn"
+/* What backup.json and restored.json say about the state at a copy's last record. A copy has no
+ * checkpoints, so this saves a query from reading all its records. */
+struct state_note {
+    bool none_withdrawn;
+    bool none_tracked; /* no producer, stream or feed */
+    bool none_missing; /* no gap is open or accepted */
+    uint64_t begins;   /* the records before this one are pruned; 0: none are */
+};
 
-/* Reads the newest checkpoint beside the log's directory whose index is in this range. The caller
- * frees it. Returns NULL if there is none. */
-struct cluster_checkpoint *state_dir_checkpoint(int dir, uint64_t first, uint64_t last);
-
-/* Finds the withdrawals that are in force at the record `last`. Returns 0, or a negative errno of
- * the log's reader; *list then has those up to that record. The caller frees it in both cases. */
-int state_dir_withdrawn(const char *log, uint64_t last, struct withdrawn **list);
+/* Finds the withdrawals that are in force at the record `last`, and the record before which the
+ * log is pruned, or 0. Returns 0, or a negative errno of the log's reader; both then are as they
+ * were at that record. The caller frees the list in both cases. */
+int state_dir_withdrawn(const char *log, uint64_t last, struct withdrawn **list, uint64_t *begins);
+/* The same for the gaps. Without with_runs, the result may lack the producers and streams if none
+ * of them has a gap. */
+int state_dir_gaps(const char *log, uint64_t last, bool with_runs, struct cluster_gaps *ret);
 /* Finds the cluster's time zone at that record. Returns 0 or a negative errno. In a backup, this
  * reads all records, because its note says nothing about settings. */
 int state_dir_zone(const char *log, uint64_t last, struct cluster_zone *ret);
-/* Is it certain that no withdrawal is in force at that record? */
-bool state_dir_has_none_withdrawn(const char *log, uint64_t last);
 
-/* Writes restored.json, which says that no withdrawal is in force at a restored log's last record.
- * Without the file, queries only take longer, so errors are ignored. */
-void state_dir_note_restored(int data_dir, uint64_t last, const uint8_t digest[SHA256_BYTES]);
+/* Makes the note for a copy that ends at that record. It says nothing if the log is unreadable. */
+struct state_note state_dir_make_note(const char *log, uint64_t last);
+/* Adds the note's members to a JSON object. */
+void state_dir_put_note(json_t *to, const struct state_note *note);
+/* Writes restored.json. Without the file, queries only take longer, so errors are ignored. */
+void state_dir_note_restored(int data_dir, uint64_t last, const uint8_t digest[SHA256_BYTES],
+                             const struct state_note *note);
 
 #endif

@@ -21,14 +21,15 @@ static const char about[] =
     "sluice book SYMBOL [options]\n"
     "\n"
     "Rebuilds the order book of a symbol from its last snapshot and the changes since then. It\n"
-    "warns if the book is doubtful, as after a gap in `sequence`.\n";
+    "exits with 1 if the book is doubtful, as after a gap in `sequence`.\n";
 
 static const char examples[] =
     "Examples:\n"
     "  sluice book AAPL\n"
     "  sluice book BTCUSDT --at \"2026-12-21 10:00\" --depth 50 --json\n"
     "\n"
-    "Exit codes: 0 ok, 1 there is no such book, 2 usage, 3 cannot reach the daemon, 4 refused.\n";
+    "Exit codes: 0 ok, 1 the book is doubtful, or there is none, 2 usage, 3 cannot reach the\n"
+    "daemon, 4 refused.\n";
 
 struct book_options {
     struct query_options query;
@@ -54,6 +55,7 @@ static const struct flag flags[] = {
       "write all times as rfc3339, or as ms: milliseconds since 1970" },
     { "timeout", "S", FLAG_NUMBER(query.timeout_s, 1, 86400, .unit = "seconds"),
       "end after S seconds (default: 60)" },
+    { "allow-stale", NULL, FLAG_BOOL(query.request.allows_stale), QUERY_STALE_HELP },
     { "dir", "DIR", FLAG_TEXT(query.dir),
       "read a data directory, a backup or a bucket, without a node" },
     { .name = NULL },
@@ -170,10 +172,10 @@ static int tell_doubts(const sluice_v1_Event *book)
         return cli_error(CLI_NEGATIVE, "there is no order book of this symbol at that time");
     if (attribute(book, "note")[0] != '\0')
         cli_error(CLI_OK, "%s: choose with --source and --venue", attribute(book, "note"));
-    if (attribute(book, "doubtful")[0] != '\0')
-        cli_error(CLI_OK, "the book is doubtful: %s", attribute(book, "doubtful"));
     if (b->bids_count > 0 && b->asks_count > 0 && b->bids[0].price > b->asks[0].price)
         cli_error(CLI_OK, "the book is crossed: its best bid is above its best ask");
+    if (attribute(book, "doubtful")[0] != '\0')
+        return cli_error(CLI_NEGATIVE, "the book is doubtful: %s", attribute(book, "doubtful"));
     return CLI_OK;
 }
 

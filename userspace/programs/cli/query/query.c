@@ -52,9 +52,12 @@ static const struct command_line command = {
 int query_ended(const struct query_options *o, const sluice_v1_QueryEnd *end)
 {
     const bool has_begun = o->export != NULL && (o->event == NULL || end->events > 0);
-    const int e = has_begun ? export_end(o->export, !end->late && !end->full) : 0;
-    int rc;
+    int e = 0, rc;
 
+    if (has_begun) {
+        export_note_end(o->export, end);
+        e = export_end(o->export, !end->late && !end->full);
+    }
     if (o->format == QUERY_CHART)
         (void)query_chart_end(); /* cli_finish() prints what is wrong */
     rc = cli_finish(CLI_OK);
@@ -87,8 +90,11 @@ int query_ended(const struct query_options *o, const sluice_v1_QueryEnd *end)
     if (end->gaps > 0)
         fprintf(stderr,
                 "sluice: events may be missing: this time has %" PRIu32
-                " open gap%s (see sluice gaps)\n",
+                " gap%s (see sluice gaps)\n",
                 end->gaps, end->gaps > 1 ? "s" : "");
+    if (end->is_stale)
+        fputs("sluice: events may be missing: the range reaches beyond what this node knows\n",
+              stderr);
     if (rc != CLI_OK || (!end->late && !end->full))
         return rc;
     return cli_error(CLI_NEGATIVE, "ended by --%s after a look at %" PRIu64 " events; %s",
@@ -96,6 +102,16 @@ int query_ended(const struct query_options *o, const sluice_v1_QueryEnd *end)
                      o->format != QUERY_PARQUET && market_can_continue(&o->request)
                          ? "to go on, give the id of the last event with --after"
                          : "ask for a shorter time, or allow more");
+}
+
+/* The default timeout must not cut events that go to a file or a program. */
+static bool is_export(const struct query_options *o)
+{
+    const bool is_for_programs = (o->format != QUERY_TABLE && o->format != QUERY_CHART) ||
+                                 o->common.json || o->shape != EVENT_SHAPE_FLAT;
+
+    return o->format == QUERY_PARQUET || o->format == QUERY_ARROW ||
+           (is_for_programs && o->request.what == sluice_v1_QueryRequest_What_EVENTS);
 }
 
 int query_main(int argc, char **argv)
@@ -112,8 +128,8 @@ int query_main(int argc, char **argv)
         return cli_usage("give one of --count, --group-by and --bars, and only once");
     if (command_line_given(w, "latest") && command_line_given(w, "with-quote"))
         return cli_usage("give one of --latest and --with-quote");
-    if (!command_line_given(w, "timeout") && (o.format == QUERY_PARQUET || o.format == QUERY_ARROW))
-        o.timeout_s = 86400; /* a part of such a file is of no use */
+    if (!command_line_given(w, "timeout") && is_export(&o))
+        o.timeout_s = 86400;
     o.has_decimals = command_line_given(w, "decimals");
     o.request.timeout_ms = o.timeout_s * 1000;
     rc = query_options_end(&o);

@@ -6,8 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/files/bucket_dir.h"
-#include "cli/files/gaps_dir.h"
 #include "cli/common/incomplete.h"
 #include "cli/files/log_dir.h"
 #include "cli/files/state_dir.h"
@@ -39,11 +37,11 @@ static uint32_t count_gaps(void *gaps, const struct gaps_question *q)
     return gaps_count(gaps, q);
 }
 
-/* A bucket's records would have to be downloaded for this. */
 static struct cluster_gaps *read_gaps(const struct query_options *o, const char *log)
 {
     struct cluster_gaps *g = cli_alloc(sizeof *g);
-    const int e = bucket_dir_is(o->dir) ? 0 : gaps_dir_read(log, true, o->last, g);
+    const int e =
+        state_dir_gaps(log, o->last, o->request.market == sluice_v1_QueryRequest_Market_BOOK, g);
 
     if (e < 0 && g->runs > 0)
         fprintf(stderr, "sluice: not all gaps are known: %s\n", tiers_strerror(e));
@@ -51,10 +49,10 @@ static struct cluster_gaps *read_gaps(const struct query_options *o, const char 
 }
 
 /* If the log's end is not known, the query fails, and reports the reason itself. */
-static struct withdrawn *read_withdrawn(const char *log, uint64_t last)
+static struct withdrawn *read_withdrawn(const char *log, uint64_t last, uint64_t *ret_begins)
 {
     struct withdrawn *list;
-    const int e = state_dir_withdrawn(log, last, &list);
+    const int e = state_dir_withdrawn(log, last, &list, ret_begins);
 
     if (e < 0 && last != UINT64_MAX) {
         cli_error(CLI_NEGATIVE,
@@ -105,8 +103,9 @@ int query_local(struct query_options *o)
     e = parts_find_time(from.parts, UINT64_MAX, UINT64_MAX, &o->last);
     if (e == 0)
         from.last = o->last;
-    expiry.withdrawn = withdrawn = read_withdrawn(log, from.last);
-    from.expiry = withdrawn != NULL ? &expiry : NULL;
+    expiry.withdrawn = withdrawn = read_withdrawn(log, from.last, &expiry.first);
+    from.expiry = &expiry;
+    parts_begin(from.parts, expiry.first);
     if (o->request.market == sluice_v1_QueryRequest_Market_BOOK)
         from.gaps = (struct query_gaps){ count_gaps, read_gaps(o, log) };
     e = query_answer(&from, &o->request, &sink, &result, error);

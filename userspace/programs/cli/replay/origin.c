@@ -21,10 +21,14 @@ int origin_fix_end(struct query_options *q, bool is_saved)
     if (rc == CLI_OK)
         rc = read_point_status(&q->common, status);
     if (rc == CLI_OK && q->request.as_of_index == 0 && q->request.as_of_ns == 0) {
-        if (!status->unconfirmed)
+        /* Without a fixed end, a stale node judges the range itself. */
+        if (!status->unconfirmed && (q->common.lag_s_max > 0 || !read_point_is_stale(status)))
             q->request.as_of_index = status->commit_index;
-        else if (is_saved)
+        else if (is_saved && status->unconfirmed)
             rc = cli_error(CLI_REFUSED, LIVE_UNCONFIRMED);
+        else if (is_saved)
+            rc = cli_error(CLI_REFUSED, "this node is far behind its cluster: ask another node, or "
+                                        "accept its lag with --max-lag-s");
     }
     free(status);
     return rc;

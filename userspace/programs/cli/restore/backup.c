@@ -393,7 +393,7 @@ static int copy(struct backup *b)
     if (rc != CLI_OK)
         return rc;
     /* This is quick before the copy, while the node still has a checkpoint near the last record. */
-    note.none_withdrawn = state_dir_has_none_withdrawn(b->node.path, b->node.last);
+    note.state = state_dir_make_note(b->node.path, b->node.last);
     rc = copy_dir_fill(&b->target, &c, copy_dir_bytes(b->node.path), &copied);
     if (rc == CLI_REFUSED)
         warn_of_removed(b);

@@ -14,7 +14,6 @@
 #include "base/file.h"
 #include "base/hex.h"
 #include "cli/common/cli.h"
-#include "cli/files/state_dir.h"
 
 #define VERSION  1
 #define NEW_NOTE BACKUP_NOTE ".tmp"
@@ -71,13 +70,14 @@ int backup_note_write(const struct backup_note *n, const char *dir)
 {
     char cluster[2 * sizeof n->cluster_id + 1], digest[2 * SHA256_BYTES + 1];
     char path[PATH_MAX], tmp[PATH_MAX];
-    json_t *o =
-        json_pack("{s:i, s:s, s:I, s:I, s:I, s:s, s:I, s:b}", "version", VERSION, "clusterId",
-                  hex_put(cluster, n->cluster_id, sizeof n->cluster_id), "node",
-                  (json_int_t)n->node, "index", (json_int_t)n->index, "epoch", (json_int_t)n->epoch,
-                  "digest", hex_put(digest, n->digest, sizeof n->digest), "timeNs",
-                  (json_int_t)n->time_ns, STATE_DIR_NONE_WITHDRAWN, n->none_withdrawn);
+    json_t *o = json_pack(
+        "{s:i, s:s, s:I, s:I, s:I, s:s, s:I}", "version", VERSION, "clusterId",
+        hex_put(cluster, n->cluster_id, sizeof n->cluster_id), "node", (json_int_t)n->node, "index",
+        (json_int_t)n->index, "epoch", (json_int_t)n->epoch, "digest",
+        hex_put(digest, n->digest, sizeof n->digest), "timeNs", (json_int_t)n->time_ns);
     char text[512];
+
+    state_dir_put_note(o, &n->state);
     size_t bytes = o != NULL ? json_dumpb(o, text, sizeof text - 1, JSON_INDENT(2)) : 0;
     int e = bytes > 0 ? 0 : -ENOMEM;
 

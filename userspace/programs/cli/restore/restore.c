@@ -479,14 +479,17 @@ static int verify_holdings(struct restore *o, const struct holding_point *point)
     return rc;
 }
 
-/* Saves each `query --dir` the search for withdrawals. The source knows them at its end, and for an
+/* Saves each `query --dir` the search for the state. The source knows it at its end, and for an
  * earlier point the new log is read once. A log from a bucket has a state near its end anyway. */
-static void note_withdrawals(const struct restore *o)
+static void note_state(const struct restore *o)
 {
     const char *log = o->at == NULL ? o->log : o->target.log;
 
-    if (o->bucket.log.chain.n == 0 && state_dir_has_none_withdrawn(log, o->copied.index))
-        state_dir_note_restored(o->target.lock, o->copied.index, o->copied.digest);
+    if (o->bucket.log.chain.n > 0)
+        return;
+    const struct state_note note = state_dir_make_note(log, o->copied.index);
+
+    state_dir_note_restored(o->target.lock, o->copied.index, o->copied.digest, &note);
 }
 
 static int copy(struct restore *o)
@@ -515,7 +518,7 @@ static int copy(struct restore *o)
     if (rc == CLI_OK)
         rc = copy_dir_finish(&o->target, o->log_id, copied->term);
     if (rc == CLI_OK) {
-        note_withdrawals(o);
+        note_state(o);
         rc = copy_dir_end(&o->target);
     }
     copy_dir_close_log(&o->target);

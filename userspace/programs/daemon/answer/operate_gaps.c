@@ -1,5 +1,5 @@
 /*
- * operate_gaps.c - gaps, for operators and queries: lists and counts them, and accepts them.
+ * operate_gaps.c - gaps, for operators and queries: lists and counts them, and accepts or dismisses them.
  *
  * Thread:  any but workers and the cluster thread.
  */
@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/wire/peer_frame.h"
 #include "daemon/state/operate.h"
 #include "ingest/spill/spill.h"
 #include "daemon/answer/operate_blocked.h"
@@ -147,8 +148,17 @@ int pipeline_gaps_accept(struct pipeline *p, const sluice_v1_GapsAcceptRequest *
     if (!pipeline_gaps_status(p, &ret->status))
         return 0;
     before = ret->status;
-    if ((request->forgets ? before.feeds + before.counts.streams : before.gaps) == 0)
+    if (request->has_dismisses) {
+        if (!cluster_writes(p->cluster, PEER_VERSION_DEFAULTS))
+            return refuse(error, -EOPNOTSUPP, "%s", cluster_lack(CLUSTER_UNFINISHED).text);
+        if (request->producer[0] == '\0' || request->forgets)
+            return refuse(error, -EINVAL, "gaps are dismissed for one producer or stream");
+        entry.range[0].flags = RANGE_DISMISS;
+        entry.range[0].first = request->dismisses.first;
+        entry.range[0].last = request->dismisses.last;
+    } else if ((request->forgets ? before.feeds + before.counts.streams : before.gaps) == 0) {
         return 0;
+    }
     if (request->forgets) {
         entry.head.kind = GAPS_FORGET;
         entry.range[0].first = 0;
@@ -160,6 +170,7 @@ int pipeline_gaps_accept(struct pipeline *p, const sluice_v1_GapsAcceptRequest *
     ret->accepted = ret->status.counts.accepted - before.counts.accepted;
     ret->stream_gaps_accepted =
         ret->status.counts.stream_gaps_accepted - before.counts.stream_gaps_accepted;
+    ret->dismissed = ret->status.counts.dismissed - before.counts.dismissed;
     ret->has_forgotten =
         ret->status.feeds < before.feeds || ret->status.counts.streams < before.counts.streams;
     return e;

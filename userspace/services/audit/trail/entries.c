@@ -122,6 +122,8 @@ static void give_gaps(const struct log_record *r, const void *payload, const str
     char name[6 * sizeof range->producer + 2];
 
     for (uint32_t i = 0; i < n && kind != GAPS_RECEIVED; i++, range++) {
+        const char *verb = range->flags & RANGE_DISMISS ? "dismiss" : "accept";
+
         if (!gaps_range_is_good(range))
             continue;
         name[text_json_put(name, range->producer, strlen(range->producer))] = '\0';
@@ -144,9 +146,9 @@ static void give_gaps(const struct log_record *r, const void *payload, const str
                      "the batches %" PRIu64 " to %" PRIu64 " of %s, run %" PRIu32 ", are missing",
                      range->first, range->last, name, range->run);
         else if (range->first == range->last)
-            snprintf(l.what, sizeof l.what, "gaps accept %s %" PRIu64, name, range->first);
+            snprintf(l.what, sizeof l.what, "gaps %s %s %" PRIu64, verb, name, range->first);
         else
-            snprintf(l.what, sizeof l.what, "gaps accept %s",
+            snprintf(l.what, sizeof l.what, "gaps %s %s", verb,
                      range->producer[0] != '\0' ? name : "--all");
         if (kind == GAPS_ACCEPT && range->run != 0)
             snprintf(l.what + strlen(l.what), 32, " --run %" PRIu32, range->run);

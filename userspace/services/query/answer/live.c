@@ -8,15 +8,18 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <sys/param.h>
+#include <time.h>
 
 #include "base/clock.h"
 #include "cluster/cluster.h"
+#include "net/heartbeat.h"
 #include "query/follow/position.h"
 #include "query/market/market.h"
 #include "store/dedupe/archived.h"
 #include "store/gaps/list.h"
 
 #define QUERY_WAIT_MS_MAX 1000u
+#define LAG_LOOK_NS       (20 * NS_PER_MS)
 #define SHORT_EVENTS_MAX  10000u /* an answer that may have more is a download */
 #define SMALL_EVENTS_MAX  1000u  /* fit into about one slice */
 #define SMALL_QUERY_BYTES (2u << 20)
@@ -31,6 +34,53 @@ static void refuse(struct live_query *q, int e, const char *sentence)
 bool live_lacks_inherited(const struct record_source *log, uint64_t last)
 {
     return log->inherited != NULL && log->inherited(log->arg) > last;
+}
+
+static uint64_t lag_ms_of(const struct record_source *log)
+{
+    return record_source_freshness(log, clock_monotonic_ns()).lag_ms;
+}
+
+static bool is_stale(uint64_t lag_ms) { return lag_ms >= HEARTBEAT_STALE_MS; }
+
+/* Does a stale node know the log up to the query's end? Its lag may show that, or a later record.
+ * A record of the last seconds also shows that a restarted node has not missed much. */
+static bool knows_range(const struct live_query *q, struct parts *parts)
+{
+    const sluice_v1_QueryRequest *r = &q->request;
+    const uint64_t now_ns = clock_unix_ns(), last = q->end.last_index;
+    const uint64_t end_ns = MIN(MIN(r->to_ns ?: UINT64_MAX, r->as_of_ns ?: UINT64_MAX),
+                                now_ns - HEARTBEAT_STALE_MS * NS_PER_MS);
+    uint64_t index;
+
+    if ((r->as_of_index != 0 && r->as_of_index <= last) ||
+        q->lag_ms <= (now_ns - end_ns) / NS_PER_MS)
+        return true;
+    return parts_find_time(parts, last, end_ns, &index) == 0 && index < last;
+}
+
+/* Refuses a query that reaches beyond what the node knows, or marks it if it allows that. */
+static void check_stale(struct live_query *q, struct parts *parts)
+{
+    char state[64] = "has not caught up with a leader since its start";
+
+    if (q->request.allows_stale && q->is_unconfirmed) {
+        q->is_unconfirmed = false;
+        q->end.is_stale = true;
+    }
+    if (q->has_begun || q->is_unconfirmed || !is_stale(q->lag_ms) || knows_range(q, parts))
+        return;
+    q->end.is_stale = true;
+    if (q->request.allows_stale)
+        return;
+    if (q->lag_ms != UINT64_MAX)
+        snprintf(state, sizeof state, "may be %" PRIu64 " s behind its cluster", q->lag_ms / 1000);
+    snprintf(q->error, sizeof q->error,
+             "this node %s, so the answer may lack events: ask another node, end the range "
+             "earlier, or accept stale data with the option allow-stale",
+             state);
+    q->result = -EAGAIN;
+    q->is_behind = true;
 }
 
 static void run(struct live_query *q, const struct record_source *log, struct parts *parts,
@@ -67,7 +117,14 @@ static void run(struct live_query *q, const struct record_source *log, struct pa
         q->withdrawn = expiry.withdrawn;
     expiry.withdrawn = q->withdrawn;
     parts_begin(parts, expiry.first);
+    check_stale(q, parts);
+    if (q->is_behind)
+        return;
     q->result = query_answer(&from, &q->request, sink, ret, q->error);
+    if (q->result == 0 && ret->bars_to_ns > q->request.to_ns) { /* a date has moved the end */
+        query_take_range(&q->request, ret);
+        check_stale(q, parts);
+    }
     if (q->result < 0 && log->kept(log->arg) > (expiry.first > 0 ? expiry.first : 1))
         refuse(q, -ESTALE,
                "the oldest events of the log were removed while they were read: ask again");
@@ -177,6 +234,40 @@ uint64_t live_awaited(const struct record_source *log, uint64_t index)
     return wanted > log->last(log->arg) ? wanted : 0;
 }
 
+uint64_t live_awaited_by_get(const struct record_source *log, uint64_t index)
+{
+    const uint64_t awaited = live_awaited(log, index), last = log->last(log->arg);
+
+    return awaited == 0 && last > 0 && (index == 0 || index > last) && is_stale(lag_ms_of(log))
+               ? last + 1
+               : awaited;
+}
+
+/* A node that has just started may have to wait for an election, and one whose process was paused
+ * for the leader's next message. */
+void live_query_take_lag(struct live_query *q, const struct record_source *log,
+                         const struct answer_sink *sink)
+{
+    const sluice_v1_QueryRequest *r = &q->request;
+    const bool has_log = log->last(log->arg) > 0;
+
+    q->lag_ms = lag_ms_of(log);
+    if (!is_stale(q->lag_ms) || r->allows_stale || !has_log ||
+        live_lacks_inherited(log, log->last(log->arg)))
+        return;
+    const uint64_t wait_ms_max =
+        q->lag_ms == UINT64_MAX ? CLUSTER_RECEIPTED_NS / NS_PER_MS : QUERY_WAIT_MS_MAX;
+    const uint64_t until_ns =
+        clock_monotonic_ns() + MIN(r->timeout_ms / 2, wait_ms_max) * NS_PER_MS;
+
+    if (sink->on_cold != NULL)
+        sink->on_cold(sink->arg);
+    while (is_stale(q->lag_ms) && clock_monotonic_ns() < until_ns) {
+        nanosleep(&(struct timespec){ .tv_nsec = LAG_LOOK_NS }, NULL);
+        q->lag_ms = lag_ms_of(log);
+    }
+}
+
 /* Returns whether the node has applied that record, which may be 0. */
 static bool await_record(const struct record_source *log, uint64_t index, uint64_t timeout_ns,
                          const struct answer_sink *sink)
@@ -222,18 +313,23 @@ void live_query_slice(struct live_query *q, const struct record_source *log, str
 
         get_slowly(q, log, parts, sink);
         if (q->result == -ENOENT && !has_receipted)
-            refuse(q, -EAGAIN, LIVE_BEHIND);
+            refuse(q, -EAGAIN,
+                   live_awaited(log, q->get.at.index) != 0
+                       ? LIVE_BEHIND
+                       : "this node is behind its cluster, and does not have the event: ask "
+                         "another node");
         return;
     }
     if (q->end.last_index == 0) {
-        /* A query waits only briefly. A node that stays behind answers with what it has, and the
-         * answer tells its lag. One that has just started may have to wait for an election. */
+        /* A query waits only briefly. A node that stays a little behind answers with what it has,
+         * and the answer tells its lag. One that has just started may wait for an election. */
         const uint64_t wait_ms_max = live_lacks_inherited(log, log->last(log->arg))
                                          ? CLUSTER_RECEIPTED_NS / NS_PER_MS
                                          : QUERY_WAIT_MS_MAX;
         const uint64_t wait_ms = MIN(q->request.timeout_ms / 2, wait_ms_max);
 
         (void)await_record(log, live_awaited(log, 0), wait_ms * NS_PER_MS, sink);
+        live_query_take_lag(q, log, sink);
         q->history = log->history(log->arg);
     }
     start_ns = clock_monotonic_ns();

@@ -6,6 +6,9 @@
  * slices of a query see the log as it was when the first one began. That one first waits for the
  * records that the node's own receipts have named.
  *
+ * A node is stale if its lag is 15 s or more, or unknown. It then answers only the queries that end
+ * within what it knows, and those that allow stale data (docs/reference/read-consistency.md).
+ *
  * Thread:  live_query_slice() on any, and only `gaps` may need the cluster thread; live_event() on
  *          that of the log's source.
  * Errors:  -ESTALE: a failover or retention has removed records while they were read.
@@ -26,7 +29,7 @@ struct live_get {
     char source[INDEX_SOURCE_BYTES + 1];
     uint8_t id[64];
     size_t id_bytes;
-    uint64_t awaited; /* live_awaited(), from before the first look for the event */
+    uint64_t awaited; /* live_awaited_by_get(), from before the first look for the event */
 };
 
 /* It begins as zeros and the request, which has a timeout, or as zeros and `get`. */
@@ -48,6 +51,8 @@ struct live_query {
     struct query_progress progress;    /* any thread may read it, also during a slice */
     struct dates dates;
     enum date_doubt date_doubt; /* the caller has to tell it */
+    uint64_t lag_ms;            /* of the node, before the first slice; UINT64_MAX: not known */
+    bool is_behind;             /* `result` is the refusal of a stale node */
     bool has_begun;
     bool is_unconfirmed;            /* it lacks inherited records: the caller has to say so */
     bool more;                      /* another slice has to follow */
@@ -64,6 +69,9 @@ struct live_query {
  * the record that has to be applied before the node may say that it has no event at this index (0:
  * at any), or 0 if there is none. Any thread. */
 uint64_t live_awaited(const struct record_source *log, uint64_t index);
+/* The same for the search for one event. A stale node cannot say that an event beyond its log does
+ * not exist, so it awaits the next record. */
+uint64_t live_awaited_by_get(const struct record_source *log, uint64_t index);
 /* Why there is no answer, if that record does not come in time. */
 #define LIVE_BEHIND                                                                                \
     "this node waits for the leader's word on a record that it has given a receipt for, or has "   \
@@ -84,6 +92,11 @@ void live_query_check_after(struct live_query *q, const struct record_source *lo
  * be in doubt without it, or else 0. */
 uint64_t live_query_next_epoch(const struct live_query *q, const struct record_source *log);
 
+/* Notes the node's lag, after a short wait if the node is stale. A caller that sets end.last_index
+ * itself has to call this before. Otherwise the first slice does. */
+void live_query_take_lag(struct live_query *q, const struct record_source *log,
+                         const struct answer_sink *sink);
+
 /* Passes one slice to the sink, whose event() returns 1 when it is full. stop becomes true when
  * nobody waits any more. */
 void live_query_slice(struct live_query *q, const struct record_source *log, struct parts *parts,
@@ -96,7 +109,7 @@ uint64_t live_query_bytes(const struct live_query *q);
 /* Ends the query with BUDGET_SHORT. */
 void live_query_refuse_memory(struct live_query *q);
 
-/* The open gaps that the answer warns of, after its first slice. */
+/* The open and accepted gaps that the answer warns of, after its first slice. */
 uint32_t live_query_gaps(const struct live_query *q);
 
 void live_query_fini(struct live_query *q);

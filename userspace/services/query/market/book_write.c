@@ -9,11 +9,13 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "base/decimal.h"
 #include "base/format_rest.h"
 #include "base/protobuf/event_bounds.h"
+#include "base/protobuf/field_walk.h"
 #include "base/text.h"
 #include "proto/event.pb.h"
 
@@ -219,6 +221,23 @@ static int write_event(struct event_list *list, struct writing *w, const struct 
     out.event = w->event;
     out.event_bytes = (uint32_t)(put_attributes(to, w, f) - w->event);
     return event_list_add(list, &out);
+}
+
+void book_read_doubt(const struct event_out *book, char *ret, size_t room)
+{
+    struct field_walk event, entry;
+    struct field f, key, value;
+
+    ret[0] = '\0';
+    field_walk_init(&event, book->event, book->event_bytes);
+    while (field_walk_next(&event, &f) > 0) {
+        if (f.tag != sluice_v1_Event_attributes_tag)
+            continue;
+        field_walk_init(&entry, f.data, f.bytes);
+        if (field_walk_next(&entry, &key) > 0 && field_walk_next(&entry, &value) > 0 &&
+            key.bytes == strlen("doubtful") && memcmp(key.data, "doubtful", key.bytes) == 0)
+            snprintf(ret, room, "%.*s", (int)value.bytes, (const char *)value.data);
+    }
 }
 
 int book_write(struct event_list *to, const struct book_state *state,

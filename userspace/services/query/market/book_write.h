@@ -16,5 +16,7 @@
  * to when a collector has shown that it lacks nothing, or 0. */
 int book_write(struct event_list *to, const struct book_state *state,
                const struct event_out *newest, uint32_t depth, uint64_t complete_ns);
+/* Reads from an event of book_write() why the book is doubtful; "": it is not. */
+void book_read_doubt(const struct event_out *book, char *ret, size_t room);
 
 #endif

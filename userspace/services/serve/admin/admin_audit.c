@@ -145,6 +145,10 @@ static void describe_change(struct audit_note *n, const struct admin_request *r)
         describe_prune(n, &r->prune);
     } else if (r->which == ADMIN_WITHDRAW && !r->withdraw.dry_run) {
         describe_withdraw(n, &r->withdraw);
+    } else if (r->which == ADMIN_GAPS_ACCEPT && r->gaps_accept.has_dismisses) {
+        name(n, "gaps dismiss", LOG_GAPS, r->gaps_accept.producer);
+        if (r->gaps_accept.dismisses.first == r->gaps_accept.dismisses.last)
+            ADD(n, " %" PRIu64, r->gaps_accept.dismisses.first);
     } else if (r->which == ADMIN_GAPS_ACCEPT) {
         name(n, r->gaps_accept.forgets ? "gaps forget" : "gaps accept", LOG_GAPS,
              r->gaps_accept.producer[0] != '\0' ? r->gaps_accept.producer : "--all");

@@ -96,11 +96,12 @@ static int on_bar(void *arg, const sluice_v1_QueryBar *bar)
 /* A replay may read the whole log, so it gets the lowest priority. Such a thread must not wait for
  * the node's receipts, since it would share locks with the cluster thread. A query whose end is set
  * does not wait. */
-static void step_back_for_replay(struct admin_query *q)
+static void step_back_for_replay(struct admin_query *q, const struct answer_sink *sink)
 {
     const struct record_source *log = &q->source->log;
 
     if (q->query.end.last_index == 0) {
+        live_query_take_lag(&q->query, log, sink);
         q->query.history = log->history(log->arg);
         q->query.end.last_index = log->last(log->arg);
     }
@@ -113,7 +114,7 @@ static void make_slice(struct admin_query *q)
     const struct answer_sink sink = { q, on_event, on_count, on_bar, task_goes_cold };
 
     if (q->query.request.log_order)
-        step_back_for_replay(q);
+        step_back_for_replay(q, &sink);
     else if (!q->query.is_get)
         parts_watch(q->source->parts);
     q->query.gaps = q->source->gaps;

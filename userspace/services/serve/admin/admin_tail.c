@@ -358,14 +358,14 @@ static int get_place(struct admin_answerer *a, struct admin_connection *c,
             connection_fail(c, EINVAL, false, "an ingestion id is <epoch>-<index>-<slot>");
             return -EINVAL;
         }
-        *ret_awaited = live_awaited(&a->source.log, ret->index);
+        *ret_awaited = live_awaited_by_get(&a->source.log, ret->index);
         return 0;
     }
     if (request->source[0] == '\0' || request->id.size == 0) {
         connection_fail(c, EINVAL, false, "an ingestion id, or source and id, must be given");
         return -EINVAL;
     }
-    *ret_awaited = live_awaited(&a->source.log, 0);
+    *ret_awaited = live_awaited_by_get(&a->source.log, 0);
     rc = a->source.log.find(a->source.log.arg, request->source, request->id.bytes, request->id.size,
                             ret);
     if (rc == -EINPROGRESS || (rc == -ENOENT && *ret_awaited != 0))

@@ -45,7 +45,7 @@ struct reading {
     enum event_shape shape;
     enum time_form times;
     uint32_t timeout_s, lag_s_max, heartbeat_s, decimals;
-    bool verbatim, barrier, has_limit, has_all_others, assumes_zone;
+    bool verbatim, barrier, allows_doubt, has_limit, has_all_others, assumes_zone;
     char *error;
     char values[HTTP_HEAD_BYTES_MAX];
 };
@@ -161,6 +161,7 @@ static const struct parameter {
     ROW(BOOK, "at", "TIME", FLAG_TEXT(at), "")
     ROW(BOOK, "venue", "VENUE", FLAG_TEXT(venue), "")
     ROW(BOOK, "depth", "N", FLAG_NUMBER(request.book_depth, 1, EVENT_LEVELS_MAX), "")
+    ROW(BOOK, "allow-doubtful", NULL, FLAG_BOOL(allows_doubt), "")
     ROW(GAPS, "producer", "NAME", FLAG_TEXT(producer), "")
     ROW(GAPS, "show", "KIND", FLAG_CHOICE(gaps.request.kind, "open|closed|runs"), "")
     ROW(GAPS, "skip", "N", FLAG_NUMBER(gaps.skip, 0, UINT64_MAX), "")
@@ -193,6 +194,7 @@ static int take(struct reading *r, struct flag f, char *value)
     if (!on || command_line_choice("limit|scan-max|timeout", f.name) >= 0)
         f.to.min = 0;
     r->has_limit |= strcmp(f.name, "limit") == 0;
+    r->gaps.has_kind |= strcmp(f.name, "show") == 0;
     /* No zone has a blank. This one was the plus of +03:00 or Etc/GMT+3, not escaped in the URL. */
     for (char *blank = value; strcmp(f.name, "time-zone") == 0 && (blank = strchr(blank, ' '));)
         *blank = '+';
@@ -255,6 +257,7 @@ static int put_output(struct reading *r, struct http_output *ret)
         .shape = r->shape,
         .times = r->times,
         .verbatim = r->verbatim,
+        .allows_doubt = r->allows_doubt,
         .has_columns = r->columns != NULL,
         .has_decimals = r->decimals != NO_DECIMALS,
         .decimals = r->decimals != NO_DECIMALS ? r->decimals : 0,
@@ -382,6 +385,7 @@ static int end_request(struct reading *r, uint64_t *ret_log_epoch)
     int e;
 
     q->timeout_ms = r->timeout_s * 1000;
+    q->allows_stale |= r->lag_s_max > 0; /* the reader has set its own limit */
     q->newest_first = r->order == QUERY_NEWEST;
     q->log_order = r->order == QUERY_LOG_ORDER;
     if (r->has_all_others)

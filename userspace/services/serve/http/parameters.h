@@ -59,6 +59,7 @@ struct http_output {
     enum time_form times;
     bool verbatim; /* CSV has no guard for spreadsheets */
     bool has_columns, has_decimals;
+    bool allows_doubt; /* a doubtful book is wanted in any format */
     bool assumes_zone; /* see PARAMETERS_ZONE_WARNING */
     unsigned decimals;
     char columns[EXPORT_COLUMNS_BYTES];
@@ -78,6 +79,7 @@ int parameters_subscribe(sluice_v1_Subscribe *ret, struct http_output *ret_outpu
 
 struct gaps_parameters {
     sluice_v1_GapsRequest request;
+    bool has_kind; /* `show` was given */
     uint64_t skip, limit;
     bool assumes_zone;
 };

@@ -24,6 +24,7 @@
 #include "base/output/byte_range.h"
 #include "base/clock.h"
 #include "query/bars/warnings.h"
+#include "query/market/book_write.h"
 #include "query/market/market.h"
 #include "query/engine/keep_up.h"
 
@@ -48,8 +49,8 @@ struct query_stream {
     size_t ready_at;
     uint64_t sent;                           /* rows */
     const char *(*type_name)(unsigned type); /* on the slice's thread */
-    uint32_t gaps;
-    uint64_t lag_ns; /* of this node, before the query began */
+    char doubt[256];                         /* why the answer's book is doubtful, or "" */
+    uint64_t lag_ns;                         /* of this node, before the query began */
     bool begun;
     bool missed_read_point; /* the node could not meet the request's barrier or max-lag-s */
 };
@@ -79,6 +80,13 @@ static bool is_complete(const struct query_stream *q)
     return !ends_early(q) && q->query.hole == NULL && !q->query.is_unconfirmed;
 }
 
+/* A stale answer and a doubtful book have all their rows, but JSON does not call them complete. A
+ * reader with max-lag-s has got what it asked for. */
+static bool is_certain(const struct query_stream *q)
+{
+    return q->doubt[0] == '\0' && (!q->query.end.is_stale || q->output.read_point.lag_ms_max > 0);
+}
+
 /* A query that has given all rows beside a hole ends with an error. Text can do without that. */
 static void pass_hole(struct query_stream *q)
 {
@@ -100,6 +108,8 @@ static int on_event(void *arg, const struct event_out *event)
     int e;
 
     begin_row(q);
+    if (q->query.request.market == sluice_v1_QueryRequest_Market_BOOK)
+        book_read_doubt(event, q->doubt, sizeof q->doubt);
     e = export_event(q->export, event, q->type_name);
     return e < 0 ? e : q->rows.bytes >= SLICE_BYTES;
 }
@@ -185,14 +195,16 @@ static void make_slice(struct query_stream *q)
     if (e == 0)
         live_query_slice(&q->query, &ask->log, ask->parts, &q->task.stop, &sink);
     pass_hole(q);
-    if (e == 0 && q->query.result == 0 && !q->query.more)
+    if (!q->begun)
+        q->query.end.gaps = live_query_gaps(&q->query);
+    if (e == 0 && q->query.result == 0 && !q->query.more) {
+        export_note_end(q->export, &q->query.end);
         e = export_end(q->export, is_complete(q));
+    }
     if (e < 0 || fflush(q->out) != 0 || ferror(q->out))
         q->query.result = -ENOMEM;
     if (export_error(q->export)[0] != '\0')
         snprintf(q->query.error, sizeof q->query.error, "%s", export_error(q->export));
-    if (!q->begun)
-        q->gaps = live_query_gaps(&q->query);
 }
 
 static void slice_run(struct task *t)
@@ -269,7 +281,7 @@ static void refuse(struct query_stream *q, struct http_connection *c)
         http_refuse(c, 503, "%s", why);
         break;
     default:
-        tell_fault(c, q->missed_read_point ? "behind" : "other");
+        tell_fault(c, q->missed_read_point || q->query.is_behind ? "behind" : "other");
         http_refuse(c, 503, "%s", why);
     }
 }
@@ -284,7 +296,7 @@ static const char *cutting_bounds(const struct query_stream *q)
     return end->to_cuts_bar ? "to" : "";
 }
 
-#define WARNINGS_BYTES 128u /* of all codes with their separators */
+#define WARNINGS_BYTES 192u /* of all codes with their separators */
 
 /* Lists the codes of the response's warnings, the most serious one first. Returns that first code,
  * or "". Released clients expect a single code, so it also has a header and a field of its own. */
@@ -292,11 +304,15 @@ static const char *list_warnings(const struct query_stream *stream, const char *
                                  char ret[WARNINGS_BYTES])
 {
     const struct live_query *q = &stream->query;
-    const char *codes[3 + BAR_WARNINGS] = { "" };
+    const char *codes[5 + BAR_WARNINGS] = { "" };
     size_t n = 0, used = 0;
 
     if (q->end.warning[0] != '\0')
         codes[n++] = "failover";
+    if (q->end.is_stale)
+        codes[n++] = "stale";
+    if (stream->doubt[0] != '\0')
+        codes[n++] = "doubtful-book";
     if (q->date_doubt != DATE_IS_SURE)
         codes[n++] = q->date_doubt == DATE_IS_AMBIGUOUS ? "ambiguous-date" : "unread-date";
     for (unsigned i = 0; i < BAR_WARNINGS; i++)
@@ -346,6 +362,12 @@ static bool begin(struct query_stream *q, struct http_connection *c)
         http_refuse(c, 503, LIVE_UNCONFIRMED);
         return false;
     }
+    if (q->doubt[0] != '\0' && q->output.format != FORMAT_JSON && !q->output.allows_doubt) {
+        tell_fault(c, "doubtful");
+        http_refuse(c, 409, "the book is doubtful: %s; the option allow-doubtful accepts it",
+                    q->doubt);
+        return false;
+    }
     if (ends_early(q) && !may_be_part) {
         tell_fault(c, "limit");
         http_refuse(c, 503, "the query was ended by %s; ask for less, or allow more",
@@ -358,7 +380,8 @@ static bool begin(struct query_stream *q, struct http_connection *c)
     http_add_header(c, "Sluice-Cut", cutting_bounds(q));
     live_query_check_after(&q->query, &q->source->log);
     add_warning_headers(q, c);
-    http_put_head(c, media_type(q->query.is_get ? FORMAT_JSON : q->output.format), q->gaps);
+    http_put_head(c, media_type(q->query.is_get ? FORMAT_JSON : q->output.format),
+                  q->query.end.gaps);
     if (q->output.format == FORMAT_JSON)
         http_put(c, head, (size_t)snprintf(head, sizeof head, "{\"%s\":[\n", rows_name(q)));
     q->begun = true;
@@ -385,7 +408,7 @@ static void finish(struct query_stream *q, struct http_connection *c)
     const sluice_v1_QueryRequest *r = &q->query.request;
     bool goes_on = q->sent > 0 && market_can_continue(r) && (q->query.limited || ends_early(q));
     char next[104] = "null", lag[32] = "null", gaps[32] = "", lost[128] = "", cut[16] = "",
-         codes[WARNINGS_BYTES], warning[64 + WARNINGS_BYTES] = "", tail[600];
+         codes[WARNINGS_BYTES], warning[64 + WARNINGS_BYTES] = "", tail[800];
     const char *first_code = list_warnings(q, "\",\"", codes);
     const struct tiers_hole *hole = q->query.hole;
 
@@ -405,8 +428,8 @@ static void finish(struct query_stream *q, struct http_connection *c)
     if (codes[0] != '\0')
         snprintf(warning, sizeof warning, ",\"warning\":\"%s\",\"warnings\":[\"%s\"]", first_code,
                  codes);
-    if (q->gaps > 0)
-        snprintf(gaps, sizeof gaps, ",\"gaps\":%" PRIu32, q->gaps);
+    if (q->query.end.gaps > 0)
+        snprintf(gaps, sizeof gaps, ",\"gaps\":%" PRIu32, q->query.end.gaps);
     if (hole != NULL)
         snprintf(lost, sizeof lost,
                  ",\"lost\":{\"firstIndex\":%" PRIu64 ",\"lastIndex\":%" PRIu64
@@ -416,8 +439,8 @@ static void finish(struct query_stream *q, struct http_connection *c)
              (size_t)snprintf(tail, sizeof tail,
                               "],\"next\":%s,\"complete\":%s,\"lagMs\":%s,\"lastIndex\":%" PRIu64
                               "%s%s%s%s%s}\n",
-                              next, is_complete(q) ? "true" : "false", lag, q->query.end.last_index,
-                              gaps, lost, cut, warning,
+                              next, is_complete(q) && is_certain(q) ? "true" : "false", lag,
+                              q->query.end.last_index, gaps, lost, cut, warning,
                               q->query.is_unconfirmed ? ",\"unconfirmed\":true" : ""));
     http_end(c);
 }

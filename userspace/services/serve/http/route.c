@@ -228,7 +228,7 @@ static void answer_event(struct http_answerer *a, struct http_connection *c)
         return;
     }
     http_tell_lag(c, ask->lag_ns(ask->arg));
-    awaited = live_awaited(&ask->log, path.place.index);
+    awaited = live_awaited_by_get(&ask->log, path.place.index);
     e = output.read_point.barrier || output.read_point.lag_ms_max > 0
             ? -EINPROGRESS
             : find_event(a, &path, &event);

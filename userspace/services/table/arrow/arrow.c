@@ -44,11 +44,32 @@ static int write_32(struct column_sink sink, uint32_t value)
 
 static int begin_next_message(struct column_sink sink) { return write_32(sink, UINT32_MAX); }
 
-/* Returns the place of the reference to its header. */
-static size_t put_message(struct buffer *b, unsigned header, uint64_t body_bytes)
+static const struct column_notes no_notes;
+
+static void put_notes(struct buffer *b, size_t from, const struct column_notes *notes)
 {
+    const size_t first = flatbuffer_vector(b, from, NULL, notes->n, 4);
+
+    for (unsigned i = 0; i < notes->n; i++) {
+        const size_t pair = TABLE(b, first + 4 * i, 0, 0);
+
+        flatbuffer_string(b, flatbuffer_field(pair, 0), notes->at[i].key);
+        flatbuffer_string(b, flatbuffer_field(pair, 1), notes->at[i].value);
+    }
+}
+
+/* Returns the place of the reference to its header. */
+static size_t put_message(struct buffer *b, unsigned header, uint64_t body_bytes,
+                          const struct column_notes *notes)
+{
+    const uint64_t field[] = { VERSION_V5, header, 0, body_bytes, 0 };
+    size_t message;
+
     flatbuffer_begin(b);
-    return flatbuffer_field(TABLE(b, FLATBUFFER_ROOT, VERSION_V5, header, 0, body_bytes), 2);
+    message = flatbuffer_table(b, FLATBUFFER_ROOT, field, notes->n > 0 ? 5 : 4);
+    if (notes->n > 0)
+        put_notes(b, flatbuffer_field(message, 4), notes);
+    return flatbuffer_field(message, 2);
 }
 
 static int write_metadata(struct column_sink sink, struct buffer *b)
@@ -103,7 +124,7 @@ static void put_column(struct buffer *b, size_t from, const struct column *c, un
 int arrow_begin(struct column_sink sink, const struct column_schema *schema)
 {
     struct buffer b = { 0 };
-    const size_t header = put_message(&b, HEADER_SCHEMA, 0);
+    const size_t header = put_message(&b, HEADER_SCHEMA, 0, &no_notes);
     const size_t table = TABLE(&b, header, 0, 0);
     const size_t first =
         flatbuffer_vector(&b, flatbuffer_field(table, 1), NULL, schema->columns, 4);
@@ -163,14 +184,14 @@ static size_t pack_booleans(uint8_t *value, size_t n)
 static void add_vector(struct layout *l, const struct column_vector *v)
 {
     const enum column_type type = v->column->type;
-    const size_t entries = v->length + column_has_offsets(type);
+    const size_t entries = v->length > 0 ? v->length + column_has_offsets(type) : 0;
 
     add_node(l, v->length, v->nulls, v->valid);
     add_buffer(l, v->values,
                type == COLUMN_BOOL ? pack_booleans(v->values, entries)
                                    : entries * column_width(type));
     if (type == COLUMN_TEXT || type == COLUMN_BINARY)
-        add_buffer(l, v->text, ((const uint32_t *)v->values)[v->length]);
+        add_buffer(l, v->text, entries > 0 ? ((const uint32_t *)v->values)[v->length] : 0);
     if (v->child == NULL)
         return;
     add_node(l, v->child->length, 0, NULL); /* the struct */
@@ -194,21 +215,22 @@ static int write_body(struct column_sink sink, const struct layout *l)
     return e;
 }
 
-int arrow_write(struct column_sink sink, struct column_batch *b)
+int arrow_write_noted(struct column_sink sink, struct column_batch *b,
+                      const struct column_notes *notes)
 {
     struct buffer m = { 0 };
     struct layout l;
     size_t header, table;
     int e;
 
-    if (b->rows == 0)
+    if (b->rows == 0 && notes->n == 0)
         return 0;
     if (column_batch_end(b) < 0)
         return -ENOMEM;
     l.nodes = l.buffers = l.body_bytes = 0;
     for (unsigned i = 0; i < b->schema.columns; i++)
         add_vector(&l, &b->vector[i]);
-    header = put_message(&m, HEADER_RECORD_BATCH, l.body_bytes);
+    header = put_message(&m, HEADER_RECORD_BATCH, l.body_bytes, notes);
     table = TABLE(&m, header, b->rows, 0, 0);
     flatbuffer_vector(&m, flatbuffer_field(table, 1), l.node, l.nodes, sizeof *l.node);
     flatbuffer_vector(&m, flatbuffer_field(table, 2), l.buffer, l.buffers, sizeof *l.buffer);
@@ -216,6 +238,11 @@ int arrow_write(struct column_sink sink, struct column_batch *b)
     free(m.data);
     column_batch_clear(b);
     return e;
+}
+
+int arrow_write(struct column_sink sink, struct column_batch *b)
+{
+    return arrow_write_noted(sink, b, &no_notes);
 }
 
 int arrow_finish(struct column_sink sink) { return write_32(sink, 0); }

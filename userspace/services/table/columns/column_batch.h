@@ -36,6 +36,15 @@ struct column_batch {
     struct column_vector vector[COLUMNS_MAX];
 };
 
+/* What a file says about itself, as the keys and values of its metadata. */
+struct column_notes {
+    unsigned n;
+    struct {
+        const char *key; /* borrowed */
+        char value[24];
+    } at[8];
+};
+
 /* column_batch_fini() may follow in every case. */
 int column_batch_init(struct column_batch *b, const struct column_schema *schema);
 void column_batch_fini(struct column_batch *b);

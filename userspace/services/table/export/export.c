@@ -5,6 +5,7 @@
 #include "table/export/export.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "base/clock.h"
@@ -38,6 +39,7 @@ struct export
     struct event_batch *events;
     struct column_batch own;
     struct parquet *parquet;
+    struct column_notes notes;
     bool may_round; /* it was asked for, or `raw` shows it */
     uint64_t rounded;
     char error[EXPORT_ERROR_BYTES];
@@ -184,15 +186,33 @@ static int write_if_full(struct export *x)
                : 0;
 }
 
+static void add_note(struct export *x, const char *key, uint64_t value)
+{
+    struct column_notes *notes = &x->notes;
+
+    if (value == 0)
+        return;
+    assert(notes->n < sizeof notes->at / sizeof *notes->at);
+    notes->at[notes->n].key = key;
+    snprintf(notes->at[notes->n++].value, sizeof notes->at->value, "%" PRIu64, value);
+}
+
+void export_note_end(struct export *x, const sluice_v1_QueryEnd *end)
+{
+    add_note(x, "sluice.gaps", end->gaps);
+    add_note(x, "sluice.stale", end->is_stale);
+}
+
 int export_end(struct export *x, bool is_complete)
 {
     if (x->options.format == EXPORT_TEXT || (x->parquet != NULL && !is_complete))
         return 0;
     if (!is_complete)
         return write_batch(x); /* a reader of Arrow can use the rows before the error */
-    return write_batch(x)
-               ?: x->parquet != NULL ? parquet_finish(x->parquet)
-                                     : arrow_finish(sink_of(x));
+    if (x->parquet == NULL)
+        return arrow_write_noted(sink_of(x), x->batch, &x->notes) ?: arrow_finish(sink_of(x));
+    parquet_set_notes(x->parquet, &x->notes);
+    return write_batch(x) ?: parquet_finish(x->parquet);
 }
 
 /* --- rows ------------------------------------------------------------------------------------- */

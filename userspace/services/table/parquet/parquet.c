@@ -42,6 +42,7 @@ struct parquet {
     struct parquet_encoder *encoder;
     struct thrift groups; /* the entries of the footer's list */
     struct parquet_summary summary;
+    struct column_notes notes;
     uint64_t *group_offset;
     size_t group_room;
     struct parquet_column_summary leaf[LEAVES_MAX];
@@ -417,6 +418,14 @@ static void put_footer(struct thrift *t, const struct parquet *p)
     thrift_i64(t, 3, p->summary.rows);
     thrift_list(t, 4, THRIFT_STRUCT, p->summary.groups);
     buffer_put(&t->out, p->groups.out.data, p->groups.out.bytes);
+    if (p->notes.n > 0)
+        thrift_list(t, 5, THRIFT_STRUCT, p->notes.n);
+    for (unsigned i = 0; i < p->notes.n; i++) {
+        thrift_struct(t, 0); /* KeyValue */
+        thrift_text(t, 1, p->notes.at[i].key);
+        thrift_text(t, 2, p->notes.at[i].value);
+        thrift_end(t);
+    }
     thrift_text(t, 6, "sluice");
     /* Without the order of each column, readers do not trust its bounds. */
     thrift_list(t, 7, THRIFT_STRUCT, p->summary.columns);
@@ -428,6 +437,8 @@ static void put_footer(struct thrift *t, const struct parquet *p)
     }
     thrift_end(t);
 }
+
+void parquet_set_notes(struct parquet *p, const struct column_notes *notes) { p->notes = *notes; }
 
 int parquet_finish(struct parquet *p)
 {

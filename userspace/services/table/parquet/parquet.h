@@ -59,6 +59,8 @@ struct parquet_group;
 int parquet_encode(struct parquet_group **g, struct column_batch *b);
 int parquet_write_encoded(struct parquet *p, struct column_batch *b, const struct parquet_group *g);
 void parquet_group_close(struct parquet_group *g); /* safe on NULL */
+/* The footer gets these as its key-value metadata. */
+void parquet_set_notes(struct parquet *p, const struct column_notes *notes);
 /* Writes the footer. */
 int parquet_finish(struct parquet *p);
 

@@ -16,6 +16,7 @@ const PARTS = /** @type {const} */ (['open', 'high', 'low', 'close', 'volume'])
 const TYPES = [['trade', 'trades'], ['_bar', 'stored bars'], ['quote', 'the mid prices of quotes']]
 /** By the codes of a response's warnings. @type {Record<string, string>} */
 const WARNINGS = {
+  stale: 'The range reaches beyond what this node knows, so events may be missing.',
   'ambiguous-date': 'A daily bar at an end of the range may be that of another date: give its zone.',
   'unread-date': 'Archived daily bars at an end of the range may be missing: give their zone.',
   'stored-bars-left-out': 'Stored bars are left out, because the range also has trades: choose the type bar to see them.',
@@ -28,12 +29,15 @@ const WARNINGS = {
 /** @param {string[]} [codes] */
 export const warningsOf = (codes = []) => codes.filter(code => code in WARNINGS).map(code => bad(' ' + WARNINGS[code]))
 
+/** @param {number | string | null} [gaps] */
+export const gapsOf = gaps => Boolean(gaps) && bad(' Events may be missing: this time has gaps.')
+
 const prices = new Intl.NumberFormat('en', { maximumSignificantDigits: 10 })
 
 /**
  * The bars of the first type that has events.
  * @param {View} view @param {Query} filter @param {number} room for so many bars
- * @returns {Promise<{ bars: Bar[], length: number, text: string, warnings?: string[] } | undefined>}
+ * @returns {Promise<{ bars: Bar[], length: number, text: string, gaps?: number, warnings?: string[] } | undefined>}
  */
 async function load(view, filter, room) {
   for (const [type, origin] of TYPES.filter(([name]) => !filter.type || String(filter.type).replace(/^bar$/, '_bar') === name)) {
@@ -48,9 +52,9 @@ async function load(view, filter, room) {
     if (!stored || stored < least) {
       try {
         // Without a type, the node takes the trades, too, and warns if that leaves stored bars out.
-        const { bars, cut, warnings } = await view.json('/bars', { ...(type === 'trade' ? filter : query), length: name, price: type === 'quote' ? 'mid' : '' })
+        const { bars, cut, gaps, warnings } = await view.json('/bars', { ...(type === 'trade' ? filter : query), length: name, price: type === 'quote' ? 'mid' : '' })
         const cuts = cut ? ` The range cuts the ${cut === 'from' ? 'first' : cut === 'to' ? 'last' : 'first and the last'} bar's period.` : ''
-        return { bars, length, warnings, text: `${count(bars.length, 'bar')} of ${name}, from ${origin}.` + (length > wanted ? ' Zoom in for shorter ones.' : '') + cuts }
+        return { bars, length, gaps, warnings, text: `${count(bars.length, 'bar')} of ${name}, from ${origin}.` + (length > wanted ? ' Zoom in for shorter ones.' : '') + cuts }
       } catch (error) {
         if (!stored || !(error instanceof Refusal)) throw error
       }
@@ -141,6 +145,6 @@ export function candles(view, filter, isPaused) {
     range = zoomOf(view.query.zoom) ?? [times[0], times[times.length - 1] + length]
     u.setData([times, ...PARTS.map(part => bars.map(b => (b[part] == null ? null : Number(b[part]))))])
     u.setLegend({ idx: u.cursor.idx ?? undefined })
-    return [note(found.text, volume > 0 && ` The volume is ${short(volume)}.`, ...warningsOf(found.warnings))]
+    return [note(found.text, volume > 0 && ` The volume is ${short(volume)}.`, gapsOf(found.gaps), ...warningsOf(found.warnings))]
   }, 3000, 30)
 }

@@ -33,7 +33,7 @@ export class View {
     const { lost } = answer
     if (lost) throw new Refusal(200, `The records ${lost.firstIndex} to ${lost.lastIndex} are lost.`)
     if (answer.unconfirmed) throw new Refusal(200, 'This node has restarted, and no leader has confirmed its log yet.')
-    if (answer.complete === false) throw new Refusal(200, 'The query took too long. Ask for a shorter range.')
+    if (answer.complete === false && !answer.warnings?.includes('stale')) throw new Refusal(200, 'The query took too long. Ask for a shorter range.')
     return answer
   }
 

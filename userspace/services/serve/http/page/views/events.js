@@ -1,5 +1,5 @@
 // events.js - finds events, draws the chart of a symbol, and downloads what was found.
-import { LENGTHS, candles, warningsOf } from '../candles.js'
+import { LENGTHS, candles, gapsOf, warningsOf } from '../candles.js'
 import { bad, button, link, make, mono, note, show, table, url, why } from '../elements.js'
 import { bytes, iso, moment } from '../format.js'
 import { follow, past, perSecond } from '../metrics.js'
@@ -45,10 +45,10 @@ function downloads(filter, signal) {
   async function save(format) {
     show(said, 'Downloading …')
     try {
-      const blob = await (await ask(url('/events', { ...filter, format }), signal)).blob(), href = URL.createObjectURL(blob)
+      const answer = await ask(url('/events', { ...filter, format }), signal), blob = await answer.blob(), href = URL.createObjectURL(blob)
       make('a', { href, download: `${filter.symbol ?? 'events'}.${format}` }).click()
       setTimeout(() => URL.revokeObjectURL(href), 60000)
-      show(said, 'Saved ' + bytes(blob.size))
+      show(said, 'Saved ' + bytes(blob.size), gapsOf(answer.headers.get('Sluice-Gaps')), ...warningsOf(answer.headers.get('Sluice-Warnings')?.split(', ')))
     } catch (error) {
       show(said, bad(error instanceof Refusal ? reason(error) : 'The download broke off, so nothing was saved.'))
     }
@@ -62,7 +62,8 @@ function search(view) {
     { name: 'symbol', label: 'Symbol', hint: 'AAPL' }, { name: 'type', label: 'Type', choices: ['all', 'trade', 'quote', 'orderbook', 'bar'] },
     { name: 'source', label: 'Source' }, { name: 'from', label: 'From', hint: '1h ago' }, { name: 'to', label: 'To', hint: '16:00' },
     { name: 'time-zone', label: 'Zone of these times', hint: "the cluster's time.zone" }, { name: 'length', label: 'Bars', choices: ['auto', ...Object.keys(LENGTHS)] },
-    { name: 'where', label: 'Pattern', hint: '{"price": [{"numeric": [">", 100]}]}', kind: 'long' }, { name: 'paused', label: 'Pause', kind: 'check' }])
+    { name: 'where', label: 'Pattern', hint: '{"price": [{"numeric": [">", 100]}]}', kind: 'long' }, { name: 'paused', label: 'Pause', kind: 'check' },
+    { name: 'allow-stale', label: 'Allow stale data', kind: 'check' }])
   const types = /** @type {HTMLSelectElement} */ (form.elements.namedItem('type'))
   follow(view.signal, now => {
     for (const { labels: { type } } of now.of('events_decoded_total'))
@@ -74,7 +75,7 @@ function search(view) {
 export function events(view) {
   const { query } = view, zoom = zoomOf(query.zoom)
   /** @type {Query} */
-  const filter = Object.fromEntries(['symbol', 'type', 'source', 'from', 'to', 'time-zone', 'where'].filter(key => query[key]).map(key => [key, query[key]]))
+  const filter = Object.fromEntries(['symbol', 'type', 'source', 'from', 'to', 'time-zone', 'where', 'allow-stale'].filter(key => query[key]).map(key => [key, query[key]]))
   if (zoom) [filter.from, filter.to] = zoom.map(iso)
   const isAll = Object.keys(filter).length === 0 && !query.after
   search(view)
@@ -97,7 +98,7 @@ export function events(view) {
       ['Why', e => why(e.ingestionId), 'number']]),
     make('div', { class: 'buttons' }, query.after && link('Newest', 'events', { ...query, after: '' }), found.next && link('Older', 'events', { ...query, after: found.nextEpoch ? `${found.next}@${found.nextEpoch}` : found.next })))
     return [note(found.events.length > 0 && (sampled.length > 0 ? 'These are a sample of the newest.' : 'The newest come first.'),
-      found.events.length > 0 && !filter.symbol && ' Choose a symbol for a chart.', Boolean(found.gaps) && bad(' Events may be missing: this time has open gaps.'),
+      found.events.length > 0 && !filter.symbol && ' Choose a symbol for a chart.', gapsOf(found.gaps),
       isStale() && bad(' This node is behind its cluster, so newer events may be missing. Open the console of another node.'),
       isRegionSilent() && bad(' The other region is unreachable. If it has taken over, only its nodes have the newer events.'),
       ...warningsOf(found.warnings),

@@ -1,4 +1,5 @@
 // symbols.js - each symbol with its last trade and quote, or its last stored bar, and its rate. Only one page of them is drawn.
+import { gapsOf } from '../candles.js'
 import { link, make, note, show, table, why } from '../elements.js'
 import { count, moment, number, rate } from '../format.js'
 import { reason } from '../requests.js'
@@ -25,10 +26,13 @@ const ORDERS = {
 let known
 /** The symbols that have stored bars. @type {Map<string, Row>} */
 let stored = new Map()
+/** The number of gaps in the last minute. @type {number | undefined} */
+let recentGaps
 
 /** @param {import('../view.js').View} view */
 async function load(view) {
-  const [latest, { counts }] = await Promise.all([view.events('/latest', {}), view.json('/events', { 'group-by': 'symbol', from: '1m ago' })])
+  const [latest, { counts, gaps }] = await Promise.all([view.events('/latest', {}), view.json('/events', { 'group-by': 'symbol', from: '1m ago' })])
+  recentGaps = gaps
   /** @type {Map<string, Row>} */
   const rows = new Map()
   /** @param {string} symbol */
@@ -108,7 +112,7 @@ function draw(view, all) {
 export function symbols(view) {
   view.form([{ name: 'find', label: 'Symbol contains' }, { name: 'sort', label: 'Sort by', choices: Object.keys(ORDERS) }])
   const body = make('div'), remark = make('div')
-  const drawn = () => make('div', {}, ...draw(view, withBars(known ?? [])))
+  const drawn = () => make('div', {}, gapsOf(recentGaps), ...draw(view, withBars(known ?? [])))
   let isCurrent = false // otherwise the body may show an error, which has to stay
   view.card('').append(body, remark)
   if (known) body.append(drawn())
