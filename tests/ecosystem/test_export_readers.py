@@ -42,7 +42,7 @@ def rows(*arguments):
 def test_values(reader, form):
     """each value is the model's, also with 18 decimals, and an answer may have no rows"""
     is_arrow = form == "arrow"
-    compare(rows(reader, form), events, ARROW_NAMES if is_arrow else NAMES, is_arrow, reader)
+    compare(rows(reader, form, "--decimals", "9"), events, ARROW_NAMES if is_arrow else NAMES, is_arrow, reader)
     exact = rows(reader, form, "--columns", "size,asks", "--decimals", "18")
     compare(exact, events, ["size", "asks"], is_arrow, reader, 18)
     expect_equal(rows(reader, form, "--source", "nobody"), [], "no rows")
@@ -51,5 +51,5 @@ def test_values(reader, form):
 @pytest.mark.parametrize("reader, form", READERS)
 def test_cut(reader, form):
     """an answer that ends early cannot be read"""
-    done = read(reader, form, "--scan-max", str(EVENTS // 2), code=1)
+    done = read(reader, form, "--decimals", "9", "--scan-max", str(EVENTS // 2), code=1)
     expect(done.returncode == 1 and b"in by_" + reader.encode() in done.stderr, done.stderr.decode()[-2000:])

@@ -76,6 +76,7 @@ def test_stored_trades_of_0_2_give_the_same_answers(kept_by):
         expect_equal(totals(node, "OLD"), (321 * 5, 321), "the bar")
         after = events(node, "--symbol", "OLD")
         scores = [[e.pop("risk", None) for e in of][-21:] for of in (before, after)]
+        expect_equal([e.pop("rawBase64", None) is not None for e in after], [False] * 300 + [True] * 21, "own fields")
         if kept_by == "0.2":  # the scores that 0.3 has written stay
             expect(scores[0] == scores[1] and scores[0][-1] > 0, scores)
         expect_equal([pair for pair in zip(before, after, strict=True) if pair[0] != pair[1]], [], "changed events")

@@ -10,7 +10,7 @@ import pytest
 import requests
 
 from openapi import API, SOURCE, check, check_response
-from sluice_node import WAIT_S, Failed, Node, expect, expect_equal, free_port
+from sluice_node import WAIT_S, Failed, Node, ev, expect, expect_equal, free_port, stored
 
 SCHEMAS = API["components"]["schemas"]
 TRADE = {"type": "trade", "source": "feed-1", "symbol": "AAPL", "price": 187.5, "size": 100}
@@ -58,6 +58,8 @@ def test_every_field_of_an_event():
     for event in events:
         check(event, SCHEMAS["NewEvent"], event)
     expect_equal(ask("/ingest", events).json()["accepted"], len(events), "accepted")
+    own = ev.Event(type=ev.TRADE, source="feed-1", id=b"own", timestamp_ns=time.time_ns(), trade=ev.Trade(price=1))
+    stored(node.port, [own.SerializeToString() + b"\xa0\x06\x01"])
     targets = "/events?barrier=true", "/events?times=ms", "/events?with-quote=true", "/latest", "/book?symbol=AAPL"
     seen = {field for target in targets for event in ask(target).json()["events"] for field in event}
     expect_equal(seen, set(SCHEMAS["Event"]["properties"]), "fields")

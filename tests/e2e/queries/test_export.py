@@ -1,11 +1,13 @@
 """test_export.py - answers as Parquet and Arrow have the values of a model, an answer that is cut cannot be read, and
 every format takes a choice of columns. tests/ecosystem/test_export_readers.py does the first with other readers.
 """
+import base64
 import csv
 import http.client
 import io
 import json
 import os
+import pathlib
 import pty
 import re
 import subprocess
@@ -16,8 +18,8 @@ import pytest
 
 import arrow_reader
 import parquet_reader
-from export_model import ARROW_NAMES, NAMES, TYPES, compare, nanoseconds, store
-from sluice_node import BIN, FULL, ROOT, SEED, WAIT_S, Node, ev, expect, expect_equal, free_port, stored
+from export_model import ARROW_NAMES, NAMES, TYPES, compare, nanoseconds, own_field, store
+from sluice_node import BIN, FULL, ROOT, SEED, WAIT_S, Node, ev, expect, expect_equal, free_port, stored, trade
 
 READ = {"parquet": parquet_reader.read, "arrow": arrow_reader.read}
 MANY = 70000  # more than a row group
@@ -63,13 +65,13 @@ def test_start():
 def test_values():
     """each value is the model's, from the command and over HTTP"""
     for form, names in ("parquet", NAMES), ("arrow", ARROW_NAMES):
-        data = node.cli("query", "--format", form, "--order", "log").stdout
+        data = node.cli("query", "--format", form, "--order", "log", "--decimals", "9").stdout
         table = READ[form](data)
         compare(table.rows(), events, names, form == "arrow", form)
         expect_equal(table.types, {n: TYPES[n].replace("decimal", "decimal(38,9)") for n in names}, "the types")
-        expect(ask("/events?order=log&format=" + form) == data, "HTTP gives the same", form)
+        expect(ask("/events?order=log&decimals=9&format=" + form) == data, "HTTP gives the same", form)
         accept = "application/vnd.apache." + form.replace("arrow", "arrow.stream")
-        expect(ask("/events?order=log", Accept=accept) == data, "Accept asks for", form)
+        expect(ask("/events?order=log&decimals=9", Accept=accept) == data, "Accept asks for", form)
     expect(any(table.columns["raw"]) and not all(table.columns["raw"]), "some rows have `raw`")
 
 
@@ -77,7 +79,7 @@ def test_field_ids_and_manual():
     """the field ids never change, and the manual names each column"""
     nested = [side + ".list.element" + part for side in ("bids", "asks") for part in ("", ".price", ".size", ".orders")]
     nested += ["attributes.key_value.key", "attributes.key_value.value"]
-    expect_equal(query("parquet", "--limit", "1").ids,
+    expect_equal(query("parquet", "--limit", "1", "--decimals", "9").ids,
                  {**{n: i + 1 for i, n in enumerate(NAMES)}, **{n: i + 201 for i, n in enumerate(nested)}}, "ids")
     with open(os.path.join(ROOT, "docs/reference/queries.md"), encoding="utf-8") as page:
         described = {name for line in page if line.startswith("| `") for name in re.findall(r"\w+", line.split("|")[1])}
@@ -88,26 +90,48 @@ def test_one_type():
     """a query for one type has only that type's columns, also from a directory"""
     quotes = [e for e in events if e["type"] == "quote"]
     for form in READ:
-        table = query(form, "--type", "quote", "--order", "log", "--dir", node.data)
+        table = query(form, "--type", "quote", "--order", "log", "--decimals", "9", "--dir", node.data)
         expect({"bid_price", "attributes"} <= set(table.types) and not {"price", "bids", "open"} & set(table.types))
         compare(table.rows(), quotes, list(table.types), form == "arrow", form)
-        expect_equal({n for e in quotes for n in e} - set(table.types) - (set(NAMES) - set(ARROW_NAMES)), set(), "lost")
+        expect_equal(({n for e in quotes for n in e} & set(ARROW_NAMES)) - set(table.types), set(), "lost")
         empty = query(form, "--type", "quote", "--symbol", "none of them")
         expect_equal((empty.types, empty.rows()), (table.types, []), "an answer without rows")
 
 
 def test_decimals():
-    """18 decimals are exact, and nothing is rounded without a sign of it"""
+    """18 decimals are exact, and nothing is rounded or dropped unless the query asks for it"""
     names = ["price", "bids", "volume"]
     for decimals in 0, 18:
         options = "--order", "log", "--columns", ",".join(names), "--decimals", str(decimals)
         compare(query("arrow", *options).rows(), events, names, True, "%d decimals" % decimals, decimals)
-    expect(b"rounded" in node.cli("query", "--format", "parquet").stderr, "the command says that it has rounded")
+    expect(b"rounded" in node.cli("query", "--format", "parquet", "--decimals", "9").stderr, "no count of rounded rows")
     expect_equal(node.cli("query", "--format", "parquet", "--decimals", "18").stderr, b"", "its words with 18")
-    for place in [], ["--dir", node.data]:
-        refused = node.cli("query", "--format", "parquet", "--columns", "price,bids", *place, code=1)
-        expect(b"more than 9 decimals" in refused.stderr and not refused.stdout, refused.stderr)
-    expect(b"more than 9 decimals" in ask("/events?format=arrow&columns=price,bids", 400))
+    for columns, words in ("", b"more than 9 decimals"), ("price,bids", b"more than 9"), ("sequence", b"add `raw`"):
+        for place in [], ["--dir", node.data]:
+            refused = node.cli("query", "--format", "parquet", *["--columns", columns] * bool(columns), *place, code=1)
+            expect(words in refused.stderr and not refused.stdout, refused.stderr)
+        expect(words in ask("/events?format=arrow" + ("&columns=" + columns) * bool(columns), 400))
+
+
+def test_own_fields_as_text():
+    """JSON and CSV have the bytes of exactly the events with fields of their own, and `sluice send` takes both back"""
+    wanted = [base64.b64encode(e["raw"]).decode() if e.get("has_own_fields") else "" for e in events]
+    lines = node.cli("query", "--order", "log", "--json").stdout
+    expect_equal([json.loads(line).get("rawBase64", "") for line in lines.splitlines()], wanted, "JSON")
+    expect_equal(ask("/events?order=log&format=ndjson"), lines, "JSON over HTTP")
+    table = node.cli("query", "--order", "log", "--format", "csv").stdout
+    expect_equal([row["rawBase64"] for row in csv.DictReader(io.StringIO(table.decode(), newline=""))], wanted, "CSV")
+    largest = ev.Event(type=70, source="largest", id=b"1", timestamp_ns=time.time_ns(),
+                       custom=ev.Custom(body=b"\1" * 16000)).SerializeToString() + own_field(bytes(43000))
+    with Node("own") as other:
+        other.set("type.news", "70")
+        other.set("event.bytes_max", "60000")
+        stored(other.port, [largest])
+        expect(base64.b64decode(other.json("query")["rawBase64"]) == largest, "the largest event")
+        stored(other.port, [trade("own", b"1") + own_field(b"account-4711")])
+        for name, form in ("own.ndjson", "json"), ("own.csv", "csv"):
+            pathlib.Path(other.home, name).write_bytes(other.cli("query", "--type", "trade", "--format", form).stdout)
+            other.cli("send", os.path.join(other.home, name), "--dry-run")
 
 
 def test_columns_as_text():

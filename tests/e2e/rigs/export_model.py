@@ -26,6 +26,11 @@ ARROW_NAMES = [name for name in NAMES if name not in ("time_ns", "venue_timestam
 EXACT = decimal.Context(prec=60, rounding=decimal.ROUND_HALF_EVEN)
 
 
+def own_field(data):
+    """Field 100 of any message."""
+    return b"\xa2\x06" + ev.Custom(body=data or b"x").SerializeToString()[1:]
+
+
 class Maker:
     """Makes one event, and notes its exact values by the names of the columns."""
 
@@ -154,6 +159,10 @@ class Maker:
         if self.luck.random() < 0.1 and not e.extra.json:
             e.extra.json, e.extra.envelope, e.extra.timestamp_assigned = '{"a": [1.50, "é"]}', '{"source": "s"}', True
             self.values.update(extra='{"a":[1.50,"é"]}', envelope='{"source":"s"}', timestamp_assigned=True)
+        if self.luck.random() < 0.1:
+            parts = [getattr(e, name) for name in (e.WhichOneof("detail"), "extra") if name and e.HasField(name)]
+            self.luck.choice([e, *parts, *e.orderbook.asks[-2:]]).MergeFromString(own_field(b"account-4711"))
+            self.values["has_own_fields"] = True
 
 
 def nanoseconds(text):
@@ -179,7 +188,7 @@ def store(node, seed, n):
 
 
 def row_of(event, names, in_nanoseconds, decimals=9):
-    changed = []
+    changed = [event.get("has_own_fields")]
 
     def fit(kind, value):
         if value is None:

@@ -11,8 +11,9 @@
 #include "event/event_envelope.h"
 
 /* A control character takes six bytes, and an event has at most 60,000. Only levels and short
- * members grow more than that: a level of 6 bytes becomes 59 at most. */
-_Static_assert(6 * 60000 + 2 * EVENT_LEVELS_MAX * 24 + 16384 <= EVENT_JSON_BYTES_MAX,
+ * members grow more than that: a level of 6 bytes becomes 59 at most. rawBase64 has
+ * the whole event again. */
+_Static_assert(6 * 60000 + 80000 + 2 * EVENT_LEVELS_MAX * 24 + 16384 <= EVENT_JSON_BYTES_MAX,
                "the longest event has room");
 
 const char *const event_shape_name[EVENT_SHAPES + 1] = { "event", "envelope", "original" };
@@ -31,9 +32,20 @@ static void put(struct out *o, const char *text, size_t bytes)
     o->at = mempcpy(o->at, text, bytes);
 }
 
+static size_t quoted_bytes_max(const char *text, size_t bytes)
+{
+    size_t quoted = 2;
+
+    for (size_t i = 0; i < bytes; i++)
+        quoted += text[i] > '"' && text[i] < 0x7f && text[i] != '\\' ? 1 : 6;
+    return quoted;
+}
+
 static void put_text(struct out *o, const char *text, size_t bytes)
 {
-    if ((size_t)(o->end - o->at) < 6 * bytes + 2)
+    const size_t room = (size_t)(o->end - o->at);
+
+    if (room < 6 * bytes + 2 && room < quoted_bytes_max(text, bytes))
         o->is_full = true;
     else
         o->at += text_json_put(o->at, text, bytes);

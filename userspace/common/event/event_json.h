@@ -17,7 +17,7 @@
 
 #include "event/event_view.h"
 
-#define EVENT_JSON_BYTES_MAX (416u * 1024)
+#define EVENT_JSON_BYTES_MAX (496u * 1024)
 
 /* Returns how many bytes, without a newline or a terminator. */
 ssize_t event_json_put(char *ret, size_t bytes_max, struct event_view *v);

@@ -34,6 +34,7 @@ enum kind {
     KIND_SCORE, /* alone in a message, since 0 is a score, too */
     KIND_BODY,
     KIND_BODY_BASE64,
+    KIND_RAW_BASE64,
     KIND_LEVELS,
     KIND_ATTRIBUTES,
     KIND_EXTRA,
@@ -83,6 +84,7 @@ static const struct member members[] = {
     { MEMBER("extraIsWhole", IS_WHOLE), TOP(extra) },
     { MEMBER("envelope", ENVELOPE), TOP(extra) },
     { MEMBER("timestampAssigned", TIME_ASSIGNED), TOP(extra) },
+    { MEMBER("rawBase64", RAW_BASE64), TOP(type), .is_appended = true },
 };
 
 /* By their numbers in event.proto, and ended by NULL. */
@@ -285,18 +287,21 @@ static struct value trace(struct event_view *v, const struct event_field *f)
     return text(v->made, (size_t)(at - v->made));
 }
 
+static struct value in_base64(struct event_view *v, const uint8_t *data, size_t bytes)
+{
+    if (text_base64_bytes(bytes) > sizeof v->made) {
+        v->is_bad = true;
+        return none();
+    }
+    return text(v->made, text_base64_put(v->made, data, bytes));
+}
+
 /* A body is text or not, and has another name then. */
 static struct value body(struct event_view *v, const struct event_field *f, bool base64)
 {
     if (utf8_valid(f->data, f->number))
         return base64 ? none() : text(f->data, f->number);
-    if (!base64)
-        return none();
-    if (text_base64_bytes(f->number) > sizeof v->made) {
-        v->is_bad = true;
-        return none();
-    }
-    return text(v->made, text_base64_put(v->made, f->data, f->number));
+    return base64 ? in_base64(v, f->data, f->number) : none();
 }
 
 static bool score(struct event_view *v, const struct event_field *f, struct event_number *ret)
@@ -465,6 +470,8 @@ struct value event_value(struct event_view *v, unsigned member)
     case KIND_BODY:
     case KIND_BODY_BASE64:
         return bytes_value(v, m->kind, f);
+    case KIND_RAW_BASE64:
+        return event_has_own_fields(v) ? in_base64(v, v->event, event_sent_bytes(v)) : none();
     case KIND_TYPE:
         return type(v, f->number);
     case KIND_TIME:

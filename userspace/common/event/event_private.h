@@ -18,6 +18,11 @@ void event_trade_fields_check(struct event_field *field, const struct event_view
 const struct event_field *event_detail(struct event_view *v);
 const struct event_field *event_enrichment(struct event_view *v);
 
+/* The bytes that the producer sent: the view's event without the enrichment. */
+size_t event_sent_bytes(const struct event_view *v);
+/* Does the event have a protobuf field that Sluice does not read, in any of its messages? */
+bool event_has_own_fields(struct event_view *v);
+
 /* Walks what a message has under one field number. */
 void event_walk_begin(struct event_walk *w, const uint8_t *data, size_t bytes, uint32_t tag);
 

@@ -193,6 +193,80 @@ const struct event_extra *event_view_extra(struct event_view *v)
     return &v->extra;
 }
 
+/* --- the producer's own fields ---------------------------------------------------------------- */
+
+/* Sluice appends the enrichment as the last field. */
+size_t event_sent_bytes(const struct event_view *v)
+{
+    const struct event_field *f = &v->top[sluice_v1_Event_enrichment_tag];
+
+    return f->data != NULL && f->number < 128 && f->data > v->event &&
+                   f->data + f->number == v->event + v->event_bytes
+               ? v->event_bytes - 2 - f->number
+               : v->event_bytes;
+}
+
+#define FIELD_BIT(unused, allocation, label, type, name, number) | 1u << number
+#define FIELDS_OF(Message)                                       (0 sluice_v1_##Message##_FIELDLIST(FIELD_BIT, ))
+
+/* The fields of one message that Sluice reads, with a bit for each number. */
+struct known_fields {
+    uint32_t numbers;
+    const struct known_fields *within[EVENT_TOP_FIELDS]; /* for those that are messages */
+};
+
+static const struct known_fields of_level = { .numbers = FIELDS_OF(Level) };
+static const struct known_fields of_event = {
+    FIELDS_OF(Event),
+    { [sluice_v1_Event_trade_tag] = &(const struct known_fields){ .numbers = FIELDS_OF(Trade) },
+      [sluice_v1_Event_quote_tag] = &(const struct known_fields){ .numbers = FIELDS_OF(Quote) },
+      [sluice_v1_Event_bar_tag] = &(const struct known_fields){ .numbers = FIELDS_OF(Bar) },
+      [sluice_v1_Event_custom_tag] = &(const struct known_fields){ .numbers = FIELDS_OF(Custom) },
+      [sluice_v1_Event_extra_tag] = &(const struct known_fields){ .numbers = FIELDS_OF(Extra) },
+      [sluice_v1_Event_orderbook_tag] =
+          &(const struct known_fields){ FIELDS_OF(OrderBook),
+                                        { [sluice_v1_OrderBook_bids_tag] = &of_level,
+                                          [sluice_v1_OrderBook_asks_tag] = &of_level } } },
+};
+
+/* Earlier releases stored any data under the numbers of Event.bar, Trade.cancels and
+ * Trade.corrects: see event_known.h. */
+static bool is_own_data(struct event_view *v, const struct known_fields *known, uint32_t number,
+                        bool is_empty)
+{
+    if (known == &of_event)
+        return number == sluice_v1_Event_bar_tag && v->detail != number;
+    return known == of_event.within[sluice_v1_Event_trade_tag] && event_is_amendment_tag(number) &&
+           !is_empty && event_detail(v)[number].data == NULL;
+}
+
+static bool has_own_fields(struct event_view *v, struct wire w, const struct known_fields *known)
+{
+    uint32_t number;
+    unsigned type;
+
+    while (wire_left(&w) > 0 && wire_tag(&w, &number, &type)) {
+        const uint8_t *data = NULL;
+        uint32_t bytes = 0;
+
+        if (type == WIRE_LENGTH ? !wire_bytes(&w, &data, &bytes) : !wire_skip(&w, type))
+            break;
+        if (number >= EVENT_TOP_FIELDS || (known->numbers >> number & 1) == 0 ||
+            (number >= sluice_v1_Trade_cancels_tag &&
+             is_own_data(v, known, number, data != NULL && bytes == 0)))
+            return true;
+        if (known->within[number] != NULL &&
+            has_own_fields(v, wire_init(data, bytes), known->within[number]))
+            return true;
+    }
+    return false;
+}
+
+bool event_has_own_fields(struct event_view *v)
+{
+    return has_own_fields(v, wire_init(v->event, v->event_bytes), &of_event);
+}
+
 /* --- levels and attributes -------------------------------------------------------------------- */
 
 void event_walk_begin(struct event_walk *w, const uint8_t *data, size_t bytes, uint32_t tag)

@@ -6,7 +6,7 @@
  * for them one by one, so both mean the same.
  *
  * Thread:  one view, one thread.
- * Memory:  the caller's, 65 KiB, most of it touched only for a long text; borrows the event.
+ * Memory:  the caller's, 87 KiB, most of it touched only for a long text; borrows the event.
  * Errors:  -EBADMSG: the bytes are no Event.
  */
 #ifndef SLUICE_EVENT_EVENT_VIEW_H
@@ -20,7 +20,7 @@
 #include "base/protobuf/wire.h"
 #include "base/value.h"
 
-#define EVENT_MADE_BYTES_MAX 65536u /* the longest text in `extra`, without its escapes */
+#define EVENT_MADE_BYTES_MAX (86u << 10) /* the longest event in base64 */
 
 /* A field as the wire has it: a number, or data and how many bytes. */
 struct event_field {

@@ -70,8 +70,8 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
         FLAG_CHOICE(times, "rfc3339|ms", .min = TIME_FORM_RFC3339), \
         "write all times as rfc3339, or as ms: milliseconds since 1970") \
     ROW(ANY_QUERY, "decimals", "N", FLAG_NUMBER(decimals, 0, 18), \
-        "in Parquet and Arrow, round prices and sizes to N decimals (default: 9);\n" \
-        "18 are always exact") \
+        "in Parquet and Arrow, round prices and sizes to N decimals; 18 are always\n" \
+        "exact (default: 9, and the query fails if a value needs more)") \
     ROW(EVENTS | SUBSCRIBE, "shape", "SHAPE", FLAG_CHOICE(shape, "event|envelope|original"), \
         "print events as JSON in EventBridge's envelope, or as the producer's\n" \
         "original object (default: event)") \

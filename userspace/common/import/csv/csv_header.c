@@ -15,7 +15,7 @@
 
 #define ATTRIBUTE_PREFIX  "attributes."
 #define LEFT_OUT          "-"
-#define ADDED_COLUMNS_MIN 6u /* of the nine that Sluice adds */
+#define ADDED_COLUMNS_MIN 6u /* of the ten that Sluice adds */
 #define ROWS_ABOVE_MAX    20u
 
 static const char separators[] = ",;\t|";

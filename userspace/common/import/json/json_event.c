@@ -160,9 +160,9 @@ static int attributes_take(struct form *f, const struct json_tree *t,
 
 const char *json_event_added(unsigned i)
 {
-    static const char *const added[] = { "ingestionId", "receiveTime", "latencyMs",
-                                         "recordTime",  "session",     "node",
-                                         "region",      "idAssigned",  "risk" };
+    static const char *const added[] = { "ingestionId", "receiveTime", "latencyMs", "recordTime",
+                                         "session",     "node",        "region",    "idAssigned",
+                                         "risk",        "rawBase64" };
 
     return i < sizeof(added) / sizeof(added[0]) ? added[i] : NULL;
 }

@@ -46,7 +46,7 @@ enum member {
     ENVELOPE,
     TIMESTAMP_ASSIGNED,
     INGESTION_ID, /* from here on, json_event_added() */
-    ALL_MEMBERS = INGESTION_ID + 9,
+    ALL_MEMBERS = INGESTION_ID + 10,
 };
 _Static_assert(ALL_MEMBERS < 64, "seen has 64 bits");
 

@@ -238,6 +238,11 @@ struct column_batch *event_batch_rows(struct event_batch *b) { return &b->rows; 
 
 unsigned event_batch_decimals_needed(const struct event_batch *b) { return b->decimals_needed; }
 
+bool event_batch_lost_value(const struct event_batch *b)
+{
+    return b->is_changed && b->of[EVENT_COLUMN_RAW] == NULL;
+}
+
 /* --- text ------------------------------------------------------------------------------------- */
 
 static void put_text(struct event_batch *b, struct column_vector *v, uint32_t row, const void *text,
@@ -555,26 +560,18 @@ static int put_quote(struct event_batch *b, const struct event_out *quote)
     return 0;
 }
 
-/* The bytes that the producer sent. Sluice appends the enrichment as the last field. */
-static size_t bytes_sent(const struct event_view *v)
-{
-    const struct event_field *f = &v->top[sluice_v1_Event_enrichment_tag];
-
-    return f->data != NULL && f->number < 128 && f->data + f->number == v->event + v->event_bytes
-               ? v->event_bytes - 2 - f->number
-               : v->event_bytes;
-}
-
 int event_batch_add(struct event_batch *b, const struct event_out *event,
                     const struct event_out *quote, const char *(*type_name)(unsigned type))
 {
-    const struct event_view *v = &b->view;
+    struct event_view *v = &b->view;
     int e = look_at(b, event, type_name);
     size_t raw_bytes;
+    bool needs_raw;
 
     if (e < 0)
         return e;
-    raw_bytes = MIN(event->event_bytes, bytes_sent(v));
+    raw_bytes = MIN(event->event_bytes, event_sent_bytes(v));
+    needs_raw = b->of[EVENT_COLUMN_RAW] != NULL && event_has_own_fields(v);
     b->is_rounded = b->is_changed = false;
     take_steps(b, STEPS(of_event), v->top, false);
     put_message(b, PART_ENRICHMENT, false);
@@ -583,7 +580,8 @@ int event_batch_add(struct event_batch *b, const struct event_out *event,
         e = put_quote(b, quote);
     if (e < 0 || v->is_bad)
         return e < 0 ? e : -EBADMSG;
-    if ((b->is_rounded || b->is_changed) && b->of[EVENT_COLUMN_RAW] != NULL)
+    needs_raw |= b->is_rounded || b->is_changed;
+    if (needs_raw && b->of[EVENT_COLUMN_RAW] != NULL)
         column_put_text(b->of[EVENT_COLUMN_RAW], b->rows.rows, event->event, raw_bytes);
     b->rows.rows++;
     return b->is_rounded;

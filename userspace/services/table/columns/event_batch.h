@@ -2,7 +2,7 @@
  * event_batch.h - turns stored events into the rows of a batch.
  *
  * A value that its column cannot hold is rounded, null, or made UTF-8, and the event's bytes go
- * into `raw` (docs/read/export.md).
+ * into `raw` (docs/read/export.md). So do those of an event with the producer's own fields.
  *
  * Thread:  one owner.
  * Memory:  that of the batch (column_batch.h). Events are copied.
@@ -32,6 +32,9 @@ int event_batch_add(struct event_batch *b, const struct event_out *event,
 
 /* The decimals that all prices and sizes so far would fit in, or 0 if none was rounded. */
 unsigned event_batch_decimals_needed(const struct event_batch *b);
+
+/* Did the last row have a value that its column cannot hold, while `raw` is not chosen? */
+bool event_batch_lost_value(const struct event_batch *b);
 
 /* Its rows, to be written and then cleared. */
 struct column_batch *event_batch_rows(struct event_batch *b);

@@ -40,7 +40,6 @@ struct export
     struct column_batch own;
     struct parquet *parquet;
     struct column_notes notes;
-    bool may_round; /* it was asked for, or `raw` shows it */
     uint64_t rounded;
     char error[EXPORT_ERROR_BYTES];
 };
@@ -90,9 +89,7 @@ static int open_batch(struct export *x)
         x->column[i] = describe(r, x->chosen->at[i]);
         x->column[i].name = x->chosen->name[i];
         schema.column[i] = &x->column[i];
-        x->may_round |= x->column[i].type == COLUMN_BINARY;
     }
-    x->may_round |= o->has_decimals;
     if (r->what == sluice_v1_QueryRequest_What_BARS || rows_are_counts(r))
         e = column_batch_init(x->batch = &x->own, &schema);
     else if ((e = event_batch_open(&x->events, &schema, false)) == 0)
@@ -237,8 +234,12 @@ int export_event(struct export *x, const struct event_out *event,
                           quote != NULL ? quote->event : NULL,
                           quote != NULL ? quote->event_bytes : 0, type_name);
     e = event_batch_add(x->events, event, quote, type_name);
-    if (e > 0 && !x->may_round)
+    if (e > 0 && !x->options.has_decimals)
         return refuse_rounding(x);
+    if (e >= 0 && event_batch_lost_value(x->events))
+        return text_fail(x->error, sizeof x->error, -ERANGE,
+                         "an event has a value that its column cannot hold, such as a sequence "
+                         "number of 2^63 or more: add `raw` to `columns`, or use CSV or JSON");
     x->rounded += e > 0;
     return e < 0 ? e : write_if_full(x);
 }
@@ -277,7 +278,7 @@ static int put_bar_decimal(struct export *x, struct column_vector *v, const stru
                          "a bar's %s is %s, and has more than %u digits with %u decimals: set "
                          "`decimals` to fewer",
                          c->name, text, COLUMN_PRECISION, x->batch->schema.decimals);
-    if (rounded && !c->is_quotient && !x->may_round)
+    if (rounded && !c->is_quotient && !x->options.has_decimals)
         return refuse_rounding(x);
     if (e == 0)
         column_put_decimal(v, x->batch->rows, value);

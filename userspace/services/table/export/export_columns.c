@@ -37,7 +37,9 @@ static bool has_quotes(const sluice_v1_QueryRequest *r)
 
 static void list_trade_with_quote(struct rows_columns *ret)
 {
-    for (unsigned i = 0; i < event_members(); i++) {
+    const unsigned raw = (unsigned)event_member_find("rawBase64", strlen("rawBase64"));
+
+    for (unsigned i = 0; i < raw; i++) {
         if (event_member_is_of_type(i, "trade"))
             add(ret, i, event_member_name(i));
         else if (event_member_is_of_type(i, "quote"))
@@ -45,6 +47,8 @@ static void list_trade_with_quote(struct rows_columns *ret)
     }
     add(ret, (unsigned)event_member_find("timestamp", strlen("timestamp")) + ROWS_OF_QUOTE,
         "quoteTime");
+    for (unsigned i = raw; i < event_members(); i++) /* later columns move no released one */
+        add(ret, i, event_member_name(i));
 }
 
 static void list_all(struct rows_columns *ret, const sluice_v1_QueryRequest *r, bool is_text)
