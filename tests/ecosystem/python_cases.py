@@ -327,9 +327,10 @@ def round_trip():
               dict(type="ping", extra={"n": 1}, extra_is_whole=True, timestamp_assigned=True, envelope={"source": "a"}),
               dict(type="trade", extra={"n": 2}, extra_is_whole=True)]
     client.send([event | {"time": NOW + i} for i, event in enumerate(events)], source="trip", symbol="TRIP")
-    answer = client.query(source="trip")
+    answer = client.query(source="trip", as_sent=True)
+    assert len(client.query(source="trip").to_arrow()) == len(events) - 3  # a trade, its correction and its cancel
     answer.to_pandas().to_parquet("trip.parquet")
-    rounded = client.query(source="trip", decimals=9).to_arrow()
+    rounded = client.query(source="trip", as_sent=True, decimals=9).to_arrow()
 
     def contents(source):
         return [e.to_dict() | dict.fromkeys(("source", "ingestion_id", "receive_time_ns", "record_time_ns"))

@@ -150,7 +150,7 @@ def test_killed():
     expect(kills > 0, "it was never killed")
     if known("k")["state"] != "done":
         replay("resume", "k")
-    expect(events("k") == [raw for _, _, raw in sent], "each event once")
+    expect(events("k") == [raw for _, _, raw in sorted(sent, key=lambda s: s[0])], "each event once, by its time")
     expect(b"reached its end" in replay("resume", "k", code=1).stderr, "nothing is left to do")
     replay("--name", "k", "--target", path("k2"), "--limit", "1")  # the name is free again
     replay("cancel", "k")
@@ -166,8 +166,8 @@ def test_interrupted():
     expect_equal(p.returncode, -signal.SIGINT, "ended by the signal")
     after = re.search(r"stopped after \d+ events; to go on, add --after (\S+)", said)
     expect(after, said)
-    replay("--target", path("i"), "--after", after[1])
-    replay("--target", path("whole"))
+    replay("--target", path("i"), "--after", after[1], "--speed", "1000x")
+    replay("--target", path("whole"), "--order", "oldest")
     with open(path("i"), "rb") as one, open(path("whole"), "rb") as both:
         expect(one.read() == both.read(), "both runs together have each event once")
     p = start("--target", path("c"), "--speed", "1x", "--name", "c")
@@ -175,6 +175,40 @@ def test_interrupted():
     replay("cancel", "c")
     expect(b"cancelled after" in p.communicate()[1], "it says so")
     expect_equal((p.returncode, known("c")), (1, None), "exit code, and what is remembered")
+
+
+def test_paced_order():
+    """a paced replay sends a late event at its own time, unless the order of the log is chosen"""
+    by_time = sorted(sent, key=lambda s: s[0])
+    expect(by_time != sent, "no event is late")
+    for name, wanted, more in (("paced", by_time, ()), ("paced-dir", by_time, ("--dir", node.data)),
+                               ("paced-log", sent, ("--order", "log"))):
+        replay("--target", path(name), "--format", "protobuf", "--speed", "1000x", *more)
+        expect(events(name) == [raw for _, _, raw in wanted], name)
+
+
+def test_new_ids():
+    """each run stores the same events again, and a resumed run keeps its ids"""
+    with Node("again") as target:
+        to = "--target", "tcp://127.0.0.1:%d" % target.port, "--limit", "300"
+        replay(*to)
+        expect(b"--new-ids" in replay(*to).stderr, "a replay of only duplicates names the option")
+        for _ in range(2):
+            expect(b"accepted 300 events" in replay(*to, "--new-ids").stderr, "accepted")
+        copies = [ev.Event.FromString(raw) for _, _, raw in target.tail()]
+    for e in copies:
+        e.id = e.id.split(b"~")[0]
+        e.ClearField("enrichment")
+    expect(copies == [ev.Event.FromString(raw) for _, _, raw in sent[:300]] * 3, "only the ids differ")
+    p = start("--name", "ids", "--target", path("ids"), "--format", "protobuf", "--speed", "8x", "--new-ids")
+    wait_until(lambda: (known("ids") or {}).get("events", 0) > 0, "it runs")
+    p.kill()
+    p.communicate()
+    if known("ids")["state"] != "done":
+        replay("resume", "ids")
+    ids = [e.id for b in batches("ids") for e in b.events]
+    expect_equal((len(set(ids)), len({i.split(b"~")[1] for i in ids})), (EVENTS, 1), "ids, and their endings")
+    replay("cancel", "ids")
 
 
 def test_second_node():

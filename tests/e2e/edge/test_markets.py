@@ -50,8 +50,9 @@ def send(*events, code=0):
 
 def all_are_duplicates(source):
     """What each command prints of these events is the same events."""
-    n = len(query("--source", source))
-    for words, kind in ((("query", "--json"), "--json"), (("query", "--format", "csv"), "--csv"),
+    n = len(query("--source", source, "--as-sent"))
+    for words, kind in ((("query", "--as-sent", "--json"), "--json"),
+                        (("query", "--as-sent", "--format", "csv"), "--csv"),
                         (("tail", "--from", "first", "--no-follow", "--json"), "--json")):
         text = node.cli(*words, "--source", source).stdout
         summary = json.loads(send_text(text, kind, "-").stdout)
@@ -135,7 +136,8 @@ def test_cancels_and_corrections():
     uuid = "0b8f7a52-5d2c-4a36-9d0e-6f1c2b3a4d5e"
     send({**of, "id": "1", "price": 180, "size": 5, "tradeId": uuid, "currency": "FDUSD"},
          {**of, "id": "2", "cancels": uuid}, {**of, "id": "3", "corrects": "other", "price": 181, "size": 1})
-    expect_equal([(e.get("price"), e.get("cancels"), e.get("corrects")) for e in query("--source", "tape")],
+    sent = query("--source", "tape", "--as-sent")
+    expect_equal([(e.get("price"), e.get("cancels"), e.get("corrects")) for e in sent],
                  [(180, None, None), (None, uuid, None), (181, None, "other")], "the events")
     expect(all(bar["low"] >= 180 for bar in query("--symbol", "IBM", "--bars", "1m")), "a cancel is no trade at 0")
     expect(b"no price" in send({**of, "id": "4", "corrects": uuid}, code=4).stderr, "a correction has a price")

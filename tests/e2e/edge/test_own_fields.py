@@ -74,6 +74,7 @@ def test_stored_trades_of_0_2_give_the_same_answers(kept_by):
     node.binaries = BIN
     with node, sluice.Client("127.0.0.1:%d" % node.port) as client:
         expect_equal(totals(node, "OLD"), (321 * 5, 321), "the bar")
+        expect_equal(int(node.cli("query", "--symbol", "OLD", "--count").stdout), 321, "the count")
         after = events(node, "--symbol", "OLD")
         scores = [[e.pop("risk", None) for e in of][-21:] for of in (before, after)]
         expect_equal([e.pop("rawBase64", None) is not None for e in after], [False] * 300 + [True] * 21, "own fields")
@@ -91,12 +92,14 @@ def test_stored_trades_of_0_2_give_the_same_answers(kept_by):
 
 
 def test_producers_of_0_2_and_of_0_3_go_on():
+    """but a new trade with one valid text in the field 12 or 13 is a cancel or a correction"""
     node = Node("producers", log__segment_bytes="1MiB")
 
     def check():
-        expect_equal([totals(node, symbol) for symbol in ("ANY", "ALL", "REAL")], [(100, 20), (15, 3), (9, 2)], "bars")
+        expect_equal([totals(node, symbol) for symbol in ("ANY", "REAL")], [(90, 18), (9, 2)], "bars")
+        expect_equal([len(events(node, "--symbol", "ALL", *more)) for more in ((), ("--as-sent",))], [0, 5], "rows")
         expect_equal({e["symbol"]: e["price"] for e in events(node, "--latest", "--symbol", "ALL", "--symbol", "REAL")},
-                     {"ALL": 3, "REAL": 30}, "the last trades")
+                     {"REAL": 30}, "the last trades")
 
     with node, node.stream() as s:
         any_kind = [trade("ANY", *own, price=1, size=5)
@@ -129,7 +132,7 @@ def test_producers_of_0_2_go_on_while_the_upgrade_is_unfinished():
     with node, node.stream() as s:
         own = [trade("OWN", f, price=1, size=5) for f in IN_TRADE]
         expect_equal(s.batch(own + [trade("REAL", corrects="1", price=2, size=7)]).refused, 0, "refused trades")
-        expect_equal([totals(node, "OWN"), totals(node, "REAL")], [(40, 8), (7, 1)], "bars")
+        expect_equal([totals(node, "OWN"), totals(node, "REAL")], [(30, 6), (7, 1)], "bars")
         expect_equal(s.batch([trade("EVENT", b"", f, price=1) for f in IN_EVENT]).refused, 0, "refused events")
     node.binaries = earlier("0.2")
     with node:

@@ -252,10 +252,10 @@ def test_own_csv():
     with Stream(node.port) as stream:
         for first in range(0, len(events), 20):
             expect_equal(stream.batch([e.SerializeToString() for e in events[first:first + 20]]).refused, 0, "refused")
-    stored = [json.loads(line) for line in node.cli("query", "--json").stdout.split(b"\n")[:-1]]
+    stored = [json.loads(line) for line in node.cli("query", "--as-sent", "--json").stdout.split(b"\n")[:-1]]
     for options, parameter in ((), ""), (("--verbatim",), "&verbatim"):
-        table = node.cli("query", "--format", "csv", *options).stdout
-        expect(table == http("/events?format=csv" + parameter), "HTTP gives the same table")
+        table = node.cli("query", "--as-sent", "--format", "csv", *options).stdout
+        expect(table == http("/events?as-sent&format=csv" + parameter), "HTTP gives the same table")
         summary = json.loads(send(table).stdout)
         expect_equal((summary["accepted"], summary["duplicates"]), (0, len(stored)), options)
         rows = list(csv.DictReader(io.StringIO(table.decode(), newline="")))

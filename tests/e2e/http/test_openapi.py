@@ -60,7 +60,8 @@ def test_every_field_of_an_event():
     expect_equal(ask("/ingest", events).json()["accepted"], len(events), "accepted")
     own = ev.Event(type=ev.TRADE, source="feed-1", id=b"own", timestamp_ns=time.time_ns(), trade=ev.Trade(price=1))
     stored(node.port, [own.SerializeToString() + b"\xa0\x06\x01"])
-    targets = "/events?barrier=true", "/events?times=ms", "/events?with-quote=true", "/latest", "/book?symbol=AAPL"
+    targets = ("/events?barrier=true&as-sent=true", "/events?times=ms", "/events?with-quote=true", "/latest",
+               "/book?symbol=AAPL")
     seen = {field for target in targets for event in ask(target).json()["events"] for field in event}
     expect_equal(seen, set(SCHEMAS["Event"]["properties"]), "fields")
     columns = ask("/events?format=csv").text.splitlines()[0].split(",")

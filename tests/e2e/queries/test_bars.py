@@ -257,7 +257,7 @@ def load(node, ticks):
                      kind="bar")
                 send(node, "STORED", ("2020-01-02 10:00", {"open": 1, "high": 1, "low": 1, "close": 1, "length": "1s"}),
                      kind="bar")
-    for line in node.cli("query", "--json", "--type", "trade", "--type", "quote").stdout.splitlines():
+    for line in node.cli("query", "--json", "--as-sent", "--type", "trade", "--type", "quote").stdout.splitlines():
         event = json.loads(line)
         ticks[int(event["id"])].place = tuple(map(int, event["ingestionId"].split("-")[1:]))
 

@@ -140,7 +140,7 @@ def test_columns_as_text():
                "extraIsWhole": "extraIsWhole", "EXTRA": "extra", "cancels": "cancels"}
 
     def text(*options):
-        return node.cli("query", *options).stdout.decode()
+        return node.cli("query", "--as-sent", *options).stdout.decode()
 
     def objects(data):
         return [list(json.loads(line, parse_float=str).items()) for line in data.splitlines()]
@@ -151,12 +151,13 @@ def test_columns_as_text():
     chosen = text("--json", "--columns", ", ".join(spelled))
     expect_equal(objects(chosen), [[(name, e[member]) for name, member in spelled.items() if member in e]
                                    for e in map(dict, objects(text("--json")))], "JSON")
-    expect_equal(ask("/events?format=ndjson&columns=" + ",".join(spelled)).decode(), chosen, "JSON over HTTP")
+    expect_equal(ask("/events?as-sent&format=ndjson&columns=" + ",".join(spelled)).decode(), chosen,
+                 "JSON over HTTP")
     whole = cells(text("--format", "csv"))
     for names in spelled, ["bid_price"], ["asks"]:
         chosen = text("--format", "csv", "--columns", ",".join(names))
         expect_equal(cells(chosen), [{name: e[spelled[name]] for name in names} for e in whole], "CSV")
-        expect_equal(ask("/events?format=csv&columns=" + ",".join(names)).decode(), chosen, "CSV over HTTP")
+        expect_equal(ask("/events?as-sent&format=csv&columns=" + ",".join(names)).decode(), chosen, "CSV over HTTP")
     expect_equal(text("--format", "csv", "--group-by", "source", "--limit", "1", "--columns", "events,source").split(),
                  ["events,source", ",".join(text("--group-by", "source", "--limit", "1").split())], "counts")
 

@@ -71,8 +71,12 @@ def test_latest_has_each_symbols_last_trade_and_quote():
 
 def test_trades_come_with_their_quotes():
     rows = everywhere("events?with-quote=true&limit=0&to=" + at(4), "query", "--with-quote", "--to", at(4))
-    wanted = [(7, None, None)] + [(i + 1.5, i + 2, at(1)) for i in range(SYMBOLS)] + [(99, 4, at(3))]
+    wanted = [(7, None, None)] + [(i + 1.5, i + 2, at(1)) for i in range(SYMBOLS)]
     expect_equal([(row["price"], row.get("askPrice"), row.get("quoteTime")) for row in rows], wanted, "the quotes")
+    sent = everywhere("events?with-quote=true&as-sent=true&symbol=S0000&from=" + at(3), "query", "--with-quote",
+                      "--as-sent", "--symbol", "S0000", "--from", at(3))
+    expect_equal([(row.get("price"), row.get("askPrice")) for row in sent], [(99, 4), (None, None)],
+                 "a cancelled trade and its cancel")
     page = json.loads(get("events?with-quote=true&limit=2&after=" + rows[5]["ingestionId"]))
     expect_equal((page["events"], page["next"]), (rows[6:8], rows[7]["ingestionId"]), "a page")
     table = node.cli("query", "--with-quote", "--symbol", "S0001", "--from", at(2), "--format", "csv").stdout.decode()

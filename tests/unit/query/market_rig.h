@@ -387,4 +387,28 @@ static void keep_since(unsigned type, uint64_t record_ns)
     m.expiry.since_ns_max = record_ns > m.expiry.since_ns_max ? record_ns : m.expiry.since_ns_max;
 }
 
+static bool is_chosen(const struct known *k, const sluice_v1_QueryRequest *r, uint64_t from_ns)
+{
+    bool has_symbol = r->symbols_count == 0;
+
+    for (pb_size_t i = 0; i < r->symbols_count; i++)
+        has_symbol |= strtoul(r->symbols[i] + 1, NULL, 10) == k->symbol;
+    return has_symbol && k->time_ns >= from_ns && (r->to_ns == 0 || k->time_ns < r->to_ns) &&
+           (r->sources_count == 0 || (unsigned)(r->sources[0][2] - '0') == k->source) &&
+           (r->as_of_index == 0 || k->index <= r->as_of_index) && !is_withdrawn(k) &&
+           expiry_sees(&m.expiry, k->index, k->record_ns, (uint8_t)k->type);
+}
+
+/* In add_ticks(), an amendment follows its trade in the log. It counts beyond the range, too. */
+static bool stands(const struct known *k, const sluice_v1_QueryRequest *r)
+{
+    static sluice_v1_QueryRequest any_time;
+
+    if (k->trade_id == 0 || k + 1 == m.at + m.n || k[1].cancels != k->trade_id)
+        return k->trade_id != 0;
+    any_time = *r;
+    any_time.to_ns = 0;
+    return !is_chosen(k + 1, &any_time, 0);
+}
+
 #endif

@@ -6,18 +6,6 @@
 
 /* --- the model -------------------------------------------------------------------------------- */
 
-static bool is_chosen(const struct known *k, const sluice_v1_QueryRequest *r, uint64_t from_ns)
-{
-    bool has_symbol = r->symbols_count == 0;
-
-    for (pb_size_t i = 0; i < r->symbols_count; i++)
-        has_symbol |= strtoul(r->symbols[i] + 1, NULL, 10) == k->symbol;
-    return has_symbol && k->time_ns >= from_ns && (r->to_ns == 0 || k->time_ns < r->to_ns) &&
-           (r->sources_count == 0 || (unsigned)(r->sources[0][2] - '0') == k->source) &&
-           (r->as_of_index == 0 || k->index <= r->as_of_index) && !is_withdrawn(k) &&
-           expiry_sees(&m.expiry, k->index, k->record_ns, (uint8_t)k->type);
-}
-
 static void expect_sides(const struct given *g, const struct known *quote,
                          const sluice_v1_QueryRequest *r, uint64_t from_ns)
 {
@@ -85,23 +73,33 @@ static size_t sort_chosen(const struct known **ret, const sluice_v1_QueryRequest
 static void expect_quotes(const sluice_v1_QueryRequest *r)
 {
     static const struct known *trades[EVENTS_MAX], *quotes[EVENTS_MAX];
-    const struct known *in_force[SYMBOLS + 1] = { 0 };
-    const size_t n = sort_chosen(trades, r, TRADE, r->from_ns, by_time);
+    const struct known *in_force[SYMBOLS + 1][3] = { 0 }; /* of any source, and of each */
+    const size_t sent = sort_chosen(trades, r, TRADE, r->from_ns, by_time);
     const size_t quotes_n = sort_chosen(quotes, r, QUOTE, 0, by_time);
+    size_t n = 0;
 
+    for (size_t i = 0; i < sent; i++)
+        if (r->as_sent || stands(trades[i], r))
+            trades[n++] = trades[i];
     ask(r);
     assert_int_equal(m.given_n, r->limit > 0 && r->limit < n ? r->limit : n);
     for (size_t i = 0, q = 0; i < n; i++) {
         const size_t row = r->newest_first ? n - 1 - i : i;
+        const struct known *const *of = in_force[trades[i]->symbol];
 
-        for (; q < quotes_n && quotes[q]->time_ns <= trades[i]->time_ns; q++)
-            if (is_later(quotes[q], in_force[quotes[q]->symbol]))
-                in_force[quotes[q]->symbol] = quotes[q];
+        for (; q < quotes_n && quotes[q]->time_ns <= trades[i]->time_ns; q++) {
+            const struct known **last = in_force[quotes[q]->symbol];
+
+            if (is_later(quotes[q], last[0]))
+                last[0] = quotes[q];
+            if (is_later(quotes[q], last[quotes[q]->source]))
+                last[quotes[q]->source] = quotes[q];
+        }
         if (row >= m.given_n)
             continue;
         assert_ptr_equal(m.given[row].event, trades[i]);
         assert_ptr_equal(m.given[row].quote,
-                         trades[i]->trade_id != 0 ? in_force[trades[i]->symbol] : NULL);
+                         trades[i]->trade_id != 0 ? of[trades[i]->source] ?: of[0] : NULL);
         expect_sides(&m.given[row], m.given[row].quote, r, 0);
     }
 }
@@ -119,6 +117,7 @@ static void expect_ticks(unsigned questions)
         expect_latest(&r);
         choose(&r, sluice_v1_QueryRequest_Market_WITH_QUOTE);
         r.newest_first = below(3) == 0;
+        r.as_sent = i % 3 == 1;
         r.limit = below(3) == 0 ? 1 + below(500) : 0;
         expect_quotes(&r);
     }
@@ -178,7 +177,7 @@ static void a_source_keeps_its_order_when_another_comes_between(void **state)
         unsigned source, sequence, last;
     } steps[] = { { 1, 5, 0 }, { 2, 1, 1 }, { 1, 3, 0 }, { 3, 0, 3 }, { 2, 0, 1 }, { 1, 6, 5 } };
 
-    add((struct known){ .type = TRADE, .symbol = 1, .source = 1, .time_ns = START });
+    add((struct known){ .type = TRADE, .symbol = 1, .source = 4, .time_ns = START });
     for (size_t i = 0; i < sizeof steps / sizeof *steps; i++) {
         add((struct known){ QUOTE, 1, steps[i].source, .time_ns = START,
                             .sequence = steps[i].sequence });

@@ -258,14 +258,15 @@ class Client:
 
     def query(self, symbol: Names = None, *, type: Names = None, source: Names = None, start: Time = None,
               end: Time = None, where: Pattern = None, columns: Names = None, limit: int | None = None,
-              with_quote: bool = False, **options: object) -> Answer:
+              with_quote: bool = False, as_sent: bool = False, **options: object) -> Answer:
         """The events from `start` on and before `end`, in the order of their times.
 
+        Cancels and corrections are applied to their trades, unless `as_sent` asks for every row as it was sent.
         `with_quote` gives each trade with the quote that was in force. `options` are the other ones of
         docs/read/query.md, such as `time_zone="UTC"`, `order="newest"` or `group_by="symbol"`.
         """
         return self._ask("/events", options, symbol=symbol, type=type, source=source, start=start, end=end, where=where,
-                         columns=columns, limit=limit, with_quote=with_quote)
+                         columns=columns, limit=limit, with_quote=with_quote, as_sent=as_sent)
 
     def bars(self, symbol: Names = None, length: str | timedelta = "1m", *, start: Time = None, end: Time = None,
              **options: object) -> Answer:

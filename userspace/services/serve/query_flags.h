@@ -37,6 +37,9 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
         "events that match this pattern: a file, or JSON (docs/reference/patterns.md)") \
     ROW(ANY_QUERY, "as-of", "POINT", FLAG_TEXT(as_of), \
         "answer as if the log ended at this time, index or event id") \
+    ROW(EVENTS, "as-sent", NULL, FLAG_BOOL(request.as_sent), \
+        "every row as it was sent: cancels and corrections are listed, and\n" \
+        "change no trade (default: only the trades that stand)") \
     HEADING("\nWhat to print:") \
     ROW(NOT_BOOK, "limit", "N", FLAG_NUMBER(request.limit, 1, UINT64_MAX), \
         "only the first N events, groups or bars") \

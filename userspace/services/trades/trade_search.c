@@ -118,6 +118,7 @@ static int part_search(struct trade_search *s, size_t from, size_t end, uint64_t
     q->history = s->node.log->history(s->node.log->arg);
     q->end.last_index = s->node.log->last(s->node.log->arg);
     q->request.timeout_ms = TIMEOUT_MS;
+    q->request.as_sent = true;
     s->at = from;
     s->end = end;
     memset(s->known.verdict + from, 0, (end - from) * sizeof *s->known.verdict);

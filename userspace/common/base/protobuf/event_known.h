@@ -3,9 +3,8 @@
  *
  * Earlier releases did not know Event.bar, Trade.cancels and Trade.corrects, and stored any data
  * there. Such data stays an unknown field, unless it has just the form that the field has now. A
- * trade with a price or a size can have that form by chance, and more than its bytes decide then:
- * how it came (query/index/format/fields.h), and what else its source sends
- * (query/bars/amenders.h).
+ * trade with a price or a size can have that form by chance, and then the release that stored it
+ * decides (query/index/format/fields.h).
  */
 #ifndef SLUICE_BASE_PROTOBUF_EVENT_KNOWN_H
 #define SLUICE_BASE_PROTOBUF_EVENT_KNOWN_H

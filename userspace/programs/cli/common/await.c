@@ -46,7 +46,8 @@ static bool is_long(const struct admin_request *r)
 void await_init(struct await *w, const struct admin_request *r, int silence_ms_max)
 {
     const bool is_query = r->which == ADMIN_QUERY;
-    const bool is_replay = is_query && r->query.log_order; /* it has its own line, and --quiet */
+    /* A replay has its own line, and --quiet. */
+    const bool is_replay = is_query && (r->query.log_order || r->query.timeout_ms == UINT32_MAX);
     struct stat out;
 
     *w = (struct await){

@@ -127,6 +127,7 @@ int stale_scan_query(const struct stale_scan *s, const sluice_v1_QueryRequest *q
 
     strcpy(r.query.sources[r.query.sources_count++], s->source);
     r.query.as_of_index = MIN(query->as_of_index ?: UINT64_MAX, s->plan->last);
+    r.query.as_sent = true;
     r.query.timeout_ms = READ_MS_MAX;
     return cli_answers(s->plan->admin, &r, on_response, &(struct reading){ s, each, arg });
 }

@@ -121,6 +121,19 @@ static bool depends_on_dates(const sluice_v1_QueryRequest *r)
     return has_days && (r->from_date != 0 || r->to_date != 0);
 }
 
+/* Should the node have applied cancels and corrections to the rows or counts? */
+static bool wants_standing_trades(const sluice_v1_QueryRequest *r)
+{
+    bool has_trades = r->types_count == 0;
+
+    for (pb_size_t i = 0; i < r->types_count; i++)
+        has_trades |= r->types[i] == sluice_v1_EventType_TRADE;
+    return has_trades && !r->as_sent && !r->log_order &&
+           r->what < sluice_v1_QueryRequest_What_BARS &&
+           r->market != sluice_v1_QueryRequest_Market_LATEST &&
+           r->market != sluice_v1_QueryRequest_Market_BOOK;
+}
+
 static int on_response(void *arg, const struct admin_response *response)
 {
     struct reading *r = arg;
@@ -179,6 +192,10 @@ int query_node(struct query_options *o)
     if (rc == CLI_OK && depends_on_dates(&o->request) && !r.end.knows_dates)
         fputs("sluice: warning: the node runs an earlier release, which may give a date the daily "
               "bar of another day\n",
+              stderr);
+    if (rc == CLI_OK && wants_standing_trades(&o->request) && !r.end.knows_as_sent)
+        fputs("sluice: warning: the node runs an earlier release, which does not apply cancels and "
+              "corrections\n",
               stderr);
     if (r.end.warning[0] != '\0' && !o->handles_doubt)
         fprintf(stderr, "sluice: warning: %s\n", r.end.warning);

@@ -1,10 +1,10 @@
 /*
  * pace.h - tells when a replayed event is due: events keep the distances in time that they had.
  *
- * Events are replayed in the order of the log, in which some are late. An event that is older than
- * one already sent is due at once, and does not change the clock. A replay that is too slow, or was
- * stopped, catches up PACE_CATCH_UP_NS at most, and stays late by the rest. So a pause is never
- * followed by a burst of all events that it held up.
+ * In the order of the log, some events are late. An event that is older than one already sent is
+ * due at once, and does not change the clock. A replay that is too slow, or was stopped, catches up
+ * PACE_CATCH_UP_NS at most, and stays late by the rest. So a pause is never followed by a burst of
+ * all events that it held up.
  *
  * Thread:  one.  The clock is the caller's.
  */

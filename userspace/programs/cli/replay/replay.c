@@ -5,7 +5,9 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/random.h>
 
+#include "base/hex.h"
 #include "cli/replay/replay_state.h"
 
 /* A name is free again when its replay has reached its end. */
@@ -23,6 +25,17 @@ static int begin_named(struct replay_state *s, const char *name)
                        "%s` continues it, `sluice replay cancel %s` deletes it",
                        name, name, name);
     return rc;
+}
+
+static int name_run(struct replay_options *o)
+{
+    static char run[REPLAY_RUN_CHARS + 1];
+    uint8_t bytes[REPLAY_RUN_CHARS / 2];
+
+    if (getrandom(bytes, sizeof bytes, 0) != sizeof bytes)
+        return cli_error(CLI_REFUSED, "there are no random numbers for --new-ids");
+    o->run = hex_put(run, bytes, sizeof bytes);
+    return CLI_OK;
 }
 
 static const struct replay_command {
@@ -84,7 +97,7 @@ static const struct replay_command {
 int replay_main(int argc, char **argv)
 {
     static struct replay_options o = {
-        .query.request = { .log_order = true, .timeout_ms = UINT32_MAX },
+        .query.request = { .as_sent = true, .timeout_ms = UINT32_MAX },
     };
     struct replay_state state = { .dir = -1, .lock = -1 };
     struct replay_place place = { 0 };
@@ -99,6 +112,10 @@ int replay_main(int argc, char **argv)
     if (c->run != NULL)
         return c->run(common->words.arg[0], common->json);
     rc = replay_options_check(&o);
+    o.query.request.log_order =
+        o.order == REPLAY_BY_LOG || (o.order == REPLAY_BY_SPEED && o.pace.speed == 0);
+    if (rc == CLI_OK && o.new_ids)
+        rc = name_run(&o);
     if (rc == CLI_OK)
         rc = query_options_end(&o.query);
     if (rc == CLI_OK && o.name != NULL)

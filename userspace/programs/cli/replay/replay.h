@@ -9,7 +9,7 @@
  * replay_state.c    the saved state of a replay with a name
  * replay_manage.c   list, pause, resume, cancel
  *
- * Events come from `sluice query` (cli/query/), in the order of the log.
+ * Events come from `sluice query` (cli/query/), as they were sent.
  */
 #ifndef SLUICE_CLI_REPLAY_REPLAY_H
 #define SLUICE_CLI_REPLAY_REPLAY_H
@@ -19,12 +19,17 @@
 
 #define REPLAY_NAME_MAX     48u
 #define REPLAY_PRODUCER_MAX (REPLAY_NAME_MAX + 8u)
+#define REPLAY_RUN_CHARS    12u
+
+enum replay_order { REPLAY_BY_SPEED, REPLAY_BY_TIME, REPLAY_BY_LOG };
 
 struct replay_options {
     struct query_options query;                               /* which events, and of whom */
     const char *name;                                         /* NULL: no state is saved */
     const char *target, *speed, *gap_max, *form, *token_file; /* as given */
-    bool history, insecure_token, same_cluster, retries_forever, quiet;
+    bool history, insecure_token, same_cluster, retries_forever, quiet, new_ids;
+    enum replay_order order;
+    const char *run; /* ends the new ids, also after a resume; NULL: events keep theirs */
     /* The values of the options. */
     bool protobuf;
     struct pace pace; /* speed 0: there is no clock */

@@ -15,7 +15,7 @@ static const char about[] =
     "sluice replay --from TIME --to TIME --target TARGET [options]\n"
     "sluice replay SUBCOMMAND [options]\n"
     "\n"
-    "Sends stored events again in log order, at their original pace or as fast as\n"
+    "Sends stored events again, at their original pace or as fast as\n"
     "possible. TARGET is stdout, a file, udp://HOST:PORT, or another Sluice as\n"
     "tcp://HOST:PORT or profile://NAME. The subcommands manage replays that were\n"
     "started with --name.\n";
@@ -58,6 +58,11 @@ static const struct flag flags[] = {
     { "speed", "SPEED", FLAG_TEXT(speed),
       "1x: at the original speed; 10x, 0.5x ...; max (default): as fast as\n"
       "possible" },
+    { "order", "ORDER", FLAG_CHOICE(order, "oldest|log", .min = REPLAY_BY_TIME),
+      "oldest: by the events' times (default with a --speed), or log: in the\n"
+      "order of their arrival (default at full speed)" },
+    { "new-ids", NULL, FLAG_BOOL(new_ids),
+      "give every event a new id, so that a test cluster stores it again" },
     { "gap-max", "S", FLAG_TEXT(gap_max), "wait at most S seconds between two events" },
     { "name", "NAME", FLAG_TEXT(name), "save the position, so that `resume NAME` can continue" },
     { "format", "FORMAT", FLAG_TEXT(form),

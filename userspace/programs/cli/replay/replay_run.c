@@ -12,16 +12,19 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/protobuf/wire_copy.h"
 #include "base/thread/step_back.h"
 #include "cli/replay/origin.h"
 #include "cli/replay/replay_state.h"
 #include "cli/replay/target.h"
 #include "cli/send/send.h"
+#include "proto/event.pb.h"
 
-#define LOOK_NS     (100 * NS_PER_MS) /* between two looks for a command of another process */
-#define SAVE_NS     NS_PER_S
-#define HELD_NS_MAX NS_PER_MS /* the most that a due event waits for others */
-#define LOOK_EVERY  1024u     /* events, without a clock */
+#define LOOK_NS      (100 * NS_PER_MS) /* between two looks for a command of another process */
+#define SAVE_NS      NS_PER_S
+#define HELD_NS_MAX  NS_PER_MS /* the most that a due event waits for others */
+#define LOOK_EVERY   1024u     /* events, without a clock */
+#define ID_BYTES_MAX pb_membersize(sluice_v1_Event_id_t, bytes)
 
 struct run_state {
     const struct replay_options *o;
@@ -127,6 +130,32 @@ static int wait_for(struct run_state *r, uint64_t event_ns)
     return 1;
 }
 
+/* Appends `~RUN` to the event's id. The event's place replaces an id without room for that. */
+static int put_with_new_id(struct run_state *r, const struct event_out *event)
+{
+    static uint8_t bytes[UINT16_MAX + 2 + ID_BYTES_MAX];
+    const uint32_t first = 1u << sluice_v1_Event_type_tag | 1u << sluice_v1_Event_source_tag;
+    const struct wire whole = wire_init(event->event, event->event_bytes);
+    const struct wire old = wire_find(whole, sluice_v1_Event_id_tag);
+    struct event_out renamed = *event;
+    char id[ID_BYTES_MAX + 1], *end = id;
+    uint8_t *to;
+
+    if (wire_left(&old) > 0 && wire_left(&old) + 1 + REPLAY_RUN_CHARS <= ID_BYTES_MAX)
+        end = mempcpy(end, old.at, wire_left(&old));
+    else
+        end += snprintf(id, sizeof id, "%" PRIu64 "-%" PRIu32, event->index, event->slot);
+    end += snprintf(end, REPLAY_RUN_CHARS + 2, "~%.*s", (int)REPLAY_RUN_CHARS, r->o->run);
+    to = wire_copy_fields(bytes, whole, first);
+    to = wire_copy_bytes(to, sluice_v1_Event_id_tag, id, (size_t)(end - id));
+    to = wire_copy_fields(to, whole, ~(first | 1u << sluice_v1_Event_id_tag));
+    if (to - bytes > UINT16_MAX)
+        return cli_error(CLI_REFUSED, "an event is too long for a new id");
+    renamed.event = bytes;
+    renamed.event_bytes = (uint32_t)(to - bytes);
+    return r->target->kind->put(r->target, &renamed);
+}
+
 static int on_event(void *arg, const struct event_out *event)
 {
     struct run_state *r = arg;
@@ -135,7 +164,7 @@ static int on_event(void *arg, const struct event_out *event)
     if (r->pace.speed > 0 ? wait_for(r, event->time_ns)
                           : p->events % LOOK_EVERY == 0 && look(r, clock_monotonic_ns()))
         return 1;
-    r->rc = r->target->kind->put(r->target, event);
+    r->rc = r->o->run != NULL ? put_with_new_id(r, event) : r->target->kind->put(r->target, event);
     if (r->rc != CLI_OK)
         return 1;
     if (r->held_ns == 0 && r->pace.speed > 0)

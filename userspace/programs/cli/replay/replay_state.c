@@ -40,6 +40,7 @@ static const struct {
     }
     TEXT("target", target),
     TEXT("speed", speed),
+    TEXT("run", run),
     TEXT("gapMax", gap_max),
     TEXT("format", form),
     TEXT("tokenFile", token_file),

@@ -98,6 +98,8 @@ static int tcp_end(struct target *t)
                 "%s accepted %" PRIu64 " events; %" PRIu64
                 " were there already; it refused %" PRIu64 "\n",
                 s->options.address, totals.accepted, totals.duplicates, totals.refused);
+    if (!s->options.quiet && totals.duplicates > 0 && totals.accepted == 0)
+        fputs("  --new-ids lets a test cluster store the events again\n", stderr);
     say_refused(&totals);
     return totals.refused > 0 ? SEND_SOME_REFUSED : totals.unconfirmed > 0 ? SEND_UNCONFIRMED : 0;
 }

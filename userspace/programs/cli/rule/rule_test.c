@@ -127,7 +127,9 @@ static int put_pattern(struct trial *t, const struct rule_definition *d)
 
 static int try_rule(const struct rule_options *o, const struct rule_definition *d)
 {
-    struct trial t = { .o = o, .shape = d->shape, .ask.which = ADMIN_QUERY };
+    struct trial t = { .o = o,
+                       .shape = d->shape,
+                       .ask = { .which = ADMIN_QUERY, .query.as_sent = true } };
     int rc = CLI_OK;
 
     if (d->is_alarm)

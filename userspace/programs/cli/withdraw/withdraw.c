@@ -182,6 +182,7 @@ static int count_load(const struct withdraw_options *o, const sluice_v1_Withdraw
 {
     struct admin_request r = { .which = ADMIN_QUERY,
                                .query = { .what = sluice_v1_QueryRequest_What_BY_SYMBOL,
+                                          .as_sent = true,
                                           .sources_count = 1,
                                           .symbols_count = w->scope.by_symbol,
                                           .types_count = w->scope.types_count,

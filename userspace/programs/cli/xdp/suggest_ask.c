@@ -145,6 +145,7 @@ static int response_take(void *arg, const struct admin_response *r)
 static int query_ask(const struct suggestion *s, struct admin_request *q, struct sums *sums)
 {
     q->which = ADMIN_QUERY;
+    q->query.as_sent = true;
     q->query.from_ns = s->from_ns;
     q->query.to_ns = s->to_ns;
     q->query.timeout_ms = QUERY_TIMEOUT_MS;

@@ -15,6 +15,7 @@
 #include "cluster/disk/tiers.h"
 #include "query/bars/bars.h"
 #include "query/bars/dates.h"
+#include "query/bars/standing.h"
 #include "query/market/market.h"
 #include "query/engine/filter.h"
 
@@ -26,6 +27,7 @@ struct asking {
     struct matcher matcher;
     struct market *market;
     struct dates own_dates, *dates;
+    struct standing standing;
     struct query_result *result;
     const struct tiers_hole *hole;
 };
@@ -200,12 +202,14 @@ static int give_counts(struct asking *a)
         [sluice_v1_QueryRequest_What_BY_SOURCE] = GROUP_SOURCE,
         [sluice_v1_QueryRequest_What_BY_MINUTE] = GROUP_MINUTE,
     };
+    const enum query_group group = groups[a->request->what];
     struct query_count *counts = NULL, none = { 0 };
     size_t n = 0;
     int e = find_dates(a)
-                ?: dates_count(a->dates, a->from->parts, &a->query, groups[a->request->what],
-                               &counts, &n, a->result);
+                ?: dates_count(a->dates, a->from->parts, &a->query, group, &counts, &n, a->result);
 
+    if (e == 0 && !a->request->as_sent)
+        e = standing_counts(a->from->parts, &a->query, group, &counts, &n, a->result);
     if (e == 0 && n == 0 && a->request->what == sluice_v1_QueryRequest_What_COUNT &&
         !a->result->late && !a->result->full)
         e = give_count(a->sink, &none);
@@ -246,8 +250,11 @@ static int give_events(struct asking *a)
     if (r->log_order)
         return query_log_order(a->from->parts, &a->query, r->limit, after, give_event, a,
                                a->result);
-    return query_events(a->from->parts, &a->query, r->newest_first, r->limit, after, give_event, a,
-                        a->result);
+    if (r->as_sent)
+        return query_events(a->from->parts, &a->query, r->newest_first, r->limit, after, give_event,
+                            a, a->result);
+    return standing_events(a->from->standing ?: &a->standing, a->from->parts, &a->query,
+                           r->newest_first, r->limit, after, give_event, a, a->result);
 }
 
 static int give(struct asking *a, char error[ANSWER_ERROR_BYTES])
@@ -282,6 +289,9 @@ const char *query_sentence(int e)
                "--missing`; a running node does so by itself";
     case -E2BIG:
         return "there are more than a million groups; ask for a shorter time, or fewer symbols";
+    case -EMLINK:
+        return "this time and the week after it have more than 500000 cancels and corrections; ask "
+               "for a shorter time or fewer symbols, or for events with --as-sent";
     case -EOVERFLOW:
         return "the book has too many levels, or too many of the symbol's events have one "
                "timestamp";
@@ -354,6 +364,7 @@ int query_answer(const struct answer_from *from, const sluice_v1_QueryRequest *r
     if (e < 0 && error[0] == '\0')
         refuse(error, e, query_sentence(e));
     market_free(a->market);
+    standing_fini(&a->standing);
     matcher_fini(&a->matcher);
     free(a);
     return e > 0 ? 0 : e;

@@ -25,6 +25,7 @@ struct answer_sink {
 
 struct dates;
 struct market;
+struct standing;
 
 struct answer_from {
     struct parts *parts;
@@ -38,7 +39,8 @@ struct answer_from {
     const struct calendar_set *calendars; /* for bars; NULL: only the built-in one */
     const struct tiers_hole **hole; /* as of struct query, for all slices; NULL: there is one */
     struct query_gaps gaps;
-    struct dates *dates; /* for all slices; NULL: there is one */
+    struct dates *dates;       /* for all slices; NULL: there is one */
+    struct standing *standing; /* the same */
 };
 
 /* Returns 0, or a negative errno with a sentence that says why. */

@@ -96,6 +96,7 @@ static void run(struct live_query *q, const struct record_source *log, struct pa
                                 .calendars = q->calendars,
                                 .gaps = q->gaps,
                                 .dates = &q->dates,
+                                .standing = &q->standing,
                                 .hole = &q->hole };
 
     if (q->end.last_index == 0)
@@ -148,6 +149,7 @@ static void account(struct live_query *q, const struct query_result *done, uint6
     q->end.to_cuts_bar = done->to_cuts_bar;
     q->end.bar_warnings = done->bar_warnings;
     q->end.knows_dates = r->from_date != 0 || r->to_date != 0;
+    q->end.knows_as_sent = true;
     q->date_doubt = done->date_doubt;
     query_take_range(r, done);
     if (done->last.index != 0) {
@@ -377,7 +379,11 @@ uint32_t live_query_gaps(const struct live_query *q)
     return q->gaps.count(q->gaps.arg, &question);
 }
 
-void live_query_fini(struct live_query *q) { market_free(q->market); }
+void live_query_fini(struct live_query *q)
+{
+    market_free(q->market);
+    standing_fini(&q->standing);
+}
 
 /* Finds the record by its segment's index, if a query has opened that. Otherwise the source walks
  * there. */

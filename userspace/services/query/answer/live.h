@@ -21,6 +21,7 @@
 #include "query/engine/doubt.h"
 #include "query/answer/answer.h"
 #include "query/bars/dates.h"
+#include "query/bars/standing.h"
 #include "query/engine/fetch.h"
 
 /* One event, by its place with the epoch, or else by source and id. */
@@ -50,6 +51,7 @@ struct live_query {
     struct ingestion_id resume;        /* the position that end.warning names; index 0: none */
     struct query_progress progress;    /* any thread may read it, also during a slice */
     struct dates dates;
+    struct standing standing;
     enum date_doubt date_doubt; /* the caller has to tell it */
     uint64_t lag_ms;            /* of the node, before the first slice; UINT64_MAX: not known */
     bool is_behind;             /* `result` is the refusal of a stale node */

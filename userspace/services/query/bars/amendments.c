@@ -3,26 +3,27 @@
  *
  * An amendment is a cancel or a correction. It names the last trade or correction before it that
  * has the id and no other venue, and changes the trade to which that leads, if that is at most
- * WINDOW_NS older. So the amendments of the range and of the WINDOW_NS after it are collected
- * first; the indexes count them by minute. Then the trades of their symbols are read, to find those
- * that they name. An event that turns out to be a trade (amenders.h) is left to ticks.c.
+ * AMENDMENTS_WINDOW_NS older. So the amendments of the range and of that time after it are
+ * collected first; the indexes count them by minute. Then the trades of their symbols are read
+ * backwards from there, until each amendment has met the trade that it names.
  */
 #include "query/bars/amendments.h"
 
 #include <errno.h>
 
 #include "base/alloc.h"
-#include "base/clock.h"
 #include "base/protobuf/event_bounds.h"
-#include "base/text_fault.h"
+#include "base/protobuf/wire_copy.h"
 #include "proto/event.pb.h"
 #include "query/bars/daily_numbers.h"
 #include "query/bars/making.h"
+#include "query/engine/visible.h"
 
-#define WINDOW_NS      (AMENDERS_DAYS * NS_PER_S * PERIODS_DAY_S)
-#define AMENDMENTS_MAX 500000u
-#define VENUE_NONE     UINT32_MAX
-#define VENUE_ANY      (UINT32_MAX - 1)
+#define STEP_EVENTS  65536u /* a step back in time should read about so many */
+#define STEP_NS_MIN  NS_PER_S
+#define VALUES_BYTES (4 * 11 + 2 + NAMES_BYTES_MAX) /* four numbers and a text */
+#define VENUE_NONE   UINT32_MAX
+#define VENUE_ANY    (UINT32_MAX - 1)
 
 /* The order among events of the same time. */
 enum rank { RANK_NONE, RANK_TRADE, RANK_CORRECTION, RANK_CANCEL };
@@ -41,7 +42,7 @@ struct id {
 struct amendment {
     struct id names, own;
     uint32_t venue;
-    uint64_t trade_ns_min; /* an earlier trade with that id is of another day's numbers */
+    uint64_t trade_ns_min; /* an earlier trade is too old, or of another day's numbers */
     struct moment at;
     struct moment named, trade; /* as far as they are known */
     struct change change;
@@ -57,12 +58,13 @@ struct search {
 struct finding {
     struct making *making;
     struct query query;
-    struct opened *part;
-    uint64_t from_ns, to_ns; /* in that part */
-    struct amendment *at;    /* after they are collected: by time */
+    uint64_t end_ns;      /* of the amendments that count */
+    struct amendment *at; /* after they are collected: by time */
     uint32_t n, room;
     struct search *search; /* by id, venue and time */
     uint32_t searches;
+    uint32_t *open; /* the numbers of the amendments that the current step looks for */
+    uint32_t opens;
 };
 
 static int compare_moments(const struct moment *a, const struct moment *b)
@@ -127,25 +129,51 @@ static struct moment moment_of(const struct event_out *event, const struct detai
 
 /* --- collecting amendments -------------------------------------------------------------------- */
 
-static int collect_event(void *arg, const struct event_out *event, bool matches)
+/* Keeps what a correction gives its trade. */
+static int keep_values(struct changes *c, const struct event_out *event, const struct detail *d,
+                       struct change *change)
+{
+    const struct wire extra =
+        wire_find(wire_init(event->event, event->event_bytes), sluice_v1_Event_extra_tag);
+    uint8_t *to;
+
+    if (!ALLOC_GROW(c->values, c->values_room, c->values_bytes + VALUES_BYTES + wire_left(&extra)))
+        return -ENOMEM;
+    change->values_at = c->values_bytes;
+    to = c->values + c->values_bytes;
+    for (unsigned field = sluice_v1_Trade_price_tag; field <= sluice_v1_Trade_size_scale_tag;
+         field++)
+        to = wire_put_number(to, field, d->number[field]);
+    to =
+        wire_copy_bytes(to, sluice_v1_Trade_conditions_tag, d->text[sluice_v1_Trade_conditions_tag],
+                        detail_bytes(d, sluice_v1_Trade_conditions_tag));
+    change->values_bytes = (uint32_t)(to - c->values - change->values_at);
+    change->extra_bytes = (uint32_t)wire_left(&extra);
+    if (change->extra_bytes > 0)
+        memcpy(to, extra.at, change->extra_bytes);
+    c->values_bytes += change->values_bytes + change->extra_bytes;
+    return 0;
+}
+
+static int collect_event(void *arg, const struct event_out *event)
 {
     struct finding *f = arg;
+    struct making *m = f->making;
     struct amendment *a;
     struct detail d;
-    const int is_trade = making_is_trade(f->making, event);
-    const int e = is_trade == 0 ? making_detail(f->making, event, sluice_v1_Event_trade_tag, &d)
-                                : MIN(is_trade, 0);
-    const bool cancels = e == 1 && detail_bytes(&d, sluice_v1_Trade_cancels_tag) > 0;
-    const int64_t venue = e == 1 ? venue_of(f->making, &d) : 0;
+    const bool is_trade = making_is_trade(event);
+    const int e = !is_trade && event->time_ns >= m->query.from_ns && event->time_ns < f->end_ns
+                      ? making_detail(m, event, sluice_v1_Event_trade_tag, &d)
+                      : 0;
 
-    f->making->has_hidden_trades |= is_trade == 1;
+    m->has_hidden_trades |= is_trade;
     if (e <= 0)
         return e;
+    const bool cancels = detail_bytes(&d, sluice_v1_Trade_cancels_tag) > 0;
+    const int64_t venue = venue_of(m, &d);
+
     if (f->n == AMENDMENTS_MAX)
-        return text_fail(f->making->error, MAKING_ERROR_BYTES, -E2BIG,
-                         "this time and the week after it have more than %u cancels and "
-                         "corrections; ask for a shorter time, or fewer symbols",
-                         AMENDMENTS_MAX);
+        return -EMLINK;
     if (venue < 0 || !ALLOC_GROW(f->at, f->room, f->n + 1))
         return -ENOMEM;
     a = &f->at[f->n++];
@@ -153,51 +181,153 @@ static int collect_event(void *arg, const struct event_out *event, bool matches)
         .names = id_of(&d, cancels ? sluice_v1_Trade_cancels_tag : sluice_v1_Trade_corrects_tag),
         .own = id_of(&d, sluice_v1_Trade_trade_id_tag),
         .venue = (uint32_t)venue,
-        .trade_ns_min = daily_numbers_begin_ns(event, DAILY_CANCEL),
+        .trade_ns_min = MAX(daily_numbers_begin_ns(event, DAILY_CANCEL),
+                            event->time_ns - MIN(event->time_ns, AMENDMENTS_WINDOW_NS)),
         .at = moment_of(event, &d, cancels ? RANK_CANCEL : RANK_CORRECTION),
-        .change = { .by = { .index = event->index, .slot = event->slot }, .by_ns = event->time_ns },
+        .change = { .is_cancelled = cancels,
+                    .by = { .index = event->index, .slot = event->slot },
+                    .by_ns = event->time_ns },
     };
-    a->change.counts = !cancels && matches && making_trade(f->making, &d, &a->change.trade);
-    return 0;
+    a->change.is_cancelled |= !making_trade(m, &d, &a->change.trade);
+    return cancels ? 0 : keep_values(&m->changes, event, &d, &a->change);
 }
 
-static int collect_row(void *arg, uint32_t row)
+/* Reads the amendments of a part in [from_ns, to_ns). */
+struct reading {
+    struct making *making;
+    int (*each)(void *arg, const struct event_out *event); /* NULL: it only sets `has_any` */
+    void *arg;
+    struct opened *part;
+    uint64_t from_ns, to_ns;
+    bool has_any;
+};
+
+static int read_event(void *arg, const struct event_out *event, bool matches)
 {
-    struct finding *f = arg;
-    uint64_t from_ns = f->from_ns;
+    const struct reading *r = arg;
+
+    return r->each(r->arg, event);
+}
+
+static int read_row(void *arg, uint32_t row)
+{
+    struct reading *r = arg;
+    uint64_t from_ns = r->from_ns;
     struct index_count count;
     struct index_list l;
-    int e = index_counts_open(&l, f->part->index, row);
+    int e = index_counts_open(&l, r->part->index, row);
 
     while (e == 0 && (e = index_counts_next(&l, &count)) == 1) {
         const uint64_t ns = count.minute * INDEX_MINUTE_NS;
-        const uint64_t to_ns = ns < f->to_ns ? ns + MIN(f->to_ns - ns, INDEX_MINUTE_NS) : 0;
+        const uint64_t to_ns = ns < r->to_ns ? ns + MIN(r->to_ns - ns, INDEX_MINUTE_NS) : 0;
 
         e = 0;
-        if (opened_wants(f->part, count.kind) && to_ns > from_ns) {
-            e = making_read(f->making, f->part, row, MAX(from_ns, ns), to_ns, collect_event, f);
-            from_ns = to_ns;
-        }
+        if (!opened_wants(r->part, count.kind) || to_ns <= from_ns)
+            continue;
+        r->has_any = true;
+        if (r->each == NULL)
+            break;
+        e = making_read(r->making, r->part, row, MAX(from_ns, ns), to_ns, read_event, r);
+        from_ns = to_ns;
     }
     return e;
 }
 
-static int has_none(void *arg, const struct opened *o, bool *ret)
+/* Asks only the counts, which a summary has, too. */
+static int has_any(struct making *m, struct opened *o, uint64_t from_ns, uint64_t to_ns, bool *ret)
 {
-    *ret = memchr(o->kinds, 1, o->index->header.kinds) == NULL;
+    struct reading r = { .making = m, .part = o, .from_ns = from_ns, .to_ns = to_ns };
+    int e = 0;
+
+    if (memchr(o->kinds, 1, o->index->header.kinds) != NULL)
+        e = m->query.symbols == 0 ? read_row(&r, INDEX_ALL) : making_rows(m, o, read_row, &r);
+    *ret = r.has_any;
+    return e;
+}
+
+static int read_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns)
+{
+    struct reading *r = arg;
+    bool any;
+    const int e = has_any(r->making, o, from_ns, to_ns, &any);
+
+    r->part = o;
+    r->from_ns = from_ns;
+    r->to_ns = to_ns;
+    return e != 0 || !any ? e : making_rows(r->making, o, read_row, r);
+}
+
+/* All amendments of a segment for the query's symbols and sources, each as a struct event_out and
+ * its bytes. They are cached, because every page of an answer looks at the week after it. */
+struct copies {
+    uint8_t *data;
+    size_t bytes, room;
+};
+
+static void copies_free(void *copies)
+{
+    free(((struct copies *)copies)->data);
+    free(copies);
+}
+
+static int add_copy(void *arg, const struct event_out *event)
+{
+    struct copies *c = arg;
+
+    if (!ALLOC_GROW(c->data, c->room, c->bytes + sizeof *event + event->event_bytes))
+        return -ENOMEM;
+    memcpy(mempcpy(c->data + c->bytes, event, sizeof *event), event->event, event->event_bytes);
+    c->bytes += sizeof *event + event->event_bytes;
     return 0;
+}
+
+static int get_copies(struct making *m, struct opened *o, struct unpacked **ret)
+{
+    const struct whole_minutes all = { 0, UINT64_MAX };
+    const struct unpacked_key key = visible_key(o, m->run.query, all, UNPACKED_AMENDMENTS, 0);
+    struct copies *c;
+
+    *ret = unpacked_get(key);
+    if (*ret != NULL)
+        return 0;
+    c = calloc(1, sizeof *c);
+    if (c == NULL)
+        return -ENOMEM;
+    const int e = visible_walk(&m->run, o->part, all, read_part,
+                               &(struct reading){ .making = m, .each = add_copy, .arg = c });
+
+    if (e != 0) {
+        copies_free(c);
+        return e;
+    }
+    *ret = unpacked_add(key, c, sizeof *c + c->room, copies_free);
+    return *ret != NULL ? 0 : -ENOMEM;
 }
 
 static int collect_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns)
 {
     struct finding *f = arg;
-    bool none;
+    struct reading uncached = { .making = f->making, .each = collect_event, .arg = f };
+    struct unpacked *cached = NULL;
+    struct event_out event;
+    bool any;
 
-    f->part = o;
-    f->from_ns = from_ns;
-    f->to_ns = to_ns;
-    (void)has_none(f, o, &none);
-    return none ? 0 : making_rows(f->making, o, collect_row, f);
+    if (o->part->memory != NULL || o->part->form == PART_FRAME || !opened_is_whole(o, &f->query))
+        return read_part(&uncached, o, from_ns, to_ns);
+    int e = has_any(f->making, o, from_ns, to_ns, &any);
+
+    if (e == 0 && any)
+        e = get_copies(f->making, o, &cached);
+    const struct copies *c = cached != NULL ? cached->data : NULL;
+
+    for (size_t at = 0; e == 0 && c != NULL && at < c->bytes;
+         at += sizeof event + event.event_bytes) {
+        memcpy(&event, c->data + at, sizeof event);
+        event.event = c->data + at + sizeof event;
+        e = event.time_ns >= from_ns && event.time_ns < to_ns ? collect_event(f, &event) : 0;
+    }
+    unpacked_put(cached);
+    return e;
 }
 
 static int collect(struct making *m, void *arg)
@@ -211,7 +341,8 @@ static int collect(struct making *m, void *arg)
 
         e = making_part_has(&m->run, part, PART_HAS_AMENDMENTS);
         if (e == 1)
-            e = run_aggregate_part(&m->run, &(struct aggregate){ collect_part, has_none, f }, part);
+            e = run_aggregate_part(&m->run, &(struct aggregate){ .add = collect_part, .arg = f },
+                                   part);
     }
     return e;
 }
@@ -233,9 +364,12 @@ static void offer_to(struct finding *f, const struct id *id, uint32_t venue,
         else
             high = middle;
     }
-    if (low < f->searches && compare_wanted(&f->search[low], id, venue) == 0 &&
-        compare_moments(&f->search[low].found, at) < 0)
+    if (low == f->searches || compare_wanted(&f->search[low], id, venue) != 0)
+        return;
+    if (compare_moments(&f->search[low].found, at) < 0)
         f->search[low].found = *at;
+    if (compare_moments(&f->search[low].of->named, at) < 0)
+        f->search[low].of->named = *at;
 }
 
 static void offer(struct finding *f, const struct id *id, uint32_t venue, const struct moment *at)
@@ -248,9 +382,9 @@ static int offer_trade(void *arg, const struct event_out *event)
 {
     struct finding *f = arg;
     struct detail d;
-    const int is_trade = f->making->has_hidden_trades ? making_is_trade(f->making, event) : 1;
-    const int e =
-        is_trade == 1 ? making_detail(f->making, event, sluice_v1_Event_trade_tag, &d) : is_trade;
+    const int e = !f->making->has_hidden_trades || making_is_trade(event)
+                      ? making_detail(f->making, event, sluice_v1_Event_trade_tag, &d)
+                      : 0;
     const int64_t venue = e == 1 ? venue_of(f->making, &d) : e;
 
     if (e == 1 && venue >= 0) {
@@ -262,11 +396,9 @@ static int offer_trade(void *arg, const struct event_out *event)
     return (int)MIN(venue, 0);
 }
 
-/* Follows each amendment to its trade. Returns the time after the last one that has a trade. */
-static uint64_t resolve(struct finding *f)
+/* Follows each amendment to its trade. */
+static void resolve(struct finding *f)
 {
-    uint64_t end_ns = 0;
-
     for (struct search *s = f->search; s < f->search + f->searches; s++) {
         if (s > f->search && compare_wanted(s - 1, &s->of->names, s->venue) == 0 &&
             compare_moments(&s->found, &s[-1].found) < 0)
@@ -276,30 +408,30 @@ static uint64_t resolve(struct finding *f)
     }
     for (struct amendment *a = f->at; a < f->at + f->n; a++) {
         a->trade = a->named.rank == RANK_CORRECTION ? f->at[a->named.amendment].trade : a->named;
-        if (a->trade.rank == RANK_NONE || a->at.ns - a->trade.ns > WINDOW_NS ||
-            a->trade.ns < a->trade_ns_min)
+        if (a->trade.ns < a->trade_ns_min)
             a->trade = (struct moment){ 0 };
-        else
-            end_ns = a->at.ns + 1;
     }
-    return end_ns;
 }
 
-/* Narrows the query to the symbols that have amendments, if it has room for them. */
-static void choose_symbols(struct finding *f, bool only_resolved)
+/* Narrows the query to the symbols of the open amendments, if it has room for them. */
+static void choose_symbols(struct finding *f)
 {
+    const struct query *range = &f->making->query;
     uint32_t chosen[QUERY_NAMES_MAX], n = 0;
 
-    for (const struct amendment *a = f->at; a < f->at + f->n; a++) {
+    for (uint32_t k = 0; k < f->opens; k++) {
+        const uint32_t symbol = f->at[f->open[k]].names.symbol;
         uint32_t i = 0;
 
-        while (i < n && chosen[i] != a->names.symbol)
+        while (i < n && chosen[i] != symbol)
             i++;
-        if (i < n || (only_resolved && a->trade.rank == RANK_NONE))
-            continue;
-        if (n == QUERY_NAMES_MAX)
+        if (i == QUERY_NAMES_MAX) {
+            assert(range->symbols == 0);
+            f->query.symbols = 0;
             return;
-        chosen[n++] = a->names.symbol;
+        }
+        chosen[i] = symbol;
+        n += i == n;
     }
     for (uint32_t i = 0; i < n; i++) {
         const struct name *name = &f->making->symbols.at[chosen[i]];
@@ -307,6 +439,52 @@ static void choose_symbols(struct finding *f, bool only_resolved)
         *(char *)mempcpy(f->query.symbol[i].text, name->text, name->bytes) = '\0';
     }
     f->query.symbols = n;
+}
+
+/* May a trade before that time still be the one that the amendment names? */
+static bool is_open(const struct amendment *a, uint64_t before_ns)
+{
+    return MAX(a->trade_ns_min, a->named.ns) < before_ns;
+}
+
+/* Offers the trades of [from_ns, to_ns) in steps, the latest step first. It skips the times and
+ * symbols in which no amendment has to look. */
+static int go_back(struct finding *f, uint64_t from_ns, uint64_t to_ns, bool only_resolved)
+{
+    struct query *q = &f->query;
+    uint64_t step_ns = STEP_NS_MIN;
+    uint32_t waiting = f->n; /* the steps have not reached so many amendments yet */
+    int e = 0;
+
+    f->opens = 0;
+    for (q->to_ns = to_ns; e == 0 && (f->opens > 0 || waiting > 0); q->to_ns = q->from_ns) {
+        const uint64_t read_before = f->making->result->events_read;
+        uint32_t kept = 0;
+
+        if (f->opens == 0)
+            q->to_ns = MIN(q->to_ns, f->at[waiting - 1].at.ns + 1);
+        if (q->to_ns <= from_ns)
+            break;
+        q->from_ns = q->to_ns - MIN(step_ns, q->to_ns - from_ns);
+        for (; waiting > 0 && f->at[waiting - 1].at.ns >= q->from_ns; waiting--) {
+            const struct amendment *a = &f->at[waiting - 1];
+
+            if ((!only_resolved || a->trade.rank != RANK_NONE) && is_open(a, q->to_ns))
+                f->open[f->opens++] = waiting - 1;
+        }
+        if (f->opens == 0)
+            continue;
+        choose_symbols(f);
+        e = making_events(f->making, q, offer_trade, f);
+        for (uint32_t i = 0; i < f->opens; i++)
+            if (is_open(&f->at[f->open[i]], q->from_ns))
+                f->open[kept++] = f->open[i];
+        f->opens = kept;
+        step_ns = f->making->result->events_read - read_before < STEP_EVENTS
+                      ? MIN(4 * step_ns, AMENDMENTS_WINDOW_NS)
+                      : MAX(step_ns / 4, STEP_NS_MIN);
+    }
+    return e;
 }
 
 static void begin_searches(struct finding *f)
@@ -329,25 +507,21 @@ static void begin_searches(struct finding *f)
 static int find_trades(struct finding *f)
 {
     const struct query *range = &f->making->query;
-    struct query *q = &f->query;
-    uint64_t first_ns;
     int e;
 
     begin_searches(f);
-    first_ns = f->at[0].at.ns;
-    q->match = NULL;
-    q->amendments = f->making->has_hidden_trades ? AMENDMENTS_TOO : AMENDMENTS_NONE;
-    q->from_ns = MAX(range->from_ns, first_ns - MIN(first_ns, WINDOW_NS));
-    q->to_ns = MIN(range->to_ns - 1, f->at[f->n - 1].at.ns) + 1;
-    choose_symbols(f, false);
-    e = making_events(f->making, q, offer_trade, f);
+    f->query.amendments = f->making->has_hidden_trades ? AMENDMENTS_TOO : AMENDMENTS_NONE;
+    e = go_back(f, range->from_ns, range->to_ns, false);
+    resolve(f);
     /* An id may have been used again after the range, and then an amendment names that trade. */
-    q->from_ns = range->to_ns;
-    q->to_ns = resolve(f);
-    choose_symbols(f, true);
-    e = e ?: making_events(f->making, q, offer_trade, f);
-    (void)resolve(f);
+    e = e ?: go_back(f, range->to_ns, UINT64_MAX, true);
+    resolve(f);
     return e;
+}
+
+static void list_void(struct changes *c, const struct amendment *a, uint64_t time_ns)
+{
+    c->voids[c->voids_n++] = (struct void_row){ time_ns, a->names.source, a->names.symbol };
 }
 
 static int list_changes(struct finding *f)
@@ -355,14 +529,23 @@ static int list_changes(struct finding *f)
     struct making *m = f->making;
     int e = 0;
 
+    m->changes.at = malloc(f->n * sizeof *m->changes.at);
+    m->changes.voids = malloc(2 * f->n * sizeof *m->changes.voids);
+    if (m->changes.at == NULL || m->changes.voids == NULL)
+        return -ENOMEM;
     qsort(f->at, f->n, sizeof *f->at, by_trade);
     for (struct amendment *a = f->at; e == 0 && a < f->at + f->n; a++) {
-        if (a->trade.rank == RANK_NONE ||
+        if (a->at.ns < m->query.to_ns)
+            list_void(&m->changes, a, a->at.ns);
+        if (a->trade.rank == RANK_NONE || a->trade.ns >= m->query.to_ns ||
             (a + 1 < f->at + f->n && compare_moments(&a->trade, &a[1].trade) == 0))
             continue;
         a->change.index = a->trade.index;
         a->change.slot = a->trade.slot;
+        a->change.time_ns = a->trade.ns;
         m->changes.at[m->changes.n++] = a->change;
+        if (a->change.is_cancelled)
+            list_void(&m->changes, a, a->trade.ns);
         e = making_stale(m, a->names.symbol, a->trade.ns);
     }
     return e;
@@ -372,33 +555,43 @@ static int list_changes(struct finding *f)
 static int find(struct making *m, uint64_t ahead_ns)
 {
     struct finding f = { .making = m, .query = m->query };
+    struct query *q = &f.query;
     int e;
 
-    m->amenders = (struct amenders){ .parts = m->parts, .query = &m->query };
-    f.query.amendments = AMENDMENTS_ONLY;
-    f.query.to_ns += MIN(ahead_ns, UINT64_MAX - f.query.to_ns);
-    e = making_run(m, &f.query, collect, &f);
+    f.end_ns = q->to_ns + MIN(ahead_ns, UINT64_MAX - q->to_ns);
+    /* With whole minutes, a pack's summary tells whether its frames are needed. */
+    q->from_ns -= q->from_ns % INDEX_MINUTE_NS;
+    q->to_ns = f.end_ns +
+               MIN(INDEX_MINUTE_NS - 1 - (f.end_ns - 1) % INDEX_MINUTE_NS, UINT64_MAX - f.end_ns);
+    q->type[0] = sluice_v1_EventType_TRADE;
+    q->types = 1;
+    q->amendments = AMENDMENTS_ONLY;
+    q->match = NULL;
+    q->needed_at = NULL;
+    q->frames = NULL;
+    q->skips = NULL;
+    e = making_run(m, q, collect, &f);
+    m->changes.amendments = f.n;
     if (e == 0 && f.n > 0) {
         f.search = malloc(2 * f.n * sizeof *f.search);
-        m->changes.at = malloc(f.n * sizeof *m->changes.at);
-        e = f.search != NULL && m->changes.at != NULL ? find_trades(&f) : -ENOMEM;
+        f.open = malloc(f.n * sizeof *f.open);
+        e = f.search != NULL && f.open != NULL ? find_trades(&f) : -ENOMEM;
         e = e ?: list_changes(&f);
     }
     free(f.at);
     free(f.search);
+    free(f.open);
     if (m->has_hidden_trades)
         m->query.amendments = AMENDMENTS_TOO;
-    m->result->late |= m->amenders.is_late;
-    return e ?: m->amenders.is_late;
+    return e;
 }
 
-int amendments_find(struct making *m) { return find(m, WINDOW_NS); }
+int amendments_find(struct making *m) { return find(m, AMENDMENTS_WINDOW_NS); }
 
-int amendments_within(struct parts *p, const struct query *q, struct query_result *result,
-                      struct changes *ret)
+static int find_alone(struct parts *p, const struct query *q, uint64_t ahead_ns,
+                      struct query_result *result, struct changes *ret)
 {
     struct making *m = calloc(1, sizeof *m);
-    char error[MAKING_ERROR_BYTES];
     int e;
 
     if (m == NULL)
@@ -406,15 +599,42 @@ int amendments_within(struct parts *p, const struct query *q, struct query_resul
     m->parts = p;
     m->query = *q;
     m->result = result;
-    m->error = error;
-    e = find(m, 0);
+    e = find(m, ahead_ns);
     if (e == 0) {
         *ret = m->changes;
-        m->changes.at = NULL;
+        ret->sources = m->names;
+        ret->symbols = m->symbols;
+        m->changes = (struct changes){ 0 };
+        m->names = m->symbols = (struct names){ 0 };
     }
     making_fini(m);
     free(m);
     return e;
+}
+
+int amendments_of(struct parts *p, const struct query *q, struct query_result *result,
+                  struct changes *ret)
+{
+    return find_alone(p, q, AMENDMENTS_WINDOW_NS, result, ret);
+}
+
+int amendments_within(struct parts *p, const struct query *q, struct query_result *result,
+                      struct changes *ret)
+{
+    return find_alone(p, q, 0, result, ret);
+}
+
+/* --- applying the changes --------------------------------------------------------------------- */
+
+void amendments_fini(struct changes *c)
+{
+    free(c->at);
+    free(c->voids);
+    free(c->values);
+    free(c->corrected);
+    names_fini(&c->sources);
+    names_fini(&c->symbols);
+    *c = (struct changes){ 0 };
 }
 
 static int by_place(const void *key, const void *element)
@@ -428,4 +648,53 @@ static int by_place(const void *key, const void *element)
 const struct change *amendments_change(const struct changes *c, const struct event_out *trade)
 {
     return c->n > 0 ? bsearch(trade, c->at, c->n, sizeof *c->at, by_place) : NULL;
+}
+
+int amendments_correct(struct changes *c, const struct change *change,
+                       const struct event_out *trade, struct event_out *ret)
+{
+    const uint32_t values = 1u << sluice_v1_Trade_price_tag |
+                            1u << sluice_v1_Trade_price_scale_tag | 1u << sluice_v1_Trade_size_tag |
+                            1u << sluice_v1_Trade_size_scale_tag |
+                            1u << sluice_v1_Trade_conditions_tag;
+    const struct wire event = wire_init(trade->event, trade->event_bytes);
+    const struct wire extra = wire_find(event, sluice_v1_Event_extra_tag);
+    const size_t room = trade->event_bytes + change->values_bytes + change->extra_bytes + 16;
+    uint64_t of_extra[FIELDS_NUMBERS];
+    uint8_t *detail, *to;
+
+    assert(!change->is_cancelled);
+    if (!ALLOC_GROW(c->corrected, c->corrected_room, 2 * room))
+        return -ENOMEM;
+    detail = c->corrected + room;
+    to = mempcpy(detail, c->values + change->values_at, change->values_bytes);
+    to = wire_copy_fields(to, wire_find(event, sluice_v1_Event_trade_tag), ~values);
+    const size_t detail_bytes = (size_t)(to - detail);
+
+    /* The producer's whole object has the old values, so the correction's takes its place. */
+    (void)index_fields_numbers(of_extra, extra.at, (uint32_t)wire_left(&extra));
+    const bool is_whole = of_extra[sluice_v1_Extra_is_whole_tag] != 0;
+    const uint32_t replaced = is_whole ? 1u << sluice_v1_Event_extra_tag : 0;
+
+    to = wire_copy_fields(c->corrected, event, ~(1u << sluice_v1_Event_trade_tag | replaced));
+    to = wire_copy_bytes(to, sluice_v1_Event_trade_tag, detail, detail_bytes); /* it has an id */
+    to = wire_copy_bytes(to, sluice_v1_Event_extra_tag,
+                         c->values + change->values_at + change->values_bytes,
+                         is_whole ? change->extra_bytes : 0);
+    if (to - c->corrected > UINT16_MAX)
+        return -EMSGSIZE;
+    *ret = *trade;
+    ret->event = c->corrected;
+    ret->event_bytes = (uint32_t)(to - c->corrected);
+    return 0;
+}
+
+int amendments_match(struct changes *c, const struct change *change, const struct event_out *trade,
+                     const struct query *q)
+{
+    struct event_out corrected;
+
+    if (change->is_cancelled || q->match == NULL)
+        return !change->is_cancelled;
+    return amendments_correct(c, change, trade, &corrected) ?: q->match(q->match_arg, &corrected);
 }

@@ -16,8 +16,7 @@ void making_fini(struct making *m)
     bar_set_fini(&m->set);
     names_fini(&m->symbols);
     names_fini(&m->names);
-    amenders_fini(&m->amenders);
-    free(m->changes.at);
+    amendments_fini(&m->changes);
     free(m->stale);
     free(m->cover.at);
 }
@@ -67,11 +66,12 @@ int making_detail(struct making *m, const struct event_out *event, uint32_t whic
     return m->names.n + m->symbols.n <= 2 * QUERY_GROUPS_MAX ? 1 : -E2BIG;
 }
 
-int making_is_trade(struct making *m, const struct event_out *event)
+bool making_is_trade(const struct event_out *event)
 {
     struct index_fields f;
 
-    return amenders_read(&m->amenders, event, &f) ?: !f.amends;
+    index_fields_of(&f, event);
+    return !f.amends;
 }
 
 bool making_trade(const struct making *m, const struct detail *d, struct trade *ret)
@@ -203,7 +203,8 @@ int making_events(struct making *m, struct query *q,
     if (q->from_ns >= q->to_ns)
         return 0;
     if (m->query.events_read_max > 0) {
-        q->events_read_max = m->query.events_read_max - all->events_read;
+        q->events_read_max =
+            m->query.events_read_max - MIN(all->events_read, m->query.events_read_max);
         result.full = q->events_read_max == 0;
     }
     if (!result.full)

@@ -10,7 +10,6 @@
 #include <sys/param.h>
 
 #include "proto/admin.pb.h"
-#include "query/bars/amenders.h"
 #include "query/bars/amendments.h"
 #include "query/bars/bar_set.h"
 #include "query/bars/conditions.h"
@@ -60,8 +59,7 @@ struct making {
     const struct calendar *period_calendar;
     struct dated_range range; /* making_range() of that calendar */
     struct changes changes;
-    struct amenders amenders;
-    bool has_hidden_trades; /* in the indexes' kinds of amendments */
+    bool has_hidden_trades; /* which release 0.3 has put into the indexes' kinds of amendments */
     struct stale_minute *stale;
     uint32_t stales, stales_room;
     struct bar_cover cover;
@@ -83,8 +81,8 @@ void making_fini(struct making *m);
 /* which: the field of the event that has the detail. Returns 1, 0 if it has none, or -ENOMEM. */
 int making_detail(struct making *m, const struct event_out *event, uint32_t which,
                   struct detail *ret);
-/* For an event of a query for trades. Returns 1 if it is one, 0 if it amends one, or an error. */
-int making_is_trade(struct making *m, const struct event_out *event);
+/* For an event of a query for trades. False: it amends one. */
+bool making_is_trade(const struct event_out *event);
 /* False if its scales are not valid. */
 bool making_trade(const struct making *m, const struct detail *d, struct trade *ret);
 /* Finds the number and the calendar of the venue in that field. */

@@ -91,10 +91,10 @@ static int on_trade(void *arg, const struct event_out *event, bool matches)
     const struct change *change = amendments_change(&m->changes, event);
     struct detail d;
     struct trade t;
-    int e = change != NULL ? change->counts : matches;
+    int e = change != NULL ? amendments_match(&m->changes, change, event, &m->query) : matches;
 
     if (e == 1 && m->has_hidden_trades)
-        e = making_is_trade(m, event);
+        e = making_is_trade(event);
     if (e == 1)
         e = making_detail(m, event, sluice_v1_Event_trade_tag, &d);
     if (e <= 0 || !making_trade(m, &d, &t))

@@ -296,24 +296,26 @@ static int by_events(const void *a, const void *b)
 static int give(struct counting *c, struct query_count **ret_groups, size_t *ret_n)
 {
     struct query_count *groups = calloc(c->groups.names.n + 1, sizeof *groups);
+    size_t n = 0;
 
     if (groups == NULL)
         return -ENOMEM;
     for (uint32_t i = 0; i < c->groups.names.n; i++) {
         const struct name *name = &c->groups.names.at[i];
 
-        groups[i].events = c->groups.events[i];
-        groups[i].type = name->tag;
+        if (c->groups.events[i] == 0)
+            continue;
+        groups[n].events = c->groups.events[i];
+        groups[n].type = name->tag;
         if (c->group == GROUP_MINUTE)
-            memcpy(&groups[i].minute, name->text, sizeof groups[i].minute);
+            memcpy(&groups[n].minute, name->text, sizeof groups[n].minute);
         else
-            memcpy(groups[i].name.text, name->text, name->bytes);
+            memcpy(groups[n].name.text, name->text, name->bytes);
+        n++;
     }
-    if (c->groups.names.n > 0)
-        qsort(groups, c->groups.names.n, sizeof *groups,
-              c->group == GROUP_MINUTE ? by_minute : by_events);
+    qsort(groups, n, sizeof *groups, c->group == GROUP_MINUTE ? by_minute : by_events);
     *ret_groups = groups;
-    *ret_n = c->groups.names.n;
+    *ret_n = n;
     return 0;
 }
 
@@ -350,6 +352,41 @@ int query_counts_together(struct parts *p, const struct query *q, size_t queries
         again = run_again(&c->run, &e);
     } while (again);
     e = run_result(&c->run, e); /* late or full: there are no groups */
+    free(c);
+    return e;
+}
+
+static int add_count(struct counting *c, const struct query_count *count)
+{
+    switch (c->group) {
+    case GROUP_TYPE:
+        return add(c, count->type, "", 0, count->events);
+    case GROUP_SYMBOL:
+    case GROUP_SOURCE:
+        return add(c, 0, count->name.text, strlen(count->name.text), count->events);
+    default:
+        return take(c, count->minute, 0, 0, count->events);
+    }
+}
+
+int query_counts_add(enum query_group group, const struct query_count *more, size_t more_n,
+                     struct query_count **groups, size_t *n, struct query_result *result)
+{
+    struct counting *c = calloc(1, sizeof *c);
+    struct query_count *before = *groups;
+    int e = 0;
+
+    if (c == NULL)
+        return -ENOMEM;
+    c->group = group;
+    c->run.result = result;
+    result->events = 0;
+    for (size_t i = 0; e == 0 && i < *n + more_n; i++)
+        e = add_count(c, i < *n ? &before[i] : &more[i - *n]);
+    e = e ?: give(c, groups, n);
+    if (e == 0)
+        free(before);
+    groups_fini(&c->groups);
     free(c);
     return e;
 }

@@ -54,11 +54,11 @@ struct query {
     struct query_name symbol[QUERY_NAMES_MAX], source[QUERY_NAMES_MAX];
     uint8_t type[QUERY_NAMES_MAX];
     unsigned symbols, sources, types;
-    uint64_t from_ns, to_ns;     /* to_ns: not included; UINT64_MAX: no end */
-    uint64_t last;               /* highest index of the log that counts */
-    uint64_t first;              /* lowest one; counts skip only whole segments before it */
-    uint64_t known_last;         /* -ENOTUNIQ if a latest event is in a later record; 0: any is */
-    uint64_t history;            /* of the log that has `last` */
+    uint64_t from_ns, to_ns; /* to_ns: not included; UINT64_MAX: no end */
+    uint64_t last;           /* highest index of the log that counts */
+    uint64_t first;          /* lowest one; counts skip only whole segments before it */
+    uint64_t known_last;     /* -ENOTUNIQ if later records change the latest events; 0: they may */
+    uint64_t history;        /* of the log that has `last` */
     const struct expiry *expiry; /* events that have expired are not there; NULL: all are */
     /* Does the event match? 1, 0 or a negative errno. NULL: all do. */
     int (*match)(void *arg, const struct event_out *event);
@@ -157,5 +157,8 @@ int query_counts(struct parts *p, const struct query *q, enum query_group group,
 int query_counts_together(struct parts *p, const struct query *q, size_t queries,
                           enum query_group group, struct query_count **ret_groups, size_t *ret_n,
                           struct query_result *ret);
+/* Adds more counts to such groups, and to result->events. A count may be negative, modulo 2^64. */
+int query_counts_add(enum query_group group, const struct query_count *more, size_t more_n,
+                     struct query_count **groups, size_t *n, struct query_result *result);
 
 #endif

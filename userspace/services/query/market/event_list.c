@@ -79,6 +79,15 @@ uint64_t event_sequence(const struct event_out *event)
     return sequence_of(&f);
 }
 
+struct wire event_currency(const struct index_fields *f)
+{
+    const uint32_t tag = f->which == sluice_v1_Event_trade_tag ? sluice_v1_Trade_currency_tag
+                                                               : sluice_v1_Quote_currency_tag;
+
+    return (f->texts & 1u << tag) != 0 ? wire_find(wire_init(f->detail, f->detail_bytes), tag)
+                                       : wire_init(NULL, 0);
+}
+
 static uint64_t place_of(const struct event_out *event) { return event->index << 16 | event->slot; }
 
 static void drop_rivals(struct newest *l)

@@ -9,6 +9,8 @@
 #ifndef SLUICE_STORE_MARKET_EVENT_LIST_H
 #define SLUICE_STORE_MARKET_EVENT_LIST_H
 
+#include "base/protobuf/wire.h"
+#include "query/index/format/fields.h"
 #include "store/event_out.h"
 
 struct event_copy {
@@ -38,6 +40,9 @@ void event_list_fini(struct event_list *l);
 
 /* The feed's number of a trade, quote or order book; 0: it has none. */
 uint64_t event_sequence(const struct event_out *event);
+
+/* The currency of a trade or a quote, which may be empty. */
+struct wire event_currency(const struct index_fields *f);
 
 /* The last one of the events that it was offered, in whatever order. At one timestamp, the log
  * decides between sources, and `sequence` within a source. */

@@ -235,6 +235,46 @@ static int answer_from_memo(struct market *m, struct latest_memo *memo)
     return market_search(m, &memo->table, &q) ?: list_table(m, &asked, &memo->table);
 }
 
+static bool is_same(const struct event_out *a, const struct event_out *b)
+{
+    return a->index == b->index && a->slot == b->slot && a->event_bytes == b->event_bytes &&
+           memcmp(a->event, b->event, a->event_bytes) == 0;
+}
+
+/* Would the answer be the same without the records after known_last? Those may have one of its
+ * events, but also a cancel of a later trade, or the other side of a quote. */
+static int check_known(struct market *m)
+{
+    struct query known = *m->query;
+    struct market then = {
+        .parts = m->parts, .query = &known, .request = m->request, .result = m->result
+    };
+    struct last_events table = { 0 };
+    int e;
+
+    known.last = known.known_last;
+    e = search_anew(&then, &table);
+    if (e == 0 && then.events.n != m->events.n)
+        e = -ENOTUNIQ;
+    for (size_t i = 0; e == 0 && i < m->events.n; i++)
+        e = is_same(event_list_get(&m->events, i), event_list_get(&then.events, i)) ? 0 : -ENOTUNIQ;
+    event_list_fini(&then.events);
+    last_events_fini(&table);
+    return e;
+}
+
+/* Is every event of the answer simply the last of its symbol and kind, and early enough? */
+static bool is_surely_known(const struct market *m, const struct last_events *t)
+{
+    for (size_t i = 0; i < m->events.n; i++)
+        if (m->events.event[i].out.index > m->query->known_last)
+            return false;
+    for (uint32_t i = 0; i < t->names.n * LAST_KINDS; i++)
+        if (t->symbol[i / LAST_KINDS].settled[i % LAST_KINDS] != NULL)
+            return false;
+    return true;
+}
+
 int latest_prepare(struct market *m)
 {
     const struct query *q = m->query;
@@ -263,8 +303,8 @@ int latest_prepare(struct market *m)
     }
     if (e == 0 && !is_plain)
         e = search_anew(m, &table);
+    if (e == 0 && q->known_last != 0 && q->known_last < q->last && !is_surely_known(m, &table))
+        e = check_known(m);
     last_events_fini(&table);
-    for (size_t i = 0; e == 0 && q->known_last != 0 && i < m->events.n; i++)
-        e = m->events.event[i].out.index > q->known_last ? -ENOTUNIQ : 0;
     return e;
 }

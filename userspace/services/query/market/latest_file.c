@@ -12,6 +12,7 @@
 #define SYMBOLS_MAX   200000u /* stops a search whose table cannot fit into MARKET_MEMO_BYTES */
 #define PARTS_BEHIND  32u     /* the file is written then, however few events they have */
 #define SYMBOL_FRAMES 4u      /* each symbol that is settled allows so many more downloads */
+#define IS_NO_GUESS   1u      /* in the PLACE of what is settled; up to release 0.8 that is 0 */
 
 enum {
     KIND,
@@ -51,6 +52,18 @@ static int get_settled(struct settled **at, struct wire *w, const struct event_o
     return o->index != 0 ? event_copy_set(&(*at)->event[is_second], o) : 0;
 }
 
+/* Up to release 0.8, an unmatched cancel or correction could be taken for the trade that stands. */
+static void drop_guess(struct settled **s)
+{
+    const struct event_out *event = &(*s)->event[0].out;
+    struct index_fields f = { .amends = false };
+
+    if (event->index != 0)
+        index_fields_of(&f, event);
+    if (f.amends)
+        settled_free(s);
+}
+
 static int get_entry(struct last_events *t, struct wire *w)
 {
     const uint8_t *symbol, *enrichment;
@@ -78,9 +91,14 @@ static int get_entry(struct last_events *t, struct wire *w)
     o.slot = (uint32_t)n[SLOT];
     o.arrival = (uint8_t)n[ARRIVAL];
     memcpy(o.enrichment, enrichment, o.enrichment_bytes);
-    if (n[KIND] >= LAST_KINDS)
-        return get_settled(&t->symbol[number].settled[n[KIND] - LAST_KINDS], w, &o);
-    return newest_append(&t->symbol[number].last[n[KIND]], &o, n[PLACE]);
+    if (n[KIND] < LAST_KINDS)
+        return newest_append(&t->symbol[number].last[n[KIND]], &o, n[PLACE]);
+    struct settled **settled = &t->symbol[number].settled[n[KIND] - LAST_KINDS];
+    const int e = get_settled(settled, w, &o);
+
+    if (e == 0 && n[PLACE] != IS_NO_GUESS)
+        drop_guess(settled);
+    return e;
 }
 
 int latest_file_parse(struct last_events *t, const void *body, size_t bytes)
@@ -158,7 +176,8 @@ static uint64_t put_table(struct buffer *b, const struct last_events *t)
         for (unsigned k = 0; known != NULL && k < 1u + (known->event[1].out.index != 0); k++) {
             const struct settled_mark *m = &known->mark;
 
-            put_entry(b, t, i / LAST_KINDS, LAST_KINDS + i % LAST_KINDS, &known->event[k].out, 0);
+            put_entry(b, t, i / LAST_KINDS, LAST_KINDS + i % LAST_KINDS, &known->event[k].out,
+                      IS_NO_GUESS);
             saved_put(b, (uint64_t[]){ m->first, m->last, m->index, m->record_ns }, 4);
             index_min = MIN(index_min, m->index);
         }

@@ -8,7 +8,8 @@
  *
  * Numbers are varints, and the last three have their lengths before them. Rivals follow each other.
  * The kinds 2 and 3 are the events of a struct settled, for trades and quotes. Its mark follows
- * each as four numbers, and the index is 0 if no trade stands.
+ * each as four numbers, and the index is 0 if no trade stands. Their place is 1, or 0 in a file of
+ * release 0.8 or earlier, whose cancels and corrections are settled again.
  *
  * Thread, memory and errors: as saved.h, and the table.
  */

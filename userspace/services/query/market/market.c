@@ -33,6 +33,10 @@ const char *market_check(const sluice_v1_QueryRequest *r)
 
     if (r->quote_age_ms_max > 0 && r->market != sluice_v1_QueryRequest_Market_WITH_QUOTE)
         return "quote-age-max is for with-quote";
+    if (r->as_sent && (r->what >= sluice_v1_QueryRequest_What_BARS ||
+                       r->market == sluice_v1_QueryRequest_Market_LATEST))
+        return "as-sent is for events and counts; bars and latest always apply cancels and "
+               "corrections";
     if (r->market == sluice_v1_QueryRequest_Market_NO_MARKET)
         return NULL;
     if (r->what != sluice_v1_QueryRequest_What_EVENTS)
@@ -85,6 +89,17 @@ int market_read(struct market *m, const struct query *q, bool newest_first, uint
     const int e = q->from_ns < q->to_ns
                       ? query_events(m->parts, q, newest_first, limit, after, each, arg, &part)
                       : 0;
+
+    return account(m, &part, e);
+}
+
+int market_read_standing(struct market *m, const struct query *q, bool newest_first, uint64_t limit,
+                         struct query_place after,
+                         int (*each)(void *arg, const struct event_out *event), void *arg)
+{
+    struct query_result part = { 0 };
+    const int e =
+        standing_events(&m->standing, m->parts, q, newest_first, limit, after, each, arg, &part);
 
     return account(m, &part, e);
 }
@@ -157,5 +172,6 @@ void market_free(struct market *m)
     event_list_fini(&m->events);
     event_list_fini(&m->quotes);
     with_quote_forget(m);
+    standing_fini(&m->standing);
     free(m);
 }

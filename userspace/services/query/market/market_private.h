@@ -6,6 +6,7 @@
 #ifndef SLUICE_STORE_MARKET_MARKET_PRIVATE_H
 #define SLUICE_STORE_MARKET_MARKET_PRIVATE_H
 
+#include "query/bars/standing.h"
 #include "query/market/last_events.h"
 #include "query/market/market.h"
 #include "query/engine/frames.h"
@@ -30,11 +31,8 @@ struct market {
     struct event_list quotes;
     uint32_t quote_of[MARKET_TRADES_MAX]; /* its number in `quotes`, for each event */
     struct query_place after;             /* the last trade that was prepared */
-    struct last_events in_force;          /* it has seen the quotes of [seen_from_ns, seen_to_ns) */
-    uint64_t seen_from_ns, seen_to_ns;
-    struct quote_sides **sides; /* for the first sides_n symbols of in_force */
-    size_t sides_n, sides_room;
-    bool reads_all_quotes; /* also those that no trade gets */
+    struct standing standing;
+    struct quote_lane *lanes; /* a list */
 };
 
 /* Each of these fills m->events. */
@@ -52,10 +50,13 @@ void with_quote_forget(struct market *m);
 /* The query for events of one type, with the other conditions of m's. */
 struct query market_query(const struct market *m, uint8_t type);
 
-/* query_events() and last_events_search(), within the limits of m's query. */
+/* query_events(), standing_events() and last_events_search(), within the limits of m's query. */
 int market_read(struct market *m, const struct query *q, bool newest_first, uint64_t limit,
                 struct query_place after, int (*each)(void *arg, const struct event_out *event),
                 void *arg);
+int market_read_standing(struct market *m, const struct query *q, bool newest_first, uint64_t limit,
+                         struct query_place after,
+                         int (*each)(void *arg, const struct event_out *event), void *arg);
 int market_search(struct market *m, struct last_events *t, const struct query *q);
 
 #endif

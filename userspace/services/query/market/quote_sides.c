@@ -10,7 +10,7 @@
 
 #include "base/clock.h"
 #include "base/decimal.h"
-#include "base/protobuf/wire.h"
+#include "base/protobuf/wire_copy.h"
 #include "proto/event.pb.h"
 #include "query/market/market_private.h"
 
@@ -181,21 +181,6 @@ static uint8_t *put_pair(uint8_t *to, const struct index_fields of[2], bool are_
     return wire_put_number(to, field, scale);
 }
 
-/* Copies the fields of a message whose bits are set. Bit 0 stands for those from 32 on. */
-static uint8_t *put_fields(uint8_t *to, const uint8_t *message, size_t bytes, uint32_t bits)
-{
-    struct wire w = wire_init(message, bytes);
-    uint32_t field;
-    unsigned type;
-
-    for (const uint8_t *from = w.at;
-         wire_left(&w) > 0 && wire_tag(&w, &field, &type) && wire_skip(&w, type); from = w.at) {
-        if (bits >> (field < 32 ? field : 0) & 1)
-            to = mempcpy(to, from, (size_t)(w.at - from));
-    }
-    return to;
-}
-
 /* If the numbers of the two sides do not fit at one scale, it adds the quote as it is stored. */
 static int add_joined(struct event_list *list, const struct event_out *quote, enum side side,
                       const struct event_out *other)
@@ -213,13 +198,14 @@ static int add_joined(struct event_list *list, const struct event_out *quote, en
     index_fields_read(&of[!side], other->event, other->event_bytes);
     to = put_pair(put_pair(detail, of, true), of, false);
     if (to != NULL) {
-        to = put_fields(to, of[!side].detail, of[!side].detail_bytes, venue);
-        to = put_fields(to, of[side].detail, of[side].detail_bytes, ~(numbers | venue));
+        to = wire_copy_fields(to, wire_init(of[!side].detail, of[!side].detail_bytes), venue);
+        to = wire_copy_fields(to, wire_init(of[side].detail, of[side].detail_bytes),
+                              ~(numbers | venue));
         const size_t detail_bytes = (size_t)(to - detail);
 
         joined.event = detail + room;
-        to = put_fields(detail + room, quote->event, quote->event_bytes,
-                        ~(1u << sluice_v1_Event_quote_tag));
+        to = wire_copy_fields(detail + room, wire_init(quote->event, quote->event_bytes),
+                              ~(1u << sluice_v1_Event_quote_tag));
         *to++ = sluice_v1_Event_quote_tag << 3 | WIRE_LENGTH;
         to = mempcpy(wire_put_varint(to, detail_bytes), detail, detail_bytes);
         joined.event_bytes = (uint32_t)(to - joined.event);
@@ -229,16 +215,26 @@ static int add_joined(struct event_list *list, const struct event_out *quote, en
     return e;
 }
 
+static bool have_one_currency(const struct index_fields *a, const struct index_fields *b)
+{
+    const struct wire x = event_currency(a), y = event_currency(b);
+
+    return wire_left(&x) == wire_left(&y) &&
+           (wire_left(&x) == 0 || memcmp(x.at, y.at, wire_left(&x)) == 0);
+}
+
 int quote_sides_join(struct event_list *to, const struct event_out *quote,
                      const struct event_out *other)
 {
-    struct index_fields f;
+    struct index_fields f, own;
 
     if (other->index == 0 || quote->time_ns - other->time_ns > APART_NS_MAX)
         return event_list_add(to, quote);
     index_fields_read(&f, other->event, other->event_bytes);
-    return side_of(&f) == WHOLE ? event_list_add(to, quote)
-                                : add_joined(to, quote, side_of(&f) == BID ? ASK : BID, other);
+    index_fields_read(&own, quote->event, quote->event_bytes);
+    return side_of(&f) == WHOLE || !have_one_currency(&f, &own)
+               ? event_list_add(to, quote)
+               : add_joined(to, quote, side_of(&f) == BID ? ASK : BID, other);
 }
 
 int quote_sides_complete(struct market *m, const struct query *q, struct quote_sides **list,

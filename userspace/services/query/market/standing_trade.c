@@ -7,8 +7,8 @@
 #include <stdlib.h>
 
 #include "proto/event.pb.h"
-#include "query/bars/amenders.h"
 #include "query/bars/amendments.h"
+#include "query/index/format/fields.h"
 
 struct going_back {
     struct market *market;
@@ -17,7 +17,6 @@ struct going_back {
     struct query unfiltered; /* the same without the pattern */
     int64_t surplus;         /* matching trades, less the amendments that may take one away */
     uint64_t from_ns;
-    struct amenders amenders;
     struct changes changes;
     struct newest trade;
     const struct change *change; /* of that trade */
@@ -32,8 +31,9 @@ static int count_back(void *arg, const struct event_out *event)
 {
     struct going_back *g = arg;
     struct index_fields f;
-    const int e = amenders_read(&g->amenders, event, &f) ?: matches(g, event);
+    const int e = matches(g, event);
 
+    index_fields_of(&f, event);
     if (e < 0 || (g->surplus > 0 && event->time_ns < g->from_ns))
         return e < 0 ? e : 1;
     g->from_ns = event->time_ns;
@@ -41,7 +41,7 @@ static int count_back(void *arg, const struct event_out *event)
     if (f.has_trade)
         g->surplus += e;
     else if (f.amends)
-        g->surplus -= e == 0 || (f.texts & 1u << sluice_v1_Trade_cancels_tag) != 0;
+        g->surplus -= g->asked.match != NULL || (f.texts & 1u << sluice_v1_Trade_cancels_tag) != 0;
     return 0;
 }
 
@@ -50,13 +50,14 @@ static int offer_standing(void *arg, const struct event_out *event)
     struct going_back *g = arg;
     const struct change *change = amendments_change(&g->changes, event);
     struct index_fields f;
-    int e;
+    int e = 0;
 
     if (event->time_ns < g->trade.copy.out.time_ns)
         return 1;
-    e = amenders_read(&g->amenders, event, &f);
-    if (e == 0 && f.has_trade)
-        e = change != NULL ? change->counts : matches(g, event);
+    index_fields_of(&f, event);
+    if (f.has_trade)
+        e = change != NULL ? amendments_match(&g->changes, change, event, &g->asked)
+                           : matches(g, event);
     return e > 0 ? newest_offer(&g->trade, event) : e;
 }
 
@@ -82,8 +83,6 @@ static int find(struct going_back *g)
     g->asked.from_ns = g->unfiltered.from_ns = g->from_ns;
     e = e ?: amendments_within(m->parts, &g->asked, m->result, &g->changes);
     e = e ?: read_back(g, offer_standing);
-    m->result->late |= g->amenders.is_late;
-    e = e ?: g->amenders.is_late;
     if (e != 0 || g->trade.copy.out.index == 0)
         return e;
     g->change = amendments_change(&g->changes, &g->trade.copy.out);
@@ -102,12 +101,8 @@ int standing_trade_find(struct market *m, const struct query *q, struct settled 
     int e;
 
     g.unfiltered.match = NULL;
-    g.amenders = (struct amenders){ .parts = m->parts, .query = &g.unfiltered };
     e = find(&g);
-    settled_depends(ret, &(struct event_out){ .index = g.amenders.index_min,
-                                              .record_ns = g.amenders.record_ns_min });
-    amenders_fini(&g.amenders);
-    free(g.changes.at);
+    amendments_fini(&g.changes);
     newest_fini(&g.trade);
     return e;
 }

@@ -266,6 +266,7 @@ static void refuse(struct query_stream *q, struct http_connection *c)
     case -EINVAL:
     case -ENOTUNIQ:
     case -E2BIG:
+    case -EMLINK:
     case -EOVERFLOW:
     case -ERANGE:
         http_refuse(c, 400, "%s", why);

@@ -63,7 +63,7 @@ function search(view) {
     { name: 'source', label: 'Source' }, { name: 'from', label: 'From', hint: '1h ago' }, { name: 'to', label: 'To', hint: '16:00' },
     { name: 'time-zone', label: 'Zone of these times', hint: "the cluster's time.zone" }, { name: 'length', label: 'Bars', choices: ['auto', ...Object.keys(LENGTHS)] },
     { name: 'where', label: 'Pattern', hint: '{"price": [{"numeric": [">", 100]}]}', kind: 'long' }, { name: 'paused', label: 'Pause', kind: 'check' },
-    { name: 'allow-stale', label: 'Allow stale data', kind: 'check' }])
+    { name: 'as-sent', label: 'As sent', kind: 'check' }, { name: 'allow-stale', label: 'Allow stale data', kind: 'check' }])
   const types = /** @type {HTMLSelectElement} */ (form.elements.namedItem('type'))
   follow(view.signal, now => {
     for (const { labels: { type } } of now.of('events_decoded_total'))
@@ -79,7 +79,8 @@ export function events(view) {
   if (zoom) [filter.from, filter.to] = zoom.map(iso)
   const isAll = Object.keys(filter).length === 0 && !query.after
   search(view)
-  if (filter.symbol) candles(view, filter, () => Boolean(query.paused))
+  if (filter.symbol) candles(view, { ...filter }, () => Boolean(query.paused))
+  if (query['as-sent']) filter['as-sent'] = 'true' // bars always apply cancels
   const said = make('div', { id: 'found' }), body = make('div', { id: 'events' })
   view.card('').append(make('div', { class: 'tools' }, said, downloads(filter, view.signal)), body)
   let isLoaded = false

@@ -1,0 +1,257 @@
+"""test_standing.py - queries, counts and exports give the trades that stand, and a trade gets the right quote. Random
+histories are compared with bar_model.amended(), which knows nothing of the engine."""
+import collections
+import csv
+import dataclasses
+import datetime
+import glob
+import json
+import random
+import urllib.parse
+import urllib.request
+from collections.abc import Iterator
+from fractions import Fraction
+from typing import Any
+
+import pytest
+
+from bar_model import DAY, S, Tick, amended
+from sluice_node import Node, Stream, client_frame, ev, expect, expect_equal, free_port, wait_until, wire
+
+BEGIN_NS = 19800 * DAY
+Options = dict[str, Any]
+Row = dict[str, Any]
+
+
+def text(ns: int) -> str:
+    return datetime.datetime.fromtimestamp(ns // S, datetime.UTC).strftime("%FT%T") + ".%09dZ" % (ns % S)
+
+
+class Market:
+    """A node, and the ways to ask it."""
+
+    def __init__(self, name: str) -> None:
+        self.http = "127.0.0.1:%d" % free_port()
+        self.node = Node(name, http__listen=self.http, log__segment_bytes="1MiB", log__pack_padded_after_s=3600,
+                         dedupe__memory_bytes_max="16MiB")
+
+    def store(self, events: list[Any], batch: int = 500) -> None:
+        with Stream(self.node.port, hello=False) as s:
+            s.send(client_frame(1, wire.Hello(protocol=1, history=True).SerializeToString()))
+            s.next()
+            for at in range(0, len(events), batch):
+                raw = [e.SerializeToString() for e in events[at:at + batch]]
+                wait_until(lambda: s.batch(raw).refused == 0, "a batch is stored")
+
+    def send(self, *events: Row) -> None:
+        lines = [json.dumps({"type": "trade", "source": "s", **e, "timestamp": BEGIN_NS + e["timestamp"] * S})
+                 for e in events]
+        self.node.cli("send", "--address", "127.0.0.1:%d" % self.node.port, "--history", "--quiet", "--json", "-",
+                      text="\n".join(lines).encode())
+
+    def command(self, options: Options, *more: str) -> list[Row]:
+        words = [word for name, value in options.items() for word in ("--" + name, str(value)) if word != "true"]
+        return [json.loads(line) for line in self.node.cli("query", "--json", *words, *more).stdout.splitlines()]
+
+    def get(self, options: Options) -> Row:
+        with urllib.request.urlopen("http://%s/events?%s" % (self.http, urllib.parse.urlencode(options))) as answer:
+            page: Row = json.load(answer)
+        expect(page["complete"], page)
+        return page
+
+    def pages(self, options: Options, limit: int) -> list[Row]:
+        page = self.get({**options, "limit": limit})
+        rows: list[Row] = page["events"]
+        while page["next"]:
+            expect_equal(len(page["events"]), limit, "the rows of a page that is not the last")
+            page = self.get({**options, "limit": limit, "after": page["next"]})
+            rows += page["events"]
+        return rows
+
+
+@pytest.fixture(scope="module")
+def market() -> Iterator[Market]:
+    m = Market("examples")
+    with m.node:
+        yield m
+
+
+def test_a_plain_sum_is_right(market: Market) -> None:
+    """in every way to ask, while the option and the log's readers give every row as it was sent"""
+    of = {"symbol": "SUM", "price": 12.5}
+    market.send({**of, "id": "a", "timestamp": 1, "size": 100, "tradeId": "1"},
+                {**of, "id": "b", "timestamp": 2, "size": 5000, "tradeId": "2"},
+                {**of, "id": "c", "timestamp": 3, "size": 900, "tradeId": "3", "venue": "XNAS", "conditions": "F",
+                 "currency": "USD", "sequence": 7, "attributes": {"desk": "x"}},
+                {"symbol": "SUM", "id": "d", "timestamp": 4, "cancels": "2"},
+                {**of, "id": "e", "timestamp": 86400, "price": 13.25, "size": 90, "corrects": "3"},
+                {**of, "id": "f", "timestamp": 86401, "size": 77, "cancels": "unknown"})
+    sent = market.command({"symbol": "SUM", "as-sent": "true"})
+    expect_equal([e["id"] for e in sent], list("abcdef"), "as sent")
+    expect_equal(market.command({"symbol": "SUM", "order": "log"}), sent, "in the order of the log")
+    expect_equal(market.pages({"symbol": "SUM", "as-sent": "true"}, 2), sent, "as sent, over HTTP")
+    for speed in "max", "1000000x":
+        lines = market.node.cli("replay", "--symbol", "SUM", "--target", "stdout", "--speed", speed).stdout
+        expect_equal([json.loads(line) for line in lines.splitlines()], sent, "a replay")
+    corrected = {name: value for name, value in sent[2].items() if name != "conditions"} | {"price": 13.25, "size": 90}
+    expect_equal(market.command({"symbol": "SUM"}), [sent[0], corrected], "the trades that stand")
+    for words in (), ("--with-quote",), ("--to", text(BEGIN_NS + 4 * S)), ("--dir", market.node.data):
+        lines = market.node.cli("query", "--symbol", "SUM", "--format", "csv", *words).stdout.decode().splitlines()
+        expect_equal([row["size"] for row in csv.DictReader(lines)], ["100", "90"], words)
+    on_venue = {"symbol": "SUM", "where": '{"venue": ["XNAS"]}'}
+    expect_equal([market.command(on_venue)[0]["size"], market.command({**on_venue, "bars": "1h"})[0]["volume"]],
+                 [90, 90], "a pattern sees the corrected trade, which has kept its venue")
+    for words in ("--bars", "1m"), ("--latest",):
+        expect(b"as-sent is for" in market.node.cli("query", "--as-sent", *words, code=2).stderr, words)
+
+
+def test_an_unmatched_cancel_is_no_trade(market: Market) -> None:
+    """even with a price, and if no trade of its source has an id"""
+    of = {"symbol": "LONE", "source": "no-ids"}
+    market.send({**of, "id": "a", "timestamp": 1, "price": 10, "size": 1},
+                {**of, "id": "b", "timestamp": 2, "price": 999, "size": 500, "cancels": "5001"},
+                {**of, "id": "c", "timestamp": 3, "price": 999, "size": 500, "corrects": "5002"})
+    for options in {}, {"latest": "true"}, {"with-quote": "true"}:
+        expect_equal([e["id"] for e in market.command({**of, **options})], ["a"], options)
+    expect_equal([(b["high"], b["volume"]) for b in market.command({**of, "bars": "1m"})], [(10, 1)], "the bar")
+
+
+def test_an_original_object_has_no_old_values(market: Market) -> None:
+    of = {"symbol": "WHOLE", "size": 1, "extraIsWhole": True}
+    market.send({**of, "id": "w1", "timestamp": 1, "price": 5, "tradeId": "1", "extra": {"px": 5}},
+                {**of, "id": "w2", "timestamp": 2, "price": 6, "corrects": "1", "extra": {"px": 6}})
+    expect_equal(market.command({"symbol": "WHOLE", "shape": "original"}), [{"px": 6}], "the object")
+
+
+def test_latest_as_of_a_time_does_not_look_ahead(market: Market) -> None:
+    """a cancel that was stored after that time changes the answer, so the user has to choose"""
+    of = {"symbol": "AHEAD", "size": 1}
+    market.send({**of, "id": "h1", "timestamp": 1, "price": 1},
+                {**of, "id": "h2", "timestamp": 2, "price": 2, "tradeId": "2"})
+    then = market.command({"symbol": "AHEAD"})[-1]["recordTime"]
+    asked = {"symbol": "AHEAD", "latest": "true", "as-of": then}
+    market.send({"symbol": "OTHER", "id": "h3", "timestamp": 3, "price": 1, "size": 1})
+    expect_equal([e["price"] for e in market.command(asked)], [2], "before the cancel")
+    market.send({"symbol": "AHEAD", "id": "h4", "timestamp": 3, "cancels": "2"})
+    said = market.node.cli("query", "--symbol", "AHEAD", "--latest", "--as-of", then, code=4).stderr
+    expect(b"--to TIME" in said, said)
+    expect_equal([e["price"] for e in market.command({**asked, "to": then})], [2], "what was known")
+
+
+def make_history(r: random.Random) -> list[Tick]:
+    """Ids repeat, and amendments come up to nine days after their trades, in any order. Of the 40 symbols, most are
+    rare, so that a step of the search has now few and now too many of them."""
+    ticks: list[Tick] = []
+    for _ in range(1100):
+        symbol = r.choice(["A", "B", "S%d" % r.randrange(38)])
+        t = Tick(BEGIN_NS + r.randrange(20) * DAY + r.choice([0, 1, S, 61 * S, r.randrange(DAY)]), symbol,
+                 r.choice("aab"), Fraction(r.randrange(1, 20)), Fraction(r.randrange(1, 999)),
+                 venue=r.choice(["", "XNYS", "ARCX"]), conditions=r.choice(["", "F"]), sequence=r.randrange(3),
+                 trade_id=r.choice(["", *map(str, range(30))]))
+        named = r.choice(ticks) if ticks and r.random() < 0.35 else None
+        if named and named.trade_id:
+            t = dataclasses.replace(t, symbol=named.symbol, source=named.source, venue=r.choice(["", named.venue]),
+                                    ns=named.ns + r.choice([0, 1, 90 * S, 7 * DAY, r.randrange(9 * DAY)]))
+            setattr(t, r.choice(["cancels", "corrects"]), named.trade_id)
+        ticks.append(t)
+    return sorted(ticks, key=lambda t: t.ns + r.choice([0] * 5 + [r.randrange(-3 * DAY, 9 * DAY)]))
+
+
+def any_question(r: random.Random, ticks: list[Tick]) -> Options:
+    begin = r.choice(ticks).ns
+    choices = {"symbol": r.choice("AB"), "source": r.choice("ab"), "type": "trade", "from": begin,
+               "to": begin + r.choice([1, 70 * S, DAY, 10 * DAY]), "as-of": r.choice(ticks).place[0],
+               "where": r.choice(['{"price": [{"numeric": [">=", 10]}]}', '{"venue": ["XNYS"]}'])}
+    return {name: value for name, value in choices.items() if r.random() < 0.4}
+
+
+def standing(ticks: list[Tick], q: Options) -> list[Tick]:
+    def is_wanted(t: Tick) -> bool:
+        return (q.get("from", 0) <= t.ns < q.get("to", 2**64) and t.symbol == q.get("symbol", t.symbol) and
+                t.source == q.get("source", t.source) and
+                ("where" not in q or (t.price >= 10 if "price" in q["where"] else t.venue == "XNYS")))
+    known = [t for t in ticks if t.place[0] <= q.get("as-of", 2**64)]
+    return sorted(filter(is_wanted, amended(known)), key=lambda t: (t.ns, t.place))
+
+
+def place_of(row: Row) -> tuple[int, ...]:
+    return tuple(map(int, row["ingestionId"].split("-")[1:]))
+
+
+def test_random_histories() -> None:
+    """rows, pages and counts of live, sealed and packed segments are the model's"""
+    r = random.Random(1)
+    ticks, m = make_history(r), Market("random")
+
+    def compare(q: Options, local: bool) -> None:
+        trades = standing(ticks, q)
+        options = {name: text(value) if name in ("from", "to") else value for name, value in q.items()}
+        newest, group = r.random() < 0.4, r.choice(["symbol", "source", "type", "minute"])
+        of_rows = {**options, **({"order": "newest"} if newest else {}), **r.choice([{}, {"with-quote": "true"}])}
+        rows = m.command(of_rows, "--dir", m.node.data) if local else m.pages(of_rows, 1 + len(trades) // 4)
+        expect_equal([(place_of(e), e["timestamp"], e["price"], e["size"], e.get("conditions", "")) for e in rows],
+                     [(t.place, text(t.ns), t.price, t.size, t.conditions) for t in trades[::-1 if newest else 1]],
+                     of_rows)
+        of_counts = {**options, "group-by": group}
+        counts = m.command(of_counts, "--dir", m.node.data) if local else m.get(of_counts)["counts"]
+        names = ["trade" if group == "type" else text(t.ns)[:16] if group == "minute" else getattr(t, group)
+                 for t in trades]
+        expect_equal({c[group][:16]: c["events"] for c in counts}, dict(collections.Counter(names)), of_counts)
+        expect_equal(m.get({**options, "count": "true"})["counts"], [{"events": len(trades)}], options)
+
+    def compare_some() -> None:
+        for number in range(30):
+            compare(any_question(r, ticks) if number > 1 else {}, number % 5 == 0)
+
+    with m.node:
+        m.store([ev.Event(type=ev.TRADE, source=t.source, id=b"%d" % n, symbol=t.symbol, timestamp_ns=t.ns,
+                          trade=ev.Trade(price=int(t.price), size=int(t.size), venue=t.venue, conditions=t.conditions,
+                                         sequence=t.sequence, trade_id=t.trade_id, cancels=t.cancels,
+                                         corrects=t.corrects)) for n, t in enumerate(ticks)], 2)
+        for row in m.command({"as-sent": "true"}):
+            ticks[int(row["id"])].place = place_of(row)
+        wait_until(lambda: len(glob.glob(m.node.data + "/log/*.idx")) >= 2, "segments have indexes")
+        compare_some()
+    m.node.configure({**m.node.keys, "log.pack_padded_after_s": 0})
+    with m.node:
+        wait_until(lambda: len(glob.glob(m.node.data + "/log/0*.seg")) == 1, "the segments are packed")
+        compare_some()
+
+
+def test_quotes_of_the_own_source_and_currency() -> None:
+    """over several batches of trades, and in both orders"""
+    r = random.Random(2)
+    events, wanted, m = [], [], Market("quotes")
+    quotes: dict[str, list[tuple[str, str, int]]] = collections.defaultdict(list)
+    for n in range(1, 9001):
+        symbol, currency = "Q%d" % r.randrange(1 + n // 500), r.choice(["", "GBX", "GBX", "EUR", "CHF"])
+        head = {"id": b"%d" % n, "symbol": symbol, "timestamp_ns": BEGIN_NS + n * S}
+        if r.random() < 0.3:
+            source, currency = r.choice("aaaaaab"), currency.replace("CHF", "EUR")
+            quotes[symbol].append((source, currency, n))
+            events.append(ev.Event(type=ev.QUOTE, source=source, quote=ev.Quote(
+                bid_price=n, bid_size=1, ask_price=n + 1, ask_size=1, currency=currency), **head))
+            continue
+        source = r.choice("abc")
+        offered = [q for q in quotes[symbol] if q[0] == source] or quotes[symbol]
+        fitting = [bid for _, own, bid in offered if own == currency or "" in (own, currency)]
+        wanted.append((n, fitting[-1] if fitting else None))
+        events.append(ev.Event(type=ev.TRADE, source=source, trade=ev.Trade(price=n, size=1, currency=currency),
+                               **head))
+
+    def joined(options: Options) -> list[tuple[int, int | None]]:
+        return [(e["price"], e.get("bidPrice")) for e in m.command({"with-quote": "true", **options})]
+
+    with m.node:
+        m.store(events)
+        expect(joined({}) == wanted, "the oldest first")
+        expect(joined({"order": "newest"}) == wanted[::-1], "the newest first")
+        expect(joined({"from": text(BEGIN_NS + 8000 * S)}) == [w for w in wanted if w[0] >= 8000], "a range")
+        expect(joined({"quote-age-max": "30s"}) == [(n, bid if bid and n - bid <= 30 else None) for n, bid in wanted],
+               "an old quote of the own source is not replaced by another source's")
+        of = {"symbol": "SIDES", "type": "quote"}
+        m.send({**of, "id": "s1", "timestamp": 1, "askPrice": 2700, "askSize": 1, "currency": "GBX"},
+               {**of, "id": "s2", "timestamp": 2, "bidPrice": 31, "bidSize": 1, "currency": "EUR"},
+               {"symbol": "SIDES", "id": "s3", "timestamp": 3, "price": 31, "size": 1, "currency": "EUR"})
+        expect_equal([(e["bidPrice"], e.get("askPrice")) for e in m.command({"with-quote": "true", "symbol": "SIDES"})],
+                     [(31, None)], "the sides of two currencies")

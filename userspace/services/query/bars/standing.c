@@ -1,0 +1,239 @@
+/*
+ * standing.c - see standing.h.
+ */
+#include "query/bars/standing.h"
+
+#include <errno.h>
+#include <sys/param.h>
+
+#include "base/alloc.h"
+#include "proto/event.pb.h"
+#include "query/index/format/fields.h"
+
+#define WIDTH_NS_MIN NS_PER_S
+#define WIDTH_GROWTH 16u
+
+void standing_fini(struct standing *s) { amendments_fini(&s->changes); }
+
+/* Finds the changes of a window that begins with that time, or ends with it. A window with too many
+ * amendments is narrowed, until the week after it is the reason. Returns as amendments_of(). */
+static int move_window(struct standing *s, struct parts *p, const struct query *q, uint64_t ns,
+                       bool newest_first, struct query_result *result)
+{
+    struct query window = *q;
+    int e;
+
+    assert(q->from_ns <= ns && ns < q->to_ns);
+    amendments_fini(&s->changes);
+    s->from_ns = s->to_ns = 0;
+    do {
+        const uint64_t width_ns =
+            MIN(MAX(s->width_ns, WIDTH_NS_MIN), newest_first ? ns + 1 - q->from_ns : q->to_ns - ns);
+
+        window.from_ns = newest_first ? ns + 1 - width_ns : ns;
+        window.to_ns = window.from_ns + width_ns;
+        e = amendments_of(p, &window, result, &s->changes);
+        if (e == -EMLINK)
+            s->width_ns = width_ns / WIDTH_GROWTH;
+        else if (s->changes.amendments < AMENDMENTS_MAX / WIDTH_GROWTH)
+            s->width_ns = MIN(width_ns, UINT64_MAX / WIDTH_GROWTH) * WIDTH_GROWTH;
+    } while (e == -EMLINK && s->width_ns > AMENDMENTS_WINDOW_NS / WIDTH_GROWTH / WIDTH_GROWTH);
+    if (e == 0) {
+        s->from_ns = window.from_ns;
+        s->to_ns = window.to_ns;
+    }
+    return e;
+}
+
+static int matches(const struct query *q, const struct event_out *event)
+{
+    return q->match != NULL ? q->match(q->match_arg, event) : 1;
+}
+
+static bool wants_trades(const struct query *q)
+{
+    return q->types == 0 || memchr(q->type, sluice_v1_EventType_TRADE, q->types) != NULL;
+}
+
+/* --- events ----------------------------------------------------------------------------------- */
+
+struct giving {
+    struct standing *standing;
+    struct parts *parts;
+    const struct query *query;
+    bool newest_first;
+    uint64_t limit, given;
+    int (*each)(void *arg, const struct event_out *event);
+    void *arg;
+    struct query_result *result;
+    int error; /* of a window; query_events() would take it for its own, and might go on */
+};
+
+static int give(struct giving *g, const struct event_out *event)
+{
+    const int e = matches(g->query, event);
+
+    if (e <= 0)
+        return e;
+    g->given++;
+    return g->each(g->arg, event) ?: g->given == g->limit;
+}
+
+/* In a window without any amendment, no event has to be decoded. */
+static int on_event(void *arg, const struct event_out *event)
+{
+    struct giving *g = arg;
+    struct standing *s = g->standing;
+    const bool is_in_window = event->time_ns >= s->from_ns && event->time_ns < s->to_ns;
+    const struct change *change;
+    struct event_out corrected;
+    struct index_fields f;
+
+    if (is_in_window && s->changes.amendments == 0)
+        return give(g, event);
+    index_fields_of(&f, event);
+    if (f.amends)
+        return 0;
+    if (!f.has_trade || (f.texts & 1u << sluice_v1_Trade_trade_id_tag) == 0)
+        return give(g, event);
+    if (!is_in_window)
+        g->error = move_window(s, g->parts, g->query, event->time_ns, g->newest_first, g->result);
+    if (g->error != 0)
+        return 1;
+    change = amendments_change(&s->changes, event);
+    if (change == NULL)
+        return give(g, event);
+    if (change->is_cancelled)
+        return 0;
+    return amendments_correct(&s->changes, change, event, &corrected) ?: give(g, &corrected);
+}
+
+int standing_events(struct standing *s, struct parts *p, const struct query *q, bool newest_first,
+                    uint64_t limit, struct query_place after,
+                    int (*each)(void *arg, const struct event_out *event), void *arg,
+                    struct query_result *ret)
+{
+    struct giving g = { s, p, q, newest_first, limit, 0, each, arg, ret, 0 };
+    struct query unfiltered = *q;
+
+    if (!wants_trades(q))
+        return query_events(p, q, newest_first, limit, after, each, arg, ret);
+    unfiltered.match = NULL;
+    const int e = query_events(p, &unfiltered, newest_first, 0, after, on_event, &g, ret);
+
+    ret->events = g.given;
+    return g.error < 0 ? g.error : e;
+}
+
+/* --- counts ----------------------------------------------------------------------------------- */
+
+struct recounting {
+    struct standing standing;
+    const struct query *query;
+    enum query_group group;
+    struct query_count *difference; /* of the window */
+    size_t n, room;
+};
+
+static int add_difference(struct recounting *r, uint64_t time_ns, const void *name, size_t bytes,
+                          int events)
+{
+    struct query_count *d;
+
+    if (events == 0)
+        return 0;
+    if (!ALLOC_GROW(r->difference, r->room, r->n + 1))
+        return -ENOMEM;
+    d = &r->difference[r->n++];
+    *d = (struct query_count){ .minute = time_ns / INDEX_MINUTE_NS,
+                               .type = sluice_v1_EventType_TRADE,
+                               .events = (uint64_t)(int64_t)events };
+    memcpy(d->name.text, name, bytes);
+    return 0;
+}
+
+static int compare_matches(void *arg, const struct event_out *event)
+{
+    struct recounting *r = arg;
+    const struct change *change = amendments_change(&r->standing.changes, event);
+    const bool by_source = r->group == GROUP_SOURCE;
+    struct index_fields f;
+    int before, now = 0;
+
+    index_fields_of(&f, event);
+    if (change == NULL && !f.amends)
+        return 0;
+    before = matches(r->query, event);
+    if (change != NULL)
+        now = amendments_match(&r->standing.changes, change, event, r->query);
+    if (before < 0 || now < 0)
+        return MIN(before, now);
+    return add_difference(r, event->time_ns, by_source ? f.source : f.symbol,
+                          by_source ? f.source_bytes : f.symbol_bytes, now - before);
+}
+
+/* A pattern has to see each amendment, and each changed trade before and after its change. */
+static int recount_matches(struct recounting *r, struct parts *p, struct query_result *result)
+{
+    const struct changes *c = &r->standing.changes;
+    struct query q = *r->query;
+    struct query_result part;
+
+    q.match = NULL;
+    q.type[0] = sluice_v1_EventType_TRADE;
+    q.types = 1;
+    q.from_ns = UINT64_MAX;
+    q.to_ns = 0;
+    for (const struct change *change = c->at; change < c->at + c->n; change++) {
+        q.from_ns = MIN(q.from_ns, change->time_ns);
+        q.to_ns = MAX(q.to_ns, change->time_ns + 1);
+    }
+    for (const struct void_row *row = c->voids; row < c->voids + c->voids_n; row++) {
+        q.from_ns = MIN(q.from_ns, row->time_ns);
+        q.to_ns = MAX(q.to_ns, row->time_ns + 1);
+    }
+    const int e =
+        query_events(p, &q, false, 0, (struct query_place){ 0 }, compare_matches, r, &part);
+
+    result->events_read += part.events_read;
+    result->late |= part.late;
+    result->full |= part.full;
+    return e ?: part.late || part.full;
+}
+
+static int recount_window(struct recounting *r, struct parts *p, struct query_result *result)
+{
+    const struct changes *c = &r->standing.changes;
+    int e = 0;
+
+    r->n = 0;
+    if (c->n + c->voids_n > 0 && r->query->match != NULL)
+        return recount_matches(r, p, result);
+    for (uint32_t i = 0; e == 0 && i < c->voids_n; i++) {
+        const struct void_row *row = &c->voids[i];
+        const struct name *name =
+            r->group == GROUP_SOURCE ? &c->sources.at[row->source] : &c->symbols.at[row->symbol];
+
+        e = add_difference(r, row->time_ns, name->text, name->bytes, -1);
+    }
+    return e;
+}
+
+int standing_counts(struct parts *p, const struct query *q, enum query_group group,
+                    struct query_count **groups, size_t *n, struct query_result *result)
+{
+    struct recounting r = { .standing.width_ns = UINT64_MAX, .query = q, .group = group };
+    int e = 0;
+
+    if (!wants_trades(q) || result->late || result->full)
+        return 0;
+    for (uint64_t ns = q->from_ns; e == 0 && ns < q->to_ns; ns = r.standing.to_ns) {
+        e = move_window(&r.standing, p, q, ns, false, result) ?: recount_window(&r, p, result);
+        if (e == 0 && r.n > 0)
+            e = query_counts_add(group, r.difference, r.n, groups, n, result);
+    }
+    *n = e == 0 ? *n : 0;
+    standing_fini(&r.standing);
+    free(r.difference);
+    return MIN(e, 0);
+}

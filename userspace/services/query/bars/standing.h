@@ -1,0 +1,37 @@
+/*
+ * standing.h - events and counts with only the trades that stand. Cancels, corrections and
+ * cancelled trades are left out, and a corrected trade has its new values (amendments.h).
+ *
+ * The changes are found for a window of time, when the first trade with an id needs them. The
+ * windows grow, so that a page costs little and a long export needs few of them.
+ *
+ * Thread:  any; a struct standing has one owner.
+ * Memory:  the changes of one window.
+ * Errors:  as amendments.h.
+ */
+#ifndef SLUICE_STORE_BARS_STANDING_H
+#define SLUICE_STORE_BARS_STANDING_H
+
+#include "query/bars/amendments.h"
+
+/* It begins as zeros, and serves all slices of one query. */
+struct standing {
+    struct changes changes;
+    uint64_t from_ns, to_ns; /* the window */
+    uint64_t width_ns;       /* of the next window */
+};
+
+void standing_fini(struct standing *s);
+
+/* As query_events(). The query's match() sees a corrected trade with its new values. */
+int standing_events(struct standing *s, struct parts *p, const struct query *q, bool newest_first,
+                    uint64_t limit, struct query_place after,
+                    int (*each)(void *arg, const struct event_out *event), void *arg,
+                    struct query_result *ret);
+
+/* Takes the result of query_counts() for q, and leaves only the events that
+ * standing_events() gives. If that ends late or full, no groups are left. */
+int standing_counts(struct parts *p, const struct query *q, enum query_group group,
+                    struct query_count **groups, size_t *n, struct query_result *result);
+
+#endif
