@@ -410,8 +410,10 @@ def questions():
     book = client.book("A&B", at=at[1]).to_pandas()
     assert book[["side", "level", "price", "size"]].values.tolist() == [
         ["bid", 1, 9, 1], ["bid", 2, 8, 2], ["ask", 1, 11, 3]]
-    with raises(sluice.GapWarning, "doubtful"):
+    with raises(sluice.IncompleteError, "doubtful.*allow_doubtful=True"):
         client.book("A&B").to_polars()
+    with raises(sluice.GapWarning, "doubtful"):
+        client.book("A&B", allow_doubtful=True).to_polars()
     for wrong, words in (dict(start="soon"), "soon"), (dict(colums="x"), "colums"), (dict(symbol=[]), "empty list"), (
             dict(end=at[0].tz_localize(None)), "end: .* no time zone"), (dict(columns=["prize"]), "prize"):
         with raises(sluice.RequestError, words):

@@ -34,6 +34,7 @@ No event in them expires, and they have no certificates, so they do not age.
     homes          a node that knows where its directory lay, with its bucket and its table
     grants         three nodes, of which the last has a token in its file that the first has removed
     unfinished     a flow with more unfinished executions than the offsets of its lanes can list
+    dismissed      a dismissed gap in a checkpoint, and another one after it
     withdrawn      withdrawals in a checkpoint, and another one and an undo after it
     narrow         a withdrawal by symbol and time in a checkpoint, and one by type and time after it
     long_list      more than 256 withdrawals, in a checkpoint and after it
@@ -708,6 +709,23 @@ def narrow(target: str) -> None:
     pack("narrow", home, {"list": expected}, target)
 
 
+def dismissed(target: str) -> None:
+    home = os.path.join(WORK, "dismissed")
+    node = kept_node(home, 1, {"node.id": 1})
+    node.start()
+    keep_events(node)
+    node.cli("config", "set", "gaps.wait_ms", "10")
+    node.cli("config", "set", "gaps.producers", "feed")
+    send_numbered(node, 1, 3, 5, 7)
+    wait_until(lambda: len(gaps_of(node)["open"]) == 3, "three gaps")
+    node.cli("gaps", "dismiss", "feed", "2")
+    node.cli("gaps", "accept", "feed")
+    fill_until_checkpoint(node)
+    node.cli("gaps", "dismiss", "feed", "4")
+    node.kill()
+    pack("dismissed", home, {"states": ["dismissed", "dismissed", "accepted"]}, target)
+
+
 def reopened_stream(target: str) -> None:
     home, stream = os.path.join(WORK, "reopened_stream"), "file/A/trades"
     with kept_node(home, 1, {"node.id": 1}) as node:
@@ -1011,7 +1029,7 @@ def make(target: str, *parts: str) -> None:
                   editions, saved, claims, three, regions, packed_regions, secret_regions, commands, cluster_commands,
                   requests, streams, wide, homes, grants, unfinished, withdrawn, narrow, groups, skips, rollbacks,
                   fixed, long_list, spilled, reopened, reopened_stream, heartbeats, joining, paused, protocol,
-                  configuration):
+                  dismissed, configuration):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions)):
             write(target)
 

@@ -56,7 +56,7 @@ def test_beside_the_previous_release() -> None:
     commit(node, book, state={"name": "x"})
     cluster.together()
     expect_equal(node.status().gaps.counts, cluster[3].status().gaps.counts, "the counts of both releases")
-    expect(b"no room to track" in node.cli("book", "A", "--json").stdout, "the book is shown as sound")
+    expect(b"no room to track" in node.cli("book", "A", "--json", code=1).stdout, "the book is shown as sound")
     expect(b"may be missing" in node.cli("query", "--count").stderr, "the query does not warn")
     expect_equal(near(node), ["streams"], "the caps that are near")
     upgrade(cluster[3])

@@ -49,7 +49,7 @@ def listed(at, *options):
 
 
 def ranges(at, *options):
-    return [(int(g["first"]), int(g["last"])) for g in listed(at, *options)["gaps"]]
+    return [(int(g["first"]), int(g["last"])) for g in listed(at, *options)["gaps"] if g["state"] == "open"]
 
 
 def has(at, producer, *wanted):
@@ -84,6 +84,7 @@ def test_untracked():
     node.heard("the batch 2 of")
     expect(b"with 1 batch; 1 producer," in node.cli("status").stdout, "status counts in the singular")
     node.cli("gaps", "accept", "--all")
+    node.cli("gaps", "dismiss", "feed-on")
     expect_equal(node.cli("gaps").stdout, b"there are no open gaps\n", "an empty list")
 
 
@@ -170,6 +171,7 @@ def test_life_of_a_gap():
     expect("the batches 3 to 9 of" in audit and "gaps accept" in audit, audit)
     p.udp(node, 4, 3)
     has(node, p)
+    node.cli("gaps", "dismiss", p.name)
 
 
 def test_queries():
@@ -183,7 +185,7 @@ def test_queries():
         options = [word for key, value in times.items() for word in ("--" + key, value)]
         for where in ([], ["--dir", node.data]):
             done = node.cli("query", "--count", *options, *where)
-            expect_equal((b"1 open gap" in done.stderr, b"gap" in done.stdout), (count == 1, False), (times, where))
+            expect_equal((b"has 1 gap" in done.stderr, b"gap" in done.stdout), (count == 1, False), (times, where))
         answer = requests.get(URL + "/events", params=times, timeout=WAIT_S)
         expect_equal((answer.json().get("gaps", 0), answer.json()["complete"]), (count, True), times)
         answer = requests.get(URL + "/bars", params={**times, "format": "csv"}, timeout=WAIT_S)
@@ -282,7 +284,7 @@ def test_kept():
         wanted, backup = listed(kept), os.path.join(WORK, "backup")
         kept.cli("backup", backup)
         expect_equal(listed(kept, "--dir", backup), wanted, "the gaps of a backup")
-        expect(b"299 open gaps" in kept.cli("query", "--count", "--dir", backup).stderr, "a query of the backup")
+        expect(b"299 gaps" in kept.cli("query", "--count", "--dir", backup).stderr, "a query of the backup")
         kept.cli("log", "prune", "--before", str(kept.status().last_index), "--yes")
         wait_until(lambda: os.path.exists(kept.data + "/log/base"), "the log has a base")
     expect_equal(listed(kept, "--dir", kept.data), wanted, "the gaps of the directory")

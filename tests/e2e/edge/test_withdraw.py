@@ -207,8 +207,7 @@ def test_notes_of_copies() -> None:
             pack.write(b"rotten")
         expect_equal(node.cli("query", "--count", "--dir", str(copy)).stdout, b"264\n", copy)
     note = json.loads((backup / "backup.json").read_text())
-    del note["noneWithdrawn"]  # as release 0.4 writes it
-    for members, code in ({}, 0), ({"noneWithdrawn": False}, 1), ({"digest": 64 * "0"}, 1):
+    for members, code in ({}, 0), ({"begins": None}, 1), ({"noneWithdrawn": False}, 1), ({"digest": 64 * "0"}, 1):
         (backup / "backup.json").write_text(json.dumps(note | members))
         said = node.cli("query", "--count", "--dir", str(backup), code=code).stderr
         expect_equal(b"not all withdrawals are known" in said, code == 1, said)

@@ -53,9 +53,9 @@ def killed_collector(node: Node, x: Exchange, source: str) -> Iterator[None]:
 
 
 def is_doubtful(node: Node, source: str, *more: str) -> bool:
-    done = node.cli("book", "A", "--source", source, "--json", *more)
-    assert (b"doubtful" in done.stdout) == bool(done.stderr), done
-    return bool(done.stderr)
+    done = node.cli("book", "A", "--source", source, "--json", *more, code=None)
+    assert (b"doubtful" in done.stdout) == (b"doubtful" in done.stderr) == done.returncode, done
+    return bool(done.returncode)
 
 
 def test_which_gaps_count(node: Node) -> None:
@@ -80,6 +80,8 @@ def test_which_gaps_count(node: Node) -> None:
     assert "Sluice-Gaps" not in requests.get(f"http://{HTTP}/book?symbol=A", timeout=WAIT_S).headers
     node.cli("gaps", "accept", "--all")
     assert is_doubtful(node, "own", "--at", at) and is_doubtful(node, "itch", "--at", at)
+    node.cli("gaps", "dismiss", "itch/DAY1")
+    assert is_doubtful(node, "own", "--at", at) and not is_doubtful(node, "itch", "--at", at)
 
 
 def test_accepted_gap(node: Node) -> None:
@@ -185,9 +187,9 @@ def test_times_go_back_and_a_kill(node: Node) -> None:
 def test_unheard(node: Node) -> None:
     """soon after its stream has stopped, a book is doubtful beyond it, and it always says where that is"""
     def attributes(source: str, shift_s: int, *more: str) -> Any:
-        return json.loads(subprocess.check_output(
+        return json.loads(subprocess.run(
             [*wrong_clock(shift_s), BIN + "/sluice", "book", "A", "--source", source, "--json", "--dir", node.data,
-             *more], timeout=WAIT_S))["attributes"]
+             *more], stdout=subprocess.PIPE, check=False, timeout=WAIT_S).stdout)["attributes"]
 
     streams = {"dead/A/books": True, "deaf/itch/sessions": True, "former/itch/sessions": False, "else/B/books": False}
     for stream, counts in streams.items():

@@ -323,7 +323,8 @@ class Run:
         """Asks for the present book, or for a past one. Half of those have no depth, and so end with their range."""
         depth = None if ms % 2 else ASKED_DEPTH
         query = {key: value for key, value in (("at", ms and iso(ms)), ("depth", depth)) if value}
-        book = json.loads(self.get("/book", symbol=market.stored_symbol, source=self.source, format="ndjson", **query)
+        book = json.loads(self.get("/book", symbol=market.stored_symbol, source=self.source, format="ndjson", **query,
+                                   **{"allow-doubtful": "true"})
                           or '{"attributes": {"doubtful": "there is no book"}}')
         got = [[(f"{one['price']:.1f}", f"{one['size']:.3f}") for one in book.get(side, [])]
                for side in ("bids", "asks")]

@@ -39,7 +39,7 @@ def test_leader_change() -> None:
     a.cli("gaps", "forget", "x/A/books", code=1)
     expect_equal(a.json("gaps", "accept", row[0], row[2]), {"accepted": 0, "streamGaps": 1}, "the answer")
     commit(a, part("x/A/trades", 10, 14))
-    expect_equal(a.cli("gaps").stdout, b"there are no open gaps\n", "the list")
+    expect_equal([g["state"] for g in a.json("gaps")["gaps"]], ["accepted"], "the list")
     expect(b"the numbers 10 to 14 of" in a.cli("log", "audit", a.data).stdout, "the audit lacks the gap")
     cluster.stop()
 
@@ -94,7 +94,7 @@ def test_permanent_gaps() -> None:
         expect_equal(node.cli("gaps").stdout.splitlines()[1].split()[:3], [b"x/A/quotes", b"2", b"1.000"], "the sum")
         expect_equal([g["permanent"] for g in node.json("gaps")["gaps"]], [True, True], "the JSON")
         expect_equal(len(node.cli("gaps", "--producer", "x/A/quotes", code=1).stdout.splitlines()), 3, "the rows")
-        expect(b"2 open gaps" in node.cli("query", code=None).stderr, "a query does not warn")
+        expect(b"2 gaps" in node.cli("query", code=None).stderr, "a query does not warn")
 
 
 def test_many_reports() -> None:

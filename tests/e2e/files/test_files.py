@@ -617,7 +617,7 @@ def test_a_file_with_only_a_header_is_left_out():
 
 
 def book(symbol):
-    answer = json.loads(node.cli("book", symbol, "--format", "json").stdout)
+    answer = node.json("book", symbol)
     return [level["price"] for level in answer["bids"]], "doubtful" in answer["attributes"]
 
 

@@ -158,7 +158,8 @@ def order(second, what, number=0, price=None, size=0, flags=LAST, publisher=2, i
 
 def book(second, *args):
     """Returns the bids and asks of AAA, or "doubtful"."""
-    found, = ask("book", "AAA", "--at", "2024-01-02T14:%02d:%02dZ" % (30 + second // 60, second % 60), *args)
+    found = node.json("book", "AAA", "--at", "2024-01-02T14:%02d:%02dZ" % (30 + second // 60, second % 60), *args,
+                      "--source", "v%d" % send.calls)
     if "doubtful" in found["attributes"]:
         return "doubtful"
     return [{level.get("price", 0): level["size"] for level in found.get(side, [])} for side in ("bids", "asks")]

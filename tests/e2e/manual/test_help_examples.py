@@ -146,6 +146,7 @@ WAYS = [
     Way("sluice withdraw add", codes=(1, 4), says="record"),
     Way("sluice withdraw undo", codes=(1,), says="no withdrawal 1"),
     Way("sluice gaps accept", codes=(1,), says="no such open gap"),
+    Way("sluice gaps dismiss", codes=(1,), says="no such open or accepted gap"),
     *(Way("sluice cluster " + word, codes=(4,), says="peer.listen") for word in ("init", "add", "replace")),
     Way("sluice cluster transfer", codes=(1,), says="no other voter"),
     Way("sluice cluster ok-to-stop", codes=(4,), says="node 3 is no member"),

@@ -50,11 +50,11 @@ def get(path):
         return answer.read()
 
 
-def everywhere(path, *args):
+def everywhere(path, *args, code=0):
     """The rows that all ways of asking give."""
-    text = node.cli(*args, "--json").stdout
+    text = node.cli(*args, "--json", code=code).stdout
     rows = [json.loads(line) for line in text.splitlines()]
-    expect_equal(node.cli(*args, "--json", "--dir", node.data).stdout, text, "the answer from the directory")
+    expect_equal(node.cli(*args, "--json", "--dir", node.data, code=code).stdout, text, "the answer from the directory")
     expect_equal(json.loads(get(path))["events"], rows, "the answer over HTTP")
     return rows
 
@@ -91,16 +91,23 @@ def test_a_book_is_rebuilt_and_says_when_it_is_doubtful():
     expect_equal((book["bids"], book["asks"]), ([dict(price=9, size=2)],
                                                 [dict(price=9.75, size=4), dict(price=10, size=3)]), "the levels")
     expect("doubtful" not in book["attributes"], book)
-    book, = everywhere("book?symbol=B&depth=1", "book", "B", "--depth", "1")
+    book, = everywhere("book?symbol=B&depth=1", "book", "B", "--depth", "1", code=1)
     expect(len(book["bids"]) == 1 and "from 11 to 13" in book["attributes"]["doubtful"], book)
-    done = node.cli("book", "B")
+    done = node.cli("book", "B", code=1)
     expect_equal([line.split() for line in done.stdout.splitlines()[-2:]],
                  [[b"2", b"9", b"9.75", b"4"], [b"5", b"8", b"10", b"3"]], "the ladder")
     expect(b"doubtful" in done.stderr, done.stderr)
     expect(b"crossed" not in done.stderr, done.stderr)
     node.cli("book", "B", "--at", at(0), code=1)
     expect_equal(node.cli("book", "B", "--at", at(0), "--format", "parquet", code=1).stdout, b"", "no book")
-    expect_equal(node.cli("book", "B", "--format", "parquet").stdout, get("book?symbol=B&format=parquet"), "Parquet")
+    expect_equal(node.cli("book", "B", "--format", "parquet", code=1).stdout,
+                 get("book?symbol=B&format=parquet&allow-doubtful"), "Parquet")
+    sound, doubtful = (json.loads(get("book?symbol=B" + more)) for more in ("&at=" + at(2), ""))
+    expect_equal((sound["complete"], doubtful["complete"]), (True, False), "complete")
+    expect_equal(doubtful["warnings"], ["doubtful-book"], "the warnings")
+    with pytest.raises(urllib.error.HTTPError) as refusal:
+        get("book?symbol=B&format=csv")
+    expect(refusal.value.code == 409 and b"from 11 to 13" in refusal.value.read(), refusal.value)
 
 
 def test_a_crossed_book_says_so():

@@ -102,6 +102,26 @@ def test_example():
     expect_equal(got, [None] * 2 + [0] * 126 + [int(score) for _, _, score in rows], "the scores")
 
 
+def test_backfill() -> None:
+    """a load of old prices has averages of its own, so live events score as if it had not happened"""
+    long = "L" * 32
+    with Node("backfill", log__segment_bytes="1MiB") as own:
+        def store(source: str, age_s: int, prices: list[int]) -> None:
+            rows = [trade(f"{symbol}{i}-{price}", price, 100, symbol) | {
+                "source": source, "timestamp": time.time_ns() - age_s * 10**9}
+                for i, price in enumerate(prices) for symbol in ("CALM", long)]
+            own.cli("send", "--address", "127.0.0.1:%d" % own.port, "--json", "-", "--history", "--quiet",
+                    text="".join(json.dumps(row) + "\n" for row in rows).encode())
+        store("live", 0, [400] * 200)
+        store("vendor", 3600, [100] * 300 + [400])
+        store("live", 0, [401, 100])
+        for where in (), ("--dir", own.data):
+            models = {"live": Model(), "vendor": Model()}
+            found = lines(own.cli("query", "--json", "--order", "log", *where))
+            assert [e.get("risk") for e in found] == [models[e["source"]].score(e) for e in found]
+            assert [e["risk"] // 50 for e in found[-6:]] == [2, 2, 0, 0, 2, 2]
+
+
 def test_settings():
     """a setting counts from its place in the log on, and an earlier score stays"""
     before = dict(scores)

@@ -107,6 +107,15 @@ def test_narrow(commit: str) -> None:
             expect_equal([json.loads(row)["id"] for row in rows], ["A0", "B0", "B1"], "the events")
 
 
+@released("dismissed.tar.xz")
+def test_dismissed(commit: str) -> None:
+    """dismissed gaps in a checkpoint and after it stay dismissed, with a node and without one"""
+    home, expected = unpacked(commit, "dismissed")
+    with kept_node(home, 1) as node:
+        for where in (), ("--dir", node.data):
+            assert [g["state"] for g in node.json("gaps", "--closed", *where)["gaps"]] == expected["states"]
+
+
 @released("reopened_stream.tar.xz")
 def test_reopened_stream(commit: str) -> None:
     """the log alone has a stream's gap that a withdrawal has reopened"""

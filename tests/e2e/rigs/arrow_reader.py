@@ -95,15 +95,21 @@ def messages(data):
             return
         message = Flat(stream.take(length), 0)
         assert message.number(0, "h") == 4
-        yield message.number(1, "B"), message.table(2), stream.take(message.number(3, "q"))
+        yield message.number(1, "B"), message.table(2), stream.take(message.number(3, "q")), message
+
+
+def notes(data: bytes) -> dict[str, str]:
+    """The custom metadata of the last message."""
+    last = list(messages(data))[-1][3]
+    return {pair.text(0): pair.text(1) for pair in last.tables(4)} if len(last.fields) > 4 else {}
 
 
 def read(data):
-    (kind, schema, _), *batches = messages(data)
+    (kind, schema, *_), *batches = messages(data)
     assert kind == 1
     fields = schema.tables(1)
     columns = {field.text(0): [] for field in fields}
-    for kind, batch, body in batches:
+    for kind, batch, body, _ in batches:
         places = list(batch.pairs(2))
         assert kind == 3 and all(at % 8 == 0 and at + n <= len(body) for at, n in places)
         nodes, buffers = batch.pairs(1), (body[at:at + n] for at, n in places)

@@ -62,7 +62,7 @@ def gaps_of(node):
     """The first and last numbers of the open and of the closed gaps."""
     def ranges(*options):
         listed = json.loads(node.cli("gaps", "--json", *options, code=None).stdout)["gaps"]
-        return [[int(g["first"]), int(g["last"])] for g in listed]
+        return [[int(g["first"]), int(g["last"])] for g in listed if options or g["state"] == "open"]
     return {"open": ranges(), "closed": ranges("--closed")}
 
 

@@ -168,6 +168,12 @@ def paths_of(elements, above=()):
     return [p for _ in range(path[-1][5]) for p in paths_of(elements, path)] if 5 in path[-1] else [path]
 
 
+def notes(data: bytes) -> dict[str, str]:
+    """The key-value metadata of the footer."""
+    footer = Cursor(data, len(data) - 8 - int.from_bytes(data[-8:-4], "little")).thrift()
+    return {pair[1].decode(): pair[2].decode() for pair in footer.get(5, [])}
+
+
 def read(data):
     assert len(data) >= 12 and data[:4] == data[-4:] == b"PAR1", "it is no whole Parquet file"
     end = len(data) - 8 - int.from_bytes(data[-8:-4], "little")

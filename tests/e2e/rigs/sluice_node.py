@@ -496,6 +496,15 @@ class Node:
         return wait_until(done, "sluice " + " ".join(args))
 
     def json(self, *args, code=0):
+        """The exit codes of `status` and `book` have to agree with what they print."""
+        if code == 0 and (args == ("status",) or args[0] == "book"):
+            done = self.cli(*args, "--json", code=None)
+            expect(done.stdout, "sluice", *args, "prints nothing:", done.stderr)
+            answer = json.loads(done.stdout)
+            is_bad = "doubtful" in answer.get("attributes", {}) or any(
+                p["severity"] == "critical" for p in answer.get("problems", []))
+            expect_equal(done.returncode, int(is_bad), "the exit code beside %s" % done.stdout[-2000:])
+            return answer
         return json.loads(self.cli(*args, "--json", code=code).stdout)
 
     def stream(self, **more):

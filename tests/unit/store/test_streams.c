@@ -309,6 +309,43 @@ static uint32_t warns(const sluice_v1_QueryRequest *query)
 #define WARNS(...)        warns(&(sluice_v1_QueryRequest){ __VA_ARGS__ })
 #define ONLY(list, value) .list##_count = 1, .list = { value }
 
+static void decide(const char *stream, uint8_t flags)
+{
+    entry.head = (struct gaps_head){ GAPS_VERSION, GAPS_ACCEPT, 0, "ada" };
+    entry.range[0] = (struct block_range){ .last = UINT64_MAX, .flags = flags };
+    strcpy(entry.range[0].producer, stream);
+    apply(gaps_entry_bytes(1));
+}
+
+/* The list of closed gaps has room for only a part of them. */
+static void no_accepted_gap_of_trades_is_forgotten_or_doubts_a_book(void **state)
+{
+    char stream[32];
+
+    for (unsigned i = 0; i < 100; i++) {
+        snprintf(stream, sizeof stream, "x/S%u/trades", i);
+        for (uint64_t ms = 1000; ms <= 21000; ms += 1000)
+            COVER(stream, ms + 10, ms + 999, .is_time = true);
+    }
+    assert_int_equal(pass(STREAMS_WAIT_NS), 2000);
+    decide("", 0);
+    for (unsigned i = 0; i < 100; i++) {
+        for (uint64_t ms = 2000; ms <= 21000; ms += 1000) {
+            sluice_v1_QueryRequest query = { ONLY(sources, "x"), .symbols_count = 1,
+                                             .from_ns = ms * NS_PER_MS,
+                                             .to_ns = (ms + 5) * NS_PER_MS };
+
+            snprintf(query.symbols[0], sizeof query.symbols[0], "S%u", i);
+            assert_int_not_equal(warns(&query), 0);
+        }
+    }
+    assert_false(WARNS(ONLY(sources, "y")));
+    assert_int_equal(book_gaps("x", "S1", 0, 30000), 0);
+    for (uint32_t i = 0; i < g.closed_n; i++)
+        decide(g.closed[i].producer, RANGE_DISMISS);
+    assert_false(WARNS(ONLY(sources, "x")));
+}
+
 static void lose_only(const char *stream)
 {
     cluster_gaps_clear(&g);
@@ -562,6 +599,7 @@ int main(void)
         cmocka_unit_test_setup(failures_and_notices_are_news, set_up),
         cmocka_unit_test_setup(answers_take_turns, set_up),
         cmocka_unit_test_setup(no_accepted_gap_of_a_book_is_forgotten, set_up),
+        cmocka_unit_test_setup(no_accepted_gap_of_trades_is_forgotten_or_doubts_a_book, set_up),
         cmocka_unit_test_setup(a_quiet_book_is_doubted_only_after_a_kill, set_up),
         cmocka_unit_test_setup(what_is_not_tracked_is_named, set_up),
         cmocka_unit_test_setup(feeds_are_limited_and_survive_a_checkpoint, set_up),

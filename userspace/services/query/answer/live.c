@@ -43,20 +43,32 @@ static uint64_t lag_ms_of(const struct record_source *log)
 
 static bool is_stale(uint64_t lag_ms) { return lag_ms >= HEARTBEAT_STALE_MS; }
 
-/* Does a stale node know the log up to the query's end? Its lag may show that, or a later record.
- * A record of the last seconds also shows that a restarted node has not missed much. */
-static bool knows_range(const struct live_query *q, struct parts *parts)
+/* The time up to which a node has to know the log for this query. The last seconds do not count. */
+static uint64_t needed_ns(const sluice_v1_QueryRequest *r, uint64_t now_ns)
+{
+    return MIN(MIN(r->to_ns ?: UINT64_MAX, r->as_of_ns ?: UINT64_MAX),
+               now_ns - HEARTBEAT_STALE_MS * NS_PER_MS);
+}
+
+/* Does the query end within the log up to `last`, or before the node fell behind? */
+static bool is_within_lag(const struct live_query *q, uint64_t last)
 {
     const sluice_v1_QueryRequest *r = &q->request;
-    const uint64_t now_ns = clock_unix_ns(), last = q->end.last_index;
-    const uint64_t end_ns = MIN(MIN(r->to_ns ?: UINT64_MAX, r->as_of_ns ?: UINT64_MAX),
-                                now_ns - HEARTBEAT_STALE_MS * NS_PER_MS);
+    const uint64_t now_ns = clock_unix_ns();
+
+    return (r->as_of_index != 0 && r->as_of_index <= last) ||
+           q->lag_ms < (now_ns - needed_ns(r, now_ns)) / NS_PER_MS;
+}
+
+/* A later record shows that, too, also if the lag is unknown after a restart. */
+static bool knows_range(const struct live_query *q, struct parts *parts)
+{
+    const uint64_t last = q->end.last_index;
     uint64_t index;
 
-    if ((r->as_of_index != 0 && r->as_of_index <= last) ||
-        q->lag_ms <= (now_ns - end_ns) / NS_PER_MS)
-        return true;
-    return parts_find_time(parts, last, end_ns, &index) == 0 && index < last;
+    return is_within_lag(q, last) ||
+           (parts_find_time(parts, last, needed_ns(&q->request, clock_unix_ns()), &index) == 0 &&
+            index < last);
 }
 
 /* Refuses a query that reaches beyond what the node knows, or marks it if it allows that. */
@@ -68,7 +80,7 @@ static void check_stale(struct live_query *q, struct parts *parts)
         q->is_unconfirmed = false;
         q->end.is_stale = true;
     }
-    if (q->has_begun || q->is_unconfirmed || !is_stale(q->lag_ms) || knows_range(q, parts))
+    if (q->has_begun || q->is_unconfirmed || knows_range(q, parts))
         return;
     q->end.is_stale = true;
     if (q->request.allows_stale)
@@ -251,11 +263,10 @@ void live_query_take_lag(struct live_query *q, const struct record_source *log,
                          const struct answer_sink *sink)
 {
     const sluice_v1_QueryRequest *r = &q->request;
-    const bool has_log = log->last(log->arg) > 0;
+    const uint64_t last = log->last(log->arg);
 
     q->lag_ms = lag_ms_of(log);
-    if (!is_stale(q->lag_ms) || r->allows_stale || !has_log ||
-        live_lacks_inherited(log, log->last(log->arg)))
+    if (is_within_lag(q, last) || r->allows_stale || last == 0 || live_lacks_inherited(log, last))
         return;
     const uint64_t wait_ms_max =
         q->lag_ms == UINT64_MAX ? CLUSTER_RECEIPTED_NS / NS_PER_MS : QUERY_WAIT_MS_MAX;

@@ -184,14 +184,16 @@ static size_t pack_booleans(uint8_t *value, size_t n)
 static void add_vector(struct layout *l, const struct column_vector *v)
 {
     const enum column_type type = v->column->type;
-    const size_t entries = v->length > 0 ? v->length + column_has_offsets(type) : 0;
+    const size_t entries = v->length + column_has_offsets(type);
+    static const uint32_t no_offsets[1]; /* an empty vector may have no memory */
+    const void *values = v->length > 0 ? v->values : no_offsets;
 
     add_node(l, v->length, v->nulls, v->valid);
-    add_buffer(l, v->values,
+    add_buffer(l, values,
                type == COLUMN_BOOL ? pack_booleans(v->values, entries)
                                    : entries * column_width(type));
     if (type == COLUMN_TEXT || type == COLUMN_BINARY)
-        add_buffer(l, v->text, entries > 0 ? ((const uint32_t *)v->values)[v->length] : 0);
+        add_buffer(l, v->text, ((const uint32_t *)values)[v->length]);
     if (v->child == NULL)
         return;
     add_node(l, v->child->length, 0, NULL); /* the struct */
