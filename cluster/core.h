@@ -123,7 +123,7 @@ struct fetch;
 struct repair;
 struct recovery;
 struct failover;
-struct change;
+struct member_change;
 struct beginning;
 struct cluster_loop;
 
@@ -190,19 +190,19 @@ struct cluster {
     uint64_t differs_at;
 
     /* Its parts, each with the header that has its struct. */
-    struct engine *engine;       /* raft/consensus.h */
-    struct fetch *fetch;         /* repair/repair.h */
-    struct repair *repair;       /* repair/repair.h */
-    struct recovery *recovery;   /* failover/failover.h */
-    struct failover *failover;   /* failover/failover.h */
-    struct reconcile *reconcile; /* failover/reconcile.c; NULL: nothing is under way */
-    struct peers *peers;         /* peers/peer.h; NULL: a cluster of one */
-    struct change *change;       /* node/node.h */
-    struct beginning *beginning; /* node/node.h */
-    struct table_lease *lease;   /* node/table_lease.h */
-    struct followed *followed;   /* node/followed.h */
-    struct ask *asks;            /* node/node_ask.c: requests without an answer yet */
-    struct cluster_loop *loop;   /* cluster.c; NULL: somebody else drives the node */
+    struct engine *engine;        /* raft/consensus.h */
+    struct fetch *fetch;          /* repair/repair.h */
+    struct repair *repair;        /* repair/repair.h */
+    struct recovery *recovery;    /* failover/failover.h */
+    struct failover *failover;    /* failover/failover.h */
+    struct reconcile *reconcile;  /* failover/reconcile.c; NULL: nothing is under way */
+    struct peers *peers;          /* peers/peer.h; NULL: a cluster of one */
+    struct member_change *change; /* node/node.h */
+    struct beginning *beginning;  /* node/node.h */
+    struct table_lease *lease;    /* node/table_lease.h */
+    struct followed *followed;    /* node/followed.h */
+    struct ask *asks;             /* node/node_ask.c: requests without an answer yet */
+    struct cluster_loop *loop;    /* cluster.c; NULL: somebody else drives the node */
 
     /* Threads that work beside the cluster thread. */
     struct scrub *scrub;   /* NULL: there is none */

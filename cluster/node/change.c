@@ -21,7 +21,7 @@
  * refused until its deadline, unless they take its place (takes_place()). A switchover that cannot
  * finish in time is taken back.
  *
- * Thread: the node's. Memory: struct change. Errors: a negative errno is final for the node; if an
+ * Thread: the node's. Memory: struct member_change. Errors: a negative errno is final for the node; if an
  * operation fails, that is its result.
  */
 #include <assert.h>
@@ -67,7 +67,7 @@ int change_members(struct cluster *c, struct members *ret)
 
 int change_end(struct cluster *c, int result, const char *format, ...)
 {
-    struct change *h = c->change;
+    struct member_change *h = c->change;
     va_list a;
 
     assert(h->step == CHANGE_BEGINS || h->step == CHANGE_WORKS);
@@ -84,7 +84,7 @@ int change_end(struct cluster *c, int result, const char *format, ...)
 /* Returns 1: work was done. */
 static int change_tell(struct cluster *c)
 {
-    const struct change h = *c->change;
+    const struct member_change h = *c->change;
 
     memset(c->change, 0, sizeof *c->change);
     c->changing = c->quiet = c->promotes = false;
@@ -143,7 +143,7 @@ static int change_audit(struct cluster *c, const char *result, int error,
 /* A refused operation adds nothing to the list. One that was cut short goes on later. */
 static int change_audit_result(struct cluster *c)
 {
-    const struct change *h = c->change;
+    const struct member_change *h = c->change;
     const bool is_refused = h->result < 0 && h->result != -ETIMEDOUT && h->result != -ECANCELED &&
                             h->result != -EINPROGRESS;
     const sluice_v1_Joinings left =
@@ -154,7 +154,7 @@ static int change_audit_result(struct cluster *c)
 
 void change_tell_status(const struct cluster *c, char *ret, size_t bytes)
 {
-    const struct change *h = c->change;
+    const struct member_change *h = c->change;
     size_t n;
 
     ret[0] = '\0';
@@ -185,7 +185,7 @@ static bool is_added(const struct change_request *r, uint16_t node)
 /* Does the operation under way end for r? A switchover ends for one in the other direction. An
  * operator's addition ends for the removal of a new node, and for a transfer if the next leader can
  * finish it. */
-static bool takes_place(const struct change *h, const struct change_request *r)
+static bool takes_place(const struct member_change *h, const struct change_request *r)
 {
     const enum change_kind kind = h->request.kind;
 
@@ -214,7 +214,7 @@ int change_begin(struct cluster *c, const struct change_request *r,
 {
     char sentence[CHANGE_SENTENCE_BYTES];
     const char *wrong = change_check(r);
-    struct change *h = c->change;
+    struct member_change *h = c->change;
 
     if (wrong != NULL) {
         done(arg, -EINVAL, wrong);
@@ -231,7 +231,7 @@ int change_begin(struct cluster *c, const struct change_request *r,
         done(arg, -EBUSY, sentence);
         return -EBUSY;
     }
-    *h = (struct change){ .step = CHANGE_BEGINS, .request = *r, .done = done, .arg = arg };
+    *h = (struct member_change){ .step = CHANGE_BEGINS, .request = *r, .done = done, .arg = arg };
     c->changing = true;
     if (!consensus_leads(c)) {
         change_not_leader(c);
@@ -316,7 +316,7 @@ static bool is_other_voter(const struct cluster *c, uint16_t node)
  * and the loss of either could stop the cluster. Returns false if there is nothing to take back. */
 static bool turns_back(struct cluster *c)
 {
-    struct change *h = c->change;
+    struct member_change *h = c->change;
 
     if (h->request.kind != CHANGE_SWITCHOVER || h->back || h->request.region == c->config.region)
         return false;
@@ -335,7 +335,7 @@ static bool turns_back(struct cluster *c)
  * operations. */
 static int transfer_failed(struct cluster *c, const char *what)
 {
-    struct change *h = c->change;
+    struct member_change *h = c->change;
     const uint16_t to = h->transfer_to;
 
     snprintf(h->waits, sizeof h->waits, "node %u %s", to, what);
@@ -348,7 +348,7 @@ static int transfer_failed(struct cluster *c, const char *what)
  * takes over once this node does not lead. */
 static int change_transfer(struct cluster *c, uint16_t to, uint8_t region)
 {
-    struct change *h = c->change;
+    struct member_change *h = c->change;
 
     if (h->transfer_to == 0) {
         if (c->lead != LEAD_READY)
@@ -374,7 +374,7 @@ static int change_transfer(struct cluster *c, uint16_t to, uint8_t region)
 /* This node has told another one to lead, and does not lead any more. Returns the work done. */
 static int transfer_after(struct cluster *c)
 {
-    struct change *h = c->change;
+    struct member_change *h = c->change;
     uint16_t leader = consensus_leader(c);
 
     c->quiet = false;
@@ -582,7 +582,7 @@ static bool is_alone(struct cluster *c)
 
 static int change_work(struct cluster *c)
 {
-    struct change *h = c->change;
+    struct member_change *h = c->change;
     const struct change_request *r = &h->request;
     char added[CHANGE_SENTENCE_BYTES];
     int e = CHANGE_WAITS;
@@ -637,7 +637,7 @@ static int change_work(struct cluster *c)
 
 void change_stop(struct cluster *c)
 {
-    struct change *h = c->change;
+    struct member_change *h = c->change;
 
     while (h->step != CHANGE_NONE) { /* an operation that was to replace it begins, and ends, too */
         h->result = -EAGAIN;
@@ -649,7 +649,7 @@ void change_stop(struct cluster *c)
 
 int change_turn(struct cluster *c, uint64_t now_ns)
 {
-    struct change *h = c->change;
+    struct member_change *h = c->change;
     int e = 0;
 
     if (h->step == CHANGE_NONE)

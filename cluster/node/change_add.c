@@ -11,7 +11,7 @@
  * this node never decides alone again. Before that, no other node knows of its vote. Every later
  * leader has the entry, since it knows of its vote by it, and so has all that was committed before.
  *
- * Thread: the node's. Memory: struct change. Errors: a negative errno is final for the node.
+ * Thread: the node's. Memory: struct member_change. Errors: a negative errno is final for the node.
  */
 #include <assert.h>
 #include <errno.h>
@@ -113,7 +113,7 @@ int change_move(struct cluster *c, const struct change_request *r)
 static int catch_up(struct cluster *c, uint16_t node)
 {
     const uint16_t under_way = (uint16_t)c->raft.leader_state.promotee_id;
-    struct change *h = c->change;
+    struct member_change *h = c->change;
     int status = RAFT_CATCH_UP_NONE, e = 0;
 
     if (under_way != 0 && under_way != node) {
@@ -215,7 +215,7 @@ static bool is_silent(struct cluster *c, uint16_t node)
 static bool have_entry(struct cluster *c, const struct change_request *r, enum member_role role,
                        uint64_t index)
 {
-    struct change *h = c->change;
+    struct member_change *h = c->change;
 
     assert(index <= log_last_index(c->log));
     for (unsigned i = 0; i <= r->others_n; i++) {
@@ -238,7 +238,7 @@ static bool have_entry(struct cluster *c, const struct change_request *r, enum m
  * longer than an election timeout, but not long, blocks wait while they get the rest. */
 static bool keep_up(struct cluster *c, const struct change_request *r)
 {
-    struct change *h = c->change;
+    struct member_change *h = c->change;
     const uint64_t took_ms = change_now_ms(c) - h->round_ms;
     const bool have = have_entry(c, r, MEMBER_VOTER, h->round_index);
 
@@ -324,7 +324,7 @@ static int grow(struct cluster *c, struct members *now, const struct change_requ
 
 int change_add_all(struct cluster *c, const struct change_request *r)
 {
-    struct change *h = c->change;
+    struct member_change *h = c->change;
     struct members now;
     int e = change_members(c, &now);
 

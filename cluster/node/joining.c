@@ -82,7 +82,7 @@ static sluice_v1_Joining take_row(sluice_v1_Joinings *list, uint16_t node)
 
 void joining_begin(struct cluster *c)
 {
-    struct change *h = c->change;
+    struct member_change *h = c->change;
     const struct change_request *r = &h->request;
     const bool adds = r->kind == CHANGE_ADD || r->kind == CHANGE_REPLACE;
     struct members now;

@@ -39,7 +39,7 @@ struct members {
 };
 
 /* The operation under way; change.c. */
-struct change {
+struct member_change {
     enum change_step step;
     struct change_request request;
     void (*done)(void *arg, int result, const char *sentence);

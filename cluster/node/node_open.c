@@ -497,7 +497,7 @@ struct node {
     struct repair repair;
     struct recovery recovery;
     struct failover failover;
-    struct change change;
+    struct member_change change;
     struct beginning beginning;
     struct table_lease lease;
     struct followed followed;
