@@ -84,10 +84,10 @@ def columns_agree_with_rows():
     """Random columns, good and bad, give the same events and refusals as their rows do."""
     nan, reasons = float("nan"), set()
     numbers = [[0.1 + 0.2, 187.49, 1 / 3, -2.5, 0.0, 1e-30, 1e15, 5e18, 1e19, float("inf"), nan, 999.999999999999],
-               [0, 1, -7, 2 ** 62, 2 ** 63 - 1, -2 ** 63], ["187.50", "1e-18", "1e-19", "x", "", "9" * 20],
+               [0, 1, -1, -7, 2 ** 62, 2 ** 63 - 1, -2 ** 63], ["187.50", "1e-18", "1e-19", "x", "", "9" * 20],
                [Decimal("187.50"), Decimal("-1e-9")], [Decimal("12345678901.5"), Decimal("1e-18"), Decimal("1e19")]]
     kinds = {"time": [[NOW, NOW + 1, 5], ["2013-10-08T13:30:00.000000001Z", "2013-10-08", "2013-10-08 13:30"]],
-             "venue_timestamp": [[NOW, -1]], "symbol": [["A", "Ä", ""], [7, 8], [b"A", b"\xff"]],
+             "venue_timestamp": [[NOW, -1]], "symbol": [["A", "Ä", "", "'07", "7.0"], [7, 8], [b"A", b"\xff"]],
              "sequence": [[0, 2 ** 63 - 1, -1], [1.0, 1.5, 2.0 ** 60]], "aggressor": [["buy", "S", "x"], [1, 2]],
              "attributes.a": [["x", ""], [1.5, nan], [True]], "attributes": [[{"b": "1"}]], "venue": [["XNAS", ""]],
              "trade_id": [["1"], [1.0, 1.5]], "length_ns": [[60 * 10 ** 9, 0]]}
@@ -101,24 +101,56 @@ def columns_agree_with_rows():
                           for name, pool in pools.items()}).slice(1)
         options = dict(source="random-%d" % turn, symbol=None if "symbol" in names else "A" * (turn % 3),
                        history=True, check=False)
-        with warnings.catch_warnings():
-            warnings.simplefilter("ignore", sluice.HiddenRowsWarning)  # random bars share their times
-            first, second = client.send(table, **options), client.send(table.to_pylist(), **options)
-        assert (first.refusals, first.accepted) == (second.refusals, second.duplicates), (pools, first, second, [
-            (a, b) for a, b in zip(first.refusals, second.refusals) if a != b][:1])
+        # As iterators, because random rows raise the doubts that stop a table or a list.
+        first, second = client.send(iter([table]), **options), client.send(iter(table.to_pylist()), **options)
+        assert first.skipped == second.skipped, pools
+        assert (first.refusals, first.accepted) == (second.refusals, second.duplicates), (
+            pools, first, second, [(a, b) for a, b in zip(first.refusals, second.refusals) if a != b][:1])
         reasons |= {refusal.message for refusal in first.refusals} | {first.accepted > 0}
     assert True in reasons and len(reasons) > 20
 
 
 def replaced_frames():
-    """A frame gets its generation, its ranges and the warning about hidden bars as its rows would."""
+    """A frame gets its generation, its ranges and the doubt about hidden bars as its rows would."""
     frame = trades(4).assign(source=["gen-a", "gen-b"] * 2, id=["x", None, None, None])
     assert [each.source for each in client.send(frame, generation=2).withdraw] == ["gen-a", "gen-b"]
     assert client.send(frame.to_dict("records"), generation=2) == sluice.SendResult(duplicates=4)
     assert client.send(frame) == sluice.SendResult(accepted=4)
     bars = pd.DataFrame(dict(time=NOW, symbol=list("ABA"), open=1, high=3, low=1, close=[1, 2, 3], length_ns=10 ** 9))
-    with raises(sluice.HiddenRowsWarning, "rows 0 and 2 .* 'A'"):
+    with raises(sluice.DataError, "rows 0 and 2 .* 'A'"):
         client.send(bars, source="hidden")
+
+
+def doubtful_frames():
+    """A doubt stops a table before its first row is stored, also if it shows late, and its advice works."""
+    n = 40000
+    frame, last = trades(n), np.arange(n) == n - 1
+    bars = frame.drop(columns=["price", "size"]).assign(open=1, high=3, low=1, close=2, length_ns=10 ** 9)
+    days = frame.assign(time=pd.to_datetime(np.where(last, "2024-07-08 09:30", "2024-01-08 09:30")))
+    for i, (table, first, words, second) in enumerate([
+            (days, {"time_zone": "EST"}, "2024-07-08 09:30:00 is in summer", {"time_zone": "America/New_York"}),
+            (bars.assign(Vol=5), {}, "'Vol' seems to be the volume", {"rename": {"Vol": "volume"}}),
+            (frame.assign(time=NOW), {"time_zone": "Asia/Tokyo"}, "time_zone would be ignored", {}),
+            (frame, {"symbol": "B"}, "every row has its own symbol, such as 'AAPL'", {}),
+            (frame.assign(Status=np.where(last, "Cancelled", "Filled")), {}, "Status is 'Cancelled'",
+             {"rename": {"Status": "attributes.Status"}}),
+            (frame.drop(columns="symbol").assign(Code=np.where(last, 7203, 6758)), {"symbol": "A"},
+             "Code has the values '6758' and '7203'", {"rename": {"Code": "symbol"}})]):
+        common = dict(source="doubtful-%d" % i, other_columns="skip", history=True)
+        for data in table, pl.from_pandas(table):
+            with raises(sluice.DataError, words):
+                client.send(data, **common, **first)
+        with raises(sluice.DataError, words):
+            asyncio.run(client.send_async(table, **common, **first))
+        assert client.send(table[-9:], **common, **second).accepted == len(stored(common["source"])) == 9
+    # Bars are all read first. More than fit into memory are encoded again, with the same ids.
+    sluice._doubts.HELD_CHUNKS_MAX, before = 1, sluice._doubts.HELD_CHUNKS_MAX
+    assert client.send(bars, source="twice").accepted == n
+    sluice._doubts.HELD_CHUNKS_MAX = before
+    assert client.send(bars, source="twice").duplicates == n
+    holes = trades(3).assign(symbol=['="001"', "'002", "B"], price=[1, 2, 0], size=[1, 1, 0])
+    assert client.send(holes, source="placeholders") == sluice.SendResult(accepted=2, skipped=1)
+    assert [e.symbol for e in stored("placeholders")] == ["001", "002"]
 
 
 def ticks(n):
@@ -320,7 +352,7 @@ def round_trip():
                    aggressor="buy", venue_timestamp=NOW - 1, attributes={"desk": "zürich"}, trade_id="1",
                    traceparent="00-" + "ab" * 16 + "-" + "cd" * 8 + "-01", extra={"fee": Decimal("1e-30")}),
               dict(price=187.49, size=2 ** 40, sequence=2 ** 62 + 1, id=b"\0\xff", corrects="1"), dict(cancels="1"),
-              dict(bid_price=1.5, bid_size=2, bid_venue="ARCX"), dict(bid_price=0, ask_price=0), dict(price=0, size=0),
+              dict(bid_price=1.5, bid_size=2, bid_venue="ARCX"), dict(bid_price=0, ask_price=0), dict(price=0, size=1),
               dict(bids=[level, (1, 2)], asks=[], is_snapshot=True), dict(type="orderbook"), dict(type="news"),
               dict(open=1, high=2.5, low=1, close=2, volume=5, length_ns=pd.Timedelta("1min"), vwap=1.75, trades=3),
               dict(type="news", body=b"\xff", schema="v1"), dict(type="news", body="text"),

@@ -78,7 +78,7 @@ def test_git_url():
 @pytest.mark.parametrize("case", ["kinds_of_tables", "columns_agree_with_rows", "bad_frames", "large_file",
                                   "round_trip", "numbers", "questions", "cut_answers", "awkward_frames", "other_nodes",
                                   "layouts", "like_the_command", "own_columns", "quiet_streams", "exact_arithmetic",
-                                  "replaced_frames", "async_tables"])
+                                  "replaced_frames", "async_tables", "doubtful_frames"])
 @pytest.mark.parametrize("age", AGES)
 def test_case(age, case):
     analysts[age].run(case)

@@ -139,7 +139,7 @@ def compare_encoding(row: dict[Any, Any], rules: _rows.Rules) -> str:
     """Returns the path that the row has taken."""
     fast, general = outcome(lambda: _rows.encode_event(row, rules)), outcome(lambda: _rows.encode_mapping(row, rules))
     assert fast == general, (row, rules)
-    return {tuple: "fast", _rows.Encoded: "general", str: "invalid"}[type(fast[0])]
+    return {tuple: "fast", _rows.Encoded: "general", _rows.Skipped: "general", str: "invalid"}[type(fast[0])]
 
 
 def test_random_rows_are_encoded_alike() -> None:

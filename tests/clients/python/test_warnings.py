@@ -35,9 +35,9 @@ def test_a_missing_position_needs_a_start(client: sluice.Client, after: str | No
 
 
 def test_underscore_in_a_number() -> None:
-    for read, expected in (_values.scaled, (10, 0)), (_values.count, 10):
-        with pytest.warns(UserWarning, match="underscore"):
-            assert read("1_0") == expected
+    for read in _values.scaled, _values.count:
+        with pytest.raises(ValueError, match="'1_0' is no"):
+            read("1_0")
 
 
 def test_long_retries(client: sluice.Client, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture) -> None:

@@ -90,15 +90,17 @@ def test_a_symbol_that_gets_too_long_is_a_bad_line():
     assert "80 bytes" in send(BARS % "x" + bar("A", "n" * 79, 1), "--dry-run", "--add-to-symbol", "x", code=4).stderr
 
 
-def test_python_warns_about_bars_that_hide_each_other(node):
+def test_python_refuses_bars_that_hide_each_other(node):
     rows = [dict(time=MS * 10**6, open=1, high=3, low=1, close=close, length_ns=60 * 10**9, venue=venue)
             for venue, close in (("X", 1), ("Y", 2), ("Y", 2), ("Y", 3))]
     with sluice.Client(f"127.0.0.1:{node.port}") as client, warnings.catch_warnings():
         warnings.simplefilter("error")
         client.send(rows[:3], source="py", symbol="A", history=True)
         client.send(iter(rows), source="py", symbol="B", history=True)
-        with pytest.warns(sluice.HiddenRowsWarning, match="(?s)rows 1 and 3 .* 'C'.*sluice withdraw add py "):
+        with pytest.raises(sluice.DataError, match="rows 1 and 3 .* 'C'.*its own symbol"):
             client.send(rows, source="py", symbol="C", history=True)
+        with pytest.warns(sluice.HiddenRowsWarning, match="rows 0 and 1 .* 'D'"):
+            client.send([rows[0] | {"volume": 1}, rows[0] | {"volume": 2}], source="py", symbol="D", history=True)
 
 
 @pytest.mark.parametrize("form", [json.dumps, lambda rows: json.dumps({"data": rows}, indent=1),

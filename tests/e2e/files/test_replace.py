@@ -400,7 +400,7 @@ def test_cancels_and_the_matching_of_trades_work_in_a_generation():
 def test_python_tells_what_to_withdraw_and_takes_a_generation():
     rows = [dict(time=at[:10] + "T10:00:00", symbol="P", price=2, size=5, source="py" + at[6]) for at in CORRECTED]
     with sluice.Client(f"127.0.0.1:{node.port}") as client:
-        follow([each.command for each in client.send(rows, time_zone="Etc/GMT+5", history=True).withdraw])
+        follow([each.command for each in client.send(rows, time_zone="-05:00", history=True).withdraw])
         assert stored("P") == []
         with pytest.raises(sluice.RefusedError, match="(?s)WITHDRAWN.*generation=2") as refused:
             client.send(rows, time_zone="America/New_York", history=True)

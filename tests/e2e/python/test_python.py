@@ -173,6 +173,62 @@ def test_refusals():
         client.send([rows[0], (1, 2)], source="bad")
 
 
+MINUTES = [NOW - NOW % (60 * 10 ** 9) - i * 60 * 10 ** 9 for i in range(6)]
+QUOTES = [{"time": t, "bid_price": 11, "bid_size": 1, "ask_price": 10, "ask_size": 1} for t in MINUTES]
+BARS = [{"time": t, "open": 2, "high": 3, "low": 1, "close": 2, "length_ns": 60 * 10 ** 9} for t in MINUTES]
+TRADE = {"time": NOW, "price": 1, "size": 1}
+
+
+def changed(rows, **cells):
+    return [row | cells for row in rows]
+
+
+@pytest.mark.parametrize("call", ["send", "send_async"])
+@pytest.mark.parametrize("rows, options, words, similar", [
+    (QUOTES, {}, "bid is always above the ask, as 11 and 10", QUOTES + changed(QUOTES[:1], ask_price=12)),
+    ([row | {"time": row["time"] - 10 ** 6} for row in BARS], {}, "ends of the bars", BARS),
+    ([TRADE] * 5000 + BARS + changed(BARS[:1], open=3), {}, "rows 5000 and 5006", BARS + BARS[:1]),
+    ([TRADE | {"time": "2024-01-08 09:30"}] * 5000 + [TRADE | {"time": "2024-07-08 09:30"}], {"time_zone": "EST"},
+     '2024-07-08 09:30:00 is in summer.*America/New_York.*"-05:00"', [TRADE | {"time": "2024-01-08 09:30"}]),
+    ([TRADE | {"id": "1.2E+11"}], {}, "rounded by a spreadsheet", [TRADE | {"id": "12E11"}]),
+    ([TRADE | {"time": "2024-01-08T00:00Z", "TIME_M": "9:30"}], {}, "at midnight", [TRADE | {"TIME_M": "9:30"}]),
+    ([TRADE, TRADE | {"Action": "Dividend"}], {}, "Action is 'Dividend'", [TRADE | {"Action": "Buy"}]),
+    ([TRADE | {"Strike": 50}, TRADE | {"Strike": 55}], {}, "several instruments", [TRADE | {"Strike": 50}] * 2)])
+def test_doubts(call, rows, options, words, similar):
+    """a doubt stops a list before its first row is stored, and similar rows without the fault go in"""
+    source = "doubt-%d" % time.monotonic_ns()
+
+    def send(data):
+        result = getattr(client, call)(data, source=source, symbol="A", history=True, other_columns="skip", **options)
+        return asyncio.run(result) if call == "send_async" else result
+
+    with pytest.raises(sluice.DataError, match=words):
+        send(rows)
+    assert stored(source) == []
+    assert send(similar).accepted == len(similar)
+
+
+def test_doubtful_arguments():
+    """a zone whose sign misleads is refused, as is a skipped size, and rename confirms a reading"""
+    with pytest.raises(sluice.RequestError, match=r"\+03:00 .* -03:00"):
+        client.send(TRADE, source="arguments", symbol="A", time_zone="Etc/GMT+3")
+    with pytest.raises(sluice.RefusedError, match="'vol' seems to be the volume"):
+        client.send(changed(BARS, vol=5), source="arguments", symbol="A", other_columns="skip")
+    assert stored("arguments") == []
+    assert client.send(QUOTES, source="arguments", symbol="A", rename={"bid_price": "bid_price"}).accepted == 6
+
+
+def test_placeholders():
+    """rows of placeholders are skipped and counted, and a spreadsheet's symbols are read"""
+    rows = [TRADE | {"price": 0, "size": 0}, BARS[0] | {"open": 0, "high": 0, "low": 0, "volume": 0},
+            QUOTES[0] | {"bid_price": -1, "bid_size": 0, "ask_price": -1.0, "ask_size": 0},
+            QUOTES[0] | {"bid_price": -1, "bid_size": 0, "symbol": '="000001"'},
+            QUOTES[0] | {"bid_price": -1, "symbol": "'600000"}, TRADE | {"price": 0, "symbol": "7203.0"}]
+    assert client.send(rows, source="placeholders", symbol="A") == sluice.SendResult(accepted=3, skipped=3)
+    assert [(e.symbol, e.bid_price, e.price) for e in stored("placeholders")] == [
+        ("000001", None, None), ("600000", -1, None), ("7203", None, 0)]
+
+
 def test_rows_without_ids():
     """equal rows of one call are different events, and a second call finds them all, unless ids are random"""
     rows = [{"time": NOW, "symbol": "A", "price": price, "size": 1} for price in (1.5, 1.5, 2, 1.5)]

@@ -123,7 +123,7 @@ class Client:
         source, symbol, type
                         The values for rows that have none. With symbol="", trades and the like may lack theirs.
         time_zone       The zone of times that have none.
-        rename          The names of members, by the names of columns.
+        rename          The names of members, by the names of columns. An entry also confirms a doubtful reading.
         other_columns   Unknown columns are refused, skipped, or kept as attributes.
         ids             A row without an id gets one from its "content", so that it is a duplicate when it is sent
                         again. With "random", each call stores its rows anew.
@@ -313,10 +313,10 @@ def send_rules(data: object, source: str | None, symbol: str | None, type: str |
             raise RequestError(f"{given!r} is none of {', '.join(choices)}")
     if generation is not None and not re.fullmatch("[1-9][0-9]{0,8}", str(generation)):
         raise RequestError(f"generation is a whole number from 1 to 999999999, and not {generation!r}")
-    zone = values.zone(str(time_zone)) if time_zone else None
+    zone = values.zone_of_rows(str(time_zone)) if time_zone else None
     defaults = {name: value for name, value in (("source", source), ("symbol", symbol), ("type", type)) if value}
     return Rules(defaults, rename or {}, other_columns, zone, ids == "random", is_table(data), symbol != "",
-                 id_suffix=f"~{generation}".encode() if generation else b"")
+                 id_suffix=f"~{generation}".encode() if generation else b"", skips_placeholders=data is not None)
 
 
 def check_text(what: str, text: str, bytes_max: int) -> str:

@@ -35,6 +35,7 @@ class SendResult:
     withdraw: list[LoadRange] = field(default_factory=list, repr=False, compare=False)
     # False if receipts were lost, so that the call may have stored events outside these ranges.
     withdraw_complete: bool = field(default=True, repr=False, compare=False)
+    skipped: int = field(default=0, repr=False)  # rows that have only placeholders, such as a price and a size of 0
 
 
 class Error(Exception):
@@ -132,7 +133,7 @@ class StaleWarning(UserWarning):
 
 
 class HiddenRowsWarning(UserWarning):
-    """Bars that were sent have the same symbol and time, so queries take only the last one."""
+    """A bar that was sent is revised by a later row, so queries take only that one."""
 
 
 class PrecisionWarning(UserWarning):

@@ -15,7 +15,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from . import _protobuf as pb, _rows as rows, _values as values
-from ._errors import DataError, Refusal
+from ._errors import DataError
 from ._event import DETAILS, KINDS, TYPE_NAMES
 from ._hidden import BAR_HEAD
 from ._tables import decimal_words
@@ -23,6 +23,7 @@ from ._tables import decimal_words
 Array = Any  # of Arrow or of numpy
 Slice = dict[str, Array]  # by the names of members; an array of numpy has Python's objects
 SLICE_ROWS = 16384
+DISTINCT_MAX = 256
 TENS = 10 ** np.arange(values.SCALE_MAX + 1, dtype=np.int64)
 UNITS = {"s": 10 ** 9, "ms": 10 ** 6, "us": 1000, "ns": 1}
 INDEX = re.compile(r"__index_level_\d+__")  # pandas writes an index without a name so
@@ -148,6 +149,8 @@ def plain(column: Array, member: str, rules: rows.Rules) -> Array:
             raise DataError(f"the times in {shown!r} have no time zone: give time_zone=, "
                             'such as "UTC" or "America/New_York"')
         with contextlib.suppress(pa.ArrowInvalid):  # then they are read as texts, which finds the wrong ones
+            if column.type.tz is None and isinstance(rules.zone, values.WinterZone):
+                return column.cast(pa.string())  # the zone checks each time
             if column.type.tz is None and rules.zone:
                 column = pc.assume_timezone(column, str(rules.zone))
             return pc.multiply_checked(column.cast(pa.int64()), UNITS[column.type.unit])
@@ -281,6 +284,8 @@ class Columns:
         scale = {of: np.max([n[1] for name, n in numbers.items() if KINDS[name] == of], 0) for of in ("price", "size")}
         for name in rows.NEEDED.get(kind, ()):
             self.unusual |= ~self.has(name)
+        for name in {"trade": ["price"], "bar": ["open"], "quote": ["bid_price", "ask_price"]}[kind]:
+            self.unusual |= numbers[name][0] == (-1 if kind == "quote" else 0)  # perhaps a placeholder
         if kind == "quote":
             bid, ask = self.has("bid_price"), self.has("ask_price")
             self.unusual |= ~(bid | ask) | ~bid & (numbers["bid_size"][0] != 0) | ~ask & (numbers["ask_size"][0] != 0)
@@ -346,6 +351,9 @@ class Columns:
             column = self.columns[name]
             self.unusual |= mask(column if column.type == pa.bool_() else column.is_valid())
         symbol = self.texts("symbol")
+        if any(re.match(values.SPREADSHEET_SYMBOL.encode(), one) for one in pc.unique(symbol).to_pylist()):
+            symbol = pc.if_else(self.has("ingestion_id"), symbol,
+                                pc.replace_substring_regex(symbol, values.SPREADSHEET_SYMBOL, r"\1\2\3"))
         if self.rules.needs_symbol:
             self.unusual |= mask(pc.equal(symbol, b"")) & ~self.has("ingestion_id")
         rest = join(fixed(4, times), delimited(5, symbol), self.details(types), *self.attributes(rows.ATTRIBUTE))
@@ -353,7 +361,39 @@ class Columns:
                 join(pa.repeat(pa.scalar(b""), self.n), *self.attributes(rows.APART))]
 
 
+def check_zone_applies(given: Slice, rules: rows.Rules) -> None:
+    """Some programs count their local time from 1970."""
+    times = [column for name, column in given.items() if KINDS.get(name.removeprefix(rows.ROUGH)) == "time"]
+    if rules.zone and str(rules.zone) not in ("UTC", "Etc/UTC", "+00:00") and all(
+            not isinstance(column, np.ndarray) and pa.types.is_integer(column.type) for column in times):
+        raise DataError("time_zone would be ignored, because times that are numbers count from 1970 in UTC: leave it "
+                        "out, or make timestamps without a zone of them if they count local time")
+
+
+def add_distinct(data: Any, rules: rows.Rules, found: dict[str, set[str | None]]) -> None:
+    """Adds the first distinct values of these members as texts, and None if a row has no value."""
+    for columns in slices(data, rules):
+        for member in found.keys() & columns.keys():
+            column = columns[member]
+            cells = column if isinstance(column, np.ndarray) else unique(whole(column))
+            for cell in map(text_or_none, cells):
+                if cell is None or len(found[member]) < DISTINCT_MAX:
+                    found[member].add(cell)
+
+
+def unique(column: Array) -> list[Any]:
+    try:
+        return list(pc.unique(column).to_pylist())
+    except pa.ArrowNotImplementedError:  # lists and the like
+        return []
+
+
+def text_or_none(cell: Any) -> str | None:
+    return None if values.is_missing(cell) else cell.decode(errors="replace") if isinstance(cell, bytes) else str(cell)
+
+
 def encode_slice(given: Slice, first_row: int, rules: rows.Rules) -> rows.Chunk:
+    check_zone_applies(given, rules)
     objects = {name: column for name, column in given.items() if isinstance(column, np.ndarray)}
     arrays = {name: plain(column, name, rules) for name, column in given.items() if name not in objects}
     columns = Columns(arrays, len(given["time_ns"]), rules)
@@ -369,10 +409,12 @@ def encode_slice(given: Slice, first_row: int, rules: rows.Rules) -> rows.Chunk:
         cells |= {name: column[columns.unusual] for name, column in objects.items()}
         for at, number in enumerate(numbers[columns.unusual].tolist()):
             try:
-                encoded.append(rows.encode({name: column[at] for name, column in cells.items()}, rules))
+                event: rows.Encoded | str = rows.encode({name: column[at] for name, column in cells.items()}, rules)
             except ValueError as e:
-                encoded.append((None,) * len(parts))
-                invalid.append(Refusal(number, "INVALID", str(e)))
+                event = str(e)
+            if isinstance(event, str):
+                invalid.append(rows.refusal_of(number, event))
+            encoded.append((None,) * len(parts) if isinstance(event, str) else event)
         parts = [pc.replace_with_mask(part, unusual, pa.array(slow, pa.binary()))
                  for part, slow in zip(parts, zip(*encoded))]
         numbers, parts = numbers[mask(parts[0].is_valid())], [part.drop_null() for part in parts]

@@ -41,6 +41,11 @@ TYPE_TAG, SOURCE_TAG, ID_TAG, ENRICHMENT_TAG = 0x08, 0x12, 0x1a, 0x7a
 ID_DISTANCE = 1 << 18
 SHAPES_MAX = 256
 NO_SYMBOL = 'give symbol="NAME" or rename={"COLUMN": "symbol"}, or symbol="" for events that have none'
+PLACEHOLDER = "PLACEHOLDER"  # in place of the reason of a Refusal: the row is skipped
+# By a price: the size that an event with it may lack, and usual names of that size.
+SIZE_NAMES = {"open": ("volume", "v|vol|(total|base|tick|real)?(volume|vol|qty|quantity)|shares(traded)?|contracts"),
+              "bid_price": ("bid_size", "(best)?bid(qty|quantity|vol|volume|sz|siz|amount)|bestbidsize|bsize"),
+              "ask_price": ("ask_size", "(best)?(ask|offer)(qty|quantity|vol|volume|sz|siz|size|amount)|asize")}
 DROPPED_BEFORE = ('. Release 0.3 skipped %s by itself: if it has stored these rows, give "skip", because rename would '
                   "store rows without an id a second time")
 
@@ -57,11 +62,19 @@ class Serialized(Encoded):
     """An event that the program has serialized, so the layout of `rest` is not known."""
 
 
+class Skipped(str):
+    """In place of the text that says why a row is invalid: the row has only placeholders."""
+
+
 class Chunk(NamedTuple):
     """Events as fields of an EventBatch, with the numbers of their rows, and the rows that are no events."""
     rows: list[int]
     events: list[bytes]
     invalid: list[Refusal]
+
+
+def plain_name(column: Any) -> str:
+    return re.sub("[ _-]", "", str(column).lower())
 
 
 def is_copy(members: Iterable[str | None]) -> bool:
@@ -83,6 +96,7 @@ class Rules:
     own_types: Mapping[str, int] = dataclasses.field(default_factory=dict)
     id_suffix: bytes = b""  # of the generation
     hidden: HiddenBars | None = None
+    skips_placeholders: bool = True
 
     def __post_init__(self) -> None:
         self.salt = secrets.token_bytes(16) if self.random_ids else b""
@@ -90,6 +104,8 @@ class Rules:
         self.encoders: dict[tuple[Any, ...], Encoder] = {}  # by the keys of a dict
         self.heads: set[bytes] = set()  # Encoded.head of the rows so far, until these have several sources
         self.sources: set[bytes] = set()
+        self.used: set[str] = set()  # the members that have a column
+        self.unused: set[Any] = set()  # the unknown columns
         self.rewind()
 
     def set_own_types(self, types: Mapping[str, int]) -> None:
@@ -116,19 +132,27 @@ class Rules:
     def rewind(self) -> None:
         self.recent: dict[str, int] = {}
         self.older: dict[str, int] = {}
+        self.hidden = self.hidden and HiddenBars()
+
+    def confirmed_members(self) -> set[str | None]:
+        return {SPELLINGS.get(plain_name(name)) for column, name in self.rename.items() if column == name}
+
+    def with_names(self, more: Mapping[str, str]) -> "Rules":
+        return dataclasses.replace(self, rename={**self.rename, **more}, is_one_table=False)
 
     def find_members(self, columns: tuple[Any, ...]) -> dict[str, int]:
         """For each member, the place of its column."""
         if self.is_one_table and (absent := [name for name in self.rename if name not in columns]):
             raise DataError(f"rename: there is no column {absent[0]!r}")
         found: dict[str, int] = {}
-        unknown = []
+        unknown, unused = [], []
         names = [self.rename.get(column, str(column)) for column in columns]
-        members = [name if name.startswith(ATTRIBUTE) else SPELLINGS.get(re.sub("[ _-]", "", name.lower()))
-                   for name in names]
+        members = [name if name.startswith(ATTRIBUTE) else SPELLINGS.get(plain_name(name)) for name in names]
         are_copies = is_copy(members)
         for at, (column, name, member) in enumerate(zip(columns, names, members)):
             if member is None or (member in ADDED and not are_copies):
+                if member is None and column not in self.rename:
+                    unused.append(column)
                 prefix = ATTRIBUTE if member in (None, "log_position") else APART
                 member = prefix + name if self.other_columns == "keep" else None
             if member is None:
@@ -146,6 +170,13 @@ class Rules:
             raise DataError(f"unknown columns: {', '.join(unknown)}. Say what they are with rename={{...}}, or give "
                             'other_columns="skip", or "keep" to store them as attributes'
                             + (DROPPED_BEFORE % ", ".join(dropped) if dropped else ""))
+        for price, (size, usual) in SIZE_NAMES.items():
+            for column in unused if price in found and size not in found else ():
+                if re.fullmatch(usual, plain_name(column)):
+                    raise DataError(f'the column {column!r} seems to be the {size}, which would be stored as 0: give '
+                                    f'rename={{"{column}": "{size}"}}, or drop the column')
+        self.used |= found.keys()
+        self.unused.update(unused[:SHAPES_MAX - len(self.unused)])
         return found
 
     def default_type(self, members: Iterable[str]) -> str | None:
@@ -247,6 +278,21 @@ def check_prices(row: Mapping[str, Any], kind: str) -> None:
         raise ValueError(f"{missing[0]} is missing or NaN")
 
 
+def drop_placeholders(row: dict[str, Any], kind: str) -> bool:
+    """Removes the prices that stand for "none". Returns True if the row has no others."""
+    def are(**numbers: int) -> bool:
+        return all(read(row, name, values.scaled) == (number, 0) for name, number in numbers.items())
+
+    if kind == "quote":
+        empty = [f"{of}_price" for of in ("bid", "ask") if are(**{f"{of}_price": -1, f"{of}_size": 0})]
+        for name in empty:
+            del row[name]
+        return bool(empty) and not row.keys() & {"bid_price", "ask_price"}
+    if kind == "trade":
+        return are(price=0, size=0) and not row.keys() & {"cancels", "corrects"}
+    return kind == "bar" and are(open=0, high=0, low=0, volume=0)
+
+
 def detail_bytes(row: Mapping[str, Any], detail: Detail, zone: tzinfo | None) -> bytes:
     numbers = {name: read(row, name, levels if KINDS[name] == "levels" else values.scaled)
                for name in detail.names if name in row and KINDS.get(name) in ("price", "size", "levels")}
@@ -291,7 +337,7 @@ def type_number(name: str, own_types: Mapping[str, int]) -> int:
     return int(name) if name.isdigit() else own_types.get(name.lower(), built_in.type if built_in else OTHER)
 
 
-def encode(given: Mapping[str, Any], rules: Rules) -> Encoded:
+def encode(given: Mapping[str, Any], rules: Rules) -> Encoded | Skipped:
     """`given` has the names of members."""
     row: dict[str, Any] = rules.defaults | {name: v for name, v in given.items() if not values.is_missing(v)}
     if "raw" in row:  # a copy whose numbers its columns could not hold
@@ -318,7 +364,11 @@ def encode(given: Mapping[str, Any], rules: Rules) -> Encoded:
     foreign = row.keys() & DETAIL_MEMBERS - set(detail.names)
     if foreign and "ingestion_id" not in row:  # a copy of a trade may come with its quote
         raise ValueError(f"a {type_name} has no {min(foreign)}")
-    rest = read(row, "time_ns", plain_field, 4, "time", rules.zone) + pb.text(5, read(row, "symbol", values.text))
+    is_stored = "ingestion_id" in row
+    rest = (read(row, "time_ns", plain_field, 4, "time", rules.zone)
+            + pb.text(5, read(row, "symbol", values.text if is_stored else values.symbol)))
+    if rules.skips_placeholders and not is_stored and drop_placeholders(row, kind):
+        return Skipped()
     if row.keys() & set(detail.names) or (kind and not is_whole):
         check_prices(row, kind)
         rest += detail_bytes(row, detail, rules.zone)
@@ -399,11 +449,15 @@ def encode_event(event: Event | Mapping[str, Any] | bytes, rules: Rules) -> Part
     return encode_mapping(event, rules)
 
 
+def refusal_of(row: int, why: str) -> Refusal:
+    return Refusal(row, PLACEHOLDER if isinstance(why, Skipped) else "INVALID", why)
+
+
 def chunk_of(events: Iterable[Parts | str], first_row: int, rules: Rules) -> Chunk:
     rows, fields, invalid = chunk = Chunk([], [], [])
     for number, event in enumerate(events, first_row):
         if isinstance(event, str):
-            invalid.append(Refusal(number, "INVALID", event))
+            invalid.append(refusal_of(number, event))
             continue
         head, ident, rest, apart = event
         ident = (ident or rules.ids([head + rest])[0].encode()) + rules.id_suffix

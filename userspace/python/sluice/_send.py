@@ -13,14 +13,15 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 from . import _protobuf as pb
+from ._doubts import checked_chunks
 from ._epochs import Record, is_restore_between, latest_epoch, latest_record
 from ._errors import HiddenRowsWarning, LoadRange, Refusal, RefusedError, RollbackError, SendResult, UnavailableError
 from ._hidden import HiddenBars
-from ._input import Handover, chunks, is_at_hand, is_iterator, is_table, items_of, piece_of
+from ._input import Handover, chunks, is_at_hand, is_event, is_iterator, is_table, items_of, piece_of
 from ._log import log
 from ._network import REFUSALS, Cluster, Connection, Patience
 from ._progress import Progress
-from ._rows import Chunk, Rules, amends, source_of
+from ._rows import PLACEHOLDER, Chunk, Rules, amends, source_of
 
 # Without a receipt. The node must have room for the receipts of these rows, since nobody reads during a write.
 WINDOW_BATCHES, WINDOW_ROWS = 256, 65536
@@ -113,9 +114,12 @@ class Tally:
         self.receipted: dict[tuple[int, bool], range] = {}  # rows, by their epoch and whether both regions have them
 
     def done(self) -> int:
-        return self.result.accepted + self.result.duplicates + self.result.refused
+        return self.result.accepted + self.result.duplicates + self.result.refused + self.result.skipped
 
     def refuse(self, row: int, reason: str, message: str) -> None:
+        if reason == PLACEHOLDER:
+            self.result.skipped += 1
+            return
         self.result.refused += 1
         if len(self.result.refusals) < REFUSALS_MAX:
             self.result.refusals.append(Refusal(row, reason, message))
@@ -176,7 +180,7 @@ class Tally:
         result.refusals.sort()
         result.withdraw, result.withdraw_complete = self.load.listed(), self.load.is_complete
         if rules.hidden and rules.hidden.warning:
-            warnings.warn(rules.hidden.warning + self.load.advice(), HiddenRowsWarning, 4)
+            warnings.warn(rules.hidden.warning, HiddenRowsWarning, 4)
         if check and result.refused:
             raise self.refused_error(rules)
         return result
@@ -372,8 +376,10 @@ class Sender(Tally, Pipeline):
     def run(self, data: Any, rules: Rules) -> None:
         connection = self.connect()
         rules.set_own_types(connection.type_numbers())
-        if is_at_hand(items := items_of(data)):
-            self.deliver(chunks((piece_of(item, rules) for item in items), rules), connection)
+        if is_event(data):
+            self.deliver(chunks([piece_of(data, rules)], rules), connection)
+        elif is_at_hand(items := items_of(data)):
+            self.deliver(checked_chunks(list(items), rules), connection)
         else:
             self.follow(items, Handover(rules, functools.partial(self.deliver, connection=connection)))
 

@@ -16,8 +16,9 @@ from collections.abc import AsyncIterable, Callable, Iterable, Iterator
 from typing import Any, NamedTuple
 
 from . import _protobuf as pb
+from ._doubts import checked_chunks, may_have_doubts
 from ._errors import Error, SendResult, WindowFullError, require
-from ._input import Piece, chunks, is_event, is_iterator, is_stream, items_of
+from ._input import Piece, chunks, is_at_hand, is_event, is_iterator, is_stream, items_of
 from ._log import SENDER
 from ._network import REUSE_S, Cluster, Pool
 from ._rows import Chunk, Rules, chunk_of, encode_event, source_of
@@ -247,6 +248,8 @@ class Call(Tally):
             await self.changed.wait()
 
     async def run(self, data: Any, is_read_once: bool) -> None:
+        if not is_event(data) and not is_read_once and is_at_hand(items := items_of(data)):
+            await self.check(list(items))
         try:
             await self.take_all(data)
             await self.wait_while(self.is_pending)
@@ -255,6 +258,13 @@ class Call(Tally):
                 await self.settle(None if isinstance(e, Exception) else CANCEL_S)
             raise
         self.raise_error()
+
+    async def check(self, items: list[Any]) -> None:
+        """Usual events need no thread, so that the rows of concurrent calls keep their order."""
+        if not all(map(is_event, items)) or may_have_doubts(items, self.rules):
+            self.rules.rewind()
+            await asyncio.to_thread(checked_chunks, items, self.rules)
+        self.rules.rewind()
 
     async def settle(self, seconds: float | None) -> None:
         """Waits for the rows that an iterator has already given. Logs what the exception under way does not tell."""

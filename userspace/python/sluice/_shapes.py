@@ -49,8 +49,6 @@ def units(value: Any) -> int:
         written = whole + fraction
         if written.isdecimal():
             return int(written) * UNITS[len(fraction)]
-    if isinstance(value, str) and "_" in value:  # the general path warns of it
-        raise Unusual
     digits, scale = values.scaled(value)
     return digits * UNITS[scale]
 
@@ -85,6 +83,8 @@ def time_field(tag: bytes, value: Any, zone: tzinfo | None) -> bytes:
 def trade(zone: tzinfo | None, cells: tuple[Any, ...]) -> bytes:
     price, size, venue, conditions, sequence, trade_id, aggressor, currency, venue_time = cells
     price, size = units(price), units(size)
+    if not price:  # perhaps a placeholder
+        raise Unusual
     price_scale, size_scale = SCALES[gcd(ONE, price)], SCALES[gcd(ONE, size)]
     return b"".join((
         price_field(b"\x08", price // UNITS[price_scale]), SCALE_FIELDS[2][price_scale],
@@ -105,6 +105,8 @@ def quote(zone: tzinfo | None, cells: tuple[Any, ...]) -> bytes:
     elif ask is None and ask_size is None:
         ask = ask_size = 0
     bid, bid_size, ask, ask_size = units(bid), units(bid_size), units(ask), units(ask_size)
+    if bid < 0 or ask < 0:  # perhaps a placeholder
+        raise Unusual
     price_scale, size_scale = SCALES[gcd(ONE, bid, ask)], SCALES[gcd(ONE, bid_size, ask_size)]
     price_unit, size_unit = UNITS[price_scale], UNITS[size_scale]
     return b"".join((
@@ -193,6 +195,8 @@ def compile_shape(kind: str, members: Mapping[str, int], defaults: Mapping[str, 
             symbol = str.encode(default_symbol if symbol is None else symbol)
             ident = "" if ident is None else str(ident) if type(ident) is int else ident
             if not (source and symbol and type(ident) is str and (named is None or str.lower(named) == kind)):
+                return None
+            if symbol[0] in b"='" or symbol[-2:] == b".0":  # as a spreadsheet may have written it
                 return None
             if ":" in ident and ident.startswith(("hex:", "base64:", "text:")):
                 return None

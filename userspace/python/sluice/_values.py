@@ -7,7 +7,6 @@ import numbers
 import os
 import re
 import struct
-import warnings
 import zoneinfo
 from collections.abc import Mapping
 from datetime import date, datetime, timedelta, timezone, tzinfo
@@ -19,7 +18,9 @@ from ._event import EPOCH
 
 DIGITS_MAX = 2 ** 63 - 2  # feeds write the next number for "no price"
 SCALE_MAX = 18
-UNDERSCORE = 'a number in text has an underscore, which is ignored: "1_0" is stored as 10'
+# The zones whose names stand for a standard time, and are also written in summer.
+WINTER_ZONES = {"EST": ("America/New_York", -5), "MST": ("America/Denver", -7)}
+SPREADSHEET_SYMBOL = r"""^(?:="([^"]+)"|'([0-9]+)|([0-9]{1,15})\.0)$"""
 # A float from POWERS[i] on has 15 significant digits with 17 - i decimals.
 POWERS = [float(f"1e{n}") for n in range(-3, 15)]
 EARLIEST_NS = 365 * 86400 * 10 ** 9
@@ -47,13 +48,11 @@ def scaled(value: Any) -> tuple[int, int]:
             raise ValueError(f"{value} would become 0")
     else:
         try:
-            if isinstance(value, bool):
+            if isinstance(value, bool) or (isinstance(value, str) and "_" in value):  # Decimal ignores underscores
                 raise TypeError
             number = Decimal(int(value) if isinstance(value, numbers.Integral) else value)
         except (InvalidOperation, TypeError):
             raise ValueError(f"{value!r} is no number") from None
-        if isinstance(value, str) and "_" in value:
-            warnings.warn(UNDERSCORE)
         if not number.is_finite() or (number and not -SCALE_MAX <= number.adjusted() < 19):
             raise ValueError(f"{value} is out of range")
         numerator, denominator = number.as_integer_ratio()
@@ -83,11 +82,9 @@ def rescaled(number: tuple[int, int], scale: int, may_be_negative: bool) -> int:
 def count(value: Any) -> int:
     if isinstance(value, float) and abs(value) >= 2 ** 53:
         raise ValueError(f"the float {value} has lost digits")
-    is_whole = isinstance(value, str) or (not isinstance(value, bool) and value % 1 == 0)
+    is_whole = "_" not in value if isinstance(value, str) else not isinstance(value, bool) and value % 1 == 0
     if not is_whole or not 0 <= int(value) < 2 ** 64:
         raise ValueError(f"{value!r} is no whole number from 0 on")
-    if isinstance(value, str) and "_" in value:
-        warnings.warn(UNDERSCORE)
     return int(value)
 
 
@@ -114,6 +111,13 @@ def text(value: Any) -> bytes:
     return (value if isinstance(value, str) else str(value)).encode()
 
 
+def symbol(value: Any) -> bytes:
+    """Spreadsheets write symbols of digits as ="000001", '600000 or 7203.0."""
+    written = text(value)
+    quoted = re.fullmatch(SPREADSHEET_SYMBOL.encode(), written)
+    return b"".join(quoted.groups(b"")) if quoted else written
+
+
 def zone(name: str) -> tzinfo:
     """One of the zones of docs/reference/queries.md."""
     try:
@@ -130,6 +134,37 @@ def zone(name: str) -> tzinfo:
         return zoneinfo.ZoneInfo(name)
     except (LookupError, ValueError, OSError):
         raise RequestError(f"{name!r} is no time zone like UTC, America/New_York or +03:00") from None
+
+
+class WinterZone(tzinfo):
+    """A zone like EST. It refuses a time in summer, because that has two readings."""
+
+    def __init__(self, name: str) -> None:
+        self.name, (self.city, self.hours) = name, WINTER_ZONES[name]
+        self.doubt = ""
+
+    def utcoffset(self, time: datetime | None) -> timedelta:
+        return timedelta(hours=self.hours)
+
+    def dst(self, time: datetime | None) -> timedelta:
+        return timedelta()
+
+    def tzname(self, time: datetime | None) -> str:
+        return self.name
+
+    def check(self, clock: datetime) -> None:
+        if zone(self.city).dst(clock):
+            self.doubt = self.doubt or (f'{clock} is in summer, when {self.name} is ambiguous: give time_zone="'
+                                        f'{self.city}", or "{self.hours:03}:00" for clocks that never change')
+            raise ValueError(self.doubt)
+
+
+def zone_of_rows(name: str) -> tzinfo:
+    """As zone(), for times that will be stored, so a name that misleads is refused."""
+    if parts := re.fullmatch(r"Etc/GMT([+-])([1-9]\d?)", name):
+        raise RequestError(f"{name!r} is ambiguous, because its sign is reversed: write +{parts[2]:0>2}:00 for clocks "
+                           f"that are ahead of UTC, or -{parts[2]:0>2}:00")
+    return WinterZone(name) if name in WINTER_ZONES else zone(name)
 
 
 def nanoseconds(value: Any, zone: tzinfo | None) -> int:
@@ -150,6 +185,8 @@ def nanoseconds(value: Any, zone: tzinfo | None) -> int:
         if shift is None:
             if zone is None:
                 raise ValueError(f"{value} has no time zone: give time_zone=")
+            if isinstance(zone, WinterZone):
+                zone.check(clock)
             shift = zone.utcoffset(clock.replace(fold=0))
             if shift is None or shift != zone.utcoffset(clock.replace(fold=1)):
                 raise ValueError(f"{value} is ambiguous or skipped in {zone}, because the clocks change")

@@ -1,0 +1,176 @@
+"""Stops a call of `send` whose rows have a second plausible reading, before any of them is sent.
+
+The rules for single rows are in _rows.py. Those here need several rows, so they apply only to tables and lists, which
+can be read twice. An entry of `rename` that keeps a column's name confirms its reading.
+"""
+import contextlib
+import itertools
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from datetime import timezone
+from typing import Any, NamedTuple
+
+from . import _protobuf as pb, _values as values
+from ._errors import DataError
+from ._event import Event, read_event
+from ._input import chunks, is_event, piece_of
+from ._rows import ATTRIBUTE, Chunk, Rules, is_copy, plain_name
+
+HELD_CHUNKS_MAX = 32  # a longer call is encoded a second time
+SAMPLE_ROWS = 4096  # a sign that so many rows have counts as that of all rows
+MINUTE_NS, DAY_NS = 60 * 10 ** 9, 86400 * 10 ** 9
+CONFIRM = '. To confirm the reading, call the column "{0}", and give rename={{"{0}": "{0}"}}'
+INSTRUMENT = re.compile("ticker|sym|code|instrument|contract|pair|strike(price)?|expiry|expiration|right|series")
+STATUS = re.compile(".*(status|state|action|activity|transactiontype)")
+NO_TRADE = re.compile("cancell?ed|rejected|expired|busted|open|pending|dividends?|deposit|withdrawal|interest", re.I)
+
+
+class Sign(NamedTuple):
+    """A fault that a call seems to have if all its events show it, and there are at least `rows_min`."""
+    member: str
+    rows_min: int
+    shows: Callable[[Event, Rules], object]
+    cause: str
+
+
+def is_crossed(e: Event, _: Rules) -> object:
+    return e.bid_price and e.ask_price and e.bid_price > e.ask_price
+
+
+def is_end_of_bar(e: Event, _: Rules) -> bool:
+    return (e.length_ns or 0) >= MINUTE_NS and -e.time_ns % MINUTE_NS in (1, 1000, 10 ** 6, 10 ** 9)
+
+
+def lacks_clock(e: Event, rules: Rules) -> bool:
+    time = e.time.astimezone(rules.zone or timezone.utc)
+    return ((time.hour, time.minute, e.time_ns % MINUTE_NS) == (0, 0, 0) and (e.length_ns or 0) < DAY_NS
+            and any("time" in plain_name(column) for column in rules.unused))
+
+
+def is_rounded(ident: str | None) -> object:
+    return re.fullmatch(r"\d(\.\d+)?E\+\d\d(~\d+)?", ident or "")
+
+
+SIGNS = [Sign("bid_price", 5, is_crossed, "the bid is always above the ask, as {0.bid_price} and {0.ask_price} are: "
+              "if the columns are swapped, correct them with rename"),
+         Sign("time_ns", 2, is_end_of_bar, "times like {0.time} seem to be the ends of the bars, but a bar's time is "
+              "its start: subtract the length, and round up"),
+         Sign("id", 1, lambda e, _: is_rounded(e.id), "ids like {0.id} were rounded by a spreadsheet: drop them"),
+         Sign("trade_id", 1, lambda e, _: is_rounded(e.trade_id),
+              "trade ids like {0.trade_id} were rounded by a spreadsheet: drop them"),
+         Sign("", 1, lacks_clock, "all times are at midnight, like {0.time}, and another column seems to have the time "
+              "of day: add it to the date, or drop that column")]
+
+
+class Evidence:
+    """Follows the chunks of a call, as long as its events show one of the SIGNS."""
+
+    def __init__(self, rules: Rules) -> None:
+        self.rules, self.rows = rules, 0
+        self.first: Event | None = None
+        self.signs = [sign for sign in SIGNS if sign.member not in rules.confirmed_members()]
+
+    def add(self, chunk: Chunk) -> None:
+        for field in chunk.events:
+            if not self.signs or self.rows == SAMPLE_ROWS:
+                return
+            try:
+                event = read_event(pb.fields(field)[0][1], {})
+                self.signs = [sign for sign in self.signs if sign.shows(event, self.rules)]
+            except (ValueError, TypeError, LookupError, AttributeError, ArithmeticError):  # the node will refuse it
+                self.signs = []
+            else:
+                self.first, self.rows = self.first or event, self.rows + 1
+
+    def needs_more(self) -> bool:
+        rules = self.rules
+        return (bool(self.signs and self.rows < SAMPLE_ROWS) or isinstance(rules.zone, values.WinterZone)
+                or "open" in rules.used)
+
+    def judge(self) -> None:
+        for sign in self.signs:
+            if self.rows >= sign.rows_min and not is_copy(self.rules.used):
+                name = sign.member.removesuffix("_ns")
+                raise DataError(sign.cause.format(self.first)
+                                + (CONFIRM.format(name) if name else ""))
+
+
+def doubt_of(rules: Rules) -> str:
+    """A doubt that the rows have raised while they were encoded, or ""."""
+    if isinstance(rules.zone, values.WinterZone) and rules.zone.doubt:
+        return rules.zone.doubt
+    return rules.hidden.doubt if rules.hidden and not is_copy(rules.used) else ""
+
+
+def note_columns(items: Sequence[Any], rules: Rules) -> None:
+    """Fills in rules.used and rules.unused for all dicts, before they are encoded."""
+    for shape in {tuple(item) for item in items if type(item) is dict}:
+        with contextlib.suppress(ValueError):  # its rows will be refused
+            rules.members(shape)
+
+
+def check_columns(items: Sequence[Any], rules: Rules) -> None:
+    """Looks at the values that would not become fields: those of unused columns, and the call's own arguments."""
+    watched = {column: ATTRIBUTE + str(column) for column in rules.unused if STATUS.fullmatch(plain_name(column))
+               or ("symbol" in rules.defaults and INSTRUMENT.fullmatch(plain_name(column)))}
+    overriding = rules.used & rules.defaults.keys() if rules.is_one_table else set()
+    found: dict[str, set[str | None]] = {member: set() for member in (*watched.values(), *overriding)}
+    for item in items if found else ():
+        if not is_event(item):
+            from . import _frames
+            _frames.add_distinct(item, rules.with_names(watched), found)
+        elif isinstance(item, Mapping):
+            for column in watched.keys() & item.keys():
+                found[watched[column]].add(None if values.is_missing(item[column]) else str(item[column]))
+    for member in sorted(overriding):
+        given = str(rules.defaults[member])
+        if None not in found[member] and (others := {v for v in found[member] if v and v.lower() != given.lower()}):
+            raise DataError(f"every row has its own {member}, such as {min(others)!r}, so {member}={given!r} would be "
+                            "ignored: leave the argument out, or drop the column")
+    for column, member in watched.items():
+        seen = sorted(filter(None, found[member]))
+        confirm = f'If it does not matter, drop the column, or give rename={{"{column}": "{member}"}}'
+        if STATUS.fullmatch(plain_name(column)):
+            if "price" in rules.used and (word := next(filter(NO_TRADE.fullmatch, seen), None)):
+                raise DataError(f"rows whose {column} is {word!r} seem to be no trades: leave them out. {confirm}")
+        elif len(seen) > 1 and "symbol" not in rules.used:
+            raise DataError(f"{column} has the values {seen[0]!r} and {seen[1]!r}, so the rows seem to be of several "
+                            f"instruments: give each its own symbol in a column. {confirm}")
+
+
+def until_doubt(given: Iterable[Chunk], rules: Rules) -> Iterator[Chunk]:
+    for chunk in given:
+        if doubt := doubt_of(rules):
+            raise DataError(doubt)
+        yield chunk
+
+
+def may_have_doubts(events: Sequence[Any], rules: Rules) -> bool:
+    """A quick look at the columns and the first event."""
+    note_columns(events, rules)
+    evidence = Evidence(rules)
+    for chunk in chunks([piece_of(event, rules) for event in events[:1]], rules):
+        evidence.add(chunk)
+    return evidence.needs_more() or bool(rules.unused)
+
+
+def checked_chunks(items: Sequence[Any], rules: Rules) -> Iterator[Chunk]:
+    """Reads as many rows as it takes to rule out every doubt, or raises DataError. Returns the chunks of all rows."""
+    def encode() -> Iterator[Chunk]:
+        return until_doubt(chunks((piece_of(item, rules) for item in items), rules), rules)
+
+    note_columns(items, rules)
+    evidence, rest = Evidence(rules), encode()
+    held: list[Chunk] = []
+    for chunk in rest:
+        evidence.add(chunk)
+        if len(held) <= HELD_CHUNKS_MAX:
+            held.append(chunk)
+        if not evidence.needs_more():
+            break
+    evidence.judge()
+    check_columns(items, rules)
+    if len(held) <= HELD_CHUNKS_MAX:
+        return itertools.chain(held, rest)
+    rules.rewind()
+    return encode()
