@@ -129,7 +129,7 @@ size_t http_event(char *to, size_t cap, unsigned id)
         snprintf(text, sizeof text, "\"id\":\"e-%u\",", id);
     return (size_t)snprintf(to, cap,
                             "{\"type\":\"trade\",\"source\":\"s\",%s\"timestamp\":%" PRIu64
-                            ",\"symbol\":\"AAPL\",\"price\":187.5}",
+                            ",\"symbol\":\"AAPL\",\"price\":187.5,\"size\":0}",
                             text, clock_unix_ns());
 }
 

@@ -44,7 +44,8 @@ def post(body, query="", token=FEED, client=requests):
 
 
 def event(ident, **more):
-    return {"type": "trade", "source": "web", "id": ident, "timestamp": time.time_ns(), "price": 1, **more}
+    return {"type": "trade", "source": "web", "id": ident, "timestamp": time.time_ns(), "price": 1, "size": 1,
+            **more}
 
 
 def story(answer, topic):

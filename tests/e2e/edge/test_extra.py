@@ -219,7 +219,8 @@ def test_a_replay_takes_the_envelopes_pattern():
 
 
 def strict(ident, extra):
-    return b'{"type":"trade","source":"big","id":"%s","timestamp":%d,"price":1,"extra":%s}' % (ident, now_ns, extra)
+    return b'{"type":"trade","source":"big","id":"%s","timestamp":%d,"price":1,"size":0,"extra":%s}' % (
+        ident, now_ns, extra)
 
 
 @pytest.mark.parametrize("text, words", [
@@ -245,7 +246,8 @@ def test_only_the_whole_object_excuses_an_incomplete_event():
                         (event("x", "{}", type="a", is_whole=True), "EXTRA_INVALID")):
         expect_equal(only_reason(send(raw)), {reason}, raw)
     expect("has no price" in ask("/ingest", strict(b"x", b"{}").replace(b'"price":1,', b""), status=400), "a trade")
-    ask("/ingest", strict(b"x", b"{}").replace(b'"trade"', b'"heartbeat"').replace(b'"price":1,', b""), status=400)
+    ask("/ingest", strict(b"x", b"{}").replace(b'"trade"', b'"heartbeat"').replace(b'"price":1,"size":0,', b""),
+        status=400)
 
 
 def test_they_may_fill_an_event():

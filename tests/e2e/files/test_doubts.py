@@ -655,37 +655,39 @@ def test_events_that_need_no_symbol_get_no_warning(tmp_path: Path, text: str) ->
     assert events_of(send(tmp_path / "file", text, "--dry-run"))
 
 
-def warnings_of(node: Node, query: str, body: str) -> list[str]:
+def is_refused(node: Node, query: str, body: str, words: str) -> bool:
     c = http.client.HTTPConnection(node.keys["http.listen"], timeout=WAIT_S)
     c.request("POST", "/ingest?format=" + query, body.encode())
     answer = json.load(c.getresponse())
     c.close()
-    assert "success" in answer, answer
-    return list(answer.get("warnings", []))
+    assert answer["success"] or (words and words in answer["error"]), answer
+    return not answer["success"]
 
 
-def test_a_response_has_the_doubts_of_a_format(node: Node, tmp_path: Path) -> None:
+def test_a_doubt_of_a_format_refuses_a_body(node: Node, tmp_path: Path) -> None:
     day = str(datetime.date.today() - datetime.timedelta(days=2))  # HTTP takes no history
-    for time, more, value, codes in [("from: d", "", "09:30:00", ["time-incomplete"]),
-                                     ("from: d", "ignore: [t]", "09:30:00", []),
-                                     ("from: t, date: d", "", "34200", ["value-ambiguous"]),
-                                     ("from: t, date: d", "", "034200", []),
-                                     ("from: t, date: d, unit: s", "", "34200", [])]:
+    for time, more, value, words in [("from: d", "", "09:30:00", "time of day"),
+                                     ("from: d", "ignore: [t]", "09:30:00", ""),
+                                     ("from: t, date: d", "", "34200", "counts from midnight"),
+                                     ("from: t, date: d", "", "034200", ""),
+                                     ("from: t, date: d, unit: s", "", "34200", "")]:
         path = tmp_path / "own.yaml"
         path.write_text(f"fields: {{type: {{value: trade}}, price: p, timestamp: {{{time}, zone: UTC}}}}\n{more}")
         node.cli("format", "set", "own", str(path))
-        assert warnings_of(node, "own", json.dumps({"d": day, "t": value, "p": 1})) == codes
+        assert is_refused(node, "own", json.dumps({"d": day, "t": value, "p": 1}), words) == bool(words)
     bars = f"Date,Time,Open,High,Low,Close,Adj Close,Volume\n{day},09:30,{BAR},11,5\n"
-    assert warnings_of(node, "yahoo&symbol=A", bars) == ["time-incomplete"]
+    assert is_refused(node, "yahoo&symbol=A", bars, "time of day")
     assert "also has a time of day" in send(tmp_path / "A.csv", bars, "--dry-run", "--format", "yahoo").stderr
-    for qty, codes in (2, []), (3, ["column-ambiguous"]):
-        assert warnings_of(node, "open", json.dumps({"type": "trade", "price": 1, "size": 2, "qty": qty})) == codes
-    for last, codes in ("1.50", []), (None, []), (True, []), (1.6, ["column-ambiguous"]):
-        assert warnings_of(node, "open", json.dumps({"type": "trade", "price": 1.5, "last": last})) == codes
-    assert warnings_of(node, "open", json.dumps({"type": "quote", "bid": 1, "ask": 2, "price": 1, "last": 2})) == []
+    for qty in 2, 3:
+        body = json.dumps({"type": "trade", "price": 1, "size": 2, "qty": qty})
+        assert is_refused(node, "open", body, "qty is 3") == (qty == 3)
+    for last in "1.50", None, True, 1.6:
+        body = json.dumps({"type": "trade", "price": 1.5, "last": last})
+        assert is_refused(node, "open", body, "last is 1.6") == (last == 1.6)
+    assert not is_refused(node, "open", json.dumps({"type": "quote", "bid": 1, "ask": 2, "price": 1, "last": 2}), "")
     path.write_text("fields: {type: {value: trade}, price: price, size: qty, timestamp: t}")
     node.cli("format", "set", "own", str(path))
-    assert warnings_of(node, "own", json.dumps({"t": day + "T10:00:00Z", "price": 1, "size": 2, "qty": 3})) == []
+    assert not is_refused(node, "own", json.dumps({"t": day + "T10:00:00Z", "price": 1, "size": 2, "qty": 3}), "")
 
 
 @pytest.mark.parametrize("text, options, warns", [
@@ -704,7 +706,7 @@ def test_a_dry_run_does_not_confirm_a_time_of_day(node: Node, tmp_path: Path, te
     assert (mapped.returncode, bool(direct.stderr), bool(mapped.stderr)) == (0, warns, warns), mapped.stderr
     assert re.findall("# line .*", mapped.stdout) == re.findall("# line .*", direct.stdout)
     node.cli("format", "set", "saved", str(saved))
-    assert warnings_of(node, "saved", text + "\n") == ["time-incomplete"] * warns
+    assert is_refused(node, "saved", text + "\n", "time of day") == warns
 
 
 def samples() -> Iterator[tuple[str, str, list[str]]]:

@@ -154,14 +154,36 @@ def test_what_to_withdraw() -> None:
 
 
 def test_warnings(node: Node, tmp_path: Path) -> None:
-    """a response names the doubts of its format, and those of no earlier request"""
+    """a doubt of the format refuses the body, and a response has the warnings of no earlier request"""
     lean = Path("userspace/common/import/formats/quantconnect-bars.yaml").read_text()
     format_set(node, tmp_path / "lean.yaml", lean.replace("volume: volume", "volume: { from: volume, default: 0 }"))
     query = time.strftime("format=lean&file=%Y%m%d_a_minute_trade.csv", time.gmtime(NOW_NS // 10**9 - 2 * 86400))
-    for ending, warnings in [(".5,1", ["price-fraction"]), (".5,", ["price-fraction", "volume-missing"]), (",1", None)]:
-        answer = post("34200000,250000,300000,200000,250000,1\n34260000,250000,300000,200000,250000%s\n" % ending,
-                      query, "text/csv")
+    body = "34200000,250000,300000,200000,250000,1\n34260000,250000,300000,200000,250000%s\n"
+    answer = post(body % ".5,1", query + "&shipper=true", "text/csv", status=400)
+    expect("this price has decimals" in answer["error"] and answer["line"] == 2, answer)
+    for ending, warnings in [(",", ["volume-missing"]), (",1", None)]:
+        answer = post(body % ending, query, "text/csv")
         expect_equal((answer["refused"], answer.get("warnings")), (0, warnings), "with " + ending)
+
+
+def test_open_stores_no_trade_with_doubtful_numbers(node: Node) -> None:
+    """`open` reads what a record settles, and otherwise keeps it under another type"""
+    for i, (members, stored, warnings) in enumerate([
+            ({"price": "1,234.50", "shares": 3}, ("trade", 1234.5, 3), None),
+            ({"price": 2, "volume": 900, "lastSize": 3}, ("trade", 2, 3), None),
+            ({"price": 2, "size": "3.0", "qty": 3, "venue": "XNAS", "exchange": "Nasdaq"}, ("trade", 2, 3), None),
+            ({"price": 2}, ("trade", 2, 0), ["size-missing"]), ({"note": 1}, ("trade", None, None), ["prices-missing"]),
+            ({"price": "1,234", "size": 3}, ("unread-trade", None, None), ["prices-missing"]),
+            ({"price": 2, "quantity": -3}, ("unread-trade", None, None), ["prices-missing"]),
+            ({"last": 2, "size": 3}, ("unread-trade", None, None), ["prices-missing"]),
+            ({"price": 2, "size": 3, "qty": 4}, ("unread-trade", None, None), ["column-ambiguous", "prices-missing"])]):
+        record = json.dumps({"type": "trade", "symbol": "OPEN%d" % i, **members})
+        expect_equal(post(record, "format=open&shipper=true").get("warnings"), warnings, record)
+        event = json.loads(node.cli("query", "--json", "--symbol", "OPEN%d" % i).stdout)
+        expect_equal((event["type"], event.get("price"), event.get("size")), stored, record)
+    answer = post('{"type":"trade","symbol":"RIVAL","price":1,"size":1}\n' + record, "format=open", status=400)
+    expect("size: is 3, but qty is 4" in answer["error"] and answer["line"] == 2, answer)
+    expect_equal(node.cli("query", "--json", "--symbol", "RIVAL").stdout, b"", "of a refused body")
 
 
 def test_generation() -> None:

@@ -100,7 +100,8 @@ def test_faults(cluster: Cluster, producers: list[Producer]) -> None:
     cluster.together()
 
     # A single line is sent although the next one is unfinished. Equal lines without ids are separate events.
-    equal = json.dumps({"type": "trade", "source": "equal", "timestamp": time.time_ns(), "symbol": "A", "price": 1})
+    equal = json.dumps({"type": "trade", "source": "equal", "timestamp": time.time_ns(), "symbol": "A", "price": 1,
+                        "size": 1})
     expected = cluster[3].status().events + 2 * len(producers)
     for missing in len(producers), 0:
         for p in producers:

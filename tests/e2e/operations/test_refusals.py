@@ -32,7 +32,7 @@ def post(body, token=None, path="/ingest", client=requests):
 
 
 def event(**more):
-    return {"type": "trade", "source": "web", "timestamp": time.time_ns(), "price": 1, **more}
+    return {"type": "trade", "source": "web", "timestamp": time.time_ns(), "price": 1, "size": 1, **more}
 
 
 def rows(**wanted):

@@ -239,7 +239,7 @@ static void insist(int fd)
     char *at = stpcpy(text, "[");
 
     for (unsigned i = 0; i < 1000; i++)
-        at = stpcpy(at, "{\"type\":\"trade\",\"source\":\"a\",\"price\":15e-1},");
+        at = stpcpy(at, "{\"type\":\"trade\",\"source\":\"a\",\"price\":15e-1,\"size\":0},");
     at = stpcpy(at, "{\"prise\":1}]");
     memset(at, ' ', (size_t)(text + sizeof text - at));
     for (unsigned i = 0; i < 1000; i++) {

@@ -136,6 +136,7 @@ struct form {
     /* What form_reset() keeps. */
     bool text_ids;   /* bytes are text unless they begin with "base64:"; else the other way round */
     bool base64_ids; /* without text_ids: an id that looks like a UUID is base64, too */
+    bool needs_size; /* a trade in flat JSON is refused without one */
     enum form_numbers numbers;
     struct form_round round;
     /* The number of a type that is not built in, by its name, or negative. May be NULL. */

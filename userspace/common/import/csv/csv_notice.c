@@ -26,6 +26,7 @@ static const struct {
     { CSV_NOTICE_SHARED_SYMBOL, "symbol-shared" },
     { CSV_NOTICE_NO_SYMBOL, "symbol-missing" },
     { CSV_NOTICE_CONSOLIDATED, "trades-consolidated" },
+    { CSV_NOTICE_NO_DETAIL, "prices-missing" },
     { CSV_NOTICE_GUARD, "text-guarded" },
 };
 

@@ -35,6 +35,7 @@ enum csv_notice {
     CSV_NOTICE_ONLY_TICKS = 1 << 22,   /* bars count ticks, and have no volume */
     CSV_NOTICE_SHARED_SYMBOL = 1 << 24, /* several instruments seem to have one symbol */
     CSV_NOTICE_NO_SYMBOL = 1 << 26,     /* a row lacks the symbol that its file has a place for */
+    CSV_NOTICE_NO_DETAIL = 1 << 27,     /* `invalid: store` has left out its prices and sizes */
 };
 
 /* Writes a comma and the JSON member `warnings` with as many codes as fit, or "" if there are no

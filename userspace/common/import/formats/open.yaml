@@ -10,14 +10,14 @@ fields:
   symbol: [symbol, ticker]
 
   price: price
-  size: { from: [size, quantity, qty, volume], default: 0 }
+  size: { from: [size, quantity, qty, shares, lastSize, last_size, volume], default: 0 }
   aggressor: { from: [side, aggressor], optional: true }
   trade_id: { from: [tradeId, trade_id], optional: true }
 
   bid_price: [bid, bidPrice, bid_price]
-  bid_size: { from: [bidSize, bid_size], default: 0 }
+  bid_size: { from: [bidSize, bid_size, bidQty, bid_qty], default: 0 }
   ask_price: [ask, askPrice, ask_price]
-  ask_size: { from: [askSize, ask_size], default: 0 }
+  ask_size: { from: [askSize, ask_size, askQty, ask_qty], default: 0 }
 
   bids: bids
   asks: asks

@@ -262,6 +262,20 @@ static int flat_id_take(struct form *f, const struct form_field *field,
     return rc;
 }
 
+static bool lacks_size(const struct form *f)
+{
+    const sluice_v1_Trade *trade = &f->event.detail.trade;
+
+    if (!f->needs_size || f->printed || f->event.which_detail != sluice_v1_Event_trade_tag ||
+        trade->cancels[0] != '\0')
+        return false;
+    for (unsigned i = 0; i < f->decimals; i++) {
+        if (f->decimal[i].at == &trade->size)
+            return false;
+    }
+    return true;
+}
+
 static int flat_take(struct form *f, const struct json_tree *t, const struct json_node *object)
 {
     const struct form_field *type = form_find(&form_event, "type");
@@ -292,7 +306,11 @@ static int flat_take(struct form *f, const struct json_tree *t, const struct jso
         else
             rc = flat_member_take(f, t, value, &seen_in_detail);
     }
-    return rc < 0 ? rc : form_finish(f);
+    if (rc < 0 || form_finish(f) < 0)
+        return -EINVAL;
+    return lacks_size(f) ? form_fail_as(f, FORM_FAULT_MISSING, "size",
+                                        "has no size: write \"size\": 0 if it is not known")
+                         : 0;
 }
 
 /* --- an event -------------------------------------------------------------------------------- */

@@ -132,7 +132,8 @@ static bool detail_find(struct quick_json *q, bool is_whole)
     if (q->printed || q->detail > sluice_v1_Event_quote_tag)
         return true;
     if (q->detail == sluice_v1_Event_trade_tag)
-        return has(q, PRICE) || (has(q, CANCELS) && q->text[CANCELS].bytes > 0);
+        return (has(q, PRICE) && (has(q, SIZE) || !q->flat || !q->form->needs_size)) ||
+               (has(q, CANCELS) && q->text[CANCELS].bytes > 0);
     return (q->seen & PRICES) != 0 && side_is_right(q, BID_PRICE, BID_SIZE) &&
            side_is_right(q, ASK_PRICE, ASK_SIZE);
 }

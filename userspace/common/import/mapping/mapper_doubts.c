@@ -4,6 +4,7 @@
  * (file/doubts.c).
  */
 #include "import/csv/csv_notice.h"
+#include "import/event_form_private.h"
 #include "import/mapping/mapper_private.h"
 
 static bool is_of_attribute(const struct mapping *m, const struct mapping_path *p)
@@ -62,61 +63,86 @@ static bool lacks_clock(struct mapper *x, const struct mapping_field *f)
     return has_clock;
 }
 
-/* Has the record another price than this one, under a name that the mapping does not read? */
-static bool has_other_price(const struct mapper *x, struct text price)
+static bool is_other_number(const struct json_node *n, struct text number)
+{
+    const struct text a = mapping_text_plain(mapper_scalar(n)), b = mapping_text_plain(number);
+
+    return a.bytes != b.bytes || memcmp(a.at, b.at, a.bytes) != 0;
+}
+
+/* Returns a price other than this one, under a name that the mapping does not read, or NULL. */
+static const struct json_node *other_price_find(const struct mapper *x, struct text price)
 {
     static const char *const names[] = { MAPPING_PRICE_NAMES };
 
     if (x->is_table || x->scope.record->value.kind != VALUE_OBJECT)
-        return false;
-    price = mapping_text_plain(price);
+        return NULL;
     JSON_EACH (n, &x->tree, x->scope.record) {
         for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
-            if (strcmp(n->name, names[i]) != 0 || !mapper_has_value(n) || is_named(x, n) ||
-                (n->value.kind != VALUE_NUMBER && n->value.kind != VALUE_TEXT))
-                continue;
-            const struct text v = mapping_text_plain(mapper_scalar(n));
-
-            if (v.bytes != price.bytes || memcmp(v.at, price.at, v.bytes) != 0)
-                return true;
+            if (*n->name == *names[i] && strcmp(n->name, names[i]) == 0 && mapper_has_value(n) &&
+                (n->value.kind == VALUE_NUMBER || n->value.kind == VALUE_TEXT) && !is_named(x, n) &&
+                is_other_number(n, price))
+                return n;
         }
     }
-    return false;
+    return NULL;
 }
 
-/* Has the record different values under two of the field's names? */
-static bool has_rival(struct mapper *x, const struct mapping_field *f)
+static int rival_refuse(struct mapper *x, const struct mapping_field *f, const char *name,
+                        struct text value, const char *other_name, const struct json_node *other)
+{
+    const struct text v = mapper_scalar(other);
+
+    return mapper_refuse(x, name, "is %.*s, but %s is %.*s, and either may be the %s",
+                         SHOWN(value.at, value.bytes), other_name, SHOWN(v.at, v.bytes), f->name);
+}
+
+/* Refuses a record with different values under two of the field's names. Beside another name for
+ * a size, `volume` is the day's total. */
+static int rival_check(struct mapper *x, const struct mapping_field *f)
 {
     struct text first = { NULL, 0 };
+    const char *name = NULL;
+    const struct json_node *n;
 
     for (const struct mapping_path *p = f->from.at; p != f->from.end; p++) {
-        const struct json_node *n =
-            (p->bit & x->names) != 0 ? mapper_follow(x, x->scope.record, p) : NULL;
-
+        n = (p->bit & x->names) != 0 ? mapper_follow(x, x->scope.record, p) : NULL;
         if (!mapper_has_value(n) || mapper_is_nested(n))
             continue;
-        const struct text v = mapper_scalar(n);
-
-        if (first.at != NULL && (v.bytes != first.bytes || memcmp(v.at, first.at, v.bytes) != 0))
-            return true;
-        first = v;
+        if (name == NULL) {
+            name = p->text;
+            first = mapper_scalar(n);
+        } else if (strcmp(p->text, "volume") != 0 && is_other_number(n, first)) {
+            return rival_refuse(x, f, name, first, p->text, n);
+        }
     }
-    return f->member == PRICE && first.at != NULL && has_other_price(x, first);
+    n = f->member == PRICE && name != NULL ? other_price_find(x, first) : NULL;
+    return n != NULL ? rival_refuse(x, f, name, first, n->name, n) : 0;
 }
 
-unsigned mapper_doubts_find(struct mapper *x, const struct mapping_case *k)
+void mapper_doubts_find(struct mapper *x, const struct mapping_case *k)
 {
-    unsigned notices = 0;
+    const bool is_first = x->checked_input != x->input;
 
+    x->checked_input = x->input;
     for (uint64_t rest = k->doubted_fields; rest != 0; rest &= rest - 1) {
         const struct mapping_field *f = k->field[__builtin_ctzll(rest)];
         const uint64_t names = f->rival_bits & x->names;
 
-        if (f->member == TIMESTAMP && lacks_clock(x, f))
-            notices |= CSV_NOTICE_TIME_PART;
+        if (is_first && f->member == TIMESTAMP && lacks_clock(x, f))
+            x->draft->notices |= CSV_NOTICE_TIME_PART;
         if ((names & (names - 1)) != 0 && (x->draft->event.seen & BIT(f->member)) != 0 &&
-            has_rival(x, f))
-            notices |= CSV_NOTICE_RIVAL_COLUMN;
+            rival_check(x, f) < 0) {
+            x->draft->notices |= CSV_NOTICE_RIVAL_COLUMN;
+            x->left_out = x->fault;
+        }
     }
-    return notices;
+}
+
+bool mapper_has_value_for(struct mapper *x, const struct mapping_field *f)
+{
+    const struct json_node *n;
+
+    return mapper_try(x, x->scope.record, f->from, &n) != NULL ||
+           (f->member == PRICE && other_price_find(x, mapping_text("")) != NULL);
 }

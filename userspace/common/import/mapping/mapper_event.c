@@ -438,6 +438,29 @@ static void refused_note(struct mapper *x, const struct mapping_case *k)
         mapper_book_lose(x, x->draft);
 }
 
+/* With `invalid: store`. Market data whose numbers are there, but were not read, gets a type of its
+ * own, so that nobody takes it for a trade without a price. */
+static void detail_drop(struct draft *d)
+{
+    static const char *const names[] = { [sluice_v1_EventType_TRADE] = "unread-trade",
+                                         [sluice_v1_EventType_QUOTE] = "unread-quote",
+                                         [sluice_v1_EventType_ORDERBOOK] = "unread-orderbook",
+                                         [sluice_v1_EventType_BAR] = "unread-bar" };
+    struct quick_json *q = &d->event;
+
+    d->is_bare = true;
+    d->notices &= ~(unsigned)CSV_NOTICE_NO_SIZE;
+    q->detail = 0;
+    if (q->type > sluice_v1_EventType_BAR)
+        return;
+    d->notices |= CSV_NOTICE_NO_DETAIL;
+    if (d->has_unread_value || (q->seen & PRICES) != 0) {
+        d->extra.type = names[q->type];
+        d->extra.type_bytes = (uint32_t)strlen(d->extra.type);
+        q->type = sluice_v1_EventType_OTHER;
+    }
+}
+
 static int event_make(struct mapper *x, const struct mapping_case *k, struct draft *d)
 {
     if (mapper_fields_take(x, k) < 0 ||
@@ -462,8 +485,7 @@ static int event_make(struct mapper *x, const struct mapping_case *k, struct dra
             return e;
         x->left_out = x->fault;
     }
-    d->event.detail = 0;
-    d->is_bare = true;
+    detail_drop(d);
     return draft_give(x, d);
 }
 
@@ -473,7 +495,7 @@ void mapper_draft_clear(struct mapper *x)
     struct quick_json *q = &d->event;
 
     d->may_not_fit = d->is_rounded = false;
-    d->needs_order = d->joins = d->is_bare = d->has_default_volume = false;
+    d->needs_order = d->joins = d->is_bare = d->has_default_volume = d->has_unread_value = false;
     d->side[0].levels = d->side[1].levels = d->part = 0;
     d->side[0].left_out = d->side[1].left_out = d->side[0].before_odd = d->side[1].before_odd = 0;
     d->line = x->line;

@@ -9,6 +9,7 @@
 #include <xxhash.h>
 
 #include "base/decimal.h"
+#include "import/csv/csv_notice.h"
 #include "import/event_form_private.h"
 #include "import/mapping/mapper_private.h"
 
@@ -317,6 +318,8 @@ __attribute__((always_inline)) static inline int field_take(struct mapper *x,
     }
     if (rc == 0 && f->fallback.bytes > 0) {
         x->draft->has_default_volume |= f->member == VOLUME;
+        if (f->member == SIZE && x->mapping->stores_invalid)
+            x->draft->notices |= CSV_NOTICE_NO_SIZE;
         rc = mapper_value_set(x, f, f->name, f->fallback, level);
     }
     if (rc == 0 && f->member == SYMBOL && asks_for_symbol(x, f)) {
@@ -425,10 +428,9 @@ int mapper_fields_take(struct mapper *x, const struct mapping_case *k)
             return -EINVAL;
         if (x->left_out.sentence[0] == '\0')
             x->left_out = x->fault;
+        x->draft->has_unread_value |= mapper_has_value_for(x, f);
     }
-    if (x->checked_input != x->input && !x->context->is_planned) {
-        x->checked_input = x->input;
-        x->draft->notices |= mapper_doubts_find(x, k);
-    }
+    if (k->doubted_fields != 0 && !x->context->is_planned)
+        mapper_doubts_find(x, k);
     return 0;
 }

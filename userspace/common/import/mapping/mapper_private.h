@@ -38,9 +38,10 @@ struct draft {
     bool joins;       /* the next rows may have more of its levels */
     bool has_arrival_time;
     bool has_default_volume;
-    unsigned notices; /* enum csv_notice */
-    bool is_bare;     /* `invalid: store` has taken its detail away */
-    uint64_t key;     /* which those rows have in common */
+    bool has_unread_value; /* the record has a value for a field, and it does not fit */
+    unsigned notices;      /* enum csv_notice */
+    bool is_bare;          /* `invalid: store` has taken its detail away */
+    uint64_t key;          /* which those rows have in common */
     uint64_t line;
     uint32_t part; /* of a book that is split, from 0 */
     struct event_extra extra;
@@ -152,8 +153,11 @@ int mapper_refuse(struct mapper *x, const char *member, const char *format, ...)
 /* Applies the mapping to a row, or to an object or list of x->tree. */
 void mapper_record(struct mapper *x, const struct json_node *root);
 
-/* mapper_doubts.c: returns bits of enum csv_notice, for a record whose fields are taken. */
-unsigned mapper_doubts_find(struct mapper *x, const struct mapping_case *k);
+/* mapper_doubts.c: adds to the draft's notices, for a record whose fields are taken. A record with
+ * two values for a price or size loses its detail. */
+void mapper_doubts_find(struct mapper *x, const struct mapping_case *k);
+/* Has the record a value for the field, or a price under a name that the mapping does not read? */
+bool mapper_has_value_for(struct mapper *x, const struct mapping_field *f);
 
 /* mapper_path.c */
 bool mapper_has_name(const struct json_node *n, const struct mapping_step *s);

@@ -242,6 +242,21 @@ static int decimal_read(const struct field_value *r, struct decimal *ret)
     return 1;
 }
 
+/* For anybody's objects: a number like 1,234.50 shows its own style, and 1,234 does not. */
+static int styled_read(const struct field_value *r, struct decimal *ret)
+{
+    char text[NUMBER_BYTES_MAX];
+    struct number_style style = { .on = true };
+    const int bytes = r->v.bytes <= sizeof text && memchr(r->v.at, ',', r->v.bytes) != NULL
+                          ? number_respell(&style, r->v.at, r->v.bytes, text)
+                          : -EINVAL;
+
+    if (bytes < 0)
+        return -EINVAL;
+    return decimal_read(&(struct field_value){ r->x, r->f, r->member, { text, (uint32_t)bytes } },
+                        ret);
+}
+
 /* The number as the mapping or the user says that it is spelled. */
 static int number_read(const struct field_value *r, struct decimal *ret)
 {
@@ -251,8 +266,11 @@ static int number_read(const struct field_value *r, struct decimal *ret)
     int bytes;
 
     if (c == NULL || (c->numbers == NULL && !r->x->mapping->has_decimal_comma) ||
-        r->v.at == r->f->fallback.at || r->f->values.at != NULL || r->v.bytes + 2 > sizeof text)
-        return decimal_read(r, ret);
+        r->v.at == r->f->fallback.at || r->f->values.at != NULL || r->v.bytes + 2 > sizeof text) {
+        const int rc = decimal_read(r, ret);
+
+        return rc < 0 && c != NULL && r->x->mapping->stores_invalid ? styled_read(r, ret) : rc;
+    }
     if (r->x->mapping->has_decimal_comma) {
         if (memchr(r->v.at, '.', r->v.bytes) != NULL)
             return mapper_misfit(r,

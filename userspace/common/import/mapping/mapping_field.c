@@ -529,17 +529,16 @@ static uint64_t rival_bit_add(uint64_t bits, uint64_t bit)
     return (bits & bit) != 0 ? UINT64_MAX : bits | bit;
 }
 
-/* The paths of a format for anybody's objects, such as `open`, are guesses. Other mappings list
- * theirs by preference, and so does `open` for the venue of a quote's side. */
+/* In a format for anybody's objects, such as `open`, the paths of prices and sizes are guesses.
+ * All other paths are listed by preference. */
 static uint64_t rival_bits_of(const struct mapping *m, const struct mapping_field *f)
 {
-    const uint64_t preferred =
-        BIT(TYPE) | BIT(SOURCE) | BIT(ID) | BIT(TIMESTAMP) | BIT(BID_VENUE) | BIT(ASK_VENUE);
+    const uint64_t guessed = PRICES | SIZES;
     static const char *const names[] = { MAPPING_PRICE_NAMES };
     const bool has_other_names = f->member == PRICE && guesses_size(m);
     uint64_t bits = 0, other_bits = 0;
 
-    if (!m->stores_invalid || (BIT(f->member) & preferred) != 0 ||
+    if (!m->stores_invalid || (BIT(f->member) & guessed) == 0 ||
         f->from.end - f->from.at + has_other_names < 2)
         return 0;
     for (const struct mapping_path *p = f->from.at; p != f->from.end; p++)
