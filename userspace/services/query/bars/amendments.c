@@ -19,11 +19,12 @@
 #include "query/bars/making.h"
 #include "query/engine/visible.h"
 
-#define STEP_EVENTS  65536u /* a step back in time should read about so many */
-#define STEP_NS_MIN  NS_PER_S
-#define VALUES_BYTES (4 * 11 + 2 + NAMES_BYTES_MAX) /* four numbers and a text */
-#define VENUE_NONE   UINT32_MAX
-#define VENUE_ANY    (UINT32_MAX - 1)
+#define STEP_EVENTS    65536u /* a step back in time should read about so many */
+#define FEW_AMENDMENTS 8192u
+#define STEP_NS_MIN    NS_PER_S
+#define VALUES_BYTES   (4 * 11 + 2 + NAMES_BYTES_MAX) /* four numbers and a text */
+#define VENUE_NONE     UINT32_MAX
+#define VENUE_ANY      (UINT32_MAX - 1)
 
 /* The order among events of the same time. */
 enum rank { RANK_NONE, RANK_TRADE, RANK_CORRECTION, RANK_CANCEL };
@@ -65,6 +66,7 @@ struct finding {
     uint32_t searches;
     uint32_t *open; /* the numbers of the amendments that the current step looks for */
     uint32_t opens;
+    uint32_t waiting; /* the steps have not reached so many amendments yet */
 };
 
 static int compare_moments(const struct moment *a, const struct moment *b)
@@ -447,31 +449,46 @@ static bool is_open(const struct amendment *a, uint64_t before_ns)
     return MAX(a->trade_ns_min, a->named.ns) < before_ns;
 }
 
+/* Opens the waiting amendments that the query's step has reached. If there are few in all, it
+ * shortens the step instead of opening more than a query can name symbols. */
+static void open_reached(struct finding *f, bool only_resolved)
+{
+    struct query *q = &f->query;
+
+    for (; f->waiting > 0 && f->at[f->waiting - 1].at.ns >= q->from_ns; f->waiting--) {
+        const struct amendment *a = &f->at[f->waiting - 1];
+
+        if ((only_resolved && a->trade.rank == RANK_NONE) || !is_open(a, q->to_ns))
+            continue;
+        if (f->opens == QUERY_NAMES_MAX && f->n <= FEW_AMENDMENTS &&
+            a->at.ns + STEP_NS_MIN < q->to_ns) {
+            q->from_ns = a->at.ns + 1;
+            return;
+        }
+        f->open[f->opens++] = f->waiting - 1;
+    }
+}
+
 /* Offers the trades of [from_ns, to_ns) in steps, the latest step first. It skips the times and
  * symbols in which no amendment has to look. */
 static int go_back(struct finding *f, uint64_t from_ns, uint64_t to_ns, bool only_resolved)
 {
     struct query *q = &f->query;
     uint64_t step_ns = STEP_NS_MIN;
-    uint32_t waiting = f->n; /* the steps have not reached so many amendments yet */
     int e = 0;
 
     f->opens = 0;
-    for (q->to_ns = to_ns; e == 0 && (f->opens > 0 || waiting > 0); q->to_ns = q->from_ns) {
+    f->waiting = f->n;
+    for (q->to_ns = to_ns; e == 0 && (f->opens > 0 || f->waiting > 0); q->to_ns = q->from_ns) {
         const uint64_t read_before = f->making->result->events_read;
         uint32_t kept = 0;
 
         if (f->opens == 0)
-            q->to_ns = MIN(q->to_ns, f->at[waiting - 1].at.ns + 1);
+            q->to_ns = MIN(q->to_ns, f->at[f->waiting - 1].at.ns + 1);
         if (q->to_ns <= from_ns)
             break;
         q->from_ns = q->to_ns - MIN(step_ns, q->to_ns - from_ns);
-        for (; waiting > 0 && f->at[waiting - 1].at.ns >= q->from_ns; waiting--) {
-            const struct amendment *a = &f->at[waiting - 1];
-
-            if ((!only_resolved || a->trade.rank != RANK_NONE) && is_open(a, q->to_ns))
-                f->open[f->opens++] = waiting - 1;
-        }
+        open_reached(f, only_resolved);
         if (f->opens == 0)
             continue;
         choose_symbols(f);
