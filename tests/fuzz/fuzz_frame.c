@@ -11,6 +11,7 @@
 
 #include "ingest/stages/stages.h"
 #include "net/frame.h"
+#include "trades/load_search.h"
 #include "trades/row_search.h"
 
 #define FRAME_MAX 65536u
@@ -133,11 +134,12 @@ static void server_body(const struct frame *f)
     }
 }
 
-/* Uses the input as a question about rows, and as an event. */
+/* Uses the input as a question about rows or loads, and as an event. */
 static void rows_check(const uint8_t *data, size_t bytes)
 {
     static sluice_v1_TradesQuestion q = { .sources_count = 1 };
     static struct row_search s;
+    static struct load_search loads;
     struct row_digest legacy;
     struct row_fields f;
 
@@ -146,11 +148,14 @@ static void rows_check(const uint8_t *data, size_t bytes)
     memset(&s, 0, sizeof s);
     if (row_search_read(&s, &q))
         assert(rows_known_bytes(&s.question) <= sizeof s.known);
+    (void)load_search_read(&loads, &q);
     if (!row_fields_read(&f, data, bytes))
         return;
     assert(row_digest_make(&f).ns == f.ns);
     (void)row_stem_name(&f);
     (void)row_variant(&f);
+    (void)row_values_read(&f);
+    (void)row_has_attribute_value(&f, f.symbol);
     (void)row_legacy_digest(&f, bytes % 2 == 0, &legacy);
 }
 

@@ -5,7 +5,6 @@
  * file. Only options that say how a file is read are passed on, so nothing else is opened.
  *
  * Each run ends with one of the command's exit codes, and each refusal has a message.
- * The file is also read as a note of earlier loads.
  */
 #include <assert.h>
 #include <fcntl.h>
@@ -13,7 +12,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cli/send/send_load.h"
+#include "cli/send/send.h"
 #include "import/mapping/mapping_set.h"
 
 #define OPTIONS_MAX 80u /* more than a table may have maps */
@@ -98,27 +97,14 @@ static void send_try(int argc, char **argv)
     free(said);
 }
 
-static void note_try(const char *path)
-{
-    struct send_load load = { 0 };
-    FILE *in = fopen(path, "re");
-
-    if (in == NULL)
-        abort();
-    send_load_note_parse(&load, 0, in);
-    for (size_t i = 0; i < load.ranges; i++)
-        assert(load.range[i].source[LOAD_SOURCE_BYTES - 1] == '\0');
-    free(load.range);
-    fclose(in);
-}
-
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
 {
     static bool has_folder;
     const uint8_t *end = memmem(data, bytes < HEAD_BYTES ? bytes : HEAD_BYTES, "\n\n", 2);
     char head[HEAD_BYTES], path[sizeof folder + 128], *argv[OPTIONS_MAX + 5], *lines = head;
 
-    if (end == NULL)
+    /* A Parquet file would be read by Python. */
+    if (end == NULL || memmem(data, bytes, "\n\nPAR1", 6) == end)
         return 0;
     if (!has_folder && (mkdtemp(folder) == NULL || atexit(folder_remove) != 0))
         abort();
@@ -134,7 +120,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
     if (fd < 0 || write(fd, end + 2, file_bytes) != (ssize_t)file_bytes || close(fd) < 0)
         abort();
     send_try(words_make(lines, path, argv), argv);
-    note_try(path);
     unlink(path);
     return 0;
 }

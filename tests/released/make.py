@@ -866,6 +866,22 @@ def joining(target: str) -> None:
     pack("joining", os.path.join(WORK, "joining"), expected, target)
 
 
+def loads(target: str) -> None:
+    """The checkpoint has the record of a file with one row, which samples alone could not recognise."""
+    home = os.path.join(WORK, "loads")
+    node = kept_node(home, 1, {"node.id": 1})
+    node.start()
+    keep_events(node)
+    with open(os.path.join(home, "day.csv"), "w", encoding="ascii") as f:
+        f.write("time,symbol,price,size\n2024-07-05 10:31:00,ACME,10.5,5\n")
+    node.cli("send", f.name, "--time-zone", "UTC", "--address", "%s:%d" % (node.host, node.port))
+    node.stop()
+    node.start()
+    expected = contents(node)
+    node.kill()
+    pack("loads", home, expected, target)
+
+
 def spilled(target: str) -> None:
     cluster = KeptCluster("spilled", 3, write=True)
     cluster.start()
@@ -1029,7 +1045,7 @@ def make(target: str, *parts: str) -> None:
                   editions, saved, claims, three, regions, packed_regions, secret_regions, commands, cluster_commands,
                   requests, streams, wide, homes, grants, unfinished, withdrawn, narrow, groups, skips, rollbacks,
                   fixed, long_list, spilled, reopened, reopened_stream, heartbeats, joining, paused, protocol,
-                  dismissed, configuration):
+                  dismissed, loads, configuration):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions)):
             write(target)
 

@@ -327,7 +327,7 @@ def tarred(data):
 def test_other_kinds_of_files_are_named_with_the_way_to_load_them():
     table = (HEADER + rows("A", 2)).encode()
     for data, words in [
-            (b"PAR1\x15\x04", "Parquet file.*client.send"), (b"ARROW1\0\0", "Arrow.*client.send"),
+            (b"PAR1\x15\x04", "is a Parquet file, "), (b"ARROW1\0\0", "Arrow.*client.send"),
             (b"20240102-14:30:00 : 8=FIX.4.4\x019=61\x0135=8\x01\n", "FIX"),
             (gzip.compress(b"\0\x0cS\0\0\0\0\x0a\x11\xea\x0e\x8cCO"), "ITCH"), (lzma.compress(table), "xzcat FILE"),
             (bz2.compress(table), "bzcat FILE"), (gzip.compress(tarred(table)), "tar xf"),

@@ -79,7 +79,7 @@ class Source:
     def withdrawals(self) -> int:
         return sum(w["source"] == self.name for w in self.node.json("withdraw", "list"))
 
-    def disturbed(self, rows: list[Row], step: int, *words: str,
+    def disturbed(self, rows: Input, step: int, *words: str,
                   fault: Callable[[subprocess.Popen], Any] = subprocess.Popen.kill) -> int:
         """Relays a send's connections, and causes the fault in place of the node's response number `step`. Returns the
         exit code."""

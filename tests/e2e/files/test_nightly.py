@@ -78,9 +78,8 @@ def hours(days: Iterable[int], size: int = 5) -> str:
     ([hours([1, 2, 3]), hours([2, 3, 4]), hours([3, 4, 5])], "A", "America/New_York", 9),
     ([hours([1, 2, 3]), hours([2, 3, 4]), hours([2, 3, 4])], "B", "UTC", 9)],
     ids=["edited", "window", "next", "symbol"])
-@pytest.mark.parametrize("is_sent_first", [False, True])
 def test_earlier_versions_with_corrected_options_get_a_command(
-        node: Node, versions: list[str], symbol: str, zone: str, left: int, is_sent_first: bool) -> None:
+        node: Node, versions: list[str], symbol: str, zone: str, left: int) -> None:
     source, right = Source(node), ("--symbol", symbol, "--time-zone", zone)
     path = pathlib.Path(source.file(""))
     for text in versions[:-1]:
@@ -88,8 +87,6 @@ def test_earlier_versions_with_corrected_options_get_a_command(
         source.send(path, "--replace", "--symbol", "A", "--time-zone", "UTC")
         source.send([Row(1, "OTHER")])
     path.write_text(versions[-1])
-    if is_sent_first:
-        source.send(path, *right)
     summary, rows = source.send(path, "--replace", *right), versions[-1].count("\n") - 1
     assert summary["leftovers"] == left and count(source) == rows + left + 1
     follow(node, summary["said"])

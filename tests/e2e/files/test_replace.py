@@ -103,14 +103,14 @@ def test_the_commands_for_a_second_load_leave_only_the_corrected_rows():
     file = seasons("A")
     send(f"{file} {WRONG}")
     send(ticks("BETWEEN", 3))
-    summary, said = send(f"{file} {RIGHT}")
-    assert (summary["duplicates"], len(stored("A"))) == (2, 6) and "loaded before with other options" in said
+    summary, said = send(f"{file} {RIGHT}", 1)
+    assert (summary["sent"], len(stored("A"))) == (0, 4) and "loaded before with another reading" in said
     assert summary["replace"] == commands_in(said) and summary["replace_complete"]
     assert len(summary["replace"]) == 1 and summary["replace"][0].endswith(" --replace")
     follow(commands_in(said))
     assert (hours("A"), len(stored("BETWEEN"))) == (CORRECTED, 3)
     assert send(f"{file} {RIGHT}")[0]["duplicates"] == 4 and hours("A") == CORRECTED
-    follow(send(f"{file} --generation=2 --time-zone UTC --count 1")[0]["replace"])
+    follow(send(f"{file} --generation=2 --time-zone UTC --count 1", 1)[0]["replace"])
     assert hours("A") == [at[:11] + "10" for at in CORRECTED]
 
 
@@ -125,15 +125,15 @@ def test_a_replacement_covers_all_files_of_its_command_and_no_others():
     assert [each["events"] for each in send(f"{b} {c} {d} {WRONG}")[0]["withdraw"]] == [12]
     send(f"{e} {RIGHT}")
     untouched = hours("C")
-    follow(send(f"{b} {d} {e} {f} {RIGHT}")[0]["replace"])
+    follow(send(f"{b} {d} {e} {f} {RIGHT}", 1)[0]["replace"])
     assert [hours(symbol) for symbol in "BCDEF"] == [CORRECTED, untouched, CORRECTED, CORRECTED, CORRECTED]
 
 
-def test_a_generation_without_a_withdrawal_gets_the_warning_and_harmless_options_do_not():
+def test_a_generation_without_a_withdrawal_is_refused_and_harmless_options_are_not():
     send(f"{seasons('G')} {WRONG}")
     summary, said = send(f"{seasons('G')} {WRONG} --round 8")
     assert summary["withdraw"] == [] and "warning" not in said
-    follow(send(f"{seasons('G')} {RIGHT} --generation 2")[0]["replace"])
+    follow(send(f"{seasons('G')} {RIGHT} --generation 2", 1)[0]["replace"])
     assert hours("G") == CORRECTED
 
 
@@ -148,20 +148,20 @@ def test_a_large_load_finds_other_rows_beyond_its_first_ones(step, other_at, oth
 
 
 def morning(symbol: str, name: str, hour: str = "02 10", prices: Any = (2, 3, 4)) -> str:
-    """Files with different names share no note, like those of different machines."""
     rows = "".join(f"2024-07-{hour}:00:00.{i:06},{symbol},{price},5\n" for i, price in enumerate(prices))
     return write(symbol + name, "time,symbol,price,size\n" + rows) + " --source " + symbol
 
 
-@pytest.mark.parametrize("zone, rows, shift", [("+05:30", 3, "9.5 h earlier"), ("-05:00", 4, "1 h later"),
-                                               ("UTC", 24000, "4 h earlier")])
-def test_an_unnoted_load_in_another_zone_gets_a_warning_until_it_is_withdrawn(zone, rows, shift):
-    wrong, right = (morning(f"ZONE{rows}", name, prices=range(1, rows + 1)) for name in "ab")
-    summary = send(f"{wrong} --time-zone={zone}")[0]
+@pytest.mark.parametrize("zone, rows", [("+05:30", 3), ("-05:00", 4), ("UTC", 24000)])
+def test_an_unrecorded_load_in_another_zone_stops_a_load_until_it_is_withdrawn(zone, rows):
+    file = morning(f"ZONE{rows}", "a", prices=range(1, rows + 1))
+    summary = send(f"- <{file} --time-zone={zone}")[0]
     for words in "--replace --dry-run", "", "--replace":
-        assert "first rows " + shift in send(f"{right} {RIGHT} {words}")[1]
+        refusal, said = send(f"{file} {RIGHT} {words}", 1)
+        assert "with other times" in said and not refusal["replace_complete"]
+        assert refusal["replace"][0].split()[-3:] == summary["withdraw"][0]["command"].split()[-3:]
     undo(summary)
-    assert "warning" not in send(f"{right} {RIGHT}")[1]
+    assert "warning" not in send(f"{file} {RIGHT}")[1]
 
 
 def test_ordinary_repeats_are_not_taken_for_another_zone():
@@ -183,47 +183,30 @@ def test_ordinary_repeats_are_not_taken_for_another_zone():
 
 
 def test_a_file_that_has_grown_keeps_its_earlier_loads():
-    def load(days, words):
+    def load(days, words, code=0):
         rows = "".join(f"2024-07-0{day} 10:00:00,GROWN,2,5\n" for day in range(1, days + 1))
-        return send(write("grown", "time,symbol,price,size\n" + rows) + " " + words)
+        return send(write("grown", "time,symbol,price,size\n" + rows) + " " + words, code)
 
     for days in 1, 2:
         load(days, "--time-zone UTC")
-    follow(load(3, RIGHT)[0]["replace"])
+    follow(load(3, RIGHT, 1)[0]["replace"])
     assert not commands_in(load(4, RIGHT)[1])
     assert hours("GROWN") == [f"2024-07-0{day}T14" for day in range(1, 5)]
     assert "keep 1 event outside" in load(3, RIGHT + " --replace")[1]
 
 
-def test_a_generation_names_the_earlier_loads_that_may_still_count():
+def test_a_generation_of_the_same_reading_is_stored_with_a_warning():
     send(f"{seasons('V')} {RIGHT}")
-    undo(send(f"{seasons('W')} {WRONG}")[0])
-    summary, said = send(f"{seasons('V')} {seasons('W')} {RIGHT} --generation 2")
-    assert summary["earlier"] == commands_in(said)[:-1] and summary["earlier_complete"] and summary["other_rows"] == 4
-    follow(summary["earlier"])
-    assert hours("V") == hours("W") == CORRECTED
-
-
-def test_a_load_with_bad_rows_does_not_pass_for_a_whole_replacement():
-    file = write("bad row", f"time,symbol,price,size\n{MS},LONG,2,5\n{MS},LONG,two,5\n")
-    send(file + " --skip-bad", 4)
-    undo(send(ticks("AFTERLONG", 3))[0])
-    summary, said = send(file + " --generation 2 --skip-bad", 4)
-    assert summary["earlier"] and not summary["earlier_complete"] and "first store the rows that it lacks" in said
-
-
-@pytest.mark.parametrize("symbol, wrong, advice", [("X", "--time-zone UTC", "earlier"), ("Y", WRONG, "replace")])
-def test_another_send_is_advised_only_if_the_loads_share_rows(symbol, wrong, advice):
-    send(f"{seasons(symbol)} {wrong}")
-    undo(send(ticks("AFTER" + symbol, 3))[0])
-    follow(send(f"{seasons(symbol)} {RIGHT}")[0][advice])
-    assert hours(symbol) == CORRECTED
+    summary, said = send(f"{seasons('V')} {RIGHT} --generation 2")
+    assert summary["other_rows"] == 4
+    follow(commands_in(said))
+    assert hours("V") == CORRECTED
 
 
 def test_a_killed_run_is_named_with_its_remedy():
     file = ticks("Z", 5000)
     stopped(file + " --source wrong", "Z", signal.SIGKILL)
-    summary = send(file)[0]
+    summary = send(file, 1)[0]
     assert "was killed" in run(summary["replace"][0], 1)[1] and not summary["replace_complete"]
     undo(send(file + " --source wrong")[0])
     follow(summary["replace"])
@@ -331,14 +314,6 @@ def test_a_replacement_says_what_it_cannot_know():
     assert "unless the pipe can give" in said and not summary["replace_complete"]
 
 
-def test_a_range_of_an_earlier_epoch_gets_a_warning():
-    send(f"{seasons('U')} {WRONG} --source restored")
-    for note in pathlib.Path(WORK).glob("sluice/loads/*/*"):
-        note.write_text(re.sub(rf"1 (\d+) 1 (\d+ \d+ {b'restored'.hex()})", r"0 \1 0 \2", note.read_text()))
-    summary, said = send(f"{seasons('U')} {RIGHT} --source restored --now")  # which needs a new generation
-    assert "a restore or failover" in said and not summary["replace_complete"]
-
-
 def relay(listener: socket.socket, last_symbol: str | None) -> None:
     """Relays one connection to the node. It ends without a receipt when an event of last_symbol is stored."""
     with listener.accept()[0] as client, socket.create_connection(("127.0.0.1", node.port)) as server:
@@ -355,7 +330,7 @@ def test_a_lost_receipt_is_made_up_for_unless_it_is_the_first(lost):
     file = write("lost", "time,symbol,price,size\n" + "".join(f"{MS},{symbol},2,5\n" for symbol in symbols))
     with socket.create_server(("127.0.0.1", 0)) as listener:
         listener.settimeout(WAIT_S)
-        with start(f"sluice send {file} --address 127.0.0.1:{listener.getsockname()[1]} --batch 1 --in-flight 1 "
+        with start(f"sluice send - <{file} --address 127.0.0.1:{listener.getsockname()[1]} --batch 1 --in-flight 1 "
                    "--generation 1 --count 3 --json-summary") as p:  # such a load opens no connection to compare
             relay(listener, symbols[lost])
             relay(listener, None)

@@ -442,6 +442,21 @@ def test_paused(commit: str, has_checkpoint: bool) -> None:
     expect(reaches(node, "off", state="disabled")["definition"]["history"], "the key history")
 
 
+@released("loads.tar.xz")
+@pytest.mark.parametrize("has_checkpoint", (True, False))
+def test_loads(commit: str, has_checkpoint: bool) -> None:
+    """the record of a load still tells its reading from another one"""
+    home, expected = unpacked(commit, "loads")
+    node = kept_node(home, 1)
+    if not has_checkpoint:
+        shutil.rmtree(os.path.join(node.data, "checkpoint"))
+    node.start()
+    send = "send", os.path.join(home, "day.csv"), "--address", "%s:%d" % (node.host, node.port), "--time-zone"
+    expect(b"another reading" in node.cli(*send, "Asia/Tokyo", code=1).stderr, "the refusal")
+    holds(node, expected)
+    expect(b"duplicates  1" in node.cli(*send, "UTC", "--round", "8").stdout, "the same reading")
+
+
 @released("flows.tar.xz")
 def test_flows(commit):
     """a mapping, a flow and its traces come from a checkpoint, or from the log alone, and both go on working"""

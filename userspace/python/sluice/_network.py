@@ -289,6 +289,7 @@ class Connection:
         self.frame_bytes_max: int = dict(welcome)[4]
         self.batch_events_max: int = dict(welcome)[5]
         self.knows_cancels = bool(dict(welcome).get(9))
+        self.compares_rows = bool(dict(welcome).get(14))
         self.knows_groups = bool(dict(welcome).get(15))
         self.epoch: int = dict(welcome).get(10, 0)
         self.freshness: bytes | None = dict(welcome).get(13)  # None: the node sends no heartbeats

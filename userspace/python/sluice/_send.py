@@ -6,7 +6,6 @@ and then the oldest events go first.
 import abc
 import bisect
 import collections
-import functools
 import itertools
 import warnings
 from collections.abc import Iterable, Iterator, Sequence
@@ -16,6 +15,7 @@ from . import _protobuf as pb
 from ._doubts import checked_chunks
 from ._epochs import Record, is_restore_between, latest_epoch, latest_record
 from ._errors import HiddenRowsWarning, LoadRange, Refusal, RefusedError, RollbackError, SendResult, UnavailableError
+from ._guard import Guard
 from ._hidden import HiddenBars
 from ._input import Handover, chunks, is_at_hand, is_event, is_iterator, is_table, items_of, piece_of
 from ._log import log
@@ -71,6 +71,7 @@ class Load:
 
     def __init__(self) -> None:
         self.ranges: dict[bytes, tuple[Record, Record]] = {}
+        self.events = 0  # that a receipt has called new
         self.is_complete = True
 
     def add(self, source: bytes, record: Record) -> None:
@@ -129,6 +130,7 @@ class Tally:
         """`node_epoch` is that of the connection's Welcome. A receipt for nothing but duplicates has no epoch."""
         stored = accepted + duplicates
         self.result.accepted += accepted
+        self.load.events += accepted
         self.result.duplicates += duplicates
         self.result.degraded += stored if receipt.get(6) == DEGRADED else 0
         if stored and (epoch := receipt.get(2) or latest_epoch(self.epoch, node_epoch)):
@@ -357,31 +359,39 @@ class Sender(Tally, Pipeline):
 
     def send(self, data: Any, rules: Rules, check: bool) -> SendResult:
         self.sources = rules.sources
+        guard = Guard(self.cluster, data, rules)
         try:
-            self.send_all(data, rules)
+            self.send_all(data, rules, guard)
         except BaseException as e:
             self.annotate(e, bool(self.sent or self.waiting))
             raise
+        finally:
+            guard.finish(self.load.ranges, self.load.events, self.load.is_complete)
         return self.conclude(rules, check)
 
-    def send_all(self, data: Any, rules: Rules) -> None:
+    def send_all(self, data: Any, rules: Rules, guard: Guard) -> None:
         for _ in self.passes(data, rules, is_iterator(data)):
             try:
-                self.run(data, rules)
+                self.run(data, rules, guard)
             except UnavailableError as e:
                 if not self.requests:
                     raise
                 raise UnavailableError(f"{e}. {self.done():,} rows are done, and later ones may be stored") from None
 
-    def run(self, data: Any, rules: Rules) -> None:
+    def run(self, data: Any, rules: Rules, guard: Guard) -> None:
         connection = self.connect()
         rules.set_own_types(connection.type_numbers())
+        is_guarded = connection.compares_rows and (self.history or is_table(data))
+
+        def deliver(given: Iterable[Chunk]) -> None:
+            self.deliver(guard.watch(given) if is_guarded else given, connection)
+
         if is_event(data):
             self.deliver(chunks([piece_of(data, rules)], rules), connection)
         elif is_at_hand(items := items_of(data)):
-            self.deliver(checked_chunks(list(items), rules), connection)
+            deliver(checked_chunks(list(items), rules))
         else:
-            self.follow(items, Handover(rules, functools.partial(self.deliver, connection=connection)))
+            self.follow(items, Handover(rules, deliver))
 
     def follow(self, items: Iterable[Any], handover: Handover) -> None:
         """What the iterator has given is stored also if it raises, and after Ctrl-C."""

@@ -18,6 +18,7 @@ from typing import Any, NamedTuple
 from . import _protobuf as pb
 from ._doubts import checked_chunks, may_have_doubts
 from ._errors import Error, SendResult, WindowFullError, require
+from ._guard import Guard
 from ._input import Piece, chunks, is_at_hand, is_event, is_iterator, is_stream, items_of
 from ._log import SENDER
 from ._network import REUSE_S, Cluster, Pool
@@ -212,6 +213,7 @@ class Call(Tally):
         if len(self.courier.calls) >= CALLS_MAX:
             raise WindowFullError(f"{CALLS_MAX:,} calls are waiting for receipts, so this call has sent nothing")
         self.courier.calls[self] = None
+        self.guard = Guard(self.courier.cluster, data, self.rules)
         is_read_once = is_iterator(data) or isinstance(data, AsyncIterable)
         try:
             await self.fetch_types()
@@ -223,6 +225,8 @@ class Call(Tally):
             raise
         finally:
             self.courier.remove(self)
+            if self.guard.load:
+                await asyncio.to_thread(self.guard.finish, self.load.ranges, self.load.events, self.load.is_complete)
         return self.conclude(self.rules, check)
 
     async def fetch_types(self) -> None:
@@ -300,7 +304,7 @@ class Call(Tally):
             if self.taken % TURN_ROWS == 0:
                 await asyncio.sleep(0)
             return
-        slices = table_chunks(item, self.rules, self.taken)
+        slices = self.guard.watch(table_chunks(item, self.rules, self.taken))
         self.is_in_table = True
         while not self.error and (rows := await asyncio.to_thread(lambda: next(slices, None))):
             await self.queue(rows)

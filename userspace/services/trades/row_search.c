@@ -369,25 +369,14 @@ void row_search_answer(struct row_search *s, struct trade_search *on)
     on->barrier = s->barrier;
     if (!trade_search_pass_barrier(on))
         return;
-    x.query = (struct query){ .sources = 1,
-                              .history = log->history(log->arg),
-                              .expiry = &x.expiry,
-                              .deadline_ns = clock_monotonic_ns() + TIMEOUT_NS,
-                              .stop = on->node.stop,
-                              .on_cold = on->on_cold,
-                              .on_cold_arg = on->cold_arg,
-                              .hole = &hole };
-    strcpy(x.query.source[0].text, s->source);
+    x.query = trade_search_query(on, s->source, &x.expiry, &hole, TIMEOUT_NS);
     s->known.barrier = on->barrier;
-    s->known.last = x.query.last = log->last(log->arg);
-    log->expiry(log->arg, &x.expiry);
+    s->known.last = x.query.last;
     x.withdrawn = x.expiry.withdrawn;
     for (uint32_t i = 0; i < withdrawn_count(x.withdrawn); i++) {
         if (strcmp(x.withdrawn->at[i].source, s->source) == 0)
             s->known.withdrawn_last = MAX(s->known.withdrawn_last, x.withdrawn->at[i].last);
     }
-    parts_follow(x.parts, x.query.history);
-    parts_begin(x.parts, x.expiry.first);
     if (q->kind == ROWS_COUNT) {
         parts_keep_pause(q->as_of != 0); /* a running load asks about the records before it */
         for (size_t i = 0; e == 0 && i < q->n; i++)

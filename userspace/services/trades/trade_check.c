@@ -5,6 +5,8 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <pb_decode.h>
+#include <pb_encode.h>
 #include <pthread.h>
 #include <semaphore.h>
 #include <stdatomic.h>
@@ -189,6 +191,25 @@ int trade_check_ask(struct trade_check *c, const sluice_v1_TradesQuestion *q, vo
     const int e = nodes_ask(c, &a, q);
 
     return e == 0 && a.bytes != bytes ? -EBADMSG : e;
+}
+
+int trade_check_ask_loads(struct trade_check *c, const char *source,
+                          const sluice_v1_LoadQuestion *q, sluice_v1_LoadAnswer *ret)
+{
+    sluice_v1_TradesQuestion frame = { .is_of_loads = true };
+    pb_ostream_t out = pb_ostream_from_buffer(frame.rows.bytes, sizeof frame.rows.bytes);
+    uint8_t answer[sluice_v1_LoadAnswer_size];
+    struct asking a = { .check = c, .other = answer, .other_bytes = sizeof answer };
+    const bool fits = pb_encode(&out, sluice_v1_LoadQuestion_fields, q);
+
+    _Static_assert(sluice_v1_LoadQuestion_size <= sizeof frame.rows.bytes, "wire.options");
+    assert(fits);
+    frame.rows.size = (pb_size_t)out.bytes_written;
+    trade_question_source(&frame, source);
+    const int e = nodes_ask(c, &a, &frame);
+    pb_istream_t in = pb_istream_from_buffer(answer, a.bytes);
+
+    return e ?: pb_decode(&in, sluice_v1_LoadAnswer_fields, ret) ? 0 : -EBADMSG;
 }
 
 /* Carries one request of the holder to the leader, and the answer back. A denial is no error. */

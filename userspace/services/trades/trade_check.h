@@ -64,6 +64,9 @@ int trade_check(struct trade_check *c, const void *const *event, const size_t *b
 /* Asks a question that needs no lease, and whose answer has so many bytes. Returns as above. */
 int trade_check_ask(struct trade_check *c, const sluice_v1_TradesQuestion *q, void *answer,
                     size_t bytes);
+/* The same for a question about the loads of a source. */
+int trade_check_ask_loads(struct trade_check *c, const char *source,
+                          const sluice_v1_LoadQuestion *q, sluice_v1_LoadAnswer *ret);
 /* Sets c->fence and c->due_ns for a live batch of the source holder.lease.writes, without asking.
  * first_ms is the time of the batch's earliest trade, or UINT64_MAX if it has no trades. */
 void trade_check_live(struct trade_check *c, uint64_t first_ms);

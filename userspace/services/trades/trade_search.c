@@ -256,6 +256,28 @@ static void collector_find(void *search)
     }
 }
 
+struct query trade_search_query(const struct trade_search *s, const char *source,
+                                struct expiry *expiry, const struct tiers_hole **hole,
+                                uint64_t timeout_ns)
+{
+    const struct record_source *log = s->node.log;
+    struct query q = { .sources = 1,
+                       .history = log->history(log->arg),
+                       .expiry = expiry,
+                       .deadline_ns = clock_monotonic_ns() + timeout_ns,
+                       .stop = s->node.stop,
+                       .on_cold = s->on_cold,
+                       .on_cold_arg = s->cold_arg,
+                       .hole = hole };
+
+    strcpy(q.source[0].text, source);
+    q.last = log->last(log->arg);
+    log->expiry(log->arg, expiry);
+    parts_follow(s->node.parts, q.history);
+    parts_begin(s->node.parts, expiry->first);
+    return q;
+}
+
 bool trade_search_has_collector(struct trade_search *s)
 {
     s->known.is_collected = false;

@@ -60,6 +60,11 @@ void trade_search_lease(struct trade_search *s, const struct trade_lease *lease)
 void trade_search_run(struct trade_search *s);
 /* Only waits for the barrier. Returns false after an error. */
 bool trade_search_pass_barrier(struct trade_search *s);
+/* Begins a query for one source, up to the log's present end. It borrows the expiry, which this
+ * function fills, and the place for a lost pack. */
+struct query trade_search_query(const struct trade_search *s, const char *source,
+                                struct expiry *expiry, const struct tiers_hole **hole,
+                                uint64_t timeout_ns);
 /* Fails the search unless the entry at `index`, which may be 0, has reached this enum Durability.
  * Returns true if its receipt would say DEGRADED. */
 bool trade_search_confirm(struct trade_search *s, uint64_t index, uint32_t durability);

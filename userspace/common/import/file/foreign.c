@@ -21,7 +21,9 @@ static const struct {
     size_t at, bytes;
     const char *text, *what;
 } signatures[] = {
-    SIGNATURE(0, "PAR1", "is a Parquet file" PYTHON("pyarrow.parquet.read_table(FILE)")),
+    SIGNATURE(0, "PAR1",
+              "is a Parquet file"
+              ", which `sluice send FILE` reads only unpacked and by its name"),
     SIGNATURE(0, "ARROW1\0",
               "is an Arrow (Feather) file" PYTHON("pyarrow.feather.read_table(FILE)")),
     SIGNATURE(0, "FEA1", "is a Feather file" PYTHON("pyarrow.feather.read_table(FILE)")),

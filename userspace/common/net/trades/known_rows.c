@@ -3,6 +3,7 @@
  */
 #include "net/trades/known_rows.h"
 
+#include <sys/param.h>
 #include <xxhash.h>
 
 #include "base/decimal.h"
@@ -194,6 +195,60 @@ uint64_t row_variant(const struct row_fields *f)
     default:
         return hash(FIELD(FIELD(f->event, Event_extra), Extra_type), 0);
     }
+}
+
+static uint64_t number_hash(__int128 digits, struct trade_field scale, uint64_t seed)
+{
+    const __int128 value = digits * decimal_of(1, (unsigned)MIN(scale.n, DECIMAL_SCALE_MAX));
+
+    return value == 0 ? seed : XXH3_64bits_withSeed(&value, sizeof value, seed);
+}
+
+struct row_values row_values_read(const struct row_fields *f)
+{
+    if (f->type == sluice_v1_EventType_TRADE) {
+        const struct trade_field t = FIELD(f->event, Event_trade), id = FIELD(t, Trade_trade_id);
+
+        return (struct row_values){
+            number_hash(wire_unzigzag(FIELD(t, Trade_price).n), FIELD(t, Trade_price_scale), 0),
+            number_hash(FIELD(t, Trade_size).n, FIELD(t, Trade_size_scale), 0),
+            text_of(id).n > 0 ? hash(id, 0) : 0
+        };
+    }
+    if (f->type == sluice_v1_EventType_BAR) {
+        const struct trade_field b = FIELD(f->event, Event_bar);
+
+        return (struct row_values){ .prices = number_hash(wire_unzigzag(FIELD(b, Bar_close).n),
+                                                          FIELD(b, Bar_price_scale), 0),
+                                    .size = number_hash(FIELD(b, Bar_volume).n,
+                                                        FIELD(b, Bar_size_scale), 0) };
+    }
+    if (f->type != sluice_v1_EventType_QUOTE)
+        return (struct row_values){ .prices = contents_hash(f, false) };
+    const struct trade_field q = FIELD(f->event, Event_quote), scale = FIELD(q, Quote_price_scale);
+    const uint64_t bid = number_hash(wire_unzigzag(FIELD(q, Quote_bid_price).n), scale, 0);
+
+    return (struct row_values){
+        .prices = number_hash(wire_unzigzag(FIELD(q, Quote_ask_price).n), scale, bid),
+        .size = number_hash(FIELD(q, Quote_bid_size).n, FIELD(q, Quote_size_scale), 0)
+    };
+}
+
+bool row_has_attribute_value(const struct row_fields *f, struct trade_field value)
+{
+    struct wire w = wire_init(f->event.at, f->event.n);
+    struct trade_field entry;
+    uint32_t number;
+
+    while (field_next(&w, &number, &entry)) {
+        if (number != sluice_v1_Event_attributes_tag)
+            continue;
+        const struct trade_field own = text_of(FIELD(entry, Event_AttributesEntry_value));
+
+        if (own.n == value.n && memcmp(own.at, value.at, own.n) == 0)
+            return true;
+    }
+    return false;
 }
 
 static struct trade_field attribute_find(const struct row_fields *f, const char *name)

@@ -124,6 +124,17 @@ int row_digest_compare(const void *a, const void *b);
 uint64_t row_bar_ns(const struct row_fields *f);
 /* Hashes what distinguishes data sets within a series: venue, bar length and the name of a type. */
 uint64_t row_variant(const struct row_fields *f);
+
+/* Digests of the values that a misreading of a row's time or symbol leaves as they are. They do not
+ * depend on scales. */
+struct row_values {
+    uint64_t prices;   /* of a trade, a quote or a bar's close; of other events, all their values */
+    uint64_t size;     /* 0: the size or volume is 0, or the event has none */
+    uint64_t trade_id; /* 0: none */
+};
+
+struct row_values row_values_read(const struct row_fields *f);
+bool row_has_attribute_value(const struct row_fields *f, struct trade_field value);
 /* Makes a digest that is equal for a trade of the format `databento` and, with is_stored, for the
  * same row as release 0.4 read it. `contents` is the price. Returns false for other events. */
 bool row_legacy_digest(const struct row_fields *f, bool is_stored, struct row_digest *ret);

@@ -108,7 +108,7 @@ int stale_withdraw(const struct stale_plan *p, bool is_dry_run)
             cli_error(CLI_OK, "withdrawal %u %s %s%s",
                       answer->withdrawals[0].number + (is_dry_run ? i : 0),
                       is_dry_run ? "would hide" : "hides", stale_text(text, &r.withdrawal),
-                      i < p->noted ? ", where these files were loaded with other options" : "");
+                      i < p->noted ? ", where these files were loaded with another reading" : "");
     }
     free(answer);
     return rc;

@@ -32,19 +32,14 @@ struct stale_plan {
     struct file_rows *rows;
     struct cover_motion motion;
     bool has_copies;   /* of any rows; otherwise `motion` is not known */
-    bool has_date;     /* an option gives the rows' day */
     bool is_by_series; /* the cover is read in that order, as a row_list is */
     /* Prints the command for a withdrawal that the plan leaves to the user. */
     void (*suggest)(void *arg, const sluice_v1_Withdrawal *w);
-    /* Is a noted load under this symbol, which the files lack, a load of other data? */
-    bool (*keeps_symbol)(void *arg, const char *symbol);
     void *arg;
 
     uint64_t first, last;        /* the log's records that the plan considers */
     struct withdraw_answer list; /* the cluster's withdrawals */
     unsigned limit;              /* of that list; 0: not asked for, as the list stays short */
-    bool is_other_path;          /* the noted range is of identical files in another directory */
-    bool has_kept;               /* the last noted range has events that stay */
     bool hides_other_series;     /* a noted range has none of the files' series */
     bool lacks_room;             /* the list is too full even for a plan of the usual size */
     uint64_t events;             /* stale events that were found */
@@ -55,11 +50,11 @@ struct stale_plan {
 /* Checks that the admin interface belongs to this cluster, and waits until its node is current. */
 int stale_begin(struct stale_plan *p, const uint8_t cluster[16]);
 /* Plans to hide a noted range, in which a run has stored `events`, unless it has only copies of the
- * rows. Types that the files lack stay visible. With is_open, the run may have stored more events
+ * rows. With is_open, the run may have stored more events
  * after the range. */
 int stale_plan_noted(struct stale_plan *p, const sluice_v1_Withdrawal *range, uint64_t events,
                      bool is_open);
-/* Suggests withdrawals for the events that stale_plan_noted() would keep in this range. */
+/* Suggests a withdrawal of the events in this range that are no copies of the rows. */
 int stale_suggest_kept(struct stale_plan *p, const sluice_v1_Withdrawal *range);
 /* Suggests a withdrawal for each of the first few series of leftovers. */
 int stale_suggest_leftovers(struct stale_plan *p, const struct leftovers *l);

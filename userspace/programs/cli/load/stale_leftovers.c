@@ -80,15 +80,8 @@ struct version_search {
     sluice_v1_WithdrawalScope scope; /* has the events' symbol and type if they have only one */
 };
 
-static int on_version(void *search, const struct row_fields *f, struct log_place at)
+static void version_add(struct version_search *s, const struct row_fields *f, struct log_place at)
 {
-    struct version_search *s = search;
-    const struct stale_plan *p = s->scan.plan;
-    const bool is_of_files = p->hides_other_series ? s->is_file_type[f->type]
-                                                   : cover_find_series(&p->rows->cover, f) != NULL;
-
-    if (!is_of_files || at.epoch > s->range->last_epoch || cover_find(&p->rows->cover, f) != NULL)
-        return CLI_OK;
     if (s->events++ == 0) {
         s->scope = (sluice_v1_WithdrawalScope){ .by_symbol = true,
                                                 .types_count = 1,
@@ -98,7 +91,39 @@ static int on_version(void *search, const struct row_fields *f, struct log_place
     s->scope.by_symbol &= row_text_is(f->symbol, s->scope.symbol);
     s->scope.types_count &= s->scope.types[0] == f->type;
     stale_extent_add(&s->extent, f->ns, at);
+}
+
+static int on_version(void *search, const struct row_fields *f, struct log_place at)
+{
+    struct version_search *s = search;
+    const struct stale_plan *p = s->scan.plan;
+    const bool is_of_files = p->hides_other_series ? s->is_file_type[f->type]
+                                                   : cover_find_series(&p->rows->cover, f) != NULL;
+
+    if (is_of_files && at.epoch <= s->range->last_epoch && cover_find(&p->rows->cover, f) == NULL)
+        version_add(s, f, at);
     return CLI_OK;
+}
+
+static int on_kept(void *search, const struct row_fields *f, struct log_place at)
+{
+    struct version_search *s = search;
+
+    if (at.epoch <= s->range->last_epoch && stale_row_find(s->scan.plan->rows, f) == NULL)
+        version_add(s, f, at);
+    return CLI_OK;
+}
+
+int stale_suggest_kept(struct stale_plan *p, const sluice_v1_Withdrawal *range)
+{
+    struct version_search s = { .scan = { p, range->source }, .range = range };
+    const int rc = range->last >= p->first && range->first <= p->last
+                       ? stale_scan_records(&s.scan, range->first, range->last, on_kept, &s)
+                       : CLI_OK;
+
+    if (rc == CLI_OK && s.events > 0)
+        stale_scan_suggest(&s.scan, &s.extent, &s.scope);
+    return rc;
 }
 
 int stale_warn_versions(struct stale_plan *p, const sluice_v1_Withdrawal *ranges, size_t n,

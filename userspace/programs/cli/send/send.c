@@ -27,7 +27,7 @@ static const char about[] =
     "Sends events, and reports how many were accepted or refused. FILE may be - for standard\n"
     "input.\n"
     "\n"
-    "The command detects CSV, JSON, vendors' formats, gzip, zstd and zip. If a file is\n"
+    "The command detects CSV, JSON, Parquet, vendors' formats, gzip, zstd and zip. If a file is\n"
     "ambiguous, it names the option to add. Repeating an interrupted command resumes the\n"
     "load. With --json or --csv, the input must use Sluice's own field names, and options\n"
     "must supply everything else.\n";
@@ -505,8 +505,6 @@ static int run_open(struct send_run *r)
         rc = input_open(e);
     if (rc == 0 && o->rejects && !o->only_plans && (r->rejects = send_rejects_open(o)) == NULL)
         return SEND_USAGE;
-    if (rc == 0 && checks)
-        rc = send_check(r, NULL);
     if (rc == 0 && r->tcp) {
         send_tcp_rejects(r->tcp, r->rejects);
         send_resume_init(&r->resume, o);
@@ -514,6 +512,8 @@ static int run_open(struct send_run *r)
         send_tcp_load(r->tcp, r->load);
         r->compare = e->generate ? NULL : send_compare_open(r);
     }
+    if (rc == 0 && checks)
+        rc = send_guard_files(r);
     return rc == 0 && o->replaces ? send_replace_begin(r) : rc;
 }
 
@@ -543,15 +543,17 @@ static int run(const struct send_options *o)
         int finish = r->tcp ? send_tcp_finish(r->tcp) : send_udp_finish(r->udp);
 
         r->end_ns = clock_monotonic_ns();
-        send_load_end(r->load, r->lines_bad > 0);
+        send_load_end(r->load);
         send_run_note(r);
         if (rc == 0 && finish == 0 && !o->replaces)
             send_compare_end(r);
         rc = send_summary(r, rc ? rc : finish);
     } else if (send_is_interrupted()) {
         rc = SEND_INTERRUPTED;
-    } else if (r->check_failed && o->json_summary) {
+    } else if ((r->check_failed || send_load_is_refused(r->load)) && o->json_summary) {
         rc = send_summary(r, rc);
+    } else if (send_load_is_refused(r->load)) {
+        send_load_print_replacement(r->load);
     }
     send_tcp_close(r->tcp);
     send_udp_close(r->udp);

@@ -19,6 +19,7 @@
  * send_hidden.c   finds rows with one symbol and time, which hide each other
  * send_midnight.c warns about daily bars whose dates queries cannot tell
  * send_load*.c    finds and prints what to withdraw; see send_load.h
+ * send_guard.c    refuses a second reading of a file, and records loads
  * send_compare.c  compares rows with the cluster
  * send_replace*.c the steps of --replace; see send_replace.h
  * send_table.c    the options of tables
@@ -194,6 +195,7 @@ struct send_events {
     unsigned files;   /* that were opened */
     int fd;
     struct unpack unpack;
+    struct stat file_stat; /* as unpack.stat, but of a Parquet file itself, and not of its text */
     uint64_t bytes_before, bytes_all; /* of the earlier files; of all, or 0 with a pipe */
 
     /* The member that is being read, which is the whole file unless that is a zip archive. */
@@ -362,11 +364,6 @@ struct send_resume {
     uint64_t saved;  /* events in the note */
     bool is_saved;   /* a note of this run is on the disk */
 };
-/* Gives the path of a folder among the user's state, or "" if the user has no home. */
-void send_state_folder(char ret[PATH_MAX], const char *name);
-/* Makes the folders above a file. */
-void send_state_make(char *path);
-void send_state_remove_old(const char *folder, time_t age_s_max);
 /* A digest of the options that change what a row becomes, but for the generation. */
 uint64_t send_meaning_digest(const struct send_events *e);
 void send_resume_init(struct send_resume *s, const struct send_options *o);

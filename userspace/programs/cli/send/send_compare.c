@@ -23,7 +23,7 @@ struct send_compare *send_compare_open(struct send_run *r)
 {
     struct send_compare *c = cli_alloc(sizeof *c);
 
-    c->check.via = c->legacy_check.via = send_tcp_check_begin(r->tcp);
+    r->load->via = c->check.via = c->legacy_check.via = send_tcp_check_begin(r->tcp);
     c->live_ns = clock_unix_ns() - KNOWN_LIVE_MS * NS_PER_MS;
     return c;
 }
@@ -55,10 +55,8 @@ void send_compare_cover(struct send_run *r)
 {
     struct row_fields f;
 
-    if (r->compare != NULL && r->replace == NULL && row_read(r, r->batch->n - 1, &f)) {
+    if (r->compare != NULL && r->replace == NULL && row_read(r, r->batch->n - 1, &f))
         cover_add(&r->compare->cover, &f, r->events.members);
-        shifted_add(&r->compare->shifted, &f);
-    }
 }
 
 /* --- rows ------------------------------------------------------------------------------------- */
@@ -210,8 +208,6 @@ void send_compare_early(struct send_run *r)
     c->early.is_new =
         c->early.from_ns > 0 && row_check_is_new(&check, c->cover.series[0].source,
                                                  c->early.from_ns, c->early.first - 1) == 1;
-    if (r->replace == NULL)
-        shifted_find(&c->shifted, &check, c->early.first - 1);
     via->gives_up = gives_up;
 }
 
@@ -291,10 +287,6 @@ void send_compare_end(struct send_run *r)
     row_check_reset(&c->check);
     c->check.via->gives_up = count_gives_up;
     cover_sort(&c->cover);
-    if (!r->load->needs_replacing) { /* or the local notes have given better advice */
-        shifted_find(&c->shifted, &c->check, first - (first > 0));
-        shifted_warn(&c->shifted, &c->cover);
-    }
     if (c->early.is_new && c->legacy_elsewhere == 0 && c->early.first == first &&
         c->early.from_ns == cover_first_ns(&c->cover))
         return;

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "cli/common/cli.h"
+#include "cli/load/parquet_text.h"
 #include "import/file/foreign.h"
 
 #define refuse(e, ...) text_refuse((e)->error, sizeof((e)->error), __VA_ARGS__)
@@ -264,13 +265,28 @@ void send_file_checked(struct send_events *e)
     const struct unpack *u = &e->unpack;
 
     e->checked[e->files - 1] =
-        (struct checked_file){ u->stat, u->stat.st_size - (off_t)u->packed_bytes_max };
+        (struct checked_file){ e->file_stat, u->stat.st_size - (off_t)u->packed_bytes_max };
 }
 
 static bool is_unchanged(const struct stat *a, const struct stat *b)
 {
     return a->st_dev == b->st_dev && a->st_ino == b->st_ino && a->st_size == b->st_size &&
            a->st_mtim.tv_sec == b->st_mtim.tv_sec && a->st_mtim.tv_nsec == b->st_mtim.tv_nsec;
+}
+
+/* Puts a Parquet file's text in its place. Returns 1, 0 for other files, or an error. */
+static int parquet_convert(struct send_events *e, struct stat *ret_original)
+{
+    if (!e->options->recognises || is_stdin(e->path) || !parquet_is_file(e->fd) ||
+        fstat(e->fd, ret_original) < 0)
+        return 0;
+    const int text = parquet_text_open(e->fd, e->error, sizeof e->error);
+
+    if (text < 0)
+        return text;
+    close(e->fd);
+    e->fd = text;
+    return 1;
 }
 
 int send_file_next(struct send_events *e)
@@ -285,6 +301,11 @@ int send_file_next(struct send_events *e)
                               : open(e->path, O_RDONLY | O_CLOEXEC);
     if (e->fd < 0)
         return refuse(e, "%s", strerror(errno));
+    struct stat original;
+    const int converted = parquet_convert(e, &original);
+
+    if (converted < 0)
+        return converted;
     send_stop_input(e->fd);
     const struct checked_file *checked = &e->checked[e->files - 1];
 
@@ -293,7 +314,8 @@ int send_file_next(struct send_events *e)
         return refuse(e, "%s", strerror(errno));
     if (unpack_init(&e->unpack, e->fd) < 0)
         return refuse(e, "%s", e->unpack.error);
-    if (e->is_checked && !is_unchanged(&checked->stat, &e->unpack.stat))
+    e->file_stat = converted > 0 ? original : e->unpack.stat;
+    if (e->is_checked && !is_unchanged(&checked->stat, &e->file_stat))
         return refuse(e, "has changed since it was checked; send it again when it is complete");
     return 1;
 }

@@ -15,10 +15,14 @@
 #include "cluster/log/epoch.h"
 #include "proto/wire.pb.h"
 
+/* How long saving a record may take. A run that has lost receipts has waited long enough. */
+#define SAVE_MS       15000u
+#define SAVE_BRIEF_MS 2000u
+#define PART_FOUND    UINT32_MAX /* of a killed run's range that a later run has found */
+
 struct send_load *send_load_open(const struct send_events *e)
 {
     struct send_load *l = cli_alloc(sizeof *l);
-    uint8_t cluster[16];
 
     l->options = e->options;
     l->tcp = e->tcp;
@@ -29,8 +33,6 @@ struct send_load *send_load_open(const struct send_events *e)
     l->can_compare = sluice_compares_rows(e->tcp->client);
     l->file = cli_alloc((e->options->files_n + 1) * sizeof *l->file);
     pthread_mutex_init(&l->mutex, NULL);
-    if (send_tcp_cluster_id(e->tcp, cluster) >= 0)
-        send_load_notes_read(l, cluster);
     return l;
 }
 
@@ -40,6 +42,8 @@ void send_load_close(struct send_load *l)
         return;
     pthread_mutex_destroy(&l->mutex);
     free(l->range);
+    free(l->path);
+    free(l->unsent);
     free(l->file);
     free(l);
 }
@@ -105,7 +109,7 @@ static bool is_before(struct load_record a, struct load_record b)
 /* Is the range that of an earlier run which has made the same events of this file? */
 static bool is_earlier_start(const struct send_load *l, const struct load_range *r, unsigned file)
 {
-    return r->file == file && r->run != l->run && r->meaning == l->meaning &&
+    return r->file == file && r->run != l->run && r->kinship == KIN_SAME_READING &&
            r->generation == l->options->generation;
 }
 
@@ -128,6 +132,7 @@ static void range_widen(struct load_range *r, struct load_record at)
 {
     r->first = is_before(at, r->first) ? at : r->first;
     r->last = is_before(r->last, at) ? at : r->last;
+    r->part = r->part ?: PART_FOUND;
     r->is_own = r->is_unsaved = true;
 }
 
@@ -139,7 +144,7 @@ static bool is_restored_below(uint64_t before, uint64_t now)
 
 static void stored_take(struct send_load *l, struct load_source *s, struct load_record at)
 {
-    l->file[l->open_file].has_stored = l->file[l->open_file].differs = true;
+    l->file[l->open_file].has_stored = true;
     if (l->begin.index == 0 || is_before(at, l->begin))
         l->begin = at;
     if (s->range > 0 && !is_restored_below(l->range[s->range - 1].last.epoch, at.epoch)) {
@@ -154,6 +159,8 @@ static void stored_take(struct send_load *l, struct load_source *s, struct load_
                                                      .meaning = l->meaning,
                                                      .generation = l->options->generation,
                                                      .is_open = true,
+                                                     .record = l->file[l->open_file].record,
+                                                     .is_unsaved = true,
                                                      .file = l->open_file,
                                                      .is_own = true });
 
@@ -163,8 +170,6 @@ static void stored_take(struct send_load *l, struct load_source *s, struct load_
     }
     strcpy(r->source, s->name);
     s->range = l->ranges;
-    /* Saves it at once, so that even a run that is killed leaves its beginning. */
-    send_load_range_save(l, r);
 }
 
 /* may_be_own: this run may have stored the original itself, without a receipt that says so. */
@@ -209,15 +214,6 @@ static void duplicate_take(struct send_load *l, struct load_source *s, struct lo
     }
 }
 
-static void original_mark(struct send_load *l, struct load_source *s, uint64_t index)
-{
-    if (!l->has_other_options || index == 0 || index == s->marked_index)
-        return;
-    s->marked_index = index;
-    for (size_t i = 0; i < l->ranges; i++)
-        l->range[i].has_originals |= range_has(&l->range[i], s, index);
-}
-
 static void outcome_take(struct send_load *l, const struct pending *p,
                          const struct sluice_receipt *r, uint64_t epoch, size_t i)
 {
@@ -225,14 +221,8 @@ static void outcome_take(struct send_load *l, const struct pending *p,
     const struct load_record at = { epoch, o->index };
     const bool is_sent = !p->checked || p->checked->event[i].known.likeness == TRADE_NEW;
 
-    l->lacks_rows |=
-        o->reason != sluice_v1_Reason_REASON_NONE && o->reason != sluice_v1_Reason_DUPLICATE;
     if (o->reason == sluice_v1_Reason_WITHDRAWN && !l->options->replaces)
         l->is_refused = true;
-    if (o->reason == sluice_v1_Reason_ID_CONFLICT)
-        l->file[l->open_file].differs = l->file[l->open_file].has_conflict = true;
-    if (o->reason != sluice_v1_Reason_REASON_NONE && p->source[i] < LOAD_SOURCES_MAX)
-        original_mark(l, &l->source[p->source[i]], o->index);
     /* A trade that was matched with a stored one was not sent, and is matched in any generation. */
     if (o->index == 0 || (!is_sent && !p->checked->event[i].is_compared))
         return;
@@ -287,6 +277,18 @@ bool send_load_may_be_withdrawn(const struct send_load *l, unsigned file)
     return !is_known;
 }
 
+/* A record without a part stands for the file's load until that has a range, so that even a run
+ * that is killed at once leaves its beginning. */
+static void announcement_save(struct send_load *l, bool is_open)
+{
+    struct load_file *file = &l->file[l->open_file];
+    struct load_range r = { .record = file->record, .is_open = is_open };
+
+    strcpy(r.source, file->record.source);
+    send_load_range_save(l, &r);
+    file->is_announced = is_open;
+}
+
 void send_load_file_begin(struct send_load *l, unsigned file, bool is_continued)
 {
     if (l == NULL)
@@ -300,62 +302,28 @@ void send_load_file_begin(struct send_load *l, unsigned file, bool is_continued)
         l->source[i].range = l->source[i].seen_index = 0;
     for (size_t i = l->file[file].noted_begin; is_continued && i < l->file[file].noted_end; i++)
         l->range[i].is_own |= is_earlier_start(l, &l->range[i], file);
+    announcement_save(l, true);
     pthread_mutex_unlock(&l->mutex);
+    (void)send_load_flush(l, SAVE_MS, false);
 }
 
-bool send_load_is_other_form(const struct send_load *l, const struct load_range *r)
+/* With the mutex. */
+static void ranges_save(struct send_load *l)
 {
-    const struct load_file *file = &l->file[r->file];
-
-    if (l->options->replaces)
-        return false;
-    /* Other options do no harm as long as they give only duplicates. */
-    if (r->generation == l->options->generation)
-        return file->differs && r->meaning != l->meaning;
-    return file->differs || (file->is_continued && r->generation < l->options->generation);
-}
-
-/* May the range be withdrawn already, and does this load have all its rows without it? */
-static bool is_withdrawal_enough(const struct send_load *l, const struct load_range *r)
-{
-    const struct load_file *file = &l->file[r->file];
-
-    if (r->last.index > l->withdrawn_last || r->has_originals)
-        return false;
-    if (r->generation == l->options->generation)
-        return !file->has_conflict && !file->is_continued && !r->is_open;
-    return r->generation < l->options->generation;
-}
-
-/* Warns, once a run, if one of these ranges is of a load that calls for a replacement. */
-static void earlier_loads_compare(struct send_load *l, size_t begin, size_t end)
-{
-    const struct send_options *o = l->options;
-
-    for (size_t i = begin; i < end && !l->needs_replacing && !l->is_refused; i++) {
-        const struct load_range *r = &l->range[i];
-
-        if (!send_load_is_other_form(l, r) || is_withdrawal_enough(l, r))
-            continue;
-        l->needs_replacing = true;
-        send_error(0,
-                   "%s: warning: seems to be a file that was loaded before with other options. "
-                   "Queries count both loads, unless that one is withdrawn",
-                   o->files[r->file]);
-    }
-}
-
-void send_load_note(struct send_load *l)
-{
-    if (l == NULL)
-        return;
-    pthread_mutex_lock(&l->mutex);
     for (size_t i = open_range_from(l, 0); i < l->ranges; i = open_range_from(l, i + 1)) {
         if (l->range[i].is_unsaved)
             send_load_range_save(l, &l->range[i]);
     }
-    earlier_loads_compare(l, l->file[l->open_file].noted_begin, l->file[l->open_file].noted_end);
+}
+
+bool send_load_note(struct send_load *l)
+{
+    if (l == NULL || l->via == NULL)
+        return true;
+    pthread_mutex_lock(&l->mutex);
+    ranges_save(l);
     pthread_mutex_unlock(&l->mutex);
+    return send_load_flush(l, SAVE_BRIEF_MS, false);
 }
 
 void send_load_file_end(struct send_load *l, bool is_whole)
@@ -377,24 +345,31 @@ void send_load_file_end(struct send_load *l, bool is_whole)
             r->is_own = r->is_unsaved = true;
         }
     }
+    ranges_save(l);
+    if (file->is_announced && !l->is_incomplete)
+        announcement_save(l, false);
     pthread_mutex_unlock(&l->mutex);
-    send_load_note(l);
 }
 
 void send_load_file_skip(struct send_load *l)
 {
-    if (l != NULL)
-        l->file[l->open_file].is_ended = true;
+    if (l == NULL)
+        return;
+    pthread_mutex_lock(&l->mutex);
+    l->file[l->open_file].is_ended = true;
+    announcement_save(l, false);
+    pthread_mutex_unlock(&l->mutex);
 }
 
-/* A later file may have had duplicates in an earlier file's load, so all are compared again. */
-void send_load_end(struct send_load *l, bool has_bad_rows)
+void send_load_end(struct send_load *l)
 {
     if (l == NULL)
         return;
     send_load_file_end(l, false);
-    pthread_mutex_lock(&l->mutex);
-    l->lacks_rows |= has_bad_rows;
-    earlier_loads_compare(l, 0, l->ranges);
-    pthread_mutex_unlock(&l->mutex);
+    if (l->via != NULL && !send_load_flush(l, l->is_incomplete ? SAVE_BRIEF_MS : SAVE_MS, true) &&
+        !l->is_incomplete)
+        send_error(0,
+                   "warning: the cluster has not recorded the end of this load (%s). Repeat the "
+                   "command before you replace the load",
+                   l->via->error);
 }

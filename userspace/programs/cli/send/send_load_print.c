@@ -4,9 +4,6 @@
  * A replacement is this run's command with --replace. Pipes, rows without ids and nodes before 0.6
  * need a new generation instead, which stores every row again. So all known loads of the files are
  * withdrawn first, and no commands are printed if an unknown load has some of the rows.
- *
- * A producer is not told which ranges are withdrawn. So if an earlier load may be, and this one is
- * whole without it, only the commands that make sure of that are printed.
  */
 #include "cli/send/send_load.h"
 
@@ -27,8 +24,8 @@
 enum purpose {
     TO_UNDO,    /* this load */
     TO_REPLACE, /* all that has to go before the files are sent again */
-    TO_KEEP,    /* all that has to go so that only this load counts */
-    TO_CORRECT, /* the loads with other options, for --replace */
+    TO_CORRECT, /* the other recorded loads, which --replace hides or names */
+    TO_CHECK,   /* the unrecorded ones, which it does not */
 };
 
 /* Ranges to withdraw, in which those of one run's consecutive files are joined. */
@@ -52,7 +49,7 @@ static uint64_t generation_choose(const struct send_load *l)
     bool is_forgotten = highest > l->options->generation;
 
     for (size_t i = 0; i < l->ranges; i++)
-        is_forgotten &= l->range[i].generation < highest || l->range[i].meaning == l->meaning;
+        is_forgotten &= l->range[i].generation < highest || l->range[i].kinship == KIN_SAME_READING;
     return is_forgotten ? highest : (highest ?: 1) + 1;
 }
 
@@ -66,10 +63,11 @@ static struct choice choice_make(const struct send_load *l, enum purpose purpose
     for (size_t i = 0; i < l->ranges; i++) {
         const struct load_range *r = &l->range[i];
 
-        if (purpose == TO_UNDO      ? r->is_own
-            : purpose == TO_CORRECT ? r->meaning != l->meaning
-            : purpose == TO_REPLACE ? r->generation != generation
-                                    : send_load_is_other_form(l, r))
+        if (purpose == TO_UNDO      ? r->is_own && r->part > 0
+            : purpose == TO_CORRECT ? r->kinship != KIN_SAME_READING && !r->is_unrecorded
+            : purpose == TO_REPLACE
+                ? r->generation != generation && (r->part > 0 || r->kinship == KIN_OTHER_READING)
+                : r->is_unrecorded)
             c.range[chosen++] = *r;
     }
     qsort(c.range, chosen, sizeof *c.range, send_load_range_compare);
@@ -80,8 +78,9 @@ static struct choice choice_make(const struct send_load *l, enum purpose purpose
         c.is_complete &= !r.is_open;
         c.has_old_epoch |= r.last.epoch < l->epoch ||
                            (l->epoch != 0 && epoch_restore_between(r.last.epoch, l->epoch));
-        if (before != NULL && before->run == r.run && r.part <= before->part + 1 &&
-            before->last.epoch <= r.first.epoch && strcmp(before->source, r.source) == 0) {
+        if (before != NULL && before->run == r.run && before->kinship == r.kinship &&
+            !r.is_unrecorded && r.part <= before->part + 1 && before->last.epoch <= r.first.epoch &&
+            strcmp(before->source, r.source) == 0) {
             before->last = r.last;
             before->part = r.part;
             before->file = r.file;
@@ -95,7 +94,7 @@ static struct choice choice_make(const struct send_load *l, enum purpose purpose
     return c;
 }
 
-struct load_range *send_load_other_meanings(const struct send_load *l, size_t *ret_n)
+struct load_range *send_load_other_readings(const struct send_load *l, size_t *ret_n)
 {
     const struct choice c = choice_make(l, TO_CORRECT);
 
@@ -222,7 +221,7 @@ static void send_print(FILE *out, const struct send_load *l)
     fprintf(out, "%s%s", o->from_line > 1 ? " --from-line 1" : "",
             o->count > 0 && o->files_n > 0 ? " --count 0" : "");
     if (can_replace(l))
-        fputs(" --replace", out);
+        fputs(o->replaces ? "" : " --replace", out);
     else
         fprintf(out, " --generation %ju", (uintmax_t)generation_choose(l));
 }
@@ -282,6 +281,14 @@ static bool has_unsent_rows(const struct send_load *l)
     return false;
 }
 
+static bool has_killed_reading(const struct send_load *l)
+{
+    const struct choice c = choice_make(l, TO_CORRECT);
+
+    free(c.range);
+    return !c.is_complete;
+}
+
 /* Names the earlier runs whose last record is not known. Returns whether there are any. */
 static bool killed_runs_print(const struct send_load *l, const struct choice *c)
 {
@@ -305,53 +312,12 @@ static bool killed_runs_print(const struct send_load *l, const struct choice *c)
     return named != 0;
 }
 
-/* May the other loads of a file have rows that this load has left out? */
-static bool has_partial_file(const struct send_load *l)
-{
-    for (size_t i = 0; i < l->ranges; i++) {
-        if (send_load_is_other_form(l, &l->range[i]) &&
-            (!l->file[l->range[i].file].is_ended || l->lacks_rows || l->options->from_line > 1))
-            return true;
-    }
-    return false;
-}
-
 static void withdrawals_print(const struct send_load *l, const struct choice *c)
 {
     for (size_t i = 0; i < c->n; i++) {
         fputs("  ", stderr);
         withdraw_print_line(stderr, l, &c->range[i]);
     }
-}
-
-static void earlier_print(const struct send_load *l)
-{
-    const struct choice c = choice_make(l, TO_KEEP);
-
-    if (c.n > 0) {
-        killed_runs_print(l, &c);
-        send_error(0,
-                   "earlier loads of these files count, too, unless they are withdrawn. If you "
-                   "want only this load, %srun:",
-                   has_partial_file(l) ? "first store the rows that it lacks, and then " : "");
-        withdrawals_print(l, &c);
-        checks_print(stderr, l, &c);
-    }
-    free(c.range);
-}
-
-static void earlier_print_json(const struct send_load *l)
-{
-    const struct choice c = choice_make(l, TO_KEEP);
-
-    for (size_t i = 0; i < c.n; i++) {
-        fputs(i == 0 ? ",\"earlier\":[" : ",", stdout);
-        command_print_json(l, &c.range[i]);
-    }
-    if (c.n > 0)
-        printf("],\"earlier_complete\":%s",
-               c.is_complete && !c.has_old_epoch && !has_partial_file(l) ? "true" : "false");
-    free(c.range);
 }
 
 /* --- the summary ---------------------------------------------------------------------------- */
@@ -398,20 +364,18 @@ void send_load_print_json(const struct send_load *l)
     free(c.range);
     if (l->other_rows > 0)
         printf(",\"other_rows\":%ju", (uintmax_t)l->other_rows);
-    if (!l->is_refused && !l->needs_replacing) {
-        earlier_print_json(l);
+    if (!l->is_refused)
         return;
-    }
-    c = choice_make(l, can_replace(l) ? TO_CORRECT : TO_REPLACE);
+    c = choice_make(l, can_replace(l) ? TO_CHECK : TO_REPLACE);
     fputs(",\"replace\":[", stdout);
-    for (size_t i = 0; !can_replace(l) && !l->has_foreign && i < c.n; i++) {
+    for (size_t i = 0; (can_replace(l) || !l->has_foreign) && i < c.n; i++) {
         command_print_json(l, &c.range[i]);
         putchar(',');
     }
     if (can_replace(l) || !l->has_foreign)
         command_print_json(l, NULL);
     const bool is_complete = can_replace(l)
-                                 ? c.is_complete
+                                 ? c.n == 0 && !has_killed_reading(l)
                                  : c.is_complete && !c.has_old_epoch && !l->has_foreign &&
                                        !has_unsent_rows(l) && !send_files_have_pipe(l->options);
 
@@ -455,7 +419,14 @@ static void replace_print(const struct send_load *l, const char *why)
                        ?: "needs a node of release 0.6 that takes readers");
         return;
     }
-    send_error(0, "%s, run:", why);
+    const struct choice c = choice_make(l, TO_CHECK);
+
+    send_error(0, "%s, %srun:", why,
+               c.n > 0 ? "check that these records have only the earlier load, whose range is not "
+                         "recorded, and "
+                       : "");
+    withdrawals_print(l, &c);
+    free(c.range);
     fputs("  ", stderr);
     send_print(stderr, l);
     fputc('\n', stderr);
@@ -469,9 +440,10 @@ void send_load_print_replacement(const struct send_load *l)
         l->cannot_resume
             ? "stopped, because a withdrawal may hide what an earlier start has stored, and "
               "rows without ids cannot be checked. To store each row once"
-        : l->is_refused ? "stopped, because rows have the ids of withdrawn events (WITHDRAWN). To "
-                          "store each row once"
-                        : "to keep the rows only as this run's options read them";
+        : l->has_other_reading
+            ? "stopped before any row of such a file was sent. To keep only this reading"
+            : "stopped, because rows have the ids of withdrawn events (WITHDRAWN). To store each "
+              "row once";
 
     if (l->other_rows > 0)
         send_error(0,
@@ -481,8 +453,7 @@ void send_load_print_replacement(const struct send_load *l)
     if (l->is_revised)
         send_error(0, "warning: some bars of this load have been revised by a later load, and "
                       "queries show those revisions");
-    if (!l->is_refused && !l->needs_replacing) {
-        earlier_print(l);
+    if (!l->is_refused) {
         if (l->other_rows > 0 || l->is_revised)
             replace_print(
                 l, "if this load corrects those events, and they belong to no neighbouring file");

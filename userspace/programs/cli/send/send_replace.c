@@ -29,7 +29,6 @@ void send_replace_close(struct send_replace *p)
     send_replace_compare_fini(p);
     row_list_fini(&p->list);
     leftovers_fini(&p->earlier);
-    free(p->path);
     free(p);
 }
 

@@ -38,13 +38,12 @@ struct send_replace {
     uint64_t missing; /* rows that had no copy before the replacement */
     uint64_t before;  /* the log's end after the first comparison; 0 until then */
     struct leftovers earlier;
-    struct load_range *path; /* all noted loads from the files' paths, by their runs */
+    struct load_range *path; /* borrows send_load.path, and sorts it by runs */
     size_t paths;
     struct load_range path_load; /* the last noted run with the files' paths and options */
     bool has_same_series;
-    const struct load_range *noted; /* the range that is being planned */
-    uint64_t leftovers;             /* events that a warning has reported */
-    unsigned withdrawals_used;      /* of the cluster, if a warning has reported them */
+    uint64_t leftovers;        /* events that a warning has reported */
+    unsigned withdrawals_used; /* of the cluster, if a warning has reported them */
     struct tie_order ties;
     struct cli_options admin;
     char socket[pb_membersize(struct rows_known, admin_socket)];

@@ -56,7 +56,6 @@ static int row_add(struct send_run *r)
                            (uintmax_t)e->place);
     *contents |= d.contents & ~(uint64_t)FILE_ROW_FLAGS;
     cover_add(&p->rows.cover, &f, e->members);
-    shifted_add(&r->compare->shifted, &f);
     (void)digest_map_add(&p->rows.variants, file_rows_variant(&f));
     p->found.id_bytes_max = MAX(p->found.id_bytes_max, f.id.n);
     return 1;

@@ -74,7 +74,10 @@ void send_replace_earlier_find(struct send_run *r)
          has_one_type = r->options->table.type != NULL;
 
     p->before = r->compare->check.known.last;
-    p->path = send_load_path_ranges(r->load, &p->paths);
+    p->path = r->load->path;
+    p->paths = r->load->paths;
+    if (p->paths > 0)
+        qsort(p->path, p->paths, sizeof *p->path, send_load_range_compare);
     for (size_t i = 0; i < p->paths; i++)
         path_load_take(r, &p->path[i]);
     p->plan.has_copies = p->earlier.n > 0;
@@ -143,15 +146,10 @@ static void earlier_report(struct send_run *r, uint64_t expected)
 void send_replace_leftovers_warn(struct send_run *r, uint64_t planned)
 {
     struct send_replace *p = r->replace;
-    struct row_check *check = &r->compare->check;
     char time[CLI_TIME_BYTES];
 
     if (p->earlier.n > 0)
         earlier_report(r, p->found.kept + planned);
-    if (planned == 0) {
-        shifted_find(&r->compare->shifted, check, p->before);
-        shifted_warn(&r->compare->shifted, &p->rows.cover);
-    }
     if (p->ties.misplaced_ns != 0 && planned == 0)
         send_error(0,
                    "warning: the rows of %s are stored in another order than in the files, which "

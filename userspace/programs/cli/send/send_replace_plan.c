@@ -1,5 +1,5 @@
 /*
- * send_replace_plan.c - chooses the withdrawals of a replacement, from the notes on earlier loads
+ * send_replace_plan.c - chooses the withdrawals of a replacement, from the records of earlier loads
  * and from the comparison: step 2 (send_replace.h).
  */
 #include <stdlib.h>
@@ -12,49 +12,13 @@ static void on_suggestion(void *run, const sluice_v1_Withdrawal *w)
     send_load_print_withdrawal(((struct send_run *)run)->load, w);
 }
 
-/* Has the noted load read the same columns as this run? A note has only a digest of its options, so
- * this tries the run's options with the symbols, sources and zones that the load may have had. */
-static bool has_same_columns(struct send_run *r, const char *symbol)
-{
-    const struct load_range *noted = r->replace->noted;
-    struct send_options other = *r->options;
-    const char *const zones[] = { other.table.time_zone, NULL, "UTC" };
-    const char *const sources[] = { other.source, NULL, noted->source };
-    bool is_same = false;
-
-    r->events.options = &other;
-    for (size_t z = 0; z < sizeof zones / sizeof *zones; z++) {
-        for (size_t s = 0; s < sizeof sources / sizeof *sources; s++) {
-            other.table.time_zone = zones[z];
-            other.source = sources[s];
-            other.table.symbol = symbol;
-            is_same |= send_meaning_digest(&r->events) == noted->meaning;
-            other.table.symbol = NULL;
-            is_same |= send_meaning_digest(&r->events) == noted->meaning;
-        }
-    }
-    r->events.options = r->options;
-    return is_same;
-}
-
-/* If this run selects columns, a load under another symbol may have read others of a wide file. */
-static bool keeps_symbol(void *run, const char *symbol)
-{
-    struct send_run *r = run;
-    const struct send_options *o = r->options;
-    const bool selects = o->table.maps > 0 || o->table.columns != NULL || o->format != NULL;
-
-    return selects && o->table.symbol != NULL && r->replace->rows.cover.series_n == 1 &&
-           !has_same_columns(r, symbol);
-}
-
 /* The rows of a corrected file lie in the loads of all its versions, which only its path joins. */
-static void kept_versions_suggest(struct send_replace *p)
+static void kept_versions_suggest(struct send_replace *p, const struct load_range *noted)
 {
     for (const struct load_range *v = p->path; v < p->path + p->paths; v++) {
         const sluice_v1_Withdrawal w = load_range_withdrawal(v);
 
-        if (load_range_is_same_job(v, p->noted) && v->run < p->noted->run && !v->is_open)
+        if (load_range_is_same_job(v, noted) && v->run < noted->run && !v->is_open)
             (void)stale_suggest_kept(&p->plan, &w);
     }
 }
@@ -72,13 +36,13 @@ static bool has_run_between(const struct send_replace *p, uint64_t meaning, uint
 
 /* Options that were used both before and after this run's belong to another job, not a mistake. So
  * do those of another directory, if this run's options had been in use before. */
-static bool is_other_job(const struct send_run *r)
+static bool is_other_job(const struct send_run *r, const struct load_range *noted)
 {
     const struct send_replace *p = r->replace;
-    uint64_t first_run = 0, last_run = p->noted->run;
+    uint64_t first_run = 0, last_run = noted->run;
 
     for (const struct load_range *v = p->path; v < p->path + p->paths; v++) {
-        if (v->meaning == p->noted->meaning) {
+        if (v->meaning == noted->meaning) {
             first_run = first_run ?: v->run;
             last_run = MAX(last_run, v->run);
         }
@@ -96,13 +60,13 @@ static void kept_warn(struct send_run *r, const struct load_range *noted, size_t
         if (load_range_is_same_job(&noted[i], noted) && noted[i].run > noted->run)
             return;
     }
-    if (is_other_job(r))
+    if (is_other_job(r, noted))
         return;
     send_error(0, "warning: %s, and those events stay. Only if that was a mistake, run:",
-               p->plan.is_other_path
+               !has_run_between(p, noted->meaning, noted->run - 1, noted->run + 1)
                    ? "identical files in another directory were loaded with other options"
                    : "these files were also loaded as another type of event or another symbol");
-    kept_versions_suggest(p);
+    kept_versions_suggest(p, noted);
     (void)stale_suggest_kept(&p->plan, &w);
 }
 
@@ -114,10 +78,8 @@ int send_replace_admin_begin(struct send_run *r)
 
     p->plan.admin = &p->admin;
     p->plan.rows = &p->rows;
-    p->plan.has_date = o->table.date != NULL;
     p->plan.is_by_series = p->list.is_by_series;
     p->plan.suggest = on_suggestion;
-    p->plan.keeps_symbol = keeps_symbol;
     p->plan.arg = r;
     p->admin = o->admin;
     if (p->admin.profile != NULL)
@@ -165,7 +127,7 @@ int send_replace_plan(struct send_run *r)
 {
     struct send_replace *p = r->replace;
     size_t n;
-    struct load_range *noted = send_load_other_meanings(r->load, &n);
+    struct load_range *noted = send_load_other_readings(r->load, &n);
     const bool may_hide = p->rows.contents.n > 0 && (n > 0 || send_replace_has_stale(&p->found));
     int rc = may_hide ? send_replace_admin_begin(r) : 0;
 
@@ -175,12 +137,10 @@ int send_replace_plan(struct send_run *r)
     for (size_t i = 0; rc == 0 && may_hide && i < n; i++) {
         const sluice_v1_Withdrawal range = load_range_withdrawal(&noted[i]);
 
-        p->noted = &noted[i];
-        p->plan.is_other_path =
-            !has_run_between(p, noted[i].meaning, noted[i].run - 1, noted[i].run + 1);
-        rc = stale_plan_noted(&p->plan, &range, noted[i].events, noted[i].is_open);
-        if (rc == 0 && p->plan.has_kept)
+        if (noted[i].kinship == KIN_OTHER_DATA)
             kept_warn(r, noted + i, n - i);
+        else
+            rc = stale_plan_noted(&p->plan, &range, noted[i].events, noted[i].is_open);
     }
     free(noted);
     if (rc == 0 && send_replace_has_stale(&p->found))

@@ -29,7 +29,7 @@
 
 #define NOTE_AGE_S_MAX (14 * 86400)
 
-void send_state_remove_old(const char *folder, time_t age_s_max)
+static void state_remove_old(const char *folder, time_t age_s_max)
 {
     DIR *dir = opendir(folder);
     struct stat st;
@@ -43,7 +43,7 @@ void send_state_remove_old(const char *folder, time_t age_s_max)
         closedir(dir);
 }
 
-void send_state_folder(char ret[PATH_MAX], const char *name)
+static void state_folder(char ret[PATH_MAX], const char *name)
 {
     const char *state = getenv("XDG_STATE_HOME"), *home = getenv("HOME");
 
@@ -58,8 +58,8 @@ void send_resume_init(struct send_resume *s, const struct send_options *o)
 {
     if (!o->recognises || o->replaces || o->from_line != 0 || o->count != 0)
         return;
-    send_state_folder(s->folder, "send");
-    send_state_remove_old(s->folder, NOTE_AGE_S_MAX); /* of runs that nobody has finished */
+    state_folder(s->folder, "send");
+    state_remove_old(s->folder, NOTE_AGE_S_MAX); /* of runs that nobody has finished */
 }
 
 static uint64_t text_digest(const char *text, uint64_t before)
@@ -128,7 +128,7 @@ static const char *path_of(char ret[PATH_MAX + 64], const struct send_resume *s,
 
 void send_resume_load(struct send_resume *s, const struct send_events *e, bool may_be_withdrawn)
 {
-    const struct stat *st = &e->unpack.stat;
+    const struct stat *st = &e->file_stat;
     char path[PATH_MAX + 64], line[sizeof s->identity + 64], *names;
     const char *rest;
     uint64_t events;
@@ -165,7 +165,7 @@ void send_resume_load(struct send_resume *s, const struct send_events *e, bool m
     s->is_saved = true;
 }
 
-void send_state_make(char *path)
+static void state_make(char *path)
 {
     for (char *slash = path; (slash = strchr(slash + 1, '/')) != NULL; *slash = '/') {
         *slash = '\0';
@@ -182,7 +182,7 @@ void send_resume_save(struct send_resume *s, uint64_t events, bool is_whole)
         return;
     snprintf(temporary, sizeof temporary, "%s.%d", path_of(path, s, s->name), (int)getpid());
     if (!s->is_saved)
-        send_state_make(path);
+        state_make(path);
     out = private_fopen(temporary, "w");
     if (out != NULL)
         fprintf(out, "%s%" PRIu64 " %s\n", s->identity, events, is_whole ? "whole" : "part");

@@ -38,8 +38,9 @@ void send_run_note(struct send_run *r)
         return;
     const uint64_t stored = send_tcp_stored(r->tcp);
 
-    send_load_note(r->load); /* first, so that it covers all events that a second start skips */
-    send_resume_save(&r->resume, stored, false);
+    /* The load's record comes first, so that it covers all events that a second start skips. */
+    if (send_load_note(r->load) || r->end_ns != 0)
+        send_resume_save(&r->resume, stored, false);
 }
 
 /* Prints how much of the input is read, and how long the rest takes at the rate so far. */
@@ -347,7 +348,7 @@ static int pace(struct send_run *r, uint64_t sent)
 static int batch_send(struct send_run *r)
 {
     send_compare_early(r);
-    const int rc = send_compare_batch(r);
+    const int rc = send_guard_pipe(r) ?: send_compare_batch(r);
 
     if (rc == 0)
         return send_tcp_batch(r->tcp, r->batch);

@@ -9,7 +9,6 @@
 #include <sys/queue.h>
 
 #include "cli/load/row_check.h"
-#include "cli/load/shifted.h"
 #include "cli/send/send.h"
 #include "cli/send/send_rollback.h"
 #include "cli/send/send_times.h"
@@ -77,7 +76,6 @@ struct send_compare {
     struct row_check check;
     struct cover cover; /* of a plain send */
     uint64_t live_ns;   /* a pipe's rows from this time on belong to a live feed */
-    struct shifted shifted;
     bool is_unsupported, has_warned;
 
     /* The sources in which the run has last looked for twins of its trades. */

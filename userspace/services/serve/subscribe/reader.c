@@ -24,6 +24,7 @@
 #include "pattern/pattern.h"
 #include "serve/output.h"
 #include "serve/subscribe/member_stream.h"
+#include "trades/load_search.h"
 #include "trades/row_search.h"
 
 #define FRAME_BODY_MAX (256u * 1024)
@@ -33,12 +34,13 @@
 _Static_assert(FRAME_BODY_MAX >= SUBSCRIPTION_ROOM_MIN, "the largest event fits into a frame");
 _Static_assert(PATTERN_BYTES_MAX + 1 == sizeof((sluice_v1_Subscribe *)0)->pattern, "wire.options");
 
-/* A producer's question about trades or rows, which a task answers on a thread of its own. */
+/* A producer's question about trades, rows or loads, which a task answers on a thread of its own. */
 struct search_task {
     struct task task;
     struct trade_search trades;
-    bool is_of_rows;
+    bool is_of_rows, is_of_loads;
     struct row_search rows;
+    struct load_search loads;
     const struct config *local_config; /* NULL unless the client is on this machine */
 };
 
@@ -81,7 +83,9 @@ static void search_run(struct task *t)
 {
     struct search_task *s = (struct search_task *)t;
 
-    if (s->is_of_rows)
+    if (s->is_of_loads)
+        load_search_answer(&s->loads, &s->trades);
+    else if (s->is_of_rows)
         row_search_answer(&s->rows, &s->trades);
     else
         trade_search_answer(&s->trades);
@@ -98,8 +102,11 @@ static struct search_task *search_make(const sluice_v1_TradesQuestion *q)
 
     if (s == NULL)
         return NULL;
-    s->is_of_rows = q->rows.size > 0;
-    if (s->is_of_rows ? !row_search_read(&s->rows, q) : !trade_search_read(&s->trades, q)) {
+    s->is_of_rows = q->rows.size > 0 && !q->is_of_loads;
+    s->is_of_loads = q->is_of_loads;
+    if (s->is_of_loads  ? !load_search_read(&s->loads, q)
+        : s->is_of_rows ? !row_search_read(&s->rows, q)
+                        : !trade_search_read(&s->trades, q)) {
         free(s);
         return NULL;
     }
@@ -362,10 +369,14 @@ static void search_work(struct reader *r, const struct record_source *log)
 {
     struct trade_search *s = &r->search->trades;
     const struct row_search *rows = r->search->is_of_rows ? &r->search->rows : NULL;
-    const void *known = rows != NULL ? (const void *)&rows->known : &s->known;
+    const struct load_search *loads = r->search->is_of_loads ? &r->search->loads : NULL;
+    const void *known = loads != NULL  ? loads->encoded
+                        : rows != NULL ? (const void *)&rows->known
+                                       : &s->known;
     const size_t bytes =
-        rows != NULL ? rows_known_bytes(&rows->question)
-                     : offsetof(struct trades_known, verdict) + s->n * sizeof *s->known.verdict;
+        loads != NULL  ? loads->bytes
+        : rows != NULL ? rows_known_bytes(&rows->question)
+                       : offsetof(struct trades_known, verdict) + s->n * sizeof *s->known.verdict;
     uint8_t *const body = r->out + HEAD_ROOM;
 
     if (!r->has_searched) {

@@ -1,0 +1,217 @@
+"""test_guard.py - a file that was loaded with another reading is never stored a second time, and ordinary loads need no
+option (docs/design/loads.md#the-guard). Every command runs with a new home, as on another machine."""
+import itertools
+import json
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+from datetime import datetime, timedelta, timezone
+from typing import Any, Iterator
+
+import pytest
+
+import releases
+import sluice
+from sluice_cluster import Cluster
+from sluice_node import BIN, WAIT_S, WORK, Node
+from test_loads import Row, Source
+
+NEW_YORK, UTC = ("--time-zone", "America/New_York"), ("--time-zone", "UTC")
+homes = (os.path.join(WORK, f"home{n}") for n in itertools.count())
+
+
+@pytest.fixture(scope="module", name="node")
+def shared() -> Iterator[Node]:
+    with Node("guard") as node:
+        yield node
+
+
+def shell(source: Source, words: list[str], code: int = 0, **more: str) -> subprocess.CompletedProcess[str]:
+    env = {**os.environ, "XDG_STATE_HOME": next(homes), "SLUICE_SOCKET": source.node.socket,
+           "PATH": os.path.abspath(BIN) + ":" + os.environ["PATH"], **more}
+    done = subprocess.run(words, env=env, text=True, capture_output=True, timeout=WAIT_S)
+    assert done.returncode == code, done
+    return done
+
+
+def send(source: Source, path: pathlib.Path, *words: str, code: int = 0) -> dict[str, Any]:
+    done = shell(source, ["sluice", "send", str(path), "--json-summary", *source.words, *words], code)
+    return {**json.loads(done.stdout or "{}"), "said": done.stderr}
+
+
+def send_unrecorded(source: Source, path: pathlib.Path, *words: str, code: int = 0) -> str:
+    """A pipe gets no record, like a load of release 0.8."""
+    return shell(source, ["bash", "-c", 'cat "$0" | sluice send - "$@"', str(path), *source.words, *words], code).stderr
+
+
+def follow(source: Source, said: str) -> None:
+    commands = re.findall(r"^  (sluice .*)", said, re.M)
+    assert commands, said
+    for command in commands:
+        shell(source, ["bash", "-c", command.replace("withdraw add", "withdraw add --yes --while-running")])
+
+
+def stored(source: Source) -> list[tuple[Any, ...]]:
+    lines = source.node.insist("query", "--source", source.name, "--json", "--barrier").stdout.splitlines()
+    return [(e["timestamp"][5:16], e["symbol"], e.get("price", e.get("close")), e.get("size", e.get("volume", 0)))
+            for e in map(json.loads, lines)]
+
+
+def file(source: Source, text: str) -> pathlib.Path:
+    return pathlib.Path(source.file(text))
+
+
+def trades(days: Any = (5,), hours: Any = (10, 12, 15)) -> str:
+    return "Date,Clock,Market,Name,Qty,Price\n" + "".join(
+        f"2024-07-{day:02},{hour}:31:00,NSE,ACME,5,{day}{hour}.5\n" for day in days for hour in hours)
+
+
+def maps(**changed: str) -> list[str]:
+    fields = {"Clock": "timestamp", "Market": "attributes.Market", "Name": "symbol", "Qty": "size", **changed}
+    return [word for column, field in fields.items() for word in ("--map", f"{column}={field}")]
+
+
+def bars(first: int, n: int, volume: int = 7) -> str:
+    begin = datetime(2024, 7, 5, 14, 30, tzinfo=timezone.utc)
+    return "time,symbol,open,high,low,close,volume\n" + "".join(
+        f"{begin + timedelta(minutes=5 * (first + i)):%FT%TZ},A,1,999,1,{100 + i},{volume}\n" for i in range(n))
+
+
+RIGHT, TRUTH = [*maps(), *NEW_YORK], [(f"07-05T{hour + 4}:31", "ACME", 500.5 + hour, 5) for hour in (10, 12, 15)]
+AT_START = ["--bar-length", "5m"]
+MISREADINGS = pytest.mark.parametrize("wrong", [
+    [*maps(Qty="attributes.Qty"), *NEW_YORK], [*maps(Clock="attributes.Clock"), *NEW_YORK],
+    [*maps(Market="symbol", Name="attributes.Name"), *NEW_YORK], [*maps(), "--time-zone=-05:00"]],
+    ids=["size", "midnight", "market", "zone"])
+
+
+@MISREADINGS
+def test_a_second_reading_is_refused_and_its_command_replaces_the_first(node: Node, wrong: list[str]) -> None:
+    source = Source(node)
+    send(source, file(source, trades()), *wrong)
+    before, copy = stored(source), file(source, trades())
+    summary = send(source, copy, *RIGHT, code=1)
+    assert summary["sent"] == 0 and stored(source) == before != TRUTH and len(summary["replace"]) == 1
+    follow(source, summary["said"])
+    assert stored(source) == TRUTH and send(source, copy, *RIGHT)["duplicates"] == 3
+    assert "another reading" in send(source, copy, *wrong, code=1)["said"] and stored(source) == TRUTH
+
+
+@MISREADINGS
+@pytest.mark.parametrize("by", ["pipe", pytest.param("0.8", marks=releases.needs_releases)])
+def test_stored_events_reveal_an_unrecorded_reading(node: Node, wrong: list[str], by: str) -> None:
+    source = Source(node)
+    path = file(source, trades())
+    if by == "pipe":
+        send_unrecorded(source, path, *wrong)
+    else:
+        source.send(path, *wrong, binaries=releases.earlier("0.8"))
+    before = stored(source)
+    assert "another reading" in send_unrecorded(source, path, *RIGHT, code=1)
+    said = send(source, path, *RIGHT, code=1)["said"]
+    if "Qty=attributes.Qty" not in wrong:  # those events lie outside the file's symbols and times
+        send(source, path, *RIGHT, "--replace", code=1)
+    assert stored(source) == before and source.withdrawals() == 0
+    follow(source, said)
+    assert stored(source) == TRUTH
+
+
+def test_the_same_command_is_refused_if_it_now_reads_the_file_differently(node: Node, tmp_path: pathlib.Path) -> None:
+    """The zone's rules change, as a later release may change a reading. One row is too little for samples."""
+    source = Source(node)
+    words = ["sluice", "send", str(file(source, trades(hours=[10]))), *source.words, *RIGHT]
+    (tmp_path / "America").mkdir()
+    shutil.copy("/usr/share/zoneinfo/America/Chicago", tmp_path / "America/New_York")
+    shell(source, words, TZDIR=str(tmp_path))
+    follow(source, shell(source, words, 1).stderr)
+    assert stored(source) == TRUTH[:1]
+
+
+def test_bars_whose_times_were_edited_replace_their_first_load(node: Node) -> None:
+    source = Source(node)
+    send(source, file(source, bars(1, 78)), *AT_START)
+    follow(source, send(source, file(source, bars(0, 78)), *AT_START, code=1)["said"])
+    assert [bar[2] for bar in stored(source)] == list(range(100, 178)) and stored(source)[0][0] == "07-05T14:30"
+
+
+def test_a_file_that_has_grown_is_refused_only_in_another_reading(node: Node) -> None:
+    source = Source(node)
+    path = file(source, "")
+    for hours, words in ([10], []), ([10, 12], ["--round", "8"]):
+        path.write_text(trades(hours=hours))
+        assert send(source, path, *maps(), *UTC, *words)["accepted"] == 1
+    path.write_text(trades())
+    follow(source, send(source, path, *RIGHT, code=1)["said"])
+    assert stored(source) == TRUTH
+
+
+def test_ordinary_loads_need_no_option(node: Node) -> None:
+    wide = "time,A,B,size\n" + "".join(f"2024-07-05T14:3{n}:00Z,1{n},2{n},5\n" for n in range(4))
+    columns = [["--symbol", own, "--map", own + "=price", "--map", other + "=-"] for own, other in ("AB", "BA")]
+    for events, loads in [(6, [(trades(hours=hours), RIGHT) for hours in ((10, 11, 12), (13, 14, 15))]),
+                          (15, [(trades(range(day, day + 3)), RIGHT) for day in (1, 2, 3)]),
+                          (40, [(bars(0, 20, volume), AT_START) for volume in (7, 8)]),
+                          (8, [(wide, words) for words in 2 * columns])]:
+        source = Source(node)
+        path = file(source, "")
+        for text, words in loads:
+            path.write_text(text)
+            assert "warning" not in send(source, path, *words)["said"]
+        assert len(stored(source)) == events
+
+
+def test_a_withdrawn_load_does_not_stop_another_reading(node: Node) -> None:
+    source = Source(node)
+    path = file(source, trades())
+    follow(source, "  " + send(source, path, *maps(), *UTC)["withdraw"][0]["command"])
+    send(source, path, *RIGHT)
+    assert stored(source) == TRUTH
+
+
+def test_a_killed_replacement_of_a_reading_is_repaired_by_repeating_it(node: Node) -> None:
+    for step in itertools.count(1):
+        source = Source(node)
+        path = file(source, trades())
+        send(source, path, *maps(Clock="attributes.Clock"), *NEW_YORK)
+        code = source.disturbed(path, step, *RIGHT, "--replace")
+        send(source, path, *RIGHT, "--replace")
+        assert stored(source) == TRUTH and source.withdrawals() == 1
+        if code >= 0:
+            assert code == 0 and step > 10
+            break
+
+
+def test_every_node_knows_a_load_also_after_a_restart() -> None:
+    cluster = Cluster("known", tls=False)
+    cluster.start()
+    cluster.init()
+    cluster.healthy()
+    first, second, absent = sorted(cluster, key=lambda member: member is not cluster.leader())
+    absent.stop()
+    source = Source(second)
+    path = file(source, [Row(1)])
+    send(source, path, "--map", "size=attributes.size")
+    absent.start()
+    first.stop()
+    source.node, source.words[-1] = absent, f"127.0.0.1:{absent.port}"
+    assert "was loaded before" in send(source, path, code=1)["said"]
+    first.start()
+    cluster.stop()
+
+
+def test_python_refuses_rows_of_the_past_in_another_reading(node: Node) -> None:
+    """tests/ecosystem/test_parquet_loads.py has the cases with tables."""
+    source = Source(node)
+    rows = [dict(time=f"2024-07-05T{hour}:31:00", symbol="ACME", price=500.5 + hour, size=5) for hour in (10, 12, 15)]
+    send(source, file(source, trades()), *RIGHT)
+    with sluice.Client(source.words[-1]) as client:
+        for zone, difference in ("UTC", "times"), ("America/New_York", "values or ids"):
+            with pytest.raises(sluice.DataError, match="with other " + difference) as refusal:
+                client.send(rows, source=source.name, time_zone=zone, history=True)
+        assert stored(source) == TRUTH
+        follow(source, str(refusal.value))
+        for accepted in 3, 0:
+            assert client.send(rows, source=source.name, time_zone=zone, history=True).accepted == accepted
+    assert stored(source) == TRUTH

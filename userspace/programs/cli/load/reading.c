@@ -1,0 +1,157 @@
+/*
+ * reading.c - see reading.h.
+ */
+#include "cli/load/reading.h"
+
+#include <assert.h>
+#include <string.h>
+#include <sys/param.h>
+#include <xxhash.h>
+
+#define PRICED_ROWS 1024u /* only the prices of so many first rows count, which saves time */
+
+_Static_assert(READING_FIRST_SAMPLES + READING_SPREAD_SAMPLES + 1 <=
+                   pb_arraysize(sluice_v1_LoadQuestion, samples),
+               "wire.options");
+
+static unsigned log2_of(uint64_t n) { return 63 - (unsigned)__builtin_clzll(n); }
+
+static void sample_set(sluice_v1_LoadQuestion_samples_t *sample, const struct row_fields *f)
+{
+    sample->size = (pb_size_t)f->event.n;
+    memcpy(sample->bytes, f->event.at, f->event.n);
+}
+
+static void first_sample_add(struct reading *r, const struct row_fields *f, uint64_t prices)
+{
+    for (unsigned i = 0; i < r->firsts; i++) {
+        if (r->first_prices[i] == prices)
+            return;
+    }
+    r->first_prices[r->firsts] = prices;
+    sample_set(&r->first[r->firsts++], f);
+}
+
+/* When the array is full, every second sample goes, and the distance doubles. */
+static void spread_sample_add(struct reading *r, const struct row_fields *f)
+{
+    if ((++r->later_rows & ((UINT64_C(1) << r->distance_log2) - 1)) != 0)
+        return;
+    sample_set(&r->spread[r->spreads++], f);
+    if (r->spreads < READING_SPREAD_SAMPLES)
+        return;
+    r->spreads /= 2;
+    r->distance_log2++;
+    for (unsigned i = 0; i < r->spreads; i++)
+        r->spread[i] = r->spread[2 * i + 1];
+}
+
+/* The lowest byte of a series is its type. */
+static void series_add(struct reading *r, const struct row_fields *f)
+{
+    const uint64_t source = XXH3_64bits(f->source.at, f->source.n);
+    const uint64_t series = XXH3_64bits_withSeed(f->symbol.at, f->symbol.n, source) << 8 | f->type;
+
+    if (r->load.rows == 0) {
+        r->load.series = series;
+        r->load.from_ns = f->ns;
+        memcpy(r->load.source, f->source.at, f->source.n);
+        memcpy(r->symbol, f->symbol.at, f->symbol.n);
+    }
+    if (series != r->last_series && (*digest_map_add(&r->names, series))++ == 0)
+        (void)digest_map_add(&r->names, source);
+    r->last_series = series;
+}
+
+/* Continues a digest with the event, but for the suffix of its id and the id's length. */
+static uint64_t event_hash(const struct row_fields *f, size_t suffix_bytes, uint64_t digest)
+{
+    if (f->id.n == 0)
+        return XXH3_64bits_withSeed(f->event.at, f->event.n, digest);
+    const uint8_t *rest = f->id.at + f->id.n;
+
+    assert(suffix_bytes < f->id.n);
+    digest = XXH3_64bits_withSeed(f->id.at, f->id.n - suffix_bytes, digest);
+    digest = XXH3_64bits_withSeed(f->event.at, (size_t)(f->id.at - 1 - f->event.at), digest);
+    return XXH3_64bits_withSeed(rest, (size_t)(f->event.at + f->event.n - rest), digest);
+}
+
+void reading_add(struct reading *r, const struct row_fields *f, size_t suffix_bytes)
+{
+    sluice_v1_Load *load = &r->load;
+    const bool is_priced = load->rows < PRICED_ROWS;
+    const uint64_t prices = is_priced ? row_values_read(f).prices : 0;
+
+    series_add(r, f);
+    load->from_ns = MIN(load->from_ns, f->ns);
+    load->to_ns = MAX(load->to_ns, f->ns);
+    load->reading = event_hash(f, suffix_bytes, load->reading);
+    if (is_priced)
+        r->price_digest = XXH3_64bits_withSeed(&prices, sizeof prices, r->price_digest);
+    load->rows++;
+    if ((load->rows & (load->rows - 1)) == 0) {
+        load->head = r->head[log2_of(load->rows)] = load->reading;
+        load->prices = r->prices[log2_of(load->rows)] = r->price_digest;
+    }
+    if (f->event.n > sizeof r->last.bytes)
+        return;
+    if (is_priced && r->firsts < READING_FIRST_SAMPLES)
+        first_sample_add(r, f, prices);
+    else
+        spread_sample_add(r, f);
+    sample_set(&r->last, f);
+}
+
+void reading_samples(const struct reading *r, sluice_v1_LoadQuestion *q)
+{
+    q->samples_count = 0;
+    for (unsigned i = 0; i < r->firsts; i++)
+        q->samples[q->samples_count++] = r->first[i];
+    for (unsigned i = 0; i < r->spreads; i++)
+        q->samples[q->samples_count++] = r->spread[i];
+    if (r->last.size > 0)
+        q->samples[q->samples_count++] = r->last;
+}
+
+bool reading_begins_like(const struct reading *r, const sluice_v1_Load *load)
+{
+    return load->rows > 0 && load->head != 0 && r->head[log2_of(load->rows)] == load->head;
+}
+
+static bool has_first_prices_of(const struct reading *r, const sluice_v1_Load *load)
+{
+    return load->rows > 0 && r->prices[log2_of(MIN(load->rows, PRICED_ROWS))] == load->prices;
+}
+
+bool reading_has_prices_of(const struct reading *r, const sluice_v1_Load *load)
+{
+    return load->rows == r->load.rows && has_first_prices_of(r, load);
+}
+
+enum kinship reading_kinship(const struct reading *r, const sluice_v1_Load *load)
+{
+    const sluice_v1_Load *own = &r->load;
+    const bool are_known = own->reading != 0 && load->reading != 0;
+    const bool lacks_series = load->series != 0 && digest_map_find(&r->names, load->series) == NULL;
+
+    if (are_known ? own->reading == load->reading : own->options == load->options)
+        return KIN_SAME_READING;
+    /* Each load has taken its own columns or rows. */
+    if (lacks_series && !has_first_prices_of(r, load))
+        return KIN_OTHER_DATA;
+    if (lacks_series && own->has_given_type && load->has_given_type &&
+        own->series >> 8 == load->series >> 8)
+        return KIN_OTHER_DATA;
+    /* Two files with equal contents, such as the prices of two funds. */
+    if (own->path != load->path && own->label != 0 && load->label != 0 && own->label != load->label)
+        return KIN_OTHER_DATA;
+    if (digest_map_find(&r->names, XXH3_64bits(load->source, strlen(load->source))) != NULL)
+        return KIN_OTHER_READING;
+    return own->name == load->name ? KIN_OTHER_SOURCE : KIN_OTHER_DATA;
+}
+
+void reading_fini(struct reading *r)
+{
+    digest_map_fini(&r->names);
+    memset(r, 0, sizeof *r);
+}

@@ -1,0 +1,53 @@
+/*
+ * reading.h - sums up how a run reads one file, and compares that with the cluster's records of
+ * earlier loads (docs/design/loads.md#the-guard). A reading begins as zeros, and takes the file's
+ * events in their order.
+ *
+ * Records outlive a release, so every release must make the same digests of the same events.
+ *
+ * Memory:  the samples, and a map entry for each series. Without memory the program ends.
+ */
+#ifndef SLUICE_CLI_LOAD_READING_H
+#define SLUICE_CLI_LOAD_READING_H
+
+#include "cli/load/digest_map.h"
+#include "net/trades/known_rows.h"
+
+#define READING_FIRST_SAMPLES  8u
+#define READING_SPREAD_SAMPLES 14u
+
+struct reading {
+    sluice_v1_Load load;           /* reading_add() sets the members that follow from the events */
+    uint64_t head[64], prices[64]; /* the digests of the first 1, 2, 4, ... events */
+    uint64_t price_digest, last_series;
+    struct digest_map names; /* has the keys of all series, and the hashes of their sources */
+    char symbol[KNOWN_SYMBOL_BYTES]; /* of the first event */
+
+    /* The first rows with distinct prices, then rows at equal distances, and the last row. */
+    sluice_v1_LoadQuestion_samples_t first[READING_FIRST_SAMPLES], spread[READING_SPREAD_SAMPLES],
+        last;
+    uint64_t first_prices[READING_FIRST_SAMPLES];
+    uint64_t later_rows; /* that have followed `first` */
+    unsigned firsts, spreads, distance_log2;
+};
+
+/* What an earlier load of the same file is to this reading. */
+enum kinship {
+    KIN_SAME_READING,
+    KIN_OTHER_READING, /* the file would be stored a second time */
+    KIN_OTHER_SOURCE,  /* likewise, but in another source */
+    KIN_OTHER_DATA,    /* such as another column of a wide file */
+};
+
+/* The last suffix_bytes of the event's id are those of a generation, and do not count. */
+void reading_add(struct reading *r, const struct row_fields *f, size_t suffix_bytes);
+void reading_samples(const struct reading *r, sluice_v1_LoadQuestion *q);
+/* Do this reading's first events equal those of the load? False if that is not known. */
+bool reading_begins_like(const struct reading *r, const sluice_v1_Load *load);
+/* Has the load as many rows, with the same prices? */
+bool reading_has_prices_of(const struct reading *r, const sluice_v1_Load *load);
+enum kinship reading_kinship(const struct reading *r, const sluice_v1_Load *load);
+/* Leaves zeros. */
+void reading_fini(struct reading *r);
+
+#endif

@@ -1,0 +1,50 @@
+"""Writes the Parquet file on standard input as CSV, for `sluice send` (cli/load/parquet_text.h)."""
+import re
+import sys
+from typing import Any
+
+import pyarrow as pa
+import pyarrow.compute as pc
+import pyarrow.csv
+import pyarrow.parquet
+
+BATCH_ROWS = 65536
+
+
+def texts(column: Any, name: str) -> Any:
+    """Gives times in UTC if they have a zone, decimals without their padding, and NaN as an empty cell."""
+    if pa.types.is_dictionary(column.type):
+        column = column.dictionary_decode()
+    if pa.types.is_nested(column.type):
+        if any(column.to_pylist()):
+            raise ValueError(f"the column {name!r} has lists or maps, which only Python's client.send(FILE) takes")
+        return pa.nulls(len(column), pa.string())
+    if pa.types.is_timestamp(column.type) and column.type.tz:
+        return pc.binary_join_element_wise(column.cast(pa.timestamp(column.type.unit)).cast(pa.string()), "Z", "")
+    if pa.types.is_decimal(column.type):
+        return pa.array([None if n is None else re.sub(r"(\.\d*[1-9])0+$|\.0+$", r"\1", f"{n:f}")
+                         for n in column.to_pylist()], pa.string())
+    if pa.types.is_floating(column.type):
+        return pc.if_else(pc.is_nan(column), None, column)
+    if pa.types.is_duration(column.type):  # its bare number would lose the unit
+        return column.cast(pa.duration("ns")).cast(pa.int64())
+    return column
+
+
+def column_names(schema: Any) -> dict[str, str]:
+    """pandas saves an index without a name, too. That is the time, or else only the number of a row."""
+    return {field.name: "timestamp" if field.name.startswith("__index_level_") else field.name for field in schema
+            if not field.name.startswith("__index_level_") or pa.types.is_temporal(field.type)}
+
+
+def main() -> None:
+    try:
+        file = pyarrow.parquet.ParquetFile(sys.stdin.buffer, buffer_size=1 << 20, pre_buffer=False)
+        names = column_names(file.schema_arrow)
+        for at, batch in enumerate(file.iter_batches(BATCH_ROWS, use_threads=False)):
+            columns = [texts(batch.column(name), name) for name in names]
+            pyarrow.csv.write_csv(pa.record_batch(columns, list(names.values())), sys.stdout.buffer,
+                                  pyarrow.csv.WriteOptions(include_header=at == 0))
+        sys.stdout.buffer.flush()
+    except (pa.ArrowException, OSError, ValueError, KeyError) as e:
+        sys.exit(f"sluice send: {e}")

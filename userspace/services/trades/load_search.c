@@ -1,0 +1,129 @@
+/*
+ * load_search.c - see load_search.h.
+ */
+#include "trades/load_search.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <pb_decode.h>
+#include <pb_encode.h>
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "base/job/budget.h"
+#include "cluster/wire/peer_frame.h"
+#include "net/fault.h"
+#include "store/state/apply.h"
+#include "store/state/loads.h"
+#include "trades/earlier_reading.h"
+
+#define RECORD_NS  (5 * NS_PER_S)
+#define TIMEOUT_NS (60 * NS_PER_S)
+
+/* Why a load belongs into the answer. If there are too many, the lower reasons go first. */
+enum reason { SAME_SERIES, HAS_TWINS, SAME_FILE, SAME_PATH, UNRELATED };
+
+struct selection {
+    struct load_search *search;
+    const struct store *store;
+};
+
+bool load_search_read(struct load_search *s, const sluice_v1_TradesQuestion *q)
+{
+    pb_istream_t in = pb_istream_from_buffer(q->rows.bytes, q->rows.size);
+    bool is_good =
+        q->sources_count == 1 && pb_decode(&in, sluice_v1_LoadQuestion_fields, &s->question);
+
+    strcpy(s->source, q->sources[0]);
+    /* The node has checked only that the sender may write this source. */
+    for (pb_size_t i = 0; is_good && i < s->question.records_count; i++)
+        is_good = strcmp(s->question.records[i].source, s->source) == 0;
+    return is_good;
+}
+
+static void records_commit(const struct load_search *s, struct trade_search *on)
+{
+    sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_positions_tag };
+    const uint64_t epoch = cluster_epoch(on->node.cluster, RECORD_NS);
+    sluice_v1_NodeReply reply = { 0 };
+
+    request.body.positions.size =
+        (pb_size_t)loads_encode(epoch, s->question.records, s->question.records_count,
+                                request.body.positions.bytes, sizeof request.body.positions.bytes);
+    assert(request.body.positions.size > 0);
+    const int e = cluster_ask_in(on->node.cluster, epoch, &request, RECORD_NS, &reply);
+
+    /* A full disk refuses the events, too, and their receipts say what to do. */
+    if (e == 0 || e == -ENOSPC)
+        return;
+    on->query.result = e;
+    on->query.fault = FAULT_KIND(NODE_BEHIND);
+    snprintf(on->query.error, sizeof on->query.error, "%.150s", reply.sentence);
+}
+
+static enum reason reason_of(const struct load_search *s, const sluice_v1_Load *load)
+{
+    const sluice_v1_Load *asked = &s->question.asked;
+    const bool has_source = strcmp(load->source, s->source) == 0;
+
+    if (asked->file != 0 && load->file == asked->file)
+        return load->series == asked->series ? SAME_SERIES : SAME_FILE;
+    if (has_source && s->answer.has_earlier && load->first <= s->answer.earlier.last &&
+        s->answer.earlier.first <= load->last)
+        return HAS_TWINS;
+    return has_source && asked->path != 0 && load->path == asked->path ? SAME_PATH : UNRELATED;
+}
+
+/* Runs on the cluster thread. */
+static void loads_select(void *selection)
+{
+    struct load_search *s = ((struct selection *)selection)->search;
+    const struct cluster_loads *all = store_loads(((struct selection *)selection)->store);
+    sluice_v1_LoadAnswer *a = &s->answer;
+
+    for (enum reason reason = 0; reason < UNRELATED; reason++) {
+        for (uint32_t i = all->n;
+             i > 0 && a->loads_count < pb_arraysize(sluice_v1_LoadAnswer, loads); i--) {
+            if (reason_of(s, &all->at[i - 1]) == reason)
+                a->loads[a->loads_count++] = all->at[i - 1];
+        }
+    }
+}
+
+static void loads_find(struct load_search *s, struct trade_search *on)
+{
+    const struct record_source *log = on->node.log;
+    const struct tiers_hole *hole = NULL; /* a lost pack is no error: a file may restore its rows */
+    struct expiry expiry;
+
+    if (!trade_search_pass_barrier(on))
+        return;
+    const struct query q = trade_search_query(on, s->source, &expiry, &hole, TIMEOUT_NS);
+    const int found = earlier_reading_find(on->node.parts, &q, &s->question, &s->answer.earlier);
+
+    s->answer.has_earlier = found > 0;
+    if (q.last == 0 || log->history(log->arg) != q.history)
+        on->query.result = -ESTALE;
+    else if (budget_is_shortage(found))
+        live_query_refuse_memory(&on->query);
+    else if (found < 0)
+        on->query.result = found;
+    else
+        on->query.result =
+            cluster_call(on->node.cluster, loads_select, &(struct selection){ s, on->node.store });
+}
+
+void load_search_answer(struct load_search *s, struct trade_search *on)
+{
+    pb_ostream_t out = pb_ostream_from_buffer(s->encoded, sizeof s->encoded);
+
+    s->answer.keeps_records = cluster_writes(on->node.cluster, PEER_VERSION_DEFAULTS);
+    if (s->question.records_count == 0)
+        loads_find(s, on);
+    else if (s->answer.keeps_records)
+        records_commit(s, on);
+    const bool fits = pb_encode(&out, sluice_v1_LoadAnswer_fields, &s->answer);
+
+    assert(fits);
+    s->bytes = out.bytes_written;
+}
