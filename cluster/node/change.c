@@ -21,8 +21,8 @@
  * refused until its deadline, unless they take its place (takes_place()). A switchover that cannot
  * finish in time is taken back.
  *
- * Thread: the node's. Memory: struct member_change. Errors: a negative errno is final for the node; if an
- * operation fails, that is its result.
+ * Thread: the node's. Memory: struct member_change. Errors: a negative errno is final for the
+ * node; if an operation fails, that is its result.
  */
 #include <assert.h>
 #include <errno.h>

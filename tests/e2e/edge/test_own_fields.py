@@ -1,4 +1,5 @@
 """test_own_fields.py - producers' own protobuf fields, under numbers that release 0.2 left free and 0.3 has taken."""
+import base64
 import glob
 import json
 import subprocess
@@ -77,7 +78,8 @@ def test_stored_trades_of_0_2_give_the_same_answers(kept_by):
         expect_equal(int(node.cli("query", "--symbol", "OLD", "--count").stdout), 321, "the count")
         after = events(node, "--symbol", "OLD")
         scores = [[e.pop("risk", None) for e in of][-21:] for of in (before, after)]
-        expect_equal([e.pop("rawBase64", None) is not None for e in after], [False] * 300 + [True] * 21, "own fields")
+        expect_equal([n for n, e in enumerate(after) if not e.pop("rawBase64", None)],
+                     [*range(300), 300 + len(IN_TRADE) + IN_EVENT.index(b"\x61" + bytes(8))], "without own values")
         if kept_by == "0.2":  # the scores that 0.3 has written stay
             expect(scores[0] == scores[1] and scores[0][-1] > 0, scores)
         expect_equal([pair for pair in zip(before, after, strict=True) if pair[0] != pair[1]], [], "changed events")
@@ -109,6 +111,9 @@ def test_producers_of_0_2_and_of_0_3_go_on():
             trade("REAL", cancels="1"), trade("REAL", cancels="4", price=4, size=4),
             trade("REAL", corrects="3", price=30, size=7), trade("REAL", corrects="unknown", price=77, size=77)]
         expect_equal(s.batch(any_kind + own + real + [trade("ALL", cancels="4")]).refused, 0, "refused events")
+        for raw, e in zip(any_kind, events(node, "--order", "log")):
+            has_value = not e.keys() & {"cancels", "corrects"} and not raw.endswith(bytes(8))
+            expect_equal(base64.b64decode(e.get("rawBase64", "")), raw if has_value else b"", "own fields in JSON")
         for raw, reason in ((trade("BAD", cancels="1", corrects="2"), wire.VALUE_OUT_OF_RANGE),
                             (trade("BAD", cancels="x" * 65), wire.DECODE_BOUNDS),
                             (trade("BAD", b"", field(12, field(1, b'{"a":')), price=1), wire.EXTRA_INVALID),

@@ -15,7 +15,8 @@ _Static_assert(sluice_v1_Event_enrichment_tag < EVENT_TOP_FIELDS, "the last fiel
 _Static_assert(sluice_v1_Enrichment_risk_tag < EVENT_ENRICHMENT_FIELDS, "its last member");
 
 /* Reads a field; of one that is there twice the last counts, as protobuf has it. */
-static bool field_read(struct wire *w, struct event_field *field, uint32_t fields)
+static bool field_read(struct wire *w, struct event_field *field, uint32_t fields,
+                       bool *has_skipped)
 {
     struct event_field f = { 0 };
     uint32_t number, bytes;
@@ -38,8 +39,10 @@ static bool field_read(struct wire *w, struct event_field *field, uint32_t field
         f.number = bytes;
         break;
     default:
+        *has_skipped = true;
         return wire_skip(w, type);
     }
+    *has_skipped |= number >= fields;
     if (number < fields)
         field[number] = f;
     return true;
@@ -61,7 +64,7 @@ static inline unsigned short_varint(uint64_t *n)
 /* Reads all fields of a message. Every event of the log passes here when there are rules, so the
  * usual fields take a short way: those with a tag of one byte, and a length of one byte. */
 static inline bool fields_read(struct event_field *field, uint32_t fields, const void *data,
-                               size_t bytes)
+                               size_t bytes, bool *has_skipped)
 {
     const struct wire all = wire_init(data, bytes);
     const uint8_t *at = all.at, *end = all.end;
@@ -96,21 +99,27 @@ static inline bool fields_read(struct event_field *field, uint32_t fields, const
             }
         }
         w = (struct wire){ at, end };
-        if (!field_read(&w, field, fields))
+        if (!field_read(&w, field, fields, has_skipped))
             return false;
         at = w.at;
     }
     return true;
 }
 
-bool event_fields_read(struct event_field *field, uint32_t fields, const void *data, size_t bytes)
+static bool message_read(struct event_field *field, uint32_t fields, const void *data, size_t bytes,
+                         bool *has_skipped)
 {
     assert(fields > 0 && fields <= 16); /* their tags have one byte */
     /* The instruction that memset() becomes takes longer to start than these stores take. */
 #pragma GCC unroll 16
     for (uint32_t i = 0; i < fields; i++)
         field[i] = (struct event_field){ 0 };
-    return fields_read(field, fields, data, bytes);
+    return fields_read(field, fields, data, bytes, has_skipped);
+}
+
+bool event_fields_read(struct event_field *field, uint32_t fields, const void *data, size_t bytes)
+{
+    return message_read(field, fields, data, bytes, &(bool){ false });
 }
 
 int event_view_init(struct event_view *v, const void *event, size_t event_bytes,
@@ -123,12 +132,12 @@ int event_view_init(struct event_view *v, const void *event, size_t event_bytes,
     v->event_bytes = (uint32_t)event_bytes;
     v->detail = 0;
     v->detail_is_read = v->enrichment_is_read = v->extra_is_read = v->is_bad = false;
-    v->times_in_ms = false;
+    v->times_in_ms = v->has_skipped = false;
     v->type_name = type_name;
-    if (!event_fields_read(v->top, EVENT_TOP_FIELDS, event, event_bytes))
+    if (!message_read(v->top, EVENT_TOP_FIELDS, event, event_bytes, &v->has_skipped))
         return -EBADMSG;
     if (enrichment_bytes > 0 &&
-        !fields_read(v->top, EVENT_TOP_FIELDS, enrichment, enrichment_bytes))
+        !fields_read(v->top, EVENT_TOP_FIELDS, enrichment, enrichment_bytes, &v->has_skipped))
         return -EBADMSG;
     for (uint32_t tag = sluice_v1_Event_trade_tag; tag <= sluice_v1_Event_custom_tag; tag++)
         v->detail = v->top[tag].data != NULL ? tag : v->detail;
@@ -145,8 +154,8 @@ static const struct event_field *part(struct event_view *v, bool *is_read, uint3
 {
     if (!*is_read) {
         *is_read = true;
-        if (!event_fields_read(field, fields, v->top[tag].data,
-                               v->top[tag].data != NULL ? v->top[tag].number : 0))
+        if (!message_read(field, fields, v->top[tag].data,
+                          v->top[tag].data != NULL ? v->top[tag].number : 0, &v->has_skipped))
             v->is_bad = true;
     }
     return field;
@@ -170,8 +179,11 @@ const struct event_field *event_detail(struct event_view *v)
     if (v->detail_is_read)
         return v->in;
     part(v, &v->detail_is_read, v->detail, v->in, EVENT_DETAIL_FIELDS);
-    if (v->detail == sluice_v1_Event_trade_tag)
+    if (v->detail == sluice_v1_Event_trade_tag) {
+        v->has_skipped |= (v->in[sluice_v1_Trade_cancels_tag].number |
+                           v->in[sluice_v1_Trade_corrects_tag].number) != 0;
         event_trade_fields_check(v->in, v);
+    }
     return v->in;
 }
 
@@ -207,7 +219,8 @@ size_t event_sent_bytes(const struct event_view *v)
 }
 
 #define FIELD_BIT(unused, allocation, label, type, name, number) | 1u << number
-#define FIELDS_OF(Message)                                       (0 sluice_v1_##Message##_FIELDLIST(FIELD_BIT, ))
+
+#define FIELDS_OF(Message) (0 sluice_v1_##Message##_FIELDLIST(FIELD_BIT, ))
 
 /* The fields of one message that Sluice reads, with a bit for each number. */
 struct known_fields {
@@ -229,15 +242,17 @@ static const struct known_fields of_event = {
                                           [sluice_v1_OrderBook_asks_tag] = &of_level } } },
 };
 
-/* Earlier releases stored any data under the numbers of Event.bar, Trade.cancels and
+/* Earlier releases stored any data under the numbers of Event.extra, Event.bar, Trade.cancels and
  * Trade.corrects: see event_known.h. */
 static bool is_own_data(struct event_view *v, const struct known_fields *known, uint32_t number,
-                        bool is_empty)
+                        const uint8_t *data, uint32_t bytes)
 {
+    if (known == &of_event && number == sluice_v1_Event_extra_tag)
+        return data == NULL || event_extra_read(&(struct event_extra){ 0 }, data, bytes) != NULL;
     if (known == &of_event)
         return number == sluice_v1_Event_bar_tag && v->detail != number;
     return known == of_event.within[sluice_v1_Event_trade_tag] && event_is_amendment_tag(number) &&
-           !is_empty && event_detail(v)[number].data == NULL;
+           (data == NULL || bytes > 0) && event_detail(v)[number].data == NULL;
 }
 
 static bool has_own_fields(struct event_view *v, struct wire w, const struct known_fields *known)
@@ -252,8 +267,7 @@ static bool has_own_fields(struct event_view *v, struct wire w, const struct kno
         if (type == WIRE_LENGTH ? !wire_bytes(&w, &data, &bytes) : !wire_skip(&w, type))
             break;
         if (number >= EVENT_TOP_FIELDS || (known->numbers >> number & 1) == 0 ||
-            (number >= sluice_v1_Trade_cancels_tag &&
-             is_own_data(v, known, number, data != NULL && bytes == 0)))
+            (number >= sluice_v1_Trade_cancels_tag && is_own_data(v, known, number, data, bytes)))
             return true;
         if (known->within[number] != NULL &&
             has_own_fields(v, wire_init(data, bytes), known->within[number]))
@@ -262,9 +276,32 @@ static bool has_own_fields(struct event_view *v, struct wire w, const struct kno
     return false;
 }
 
+static bool has_other_numbers(const struct event_field *field, uint32_t known)
+{
+    for (uint32_t rest = ~known & ((1u << EVENT_TOP_FIELDS) - 2); rest != 0; rest &= rest - 1) {
+        if (field[__builtin_ctz(rest)].number != 0)
+            return true;
+    }
+    return false;
+}
+
+/* What the view has read anyway rules own fields out for most events, without another walk. */
+static bool may_have_own_fields(struct event_view *v)
+{
+    const struct event_field *detail = event_detail(v);
+    const uint32_t nested = v->detail == sluice_v1_Event_bar_tag
+                                ? 1u << sluice_v1_Event_extra_tag
+                                : 1u << sluice_v1_Event_extra_tag | 1u << sluice_v1_Event_bar_tag |
+                                      1u << sluice_v1_Event_orderbook_tag;
+
+    return v->has_skipped || has_other_numbers(v->top, of_event.numbers & ~nested) ||
+           (v->detail != 0 && has_other_numbers(detail, of_event.within[v->detail]->numbers));
+}
+
 bool event_has_own_fields(struct event_view *v)
 {
-    return has_own_fields(v, wire_init(v->event, v->event_bytes), &of_event);
+    return may_have_own_fields(v) &&
+           has_own_fields(v, wire_init(v->event, v->event_bytes), &of_event);
 }
 
 /* --- levels and attributes -------------------------------------------------------------------- */

@@ -36,6 +36,7 @@ struct event_view {
     uint32_t event_bytes;
     uint32_t detail; /* the tag of the detail in Event, or 0 */
     bool detail_is_read, enrichment_is_read, extra_is_read; /* else the fields below are not set */
+    bool has_skipped; /* a part that was read may have a field that the view does not keep */
     bool is_bad;      /* a part that was read late is no protobuf */
     bool times_in_ms; /* times are numbers; a printer may set this after event_view_init() */
     const char *(*type_name)(unsigned type);        /* of the users' own types; may be NULL */
