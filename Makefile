@@ -233,6 +233,7 @@ $(OUT)/unit/test_query: LDFLAGS += -Wl,--wrap=sealed_walk_open,--wrap=sealed_rea
 $(OUT)/unit/test_file_pace: LDFLAGS += -Wl,--wrap=sync_file_range,--wrap=clock_gettime
 $(OUT)/unit/test_trade_sieve: LDFLAGS += -Wl,--wrap=trade_search_run,--wrap=trade_search_lease
 $(OUT)/unit/test_trail_days: LDFLAGS += -Wl,--wrap=tiers_hole_at
+$(OUT)/unit/test_table_amend: LDFLAGS += -Wl,--wrap=amendments_of
 $(OUT)/fuzz/fuzz_sections: LDFLAGS += -Wl,--wrap=sealed_section
 $(OUT)/fuzz/fuzz_send: LDFLAGS += -Wl,--wrap=send_stop_begin,--wrap=send_stop_end
 $(OUT)/fuzz/fuzz_websocket: LDFLAGS += $(foreach f,connect read read_ahead write,-Wl,--wrap=transfer_$f)

@@ -1,10 +1,9 @@
-"""test_trades_view.py - the view of iceberg-table.md that applies cancels and corrections, in DuckDB. It must give the
-model's trades, and the volumes of the node's own bars."""
+"""test_trades_view.py - in DuckDB, the type `trade` has the model's trades and the volumes of the node's own bars, and
+the view of iceberg-table.md has each event as it was sent."""
 import collections
 import json
 import os
 import random
-import re
 import subprocess
 import time
 from fractions import Fraction
@@ -20,8 +19,7 @@ PAGE = section("docs/reference/iceberg-table.md", "Cancels and corrections")
 CATALOG = "127.0.0.1:%d" % free_port()
 ASK = """
 import json
-db.execute(%r)
-print(json.dumps(db.sql("select time_ns, source, symbol, venue, price, size, conditions from trades").fetchall(),
+print(json.dumps(db.sql("select time_ns, source, symbol, venue, price, size, conditions from %s").fetchall(),
                  default=float))
 """
 
@@ -53,14 +51,19 @@ def shared():
         yield
 
 
-def expect_trades(opening):
-    done = subprocess.run([programs.python(), "-c", opening + ASK % blocks(PAGE, "sql")[0]], capture_output=True,
+def expect_rows(opening, selection, wanted):
+    done = subprocess.run([programs.python(), "-c", opening + ASK % selection], capture_output=True,
                           text=True, cwd=WORK, timeout=5 * WAIT_S, check=False,
                           env={"HOME": WORK, "PYICEBERG_CATALOG__LAKE__URI": "http://%s/iceberg" % CATALOG})
     expect(done.returncode == 0, done.stderr[-2000:])
     rows = sorted(tuple(cell or "" for cell in row) for row in json.loads(done.stdout))
     expect_equal(rows, sorted((t.ns, t.source, t.symbol, t.venue, t.price, t.size, t.conditions)
-                              for t in amended(ticks)), "the trades")
+                              for t in wanted), selection)
+    return rows
+
+
+def expect_trades(opening):
+    rows = expect_rows(opening, "events where type = 'trade'", amended(ticks))
     volumes = collections.Counter()
     for time_ns, _, symbol, _, _, size, _ in rows:
         volumes[symbol, time.strftime("%F", time.gmtime(time_ns // 10 ** 9))] += size
@@ -70,15 +73,17 @@ def expect_trades(opening):
 
 
 def test_table():
-    expect_trades("".join(blocks(section("docs/read/engines.md", title), "python")[0]
-                          for title in ("pyiceberg", "DuckDB")))
+    opening = "".join(blocks(section("docs/read/engines.md", title), "python")[0] for title in ("pyiceberg", "DuckDB"))
+    expect_trades(opening)
+    expect_rows(opening + "db = table.scan().to_duckdb('events')\ndb.execute(%r)" % blocks(PAGE, "sql")[0], "as_sent",
+                ticks)
 
 
 def test_export():
-    """an export serves as well, with the page's expression in the place of log_position"""
+    """an export has the same trades"""
     with open(os.path.join(WORK, "export.parquet"), "wb") as f:
         f.write(node.cli("query", "--format", "parquet").stdout)
     expect_trades("""import duckdb
 db = duckdb.connect()
-db.execute("create view events as select *, %s as log_position from 'export.parquet'")
-""" % re.findall("`(split_part.*)`", PAGE)[0])
+db.execute("create view events as select * from 'export.parquet'")
+""")

@@ -89,7 +89,7 @@ void tables_start(struct sim_node *n)
     c->memory_bytes_max = 4u << 20;
     if (table_start(&tables[number_of(n)],
                     &(struct table_config){ &n->config, n->c, n->store, n->log_dir, no_type_names,
-                                            NULL, n->consumers, n->access->bucket },
+                                            NULL, n->consumers, n->access->bucket, NULL },
                     why) < 0)
         violation("node %u cannot start its table: %s", number_of(n), why);
 }

@@ -524,7 +524,7 @@ def test_streams(commit: str, has_checkpoint: bool) -> None:
 
 @released("table.tar.xz")
 def test_table(commit):
-    """bars, cancels and long symbols give the same answers, and the table is continued and not made again"""
+    """bars, cancels and long symbols give the same answers, and the table goes on, and then applies its cancels"""
     home, expected = unpacked(commit, "table")
     data = os.path.join(home, "warehouse", "events", "data")
     files = set(os.listdir(data))
@@ -542,6 +542,13 @@ def test_table(commit):
     # The files of the day on which the table was made are merged once that day is over.
     before, after = ({name for name in names if name.startswith("2024-")} for names in (files, now))
     expect(before and before == after, "the files of earlier days are not written again:", before, after)
+    node.cli("cluster", "upgrade", "finish")
+    node.cli("table", "status", "--wait")
+    node.cli("table", "verify")
+    with contextlib.chdir(home):
+        rows = [r for of_file in table_rig.files(os.path.dirname(data)).values() for r in of_file]
+    expect_equal(sorted((r["type"], r["size"] or 0) for r in rows if r["trade_id"] in ("a", "c") or r["cancels"]),
+                 sorted([("trade", 1), ("_amended", 4), ("_amendment", 0)] * 2), "the trades after the finish")
 
 
 @released("audit.tar.xz")

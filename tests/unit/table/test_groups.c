@@ -40,7 +40,7 @@ static void add(struct sorter *s, uint8_t type, unsigned events)
         }
         const struct event_out event = { bytes, SAMPLE_TIME_NS + i, .event_bytes = to - bytes };
 
-        assert_int_equal(sorter_add(s, &event, type), 0);
+        assert_int_equal(sorter_add(s, &event, type, 0), 0);
     }
 }
 
@@ -68,7 +68,7 @@ static void make_all(unsigned threads, struct sorter_file ret[4])
     assert_int_equal(sorter_seal(&s), 0);
     own_name = "earlier";
     ret[0] = make(&s, 9, TRADES, "trade");
-    assert_int_equal(make(&s, 9, TRADES, "trade").facts.checksum, ret[0].facts.checksum);
+    assert_int_equal(make(&s, 9, TRADES, "trade").checksum, ret[0].checksum);
     sorter_pass(&s, &ret[0]);
     ret[1] = make(&s, 12, BOOKS, "orderbook");
     sorter_pass(&s, &ret[1]);
@@ -89,7 +89,7 @@ static void groups_made_ahead_follow_a_retry_a_shape_and_a_name(void **state)
     make_all(1, alone);
     make_all(3, shared);
     for (unsigned i = 0; i < 4; i++)
-        assert_int_equal(shared[i].facts.checksum, alone[i].facts.checksum);
+        assert_int_equal(shared[i].checksum, alone[i].checksum);
 }
 
 int main(void)

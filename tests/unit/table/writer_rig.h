@@ -42,6 +42,7 @@ static struct {
     const char *own_type;
     struct config_table table;
     struct table_shape shape;
+    bool splits;
     struct site site;
     struct claims claims;
     struct writer *writer;
@@ -214,12 +215,13 @@ static int begin(void **state)
                      .term = 1,
                      .now_ns = BEGIN_NS,
                      .shape = { COLUMN_DECIMALS, true },
+                     .splits = true,
                      .table = { .name = "events",
                                 .delay_s_max = 60,
                                 .compact_after_s = 3600,
                                 .snapshot_age_s_max = 3600,
                                 .memory_bytes_max = 1 << 20 },
-                     .site = { &t.table, NULL, "ours", &source, NULL, &t.claims, 1 } };
+                     .site = { &t.table, NULL, "ours", &source, NULL, &t.claims, 1, NULL } };
     strcpy(t.dir, access("/dev/shm", W_OK) == 0 ? "/dev/shm/sluice-XXXXXX" : "/tmp/sluice-XXXXXX");
     assert_non_null(mkdtemp(t.dir));
     claims_open(&t.claims, CLUSTER_CLAIM_TABLE, t.dir, NULL);
@@ -245,8 +247,8 @@ static int end(void **state)
 
 static bool step(struct writer *w, uint64_t epoch)
 {
-    return writer_step(
-        w, &(struct writer_moment){ t.now_ns, t.now_ns, epoch, t.history, .shape = t.shape });
+    return writer_step(w, &(struct writer_moment){ t.now_ns, t.now_ns, epoch, t.history,
+                                                   .shape = t.shape, .splits = t.splits });
 }
 
 static void run(unsigned seconds)

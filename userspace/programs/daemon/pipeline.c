@@ -231,7 +231,7 @@ static int start_jobs(struct pipeline *p, const struct cluster_app *app,
         e = table_start(&p->table,
                         &(struct table_config){ f, p->cluster, p->store, p->log_dir,
                                                 pipeline_type_names, p, &p->consumers,
-                                                p->access->bucket },
+                                                p->access->bucket, p->parts },
                         error);
     return e;
 }

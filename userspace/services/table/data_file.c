@@ -4,18 +4,31 @@
 #include "table/data_file.h"
 
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "base/text_fault.h"
 
-#define FORMAT 1u
+enum { FORMAT_PLAIN = 1, FORMAT_SPLIT };
 
-enum { AT_FORMAT, AT_TYPE, AT_CHECKSUM, AT_KIB, AT_TIME, AT_SECONDS, AT_FIRST, AT_RECORDS, FIELDS };
-static const unsigned width[FIELDS] = { 1, 2, 7, 5, 7, 6, 9, 9 };
+enum {
+    AT_FORMAT,
+    AT_TYPE,
+    AT_CHECKSUM,
+    AT_KIB,
+    AT_TIME,
+    AT_SECONDS,
+    AT_FIRST,
+    AT_RECORDS,
+    AT_DIGEST,
+    AT_CORRECTED,
+    FIELDS
+};
+static const unsigned width[FIELDS] = { 1, 2, 7, 5, 7, 6, 9, 9, 8, 5 };
 static const char digits[] = "0123456789abcdefghijklmnopqrstuvwxyz";
 
-_Static_assert(ICEBERG_NOTE_BYTES > 46, "the sum of the widths");
+_Static_assert(ICEBERG_NOTE_BYTES > 59, "the sum of the widths");
 _Static_assert(ICEBERG_TYPE_BYTES >= SETTINGS_NAME_BYTES, "a user's own type fits");
 
 void data_type_name(char ret[ICEBERG_TYPE_BYTES], uint8_t type, type_name_fn names)
@@ -31,20 +44,40 @@ void data_type_name(char ret[ICEBERG_TYPE_BYTES], uint8_t type, type_name_fn nam
         snprintf(ret, ICEBERG_TYPE_BYTES, "%u", type);
 }
 
-void data_file_note(const struct data_file *f, char ret[ICEBERG_NOTE_BYTES])
+const char *data_piece_name(enum data_piece piece)
+{
+    static const char *const name[DATA_PIECES] = { NULL, "_amendment", "_amended" };
+
+    return name[piece];
+}
+
+const char *data_file_name(const struct data_file *f)
+{
+    enum data_piece piece = 0;
+
+    while (piece + 1 < DATA_PIECES && f->piece[piece].stored == NULL)
+        piece++;
+    return f->piece[piece].stored->name;
+}
+
+static unsigned fields_of(bool is_split) { return is_split ? FIELDS : AT_DIGEST; }
+
+void data_file_note(const struct data_file *f, uint32_t checksum, char ret[ICEBERG_NOTE_BYTES])
 {
     uint64_t field[FIELDS] = {
-        FORMAT,
+        f->is_split ? FORMAT_SPLIT : FORMAT_PLAIN,
         f->type,
-        f->checksum,
+        checksum,
         (f->memory_bytes + 1023) / 1024,
         f->first_ns / NS_PER_S,
         f->last_ns / NS_PER_S - f->first_ns / NS_PER_S,
         f->first,
         f->last - f->first,
+        f->digest,
+        f->corrected,
     };
 
-    for (unsigned i = 0; i < FIELDS; ret += width[i++]) {
+    for (unsigned i = 0; i < fields_of(f->is_split); ret += width[i++]) {
         for (unsigned at = width[i]; at-- > 0; field[i] /= 36)
             ret[at] = digits[field[i] % 36];
     }
@@ -54,9 +87,13 @@ void data_file_note(const struct data_file *f, char ret[ICEBERG_NOTE_BYTES])
 static bool read_note(struct data_file *ret, const struct iceberg_file *stored)
 {
     const char *note = stored->note;
+    const bool is_split = note[0] == digits[FORMAT_SPLIT];
+    enum data_piece piece = is_split ? DATA_PIECES - 1 : DATA_MAIN;
     uint64_t field[FIELDS] = { 0 };
 
-    for (unsigned i = 0; i < FIELDS; i++) {
+    while (piece > DATA_MAIN && strcmp(stored->type, data_piece_name(piece)) != 0)
+        piece--;
+    for (unsigned i = 0; i < fields_of(is_split); i++) {
         for (unsigned at = 0; at < width[i]; at++) {
             const char *digit = memchr(digits, *note++, 36);
 
@@ -69,16 +106,42 @@ static bool read_note(struct data_file *ret, const struct iceberg_file *stored)
         .day = stored->day,
         .type = (uint8_t)field[AT_TYPE],
         .level = stored->level,
-        .checksum = (uint32_t)field[AT_CHECKSUM],
+        .is_split = is_split,
         .first = field[AT_FIRST],
         .last = field[AT_FIRST] + field[AT_RECORDS],
         .first_ns = field[AT_TIME] * NS_PER_S,
         .last_ns = (field[AT_TIME] + field[AT_SECONDS] + 1) * NS_PER_S - 1,
-        .rows = stored->rows,
+        .rows = stored->rows - (piece == DATA_MAIN ? field[AT_CORRECTED] : 0),
         .memory_bytes = field[AT_KIB] * 1024,
-        .stored = stored,
+        .time_ns_min = stored->time_ns_min,
+        .time_ns_max = stored->time_ns_max,
+        .amendments = piece == DATA_AMENDMENTS ? stored->rows : 0,
+        .corrected = field[AT_CORRECTED],
+        .digest = field[AT_DIGEST],
     };
-    return *note == '\0' && field[AT_FORMAT] == FORMAT && field[AT_TYPE] < SETTINGS_TYPES;
+    ret->piece[piece].stored = stored;
+    ret->piece[piece].checksum = (uint32_t)field[AT_CHECKSUM];
+    if (is_split)
+        return *note == '\0' && field[AT_TYPE] == sluice_v1_EventType_TRADE;
+    return *note == '\0' && field[AT_FORMAT] == FORMAT_PLAIN && field[AT_TYPE] < SETTINGS_TYPES;
+}
+
+/* `more` has one piece. Returns false if that is no further piece of f. */
+static bool join_piece(struct data_file *f, const struct data_file *more)
+{
+    enum data_piece piece = 0;
+
+    while (more->piece[piece].stored == NULL)
+        piece++;
+    if (!f->is_split || !more->is_split || f->day != more->day || f->first != more->first ||
+        f->last != more->last || f->piece[piece].stored != NULL)
+        return false;
+    f->piece[piece] = more->piece[piece];
+    f->rows += more->rows;
+    f->amendments += more->amendments;
+    f->time_ns_min = MIN(f->time_ns_min, more->time_ns_min);
+    f->time_ns_max = MAX(f->time_ns_max, more->time_ns_max);
+    return true;
 }
 
 static int compare(const struct data_file *f, int32_t day, uint8_t type, uint64_t index)
@@ -101,17 +164,26 @@ int data_files_read(struct data_files *files, const struct iceberg *table, struc
 {
     const struct iceberg_state s = iceberg_state(table);
 
+    return data_files_list(files, s.file, s.files, c);
+}
+
+int data_files_list(struct data_files *files, const struct iceberg_file *stored, size_t n,
+                    struct bucket_call *c)
+{
     files->n = 0;
-    if (!ALLOC_GROW(files->at, files->room, s.files + 1))
+    if (!ALLOC_GROW(files->at, files->room, n + 1))
         return text_fail(c->why, sizeof c->why, -ENOMEM,
                          "there is no memory for the table's files");
-    for (size_t i = 0; i < s.files; i++) {
-        if (!read_note(&files->at[i], &s.file[i]))
+    for (size_t i = 0; i < n; i++) {
+        if (!read_note(&files->at[i], &stored[i]))
             return text_fail(c->why, sizeof c->why, -EUCLEAN,
-                             "%s was not written by this release of Sluice", s.file[i].name);
+                             "%s was not written by this release of Sluice", stored[i].name);
     }
-    files->n = s.files;
-    qsort(files->at, files->n, sizeof *files->at, by_place);
+    qsort(files->at, n, sizeof *files->at, by_place);
+    for (size_t i = 0; i < n; i++) {
+        if (files->n == 0 || !join_piece(&files->at[files->n - 1], &files->at[i]))
+            files->at[files->n++] = files->at[i];
+    }
     return 0;
 }
 
@@ -125,7 +197,7 @@ void data_files_check_names(struct data_files *files, type_name_fn names)
         if (f->type < SETTINGS_CUSTOM_MIN)
             continue;
         data_type_name(name, f->type, names);
-        f->is_misnamed = strcmp(name, f->stored->type) != 0;
+        f->is_misnamed = strcmp(name, f->piece[DATA_MAIN].stored->type) != 0;
     }
 }
 
@@ -134,7 +206,7 @@ int data_files_add(struct data_files *files, const struct data_file *f)
     if (!ALLOC_GROW(files->at, files->room, files->n + 1))
         return -ENOMEM;
     files->at[files->n] = *f;
-    files->at[files->n++].stored = NULL;
+    memset(files->at[files->n++].piece, 0, sizeof f->piece);
     return 0;
 }
 
@@ -165,11 +237,10 @@ bool holes_meet(const struct holes *holes, uint64_t first, uint64_t last)
     return false;
 }
 
-struct data_file *data_files_find(const struct data_files *files, int32_t day, uint8_t type,
-                                  uint64_t index)
+/* The place of the first file that begins after this record. */
+static size_t search(const struct data_files *files, int32_t day, uint8_t type, uint64_t index)
 {
     size_t low = 0, high = files->n;
-    struct data_file *f;
 
     while (low < high) {
         const size_t middle = low + (high - low) / 2;
@@ -179,6 +250,19 @@ struct data_file *data_files_find(const struct data_files *files, int32_t day, u
         else
             high = middle;
     }
-    f = low > 0 ? &files->at[low - 1] : NULL;
+    return low;
+}
+
+size_t data_files_of_day(const struct data_files *files, int32_t day)
+{
+    return search(files, day, 0, 0);
+}
+
+struct data_file *data_files_find(const struct data_files *files, int32_t day, uint8_t type,
+                                  uint64_t index)
+{
+    const size_t after = search(files, day, type, index);
+    struct data_file *f = after > 0 ? &files->at[after - 1] : NULL;
+
     return f != NULL && f->day == day && f->type == type && index <= f->last ? f : NULL;
 }

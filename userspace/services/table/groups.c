@@ -98,6 +98,8 @@ static void make_group(void *arg, unsigned slot)
         g->file = g->at.series;
         event_columns_of_table(&schema, all->shape);
         g->failed = event_batch_open(&g->batch, &schema, true);
+        if (g->failed == 0 && g->file->piece != DATA_MAIN)
+            event_batch_rename_trades(g->batch, data_piece_name(g->file->piece));
     }
     g->failed = g->failed ?: add_rows(all, g);
 }

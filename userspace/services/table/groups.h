@@ -13,10 +13,16 @@
 
 struct row {
     uint64_t time_ns;
-    uint32_t series;
+    uint32_t series : 31;
+    uint32_t amends : 1; /* it is a cancel or a correction */
     uint16_t event_bytes, enrichment_bytes;
     uint8_t bytes[];
 };
+
+static inline size_t row_bytes(const struct row *r)
+{
+    return (sizeof *r + r->event_bytes + r->enrichment_bytes + 7) & ~(size_t)7;
+}
 
 struct sorted_row {
     uint64_t time_ns;
@@ -27,14 +33,16 @@ struct series {
     const uint8_t *symbol; /* in its first row */
     uint32_t symbol_bytes, hash;
     int32_t day;
-    uint32_t type;
+    uint8_t type, piece;
+    uint32_t file; /* as given to sorter_add() */
+    uint32_t amendments;
     uint32_t rows, end; /* in `order` */
     uint64_t first, last, first_ns, last_ns, row_bytes;
 };
 
 static inline bool series_share_file(const struct series *a, const struct series *b)
 {
-    return a->day == b->day && a->type == b->type;
+    return a->day == b->day && a->type == b->type && a->file == b->file && a->piece == b->piece;
 }
 
 /* Writes the groups of the sorter's next file. Raises *decimals_needed if a value is rounded. */

@@ -13,11 +13,12 @@
 #define LOAD_ATTEMPTS   4u    /* a writer may remove files while they are read */
 #define LAG_RECORDS_MAX 4096u /* that are read to find the next event */
 
-enum { POSITION, EPOCH, PRUNED, EXPIRED, ROUNDED, TERMS, NODE, WITHDRAWN };
+enum { POSITION, EPOCH, PRUNED, EXPIRED, ROUNDED, TERMS, NODE, WITHDRAWN, UNSETTLED };
 static const char *const key[PROGRESS_PROPERTIES] = { "sluice.position", "sluice.writer-epoch",
                                                       "sluice.pruned",   "sluice.expired",
                                                       "sluice.rounded",  "sluice.terms",
-                                                      "sluice.node",     "sluice.withdrawn" };
+                                                      "sluice.node",     "sluice.withdrawn",
+                                                      "sluice.unsettled" };
 
 static void raise_to(uint64_t *at, uint64_t value) { *at = value > *at ? value : *at; }
 
@@ -86,10 +87,19 @@ static char *put_entry(char *to, unsigned type, uint64_t index, uint64_t number)
                          number);
 }
 
+static void write_unsettled(const struct progress *p, char *to)
+{
+    to += snprintf(to, PROGRESS_ENTRY_BYTES + 1, "%" PRIu64 ",", p->settled);
+    for (unsigned i = 0; i < p->unsettled.n; i++)
+        to += snprintf(to, PROGRESS_ENTRY_BYTES + 1, "%d:%d,", p->unsettled.at[i].first,
+                       p->unsettled.at[i].last);
+}
+
 void progress_write(const struct progress *p, struct progress_text *ret)
 {
-    const char *const value[] = { ret->position, ret->epoch, ret->pruned, ret->expired,
-                                  ret->rounded,  ret->terms, ret->node,   ret->withdrawn };
+    const char *const value[] = { ret->position, ret->epoch,     ret->pruned,
+                                  ret->expired,  ret->rounded,   ret->terms,
+                                  ret->node,     ret->withdrawn, ret->unsettled };
     char *expired = ret->expired, *rounded = ret->rounded, *terms = ret->terms;
 
     snprintf(ret->position, sizeof ret->position, "%" PRIu64 "-%" PRIu64 "-%" PRIu64, p->at.epoch,
@@ -97,7 +107,7 @@ void progress_write(const struct progress *p, struct progress_text *ret)
     snprintf(ret->epoch, sizeof ret->epoch, "%" PRIu64, p->writer_epoch);
     snprintf(ret->node, sizeof ret->node, "%" PRIu64, p->node);
     snprintf(ret->withdrawn, sizeof ret->withdrawn, "%" PRIu64, p->withdrawn);
-    ret->properties = p->withdrawn != 0 ? PROGRESS_PROPERTIES : WITHDRAWN;
+    write_unsettled(p, ret->unsettled);
     snprintf(ret->pruned, sizeof ret->pruned, "%" PRIu64, p->removed.pruned);
     for (unsigned type = 0; type < SETTINGS_TYPES; type++) {
         expired = put_entry(expired, type, p->removed.expired[type].index,
@@ -108,8 +118,11 @@ void progress_write(const struct progress *p, struct progress_text *ret)
     for (unsigned i = 0; i < p->terms; i++)
         terms += snprintf(terms, PROGRESS_ENTRY_BYTES + 1, "%" PRIu64 ":%" PRIu64 ",",
                           p->term[i].term, p->term[i].index);
-    for (unsigned i = 0; i < PROGRESS_PROPERTIES; i++)
-        ret->property[i] = (struct iceberg_property){ key[i], value[i] };
+    ret->properties = 0;
+    for (unsigned i = 0; i < PROGRESS_PROPERTIES; i++) {
+        if ((i != WITHDRAWN || p->withdrawn != 0) && (i != UNSETTLED || p->unsettled.n > 0))
+            ret->property[ret->properties++] = (struct iceberg_property){ key[i], value[i] };
+    }
 }
 
 /* Reads a number, and the character after it. NULL stays NULL. */
@@ -124,6 +137,19 @@ static const char *take_type(const char *list, uint64_t *ret)
 {
     list = take(list, ret, ':');
     return list != NULL && *ret < SETTINGS_TYPES ? list : NULL;
+}
+
+static bool read_unsettled(const char *list, struct progress *p)
+{
+    uint64_t first = 0, last = 0;
+
+    for (list = take(list, &p->settled, ','); list != NULL && *list != '\0';) {
+        list = take(take(list, &first, ':'), &last, ',');
+        if (list == NULL || first > last || last > (uint64_t)data_day(UINT64_MAX))
+            return false;
+        day_ranges_add(&p->unsettled, (int32_t)first, (int32_t)last);
+    }
+    return list != NULL;
 }
 
 static bool read_summary(const struct iceberg *table, struct progress *p)
@@ -143,6 +169,7 @@ static bool read_summary(const struct iceberg *table, struct progress *p)
     for (; list != NULL && *list != '\0' && p->terms < PROGRESS_TERMS; p->terms++)
         list = take(take(list, &p->term[p->terms].term, ':'), &p->term[p->terms].index, ',');
     return list != NULL && take(take(place, &p->at.index, '-'), &p->record_ns, 0) &&
+           read_unsettled(iceberg_summary(table, key[UNSETTLED]) ?: "0,", p) &&
            take(iceberg_summary(table, key[NODE]) ?: "0", &p->node, 0) &&
            take(iceberg_summary(table, key[WITHDRAWN]) ?: "0", &p->withdrawn, 0) &&
            take(iceberg_summary(table, key[EPOCH]), &p->writer_epoch, 0) &&

@@ -13,6 +13,8 @@
  *   sluice.node          the node that has moved the position (claim.h), or 0. They drop this, too
  *   sluice.withdrawn     the digest of the list of withdrawals whose rows are left out, or
  *                        PROGRESS_MIXED. The property is absent if that list is empty
+ *   sluice.unsettled     INDEX,FIRST:LAST, the ranges of days whose trades may lack cancels and
+ *                        corrections, and the position before that began. Absent without such days
  *
  * Thread:  any; nothing is shared.
  */
@@ -21,8 +23,9 @@
 
 #include "query/follow/position.h"
 #include "table/data_file.h"
+#include "table/day_ranges.h"
 
-#define PROGRESS_PROPERTIES  8u
+#define PROGRESS_PROPERTIES  9u
 #define PROGRESS_MIXED       1u /* files were written with different lists of withdrawals */
 #define PROGRESS_TERMS       16u
 #define PROGRESS_ENTRY_BYTES 46u /* of one type or term in a list */
@@ -52,6 +55,8 @@ struct progress {
     struct progress_term {
         uint64_t term, index;
     } term[PROGRESS_TERMS];
+    struct day_ranges unsettled;
+    uint64_t settled; /* the record up to which all changes are applied, if there are such days */
 };
 
 struct progress_text {
@@ -60,6 +65,7 @@ struct progress_text {
     char position[64], epoch[24], pruned[24], expired[SETTINGS_TYPES * PROGRESS_ENTRY_BYTES + 1];
     char rounded[SETTINGS_TYPES * PROGRESS_ENTRY_BYTES + 1];
     char node[24], withdrawn[24], terms[PROGRESS_TERMS * PROGRESS_ENTRY_BYTES + 1];
+    char unsettled[(DAY_RANGES_MAX + 1) * PROGRESS_ENTRY_BYTES + 1];
 };
 
 /* Notes rows up to this one, which x does not see. */

@@ -41,6 +41,7 @@ static int by_first(const void *x, const void *y)
 void scan_fini(struct scan *s)
 {
     follower_fini(&s->follower);
+    split_fini(&s->split);
     sorter_clear(&s->sorter);
     data_files_fini(&s->selection);
     free(s->range);
@@ -109,6 +110,16 @@ static bool selects(const struct scan *s, const struct block_desc *d)
     return s->round.passes_left == 0 || (unsigned)day % PASSES == s->round.passes_left - 1;
 }
 
+static uint32_t file_of(const struct scan *s, const struct block_desc *d)
+{
+    const struct data_files *all = &s->selection;
+
+    if (!s->keeps_apart)
+        return 0;
+    return (uint32_t)(data_files_find(all, data_day(d->timestamp_ns), d->type, s->follower.next) -
+                      all->at);
+}
+
 static int take_events(struct scan *s, const struct scan_context *c)
 {
     const struct follower *f = &s->follower;
@@ -126,7 +137,7 @@ static int take_events(struct scan *s, const struct scan_context *c)
         }
         event_out_init(&event, &f->record, &f->view, slot);
         follower_add_risk(f, &event);
-        if (sorter_add(&s->sorter, &event, d->type) < 0)
+        if (sorter_add(&s->sorter, &event, d->type, file_of(s, d)) < 0)
             return FAIL(c, -ENOMEM, "there is no memory to sort the events");
     }
     return 0;
@@ -198,29 +209,73 @@ static int read_record(struct scan *s, struct scan_context *c)
     return 1;
 }
 
-static int make_and_upload(struct scan *s, struct scan_context *c)
+/* Writes the next file of `from` with the facts of s->whole. */
+static int upload(struct scan *s, struct scan_context *c, struct sorter *from)
 {
-    const struct data_file *chosen;
+    const struct data_file *facts = &s->whole.facts;
+    const struct data_file *chosen =
+        data_files_find(&s->selection, facts->day, facts->type, facts->first);
     struct sorter_file file;
     int e = ALLOC_GROW(s->written, s->written_room, s->written_n + 1) ? 0 : -ENOMEM;
 
-    e = e ?: sorter_seal(&s->sorter);
-    e = e ?: sorter_make_file(&s->sorter, iceberg_state(c->table).shape, c->names, &file);
+    e = e ?: sorter_make_file(from, iceberg_state(c->table).shape, c->names, &file);
     if (e < 0)
         return FAIL(c, e, "a Parquet file cannot be made: %s", strerror(-e));
-    chosen = data_files_find(&s->selection, file.facts.day, file.facts.type, file.facts.first);
     file.described.level = chosen != NULL ? chosen->level : DATA_APPENDED;
-    data_file_note(&file.facts, file.described.note);
+    data_file_note(facts, file.checksum, file.described.note);
     e = iceberg_write(c->table, c->call, &file.described, file.data);
     free(file.data);
     if (e < 0)
         return e;
     s->written[s->written_n++] = file.described;
-    s->rows += file.described.rows;
     c->written_bytes += file.described.bytes;
-    rounded_note(&s->rounded, &file.facts, file.decimals_needed);
-    sorter_pass(&s->sorter, &file);
+    rounded_note(&s->rounded, facts, file.decimals_needed);
+    sorter_pass(from, &file);
     return 1;
+}
+
+static int begin_split(struct scan *s, struct scan_context *c)
+{
+    struct data_file *facts = &s->whole.facts;
+    struct changes changes = { 0 };
+    int e;
+
+    c->amend.last = s->follower.last != UINT64_MAX ? s->follower.last : s->at.index;
+    e = amend_find(&c->amend, facts, &changes, &facts->digest);
+    if (e == 0 && (e = split_begin(&s->split, &s->sorter, &changes, &c->expiry)) < 0)
+        (void)FAIL(c, e, "a correction cannot be applied to the table: %s", strerror(-e));
+    amendments_fini(&changes);
+    if (e < 0 && s->may_defer) {
+        facts->digest = 0;
+        e = split_begin(&s->split, &s->sorter, &(struct changes){ 0 }, &c->expiry);
+    }
+    s->lacks_changes = e < 0;
+    facts->corrected = s->split.corrected_n;
+    removed_add(&s->removed, &s->split.removed);
+    return e;
+}
+
+static int make_and_upload(struct scan *s, struct scan_context *c)
+{
+    struct sorter *pieces = &s->split.pieces;
+    int e;
+
+    if (sorter_seal(&s->sorter) < 0)
+        return FAIL(c, -ENOMEM, "there is no memory to sort the events");
+    if (pieces->rows == 0) {
+        sorter_describe(&s->sorter, &s->whole);
+        s->whole.facts.is_split = c->splits && s->whole.facts.type == sluice_v1_EventType_TRADE;
+        if (!s->whole.facts.is_split || !amend_may_change(c->amend.files, &s->whole.facts))
+            return upload(s, c, &s->sorter);
+        if ((e = begin_split(s, c)) < 0)
+            return e;
+    }
+    e = pieces->rows > 0 ? upload(s, c, pieces) : 1;
+    if (e > 0 && pieces->rows == 0) {
+        split_fini(&s->split);
+        sorter_pass(&s->sorter, &s->whole);
+    }
+    return e;
 }
 
 /* The sorter's own memory is a fixed part of the node. A row group takes about three times as much

@@ -3,7 +3,8 @@
  *
  * Appending, compacting and rebuilding are all scans. They differ in their records, and in whether
  * they take all events or those of some files. Events that retention has removed are left out,
- * and so are withdrawn ones and those of a lost pack.
+ * and so are withdrawn ones and those of a lost pack. Cancels and corrections are applied to a file
+ * of trades just before it is written.
  *
  * Thread:  one owner.
  * Memory:  a sorter's, and 400 bytes for each file that waits for its commit.
@@ -14,8 +15,8 @@
 #define SLUICE_TABLE_SCAN_H
 
 #include "query/follow/follower.h"
-#include "table/progress.h"
-#include "table/sorter.h"
+#include "table/amend.h"
+#include "table/split.h"
 
 /* The inputs of a step. */
 struct scan_context {
@@ -24,8 +25,10 @@ struct scan_context {
     struct bucket_call *call;
     struct expiry expiry;
     type_name_fn names;
-    uint64_t written_bytes; /* a counter */
-    struct holes holes;     /* a scan adds those that it passes */
+    uint64_t written_bytes;     /* a counter */
+    struct holes holes;         /* a scan adds those that it passes */
+    bool splits;                /* files of trades are split, */
+    struct amend_context amend; /* by the changes up to the scan's last record */
 };
 
 struct scan {
@@ -34,15 +37,22 @@ struct scan {
     struct data_files selection; /* empty: all events */
     struct record_range *range;  /* of the selection, by their first records */
     size_t next_range;
+    /* The owner may set these two after scan_begin(). */
+    bool keeps_apart; /* the selected files of a day and type are not joined */
+    bool may_defer;   /* if changes cannot be found, the file is written without them */
     /* Events that are scattered over many days are read in several passes, each for other days. */
     struct {
         uint64_t first, last; /* last 0: the first pass is still finding it */
         unsigned passes_left; /* with this one; 0: there is only one pass, for all days */
     } round;
 
+    /* While the pieces of the sorter's next file are written. */
+    struct split split;
+    struct sorter_file whole; /* its facts */
+    bool lacks_changes;       /* the last step has failed to find or to apply them */
+
     struct iceberg_file *written;
     size_t written_n, written_room;
-    uint64_t rows;
     struct removed removed;
     struct rounded rounded;
     struct ingestion_id at; /* the last record that it has read; index 0: none */

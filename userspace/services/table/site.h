@@ -32,6 +32,7 @@ struct site {
     const _Atomic bool *stop; /* ends the wait for the bucket; may be NULL */
     struct claims *claims;    /* only a writer needs these two */
     uint16_t node;
+    struct parts *parts; /* of the log; only a table with cancels or corrections needs them */
 };
 
 int site_open_table(struct iceberg **ret, const struct site *site, char why[BUCKET_WHY_BYTES]);

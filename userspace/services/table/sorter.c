@@ -8,16 +8,12 @@
 #include <errno.h>
 
 #include "base/alloc.h"
+#include "query/index/format/fields.h"
 #include "table/groups.h"
 
 #define SERIES_BYTES (2 * sizeof(struct series) + 4 * sizeof(uint32_t)) /* both arrays double */
 #define RECORD_BYTES_MAX                                                                           \
     (BLOCK_BYTES_MAX + BLOCK_EVENTS_MAX * (sizeof(struct row) + EVENT_OUT_ENRICHMENT_MAX + 8))
-
-static size_t row_bytes(const struct row *r)
-{
-    return (sizeof *r + r->event_bytes + r->enrichment_bytes + 7) & ~(size_t)7;
-}
 
 void sorter_clear(struct sorter *s)
 {
@@ -71,6 +67,8 @@ static int by_name(const void *x, const void *y)
         return a->day < b->day ? -1 : 1;
     if (a->type != b->type)
         return a->type < b->type ? -1 : 1;
+    if (a->file != b->file)
+        return a->file < b->file ? -1 : 1;
     return memcmp(a->symbol, b->symbol, common) ?: (int)a->symbol_bytes - (int)b->symbol_bytes;
 }
 
@@ -89,13 +87,15 @@ static struct series *find_series(struct sorter *s, const struct series *like)
     }
 }
 
-int sorter_add(struct sorter *s, const struct event_out *event, uint8_t type)
+int sorter_add(struct sorter *s, const struct event_out *event, uint8_t type, uint32_t file)
 {
     struct series like = { .day = data_day(event->time_ns),
                            .type = type,
+                           .file = file,
                            .first = event->index,
                            .first_ns = event->record_ns },
                   *series;
+    struct index_fields fields;
     struct event_names names;
     struct row *r;
 
@@ -104,7 +104,7 @@ int sorter_add(struct sorter *s, const struct event_out *event, uint8_t type)
     assert(!sorter_is_sealed(s) &&
            s->arena_bytes + sizeof *r + event_out_bytes(event) <= s->bytes_max + RECORD_BYTES_MAX);
     r = (struct row *)(s->arena + s->arena_bytes);
-    *r = (struct row){ event->time_ns, 0, (uint16_t)event->event_bytes,
+    *r = (struct row){ event->time_ns, 0, false, (uint16_t)event->event_bytes,
                        (uint16_t)event->enrichment_bytes };
     event_out_write(event, r->bytes);
     (void)event_names_find(&names, r->bytes, r->event_bytes);
@@ -114,11 +114,16 @@ int sorter_add(struct sorter *s, const struct event_out *event, uint8_t type)
                 ((uint32_t)like.day * BLOCK_TYPES + type) * 0x9e3779b1u;
     like.hash ^= like.hash >> 16;
     series = find_series(s, &like);
+    if (type == sluice_v1_EventType_TRADE) {
+        index_fields_of(&fields, event);
+        r->amends = fields.amends;
+    }
+    series->amendments += r->amends;
     series->rows++;
     series->last = event->index;
     series->last_ns = event->record_ns;
     series->row_bytes += row_bytes(r);
-    r->series = (uint32_t)(series - s->series);
+    r->series = (uint32_t)(series - s->series) & INT32_MAX;
     s->arena_bytes += row_bytes(r);
     s->rows++;
     return 0;
@@ -194,9 +199,25 @@ static void count_series(struct sorter_file *f, const struct series *series,
     f->facts.first_ns = lower(f->facts.first_ns, series->first_ns);
     f->facts.last_ns = higher(f->facts.last_ns, series->last_ns);
     f->facts.memory_bytes += series->row_bytes + series->rows * sizeof *row + SERIES_BYTES;
-    f->described.rows = f->facts.rows += series->rows;
-    f->described.time_ns_min = lower(f->described.time_ns_min, row[0].time_ns);
-    f->described.time_ns_max = higher(f->described.time_ns_max, row[series->rows - 1].time_ns);
+    f->facts.rows += series->rows;
+    f->facts.amendments += series->amendments;
+    f->facts.time_ns_min = lower(f->facts.time_ns_min, row[0].time_ns);
+    f->facts.time_ns_max = higher(f->facts.time_ns_max, row[series->rows - 1].time_ns);
+}
+
+void sorter_describe(const struct sorter *s, struct sorter_file *ret)
+{
+    const struct series *first = &s->series[s->next], *series = first;
+
+    assert(sorter_is_sealed(s));
+    *ret = (struct sorter_file){ .facts = { .day = first->day,
+                                            .type = first->type,
+                                            .first = UINT64_MAX,
+                                            .first_ns = UINT64_MAX,
+                                            .time_ns_min = UINT64_MAX } };
+    for (; series < s->series + s->series_n && series_share_file(series, first); series++)
+        count_series(ret, series, s->order + series->end - series->rows);
+    ret->series_end = (size_t)(series - s->series);
 }
 
 static bool copy_bound(char ret[ICEBERG_SYMBOL_BYTES], const struct parquet_bound *b)
@@ -253,28 +274,26 @@ size_t sorter_files(const struct sorter *s)
 int sorter_make_file(struct sorter *s, struct table_shape shape, type_name_fn names,
                      struct sorter_file *ret)
 {
-    const struct series *series = &s->series[s->next], *end = s->series + s->series_n;
-    struct sorter_file f = {
-        .facts = { series->day, (uint8_t)series->type, .first = UINT64_MAX,
-                   .first_ns = UINT64_MAX },
-        .described = { .time_ns_min = UINT64_MAX },
-    };
+    const char *piece = data_piece_name(s->series[s->next].piece);
+    struct sorter_file f;
     struct column_schema schema;
     struct parquet *p = NULL;
     int e;
 
-    assert(sorter_is_sealed(s));
+    sorter_describe(s, &f);
+    f.described.rows = f.facts.rows;
+    f.described.time_ns_min = f.facts.time_ns_min;
+    f.described.time_ns_max = f.facts.time_ns_max;
     event_columns_of_table(&schema, shape);
-    for (; series < end && series_share_file(series, &s->series[s->next]); series++)
-        count_series(&f, series, s->order + series->end - series->rows);
     e = parquet_open(&p, &schema, (struct column_sink){ collect, &f });
     e = e ?: groups_write_file(s, shape, names, p, &f.decimals_needed) ?: parquet_finish(p);
     if (e == 0) {
         assert(parquet_summary(p)->rows == f.facts.rows);
         describe_columns(&f.described, parquet_summary(p));
         data_type_name(f.described.type, f.facts.type, names);
-        f.facts.checksum = crc32c(0, f.data, f.described.bytes);
-        f.series_end = (size_t)(series - s->series);
+        if (piece != NULL)
+            strcpy(f.described.type, piece);
+        f.checksum = crc32c(0, f.data, f.described.bytes);
         *ret = f;
     } else {
         free(f.data);

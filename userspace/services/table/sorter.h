@@ -38,13 +38,14 @@ struct sorter_file {
     struct iceberg_file described; /* for iceberg_write(), but without level and note */
     uint8_t *data;                 /* the caller frees it */
     size_t room, series_end;
+    uint32_t checksum;
     unsigned decimals_needed; /* 0: no value is rounded */
 };
 
 void sorter_clear(struct sorter *s);
 
-/* Copies the event. */
-int sorter_add(struct sorter *s, const struct event_out *event, uint8_t type);
+/* Copies the event. Events with different numbers in `file` go into different files. */
+int sorter_add(struct sorter *s, const struct event_out *event, uint8_t type, uint32_t file);
 /* To be asked after each record. A full sorter takes no further one. */
 bool sorter_is_full(const struct sorter *s);
 
@@ -54,6 +55,8 @@ static inline bool sorter_is_sealed(const struct sorter *s) { return s->order !=
 /* How many a sealed sorter will make. */
 size_t sorter_files(const struct sorter *s);
 
+/* Tells the facts of a sealed sorter's next file, and its series_end, without making it. */
+void sorter_describe(const struct sorter *s, struct sorter_file *ret);
 /* Makes the next file of a sealed sorter. It is the same one until sorter_pass(), which clears the
  * sorter after the last one. */
 int sorter_make_file(struct sorter *s, struct table_shape shape, type_name_fn names,

@@ -27,7 +27,8 @@ int table_access_open(struct access *a, struct table *t, char why[BUCKET_WHY_BYT
     int e;
 
     *a = (struct access){ .site = { &c->config->table, t->bucket, t->owner, &a->log,
-                                    &t->job.thread.stop, &t->claims, c->config->node.id } };
+                                    &t->job.thread.stop, &t->claims, c->config->node.id,
+                                    c->parts } };
     e = committed_open(&a->committed, c->cluster, c->store, c->log_dir);
     if (e < 0)
         return text_fail(why, BUCKET_WHY_BYTES, e, "the log cannot be read: %s", strerror(-e));
@@ -41,6 +42,12 @@ struct table_shape table_wanted_shape(const struct table *t)
     return cluster_writes(t->config.cluster, PEER_VERSION_FINISH)
                ? (struct table_shape){ t->config.config->table.decimals, true }
                : TABLE_SHAPE_FIRST;
+}
+
+/* Release 0.8 cannot read the notes of split files. */
+bool table_splits(const struct table *t)
+{
+    return cluster_writes(t->config.cluster, PEER_VERSION_DEFAULTS);
 }
 
 /* Opens all stubs, but only while the log has a lost pack. */
@@ -204,6 +211,7 @@ static bool write_table(struct table *t, struct writer *w, struct writer_moment 
         moment->awaited = t->answer.awaited;
         moment->had_table = t->had_table;
         moment->shape = table_wanted_shape(t);
+        moment->splits = table_splits(t);
         is_busy = writer_step(w, moment);
     } while (is_busy && job_now_ns(&t->job) < end_ns && !t->lease.is_over && !job_stops(&t->job));
     return is_busy;

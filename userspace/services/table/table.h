@@ -27,6 +27,7 @@ struct table_config {
     void *type_names_arg;
     struct consumers *consumers;
     const struct bucket *archive; /* its fence holds for the table, too; NULL: there is none */
+    struct parts *parts;          /* as in struct site */
 };
 
 /* Borrows all of the configuration. table_close() is due in every case. */

@@ -228,6 +228,31 @@ static void put_withdrawals(sluice_v1_TableStatus *s, const struct progress *p,
         strcpy(s->problem, PROGRESS_OTHER_WITHDRAWALS);
 }
 
+/* Those who wait for the table must also wait until its cancels and corrections are applied. So the
+ * position in the status is the one up to which they are. */
+static void put_settled(const struct table *t, sluice_v1_TableStatus *s, const struct progress *p,
+                        const struct data_files *files)
+{
+    const bool splits = table_splits(t);
+    uint64_t settled = p->unsettled.n > 0 ? p->settled : UINT64_MAX;
+    size_t old = 0;
+
+    for (size_t i = 0; i < files->n; i++) {
+        old += data_file_needs_split(&files->at[i]);
+        if (splits && data_file_needs_split(&files->at[i]))
+            settled = MIN(settled, files->at[i].first - 1);
+    }
+    if (old > 0 && s->outdated[0] == '\0')
+        snprintf(s->outdated, sizeof s->outdated,
+                 "%zu file%s of trades may count cancelled ones, until %s", old,
+                 old == 1 ? "" : "s",
+                 splits ? "the writer has replaced them" : "`sluice cluster upgrade finish`");
+    if (settled > s->index)
+        return;
+    s->behind_entries = MAX(s->behind_entries + s->index - settled, 1);
+    s->index = settled;
+}
+
 /* Reads the figures from the bucket, so that all nodes give the same ones. */
 static int look_at_table(struct table *t, struct access *a, struct bucket_call *c, uint64_t epoch,
                          sluice_v1_TableResponse *ret)
@@ -272,6 +297,7 @@ static int look_at_table(struct table *t, struct access *a, struct bucket_call *
         put_hidden(t, s);
         put_differences(s, &ret->verification, &state);
         put_lag(t, s, entries, since_ns);
+        put_settled(t, s, &p, &files);
     }
     data_files_fini(&files);
     iceberg_close(table);

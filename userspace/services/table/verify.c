@@ -10,6 +10,7 @@
 #include "base/text.h"
 #include "base/text_fault.h"
 #include "query/follow/follower.h"
+#include "table/amend.h"
 #include "table/plan.h"
 #include "table/progress.h"
 
@@ -81,17 +82,18 @@ static int is_live(struct verification *v, struct iceberg **newest, const char *
 }
 
 /* -ENOENT: it is missing. */
-static int check_file(struct verification *v, const struct data_file *f)
+static int check_piece(struct verification *v, const struct data_file *f, enum data_piece piece)
 {
+    const struct iceberg_file *stored = f->piece[piece].stored;
     struct bucket_object o = { 0 };
     uint32_t checksum = 0;
     int e;
 
-    strcpy(o.name, f->stored->name);
+    strcpy(o.name, stored->name);
     e = bucket_stat(v->site->bucket, &v->call, &o);
-    if (e == 0 && o.bytes != f->stored->bytes) {
+    if (e == 0 && o.bytes != stored->bytes) {
         differs(v, f, "%s has %" PRIu64 " bytes in place of %" PRIu64, o.name, o.bytes,
-                f->stored->bytes);
+                stored->bytes);
         return 0;
     }
     for (uint64_t at = 0; e == 0 && at < o.bytes; at += PIECE_BYTES) {
@@ -100,7 +102,7 @@ static int check_file(struct verification *v, const struct data_file *f)
         e = bucket_read(v->site->bucket, &v->call, &o, v->piece, bytes, at);
         checksum = crc32c(checksum, v->piece, bytes);
     }
-    if (e == 0 && checksum != f->checksum)
+    if (e == 0 && checksum != f->piece[piece].checksum)
         differs(v, f, "%s is damaged: its checksum is wrong", o.name);
     return e;
 }
@@ -110,17 +112,24 @@ static bool stops(const struct verification *v) { return v->call.stop != NULL &&
 static int check_files(struct verification *v)
 {
     struct iceberg *newest = NULL;
+    uint64_t done = 0;
     int e = 0;
 
     for (size_t i = 0; e >= 0 && i < v->files.n; i++) {
         const struct data_file *f = &v->files.at[i];
 
         if (i > 0 && data_same_partition(f, f - 1) && f->first <= f[-1].last)
-            differs(v, f, "%s repeats the events of another file", f->stored->name);
-        e = stops(v) ? FAIL(v, -ECANCELED, "the node stops") : check_file(v, f);
-        if (e == -ENOENT && (e = is_live(v, &newest, f->stored->name)) > 0)
-            differs(v, f, "%s is missing", f->stored->name);
-        show(v, &v->report->files_done, i + 1);
+            differs(v, f, "%s repeats the events of another file", data_file_name(f));
+        for (enum data_piece piece = 0; e >= 0 && piece < DATA_PIECES; piece++) {
+            const struct iceberg_file *stored = f->piece[piece].stored;
+
+            if (stored == NULL)
+                continue;
+            e = stops(v) ? FAIL(v, -ECANCELED, "the node stops") : check_piece(v, f, piece);
+            if (e == -ENOENT && (e = is_live(v, &newest, stored->name)) > 0)
+                differs(v, f, "%s is missing", stored->name);
+            show(v, &v->report->files_done, ++done);
+        }
     }
     iceberg_close(newest);
     return e < 0 ? e : 0;
@@ -188,11 +197,36 @@ static void compare_counts(struct verification *v)
         if (v->events[i] > f->rows ||
             (v->events[i] < f->rows && table_plan_is_whole(f, &v->follower.expiry)))
             differs(v, f, "%s has %" PRIu64 " rows, but the log has %" PRIu64 " events for it",
-                    f->stored->name, f->rows, v->events[i]);
+                    data_file_name(f), f->rows, v->events[i]);
     }
     for (size_t i = 0; i < v->holes; i++)
         differs(v, &v->hole[i], "%" PRIu64 " events from index %" PRIu64 " on are in no file",
                 v->hole[i].rows, v->hole[i].first);
+}
+
+/* The writer has yet to look at unsettled days, and at those whose trades retention is removing. */
+static int compare_changes(struct verification *v)
+{
+    const struct record_source *log = v->site->log;
+    const struct amend_context c = { v->site,
+                                     &v->call,
+                                     &v->files,
+                                     &v->follower.expiry,
+                                     log->history(log->arg),
+                                     v->progress.at.index };
+    struct day_ranges open = v->progress.unsettled;
+    int e = 0;
+
+    for (const struct data_file *f = v->files.at; f < v->files.at + v->files.n; f++) {
+        if (!table_plan_is_whole(f, c.expiry))
+            amend_note_days(&open, &v->files, f);
+    }
+    for (const struct data_file *f = v->files.at; e >= 0 && f < v->files.at + v->files.n; f++) {
+        e = f->is_split && !day_ranges_have(&open, f->day) ? amend_is_due(&c, f) : 0;
+        if (e > 0)
+            differs(v, f, "%s has other cancels and corrections than the log", data_file_name(f));
+    }
+    return e < 0 ? e : 0;
 }
 
 /* Returns 1 if the counts can be compared. */
@@ -257,6 +291,7 @@ static int verify(struct verification *v)
     if (e > 0 && (e = count_events(v)) == 0) {
         compare_counts(v);
         check_copy(v);
+        e = v->report->differences == 0 ? compare_changes(v) : 0;
     }
     return e;
 }

@@ -2,13 +2,15 @@
  * writer.h - keeps the table equal to the log, step by step, while its node has the lease.
  *
  * One scan appends new events. Beside it runs one job at most, which replaces files: it compacts or
- * trims them, takes back what a failover has cut from the log, or rebuilds the table. Each change
- * is one commit. If its outcome is in doubt, the writer forgets everything and loads the table.
+ * trims them, applies cancels and corrections, takes back what a failover has cut from the log, or
+ * rebuilds the table. Each change is one commit. If its outcome is in doubt, the writer forgets
+ * everything and loads the table.
  *
  * It has no thread and no clock: the caller passes in the time, and the epoch.
  *
  * Thread:  one owner, which may wait for the disk and the bucket.
- * Memory:  table.memory_bytes_max, and about 2 KiB for each file of the table.
+ * Memory:  table.memory_bytes_max, and about 2 KiB for each file of the table. Its queries
+ *          for cancels and corrections have their own (amend.h).
  * Errors:  none for the caller. The figures have a sentence, and the writer tries again.
  */
 #ifndef SLUICE_TABLE_WRITER_H
@@ -28,6 +30,7 @@ struct writer_moment {
     bool had_table;   /* the node has seen a table at this place, perhaps before a restart */
     struct table_shape shape;  /* for a table that is made now */
     const struct holes *holes; /* the lost packs that the node knows of; may be NULL */
+    bool splits;               /* files of trades may be split (data_file.h) */
 };
 
 struct writer_figures {

@@ -236,6 +236,7 @@ static int check_expected(struct bucket *b, const char *folder, json_t *expected
 
 /* --- the table -------------------------------------------------------------------------------- */
 
+/* An item is a piece of a file. */
 struct table_files {
     struct bucket *bucket;
     const struct data_file *at;
@@ -244,22 +245,27 @@ struct table_files {
 static uint64_t weigh_file(void *arg, size_t item)
 {
     const struct table_files *t = arg;
+    const struct iceberg_file *stored = t->at[item / DATA_PIECES].piece[item % DATA_PIECES].stored;
 
-    return t->at[item].stored->bytes;
+    return stored != NULL ? stored->bytes : 0;
 }
 
 static int check_file(void *arg, size_t item, struct bucket_call *call, void *unused)
 {
     const struct table_files *t = arg;
-    const struct data_file *f = &t->at[item];
+    const struct data_file *f = &t->at[item / DATA_PIECES];
+    const struct iceberg_file *stored = f->piece[item % DATA_PIECES].stored;
     struct bucket_object o = { 0 };
-    void *data = malloc(f->stored->bytes + 1);
+    void *data;
     int e;
 
-    strcpy(o.name, f->stored->name);
-    e = data != NULL ? bucket_read(t->bucket, call, &o, data, f->stored->bytes, 0)
+    if (stored == NULL)
+        return 0;
+    data = malloc(stored->bytes + 1);
+    strcpy(o.name, stored->name);
+    e = data != NULL ? bucket_read(t->bucket, call, &o, data, stored->bytes, 0)
                      : text_fail(call->why, sizeof call->why, -ENOMEM, "there is no memory");
-    if (e == 0 && crc32c(0, data, f->stored->bytes) != f->checksum)
+    if (e == 0 && crc32c(0, data, stored->bytes) != f->piece[item % DATA_PIECES].checksum)
         e = text_fail(call->why, sizeof call->why, -EILSEQ, "%s is damaged", o.name);
     free(data);
     return e;
@@ -268,11 +274,13 @@ static int check_file(void *arg, size_t item, struct bucket_call *call, void *un
 static int check_files(struct bucket *b, struct bucket_call *call, const struct data_files *files)
 {
     struct table_files t = { b, files->at };
-    const struct prefetch_list list = { files->n, 0, &t, weigh_file, check_file, NULL };
+    const struct prefetch_list list = {
+        files->n * DATA_PIECES, 0, &t, weigh_file, check_file, NULL
+    };
     struct prefetch *ahead = NULL;
     int e = prefetch_start(&ahead, &list, PREFETCH_THREADS_MAX, call);
 
-    for (size_t i = 0; e == 0 && i < files->n; i++)
+    for (size_t i = 0; e == 0 && i < files->n * DATA_PIECES; i++)
         e = prefetch_take(ahead, i);
     prefetch_stop(ahead);
     return e;
@@ -302,7 +310,8 @@ static int check_table(const struct archive_access *access, json_t *counts)
     if (e == 0 && iceberg_state(t).version == 0)
         e = text_fail(call.why, sizeof call.why, -ENOENT, "%.400s has none", config.url);
     e = e ?: check_files(table.bucket, &call, &files);
-    json_object_set_new(counts, "tableFiles", json_integer((json_int_t)files.n));
+    json_object_set_new(counts, "tableFiles",
+                        json_integer((json_int_t)(e == 0 ? iceberg_state(t).files : 0)));
     data_files_fini(&files);
     iceberg_close(t);
     bucket_close(table.bucket);

@@ -10,6 +10,7 @@
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "base/job/budget.h"
+#include "base/job/job.h"
 #include "base/job/pause.h"
 #include "query/index/risk/risk.h"
 
@@ -130,6 +131,7 @@ int run_count(struct run *r)
     }
     result->events_read++;
     if (result->events_read % LOOK_EVERY == 0) {
+        job_beat();
         if (r->query->progress != NULL)
             r->query->progress->events += LOOK_EVERY;
         const int e = look_at_clock(r);
@@ -415,6 +417,7 @@ int opened_init(struct opened *o, struct run *r, struct part *part)
     o->index = o->of.index;
     if (e == 0 && o->index == NULL)
         return 0;
+    job_beat();
     if (e == 0 && r->query->progress != NULL)
         r->query->progress->indexes++;
     if (e == 0 && memcmp(o->index->header.digest, part->digest, sizeof part->digest) != 0)

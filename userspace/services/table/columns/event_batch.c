@@ -185,6 +185,18 @@ bool event_batch_fills(enum event_column column, unsigned type)
            part_fills(PART_ENRICHMENT, column) || part_fills(own, column);
 }
 
+static void set_word(struct word *w, const char *text)
+{
+    assert(strlen(text) <= sizeof w->text);
+    w->bytes = (uint8_t)strlen(text);
+    memcpy(w->text, text, w->bytes);
+}
+
+void event_batch_rename_trades(struct event_batch *b, const char *name)
+{
+    set_word(&b->word[EVENT_COLUMN_TYPE][sluice_v1_EventType_TRADE], name);
+}
+
 static void prepare_member(struct event_batch *b, const struct step *s)
 {
     static const char *const types[] = { "trade", "quote", "orderbook", "bar", NULL };
@@ -193,11 +205,8 @@ static void prepare_member(struct event_batch *b, const struct step *s)
 
     b->member[s->column] = (uint8_t)member;
     for (unsigned n = 1; word != NULL && word[n - 1] != NULL; n++) {
-        struct word *w = &b->word[s->column][n];
-
-        assert(n < WORDS && strlen(word[n - 1]) <= sizeof w->text);
-        w->bytes = (uint8_t)strlen(word[n - 1]);
-        memcpy(w->text, word[n - 1], w->bytes);
+        assert(n < WORDS);
+        set_word(&b->word[s->column][n], word[n - 1]);
     }
 }
 

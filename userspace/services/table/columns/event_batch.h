@@ -24,6 +24,9 @@ int event_batch_open(struct event_batch **ret, const struct column_schema *schem
 /* b may be NULL. */
 void event_batch_close(struct event_batch *b);
 
+/* From now on, trades have this name, of at most 15 bytes, in the column `type`. */
+void event_batch_rename_trades(struct event_batch *b, const char *name);
+
 /* Adds a row. Of an event_out only the event and the enrichment are read, which may also be in the
  * event's bytes. quote fills the columns of a quote in the row of a trade, and may be NULL.
  * type_name is as for event_view_init(). Returns 0, or 1 if a decimal was rounded. */

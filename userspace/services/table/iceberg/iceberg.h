@@ -30,7 +30,7 @@
 #include "table/columns/event_columns.h"
 
 #define ICEBERG_NAMESPACE     "sluice"
-#define ICEBERG_NOTE_BYTES    48u
+#define ICEBERG_NOTE_BYTES    60u
 #define ICEBERG_NAME_MAX      32u
 #define ICEBERG_TYPE_BYTES    32u
 #define ICEBERG_SYMBOL_BYTES  81u
