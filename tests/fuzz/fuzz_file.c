@@ -26,6 +26,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
 
 static struct form form;
 static struct plan plan;
+static struct table_options given;
 
 static void on_doubt(void *arg, const char *sentence)
 {
@@ -49,7 +50,7 @@ static void plan_try(struct layout *l)
     plan.keeps_ids = true;
     assert(plan_settle(&plan, l) == 0 || plan.error[0] != '\0');
     doubts_find(l);
-    plan_mapping_print(&plan, l, "s", nowhere);
+    plan_mapping_print(&plan, l, "s", true, nowhere);
     form.time_unit = plan.unit;
 }
 
@@ -58,7 +59,8 @@ static void table_read(struct layout *l, struct input *in)
     static struct read_csv r;
     int rc;
 
-    if (survey_table(&plan.survey, l, l->has_header ? NULL : "time,price,size") < 0)
+    given.columns = l->has_header ? NULL : "time,price,size";
+    if (survey_table(&plan.survey, l, &given) < 0)
         return;
     plan_try(l);
     in->separator = l->separator;
@@ -113,7 +115,8 @@ static void json_read(struct layout *l, struct input *in)
     struct read_json r;
     int rc = 1;
 
-    survey_json(&plan.survey, l, l->lists > 0 ? l->list[0].at + 1 : 0, NULL);
+    given.columns = NULL;
+    survey_json(&plan.survey, l, l->lists > 0 ? l->list[0].at + 1 : 0, &given);
     plan_try(l);
     const uint64_t general = mapped_read(l, false), quick = mapped_read(l, true);
 

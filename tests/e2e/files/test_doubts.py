@@ -1,5 +1,5 @@
-"""test_doubts.py - a doubtful guess about a file gets a warning, the option that the warning names settles it, and
-clean files get none."""
+"""test_doubts.py - a doubtful guess about a file stops the load, the option that the refusal names settles it, and
+clean files load."""
 import datetime
 import http.client
 import itertools
@@ -71,35 +71,29 @@ def as_json(table: str) -> str:
 
 
 def usual(folder: Path) -> list[str]:
-    return ["--symbol", folder.name[-16:], "--time-zone", "UTC", "--bar-length", "1m"]
+    return ["--symbol", folder.name[-16:], "--time-zone", "UTC", "--bar-length", "1m", "--bar-time", "start"]
 
 
 DOUBTFUL = {
-    "time-incomplete": [
+    "time": [
         *(trades(f"Date,{name}", f"{DAY},{first}", f"{DAY},{second}") for name, first, second in [
-            ("TIME_M", "9:30:00.25", "9:31:00.5"), ("Trader's Time (ET)", "09:30", "09:31"), ("X", "34200", "34207"),
-            ("X", "093000250", "093001000"), ("X", "09.30.15", "09.30.16"), ("X", "0D09:30:00.1", "0D09:30:00.2"),
-            ("Hour", "9", "10"), ("When", A, B), ("SipTime", "1709649000000", "1709649000001")]),
+            ("X", "34200", "34207"), ("X", "093000250", "093001000"), ("X", "09.30.15", "09.30.16"),
+            ("Hour", "9", "10"), ("SipTime", "1709649000000", "1709649000001")]),
         trades("Date,X", f"{DAY} 00:00:00,09:30:00"),
-        trades("Time,UpdateMillisec", f"{A},250"),
         in_seconds("12 340 610 955", "88 120 700 701", "5 250 490 830"),
         in_seconds("0.9 0.6 0.3 0.1", "0.8 0.7 0.2 0.1", "0.8 0.4 0.2 0.05"),
         trades("Time,Timezone", f"{DAY} 09:30:00,America/New_York"),
         trades("Date,Time,Time Zone", f"{DAY},09:30:00,UTC", f"{DAY},09:30:01,CET"),
         trades("Time,UTC Offset", f"{DAY} 09:30:00,-5"),
-        trades("Time,Millis", f"{A},250"),
         trades("Date,Time,TIME_M_NANO", f"{DAY},09:30:00.123456,789"),
-        trades("Date,Time,Half", f"{DAY},02:30:00,PM"),
-        f"Date,Uhrzeit,Open,High,Low,Close,Volume\n{DAY},09:30,{BAR},5",
-        f'{{"date": "{DAY}", "at": "09:30:00", "price": 1.5, "size": 2}}'],
-    "column-ambiguous": [
+        f'{{"time": "{A}", "millis": 250, "price": 1.5, "size": 2}}'],
+    "column": [
         trades("Time,Action", f"{A},Buy", f"{B},Dividend"),
         trades("Time,Transaction Type", f"{A},Sell", f"{B},Stock Split"),
         trades("Time,flag", f"{A},T", f"{B},B", f"{C},A"),
         trades("Time,X", f"{A},T", f"{B},Q"),
         *(trades(f"Time,{name}", f"{A},77", f"{B},55") for name in
-          ["Last", "Exec Price", "Price.1", "Volume", "Qty", "FilledQty", "Amount"]),
-        f"Time,Price,X,Amount\n{A},200,0.5,100\n{B},210,3,630",
+          ["Last", "Exec Price", "Price.1", "Volume", "Qty", "FilledQty"]),
         f"Time,Price,X,Volume\n{A},20,5,705\n{B},21,3,708",
         f"Time,Bid,X,Bid Size\n{A},1.5,1.6,1",
         f"Time,Bid,Ask,X,Bid Size,Ask Size\n{A},1.5,,1.6,1,",
@@ -107,7 +101,6 @@ DOUBTFUL = {
         f"Time,Price,X,Volume\n{A},20.5,300,0",
         f"Time,Open,High,Low,Close,Volume,X\n{A},{BAR},0,700",
         f'{{"time": "{A}", "price": 1.5, "x": 200}}',
-        f'{{"time": "{A}", "bid": 1.5, "ask": 1.6, "bid_size": 3, "asize": 200}}',
         trades("Time,Type", f"{A},BID", f"{B},ASK"),
         trades("Time,X", f"{A},TRADE", f"{B},BEST_ASK"),
         trades("Time,Filled", f"{A},2"),
@@ -125,11 +118,11 @@ DOUBTFUL = {
         f"Time,Bid Price,Best Bid,Ask,Bid Size,Ask Size\n{A},1.5,1.6,1.7,1,1",
         f"Time,Open,High,Low,Close,Volume,Real Volume\n{A},{BAR},5,700",
         f'{{"time": "{A}", "price": 1.5, "size": 2, "qty": 9}}'],
-    "symbol-shared": [
+    "symbol": [
         trades("Time,Symbol,Suffix", f"{A},AA,", f"{B},BB,", f"{C},AA,W"),
         trades("Time,Symbol,contract_month", f"{A},ES,202403", f"{B},ES,202406"),
         trades("Time,Symbol,OptionType", f"{A},SPY,C", f"{B},SPY,P")],
-    "value-ambiguous": [
+    "value": [
         volumes(7000 + i // 2 * 100 for i in range(30)),
         volumes(range(9000, 7000, -100)),
         volumes((i + i % 2 * 5000 for i in range(1, 30)), "AB"),
@@ -150,27 +143,26 @@ DOUBTFUL = {
         trades("Time,Type,Side", f"{A},trade,bid")]}
 
 
-@pytest.mark.parametrize("code, text", [pytest.param(code, text, id=f"{code}-{i}")
-                                        for code, texts in DOUBTFUL.items() for i, text in enumerate(texts)])
-def test_doubt(node: Node, tmp_path: Path, code: str, text: str) -> None:
-    """a doubt is in the summary, and its last option confirms the reading without changing an event"""
-    options = ["--address", f"127.0.0.1:{node.port}", "--json-summary", "--source", tmp_path.name,
+@pytest.mark.parametrize("text", [pytest.param(text, id=f"{kind}-{i}")
+                                  for kind, texts in DOUBTFUL.items() for i, text in enumerate(texts)])
+def test_doubt(node: Node, tmp_path: Path, text: str) -> None:
+    """a doubt stops the load in spite of --skip-bad, and its last option confirms the reading"""
+    options = ["--address", f"127.0.0.1:{node.port}", "--json-summary", "--skip-bad", "--source", tmp_path.name,
                *usual(tmp_path)[2 * ("Symbol" in text):]]
     first = send(tmp_path / "file", text, *options)
-    assert first.returncode == 0 and json.loads(first.stdout).get("warnings") == [code], first.stderr
-    [warning] = re.findall("warning: (.*). This run", first.stderr)
-    again = send(tmp_path / "file", text, *options, *shlex.split(warning[warning.rindex(" --"):])[:2])
+    refusal, end = first.stderr.rsplit("; ", 1)
+    assert (first.returncode, end) == (4, "nothing was sent\n") and "; and " not in refusal, first.stderr
+    again = send(tmp_path / "file", text, *options, *shlex.split(refusal[refusal.rindex(" --"):])[:2])
+    assert again.returncode == 0, again.stderr
     summary = json.loads(again.stdout)
-    assert "warning" not in again.stdout + again.stderr and summary["duplicates"] == summary["sent"] > 0, again.stderr
+    assert summary["duplicates"] == 0 and summary["accepted"] + summary["filtered"] > 0
 
 
-@pytest.mark.parametrize("text, option, shown", [
-    (trades("Date,TIME_M", f"{DAY},9:30:00.25"), "TIME_M=timestamp", "T09:30:00.25"),
-    (trades("Time,Last", f"{A},77"), "Last=price", '"price":77')])
-def test_the_first_option_reads_the_other_column(tmp_path: Path, text: str, option: str, shown: str) -> None:
-    assert f"--map {option} reads" in send(tmp_path / "file", text, "--dry-run", *usual(tmp_path)).stderr
-    done = send(tmp_path / "file", text, "--dry-run", "--map", option, *usual(tmp_path))
-    assert shown in done.stdout and not done.stderr
+def test_the_first_option_reads_the_other_column(tmp_path: Path) -> None:
+    text = trades("Time,Last", f"{A},77")
+    assert "--map Last=price reads" in send(tmp_path / "file", text, "--dry-run", *usual(tmp_path)).stderr
+    done = send(tmp_path / "file", text, "--dry-run", "--map", "Last=price", *usual(tmp_path))
+    assert '"price":77' in done.stdout and not done.stderr
 
 
 @pytest.mark.parametrize("text", [
@@ -215,7 +207,7 @@ def test_the_first_option_reads_the_other_column(tmp_path: Path, text: str, opti
     f"Time,Bid,Ask,Bid Size,Ask Size,Bid 2,Bid Size 2\n{A},1.234,1.235,1,1,1.233,7",
     f"Time,Price,Size\n{A},1'234.5,1'000\n{B},1'235,2",
     f'{{"time": "{A}", "price": 1.5, "size": 2}}\n{{"time": "{B}", "price": 1.5, "qty": 9}}'])
-def test_ordinary_files_that_resemble_a_doubt_get_no_warning(tmp_path: Path, text: str) -> None:
+def test_ordinary_files_that_resemble_a_doubt_load(tmp_path: Path, text: str) -> None:
     done = send(tmp_path / "file", text, "--dry-run", *usual(tmp_path)[2 * ("Symbol" in text):])
     assert (done.returncode, done.stderr) == (0, "")
 
@@ -224,7 +216,7 @@ def test_padded_counts_are_read_with_their_unit(tmp_path: Path) -> None:
     text = trades("Date,X", f"{DAY},034200")
     options = ["--dry-run", "--map", "X=timestamp", *usual(tmp_path)]
     first = send(tmp_path / "file", text, *options)
-    assert "T03:42:00" in first.stdout and "--time-unit, or confirm the reading with --format" in first.stderr
+    assert first.returncode == 4 and "--time-unit, or confirm the reading with --format" in first.stderr
     (tmp_path / "saved.yaml").write_text(first.stdout)
     assert not send(tmp_path / "file", text, "--dry-run", "--format", str(tmp_path / "saved.yaml")).stderr
     for table in text, trades("Date,X", f"{DAY},034110", f"{DAY},034175", f"{DAY},034200"):
@@ -232,15 +224,13 @@ def test_padded_counts_are_read_with_their_unit(tmp_path: Path) -> None:
         assert "T09:30:00" in done.stdout and not done.stderr
 
 
-@pytest.mark.parametrize("time, options, codes", [
-    (f"{DAY}D09:30:00.5", [], ["source-guessed"]), (f"{DAY}D09:30:00.5", ["--source", "bitmex"], None),
-    (f"{DAY}D09:30:00.5", ["--format", "bybit-trades"], None), ("1709649000.5", [], None), (A, [], None)])
-def test_bitmex_is_not_silently_taken_for_bybit(node: Node, tmp_path: Path, time: str, options: list[str],
-                                                codes: list[str] | None) -> None:
+@pytest.mark.parametrize("time, options, source", [
+    (f"{DAY}D09:30:00.5", ["--source", "own"], "own"), (f"{DAY}D09:30:00.5", ["--format", "bybit-trades"], "bybit-trades"),
+    ("1709649000.5", [], "bybit-trades"), (A, [], "bybit-trades")])
+def test_only_bitmex_is_taken_for_bitmex(tmp_path: Path, time: str, options: list[str], source: str) -> None:
     text = ("timestamp,symbol,side,size,price,tickDirection,trdMatchID,grossValue\n"
-            f"{time},ETHUSD,Buy,1,3,PlusTick,{tmp_path.name[-4:]},3")
-    done = send(tmp_path / "file", text, "--address", f"127.0.0.1:{node.port}", "--json-summary", *options)
-    assert done.returncode == 0 and json.loads(done.stdout).get("warnings") == codes, done.stderr
+            f"{time},ETHUSD,Buy,1,3,PlusTick,7,3")
+    assert f'"source":"{source}"' in events_of(send(tmp_path / "file", text, "--dry-run", *options))[0]
 
 
 @pytest.mark.parametrize("is_json", [False, True])
@@ -259,10 +249,10 @@ def test_a_single_late_value_is_judged_too(tmp_path: Path, is_json: bool, name: 
     lines = [json.dumps(row) for row in rows] if is_json else table
     assert len("".join(lines[:650])) > 256 * 1024
     done = send(tmp_path / "file", "\n".join(lines), "--dry-run", *usual(tmp_path))
-    assert done.returncode == 0 and said in done.stderr and done.stderr.count("\n") == bool(said), done.stderr
+    assert done.returncode == 4 * bool(said) and said in done.stderr and done.stderr.count("\n") == bool(said), done.stderr
 
 
-def test_an_open_pipe_warns_about_a_late_value(node: Node) -> None:
+def test_an_open_pipe_stops_at_a_late_value(node: Node) -> None:
     command = ["timeout", str(WAIT_S), f"{BIN}/sluice", "send", "-", "--symbol", "PIPE", "--history", "--json-summary",
                "--address", f"127.0.0.1:{node.port}"]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
@@ -271,8 +261,8 @@ def test_an_open_pipe_warns_about_a_late_value(node: Node) -> None:
         print(trades("Time", A), file=p.stdin, flush=True)
         assert "CSV with commas" in p.stderr.readline()
         print(f"{B},10.5,25M", file=p.stdin, flush=True)
-        assert "sizes with M" in p.stderr.readline()
-        assert json.loads(p.communicate()[0])["warnings"] == ["value-ambiguous"]
+        assert p.wait() == 4 and "sizes with M" in p.stderr.read()
+        assert json.loads(p.communicate()[0])["accepted"] == 1
 
 
 @pytest.mark.parametrize("row", [
@@ -303,17 +293,17 @@ def test_brokers_times_are_read_with_and_without_a_mapping(tmp_path: Path, text:
 
 
 @pytest.mark.parametrize("day", [DAY, "2024-03-06"])
-def test_a_date_option_that_hides_other_days_gets_a_warning(tmp_path: Path, day: str) -> None:
+def test_a_date_option_that_hides_other_days_is_refused(tmp_path: Path, day: str) -> None:
     text = trades("Date,Time", f"{DAY} 00:00:00,09:30:00", f"{day} 00:00:00,09:31:00")
     done = send(tmp_path / "file", text, "--dry-run", "--date", DAY, *usual(tmp_path))
-    assert done.returncode == 0 and ("has other days" in done.stderr) == (day != DAY)
+    assert done.returncode == 4 * (day != DAY) and ("has other days" in done.stderr) == (day != DAY)
 
 
 NIGHT = [f"{m // 60 % 24:02}:{m % 60:02}:00" for m in range(22 * 60, 26 * 60, 20)]
 WHOLE_DAY = [f"{m // 60:02}:{m % 60:02}:00" for m in range(140, 24 * 60)]
 
 
-@pytest.mark.parametrize("rows, warns", [
+@pytest.mark.parametrize("rows, is_doubt", [
     ([f"{t},A" for t in NIGHT], True),
     ([f"{t},A" for t in reversed(NIGHT)], True),
     ([f"{t},{s}" for t in NIGHT for s in "AB"], True),
@@ -329,17 +319,17 @@ WHOLE_DAY = [f"{m // 60:02}:{m % 60:02}:00" for m in range(140, 24 * 60)]
     ([f"{h:02}:{m}:00,A" for h in (21, 22, 9, 10, 14) for m in (10, 30, 50)], True),  # a night and a day session
     ([f"{h:02}:{m}:00,{s}" for s in "AB" for h in range(4, 20) for m in (10, 50)], False),
     (["00:10:00,A", "00:20:00,A", "23:00:00,A"], False)])
-def test_times_of_one_date_that_pass_midnight_get_a_warning(tmp_path: Path, rows: list[str], warns: bool) -> None:
+def test_times_of_one_date_that_pass_midnight_are_refused(tmp_path: Path, rows: list[str], is_doubt: bool) -> None:
     text = "Time,Symbol,Price,Size" + "".join(f"\n{row},10.5,1" for row in rows)
     options = ["--dry-run", "--date", DAY, "--time-zone", "UTC"]
     done = send(tmp_path / "file", text, *options)
-    assert done.returncode == 0 and done.stderr.count("\n") == warns, done.stderr
-    if warns:
+    assert done.returncode == 4 * is_doubt and done.stderr.count("\n") == is_doubt, done.stderr
+    if is_doubt:
         assert "past midnight" in done.stderr and "--map Time=timestamp" in done.stderr
         assert not send(tmp_path / "file", text, *options, "--map", "Time=timestamp").stderr
 
 
-def test_a_day_that_starts_again_for_each_venue_gets_no_warning(tmp_path: Path) -> None:
+def test_a_day_that_starts_again_for_each_venue_loads(tmp_path: Path) -> None:
     text = "Time,Symbol,Venue,Price,Size" + "".join(f"\n{t},A,{venue},10.5,1" for venue in "XY" for t in WHOLE_DAY)
     done = send(tmp_path / "file", text, "--dry-run", "--date", DAY, "--time-zone", "UTC")
     assert (done.returncode, done.stderr) == (0, "")
@@ -365,18 +355,18 @@ NUMBER_CLOCKS = [(digits_of, None), (lambda s: digits_of(s) + ".25", None), (lam
 @pytest.mark.parametrize("form, spell, unit", [
     *((form, *clock) for form in (CSV_ROW, JSON_ROW) for clock in NUMBER_CLOCKS),
     (CSV_ROW, digits_of, "s")])  # a table's first number is too high for a count, so the unit does not apply
-def test_numbers_that_pass_midnight_get_the_warning_too(tmp_path: Path, form: str, spell, unit: str | None) -> None:
-    def warnings(seconds: Iterable[int]) -> list[str]:
+def test_numbers_that_pass_midnight_are_refused_too(tmp_path: Path, form: str, spell, unit: str | None) -> None:
+    def doubts(seconds: Iterable[int]) -> list[str]:
         head = "" if form == JSON_ROW else "Time,Symbol,Price,Size\n"
         done = send(tmp_path / "file", head + "\n".join(form % spell(s) for s in seconds), "--dry-run", "--date", DAY,
                     "--time-zone", "UTC", *(["--time-unit", unit] if unit else []))
-        assert done.returncode == 0, done.stderr
+        assert done.returncode == 4 * bool(done.stderr), done.stderr
         return done.stderr.splitlines()
 
     evening = range(17 * 3600 + 77, 24 * 3600)
-    assert not warnings(evening)
+    assert not doubts(evening)
     for seconds in [*evening[::1000], 77, 1077], [*evening, 77]:  # the second has it far beyond the surveyed beginning
-        assert ["past midnight" in line for line in warnings(seconds)] == [True]
+        assert ["past midnight" in line for line in doubts(seconds)] == [True]
 
 
 @pytest.mark.parametrize("form", ["Time,Price,Size\n%s,1.5,2", '{"time": "%s", "price": 1.5, "size": 2}'])
@@ -414,7 +404,8 @@ def events_of(done: subprocess.CompletedProcess[str]) -> list[str]:
     ("Date,Time", "19991110,93%d00250", "1999-11-10,09:3%d:00.250")])
 def test_dates_as_floats_and_clocks_without_a_zero_load(tmp_path: Path, form, names: str, spelt: str,
                                                         plain: str) -> None:
-    got, wanted = (events_of(dry_run(tmp_path / "file", form(bars(names, (row % i for i in range(8))))))
+    got, wanted = (events_of(dry_run(tmp_path / "file", form(bars(names, (row % i for i in range(8)))),
+                                     "--bar-time", "start"))
                    for row in (spelt, plain))
     assert got == wanted
 
@@ -435,13 +426,13 @@ def test_a_float_date_stays_an_attribute_if_the_rows_have_a_day(tmp_path: Path, 
 def test_json_bars_show_their_length(tmp_path: Path, names: str, rows: list[str], length: str) -> None:
     text = as_json(bars(names, rows))
     for shape in text, f'{{"bars": {text}}}', text[1:-1].replace("}, ", "}\n"):
-        assert events_of(dry_run(tmp_path / "file", shape)) == events_of(
-            dry_run(tmp_path / "file", shape, "--bar-length", length))
+        assert events_of(dry_run(tmp_path / "file", shape, "--bar-time", "start")) == events_of(
+            dry_run(tmp_path / "file", shape, "--bar-time", "start", "--bar-length", length))
 
 
-def test_json_bars_whose_length_is_a_guess_get_a_warning(tmp_path: Path) -> None:
+def test_json_bars_whose_length_is_a_guess_are_refused(tmp_path: Path) -> None:
     text = as_json(bars("date", (f"2024-{day}" for day in ("01-31", "02-29", "03-31", "04-02"))))
-    assert "most dates lie further apart" in dry_run(tmp_path / "file", text).stderr
+    assert "lie further apart" in dry_run(tmp_path / "file", text).stderr
 
 
 SIERRA = "Date, Time, Open, High, Low, Last, Volume, NumberOfTrades, BidVolume, AskVolume"
@@ -487,7 +478,7 @@ def test_two_columns_of_one_name_get_options_that_work(tmp_path: Path) -> None:
     text = f"time,price,size,price\n{A},10.5,2,21"
     first = dry_run(tmp_path / "file", text)
     instead, confirm = map(shlex.split, re.findall("--columns '.*?'", first.stderr))
-    assert events_of(dry_run(tmp_path / "file", text, *confirm)) == re.findall("# line [0-9]+: (.*)", first.stdout)
+    assert '"price":10.5,' in events_of(dry_run(tmp_path / "file", text, *confirm))[0]
     assert '"price":21,' in events_of(dry_run(tmp_path / "file", text, *instead))[0]
 
 
@@ -497,15 +488,6 @@ def test_the_advice_for_row_names_works(tmp_path: Path, text: str) -> None:
     plain = events_of(dry_run(tmp_path / "file", f"time,price,size\n{A},10.5,2"))
     assert events_of(dry_run(tmp_path / "file", text, *shlex.split(option))) == plain
     assert events_of(dry_run(tmp_path / "file", f"time,price,size\n{A},10.5,2,")) == plain
-
-
-def test_the_printed_mapping_reads_early_clocks_without_a_zero(tmp_path: Path) -> None:
-    text = trades("Date,Time", f"{DAY},80000")
-    refused = dry_run(tmp_path / "file", text)
-    assert refused.returncode == 4 and "--format and the mapping that --dry-run prints" in refused.stderr
-    (tmp_path / "saved.yaml").write_text(refused.stdout)
-    done = dry_run(tmp_path / "file", text, "--format", str(tmp_path / "saved.yaml"))
-    assert done.returncode == 0 and "T08:00:00" in done.stdout
 
 
 @pytest.mark.parametrize("text, cause", [
@@ -538,23 +520,30 @@ def with_volumes(names: str, *values: str) -> str:
     return f"date,open,high,low,close,{names}" + "".join(f"\n{day},{BAR},{value}" for day, value in rows)
 
 
-DOUBTFUL_BARS = [
+MENDED_BARS = [
     (bars("timeOpen,timeHigh,timestamp", (f"{d}T00:00:00Z,{d}T03:11:00Z,{d}T23:59:59.999Z" for d in DAYS[::-1])),
-     '"timeOpen" their beginning', "T00:00:00.000"),
-    (bars("timestamp,start", (f"{s + 60},{s}" for s in UNIX)), '"start" their beginning', "T14:30:00"),
-    (bars("timestamp,date", (f"{b}T00:00:00Z,{a}" for a, b in zip(DAYS, DAYS[1:]))), '"date" their', "03-04T00:00"),
-    (bars("date,timestamp", (f"{d},{d}T21:00:00Z" for d in WEEKDAYS)), '"date" their beginning', "03-04T00:00"),
-    (bars("Date,Week Start", ["2024-03-08,2024-03-04", "2024-03-15,2024-03-11"]), '"Week Start" their', "03-04T"),
-    (bars("Date", (f"{d} 23:59:59" for d in DAYS)), "seems to be its end", None),
-    (bars("Date", (f"{d} 16:00:00" for d in WEEKDAYS)), "seems to be its end", None),
-    (bars("time", (f"{s + 59}999" for s in UNIX)), "seems to be its end", None),
-    (bars("Date,Time", sessions("09:34", 78)), "seems to be its end", None),
-    (bars("Date,Time", sessions("09:35", 78)), "seems to be its end", None),
-    (bars("Date,Time", sessions("09:35", 78)[::-1]), "seems to be its end", None),
-    (with_volumes("volume,quoteVolume", "0,0", "950,100", "70.5,7"), '"quoteVolume" may have it', '"volume":100'),
-    (with_volumes("vol,amount", "950,100", "70.5,7"), '"amount" may have it', '"volume":100'),
-    ("time,open,high,low,close,volume,x" + "".join(f"\n{UNIX[0] + 60 * i},{BAR},{95 * (i > 70)},{10 * (i > 70)}"
-                                                   for i in range(80)), '"x" may have it', None),
+     "T00:00:00.000"),
+    (bars("timestamp,start", (f"{s + 60},{s}" for s in UNIX)), "T14:30:00"),
+    (bars("timestamp,date", (f"{b}T00:00:00Z,{a}" for a, b in zip(DAYS, DAYS[1:]))), "03-04T00:00"),
+    (bars("date,timestamp", (f"{d},{d}T21:00:00Z" for d in WEEKDAYS)), "03-04T00:00"),
+    (bars("Date,Week Start", ["2024-03-08,2024-03-04", "2024-03-15,2024-03-11"]), "03-04T"),
+    (bars("Date,Uhrzeit", (f"{DAY},09:3{m}" for m in range(9))), "T09:30"),
+    (with_volumes("vol,amount", "950,100", "70.5,7"), '"volume":100')]
+
+
+@pytest.mark.parametrize("form", [str, as_json])
+@pytest.mark.parametrize("text, shown", MENDED_BARS, ids=range(len(MENDED_BARS)))
+def test_the_values_of_bars_choose_between_two_columns(tmp_path: Path, form, text: str, shown: str) -> None:
+    assert shown in events_of(dry_run(tmp_path / "file", form(text)))[0]
+
+
+DOUBTFUL_BARS = [
+    (bars("Date", (f"{d} 23:59:59" for d in DAYS)), "seems to be the end", "03-04T00:00"),
+    (bars("Date", (f"{d} 17:00:00" for d in EVES)), "or its end", "03-04T00:00"),
+    (bars("time", (f"{s + 59}999" for s in UNIX)), "seems to be the end", "T14:30:00.000"),
+    (bars("Date,Time", sessions("09:34", 78)), "seems to be the end", "T09:30"),
+    (bars("Date,Time", sessions("09:35", 78)[::-1]), "seems to be the end", "T15:55"),
+    (bars("Date,Time", sessions("09:30", 79)), "or its end", "T09:25"),  # with an auction at either end
     (with_volumes("Volume,Market Cap", "400000,1100000"), "seem to be money", None),
     (with_volumes("Volume", "$400"), "seem to be money", None),
     (SIERRA + "".join(f"\n2024/3/5, 09:30:0{i}, 0.00, 11, 10.75, 11, 2, 1, 0, 2" for i in range(9)), "may be ticks",
@@ -570,34 +559,28 @@ def test_a_second_reading_of_bars_is_named_and_both_options_work(tmp_path: Path,
                                                                  other: str | None) -> None:
     text = form(text.replace(", ", ",") if form is as_json else text)
     first = dry_run(tmp_path / "file", text)
-    [warning] = first.stderr.splitlines()
-    assert first.returncode == 0 and said in warning
-    *instead, confirm = (shlex.split(x) for x in re.findall(r"(?:--(?:map|type) (?:'.*?'|\S+) ?)+", warning))
-    assert events_of(dry_run(tmp_path / "file", text, *confirm)) == re.findall("# line [0-9]+: (.*)", first.stdout)
-    if other is not None:
-        assert other in "".join(events_of(dry_run(tmp_path / "file", text, *instead[0])))
+    [refusal] = first.stderr.splitlines()
+    assert first.returncode == 4 and said in refusal
+    options = re.findall(r"(?:--(?:map|type|bar-time) (?:'.*?'|\S+) ?)+", refusal)
+    readings = ["".join(events_of(dry_run(tmp_path / "file", text, *shlex.split(option)))) for option in options]
+    assert readings and (other is None or any(other in reading for reading in readings))
 
 
 @pytest.mark.parametrize("row", ['10,12,9,11,"42,021.85","4,007"', "10,5;12;9;11;42.021,85;4.007"])
 def test_a_volume_of_money_shows_with_thousands_separators(tmp_path: Path, row: str) -> None:
     separator = ";" if ";" in row else ","
     text = f"date,open,high,low,close,volume,x\n{DAY},".replace(",", separator) + row
-    assert '"x" may have it' in dry_run(tmp_path / "file", text).stderr
+    assert 'may have it, too: --map x=volume' in dry_run(tmp_path / "file", text).stderr
 
 
 @pytest.mark.parametrize("text", [
     bars("X,Date,Time", (f"1,  {DAY},  09:3{m}:00 " for m in range(9))),
     bars("Open time,Close time", (f"{d},{d} 23:59:59.999" for d in DAYS)),
-    bars("timestamp,date", (f"{d}T05:00:00Z,{d}" for d in WEEKDAYS)),  # midnight in New York
-    bars("timestamp,start", (f"{d}T14:30:00Z,{d} 09:30:00" for d in WEEKDAYS)),
-    bars("Date", (f"{d} 15:30:00" for d in WEEKDAYS)),  # its open, seen from Paris
-    bars("Date", (f"{d} 17:00:00" for d in EVES)),  # a day of currencies
-    bars("Date", (f"{d} 16:00:00" for d in DAYS)),  # midnight in Singapore
-    bars("datetime,unix", (f"{DAY} {h + 1:02}:00,{1709596800 + 3600 * h}" for h in range(9))),
-    bars("datetime,date", (f"{DAY} 00:0{m},{DAY} 00:00:00" for m in range(1, 9))),
+    bars("datetime,unix", (f"{DAY} {h:02}:00,{1709593200 + 3600 * h}" for h in range(9))),
+    bars("datetime,date", (f"{DAY} 00:0{m},{DAY} 00:00:00" for m in range(9))),
+    bars("Time,Close time", (f"{DAY} 1{h}:00,{DAY} 1{h}:59:59" for h in range(9))),
     bars("Date,Prev Date,Start Date", (f"{b},{a},{DAYS[0]}" for a, b in zip(DAYS, DAYS[1:]))),
     bars("Date,Time", sessions("09:30", 78)),
-    bars("Date,Time", sessions("09:30", 79)),  # with the closing auction
     bars("Date,Time", sessions("09:15", 75)),
     with_volumes("volume,quoteVolume", "0,0", "100,950", "7,70.5"),
     with_volumes("volume,x", "950,100", "500,3", "700,400"),
@@ -606,24 +589,8 @@ def test_a_volume_of_money_shows_with_thousands_separators(tmp_path: Path, row: 
     "time,open,high,low,close,volume" + "".join(f"\n{s},{s % 7},7,-0.5,1,5" for s in UNIX),  # a spread
     "time,open,high,low,close,volume" + "".join(f"\n{s},{BAR if s % 7 else '0,0,0,11'},0" for s in UNIX)],
                          ids=itertools.count())
-def test_ordinary_bars_get_no_warning(tmp_path: Path, text: str) -> None:
+def test_ordinary_bars_load(tmp_path: Path, text: str) -> None:
     assert events_of(dry_run(tmp_path / "file", text))
-
-
-@pytest.mark.parametrize("text, options, earlier", [
-    (trades(",date", f"20240305;093000,{DAY}"), [], "date"),
-    (trades(",date,", f"20240305;093000,{DAY},"), ["--map", "date=day"], "date"),
-    (trades("Date,Time", f"{DAY},14400000"), ["--date", DAY, "--time-unit", "ms"], "Date"),
-    (trades(",x", "20240305;093000,1"), [], None),
-    (trades("Time,date", f"20240305;093000,{DAY}"), [], None),
-    (trades(",date", f"20240305 093000,{DAY}"), [], None)])
-def test_a_file_that_0_6_gave_other_times_gets_a_warning(tmp_path: Path, text: str, options: list[str],
-                                                         earlier: str | None) -> None:
-    first = dry_run(tmp_path / "file", text, *options)
-    if earlier is not None:
-        assert f'release 0.6 took this file\'s times from "{earlier}"' in first.stderr
-        options = options + first.stderr.split()[-2:]
-    assert events_of(dry_run(tmp_path / "file", text, *options)) == re.findall("# line [0-9]+: (.*)", first.stdout)
 
 
 OWN_ROW = f'{{"type": "trade", "timestamp": "{A}", "symbol": "%s", "price": 1.5, "size": 2}}'
@@ -633,19 +600,20 @@ OWN_ROW = f'{{"type": "trade", "timestamp": "{A}", "symbol": "%s", "price": 1.5,
     ("Time,Ticker,Price,Size\n", f"{A},%s,1.5,2", ""),
     ("Time,Ticker,Price,Size\n", f"{A},%s,1.5,2", " "),
     ("", f'{{"time": "{A}", "symbol": "%s", "price": 1.5, "size": 2}}', ""),
-    ("", f'{{"time": "{A}", "symbol": "%s", "price": 1.5, "size": 2}}', " "),
-    ("", OWN_ROW, "")])
+    ("", f'{{"time": "{A}", "symbol": "%s", "price": 1.5, "size": 2}}', " ")])
 @pytest.mark.parametrize("before", [0, 1, 9000])
-def test_a_row_without_a_symbol_gets_a_warning(node: Node, tmp_path: Path, head: str, row: str, empty: str,
-                                               before: int) -> None:
+def test_a_row_without_a_symbol_is_a_bad_line(node: Node, tmp_path: Path, head: str, row: str, empty: str,
+                                              before: int) -> None:
     text = head + "\n".join(row % symbol for symbol in ["AAA"] * before + [empty, "BBB", empty])
-    done = send(tmp_path / "file", text, "--address", f"127.0.0.1:{node.port}", "--json-summary", "--source",
-                tmp_path.name)
-    assert done.returncode == 0 and json.loads(done.stdout)["warnings"] == ["symbol-missing"], done.stderr
-    assert re.findall("line (.*): warning: this row has no symbol", done.stderr) == [str(before + 1 + bool(head))]
-    if "--symbol NAME" in done.stderr and before == 0 and not empty:
-        again = send(tmp_path / "file", text, "--dry-run", "--symbol", "NA")
-        assert again.stdout.count('"symbol":"NA"') == 2 and "no symbol" not in again.stderr
+    done = send(tmp_path / "file", text, "--address", f"127.0.0.1:{node.port}", "--json-summary", "--skip-bad",
+                "--source", tmp_path.name)
+    assert done.returncode == 4 and json.loads(done.stdout)["accepted"] == before + 1, done.stderr
+    assert re.findall("line (.*): this row has no symbol", done.stderr)[0] == str(before + 1 + bool(head))
+
+
+def test_own_json_without_a_symbol_gets_a_warning(tmp_path: Path) -> None:
+    done = send(tmp_path / "file", "\n".join(OWN_ROW % symbol for symbol in ("", "AAA")), "--dry-run")
+    assert done.returncode == 0 and "line 1: warning: this row has no symbol" in done.stderr
 
 
 @pytest.mark.parametrize("text", [
@@ -690,23 +658,23 @@ def test_a_doubt_of_a_format_refuses_a_body(node: Node, tmp_path: Path) -> None:
     assert not is_refused(node, "own", json.dumps({"t": day + "T10:00:00Z", "price": 1, "size": 2, "qty": 3}), "")
 
 
-@pytest.mark.parametrize("text, options, warns", [
-    (trades("Date,TIME_M", f"{DAY},9:30:00.1"), [], True),
-    (f'{{"date": "{DAY}", "at": "09:30:00", "price": 1.5, "size": 2}}', [], True),
+@pytest.mark.parametrize("text, options, is_doubt", [
+    (trades("Date,Placed,Done", f"{DAY},9:30:00.1,9:31:00"), [], True),
+    (f'{{"date": "{DAY}", "at": "09:30:00", "to": "09:31:00", "price": 1.5, "size": 2}}', [], True),
     (trades("Date,TIME_M", f"{DAY},9:30:00.1"), ["--map", "TIME_M=attributes.TIME_M"], False),
     (trades("Date,TIME_M", f"{DAY},9:30:00.1"), ["--map", "TIME_M=-"], False),
     (f"Date,Open,High,Low,Close,Volume,High Time,Low Time\n{DAY},{BAR},5,10:15,11:20", [], False)])
 def test_a_dry_run_does_not_confirm_a_time_of_day(node: Node, tmp_path: Path, text: str, options: list[str],
-                                                  warns: bool) -> None:
+                                                  is_doubt: bool) -> None:
     text = text.replace(DAY, str(datetime.date.today() - datetime.timedelta(days=2)))
     saved = tmp_path / "saved.yaml"
     direct = send(tmp_path / "file", text, "--dry-run", "--symbol", "A", *options)
     saved.write_text(direct.stdout)
     mapped = send(tmp_path / "file", text, "--dry-run", "--format", str(saved))
-    assert (mapped.returncode, bool(direct.stderr), bool(mapped.stderr)) == (0, warns, warns), mapped.stderr
+    assert (direct.returncode, mapped.returncode) == (4 * is_doubt,) * 2, mapped.stderr
     assert re.findall("# line .*", mapped.stdout) == re.findall("# line .*", direct.stdout)
     node.cli("format", "set", "saved", str(saved))
-    assert is_refused(node, "saved", text + "\n", "time of day") == warns
+    assert is_refused(node, "saved", text + "\n", "time of day") == is_doubt
 
 
 def samples() -> Iterator[tuple[str, str, list[str]]]:

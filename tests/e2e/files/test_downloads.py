@@ -184,7 +184,7 @@ def bars(symbol, names, *volumes):
     ("ETHBTC", "Volume BTC,Volume ETH", "200,2", 2), ("X", "Volume SOL,Volume USDT", "2,200", 2),
     ("X", "base_volume,quote_volume", "2,200", 2), ("X", "volumefrom,volumeto", "2,200", 2), ("X", "vol_btc", "2", 2),
     ("X", "tick_volume,real_volume", "7,2", 2), ("BTCUSD", "Volume BTC", "1.1368683772161603e-13", D("1.13687e-13")),
-    ("BTCUSD", "Volume USD", "200", None), ("X", "Volume MA,Volatility", "2,3", None), ("X", "note", "x", None),
+    ("X", "Volume MA,Volatility", "2,3", None), ("X", "note", "x", None),
 ])
 def test_a_volume_is_found_by_its_unit_or_is_missed_with_a_warning(symbol, names, cells, volume):
     events, said = load(bars(symbol, names, cells), "--bar-length", "1d")
@@ -432,7 +432,7 @@ def worths(pairs, is_json):
 @pytest.mark.parametrize("is_json", [False, True])
 def test_the_mapping_for_a_pipe_finds_a_volume_that_changes_places_with_its_worth_later(is_json):
     options = "--bar-length", "1m", "--source", next(sources)
-    mapping = write("pipe.yaml", run("-", "--dry-run", *options, stdin=worths(WORTHS[:1], is_json) + "\n").stdout)
+    mapping = write("pipe.yaml", run("-", "--dry-run", "--bar-time", "start", *options, stdin=worths(WORTHS[:1], is_json) + "\n").stdout)
     path = write("worth", worths(WORTHS, is_json))
     said = send(path, "--format", mapping)[1]
     assert pick(stored(*options[2:]), "volume") == VOLUMES

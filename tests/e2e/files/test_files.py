@@ -179,6 +179,7 @@ def test_random_events_come_back_equal_from_every_form_and_by_the_printed_mappin
                               [time_cells(e["at"]) + [e[f] for f in fields] for e in events])
         data = packed(text.encode(chance.choice(("utf-8", "utf-8", "utf-8-sig", "utf-16"))))
         options += more + (["--bar-length", "5m"] if kind == "bar" and write_as is as_json else [])
+        options += ["--bar-time", "start"] * (kind == "bar")
         path = write("random", data)
         print(options, text[:600])
         if chance.random() < 0.2:
@@ -237,8 +238,8 @@ def test_a_vendors_table_is_still_known_after_a_spreadsheet_has_saved_it():
     (HEADER + "2024-01-02 09:30:00,A,1,5", ("--time-zone", "America/New_York"), "1", "2024-01-02T14:30"),
     ("Time,Last,Volume\n1704205800,1,5", ("--symbol", "A"), "1", "2024-01-02T14:30"),
     ("Time,Ticker,Last,Bid,Ask\n1704205800,A,2,1,3", ("--type", "trade"), "2", "2024-01-02T14:30"),
-    ("Time,Ticker,Side,Price,Qty\n1704205800,A,bid,2,3", ("--type", "trade"), "2", "2024-01-02T14:30"),
-    ("Time,Ticker,Price,Cancelled\n1704205800,A,2,Y", ("--other-columns", "keep"), "2", "2024-01-02T14:30"),
+    ("Time,Ticker,Side,Price,Qty\n1704205800,A,bid,2,3", ("--type", "trade", "--map", "Side=maker_side"), "2", "2024-01-02T14:30"),
+    ("Time,Ticker,Price,Cancelled\n1704205800,A,2,Y", ("--map", "Cancelled=attributes.Cancelled"), "2", "2024-01-02T14:30"),
     ("A,1,5,x,1704205800", ("--columns", "symbol,price,size,note,time"), "1", "2024-01-02T14:30"),
     ('{"x":[{"y":1}],"z":[{"time":1704205800,"symbol":"A","price":1}]}', ("--list", "z"), "1", "2024-01-02T14:30"),
 ])

@@ -62,15 +62,16 @@ def as_json(table: str) -> str:
     (f"time,strike,kind,bid,ask\n{MS},50,call,1,2\n{MS},55,call,1,2\n", "--symbol A", "strike,kind",
      "A_50_call A_55_call"),
 ], ids=["series", "any text", "options", "quotes"])
-def test_the_columns_that_the_warning_names_keep_the_rows_apart(form, table, words, columns, symbols):
-    assert f"--add-to-symbol {columns} gives" in send(form(table), "--dry-run", *words.split()).stderr
+def test_the_columns_that_the_refusal_names_keep_the_rows_apart(form, table, words, columns, symbols):
+    said = send(form(table), "--dry-run", *words.split(), code=4).stderr
+    assert f"--add-to-symbol {columns} gives" in said or '"strike" (as in "50") varies' in said
     assert [e["symbol"] for e in shown(form(table), *words.split(), "--add-to-symbol", columns)] == symbols.split()
 
 
 def test_a_load_and_its_dry_run_find_rows_that_are_far_apart(node):
     table = BARS % "Series" + "".join(bar(f"S{i}", "EQ", 9) for i in range(10000)) + bar("S7", "N1", 7)
     for words in ["--dry-run"], ["--address", f"127.0.0.1:{node.port}"]:
-        assert "line 10002: warning: this row and one in line 9 have" in send(table, *words).stderr
+        assert "line 10002: this row and one in line 9 have" in send(table, *words, code=4).stderr
 
 
 @pytest.mark.parametrize("text", [
@@ -83,6 +84,13 @@ def test_a_load_and_its_dry_run_find_rows_that_are_far_apart(node):
 ], ids=["trades", "quotes", "two venues", "equal bars", "a running bar"])
 def test_rows_that_may_share_a_time_get_no_warning(text):
     assert "same time" not in send(text, "--dry-run").stderr
+
+
+def test_a_bar_with_the_same_open_is_a_revision_and_one_with_another_is_a_doubt():
+    text = "Symbol,Date,Open,High,Low,Close,Volume\nA,2024-03-05,1,3,1,2,5\nA,2024-03-05,%d,3,1,3,7\n"
+    assert "warning: this row and one in line 2" in send(text % 1, "--dry-run").stderr
+    assert "--map Open=open says" in send(text % 2, "--dry-run", code=4).stderr
+    send(text % 2, "--dry-run", "--map", "Open=open")
 
 
 def test_a_symbol_that_gets_too_long_is_a_bad_line():

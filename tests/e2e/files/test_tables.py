@@ -6,6 +6,7 @@ import io
 import json
 import os
 import random
+import re
 import socket
 import time
 import urllib.error
@@ -92,7 +93,8 @@ def local_times(zone):
 
 def test_every_zone():
     """send, query and HTTP read every zone of tzdata as Python's zoneinfo does"""
-    names = sorted(zoneinfo.available_timezones())
+    misleading = re.compile(r"[EM]ST|Etc/GMT[-+][1-9].*")  # test_readings.py has these
+    names = sorted(name for name in zoneinfo.available_timezones() if not misleading.fullmatch(name))
     expect(len(names) > 400, "the package tzdata is installed")
     trades("timestamp,price,size\n1999-07-15T12:00:00Z,1,1\n", "noon")
     known = {}
@@ -150,10 +152,12 @@ def test_since_midnight():
 
 
 def test_warnings():
-    """a column that overrides an option, and a missing size, are each reported once"""
+    """a column that contradicts an option stops the load, and a missing size is reported once"""
     row = "2024-01-02T14:30:00Z,10,500"
-    _, said = trades("timestamp,price,size,source,symbol\n%s,0,A\n%s,1,B\n" % (row, row), "okx", "--symbol", "B")
-    expect_equal((said.count("overrides --source okx"), said.count("overrides --symbol")), (1, 1), said)
+    for option in "--source", "--symbol":
+        said = node.cli("send", "--address", "127.0.0.1:%d" % node.port, "--csv", "-", "--type", "trade", "--row-ids",
+                        option, "B", text=b"timestamp,price,size,source,symbol\n%s,A,A\n" % row.encode(), code=4).stderr
+        expect(b"contradicts " + option.encode() in said, said)
     _, said = trades("timestamp,price,volume\n%s\n%s\n" % (row, row), "volume", "--other-columns", "skip")
     expect_equal(said.count("no column gives the size"), 1, said)
     _, said = trades("timestamp,price,size,source\n%s,calm\n%s,\n" % (row, row), "calm")

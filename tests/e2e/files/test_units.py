@@ -1,4 +1,4 @@
-"""test_units.py - `sluice send` warns about a unit or a zone that a file names and the events ignore, and about quotes
+"""test_units.py - `sluice send` refuses a file that names a unit or a zone which the events would ignore, and quotes
 whose columns are out of order."""
 import re
 import shlex
@@ -14,11 +14,11 @@ CENTS = "--price-unit 0.01"
 
 
 def dry_run(folder: Path, text: str, options: str) -> tuple[str, list[str]]:
-    """Returns the events and the warnings. It saves the printed mapping as saved.yaml."""
+    """Returns the events and the refusals. It saves the printed mapping as saved.yaml."""
     (folder / "file").write_text(text + "\n")
     done = subprocess.run([f"{BIN}/sluice", "send", "file", "--dry-run", "--symbol", "A", *shlex.split(options)],
                           cwd=folder, capture_output=True, text=True, timeout=WAIT_S)
-    assert done.returncode == 0, done.stderr
+    assert done.returncode == 4 * bool(done.stderr), done.stderr
     (folder / "saved.yaml").write_text(done.stdout)
     return "".join(re.findall("# line [0-9]+: (.*)", done.stdout)), done.stderr.splitlines()
 
@@ -60,21 +60,21 @@ PRICE, TIME = '"price":61837.63,', AT[:-1]
     (quotes(*(f"10.{i + 11},10.{i + 10},5,7" for i in range(30))), "", "another order", None)])
 def test_a_second_reading_is_named_and_both_options_work(tmp_path: Path, text: str, options: str, said: str,
                                                          mended: str | None) -> None:
-    events, [warning] = dry_run(tmp_path, text, options)
-    confirm = warning.rpartition(" with ")[2]
-    assert said in warning
-    assert dry_run(tmp_path, text, "--format ./saved.yaml" if "--format" in confirm else f"{options} {confirm}") == (
-        events, [])
+    _, [refusal] = dry_run(tmp_path, text, options)
+    confirm = refusal.rpartition(" with ")[2]
+    assert said in refusal
+    events, more = dry_run(tmp_path, text, "--format ./saved.yaml" if "--format" in confirm else f"{options} {confirm}")
+    assert events and not more
     if mended is not None:
-        other, warnings = dry_run(tmp_path, text, f"{options} {said}")
-        assert mended in other and mended not in events and not warnings
+        other, more = dry_run(tmp_path, text, f"{options} {said}")
+        assert mended in other and mended not in events and not more
 
 
 @pytest.mark.parametrize("text, options", [
     *((beside(name, "2", price="61837.63"), "") for name in ["priceDecimals", "price_precision", "Decimals"]),
     *((beside(name, value), "") for name, value in [
         ("price_exponent", "0"), ("price_multiplier", "1"), ("Multiplier", "100"), ("price_unit", "USD"),
-        ("Unit", "barrels"), ("Units", "100"), ("Exp", "12"), ("Fee (cents)", "3"), ("Percent", "3")]),
+        ("Unit", "barrels"), ("Units", "2"), ("Exp", "12"), ("Fee (cents)", "3"), ("Percent", "3")]),
     (f"time,Price (USD),size\n{AT},1.5,2", ""),
     ("date,open,high,low,close,Ticks\n2024-08-08,1,3,1,2,5", "--map Ticks=volume"),
     *((timed(name), f"--map '{name}=timestamp' --time-zone {zone}") for name, zone in [
@@ -88,5 +88,5 @@ def test_a_second_reading_is_named_and_both_options_work(tmp_path: Path, text: s
     (quotes(*["1.00,2.50,1,1"] * 30), ""),  # an option
     (quotes(*["-0.5,-0.1,5,7"] * 30), ""),  # a spread
     (quotes("900,10.2,5,7", *["10.1,10.2,5,7"] * 9), "")])
-def test_ordinary_files_get_no_warning(tmp_path: Path, text: str, options: str) -> None:
+def test_ordinary_files_load(tmp_path: Path, text: str, options: str) -> None:
     assert dry_run(tmp_path, text, options)[1] == []

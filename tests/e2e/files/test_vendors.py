@@ -257,17 +257,11 @@ def test_no_row_of_a_file_in_another_unit_is_stored(name, text, form, sentence):
     assert sentence in said and events == [], said
 
 
-@pytest.mark.parametrize("prices, whole_rows, fits", [("21.5,300000,20,250000", 9, False),
-                                                      ("251200.5,300000,200000,250000", 0, True),
-                                                      ("251200.25,300000,200000,250000", 3, True),
-                                                      ("251200.5,300000.5,200000.5,250000", 1, False)])
-def test_rare_fractions_of_a_small_unit_only_warn(prices, whole_rows, fits):
-    rows = [prices] + ["250000,300000,200000,250000"] * whole_rows
-    text = "".join(f"{34200000 + 60000 * n},{row},1\n" for n, row in enumerate(rows))
-    said, events = send("20240102_a_minute_trade.csv", text.encode(), "--format", "quantconnect-bars",
-                        is_refused=not fits)
-    assert [e["close"] for e in events] == [25] * len(rows) * fits
-    assert ("warning: this price has decimals" in said) == fits, said
+@pytest.mark.parametrize("folder", ["", "equity/usa/minute/a/"])
+def test_a_fraction_of_a_small_unit_loads_only_from_the_vendors_folders(folder):
+    said, events = send(folder + "20240102_a_minute_trade.csv", b"34200000,251200.5,300000,200000,250000,1\n",
+                        "--format", "quantconnect-bars", is_refused=not folder)
+    assert [e["close"] for e in events] == [25] * bool(folder) and ("equity/usa/*" in said) == (not folder), said
 
 
 @pytest.mark.parametrize("written, order, day", [
@@ -293,13 +287,13 @@ def test_short_years_in_formats_in_file_names_and_at_the_front():
 
 
 @pytest.mark.parametrize("last_column", ["Adj Close", "Note"])  # a built-in format, and a plain table
-@pytest.mark.parametrize("days, options, warns", [((1, 8, 15, 22, 24), [], True), ((1, 8, 15, 22), [], False),
+@pytest.mark.parametrize("days, options, stops", [((1, 8, 15, 22, 24), [], True), ((1, 8, 15, 22), [], False),
                                                   ((4, 5, 8, 9, 22), [], False), ((1, 4, 7, 10), [], True),
                                                   ((1, 8, 15, 22, 24), ["--bar-length", "1d"], False)])
-def test_a_doubtful_guess_of_the_bar_length_warns(last_column, days, options, warns):
+def test_a_doubtful_guess_of_the_bar_length_stops(last_column, days, options, stops):
     text = f"Date,Open,High,Low,Close,{last_column},Volume\n" + "".join(f"2024-01-{d:02},2,3,1,2,2,5\n" for d in days)
-    said, events = send("w.csv", text.encode(), "--symbol", "A", *options)
-    assert len(events) == len(days) and said.count("further apart") == warns, said
+    said, events = send("w.csv", text.encode(), "--symbol", "A", *options, is_refused=stops)
+    assert len(events) == len(days) * (not stops) and said.count("further apart") == stops, said
 
 
 @pytest.mark.parametrize("form, head, row, empty", [

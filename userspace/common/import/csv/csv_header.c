@@ -459,6 +459,10 @@ static int column_take(struct csv_header *h, struct csv_row *row, unsigned cell,
         if (h->symbol_cell[i] == cell)
             return 0;
     }
+    for (unsigned i = 0; rc == 1 && o->rest == TABLE_REST_REFUSE && i < o->onlys; i++) {
+        if (h->only_cell[i] == cell)
+            return 0;
+    }
     return rc == 1 ? rest_add(h, row, cell, o->rest) : rc;
 }
 
@@ -542,22 +546,27 @@ static int maps_check(struct csv_row *row, const struct table_options *o)
     return 0;
 }
 
-static int symbol_cells_find(struct csv_header *h, struct csv_row *row,
-                             const struct table_options *o)
+static int cell_find(struct csv_row *row, const char *name, const char *option, unsigned *ret)
 {
-    for (unsigned i = 0; i < o->symbol_parts; i++) {
-        const struct table_map part = { .column = o->symbol_part[i],
-                                        .column_bytes = strlen(o->symbol_part[i]) };
-        unsigned cell = 0;
+    const struct table_map map = { .column = name, .column_bytes = strlen(name) };
 
-        while (cell < row->cells && !map_is_of(&part, row, cell))
-            cell++;
-        if (cell == row->cells)
-            return csv_row_fail(row, ": there is no column \"%s\", which --add-to-symbol names",
-                                part.column);
-        h->symbol_cell[i] = cell;
+    for (*ret = 0; *ret < row->cells; ++*ret) {
+        if (map_is_of(&map, row, *ret))
+            return 0;
     }
-    return 0;
+    return csv_row_fail(row, ": there is no column \"%s\", which %s names", name, option);
+}
+
+static int named_cells_find(struct csv_header *h, struct csv_row *row,
+                            const struct table_options *o)
+{
+    int rc = 0;
+
+    for (unsigned i = 0; rc == 0 && i < o->symbol_parts; i++)
+        rc = cell_find(row, o->symbol_part[i], "--add-to-symbol", &h->symbol_cell[i]);
+    for (unsigned i = 0; rc == 0 && i < o->onlys; i++)
+        rc = cell_find(row, o->only[i].column, "--only", &h->only_cell[i]);
+    return rc;
 }
 
 /* The row was refused as a header, and its error says why. A title, notes or names of groups may
@@ -698,7 +707,7 @@ static int columns_take(struct csv_header *h, struct csv_row *row, const struct 
     int rc = known ? 0 : no_header_say(row);
 
     if (rc == 0)
-        rc = maps_check(row, o) ?: symbol_cells_find(h, row, o);
+        rc = maps_check(row, o) ?: named_cells_find(h, row, o);
     for (unsigned i = 0; i < row->cells && rc >= 0; i++) {
         rc = column_take(h, row, i, o);
         refused[i] = rc > 0;

@@ -55,6 +55,7 @@ struct csv_header {
     unsigned columns;
     unsigned cells, cells_min; /* of a row; behind the last name nothing has to be */
     unsigned symbol_cell[TABLE_SYMBOL_PARTS_MAX]; /* of table_options.symbol_part */
+    unsigned only_cell[TABLE_ONLYS_MAX];
     bool has_type, has_day;
     bool is_taken;     /* all columns were looked at, also if some are refused */
     bool has_bars;     /* else columns such as `volume` are no fields */

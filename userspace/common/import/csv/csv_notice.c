@@ -12,7 +12,6 @@ static const struct {
     unsigned notices;
     char code[24];
 } codes[] = {
-    { CSV_NOTICE_FRACTION, "price-fraction" },
     { CSV_NOTICE_NEARLY_ZERO, "price-nearly-zero" },
     { CSV_NOTICE_EMPTY_VOLUME | CSV_NOTICE_NO_VOLUME | CSV_NOTICE_ONLY_TICKS, "volume-missing" },
     { CSV_NOTICE_SWAPPED, "volume-swapped" },
@@ -21,7 +20,9 @@ static const struct {
     { CSV_NOTICE_TIME_PART, "time-incomplete" },
     { CSV_NOTICE_32NDS | CSV_NOTICE_SHORT_CLOCK, "value-ambiguous" },
     { CSV_NOTICE_NO_SIZE | CSV_NOTICE_NO_QUOTE_SIZE, "size-missing" },
-    { CSV_NOTICE_OTHER_TYPE | CSV_NOTICE_OTHER_SYMBOL | CSV_NOTICE_OTHER_DAY, "option-overridden" },
+    { CSV_NOTICE_OTHER_TYPE | CSV_NOTICE_OTHER_SYMBOL | CSV_NOTICE_OTHER_DAY |
+          CSV_NOTICE_OTHER_SOURCE,
+      "option-overridden" },
     { CSV_NOTICE_OTHER_UNIT, "time-unit-changed" },
     { CSV_NOTICE_SHARED_SYMBOL, "symbol-shared" },
     { CSV_NOTICE_NO_SYMBOL, "symbol-missing" },

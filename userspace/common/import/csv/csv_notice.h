@@ -27,7 +27,7 @@ enum csv_notice {
     CSV_NOTICE_BOOK_BROKEN = 4096,
     CSV_NOTICE_BOOK_CUT = 8192,
     CSV_NOTICE_CONSOLIDATED = 16384,   /* the table has Databento's schema cmbp-1 or tcbbo */
-    CSV_NOTICE_FRACTION = 32768,       /* a count of small units has decimals */
+    CSV_NOTICE_OTHER_SOURCE = 32768,   /* an event of JSON overrides --source */
     CSV_NOTICE_RIVAL_COLUMN = 1 << 16, /* an unused column fits a field as well as the chosen one */
     CSV_NOTICE_TIME_PART = 1 << 17,    /* an unused column has a part of the time */
     CSV_NOTICE_32NDS = 1 << 19,        /* a price like 110'165 */

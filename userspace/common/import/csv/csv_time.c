@@ -106,11 +106,8 @@ static void clock_advise(const struct csv_values *v, const struct number *n, cha
                  "; if it is HHMM, or HHMMSS without its first zeros, write it as HH:MM:SS");
     else if (local_clock_pad(n->text, n->bytes, padded) &&
              local_time_ns(&v->local, padded, n->bytes + 1, &ns) != 0)
-        snprintf(to, room, "; if it is %.2s:%.2s:%.2s, write it as %s%s", padded, padded + 2,
-                 padded + 4, padded,
-                 v->options->is_planned && !v->options->has_time_unit
-                     ? ", or send the file with --format and the mapping that --dry-run prints"
-                     : "");
+        snprintf(to, room, "; if it is %.2s:%.2s:%.2s, write it as %s", padded, padded + 2,
+                 padded + 4, padded);
 }
 
 /* Names the unit that makes a time of this day of the number, if there is one. */

@@ -271,6 +271,20 @@ static int number_set(struct csv_values *v, struct form *f, const struct form_fi
                     : form_set(f, field, message, number, bytes);
 }
 
+size_t csv_code_unwrap(const char **text, size_t bytes)
+{
+    const char *at = *text;
+
+    if (bytes > 3 && at[0] == '=' && at[1] == '"' && at[bytes - 1] == '"') {
+        *text += 2;
+        return bytes - 3;
+    }
+    const bool is_marked = bytes > 1 && at[0] == '\'' && at[1] >= '0' && at[1] <= '9';
+
+    *text += is_marked;
+    return bytes - is_marked;
+}
+
 static int plain_set(struct csv_values *v, struct form *f, const struct form_field *field,
                      void *message, const char *text, size_t bytes)
 {
@@ -278,8 +292,13 @@ static int plain_set(struct csv_values *v, struct form *f, const struct form_fie
         return number_set(v, f, field, message, text, bytes);
     if (field->kind == FORM_FIXED64)
         return csv_time_set(v, f, field, message, text, bytes);
-    if (v->options->is_planned && strcmp(field->name, "trade_id") == 0)
-        bytes = number_whole_bytes(text, bytes);
+    static const char *const codes[] = { "symbol", "trade_id", "cancels", "corrects", NULL };
+
+    if (v->options->is_planned && form_is_one_of(codes, field->name, strlen(field->name))) {
+        bytes = csv_code_unwrap(&text, bytes);
+        if (message == &f->event || !v->options->keeps_id_points)
+            bytes = number_whole_bytes(text, bytes);
+    }
     return form_set(f, field, message, text, bytes);
 }
 

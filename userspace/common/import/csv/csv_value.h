@@ -42,6 +42,10 @@ void csv_values_begin(struct csv_values *v);
 int csv_value_take(struct csv_values *v, struct form *f, const struct csv_column *c, char *text,
                    size_t bytes, bool quoted);
 
+/* Takes from a symbol or an id what keeps a spreadsheet from making a number of it, as in ="000001"
+ * and '600000. Returns the bytes that are left at *text. */
+size_t csv_code_unwrap(const char **text, size_t bytes);
+
 /* csv_quick.c: the same for the usual spellings. Returns false if the cell is for csv_value_take().
  * The text is a cell of a csv_row, and not empty. */
 bool csv_quick_take(const struct csv_values *v, struct form *f, const struct csv_column *c,

@@ -601,3 +601,43 @@ bool local_name_has_utc(const char *name)
     at = at != NULL ? at : strcasestr(name, "gmt");
     return at != NULL && strpbrk(at, "0123456789") == NULL; /* not UTC+3 */
 }
+
+/* --- bars ----------------------------------------------------------------------------------- */
+
+static int32_t first_day_of_bar(int32_t last, int32_t days)
+{
+    int32_t year, month, day;
+
+    if (days % 7 == 0)
+        return last - (date_weekday(last) + 6) % 7 - (days - 7);
+    if (days < 28)
+        return last - (days - 1);
+    date_from_days(last, &year, &month, &day);
+    const int32_t months = 12 * year + month - (100 * days + 1500) / 3044;
+
+    return date_to_days(months / 12, months % 12 + 1, 1);
+}
+
+uint64_t local_bar_start_ns(const struct zone *zone, uint64_t end_ns, bool is_date,
+                            uint64_t length_ns)
+{
+    const uint64_t minute_ns = 60 * NS_PER_S, day_ns = DAY_S * NS_PER_S;
+
+    if (length_ns % day_ns != 0) {
+        /* Some vendors stamp a bar with its last millisecond, second or minute. */
+        end_ns += length_ns >= NS_PER_S ? (NS_PER_S - end_ns % NS_PER_S) % NS_PER_S : 0;
+        end_ns += length_ns >= minute_ns && end_ns % minute_ns == 59 * NS_PER_S ? NS_PER_S : 0;
+        end_ns += length_ns % (5 * minute_ns) == 0 && end_ns / minute_ns % 5 == 4 ? minute_ns : 0;
+        return end_ns > length_ns ? end_ns - length_ns : 0;
+    }
+    if (length_ns == 0 || end_ns < length_ns + 7 * day_ns)
+        return 0;
+    const int64_t last_s = (int64_t)((end_ns - !is_date) / NS_PER_S);
+    const int64_t last = (last_s + (zone != NULL ? zone_offset_s(zone, last_s) : 0)) / DAY_S;
+    const int64_t start_s =
+        (int64_t)DAY_S * first_day_of_bar((int32_t)last, (int32_t)(length_ns / day_ns));
+
+    return start_s <= 0
+               ? 0
+               : (uint64_t)(zone != NULL ? zone_reached_s(zone, start_s) : start_s) * NS_PER_S;
+}

@@ -87,6 +87,12 @@ int local_time_of_day(const struct local_time *l, uint64_t day_ns, uint64_t *ret
 /* How many days the zone's date at that moment is after l->date. */
 int64_t local_days_after(const struct local_time *l, uint64_t unix_ns);
 
+/* Returns the start of a bar that is stamped at its end, or 0 if it has none. With is_date, the bar
+ * includes that day. Bars of days, weeks and months begin at the midnight of a day, a Monday or a
+ * month's first day in the zone, which is UTC if it is NULL. */
+uint64_t local_bar_start_ns(const struct zone *zone, uint64_t end_ns, bool is_date,
+                            uint64_t length_ns);
+
 /* If a time ends with a name like EST or MET, writes how it can be read, and returns true. The
  * advice goes on from the quoted time. */
 bool local_zone_advice(const char *text, size_t bytes, char ret[LOCAL_ADVICE_BYTES]);

@@ -9,6 +9,7 @@
 
 #include "base/decimal.h"
 #include "base/utf8.h"
+#include "import/event_form_private.h"
 
 /* --- rows ----------------------------------------------------------------------------------- */
 
@@ -43,6 +44,10 @@ static inline int column_take(struct read_csv *r, const struct csv_column *c)
 
     if (c->cell >= r->row.cells || cell->bytes == 0)
         return 0;
+    const int joined = r->has_parts ? csv_parts_take(r, c) : 0;
+
+    if (joined != 0)
+        return joined < 0 ? joined : 0;
     if (r->is_quick && csv_quick_take(&r->values, r->form, c, r->row.text + cell->at, cell->bytes))
         return 0;
     return csv_value_take(&r->values, r->form, c, r->row.text + cell->at, cell->bytes,
@@ -162,10 +167,10 @@ static void notices_add(struct read_csv *r)
 
     if (r->options.symbol && strcmp(r->options.symbol, e->symbol) != 0)
         r->values.notices |= CSV_NOTICE_OTHER_SYMBOL;
-    if (e->type == sluice_v1_EventType_TRADE && !r->has_size && !e->detail.trade.cancels[0])
+    if (e->type == sluice_v1_EventType_TRADE && !r->size[0] && !e->detail.trade.cancels[0])
         r->values.notices |= CSV_NOTICE_NO_SIZE;
     if (e->type == sluice_v1_EventType_QUOTE &&
-        ((q->bid_price != 0 && !r->has_bid_size) || (q->ask_price != 0 && !r->has_ask_size)))
+        ((q->bid_price != 0 && !r->size[1]) || (q->ask_price != 0 && !r->size[2])))
         r->values.notices |= CSV_NOTICE_NO_QUOTE_SIZE;
     if (e->which_detail != sluice_v1_Event_bar_tag)
         return;
@@ -203,6 +208,111 @@ static void vwap_mend(const struct read_csv *r, sluice_v1_Bar *b)
         b->vwap = 0;
 }
 
+static int bar_start_set(struct read_csv *r)
+{
+    struct form *f = r->form;
+    const char *time = r->time != NULL && r->time->cell < r->row.cells
+                           ? r->row.text + r->row.cell[r->time->cell].at
+                           : "";
+    const uint64_t length_ns =
+        f->event.detail.bar.length_ns ?: form_length_ns(f->length, strlen(f->length), 0);
+    int32_t day;
+    bool unsaid;
+
+    if (f->event.timestamp_ns == 0 || length_ns == 0) /* later checks refuse it */
+        return 0;
+    const bool is_date =
+        !r->header.has_day &&
+        local_day_read(r->values.local.order, time, strlen(time), &day, &unsaid) == strlen(time);
+
+    f->event.timestamp_ns = local_bar_start_ns(r->values.local.zone, f->event.timestamp_ns,
+                                               is_date || r->time == NULL, length_ns);
+    return f->event.timestamp_ns != 0 ? 0 : form_fail(f, "the bar would begin before 1970");
+}
+
+/* --- rows that are left out ----------------------------------------------------------------- */
+
+static bool is_wanted(const struct read_csv *r)
+{
+    for (unsigned i = 0; i < r->options.onlys; i++) {
+        const struct csv_cell *c = &r->row.cell[r->header.only_cell[i]];
+        const bool is_there = r->header.only_cell[i] < r->row.cells;
+
+        if (!table_only_takes(&r->options.only[i], is_there ? r->row.text + c->at : "",
+                              is_there ? c->bytes : 0))
+            return false;
+    }
+    return true;
+}
+
+/* A row whose cells do not fit may have its values in other columns, so it stays a bad row. */
+static bool filter_take(struct read_csv *r)
+{
+    const bool is_left_out = r->options.onlys > 0 && cells_fit(r) && !is_wanted(r) &&
+                             csv_header_again(&r->header, &r->row, &r->options) != CSV_OTHER_HEADER;
+
+    r->filtered += is_left_out;
+    r->rows += is_left_out;
+    return is_left_out;
+}
+
+size_t read_csv_total_bytes(const char *text, size_t bytes)
+{
+    const size_t word = strlen(" Total");
+
+    return bytes > word && memcmp(text + bytes - word, " Total", word) == 0 ? bytes - word : 0;
+}
+
+static bool has_total(const struct read_csv *r, unsigned cell)
+{
+    return r->options.is_planned && cell < r->row.cells &&
+           read_csv_total_bytes(r->row.text + r->row.cell[cell].at, r->row.cell[cell].bytes) > 0;
+}
+
+/* Programs write 0 or -1 for a price that they do not have. Returns true if the event has no other
+ * prices. A quote loses such a side. */
+static bool placeholders_take(const struct read_csv *r, sluice_v1_Event *e)
+{
+    const sluice_v1_Trade *t = &e->detail.trade;
+    const sluice_v1_Bar *b = &e->detail.bar;
+    sluice_v1_Quote *q = &e->detail.quote;
+
+    if (e->which_detail == sluice_v1_Event_trade_tag)
+        return t->price == 0 && t->size == 0 && !t->cancels[0] && !t->corrects[0];
+    if (e->which_detail == sluice_v1_Event_bar_tag)
+        return b->open == 0 && b->high == 0 && b->low == 0 && b->volume == 0;
+    if (e->which_detail != sluice_v1_Event_quote_tag || r->size[1] == NULL || r->size[2] == NULL)
+        return false;
+    const int64_t none = -(int64_t)decimal_power(q->price_scale);
+    const bool lacks_bid = q->bid_price == none && q->bid_size == 0;
+    const bool lacks_ask = q->ask_price == none && q->ask_size == 0;
+
+    q->bid_price = lacks_bid ? 0 : q->bid_price;
+    q->ask_price = lacks_ask ? 0 : q->ask_price;
+    return lacks_bid && lacks_ask;
+}
+
+/* An empty size among filled ones is unknown, and not 0. */
+static int sizes_check(struct read_csv *r)
+{
+    const sluice_v1_Event *e = &r->form->event;
+    const bool is_quote = e->which_detail == sluice_v1_Event_quote_tag;
+    const bool has_price[] = { e->which_detail == sluice_v1_Event_trade_tag &&
+                                   e->detail.trade.price != 0 && !e->detail.trade.cancels[0],
+                               is_quote && e->detail.quote.bid_price > 0,
+                               is_quote && e->detail.quote.ask_price > 0 };
+
+    for (unsigned i = 0; i < 3; i++) {
+        const struct csv_column *c = r->size[i];
+
+        if (has_price[i] && r->options.needs_size[i] && c != NULL &&
+            (c->cell >= r->row.cells || cell_is_blank(&r->row, c->cell)))
+            return csv_row_fail(&r->row, ", column %u (%s): is empty, but other rows have a size",
+                                c->cell + 1, c->name);
+    }
+    return 0;
+}
+
 /* --- events --------------------------------------------------------------------------------- */
 
 /* Sets what the options say for rows that do not say it. */
@@ -221,6 +331,9 @@ static int defaults_take(struct read_csv *r)
                              : "has no midnight in its time zone: --time-zone UTC reads it");
     if (length != NULL && f->event.detail.bar.length_ns == 0 &&
         form_set(f, length, &f->event.detail, o->bar_length, strlen(o->bar_length)) < 0)
+        return -EINVAL;
+    if (o->bar_time == TABLE_BAR_END && f->event.which_detail == sluice_v1_Event_bar_tag &&
+        bar_start_set(r) < 0)
         return -EINVAL;
     if (f->event.symbol[0] || !o->symbol)
         return 0;
@@ -272,6 +385,7 @@ static bool may_split_a_number(const struct read_csv *r)
     return false;
 }
 
+/* Returns 0, 1 if the row is only a placeholder, or -EINVAL. */
 static int row_take(struct read_csv *r)
 {
     struct form *f = r->form;
@@ -307,6 +421,10 @@ static int row_take(struct read_csv *r)
         empty_quote_take(f);
     if (defaults_take(r) < 0 || (r->header.is_export && export_finish(r) < 0) || form_finish(f) < 0)
         return csv_row_fail(&r->row, ": %s", f->error);
+    if (r->options.is_planned && !r->header.has_type && placeholders_take(r, &f->event))
+        return 1;
+    if (sizes_check(r) < 0)
+        return -EINVAL;
     if (f->event.which_detail == sluice_v1_Event_bar_tag)
         vwap_mend(r, &f->event.detail.bar);
     notices_add(r);
@@ -350,7 +468,7 @@ static int ids_init(struct read_csv *r)
     return row_ids_init(r->ids);
 }
 
-static void bar_columns_find(struct read_csv *r)
+static void columns_find(struct read_csv *r)
 {
     for (struct csv_column *c = r->header.column; c < r->header.column + r->header.columns; c++) {
         const char *name = csv_column_field(c) != NULL ? csv_column_field(c)->name : "";
@@ -358,7 +476,14 @@ static void bar_columns_find(struct read_csv *r)
         r->volume = strcmp(name, "volume") == 0 ? c : r->volume;
         r->low_cell = strcmp(name, "low") == 0 ? c->cell : r->low_cell;
         r->high_cell = strcmp(name, "high") == 0 ? c->cell : r->high_cell;
+        r->time = c->event != NULL && strcmp(name, "timestamp_ns") == 0 ? c : r->time;
+        r->symbol = strcmp(name, "symbol") == 0 ? c : r->symbol;
+        r->size[0] = strcmp(name, "size") == 0 ? c : r->size[0];
+        r->size[1] = strcmp(name, "bid_size") == 0 ? c : r->size[1];
+        r->size[2] = strcmp(name, "ask_size") == 0 ? c : r->size[2];
     }
+    for (unsigned i = 0; i < TABLE_PARTS; i++)
+        r->has_parts |= r->options.part_column[i] > 0;
 }
 
 int read_csv_init(struct read_csv *r, const struct input *in, const struct table_options *options)
@@ -381,10 +506,7 @@ int read_csv_init(struct read_csv *r, const struct input *in, const struct table
     if (rc == 0)
         rc = csv_header_read(&r->header, &r->row, &r->options);
     r->row.columns = r->header.cells;
-    bar_columns_find(r);
-    r->has_size = csv_header_has(&r->header, "size");
-    r->has_bid_size = csv_header_has(&r->header, "bid_size");
-    r->has_ask_size = csv_header_has(&r->header, "ask_size");
+    columns_find(r);
     /* An export has no stray quotes, and a body in it may look like a row. */
     r->values.is_export = r->row.keeps_cr = r->header.is_export;
     r->is_quick = !r->header.is_export;
@@ -406,14 +528,30 @@ void read_csv_fini(struct read_csv *r)
     csv_row_fini(&r->row);
 }
 
-bool read_csv_ready(struct read_csv *r) { return csv_row_ready(&r->row); }
+/* A row that is there may be one that --only leaves out, so this reads ahead. */
+bool read_csv_ready(struct read_csv *r)
+{
+    while (!r->is_ahead && csv_row_ready(&r->row)) {
+        if (r->options.onlys == 0 || r->form == NULL)
+            return true;
+        r->ahead_rc = csv_row_read(&r->row);
+        r->is_ahead = r->ahead_rc <= 0 || !filter_take(r);
+    }
+    return r->is_ahead;
+}
 
-/* A row that is no event. 1: it is the header again, and says nothing. */
+/* A row that is no event. 1: it is a subtotal or the header again, and says nothing. */
 static int bad_row(struct read_csv *r)
 {
     if (!r->form->ambiguous && csv_row_first_only(&r->row))
         return csv_row_fail(&r->row, ": a quote without its end, in this line or before the next "
                                      "quote, takes lines behind it into this row");
+    for (unsigned i = 0; i < r->row.cells; i++) {
+        if (has_total(r, i) && (i == 0 || (r->time != NULL && i == r->time->cell))) {
+            r->totals++;
+            return 1;
+        }
+    }
     switch (csv_header_again(&r->header, &r->row, &r->options)) {
     case CSV_SAME_HEADER:
         return 1;
@@ -433,7 +571,8 @@ int read_csv_next(struct read_csv *r, struct form *f)
     r->form = f;
     f->text_ids = true;
     do {
-        rc = csv_row_read(&r->row);
+        rc = r->is_ahead ? r->ahead_rc : csv_row_read(&r->row);
+        r->is_ahead = false;
         r->row_line_number = r->row.line_number;
         if (rc <= 0) {
             form_reset(f); /* lines within quotes were tried with it */
@@ -444,8 +583,17 @@ int read_csv_next(struct read_csv *r, struct form *f)
         rc = trailer_check(r);
         if (rc != 0)
             continue;
-        rc = row_take(r) < 0 ? bad_row(r) : 0;
-        r->rows += rc <= 0;
+        const bool is_total = r->symbol != NULL && has_total(r, r->symbol->cell);
+
+        r->totals += is_total;
+        rc = is_total || filter_take(r);
+        if (rc != 0)
+            continue;
+        const int taken = row_take(r);
+
+        r->filtered += taken > 0;
+        rc = taken < 0 ? bad_row(r) : taken;
+        r->rows += rc <= 0 || taken > 0;
     } while (rc > 0);
     return rc < 0 ? rc : 1;
 }

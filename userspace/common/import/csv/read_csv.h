@@ -12,6 +12,7 @@
  *   csv_wide.c    tables with columns for each ticker
  *   csv_header.c  which field a column is
  *   csv_value.c   how vendors write values
+ *   csv_parts.c   values that stand in two columns
  *   csv_quick.c   the usual spellings, faster
  *   number_style.c  thousands separators and decimal commas
  *   csv_time.c    times and days; local_time.c for times without a zone
@@ -45,17 +46,23 @@ struct read_csv {
     struct csv_header header;
     struct csv_values values;
     struct table_options options;
-    struct row_ids *ids;                       /* NULL: rows keep what they have */
-    struct form *form;                         /* borrowed while a row is read */
-    uint64_t row_line_number;                  /* where the row began */
-    uint64_t rows;                             /* with an event or without */
-    unsigned cells_before;                     /* of the last row that fitted; 0: there was none */
-    sluice_v1_EventType type;                  /* of options.type, once it is known */
-    bool is_quick;                             /* csv_quick.c tries each cell first */
-    bool has_size, has_bid_size, has_ask_size; /* are there such columns? */
-    struct csv_column *volume;                 /* of bars; NULL: there is none */
+    struct row_ids *ids;       /* NULL: rows keep what they have */
+    struct form *form;         /* borrowed while a row is read */
+    uint64_t row_line_number;  /* where the row began */
+    uint64_t rows;             /* with an event or without */
+    unsigned cells_before;     /* of the last row that fitted; 0: there was none */
+    sluice_v1_EventType type;  /* of options.type, once it is known */
+    bool is_quick;             /* csv_quick.c tries each cell first */
+    struct csv_column *volume; /* of bars; NULL: there is none */
     unsigned low_cell, high_cell;
     bool is_swapped; /* the last row had its volume in the column of the turnover */
+    /* The columns of the time, the symbol, and the sizes as in options.needs_size; or NULL. */
+    const struct csv_column *time, *symbol, *size[3];
+    bool has_parts; /* options.part_column names one */
+    /* Rows that were left out: by --only or as placeholders; as subtotals. The caller may reset them. */
+    uint64_t filtered, totals;
+    bool is_ahead; /* read_csv_ready() has read the next row, with the result ahead_rc */
+    int ahead_rc;
     char error[FORM_ERROR_BYTES_MAX + 768];
 };
 
@@ -66,7 +73,14 @@ void read_csv_fini(struct read_csv *r);
 /* 1: an event is in f; 0: the end; -EINVAL: see above; -EILSEQ: the rest is no such table, and
  * error says why; -EIO. */
 int read_csv_next(struct read_csv *r, struct form *f);
+/* Is it the label of a spreadsheet's subtotal, such as "ACME Total"? Returns the bytes before the
+ * word, or 0. */
+size_t read_csv_total_bytes(const char *text, size_t bytes);
 /* False: the next row is not there yet, and may take long. */
 bool read_csv_ready(struct read_csv *r);
+
+/* csv_parts.c: reads a cell together with the column of options.part_column that completes it.
+ * Returns 1, 0 if the column has no such part, or -EINVAL and form.error. */
+int csv_parts_take(struct read_csv *r, const struct csv_column *c);
 
 #endif

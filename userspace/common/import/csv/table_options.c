@@ -6,6 +6,7 @@
 #include <assert.h>
 #include <stdint.h>
 #include <string.h>
+#include <strings.h>
 
 #include "base/text.h"
 
@@ -33,6 +34,62 @@ static const char *symbol_parts_add(struct table_options *o, const char *names)
         if (*names == '\0')
             return NULL;
     }
+}
+
+static const char *only_add(struct table_options *o, const char *text)
+{
+    const size_t bytes = strcspn(text, "=");
+
+    if (bytes == 0 || bytes >= TABLE_NAME_BYTES || text[bytes] != '=')
+        return "is not COLUMN=VALUES";
+    if (o->onlys == TABLE_ONLYS_MAX)
+        return "is one too many";
+    *(char *)mempcpy(o->only[o->onlys].column, text, bytes) = '\0';
+    o->only[o->onlys++].values = text + bytes + 1;
+    return NULL;
+}
+
+static size_t blanks_drop(const char **text, size_t bytes)
+{
+    for (; bytes > 0 && (**text == ' ' || **text == '\t'); bytes--)
+        ++*text;
+    while (bytes > 0 && ((*text)[bytes - 1] == ' ' || (*text)[bytes - 1] == '\t'))
+        bytes--;
+    return bytes;
+}
+
+bool table_only_takes(const struct table_only *only, const char *value, size_t bytes)
+{
+    bytes = blanks_drop(&value, bytes);
+    for (const char *at = only->values;; at++) {
+        const char *word = at;
+        const size_t word_bytes = blanks_drop(&word, strcspn(at, ","));
+
+        if (word_bytes == bytes && (bytes == 0 || strncasecmp(word, value, bytes) == 0))
+            return true;
+        at += strcspn(at, ",");
+        if (*at == '\0')
+            return false;
+    }
+}
+
+static const char *bar_time_set(struct table_options *o, const char *text)
+{
+    o->bar_time = strcmp(text, "start") == 0 ? TABLE_BAR_START
+                  : strcmp(text, "end") == 0 ? TABLE_BAR_END
+                                             : TABLE_BAR_TIME_UNSAID;
+    return o->bar_time != TABLE_BAR_TIME_UNSAID ? NULL : "is neither start nor end";
+}
+
+static const char *zone_set(struct table_options *o, const char *text)
+{
+    const size_t bytes = strlen("Etc/GMT");
+
+    if (strncasecmp(text, "Etc/GMT", bytes) == 0 && strpbrk(text + bytes, "123456789") != NULL)
+        return "is ambiguous, because such names reverse their sign. Write an offset like +03:00 "
+               "for clocks that are ahead of UTC, or like -03:00 for those behind it";
+    o->time_zone = text;
+    return NULL;
 }
 
 /* 1e-9 or 0.000000001: the power of ten of which whole numbers count so many. */
@@ -148,7 +205,11 @@ const char *table_option_set(struct table_options *o, const char *name, const ch
     else if (strcmp(name, "symbol") == 0)
         o->symbol = value;
     else if (strcmp(name, "time-zone") == 0)
-        o->time_zone = value;
+        return zone_set(o, value);
+    else if (strcmp(name, "only") == 0)
+        return only_add(o, value);
+    else if (strcmp(name, "bar-time") == 0)
+        return bar_time_set(o, value);
     else
         return "is no option of tables";
     return NULL;

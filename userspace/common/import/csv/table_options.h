@@ -20,6 +20,7 @@
 #define TABLE_SYMBOL_PARTS_MAX 8u
 #define TABLE_SYMBOL_SEPARATOR "_"
 #define TABLE_NAME_BYTES       128u
+#define TABLE_ONLYS_MAX        8u
 
 struct table_map {
     const char *column;  /* NULL: the one with the number `cell`, from 0 */
@@ -27,6 +28,26 @@ struct table_map {
     const char *field;
     unsigned cell;
 };
+
+/* One --only. */
+struct table_only {
+    char column[TABLE_NAME_BYTES];
+    const char *values; /* with commas */
+};
+
+enum table_bar_time { TABLE_BAR_TIME_UNSAID, TABLE_BAR_START, TABLE_BAR_END };
+
+/* Columns that complete the value of another one. */
+enum table_part {
+    TABLE_PART_FRACTION,  /* of the time's second */
+    TABLE_PART_HALF_DAY,  /* AM or PM */
+    TABLE_PART_VOLUME,    /* is added to the volume */
+    TABLE_PART_LIQUIDITY, /* says whether the side is that of the maker or of the taker */
+    TABLE_PARTS
+};
+
+#define TABLE_MAKER_WORDS "maker", "m", "true"
+#define TABLE_TAKER_WORDS "taker", "t", "false"
 
 /* What becomes of columns that mean nothing here. */
 enum table_rest { TABLE_REST_REFUSE, TABLE_REST_SKIP, TABLE_REST_KEEP };
@@ -42,6 +63,9 @@ struct table_options {
     /* The columns whose values are appended to the symbol. */
     char symbol_part[TABLE_SYMBOL_PARTS_MAX][TABLE_NAME_BYTES];
     unsigned symbol_parts;
+    struct table_only only[TABLE_ONLYS_MAX];
+    unsigned onlys;
+    enum table_bar_time bar_time;
     struct number_style numbers;
     bool has_only_quotes; /* no column is of another type, so a row without prices is a quote */
     bool is_planned;      /* file/plan.h has filled these in */
@@ -49,7 +73,11 @@ struct table_options {
     /* From 1, or 0. The first is a bar's volume beside its own field, and does not count in its id.
      * The second has what was paid for that. */
     unsigned volume_column, turnover_column;
-    bool day_is_time; /* a row has only a day, and happened at its beginning */
+    unsigned part_column[TABLE_PARTS]; /* from 1, or 0 */
+    uint64_t fraction_unit_ns;
+    bool needs_size[3]; /* of a trade, a bid and an ask: the column has values, so none may lack */
+    bool keeps_id_points; /* the trade id 1.0 is not 1, because there are others like 1.1 */
+    bool day_is_time;     /* a row has only a day, and happened at its beginning */
     enum date_order date_order;
     enum table_rest rest;
     int price_decimals; /* whole prices are in units of 10^-price_decimals; 0: they are prices */
@@ -65,5 +93,7 @@ struct table_options {
  * NULL, or what is wrong with the value. */
 const char *table_option_set(struct table_options *o, const char *name, const char *value);
 bool table_option_is_flag(const char *name);
+/* Is the value among those of this --only? Letter case and blanks around it do not count. */
+bool table_only_takes(const struct table_only *only, const char *value, size_t bytes);
 
 #endif

@@ -142,6 +142,46 @@ unsigned column_name_rank_loosely(const char *name, const char *field)
     return column_name_rank(rest, field);
 }
 
+bool column_name_has_only(const char *name, const char *words)
+{
+    char word[KEY_BYTES];
+
+    while (*name != '\0') {
+        name = word_take(name, word);
+        if (word[1] != ' ' && strstr(words, word) == NULL)
+            return false;
+    }
+    return true;
+}
+
+#define QUANTITY_WORDS                                                                             \
+    " size siz sz qty qnty quantity quantities shares units contracts volume vol q "
+#define FILLER_WORDS " no of num number trade traded trd exec executed fill filled deal last 1 "
+
+bool column_name_is_plain_size(const char *name, const char *field)
+{
+    static const struct {
+        const char *field, *side, *words, *names;
+    } sizes[] = {
+        { "size", "", QUANTITY_WORDS FILLER_WORDS, " tradeqty tradedqty execqty fillqty trdqty " },
+        { "volume", "", QUANTITY_WORDS FILLER_WORDS "total tot ttl ", " tottrdqty tradedqty " },
+        { "bid_size", " bid b ", QUANTITY_WORDS "bid b best 1 ", " bidsiz bsize bsiz " },
+        { "ask_size", " ask offer ofr a ", QUANTITY_WORDS "ask offer ofr a best 1 ",
+          " asksiz ofrsiz asize asiz " },
+    };
+    char key[KEY_BYTES];
+
+    for (size_t i = 0; i < sizeof sizes / sizeof *sizes; i++) {
+        if (strcmp(sizes[i].field, field) != 0 || !key_make(name, key))
+            continue;
+        return strstr(sizes[i].names, key) != NULL ||
+               (column_name_has(name, QUANTITY_WORDS) &&
+                column_name_has_only(name, sizes[i].words) && strpbrk(name, "%$") == NULL &&
+                (*sizes[i].side == '\0' || column_name_has(name, sizes[i].side)));
+    }
+    return false;
+}
+
 bool column_name_is_known(const char *name)
 {
     for (size_t i = 0; i < sizeof usual / sizeof *usual; i++) {

@@ -17,6 +17,9 @@ unsigned column_name_rank(const char *name, const char *field);
 unsigned column_name_rank_loosely(const char *name, const char *field);
 /* Is a word of the name among these, which are in small letters and have blanks around them? */
 bool column_name_has(const char *name, const char *words);
+bool column_name_has_only(const char *name, const char *words);
+/* Can a name like "Trade Qty" or "No. of shares" mean nothing but this field, which is a size? */
+bool column_name_is_plain_size(const char *name, const char *field);
 bool column_name_is_known(const char *name);
 
 #define COLUMN_SIZE_WORDS   " size sizes qty quantity volume vol amount "

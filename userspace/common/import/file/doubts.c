@@ -10,9 +10,12 @@
  *   doubts_zone.c      the file names another zone than --time-zone
  *   doubts_unit.c      it gives prices or sizes a unit
  *   doubts_quotes.c    the columns of quotes are in another order than their names
+ *   doubts_order.c     the times go back and forth in a way that shows a misreading
+ *   doubts_symbol.c    the symbol may be another column, or only a part of the instrument
  *   doubts_strays.c    a JSON record has a key that the first records lack
  *
- * A doubt stops the load. Its sentence names the option for each plausible reading.
+ * Where the file's own values settle a doubt, its check mends the plan. Any other doubt stops the
+ * load. Its sentence shows a value, and names the option for each plausible reading.
  */
 #include <string.h>
 
@@ -29,6 +32,52 @@ void doubts_say(const struct doubts *d, const char *format, ...)
     utf8_make_plain(sentence);
     if (d->on_doubt != NULL)
         d->on_doubt(d->arg, sentence);
+}
+
+const char *doubts_column_put(char ret[PLAN_OPTION_BYTES], const struct survey_column *c)
+{
+    snprintf(ret, PLAN_OPTION_BYTES, "\"%s\" (as in \"%s\")", c->name,
+             c->odd[0] != '\0' ? c->odd
+             : c->values > 0   ? c->first
+             : c->has_true     ? "true"
+                               : "");
+    return ret;
+}
+
+void doubts_mend(const struct doubts *d, const struct survey_column *c, const char *field,
+                 const struct survey_column *displaced)
+{
+    const struct survey_column *first = d->plan->survey.column;
+
+    if (d->mended == NULL)
+        return;
+    d->mended[c - first] = field;
+    if (displaced != NULL) /* a time would be taken again beside a day */
+        d->mended[displaced - first] = displaced == d->time || displaced == d->day
+                                           ? PLAN_LEFT_OUT
+                                           : d->plan->attribute[displaced - first];
+}
+
+/* Only the reader of tables joins columns. */
+void doubts_part_mend(const struct doubts *d, const struct survey_column *c, enum table_part part)
+{
+    const unsigned i = (unsigned)(c - d->plan->survey.column);
+
+    if (d->mended == NULL || d->layout->kind != LAYOUT_TABLE ||
+        d->mended_options->part_column[part] > 0)
+        return;
+    d->mended[i] = d->plan->attribute[i];
+    d->mended_options->part_column[part] = i + 1;
+}
+
+int doubts_record_before(const struct doubts *d, unsigned record)
+{
+    int k = (int)record - 1;
+
+    while (k >= 0 && d->symbol != NULL &&
+           d->symbol->record_digest[k] != d->symbol->record_digest[record])
+        k--;
+    return record < d->plan->survey.records ? k : -1;
 }
 
 const char *doubts_field(const struct doubts *d, const struct survey_column *c)
@@ -66,7 +115,16 @@ bool doubts_is_said(const struct doubts *d, const struct survey_column *c)
         if (survey_find(survey, name) == c - survey->column)
             return true;
     }
+    for (unsigned i = 0; i < d->given->onlys; i++) {
+        if (survey_find(survey, d->given->only[i].column) == c - survey->column &&
+            *doubts_field(d, c) == '\0')
+            return true;
+    }
+    const char *mended = d->mended == NULL ? d->plan->mended[c - survey->column] : NULL;
+
     return doubts_is_symbol_part(d, c) ||
+           (mended != NULL && (mended == d->plan->attribute[c - survey->column] ||
+                               strcmp(mended, PLAN_LEFT_OUT) == 0)) ||
            (d->given->columns != NULL && strncasecmp(c->name, "attributes.", 11) == 0);
 }
 
@@ -151,31 +209,60 @@ static void columns_find(struct doubts *d)
     d->has_bars = doubts_column(d, "open") != NULL;
 }
 
+static void doubts_find(struct doubts *d)
+{
+    columns_find(d);
+    d->bar_start = doubts_bar_start_find(d);
+    SURVEY_EACH (c, &d->plan->survey) {
+        if (*doubts_field(d, c) != '\0')
+            chosen_check(d, c);
+        else if ((c->kinds & SURVEY_SET) != 0 && !doubts_is_said(d, c) && c != d->bar_start)
+            unused_check(d, c);
+        else if (c->has_true && !doubts_is_said(d, c))
+            doubts_rows_check(d, c);
+    }
+    outer_check(d);
+    doubts_symbol_check(d);
+    doubts_quotes_check(d);
+    doubts_bars_check(d);
+    doubts_numbers_check(d);
+    doubts_order_check(d);
+}
+
 void plan_doubts_find(const struct plan *p, const struct layout *l,
                       const struct table_options *given, plan_doubt_fn on_doubt, void *arg)
 {
-    struct doubts d = { .plan = p, .layout = l, .given = given, .on_doubt = on_doubt, .arg = arg };
+    doubts_find(&(struct doubts){
+        .plan = p, .layout = l, .given = given, .on_doubt = on_doubt, .arg = arg });
+}
 
-    columns_find(&d);
-    d.bar_start = doubts_bar_start_find(&d);
-    SURVEY_EACH (c, &p->survey) {
-        if (*doubts_field(&d, c) != '\0')
-            chosen_check(&d, c);
-        else if ((c->kinds & SURVEY_SET) != 0 && !doubts_is_said(&d, c) && c != d.bar_start)
-            unused_check(&d, c);
-        else if (c->has_true && !doubts_is_said(&d, c))
-            doubts_rows_check(&d, c);
+bool plan_mends_find(struct plan *p, const struct layout *l, struct table_options *options)
+{
+    const struct table_options given = *options;
+    bool has_any = false;
+
+    doubts_find(&(struct doubts){
+        .plan = p, .layout = l, .given = &given, .mended = p->mended, .mended_options = options });
+    for (unsigned i = 0; i < p->survey.columns; i++) {
+        has_any |= p->mended[i] != NULL;
+        for (unsigned k = 0; k < i && p->mended[i] != NULL && p->mended[i] != p->attribute[i];
+             k++) {
+            if (p->mended[k] == NULL || strcmp(p->mended[k], p->mended[i]) != 0)
+                continue;
+            memset(p->mended, 0, sizeof p->mended); /* two columns for one field prove nothing */
+            return false;
+        }
     }
-    outer_check(&d);
-    doubts_quotes_check(&d);
-    doubts_bars_check(&d);
-    doubts_numbers_check(&d);
+    return has_any;
 }
 
 bool plan_is_said(const struct plan *p, const struct table_options *given,
                   const struct survey_column *c)
 {
-    return doubts_is_said(&(struct doubts){ .plan = p, .given = given }, c);
+    struct doubts d = { .plan = p, .given = given };
+
+    columns_find(&d);
+    return doubts_is_said(&d, c);
 }
 
 bool plan_is_other_clock(const struct plan *p, const struct table_options *given,

@@ -8,8 +8,6 @@
 #include "import/event_form_private.h"
 #include "import/file/doubts_private.h"
 
-#define START_WORDS " open opening opentime start starttime begin beginning from "
-
 /* --- the time ------------------------------------------------------------------------------- */
 
 /* Does the unused column change with the bars, and lie about one length before their time? */
@@ -17,7 +15,7 @@ static bool may_be_start(const struct doubts *d, const struct survey_column *c,
                          const struct survey_column *time)
 {
     const struct plan *p = d->plan;
-    const bool is_named = column_name_has(c->name, START_WORDS);
+    const bool is_named = column_name_has(c->name, PLAN_START_WORDS);
 
     if ((!is_named && column_name_rank(c->name, "timestamp") == 0) ||
         (c->first_kinds & (SURVEY_DAY | SURVEY_LOCAL | SURVEY_ZONED | SURVEY_EPOCH)) == 0 ||
@@ -30,7 +28,7 @@ static bool may_be_start(const struct doubts *d, const struct survey_column *c,
     const uint64_t apart_ns = p->first_ns - ns;
 
     /* Less than a day may also lie between two spellings of one time, in different zones. */
-    if (is_named || p->has_end_times)
+    if (is_named || p->stamp != PLAN_STAMP_START)
         return 2 * apart_ns >= p->length_ns;
     return apart_ns == p->length_ns && apart_ns >= FORM_DAY_NS;
 }
@@ -48,6 +46,37 @@ const struct survey_column *doubts_bar_start_find(const struct doubts *d)
     return NULL;
 }
 
+/* Has an unused column such as "Close time" the first bar's end? Then its time is its start. */
+static bool has_end_column(const struct doubts *d)
+{
+    const struct plan *p = d->plan;
+
+    SURVEY_EACH (c, &p->survey) {
+        const uint64_t ns = column_name_has(c->name, PLAN_END_WORDS) && *doubts_field(d, c) == '\0'
+                                ? doubts_first_ns(d, c)
+                                : 0;
+
+        if (ns > p->first_ns + p->length_ns / 2 && ns <= p->first_ns + p->length_ns)
+            return true;
+    }
+    return false;
+}
+
+static void stamp_check(const struct doubts *d, const struct survey_column *time)
+{
+    const struct survey_column *start = d->bar_start;
+
+    if (d->given->bar_time != TABLE_BAR_TIME_UNSAID)
+        return;
+    if (start != NULL)
+        doubts_mend(d, start, (start->first_kinds & SURVEY_DAY) != 0 ? "day" : "timestamp", time);
+    if (start != NULL || (d->plan->stamp != PLAN_STAMP_START && !has_end_column(d)))
+        doubts_say(d, "%s %s: --bar-time start or --bar-time end says which it is", SHOW(time),
+                   d->plan->stamp == PLAN_STAMP_END
+                       ? "seems to be the end of each bar, and not its start"
+                       : "may be the start of each bar or its end");
+}
+
 /* --- the volume ----------------------------------------------------------------------------- */
 
 /* The values alone decide, because Poloniex's quoteVolume is the quantity, and Binance's the money.
@@ -58,7 +87,10 @@ bool doubts_is_worth_of(const struct doubts *d, const struct survey_column *volu
     const struct survey_column *low = doubts_column(d, "low"), *high = doubts_column(d, "high");
     unsigned rows = 0, fitting = 0;
 
-    if (low == NULL || high == NULL)
+    /* A further price, such as Adj Close, is no quantity. */
+    if (low == NULL || high == NULL ||
+        (c->lowest >= low->lowest && c->highest <= high->highest &&
+         !column_name_has(c->name, COLUMN_SIZE_WORDS)))
         return false;
     for (unsigned i = 0; i < SURVEY_NUMBERS_MAX; i++) {
         rows += doubts_number(d, volume, i) > 0;
@@ -111,14 +143,8 @@ void doubts_bars_check(const struct doubts *d)
 {
     const struct survey_column *open = doubts_column(d, "open"), *time = d->time ?: d->day;
 
-    if (d->bar_start != NULL)
-        doubts_say(
-            d,
-            "the bars begin at the time in \"%s\", but that may be their end, and \"%s\" "
-            "their beginning: %s %s reads that column instead, and %s confirms the choice",
-            time->name, d->bar_start->name,
-            MAP(d->bar_start, (d->bar_start->first_kinds & SURVEY_DAY) != 0 ? "day" : "timestamp"),
-            MAP(time, PLAN_LEFT_OUT), CONFIRM(d, time));
+    if (time != NULL)
+        stamp_check(d, time);
     if (open != NULL && has_ticks(d, open) && !doubts_is_said(d, open))
         doubts_say(
             d,

@@ -21,6 +21,9 @@ struct doubts {
     const struct table_options *given;
     plan_doubt_fn on_doubt; /* NULL: the checks only return their results */
     void *arg;
+    /* Only while plan_mends_find() runs: plan.mended, and the options for the next plan. */
+    const char **mended;
+    struct table_options *mended_options;
     /* Each column's field as event.proto names it, or "" if it is an attribute or left out. */
     const char *field[CSV_COLUMNS_MAX];
     const struct survey_column *time, *day, *symbol; /* NULL: there is none */
@@ -32,6 +35,9 @@ struct doubts {
 /* doubts.c */
 void doubts_say(const struct doubts *d, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
+/* Writes the column's name and one of its values, both in quotes, and returns ret. */
+const char *doubts_column_put(char ret[PLAN_OPTION_BYTES], const struct survey_column *c);
+#define SHOW(c)       doubts_column_put((char[PLAN_OPTION_BYTES]){ "" }, c)
 #define MAP(c, field) plan_map_put((char[PLAN_OPTION_BYTES]){ "" }, (c)->name, field)
 /* The option that repeats the plan's choice for a column, and so changes no event. */
 #define CONFIRM(d, c) MAP(c, (d)->plan->field[(c) - (d)->plan->survey.column])
@@ -39,6 +45,14 @@ void doubts_say(const struct doubts *d, const char *format, ...)
 #define CONFIRM_CHOSEN(d, c)                                                                       \
     (doubts_is_said(d, c) ? "--format and the mapping that --dry-run prints" : CONFIRM(d, c))
 
+/* The values prove that the column is this field, in place of `displaced` unless that is NULL; or
+ * that it completes another column. A check still says its doubt, in case that it is too late. */
+void doubts_mend(const struct doubts *d, const struct survey_column *c, const char *field,
+                 const struct survey_column *displaced);
+void doubts_part_mend(const struct doubts *d, const struct survey_column *c, enum table_part part);
+
+/* Returns the last of the first records before this one that has its symbol, or -1. */
+int doubts_record_before(const struct doubts *d, unsigned record);
 const char *doubts_field(const struct doubts *d, const struct survey_column *c);
 /* Returns the column that is this field, or NULL. */
 const struct survey_column *doubts_column(const struct doubts *d, const char *field);
@@ -68,6 +82,10 @@ bool doubts_unit_check(const struct doubts *d, const struct survey_column *c, co
 void doubts_zone_name_check(const struct doubts *d, const struct survey_column *c);
 void doubts_unit_name_check(const struct doubts *d, const struct survey_column *c);
 void doubts_spelling_check(const struct doubts *d, const struct survey_column *c);
+void doubts_symbol_check(const struct doubts *d);
+void doubts_order_check(const struct doubts *d);
+/* Does the column move only one way within each symbol, as a running total does? */
+bool doubts_runs_like_total(const struct doubts *d, const struct survey_column *c);
 /* For all prices and sizes together. */
 void doubts_numbers_check(const struct doubts *d);
 void doubts_quotes_check(const struct doubts *d);

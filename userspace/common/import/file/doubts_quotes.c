@@ -52,8 +52,8 @@ void doubts_quotes_check(const struct doubts *d)
 
     if (is_far || is_swapped || is_shifted)
         doubts_say(d,
-                   "\"%s\" is %s \"%s\", so the columns may be in another order than their names: "
+                   "%s is %s %s, so the columns may be in another order than their names: "
                    "correct the names in the file, or confirm the reading with %s",
-                   bid->name, is_far || is_swapped ? "above" : "far from", ask->name,
+                   SHOW(bid), is_far || is_swapped ? "above" : "far from", SHOW(ask),
                    CONFIRM_CHOSEN(d, bid));
 }

@@ -9,50 +9,84 @@
 /* Compares without signs, and allows for rounding and fees. */
 static bool is_near(double a, double b) { return fabs(fabs(a) - fabs(b)) < 0.01 * fabs(b); }
 
-static bool is_running_total(const struct doubts *d, const struct survey_column *total,
-                             const struct survey_column *parts)
-{
-    const double added = parts->sum - doubts_first_number(d, parts);
+/* Of the first records, how many could show a relation between two columns, and how many do. */
+struct fits {
+    unsigned all, fitting;
+};
 
-    return memchr(total->step, SURVEY_FALLS, SURVEY_NUMBERS_MAX) == NULL &&
-           fabs(total->last_number - doubts_first_number(d, total) - added) < 1e-6 * added;
+static bool is_likely(struct fits f) { return 4 * f.fitting > 3 * f.all; }
+
+/* Does `total` grow by `parts` within each symbol? A file may have its newest row first. */
+static struct fits totals_count(const struct doubts *d, const struct survey_column *total,
+                                const struct survey_column *parts)
+{
+    struct fits f = { 0 };
+
+    for (unsigned i = 1; i < SURVEY_NUMBERS_MAX; i++) {
+        const int k = doubts_record_before(d, i);
+        const double step =
+            k >= 0 ? doubts_number(d, total, i) - doubts_number(d, total, (unsigned)k) : 0;
+
+        f.all += step != 0;
+        f.fitting +=
+            step != 0 && fabs(fabs(step) - doubts_number(d, parts, step > 0 ? i : (unsigned)k)) <
+                             1e-6 * fabs(step);
+    }
+    return f;
 }
 
-/* Is the column what was paid for the size, or the running total of the sizes? */
+/* Is `money` what was paid for the quantity? At a price near 1, nothing tells them apart. */
+static struct fits worths_count(const struct doubts *d, const struct survey_column *money,
+                                const struct survey_column *quantity)
+{
+    struct fits f = { 0 };
+
+    for (unsigned i = 0; d->price != NULL && i < SURVEY_NUMBERS_MAX; i++) {
+        const double price = doubts_number(d, d->price, i), paid = doubts_number(d, money, i);
+
+        f.all += paid != 0;
+        f.fitting += !is_near(price, 1) && is_near(price * doubts_number(d, quantity, i), paid);
+    }
+    return f;
+}
+
+/* Is the column what was paid for the size, or a running total? */
 static bool follows_from_size(const struct doubts *d, const struct survey_column *c,
                               const struct survey_column *size)
 {
-    const struct survey_column *price = d->price;
     const double worth =
-        price != NULL ? doubts_first_number(d, price) * doubts_first_number(d, size) : 0;
+        d->price != NULL ? doubts_first_number(d, d->price) * doubts_first_number(d, size) : 0;
+    const struct fits totals = totals_count(d, c, size);
 
-    return fabs(doubts_first_number(d, c) - worth) < 0.02 * worth ||
-           (c->values > 2 && is_running_total(d, c, size));
+    /* A broker's Amount also has fees, multipliers and other currencies in it. */
+    return column_name_has(c->name, " amount ") ||
+           fabs(doubts_first_number(d, c) - worth) < 0.02 * worth ||
+           (totals.all > 1 && is_likely(totals)) || doubts_runs_like_total(d, c);
 }
 
-/* Is the chosen size the column's worth, its running total, or the order that it has filled? */
+/* Is the chosen size the column's worth, its running total, or the order that it has filled? Two
+ * rows prove the first two, unless the chosen name can only mean a size. */
 static bool may_be_true_size(const struct doubts *d, const struct survey_column *c,
                              const struct survey_column *size)
 {
-    const struct survey_column *price = d->price;
+    const char *field = doubts_field(d, size);
 
     if (c->looks == NUMBER_NONE || c->name[0] == '\0' ||
-        column_name_has(c->name, OTHER_AMOUNT_WORDS))
+        (column_name_has(c->name, OTHER_AMOUNT_WORDS) &&
+         !column_name_is_plain_size(c->name, field)))
         return false;
-    if (size == doubts_column(d, "volume") && doubts_is_worth_of(d, size, c))
-        return true;
-    if (c->sum == size->sum)
-        return false;
-    if (survey_is_among(c->name, " filled executed traded done matched ") &&
-        fabs(c->sum) < fabs(size->sum))
-        return true;
-    /* At a price near 1, the money paid cannot be told from the size. */
-    if (price != NULL && !is_near(doubts_first_number(d, price), 1) &&
-        is_near(doubts_first_number(d, price) * doubts_first_number(d, c),
-                doubts_first_number(d, size)) &&
-        is_near(price->last_number * c->last_number, size->last_number))
-        return true;
-    return c->runs > 1 && is_running_total(d, size, c);
+    const struct fits totals = totals_count(d, size, c), worths = worths_count(d, size, c);
+    const bool is_worth = d->has_bars ? doubts_is_worth_of(d, size, c) : is_likely(worths);
+    const bool is_total = c->runs > 1 && is_likely(totals);
+    const bool is_vague = d->has_bars || column_name_rank(size->name, field) > COLUMN_RANK_SYNONYM;
+
+    if (is_vague && ((is_worth && c->values > 1 &&
+                      (c->runs > 1 || column_name_is_plain_size(c->name, field))) ||
+                     (is_total && totals.fitting > 1)))
+        doubts_mend(d, c, field, size);
+    return is_worth || is_total ||
+           (survey_is_among(c->name, " filled executed traded done matched ") &&
+            fabs(c->sum) < fabs(size->sum));
 }
 
 static bool is_rival(const struct doubts *d, const struct survey_column *c,
@@ -67,7 +101,9 @@ static bool is_rival(const struct doubts *d, const struct survey_column *c,
     if ((chosen == doubts_column(d, "size") || chosen == doubts_column(d, "volume")) &&
         may_be_true_size(d, c, chosen))
         return true;
-    const unsigned rank = column_name_rank_loosely(c->name, field);
+    const unsigned rank = column_name_rank_loosely(c->name, field)
+                              ?: column_name_is_plain_size(c->name, field) ? COLUMN_RANK_SYNONYM
+                                                                           : 0;
 
     if (rank == 0 || (plan_is_amount(field) && c->looks == NUMBER_NONE))
         return false;
@@ -82,7 +118,7 @@ static bool is_rival(const struct doubts *d, const struct survey_column *c,
         c->values + chosen->values <= d->plan->survey.records)
         return false;
     if (plan_is_size(field))
-        return !follows_from_size(d, c, chosen);
+        return c->sum != chosen->sum && !follows_from_size(d, c, chosen);
     /* A vague name, such as Contract beside Symbol, counts if it tells more rows apart. */
     return rank <= COLUMN_RANK_SYNONYM ||
            column_name_rank(chosen->name, field) > COLUMN_RANK_SYNONYM ||
@@ -121,11 +157,10 @@ bool doubts_rivals_check(const struct doubts *d, const struct survey_column *c)
         if (strcmp(c->name, chosen->name) == 0)
             namesakes_say(d, c, chosen, field);
         else
-            doubts_say(
-                d,
-                "the %s is read from \"%s\", but \"%s\" may have it, too: %s reads that column "
-                "instead, and %s confirms the choice",
-                field, chosen->name, c->name, MAP(c, field), CONFIRM(d, c));
+            doubts_say(d,
+                       "the %s is read from \"%s\", but %s may have it, too: %s reads that column "
+                       "instead, and %s confirms the choice",
+                       field, chosen->name, SHOW(c), MAP(c, field), CONFIRM(d, c));
     }
     return is_found;
 }

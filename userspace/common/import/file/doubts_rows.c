@@ -1,6 +1,6 @@
 /*
- * doubts_rows.c - finds unused columns that change what a row means: the row is no trade, or it
- * belongs to another instrument than its symbol says.
+ * doubts_rows.c - finds unused columns that change what a row means: the row is no trade, or its
+ * side is not that of the aggressor.
  */
 #include <string.h>
 
@@ -29,63 +29,101 @@ static bool marks_quotes(const struct doubts *d, const struct survey_column *c)
            ((c->kinds & SURVEY_TYPE) != 0 || column_name_has(c->name, " type event kind "));
 }
 
+#define STATUS_WORDS " open new pending submitted accepted live active placed "
+
+/* Is it a column like Status, with a value like Open? */
+static bool has_open_orders(const struct survey_column *c)
+{
+    for (unsigned i = 0; i < c->words && i < SURVEY_WORDS_MAX; i++) {
+        if (column_name_has(c->name, " status state ") &&
+            !column_name_has(c->name, " market position session trading settlement account ") &&
+            column_name_has(c->word[i], STATUS_WORDS))
+            return true;
+    }
+    return false;
+}
+
+/* Writes the option --only with those values of the column that seem to mark trades. */
+static const char *only_put(char ret[PLAN_OPTION_BYTES], const struct doubts *d,
+                            const struct survey_column *c, bool is_flag)
+{
+    char values[SURVEY_WORDS_MAX * SURVEY_WORD_BYTES + 8] = "", *at = values;
+    const bool has_sides = (c->kinds & SURVEY_SIDE) != 0 && (c->kinds & SURVEY_BID_OR_ASK) == 0 &&
+                           !has_type_letters(c);
+
+    for (unsigned i = 0; c->words <= SURVEY_WORDS_MAX && i < c->words; i++) {
+        const char *word = c->word[i];
+        const bool is_trade =
+            is_flag ? word[strspn(word, "0.")] == '\0' ||
+                          survey_is_among(word, " false f no n none null ")
+            : has_sides
+                ? column_name_has(word, " buy sell b s bought sold trade ")
+                : !column_name_has(word, SURVEY_NO_TRADE_WORDS SURVEY_BOOKING_WORDS STATUS_WORDS
+                                   "bid ask offer b a q ");
+
+        if (is_trade && strchr(word, ',') == NULL)
+            at = stpcpy(stpcpy(at, at > values ? "," : ""), word);
+    }
+    if (is_flag && c->has_true)
+        at = stpcpy(at, at > values ? ",false" : "false");
+    if (is_flag && c->values < d->plan->survey.records)
+        return plan_only_put(ret, c->name, at > values ? strcat(values, ",") : "");
+    return plan_only_put(ret, c->name, at > values ? values : "VALUES");
+}
+
 static void no_trade_check(const struct doubts *d, const struct survey_column *c)
 {
-    const bool is_flag = c->longest <= 5 && strchr(c->first, '.') == NULL &&
-                         column_name_has(c->name, " corr corrected cxl canc deleted void voided ");
+    const bool is_flag =
+        (plan_may_mark_cancels(c->name) && d->given->rest != TABLE_REST_KEEP) ||
+        (c->longest <= 5 && strchr(c->first, '.') == NULL &&
+         column_name_has(c->name, " corr corrected cxl canc deleted void voided "));
     /* A broker's statement lists dividends among the trades, but funds have such names, too. */
     const bool has_booking =
         (c->kinds & SURVEY_BOOKING) != 0 &&
-        column_name_has(c->name, " action activity transaction trans type event kind ") &&
+        ((c->kinds & SURVEY_SIDE) != 0 ||
+         column_name_has(c->name,
+                         " action activity transaction trans type event kind operation ")) &&
         !column_name_has(c->name, " security instrument fund account ");
     const bool has_word =
-        ((c->kinds & SURVEY_NO_TRADE) != 0 || has_booking) &&
-        !column_name_has(c->name, " name description tif force fee currency asset ");
+        ((c->kinds & SURVEY_NO_TRADE) != 0 || has_booking || has_open_orders(c)) &&
+        !column_name_has(
+            c->name,
+            " name description company issuer tif force duration validity fee currency asset ");
+    char only[PLAN_OPTION_BYTES];
 
     if (marks_quotes(d, c))
         doubts_say(
             d,
-            "\"%s\" marks rows as bids and asks, but they are read as trades: --format with a "
-            "mapping reads them as quotes, and %s says that they are trades",
-            c->name, CONFIRM(d, c));
-    else if ((is_flag || has_word || plan_may_mark_cancels(c->name)) &&
-             d->given->rest == TABLE_REST_REFUSE)
-        doubts_say(
-            d,
-            "\"%s\" may mark rows that are cancelled, corrected or no trades, but they are read "
-            "as trades: leave them out with a mapping, or accept them with %s",
-            c->name, CONFIRM(d, c));
+            "%s marks rows as bids and asks, but they are read as trades: %s sends only the "
+            "trades, --format with a mapping also the quotes, and %s says that all rows are trades",
+            SHOW(c), only_put(only, d, c, false), CONFIRM(d, c));
+    else if (is_flag || has_word)
+        doubts_say(d,
+                   "%s may mark rows that are cancelled, corrected or no trades: %s sends only the "
+                   "rows with these values, and %s says that all rows are trades",
+                   SHOW(c), only_put(only, d, c, is_flag), CONFIRM(d, c));
 }
 
-static bool varies_within_symbol(const struct doubts *d, const struct survey_column *c)
+/* A trader's own fills have the trader's side, which is the aggressor's only if that was the taker. */
+static void liquidity_check(const struct doubts *d, const struct survey_column *c)
 {
-    const struct survey_column *symbol = d->symbol; /* NULL: all rows have that of --symbol */
+    const struct survey_column *side = doubts_column(d, "aggressor");
+    const bool is_flag =
+        column_name_has(c->name, " maker ") && column_name_has_only(c->name, " is maker ");
+    const bool has_roles = is_flag ? c->has_true || survey_has_only(c, " true false ")
+                                   : survey_has_only(c, " maker taker ") ||
+                                         (column_name_has(c->name, " liquidity liq maker taker ") &&
+                                          survey_has_only(c, " m t "));
 
-    for (unsigned i = 0; i < d->plan->survey.records && i < SURVEY_NUMBERS_MAX; i++) {
-        for (unsigned k = 0; k < i; k++) {
-            if (c->record_digest[i] != c->record_digest[k] &&
-                (symbol == NULL || symbol->record_digest[i] == symbol->record_digest[k]))
-                return true;
-        }
-    }
-    return c->runs > (symbol != NULL ? symbol->runs : 1);
-}
-
-/* Warns if the unused column seems to tell instruments of one symbol apart. Bars of several
- * instruments share their times, so send_hidden.c finds those. */
-static void symbol_part_check(const struct doubts *d, const struct survey_column *c)
-{
-    const bool is_named = column_name_is_instrument(c->name) ||
-                          (column_name_has(c->name, SYMBOL_PART_WORDS) &&
-                           !column_name_has(c->name, " to days trade order ratio volume "));
-
-    if (d->has_bars || d->given->symbol_parts > 0 || !is_named || !varies_within_symbol(d, c))
+    if (side == NULL || !has_roles || doubts_is_said(d, side) ||
+        column_name_rank(side->name, "aggressor") <= COLUMN_RANK_SYNONYM ||
+        survey_has_only(c, " taker t "))
         return;
-    doubts_say(
-        d,
-        "\"%s\" varies within one symbol, and may tell instruments apart: --add-to-symbol adds "
-        "such columns to the symbol, and %s says that it does not",
-        c->name, CONFIRM(d, c));
+    doubts_part_mend(d, c, TABLE_PART_LIQUIDITY);
+    doubts_say(d,
+               "%s says that \"%s\" is not always the aggressor's side: %s keeps the side as an "
+               "attribute, and %s says that it is",
+               SHOW(c), side->name, MAP(side, "attributes.side"), CONFIRM(d, c));
 }
 
 void doubts_rows_check(const struct doubts *d, const struct survey_column *c)
@@ -95,5 +133,5 @@ void doubts_rows_check(const struct doubts *d, const struct survey_column *c)
 
     if (doubts_column(d, "price") != NULL && !has_types)
         no_trade_check(d, c);
-    symbol_part_check(d, c);
+    liquidity_check(d, c);
 }

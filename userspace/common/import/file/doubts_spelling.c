@@ -1,11 +1,10 @@
 /*
  * doubts_spelling.c - finds chosen columns whose values have a second reading that traders use.
  */
+#include <math.h>
 #include <string.h>
 
 #include "import/file/doubts_private.h"
-
-#define TOTAL_STEPS_MIN 10u /* fewer sizes may be in order by chance */
 
 /* Where a size has K for a thousand, M is a million. */
 static bool has_size_with_k(const struct doubts *d)
@@ -25,15 +24,14 @@ static const char *second_reading(const struct doubts *d, const struct survey_co
     const uint32_t hours_1_to_12 = 0x1ffe;
 
     if (is_time && c->has_hour_wrapped && (c->hours & ~hours_1_to_12) == 0 &&
+        d->plan->options.part_column[TABLE_PART_HALF_DAY] == 0 &&
         strpbrk(strchr(c->first, ':') ?: "", "MmZ+") == NULL)
         return "is read as a 24-hour clock, but seems to start again after noon: add AM and PM in "
                "the file";
-    if (is_time && doubts_passes_midnight(d))
+    if (is_time && d->plan->options.part_column[TABLE_PART_HALF_DAY] == 0 &&
+        doubts_passes_midnight(d))
         return "seems to run past midnight, but all rows get the day of --date: load each day's "
                "rows with their own --date";
-    if (is_time && d->plan->has_end_times && d->bar_start == NULL)
-        return "is read as the beginning of each bar, but seems to be its end: write the beginning "
-               "in the file";
     if (is_time && c->unit == FORM_TIME_NS && (c->common_kinds & SURVEY_EPOCH) != 0 &&
         strspn(c->first, "0123456789") == 18 && strncmp(c->first, "63", 2) == 0)
         return "is read as nanoseconds since 1970, but may count .NET's ticks: write dates and "
@@ -54,25 +52,61 @@ static const char *second_reading(const struct doubts *d, const struct survey_co
     if ((c == doubts_column(d, "id") || c == doubts_column(d, "trade_id")) &&
         (c->kinds & SURVEY_EXPONENT) != 0)
         return "has ids whose last digits a spreadsheet may have dropped: send the original file";
+    if (c == doubts_column(d, "trade_id") && c->has_point_zero && c->has_other_point &&
+        !d->plan->options.keeps_id_points)
+        return "has ids like 1.0, which the first rows show to be whole numbers, and later others "
+               "like 1.1: make them whole in the file";
     return NULL;
 }
 
-/* Does the column move only one way within each symbol? A file may have its newest row first. */
-static bool runs_like_total(const struct doubts *d, const struct survey_column *c)
+/* Do the first bars of each symbol and day keep their open while their close moves? */
+static bool has_snapshots(const struct doubts *d)
 {
-    unsigned rises = 0, falls = 0;
+    const struct survey_column *open = doubts_column(d, "open");
+    unsigned moves = 0;
+
+    for (unsigned i = 1; open != NULL && d->price != NULL && i < SURVEY_NUMBERS_MAX; i++) {
+        const int k = doubts_record_before(d, i);
+
+        if (k < 0 || d->plan->record_day[k] != d->plan->record_day[i])
+            continue;
+        if (open->record_digest[k] != open->record_digest[i])
+            return false;
+        moves += d->price->record_digest[k] != d->price->record_digest[i];
+    }
+    return moves >= 2;
+}
+
+/* A file may have its newest row first, and the total of bars starts again each day. Few sizes may
+ * be in order by chance, so they need a further sign. Even steps are those of made-up sizes. */
+bool doubts_runs_like_total(const struct doubts *d, const struct survey_column *c)
+{
+    unsigned rises = 0, falls = 0, small = 0;
+    double last_step = 0;
+    bool is_even = true;
 
     for (unsigned i = 1; i < SURVEY_NUMBERS_MAX; i++) {
-        for (unsigned k = i; c->record_digest[i] != 0 && k-- > 0;) {
-            if (c->record_digest[k] == 0 ||
-                (d->symbol != NULL && d->symbol->record_digest[k] != d->symbol->record_digest[i]))
-                continue;
-            rises += c->record_number[i] > c->record_number[k];
-            falls += c->record_number[i] < c->record_number[k];
-            break;
-        }
+        const int k = c->record_digest[i] != 0 ? doubts_record_before(d, i) : -1;
+
+        if (k < 0 || c->record_digest[k] == 0 ||
+            (d->has_bars && d->plan->record_day[k] != d->plan->record_day[i]))
+            continue;
+        const double number = doubts_number(d, c, i),
+                     step = number - doubts_number(d, c, (unsigned)k);
+
+        rises += step > 0;
+        falls += step < 0;
+        small += step != 0 && number >= 1000 && fabs(step) < number / 5;
+        is_even &= step == 0 || last_step == 0 || fabs(step - last_step) < 1e-9 * fabs(step);
+        last_step = step != 0 ? step : last_step;
     }
-    return rises + falls >= TOTAL_STEPS_MIN && (rises == 0 || falls == 0);
+    const unsigned steps = rises + falls;
+
+    if (rises > 0 && falls > 0)
+        return false;
+    if (d->has_bars)
+        return !is_even && (d->plan->is_newest_first ? falls : rises) >= (has_snapshots(d) ? 2 : 7);
+    return steps >= 10 || (!is_even && (steps >= 5 || (steps >= 2 && small == steps)));
 }
 
 static bool has_currency_sign(const char *number)
@@ -87,14 +121,19 @@ static const char *second_meaning(const struct doubts *d, const struct survey_co
     if (plan_is_size(doubts_field(d, c)) &&
         (strchr(c->name, '$') != NULL || column_name_has(c->name, " usd usdt usdc eur gbp jpy ")))
         return "is read as a quantity, but may be the money paid: map another column to the field";
-    if (c == doubts_column(d, "volume") &&
-        (has_currency_sign(c->first) || doubts_exceeds_market_cap(d, c)))
+    if ((plan_is_size(doubts_field(d, c)) && has_currency_sign(c->first)) ||
+        (c == doubts_column(d, "volume") && doubts_exceeds_market_cap(d, c)))
         return "is read as a quantity, but its values seem to be money: divide them by the price "
                "in the file";
     if (c == doubts_column(d, "size") && column_name_has(c->name, " volume vol ") &&
-        runs_like_total(d, c))
+        doubts_runs_like_total(d, c))
         return "is read as each trade's size, but moves only one way, as a running total does: "
                "write its differences in the file";
+    if (c == doubts_column(d, "volume") && doubts_runs_like_total(d, c))
+        return has_snapshots(d) ? "only rises while the open stays, so the rows seem to be "
+                                  "snapshots of a day and no bars: send each day's last row"
+                                : "is read as each bar's volume, but only rises within a day, as a "
+                                  "running total does: write its differences in the file";
     if (c == doubts_column(d, "aggressor") && (c->kinds & SURVEY_BOOK_SIDE) != 0 &&
         column_name_rank(c->name, "aggressor") > COLUMN_RANK_SYNONYM)
         return "has bid and ask, which are read as buy and sell, but a trade at the bid is a sale: "
@@ -108,16 +147,17 @@ void doubts_spelling_check(const struct doubts *d, const struct survey_column *c
     const char *reading = second_reading(d, c) ?: is_said ? NULL : second_meaning(d, c);
 
     if (reading != NULL && !doubts_is_confirmed(d, c))
-        doubts_say(d, "\"%s\" %s, or confirm the reading with %s", c->name, reading,
+        doubts_say(d, "%s %s, or confirm the reading with %s", SHOW(c), reading,
                    CONFIRM_CHOSEN(d, c));
     /* The plan refuses such dates if the file's beginning shows them. */
     if (c == (d->day ?: d->time) && c->changes[1] > c->changes[0] &&
         d->plan->options.date_order == DATE_ORDER_UNSAID)
         doubts_say(
             d,
-            "dates like 24-Mar-13 are read with the day first, but their last number changes more "
+            "%s is read with the day first, but its last number changes more "
             "often: --date-order ymd reads the year first, and --date-order dmy confirms the "
-            "reading");
+            "reading",
+            SHOW(c));
 }
 
 /* Decimal prices stay below .32 only on a coarse grid, or within one whole number. So 32nds show
@@ -160,16 +200,31 @@ static bool is_mark_guessed(const struct doubts *d)
            (looks & (NUMBER_MAY_POINT | NUMBER_POINT | NUMBER_COMMA)) == NUMBER_MAY_POINT;
 }
 
+/* Returns the first column of prices or sizes that has decimals. */
+static const struct survey_column *amount_find(const struct doubts *d)
+{
+    const struct survey_column *found = d->plan->survey.column;
+
+    for (unsigned i = d->plan->survey.columns; i-- > 0;)
+        found = plan_is_amount(d->field[i]) && d->plan->survey.column[i].looks > NUMBER_WHOLE
+                    ? &d->plan->survey.column[i]
+                    : found;
+    return found;
+}
+
 void doubts_numbers_check(const struct doubts *d)
 {
     if (!d->given->numbers.on && has_32nds(d))
         doubts_say(
             d,
-            "prices like 110.16 are read as decimals, but no fraction is above .31, so they may "
+            "prices like those of %s are read as decimals, but no fraction is above .31, so they "
+            "may "
             "count 32nds: convert them in the file, or confirm the reading with --thousands %c",
-            d->plan->options.numbers.mark == ',' ? '.' : ',');
+            SHOW(amount_find(d)), d->plan->options.numbers.mark == ',' ? '.' : ',');
     if (is_mark_guessed(d))
-        doubts_say(
-            d, "numbers like 1.234 are read with a decimal point, but it may separate thousands: "
-               "--thousands . says that it does, and --thousands , confirms the reading");
+        doubts_say(d,
+                   "numbers like those of %s are read with a decimal point, but it may separate "
+                   "thousands: "
+                   "--thousands . says that it does, and --thousands , confirms the reading",
+                   SHOW(amount_find(d)));
 }

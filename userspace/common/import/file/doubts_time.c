@@ -86,8 +86,10 @@ static bool may_be_clock(const struct doubts *d, const struct survey_column *c,
         return false;
     if (d->has_bars && column_name_has(c->name, OTHER_TIME_WORDS) && c->runs <= day->runs)
         return false;
-    if (has_times(c) || (has_digit && (strcasestr(c->name, "time") != NULL ||
-                                       column_name_has(c->name, CLOCK_WORDS FRACTION_WORDS))))
+    if (has_times(c) ||
+        (has_digit &&
+         (strcasestr(c->name, "time") != NULL || column_name_has(c->name, CLOCK_WORDS) ||
+          (column_name_has(c->name, FRACTION_WORDS) && c->highest >= 1000))))
         return true;
     /* Under any name: 09.30.15, or numbers such as 0930 and 34200 that rise within each day. */
     if ((c->kinds & ~day->kinds & SURVEY_SHORT_YEAR) != 0 && strchr(c->first, '.') != NULL)
@@ -121,13 +123,69 @@ static bool has_whole_seconds(const struct doubts *d, const struct survey_column
     return time == d->time && doubts_first_ns(d, time) % NS_PER_S == 0;
 }
 
+/* Returns the unit of a name like Millis or UpdateMillisec, which can only mean a second's fraction,
+ * or 0. */
+static uint64_t fraction_unit_ns(const char *name)
+{
+    if (!column_name_has_only(name, FRACTION_WORDS "time timestamp update trade part of "))
+        return 0;
+    return column_name_has(name, " ms msec msecs milli millis millisec millisecond milliseconds ")
+               ? NS_PER_MS
+           : column_name_has(name, " us usec micro micros microsec microsecond microseconds ")
+               ? 1000
+               : column_name_has(name, " ns nsec nano nanos nanosec nanosecond nanoseconds ");
+}
+
+/* Mends the plan if the column is beyond doubt the time's AM and PM, or its second's fraction. */
+static void part_mend(const struct doubts *d, const struct survey_column *c)
+{
+    const uint64_t unit_ns = fraction_unit_ns(c->name);
+
+    if (d->time == NULL || d->mended == NULL)
+        return;
+    if (survey_has_only(c, " am pm ") && d->time->hours != 0 && (d->time->hours & ~0x1ffeu) == 0) {
+        doubts_part_mend(d, c, TABLE_PART_HALF_DAY);
+    } else if (unit_ns != 0 && c->looks == NUMBER_WHOLE && c->lowest >= 0 &&
+               c->highest < NS_PER_S / unit_ns && d->time->fraction_digits == 0 &&
+               has_whole_seconds(d, d->time) && d->mended_options->fraction_unit_ns == 0) {
+        doubts_part_mend(d, c, TABLE_PART_FRACTION);
+        d->mended_options->fraction_unit_ns = unit_ns;
+    }
+}
+
+/* Has the column in every row a time of day, alone or on the row's date, and nothing else? */
+static bool is_proven_clock(const struct doubts *d, const struct survey_column *c)
+{
+    const uint64_t ns = doubts_first_ns(d, c), day_ns = doubts_first_ns(d, d->day);
+
+    if (column_name_has(c->name, OTHER_TIME_WORDS) || c->hours == 0 || doubts_is_said(d, d->day) ||
+        ns == 0)
+        return false;
+    return (c->common_kinds & SURVEY_CLOCK) != 0 ||
+           ((c->common_kinds & (SURVEY_LOCAL | SURVEY_ZONED)) != 0 && ns + FORM_DAY_NS > day_ns &&
+            ns < day_ns + 2 * FORM_DAY_NS);
+}
+
+/* A fee is also called SEC, so such a column needs whole seconds beside times that have none. */
+static bool may_have_seconds(const struct doubts *d, const struct survey_column *c,
+                             const struct survey_column *time)
+{
+    return !column_name_has(c->name, " fee fees ") &&
+           (!column_name_has(c->name, " sec secs second seconds ") ||
+            column_name_has(c->name, " frac fraction fractional milli micro nano ") ||
+            (c->highest >= 1 && c->highest < 61 &&
+             doubts_first_ns(d, time) % (60 * NS_PER_S) == 0 &&
+             strchr(time->first, ':') == strrchr(time->first, ':') && time == d->time));
+}
+
 /* May the column have the seconds, their fraction or the half of the day? */
-static bool may_refine_time(const struct survey_column *c)
+static bool may_refine_time(const struct doubts *d, const struct survey_column *c,
+                            const struct survey_column *time)
 {
     return survey_is_among(c->first, " am pm a.m. p.m. ") ||
            (c->looks != NUMBER_NONE && c->longest <= strlen("59.123456789") &&
             (c->longest <= 9 || (c->kinds & SURVEY_EPOCH) == 0) &&
-            column_name_has(c->name, FRACTION_WORDS) &&
+            column_name_has(c->name, FRACTION_WORDS) && may_have_seconds(d, c, time) &&
             (!column_name_has(c->name, OTHER_TIME_WORDS " id price ") ||
              (c->longest <= 3 && column_name_has(c->name, " update ") &&
               !column_name_has(c->name, DURATION_WORDS))));
@@ -175,28 +233,29 @@ bool doubts_time_check(const struct doubts *d, const struct survey_column *c)
     /* Hours or minutes alone cannot be mapped to the timestamp. */
     const bool is_one_unit = c->looks != NUMBER_NONE && c->longest <= 2;
 
+    part_mend(d, c);
+    if (d->plan->options.day_is_time && may_be_clock(d, c, time) && is_proven_clock(d, c))
+        doubts_mend(d, c, "timestamp", NULL);
     if (d->given->date != NULL && d->day == NULL && has_other_days(d, c, time))
-        doubts_say(
-            d,
-            "all rows get the day of --date, but \"%s\" has other days: %s reads them if they "
-            "have no time of day, and %s confirms --date",
-            c->name, MAP(c, "day"), CONFIRM(d, c));
+        doubts_say(d,
+                   "all rows get the day of --date, but %s has other days: %s reads them if they "
+                   "have no time of day, and %s confirms --date",
+                   SHOW(c), MAP(c, "day"), CONFIRM(d, c));
     else if (is_date && !is_one_unit && may_be_clock(d, c, time))
         doubts_say(
             d,
-            "the rows are stored at midnight of \"%s\", but \"%s\" may have their time of day: "
+            "the rows would be stored at midnight of \"%s\", but %s may have their time of day: "
             "%s reads it%s, and %s says that it is no time",
-            time->name, c->name, MAP(c, "timestamp"),
+            time->name, SHOW(c), MAP(c, "timestamp"),
             d->plan->options.day_is_time ? "" : " if the date is mapped to the field day",
             CONFIRM(d, c));
-    else if (may_refine_time(c) ||
+    else if (may_refine_time(d, c, time) ||
              (!d->has_bars && runs_like_fraction(c, time) && has_whole_seconds(d, time)) ||
              ((is_date || has_only_midnights(d, time, c)) && may_be_clock(d, c, time)))
-        doubts_say(
-            d,
-            "the time is read from \"%s\", but \"%s\" may have a further part of it: join the "
-            "two in the file, or accept the time as it is with %s",
-            time->name, c->name, CONFIRM(d, c));
+        doubts_say(d,
+                   "the time is read from \"%s\", but %s may have a further part of it: join the "
+                   "two in the file, or accept the time as it is with %s",
+                   time->name, SHOW(c), CONFIRM(d, c));
     else
         return false;
     return true;

@@ -88,9 +88,9 @@ bool doubts_unit_check(const struct doubts *d, const struct survey_column *c, co
         return false;
     if (is_size || c->runs > 1 || !has_price_unit(d))
         doubts_say(d,
-                   "\"%s\" may give the %s a scale or a unit, which is not applied: %s, or confirm "
+                   "%s may give the %s a scale or a unit, which is not applied: %s, or confirm "
                    "the reading with %s",
-                   c->name, is_size ? "sizes" : "prices", advice_of(d, is_size || c->runs > 1),
+                   SHOW(c), is_size ? "sizes" : "prices", advice_of(d, is_size || c->runs > 1),
                    confirm);
     return true;
 }
@@ -102,7 +102,7 @@ void doubts_unit_name_check(const struct doubts *d, const struct survey_column *
     if (is_of_kind(d, c, is_size) && names_unit(c->name, is_size) && !doubts_is_confirmed(d, c) &&
         (is_size || !has_price_unit(d)))
         doubts_say(d,
-                   "the name \"%s\" has a unit, which is not applied to its values: %s, or confirm "
+                   "the name %s has a unit, which is not applied to its values: %s, or confirm "
                    "the reading with %s",
-                   c->name, advice_of(d, is_size), CONFIRM_CHOSEN(d, c));
+                   SHOW(c), advice_of(d, is_size), CONFIRM_CHOSEN(d, c));
 }

@@ -47,9 +47,9 @@ bool doubts_zone_check(const struct doubts *d, const struct survey_column *c, co
         (c->runs <= 1 && strcasecmp(c->first, d->given->time_zone) == 0))
         return false;
     doubts_say(d,
-               "all rows get the zone of --time-zone, but \"%s\" may name other zones: load each "
+               "all rows get the zone of --time-zone, but %s may name other zones: load each "
                "zone's rows with that zone, or confirm the option with %s",
-               c->name, confirm);
+               SHOW(c), confirm);
     return true;
 }
 
@@ -94,6 +94,14 @@ void doubts_zone_name_check(const struct doubts *d, const struct survey_column *
 {
     char spelt[SURVEY_NAME_BYTES];
 
+    if (c == d->time && (c->first_kinds & SURVEY_EPOCH) != 0 && d->given->time_zone != NULL &&
+        d->given->date == NULL && d->day == NULL && !doubts_is_confirmed(d, c) &&
+        noon_ns(d, d->given->time_zone) != noon_ns(d, "UTC"))
+        doubts_say(
+            d,
+            "%s has Unix times, to which --time-zone does not apply: leave the option out if they "
+            "count in UTC, as usual, or write them as dates and times if they count local time",
+            SHOW(c));
     if ((c != d->time && c != d->day) || !uses_given_zone(d) || doubts_is_confirmed(d, c))
         return;
     spelt_zone_put(c->name, spelt);

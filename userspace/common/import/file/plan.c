@@ -1,5 +1,5 @@
 /*
- * plan.c - gives each field its likeliest column, and derives the options that the values settle.
+ * plan.c - gives each field its likeliest column.
  */
 #include "import/file/plan.h"
 
@@ -15,7 +15,6 @@
 #include "import/file/column_names.h"
 
 #define ATTRIBUTE(member) sizeof(((sluice_v1_Event *)0)->attributes member)
-#define TIMES             (SURVEY_LOCAL | SURVEY_ZONED | SURVEY_EPOCH)
 #define COLUMNS_BYTES_MAX 700u /* of an advised --columns, so that its sentence fits plan.error */
 
 void plan_need(struct plan *p, const char *format, ...)
@@ -29,20 +28,31 @@ void plan_need(struct plan *p, const char *format, ...)
     utf8_make_plain(p->error);
 }
 
-const char *plan_map_put(char ret[PLAN_OPTION_BYTES], const char *column, const char *field)
+static const char *option_put(char ret[PLAN_OPTION_BYTES], const char *option, const char *column,
+                              const char *field)
 {
     static const char plain[] =
-        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.=";
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.=,";
     char word[2 * SURVEY_NAME_BYTES + 12];
 
     snprintf(word, sizeof word, "%s=%s", column, field);
     const char *quote = word[strspn(word, plain)] != '\0' ? "'" : "";
-    char *to = stpcpy(stpcpy(ret, "--map "), quote);
+    char *to = stpcpy(stpcpy(ret, option), quote);
 
     for (const char *at = word; *at != '\0'; at++)
         to = *at == '\'' ? stpcpy(to, "'\\''") : mempcpy(to, at, 1);
     strcpy(to, quote);
     return ret;
+}
+
+const char *plan_map_put(char ret[PLAN_OPTION_BYTES], const char *column, const char *field)
+{
+    return option_put(ret, "--map ", column, field);
+}
+
+const char *plan_only_put(char ret[PLAN_OPTION_BYTES], const char *column, const char *values)
+{
+    return option_put(ret, "--only ", column, values);
 }
 
 const char *plan_columns_put(char ret[PLAN_OPTION_BYTES], const struct survey *s,
@@ -81,7 +91,7 @@ const struct survey_column *plan_column(const struct plan *p, const char *field)
 }
 
 /* Under a name such as Time, the same numbers may be seconds since midnight. */
-static bool is_serial(const struct survey_column *c)
+bool plan_is_serial(const struct survey_column *c)
 {
     return (c->first_kinds & SURVEY_SERIAL) != 0 && strcasestr(c->name, "date") != NULL;
 }
@@ -102,7 +112,7 @@ static bool is_count_of_eight_digits(const struct plan *p, const struct survey_c
 static bool values_fit(const struct plan *p, const struct survey_column *c, const char *field)
 {
     const bool is_day = ((c->first_kinds & SURVEY_DAY) != 0 && !is_count_of_eight_digits(p, c)) ||
-                        (is_serial(c) && (c->kinds & SURVEY_FRACTION) == 0);
+                        (plan_is_serial(c) && (c->kinds & SURVEY_FRACTION) == 0);
 
     if (strcmp(field, "day") == 0)
         return is_day;
@@ -121,7 +131,7 @@ static unsigned rank_of(const struct plan *p, unsigned i, const char *field)
     unsigned rank = column_name_rank(c->name, field);
 
     if (rank == 0 && is_time)
-        rank = i == 0 && c->name[0] == '\0' && (c->first_kinds & (TIMES | SURVEY_DAY)) != 0
+        rank = i == 0 && c->name[0] == '\0' && (c->first_kinds & (SURVEY_TIMES | SURVEY_DAY)) != 0
                    ? 9
                    : 2 * column_name_rank(c->name, "timestamp");
     return p->field[i] == NULL && values_fit(p, c, field) ? rank : 0;
@@ -226,23 +236,16 @@ static void maps_take(struct plan *p, const struct layout *l)
     }
 }
 
-/* Returns the name of a free column that has a fitting name and a value that is set, or NULL. */
-static const char *flag_find(const struct plan *p, bool (*fits)(const char *name))
+/* Is a value set in a free column whose name may mark the levels of a book? */
+static bool has_level_flag(const struct plan *p)
 {
-    for (unsigned i = 0; i < p->survey.columns; i++) {
-        const struct survey_column *c = &p->survey.column[i];
-
-        if ((p->field[i] == NULL || p->field[i] == p->attribute[i]) &&
-            (c->kinds & SURVEY_SET) != 0 && fits(c->name))
-            return c->name;
+    SURVEY_EACH (c, &p->survey) {
+        if (p->field[c - p->survey.column] == NULL && (c->kinds & SURVEY_SET) != 0 &&
+            (strcasestr(c->name, "snapshot") != NULL || strcasestr(c->name, "update") != NULL ||
+             strcasestr(c->name, "level") != NULL))
+            return true;
     }
-    return NULL;
-}
-
-static bool may_mark_levels(const char *name)
-{
-    return strcasestr(name, "snapshot") != NULL || strcasestr(name, "update") != NULL ||
-           strcasestr(name, "level") != NULL;
+    return false;
 }
 
 /* The rows of an order book or of a feed of orders have a price and a size, too. */
@@ -251,27 +254,14 @@ static bool may_be_book(const struct plan *p)
     int equal;
     const int side = column_find(p, "aggressor", &equal);
 
-    return side >= 0 && ((p->survey.column[side].kinds & SURVEY_BOOK_SIDE) != 0 ||
-                         flag_find(p, may_mark_levels) != NULL);
+    return side >= 0 &&
+           ((p->survey.column[side].kinds & SURVEY_BOOK_SIDE) != 0 || has_level_flag(p));
 }
 
 bool plan_may_mark_cancels(const char *name)
 {
     return strcasestr(name, "cancel") != NULL || strcasestr(name, "correction") != NULL ||
            strcasestr(name, "bust") != NULL;
-}
-
-static void cancels_check(struct plan *p)
-{
-    const char *name =
-        p->options.rest == TABLE_REST_REFUSE ? flag_find(p, plan_may_mark_cancels) : NULL;
-
-    if (name != NULL && plan_column(p, "price") != NULL)
-        plan_need(
-            p,
-            "\"%s\" may mark cancelled trades, which a mapping can leave out: --other-columns "
-            "keep stores all rows as trades",
-            name);
 }
 
 /* Returns how many of the first records have a value in the field's column. */
@@ -312,9 +302,12 @@ static void type_find(struct plan *p)
     const bool is_quote = may_have(p, "bid_price") || may_have(p, "ask_price");
     const bool is_trade = may_have(p, "price") && !is_bar;
     int equal, i = column_find(p, "type", &equal);
+    const bool is_brokers =
+        i >= 0 && (p->survey.column[i].kinds & (SURVEY_SIDE | SURVEY_BOOKING)) != 0;
 
-    if (i >= 0 && ((p->survey.column[i].kinds & SURVEY_TYPE) != 0 ||
-                   (p->options.type == NULL && !is_bar && !is_quote && !is_trade)))
+    if (i >= 0 && !is_brokers &&
+        ((p->survey.column[i].kinds & SURVEY_TYPE) != 0 ||
+         (p->options.type == NULL && !is_bar && !is_quote && !is_trade)))
         p->field[i] = "type";
     p->options.has_only_quotes =
         may_have(p, "bid_price") && may_have(p, "ask_price") && !is_bar && !is_trade && i < 0;
@@ -378,7 +371,7 @@ static void time_assign(struct plan *p)
 
     field_assign(p, "timestamp");
     time = plan_column(p, "timestamp");
-    if (time == NULL || (time->first_kinds & TIMES) == 0)
+    if (time == NULL || (time->first_kinds & SURVEY_TIMES) == 0)
         field_assign(p, "day");
     p->options.day_is_time = time == NULL && plan_column(p, "day") != NULL;
 }
@@ -471,213 +464,6 @@ static void close_check(struct plan *p)
         plan_need(p, "no column has a usual name for the close: --map COLUMN=close names one");
 }
 
-/* --- what the values settle ----------------------------------------------------------------- */
-
-static void order_find(struct plan *p, const struct survey_column *c)
-{
-    const unsigned order = c->kinds & (SURVEY_DAY_FIRST | SURVEY_MONTH_FIRST);
-    const bool may_begin_with_year = c->changes[1] > c->changes[0]; /* 24-Mar-13, 24-Mar-14 */
-
-    if (((c->kinds & SURVEY_NEEDS_ORDER) == 0 && !may_begin_with_year) ||
-        p->options.date_order != DATE_ORDER_UNSAID)
-        return;
-    if (order == SURVEY_DAY_FIRST || order == SURVEY_MONTH_FIRST)
-        p->options.date_order =
-            order == SURVEY_DAY_FIRST ? DATE_ORDER_DAY_FIRST : DATE_ORDER_MONTH_FIRST;
-    else if ((c->kinds & SURVEY_SHORT_YEAR) != 0 || may_begin_with_year)
-        plan_need(
-            p,
-            "\"%s\" may begin with the day, the month or the year: --date-order dmy, mdy or ymd "
-            "says which",
-            c->first);
-    else
-        plan_need(p,
-                  "\"%s\" may begin with the day or the month: --date-order dmy or mdy says which",
-                  c->first);
-}
-
-static void zone_need(struct plan *p, const char *time)
-{
-    char advice[LOCAL_ADVICE_BYTES];
-
-    if (local_zone_advice(time, strlen(time), advice))
-        plan_need(p, "\"%s\" %s", time, advice);
-    else
-        plan_need(p,
-                  "\"%s\" has no time zone: --time-zone names it (UTC, America/New_York, +03:00)",
-                  time);
-}
-
-/* Refuses times of day that no option can mend, and returns true then. Beside a date, a first time
- * that is only an exception is left to be a bad line. */
-static bool broken_clock_need(struct plan *p, const struct survey_column *time, bool lacks_date)
-{
-    const char *colon = strchr(time->first, ':');
-
-    if (colon == NULL || (time->first_kinds & SURVEY_CLOCK) == 0)
-        return false;
-    const bool is_cut = strlen(colon) == strlen(":07.5") && colon[3] == '.';
-
-    if (is_cut && (lacks_date || time->longest <= strlen("30:07.5")))
-        plan_need(p, "\"%s\" is a time whose %s a spreadsheet has dropped: send the original file",
-                  time->first, lacks_date ? "date and hour" : "hour");
-    else if (time->hours == 0 && atoi(time->first) > 24)
-        plan_need(p, "\"%s\" in the column \"%s\" is no time of day: write it like 09:30:00",
-                  time->first, time->name);
-    else
-        return false;
-    return true;
-}
-
-/* Says how times without a date get one. Returns false if no option can mend them. */
-static bool date_need(struct plan *p, const struct survey_column *time)
-{
-    const int place = survey_find(&p->survey, "date");
-    const struct survey_column *dates = place >= 0 ? &p->survey.column[place] : NULL;
-    const bool is_number = time->looks != NUMBER_NONE,
-               is_serial_date = (time->first_kinds & SURVEY_SERIAL) != 0;
-
-    if (is_number && !is_serial_date && column_name_has(time->name, " date datetime ")) {
-        plan_need(p,
-                  "\"%s\" in the column \"%s\" cannot be read as a date: write it like 2026-12-21, "
-                  "or give --time-unit if it counts from 1970",
-                  time->first, time->name);
-        return false;
-    }
-    if (dates != NULL && (dates->first_kinds & TIMES) != 0)
-        plan_need(
-            p,
-            "\"%s\" has no date, and \"%s\" has more than dates: cut that column to YYYY-MM-DD in "
-            "the file, or give --date if all rows are of one day",
-            time->first, dates->name);
-    else if (dates != NULL && dates != time && dates->longest > 0)
-        plan_need(p,
-                  "\"%s\" in the column \"%s\" is not read as a date: write it like 2026-12-21, or "
-                  "give --date if all rows are of one day",
-                  dates->first, dates->name);
-    else
-        plan_need(p, "\"%s\" has no date: --date YYYY-MM-DD gives it%s%s", time->first,
-                  is_number ? ", and --time-unit its unit if it counts from midnight" : "",
-                  is_serial_date ? "; or --date-order serial says that it is a spreadsheet's date"
-                                 : "");
-    return true;
-}
-
-static void times_settle(struct plan *p)
-{
-    const struct survey_column *time = plan_column(p, "timestamp"), *day = plan_column(p, "day");
-    const struct survey_column *c = day != NULL ? day : time;
-    struct table_options *o = &p->options;
-
-    if (c == NULL) {
-        if (!p->has_now)
-            plan_need(p, "no column has a usual name for a time: --map COLUMN=timestamp names one");
-        return;
-    }
-    if (c->looks != NUMBER_NONE && strstr(c->first, "E+") != NULL &&
-        (c->first_kinds & SURVEY_EPOCH) == 0) {
-        plan_need(p, "\"%s\" is a time whose end a spreadsheet has dropped: send the original file",
-                  c->first);
-        return;
-    }
-    order_find(p, c);
-    if (is_serial(c) && o->date_order == DATE_ORDER_UNSAID && o->date == NULL)
-        o->date_order = DATE_ORDER_SERIAL;
-    if (time != NULL && (time->first_kinds & SURVEY_EPOCH) != 0 && !o->has_time_unit)
-        p->unit = time->unit;
-    o->has_padded_counts = time != NULL && survey_has_padded_counts(time);
-    const bool lacks_date =
-        time != NULL && time->longest > 0 && day == NULL && o->date == NULL &&
-        o->date_order != DATE_ORDER_SERIAL &&
-        ((time->first_kinds & SURVEY_CLOCK) != 0 ||
-         ((time->first_kinds & TIMES) == 0 && time->looks != NUMBER_NONE && !o->has_time_unit));
-
-    if ((time != NULL && broken_clock_need(p, time, lacks_date)) ||
-        (lacks_date && !date_need(p, time)))
-        return;
-    if ((o->time_zone == NULL && o->day_is_time) || local_name_has_utc(c->name) ||
-        (time != NULL && local_name_has_utc(time->name)))
-        o->time_zone = "UTC";
-    if (o->time_zone == NULL &&
-        (day != NULL || o->date != NULL || o->date_order == DATE_ORDER_SERIAL || lacks_date ||
-         (time->first_kinds & (SURVEY_LOCAL | SURVEY_CLOCK)) != 0))
-        zone_need(p, time->first);
-}
-
-bool plan_is_amount(const char *field)
-{
-    const struct form_field *f = csv_name_find(field);
-
-    return f != NULL && (f->kind == FORM_SINT64 || form_is_size(f));
-}
-
-bool plan_is_size(const char *field)
-{
-    return plan_is_amount(field) && form_is_size(csv_name_find(field));
-}
-
-/* Between commas, 1.234 has a decimal point. Other separators are how tables with decimal commas
- * are saved. Returns false if the user has said the style. */
-static bool style_begin(struct plan *p, const struct layout *l, unsigned looks)
-{
-    struct number_style *s = &p->options.numbers;
-    const unsigned marks = looks & (NUMBER_POINT | NUMBER_COMMA);
-
-    if (s->on)
-        return false;
-    s->on = true;
-    s->doubts_point = l->kind == LAYOUT_TABLE && (l->separator == ';' || l->separator == '\t');
-    s->mark = p->options.decimal_comma || marks == NUMBER_COMMA ? ','
-              : marks == NUMBER_POINT                           ? '.'
-                                                                : '\0';
-    return !p->options.decimal_comma;
-}
-
-static void numbers_settle(struct plan *p, const struct layout *l)
-{
-    const struct survey_column *doubt = NULL;
-    struct number_style *s = &p->options.numbers;
-    unsigned looks = 0, of_prices = 0;
-
-    for (unsigned i = 0; i < p->survey.columns; i++) {
-        if (!plan_is_amount(p->field[i]))
-            continue;
-        of_prices |= plan_is_size(p->field[i]) ? 0 : p->survey.column[i].looks;
-        looks |= p->survey.column[i].looks;
-        doubt = doubt == NULL && p->survey.column[i].doubt[0] ? &p->survey.column[i] : doubt;
-    }
-    if (!style_begin(p, l, looks) || s->mark != '\0')
-        return;
-    /* Many programs write tabs, and prices with three decimals. */
-    s->doubts_point &= l->separator == ';' || (of_prices & NUMBER_MAY_POINT) == 0;
-    if ((looks & NUMBER_POINT) != 0)
-        plan_need(p, "it has numbers with a decimal point and others with a decimal "
-                     "comma: " NUMBER_STYLE_ADVICE);
-    else if (doubt != NULL && ((looks & NUMBER_MAY_COMMA) != 0 || s->doubts_point))
-        plan_need(p, "\"%s\" in the column \"%s\" is ambiguous: " NUMBER_STYLE_ADVICE, doubt->doubt,
-                  doubt->name);
-}
-
-/* Only the mapping knows which columns are numbers, and "12,37" may be a list of conditions. So
- * with signs of both styles, the first number that shows one decides. A table that still has its
- * vendor's separator was not saved by a spreadsheet. */
-void plan_numbers_for_mapping(struct plan *p, const struct layout *l, char separator)
-{
-    struct number_style *s = &p->options.numbers;
-    unsigned looks = 0, kinds = 0;
-
-    for (unsigned i = 0; i < p->survey.columns; i++) {
-        looks |= p->survey.column[i].looks;
-        kinds |= p->survey.column[i].kinds;
-    }
-    if (!style_begin(p, l, (looks & NUMBER_COMMA) != 0 ? 0 : looks))
-        return;
-    s->doubts_point &= l->separator != separator || (looks & NUMBER_COMMA) != 0;
-    if ((looks & (NUMBER_POINT | NUMBER_COMMA)) == NUMBER_COMMA && l->separator != ',')
-        s->mark = ',';
-    s->on = s->mark != '.' || (kinds & SURVEY_ADORNED) != 0;
-}
-
 /* --- the whole ------------------------------------------------------------------------------ */
 
 /* Spares survey_late.c the columns in which no later value can raise a doubt. */
@@ -713,7 +499,37 @@ static void clock_reading_choose(struct plan *p)
     }
 }
 
-int plan_settle(struct plan *p, struct layout *l)
+static void named_columns_check(struct plan *p)
+{
+    const struct table_options *o = &p->options;
+
+    for (unsigned i = 0; i < o->symbol_parts + o->onlys; i++) {
+        const bool is_part = i < o->symbol_parts;
+        const char *name = is_part ? o->symbol_part[i] : o->only[i - o->symbol_parts].column;
+
+        if (survey_find(&p->survey, name) < 0)
+            plan_need(p, "there is no column \"%s\", which %s names", name,
+                      is_part ? "--add-to-symbol" : "--only");
+    }
+}
+
+/* Decides for whole columns what their first values show. */
+static void columns_note(struct plan *p, const struct table_options *given)
+{
+    static const char *const sizes[] = { "size", "bid_size", "ask_size" };
+    const struct survey_column *id = plan_column(p, "trade_id"),
+                               *time = plan_column(p, "timestamp");
+
+    p->has_written_times = time == NULL || (time->first_kinds & SURVEY_EPOCH) == 0;
+    for (unsigned i = 0; i < 3; i++)
+        p->options.needs_size[i] =
+            plan_column(p, sizes[i]) != NULL && plan_column(p, sizes[i])->values > 0;
+    p->options.keeps_id_points =
+        id != NULL &&
+        (id->has_other_point || (column_name_is_known(id->name) && plan_is_said(p, given, id)));
+}
+
+static int plan_make(struct plan *p, struct layout *l, const struct table_options *given)
 {
     static const char *const usual[] = { "symbol",    "price",      "size",      "bid_price",
                                          "ask_price", "bid_size",   "ask_size",  "open",
@@ -721,19 +537,17 @@ int plan_settle(struct plan *p, struct layout *l)
                                          "venue",     "conditions", "aggressor", "trade_id",
                                          "sequence",  "currency" };
 
-    memset(p->field, 0, sizeof p->field);
+    p->options = *given;
+    for (unsigned i = 0; i < CSV_COLUMNS_MAX; i++)
+        p->field[i] = p->mended[i] != p->attribute[i] ? p->mended[i] : NULL;
     p->error[0] = '\0';
     p->is_own = true;
     float_dates_mark(p);
     maps_take(p, l);
-    for (unsigned i = 0; i < p->options.symbol_parts; i++) {
-        if (survey_find(&p->survey, p->options.symbol_part[i]) < 0)
-            plan_need(p, "there is no column \"%s\", which --add-to-symbol names",
-                      p->options.symbol_part[i]);
-    }
+    named_columns_check(p);
     /* Above the dates of a wide table stands "Price", the name of its row. */
     if (l->wide.tickers > 0 && p->field[0] == NULL &&
-        (p->survey.column[0].first_kinds & (TIMES | SURVEY_DAY)) != 0)
+        (p->survey.column[0].first_kinds & (SURVEY_TIMES | SURVEY_DAY)) != 0)
         p->field[0] = values_fit(p, &p->survey.column[0], "day") ? "day" : "timestamp";
     type_find(p);
     time_assign(p);
@@ -747,17 +561,17 @@ int plan_settle(struct plan *p, struct layout *l)
         plan_column(p, "type") == NULL)
         plan_volume_find(p);
     rest_assign(p);
-    cancels_check(p);
     maps_make(p);
     symbol_check(p);
     close_check(p);
     const size_t error_bytes = strlen(p->error);
 
-    times_settle(p);
+    plan_times_settle(p);
     const bool are_times_settled = strlen(p->error) == error_bytes;
 
-    numbers_settle(p, l);
+    plan_numbers_settle(p, l);
     plan_length_settle(p, l, are_times_settled);
+    columns_note(p, given);
     shapes_limit(p);
     clock_reading_choose(p);
     p->options.row_ids |= !p->keeps_ids && plan_column(p, "id") == NULL;
@@ -765,4 +579,20 @@ int plan_settle(struct plan *p, struct layout *l)
     p->options.needs_times = !p->has_now;
     p->options.is_planned = true;
     return p->error[0] == '\0' ? 0 : -EINVAL;
+}
+
+/* The names choose the columns. If their values then prove other choices, a second plan has those. */
+int plan_settle(struct plan *p, struct layout *l)
+{
+    struct table_options given = p->options;
+    const enum form_time_unit unit = p->unit;
+
+    memset(p->mended, 0, sizeof p->mended);
+    memset(&p->order, 0, sizeof p->order);
+    const int rc = plan_make(p, l, &given);
+
+    if (rc < 0 || !plan_mends_find(p, l, &given))
+        return rc;
+    p->unit = unit;
+    return plan_make(p, l, &given);
 }

@@ -7,7 +7,7 @@
  * so a later row that contradicts them is refused as it would be with the user's own.
  *
  * Thread:  one plan, one thread.
- * Memory:  the struct, about 550 KiB. It borrows the texts of the user's options.
+ * Memory:  the struct, about 750 KiB. It borrows the texts of the user's options.
  * Errors:  -EINVAL and plan.error, which goes on from the file's name.
  */
 #ifndef SLUICE_IMPORT_FILE_PLAN_H
@@ -19,6 +19,25 @@
 
 #define PLAN_LEFT_OUT     "-"
 #define PLAN_OPTION_BYTES (8 * SURVEY_NAME_BYTES + 64)
+
+/* What the header and the times of a file's bars show. */
+enum plan_stamp { PLAN_STAMP_START, PLAN_STAMP_UNKNOWN, PLAN_STAMP_END };
+
+#define PLAN_START_WORDS " open opening opentime start starttime begin beginning from "
+#define PLAN_END_WORDS   " close closing closetime end ending endtime "
+#define PLAN_ORDER_SLOTS 1024u
+
+/* The steps of the events' times within each symbol; see doubts_order.c. */
+struct plan_order {
+    struct plan_last {
+        uint64_t symbol, ns; /* a digest; 0: the slot is free */
+    } last[PLAN_ORDER_SLOTS];
+    struct plan_steps {
+        uint64_t all, within_second, of_hours;
+        uint64_t within_day, swapped, against_swapped; /* of the first of_hours */
+        uint64_t example_line;
+    } later, earlier;
+};
 
 struct plan {
     struct survey survey;
@@ -35,8 +54,15 @@ struct plan {
     char bar_length[24];
     /* Of bars, for the doubts; 0: unknown. A time without a zone counts as one in UTC. */
     uint64_t length_ns, first_ns;
-    bool has_end_times; /* the times of the first rows seem to be the ends of the bars */
-    bool is_own;        /* all columns are fields by their own names */
+    enum plan_stamp stamp;
+    int32_t record_day[SURVEY_NUMBERS_MAX];
+    bool is_newest_first;
+    /* The choices that the values have corrected, or NULL: a field, PLAN_LEFT_OUT, or `attribute`
+     * for a column that gets no field and raises no doubt. */
+    const char *mended[CSV_COLUMNS_MAX];
+    bool has_written_times; /* as dates and clocks, so plan_order_add() is of use */
+    struct plan_order order;
+    bool is_own; /* all columns are fields by their own names */
     char error[1024];
 };
 
@@ -51,6 +77,8 @@ const struct survey_column *plan_column(const struct plan *p, const char *field)
 void plan_need(struct plan *p, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Writes the option --map, quoted for a shell, and returns ret. */
 const char *plan_map_put(char ret[PLAN_OPTION_BYTES], const char *column, const char *field);
+/* The same for --only. */
+const char *plan_only_put(char ret[PLAN_OPTION_BYTES], const char *column, const char *values);
 /* Writes the option --columns with the table's names, quoted for a shell, and returns ret. `before`
  * precedes the names, and the column `renamed`, unless it is NULL, gets the new name. */
 const char *plan_columns_put(char ret[PLAN_OPTION_BYTES], const struct survey *s,
@@ -66,8 +94,18 @@ bool plan_may_mark_cancels(const char *name);
 /* Do the ids come from all of a bar but its volume? */
 bool plan_id_lacks_volume(const struct plan *p);
 
+/* Has the column a spreadsheet's counts of days? */
+bool plan_is_serial(const struct survey_column *c);
+
+/* plan_values.c: these set the options of times and numbers, or say why they cannot. */
+void plan_times_settle(struct plan *p);
+void plan_numbers_settle(struct plan *p, const struct layout *l);
+
 /* plan_length.c: sets options.bar_length or says why it cannot, and sets the facts about bars. */
 void plan_length_settle(struct plan *p, struct layout *l, bool are_times_settled);
+
+/* Does a bar of a week or longer that has this date seem to end on it? */
+bool plan_is_last_day(int32_t day, uint64_t length_ns);
 
 /* plan_volume.c: sets options.volume_column and turnover_column, of the columns that are free. */
 void plan_volume_find(struct plan *p);
@@ -77,6 +115,12 @@ void plan_volume_find(struct plan *p);
 typedef void (*plan_doubt_fn)(void *arg, const char *sentence);
 void plan_doubts_find(const struct plan *p, const struct layout *l,
                       const struct table_options *given, plan_doubt_fn on_doubt, void *arg);
+/* Sets p->mended, and in `options` the columns that complete others, wherever the file's own values
+ * settle a doubt. Returns false if they settle none. */
+bool plan_mends_find(struct plan *p, const struct layout *l, struct table_options *options);
+/* doubts_order.c: notes the time of each event, for plan_doubts_find(). */
+void plan_order_add(struct plan *p, uint64_t line, uint64_t ns, const void *symbol,
+                    size_t symbol_bytes);
 /* doubts_strays.c: reports the first value of a JSON record that has no column. */
 void plan_strays_find(const struct plan *p, const struct table_options *given,
                       const struct json_tree *record, plan_doubt_fn on_doubt, void *arg);
@@ -87,10 +131,11 @@ bool plan_is_said(const struct plan *p, const struct table_options *given,
 bool plan_is_other_clock(const struct plan *p, const struct table_options *given,
                          const struct survey_column *c);
 
-/* plan_mapping.c: prints the mapping that reads the file as planned. */
+/* plan_mapping.c: prints the mapping that reads the file as planned. One that is_saved does without
+ * the plan's options, or else refuses the file. */
 void plan_mapping_print(const struct plan *p, const struct layout *l, const char *source,
-                        FILE *out);
-/* Adds the key `ignore` for such other clocks, so that the mapping warns only about the rest. */
+                        bool is_saved, FILE *out);
+/* Adds the key `ignore` for such other clocks, so that the mapping doubts only the rest. */
 void plan_ignore_print(const struct plan *p, const struct table_options *given, FILE *out);
 
 #endif

@@ -1,33 +1,31 @@
 /*
  * plan_length.c - finds the length of bars from the times of a file's first rows, and notes
- * whether those times seem to be the ends of the bars.
+ * whether those times are the starts or the ends of the bars.
  */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "base/clock.h"
+#include "base/date.h"
 #include "base/text.h"
 #include "import/csv/csv_value.h"
 #include "import/event_form_private.h"
+#include "import/file/column_names.h"
 #include "import/file/plan.h"
 
-#define MINUTE_NS     (60 * NS_PER_S)
-#define HOUR_NS       (60 * MINUTE_NS)
-#define BARS_SEEN_MIN 5u /* gaps of one length show the length of the bars */
+#define MINUTE_NS      (60 * NS_PER_S)
+#define HOUR_NS        (60 * MINUTE_NS)
+#define TIMES_KEPT_MAX 8192u
+#define BARS_SEEN_MIN  5u /* gaps of one length show the length of the bars */
 
 /* The gaps between the times of rows that follow each other. */
 struct gaps {
     uint64_t times; /* that could be read */
     uint64_t first_ns, last_ns, shortest_ns;
-    uint64_t divisor_ns;    /* the greatest common one */
-    uint64_t all, shortest; /* how many gaps there are, and how many of shortest_ns */
-
-    /* Signs of the ends of bars, which need plan.length_ns. */
-    uint64_t last_moments;        /* times like 23:59:59 */
-    uint64_t breaks, late_starts; /* between sessions; of those, like from 16:00 to 09:31 */
-    uint64_t afternoons;          /* full hours from 15:00 on */
-    unsigned weekdays;            /* as bits, from Sunday */
+    uint64_t divisor_ns;           /* the greatest common one */
+    uint64_t all, shortest;        /* how many gaps there are, and how many of shortest_ns */
+    uint64_t kept[TIMES_KEPT_MAX]; /* the first times */
 };
 
 static void blanks_drop(char *text)
@@ -89,43 +87,10 @@ static void gaps_add(struct gaps *g, uint64_t ns)
             rest = g->divisor_ns % gap;
     }
     g->first_ns = g->times == 0 ? ns : g->first_ns;
+    if (g->times < TIMES_KEPT_MAX)
+        g->kept[g->times] = ns;
     g->times++;
     g->last_ns = ns;
-}
-
-/* Is the time in the last minute, second or millisecond before a round one? */
-static bool is_last_moment(uint64_t ns, uint64_t length_ns)
-{
-    return (length_ns >= 5 * MINUTE_NS && ns % (5 * MINUTE_NS) == 4 * MINUTE_NS) ||
-           (length_ns >= MINUTE_NS && ns % MINUTE_NS >= 59 * NS_PER_S) ||
-           (length_ns >= NS_PER_S && ns % NS_PER_S >= 999 * NS_PER_MS);
-}
-
-/* Comes before gaps_add() for the same time. A file may have its newest row first. */
-static void end_signs_add(struct gaps *g, uint64_t ns, uint64_t length_ns)
-{
-    const uint64_t earlier_ns = MIN(ns, g->last_ns), later_ns = MAX(ns, g->last_ns);
-
-    g->last_moments += is_last_moment(ns, length_ns);
-    g->afternoons += ns % FORM_DAY_NS >= 15 * HOUR_NS && ns % HOUR_NS == 0;
-    g->weekdays |= 1u << (ns / FORM_DAY_NS + 4) % 7; /* 1970 began on a Thursday */
-    if (g->times == 0 || later_ns - earlier_ns < HOUR_NS)
-        return;
-    g->breaks++;
-    g->late_starts += earlier_ns % (HOUR_NS / 2) == 0 && later_ns % (HOUR_NS / 2) == length_ns;
-}
-
-static bool shows_ends(const struct gaps *g, uint64_t length_ns)
-{
-    const unsigned monday_to_friday = 0x3e;
-
-    if (2 * g->last_moments > g->times)
-        return true;
-    /* Days that really begin in the afternoon or evening do so from Sunday to Thursday. */
-    if (length_ns == FORM_DAY_NS)
-        return 2 * g->afternoons > g->times && g->weekdays == monday_to_friday;
-    /* Longer bars often have a real beginning such as 09:15. */
-    return length_ns <= 5 * MINUTE_NS && 2 * g->late_starts > g->breaks;
 }
 
 static struct gaps gaps_read(const struct plan *p, struct layout *l)
@@ -141,10 +106,8 @@ static struct gaps gaps_read(const struct plan *p, struct layout *l)
     for (survey_walk_init(&w, &p->survey, l); survey_walk_next(&w);) {
         const uint64_t ns = record_time(p, &local, &w, day, time);
 
-        if (ns == 0)
-            continue;
-        end_signs_add(&g, ns, p->length_ns);
-        gaps_add(&g, ns);
+        if (ns != 0)
+            gaps_add(&g, ns);
     }
     survey_walk_fini(&w);
     local_time_close(&local);
@@ -235,12 +198,121 @@ static void length_find(struct plan *p, struct layout *l, bool are_times_settled
         plan_need(p, "so few bars may also need --bar-length (1m, 1h, 1d, 1mo)");
 }
 
+/* --- starts and ends ------------------------------------------------------------------------ */
+
+/* Is the time in the last minute, second or millisecond before a round one? */
+static bool is_last_moment(uint64_t ns, uint64_t length_ns)
+{
+    return (length_ns >= 5 * MINUTE_NS && ns % (5 * MINUTE_NS) == 4 * MINUTE_NS) ||
+           (length_ns >= MINUTE_NS && ns % MINUTE_NS >= 59 * NS_PER_S) ||
+           (length_ns >= NS_PER_S && ns % NS_PER_S >= 999 * NS_PER_MS);
+}
+
+bool plan_is_last_day(int32_t day, uint64_t length_ns)
+{
+    int32_t year, month, of_month;
+
+    date_from_days(day, &year, &month, &of_month);
+    return length_ns % (7 * FORM_DAY_NS) == 0 ? (date_weekday(day) + 6) % 7 >= 4
+                                              : length_ns >= 28 * FORM_DAY_NS && of_month >= 24;
+}
+
+/* For bars of a day or longer. A date names a whole day. Other times of daily bars prove nothing. */
+static enum plan_stamp days_stamp(const struct plan *p, const uint64_t *ns, size_t n)
+{
+    const struct survey_column *time = plan_column(p, "timestamp");
+    const bool has_clock = time != NULL && (time->kinds & SURVEY_AFTER_MIDNIGHT) != 0;
+    size_t midnights = 0, last_days = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        /* The midnight of another zone is nearest to that of the same date in UTC. */
+        const uint64_t day = (ns[i] + (has_clock ? 0 : FORM_DAY_NS / 2)) / FORM_DAY_NS;
+
+        midnights += ns[i] % FORM_DAY_NS == 0;
+        last_days += plan_is_last_day((int32_t)day, p->length_ns);
+    }
+    if (p->length_ns > FORM_DAY_NS)
+        return 2 * last_days > n ? PLAN_STAMP_END : PLAN_STAMP_START;
+    return time == NULL || (time->hours != 0 && !has_clock) || midnights == n ? PLAN_STAMP_START
+                                                                              : PLAN_STAMP_UNKNOWN;
+}
+
+/* How surely a session, or a file, begins or ends at this time and not one bar beside it. */
+static unsigned roundness(uint64_t ns, uint64_t length_ns)
+{
+    const uint64_t step_ns = length_ns < MINUTE_NS ? MINUTE_NS : HOUR_NS / 2;
+
+    return ns % FORM_DAY_NS == 0 ? 2 : length_ns < HOUR_NS / 2 && ns % step_ns == 0;
+}
+
+/* For shorter bars, whose times are sorted. Sessions begin and end at round times, so 09:30 to 15:59
+ * are starts, and 09:31 to 16:00 are ends. Bars of 30 minutes or more have round times either way,
+ * so they prove something only if they fill whole days. */
+static enum plan_stamp sessions_stamp(const struct plan *p, const uint64_t *ns, size_t n,
+                                      bool is_all)
+{
+    const uint64_t length_ns = p->length_ns;
+    const bool is_long = length_ns >= HOUR_NS / 2;
+    unsigned starts = 0, ends = 0;
+
+    for (size_t i = 0; i <= n; i++) {
+        const bool is_inner = i > 0 && i < n;
+        const uint64_t pause_ns = is_inner ? MAX(ns[i] - ns[i - 1], length_ns) - length_ns : 0;
+
+        if (is_long && pause_ns > 0 && pause_ns < FORM_DAY_NS && ns[i] % FORM_DAY_NS == 0)
+            return PLAN_STAMP_UNKNOWN; /* a session may have opened one bar before midnight */
+        if (is_inner ? is_long || pause_ns < HOUR_NS - length_ns
+                     : !is_all && (i == 0) == p->is_newest_first)
+            continue;
+        starts += (i < n ? roundness(ns[i], length_ns) : 0) +
+                  (i > 0 ? roundness(ns[i - 1] + length_ns, length_ns) : 0);
+        ends += (i < n ? roundness(ns[i] - length_ns, length_ns) : 0) +
+                (i > 0 ? roundness(ns[i - 1], length_ns) : 0);
+    }
+    const unsigned enough = length_ns > 5 * MINUTE_NS ? 2 : 1;
+
+    return starts >= enough && starts > 3 * ends ? PLAN_STAMP_START
+           : ends >= enough && ends > 3 * starts ? PLAN_STAMP_END
+                                                 : PLAN_STAMP_UNKNOWN;
+}
+
+static int times_compare(const void *a, const void *b)
+{
+    return (*(const uint64_t *)a > *(const uint64_t *)b) -
+           (*(const uint64_t *)a < *(const uint64_t *)b);
+}
+
+static enum plan_stamp stamp_find(const struct plan *p, struct gaps *g, bool is_all)
+{
+    const struct survey_column *time = plan_column(p, "timestamp") ?: plan_column(p, "day");
+    const size_t n = MIN(g->times, TIMES_KEPT_MAX);
+    size_t last_moments = 0;
+
+    if (time == NULL || p->survey.records == 0 || column_name_has(time->name, PLAN_START_WORDS))
+        return PLAN_STAMP_START;
+    for (size_t i = 0; i < n; i++)
+        last_moments += is_last_moment(g->kept[i], p->length_ns);
+    if (column_name_has(time->name, PLAN_END_WORDS) &&
+        !(p->options.day_is_time && p->length_ns == FORM_DAY_NS))
+        return PLAN_STAMP_END;
+    if (2 * last_moments > n)
+        return PLAN_STAMP_END;
+    if (p->is_own &&
+        (plan_column(p, "type") || plan_column(p, "length_ns") || plan_column(p, "length")))
+        return PLAN_STAMP_START;
+    if (n == 0)
+        return p->options.day_is_time ? PLAN_STAMP_START : PLAN_STAMP_UNKNOWN;
+    qsort(g->kept, n, sizeof *g->kept, times_compare);
+    return p->length_ns >= FORM_DAY_NS ? days_stamp(p, g->kept, n)
+                                       : sessions_stamp(p, g->kept, n, is_all && n == g->times);
+}
+
 void plan_length_settle(struct plan *p, struct layout *l, bool are_times_settled)
 {
     const struct survey_column *lengths = plan_column(p, "length_ns") ?: plan_column(p, "length");
 
     p->length_ns = p->first_ns = 0;
-    p->has_end_times = false;
+    p->stamp = PLAN_STAMP_START;
     if (plan_column(p, "open") == NULL)
         return;
     if (plan_column(p, "length_ns") == NULL && p->options.bar_length == NULL)
@@ -251,8 +323,11 @@ void plan_length_settle(struct plan *p, struct layout *l, bool are_times_settled
     p->length_ns = form_length_ns(length, strlen(length), 0) ?: strtoull(length, NULL, 10);
     if (p->length_ns == 0)
         return;
-    const struct gaps g = gaps_read(p, l);
+    struct gaps g = gaps_read(p, l);
 
     p->first_ns = g.first_ns;
-    p->has_end_times = g.last_ns >= FORM_1971_NS && shows_ends(&g, p->length_ns);
+    p->is_newest_first = g.last_ns < g.first_ns;
+    for (unsigned i = 0; i < SURVEY_NUMBERS_MAX; i++)
+        p->record_day[i] = (int32_t)(g.kept[i] / FORM_DAY_NS);
+    p->stamp = stamp_find(p, &g, l->is_all);
 }

@@ -176,7 +176,9 @@ static void field_print(FILE *out, const struct plan *p, unsigned i, const char 
     if (strcmp(field, "volume") == 0)
         fprintf(out, ", none: [\"-1\", \"-1.0\", \"-\", \"NaN\", \"NULL\", \"null\"]%s",
                 p->options.volume_column > 0 ? ", in_id: false" : "");
-    fputs(is_size ? ", default: 0 }\n" : " }\n", out);
+    /* An empty size among filled ones is unknown, but many bars have no volume. */
+    fputs(is_size && (c->values == 0 || strcmp(field, "volume") == 0) ? ", default: 0 }\n" : " }\n",
+          out);
 }
 
 /* Returns the column that the reader of tables checks for rows that are no trades, or NULL. */
@@ -194,16 +196,18 @@ static const struct survey_column *action_find(const struct plan *p)
     return NULL;
 }
 
-/* A record that no case takes is refused. */
+/* Ends the cases. A record that no case takes is refused. */
 static void action_print(FILE *out, const struct plan *p)
 {
     const struct survey_column *action = action_find(p), *type = plan_column(p, "type");
 
     if (action == NULL ||
-        (type == NULL && (p->options.type == NULL || strcasecmp(p->options.type, "trade") != 0)))
+        (type == NULL && (p->options.type == NULL || strcasecmp(p->options.type, "trade") != 0))) {
+        fputs("  - {}\n", out);
         return;
-    fputs("# These actions happen to orders and are no trades, so such rows are refused.\n"
-          "cases:\n  - when: { ",
+    }
+    fputs("  # These actions happen to orders and are no trades, so such rows are refused.\n  - "
+          "when: { ",
           out);
     path_print(out, p, action);
     fputs(": { not: [A, C, M, R, F] } }\n", out);
@@ -214,7 +218,102 @@ static void action_print(FILE *out, const struct plan *p)
     fputs(": { not: { like: trade } } }\n", out);
 }
 
-void plan_mapping_print(const struct plan *p, const struct layout *l, const char *source, FILE *out)
+/* Prints a case for rows that have 0, or -1 in the prices of a quote, in all these fields. */
+static void placeholder_print(FILE *out, const struct plan *p, const char *const *fields,
+                              const char *then)
+{
+    const char *before = "  - when: { ";
+
+    for (; *fields != NULL; fields++) {
+        const struct survey_column *c = plan_column(p, *fields);
+        const bool is_size = plan_is_size(*fields);
+
+        if (c == NULL && strcmp(*fields, "volume") == 0 && p->options.volume_column > 0)
+            c = &p->survey.column[p->options.volume_column - 1];
+        if (c == NULL)
+            continue;
+        fputs(before, out);
+        path_print(out, p, c);
+        fputs(is_size || strcmp(*fields, "cancels") == 0 || strcmp(*fields, "corrects") == 0
+                  ? ": [0, \"\"]"
+              : strchr(*fields, '_') != NULL ? ": [-1, -1.0, -1.00]"
+                                             : ": 0",
+              out);
+        before = ", ";
+    }
+    fprintf(out, " }\n    %s\n", then);
+}
+
+#define FIELDS(...) ((const char *const[]){ __VA_ARGS__, NULL })
+
+/* As placeholders_take() in read_csv.c. */
+static void placeholders_print(FILE *out, const struct plan *p)
+{
+    static const char skip[] = "skip: a row without prices";
+
+    if (plan_column(p, "type") != NULL)
+        return;
+    if (plan_column(p, "open") != NULL) {
+        placeholder_print(out, p, FIELDS("open", "high", "low", "volume"), skip);
+    } else if (plan_column(p, "price") != NULL) {
+        placeholder_print(out, p, FIELDS("price", "size", "cancels", "corrects"), skip);
+    } else if (plan_column(p, "bid_price") && plan_column(p, "bid_size") &&
+               plan_column(p, "ask_price") && plan_column(p, "ask_size")) {
+        placeholder_print(out, p, FIELDS("bid_price", "bid_size", "ask_price", "ask_size"), skip);
+        placeholder_print(out, p, FIELDS("bid_price", "bid_size"),
+                          "fields: { bid_price: { value: 0 } }");
+        placeholder_print(out, p, FIELDS("ask_price", "ask_size"),
+                          "fields: { ask_price: { value: 0 } }");
+    }
+}
+
+static void only_print(FILE *out, const struct plan *p, const struct table_only *only)
+{
+    const int place = survey_find(&p->survey, only->column);
+    char value[SURVEY_NAME_BYTES];
+
+    if (place < 0)
+        return;
+    fputs("  - when: { ", out);
+    path_print(out, p, &p->survey.column[place]);
+    for (const char *at = only->values; at != NULL;
+         at = strchr(at, ',') ? strchr(at, ',') + 1 : NULL) {
+        snprintf(value, sizeof value, "%.*s", (int)strcspn(at + strspn(at, " "), ","),
+                 at + strspn(at, " "));
+        key_print(out, at == only->values ? ": { not: { like: [" : ", ", value, "");
+    }
+    fputs("] } } }\n    skip: a row that --only leaves out\n", out);
+}
+
+/* Prints the cases for what the plan's options do beside its mapping. */
+static void options_print(FILE *out, const struct plan *p)
+{
+    const struct table_options *o = &p->options;
+    const struct survey_column *symbol = plan_column(p, "symbol");
+    bool has_parts = o->keeps_id_points;
+
+    for (unsigned i = 0; i < TABLE_PARTS; i++)
+        has_parts |= o->part_column[i] > 0;
+    if (has_parts || o->bar_time == TABLE_BAR_END) {
+        fputs("  - when: { ", out);
+        path_print(out, p, plan_column(p, "timestamp") ?: plan_column(p, "day") ?: p->survey.column);
+        fprintf(
+            out, ": { exists: true } }\n    refuse: %s\n",
+            has_parts
+                ? "no mapping reads this file as a direct send does, so send it without one"
+                : "the bars are stamped at their end, so delete this case and give --bar-time end");
+    }
+    for (unsigned i = 0; i < o->onlys; i++)
+        only_print(out, p, &o->only[i]);
+    if (p->survey.has_subtotals && symbol != NULL) {
+        fputs("  - when: { ", out);
+        path_print(out, p, symbol);
+        fputs(": { like: \"* Total\" } }\n    skip: a subtotal\n", out);
+    }
+}
+
+void plan_mapping_print(const struct plan *p, const struct layout *l, const char *source,
+                        bool is_saved, FILE *out)
 {
     const struct table_options *o = &p->options;
     const char separator[] = { l->separator, '\0' };
@@ -245,6 +344,10 @@ void plan_mapping_print(const struct plan *p, const struct layout *l, const char
         field_print(out, p, i, p->field[i], l->kind == LAYOUT_JSON);
     if (o->volume_column > 0)
         field_print(out, p, o->volume_column - 1, "volume", l->kind == LAYOUT_JSON);
+    fputs("cases:\n", out);
+    if (is_saved)
+        options_print(out, p);
+    placeholders_print(out, p);
     action_print(out, p);
     fputs("rest: drop\n", out);
 }

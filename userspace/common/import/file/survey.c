@@ -7,14 +7,19 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <xxhash.h>
 
 #include "base/clock.h"
 #include "base/text.h"
 #include "import/csv/csv_value.h"
 #include "import/csv/number_style.h"
+#include "import/csv/read_csv.h"
 #include "import/event_form_private.h"
 
 #define DIGITS "0123456789"
+#define ODD_KINDS                                                                                  \
+    (SURVEY_SET | SURVEY_NO_TRADE | SURVEY_BOOKING | SURVEY_BOOK_SIDE | SURVEY_WHOLE_M |           \
+     SURVEY_EXPONENT | SURVEY_PRICE_UNIT)
 
 static unsigned order_of(const char *text)
 {
@@ -131,6 +136,8 @@ void survey_value_add(struct survey_column *c, unsigned record, const char *valu
     c->has_other_unit |= (kinds & SURVEY_EPOCH) != 0 && unit != c->unit;
     if (look >= NUMBER_MAY_POINT && c->doubt[0] == '\0')
         strcpy(c->doubt, text);
+    if ((kinds & ~c->kinds & ODD_KINDS) != 0)
+        strcpy(c->odd, text);
     c->kinds |= kinds;
     c->looks |= look;
     c->longest = bytes > c->longest ? bytes : c->longest;
@@ -169,12 +176,62 @@ void survey_row_add(struct survey *s, const struct csv_row *row)
     s->records++;
 }
 
-int survey_table(struct survey *s, struct layout *l, const char *names)
+/* A spreadsheet labels a subtotal with the value of the rows above it. */
+static bool is_subtotal(const struct survey *s, const struct csv_row *row)
+{
+    for (unsigned i = 0; i < row->cells && i < s->columns; i++) {
+        const char *text = row->text + row->cell[i].at;
+        const size_t bytes = read_csv_total_bytes(text, row->cell[i].bytes);
+
+        if (bytes > 0 && XXH3_64bits(text, bytes) == s->column[i].last_digest)
+            return true;
+    }
+    return false;
+}
+
+/* Does --only take the row? A column that the table lacks is reported later. */
+static bool is_row_taken(const struct survey *s, const struct csv_row *row)
+{
+    for (unsigned i = 0; s->filter != NULL && i < s->filter->onlys; i++) {
+        const unsigned cell = (unsigned)survey_find(s, s->filter->only[i].column);
+
+        if (cell < row->cells &&
+            !table_only_takes(&s->filter->only[i], row->text + row->cell[cell].at,
+                              row->cell[cell].bytes))
+            return false;
+    }
+    return true;
+}
+
+static bool is_object_taken(const struct survey *s, const struct json_tree *tree)
+{
+    for (unsigned i = 0; s->filter != NULL && i < s->filter->onlys; i++) {
+        const char *text = "";
+        size_t bytes = 0;
+
+        JSON_EACH (n, tree, &tree->node[1]) {
+            if (tree->node[1].value.kind != VALUE_OBJECT || n->value.kind == VALUE_NULL ||
+                n->value.kind >= VALUE_LIST || !csv_name_is(n->name, s->filter->only[i].column))
+                continue;
+            text = n->value.kind == VALUE_TRUE    ? "true"
+                   : n->value.kind == VALUE_FALSE ? "false"
+                                                  : n->value.text;
+            bytes = n->value.kind >= VALUE_NUMBER ? n->value.bytes : strlen(text);
+        }
+        if (!table_only_takes(&s->filter->only[i], text, bytes))
+            return false;
+    }
+    return true;
+}
+
+static int table_survey(struct survey *s, struct layout *l, const char *names,
+                        const struct table_options *filter)
 {
     struct csv_row *row = layout_rows(l);
     int rc = row != NULL ? 0 : -EINVAL;
 
     memset(s, 0, sizeof *s);
+    s->filter = filter;
     if (rc == 0 && names != NULL) {
         row->separator = ',';
         rc = csv_row_set(row, names);
@@ -190,6 +247,9 @@ int survey_table(struct survey *s, struct layout *l, const char *names)
             layout_is_blank(row->lines.record, row->lines.record_bytes, l->separator) ||
             layout_is_footer(row->lines.record, row->lines.record_bytes, l->separator))
             continue;
+        s->has_subtotals |= is_subtotal(s, row);
+        if (is_subtotal(s, row) || !is_row_taken(s, row))
+            continue;
         if (s->columns == 0)
             s->columns = row->cells;
         if (row->cells == s->columns + 1) {
@@ -201,6 +261,13 @@ int survey_table(struct survey *s, struct layout *l, const char *names)
         survey_row_add(s, row);
     }
     return 0;
+}
+
+int survey_table(struct survey *s, struct layout *l, const struct table_options *o)
+{
+    const int rc = table_survey(s, l, o->columns, o);
+
+    return rc == 0 && s->records == 0 && o->onlys > 0 ? table_survey(s, l, o->columns, NULL) : rc;
 }
 
 int survey_find(const struct survey *s, const char *name)
@@ -272,17 +339,21 @@ static void member_add(struct survey *s, const struct json_tree *tree,
     node_add(c, s->records, member);
 }
 
-void survey_json(struct survey *s, const struct layout *l, size_t at, const char *names)
+static void json_survey(struct survey *s, const struct layout *l, size_t at, const char *names,
+                        const struct table_options *filter)
 {
     struct json_tree tree = { 0 };
     struct text_fault fault;
 
     memset(s, 0, sizeof *s);
     s->records_at = at;
+    s->filter = filter;
     for (size_t bytes; (bytes = layout_record(l, &at)) > 0; s->records++) {
         if (json_tree_read_first(&tree, l->text + at - bytes, bytes, &fault) < 0)
             continue;
-        if (tree.node[1].value.kind == VALUE_LIST) {
+        if (!is_object_taken(s, &tree)) {
+            s->records--;
+        } else if (tree.node[1].value.kind == VALUE_LIST) {
             list_add(s, &tree, names);
         } else if (!s->is_by_place) {
             JSON_EACH (member, &tree, &tree.node[1])
@@ -290,6 +361,13 @@ void survey_json(struct survey *s, const struct layout *l, size_t at, const char
         }
     }
     json_tree_fini(&tree);
+}
+
+void survey_json(struct survey *s, const struct layout *l, size_t at, const struct table_options *o)
+{
+    json_survey(s, l, at, o->columns, o);
+    if (s->records == 0 && o->onlys > 0)
+        json_survey(s, l, at, o->columns, NULL);
 }
 
 void survey_walk_init(struct survey_walk *w, const struct survey *s, struct layout *l)
@@ -305,11 +383,14 @@ bool survey_walk_next(struct survey_walk *w)
     const struct layout *l = w->layout;
     struct text_fault fault;
 
-    if (l->kind == LAYOUT_TABLE)
-        return w->row != NULL && csv_row_read(w->row) > 0;
-    for (size_t bytes; (bytes = layout_record(l, &w->at)) > 0;) {
+    while (w->row != NULL && csv_row_read(w->row) > 0) {
+        if (is_row_taken(w->survey, w->row))
+            return true;
+    }
+    for (size_t bytes; l->kind != LAYOUT_TABLE && (bytes = layout_record(l, &w->at)) > 0;) {
         if (json_tree_read_first(&w->tree, l->text + w->at - bytes, bytes, &fault) >= 0 &&
-            (w->tree.node[1].value.kind == VALUE_LIST) == w->survey->is_by_place)
+            (w->tree.node[1].value.kind == VALUE_LIST) == w->survey->is_by_place &&
+            is_object_taken(w->survey, &w->tree))
             return true;
     }
     return false;

@@ -2,13 +2,14 @@
  * survey.h - what the first records of a file have in each column, or in each member of an object.
  *
  * Thread:  one survey, one thread.
- * Memory:  the struct, about 500 KiB.
+ * Memory:  the struct, about 700 KiB.
  */
 #ifndef SLUICE_IMPORT_FILE_SURVEY_H
 #define SLUICE_IMPORT_FILE_SURVEY_H
 
 #include "base/json/json_tree.h"
 #include "import/csv/number_style.h"
+#include "import/csv/table_options.h"
 #include "import/event_form.h"
 #include "import/file/layout.h"
 
@@ -18,6 +19,8 @@
 #define SURVEY_STEPS_MAX   512u
 #define SURVEY_SHAPE_SLOTS 128u
 #define SURVEY_OUTER_MAX   16u
+#define SURVEY_WORDS_MAX   12u
+#define SURVEY_WORD_BYTES  24u
 
 /* Kinds of values, as bits. A value may be of several. */
 enum survey_kind {
@@ -53,6 +56,13 @@ enum survey_kind {
     SURVEY_NOT_POSITIVE = 1 << 29, /* a number that is 0 or negative */
     SURVEY_PRICE_UNIT = 1 << 30,   /* it has a word such as cents */
 };
+
+#define SURVEY_NO_TRADE_WORDS                                                                      \
+    " cancel canceled cancelled cancellation cxl bust busted corrected correction rejected "       \
+    "expired deleted void voided failed unfilled working quote "
+#define SURVEY_BOOKING_WORDS                                                                       \
+    " dividend dividends div interest deposit withdrawal transfer split fee tax journal "
+#define SURVEY_TIMES (SURVEY_LOCAL | SURVEY_ZONED | SURVEY_EPOCH)
 
 /* The bit of a capital in survey_column.letters, and that of any longer or other value. */
 #define SURVEY_LETTER(capital) (1u << ((capital) - 'A'))
@@ -95,6 +105,13 @@ struct survey_column {
     unsigned changes[2];
 
     /* The rest is for doubts.c. */
+    char
+        odd[SURVEY_VALUE_BYTES]; /* the last value that has brought a doubtful kind, for messages */
+    char word[SURVEY_WORDS_MAX][SURVEY_WORD_BYTES]; /* its different values, */
+    unsigned words;                                 /* unless this is above SURVEY_WORDS_MAX */
+    bool has_point_zero, has_other_point;           /* numbers like 1.0; and like 1.1 */
+    unsigned fraction_digits;     /* how many decimals its seconds have, as bits */
+    bool has_padded_fraction;     /* like 09:30:00.05 */
     unsigned common_kinds;        /* of every value */
     unsigned values, runs;        /* a run is a stretch of equal values */
     uint64_t digest, last_digest; /* of all values; of the last one */
@@ -107,7 +124,7 @@ struct survey_column {
 
     /* Of the values in the first records. */
     uint16_t record_digest[SURVEY_NUMBERS_MAX]; /* 0: the record has none */
-    float record_number[SURVEY_NUMBERS_MAX];    /* 1,234 and 1.234 as with a decimal point */
+    double record_number[SURVEY_NUMBERS_MAX];   /* 1,234 and 1.234 as with a decimal point */
     uint8_t record_look[SURVEY_NUMBERS_MAX];    /* enum number_look */
     uint8_t step[SURVEY_STEPS_MAX];             /* enum survey_step */
     double lowest, highest, previous;
@@ -146,16 +163,20 @@ struct survey {
     size_t records_at;    /* of JSON: as for layout_record() */
     unsigned list_values; /* of the first JSON record that is a list; 0: none is */
     bool is_by_place;     /* the columns are the places in such lists */
-    bool has_stray;       /* the last record of survey_late_json() has a value without a column */
+    bool has_subtotals;
+    const struct table_options *filter; /* whose `only` the surveyed records have passed, or NULL */
+    bool has_stray; /* the last record of survey_late_json() has a value without a column */
 };
 
 #define SURVEY_EACH(c, s)                                                                          \
     for (const struct survey_column *c = (s)->column; c < (s)->column + (s)->columns; c++)
 
-/* names: those of the columns, with commas, or NULL. Returns 0, or -EINVAL with l->error. */
-int survey_table(struct survey *s, struct layout *l, const char *names);
-/* at: as for layout_record(). The names are for records that are lists. */
-void survey_json(struct survey *s, const struct layout *l, size_t at, const char *names);
+/* Of the options, these two use `columns` and `only`. If that takes none of the first records, they
+ * survey all of them. Returns 0, or -EINVAL with l->error. */
+int survey_table(struct survey *s, struct layout *l, const struct table_options *o);
+/* at: as for layout_record(). */
+void survey_json(struct survey *s, const struct layout *l, size_t at,
+                 const struct table_options *o);
 /* The steps of these two. Records count from 0. */
 void survey_row_add(struct survey *s, const struct csv_row *row);
 void survey_value_add(struct survey_column *c, unsigned record, const char *value, size_t bytes);
@@ -186,6 +207,8 @@ bool survey_is_among(const char *text, const char *words);
 /* Notes a value that is not empty. Returns its kinds, with those that only the doubts need. */
 unsigned survey_evidence_add(struct survey_column *c, unsigned record, const char *text,
                              enum number_look look, unsigned kinds);
+/* Has the column only values of this list, which is as for survey_is_among()? */
+bool survey_has_only(const struct survey_column *c, const char *words);
 unsigned survey_steps(const struct survey_column *c, enum survey_step step);
 /* Returns the seconds since midnight of a value without colons, or -1 if it has none in this
  * reading. */

@@ -13,12 +13,7 @@
 #include "import/file/column_names.h"
 #include "import/file/survey.h"
 
-#define DIGITS "0123456789"
-#define NO_TRADE_WORDS                                                                             \
-    " cancel canceled cancelled cancellation cxl bust busted corrected correction rejected "       \
-    "expired deleted void voided failed unfilled working quote "
-#define BOOKING_WORDS                                                                              \
-    " dividend dividends div interest deposit withdrawal transfer split fee tax journal "
+#define DIGITS           "0123456789"
 #define BID_OR_ASK_WORDS " bid ask offer bids asks bestbid bestask best_bid best_ask "
 #define NIGHT_S_MAX      (12 * 3600) /* between two rows on either side of midnight */
 #define BOND_PRICE_MIN   40          /* percent of the face value */
@@ -115,6 +110,10 @@ static unsigned hour_add(struct survey_column *c, const char *text, size_t bytes
     const bool is_near_noon =
         c->last_hour == 12 || (c->last_hour >= 9 && c->last_hour < 12 && (c->hours & 3u << 6) == 0);
 
+    if (strlen(rest) > strlen(":30:00.") && rest[6] == '.') {
+        c->fraction_digits |= 1u << strspn(rest + 7, DIGITS) % 32;
+        c->has_padded_fraction |= rest[7] == '0' && isdigit((unsigned char)rest[8]);
+    }
     c->has_hour_wrapped |= is_near_noon && hour >= 1 && hour <= 5;
     clock_step_add(&c->clock[SURVEY_READ_CLOCK], colon_clock_s(hour, rest));
     c->last_hour = hour;
@@ -193,7 +192,7 @@ static void number_add(struct survey_column *c, unsigned record, double number)
     if (c->values > 0 && number < c->previous)
         c->step[record] = SURVEY_FALLS;
     if (record < SURVEY_NUMBERS_MAX)
-        c->record_number[record] = (float)number;
+        c->record_number[record] = number;
     c->previous = number;
     c->lowest = c->values == 0 || number < c->lowest ? number : c->lowest;
     c->highest = c->values == 0 || number > c->highest ? number : c->highest;
@@ -214,6 +213,27 @@ unsigned survey_steps(const struct survey_column *c, enum survey_step step)
 
 /* --- any value ------------------------------------------------------------------------------ */
 
+static void word_add(struct survey_column *c, const char *text, size_t bytes)
+{
+    for (unsigned i = 0; i < c->words; i++) {
+        if (strcasecmp(c->word[i], text) == 0)
+            return;
+    }
+    if (bytes >= SURVEY_WORD_BYTES || c->words == SURVEY_WORDS_MAX)
+        c->words = SURVEY_WORDS_MAX + 1;
+    else
+        strcpy(c->word[c->words++], text);
+}
+
+bool survey_has_only(const struct survey_column *c, const char *words)
+{
+    bool are_all = c->words > 0 && c->words <= SURVEY_WORDS_MAX;
+
+    for (unsigned i = 0; are_all && i < c->words; i++)
+        are_all = survey_is_among(c->word[i], words);
+    return are_all;
+}
+
 unsigned survey_evidence_add(struct survey_column *c, unsigned record, const char *text,
                              enum number_look look, unsigned kinds)
 {
@@ -231,11 +251,16 @@ unsigned survey_evidence_add(struct survey_column *c, unsigned record, const cha
     if ((kinds & SURVEY_EPOCH) != 0 && is_short_stamp(text, bytes))
         kinds |= SURVEY_SHORT_STAMP;
     if (is_word && digest != c->last_digest)
-        kinds |= (column_name_has(text, NO_TRADE_WORDS) ? SURVEY_NO_TRADE : 0) |
-                 (column_name_has(text, BOOKING_WORDS) ? SURVEY_BOOKING : 0);
+        kinds |= (column_name_has(text, SURVEY_NO_TRADE_WORDS) ? SURVEY_NO_TRADE : 0) |
+                 (column_name_has(text, SURVEY_BOOKING_WORDS) ? SURVEY_BOOKING : 0);
     if (look == NUMBER_NONE && !isdigit((unsigned char)*text) && digest != c->last_digest &&
         column_name_has_price_unit(text))
         kinds |= SURVEY_PRICE_UNIT;
+    if (digest != c->last_digest && c->words <= SURVEY_WORDS_MAX)
+        word_add(c, text, bytes);
+    if (look != NUMBER_NONE && strchr(text, '.') != NULL)
+        *(number_whole_bytes(text, bytes) < bytes ? &c->has_point_zero : &c->has_other_point) =
+            true;
     c->letters |= is_word && bytes == 1 ? SURVEY_LETTER(toupper(*text)) : SURVEY_NO_LETTER;
     if (strchr("AaBbOo", *text) != NULL && survey_is_among(text, BID_OR_ASK_WORDS))
         kinds |= SURVEY_BID_OR_ASK;
@@ -249,7 +274,7 @@ unsigned survey_evidence_add(struct survey_column *c, unsigned record, const cha
         c->record_look[record] = (uint8_t)look;
     if (record < SURVEY_NUMBERS_MAX && look == NUMBER_MAY_COMMA)
         c->record_number[record] =
-            (float)number_roughly((struct number_style){ .mark = '.' }, text, bytes);
+            number_roughly((struct number_style){ .mark = '.' }, text, bytes);
     c->common_kinds = c->values == 0 ? kinds : c->common_kinds & kinds;
     c->runs += digest != c->last_digest;
     c->last_digest = digest;

@@ -215,7 +215,7 @@ static unsigned input_begin(struct mapper *x, const struct mapping *m,
     x->recent.zone = NULL;
     x->has_lost_row = false;
     x->wholes_seen = 0;
-    x->counts_seen = x->fraction_debt = 0;
+    x->counts_seen = 0;
     x->mismatch.sentence[0] = '\0';
     x->cases_off_path = m->has_path_cases ? cases_off_path_find(m, c->file) : 0;
     if (x->orders != NULL)
@@ -283,11 +283,50 @@ static void no_case_refuse(struct mapper *x, const struct mapping_case *k)
     mapper_give_fault(x, x->line);
 }
 
+/* Returns the record's column or member of this name, or NULL. */
+static const struct json_node *member_find(const struct mapper *x, const char *name)
+{
+    for (unsigned i = 1; x->is_table && i <= x->columns; i++) {
+        if (csv_name_is(x->cell[i].name, name))
+            return &x->cell[i];
+    }
+    if (x->is_table || x->scope.record->value.kind != VALUE_OBJECT)
+        return NULL;
+    JSON_EACH (n, &x->tree, x->scope.record) {
+        if (csv_name_is(n->name, name))
+            return n;
+    }
+    return NULL;
+}
+
+/* Returns false, after it has given the result, for a record that --only does not take. */
+static bool only_check(struct mapper *x, const struct table_options *o)
+{
+    for (const struct table_only *only = o->only; only < o->only + o->onlys; only++) {
+        const struct json_node *n = member_find(x, only->column);
+        const struct text v =
+            mapper_has_value(n) && !mapper_is_nested(n) ? mapper_scalar(n) : mapping_text("");
+
+        if (n == NULL && (x->is_table || x->scope.record->value.kind != VALUE_OBJECT)) {
+            mapper_refuse(x, "", "there is no column \"%s\", which --only names", only->column);
+            mapper_give_fault(x, x->line);
+            return false;
+        }
+        if (!table_only_takes(only, v.at, v.bytes)) {
+            mapper_give(x, &(struct mapped){ MAPPED_SKIPPED, x->line, .why = "--only" });
+            return false;
+        }
+    }
+    return true;
+}
+
 static void record_take(struct mapper *x, const struct mapping_case *k)
 {
     bool has_fitted = false;
 
     if (k->first == NULL) {
+        if (x->context->table != NULL && !only_check(x, x->context->table))
+            return;
         if (k->order.action.at != NULL)
             mapper_order_take(x, k);
         else
@@ -505,7 +544,7 @@ static void search_forget(struct mapper *x)
     x->input++;
     x->symbols = x->lost_snapshots = x->events = 0;
     x->wholes_seen = 0;
-    x->counts_seen = x->fraction_debt = 0;
+    x->counts_seen = 0;
     x->mismatch.sentence[0] = '\0';
     x->holds = false;
     if (x->mapping->has_content_ids)

@@ -18,6 +18,7 @@
 #include "base/value.h"
 #include "import/csv/local_time.h"
 #include "import/csv/number_style.h"
+#include "import/csv/table_options.h"
 #include "import/json/quick_json.h"
 #include "import/mapping/mapping.h"
 
@@ -82,15 +83,15 @@ struct mapping_context {
     const char *bar_length; /* such as 5m, if neither a record nor the file's name has one */
     enum date_order date_order;
     bool may_change_unit; /* a time that does not fit the mapping's unit is read as with `auto` */
-    struct number_style *numbers; /* of prices and sizes such as 1.234,5; reading settles it */
+    struct number_style *numbers;      /* of prices and sizes such as 1.234,5; reading settles it */
+    const struct table_options *table; /* for --only and --bar-time */
     uint32_t levels_max; /* a side of one event, if the cluster takes fewer than an event holds */
 
     /* Gets each result in the order of the input. Returns 0, or a negative number to stop. */
     int (*take)(void *arg, const struct mapped *result);
     void *take_arg;
-    uint32_t books_max;       /* that are made of single orders; 0: as many as a file may have */
-    bool is_planned;          /* the mapping was made from the user's options, such as --round */
-    uint32_t fraction_credit; /* mapper_fraction_credit() after a look at the input's beginning */
+    uint32_t books_max; /* that are made of single orders; 0: as many as a file may have */
+    bool is_planned;    /* the mapping was made from the user's options, such as --round */
 };
 
 struct csv_row;
@@ -114,10 +115,6 @@ const char *mapper_column_describe(const struct mapper *x, unsigned column, char
 /* Why a record has shown that the whole input is not of this format, or NULL. All records after it
  * are refused. */
 const char *mapper_mismatch(const struct mapper *x);
-/* A number with a fraction may pass `whole_below` if enough whole numbers came before it. This
- * returns the credit with which the input so far passes in any order, or 0 if its fractions are too
- * frequent. To find it, read with a credit of UINT32_MAX. */
-uint32_t mapper_fraction_credit(const struct mapper *x);
 
 /* A row could not be read. It may be an order, or a level of the snapshot that is being joined. */
 void mapper_row_lose(struct mapper *x);

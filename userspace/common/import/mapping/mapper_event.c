@@ -10,6 +10,7 @@
 #include "base/json/json_check.h"
 #include "import/csv/csv_value.h"
 #include "import/csv/row_id.h"
+#include "import/event_form_private.h"
 #include "import/mapping/mapper_private.h"
 
 #define DIGEST_ID_BYTES 24u    /* hexadecimal digits */
@@ -62,6 +63,21 @@ static void empty_quote_take(struct mapper *x, const struct mapping_case *k, str
     q->seen |= BIT(BID_PRICE) | BIT(ASK_PRICE);
 }
 
+static int bar_start_set(struct mapper *x, struct draft *d)
+{
+    struct quick_json *q = &d->event;
+    const uint64_t length_ns = (q->seen & BIT(LENGTH)) != 0
+                                   ? form_length_ns(q->text[LENGTH].at, q->text[LENGTH].bytes, 0)
+                               : (q->seen & BIT(LENGTH_NS)) != 0 ? q->number[LENGTH_NS]
+                                                                 : 0;
+
+    if (length_ns == 0 || d->has_arrival_time)
+        return 0;
+    q->number[TIMESTAMP] =
+        local_bar_start_ns(d->zone, q->number[TIMESTAMP], d->has_only_date, length_ns);
+    return q->number[TIMESTAMP] != 0 ? 0 : mapper_refuse(x, "", "the bar would begin before 1970");
+}
+
 int mapper_detail_finish(struct mapper *x, struct draft *d)
 {
     struct quick_json *q = &d->event;
@@ -85,6 +101,8 @@ int mapper_detail_finish(struct mapper *x, struct draft *d)
         return mapper_refuse(
             x, "", "a price or size is too large for the decimals of the numbers beside it%s",
             mapper_round_advice(x));
+    if (q->detail == sluice_v1_Event_bar_tag && mapper_has_bar_ends(x) && bar_start_set(x, d) < 0)
+        return -EINVAL;
     fault = q->detail == sluice_v1_Event_bar_tag ? quick_json_bar(q) : NULL;
     return fault != NULL ? mapper_refuse(x, "", "%s", fault) : 0;
 }
@@ -500,6 +518,7 @@ void mapper_draft_clear(struct mapper *x)
     d->side[0].left_out = d->side[1].left_out = d->side[0].before_odd = d->side[1].before_odd = 0;
     d->line = x->line;
     d->notices = 0;
+    d->zone = NULL;
     d->extra = (struct event_extra){ .envelope = x->context->envelope };
     q->seen = q->detail = 0;
     q->levels[0] = q->levels[1] = q->attributes = x->made_bytes = x->used = 0;

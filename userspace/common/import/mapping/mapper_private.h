@@ -38,6 +38,9 @@ struct draft {
     bool joins;       /* the next rows may have more of its levels */
     bool has_arrival_time;
     bool has_default_volume;
+    /* With --bar-time end: is its time a date alone, and in which zone is it read? */
+    bool has_only_date;
+    const struct zone *zone;
     bool has_unread_value; /* the record has a value for a field, and it does not fit */
     unsigned notices;      /* enum csv_notice */
     bool is_bare;          /* `invalid: store` has taken its detail away */
@@ -76,9 +79,8 @@ struct mapper {
     int stopped;        /* by `take` */
     bool has_one_event; /* a book cannot be split */
     bool is_table;
-    bool pointed_seen;                   /* in a field with whole_unit */
-    uint64_t counts_seen, fraction_debt; /* numbers with `whole_below`; see fraction_check() */
-    uint64_t last_fraction;              /* the digits of the last such number that had decimals */
+    bool pointed_seen;    /* in a field with whole_unit */
+    uint64_t counts_seen; /* numbers with `whole_below` */
     unsigned wholes_seen; /* the kinds of prices without a point: bits of mapper_value.c */
     bool has_lost_row;
     uint64_t cases_off_path;    /* those whose `path` the file does not fit, as bits */
@@ -256,6 +258,12 @@ struct field_value {
 int mapper_misfit(const struct field_value *r, const char *why);
 int mapper_time_read(const struct field_value *r, uint64_t *ret);
 int mapper_length_read(const struct field_value *r, uint64_t *ret);
+
+static inline bool mapper_has_bar_ends(const struct mapper *x)
+{
+    return x->context != NULL && x->context->table != NULL &&
+           x->context->table->bar_time == TABLE_BAR_END;
+}
 
 /* Has the case a `path` that the file does not fit? */
 static inline bool mapper_is_off_path(const struct mapper *x, const struct mapping_case *k)

@@ -150,6 +150,13 @@ int mapper_time_read(const struct field_value *r, uint64_t *ret)
     int32_t day;
     int rc;
 
+    if (mapper_has_bar_ends(r->x) && r->f->member == TIMESTAMP) {
+        l = local_of(r);
+        r->x->draft->zone = l.zone;
+        r->x->draft->has_only_date =
+            r->f->date.at == NULL &&
+            local_day_read(l.order, r->v.at, r->v.bytes, &day, &unsaid) == r->v.bytes;
+    }
     if (r->f->date.at != NULL)
         return time_of_day_read(r, ret);
     if (r->f->unit != MAPPING_UNIT_UNSAID && text_uint64(r->v.at, r->v.bytes, &d.digits) == 0 &&

@@ -31,6 +31,25 @@ static struct text whole_text(const struct field_value *r)
                       : r->v;
 }
 
+/* Reads a symbol or a trade's id as the reader of tables does, if a plan may have made the mapping. */
+static struct text code_read(const struct field_value *r)
+{
+    const struct mapping_context *c = r->x->context;
+    struct text v = r->v;
+
+    if (c == NULL || c->table == NULL ||
+        (!c->is_planned && (!r->x->mapping->has_content_ids || r->x->mapping->recognise != NULL)))
+        return r->f->member == TRADE_ID ? whole_text(r) : v;
+    for (; c->is_planned && v.bytes > 0 && v.at[0] == ' '; v.bytes--)
+        v.at++;
+    while (c->is_planned && v.bytes > 0 && v.at[v.bytes - 1] == ' ')
+        v.bytes--;
+    v.bytes = (uint32_t)csv_code_unwrap(&v.at, v.bytes);
+    if (r->f->member == SYMBOL || !c->table->keeps_id_points)
+        v.bytes = (uint32_t)number_whole_bytes(v.at, v.bytes);
+    return v;
+}
+
 static int text_read(const struct field_value *r, struct text *ret)
 {
     uint8_t trace[TEXT_TRACEPARENT_BYTES];
@@ -42,7 +61,9 @@ static int text_read(const struct field_value *r, struct text *ret)
         return mapper_misfit(r, "goes on with a NUL");
     if (r->f->member == TRACEPARENT && text_traceparent(r->v.at, r->v.bytes, trace) < 0)
         return mapper_misfit(r, "is not a W3C traceparent");
-    *ret = r->f->member == TRADE_ID ? whole_text(r) : r->v;
+    *ret = (BIT(r->f->member) & (BIT(SYMBOL) | BIT(TRADE_ID) | BIT(CANCELS) | BIT(CORRECTS))) != 0
+               ? code_read(r)
+               : r->v;
     return 1;
 }
 
@@ -137,40 +158,25 @@ static int wholes_check(const struct field_value *r, const struct text_decimal *
                                 "file whose prices have a point, or whose times are numbers");
 }
 
-/* Decides about a number that fails `whole_below`. If the mapping takes it in its vendor's folders,
- * and such numbers are rare, it passes with a warning. Rare is one in 4, or one in 16 for several
- * decimals, which look like cents. Otherwise the refusal names those folders. */
-static int fraction_check(const struct field_value *r, const struct text_decimal *d)
+/* Refuses a number that fails `whole_below`, and names the folders in which the mapping takes it. */
+static int fraction_refuse(const struct field_value *r)
 {
     const struct mapping *m = r->x->mapping;
     char why[300] = "has decimals, and this format would rescale it as a count of small units. If "
                     "it is a plain number, send the file as a plain table";
     const size_t used = strlen(why);
-    bool is_possible = false;
 
     for (const struct mapping_case *k = m->kase; k < &m->kase[m->cases]; k++) {
         for (uint32_t i = 1; k->path.at != k->path.end && i < k->fields; i++) {
             if (k->field[i]->member != r->f->member ||
                 k->field[i]->whole_below >= r->f->whole_below)
                 continue;
-            is_possible |= !has_decimals_below(d, k->field[i]->whole_below);
             snprintf(why + used, sizeof why - used,
                      "; if it is such a count, send it from its vendor's folders, %.60s",
                      k->path.at->written.at);
         }
     }
-    if (r->x->fraction_debt == 0 || d->digits != r->x->last_fraction) /* a flat bar counts once */
-        r->x->fraction_debt += d->scale == 1 ? 4 : 16;
-    r->x->last_fraction = d->digits;
-    if (!is_possible || r->x->fraction_debt > r->x->counts_seen + r->x->context->fraction_credit)
-        return unit_refuse(r, why);
-    r->x->draft->notices |= CSV_NOTICE_FRACTION;
-    return 0;
-}
-
-uint32_t mapper_fraction_credit(const struct mapper *x)
-{
-    return x->fraction_debt <= x->counts_seen ? (uint32_t)x->counts_seen : 0;
+    return unit_refuse(r, why);
 }
 
 /* The checks of a mapping that can find an input to be of another format. */
@@ -178,7 +184,11 @@ static int unit_check(const struct field_value *r, const struct text_decimal *d,
 {
     r->x->counts_seen += r->f->whole_below != 0 && d->digits != 0;
     if (r->f->whole_below != 0 && has_decimals_below(d, r->f->whole_below))
-        return fraction_check(r, d);
+        return fraction_refuse(r);
+    /* Outside the vendor's folders, a first price below 1,000 units may be a whole plain price. */
+    if (is_price && r->x->counts_seen == 1 && r->f->whole_below > 1000 && d->scale == 0 &&
+        d->digits > 0 && d->digits < 1000)
+        r->x->draft->notices |= CSV_NOTICE_NEARLY_ZERO;
     return is_price && d->digits != 0 && r->x->mapping->recognise != NULL ? wholes_check(r, d) : 0;
 }
 

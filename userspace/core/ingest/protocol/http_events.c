@@ -264,8 +264,8 @@ static const struct {
     unsigned notices;
     const char *text;
 } doubts[] = {
-    { CSV_NOTICE_FRACTION | CSV_NOTICE_NEARLY_ZERO,
-      "the format reads counts of small units, but this price has decimals or would be nearly 0: "
+    { CSV_NOTICE_NEARLY_ZERO,
+      "the format reads counts of small units, but this price would be nearly 0: "
       "use a mapping whose `unit` fits the prices" },
     { CSV_NOTICE_TIME_PART,
       "the format reads only a date, but the record also has a time of day: read it with a "

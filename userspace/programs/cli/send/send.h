@@ -245,8 +245,10 @@ struct send_events {
     struct send_hidden *hidden;
     bool compares_all; /* send_hidden_check() wants every event, and not only bars */
     bool uuid_said, left_out_said;
-    unsigned notices_said;     /* enum csv_notice */
-    bool has_doubt;            /* `error` has the doubts about the member */
+    unsigned notices_said; /* enum csv_notice */
+    struct zone
+        *namesake_zone; /* the one that people also mean by --time-zone; see send_time_check() */
+    bool has_doubt;     /* `error` has the doubts about the member */
     unsigned row_notices_said; /* those of notices_said that send_notices_check() has printed */
     bool expects_symbols;      /* the member has a column of symbols, or an event with one */
     uint64_t symbolless_line;  /* the member's first event of market data without one, or 0 */
@@ -385,8 +387,7 @@ int send_types_open(struct send_events *e, struct send_tcp *t);
 const char *send_advice_end(const struct send_events *e);
 /* Warns once a run about an id that looks like a UUID. */
 void send_uuid_say(struct send_events *e);
-/* Adds a doubt to e->error. Returns -EILSEQ, which stops a run in spite of --skip-bad. The next
- * four return 0 or that. */
+/* Adds a doubt to e->error. Returns -EILSEQ, which stops a run in spite of --skip-bad. The next five return 0 or that. */
 int send_doubt(struct send_events *e, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 /* Does the event's own source contradict --source? */
@@ -397,7 +398,10 @@ int send_notices_check(struct send_events *e, unsigned of_row);
 int send_doubts_check(struct send_events *e);
 /* Looks for further doubts in a planned member. rc: the reader's result for its next record. */
 int send_doubts_follow(struct send_events *e, int rc);
-/* Returns -EINVAL for market data without a symbol in a member that expects symbols, or 0. */
+/* Notes the time of each event, and checks it against a --time-zone like EST. */
+int send_time_check(struct send_events *e, const uint8_t *event, size_t bytes);
+/* Returns -EINVAL for market data without a symbol in a member that expects symbols. Otherwise
+ * it returns as they do. */
 int send_symbol_check(struct send_events *e, const uint8_t *event, size_t bytes);
 /* Is it a file of BitMEX that was recognised as Bybit's, which has the same columns? */
 bool send_is_bitmex(const struct send_events *e);

@@ -213,7 +213,7 @@ static void mapping_print(const struct send_events *e)
                "send.\n" SEND_BASED_ON "%s\n",
                e->mapping_name);
     if (e->is_planned) {
-        plan_mapping_print(e->plan, &e->layout, e->source, stdout);
+        plan_mapping_print(e->plan, &e->layout, e->source, true, stdout);
         plan_ignore_print(e->plan, &e->options->table, stdout);
     } else if (e->mapping_text != NULL) {
         fputs(old_comments_skip(e->mapping_text), stdout);

@@ -41,6 +41,7 @@ void send_events_close(struct send_events *e)
     free(e->plan);
     free(e->range);
     free(e->hidden);
+    zone_close(e->namesake_zone);
     free(e->checked);
 }
 
@@ -186,6 +187,9 @@ static int form_read(struct send_events *e, struct send_batch *batch)
         rc = e->mapped ? send_format_next(e, batch)
              : json    ? read_json_next(&e->json, &e->form)
                        : read_csv_next(&e->csv, &e->form);
+        e->filtered += e->csv.filtered;
+        e->footers += e->csv.totals;
+        e->csv.filtered = e->csv.totals = 0;
         if (is_cut(e) || (rc < 0 && send_is_interrupted()))
             return -ECANCELED;
         if (rc != 0)
@@ -208,7 +212,9 @@ static int form_read(struct send_events *e, struct send_batch *batch)
 /* A plan's mapping cannot tell an empty volume from a missing column, but the plan can. */
 static unsigned mapped_notices(const struct send_events *e)
 {
-    const unsigned notices = e->mapped->notices;
+    /* DBN is binary, so no program has dropped the points of its prices. */
+    const unsigned notices =
+        e->mapped->notices & ~(e->unpack.dbn != NULL ? (unsigned)CSV_NOTICE_NEARLY_ZERO : 0);
 
     if ((notices & CSV_NOTICE_EMPTY_VOLUME) != 0 && e->is_planned &&
         plan_column(e->plan, "volume") == NULL && e->plan->options.volume_column == 0)
@@ -264,6 +270,12 @@ static int event_append(struct send_events *e, struct send_batch *batch)
     if (bytes < 0)
         return text_refuse(e->error, sizeof(e->error), "line %ju: longer than %u bytes as protobuf",
                            (uintmax_t)e->place, SEND_EVENT_BYTES_MAX);
+    if (e->form.scaled && e->form.numbers == FORM_NUMBERS_UNSAID && !e->is_json &&
+        !e->csv.header.is_export)
+        return send_doubt(e,
+                          "line %ju: whole numbers beside a scale are ambiguous: --numbers scaled "
+                          "reads 187 beside a scale of 2 as 1.87, and --numbers value as 187",
+                          (uintmax_t)e->place);
     if (e->form.uuid)
         send_uuid_say(e);
     if (send_source_check(e, e->form.event.source, strlen(e->form.event.source)) < 0 ||
@@ -334,6 +346,8 @@ int send_events_next(struct send_events *e, struct send_batch *batch)
     const size_t bytes = batch->event_bytes[batch->n - 1];
 
     rc = e->capture == NULL ? send_symbol_check(e, event, bytes) : 0;
+    if (rc == 0 && !e->is_checked && e->capture == NULL)
+        rc = send_time_check(e, event, bytes);
     if (rc == 0 && !e->is_checked && (event[1] == sluice_v1_EventType_BAR || e->compares_all))
         rc = send_hidden_check(e, event, bytes);
     if (rc == 0)

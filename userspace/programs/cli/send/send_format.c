@@ -125,6 +125,7 @@ struct mapping_context send_format_context(struct send_events *e)
         .date_order = e->plan != NULL ? e->plan->options.date_order : o->table.date_order,
         .may_change_unit = e->is_planned && !o->table.has_time_unit,
         .numbers = e->numbers.on ? &e->numbers : NULL,
+        .table = e->is_planned ? &e->plan->options : &o->table,
         .is_planned = e->is_planned,
     };
 }
@@ -196,8 +197,7 @@ static unsigned needs_find(struct send_events *e)
 
 struct trial {
     uint64_t events, lines;
-    uint64_t refused_line;    /* the first one, or 0 */
-    uint32_t fraction_credit; /* as in struct mapping_context */
+    uint64_t refused_line; /* the first one, or 0 */
 };
 
 static int trial_take(void *trial, const struct mapped *r)
@@ -211,16 +211,14 @@ static int trial_take(void *trial, const struct mapped *r)
 }
 
 /* Maps the rows at the table's beginning, up to one that shows a mismatch, and sends nothing. */
-static struct trial rows_map(struct send_events *e, const struct mapping *m,
-                             uint32_t fraction_credit)
+static struct trial rows_map(struct send_events *e, const struct mapping *m)
 {
     struct mapping_context c = send_format_context(e);
     struct number_style numbers = e->numbers; /* reading changes it */
     struct csv_row *row = layout_rows(&e->layout);
     struct mapping_fault fault;
-    struct trial t = { .fraction_credit = fraction_credit };
+    struct trial t = { 0 };
 
-    c.fraction_credit = fraction_credit;
     c.symbol = c.symbol ?: "A";
     c.date = c.date ?: "2000-01-03";
     c.zone = c.zone ?: "UTC";
@@ -244,18 +242,11 @@ static struct trial rows_map(struct send_events *e, const struct mapping *m,
     return t;
 }
 
-/* As rows_map(). A first pass finds out whether prices with fractions are rare. */
-static struct trial rows_try(struct send_events *e, const struct mapping *m)
-{
-    rows_map(e, m, UINT32_MAX);
-    return rows_map(e, m, mapper_fraction_credit(e->mapper));
-}
-
 bool send_format_fits(struct send_events *e, const struct mapping *m)
 {
     if (e->is_json || !mapping_is_for_csv(m))
         return false;
-    const struct trial t = rows_try(e, m);
+    const struct trial t = rows_map(e, m);
     const bool is_only_cut = t.refused_line == t.lines && !e->unpack.ended;
 
     return t.events > 0 && mapper_mismatch(e->mapper) == NULL &&
@@ -267,16 +258,14 @@ bool send_format_fits(struct send_events *e, const struct mapping *m)
 int send_format_open(struct send_events *e)
 {
     const struct send_options *o = e->options;
-    uint32_t fraction_credit = 0;
 
     /* The rows before a mismatch would be misread, so none is sent. */
     if (o->recognises && !e->is_json && mapping_can_refuse_input(e->mapping)) {
-        const struct trial t = rows_try(e, e->mapping);
+        const struct trial t = rows_map(e, e->mapping);
 
         if (mapper_mismatch(e->mapper) != NULL)
             return text_refuse(e->error, sizeof e->error, "line %ju: %s", (uintmax_t)t.lines,
                                mapper_mismatch(e->mapper));
-        fraction_credit = t.fraction_credit;
     }
     if (o->recognises && needs_find(e) > 1)
         return -EINVAL;
@@ -288,7 +277,6 @@ int send_format_open(struct send_events *e)
     e->mapped->is_live = !e->unpack.is_file;
     e->mapped->is_quiet = e->is_checked;
     e->mapped->context = send_format_context(e);
-    e->mapped->context.fraction_credit = fraction_credit;
     if (mapped_file_open(e->mapped, e->mapping, &e->input, !e->is_json) < 0)
         return text_refuse(e->error, sizeof e->error, "%s", e->mapped->error);
     e->mapped->rows.row.unended_last |= o->table.unended_last;

@@ -10,9 +10,14 @@
 #include <stdarg.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/format_rest.h"
 #include "base/protobuf/wire.h"
 #include "base/text.h"
+
+#define OVERRIDE_ADVICE(field)                                                                     \
+    "--map COLUMN=- leaves the column out, and --map COLUMN=" field                                \
+    " keeps the option for rows that have none"
 
 int send_error(int code, const char *format, ...)
 {
@@ -88,19 +93,39 @@ int send_doubt(struct send_events *e, const char *format, ...)
     return -EILSEQ;
 }
 
+/* Does --map name a column for this field? Then its option is only for rows that have no value. */
+static bool is_mapped(const struct send_events *e, const char *field)
+{
+    const struct table_options *o = &e->options->table;
+
+    for (unsigned i = 0; i < o->maps; i++) {
+        if (csv_name_is(o->map[i].field, field))
+            return true;
+    }
+    return false;
+}
+
 int send_source_check(struct send_events *e, const char *source, size_t bytes)
 {
     const char *given = e->options->source;
 
-    if (!given || (strlen(given) == bytes && memcmp(given, source, bytes) == 0))
+    if (!given || (strlen(given) == bytes && memcmp(given, source, bytes) == 0) ||
+        is_mapped(e, "source"))
         return 0;
-    return send_doubt(e,
-                      "line %" PRIu64 ": the source \"%.*s\" contradicts --source %s: leave the "
-                      "option out, or %s",
-                      e->place, (int)bytes, source, given,
-                      e->is_planned || (!e->is_json && !e->mapped)
-                          ? "the column with --map COLUMN=-"
-                          : "change the source in the file or its mapping");
+    if (e->is_planned || !e->is_json)
+        return send_doubt(e, "line %" PRIu64 ": the source \"%.*s\" contradicts --source %s: %s",
+                          e->place, (int)bytes, source, given,
+                          e->mapped && !e->is_planned
+                              ? "leave the option out, or change the mapping"
+                              : OVERRIDE_ADVICE("source"));
+    /* A producer's own JSON says exactly what its events are. */
+    if ((e->notices_said & CSV_NOTICE_OTHER_SOURCE) != 0)
+        return 0;
+    e->notices_said |= CSV_NOTICE_OTHER_SOURCE;
+    fprintf(stderr, "sluice send: %s: line %" PRIu64 ": warning: the source \"", e->name, e->place);
+    text_plain_print(stderr, source, bytes);
+    fprintf(stderr, "\" overrides --source %s, which is only for events that have none\n", given);
+    return 0;
 }
 
 static const struct {
@@ -108,15 +133,10 @@ static const struct {
     bool is_doubt;
     const char *text;
 } notices[] = {
-    { CSV_NOTICE_OTHER_TYPE, true,
-      "the type column contradicts --type: leave the option out, or the column with --map "
-      "COLUMN=-" },
+    { CSV_NOTICE_OTHER_TYPE, true, "the type column contradicts --type: " OVERRIDE_ADVICE("type") },
     { CSV_NOTICE_OTHER_SYMBOL, true,
-      "the symbol column contradicts --symbol: leave the option out, or the column with --map "
-      "COLUMN=-" },
-    { CSV_NOTICE_OTHER_DAY, true,
-      "the day column contradicts --date: leave the option out, or the column with --map "
-      "COLUMN=-" },
+      "the symbol column contradicts --symbol: " OVERRIDE_ADVICE("symbol") },
+    { CSV_NOTICE_OTHER_DAY, true, "the day column contradicts --date: " OVERRIDE_ADVICE("day") },
     { CSV_NOTICE_NO_SIZE, false,
       "no column gives the size, so trades are stored with size 0; --map "
       "COLUMN=size names one" },
@@ -138,11 +158,7 @@ static const struct {
     { CSV_NOTICE_NEARLY_ZERO, true,
       "a price without a point counts the format's small units, and this one would be nearly 0: if "
       "the file has plain prices, send it as a plain table with --columns or --map. Otherwise give "
-      "--format a mapping with a fixed `unit`" },
-    { CSV_NOTICE_FRACTION, true,
-      "this price has decimals, but the format reads counts of small units: if the file has plain "
-      "prices, send it as a plain table with --columns or --map. Otherwise send it from its "
-      "vendor's folders" },
+      "--format a mapping that has only `unit` for it" },
     { CSV_NOTICE_BOOK_UNBEGUN, false,
       "no clear or whole snapshot comes before this order. Such books are left out and are "
       "doubtful until they get one, but their trades are stored. New files of Databento have "
@@ -178,8 +194,13 @@ static const struct {
 
 int send_notices_check(struct send_events *e, unsigned of_row)
 {
+    if ((of_row & ~e->row_notices_said) == 0)
+        return 0;
     const struct lines *l = send_events_lines(e);
-    const unsigned unsaid = of_row & ~e->row_notices_said;
+    const unsigned settled = (is_mapped(e, "type") ? CSV_NOTICE_OTHER_TYPE : 0) |
+                             (is_mapped(e, "symbol") ? CSV_NOTICE_OTHER_SYMBOL : 0) |
+                             (is_mapped(e, "day") ? CSV_NOTICE_OTHER_DAY : 0);
+    const unsigned unsaid = of_row & ~e->row_notices_said & ~settled;
 
     for (size_t i = 0; unsaid && i < sizeof notices / sizeof *notices; i++) {
         if ((unsaid & notices[i].notice) != 0 && notices[i].is_doubt)
@@ -207,12 +228,20 @@ int send_symbol_check(struct send_events *e, const uint8_t *event, size_t bytes)
     while (wire_left(&symbol) > 0 && *symbol.at == ' ')
         symbol.at++;
     const bool has_symbol = wire_left(&symbol) > 0;
+    const struct table_options *o = &e->options->table;
+
+    /* The reader of tables notices this itself. */
+    if (e->is_planned && e->is_json && o->symbol != NULL && o->symbol_parts == 0 && has_symbol &&
+        (wire_left(&symbol) != strlen(o->symbol) ||
+         memcmp(symbol.at, o->symbol, strlen(o->symbol)) != 0))
+        return send_notices_check(e, CSV_NOTICE_OTHER_SYMBOL);
 
     /* A producer's own JSON and an export say exactly what their events are. */
     if (!has_symbol && e->expects_symbols &&
         (e->is_planned || (!e->is_json && !e->csv.header.is_export)))
         return text_refuse(e->error, sizeof e->error,
-                           "line %" PRIu64 ": this row has no symbol: write it in the file",
+                           "line %" PRIu64 ": this row has no symbol: write it in the file, or "
+                           "give --symbol NAME with --map COLUMN=symbol",
                            e->place);
     e->expects_symbols |= has_symbol;
     if (!has_symbol && e->symbolless_line == 0)
@@ -225,6 +254,50 @@ int send_symbol_check(struct send_events *e, const uint8_t *event, size_t bytes)
                       "%s: line %" PRIu64 ": warning: this row has no symbol, so no query by "
                       "symbol finds it",
                       e->name, e->symbolless_line);
+}
+
+/* People write EST for New York's time in any season, but a few vendors mean UTC-5 all year. */
+static const struct namesake {
+    const char *name, *zone, *offset;
+    int32_t offset_s;
+} namesakes[] = { { "EST", "America/New_York", "-05:00", -5 * 3600 },
+                  { "MST", "America/Denver", "-07:00", -7 * 3600 } };
+
+int send_time_check(struct send_events *e, const uint8_t *event, size_t bytes)
+{
+    const char *zone = e->options->table.time_zone;
+    const struct namesake *n = zone == NULL                           ? NULL
+                               : strcmp(zone, namesakes[0].name) == 0 ? &namesakes[0]
+                               : strcmp(zone, namesakes[1].name) == 0 ? &namesakes[1]
+                                                                      : NULL;
+    struct wire w = wire_init(event, bytes);
+    char error[ZONE_ERROR_BYTES], time[TEXT_TIME_BYTES_MAX];
+    uint32_t field = 0;
+    uint64_t ns = 0;
+    unsigned type;
+
+    if (n == NULL && (!e->is_planned || !e->plan->has_written_times))
+        return 0;
+    /* All readers write the fields in the order of their numbers. */
+    while (wire_tag(&w, &field, &type) && field < sluice_v1_Event_timestamp_ns_tag &&
+           wire_skip(&w, type))
+        continue;
+    if (field != sluice_v1_Event_timestamp_ns_tag || !wire_fixed64(&w, &ns))
+        return 0;
+    const struct wire symbol = wire_find(w, sluice_v1_Event_symbol_tag);
+
+    if (e->is_planned)
+        plan_order_add(e->plan, e->place, ns, symbol.at, wire_left(&symbol));
+    if (n == NULL ||
+        (e->namesake_zone == NULL && zone_open(&e->namesake_zone, n->zone, error) < 0) ||
+        zone_offset_s(e->namesake_zone, (int64_t)(ns / NS_PER_S)) == n->offset_s)
+        return 0;
+    text_time_put(time, ns);
+    return send_doubt(e,
+                      "line %" PRIu64
+                      ": --time-zone %s is ambiguous on %.10s, in summer: --time-zone %s follows "
+                      "the clocks there, and --time-zone %s stays the same all year",
+                      e->place, zone, time, n->zone, n->offset);
 }
 
 static void on_doubt(void *events, const char *sentence) { send_doubt(events, "%s", sentence); }

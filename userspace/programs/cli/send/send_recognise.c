@@ -102,6 +102,19 @@ static void plan_say(struct send_events *e)
         say(e, ", no member for the size, which is stored as 0");
     if (o->volume_column > 0)
         say(e, ", the volume from %s", p->survey.column[o->volume_column - 1].name);
+    for (unsigned i = 0; i < p->survey.columns; i++) {
+        if (p->mended[i] != NULL && p->mended[i] != p->attribute[i] &&
+            csv_name_field(p->mended[i]) != NULL)
+            say(e, ", the %s from %s", p->mended[i], p->survey.column[i].name);
+    }
+    for (unsigned i = 0; i < TABLE_PARTS; i++) {
+        if (o->part_column[i] > 0)
+            say(e, ", the %s completed by %s",
+                i == TABLE_PART_VOLUME      ? "volume"
+                : i == TABLE_PART_LIQUIDITY ? "side"
+                                            : "timestamp",
+                p->survey.column[o->part_column[i] - 1].name);
+    }
     if (plan_column(p, "source") == NULL)
         say(e, ", source %s", e->source);
     if (plan_column(p, "id") == NULL && o->row_ids)
@@ -267,35 +280,43 @@ static const char *days_length_find(struct layout *l, enum date_order order)
     return gap >= 5 && gap <= 7 ? "1w" : gap >= 28 && gap <= 31 ? "1mo" : NULL;
 }
 
-/* It is a doubt if the length of the bars is a guess, and most dates lie further apart. */
-static void guessed_length_check(struct send_events *e, const struct survey_column *dates)
+/* It is a doubt if the length of the bars is a guess, and most dates lie further apart; or if a
+ * format's weeks or months have the dates of their ends. A plan checks the latter itself. */
+static void dates_check(struct send_events *e, const struct survey_column *dates)
 {
     const struct table_options *o = &e->plan->options;
     const char *length = o->bar_length ?: "1d";
     const int32_t days = strcmp(length, "1d") == 0 ? 1 : strcmp(length, "1mo") == 0 ? 31 : 7;
     struct survey_walk w;
     char date[SURVEY_VALUE_BYTES];
-    unsigned gaps = 0, long_gaps = 0, fitting_gaps = 0;
+    unsigned gaps = 0, long_gaps = 0, fitting_gaps = 0, last_days = 0, all_days = 0;
     int32_t day, last = 0;
     bool unsaid;
 
-    if (e->options->table.bar_length != NULL)
-        return;
     for (survey_walk_init(&w, &e->plan->survey, &e->layout); survey_walk_next(&w);) {
         survey_walk_text(&w, dates, date);
         if (local_day_read(o->date_order, date, strlen(date), &day, &unsaid) == 0)
             continue;
+        all_days++;
+        last_days +=
+            plan_is_last_day(day, form_length_ns(length, strlen(length), 0) ?: FORM_DAY_NS);
         gaps += last != 0 && day != last;
         long_gaps += last != 0 && abs(day - last) > days + CLOSED_DAYS_MAX;
         fitting_gaps += day != last && abs(day - last) <= days;
         last = day;
     }
     survey_walk_fini(&w);
-    if (2 * long_gaps > gaps || (gaps >= 3 && fitting_gaps == 0))
+    if (e->options->table.bar_length == NULL &&
+        (2 * long_gaps > gaps || (gaps >= 3 && fitting_gaps == 0)))
         send_doubt(e,
                    "the bars would get the length %s, but most dates from \"%s\" on lie further "
                    "apart: --bar-length gives the length (1d, 1w, 1mo, 3mo)",
                    length, dates->first);
+    else if (!e->is_planned && o->bar_time == TABLE_BAR_TIME_UNSAID && 2 * last_days > all_days)
+        send_doubt(e,
+                   "dates like \"%s\" seem to be the end of each bar, and not its start: "
+                   "--bar-time start or --bar-time end says which they are",
+                   dates->first);
 }
 
 /* A holiday's file has only its header. */
@@ -377,7 +398,7 @@ static int table_recognise(struct send_events *e)
     e->input.units_line = l->units_line;
     e->input.is_skipped = line_skip;
     e->input.skip_arg = e;
-    if (survey_table(&p->survey, l, p->options.columns) < 0)
+    if (survey_table(&p->survey, l, &e->options->table) < 0)
         return refuse(e, "%s", l->error);
     rc = e->mapping != NULL ? 1 : e->input.wide != NULL ? 0 : ready_ask_table(e);
     rc = rc == 0 && e->vendor != NULL ? vendor_take(e) : rc;
@@ -397,7 +418,7 @@ static int table_recognise(struct send_events *e)
         p->options.bar_length =
             days_length_find(l, has_short_year ? p->options.date_order : DATE_ORDER_UNSAID);
     if (rc > 0 && strstr(e->mapping_text, DAILY_BY_DEFAULT) != NULL)
-        guessed_length_check(e, &p->survey.column[0]);
+        dates_check(e, &p->survey.column[0]);
     layout_say(e);
     if (rc > 0) {
         plan_numbers_for_mapping(p, l, mapping_separator(e->mapping));
@@ -419,7 +440,7 @@ static int table_recognise(struct send_events *e)
                    : refuse(e, "%s", p->error);
     e->form.time_unit = p->unit;
     if (p->options.day_is_time && p->options.bar_length != NULL)
-        guessed_length_check(e, plan_column(p, "day"));
+        dates_check(e, plan_column(p, "day"));
     plan_say(e);
     return 1;
 }
@@ -431,11 +452,13 @@ static bool is_own_json(struct send_events *e, size_t at)
 {
     const struct layout *l = &e->layout;
     const struct survey *s = &e->plan->survey;
+    const struct table_options *o = &e->options->table;
     unsigned names = 0;
     size_t bytes;
 
-    survey_json(&e->plan->survey, l, at, e->options->table.columns);
-    if (e->options->table.symbol_parts > 0) /* only a plan can do that */
+    survey_json(&e->plan->survey, l, at, o);
+    if (o->symbol_parts > 0 || o->onlys > 0 ||
+        o->bar_time == TABLE_BAR_END) /* only a plan can do these */
         return false;
     for (const struct survey_column *c = s->column; c < s->column + s->columns; c++) {
         if (strcmp(c->name, "timestamp") == 0 && (c->first_kinds & SURVEY_EPOCH) != 0 &&
@@ -574,14 +597,14 @@ static int plain_json_take(struct send_events *e)
     out = open_memstream(&e->own_text, &bytes);
     if (out == NULL)
         return refuse(e, "%s", strerror(errno));
-    plan_mapping_print(p, &e->layout, e->source, out);
+    plan_mapping_print(p, &e->layout, e->source, false, out);
     fclose(out);
     if (mapping_compile(&e->own_mapping, "its mapping", e->own_text, bytes, error) < 0)
         return refuse(e, "%s", error);
     e->mapping = e->own_mapping;
     e->numbers = p->options.numbers;
     if (p->options.day_is_time && p->options.bar_length != NULL)
-        guessed_length_check(e, plan_column(p, "day"));
+        dates_check(e, plan_column(p, "day"));
     plan_say(e);
     return 1;
 }

@@ -90,6 +90,10 @@ uint64_t send_meaning_digest(const struct send_events *e)
         digest = text_digest(t->map[i].column, digest);
     for (unsigned i = 0; i < t->symbol_parts; i++)
         digest = text_digest(t->symbol_part[i], digest);
+    for (unsigned i = 0; i < t->onlys; i++)
+        digest = text_digest(t->only[i].values, text_digest(t->only[i].column, digest));
+    if (t->bar_time == TABLE_BAR_END)
+        digest = text_digest("end", digest);
     return XXH3_64bits_withSeed(o->choice.group, o->choice.n * sizeof *o->choice.group, digest);
 }
 

@@ -100,6 +100,11 @@ static void rest_print(const struct send_run *r, const struct send_totals *t)
 
 /* --- the summary ---------------------------------------------------------------------------- */
 
+static const char *filter_name(const struct send_run *r)
+{
+    return r->options->table.onlys > 0 ? "by --only or the format" : "by the format";
+}
+
 static uint64_t left_out(const struct send_run *r, const struct send_totals *t)
 {
     return t->refused + t->lines_bad + r->events.filtered + r->events.footers;
@@ -123,7 +128,7 @@ static void files_print(const struct send_run *r, const struct send_totals *t)
     printf("left out    %" PRIu64 "%s%s\n", left_out(r, t),
            r->rejects && t->refused + t->lines_bad > 0 ? ", see " : "",
            r->rejects && t->refused + t->lines_bad > 0 ? r->options->rejects : "");
-    part_print("by the format", r->events.filtered);
+    part_print(filter_name(r), r->events.filtered);
     part_print("totals and notes", r->events.footers);
     part_print("bad lines", t->lines_bad);
     if (t->lines_bad > 0 && !r->options->skip_bad)
@@ -230,7 +235,7 @@ static void summary_text(const struct send_run *r, const struct send_totals *t, 
     if (t->unsent)
         printf("not sent    %" PRIu64 "\n", t->unsent);
     if (r->events.filtered > 0 && !(receipts && r->options->recognises))
-        printf("left out    %" PRIu64 " (by the format)\n", r->events.filtered);
+        printf("left out    %" PRIu64 " (%s)\n", r->events.filtered, filter_name(r));
     if (t->lines_bad && !(receipts && r->options->recognises))
         printf("bad lines   %" PRIu64 "%s\n", t->lines_bad,
                r->events.form.ambiguous ? " (nothing behind the last one was sent)"

@@ -32,6 +32,9 @@ const struct flag send_table_flags[] = {
     { "add-to-symbol", "A,B,...", FLAG_CALL_ALL(take, .in_full = true),
       "append these columns to the symbol, such as a series, or an expiry\n"
       "and a strike: ACME and EQ give ACME_EQ" },
+    { "only", "COLUMN=VALUES", FLAG_CALL_ALL(take, .in_full = true),
+      "send only the rows that have one of these values in the column, as in\n"
+      "Status=Filled,Partial; may be repeated" },
     { "row-ids", NULL, FLAG_CALL_ALL(take),
       "make an id from the contents of a row that has none, so that it is\n"
       "recognised when the same table is sent again" },
@@ -42,6 +45,8 @@ const struct flag send_table_flags[] = {
       "the thousands separator: \",\" for 1,234, \".\" for 1.234 or \"'\" for 1'234" },
     { "bar-length", "LENGTH", FLAG_CALL_ALL(take),
       "of bars that have none: 1s, 5m, 1h, 1d, 1w, 1mo" },
+    { "bar-time", "start|end", FLAG_CALL_ALL(take, .in_full = true),
+      "whether the time in the file is a bar's start or its end" },
     { "time-zone", "ZONE", FLAG_CALL_ALL(take),
       "the zone of times without one: UTC, a name like Europe/London, or an\n"
       "offset like +03:00" },

@@ -34,7 +34,10 @@ static void member_begin(struct send_events *e, struct trade_check *c)
     trade_question_source(&c->question, first);
     for (unsigned i = 1; source == NULL && i < TRADE_FORMAT_SOURCES && k->looks_in[i] != NULL; i++)
         trade_question_source(&c->question, k->looks_in[i]);
-    e->covered_source = k->closes_gaps && strstr(e->name, "-aggtrades-") == NULL ? first : NULL;
+    e->covered_source =
+        k->closes_gaps && e->options->table.onlys == 0 && strstr(e->name, "-aggtrades-") == NULL
+            ? first
+            : NULL;
 }
 
 void send_trades_doubt(struct send_events *e, uint64_t ms)
