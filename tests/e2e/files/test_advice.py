@@ -35,24 +35,24 @@ CASES = [
     (f"Date,Ticker,{OHLC}" + "".join(f"\n2024-01-{day:02},A,{BAR}" for day in (3, 8, 15, 22)), "FILE",
      "--bar-length 1w", {"lengthNs": 7 * 86400 * 10**9}),
     (f"Time,Ticker,Last,Px\n{MS},A,1,2", "FILE", "--map Px=price"),
-    (f"Time,Ticker,Last,Last\n{MS},A,1,2", "FILE", "--columns time,symbol,other,price"),
-    (f"Time,Ticker,Last,Cancelled\n{MS},A,2,Y", "FILE", "--other-columns keep"),
+    (f"Time,Ticker,Last,Last\n{MS},A,1,2", "FILE", "--columns time,symbol,,price"),
+    (f"Time,Ticker,Last,Cancelled\n{MS},A,2,N\n{MS},A,3,Y", "FILE", "--only Cancelled=N"),
     (f"Time,Ticker,Last,Bid,Ask\n{MS},A,2,1,3", "FILE", "--type trade"),
     (f"Time,Ticker,Last,Bid,Ask\n{MS},A,,1,3\n{MS},A,2,,", "FILE", "--type trade --skip-bad", None, 4),
     (f"Time,Ticker,Last,Bid,Ask\n{MS},A,2,,\n{MS},A,,1,3", "FILE", "--type quote --skip-bad", {"askPrice": 3}, 4),
     (f"Time,Ticker,Last\n1,{MS},A,2", "FILE", "--columns ,Time,Ticker,Last"),
-    (f"Time,Ticker,price,price\n{MS},A,1,2", "FILE --map price=price", "~--map --columns time,symbol,other,price"),
-    (f"Time,Ticker,Side,Price\n{MS},A,bid,2", "FILE", "--type trade"),
+    (f"Time,Ticker,price,price\n{MS},A,1,2", "FILE --map price=price", "~--map --columns time,symbol,,price"),
+    (f"Time,Ticker,Side,Price\n{MS},A,bid,2", "FILE", "--type trade --map Side=maker_side"),
     (f"Wann,Kurs\n{MS},2", "FILE", "--map Wann=timestamp --map Kurs=price --symbol A"),
     (f"Tag,Ticker,{OHLC}\n2024-01-02,A,{BAR}", "FILE", "--map Tag=timestamp --bar-length 1d",
      {"timestamp": "2024-01-02T00:00", "close": 2}),
     (f'Time,{OHLC},Volume\n01/02/2024 14:30,{BAR},"1,234"', "FILE",
-     f"--symbol A --date-order mdy {UTC} --thousands , --bar-length 1m", {"volume": 1234}),
+     f"--symbol A --date-order mdy {UTC} --thousands , --bar-length 1m --bar-time start", {"volume": 1234}),
     (HEAD + f'{MS},A,"2,000",5', "FILE", "--decimal-comma"),
     (HEAD + f'{MS},A,"2,5",5\n{MS},A,2.5,5\n{MS},A,2,5', "FILE --skip-bad", "--decimal-comma", {"price": 2}, 4),
     (HEAD + "14:30:00,A,2,5", "FILE", f"{DAY} {UTC}"),
     (HEAD + "2024-01-02 08-PM,A,2,5", "FILE", UTC, {"timestamp": "2024-01-02T20:00:00"}),
-    (f"Date,Symbol,{OHLC}\n2024-01-02 12-AM,A,{BAR}", "FILE", f"{UTC} --bar-length 1h",
+    (f"Date,Symbol,{OHLC}\n2024-01-02 12-AM,A,{BAR}", "FILE", f"{UTC} --bar-length 1h --bar-time start",
      {"timestamp": "2024-01-02T00:00:00"}),
     (HEAD + "2024-01-02 09:30:00 EST,A,2,5", "FILE", "--time-zone -05:00"),
     (HEAD + "52200,A,2,5", "FILE", f"{DAY} --time-unit s {UTC}"),
@@ -70,13 +70,13 @@ CASES = [
     ("Date,Ticker,Last\n157852800,A,2", "FILE", "--time-unit s", {"timestamp": "1975-01-02T00:00"}),
     ("Date," + HEAD + "240102,14:30:00,A,2,5", "FILE", f"{DAY} {UTC}"),
     ("Date," + HEAD + "2024-01-02,52200,A,2,5", f"FILE {UTC}", "--time-unit s"),
-    (f"Date,Time,Ticker,{OHLC}\n2024-01-02,900,A,{BAR}", f"FILE {UTC}", "--time-unit s --bar-length 1m",
-     {"timestamp": "2024-01-02T00:15"}),
+    (f"Date,Time,Ticker,{OHLC}\n2024-01-02,900,A,{BAR}", f"FILE {UTC}",
+     "--time-unit s --bar-length 1m --bar-time start", {"timestamp": "2024-01-02T00:15"}),
     (f"Time,Ticker,{OHLC}\n{MS},A,0,3,1,2", "FILE", "--type trade --map Close=price"),
     ("Date,Ticker,Last\n2018-11-04,A,2", "FILE --time-zone America/Sao_Paulo", UTC, {"timestamp": "2018-11-04T00:00"}),
-    # Warnings.
+    # Doubts and warnings.
     (f"Time,Ticker,{OHLC},Volume\n{MS},A,0,3,1,2,5", "FILE --bar-length 1s", "--type trade --map Close=price"),
-    (HEAD + f"{MS},B,1,5\n{MS},,2,5", "FILE", "--symbol A"),
+    (HEAD + f"{MS},B,1,5\n{MS},,2,5", "FILE", "--symbol A --map Ticker=symbol"),
     (f"Date,Ticker,Series,{OHLC},Volume\n2024-01-02,A,EQ,{BAR},5\n2024-01-02,A,N1,{BAR},6", "FILE",
      "--add-to-symbol Series", {"symbol": "A_N1"}),
     (f"time,symbol,price,size\n{MS},OLD,2,5", "FILE --symbol A", "--map symbol=-"),
@@ -105,7 +105,8 @@ CASES = [
     ("Type," + HEAD + f"BID,{MS},A,2,5", "FILE", "--map Type=attributes.Type"),
     ('{"date":"2024-01-02","time":52200,"symbol":"A","price":2}', f"FILE {UTC}", "--time-unit s"),
     (f"Date,Time,{OHLC},Adj Close,Volume\n2024-01-02,14:30,{BAR},2,5",
-     f"FILE --symbol A {UTC} --bar-length 1m --format yahoo", "~--format --map Time=timestamp", {"timestamp": AT[:-1]}),
+     f"FILE --symbol A {UTC} --bar-length 1m --bar-time start --format yahoo",
+     "~--format --map Time=timestamp", {"timestamp": AT[:-1]}),
     # Formats.
     (MT5 + "2024.01.02\t14:30:00\t1\t3\t1\t2\t5\t0\t3", "FILE", f"--symbol A {UTC} --bar-length 1m",
      {"timestamp": AT[:-1], "symbol": "A", "lengthNs": 60 * 10**9}),
@@ -302,7 +303,7 @@ def test_each_piece_of_advice_is_complete_and_works():
         first_code, message, _ = start(text, first)
         unnamed = [w for w in re.findall("--[a-z0-9-]+", advice) if w not in message and w not in first.split()]
         got, second, source = start(text, first + " " + advice)
-        is_late = first_code == 0 and "may store them a second time" not in message
+        is_late = first_code == 0 and not re.search("may store them a second time|with volume 0", message)
         if unnamed or is_late or got != code or not has(last_event(source), wanted):
             faults.append(f"{text[:200]}\n{first}\n{message}{advice}\n{second}{last_event(source)}\n")
         said += message

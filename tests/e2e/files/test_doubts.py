@@ -225,7 +225,8 @@ def test_padded_counts_are_read_with_their_unit(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("time, options, source", [
-    (f"{DAY}D09:30:00.5", ["--source", "own"], "own"), (f"{DAY}D09:30:00.5", ["--format", "bybit-trades"], "bybit-trades"),
+    (f"{DAY}D09:30:00.5", ["--source", "own"], "own"),
+    (f"{DAY}D09:30:00.5", ["--format", "bybit-trades"], "bybit-trades"),
     ("1709649000.5", [], "bybit-trades"), (A, [], "bybit-trades")])
 def test_only_bitmex_is_taken_for_bitmex(tmp_path: Path, time: str, options: list[str], source: str) -> None:
     text = ("timestamp,symbol,side,size,price,tickDirection,trdMatchID,grossValue\n"
@@ -249,7 +250,8 @@ def test_a_single_late_value_is_judged_too(tmp_path: Path, is_json: bool, name: 
     lines = [json.dumps(row) for row in rows] if is_json else table
     assert len("".join(lines[:650])) > 256 * 1024
     done = send(tmp_path / "file", "\n".join(lines), "--dry-run", *usual(tmp_path))
-    assert done.returncode == 4 * bool(said) and said in done.stderr and done.stderr.count("\n") == bool(said), done.stderr
+    assert done.returncode == 4 * bool(said) and said in done.stderr, done.stderr
+    assert done.stderr.count("\n") == bool(said) and "; and " not in done.stderr
 
 
 def test_an_open_pipe_stops_at_a_late_value(node: Node) -> None:

@@ -432,7 +432,8 @@ def worths(pairs, is_json):
 @pytest.mark.parametrize("is_json", [False, True])
 def test_the_mapping_for_a_pipe_finds_a_volume_that_changes_places_with_its_worth_later(is_json):
     options = "--bar-length", "1m", "--source", next(sources)
-    mapping = write("pipe.yaml", run("-", "--dry-run", "--bar-time", "start", *options, stdin=worths(WORTHS[:1], is_json) + "\n").stdout)
+    mapping = write("pipe.yaml", run("-", "--dry-run", "--bar-time", "start", *options,
+                                     stdin=worths(WORTHS[:1], is_json) + "\n").stdout)
     path = write("worth", worths(WORTHS, is_json))
     said = send(path, "--format", mapping)[1]
     assert pick(stored(*options[2:]), "volume") == VOLUMES

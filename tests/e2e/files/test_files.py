@@ -238,8 +238,10 @@ def test_a_vendors_table_is_still_known_after_a_spreadsheet_has_saved_it():
     (HEADER + "2024-01-02 09:30:00,A,1,5", ("--time-zone", "America/New_York"), "1", "2024-01-02T14:30"),
     ("Time,Last,Volume\n1704205800,1,5", ("--symbol", "A"), "1", "2024-01-02T14:30"),
     ("Time,Ticker,Last,Bid,Ask\n1704205800,A,2,1,3", ("--type", "trade"), "2", "2024-01-02T14:30"),
-    ("Time,Ticker,Side,Price,Qty\n1704205800,A,bid,2,3", ("--type", "trade", "--map", "Side=maker_side"), "2", "2024-01-02T14:30"),
-    ("Time,Ticker,Price,Cancelled\n1704205800,A,2,Y", ("--map", "Cancelled=attributes.Cancelled"), "2", "2024-01-02T14:30"),
+    ("Time,Ticker,Side,Price,Qty\n1704205800,A,bid,2,3", ("--type", "trade", "--map", "Side=maker_side"),
+     "2", "2024-01-02T14:30"),
+    ("Time,Ticker,Price,Cancelled\n1704205800,A,2,Y", ("--map", "Cancelled=attributes.Cancelled"),
+     "2", "2024-01-02T14:30"),
     ("A,1,5,x,1704205800", ("--columns", "symbol,price,size,note,time"), "1", "2024-01-02T14:30"),
     ('{"x":[{"y":1}],"z":[{"time":1704205800,"symbol":"A","price":1}]}', ("--list", "z"), "1", "2024-01-02T14:30"),
 ])

@@ -73,62 +73,78 @@ QUOTES = "Time,Symbol,Bid,Bid Size,Ask,Ask Size"
 
 # These are read alike from a table and from JSON.
 CASES: dict[str, Case] = {
-    "time: under an unknown name": Case(trades("Date,TIME_M", f"{DAY},9:30:00.25"), NEW_YORK, "timestamp", ["14:30:00.25"]),
+    "time: under an unknown name": Case(
+        trades("Date,TIME_M", f"{DAY},9:30:00.25"), NEW_YORK, "timestamp", ["14:30:00.25"]),
     "time: with its date, beside a date": Case(trades("trade_date,order_execution_time", f"{DAY},{DAY}T10:30:00"), UTC,
                                                "timestamp", ["T10:30"]),
-    "time: two unknown names": Case(trades("Date,Placed,Done", f"{DAY},09:30:00,09:31:00"), UTC, "timestamp", ["T09:31"],
-                                    '"Done" (as in "09:31:00")', "--map Done=timestamp"),
-    "time: a fee called SEC": Case(trades("Time,SEC", f"{T[0]},0.02", f"{T[1]},1.35"), "", "timestamp", ["T14:30:00.0"]),
+    "time: two unknown names": Case(
+        trades("Date,Placed,Done", f"{DAY},09:30:00,09:31:00"), UTC, "timestamp", ["T09:31"],
+        '"Done" (as in "09:31:00")', "--map Done=timestamp"),
+    "time: a fee called SEC": Case(
+        trades("Time,SEC", f"{T[0]},0.02", f"{T[1]},1.35"), "", "timestamp", ["T14:30:00.0"]),
     "time: other days than --date": Case(trades("On,Time", "2024-03-06,09:30:00"), f"{UTC} --date {DAY}",
                                          refusal="--map On=day"),
-    "time: a zone in a name": Case(trades("Time (EST)", f"{DAY} 09:30:00"), UTC, "timestamp", ["T14:30"], NEW_YORK, NEW_YORK),
-    "time: EST in summer": Case(trades("Time", f"{DAY} 09:30:00", "2024-07-08 09:30:00"), "--time-zone EST", "timestamp",
-                                ["T14:30", "T13:30"], "ambiguous on 2024-07-08", NEW_YORK),
+    "time: a zone in a name": Case(
+        trades("Time (EST)", f"{DAY} 09:30:00"), UTC, "timestamp", ["T14:30"], NEW_YORK, NEW_YORK),
+    "time: EST in summer": Case(
+        trades("Time", f"{DAY} 09:30:00", "2024-07-08 09:30:00"), "--time-zone EST", "timestamp", ["T14:30", "T13:30"],
+        "ambiguous on 2024-07-08", NEW_YORK),
     "time: EST in winter": Case(trades("Time", f"{DAY} 09:30:00"), "--time-zone EST", "timestamp", ["T14:30"]),
     "time: Etc/GMT+3": Case(trades("Time", f"{DAY} 09:30:00"), "--time-zone Etc/GMT+3", refusal="reverse their sign"),
     "time: a zone beside Unix times": Case(trades("Time", "1709649000"), "--time-zone Europe/Athens", "timestamp",
                                            ["T14:30"], "has Unix times", UTC),
     "time: past midnight under one date": Case(
-        trades("TradeDate,Time", *(f"2024-03-0{d},{t}:00" for d in (5, 6) for t in NIGHT)), UTC, "timestamp", ["05T21:00"],
-        "passes midnight", "--map Time=timestamp"),
+        trades("TradeDate,Time", *(f"2024-03-0{d},{t}:00" for d in (5, 6) for t in NIGHT)), UTC, "timestamp",
+        ["05T21:00"], "passes midnight", "--map Time=timestamp"),
     "time: past midnight with its date": Case(
         trades("Date,Time", *(f"2024-03-0{d + (t < '21')},{t}:00" for d in (5, 6) for t in NIGHT)), UTC, "timestamp",
         ["05T21:00"]),
-    "time: the newest day first": Case(trades("Date,Time", *(f"2024-03-0{d},{t}:00" for d in (7, 6) for t in sorted(NIGHT))),
-                                       UTC, "timestamp", ["07T00:10"]),
+    "time: the newest day first": Case(
+        trades("Date,Time", *(f"2024-03-0{d},{t}:00" for d in (7, 6) for t in sorted(NIGHT))), UTC, "timestamp",
+        ["07T00:10"]),
     "time: day and month swapped in some rows": Case(
-        trades("Date", "2024-10-03", "2024-11-03", "2024-12-03", *days("2024-03-13", 1, 6)), "", refusal="jump back and forth"),
-    "time: months, twice": Case(trades("Date", *(f"2024-{m:02}-01" for m in [*range(1, 7)] * 2)), "", "timestamp", ["01-01"]),
-    "time: fractions without zeros": Case(trades("Time", *(f"{DAY} 09:30:0{s}" for s in ("0.7", "0.45", "0.120", "1.3"))), UTC,
-                                          refusal="leading zeros"),
-    "time: fractions without trailing zeros": Case(trades("Time", *(f"{DAY} 09:30:0{s}" for s in ("0.12", "0.451", "0.7"))),
-                                                   UTC, "timestamp", ["00.120", "00.451", "00.700"]),
+        trades("Date", "2024-10-03", "2024-11-03", "2024-12-03", *days("2024-03-13", 1, 6)), "",
+        refusal="jump back and forth"),
+    "time: months, twice": Case(
+        trades("Date", *(f"2024-{m:02}-01" for m in [*range(1, 7)] * 2)), "", "timestamp", ["01-01"]),
+    "time: fractions without zeros": Case(
+        trades("Time", *(f"{DAY} 09:30:0{s}" for s in ("0.7", "0.45", "0.120", "1.3"))), UTC, refusal="leading zeros"),
+    "time: fractions without trailing zeros": Case(
+        trades("Time", *(f"{DAY} 09:30:0{s}" for s in ("0.12", "0.451", "0.7"))), UTC, "timestamp",
+        ["00.120", "00.451", "00.700"]),
 
     **{f"bars: starts of {m} minutes, {d} days": Case(sessions(m, False, d), UTC, "timestamp", ["04T09:30"])
        for m, d in ((1, 1), (5, 3), (15, 1), (15, 3))},
-    **{f"bars: ends of {m} minutes, {d} days": Case(sessions(m, True, d), UTC, "timestamp", ["04T09:30"], "seems to be the end",
-                                                    "--bar-time end") for m, d in ((1, 1), (5, 3), (15, 1), (15, 3))},
+    **{f"bars: ends of {m} minutes, {d} days": Case(sessions(m, True, d), UTC, "timestamp", ["04T09:30"],
+                                                    "seems to be the end", "--bar-time end")
+       for m, d in ((1, 1), (5, 3), (15, 1), (15, 3))},
     **{f"bars: {word}s of 30 minutes": Case(sessions(30, word == "end"), UTC, "timestamp", ["04T09:30"],
                                             "the start of each bar or its end", f"--bar-time {word}")
        for word in ("start", "end")},
-    "bars: hours that fill a day": Case(bars("Time", (f"{DAY}T{h:02}:00:00Z" for h in range(24))), "", "timestamp", ["T00:00"]),
-    "bars: Open Time": Case(bars("Open Time", (f"{DAY}T{h}:00:00Z" for h in range(10, 17))), "", "timestamp", ["T10:00"]),
+    "bars: hours that fill a day": Case(
+        bars("Time", (f"{DAY}T{h:02}:00:00Z" for h in range(24))), "", "timestamp", ["T00:00"]),
+    "bars: Open Time": Case(
+        bars("Open Time", (f"{DAY}T{h}:00:00Z" for h in range(10, 17))), "", "timestamp", ["T10:00"]),
     "bars: Close Time": Case(bars("Close Time", T[:8]), "--map 'Close Time=timestamp'", "timestamp", ["T14:29"],
                              "seems to be the end", "--bar-time end"),
-    "bars: the last second": Case(bars("Time", (t.replace(":00Z", ":59Z") for t in T[:8])), "", "timestamp", ["T14:30:00"],
-                                  "seems to be the end", "--bar-time end"),
+    "bars: the last second": Case(
+        bars("Time", (t.replace(":00Z", ":59Z") for t in T[:8])), "", "timestamp", ["T14:30:00"], "seems to be the end",
+        "--bar-time end"),
     "bars: days at 16:00": Case(bars("Date", days("2024-03-04", 1, 8, " 16:00:00")), NEW_YORK, "timestamp",
                                 ["04T05:00", "05T05:00"], "--bar-time", "--bar-time end"),
     "bars: a date is its own day": Case(bars("Date", days(DAY, 1, 3)), "--bar-time end", "timestamp", ["05T00:00"]),
-    "bars: timeOpen beside timestamp": Case(bars("timeOpen,timestamp", (f"{d}T00:00:00Z,{d}T23:59:59.999Z" for d in days(DAY, 1, 8))),
-                                            "", "timestamp", ["05T00:00:00.000"]),
+    "bars: timeOpen beside timestamp": Case(
+        bars("timeOpen,timestamp", (f"{d}T00:00:00Z,{d}T23:59:59.999Z" for d in days(DAY, 1, 8))), "", "timestamp",
+        ["05T00:00:00.000"]),
     "bars: weeks on Monday": Case(bars("Date", days("2024-03-04", 7, 4)), "", "timestamp", ["03-04T00"]),
     "bars: weeks on Friday": Case(bars("Date", days("2024-03-08", 7, 4)), "", "timestamp", ["03-04T00", "03-11T00"],
                                   "seems to be the end", "--bar-time end"),
-    "bars: months on their last day": Case(bars("Date", MONTH_ENDS), "--bar-length 1mo", "lengthNs",
-                                           [d * 86400 * 10**9 for d in (31, 29, 31, 30)], "--bar-time", "--bar-time end"),
-    "bars: quarters on their last day": Case(bars("Date", ["2024-03-29", "2024-06-28"]), "--bar-length 3mo", "timestamp",
-                                             ["01-01T00", "04-01T00"], "--bar-time", "--bar-time end"),
+    "bars: months on their last day": Case(
+        bars("Date", MONTH_ENDS), "--bar-length 1mo", "lengthNs", [d * 86400 * 10**9 for d in (31, 29, 31, 30)],
+        "--bar-time", "--bar-time end"),
+    "bars: quarters on their last day": Case(
+        bars("Date", ["2024-03-29", "2024-06-28"]), "--bar-length 3mo", "timestamp", ["01-01T00", "04-01T00"],
+        "--bar-time", "--bar-time end"),
     "bars: snapshots of a day": Case(sized("Open,High,Low,Last,Volume", "10,22,9,1{i}.5,{total}", 6), "--bar-length 1m",
                                      refusal="snapshots"),
 
@@ -136,7 +152,8 @@ CASES: dict[str, Case] = {
        for name in ("Trade Qty", "No. of shares", "q")},
     "size: BIDSIZ": Case(sized("BID,BIDSIZ,ASK,ASKSIZ", "10.4,{n},10.6,200"), "", "bidSize", SIZES),
     "size: Shares Traded": Case(sized(f"{OHLC},Shares Traded", BAR + ",{n}"), "", "volume", SIZES),
-    "size: an unknown name": Case(sized("Price,Stueck", "10.5,{n}"), "", "size", SIZES, "--map Stueck=size", "--map Stueck=size"),
+    "size: an unknown name": Case(
+        sized("Price,Stueck", "10.5,{n}"), "", "size", SIZES, "--map Stueck=size", "--map Stueck=size"),
     "size: two plain names": Case(sized("Price,Trade Qty,Contracts", "10.5,{n},{i}"), "", "size", SIZES,
                                   "--map 'Trade Qty=size'", "--map 'Trade Qty=size'"),
     "size: none in the file": Case(sized("Price,Fee", "10.5,{n}"), "", "size", [0]),
@@ -145,7 +162,8 @@ CASES: dict[str, Case] = {
     "size: Amount beside Quantity": Case(sized("Price,Quantity,Amount", "2,{n},-{money}.65"), "", "size", SIZES),
     "size: of bars, beside a running total": Case(sized(f"{OHLC},TotalVolume,PeriodVolume", BAR + ",{total},{n}"), "",
                                                   "volume", SIZES),
-    "size: of bars, beside money": Case(sized(f"{OHLC},volume,quoteVolume", "200,210,190,205,{money},{n}"), "", "volume", SIZES),
+    "size: of bars, beside money": Case(
+        sized(f"{OHLC},volume,quoteVolume", "200,210,190,205,{money},{n}"), "", "volume", SIZES),
     "size: only a running total": Case(sized("Last,Volume", "200,{total}", 6), "", refusal="running total"),
     "size: of bars, only a running total": Case(sized(f"{OHLC},Volume", BAR + ",{total}"), "", refusal="running total"),
     "size: with a currency sign": Case(sized("Price,Amount", "200,${money}"), "", refusal='(as in "$200")'),
@@ -153,46 +171,54 @@ CASES: dict[str, Case] = {
                                        "--map Contracts=size", "--map Contracts=size"),
     "size: empty among filled ones": Case(sized("Price,Size", "10.5,{n}", 2) + f"\n{T[2]},A,10.5,", "", refusal="Size"),
 
-    "price: a trade of 0": Case(table("Time,Symbol,Price,Size", [f"{T[0]},A,0.00,0", f"{T[1]},A,0,5", f"{T[2]},A,2,1"]), "",
-                                "size", [5, 1]),
+    "price: a trade of 0": Case(
+        table("Time,Symbol,Price,Size", [f"{T[0]},A,0.00,0", f"{T[1]},A,0,5", f"{T[2]},A,2,1"]), "", "size", [5, 1]),
     "price: a bar of 0": Case(table(f"Date,Symbol,{OHLC},Volume", [f"{DAY},A,0,0,0,11,0", f"2024-03-06,A,{BAR},0"]), "",
                               "open", [10]),
-    "price: quotes of -1": Case(table(QUOTES, [f"{T[0]},A,-1,0,-1,0", f"{T[1]},A,-1,0,2.5,1", f"{T[2]},A,-1,3,2.5,1"]), "",
-                                "bidPrice", [0, -1]),
+    "price: quotes of -1": Case(
+        table(QUOTES, [f"{T[0]},A,-1,0,-1,0", f"{T[1]},A,-1,0,2.5,1", f"{T[2]},A,-1,3,2.5,1"]), "", "bidPrice",
+        [0, -1]),
 
-    "row: cancelled": Case(trades("Time,Status", f"{T[0]},Filled", f"{T[1]},Cancelled", f"{T[2]},filled"), "", "timestamp",
-                           [":30", ":32"], "--only Status=Filled ", "--only Status=Filled"),
-    "row: open": Case(trades("Time,Status", f"{T[0]},Open", f"{T[1]},Done"), "", "timestamp", [":31"], "--only Status=Done ",
-                      "--only Status=Done"),
+    "row: cancelled": Case(
+        trades("Time,Status", f"{T[0]},Filled", f"{T[1]},Cancelled", f"{T[2]},filled"), "", "timestamp", [":30", ":32"],
+        "--only Status=Filled ", "--only Status=Filled"),
+    "row: open": Case(
+        trades("Time,Status", f"{T[0]},Open", f"{T[1]},Done"), "", "timestamp", [":31"], "--only Status=Done ",
+        "--only Status=Done"),
     "row: a flag": Case(trades("Time,Cancelled", f"{T[0]},Y", f"{T[1]},N", f"{T[2]},"), "", "timestamp", [":31", ":32"],
                         "--only Cancelled=N, ", "--only Cancelled=N,"),
-    "row: a broker's Type": Case(trades("Time,Type", f"{T[0]},Trade", f"{T[1]},Dividend", f"{T[2]},Trade"), "", "timestamp",
-                                 [":30", ":32"], '(as in "Dividend")', "--only Type=Trade"),
-    "row: a deposit without a price": Case(trades("Time,Action", f"{T[0]},Buy", f"{T[1]},Sell") + f"\n{T[2]},Deposit,,,", "",
-                                           "size", SIZES[:2], "--only Action=Buy,Sell ", "--only Action=Buy,Sell"),
+    "row: a broker's Type": Case(
+        trades("Time,Type", f"{T[0]},Trade", f"{T[1]},Dividend", f"{T[2]},Trade"), "", "timestamp", [":30", ":32"],
+        '(as in "Dividend")', "--only Type=Trade"),
+    "row: a deposit without a price": Case(
+        trades("Time,Action", f"{T[0]},Buy", f"{T[1]},Sell") + f"\n{T[2]},Deposit,,,", "", "size", SIZES[:2],
+        "--only Action=Buy,Sell ", "--only Action=Buy,Sell"),
     "row: --only names no column": Case(trades("Time", T[0]), "--only State=Done", refusal='no column "State"'),
-    "row: ids like 1.0 and 1.1": Case(trades("Time,TradeId", f"{T[0]},1.0", f"{T[1]},1.1"), "", "tradeId", ["1.0", "1.1"]),
-    "row: ids like 1.0, and a cancel": Case(trades("Time,TradeId,cancels", f"{T[0]},1.0,", f"{T[1]},2.0,1.0"), "", "cancels",
-                                            [None, "1"]),
+    "row: ids like 1.0 and 1.1": Case(
+        trades("Time,TradeId", f"{T[0]},1.0", f"{T[1]},1.1"), "", "tradeId", ["1.0", "1.1"]),
+    "row: ids like 1.0, and a cancel": Case(
+        trades("Time,TradeId,cancels", f"{T[0]},1.0,", f"{T[1]},2.0,1.0"), "", "cancels", [None, "1"]),
 
     "symbol: Market beside an unknown name": Case(table("Time,Market,Wert,Price,Size", [f"{T[0]},NASDAQ,ACME,1,2"]), "",
                                                   "symbol", ["ACME"], "--map Wert=symbol", "--map Wert=symbol"),
-    "symbol: Market with pairs": Case(table("Time,Market,Note,Taker,Price,Size", [f"{T[0]},BTC-USD,x,desk,1,2"]), "", "symbol",
-                                      ["BTC-USD"]),
-    "symbol: a column against --symbol": Case(trades("Time", T[0]), "--symbol B", "symbol", ["B"], "contradicts --symbol",
-                                              "--map Symbol=-"),
+    "symbol: Market with pairs": Case(
+        table("Time,Market,Note,Taker,Price,Size", [f"{T[0]},BTC-USD,x,desk,1,2"]), "", "symbol", ["BTC-USD"]),
+    "symbol: a column against --symbol": Case(
+        trades("Time", T[0]), "--symbol B", "symbol", ["B"], "contradicts --symbol", "--map Symbol=-"),
     "symbol: --symbol for empty cells": Case(trades("Time", T[0]) + f"\n{T[1]},,1,2", "", "symbol", ["A", "B"],
                                              "no symbol", "--symbol B --map Symbol=symbol"),
     "symbol: one option": Case(trades("Time,Expiry,Strike", f"{T[0]},2024-03-28,50"), "", "symbol", ["A_2024-03-28_50"],
                                "--add-to-symbol", "--add-to-symbol Expiry,Strike"),
-    "symbol: a Code under --symbol": Case(table("Time,Code,Price,Size", [f"{T[0]},7203,1,2", f"{T[1]},6758,1,2"]), "--symbol A",
-                                          refusal="--map Code=symbol"),
+    "symbol: a Code under --symbol": Case(
+        table("Time,Code,Price,Size", [f"{T[0]},7203,1,2", f"{T[1]},6758,1,2"]), "--symbol A",
+        refusal="--map Code=symbol"),
     "symbol: as spreadsheets write it": Case(table("Time,Symbol,Price,Size", (f"{T[0]},{s},1,2" for s in (
         '="000001"', "'600000", "7203.0", " A "))), "", "symbol", ["000001", "600000", "7203", "A"]),
 }
 
 TABLE_CASES: dict[str, Case] = {
-    "time: milliseconds": Case(trades("Time,Millis", f"{T[0]},7", f"{T[0]},250"), "", "timestamp", ["00.007", "00.250"]),
+    "time: milliseconds": Case(
+        trades("Time,Millis", f"{T[0]},7", f"{T[0]},250"), "", "timestamp", ["00.007", "00.250"]),
     "time: AM and PM": Case(trades("Date,Time,Half", f"{DAY},11:30:00,AM", f"{DAY},02:30:00,PM"), UTC, "timestamp",
                             ["T11:30", "T14:30"]),
     "bars: weeks on Friday in a format": Case(yahoo(days("2024-03-08", 7, 4)), "--symbol A", "timestamp", ["03-04T00"],
@@ -204,10 +230,11 @@ TABLE_CASES: dict[str, Case] = {
                                         [Decimal("1.87")], "--numbers scaled", "--numbers scaled"),
     "price: plain in a format of small units": Case("34200,4,7,3,187,1", f"--format lobster --symbol A --date {DAY}",
                                                     refusal="nearly 0"),
-    "row: a subtotal": Case(table("Time,Symbol,Price,Size", [f"{T[0]},A,1,2", f"{T[0]},A Total,1,2", f"{T[1]},B,1,3"]), "",
-                            "symbol", ["A", "B"]),
-    "row: the maker's side": Case(trades("Time,Side,Liquidity", f"{T[0]},buy,Maker", f"{T[1]},buy,Taker"), "", "aggressor",
-                                  ["sell", "buy"]),
+    "row: a subtotal": Case(
+        table("Time,Symbol,Price,Size", [f"{T[0]},A,1,2", f"{T[0]},A Total,1,2", f"{T[1]},B,1,3"]), "", "symbol",
+        ["A", "B"]),
+    "row: the maker's side": Case(
+        trades("Time,Side,Liquidity", f"{T[0]},buy,Maker", f"{T[1]},buy,Taker"), "", "aggressor", ["sell", "buy"]),
     "row: --only in a format": Case(table("exchange,symbol,timestamp,local_timestamp,id,side,price,amount", (
         f"x,{s},1709649000000000,1,7,buy,2,5" for s in "ABC")), "--only symbol=b,C", "symbol", ["B", "C"]),
     "source: BitMEX": Case("timestamp,symbol,side,size,price,tickDirection,trdMatchID,grossValue\n"
@@ -242,7 +269,7 @@ def test_a_file_is_read_rightly_or_refused(tmp_path: Path, case: Case) -> None:
     # The mapping that the dry run prints gives the same events, or says that it cannot.
     if "# based on" not in done.stdout and case.field != "price":
         (tmp_path / "saved.yaml").write_text(done.stdout)
-        saved, again = dry_run(tmp_path, "--format ./saved.yaml" + " --symbol B" * ("--symbol B" in (case.mend or "")))
+        saved, again = dry_run(tmp_path, "--format ./saved.yaml" + " --symbol B" * ("--symbol B" in str(case)))
         if "refuse:" in done.stdout:
             assert saved.returncode == 4 and not again
         else:
@@ -253,8 +280,9 @@ def test_rows_that_are_left_out_are_counted_and_a_pipe_does_not_wait_until_them(
     rows = [f"{T[0]},A,Filled,1,2", f"{T[0]},A Total,Filled,1,2", f"{T[1]},A,Filled,0,0", f"{T[2]},A,Filled,1,3",
             f"{T[3]},A,Cancelled,1,4"]
     with Node("readings") as node, subprocess.Popen(
-            ["timeout", str(WAIT_S), f"{BIN}/sluice", "send", "-", "--only", "Status=Filled", "--history", "--json-summary",
-             "--address", f"127.0.0.1:{node.port}"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as pipe:
+            ["timeout", str(WAIT_S), f"{BIN}/sluice", "send", "-", "--only", "Status=Filled", "--history",
+             "--json-summary", "--address", f"127.0.0.1:{node.port}"],
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as pipe:
         print(table("Time,Symbol,Status,Price,Size", rows), file=pipe.stdin, flush=True)
         wait_until(lambda: int(node.cli("query", "--count", "--source", "file").stdout) == 2, "the rows before a pause")
         summary = json.loads(pipe.communicate()[0])

@@ -59,7 +59,8 @@ struct read_csv {
     /* The columns of the time, the symbol, and the sizes as in options.needs_size; or NULL. */
     const struct csv_column *time, *symbol, *size[3];
     bool has_parts; /* options.part_column names one */
-    /* Rows that were left out: by --only or as placeholders; as subtotals. The caller may reset them. */
+    /* Rows that were left out: by --only or as placeholders; as subtotals. The caller may reset
+     * them. */
     uint64_t filtered, totals;
     bool is_ahead; /* read_csv_ready() has read the next row, with the result ahead_rc */
     int ahead_rc;

@@ -66,9 +66,11 @@ static const char *only_put(char ret[PLAN_OPTION_BYTES], const struct doubts *d,
     }
     if (is_flag && c->has_true)
         at = stpcpy(at, at > values ? ",false" : "false");
-    if (is_flag && c->values < d->plan->survey.records)
-        return plan_only_put(ret, c->name, at > values ? strcat(values, ",") : "");
-    return plan_only_put(ret, c->name, at > values ? values : "VALUES");
+    const bool has_empty = is_flag && c->values < d->plan->survey.records;
+
+    if (has_empty && at > values)
+        strcpy(at, ",");
+    return plan_only_put(ret, c->name, at > values || has_empty ? values : "VALUES");
 }
 
 static void no_trade_check(const struct doubts *d, const struct survey_column *c)
@@ -104,7 +106,8 @@ static void no_trade_check(const struct doubts *d, const struct survey_column *c
                    SHOW(c), only_put(only, d, c, is_flag), CONFIRM(d, c));
 }
 
-/* A trader's own fills have the trader's side, which is the aggressor's only if that was the taker. */
+/* A trader's own fills have the trader's side, which is the aggressor's only if that was the
+ * taker. */
 static void liquidity_check(const struct doubts *d, const struct survey_column *c)
 {
     const struct survey_column *side = doubts_column(d, "aggressor");

@@ -1,5 +1,6 @@
 /*
- * doubts_symbol.c - finds files whose symbol may be in another column, or names several instruments.
+ * doubts_symbol.c - finds files whose symbol may be in another column, or names several
+ * instruments.
  */
 #include <string.h>
 

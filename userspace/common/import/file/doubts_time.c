@@ -123,8 +123,8 @@ static bool has_whole_seconds(const struct doubts *d, const struct survey_column
     return time == d->time && doubts_first_ns(d, time) % NS_PER_S == 0;
 }
 
-/* Returns the unit of a name like Millis or UpdateMillisec, which can only mean a second's fraction,
- * or 0. */
+/* Returns the unit of a name like Millis or UpdateMillisec, which can only mean a second's
+ * fraction, or 0. */
 static uint64_t fraction_unit_ns(const char *name)
 {
     if (!column_name_has_only(name, FRACTION_WORDS "time timestamp update trade part of "))

@@ -318,7 +318,8 @@ static void type_find(struct plan *p)
         two_types_need(p, is_bar);
     else if (is_trade && may_be_book(p))
         plan_need(p, "its rows may be levels of a book, which need a "
-                     "mapping: --type trade says that they are trades");
+                     "mapping: --type trade says that they are trades, and --map COLUMN=maker_side "
+                     "that one at the bid is a sale");
     else if (is_bar + is_quote + is_trade == 0 && !may_have(p, "bids") && !may_have(p, "asks")) {
         p->options.type = "trade";
         plan_need(p,
@@ -578,10 +579,20 @@ static int plan_make(struct plan *p, struct layout *l, const struct table_option
     p->options.separator = l->separator;
     p->options.needs_times = !p->has_now;
     p->options.is_planned = true;
+    /* This would be the next refusal, so one more start is enough. */
+    if (p->error[0] != '\0' && plan_column(p, "open") != NULL &&
+        plan_column(p, "timestamp") != NULL && given->bar_time == TABLE_BAR_TIME_UNSAID &&
+        (p->length_ns == 0 || p->stamp != PLAN_STAMP_START)) {
+        const size_t used = strlen(p->error);
+
+        snprintf(p->error + used, sizeof p->error - used,
+                 ". The bars may also need --bar-time start or end");
+    }
     return p->error[0] == '\0' ? 0 : -EINVAL;
 }
 
-/* The names choose the columns. If their values then prove other choices, a second plan has those. */
+/* The names choose the columns. If their values then prove other choices, a second plan has
+ * those. */
 int plan_settle(struct plan *p, struct layout *l)
 {
     struct table_options given = p->options;

@@ -217,7 +217,8 @@ bool plan_is_last_day(int32_t day, uint64_t length_ns)
                                               : length_ns >= 28 * FORM_DAY_NS && of_month >= 24;
 }
 
-/* For bars of a day or longer. A date names a whole day. Other times of daily bars prove nothing. */
+/* For bars of a day or longer. A date names a whole day. Other times of daily bars prove
+ * nothing. */
 static enum plan_stamp days_stamp(const struct plan *p, const uint64_t *ns, size_t n)
 {
     const struct survey_column *time = plan_column(p, "timestamp");
@@ -245,9 +246,9 @@ static unsigned roundness(uint64_t ns, uint64_t length_ns)
     return ns % FORM_DAY_NS == 0 ? 2 : length_ns < HOUR_NS / 2 && ns % step_ns == 0;
 }
 
-/* For shorter bars, whose times are sorted. Sessions begin and end at round times, so 09:30 to 15:59
- * are starts, and 09:31 to 16:00 are ends. Bars of 30 minutes or more have round times either way,
- * so they prove something only if they fill whole days. */
+/* For shorter bars, whose times are sorted. Sessions begin and end at round times, so 09:30 to
+ * 15:59 are starts, and 09:31 to 16:00 are ends. Bars of 30 minutes or more have round times either
+ * way, so they prove something only if they fill whole days. */
 static enum plan_stamp sessions_stamp(const struct plan *p, const uint64_t *ns, size_t n,
                                       bool is_all)
 {

@@ -31,7 +31,8 @@ static struct text whole_text(const struct field_value *r)
                       : r->v;
 }
 
-/* Reads a symbol or a trade's id as the reader of tables does, if a plan may have made the mapping. */
+/* Reads a symbol or a trade's id as the reader of tables does, if a plan may have made the
+ * mapping. */
 static struct text code_read(const struct field_value *r)
 {
     const struct mapping_context *c = r->x->context;
@@ -158,7 +159,8 @@ static int wholes_check(const struct field_value *r, const struct text_decimal *
                                 "file whose prices have a point, or whose times are numbers");
 }
 
-/* Refuses a number that fails `whole_below`, and names the folders in which the mapping takes it. */
+/* Refuses a number that fails `whole_below`, and names the folders in which the mapping takes
+ * it. */
 static int fraction_refuse(const struct field_value *r)
 {
     const struct mapping *m = r->x->mapping;

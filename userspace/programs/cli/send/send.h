@@ -387,7 +387,8 @@ int send_types_open(struct send_events *e, struct send_tcp *t);
 const char *send_advice_end(const struct send_events *e);
 /* Warns once a run about an id that looks like a UUID. */
 void send_uuid_say(struct send_events *e);
-/* Adds a doubt to e->error. Returns -EILSEQ, which stops a run in spite of --skip-bad. The next five return 0 or that. */
+/* Adds a doubt to e->error. Returns -EILSEQ, which stops a run in spite of --skip-bad. The next
+ * five return 0 or that. */
 int send_doubt(struct send_events *e, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 /* Does the event's own source contradict --source? */
