@@ -875,8 +875,7 @@ def loads(target: str) -> None:
     with open(os.path.join(home, "day.csv"), "w", encoding="ascii") as f:
         f.write("time,symbol,price,size\n2024-07-05 10:31:00,ACME,10.5,5\n")
     node.cli("send", f.name, "--time-zone", "UTC", "--address", "%s:%d" % (node.host, node.port))
-    node.stop()
-    node.start()
+    fill_until_checkpoint(node)
     expected = contents(node)
     node.kill()
     pack("loads", home, expected, target)

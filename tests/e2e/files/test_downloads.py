@@ -44,6 +44,12 @@ def send(*args, code=0):
     return json.loads(done.stdout or "{}"), done.stderr
 
 
+def send_as_before(path, *args):
+    """A pipe gets no record, like a load of an earlier release."""
+    with open(path, encoding="utf-8") as f:
+        run("-", *args, stdin=f.read())
+
+
 def stored(*options):
     return [json.loads(e, parse_float=D) for e in node.cli("query", "--json", *options).stdout.splitlines()]
 
@@ -122,7 +128,7 @@ def test_futures_that_have_a_name_keep_it():
 
 def test_futures_that_were_stored_under_the_symbol_of_spot_are_duplicates():
     path, rejects = write("GUSDT-trades-1.csv", f"7,3,1,3,{MS},true"), os.path.join(WORK, "rejects")
-    send(path, "--source", "binance-trades")  # as release 0.3 reads it
+    send_as_before(path, "--symbol", "GUSDT", "--source", "binance-trades")  # as release 0.3 reads it
     summary, said = send(path, "--rejects", rejects)
     assert (summary["accepted"], summary["duplicates"], summary["refused"], os.path.getsize(rejects)) == (0, 1, 0, 0)
     assert "1 of the duplicates stay" in said and not stored("--symbol", "GUSDT_PERP"), said
@@ -154,7 +160,7 @@ def test_computed_prices_are_not_the_bars_of_the_market(folder, suffix, close):
     assert pick(stored("--symbol", "MUSDT" + suffix), "close") == [close]
     assert not stored("--symbol", "MUSDT", "--symbol", "MUSDT_PERP")
     assert pick(shown(path, "--source", "um") + shown(path, "--symbol", "M"), "symbol") == ["MUSDT" + suffix, "M"]
-    send(old, "--symbol", "NUSDT")  # as release 0.3 reads it
+    send_as_before(old, "--symbol", "NUSDT")  # as release 0.3 reads it
     assert send(old)[0]["accepted" if suffix == "_INDEX" else "duplicates"] == 1
     assert send(old, "--restart")[0]["duplicates"] == 1
 
@@ -208,7 +214,7 @@ def test_bars_that_were_stored_without_their_volume_are_duplicates(text, old_id)
     path, options = write("old", text), ("--bar-length", "1d", "--source", next(sources))
     mapping = printed_mapping(path, *options)
     assert pick(shown(path, *options) + shown(path, "--format", mapping), "id", "volume") == [(old_id, D("2.5"))] * 2
-    send(path, *options, "--map", "Volume BTC=attributes.Volume BTC")  # as release 0.3 reads it
+    send_as_before(path, *options, "--map", "Volume BTC=attributes.Volume BTC")  # as release 0.3 reads it
     summary, said = send(path, *options)
     assert (summary["duplicates"], pick(stored(*options[2:]), "volume")) == (1, [0]) and "duplicates stay" in said, said
 
@@ -216,7 +222,7 @@ def test_bars_that_were_stored_without_their_volume_are_duplicates(text, old_id)
 def test_bars_whose_volume_was_skipped_are_duplicates():
     options = "--bar-length", "1d", "--source", next(sources), "--other-columns", "skip"
     path = bars("BTCUSD", "Volume BTC", "2")
-    send(path, *options, "--map", "Volume BTC=-")  # as release 0.3 reads it
+    send_as_before(path, *options, "--map", "Volume BTC=-")  # as release 0.3 reads it
     summary, said = send(path, *options)
     assert summary["duplicates"] == 1 and "without their volume or with another one" in said, said
 

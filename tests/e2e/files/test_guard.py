@@ -147,6 +147,16 @@ def test_a_file_that_has_grown_is_refused_only_in_another_reading(node: Node) ->
     assert stored(source) == TRUTH
 
 
+def test_a_replacement_does_not_leave_the_unrecorded_beginning_of_a_file(node: Node) -> None:
+    source = Source(node)
+    path = file(source, trades(hours=[10, 12]))
+    send_unrecorded(source, path, *maps(), *UTC)
+    path.write_text(trades())
+    assert send(source, path, *maps(), *UTC)["accepted"] == 1
+    follow(source, send(source, path, *RIGHT, "--replace", code=1)["said"])
+    assert stored(source) == TRUTH
+
+
 def test_ordinary_loads_need_no_option(node: Node) -> None:
     wide = "time,A,B,size\n" + "".join(f"2024-07-05T14:3{n}:00Z,1{n},2{n},5\n" for n in range(4))
     columns = [["--symbol", own, "--map", own + "=price", "--map", other + "=-"] for own, other in ("AB", "BA")]

@@ -61,6 +61,7 @@ static void series_add(struct reading *r, const struct row_fields *f)
     if (series != r->last_series && (*digest_map_add(&r->names, series))++ == 0)
         (void)digest_map_add(&r->names, source);
     r->last_series = series;
+    r->has_own_types |= f->type > sluice_v1_EventType_OTHER;
 }
 
 /* Continues a digest with the event, but for the suffix of its id and the id's length. */

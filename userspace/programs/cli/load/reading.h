@@ -21,6 +21,7 @@ struct reading {
     uint64_t head[64], prices[64]; /* the digests of the first 1, 2, 4, ... events */
     uint64_t price_digest, last_series;
     struct digest_map names; /* has the keys of all series, and the hashes of their sources */
+    bool has_own_types;      /* which have their names from the cluster's settings */
     char symbol[KNOWN_SYMBOL_BYTES]; /* of the first event */
 
     /* The first rows with distinct prices, then rows at equal distances, and the last row. */

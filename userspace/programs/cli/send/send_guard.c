@@ -211,16 +211,21 @@ static bool other_load_take(struct guard *g, const sluice_v1_Load *load)
 {
     struct send_load *l = g->run->load;
     const struct send_options *o = l->options;
+    const sluice_v1_Load *own = &g->reading.load;
     const enum kinship kinship = reading_kinship(&g->reading, load);
 
     if (kinship == KIN_OTHER_DATA) { /* --replace names it, in case it was a mistake */
-        if (o->replaces && load->name == g->reading.load.name && is_visible(g, load))
+        if (o->replaces && load->name == own->name && is_visible(g, load))
             range_keep(l, range_of(load, g->file, kinship));
         return false;
     }
+    /* Rows of a type that had no name were skipped. The samples judge the other rows. */
+    if (!o->replaces && load->options == own->options && load->file == own->file &&
+        own->reading != 0 && load->rows < own->rows && g->reading.has_own_types)
+        return false;
     if (is_superseded(g, load) || !is_visible(g, load))
         return false;
-    if (kinship == KIN_OTHER_SOURCE && o->source != NULL && !o->replaces) {
+    if (kinship == KIN_OTHER_SOURCE && (o->source != NULL || o->format != NULL) && !o->replaces) {
         l->file[g->file].has_other_source = true;
         return false;
     }
@@ -305,6 +310,18 @@ static void unrecorded_refuse(struct guard *g)
         range_keep(l, r);
 }
 
+/* Is the record in the range of a recorded load? A replacement hides that load, or names it. */
+static bool is_recorded(const struct guard *g, uint64_t index)
+{
+    for (pb_size_t i = 0; i < g->answer.loads_count; i++) {
+        const sluice_v1_Load *load = &g->answer.loads[i];
+
+        if (load->first <= index && (index <= load->last || load->is_open))
+            return true;
+    }
+    return false;
+}
+
 /* Asks about the samples, and about the loads of the file if it has a digest. Returns 0 or an exit
  * code. Without an answer, g->answer is empty. */
 static int cluster_question(struct guard *g)
@@ -314,7 +331,7 @@ static int cluster_question(struct guard *g)
     g->question.has_asked = true;
     g->question.asked = g->reading.load;
     g->question.samples_count = 0;
-    if (!l->options->now && l->options->generation == 0)
+    if (!l->options->now && !l->options->allow_missing_ids && l->options->generation == 0)
         reading_samples(&g->reading, &g->question);
     memset(&g->answer, 0, sizeof g->answer);
     if (g->question.asked.file == 0 && g->question.samples_count == 0)
@@ -345,7 +362,8 @@ static void file_judge(struct guard *g)
 
         if (other != NULL && !l->options->replaces)
             recorded_refuse(g, other);
-        else if (other == NULL && g->answer.has_earlier)
+        /* A file that has grown may have an unrecorded beginning. */
+        if (g->answer.has_earlier && (other == NULL || !is_recorded(g, g->answer.earlier.first)))
             unrecorded_refuse(g);
         if (l->ranges > file->noted_begin)
             qsort(l->range + file->noted_begin, l->ranges - file->noted_begin, sizeof *l->range,
@@ -356,7 +374,7 @@ static void file_judge(struct guard *g)
     }
     if (file->has_other_source)
         send_error(0,
-                   "%s: warning: was also loaded into another source, and queries without --source "
+                   "%s: was also loaded into another source, and queries without --source "
                    "count both. --replace would hide that load",
                    path);
     if (fd >= 0)
