@@ -42,8 +42,11 @@ def withdraw(node: Node, source: str, first: int, last: int = 0, *scope: str) ->
 
 def answers(node: Node, *where: str) -> list[bytes]:
     queries = ["", "--order log", "--count", "--group-by symbol", "--bars 1m", "--bars 1m --type bar", "--latest",
-               "--with-quote", "--format csv", "--format parquet"]
-    return [node.cli("book", "A", *where).stdout, *(node.cli("query", *q.split(), *where).stdout for q in queries)]
+               "--with-quote", "--format csv"]
+    parquet = node.cli("query", "--format", "parquet", *where).stdout
+    footer_bytes = int.from_bytes(parquet[-8:-4], "little") + 8  # the footer reports withdrawn events
+    return [node.cli("book", "A", *where).stdout, parquet[:-footer_bytes],
+            *(node.cli("query", *q.split(), *where).stdout for q in queries)]
 
 
 def count(node: Node, *where: str) -> int:

@@ -88,6 +88,7 @@ static const struct expected {
       READERS,
       STREAM,
       "read events: query --symbol A" },
+    { { ADMIN_QUERY, .query.withdrawal = 3 }, ADMINS, STREAM, "read events: query --withdrawal 3" },
     { { .which = ADMIN_SUBSCRIPTIONS }, READERS, LOOK },
     { { ADMIN_SUBSCRIPTION_SET, .subscription_set.name = "s" },
       ADMINS,

@@ -121,6 +121,9 @@
         .role = ADMIN_HTTP_READERS, .class = ADMIN_WORK, .reads = "deadletter list")               \
     ROW(WITHDRAW_LIST, WITHDRAW, r->withdraw.kind == sluice_v1_WithdrawRequest_Kind_LIST,          \
         .role = ADMIN_READERS, .class = ADMIN_LOOK)                                                \
+    ROW(QUERY_WITHDRAWN, QUERY, r->query.withdrawal != 0, .role = ADMIN_ADMINS,                    \
+        .class = ADMIN_STREAM, .reads = "query", .detail = describe_query,                         \
+        .command = "query --withdrawal", .shows = "withdrawn events")                              \
     ROW(PROOF_OF_EVENT, PROOF, r->proof.has_event, .role = ADMIN_READERS, .class = ADMIN_LOOK,     \
         .reads = "audit prove ", .detail = describe_event)
 

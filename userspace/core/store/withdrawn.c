@@ -6,6 +6,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <pb_decode.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
@@ -168,20 +169,29 @@ static void append(struct withdrawn *list, struct withdrawal w)
     list->at[list->n++] = w;
 }
 
+/* Returns 0 if the setting's key is not that of a withdrawal. */
+static uint32_t number_of(const sluice_v1_Setting *setting)
+{
+    uint64_t number = 0;
+
+    if (!withdrawn_is_key(setting->key) ||
+        take_number(setting->key + strlen(WITHDRAWN_KEY), &number, '\0') == NULL)
+        return 0;
+    return number <= UINT32_MAX ? (uint32_t)number : 0;
+}
+
 /* Reads the withdrawal that a setting adds, or only the number of the one that it undoes. Returns
  * false if the setting changes nothing. */
 static bool read_change(const struct withdrawn *list, const sluice_v1_Setting *setting,
                         uint64_t index, struct withdrawal *w)
 {
     const bool adds = setting->value[0] != '\0';
+    const uint32_t number = number_of(setting);
     sluice_v1_Setting saved;
-    uint64_t number = 0;
 
-    if (!withdrawn_is_key(setting->key) ||
-        take_number(setting->key + strlen(WITHDRAWN_KEY), &number, '\0') == NULL || number == 0 ||
-        number > UINT32_MAX || adds == (withdrawn_by_number(list, number) != NULL))
+    if (number == 0 || adds == (withdrawn_by_number(list, number) != NULL))
         return false;
-    *w = (struct withdrawal){ .number = (uint32_t)number };
+    *w = (struct withdrawal){ .number = number };
     if (!adds)
         return true;
     if (!read_setting(setting, w) || w->last >= index)
@@ -191,6 +201,25 @@ static bool read_change(const struct withdrawn *list, const sluice_v1_Setting *s
         return withdrawn_count(list) < WITHDRAWN_OLD_MAX;
     /* After an undo it may no longer be extra, so it has to fit the shorter form, too. */
     return withdrawn_count(list) < WITHDRAWN_MAX && withdrawal_to_setting(w, &saved);
+}
+
+struct withdrawal_entry withdrawal_entry_of(const void *payload, size_t bytes)
+{
+    pb_istream_t in = pb_istream_from_buffer(payload, bytes);
+    sluice_v1_Setting setting;
+
+    if (!pb_decode_ex(&in, sluice_v1_Setting_fields, &setting, PB_DECODE_NULLTERMINATED) ||
+        setting.value[0] == '\0')
+        return (struct withdrawal_entry){ 0 };
+    return (struct withdrawal_entry){ number_of(&setting), setting.time_ns };
+}
+
+const struct withdrawal *withdrawn_by_entry(const struct withdrawn *list,
+                                            struct withdrawal_entry entry)
+{
+    const struct withdrawal *w = withdrawn_by_number(list, entry.number);
+
+    return w != NULL && (w->time_ns == entry.time_ns || w->time_ns == 0) ? w : NULL;
 }
 
 /* Copies a list without the withdrawal of this number, and leaves room for additions. */
@@ -337,6 +366,24 @@ static bool read_event(struct tested *ret, const uint8_t *event, size_t bytes)
     return is_good;
 }
 
+static bool has_fields(const struct withdrawal *w, const struct tested *t, bool at_any_time)
+{
+    return (at_any_time ||
+            (t->time_ns >= w->scope.from_ns && t->time_ns <= withdrawal_last_ns(w))) &&
+           (!w->scope.by_symbol || is_text(w->scope.symbol, t->symbol, t->symbol_bytes)) &&
+           withdrawal_has_source(w, t->source, t->source_bytes) &&
+           withdrawal_has_type(w, (uint32_t)t->type);
+}
+
+bool withdrawal_has_event(const struct withdrawal *w, uint64_t index, const uint8_t *event,
+                          size_t bytes)
+{
+    struct tested t;
+
+    return withdrawal_meets(w, index, index) && read_event(&t, event, bytes) &&
+           has_fields(w, &t, false);
+}
+
 static const struct withdrawal *find_event(const struct withdrawn *list, uint64_t first,
                                            uint64_t last, const uint8_t *event, size_t bytes,
                                            bool at_any_time)
@@ -347,12 +394,7 @@ static const struct withdrawal *find_event(const struct withdrawn *list, uint64_
         (!at_any_time && t.time_ns > list->last_ns))
         return NULL;
     for (const struct withdrawal *w = list->at; w < list->at + list->n; w++) {
-        if (withdrawal_meets(w, first, last) &&
-            (at_any_time ||
-             (t.time_ns >= w->scope.from_ns && t.time_ns <= withdrawal_last_ns(w))) &&
-            (!w->scope.by_symbol || is_text(w->scope.symbol, t.symbol, t.symbol_bytes)) &&
-            withdrawal_has_source(w, t.source, t.source_bytes) &&
-            withdrawal_has_type(w, (uint32_t)t.type))
+        if (withdrawal_meets(w, first, last) && has_fields(w, &t, at_any_time))
             return w;
     }
     return NULL;

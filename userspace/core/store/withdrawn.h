@@ -93,6 +93,9 @@ static inline uint64_t withdrawal_last_ns(const struct withdrawal *w)
 
 bool withdrawal_has_source(const struct withdrawal *w, const void *source, size_t bytes);
 bool withdrawal_has_type(const struct withdrawal *w, uint32_t type);
+/* Does it hide this serialized event of the record at `index`? */
+bool withdrawal_has_event(const struct withdrawal *w, uint64_t index, const uint8_t *event,
+                          size_t bytes);
 /* Does `w` hide every event that `other` hides, whatever the log contains? */
 bool withdrawal_covers(const struct withdrawal *w, const struct withdrawal *other);
 
@@ -105,6 +108,19 @@ int withdrawn_change(const struct withdrawn *list, const sluice_v1_Setting *sett
                      struct withdrawn **ret);
 /* The same for a list that nobody else uses, which it replaces. */
 int withdrawn_replace(struct withdrawn **list, const sluice_v1_Setting *setting, uint64_t index);
+
+/* What a LOG_SETTING asks to add. If two requests compete for a number, the later entry changes
+ * nothing, and only the time tells them apart. */
+struct withdrawal_entry {
+    uint32_t number; /* 0: the entry adds no withdrawal */
+    uint64_t time_ns;
+};
+
+struct withdrawal_entry withdrawal_entry_of(const void *payload, size_t bytes);
+/* Returns NULL if the entry has had no effect, or its withdrawal is undone. */
+const struct withdrawal *withdrawn_by_entry(const struct withdrawn *list,
+                                            struct withdrawal_entry entry);
+
 /* Writes the whole setting. Returns false if the value is too long. */
 bool withdrawal_to_setting(const struct withdrawal *w, sluice_v1_Setting *ret);
 

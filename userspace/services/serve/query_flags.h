@@ -40,6 +40,8 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
     ROW(EVENTS, "as-sent", NULL, FLAG_BOOL(request.as_sent), \
         "every row as it was sent: cancels and corrections are listed, and\n" \
         "change no trade (default: only the trades that stand)") \
+    ROW(EVENTS, "withdrawal", "N", FLAG_NUMBER(request.withdrawal, 1, UINT32_MAX), \
+        "for admins: only the events that this withdrawal hides") \
     HEADING("\nWhat to print:") \
     ROW(NOT_BOOK, "limit", "N", FLAG_NUMBER(request.limit, 1, UINT64_MAX), \
         "only the first N events, groups or bars") \

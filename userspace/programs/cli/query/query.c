@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "cli/query/query_chart.h"
+#include "query/answer/answer.h"
 #include "query/bars/warnings.h"
 #include "query/market/market.h"
 
@@ -48,6 +49,20 @@ static const struct command_line command = {
     .more = examples,
     .arguments = true,
 };
+
+static void warn_of_withdrawn(const sluice_v1_QueryEnd *end)
+{
+    if (end->withdrawn > 0)
+        cli_error(CLI_OK,
+                  "events are missing: %" PRIu64 " of this time %s withdrawn, and not replaced yet "
+                  "(see withdrawal %" PRIu32 " in sluice withdraw list)",
+                  end->withdrawn, end->withdrawn > 1 ? "are" : "is", end->withdrawal);
+    else if (end->withdrawal != 0)
+        cli_error(CLI_OK,
+                  "events may be missing: it cannot be checked whether withdrawal %" PRIu32
+                  " hides some of this time",
+                  end->withdrawal);
+}
 
 int query_ended(const struct query_options *o, const sluice_v1_QueryEnd *end)
 {
@@ -92,6 +107,7 @@ int query_ended(const struct query_options *o, const sluice_v1_QueryEnd *end)
                 "sluice: events may be missing: this time has %" PRIu32
                 " gap%s (see sluice gaps)\n",
                 end->gaps, end->gaps > 1 ? "s" : "");
+    warn_of_withdrawn(end);
     if (end->is_stale)
         fputs("sluice: events may be missing: the range reaches beyond what this node knows\n",
               stderr);
@@ -130,6 +146,9 @@ int query_main(int argc, char **argv)
         return cli_usage("give one of --latest and --with-quote");
     if (!command_line_given(w, "timeout") && is_export(&o))
         o.timeout_s = 86400;
+    if (o.request.withdrawal != 0 && (o.request.what != sluice_v1_QueryRequest_What_EVENTS ||
+                                      o.request.market != sluice_v1_QueryRequest_Market_NO_MARKET))
+        return cli_usage(ANSWER_ONLY_EVENTS);
     o.has_decimals = command_line_given(w, "decimals");
     o.request.timeout_ms = o.timeout_s * 1000;
     rc = query_options_end(&o);

@@ -75,7 +75,7 @@ static void warn_of_doubt(const struct query_options *o, const struct answer_fro
 int query_local(struct query_options *o)
 {
     const struct answer_sink sink = { o, on_event, on_count, on_bar, NULL };
-    struct answer_from from = { .last = UINT64_MAX };
+    struct answer_from from = { .last = UINT64_MAX, .counts_withdrawn = true };
     char log[PATH_MAX], error[ANSWER_ERROR_BYTES];
     struct expiry expiry = { 0 };
     struct withdrawn *withdrawn;
@@ -138,6 +138,8 @@ int query_local(struct query_options *o)
                                 .from_cuts_bar = result.from_cuts_bar,
                                 .to_cuts_bar = result.to_cuts_bar,
                                 .bar_warnings = result.bar_warnings,
+                                .withdrawn = result.withdrawn,
+                                .withdrawal = result.withdrawal,
                                 .gaps = result.gaps };
     return query_ended(o, &end);
 }

@@ -169,6 +169,8 @@ int query_node(struct query_options *o)
         ask->query.what = sluice_v1_QueryRequest_What_BARS_OF_MONTHS;
     if (o->request.bar_with_stored)
         ask->query.what = sluice_v1_QueryRequest_What_BARS_WITH_STORED;
+    if (o->request.withdrawal != 0)
+        ask->query.what = sluice_v1_QueryRequest_What_WITHDRAWN_EVENTS;
     if (o->request.quote_age_ms_max > 0)
         ask->query.market = sluice_v1_QueryRequest_Market_WITH_RECENT_QUOTE;
     type_names_from(&o->common);

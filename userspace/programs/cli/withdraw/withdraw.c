@@ -430,6 +430,34 @@ static int report_known(const struct withdraw_options *o, const sluice_v1_Withdr
     return cli_finish(CLI_OK);
 }
 
+static int read_records(const struct withdraw_options *o, sluice_v1_Withdrawal *w)
+{
+    return read_record(o->common.words.arg[1], &w->first_epoch, &w->first)
+               ?: read_record(o->common.words.arg[2], &w->last_epoch, &w->last);
+}
+
+/* Asks the node which records have the scope's events. The withdrawal then hides exactly the events
+ * that the preview has counted, and none that arrive later. */
+static int find_records(const struct withdraw_options *o, sluice_v1_WithdrawRequest *r,
+                        struct withdraw_answer *answer)
+{
+    const sluice_v1_Withdrawal *found = &answer->withdrawals[0];
+    sluice_v1_Withdrawal *w = &r->withdrawal;
+    int rc;
+
+    if (o->from == NULL || o->to == NULL)
+        return cli_usage("give the records FIRST and LAST, or both --from and --to");
+    if (o->if_needed)
+        return cli_usage("--if-needed needs the records FIRST and LAST: by times alone, a second "
+                         "run would hide the corrected events");
+    rc = ask(o, r, true, answer);
+    w->first_epoch = found->first_epoch;
+    w->first = found->first;
+    w->last_epoch = found->last_epoch;
+    w->last = found->last;
+    return rc;
+}
+
 static int add(const struct withdraw_options *o, struct withdraw_answer *answer)
 {
     sluice_v1_WithdrawRequest r = { .kind = sluice_v1_WithdrawRequest_Kind_ADD,
@@ -437,13 +465,16 @@ static int add(const struct withdraw_options *o, struct withdraw_answer *answer)
                                     .reopens_gaps = true };
     sluice_v1_Withdrawal *w = &r.withdrawal;
     const char *source = o->common.words.arg[0];
+    const bool has_records = o->common.words.args == 3;
     char range[RANGE_BYTES];
     int rc;
 
+    if (o->common.words.args == 2)
+        return cli_usage("give both records, FIRST and LAST, or neither");
     rc = read_name("source", source, w->source, sizeof w->source);
-    rc = rc ?: read_record(o->common.words.arg[1], &w->first_epoch, &w->first);
-    rc = rc ?: read_record(o->common.words.arg[2], &w->last_epoch, &w->last);
+    rc = rc ?: has_records ? read_records(o, w) : CLI_OK;
     rc = rc ?: read_scope(o, w);
+    rc = rc ?: has_records ? CLI_OK : find_records(o, &r, answer);
     const int reported = rc == CLI_OK && o->if_needed ? report_known(o, w, answer) : -1;
 
     if (reported >= 0)
@@ -546,20 +577,22 @@ static const struct withdraw_command {
     int (*run)(const struct withdraw_options *o, struct withdraw_answer *answer);
 } commands[] = {
     { { .name = "add",
-        .usage = "SOURCE FIRST LAST",
-        .args = { 3, 3, "a source, its first record and its last one" },
-        .summary = "hides a source's events in a range of records",
-        .about = "Hides the events of SOURCE in the records FIRST to LAST from queries,\n"
-                 "subscriptions, rules and the table. Nothing is erased, and events that were\n"
-                 "already delivered are not recalled.\n"
+        .usage = "SOURCE [FIRST LAST]",
+        .args = { 1, 3, "a source, and optionally its first record and its last one" },
+        .summary = "hides a source's events in a range of times or records",
+        .about = "Hides events of SOURCE from queries, subscriptions, rules and the table.\n"
+                 "Nothing is erased. Consumers that have read the events are told.\n"
                  "\n"
+                 "Choose the events with --from and --to, or by the records FIRST to LAST.\n"
+                 "Events that arrive after the command stay visible.\n"
                  "FIRST and LAST have the form EPOCH-INDEX, as `sluice send` prints them. An\n"
                  "ingestion id stands for its whole record.\n",
         .options = "dry-run|yes|while-running|if-needed|events-max|symbol|type|from|to|time-zone",
         .option_help = { { "dry-run", "only count the events by symbol" },
                          { "yes", "skip the count and the confirmation; required without a\n"
                                   "terminal" } },
-        .examples = "  sluice withdraw add file 1-4 1-977 --dry-run\n" },
+        .examples = "  sluice withdraw add file 1-4 1-977 --dry-run\n"
+                    "  sluice withdraw add feed --from \"1h ago\" --to now --dry-run\n" },
       add },
     { { .name = "list",
         .args = { 0, 0, "no argument" },

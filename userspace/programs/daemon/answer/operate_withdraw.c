@@ -47,7 +47,7 @@ struct response {
 struct check {
     struct pipeline *p;
     const struct withdrawal *w;
-    struct query all; /* for the scope's events in the whole log, withdrawn ones included */
+    struct query all; /* for the scope's events in the whole log */
     char *error;
 };
 
@@ -315,6 +315,71 @@ static uint32_t next_number(struct pipeline *p, const struct withdrawn *list)
 
 /* --- the requests ----------------------------------------------------------------------------- */
 
+/* Prepares the query for the scope's events, without those that are withdrawn already. */
+static void check_begin(struct check *c, struct expiry *expiry)
+{
+    const struct withdrawal *w = c->w;
+    struct pipeline *p = c->p;
+
+    c->all = (struct query){ .sources = 1,
+                             .symbols = w->scope.by_symbol,
+                             .types = w->scope.types,
+                             .from_ns = w->scope.from_ns,
+                             .to_ns = w->scope.to_ns ?: UINT64_MAX,
+                             .last = cluster_commit_index(p->cluster),
+                             .history = cluster_history(p->cluster),
+                             .expiry = expiry,
+                             .deadline_ns = clock_monotonic_ns() + SEARCH_NS };
+    strcpy(c->all.source[0].text, w->source);
+    strcpy(c->all.symbol[0].text, w->scope.symbol);
+    memcpy(c->all.type, w->scope.type, w->scope.types);
+    store_expiry(p->store, expiry);
+    parts_follow(p->parts, c->all.history);
+    parts_begin(p->parts, expiry->first);
+}
+
+/* Finds the first or the last record with an event of the scope, by bisection. There is one. */
+static int find_end(const struct check *c, bool is_last, uint64_t *ret_epoch, uint64_t *ret_index)
+{
+    uint64_t low = MAX(c->all.expiry->first, 1), high = c->all.last;
+
+    while (low < high) {
+        const uint64_t middle = low + (high - low) / 2;
+        const int found =
+            is_last ? has_event(c, c->all, middle + 1, high) : has_event(c, c->all, low, middle);
+
+        if (found < 0)
+            return found;
+        if ((found == 1) == is_last)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    const int e = query_epoch_at(c->p->parts, &c->all, low, ret_epoch);
+
+    *ret_index = low;
+    return e < 0 ? refuse_unread(c, e) : 0;
+}
+
+/* Gives a withdrawal that has only a scope the records of that scope's visible events. */
+static int find_records(struct pipeline *p, struct withdrawal *w, char error[ADMIN_ERROR_BYTES])
+{
+    struct withdrawal everywhere = *w;
+    struct check c = { .p = p, .w = &everywhere, .error = error };
+    struct expiry expiry;
+
+    everywhere.last = UINT64_MAX;
+    check_begin(&c, &expiry);
+    const int found = has_event(&c, c.all, MAX(expiry.first, 1), c.all.last);
+
+    if (found == 0)
+        return refuse(error, -ENOENT,
+                      "the source \"%s\" has no such events, or they are withdrawn already",
+                      w->source);
+    return MIN(found, 0) ?: find_end(&c, false, &w->first_epoch, &w->first)
+               ?: find_end(&c, true, &w->last_epoch, &w->last);
+}
+
 static int check_log(struct pipeline *p, const sluice_v1_WithdrawRequest *r, uint64_t epoch,
                      const struct withdrawal *w, sluice_v1_WithdrawResponse *ret,
                      char error[ADMIN_ERROR_BYTES])
@@ -323,22 +388,8 @@ static int check_log(struct pipeline *p, const sluice_v1_WithdrawRequest *r, uin
     struct check c = { .p = p, .w = w, .error = error };
     int e;
 
-    c.all = (struct query){ .sources = 1,
-                            .symbols = w->scope.by_symbol,
-                            .types = w->scope.types,
-                            .from_ns = w->scope.from_ns,
-                            .to_ns = w->scope.to_ns ?: UINT64_MAX,
-                            .last = cluster_commit_index(p->cluster),
-                            .history = cluster_history(p->cluster),
-                            .expiry = &expiry,
-                            .deadline_ns = clock_monotonic_ns() + SEARCH_NS };
-    strcpy(c.all.source[0].text, w->source);
-    strcpy(c.all.symbol[0].text, w->scope.symbol);
-    memcpy(c.all.type, w->scope.type, w->scope.types);
-    store_expiry(p->store, &expiry);
+    check_begin(&c, &expiry);
     expiry.withdrawn = NULL;
-    parts_follow(p->parts, c.all.history);
-    parts_begin(p->parts, expiry.first);
     e = check_end(&c, w->first_epoch, w->first) ?: check_end(&c, w->last_epoch, w->last);
     e = e ?: check_source(&c);
     if (e == 0 && !r->while_running)
@@ -349,14 +400,21 @@ static int check_log(struct pipeline *p, const sluice_v1_WithdrawRequest *r, uin
 }
 
 /* Makes the withdrawal that is asked for, without its number, if the list can take it. */
-static int make_next(const struct withdrawn *list, const sluice_v1_Withdrawal *asked,
-                     struct withdrawal *w, char error[ADMIN_ERROR_BYTES])
+static int make_next(struct pipeline *p, const struct withdrawn *list,
+                     const sluice_v1_WithdrawRequest *r, struct withdrawal *w,
+                     char error[ADMIN_ERROR_BYTES])
 {
-    if (!withdrawal_from_message(w, asked))
+    if (!withdrawal_from_message(w, &r->withdrawal))
         return refuse(error, -EINVAL,
                       "a scope has types up to %u, times that do not end before they begin, and a "
                       "symbol only with by_symbol",
                       WITHDRAWN_TYPE_LAST);
+    const bool lacks_records =
+        r->dry_run && withdrawal_is_narrow(w) && w->first == 0 && w->last == 0;
+    const int e = lacks_records ? find_records(p, w, error) : 0;
+
+    if (e < 0)
+        return e;
     w->is_extra = withdrawn_count(list) >= WITHDRAWN_OLD_MAX;
     if (w->first == 0 || w->first > w->last)
         return refuse(error, -EINVAL,
@@ -429,7 +487,7 @@ static int prepare(struct pipeline *p, const sluice_v1_WithdrawRequest *r, uint6
         put_withdrawal(answer, undone);
         return 0;
     }
-    e = make_next(x.withdrawn, &r->withdrawal, &added, error) ?: check_extra(p, &added, error);
+    e = make_next(p, x.withdrawn, r, &added, error) ?: check_extra(p, &added, error);
     e = e ?: check_log(p, r, epoch, &added, &answer->head, error);
     if (e < 0)
         return e;

@@ -8,16 +8,25 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/job/budget.h"
 #include "cluster/log/epoch.h"
 #include "cluster/disk/tiers.h"
+#include "query/answer/unreplaced.h"
 #include "query/bars/bars.h"
 #include "query/bars/dates.h"
 #include "query/bars/standing.h"
 #include "query/market/market.h"
 #include "query/engine/filter.h"
+
+/* For a request that reads the events of one withdrawal. */
+struct withdrawn_reading {
+    const struct withdrawal *withdrawal;
+    struct expiry expiry; /* hides no withdrawn event */
+    bool has_pattern;
+};
 
 struct asking {
     const struct answer_from *from;
@@ -25,6 +34,7 @@ struct asking {
     const struct answer_sink *sink;
     struct query query;
     struct matcher matcher;
+    struct withdrawn_reading withdrawn;
     struct market *market;
     struct dates own_dates, *dates;
     struct standing standing;
@@ -172,6 +182,40 @@ static int take_request(struct asking *a, char error[ANSWER_ERROR_BYTES])
     return matcher_init(&a->matcher, r->pattern, error);
 }
 
+static int is_asked_withdrawn(void *arg, const struct event_out *event)
+{
+    struct asking *a = arg;
+
+    if (!withdrawal_has_event(a->withdrawn.withdrawal, event->index, event->event,
+                              event->event_bytes))
+        return 0;
+    return a->withdrawn.has_pattern ? matcher_matches(&a->matcher, event) : 1;
+}
+
+/* Lets the query find exactly the events that the request's withdrawal hides. */
+static int take_withdrawal(struct asking *a, char error[ANSWER_ERROR_BYTES])
+{
+    const sluice_v1_QueryRequest *r = a->request;
+    const struct withdrawal *w = withdrawn_by_number(query_withdrawn(&a->query), r->withdrawal);
+    struct query *q = &a->query;
+
+    if (r->what != sluice_v1_QueryRequest_What_EVENTS ||
+        r->market != sluice_v1_QueryRequest_Market_NO_MARKET)
+        return refuse(error, -EINVAL, ANSWER_ONLY_EVENTS);
+    if (w == NULL)
+        return refuse(error, -EINVAL, "there is no such withdrawal: see `sluice withdraw list`");
+    a->withdrawn = (struct withdrawn_reading){ w, *q->expiry, q->match != NULL };
+    a->withdrawn.expiry.withdrawn = NULL;
+    q->expiry = &a->withdrawn.expiry;
+    q->first = w->first;
+    q->last = MIN(q->last, w->last);
+    q->match = is_asked_withdrawn;
+    q->match_arg = a;
+    if (q->sources == 0)
+        strcpy(q->source[q->sources++].text, w->source);
+    return 0;
+}
+
 /* --- answers ---------------------------------------------------------------------------------- */
 
 /* Returns 0, 1 if the query's time is over, or an error. */
@@ -250,7 +294,7 @@ static int give_events(struct asking *a)
     if (r->log_order)
         return query_log_order(a->from->parts, &a->query, r->limit, after, give_event, a,
                                a->result);
-    if (r->as_sent)
+    if (r->as_sent || r->withdrawal != 0)
         return query_events(a->from->parts, &a->query, r->newest_first, r->limit, after, give_event,
                             a, a->result);
     return standing_events(a->from->standing ?: &a->standing, a->from->parts, &a->query,
@@ -273,6 +317,21 @@ static int give(struct asking *a, char error[ANSWER_ERROR_BYTES])
     default:
         return r->what > sluice_v1_QueryRequest_What_BARS ? -EOPNOTSUPP : give_counts(a);
     }
+}
+
+/* Answers, and then counts what withdrawals have taken from the range that the answer has used. */
+static int give_and_count(struct asking *a, char error[ANSWER_ERROR_BYTES])
+{
+    struct query asked = a->query;
+    const int e = give(a, error);
+
+    if (a->result->bars_to_ns != 0) {
+        asked.from_ns = a->result->bars_from_ns;
+        asked.to_ns = a->result->bars_to_ns;
+    }
+    if (e >= 0 && a->from->counts_withdrawn)
+        unreplaced_count(a->from->parts, &asked, a->request, a->result);
+    return e;
 }
 
 const char *query_sentence(int e)
@@ -346,8 +405,10 @@ int query_answer(const struct answer_from *from, const sluice_v1_QueryRequest *r
     if (a->from->market == NULL || *a->from->market == NULL)
         why = market_check(request);
     e = why != NULL ? refuse(error, -EINVAL, why) : take_request(a, error);
+    if (e == 0 && request->withdrawal != 0)
+        e = take_withdrawal(a, error);
     if (e == 0)
-        e = give(a, error);
+        e = give_and_count(a, error);
     if (a->dates != NULL)
         ret->date_doubt = a->dates->doubt;
     ret->needs_lost_pack = e == -EREMOTEIO && tiers_error_is_of_hole();

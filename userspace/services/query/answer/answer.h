@@ -13,6 +13,8 @@
 #include "query/engine/query.h"
 
 #define ANSWER_ERROR_BYTES 512u
+#define ANSWER_ONLY_EVENTS                                                                         \
+    "the events of a withdrawal can only be listed, without counts, bars or quotes"
 
 /* The receiver of the answer. Each function returns 0, 1 to end the query, or a negative errno. */
 struct answer_sink {
@@ -41,6 +43,7 @@ struct answer_from {
     struct query_gaps gaps;
     struct dates *dates;       /* for all slices; NULL: there is one */
     struct standing *standing; /* the same */
+    bool counts_withdrawn;     /* for query_result.withdrawn */
 };
 
 /* Returns 0, or a negative errno with a sentence that says why. */

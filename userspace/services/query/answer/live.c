@@ -107,6 +107,7 @@ static void run(struct live_query *q, const struct record_source *log, struct pa
                                 .market = &q->market,
                                 .calendars = q->calendars,
                                 .gaps = q->gaps,
+                                .counts_withdrawn = q->counts_withdrawn && !q->has_begun,
                                 .dates = &q->dates,
                                 .standing = &q->standing,
                                 .hole = &q->hole };
@@ -155,6 +156,8 @@ static void account(struct live_query *q, const struct query_result *done, uint6
     q->end.scanned += done->events_read;
     q->end.expired += done->expired;
     q->end.gaps += done->gaps;
+    q->end.withdrawn += done->withdrawn;
+    q->end.withdrawal = done->withdrawal ?: q->end.withdrawal;
     q->end.late = done->late;
     q->end.full = done->full;
     q->end.from_cuts_bar = done->from_cuts_bar;

@@ -39,6 +39,7 @@ struct live_query {
     struct live_get get;
     const struct calendar_set *calendars; /* as of struct answer_from */
     struct query_gaps gaps;
+    bool counts_withdrawn; /* the first slice sets end.withdrawn */
     sluice_v1_QueryRequest
         request;            /* the part that is not answered yet, with the rest of the limits */
     sluice_v1_QueryEnd end; /* of all slices so far; its lag is the caller's */

@@ -115,6 +115,8 @@ struct query_result {
     uint64_t bars_from_ns, bars_to_ns; /* bars_to_ns 0: the answer has no such range */
     uint32_t bar_warnings;             /* a bit for each enum bar_warning */
     enum date_doubt date_doubt;
+    uint64_t withdrawn; /* these two as in QueryEnd */
+    uint32_t withdrawal;
     /* In the order of the log: the wanted events that have expired, and the reason for an error. */
     uint64_t expired;
     struct follow_fault fault;

@@ -118,6 +118,7 @@ static void make_slice(struct admin_query *q)
     else if (!q->query.is_get)
         parts_watch(q->source->parts);
     q->query.gaps = q->source->gaps;
+    q->query.counts_withdrawn = true;
     live_query_slice(&q->query, &q->source->log, q->source->parts, &q->task.stop, &sink);
     if (!q->query.more)
         q->query.end.lag_ns = q->source->lag_ns(q->source->arg);
@@ -165,7 +166,8 @@ void query_begin(struct admin_answerer *a, struct admin_connection *c,
     q->task = (struct task){ .all = &a->tasks, .run = slice_run, .free = query_free };
     q->source = &a->source;
     q->query.request = *request;
-    if (request->what == ADMIN_QUERY_WHAT_MARKET)
+    if (request->what == ADMIN_QUERY_WHAT_MARKET ||
+        request->what == sluice_v1_QueryRequest_What_WITHDRAWN_EVENTS)
         q->query.request.what = sluice_v1_QueryRequest_What_EVENTS;
     if (request->what == sluice_v1_QueryRequest_What_BARS_OF_MONTHS ||
         request->what == sluice_v1_QueryRequest_What_BARS_WITH_STORED)

@@ -27,6 +27,7 @@
 #include "query/market/book_write.h"
 #include "query/market/market.h"
 #include "query/engine/keep_up.h"
+#include "serve/http/audit_answer.h"
 
 #define SLICE_BYTES (256u << 10) /* a slice ends with the row that exceeds it */
 #define PIECE_BYTES (768u << 10)
@@ -190,6 +191,7 @@ static void make_slice(struct query_stream *q)
     e = q->begun ? 0 : export_begin(q->export);
     q->type_name = ask->log.type_names(ask->log.arg);
     q->query.gaps = ask->gaps;
+    q->query.counts_withdrawn = true;
     if (!q->query.is_get && !q->query.request.log_order)
         parts_watch(ask->parts);
     if (e == 0)
@@ -305,7 +307,7 @@ static const char *list_warnings(const struct query_stream *stream, const char *
                                  char ret[WARNINGS_BYTES])
 {
     const struct live_query *q = &stream->query;
-    const char *codes[5 + BAR_WARNINGS] = { "" };
+    const char *codes[6 + BAR_WARNINGS] = { "" };
     size_t n = 0, used = 0;
 
     if (q->end.warning[0] != '\0')
@@ -314,6 +316,8 @@ static const char *list_warnings(const struct query_stream *stream, const char *
         codes[n++] = "stale";
     if (stream->doubt[0] != '\0')
         codes[n++] = "doubtful-book";
+    if (q->end.withdrawal != 0)
+        codes[n++] = "withdrawn";
     if (q->date_doubt != DATE_IS_SURE)
         codes[n++] = q->date_doubt == DATE_IS_AMBIGUOUS ? "ambiguous-date" : "unread-date";
     for (unsigned i = 0; i < BAR_WARNINGS; i++)
@@ -408,7 +412,7 @@ static void finish(struct query_stream *q, struct http_connection *c)
 {
     const sluice_v1_QueryRequest *r = &q->query.request;
     bool goes_on = q->sent > 0 && market_can_continue(r) && (q->query.limited || ends_early(q));
-    char next[104] = "null", lag[32] = "null", gaps[32] = "", lost[128] = "", cut[16] = "",
+    char next[104] = "null", lag[32] = "null", gaps[72] = "", lost[128] = "", cut[16] = "",
          codes[WARNINGS_BYTES], warning[64 + WARNINGS_BYTES] = "", tail[800];
     const char *first_code = list_warnings(q, "\",\"", codes);
     const struct tiers_hole *hole = q->query.hole;
@@ -431,6 +435,9 @@ static void finish(struct query_stream *q, struct http_connection *c)
                  codes);
     if (q->query.end.gaps > 0)
         snprintf(gaps, sizeof gaps, ",\"gaps\":%" PRIu32, q->query.end.gaps);
+    if (q->query.end.withdrawn > 0)
+        snprintf(gaps + strlen(gaps), sizeof gaps - strlen(gaps), ",\"withdrawn\":%" PRIu64,
+                 q->query.end.withdrawn);
     if (hole != NULL)
         snprintf(lost, sizeof lost,
                  ",\"lost\":{\"firstIndex\":%" PRIu64 ",\"lastIndex\":%" PRIu64
@@ -606,6 +613,12 @@ static void answer(struct http_answerer *a, struct http_connection *c, enum quer
     /* Where nobody expects events of unknown types, such a name is a mistake. */
     if (q->query.request.other_types_count > 0 && !from.expects_other_types) {
         http_refuse(c, 400, "type takes " PARAMETERS_TYPES);
+        free(q);
+        return;
+    }
+    if (q->query.request.withdrawal != 0 &&
+        !http_role_check(c, &admin_rows[ADMIN_QUERY_WITHDRAWN])) {
+        http_refuse(c, c->access.status, "%s", c->access.error);
         free(q);
         return;
     }

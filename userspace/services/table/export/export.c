@@ -197,6 +197,8 @@ static void add_note(struct export *x, const char *key, uint64_t value)
 void export_note_end(struct export *x, const sluice_v1_QueryEnd *end)
 {
     add_note(x, "sluice.gaps", end->gaps);
+    add_note(x, "sluice.withdrawal", end->withdrawal);
+    add_note(x, "sluice.withdrawn", end->withdrawn);
     add_note(x, "sluice.stale", end->is_stale);
 }
 
