@@ -733,7 +733,9 @@ int sluice_join(struct sluice_client **ret, const struct sluice_options *options
                                            .pattern = m->pattern,
                                            .shares = m->shares,
                                            .from_first = m->from_first,
-                                           .from_time_ns = m->from_time_ns };
+                                           .from_time_ns = m->from_time_ns,
+                                           .on_withdrawal = m->on_withdrawal,
+                                           .ignore_withdrawals = m->ignore_withdrawals };
     struct reading *reading;
 
     if (!m->name || !m->name[0] || !m->on_batch || !m->on_error || m->shares > SLUICE_SHARES_MAX)

@@ -30,7 +30,7 @@ struct membership {
     struct sluice_member member; /* without its texts */
     char member_name[CLIENT_MEMBER_NAME_BYTES];
     bool has_met_old_node, has_met_new_node;
-    uint64_t finished; /* frames with events, on this connection */
+    uint64_t finished; /* frames with events or spans, on this connection */
     bool owes_revoked;
     struct sluice_assignment assignment; /* the program's view of `granted` */
     struct sluice_share share[SLUICE_SHARES_MAX];
@@ -145,8 +145,7 @@ void sluice_group_revoke(struct sluice_client *c)
     assignment_end(c);
 }
 
-/* Ends the assignment without on_revoke, which might commit the work that has failed. */
-static int callback_failed(struct sluice_client *c, const char *callback)
+int sluice_group_callback_failed(struct sluice_client *c, const char *callback)
 {
     assignment_end(c);
     snprintf(c->failure, sizeof c->failure, "%s has ended the member", callback);
@@ -198,7 +197,7 @@ static int assignment_take(struct sluice_client *c, struct wire message)
     if (g->member.on_assign != NULL) {
         const int result = g->member.on_assign(c->options.arg, &g->assignment);
 
-        return result == 0 ? 0 : callback_failed(c, "on_assign");
+        return result == 0 ? 0 : sluice_group_callback_failed(c, "on_assign");
     }
     if (a.warning[0] != '\0')
         client_say(c, 1, "warning: %s", a.warning);
@@ -283,7 +282,7 @@ static int batch_take(struct sluice_client *c, const struct sluice_batch *b)
     pthread_mutex_unlock(&c->mutex);
     result = g->member.on_batch(c->options.arg, b);
     if (result != 0)
-        return callback_failed(c, "on_batch");
+        return sluice_group_callback_failed(c, "on_batch");
     g->finished++;
     pthread_mutex_lock(&c->mutex);
     if (!g->member.commit_by_hand) {
@@ -311,6 +310,25 @@ static int progress_take(struct sluice_client *c, const char *position)
     commit(g, &g->committed);
     pthread_mutex_unlock(&c->mutex);
     return 0;
+}
+
+const struct sluice_assignment *sluice_group_assignment(const struct sluice_client *c)
+{
+    return &c->group->assignment;
+}
+
+int sluice_group_pass(struct sluice_client *c, const char *position, bool is_undone)
+{
+    pthread_mutex_lock(&c->mutex);
+    c->group->finished += is_undone;
+    c->group->ack_due |= is_undone;
+    pthread_mutex_unlock(&c->mutex);
+    return progress_take(c, position);
+}
+
+void sluice_group_report_withdrawal(struct sluice_client *c, const char *message)
+{
+    c->group->member.on_error(c->options.arg, -EIDRM, message, 0);
 }
 
 int sluice_group_take(struct sluice_client *c, const struct frame *f,

@@ -20,6 +20,15 @@ void sluice_group_connected(struct sluice_client *c, sluice_v1_Subscribe *reques
  * 0, -EBADMSG, or -ECANCELED if a callback has failed. */
 int sluice_group_take(struct sluice_client *c, const struct frame *f,
                       const struct sluice_event *event, size_t n, const char *position);
+const struct sluice_assignment *sluice_group_assignment(const struct sluice_client *c);
+/* Moves past a frame about a withdrawal. is_undone: on_withdrawal has handled its spans. Returns 0
+ * or -EBADMSG. */
+int sluice_group_pass(struct sluice_client *c, const char *position, bool is_undone);
+/* Tells the program of a withdrawal that on_withdrawal has not undone. */
+void sluice_group_report_withdrawal(struct sluice_client *c, const char *message);
+/* Ends the assignment without on_revoke, which might commit the work that has failed. Returns
+ * -ECANCELED. */
+int sluice_group_callback_failed(struct sluice_client *c, const char *callback);
 /* Gives the next Ack to send; false: none is due. */
 bool sluice_group_ack(struct sluice_client *c, sluice_v1_Ack *ret);
 /* Calls on_revoke and ends the assignment, if the member holds shares. */

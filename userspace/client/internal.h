@@ -331,6 +331,8 @@ uint64_t reading_connected(struct sluice_client *c);
 bool reading_ended(struct sluice_client *c);
 /* The next Ack for this connection; false: none. */
 bool reading_ack(struct sluice_client *c, sluice_v1_Ack *ret);
+/* Sends the Acks that are due. Returns 0, 1 if the socket is full, or an error. */
+int sluice_acks_write(struct sluice_client *c);
 /* Is there no reason to connect again? */
 bool reading_is_over(const struct reading *r);
 /* The client has ended for good. */

@@ -17,6 +17,7 @@
 
 #include "base/alloc.h"
 #include "base/protobuf/wire.h"
+#include "base/utf8.h"
 #include "client/group.h"
 #include "net/heartbeat.h"
 #include "net/keep_alive.h"
@@ -26,7 +27,9 @@ struct reading {
     sluice_events_fn on_events;
     sluice_reading_fn on_reading;
     sluice_refusal_fn on_refusal;
-    uint64_t frame_epoch; /* 0: the frame has none */
+    sluice_withdrawal_fn on_withdrawal;
+    struct wire frame_withdrawn; /* its `at` is NULL if the frame has none */
+    uint64_t frame_epoch;        /* 0: the frame has none */
     bool frame_is_heartbeat;
     bool is_stale;    /* as on_state was last told on this connection */
     bool has_drained; /* no input was waiting at some time since the last heartbeat */
@@ -90,6 +93,10 @@ int reading_new(struct reading **ret, const struct sluice_subscription *s,
     r->on_events = s->on_events;
     r->on_refusal = on_refusal;
     r->on_reading = s->on_reading;
+    r->on_withdrawal = s->on_withdrawal;
+    r->request.on_withdrawal = s->on_withdrawal        ? sluice_v1_OnWithdrawal_ON_WITHDRAWAL_UNDO
+                               : s->ignore_withdrawals ? sluice_v1_OnWithdrawal_ON_WITHDRAWAL_IGNORE
+                                                       : sluice_v1_OnWithdrawal_ON_WITHDRAWAL_FAIL;
     r->request.after_epoch = s->after_epoch;
     r->request.from_time_ns = s->from_time_ns;
     r->request.from_first = s->from_first != 0;
@@ -250,7 +257,8 @@ static bool field_take(struct sluice_client *c, struct wire *w, size_t *n, char 
     if (number == sluice_v1_Events_epoch_tag && type == WIRE_VARINT)
         return wire_varint(w, &r->frame_epoch);
     if (number > sluice_v1_Events_end_tag && number != sluice_v1_Events_known_tag &&
-        number != sluice_v1_Events_warning_tag && number != sluice_v1_Events_heartbeat_tag)
+        number != sluice_v1_Events_warning_tag && number != sluice_v1_Events_heartbeat_tag &&
+        number != sluice_v1_Events_withdrawn_tag)
         return wire_skip(w, type);
     if (type != WIRE_LENGTH || !wire_bytes(w, &data, &bytes))
         return false;
@@ -259,6 +267,10 @@ static bool field_take(struct sluice_client *c, struct wire *w, size_t *n, char 
 
         r->frame_is_heartbeat = true;
         return pb_decode(&in, sluice_v1_Freshness_fields, &c->connection.freshness);
+    }
+    if (number == sluice_v1_Events_withdrawn_tag) {
+        r->frame_withdrawn = wire_init(data, bytes);
+        return true;
     }
     if (bytes == 0 && number != sluice_v1_Events_events_tag) /* as if the field were absent */
         return true;
@@ -323,6 +335,71 @@ static int member_take(struct sluice_client *c, const struct frame *f, size_t n,
     return rc == -EBADMSG ? invalid_events(c) : 0;
 }
 
+/* Returns the result of on_withdrawal. */
+static int undo(struct sluice_client *c, const sluice_v1_Withdrawn *m, const char *position)
+{
+    struct sluice_span span[pb_arraysize(sluice_v1_Withdrawn, spans)];
+    const struct sluice_withdrawal w = {
+        m->number, m->message, m->spans_count,
+        span,      position,   c->group ? sluice_group_assignment(c) : NULL
+    };
+
+    for (size_t i = 0; i < w.n; i++)
+        span[i] = (struct sluice_span){ m->spans[i].first_index, m->spans[i].last_index,
+                                        m->spans[i].first_slot, m->spans[i].last_slot };
+    return c->reading->on_withdrawal(c->options.arg, &w);
+}
+
+/* Takes the position of a frame, before the program gets the frame. */
+static void pass(struct reading *r, const char *position)
+{
+    if (position[0] == '\0')
+        return;
+    go_on_after(r, position);
+    r->request.after_epoch = r->frame_epoch;
+}
+
+/* The Ack follows on_withdrawal, but precedes the error, so that a program that exits at the error
+ * gets it only once. */
+static int withdrawal_take(struct sluice_client *c, const char *position)
+{
+    struct reading *r = c->reading;
+    pb_istream_t in = pb_istream_from_buffer(r->frame_withdrawn.at, wire_left(&r->frame_withdrawn));
+    sluice_v1_Withdrawn m;
+
+    if (!pb_decode(&in, sluice_v1_Withdrawn_fields, &m))
+        return invalid_events(c);
+    if (c->connection.backlog == BACKLOG_DROPPED ||
+        (c->group && c->connection.backlog != BACKLOG_LIVE))
+        return 0; /* the next connection repeats the frame */
+    const bool undoes = m.spans_count > 0 && r->on_withdrawal != NULL;
+
+    utf8_make_plain(m.message);
+    if (!c->group) {
+        begin(c);
+        pass(r, position);
+    }
+    if (undoes && undo(c, &m, position) != 0) {
+        end(c, c->group ? sluice_group_callback_failed(c, "on_withdrawal") : -ECANCELED, "");
+        return -ECANCELED;
+    }
+    if (c->group && sluice_group_pass(c, position, undoes) < 0)
+        return invalid_events(c);
+    if (!c->group && !r->by_hand)
+        (void)ack_queue(c, position, false); /* which does nothing without a name */
+    if (undoes)
+        return 0;
+    const int e = sluice_acks_write(c);
+
+    if (c->group) {
+        sluice_group_report_withdrawal(c, m.message);
+    } else {
+        client_say(c, 1, "warning: %s", m.message);
+        r->on_reading(c->options.arg, -EIDRM, position);
+    }
+    return MIN(e, 0);
+}
+
 int reading_take(struct sluice_client *c, const struct frame *f)
 {
     char position[sizeof(c->reading->request.after)] = "";
@@ -333,16 +410,19 @@ int reading_take(struct sluice_client *c, const struct frame *f)
 
     r->frame_epoch = 0;
     r->frame_is_heartbeat = false;
+    r->frame_withdrawn = (struct wire){ 0 };
     while (wire_left(&w) > 0) {
         if (!field_take(c, &w, &n, position, sizeof(position), &is_end))
             return invalid_events(c);
     }
     c->connection.useless = 0;
     c->connection.useful = true;
+    if (!c->group && c->connection.backlog == BACKLOG_STALE && (n > 0 || r->frame_withdrawn.at))
+        c->connection.backlog = BACKLOG_DROPPED;
+    if (r->frame_withdrawn.at != NULL)
+        return n == 0 ? withdrawal_take(c, position) : invalid_events(c);
     if (c->group && (!r->frame_is_heartbeat || n > 0))
         return member_take(c, f, n, position);
-    if (c->connection.backlog == BACKLOG_STALE && n > 0)
-        c->connection.backlog = BACKLOG_DROPPED;
     if (c->connection.backlog == BACKLOG_DROPPED)
         return 0;
     if (r->frame_is_heartbeat && n == 0) {
@@ -351,10 +431,7 @@ int reading_take(struct sluice_client *c, const struct frame *f)
         return 0;
     }
     begin(c);
-    if (position[0] != '\0') {
-        go_on_after(r, position);
-        r->request.after_epoch = r->frame_epoch;
-    }
+    pass(r, position);
     if (n > 0)
         c->has_events = true;
     r->on_events(c->options.arg, r->event, n, r->request.after);

@@ -254,8 +254,7 @@ static bool node_has_closed(const struct connection *conn)
     return poll(&closed, 1, 0) > 0;
 }
 
-/* Returns 0, 1 if the socket is full, or an error. */
-static int acks_write(struct sluice_client *c)
+int sluice_acks_write(struct sluice_client *c)
 {
     struct connection *conn = &c->connection;
     sluice_v1_Ack ack;
@@ -277,7 +276,7 @@ static void acks_finish(struct sluice_client *c)
     const uint64_t deadline_ns = clock_monotonic_ns() + FINISH_NS;
     struct connection *conn = &c->connection;
     const bool was_open = !node_has_closed(conn);
-    int blocked = acks_write(c);
+    int blocked = sluice_acks_write(c);
     uint64_t now_ns;
 
     while (blocked >= 0 && conn->has_acked && (now_ns = clock_monotonic_ns()) < deadline_ns) {
@@ -294,7 +293,7 @@ static void acks_finish(struct sluice_client *c)
         if (n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR))
             return;
         if (blocked)
-            blocked = acks_write(c);
+            blocked = sluice_acks_write(c);
     }
 }
 
@@ -357,7 +356,7 @@ static int reader_check(struct sluice_client *c, size_t at)
         return reader_leave(c);
     if (reading_request(c->reading)->name[0] == '\0' || conn->backlog != BACKLOG_LIVE)
         return 0;
-    const bool is_broken = poll(&broken, 1, 0) > 0 || acks_write(c) < 0;
+    const bool is_broken = poll(&broken, 1, 0) > 0 || sluice_acks_write(c) < 0;
 
     if (is_broken)
         conn->backlog = backlog_judge(conn, at);
@@ -557,7 +556,7 @@ int serve_reading(struct sluice_client *c)
         const uint64_t deadline_ns = silence_ns != 0 ? heard_ns + silence_ns : UINT64_MAX;
         /* Read before the poll, so that a process that was paused looks at its socket again. */
         const bool is_overdue = clock_monotonic_ns() >= deadline_ns;
-        int blocked = acks_write(c);
+        int blocked = sluice_acks_write(c);
 
         if (blocked < 0)
             return write_failed(c, blocked);

@@ -211,11 +211,35 @@ struct sluice_event {
 typedef void (*sluice_events_fn)(void *arg, const struct sluice_event *event, size_t n,
                                  const char *position);
 
+/* The events from one position up to and including another one, which compare by index and then by
+ * slot. The position 1-42-7 has the index 42 and the slot 7. */
+struct sluice_span {
+    uint64_t first_index, last_index;
+    uint32_t first_slot, last_slot;
+};
+
+/* An operator has withdrawn events that the reader has read, or may have read. */
+struct sluice_withdrawal {
+    uint32_t number; /* as in `sluice withdraw list` */
+    const char *message;
+    size_t n;                       /* at least 1 */
+    const struct sluice_span *span; /* all events of these spans are withdrawn */
+    const char *position;           /* reading continues there; with ack_by_hand, acknowledge it */
+    const struct sluice_assignment *assignment; /* NULL outside a group */
+};
+
+/* Undoes the results of withdrawn events. One withdrawal may take several calls, and a call may be
+ * repeated. Returns 0. Any other result ends the client with -ECANCELED, and the next reader of the
+ * position gets the withdrawal again. */
+typedef int (*sluice_withdrawal_fn)(void *arg, const struct sluice_withdrawal *withdrawal);
+
 /* Reports an end or an error. 0: the end that was asked for is reached. -ESTALE: a forced failover
  * has removed the events behind `position`, though they were given before; the events that took
  * their places follow. -ENOENT: retention has removed wanted events, or they have expired. With a
  * name, those that are left after `position` follow. Without one, the client ends, and another can
- * begin there. The others end the client, too: -EINVAL: the subscription is refused, and on_state
+ * begin there. -EIDRM: events that were given before are withdrawn, and no on_withdrawal has undone
+ * them; on_state got the message, and the events after `position` follow.
+ * The others end the client, too: -EINVAL: the subscription is refused, and on_state
  * got the reason; -EBUSY: another program reads the subscription of this name, and on_state got its
  * address; -EACCES, -EPROTO: the client is refused. */
 typedef void (*sluice_reading_fn)(void *arg, int status, const char *position);
@@ -238,6 +262,8 @@ struct sluice_subscription {
     int ack_by_hand;      /* not 0: only sluice_ack() acknowledges, not the return of on_events */
     int wait_for_name;    /* not 0: while another program reads it this one waits, and takes over */
     uint64_t after_epoch; /* what sluice_epoch() gave with that position */
+    sluice_withdrawal_fn on_withdrawal;
+    int ignore_withdrawals; /* not 0: without on_withdrawal, there is no -EIDRM either */
 };
 
 /* As sluice_open(), for a client that reads. Of the options about receipts and requests, it uses
@@ -309,16 +335,19 @@ struct sluice_member {
     /* Returns 0. Any other result ends the member without on_revoke, and commits nothing. */
     int (*on_batch)(void *arg, const struct sluice_batch *batch);
     /* -ENOENT: retention has removed events, `shares` has bit i set if share i may lack some, and
-     * the member continues. Any other status is the member's end, so call sluice_close() on another
-     * thread. -EINVAL: the nodes have no groups, or refuse this member; -EACCES, -EPROTO: the
-     * client is refused; -ECANCELED: a callback has ended the member. */
+     * the member continues. -EIDRM: events that the group has read are withdrawn, no on_withdrawal
+     * has undone them, and the member continues. Any other status is the member's end, so call
+     * sluice_close() on another thread. -EINVAL: the nodes have no groups, or refuse this member;
+     * -EACCES, -EPROTO: the client is refused; -ECANCELED: a callback has ended the member. */
     void (*on_error)(void *arg, int status, const char *message, uint64_t shares);
     /* Precedes the batches of an assignment, and returns as on_batch. Without it, a rollback is
      * only a warning to on_state. */
     int (*on_assign)(void *arg, const struct sluice_assignment *assignment);
     /* The last chance to commit in an assignment that has shares. sluice_close() calls it, too. */
     void (*on_revoke)(void *arg, const struct sluice_assignment *assignment);
-    const char *member_name; /* for operators, at most 80 bytes; default HOST/PID */
+    const char *member_name;            /* for operators, at most 80 bytes; default HOST/PID */
+    sluice_withdrawal_fn on_withdrawal; /* between two batches of an assignment */
+    int ignore_withdrawals; /* not 0: without on_withdrawal, there is no -EIDRM either */
 };
 
 /* As sluice_subscribe(), for a member. sluice_close() leaves the group. */

@@ -28,7 +28,7 @@ struct bytes {
 struct row {
     const struct sluice_assignment *assignment;
     uint32_t share;
-    long long index, slot;
+    long long index, slot, last_index, last_slot;
     struct bytes id, symbol;
 };
 
@@ -78,6 +78,8 @@ static bool run(const char *sql, const struct row *r)
     sqlite3_bind_int64(s, sqlite3_bind_parameter_index(s, ":shares"), r->assignment->shares);
     sqlite3_bind_int64(s, sqlite3_bind_parameter_index(s, ":index"), r->index);
     sqlite3_bind_int64(s, sqlite3_bind_parameter_index(s, ":slot"), r->slot);
+    sqlite3_bind_int64(s, sqlite3_bind_parameter_index(s, ":last_index"), r->last_index);
+    sqlite3_bind_int64(s, sqlite3_bind_parameter_index(s, ":last_slot"), r->last_slot);
     sqlite3_bind_text(s, sqlite3_bind_parameter_index(s, ":generation"), r->assignment->generation,
                       -1, NULL);
     sqlite3_bind_text(s, sqlite3_bind_parameter_index(s, ":id"), r->id.data, (int)r->id.n, NULL);
@@ -125,6 +127,27 @@ static int on_assign(void *arg, const struct sluice_assignment *a)
                 &r);
             set_position(&r);
         }
+    }
+    execute("COMMIT");
+    return 0;
+}
+
+/* Deletes the trades that an operator has withdrawn. */
+static int on_withdrawal(void *arg, const struct sluice_withdrawal *w)
+{
+    struct row r = { .assignment = w->assignment };
+
+    execute("BEGIN IMMEDIATE");
+    if (!run("SELECT 1 FROM shares WHERE generation = :generation", &r))
+        errx(1, "newer members have taken this member's shares");
+    for (size_t i = 0; i < w->n; i++) {
+        r.index = (long long)w->span[i].first_index;
+        r.slot = w->span[i].first_slot;
+        r.last_index = (long long)w->span[i].last_index;
+        r.last_slot = w->span[i].last_slot;
+        run("DELETE FROM trades WHERE (log_index, slot) BETWEEN (:index, :slot) "
+            "AND (:last_index, :last_slot)",
+            &r);
     }
     execute("COMMIT");
     return 0;
@@ -188,6 +211,7 @@ int main(int argc, char **argv)
         .last_generation = last_generation,
         .on_assign = on_assign,
         .on_batch = on_batch,
+        .on_withdrawal = on_withdrawal,
         .on_error = on_error,
     };
 
@@ -201,7 +225,8 @@ int main(int argc, char **argv)
     execute("CREATE TABLE IF NOT EXISTS shares (share INTEGER PRIMARY KEY, shares INTEGER,"
             " generation TEXT, log_index INTEGER, slot INTEGER);"
             "CREATE TABLE IF NOT EXISTS trades (share INTEGER, log_index INTEGER, slot INTEGER,"
-            " id TEXT, symbol TEXT)");
+            " id TEXT, symbol TEXT);"
+            "CREATE INDEX IF NOT EXISTS trades_by_position ON trades (log_index, slot)");
     load_last_generation(last_generation, sizeof last_generation);
     sluice_options_init(&options);
     options.addresses = argv[1];

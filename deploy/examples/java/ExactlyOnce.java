@@ -18,6 +18,7 @@ import sluice.client.Batch;
 import sluice.client.Position;
 import sluice.client.SluiceConsumer;
 import sluice.client.StoredEvent;
+import sluice.client.Withdrawal;
 
 /**
  * Stores each trade once, with any number of replicas. The arguments are ADDRESSES GROUP FILE [STALL_S].
@@ -47,7 +48,8 @@ public class ExactlyOnce {
         var consumer = SluiceConsumer.builder().addresses(args[0]).group(args[1]).fromFirst()
             .pattern("{\"type\": [\"trade\"]}").lastGeneration(last)
             .stallTimeout(Duration.ofSeconds(args.length > 3 ? Long.parseLong(args[3]) : 300))
-            .onAssign(assignment -> database.transaction(() -> database.assign(assignment))).subscribe();
+            .onAssign(assignment -> database.transaction(() -> database.assign(assignment)))
+            .onWithdrawal(withdrawal -> database.transaction(() -> database.undo(withdrawal))).subscribe();
         var onSignal = new Thread(() -> {
             consumer.close();
             Runtime.getRuntime().halt(0); // instead of the signal's exit code
@@ -76,6 +78,13 @@ public class ExactlyOnce {
             }
             setPosition(granted.share(), row == null || granted.rollback() ? granted.after() : row.position());
         }
+    }
+
+    private void undo(Withdrawal withdrawal) {
+        if (shares.values().stream().noneMatch(row -> row.generation().equals(current.generation()))) {
+            throw new IllegalStateException("later members have this member's shares");
+        }
+        trades.removeIf(trade -> withdrawal.contains(trade.position()));
     }
 
     private void store(Batch batch) {

@@ -13,6 +13,7 @@ TABLES = """
 CREATE TABLE IF NOT EXISTS shares (share INTEGER PRIMARY KEY, shares INTEGER, generation TEXT, log_index INTEGER,
                                    slot INTEGER);
 CREATE TABLE IF NOT EXISTS trades (share INTEGER, log_index INTEGER, slot INTEGER, id TEXT, symbol TEXT);
+CREATE INDEX IF NOT EXISTS trades_by_position ON trades (log_index, slot);
 """
 
 
@@ -39,6 +40,15 @@ def take_over(db: sqlite3.Connection, assignment: sluice.Assignment) -> None:
                 db.execute("UPDATE shares SET log_index = ?, slot = ? WHERE share = ?", place)
 
 
+def undo(db: sqlite3.Connection, generation: str, withdrawal: sluice.Withdrawal) -> None:
+    """Deletes the trades that an operator has withdrawn."""
+    with db:
+        db.execute("BEGIN IMMEDIATE")
+        if not db.execute("SELECT 1 FROM shares WHERE generation = ?", [generation]).fetchone():
+            sys.exit("this member is outdated: its shares have a later generation")
+        db.executemany("DELETE FROM trades WHERE (log_index, slot) BETWEEN (?, ?) AND (?, ?)", withdrawal.spans)
+
+
 def store(db: sqlite3.Connection, batch: sluice.Batch) -> bool:
     """Stores the new trades. Returns False if another member has taken over a share of the batch."""
     with db:
@@ -59,9 +69,15 @@ def main(addresses: str, group: str, database: str, stall_s: str = "300") -> Non
     db = sqlite3.connect(database, timeout=60, isolation_level=None)
     db.executescript(TABLES)
     [(generation,)] = db.execute("SELECT max(generation) FROM shares")
+
+    def on_assign(assignment: sluice.Assignment) -> None:
+        nonlocal generation
+        take_over(db, assignment)
+        generation = assignment.generation
+
     trades = sluice.Client(addresses).subscribe(group, {"type": ["trade"]}, start="first", group=True, shares=16,
-                                                stall_s=int(stall_s), last_generation=generation,
-                                                on_assign=lambda given: take_over(db, given))
+                                                stall_s=int(stall_s), last_generation=generation, on_assign=on_assign,
+                                                on_withdrawal=lambda given: undo(db, generation, given))
     signal.signal(signal.SIGTERM, lambda *_: trades.close())
     outdated = None  # a generation with skipped trades, which a later commit would cover
     for batch in trades.batches():

@@ -20,6 +20,7 @@ SELECT pg_advisory_xact_lock(7400);  -- IF NOT EXISTS can fail while another cop
 CREATE TABLE IF NOT EXISTS shares (share integer PRIMARY KEY, shares integer, generation text COLLATE "C",
                                    log_index bigint, slot integer);
 CREATE TABLE IF NOT EXISTS trades (share integer, log_index bigint, slot integer, id text, symbol text);
+CREATE INDEX IF NOT EXISTS trades_by_position ON trades (log_index, slot);
 """
 
 
@@ -45,6 +46,17 @@ def take_over(db: connection, assignment: sluice.Assignment) -> None:
                 place = *index_and_slot(after), share
                 sql.execute("DELETE FROM trades WHERE (log_index, slot) > (%s, %s) AND share = %s", place)
                 sql.execute("UPDATE shares SET log_index = %s, slot = %s WHERE share = %s", place)
+
+
+def undo(db: connection, generation: str, withdrawal: sluice.Withdrawal) -> None:
+    """Deletes the trades that an operator has withdrawn."""
+    with db, db.cursor() as sql:
+        sql.execute("SELECT share FROM shares WHERE generation = %s ORDER BY share FOR UPDATE", [generation])
+        shares = [share for share, in sql]
+        if not shares:
+            sys.exit("this member is outdated: its shares have a later generation")
+        sql.executemany("DELETE FROM trades WHERE (log_index, slot) BETWEEN (%s, %s) AND (%s, %s) AND share = ANY(%s)",
+                        [(*span, shares) for span in withdrawal.spans])
 
 
 def store(db: connection, batch: sluice.Batch) -> bool:
@@ -74,9 +86,15 @@ def main(addresses: str, group: str, database: str, stall_s: str = "300") -> Non
         sql.execute(TABLES)
         sql.execute("SELECT max(generation) FROM shares")
         [(generation,)] = sql
+
+    def on_assign(assignment: sluice.Assignment) -> None:
+        nonlocal generation
+        take_over(db, assignment)
+        generation = assignment.generation
+
     trades = sluice.Client(addresses).subscribe(group, {"type": ["trade"]}, start="first", group=True, shares=16,
-                                                stall_s=int(stall_s), last_generation=generation,
-                                                on_assign=lambda given: take_over(db, given))
+                                                stall_s=int(stall_s), last_generation=generation, on_assign=on_assign,
+                                                on_withdrawal=lambda given: undo(db, generation, given))
     signal.signal(signal.SIGTERM, lambda *_: trades.close())
     outdated = None  # a generation with skipped trades, which a later commit would cover
     for batch in trades.batches():

@@ -68,6 +68,7 @@ static json_t *error_of(int status)
                        : status == -EBUSY    ? "InUse"
                        : status == -ESTALE   ? "Rollback"
                        : status == -ENOENT   ? "Retention"
+                       : status == -EIDRM    ? "Withdrawal"
                                              : "Other";
 
     return json_pack("{ss ss}", "error", kind, "message", state.sentence);
@@ -155,6 +156,39 @@ static void on_reading(void *arg, int status, const char *position)
     pthread_mutex_unlock(&mutex);
 }
 
+static json_t *withdrawal_line(const struct sluice_withdrawal *w)
+{
+    json_t *spans = json_array();
+
+    for (const struct sluice_span *s = w->span; s < w->span + w->n; s++)
+        json_array_append_new(spans, json_pack("[IiIi]", (json_int_t)s->first_index, s->first_slot,
+                                               (json_int_t)s->last_index, s->last_slot));
+    return json_pack("{si so}", "withdrawn", w->number, "spans", spans);
+}
+
+static void line_write(FILE *journal, json_t *line)
+{
+    json_dumpf(line, journal, JSON_COMPACT);
+    fputc('\n', journal);
+    fflush(journal);
+    json_decref(line);
+}
+
+static char consumer_journal[PATH_MAX];
+
+static int on_withdrawal(void *arg, const struct sluice_withdrawal *w)
+{
+    FILE *journal = fopen(consumer_journal, "a");
+
+    line_write(journal, withdrawal_line(w));
+    return fclose(journal);
+}
+
+static bool withdrawals_are(json_t *command, const char *mode)
+{
+    return strcmp(text(command, "withdrawals") ?: "", mode) == 0;
+}
+
 static struct sluice_options options_of(json_t *command)
 {
     const char *durability = text(command, "durability");
@@ -205,10 +239,13 @@ static json_t *op_consumer(json_t *command)
         .ack_by_hand = state.busy_ms == 0,
         .on_events = state.busy_ms == 0 ? on_events : on_work,
         .on_reading = on_reading,
+        .on_withdrawal = withdrawals_are(command, "undo") ? on_withdrawal : NULL,
+        .ignore_withdrawals = withdrawals_are(command, "ignore"),
     };
 
     sscanf(text(command, "after") ?: "", "%63[^@]@%llu", after, &epoch);
     state.unread_max = number(command, "unread_max") ?: UNREAD_MAX;
+    snprintf(consumer_journal, sizeof consumer_journal, "%s", text(command, "journal") ?: "");
     s.after = after;
     s.after_epoch = epoch;
     return opened(sluice_subscribe(&client, &o, &s));
@@ -436,12 +473,12 @@ struct member {
 
 static struct member *members;
 
-static void journal_write(struct member *m, json_t *line)
+static void journal_write(struct member *m, json_t *line) { line_write(m->journal, line); }
+
+static int on_member_withdrawal(void *arg, const struct sluice_withdrawal *w)
 {
-    json_dumpf(line, m->journal, JSON_COMPACT);
-    fputc('\n', m->journal);
-    fflush(m->journal);
-    json_decref(line);
+    journal_write(arg, withdrawal_line(w));
+    return 0;
 }
 
 static bool commits_at(const struct member *m, const char *when)
@@ -529,6 +566,8 @@ static json_t *op_join(json_t *command)
         .on_error = on_member_error,
         .on_assign = on_assign,
         .on_revoke = on_revoke,
+        .on_withdrawal = withdrawals_are(command, "undo") ? on_member_withdrawal : NULL,
+        .ignore_withdrawals = withdrawals_are(command, "ignore"),
     };
 
     o.arg = members = m;

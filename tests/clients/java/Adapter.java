@@ -231,6 +231,11 @@ public final class Adapter {
         if (text(command, "wait").equals("true")) {
             builder.waitForName();
         }
+        if (text(command, "withdrawals").equals("undo")) {
+            builder.onWithdrawal(given -> JournalMember.noteWithdrawal(Path.of(text(command, "journal")), given));
+        } else if (text(command, "withdrawals").equals("ignore")) {
+            builder.ignoreWithdrawals();
+        }
         if (text(command, "share").equals("any")) {
             builder.anyShare(command.get("shares").getAsInt());
         } else if (command.has("share")) {

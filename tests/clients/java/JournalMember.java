@@ -5,11 +5,13 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
 import java.time.Duration;
+import java.util.List;
 import java.util.Map;
 import java.util.function.Supplier;
 import sluice.client.Assignment;
 import sluice.client.Batch;
 import sluice.client.SluiceConsumer;
+import sluice.client.Withdrawal;
 import sluice.client.errors.RetentionException;
 
 /** A member of a group with its own thread and journal, as tests/clients/README.md describes. */
@@ -79,7 +81,17 @@ final class JournalMember {
         }
     }
 
+    static void noteWithdrawal(Path journal, Withdrawal withdrawal) {
+        var spans = withdrawal.spans().stream().map(span ->
+            List.of(span.firstIndex(), span.firstSlot(), span.lastIndex(), span.lastSlot()));
+        write(journal, Map.of("withdrawn", withdrawal.number(), "spans", spans.toList()));
+    }
+
     private void write(Map<String, Object> line) {
+        write(journal, line);
+    }
+
+    private static void write(Path journal, Map<String, Object> line) {
         try {
             Files.writeString(journal, GSON.toJson(line) + "\n", StandardOpenOption.CREATE, StandardOpenOption.APPEND);
         } catch (IOException e) {

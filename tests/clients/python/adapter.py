@@ -16,7 +16,7 @@ Json = dict[str, Any]
 KINDS = {sluice.AccessError: "Auth", sluice.TLSError: "Auth", sluice.UnavailableError: "Unavailable",
          sluice.DataError: "Data", sluice.RefusedError: "Refused", sluice.WindowFullError: "WindowFull",
          sluice.RequestError: "Request", sluice.InUseError: "InUse", sluice.RollbackError: "Rollback",
-         sluice.RetentionError: "Retention"}
+         sluice.RetentionError: "Retention", sluice.WithdrawalError: "Withdrawal"}
 OWN_FIELDS = "id", "ingestion_id", "receive_time_ns", "record_time_ns"
 
 
@@ -55,6 +55,12 @@ def limits_of(command: Json) -> Json:
     return limits
 
 
+def withdrawals_of(command: Json) -> Json:
+    if command.get("withdrawals") == "undo":
+        return {"on_withdrawal": lambda given: note(command, {"withdrawn": given.number, "spans": given.spans})}
+    return {"ignore_withdrawals": command.get("withdrawals") == "ignore"}
+
+
 class Member(threading.Thread):
     """A member of a group, which reads with `for` or with `async for`."""
 
@@ -65,7 +71,7 @@ class Member(threading.Thread):
         self.subscription = client_of(command).subscribe(
             command.get("name"), command.get("pattern"), start="first" if command.get("from_first") else None,
             group=True, on_assign=self.on_assign, on_revoke=self.on_revoke,
-            on_missed=lambda error: note(command, describe(error)),
+            on_missed=lambda error: note(command, describe(error)), **withdrawals_of(command),
             **{key: command[key] for key in ("shares", "stall_s", "member_name") if key in command})
 
     def on_assign(self, assignment: sluice.Assignment) -> None:
@@ -177,7 +183,7 @@ class Adapter:
             return failure
         self.subscription = self.client.subscribe(
             command.get("name"), command.get("pattern"), start="first" if command.get("from_first") else None,
-            wait_for_name=command.get("wait", False),
+            wait_for_name=command.get("wait", False), **withdrawals_of(command),
             **{key: command[key] for key in ("after", "share", "shares") if key in command})
         self.batches = self.subscription.batches(**limits_of(command))
         return {}

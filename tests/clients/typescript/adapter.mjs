@@ -14,6 +14,14 @@ function connectOptions({ profile, addresses, ca, cert, key, token_file, deadlin
   return { profile, addresses, ca, cert, key, tokenFile: token_file, deadlineMs: deadline_ms };
 }
 
+function withdrawalOptions({ withdrawals, journal }) {
+  if (withdrawals !== 'undo') return { ignoreWithdrawals: withdrawals === 'ignore' };
+  const onWithdrawal = ({ number, spans }) => appendFileSync(journal, `${JSON.stringify({
+    withdrawn: number, spans: spans.map((s) => [s.firstIndex, s.firstSlot, s.lastIndex, s.lastSlot]),
+  })}\n`);
+  return { onWithdrawal };
+}
+
 function toEvent({ hex, time_ns, ...fields }) {
   if (hex !== undefined) return Buffer.from(hex, 'hex');
   return { type: 'trade', timestamp: time_ns && BigInt(time_ns), ...fields };
@@ -50,6 +58,7 @@ async function runMember(command, signal) {
   try {
     const member = await Consumer.connect({
       ...connectOptions(command), name, pattern, shares, batchEvents, batchMs, signal,
+      ...withdrawalOptions(command),
       group: true,
       from: command.from_first ? 'first' : undefined,
       memberName: command.member_name,
@@ -123,6 +132,7 @@ const commands = {
       ...connectOptions(command), name, pattern, shares, share, batchEvents, batchMs,
       ...after !== undefined && { after },
       from: command.from_first ? 'first' : undefined,
+      ...withdrawalOptions(command),
       waitForName: command.wait,
     });
   },

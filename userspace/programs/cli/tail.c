@@ -149,6 +149,7 @@ static int make_request(const struct tail_options *o, struct admin_request *ret)
     r->to_ns = q->to_ns;
     r->count_max = q->limit;
     r->follow = !o->no_follow;
+    r->tells_withdrawals = true;
     if (q->after_index != 0) {
         r->from_index = q->after_index;
         r->from_slot = q->after_slot + 1;

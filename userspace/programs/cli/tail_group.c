@@ -136,6 +136,10 @@ static void on_error(void *arg, int status, const char *message, uint64_t shares
         t->code = cli_error(CLI_NEGATIVE, "warning: %s", message);
         return;
     }
+    if (status == -EIDRM) {
+        cli_error(CLI_OK, "warning: %s", message);
+        return;
+    }
     if (status != -ECANCELED)
         t->code = cli_error(CLI_REFUSED, "%s", message);
     kill(getpid(), SIGTERM); /* ends the wait in read_until_signal() */

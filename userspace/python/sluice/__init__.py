@@ -16,18 +16,19 @@ from ._client import Client
 from ._errors import (AccessError, BarWarning, CutWarning, DataError, DateWarning, Error, GapWarning, HiddenRowsWarning,
                       IncompleteError, InUseError, LoadRange, PrecisionWarning, Refusal, RefusedError, RequestError,
                       RetentionError, RollbackError, SendResult, StaleWarning, TLSError, UnavailableError, UpgradeError,
-                      WindowFullError)
+                      WindowFullError, WithdrawalError)
 from ._event import Event, Level
 from ._group import Assignment, GrantedShare
 from ._producer import Producer
 from ._subscription import Batches, Subscription
+from ._withdrawal import Span, Withdrawal
 
 __version__ = "0.9.0"
 __all__ = ["AccessError", "Answer", "Assignment", "BarWarning", "Batch", "Batches", "Client", "CutWarning", "DataError",
            "DateWarning", "Error", "Event", "GapWarning", "GrantedShare", "HiddenRowsWarning", "InUseError",
            "IncompleteError", "Level", "LoadRange", "PrecisionWarning", "Producer", "Refusal", "RefusedError",
-           "RequestError", "RetentionError", "RollbackError", "SendResult", "StaleWarning", "Subscription", "TLSError",
-           "UnavailableError", "UpgradeError", "WindowFullError"]
+           "RequestError", "RetentionError", "RollbackError", "SendResult", "Span", "StaleWarning", "Subscription",
+           "TLSError", "UnavailableError", "UpgradeError", "WindowFullError", "Withdrawal", "WithdrawalError"]
 
 # protoc writes a program's own classes to sluice.v1, which this package must not hide.
 __path__ = pkgutil.extend_path(__path__, __name__)

@@ -27,6 +27,7 @@ from ._rows import Rules
 from ._send import QUORUM, REGION, WINDOW_ROWS, Sender
 from ._send_async import Call, Courier
 from ._subscription import Claim, Subscription
+from ._withdrawal import Withdrawal, request_field
 
 LOCAL_TIME = re.compile(r"(today|yesterday|\d{4}-\d\d-\d\d)?[ T]?(\d\d?:[\d:.]+)?")
 
@@ -191,7 +192,8 @@ class Client:
                   on_revoke: Callable[[Assignment], object] | None = None,
                   on_missed: Callable[[RetentionError], object] | None = None,
                   stall_s: float | None = None, last_generation: str | None = None,
-                  member_name: str | None = None) -> Subscription:
+                  member_name: str | None = None, on_withdrawal: Callable[[Withdrawal], object] | None = None,
+                  ignore_withdrawals: bool = False) -> Subscription:
         """The events that match a pattern, as they are committed.
 
         name            The cluster keeps the position under this name, so `start` and `after` count only once.
@@ -209,6 +211,8 @@ class Client:
         stall_s         A member loses its shares if it takes longer for a batch. The default is 300 seconds.
         last_generation The greatest generation in your stored results. It is refused if its history was given up.
         member_name     Operators see the member under this name. The default is HOST/PID.
+        on_withdrawal   Undoes the results of a Withdrawal's events. Without it, the loop raises a WithdrawalError.
+        ignore_withdrawals  Events that are withdrawn after their delivery cause no error.
         """
         def moment(given: Time, word: str, field: int) -> bytes:
             if given is None or given == word:
@@ -232,10 +236,11 @@ class Client:
         check_text("the name", name or "", NAME_BYTES_MAX)
         check_text("member_name", member_name or "", MEMBER_NAME_BYTES_MAX)
         request = pb.text(1, check_text("the pattern", pattern(where), PATTERN_BYTES_MAX))
+        request += request_field(on_withdrawal, ignore_withdrawals)
         if group:
             claim = group_claim(name, shares, stall_s, after=after, after_epoch=after_epoch or None, end=end,
                                 share=share)
-            return GroupSubscription(self._cluster, claim, request, begin, membership)
+            return GroupSubscription(self._cluster, claim, request, begin, membership, on_withdrawal)
         if any(given is not None for given in membership):
             raise RequestError("on_assign, on_revoke, on_missed, stall_s, last_generation and member_name "
                                "need group=True")
@@ -254,7 +259,7 @@ class Client:
             raise RequestError("a share cannot be negative")
         claim = Claim(name or "", None if isinstance(share, str) else share, shares, wait_for_name or share == "any")
         return Subscription(self._cluster, claim, request + moment(end, "now", 5), begin,
-                            position_of(after or "", after_epoch), end == "now")
+                            position_of(after or "", after_epoch), end == "now", on_withdrawal)
 
     def query(self, symbol: Names = None, *, type: Names = None, source: Names = None, start: Time = None,
               end: Time = None, where: Pattern = None, columns: Names = None, limit: int | None = None,

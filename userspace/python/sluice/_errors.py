@@ -111,8 +111,13 @@ class RetentionError(Error, HasPosition):
     shares: tuple[int, ...] = ()  # in a group: the shares that may lack events
 
 
+class WithdrawalError(Error, HasPosition):
+    """An operator has withdrawn events that the subscription had read. Reading continues after `position`."""
+    number = 0  # as in `sluice withdraw list`
+
+
 class GapWarning(UserWarning):
-    """Events may be missing from an answer, because the feed had a gap, or a failover may have replaced them."""
+    """Events may be missing from an answer, because of a gap in the feed, a withdrawal or a failover."""
 
 
 class BarWarning(UserWarning):

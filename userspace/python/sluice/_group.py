@@ -25,6 +25,7 @@ from ._event import Event
 from ._log import log
 from ._network import Address, Cluster, Connection
 from ._subscription import ACK_S, FINISH_S, POLL_S, Callback, Claim, Loop, Subscription, position_of
+from ._withdrawal import Handler, Withdrawal, error_of, read_withdrawal
 
 T = TypeVar("T")
 STALL_S = 300
@@ -70,6 +71,10 @@ class Frame(NamedTuple):
     rollback_warning: str
     revokes: bool
     missed: RetentionError | None
+    withdrawal: Withdrawal | None
+
+    def is_notice(self) -> bool:
+        return bool(self.revokes or self.missed or self.assignment or self.withdrawal)
 
 
 def read_frame(fields: list[tuple[int, Any]]) -> Frame:
@@ -89,7 +94,8 @@ def read_frame(fields: list[tuple[int, Any]]) -> Frame:
             missed = RetentionError(gap.get(1, b"").decode())
             (missed.position, missed.epoch), missed.shares = position, tuple(gap.get(2, b""))
         return Frame(events, shares, position, top.get(6, b"").decode(), assignment,
-                     dict(assigned).get(4, b"").decode(), bool(top.get(10)), missed)
+                     dict(assigned).get(4, b"").decode(), bool(top.get(10)), missed,
+                     read_withdrawal(top[12]) if 12 in top else None)
     except (ValueError, TypeError, AttributeError):
         raise ConnectionError("the node has sent an invalid frame") from None
 
@@ -101,8 +107,9 @@ def default_member_name() -> str:
 class GroupSubscription(Subscription):
     """Each loop is a member of its own. `position` stays empty, because each share has its own position."""
 
-    def __init__(self, cluster: Cluster, claim: Claim, request: bytes, start: bytes, membership: Membership) -> None:
-        super().__init__(cluster, claim, request, start, Position(), False)
+    def __init__(self, cluster: Cluster, claim: Claim, request: bytes, start: bytes, membership: Membership,
+                 on_withdrawal: Handler | None) -> None:
+        super().__init__(cluster, claim, request, start, Position(), False, on_withdrawal)
         self._membership = membership
 
     def _read_events(self) -> "EventMember":
@@ -138,7 +145,7 @@ class Member(Loop[T]):
         self.assignment: Assignment | None = None  # between on_assign and on_revoke; None for a spare
         # The commits of the last assignment with shares.
         self.commits = AssignmentCommits(self.membership.last_generation or "", self.on_commit)
-        self.begun = self.finished = 0  # this connection's frames with events
+        self.begun = self.finished = 0  # this connection's frames with events or spans
         self.acked = b""  # the last Ack on this connection
         self.has_joined = False  # on this connection, so the node has stored the commit in the request
         self.has_events = False
@@ -282,7 +289,7 @@ class Member(Loop[T]):
 
     def is_buffer_complete(self) -> bool:
         """Must the buffer's events go to the program before the next frame is handled?"""
-        if self.buffer and self.inbox and (self.inbox[0].revokes or self.inbox[0].missed or self.inbox[0].assignment):
+        if self.buffer and self.inbox and self.inbox[0].is_notice():
             return True
         return len(self.buffer) >= self.size
 
@@ -304,6 +311,8 @@ class Member(Loop[T]):
         else:
             if frame.missed:
                 yield from self.report(frame.missed)
+            if frame.withdrawal:
+                yield from self.undo(frame.withdrawal, frame.position)
             if frame.events:
                 self.take_events(frame)
             if frame.position.text:
@@ -350,6 +359,14 @@ class Member(Loop[T]):
         else:
             log.warning("%s", missed)  # another error, or a failing on_revoke, may take the exception's place
             self.error = self.error or missed
+
+    def undo(self, withdrawal: Withdrawal, position: Position) -> Iterator[Callback]:
+        if withdrawal.spans and self.of._on_withdrawal:
+            yield Callback(self.of._on_withdrawal, withdrawal)
+            self.begun += 1
+        else:
+            log.warning("%s", withdrawal.message)  # as in report()
+            self.error = self.error or error_of(withdrawal, position)
 
     def wind_up(self) -> Iterator[Callback]:
         """Ends the assignment after a lost connection, an error or close(). Undelivered events are not committed."""

@@ -23,6 +23,7 @@ from ._event import Event
 from ._finder import Finder, Freshness
 from ._log import log
 from ._network import REFUSALS, Cluster, Connection, Patience
+from ._withdrawal import Handler, Withdrawal, error_of, read_withdrawal
 
 T = TypeVar("T")
 Outcome = str | RollbackError | RetentionError  # the position after a frame, or an error that moves the position
@@ -61,13 +62,14 @@ class Subscription(HasPosition):
     """
 
     def __init__(self, cluster: Cluster, claim: Claim, request: bytes, start: bytes, after: Position,
-                 ends_now: bool) -> None:
+                 ends_now: bool, on_withdrawal: Handler | None) -> None:
+        self._on_withdrawal = on_withdrawal
         self.position, self.epoch = after
         self.share = claim.share
         self._cluster, self._claim, self._start, self._ends_now = cluster, claim, start, ends_now
         self._request = request + pb.number(8, claim.shares) + pb.text(9, claim.name)
         self._session = secrets.randbits(64) | 1 if claim.name else 0
-        self._interrupted: Commits | None = None  # of a loop over batches that a rollback or retention has ended
+        self._interrupted: Commits | None = None  # of a loop over batches that an error with a position has ended
         self._is_closed = False
         self._loops = 0  # how many have begun
 
@@ -327,6 +329,7 @@ class Reader(Loop[T]):
         self.written = self.cluster.written if subscription._ends_now else (0, 0)
         self.behind_since = 0.0
         self.epoch = 0  # of the last frame
+        self.withdrawal: Withdrawal | None = None  # of the last frame
 
     @abc.abstractmethod
     def resume_position(self) -> Position:
@@ -347,8 +350,28 @@ class Reader(Loop[T]):
     def goes_on(self) -> bool:
         return not (self.has_ended or self.of._is_closed)
 
-    def fetch(self) -> Iterator[T]:
-        return self.deliver(*self.poll())
+    def interrupt(self) -> None:
+        """An error ends the loop, and a later loop may continue after it."""
+
+    def fetch(self) -> Iterator[T | Callback]:
+        self.withdrawal = None
+        events, position = self.poll()
+        if self.withdrawal is not None and isinstance(position, str):
+            return self.report(self.withdrawal, position)
+        return self.deliver(events, position)
+
+    def report(self, withdrawal: Withdrawal, position: str) -> Iterator[T | Callback]:
+        """Delivers the earlier events first. The position passes the withdrawal only after the program's handler."""
+        yield from self.deliver([], "")
+        if not self.connection or self.of._is_closed:  # the next connection repeats the frame
+            return
+        handler = self.of._on_withdrawal if withdrawal.spans else None
+        if handler:
+            yield Callback(handler, withdrawal)
+        yield from self.deliver([], position)
+        if not handler:
+            self.interrupt()
+            raise error_of(withdrawal, Position(position, self.epoch))
 
     def poll(self, seconds: float = POLL_S) -> tuple[list[Event], Outcome]:
         """The events of the next frame, and the position after them; nothing if none comes soon.
@@ -365,6 +388,8 @@ class Reader(Loop[T]):
                 position, self.epoch = top.get(2, b"").decode(), top.get(4, 0)
                 if warning := top.get(6):
                     warnings.warn(warning.decode(), GapWarning)
+                if 12 in top:
+                    self.withdrawal = read_withdrawal(top[12])
                 self.has_ended = self.has_ended and not self.ends_too_early(position)
                 events = read_events([data for field, data in frame if field == 1], types)
                 self.last_event = position_of(events[-1], 0).text if events else self.last_event
@@ -638,8 +663,11 @@ class BatchReader(Reader[Batch]):
             return  # the program has already received the removed events
         assert not self.buffer
         self.commits.continue_after(position)
-        self.of._interrupted, self.is_interrupted = self.commits, True
+        self.interrupt()
         raise position
+
+    def interrupt(self) -> None:
+        self.of._interrupted, self.is_interrupted = self.commits, True
 
     def is_behind(self, position: Position) -> bool:
         return self.is_catching_up and position.order() < self.received.order()
@@ -666,6 +694,7 @@ class BatchReader(Reader[Batch]):
     def is_batch_due(self) -> bool:
         """An overdue batch still takes the frames that have arrived. No event waits for a reconnect."""
         return bool(self.buffer) and (len(self.buffer) >= self.size or self.has_ended or not self.connection
+                                      or self.withdrawal is not None
                                       or (self.is_idle and time.monotonic() >= self.buffer[0][2]))
 
     def finish(self) -> None:

@@ -94,6 +94,19 @@ export class RetentionError extends SluiceError {
   }
 }
 
+/** An operator withdrew events that the consumer had read, and no `onWithdrawal` has undone them. */
+export class WithdrawalError extends SluiceError {
+  override name = 'WithdrawalError';
+
+  /**
+   * @param number The number in `sluice withdraw list`.
+   * @param position Reading continues after this position.
+   */
+  constructor(message: string, readonly number: number, readonly position: string) {
+    super(message);
+  }
+}
+
 /** The client is closed. */
 export class ClosedError extends SluiceError {
   override name = 'ClosedError';

@@ -166,6 +166,9 @@ static bool begin(const struct applying *a, uint32_t i, uint32_t had,
 
     if (had == 0)
         position_move(&first, a->record, c);
+    /* A copy, which begins with a HOLD, and a group that a failover has removed have results. */
+    if (had == 0 && c->keeps_rollbacks && c->kind != KIND(HOLD) && c->results_epoch == 0)
+        first.began_entry = a->record->index;
     for (uint32_t k = 0; k < had; k++) {
         if (k == 0 || !position_is_before(&first, p->at[i + k].index, p->at[i + k].slot))
             first = p->at[i + k];

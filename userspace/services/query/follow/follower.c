@@ -10,8 +10,6 @@
 
 #include "cluster/cluster.h"
 
-#define RUN_BYTES_PER_RECORD (64u << 10)
-
 static void end_scout(struct follower *f)
 {
     if (f->scout != NULL)
@@ -37,7 +35,7 @@ void follower_seek(struct follower *f, const struct record_source *log, uint64_t
     f->history = history;
     f->at = (struct ingestion_id){ 0 };
     f->start = f->next = index;
-    f->next_slot = 0;
+    f->next_slot = f->withdrawal.number = 0;
     f->epoch = f->epoch_from = f->expired = f->tell_at = 0;
     end_scout(f);
     f->ended = false;
@@ -310,18 +308,26 @@ static int offer(struct follower *f, const struct record_source *log, const stru
     return e;
 }
 
-/* Offers the rest of the record's events. Returns as offer(). */
-static int offer_record(struct follower *f, const struct record_source *log,
-                        const struct receiver *to)
+/* Takes the epoch of the record that was read, and returns it. */
+static uint64_t note_epoch(struct follower *f)
 {
     const uint64_t epoch = f->record.term >> CLUSTER_EPOCH_SHIFT;
-    const uint32_t events = f->view.header->events;
 
     if (epoch != f->epoch) {
         f->epoch_before = f->epoch;
         f->epoch_from = f->record.index;
         f->epoch = epoch;
     }
+    return epoch;
+}
+
+/* Offers the rest of the record's events. Returns as offer(). */
+static int offer_record(struct follower *f, const struct record_source *log,
+                        const struct receiver *to)
+{
+    const uint64_t epoch = note_epoch(f);
+    const uint32_t events = f->view.header->events;
+
     for (; f->next_slot < events; f->next_slot++) {
         int e = offer(f, log, to, f->next_slot);
 
@@ -350,9 +356,13 @@ static int read_wanted(struct follower *f, const struct record_source *log)
 }
 
 /* Passes a record without events. It is a position only for a reader that has none yet: each Ack
- * leads to such a record, which must not lead to another Ack. */
+ * leads to such a record, which must not lead to another Ack. Returns as offer(). */
 static int pass_other_record(struct follower *f)
 {
+    if (f->stops_at_withdrawals && f->record.type == LOG_SETTING && f->next_slot == 0)
+        f->withdrawal = withdrawal_entry_of(f->payload, f->record.payload_bytes);
+    if (f->withdrawal.number != 0)
+        return RECEIVER_PAUSE;
     if (f->at.index == 0) {
         f->epoch = f->record.term >> CLUSTER_EPOCH_SHIFT;
         f->at = (struct ingestion_id){ f->epoch, f->record.index, 0 };
@@ -360,11 +370,19 @@ static int pass_other_record(struct follower *f)
     return 0;
 }
 
+void follower_pass_withdrawal(struct follower *f)
+{
+    assert(f->withdrawal.number != 0 && f->record.index == f->next);
+    f->at = (struct ingestion_id){ note_epoch(f), f->next, 0 };
+    f->withdrawal.number = 0;
+    follower_pass(f);
+}
+
 static enum follow_code run_records(struct follower *f, const struct record_source *log,
                                     const struct receiver *to, unsigned records_max,
                                     struct follow_fault *ret_fault)
 {
-    const size_t bytes_max = (size_t)records_max * RUN_BYTES_PER_RECORD;
+    const size_t bytes_max = (size_t)records_max * FOLLOWER_BYTES_PER_RECORD;
     size_t bytes = 0;
 
     for (unsigned n = 0; n < records_max && bytes < bytes_max && !waits_for_scout(f); n++) {

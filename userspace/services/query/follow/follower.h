@@ -3,7 +3,7 @@
  *
  * It gives each event once, in the order of the log. A reader that cannot get an event is told so:
  * a failover or a restore has taken events back, retention has removed them, or they have expired.
- * Only withdrawn events are left out silently.
+ * Withdrawn events are left out, and recall.h tells a reader of those that it already has.
  * The follower remembers a place and nothing of the events, so a slow reader costs no memory.
  *
  * A reader is a struct receiver, which follower_run() feeds. A reader that works on whole records
@@ -20,6 +20,8 @@
 #include "query/follow/position.h"
 #include "query/index/risk/follow.h"
 
+#define FOLLOWER_BYTES_PER_RECORD (64u << 10) /* a run's budget of payload */
+
 struct follower {
     /* The reader sets these. */
     uint64_t last;       /* the last record that it wants; UINT64_MAX: no end */
@@ -27,6 +29,7 @@ struct follower {
     bool wants_risk;     /* events get their risk scores */
     bool counts_expired; /* wanted events that have expired are no fault, and are all counted */
     bool is_untold;      /* whatever its position, it has not been told of expired events yet */
+    bool stops_at_withdrawals; /* see `withdrawal` */
     struct reader_name name;
 
     /* It may look at these. */
@@ -34,8 +37,9 @@ struct follower {
     uint64_t next;          /* the record to look at next, */
     uint32_t next_slot;     /* and the first event in it */
     bool ended;
-    uint64_t expired;         /* wanted events that it has missed */
-    struct log_record record; /* after follower_read() */
+    struct withdrawal_entry withdrawal; /* with a number: it waits at `next`, which is this entry */
+    uint64_t expired;                   /* wanted events that it has missed */
+    struct log_record record;           /* after follower_read() */
     const void *payload;
     struct block_view view; /* if the record has events */
 
@@ -100,6 +104,9 @@ bool follower_is_due(const struct follower *f, const struct record_source *log);
 enum follow_code follower_run(struct follower *f, const struct record_source *log,
                               const struct receiver *to, unsigned records_max,
                               struct follow_fault *ret_fault);
+
+/* Moves the position past the entry at which the follower waits. */
+void follower_pass_withdrawal(struct follower *f);
 
 /* Is this position, which is not in front of the start, one that the follower has passed in the log
  * as it is now? */

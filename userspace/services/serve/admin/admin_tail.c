@@ -18,7 +18,7 @@
 #include "cluster/cluster.h"
 #include "net/heartbeat.h"
 #include "query/engine/filter.h"
-#include "query/follow/follower.h"
+#include "query/follow/recall.h"
 
 #define TAIL_RECORDS_PER_TURN 16u
 #define TAIL_LOOK_NS          (10 * NS_PER_MS) /* while the end of the log awaits a leader */
@@ -30,6 +30,7 @@ struct tail_filter {
     struct query query; /* the request, without the pattern */
     struct filter filter;
     struct matcher matcher;
+    struct recall recall;
 };
 
 /* Returns 0, or -EMSGSIZE for a block whose events overlap. No sealed block has such events. */
@@ -175,13 +176,35 @@ static int take_filter(struct tail_filter *f, const sluice_v1_TailRequest *reque
     return matcher_init(&f->matcher, request->pattern, error);
 }
 
+/* For a tail that has its place. One that continues after a position has the events before it. */
+static void open_recall(struct admin_tail *t, const sluice_v1_TailRequest *request)
+{
+    struct recall *r = &t->filter->recall;
+
+    t->follower->stops_at_withdrawals = request->tells_withdrawals;
+    r->shares = 1;
+    r->past[0] = (struct recall_past){ .is_assigned = true, .start = t->follower->at };
+    if (request->from_index == 0 || request->from_slot == 0)
+        r->past[0].began = t->follower->at;
+}
+
+static void warn_of_withdrawal(struct admin_connection *c, const sluice_v1_Withdrawn *notice)
+{
+    sluice_v1_QueryEnd end = { .withdrawal = notice->number };
+
+    snprintf(end.warning, sizeof end.warning, "%s", notice->message);
+    connection_reply(c, false, ADMIN_BODY_QUERY_END, sluice_v1_QueryEnd_fields, &end);
+}
+
 void tail_close(struct admin_tail *t)
 {
     if (t->follower != NULL)
         follower_fini(t->follower);
     free(t->follower);
-    if (t->filter != NULL)
+    if (t->filter != NULL) {
         matcher_fini(&t->filter->matcher);
+        recall_fini(&t->filter->recall);
+    }
     free(t->filter);
     *t = (struct admin_tail){ .on = false };
 }
@@ -233,9 +256,11 @@ void tail_begin(struct admin_answerer *a, struct admin_connection *c,
     if (start(t->follower, log, request, &fault) != FOLLOW_OK) {
         fault.error = request->resumes && fault.code == FOLLOW_AHEAD ? -EAGAIN : fault.error;
         fail(c, &fault);
-    } else if (request->from_index != 0 && request->from_slot != 0 && request->log_epoch == 0) {
-        warn_of_doubt(c, log, request->takes_warning);
+        return;
     }
+    open_recall(t, request);
+    if (request->from_index != 0 && request->from_slot != 0 && request->log_epoch == 0)
+        warn_of_doubt(c, log, request->takes_warning);
 }
 
 static int selects(void *arg, uint64_t index, const struct block_view *view, uint32_t slot)
@@ -325,6 +350,7 @@ static void stop_following(struct admin_answerer *a, struct admin_connection *c)
 int tail_work(struct admin_answerer *a, struct admin_connection *c, uint64_t now_ns)
 {
     const struct receiver receiver = { c, selects, matches, take };
+    struct recall *recall = &c->tail.filter->recall;
     struct follower *f = c->tail.follower;
     struct follow_fault fault;
 
@@ -338,8 +364,11 @@ int tail_work(struct admin_answerer *a, struct admin_connection *c, uint64_t now
         confirmation_await(&c->tail, &a->source.log, now_ns);
     if (c->tail.look_ns != 0 || !follower_is_due(f, &a->source.log))
         return 0;
-    if (follower_run(f, &a->source.log, &receiver, TAIL_RECORDS_PER_TURN, &fault) != FOLLOW_OK)
+    if (recall_run(recall, f, &a->source.log, &receiver, TAIL_RECORDS_PER_TURN, &fault) !=
+        FOLLOW_OK)
         fail(c, &fault);
+    else if (recall->has_notice)
+        warn_of_withdrawal(c, &recall->notice);
     else if (f->ended)
         tail_end(c);
     return 1;

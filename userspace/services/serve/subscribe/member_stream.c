@@ -49,7 +49,7 @@ struct member_stream {
     uint64_t catching_up;               /* those shares of the last assignment */
     struct ingestion_id catch_up_start; /* the earliest of their starts */
     bool has_caught_up;                 /* its frames have reached the parting of the logs */
-    uint64_t sent, finished;            /* frames with events */
+    uint64_t sent, finished;            /* frames with events, or with spans of withdrawn ones */
     uint64_t awaited_ns; /* since when the program has made no progress, while it owes some */
     bool has_stalled;
     bool made_heartbeat; /* in the last turn */
@@ -480,7 +480,7 @@ static unsigned put_events(struct member_stream *s, const struct record_source *
         return 0;
     if (code == CODE(TAKEN_BACK))
         return subscription_fail(ret_error, CODE(NOT_READY), LOG_CHANGED);
-    if (code == 0 && *ret_bytes > 0 && subscription_frame_events(s->subscription) > 0) {
+    if (code == 0 && *ret_bytes > 0 && subscription_frame_is_work(s->subscription)) {
         await_program(s, now_ns);
         s->sent++;
         s->delivered |= subscription_frame_shares(s->subscription);

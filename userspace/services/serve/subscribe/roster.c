@@ -490,6 +490,9 @@ static void take_grant(struct group_member *m, const sluice_v1_NamedPosition *fi
         g->generation = at->generation;
         g->shares.after[k] = (struct ingestion_id){ at->epoch, at->index, at->slot };
         g->shares.reported[k] = at->reported;
+        g->shares.began_entry = at->began_entry;
+        if (at->began_entry != 0)
+            g->shares.began[k] = (struct ingestion_id){ 0, at->began_index, at->began_slot };
         if (at->failed_over || (at->rollback && m->results_epoch != 0))
             g->rollback |= share_bit(k);
         g->rollback_epoch[k] = may_catch_up ? share_rollback_epoch(at, 1) : 0;

@@ -14,13 +14,13 @@
 #include "base/clock.h"
 #include "base/format_rest.h"
 #include "base/job/budget.h"
-#include "base/protobuf/wire.h"
 #include "net/heartbeat.h"
 #include "query/answer/live.h"
 #include "query/engine/filter.h"
-#include "query/follow/follower.h"
+#include "query/follow/recall.h"
 #include "serve/subscribe/expiry_report.h"
 #include "serve/subscribe/fixed_rollback.h"
+#include "serve/subscribe/frame_body.h"
 #include "store/state/groups.h"
 
 #define CODE(name)           sluice_v1_ErrorCode_ERROR_##name
@@ -37,14 +37,6 @@ _Static_assert(POSITION_TEXT_BYTES == sizeof((sluice_v1_Error *)0)->position &&
                    sizeof((struct follow_fault *)0)->message ==
                        sizeof((sluice_v1_Error *)0)->message,
                "an error has room for a fault");
-
-/* The memory in which the body of a frame is made. */
-struct body {
-    uint8_t *at, *end;
-    uint32_t events;
-    uint64_t shares;  /* of a member's events, one bit each */
-    bool has_skipped; /* it has passed an event that the group skips */
-};
 
 /* The part of a subscription that only the member of a group has. */
 struct membership {
@@ -66,6 +58,8 @@ struct subscription {
     struct follower follower;
     struct follow_fault fault; /* it is told after the events in front of it */
     struct fixed_rollback rollback;
+    struct recall recall;
+    bool warns_of_withdrawals;   /* the reader does not know Events.withdrawn */
     struct follow_fault warning; /* about `after` */
     bool is_name_past_doubt;     /* the warning is that of warn_of_moved_name() */
     struct ingestion_id begun;   /* the position after which it began */
@@ -119,56 +113,9 @@ static unsigned tell_fault(const struct subscription *s, sluice_v1_Error *ret)
 
 /* --- opening ---------------------------------------------------------------------------------- */
 
-static unsigned check_request(const sluice_v1_Subscribe *r, sluice_v1_Error *ret_error)
-{
-    if ((r->after[0] != '\0') + (r->from_time_ns != 0) + r->from_first > 1)
-        return subscription_fail(
-            ret_error, CODE(SUBSCRIPTION),
-            "only one of after, from_time_ns and from_first can be the beginning");
-    if (r->to_time_ns != 0 && r->to_now)
-        return subscription_fail(ret_error, CODE(SUBSCRIPTION),
-                                 "only one of to_time_ns and to_now can be the end");
-    if (r->to_time_ns != 0 && r->from_time_ns >= r->to_time_ns)
-        return subscription_fail(ret_error, CODE(SUBSCRIPTION),
-                                 "from_time_ns is not before to_time_ns");
-    if (r->shares > SUBSCRIPTION_SHARES_MAX || (r->share != 0 && r->share >= r->shares))
-        return subscription_fail(ret_error, CODE(SUBSCRIPTION),
-                                 "share must be below shares, which is %u at most",
-                                 SUBSCRIPTION_SHARES_MAX);
-    return 0;
-}
-
-static unsigned check_name(const sluice_v1_Subscribe *r, sluice_v1_Error *ret_error)
-{
-    const char *wrong = NULL;
-
-    if (!positions_name_is_good(r->name))
-        wrong = "a name has 1 to 64 letters, digits, '.', '_' and '-'";
-    else if (r->session == 0)
-        wrong = "a subscription with a name needs a session: a random number, made once by each "
-                "run of the program";
-    else if (r->shares > POSITIONS_SHARES_MAX)
-        wrong = "a subscription with a name is divided among 64 programs at most";
-    return wrong == NULL ? 0 : subscription_fail(ret_error, CODE(SUBSCRIPTION), "%s", wrong);
-}
-
 static unsigned open_membership(struct subscription *s, const struct record_source *log,
                                 const sluice_v1_Subscribe *r, sluice_v1_Error *ret_error)
 {
-    const char *wrong = NULL;
-
-    if (!s->has_name)
-        wrong = "a group needs a name";
-    else if (s->has_after)
-        wrong = "a group takes no `after`: move it with `sluice subscription seek`";
-    else if (r->share != 0)
-        wrong = "a group takes no `share`, because the nodes divide the shares";
-    else if (r->to_now || r->to_time_ns != 0)
-        wrong = "a group takes no end";
-    else if (r->shares > POSITIONS_SHARES_MAX)
-        wrong = "a group has at most 64 shares";
-    if (wrong != NULL)
-        return subscription_fail(ret_error, CODE(SUBSCRIPTION), "%s", wrong);
     s->member = calloc(1, sizeof *s->member);
     if (s->member == NULL)
         return subscription_fail(ret_error, CODE(NOT_READY), "no memory for the subscription");
@@ -255,9 +202,25 @@ static unsigned open_place(struct subscription *s, const struct record_source *l
     return tell_fault(s, ret_error);
 }
 
+/* For a subscription that has its place. A member's past comes with each assignment. */
+static void open_recall(struct subscription *s, const sluice_v1_Subscribe *r)
+{
+    _Static_assert(RECALL_SHARES_MAX == POSITIONS_SHARES_MAX, "each share has a past");
+    s->follower.stops_at_withdrawals =
+        r->on_withdrawal != sluice_v1_OnWithdrawal_ON_WITHDRAWAL_IGNORE;
+    s->warns_of_withdrawals = r->on_withdrawal == sluice_v1_OnWithdrawal_ON_WITHDRAWAL_WARN;
+    s->recall.lists_spans = r->on_withdrawal == sluice_v1_OnWithdrawal_ON_WITHDRAWAL_UNDO;
+    s->recall.is_member = s->member != NULL;
+    s->recall.shares = s->member != NULL ? s->shares : 1;
+    s->recall.past[0] = (struct recall_past){ .is_assigned = true, .start = s->begun };
+    if (!s->has_after)
+        s->recall.past[0].began = s->begun;
+}
+
 unsigned subscription_open(struct subscription **ret, const struct record_source *log,
                            const sluice_v1_Subscribe *request, sluice_v1_Error *ret_error)
 {
+    const char *wrong = request_check(request);
     struct subscription *s;
     unsigned code;
 
@@ -266,6 +229,8 @@ unsigned subscription_open(struct subscription **ret, const struct record_source
         budget_count_refusal(BUDGET_DOWNLOADS);
         return subscription_fail(ret_error, CODE(NOT_READY), BUDGET_REFUSAL);
     }
+    if (wrong != NULL)
+        return subscription_fail(ret_error, CODE(SUBSCRIPTION), "%s", wrong);
     s = calloc(1, sizeof *s);
     if (s == NULL)
         return subscription_fail(ret_error, CODE(NOT_READY), "no memory for the subscription");
@@ -276,18 +241,16 @@ unsigned subscription_open(struct subscription **ret, const struct record_source
     s->has_after = request->after[0] != '\0';
     code = request->has_group ? open_membership(s, log, request, ret_error) : 0;
     if (code == 0)
-        code = check_request(request, ret_error);
-    if (code == 0 && s->has_name)
-        code = check_name(request, ret_error);
-    if (code == 0)
         code = open_pattern(s, request->pattern, ret_error);
     if (code == 0)
         code = open_place(s, log, request, ret_error);
-    if (code == 0)
-        *ret = s;
-    else
+    if (code != 0) {
         subscription_close(s);
-    return code;
+        return code;
+    }
+    open_recall(s, request);
+    *ret = s;
+    return 0;
 }
 
 void subscription_begun(const struct subscription *s, struct ingestion_id *ret) { *ret = s->begun; }
@@ -355,6 +318,12 @@ unsigned subscription_resume(struct subscription *s, const struct record_source 
 
     s->follower.name.epoch = MAX(s->follower.name.epoch, name->epoch); /* a failover meanwhile */
     start_at_name(s, log, name);
+    if (!name->is_new || !position_is_same(&name->at, &s->recall.past[0].start))
+        s->recall.past[0] = (struct recall_past){
+            .is_assigned = true,
+            .may_have_more = s->recall.lists_spans && !(name->continued && s->has_after),
+            .start = position_is_after(&after, &s->begun) ? after : s->begun,
+        };
     if (name->rollback_epoch != 0)
         fixed_rollback_plan(&s->rollback, log, &reader, &s->follower, &s->fault);
     fixed_rollback_check(&s->rollback, &s->follower, &s->begun, &s->fault);
@@ -439,16 +408,13 @@ void subscription_close(struct subscription *s)
     if (s == NULL)
         return;
     matcher_fini(&s->matcher);
+    recall_fini(&s->recall);
     follower_fini(&s->follower);
     free(s->member);
     free(s);
 }
 
 /* --- events ----------------------------------------------------------------------------------- */
-
-static void put_varint(struct body *b, uint64_t value) { b->at = wire_put_varint(b->at, value); }
-
-static void put_tag(struct body *b, uint32_t tag, unsigned type) { put_varint(b, tag << 3 | type); }
 
 /* Avoids the division for a power of two, which saves about 5% of the time for each event. */
 static uint32_t share_of(const struct subscription *s, const struct block_desc *event)
@@ -547,11 +513,21 @@ static int take_assigned(void *arg, const struct event_out *event)
     return 0;
 }
 
-static void put_text(struct body *b, uint32_t tag, const char *text)
+/* A name stays in front of the withdrawal until its reader has undone the results. */
+static void put_notice(struct subscription *s)
 {
-    put_tag(b, tag, WIRE_LENGTH);
-    put_varint(b, strlen(text));
-    b->at = mempcpy(b->at, text, strlen(text));
+    struct body *b = &s->body;
+    pb_ostream_t out = pb_ostream_from_buffer(b->at, (size_t)(b->end - b->at));
+    const bool fits = pb_encode_tag(&out, PB_WT_STRING, sluice_v1_Events_withdrawn_tag) &&
+                      pb_encode_submessage(&out, sluice_v1_Withdrawn_fields, &s->recall.notice);
+
+    assert(fits && b->events == 0);
+    b->at += out.bytes_written;
+    b->has_spans = s->recall.notice.spans_count > 0;
+    if (b->has_spans)
+        s->given = s->follower.at;
+    if (s->warns_of_withdrawals)
+        put_text(b, sluice_v1_Events_warning_tag, s->recall.notice.message);
 }
 
 static void put_end(struct subscription *s)
@@ -655,12 +631,16 @@ unsigned subscription_fill(struct subscription *s, const struct record_source *l
     if (s->matcher.pattern != NULL)
         s->matcher.type_name = log->type_names(log->arg);
     if (s->fault.code == FOLLOW_OK)
-        (void)follower_run(&s->follower, log, &receiver, RECORDS_PER_FILL, &s->fault);
+        (void)recall_run(&s->recall, &s->follower, log, &receiver, RECORDS_PER_FILL, &s->fault);
+    const bool has_notice = s->fault.code == FOLLOW_OK && s->recall.has_notice;
+
+    if (has_notice)
+        put_notice(s);
     fixed_rollback_check(&s->rollback, &s->follower, s->told_ns != 0 ? &s->told : &s->begun,
                          &s->fault);
     if (s->body.events == 0 && s->fault.code != FOLLOW_OK && !owes_epoch(s))
         return is_fault_due(s, now_ns) ? tell_fault(s, ret_error) : 0;
-    if (s->body.events == 0 && !s->follower.ended && !is_progress_due(s, now_ns))
+    if (s->body.events == 0 && !has_notice && !s->follower.ended && !is_progress_due(s, now_ns))
         return 0;
     if (subscription_has_caught_up(s))
         s->follower.at = s->member->shares.until;
@@ -716,9 +696,16 @@ void subscription_assign(struct subscription *s, const struct record_source *log
     struct subscription_name earliest = { .at.index = UINT64_MAX };
 
     assert(s->member != NULL && shares->mask != 0);
+    recall_fini(&s->recall);
     for (uint32_t k = 0; k < s->shares; k++) {
-        if ((shares->mask & share_bit(k)) != 0 &&
-            position_is_after(&earliest.at, &shares->after[k]))
+        const bool is_assigned = (shares->mask & share_bit(k)) != 0;
+
+        s->recall.past[k] = (struct recall_past){ .is_assigned = is_assigned,
+                                                  .may_have_more = s->recall.lists_spans,
+                                                  .began = shares->began[k],
+                                                  .start = shares->after[k],
+                                                  .began_entry = shares->began_entry };
+        if (is_assigned && position_is_after(&earliest.at, &shares->after[k]))
             earliest.at = shares->after[k];
     }
     s->member->shares = *shares;
@@ -736,7 +723,11 @@ void subscription_leave_out(struct subscription *s, const struct skipped_events 
     s->member->skipped = skipped;
 }
 
-uint32_t subscription_frame_events(const struct subscription *s) { return s->body.events; }
+bool subscription_frame_is_work(const struct subscription *s)
+{
+    return s->body.events > 0 || s->body.has_spans;
+}
+
 uint64_t subscription_frame_shares(const struct subscription *s) { return s->body.shares; }
 
 bool subscription_has_caught_up(const struct subscription *s)

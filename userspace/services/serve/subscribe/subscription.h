@@ -19,10 +19,10 @@
 #include "proto/entry.pb.h"
 #include "proto/wire.pb.h"
 #include "query/follow/position.h"
+#include "serve/subscribe/request_check.h"
 #include "store/state/share_rollback.h"
 #include "store/state/stuck.h"
 
-#define SUBSCRIPTION_SHARES_MAX 1024u
 /* The least room that subscription_fill() needs: for the largest event, and the fields around
  * it. */
 #define SUBSCRIPTION_ROOM_MIN (72u * 1024)
@@ -109,6 +109,9 @@ struct assigned_shares {
     struct ingestion_id after[POSITIONS_SHARES_MAX];
     /* The expired events that an earlier holder of each share was told of. */
     sluice_v1_ExpiryReport reported[POSITIONS_SHARES_MAX];
+    /* As in struct recall_past. */
+    struct ingestion_id began[POSITIONS_SHARES_MAX];
+    uint64_t began_entry;
     struct ingestion_id until; /* the end of a record, at which it stops; index 0: it goes on */
     bool is_new; /* this request has made the name, so it expects no events that had expired */
 };
@@ -118,8 +121,9 @@ void subscription_assign(struct subscription *s, const struct record_source *log
                          const struct assigned_shares *shares);
 /* Borrows the list, which may change between two frames, and omits its events from now on. */
 void subscription_leave_out(struct subscription *s, const struct skipped_events *skipped);
-/* The number of events in the frame that subscription_fill() has just made, and their shares. */
-uint32_t subscription_frame_events(const struct subscription *s);
+/* Is the frame that subscription_fill() has just made one that the program has to finish? */
+bool subscription_frame_is_work(const struct subscription *s);
+/* The shares of that frame's events. */
 uint64_t subscription_frame_shares(const struct subscription *s);
 /* Have the frames reached assigned_shares.until? */
 bool subscription_has_caught_up(const struct subscription *s);

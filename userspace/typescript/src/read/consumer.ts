@@ -84,7 +84,7 @@ export class Consumer implements AsyncIterable<Batch>, AsyncDisposable {
 
   /**
    * Waits for the next batch. Returns undefined at the end given by `to`, and after `stop` or `close`. Unlike a loop,
-   * `next` never closes the consumer, so you can call it again after an abort, a rollback or a `RetentionError`.
+   * `next` never closes the consumer, so you can call it again after an abort, or an error with a `position`.
    */
   async next(options?: Abortable): Promise<Batch | undefined> {
     const signal = signalOf(options);

@@ -7,8 +7,10 @@
 import { ok as assert } from 'node:assert';
 import { comparePositions } from '../event/position.js';
 import type { ReceivedEvent } from '../event/types.js';
+import type { Withdrawal } from './types.js';
 
 const READ_AHEAD_BYTES = 256 * 1024;
+const NOTICES_MAX = 32;
 export const BATCH_BYTES_MAX = 16 * 1024 * 1024;
 
 /** Identifies a delivered batch. */
@@ -17,11 +19,21 @@ export interface Mark {
   position: string;
 }
 
+/** A withdrawal that waits for the program. `position` passes it. */
+export interface Notice {
+  withdrawal: Withdrawal;
+  position: string;
+  arrivedMs: number;
+  /** The number of buffered events before it. */
+  eventsBefore: number;
+}
+
 export class Inbox {
   delivered: string | undefined;
   committed: string | undefined;
   received: string | undefined;
   #buffer: { event: ReceivedEvent; arrivedMs: number }[] = [];
+  #notices: Notice[] = [];
   #bytes = 0;
   #deliveredSerial = 0;
   #committedSerial = 0;
@@ -32,17 +44,22 @@ export class Inbox {
     this.delivered = this.received = after;
   }
 
-  /** When the oldest buffered event arrived, by `performance.now`. Undefined if the buffer is empty. */
+  /** When the oldest buffered event or notice arrived, by `performance.now`. Undefined if there is none. */
   get oldestMs(): number | undefined {
-    return this.#buffer[0]?.arrivedMs;
+    return (this.notice ?? this.#buffer[0])?.arrivedMs;
+  }
+
+  /** The notice that the program must get before any further event. */
+  get notice(): Notice | undefined {
+    return this.#notices[0]?.eventsBefore === 0 ? this.#notices[0] : undefined;
   }
 
   get hasFullBatch(): boolean {
-    return this.#buffer.length >= this.batchEvents || this.#bytes >= BATCH_BYTES_MAX;
+    return this.#buffer.length >= this.batchEvents || this.#bytes >= BATCH_BYTES_MAX || this.#notices.length > 0;
   }
 
   get isFull(): boolean {
-    return this.hasFullBatch && this.#bytes >= READ_AHEAD_BYTES;
+    return (this.hasFullBatch && this.#bytes >= READ_AHEAD_BYTES) || this.#notices.length >= NOTICES_MAX;
   }
 
   /** Takes a frame. Drops events that the program already has, since a node may begin at a name's older position. */
@@ -59,9 +76,26 @@ export class Inbox {
     this.#follow();
   }
 
+  addNotice(withdrawal: Withdrawal, position: string): void {
+    if (comparePositions(position, this.received ?? '') > 0) this.received = position;
+    this.#notices.push({
+      withdrawal, position: this.received ?? position, arrivedMs: performance.now(), eventsBefore: this.#buffer.length,
+    });
+  }
+
+  /** Moves past a notice, unless it was dropped with the read-ahead while the program handled it. */
+  passNotice(notice: Notice): void {
+    if (notice !== this.notice) return;
+    this.#notices.shift();
+    this.delivered = notice.position;
+    this.#follow();
+  }
+
   take(): { events: ReceivedEvent[]; mark: Mark } {
-    const events = this.#buffer.splice(0, this.batchEvents).map(({ event }) => event);
-    const position = this.#buffer.length > 0 ? events.at(-1)?.position : this.received;
+    const count = Math.min(this.batchEvents, this.#notices[0]?.eventsBefore ?? Infinity);
+    const events = this.#buffer.splice(0, count).map(({ event }) => event);
+    for (const notice of this.#notices) notice.eventsBefore -= events.length;
+    const position = this.oldestMs !== undefined ? events.at(-1)?.position : this.received;
     assert(events.length > 0 && position);
     for (const event of events) this.#bytes -= event.bytes.length;
     this.delivered = position;
@@ -78,6 +112,7 @@ export class Inbox {
   /** A node ignores commits before the start of its connection, so a new connection must start at `delivered`. */
   dropReadAhead(): void {
     this.#buffer = [];
+    this.#notices = [];
     this.#bytes = 0;
     this.received = this.delivered;
   }
@@ -98,7 +133,7 @@ export class Inbox {
   }
 
   #follow(): void {
-    if (this.#buffer.length === 0) this.delivered = this.received;
+    if (this.oldestMs === undefined) this.delivered = this.received;
     if (this.#committedSerial === this.#deliveredSerial) this.committed = this.delivered;
   }
 }

@@ -9,22 +9,27 @@ import { type pb, toNumber } from '../protobuf.js';
 import type { Clock } from '../wait.js';
 import { Finder } from './finder.js';
 import { BATCH_BYTES_MAX } from './inbox.js';
+import type { Withdrawal } from './types.js';
+import { decodeWithdrawal } from './withdrawal.js';
 
 export interface Frame extends Pick<pb.IEvents, 'assignment' | 'revoke' | 'missed'> {
   events: ReceivedEvent[];
+  withdrawal: Withdrawal | undefined;
   position: string;
   bytes: number;
   arrivedMs: number;
 }
 
-const isNotice = (frame: Frame) => Boolean(frame.assignment || frame.revoke || frame.missed);
+const isNotice = (frame: Frame) => Boolean(frame.assignment || frame.revoke || frame.missed || frame.withdrawal);
+/** Does the frame count for the node's flow control? */
+const isWork = (frame: Frame) => frame.events.length > 0 || Boolean(frame.withdrawal?.spans.length);
 
 export class MemberLink {
   /** Consecutive frames are merged here for as long as their events fit into one batch. */
   readonly frames: Frame[] = [];
   readonly finder: Finder;
   hasJoined = false;
-  /** Counts of the node's frames with events. */
+  /** Counts of the node's frames with events or spans. */
   #received = 0;
   #finished = 0;
 
@@ -59,7 +64,7 @@ export class MemberLink {
    * grow beyond two frames, and the node still notices a program that hangs in it.
    */
   askForMore(): void {
-    const finished = this.#received - this.frames.filter(({ events }) => events.length > 0).length;
+    const finished = this.#received - this.frames.filter(isWork).length;
     if (finished > this.#finished) this.connection.send({ ack: { finished } });
     this.#finished = finished;
   }
@@ -76,14 +81,15 @@ export class MemberLink {
     });
     const { assignment, revoke, missed } = frame;
     const position = formatPosition(frame.position ?? '', epoch);
-    return { assignment, revoke, missed, events, position, bytes, arrivedMs: performance.now() };
+    const withdrawal = decodeWithdrawal(frame.withdrawn);
+    return { assignment, revoke, missed, withdrawal, events, position, bytes, arrivedMs: performance.now() };
   }
 
   #add(frame: Frame): void {
     const last = this.frames.at(-1);
     const count = frame.events.length;
     if (count > 0 && (isNotice(frame) || !this.hasJoined)) throw new Error('events outside an assignment');
-    if (count > 0) this.#received++;
+    if (isWork(frame)) this.#received++;
     if (frame.assignment) this.hasJoined = true;
     if (!last || isNotice(last) || isNotice(frame) || (count > 0 && !this.#hasRoom(last, count))) {
       this.frames.push(frame);

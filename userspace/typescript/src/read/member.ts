@@ -4,7 +4,7 @@
 // hangs does not take new shares.
 import { ok as assert } from 'node:assert';
 import {
-  AbortError, AuthError, ClosedError, messageOf, RequestError, RetentionError, UnavailableError,
+  AbortError, AuthError, ClosedError, messageOf, RequestError, RetentionError, UnavailableError, WithdrawalError,
 } from '../errors.js';
 import { parsePosition } from '../event/position.js';
 import type { Cluster } from '../net/cluster.js';
@@ -13,7 +13,7 @@ import type { pb } from '../protobuf.js';
 import { abortable, backoffMs, Clock, Condition, readSockets, sleep, TICK_MS } from '../wait.js';
 import { type Frame, MemberLink } from './member-link.js';
 import type { Reader } from './reader.js';
-import type { Assignment, Batch, ConsumerOptions } from './types.js';
+import type { Assignment, Batch, ConsumerOptions, Withdrawal } from './types.js';
 
 const CLOSE_MS_MAX = 5000;
 
@@ -106,6 +106,8 @@ export class Member implements Reader {
     } else if (frame.revoke) {
       await this.#revoke();
       link.connection.send({ ack: { generation: this.#progress?.assignment.generation, revoked: true } });
+    } else if (frame.withdrawal) {
+      await this.#undo(frame.withdrawal, frame.position);
     } else {
       try {
         if (frame.missed) await this.#reportMissed(frame);
@@ -145,15 +147,22 @@ export class Member implements Reader {
   }
 
   /** A callback that fails ends the member, because the program's results may not match its shares. */
-  async #call(callback: ConsumerOptions['onAssign'], assignment: Assignment): Promise<void> {
+  async #call<T>(callback: ((argument: T) => unknown) | undefined, argument: T): Promise<void> {
     try {
-      await callback?.(assignment);
+      await callback?.(argument);
     } catch (error) {
       this.#fatal = { error };
       this.#stopped.abort();
       await this.#leave();
       throw error;
     }
+  }
+
+  async #undo(withdrawal: Withdrawal, position: string): Promise<void> {
+    const handler = withdrawal.spans.length > 0 ? this.options.onWithdrawal : undefined;
+    await this.#call(handler, withdrawal);
+    this.#pass(position);
+    if (!handler) throw new WithdrawalError(withdrawal.message, withdrawal.number, position);
   }
 
   async #reportMissed({ missed, position }: Frame): Promise<void> {

@@ -9,7 +9,7 @@ import {
   checkOptions, CONNECT_RULES, either, FLAG, FUNCTION, integer, isRecord, NAME, type Rule, type Rules, shortText,
   TEXT, type Warn, word,
 } from '../options.js';
-import type { pb } from '../protobuf.js';
+import { pb } from '../protobuf.js';
 import type { ConsumerOptions } from './types.js';
 
 export const BATCH_EVENTS = 1000;
@@ -49,6 +49,8 @@ const RULES: Rules<ConsumerOptions> = {
   batchMs: integer(0),
   onRollback: FUNCTION,
   onRetention: FUNCTION,
+  onWithdrawal: FUNCTION,
+  ignoreWithdrawals: FLAG,
 };
 
 /** Returns the part of the request that is the same for all connections. */
@@ -56,6 +58,7 @@ export function baseRequest(options: ConsumerOptions): pb.ISubscribe {
   checkOptions(options, RULES);
   const { name, from, to, shares, share } = options;
   const group = membership(options);
+  const onWithdrawal = withdrawalMode(options);
   if (!group && (share === undefined) !== (shares === undefined)) {
     throw new ConfigError("give 'share' and 'shares' together");
   }
@@ -70,7 +73,7 @@ export function baseRequest(options: ConsumerOptions): pb.ISubscribe {
     if (Buffer.byteLength(pattern) > PATTERN_BYTES_MAX) throw new Error(`pattern exceeds ${PATTERN_BYTES_MAX} bytes`);
     if (pattern.includes('\0')) throw new Error('pattern contains a NUL'); // an earlier release would cut it there
     return {
-      name, pattern, shares, group,
+      name, pattern, shares, group, onWithdrawal,
       session: name ? randomInt(1, 2 ** 48) : undefined,
       fromFirst: from === 'first' || (from === undefined && options.after === null),
       fromTimeNs: typeof from === 'string' ? undefined : time(from, 'from'),
@@ -81,6 +84,12 @@ export function baseRequest(options: ConsumerOptions): pb.ISubscribe {
   } catch (error) {
     throw new ConfigError(messageOf(error));
   }
+}
+
+function withdrawalMode({ onWithdrawal, ignoreWithdrawals }: ConsumerOptions): pb.OnWithdrawal {
+  if (onWithdrawal && ignoreWithdrawals) throw new ConfigError("give 'onWithdrawal' or 'ignoreWithdrawals', not both");
+  if (onWithdrawal) return pb.OnWithdrawal.ON_WITHDRAWAL_UNDO;
+  return ignoreWithdrawals ? pb.OnWithdrawal.ON_WITHDRAWAL_IGNORE : pb.OnWithdrawal.ON_WITHDRAWAL_FAIL;
 }
 
 function membership(options: ConsumerOptions): pb.IMembership | undefined {

@@ -1,10 +1,10 @@
 // Reads without a group. A Subscription fills the Inbox in the background, and this class takes batches from it.
-import { ClosedError, RetentionError, RollbackError } from '../errors.js';
+import { ClosedError, RetentionError, RollbackError, WithdrawalError } from '../errors.js';
 import type { Cluster } from '../net/cluster.js';
 import type { Connection } from '../net/connection.js';
 import type { pb } from '../protobuf.js';
 import type { Condition } from '../wait.js';
-import { Inbox } from './inbox.js';
+import { Inbox, type Notice } from './inbox.js';
 import type { Reader } from './reader.js';
 import { BATCH_EVENTS } from './request.js';
 import { isInterruption, Subscription } from './subscription.js';
@@ -43,8 +43,10 @@ export class SingleReader implements Reader {
   async step(signal: AbortSignal | undefined): Promise<Batch | 'end' | undefined> {
     const subscription = this.#subscription;
     subscription.start();
-    const { oldestMs } = this.#inbox;
-    if (oldestMs !== undefined) {
+    const { oldestMs, notice } = this.#inbox;
+    if (notice) {
+      await this.#undo(notice);
+    } else if (oldestMs !== undefined) {
       const leftMs = oldestMs + (this.options.batchMs ?? 0) - performance.now();
       if (leftMs <= 0 || this.#inbox.hasFullBatch || !subscription.isFlowing) return this.#takeBatch();
       await this.changed.waitAtMost(leftMs, signal);
@@ -73,6 +75,16 @@ export class SingleReader implements Reader {
       this.#subscription.sync();
     };
     return { events, position: mark.position, commit };
+  }
+
+  /** If the handler throws, the notice stays, and is not committed. */
+  async #undo(notice: Notice): Promise<void> {
+    const { withdrawal, position } = notice;
+    const handler = withdrawal.spans.length > 0 ? this.options.onWithdrawal : undefined;
+    await handler?.(withdrawal);
+    this.#inbox.passNotice(notice);
+    this.#subscription.sync();
+    if (!handler) throw new WithdrawalError(withdrawal.message, withdrawal.number, position);
   }
 
   async #report(error: unknown): Promise<void> {

@@ -7,6 +7,8 @@ import type { Connection } from '../net/connection.js';
 import { type pb, toNumber } from '../protobuf.js';
 import type { Clock } from '../wait.js';
 import { Finder } from './finder.js';
+import type { Withdrawal } from './types.js';
+import { decodeWithdrawal } from './withdrawal.js';
 
 /** Nodes before 0.6 send no heartbeats. A quiet log then looks like a dead node, and only a reconnect can tell. */
 const QUIET_MS_MAX = 30_000;
@@ -31,7 +33,7 @@ export class Stream {
     private readonly request: pb.ISubscribe,
     private readonly cluster: Cluster,
     clock: Clock,
-    onEvents: (events: ReceivedEvent[], position: string) => void,
+    onEvents: (events: ReceivedEvent[], position: string, withdrawal: Withdrawal | undefined) => void,
   ) {
     this.finder = new Finder(cluster, connection);
     if (!connection.welcome.freshness) connection.silenceMsMax = QUIET_MS_MAX;
@@ -41,7 +43,7 @@ export class Stream {
       } else if (frame) {
         if (frame.warning) cluster.warn(`${connection.peer}: ${frame.warning}`);
         const events = this.#takeFrame(frame);
-        onEvents(events, this.#told);
+        onEvents(events, this.#told, decodeWithdrawal(frame.withdrawn));
       }
     };
     connection.send({ subscribe: request });

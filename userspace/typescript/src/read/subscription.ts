@@ -154,9 +154,10 @@ export class Subscription {
   #subscribe(connection: Connection, share: number): Stream {
     this.inbox.dropReadAhead();
     const request = requestAfter(this.request, share, share === this.share ? this.inbox.delivered : undefined);
-    this.#stream = new Stream(connection, request, this.cluster, this.#clock, (events, position) => {
+    this.#stream = new Stream(connection, request, this.cluster, this.#clock, (events, position, withdrawal) => {
       this.#begin(share);
-      this.inbox.add(events, position);
+      if (withdrawal) this.inbox.addNotice(withdrawal, position);
+      else this.inbox.add(events, position);
       this.sync();
       this.changed.notify();
     });

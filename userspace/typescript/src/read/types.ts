@@ -47,6 +47,30 @@ export interface ConsumerOptions extends ConnectOptions {
   onRollback?: ((error: RollbackError) => unknown) | undefined;
   /** Gets a `RetentionError` that would otherwise be thrown. Reading continues when the function has finished. */
   onRetention?: ((error: RetentionError) => unknown) | undefined;
+  /**
+   * Undoes the results of events that were withdrawn after their delivery. One withdrawal may take several calls, and a
+   * call may be repeated. Without this function, the consumer throws a `WithdrawalError`.
+   */
+  onWithdrawal?: ((withdrawal: Withdrawal) => unknown) | undefined;
+  /** Events that are withdrawn after their delivery cause no error. */
+  ignoreWithdrawals?: boolean | undefined;
+}
+
+/** An operator has withdrawn events that the consumer has read, or may have read. */
+export interface Withdrawal {
+  /** The number in `sluice withdraw list`. */
+  readonly number: number;
+  readonly message: string;
+  /** All events of these spans are withdrawn. */
+  readonly spans: readonly Span[];
+}
+
+/** The events from one position up to and including another one. `1-42-7` has the index 42 and the slot 7. */
+export interface Span {
+  readonly firstIndex: number;
+  readonly firstSlot: number;
+  readonly lastIndex: number;
+  readonly lastSlot: number;
 }
 
 /** The shares that a member of a group reads until the next rebalance or reconnect. */

@@ -13,6 +13,7 @@ import sluice.client.errors.InUseException;
 import sluice.client.errors.RequestException;
 import sluice.client.errors.SluiceException;
 import sluice.client.errors.UnavailableException;
+import sluice.client.errors.WithdrawalException;
 import sluice.client.internal.AwakeClock;
 import sluice.client.internal.Backoff;
 import sluice.client.internal.Cluster;
@@ -31,8 +32,9 @@ final class Fetcher implements Reader {
     // The name of a program that has just ended is still in use for up to two seconds.
     private static final long IN_USE_GRACE_NS = 3 * AwakeClock.SECOND;
 
-    /** What to read. {@code after} may be null. */
-    record Plan(Subscribe request, Position after, boolean waitsForName, boolean takesAnyShare) { }
+    /** What to read. {@code after} and {@code onWithdrawal} may be null. */
+    record Plan(Subscribe request, Position after, boolean waitsForName, boolean takesAnyShare,
+        Withdrawal.Listener onWithdrawal) { }
 
     private final Cluster cluster;
     private final Plan plan;
@@ -76,7 +78,32 @@ final class Fetcher implements Reader {
 
     @Override
     public Batch poll(int eventsMax, long lingerNs, long timeoutNs) throws InterruptedException {
-        return inbox.poll(eventsMax, lingerNs, timeoutNs);
+        long start = System.nanoTime();
+        Batch batch = inbox.poll(eventsMax, lingerNs, timeoutNs);
+        for (; batch == null; batch = inbox.poll(eventsMax, lingerNs, timeoutNs - (System.nanoTime() - start))) {
+            Inbox.Entry notice = inbox.nextNotice();
+            if (notice != null) {
+                undo(notice.withdrawal(), notice.resumeAfter());
+            }
+        }
+        return batch;
+    }
+
+    /** If the callback throws, the withdrawal stays in the inbox, and is not committed. */
+    private void undo(Withdrawal withdrawal, Position position) throws InterruptedException {
+        if (plan.onWithdrawal() == null || withdrawal.spans().isEmpty()) {
+            inbox.pass(withdrawal);
+            throw new WithdrawalException(withdrawal.message(), withdrawal.number(), position);
+        }
+        try {
+            plan.onWithdrawal().accept(withdrawal);
+        } catch (RuntimeException | InterruptedException e) {
+            throw e;
+        } catch (Exception e) {
+            inbox.close();
+            throw (ClosedException) new ClosedException("onWithdrawal has failed: " + e, false).initCause(e);
+        }
+        inbox.pass(withdrawal);
     }
 
     @Override

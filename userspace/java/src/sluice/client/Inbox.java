@@ -24,8 +24,13 @@ final class Inbox {
     /** A committed position, and the number of events up to that position. */
     record Commit(Position position, long events) { }
 
-    /** A queued event. {@code resumeAfter} also covers the following events that the pattern has skipped. */
-    private record Entry(StoredEvent event, Position resumeAfter, long arrivedAt) { }
+    /** An event or a withdrawal. {@code resumeAfter} also covers the following events that the pattern has skipped. */
+    record Entry(StoredEvent event, Withdrawal withdrawal, Position resumeAfter, long arrivedAt) {
+        /** A withdrawal counts as a full read-ahead, which makes the batch before it due, and pauses the Fetcher. */
+        long bytes() {
+            return event != null ? event.bytes.size() : READ_AHEAD_BYTES;
+        }
+    }
 
     private final Deque<Entry> queue = new ArrayDeque<>();
     private long queuedBytes;
@@ -38,7 +43,10 @@ final class Inbox {
     private boolean hasEnd;
     private boolean isClosed;
 
-    /** Waits for a full batch, but at most {@code lingerNs} after the arrival of its first event. */
+    /**
+     * Waits for a full batch, but at most {@code lingerNs} after the arrival of its first event. Returns null if a
+     * withdrawal comes first.
+     */
     synchronized Batch poll(int eventsMax, long lingerNs, long timeoutNs) throws InterruptedException {
         long start = System.nanoTime();
         while (!isClosed && !hasEnd && error == null && queue.size() < eventsMax && queuedBytes < READ_AHEAD_BYTES) {
@@ -57,15 +65,43 @@ final class Inbox {
         if (queue.isEmpty() && error != null) {
             throw takeError();
         }
+        if (nextNotice() != null) {
+            return null;
+        }
         List<StoredEvent> events = new ArrayList<>();
-        while (!queue.isEmpty() && events.size() < eventsMax) {
+        while (!queue.isEmpty() && nextNotice() == null && events.size() < eventsMax) {
             Entry entry = queue.remove();
             events.add(entry.event());
-            queuedBytes -= entry.event().bytes.size();
+            queuedBytes -= entry.bytes();
             delivered = entry.resumeAfter();
         }
         deliveredEvents += events.size();
         return new Batch(events, delivered, generation, deliveredEvents);
+    }
+
+    /** Returns the first entry if it is a withdrawal, and otherwise null. */
+    synchronized Entry nextNotice() {
+        return queue.isEmpty() || queue.peek().withdrawal() == null ? null : queue.peek();
+    }
+
+    synchronized void addWithdrawal(Withdrawal withdrawal, Position position) {
+        queue.add(new Entry(null, withdrawal, position, System.nanoTime()));
+        queuedBytes += queue.peekLast().bytes();
+        notifyAll();
+    }
+
+    /** Moves past a withdrawal, unless it was dropped meanwhile. A commit of it counts like that of an event. */
+    synchronized void pass(Withdrawal withdrawal) {
+        Entry first = nextNotice();
+        if (first == null || first.withdrawal() != withdrawal) {
+            return;
+        }
+        queuedBytes -= queue.remove().bytes();
+        if (committedEvents == deliveredEvents) {
+            committedEvents = ++deliveredEvents;
+        }
+        skipTo(first.resumeAfter());
+        notifyAll();
     }
 
     /** A rollback or retention error is thrown once, and moves the position. Other errors are final. */
@@ -104,14 +140,14 @@ final class Inbox {
     synchronized void add(List<StoredEvent> events, Position position, boolean isEnd) {
         long now = System.nanoTime();
         for (StoredEvent event : events) {
-            queue.add(new Entry(event, event.position(), now));
+            queue.add(new Entry(event, null, event.position(), now));
             queuedBytes += event.bytes.size();
         }
         if (position != null && queue.isEmpty()) {
             skipTo(position);
         } else if (position != null) {
             Entry last = queue.removeLast();
-            queue.add(new Entry(last.event(), position, last.arrivedAt()));
+            queue.add(new Entry(last.event(), last.withdrawal(), position, last.arrivedAt()));
         }
         hasEnd = isEnd;
         notifyAll();
@@ -131,7 +167,7 @@ final class Inbox {
      */
     synchronized Position rewind() {
         while (queue.size() > (delivered == null ? 1 : 0)) {
-            queuedBytes -= queue.removeLast().event().bytes.size();
+            queuedBytes -= queue.removeLast().bytes();
             hasEnd = false;
         }
         return queue.isEmpty() ? delivered : queue.peek().resumeAfter();

@@ -11,6 +11,7 @@ import sluice.client.errors.ClosedException;
 import sluice.client.errors.RequestException;
 import sluice.client.errors.RetentionException;
 import sluice.client.errors.UnavailableException;
+import sluice.client.errors.WithdrawalException;
 import sluice.client.internal.Backoff;
 import sluice.client.internal.Cluster;
 import sluice.client.internal.Connection;
@@ -32,10 +33,15 @@ final class Member implements Reader {
     private static final long CLOSE_MS = 5000;
     private static final long CALLBACK_WAIT_S = 10;
 
+    private interface Callback {
+        void run() throws Exception;
+    }
+
     private final Cluster cluster;
     private final Subscribe request;
     private final Assignment.Listener onAssign; // may be null
     private final Assignment.Listener onRevoke; // may be null
+    private final Withdrawal.Listener onWithdrawal; // may be null
     private final Dialer dialer;
     private final Backoff backoff = new Backoff();
     private final ReentrantLock turn = new ReentrantLock();
@@ -48,11 +54,13 @@ final class Member implements Reader {
     private Long refusedSince; // null while the credentials work
     private String lastWarning = "";
 
-    Member(Cluster cluster, Subscribe request, Assignment.Listener onAssign, Assignment.Listener onRevoke) {
+    Member(Cluster cluster, Subscribe request, Assignment.Listener onAssign, Assignment.Listener onRevoke,
+        Withdrawal.Listener onWithdrawal) {
         this.cluster = cluster;
         this.request = request;
         this.onAssign = onAssign;
         this.onRevoke = onRevoke;
+        this.onWithdrawal = onWithdrawal;
         dialer = new Dialer(cluster, Hello.newBuilder().setReads(true));
     }
 
@@ -163,10 +171,23 @@ final class Member implements Reader {
             String generation = held == null ? "" : held.generation();
             revoke();
             link.send(Ack.newBuilder().setGeneration(generation).setRevoked(true));
+        } else if (held != null && item.header.hasWithdrawn()) {
+            undo(Withdrawal.fromWire(item.header.getWithdrawn()), item.position);
         } else if (held != null) {
             progress.pass(item.position);
         }
         reportMissed(item);
+    }
+
+    private void undo(Withdrawal withdrawal, Position position) {
+        boolean isHandled = onWithdrawal != null && !withdrawal.spans().isEmpty();
+        if (isHandled) {
+            call(() -> onWithdrawal.accept(withdrawal));
+        }
+        progress.pass(position);
+        if (!isHandled) {
+            throw new WithdrawalException(withdrawal.message(), withdrawal.number(), position);
+        }
     }
 
     private static void reportMissed(MemberLink.Item item) {
@@ -187,12 +208,16 @@ final class Member implements Reader {
         }
     }
 
-    /** A callback that fails ends the member, because the program's results may not match its shares. */
     private void call(Assignment.Listener callback, Assignment assignment) {
+        if (callback != null) {
+            call(() -> callback.accept(assignment));
+        }
+    }
+
+    /** A callback that fails ends the member, because the program's results may not match its shares. */
+    private void call(Callback callback) {
         try {
-            if (callback != null) {
-                callback.accept(assignment);
-            }
+            callback.run();
         } catch (RuntimeException e) {
             throw fail(e);
         } catch (Exception | Error e) {

@@ -27,7 +27,7 @@ import sluice.client.internal.WireProto.Subscribe;
  * The queue is short, because the node sends only two frames with events beyond those that are finished.
  */
 final class MemberLink {
-    /** An assignment, a revocation, a report of missed events, or consecutive frames that fit into one batch. */
+    /** A notice, such as an assignment or a revocation, or consecutive frames that fit into one batch. */
     static final class Item {
         final Events header;
         final Assignment assignment; // null unless the header has one
@@ -54,7 +54,12 @@ final class MemberLink {
         }
 
         private boolean isNotice() {
-            return header.hasAssignment() || header.getRevoke() || header.hasMissed();
+            return header.hasAssignment() || header.getRevoke() || header.hasMissed() || header.hasWithdrawn();
+        }
+
+        /** Returns whether the item counts for the node's flow control. */
+        private boolean isWork() {
+            return !events.isEmpty() || header.getWithdrawn().getSpansCount() > 0;
         }
     }
 
@@ -69,7 +74,7 @@ final class MemberLink {
     private final Deque<Item> items = new ArrayDeque<>();
     private volatile boolean isLeaving;
     private boolean isStopped;
-    private long receivedFrames; // only those with events count
+    private long receivedFrames; // only those with events or spans count
     private long finishedFrames;
 
     MemberLink(Cluster cluster, Subscribe.Builder request, Callable<Connection> connect) {
@@ -143,7 +148,7 @@ final class MemberLink {
      * notices a program that hangs in it.
      */
     private void askForMore() {
-        long finished = receivedFrames - items.stream().filter(item -> !item.events.isEmpty()).count();
+        long finished = receivedFrames - items.stream().filter(Item::isWork).count();
         if (finished > finishedFrames) {
             finishedFrames = finished;
             send(Ack.newBuilder().setFinished(finished));
@@ -192,7 +197,7 @@ final class MemberLink {
     private synchronized void add(Item item) {
         Item last = items.peekLast();
         int count = item.events.size();
-        receivedFrames += count > 0 ? 1 : 0;
+        receivedFrames += item.isWork() ? 1 : 0;
         hasJoined |= item.assignment != null;
         if (last == null || last.isNotice() || item.isNotice() || count > 0 && !hasRoom(last, count)) {
             items.add(item);

@@ -16,10 +16,12 @@ import sluice.client.errors.RequestException;
 import sluice.client.errors.RetentionException;
 import sluice.client.errors.RollbackException;
 import sluice.client.errors.SluiceException;
+import sluice.client.errors.WithdrawalException;
 import sluice.client.internal.AwakeClock;
 import sluice.client.internal.MemberName;
 import sluice.client.internal.Options;
 import sluice.client.internal.Values;
+import sluice.client.internal.WireProto.OnWithdrawal;
 import sluice.client.internal.WireProto.Subscribe;
 
 /**
@@ -72,6 +74,7 @@ public final class SluiceConsumer implements AutoCloseable {
      *
      * @throws RollbackException if events were removed after their delivery; the next call continues
      * @throws RetentionException if events were removed before their delivery; the next call continues
+     * @throws WithdrawalException if events were withdrawn after their delivery; the next call continues
      * @throws SluiceException if the consumer is closed, or cannot continue
      */
     public Batch poll(Duration timeout) throws InterruptedException {
@@ -172,7 +175,8 @@ public final class SluiceConsumer implements AutoCloseable {
         private static final int PATTERN_BYTES_MAX = 16_384;
         private static final long STALL_NS = 300 * AwakeClock.SECOND;
 
-        private final Subscribe.Builder request = Subscribe.newBuilder();
+        private final Subscribe.Builder request =
+            Subscribe.newBuilder().setOnWithdrawal(OnWithdrawal.ON_WITHDRAWAL_FAIL);
         private Position after;
         private boolean waitsForName;
         private boolean takesAnyShare;
@@ -185,6 +189,7 @@ public final class SluiceConsumer implements AutoCloseable {
         private String memberName = "";
         private Assignment.Listener onAssign;
         private Assignment.Listener onRevoke;
+        private Withdrawal.Listener onWithdrawal;
 
         private Builder() { }
 
@@ -245,6 +250,20 @@ public final class SluiceConsumer implements AutoCloseable {
          */
         public Builder onRevoke(Assignment.Listener callback) {
             onRevoke = Objects.requireNonNull(callback);
+            return this;
+        }
+
+        /** Sets the callback that undoes the results of withdrawn events, in place of a {@link WithdrawalException}. */
+        public Builder onWithdrawal(Withdrawal.Listener callback) {
+            onWithdrawal = Objects.requireNonNull(callback);
+            request.setOnWithdrawal(OnWithdrawal.ON_WITHDRAWAL_UNDO);
+            return this;
+        }
+
+        /** Events that are withdrawn after their delivery cause neither an exception nor a callback. */
+        public Builder ignoreWithdrawals() {
+            onWithdrawal = null;
+            request.setOnWithdrawal(OnWithdrawal.ON_WITHDRAWAL_IGNORE);
             return this;
         }
 
@@ -362,7 +381,7 @@ public final class SluiceConsumer implements AutoCloseable {
             join.setSession(new SecureRandom().nextLong() | 1).getGroupBuilder().setFrameEvents(batchEvents())
                 .setStallS((int) Math.ceil((double) stallNs / AwakeClock.SECOND)).setGeneration(lastGeneration)
                 .setMemberName(memberName.isEmpty() ? MemberName.ofProcess() : memberName);
-            return new Member(cluster(), join.build(), onAssign, onRevoke);
+            return new Member(cluster(), join.build(), onAssign, onRevoke, onWithdrawal);
         }
 
         private Fetcher.Plan plan() {
@@ -377,7 +396,7 @@ public final class SluiceConsumer implements AutoCloseable {
             } else if (waits) {
                 throw new ConfigException("waitForName() and anyShare() need a name");
             }
-            return new Fetcher.Plan(request.build(), after, waits, takesAnyShare);
+            return new Fetcher.Plan(request.build(), after, waits, takesAnyShare, onWithdrawal);
         }
 
         /** The protocol takes 0 for no time. */

@@ -110,6 +110,11 @@ final class Subscription {
 
     /** Passes on the part of a frame that is new to the program. */
     void deliver(Frame frame, Inbox inbox) {
+        if (frame.header().hasWithdrawn()) {
+            inbox.addWithdrawal(Withdrawal.fromWire(frame.header().getWithdrawn()),
+                seen.isAfter(frame.position()) ? seen : frame.position());
+            return;
+        }
         boolean isBeforeStartTime = frame.position().index() == 0 && request.getFromTimeNs() != 0;
         if (frame.events().removeIf(event -> !event.position().isAfter(seen)) && !hasSkipped) {
             hasSkipped = true;
