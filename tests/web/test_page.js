@@ -237,6 +237,10 @@ const tests = {
     await node.cli('gaps', 'accept', '--all')
     await node.cli('config', 'set', 'gaps.producers', '')
     await sees('.tiles', 'Accepted as lost3Open gaps0')
+    await sees('tbody tr', 'accepted')
+    await open('events', { source: 'feed-1' })
+    await sees('#found', 'this time has gaps')
+    await node.cli('gaps', 'dismiss', HOSTILE)
   },
   async 'a feed is shown with its last error as text'() {
     const sized = bytes => [bytes.length, ...bytes], part = (tag, bytes) => [tag << 3 | 2, ...sized(Buffer.from(bytes))]

@@ -70,15 +70,16 @@ def check_stale(node: Node, history_ms: int, last_index: int) -> None:
 def test_only_a_stale_node_refuses() -> None:
     """A second cluster is idle for as long as the first needs to become stale, and then elects and restarts."""
     idle, cut = started("idle"), started("cut")
-    node, history_ms = cut[3], time.time_ns() // 10**6 + 1
-    last_index = node.status().applied_index
+    history_ms, last_index = time.time_ns() // 10**6 + 1, cut[1].status().applied_index
 
-    def is_known() -> bool:
-        lag_ms = int(get(node, "/events?count").headers["Sluice-Lag-Ms"])
-        return time.time_ns() // 10**6 - lag_ms > history_ms + 1000
-    wait_until(is_known, "the node has heard a leader well after the events")
-    cut[1].kill()
-    cut[2].kill()
+    def is_known(at: Node) -> bool:
+        lag_ms = get(at, "/events?count").headers["Sluice-Lag-Ms"]
+        return lag_ms.isdigit() and time.time_ns() // 10**6 - int(lag_ms) > history_ms + 1000
+    wait_until(lambda: all(map(is_known, cut)), "the nodes have heard a leader well after the events")
+    leader = cut.leader()
+    node, other = (m for m in cut if m is not leader)
+    other.kill()
+    leader.kill()
     wait_until(lambda: get(node, "/events?count").status_code == 503, "the node is stale", 15 + WAIT_S)
     check_stale(node, history_ms, last_index)
 
@@ -87,7 +88,7 @@ def test_only_a_stale_node_refuses() -> None:
     wait_until(node.serves, "the node is back")
     node.cli("query", "--count", code=4)
     assert b"events may be missing" in node.cli("query", "--count", "--allow-stale").stderr
-    cut[1].launch()
+    leader.launch()
     wait_until(lambda: node.cli("query", "--count", code=None).returncode == 0, "the node has a leader again")
     cut.stop()
 

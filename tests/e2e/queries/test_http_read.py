@@ -231,7 +231,7 @@ def test_described():
                 "as-of": "9999999",
                 "type": "trade", "timeout": "10", "scan-max": "1000000", "limit": "3", "source": "feed-1",
                 "symbol": "SYM1", "length": "1h", "count": "", "verbatim": "true",
-                "barrier": "true", "max-lag-s": 60, "heartbeat-s": 3,
+                "barrier": "true", "allow-stale": "true", "allow-doubtful": "true", "max-lag-s": 60, "heartbeat-s": 3,
                 "columns": "time", "decimals": 18, "with-quote": "true", "at": "now", "venue": "XNAS", "depth": 5,
                 "after": get("/events?limit=1")["next"]}
     wait_until(lambda: node.status().signed_status.size == node.status().events, "all events are signed")

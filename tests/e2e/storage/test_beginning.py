@@ -214,8 +214,9 @@ def test_backup_goes_on():
     restored = backup + "-restored"
     node.cli("restore", "--from", backup, "--to", restored, "--at", str(last), "--verify")
     node.cli("log", "verify", backup)
-    for directory, events in ((backup, b"200\n"), (restored, b"100\n")):
-        expect(node.cli("query", "--dir", directory, "--count").stdout == events, "events in", directory)
+    for where, source in ((backup,), "new"), ((backup, "--as-of", str(last)), "old"), ((restored,), "old"):
+        counts = node.cli("query", "--dir", *where, "--group-by", "source").stdout.decode().split()
+        expect(counts == ["100", source], "events in", where, counts)
 
 
 def test_growth():

@@ -63,6 +63,23 @@ static struct withdrawn *read_withdrawn(const char *log, uint64_t last, uint64_t
     return list;
 }
 
+/* A backup may keep what was pruned later. As with a restore, an earlier point gives that back. */
+static void take_earlier_beginning(const struct query_options *o, const struct answer_from *from,
+                                   const char *log, uint64_t *begins)
+{
+    uint64_t point = o->request.as_of_index ?: from->last, earlier;
+    struct withdrawn *list;
+
+    if (*begins == 0 || (o->request.as_of_ns != 0 &&
+                         parts_find_time(from->parts, from->last, o->request.as_of_ns, &point) < 0))
+        return;
+    if (point >= from->last)
+        return;
+    if (state_dir_withdrawn(log, point, &list, &earlier) == 0)
+        *begins = earlier;
+    free(list);
+}
+
 static void warn_of_doubt(const struct query_options *o, const struct answer_from *from)
 {
     const struct query_cursor cursor = query_cursor_of(&o->request);
@@ -104,6 +121,7 @@ int query_local(struct query_options *o)
     if (e == 0)
         from.last = o->last;
     expiry.withdrawn = withdrawn = read_withdrawn(log, from.last, &expiry.first);
+    take_earlier_beginning(o, &from, log, &expiry.first);
     from.expiry = &expiry;
     parts_begin(from.parts, expiry.first);
     if (o->request.market == sluice_v1_QueryRequest_Market_BOOK)
