@@ -428,9 +428,9 @@ def questions():
         client.bars("CLOSE", "1d", end="2024-01-11", time_zone="America/New_York").to_arrow()
     client.send([dict(type="trade", time="2024-02-01T10:00:00Z", price=2, size=1),
                  {**daily, "time": "2024-01-31T00:00:00Z"}], source="closes", symbol="MIXED", history=True)
-    with raises(sluice.BarWarning, "with_stored"):
-        client.bars("MIXED", "1d", time_zone="UTC").to_arrow()
-    assert client.bars("MIXED", "1d", with_stored=True, time_zone="UTC").to_pandas().close.tolist() == [1, 2]
+    with raises(sluice.BarWarning, "left out"):
+        client.bars("MIXED", "1h").to_arrow()
+    assert client.bars("MIXED", "1d", conditions="none", time_zone="UTC").to_pandas().close.tolist() == [1, 2]
     assert client.send(quoted).duplicates == 2
     bars = client.bars("A&B", pd.Timedelta("1h")).to_pandas()
     assert bars[["open", "close", "volume", "trades"]].values.tolist() == [[10, 12, 5, 2]]

@@ -67,7 +67,8 @@ def expect_trades(opening):
     volumes = collections.Counter()
     for time_ns, _, symbol, _, _, size, _ in rows:
         volumes[symbol, time.strftime("%F", time.gmtime(time_ns // 10 ** 9))] += size
-    bars = [json.loads(line) for line in node.cli("query", "--bars", "1d", "--json").stdout.splitlines()]
+    choices = "--source", "f", "--source", "g", "--time-zone", "UTC"
+    bars = [json.loads(line) for line in node.cli("query", "--bars", "1d", "--json", *choices).stdout.splitlines()]
     expect_equal(dict(volumes), {(bar["symbol"], bar["time"][:10]): bar["volume"] for bar in bars}, "the volumes")
     expect(sum(volumes.values()) < sum(t.size for t in ticks if not t.cancels + t.corrects), "nothing is cancelled")
 

@@ -85,8 +85,10 @@ static void ask(const struct query *q)
         expect(query_counts(parts, q, (enum query_group)group, &counts, &n, &result));
         free(counts);
     }
-    expect(
-        bars_answer(parts, q, &(struct bars_wanted){ &minutes, .each = on_bar }, &result, error));
+    const int e =
+        bars_answer(parts, q, &(struct bars_wanted){ &minutes, .each = on_bar }, &result, error);
+
+    expect(e == -EINVAL && error[0] != '\0' ? 0 : e); /* the history's feeds may be rivals */
     expect(query_events(parts, q, false, 0, (struct query_place){ 0 }, on_event, NULL, &result));
 }
 

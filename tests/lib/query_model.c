@@ -431,15 +431,25 @@ static int expect_bar(void *arg, const sluice_v1_QueryBar *bar)
     return 0;
 }
 
+/* The history's feeds report at the same time, so their bars add up only if they are named. */
+static struct query naming_all_feeds(struct query q)
+{
+    if (q.sources == 0)
+        for (; q.sources < 3; q.sources++)
+            snprintf(q.source[q.sources].text, sizeof q.source[0].text, "feed-%u", q.sources);
+    return q;
+}
+
 void model_expect_bars(struct rig *r, const struct query *q, uint64_t minutes)
 {
-    const sluice_v1_QueryRequest request = { .bar_minutes = (uint32_t)minutes };
+    const sluice_v1_QueryRequest request = { .bar_minutes = (uint32_t)minutes, .bar_zone = "UTC" };
+    const struct query named = naming_all_feeds(*q);
     struct expecting x = { r, minutes * MINUTE, 0 };
-    const struct bars_wanted wanted = { &request, NULL, expect_bar, &x };
+    const struct bars_wanted wanted = { .request = &request, .each = expect_bar, .arg = &x };
     struct query_result result;
     char error[BARS_ERROR_BYTES];
 
-    assert_int_equal(bars_answer(r->parts, q, &wanted, &result, error), 0);
+    assert_int_equal(bars_answer(r->parts, &named, &wanted, &result, error), 0);
     for (size_t i = 0; i < r->n; i++)
         x.trades -= r->wanted[i]->e.type == 1;
     assert_int_equal(x.trades, 0);
@@ -466,7 +476,8 @@ static int ignore_bar(void *arg, const sluice_v1_QueryBar *bar) { return 0; }
 
 static void expect_no_event_is_read(struct rig *r, const struct query *q)
 {
-    const sluice_v1_QueryRequest request = { .bar_minutes = 1440 };
+    const sluice_v1_QueryRequest request = { .bar_minutes = 1440, .bar_zone = "UTC" };
+    const struct query named = naming_all_feeds(*q);
     const struct bars_wanted wanted = { .request = &request, .each = ignore_bar };
     struct query_count *groups;
     struct query_result result;
@@ -476,7 +487,7 @@ static void expect_no_event_is_read(struct rig *r, const struct query *q)
     assert_int_equal(query_counts(r->parts, q, GROUP_SYMBOL, &groups, &n, &result), 0);
     assert_int_equal(result.events_read, 0);
     free(groups);
-    assert_int_equal(bars_answer(r->parts, q, &wanted, &result, error), 0);
+    assert_int_equal(bars_answer(r->parts, &named, &wanted, &result, error), 0);
     assert_int_equal(result.events_read, 0);
 }
 

@@ -130,14 +130,21 @@ const tests = {
     await press('Whole range')
     await sees('#bars', 'bars of 2m')
   },
-  async 'the chart warns when trades displace stored bars, and when it adds up sources'() {
-    const timestamp = new Date(Math.floor(Date.now() / 60000 - 5) * 60000).toISOString(), symbol = 'MIX'
-    await node.post([{ type: 'trade', source: 'a', id: 'M-0', symbol, timestamp, price: 2, size: 1 }, ...['a', 'b'].map(source => (
-      { type: 'bar', source, id: 'M-1', symbol, timestamp, length: '1m', open: 2, high: 2, low: 2, close: 2, volume: 7 }))])
+  async 'the chart continues stored bars with trades, counts nothing twice, and asks for sale conditions'() {
+    const minute = Math.floor(Date.now() / 60000 - 5), symbol = 'MIX'
+    const [timestamp, later] = [minute, minute + 1].map(m => new Date(m * 60000).toISOString())
+    const bar = { type: 'bar', id: 'M-1', symbol, timestamp, length: '1m', open: 2, high: 2, low: 2, close: 2, volume: 7 }
+    await node.post([{ type: 'trade', source: 'a', id: 'M-0', symbol, timestamp: later, price: 2, size: 1, conditions: 'I' },
+      { ...bar, source: 'a' }, { ...bar, source: 'b' }])
     await open('events', { symbol })
+    await sees('#bars', 'special sale conditions')
+    await open('events', { symbol, conditions: 'none' })
+    await sees('#bars', '2 bars of 1m, from stored bars and trades. The volume is 8')
+    await open('events', { symbol, conditions: 'none', length: '1s' })
     await sees('#bars', 'Stored bars are left out')
-    await open('events', { symbol, type: 'bar', length: '5m' })
-    await sees('#bars', 'several sources are added up')
+    await node.post([{ ...bar, source: 'c', volume: 9 }])
+    await open('events', { symbol, type: 'bar' })
+    await sees('#bars', 'might count twice')
   },
 
   async 'a symbol that has only stored bars gets a chart of them'() {

@@ -181,7 +181,8 @@ def test_readers(holed):
             done = node.cli("query", "--json", *where, code=code)
             expect_equal({k: n for k, n in sources(done).items() if k}, {"before": N, "after": N}, "what is left")
             expect(told in done.stderr, done.stderr)
-        for question in ["--count"], ["--group-by", "symbol"], ["--bars", "1m", "--symbol", "SYM7"], ["--latest"]:
+        bars = ["--bars", "1m", "--symbol", "SYM7", *("--source=" + source for source in EVENTS)]
+        for question in ["--count"], ["--group-by", "symbol"], bars, ["--latest"]:
             expect(told in node.cli("query", *question, code=4).stderr, question)
         expect_equal(node.cli("query", "--count", "--source", "after").stdout, b"%d\n" % N, "beside the hole")
         for command in (["tail", "--no-follow", "--json"], ["query", "--order", "log", "--json"],

@@ -100,7 +100,8 @@ def test_http(log):
                          (200, "%(firstIndex)d-%(lastIndex)d" % log.hole), form)
             with pytest.raises((http.client.IncompleteRead, ConnectionResetError)):
                 answer.read()
-        for query in ["format=parquet"], ["format=arrow"], ["length=1m&symbol=SYM7", "/bars"]:
+        bars = "length=1m&symbol=SYM7&source=before&source=lost&source=after"
+        for query in ["format=parquet"], ["format=arrow"], [bars, "/bars"]:
             answer = get(*query)
             expect(answer.status == 503 and log.told in answer.read().decode(), query)
 

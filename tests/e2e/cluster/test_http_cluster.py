@@ -103,8 +103,9 @@ def test_barrier():
             send(leader, [trade(source, b"new", 0)])
             status, body = ask(node, path % name + "barrier=true")
             expect(status == 200 and source in body, path, body)
-    for path in ("/events?format=arrow", "/bars?format=parquet", "/latest?format=csv", "/events?max-lag-s=600",
-                 "/events/own-1-1/new?other=1", "/events/no/such", "/events/no/such?barrier=true"):
+    for path in ("/events?format=arrow", "/bars?format=parquet&source=feed", "/latest?format=csv",
+                 "/events?max-lag-s=600", "/events/own-1-1/new?other=1", "/events/no/such",
+                 "/events/no/such?barrier=true"):
         c, answer = connect(cluster[5], path)
         expect_equal((answer.status, answer.headers["Sluice-Lag-Ms"].isdigit()), (404 if "no/" in path else 200, True),
                      path)

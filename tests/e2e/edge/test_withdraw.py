@@ -41,8 +41,8 @@ def withdraw(node: Node, source: str, first: int, last: int = 0, *scope: str) ->
 
 
 def answers(node: Node, *where: str) -> list[bytes]:
-    queries = ["", "--order log", "--count", "--group-by symbol", "--bars 1m", "--bars 1m --type bar", "--latest",
-               "--with-quote", "--format csv"]
+    queries = ["", "--order log", "--count", "--group-by symbol", "--bars 1m --type bar", "--latest",
+               "--bars 1m --type trade --source file --source other", "--with-quote", "--format csv"]
     parquet = node.cli("query", "--format", "parquet", *where).stdout
     footer_bytes = int.from_bytes(parquet[-8:-4], "little") + 8  # the footer reports withdrawn events
     return [node.cli("book", "A", *where).stdout, parquet[:-footer_bytes],
@@ -185,7 +185,7 @@ def test_cached_bars_with_ties() -> None:
         at = [stored(node.port, [any_trade(n) for n in range(k, k + 200)]).index for k in (0, 200, 400)]
         withdraw(node, "a", at[1])
         withdraw(node, "b", at[0], at[2], "--symbol", "B")
-        for options in 2 * [(), ("--source", "a", "--source", "c")]:
+        for options in 2 * [["--source=" + source for source in sources] for sources in ("abc", "ac")]:
             expect_equal(bars(*options), bars("--vwap", *options), options)  # an average needs each trade
 
 

@@ -66,7 +66,7 @@ def test_every_field_of_an_event():
     expect_equal(seen, set(SCHEMAS["Event"]["properties"]), "fields")
     columns = ask("/events?format=csv").text.splitlines()[0].split(",")
     expect_equal(set(columns) - seen, {"verbatim"}, "columns of CSV that are no described fields")
-    for query in "", "vwap=true", "type=quote", "type=bar":
+    for query in "type=trade&conditions=none", "type=trade&conditions=none&vwap=true", "type=quote", "type=bar":
         expect(ask("/bars?" + query).json()["bars"], "bars with", query)
 
 

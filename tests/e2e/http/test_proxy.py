@@ -231,7 +231,8 @@ def test_heartbeat():
 
 def check_heads(base, version, token=None):
     for path, status, kind in (("/events", 200, "application/json"), ("/events?format=csv", 200, "text/csv"),
-                               ("/events?format=csv&scan-max=10", 200, "text/csv"), ("/bars", 200, "application/json"),
+                               ("/events?format=csv&scan-max=10", 200, "text/csv"),
+                               ("/bars?source=feed", 200, "application/json"),
                                ("/subscribe", 200, "text/event-stream"), ("/cluster", 200, "application/json"),
                                ("/events?limit=x", 400, "application/json")):
         headers = ask(base + path, status, version, "-I", token=token)[0]

@@ -1,4 +1,4 @@
-"""test_bar_warnings.py - bars say what they leave out or add up, and --with-stored combines stored bars with trades."""
+"""test_bar_warnings.py - bars say what they leave out, and trades continue stored bars."""
 import json
 import urllib.parse
 import urllib.request
@@ -9,8 +9,7 @@ import pytest
 
 from sluice_node import Node, free_port
 
-SENTENCES = {"stored-bars-left-out": b"were left out", "sources-added": b"several sources", "utc-days": b"days of UTC",
-             "day-twice": b"the same day"}
+SENTENCES = {"stored-bars-left-out": b"were left out", "utc-days": b"days of UTC", "day-twice": b"the same day"}
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -55,52 +54,55 @@ def bars(query, *warnings):
     return [(row["open"], row["close"], row["volume"]) for row in answer["bars"]]
 
 
-def test_trades_displace_stored_bars_with_a_warning():
+def test_stored_bars_are_left_out_only_if_they_do_not_fit():
     send("BOTH", bar("03-04", 4), trade("03-06 10:00", 6), zone="Asia/Tokyo")
     send("STORED", bar("03-04", 2), source="t")
     send("LIVE", trade("03-06 10:00", 3), source="t")
-    assert bars("length=1d&symbol=BOTH", "stored-bars-left-out", "utc-days") == [(6, 6, 1)]
+    assert bars("length=1d&symbol=BOTH", "utc-days") == [(4, 4, 100), (6, 6, 1)]
     days = "length=1d&time-zone=UTC&"
-    assert bars(days + "symbol=BOTH&from=2024-03-04", "stored-bars-left-out") == [(6, 6, 1)]
-    assert bars(days + "source=t", "stored-bars-left-out") == [(3, 3, 1)]
+    assert bars(days + "symbol=BOTH&from=2024-03-04") == [(4, 4, 100), (6, 6, 1)]
     for choice in "type=trade", "from=2024-03-05":
         assert bars(days + "symbol=BOTH&" + choice) == [(6, 6, 1)]
     assert bars(days + "symbol=BOTH&to=2024-03-06") == [(4, 4, 100)]
-    for both in "symbol=LIVE&symbol=STORED", "source=t&with-stored=true":
+    for both in "symbol=LIVE&symbol=STORED", "source=t":
         assert bars(days + both) == [(3, 3, 1), (2, 2, 100)]
+    assert bars("length=1h&symbol=BOTH", "stored-bars-left-out") == bars("length=1h&symbol=BOTH&type=trade")
+    assert bars("length=1h&source=t", "stored-bars-left-out") == [(3, 3, 1)]
+    assert b"does not divide" in node.cli("query", "--bars", "1h", "--source", "t", "--with-stored", code=4).stderr
 
 
 @pytest.mark.parametrize("stored_in", ["UTC", "Asia/Tokyo", "America/New_York"])
 def test_trades_count_only_on_days_without_a_stored_bar(stored_in):
     send(stored_in, bar("03-05", 5), bar("03-07", 7), zone=stored_in)
     send(stored_in, *[trade(f"03-0{day} 23:00", 10 * day) for day in range(4, 9)], zone="America/New_York")
-    query = f"symbol={stored_in}&with-stored=true&time-zone=America/New_York&length="
+    query = f"symbol={stored_in}&time-zone=America/New_York&length="
     for more in "", "&vwap=true", "&fill=true":
         assert bars(query + "1d" + more) == [(40, 40, 1), (5, 5, 100), (60, 60, 1), (7, 7, 100), (80, 80, 1)]
     assert bars(query + "1w") == [(40, 80, 203)]
     for time in "", "T00:00:00":
         assert bars(query + f"1mo&from=2024-03-05{time}&to=2024-03-07{time}") == [(5, 60, 101)]
-    bars(f"symbol={stored_in}&with-stored=true&length=1d", "utc-days")
+    assert bars(query + "1w&with-stored=true") == [(40, 80, 203)]
+    bars(f"symbol={stored_in}&length=1d", "utc-days")
 
 
 def test_trades_continue_a_stored_bar_within_a_minute_or_after_a_month():
     send("SHORT", bar("03-05 10:00", 1, "30s"), trade("03-05 10:00:29.999", 2), trade("03-05 10:00:30", 3))
-    assert bars("symbol=SHORT&length=1m&with-stored=true") == [(1, 3, 101)]
+    assert bars("symbol=SHORT&length=1m") == [(1, 3, 101)]
     send("LONG", bar("01-02", 1, "1mo"), trade("01-31 23:59", 2), trade("02-01 00:00", 3))
-    assert bars("symbol=LONG&length=1mo&with-stored=true&time-zone=UTC") == [(1, 1, 100), (3, 3, 1)]
+    assert bars("symbol=LONG&length=1mo&time-zone=UTC") == [(1, 1, 100), (3, 3, 1)]
     assert b"takes no type" in node.cli("query", "--bars", "1d", "--with-stored", "--type", "bar", code=2).stderr
 
 
 def test_a_stored_bar_after_the_session_does_not_hide_the_closing_auction():
     auction = "03-05 16:00:01", {"type": "trade", "price": 5, "size": 1, "conditions": "6"}
     send("CLOSE", bar("03-05 15:59", 4, "1m"), bar("03-05 16:00", 9, "1m"), auction, zone="America/New_York")
-    assert bars("symbol=CLOSE&length=1d&with-stored=true&session=regular&conditions=cta") == [(4, 5, 101)]
+    assert bars("symbol=CLOSE&length=1d&session=regular&conditions=cta") == [(4, 5, 101)]
 
 
-def test_sources_are_added_up_with_a_warning():
+def test_equal_days_of_two_sources_count_once():
     send("TWO", bar("03-04", 4), bar("03-05", 5), source="a")
-    send("TWO", bar("03-05", 5), bar("03-06", 6), source="b")
-    assert bars("symbol=TWO&length=1d", "sources-added") == [(4, 4, 100), (5, 5, 200), (6, 6, 100)]
+    send("TWO", bar("03-05", 5), bar("03-06", 6), source="b", zone="Asia/Tokyo")
+    assert bars("symbol=TWO&length=1d") == [(4, 4, 100), (5, 5, 100), (6, 6, 100)]
     assert bars("symbol=TWO&length=1w&source=a") == [(4, 5, 200)]
 
 

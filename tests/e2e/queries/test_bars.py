@@ -27,7 +27,7 @@ def market(name, **more):
 
 def get(node, **options):
     """The status, and the body."""
-    query = urllib.parse.urlencode({"format": "csv", **options})
+    query = urllib.parse.urlencode({"format": "csv", **options}, doseq=True)
     try:
         with urllib.request.urlopen("http://127.0.0.1:%d/bars?%s" % (node.http, query)) as answer:
             return answer.status, answer.read().decode()
@@ -67,7 +67,7 @@ def test_a_day_at_the_exchange(node):
          sale("2024-11-29 10:45", 50, 7, conditions="I"),
          sale("2024-11-29 12:59", 11), sale("2024-11-29 13:00:00.2", 11.5, venue="ARCX", conditions="M"),
          sale("2024-11-29 13:02", 12, 1000, conditions="6"), sale("2024-11-29 14:00", 13, conditions="T"))
-    expect_equal(bars(node, "DAY", "1d"), ["2024-11-29T00:00Z,9,50,9,13,1607,8"], "all trades")
+    expect_equal(bars(node, "DAY", "1d --conditions none"), ["2024-11-29T00:00Z,9,50,9,13,1607,8"], "all trades")
     expect_equal(bars(node, "DAY", "1d --conditions cta"), ["2024-11-29T00:00Z,10,12,10,12,1407,6"], "the tape")
     expect_equal(bars(node, "DAY", "1h --session regular --conditions cta --fill --vwap"),
                  ["2024-11-29T14:30Z,10,10,10,10,100,1,10", "2024-11-29T15:30Z,10,10,10,10,7,1,50",
@@ -88,7 +88,7 @@ def test_cancels(node):
          ("2024-11-05 11:02", {"cancels": "unknown"}), sale("2024-11-05 11:03", 77, corrects="unknown"))
     send(node, "BUST", sale("2024-11-04 10:00", 19, tradeId="2"), sale("2024-11-05 10:00", 20, tradeId="1"),
          sale("2024-11-05 10:01", 99, tradeId="2"), sale("2024-11-05 10:02", 21, tradeId="3"))
-    before = json.loads(get(node, format="json")[1])["lastIndex"]
+    before = json.loads(get(node, symbol="BUST", format="json")[1])["lastIndex"]
     send(node, "BUST", sale("2024-11-07 09:00", 22, 5, corrects="3", tradeId="4"),
          ("2024-11-13 09:00", {"cancels": "1"}))
     days = ["2024-11-04T00:00Z,19,19,19,19,100,1", "2024-11-05T00:00Z,20,22,20,22,105,2"]
@@ -139,7 +139,7 @@ def test_the_largest_vwap(node):
 
 
 def test_stored_bars(node):
-    """stored bars are joined where a symbol has no trades, and never divided or added twice"""
+    """stored bars are joined, and never divided or added twice"""
     def bar(time, price, length, **more):
         return time, {"open": price, "high": price + 2, "low": price - 1, "close": price + 1, "volume": 10,
                       "length": length, **more}
@@ -162,10 +162,11 @@ def test_stored_bars(node):
     expect_equal(bars(node, "KLINE", '1d --where {"lengthNs":[3600000000000]}'),
                  ["2024-11-06T00:00Z,1,3,0,2,10,0"], "one")
     send(node, "DAILY", sale("2024-03-08 10:00", 3))
-    expect_equal(bars(node, "DAILY", "1d"), ["2024-03-08T00:00Z,3,3,3,3,100,1"], "trades come first")
-    expect_equal(len(bars(node, "DAILY", "1d --type bar")), 3, "unless the type is named")
+    expect_equal(bars(node, "DAILY", "1d"), ["2024-03-08T00:00Z,8,10,7,9,10,0", "2024-03-10T00:00Z,10,12,9,11,10,0",
+                                             "2024-03-11T00:00Z,11,13,10,12,10,0"], "stored bars come first")
+    expect_equal(bars(node, "DAILY", "1d --type trade"), ["2024-03-08T00:00Z,3,3,3,3,100,1"], "unless a type is named")
     expect_equal(bars(node, "KLINE", "1d --type trade"), [], "a symbol without trades")
-    status, body = get(node, length="1m")
+    status, body = get(node, length="1m", conditions="none")
     expect(status == 200 and "KLINE" not in body, "stored bars do not disturb the bars of all trades:", body)
 
 
@@ -188,7 +189,8 @@ def test_own_tables_and_mistakes(node):
                          ({"conditions": "/etc/passwd"}, "a table is cta, utp"), ({"length": "8d"}, "length takes"),
                          ({"session": "regular", "calendar": "mars"}, "no calendar 'mars'"),
                          ({"price": "mid", "vwap": "true"}, "no vwap"), ({"type": "orderbook"}, "one type"),
-                         ({"length": "1s", "fill": "true", "to": "2024-11-06T05:00Z"}, "more than a million bars")):
+                         ({"length": "1s", "fill": "true", "to": "2024-11-06T05:00Z", "conditions": "none"},
+                          "more than a million bars")):
         status, body = get(node, symbol="OWN", **options)
         expect(status == 400 and why in body, status, body)
 
@@ -292,6 +294,13 @@ def parameters(q):
     return {name: text(v) if name in ("from", "to") else str(v) for name, v in {**q.options, **where}.items()}
 
 
+def bar_parameters(q):
+    """Makes the choices without which these trades are refused, as the model does."""
+    choices = {"source": ["a", "b"], **({} if "price" in q.options else {"conditions": "none"}),
+               **({} if q.session else {"time-zone": "UTC"})}
+    return {**choices, **parameters(q)}
+
+
 def rows_of(csv):
     rows = [line.split(",") for line in csv.splitlines()[1:]]
     return [(int(datetime.datetime.fromisoformat(row[0]).timestamp()) * S, row[1],
@@ -313,7 +322,7 @@ def test_random_histories(seed):
 
     def compare():
         for q, wanted in cases:
-            expect_rows(get(node, **parameters(q))[1], wanted, parameters(q))
+            expect_rows(get(node, **bar_parameters(q))[1], wanted, parameters(q))
         expect_equal(bars(node, "STORED", "1h"), ["2020-01-02T15:00Z,1,1,1,1,0,0"], "a stored bar")
         dated = "query", "--symbol", "DATED", "--count", "--time-zone", "America/New_York"
         expect_equal([int(node.cli(*dated, bound, "2020-01-03").stdout) for bound in ("--from", "--to")], [1, 0],
@@ -340,7 +349,8 @@ def test_random_histories(seed):
         wait_until(lambda: len(glob.glob(node.data + "/log/0*.seg")) == 1, "the segments are packed")
         compare()
         for number, (q, wanted) in enumerate(cases[:16]):
-            words = [word for name, value in parameters(q).items()
+            words = [word for name, values in bar_parameters(q).items()
+                     for value in (values if isinstance(values, list) else [values])
                      for word in ("--bars" if name == "length" else "--" + name, value) if word != "true"]
             words += ["--dir", node.data, "--config", node.config] * (number % 2)
             expect_rows(node.cli("query", "--format", "csv", *words).stdout.decode(), wanted, words)

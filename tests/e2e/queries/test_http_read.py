@@ -18,6 +18,7 @@ import pytest
 from openapi import check_response, resolve
 from sluice_node import ROOT, WAIT_S, Node, Stream, ev, expect, expect_equal, free_port, trade, wait_until
 
+FEEDS = "source=feed-0&source=feed-1&source=feed-2"  # they report at the same time
 EVENTS = 3000
 HOUR_NS = 3600 * 10**9
 port = free_port()
@@ -127,12 +128,13 @@ def test_counts_and_bars():
     expect_equal(get("/events?group-by=symbol&limit=5")["counts"], queried("--group-by", "symbol", "--limit", "5"),
                  "by symbol")
     expect_equal(get("/events?group-by=minute")["counts"], queried("--group-by", "minute"), "by minute")
-    bars = get("/bars?length=5m&symbol=SYM7")["bars"]
+    feeds = [word for n in range(3) for word in ("--source", "feed-%d" % n)]
+    bars = get("/bars?length=5m&symbol=SYM7&" + FEEDS)["bars"]
     expect(len(bars) > 5, "there are bars")
-    expect_equal(bars, queried("--bars", "5m", "--symbol", "SYM7"), "bars")
-    bars = get("/bars")["bars"]
+    expect_equal(bars, queried("--bars", "5m", "--symbol", "SYM7", *feeds), "bars")
+    bars = get("/bars?" + FEEDS)["bars"]
     expect(len(bars) > 1000, "more bars than a page has events")
-    expect_equal(bars, queried("--bars", "1m"), "all bars")
+    expect_equal(bars, queried("--bars", "1m", *feeds), "all bars")
 
 
 def test_single_events():
@@ -256,6 +258,8 @@ def test_described():
                 query += "&to=now"  # or the answer has no end
             if path == "/book" and not query.startswith("symbol="):
                 query += "&symbol=SYM1"
+            if path == "/bars":
+                query += "&" * bool(query) + FEEDS
             if query.startswith(("calendar=", "listing-venue=")):
                 query += "&conditions=utp"
             if query.startswith("quote-age-max="):

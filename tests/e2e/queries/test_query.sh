@@ -23,10 +23,12 @@ for i in $(seq 20); do
   exits 0 sluice send --address "$to" --generate 3 --source "new-$i" --quiet
   expect "$(sluice query --source "new-$i" --count)" 3 "events of a source that has just been sent"
 done
+feeds=(--source feed-0 --source feed-1) # they report at the same time
 questions() { # questions OPTION...: several answers, one after the other
   sluice query "$@" --json --to 2021-01-01
   sluice query "$@" --json --group-by minute
-  sluice query "$@" --json --bars 1m
+  sluice query "$@" --json --bars 1m "${feeds[@]}"
+  sluice query "$@" --json --bars 1m --from 2021-01-01
   sluice query "$@" --json --symbol AAPL --order newest --limit 2000
   sluice query "$@" --format csv --type trade --where '{"size": [{"numeric": ["<", 10]}]}'
 }
@@ -65,7 +67,7 @@ expect "$(query "${day[@]}" --symbol AAPL --count)" 4000 "events of a symbol"
 expect "$(query "${day[@]}" --symbol AAPL --symbol MSFT --source feed-1 --count)" 3000 "events of a source"
 exits 0 query "${day[@]}" --group-by symbol --json
 expect "$(head -n 1 "$work/out")" '{"symbol":"AAPL", "events":4000}' "the busiest symbol"
-exits 0 query "${day[@]}" --symbol MSFT --bars 5m --format csv
+exits 0 query "${day[@]}" --symbol MSFT "${feeds[@]}" --bars 5m --format csv
 says '^time,symbol,open,high,low,close,volume,trades$'
 expect "$(sed -n 2p "$work/out" | cut -d, -f1-3,8)" "2020-06-01T14:30Z,MSFT,100.25,1000" "a bar"
 expect "$(wc -l <"$work/out")" 3 "two bars and a head"

@@ -458,28 +458,51 @@ static void as_many_lines_as_there_can_be_build_the_same_settings_again(void **s
 static void the_list_of_defaults_is_short_and_says_so(void **state)
 {
     static const char *const keys[] = {
-        "class.trade",         "class.quote",
-        "class.orderbook",     "class.bar",
-        "class._other",        "admit.trade",
-        "admit.quote",         "admit.orderbook",
-        "admit.bar",           "admit._other",
-        "skew.past_ms",        "skew.future_ms",
-        "event.bytes_max",     "durability.trade",
-        "durability.quote",    "durability.orderbook",
-        "durability.bar",      "durability._other",
-        "region.unreachable",  "region.wait_ms",
-        "region.stop_after_s", "ingest.paused",
-        "risk.memory_events",  "risk.price",
-        "risk.size",           "risk.spread",
-        "risk.book",           "retention.days",
-        "retention.bytes",     "retention.disk_percent",
-        "log.packs",           "audit.tree",
-        "gaps.producers",      "gaps.wait_ms",
-        "audit.reads",         "time.zone",
-        "envelope.source",     "envelope.detail_type",
-        "envelope.account",    "envelope.region",
-        "limit.source_per_s",  "limit.source_burst",
-        "limit.syn_per_s",     "limit.syn_burst",
+        "class.trade",
+        "class.quote",
+        "class.orderbook",
+        "class.bar",
+        "class._other",
+        "admit.trade",
+        "admit.quote",
+        "admit.orderbook",
+        "admit.bar",
+        "admit._other",
+        "skew.past_ms",
+        "skew.future_ms",
+        "event.bytes_max",
+        "durability.trade",
+        "durability.quote",
+        "durability.orderbook",
+        "durability.bar",
+        "durability._other",
+        "region.unreachable",
+        "region.wait_ms",
+        "region.stop_after_s",
+        "ingest.paused",
+        "risk.memory_events",
+        "risk.price",
+        "risk.size",
+        "risk.spread",
+        "risk.book",
+        "retention.days",
+        "retention.bytes",
+        "retention.disk_percent",
+        "log.packs",
+        "audit.tree",
+        "gaps.producers",
+        "gaps.wait_ms",
+        "audit.reads",
+        "time.zone",
+        "bars.conditions",
+        "envelope.source",
+        "envelope.detail_type",
+        "envelope.account",
+        "envelope.region",
+        "limit.source_per_s",
+        "limit.source_burst",
+        "limit.syn_per_s",
+        "limit.syn_burst",
     };
     const struct settings_lines *l = settings_lines(&s);
 
@@ -489,7 +512,7 @@ static void the_list_of_defaults_is_short_and_says_so(void **state)
         assert_string_equal(l->at[i].value, l->at[i].value_default);
     }
     assert_string_equal(l->at[12].value, "16384");
-    assert_string_equal(l->at[41].value, "1000");
+    assert_string_equal(l->at[42].value, "1000");
 }
 
 static void values_are_listed_in_one_form(void **state)
@@ -550,6 +573,7 @@ static void a_key_needs_the_version_of_its_family_or_of_its_type(void **state)
         { "audit.tree", 10 },
         { "audit.reads", 10 },
         { "time.zone", 16 },
+        { "bars.conditions", 16 },
     };
 
     settings_init(&s);

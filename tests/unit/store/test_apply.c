@@ -225,6 +225,7 @@ static void fill_settings(struct settings *s)
     settings_takes(s, "gaps.producers", "!a,b*");
     settings_takes(s, "gaps.wait_ms", "777");
     settings_takes(s, "time.zone", "UTC");
+    settings_takes(s, "bars.conditions", "utp");
     settings_takes(s, "envelope.source", "x");
     settings_takes(s, "envelope.detail_type", "x");
     settings_takes(s, "envelope.account", "x");

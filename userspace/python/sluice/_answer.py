@@ -28,9 +28,12 @@ DATE_DOUBTS = {
 NEW_YORK_TIME = ("a time without a zone is read as New York time until the upgrade is finished; give time_zone, or set "
                  "the cluster's time.zone then")
 BAR_WARNINGS = {
-    "stored-bars-left-out": "stored bars were left out, because the range also has trades; with_stored=True uses both "
-                            "if the stored bars fit the periods, "
-                            "and type='bar' or 'trade' chooses one",
+    "stored-bars-left-out": "stored bars were left out, because bars of this length cannot be made of them; ask for a "
+                            "multiple of their length, or give type='trade'",
+    "unchecked": "these bars are unchecked, because an earlier release has summed up some of their trades: they may "
+                 "count a trade twice, mix currencies or ignore sale conditions; vwap=True checks every trade",
+    "conditions-ignored": "trades with special sale conditions have counted in full, which is refused once the upgrade "
+                          "is finished; give conditions='cta', 'utp' or 'none'",
     "sources-added": "stored bars of several sources were added up, so a volume may count twice; source= chooses one",
     "utc-days": "these bars have the days of UTC, because no time zone is chosen; give time_zone or session, or set "
                 "the cluster's time.zone",

@@ -394,7 +394,7 @@ def parameters(given: Mapping[str, Any], has_zone: bool) -> Iterator[tuple[str, 
             continue
         if name == "where":
             value = pattern(value)
-        elif name == "conditions" and value not in ("cta", "utp"):
+        elif name == "conditions" and value not in ("cta", "utp", "none"):
             value = document(name, value)
         elif name in ("start", "end", "at", "as_of"):
             value = time_text(name, value, has_zone)

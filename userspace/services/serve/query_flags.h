@@ -94,7 +94,8 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
         "the calendar of the sessions: us_equities, cme, or one of the\n" \
         "configuration (default: that of each event's venue)") \
     ROW(BARS, "conditions", "TABLE", FLAG_TEXT(conditions), \
-        "count trades by their sale conditions: cta, utp, or a file") \
+        "count trades by their sale conditions: cta, utp, a file, or none\n" \
+        "(default: the cluster's setting bars.conditions)") \
     ROW(BARS, "listing-venue", "VENUE", \
         FLAG_CALL(request, bars_take_venue, .takes = "a venue, like XNYS"), \
         "with --conditions: take the official open and close of this venue") \
@@ -104,7 +105,7 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
     ROW(BARS, "fill", NULL, FLAG_BOOL(request.bar_fill), \
         "fill empty periods with the close before them") \
     ROW(BARS, "with-stored", NULL, FLAG_BOOL(request.bar_with_stored), \
-        "use stored bars where they exist, and trades at all other times") \
+        "refuse stored bars that do not fit the length, instead of a warning") \
     HEADING("\nLimits:") \
     ROW(ANY_QUERY, "timeout", "S", FLAG_NUMBER(timeout_s, 1, 86400, .unit = "seconds"), \
         "end after S seconds (default: 60; a day for exports)") \

@@ -299,6 +299,7 @@ static const struct settings_family families[] = {
     NUMBER("gaps.wait_ms", gaps_wait_ms, 10, 3600000, 1000, .version = SINCE_GAPS),
     FAMILY("audit.reads", reads, .version = SINCE_AUDIT),
     FAMILY("time.zone", zone, .version = SINCE_DEFAULTS),
+    FAMILY("bars.conditions", conditions, .version = SINCE_DEFAULTS),
     ENVELOPE(source),
     ENVELOPE(detail_type),
     ENVELOPE(account),
@@ -394,7 +395,7 @@ static int change(struct settings *s, const char *key, const char *value, char *
         "admit.TYPE, skew.past_ms, skew.future_ms, event.bytes_max, "
         "durability.TYPE, region.unreachable, region.wait_ms, region.stop_after_s, ingest.paused, "
         "risk.PART, retention.LIMIT, log.packs, audit.PART, gaps.PART, time.zone, "
-        "envelope.MEMBER, source.NETWORK, limit.NAME, "
+        "bars.conditions, envelope.MEMBER, source.NETWORK, limit.NAME, "
         "shadow, and shadow. before a key of "
         "class, admit, source or limit",
         key);

@@ -77,6 +77,12 @@ int settings_set_producers(struct settings *s, const struct settings_family *f,
 void settings_list_producers(const struct settings *s, const struct settings_family *f,
                              const struct settings_listing *l);
 
+/* settings_bars.c */
+int settings_set_conditions(struct settings *s, const struct settings_family *f,
+                            const struct settings_change *c);
+void settings_list_conditions(const struct settings *s, const struct settings_family *f,
+                              const struct settings_listing *l);
+
 /* settings_zone.c */
 int settings_set_zone(struct settings *s, const struct settings_family *f,
                       const struct settings_change *c);

@@ -20,6 +20,7 @@ static const struct trade_exchange exchanges[] = {
         { .number = 1, .name = "binance-trades", .is_file = true, .spot_columns = 7,
           .looks_in = { "binance", "binance-stream", "binance-rest" }, .closes_gaps = true },
         { .number = 2, .name = "binance-aggtrades", .is_file = true, .spot_columns = 8,
+          .has_only_aggregates = true,
           .looks_in = { "binance", "binance-stream", "binance-aggtrades-json" } },
         { .number = 3, .name = "binance-stream",
           .looks_in = { "binance-trades", "binance-aggtrades" } },
@@ -107,4 +108,40 @@ bool trade_source_is_listed(const char *source)
                     return true;
     }
     return false;
+}
+
+static bool looks_in(const char *sender, const char *source)
+{
+    const struct trade_format *f = trade_format_find(sender);
+
+    if (f == NULL)
+        return false;
+    if (f->spot_columns > 0 && is_named(trade_format_source(f, 0, 0), source))
+        return !f->has_only_aggregates;
+    for (size_t i = f->has_only_aggregates; i < TRADE_FORMAT_SOURCES; i++)
+        if (is_named(f->looks_in[i], source))
+            return true;
+    return false;
+}
+
+bool trade_sources_are_matched(const char *a, const char *b)
+{
+    return looks_in(a, b) || looks_in(b, a);
+}
+
+const char *trade_source_venue(const char *source)
+{
+    /* The exchanges of programs/collect/exchanges/ and import/formats/, the longer name first. */
+    static const char *const venues[] = { "binance-futures", "binance",  "bitstamp", "bybit-spot",
+                                          "bybit",           "coinbase", "deribit",  "gate",
+                                          "hyperliquid",     "kraken",   "okx" };
+
+    for (size_t i = 0; i < sizeof venues / sizeof *venues; i++) {
+        const size_t bytes = strlen(venues[i]);
+
+        if (strncmp(source, venues[i], bytes) == 0 &&
+            (source[bytes] == '\0' || source[bytes] == '-'))
+            return venues[i];
+    }
+    return "";
 }

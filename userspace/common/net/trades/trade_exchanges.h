@@ -18,8 +18,9 @@ struct trade_format {
     uint16_t number; /* is sent as trade_lease.ids, so it must never be changed or reused */
     /* The default sources that may have the same trades. A file lists the collector's first. */
     const char *looks_in[TRADE_FORMAT_SOURCES];
-    unsigned spot_columns; /* a file with fewer columns than this has futures */
-    bool is_file;          /* it is the format of daily files, so its trades are never live */
+    unsigned spot_columns;    /* a file with fewer columns than this has futures */
+    bool is_file;             /* it is the format of daily files, so its trades are never live */
+    bool has_only_aggregates; /* so its trades are never those of the collector */
     bool closes_gaps; /* it numbers trades as the collector's stream does, so it can close gaps */
 };
 
@@ -48,5 +49,10 @@ const struct trade_exchange *trade_exchange_of_source(const char *source);
 const char *trade_files_source(const char *source);
 /* Returns true if the sender of any format looks in this source by default. */
 bool trade_source_is_listed(const char *source);
+/* Returns true if the sender of one source leaves out the trades that the other one has. */
+bool trade_sources_are_matched(const char *a, const char *b);
+/* Returns the exchange whose trades a source has, or "". Collectors and the exchanges' formats give
+ * no venue, but the source is named for the exchange, as `okx` and `okx-trades` are. */
+const char *trade_source_venue(const char *source);
 
 #endif

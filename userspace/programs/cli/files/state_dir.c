@@ -1,6 +1,6 @@
 /*
  * state_dir.c - finds the newest stored state of a data directory, a backup or a bucket, and
- * follows the withdrawals, prunes, gaps and the time zone from there through the records.
+ * follows the withdrawals, prunes, gaps and settings of queries from there through the records.
  */
 #include "cli/files/state_dir.h"
 
@@ -57,6 +57,7 @@ struct known {
     uint64_t index;
     struct withdrawn *list;
     char zone[SETTINGS_VALUE_BYTES];
+    enum bars_conditions conditions;
     sluice_v1_Genesis genesis; /* has the version of the last finished upgrade */
     uint64_t begins;
     struct cluster_gaps *gaps; /* borrowed; NULL: they are not wanted */
@@ -73,10 +74,11 @@ static void move_to(struct known *at, uint64_t index, struct withdrawn *list, ui
         cluster_gaps_clear(at->gaps);
 }
 
-static void take_zone(struct known *at, const sluice_v1_Setting *s)
+static void take_query_setting(struct known *at, const sluice_v1_Setting *s)
 {
     if (strcmp(s->key, SETTINGS_ZONE_KEY) == 0)
         snprintf(at->zone, sizeof at->zone, "%.*s", (int)sizeof at->zone - 1, s->value);
+    settings_conditions_take(&at->conditions, s->key, s->value);
 }
 
 /* Moves on to the state, if there is one and it is later. Frees it. */
@@ -90,7 +92,7 @@ static void take_state(struct known *at, struct cluster_checkpoint *k)
             gaps_copy(at->gaps, &k->gaps);
         at->genesis = k->message.genesis;
         for (uint32_t i = 0; i < k->settings; i++)
-            take_zone(at, &k->setting[i]);
+            take_query_setting(at, &k->setting[i]);
     }
     free(k);
 }
@@ -175,7 +177,7 @@ static int take_setting(struct known *at, const struct log_record *r, const void
 
     if (!pb_decode_ex(&in, sluice_v1_Setting_fields, &change, PB_DECODE_NULLTERMINATED))
         return -EBADMSG;
-    take_zone(at, &change);
+    take_query_setting(at, &change);
     return withdrawn_replace(&at->list, &change, r->index) == -ENOMEM ? -ENOMEM : 0;
 }
 
@@ -281,6 +283,17 @@ int state_dir_zone(const char *log, uint64_t last, struct cluster_zone *ret)
     if (at.genesis.version >= PEER_VERSION_DEFAULTS)
         settings_zone_take(ret, SETTINGS_ZONE_KEY, at.zone);
     return 0;
+}
+
+int state_dir_conditions(const char *log, uint64_t last, enum bars_conditions *ret)
+{
+    struct known at = { 0 };
+    const int e = follow(&at, log, last, NEED_SETTINGS);
+
+    free(at.list);
+    if (e == 0)
+        *ret = at.genesis.version >= PEER_VERSION_DEFAULTS ? at.conditions : CONDITIONS_NOT_LISTED;
+    return e;
 }
 
 struct state_note state_dir_make_note(const char *log, uint64_t last)

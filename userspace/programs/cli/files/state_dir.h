@@ -7,6 +7,7 @@
 #include <jansson.h>
 
 #include "cluster/cluster.h"
+#include "config/settings/settings_bars.h"
 #include "config/settings/settings_zone.h"
 #include "store/withdrawn.h"
 
@@ -29,6 +30,8 @@ int state_dir_gaps(const char *log, uint64_t last, bool with_runs, struct cluste
 /* Finds the cluster's time zone at that record. Returns 0 or a negative errno. In a backup, this
  * reads all records, because its note says nothing about settings. */
 int state_dir_zone(const char *log, uint64_t last, struct cluster_zone *ret);
+/* The same for the setting bars.conditions. */
+int state_dir_conditions(const char *log, uint64_t last, enum bars_conditions *ret);
 
 /* Makes the note for a copy that ends at that record. It says nothing if the log is unreadable. */
 struct state_note state_dir_make_note(const char *log, uint64_t last);

@@ -64,7 +64,8 @@ struct generate {
 static const char *const venues[] = {
     "XNAS", "XNYS", "ARCX", "BATS", "IEXG", "EDGX", "MEMX", "XBOS"
 };
-static const char *const conditions[] = { "@", "@", "@", "@F", "@I", "@ FT", "@ I", "@O" };
+/* Only those of regular sales, so that bars need no table of conditions. */
+static const char *const conditions[] = { "@", "@", "@", "@F", "@X", "@F X", "@F ", "@K" };
 
 /* Mixes the inputs, and ends as splitmix64 does. */
 static uint64_t draw(const struct generate *g, enum draw what, uint64_t a, uint64_t b)

@@ -20,10 +20,14 @@ static int read_conditions(const char *text, char *ret, size_t cap)
     size_t bytes = strlen(text);
     int rc = CLI_OK;
 
+    if (strcmp(text, CONDITIONS_NO_TABLE) == 0) {
+        strcpy(ret, text);
+        return CLI_OK;
+    }
     if (!conditions_is_shipped(text) && text[0] != '{') {
         if (strcmp(text, "-") != 0 && access(text, F_OK) < 0)
-            return cli_usage("--conditions takes cta, utp, or a file with a table, not '%.60s'",
-                             text);
+            return cli_usage(
+                "--conditions takes cta, utp, none, or a file with a table, not '%.60s'", text);
         rc = text_file_read(&file, text, cap - 1, CLI_USAGE);
         text = file.data;
         bytes = file.bytes;

@@ -80,6 +80,18 @@ static void take_earlier_beginning(const struct query_options *o, const struct a
     free(list);
 }
 
+struct log_end {
+    const char *log;
+    uint64_t last;
+};
+
+static int read_conditions(void *arg, enum bars_conditions *ret)
+{
+    const struct log_end *at = arg;
+
+    return state_dir_conditions(at->log, at->last, ret);
+}
+
 static void warn_of_doubt(const struct query_options *o, const struct answer_from *from)
 {
     const struct query_cursor cursor = query_cursor_of(&o->request);
@@ -123,6 +135,8 @@ int query_local(struct query_options *o)
     expiry.withdrawn = withdrawn = read_withdrawn(log, from.last, &expiry.first);
     take_earlier_beginning(o, &from, log, &expiry.first);
     from.expiry = &expiry;
+    from.bars_setting =
+        (struct bars_setting){ read_conditions, &(struct log_end){ log, from.last } };
     parts_begin(from.parts, expiry.first);
     if (o->request.market == sluice_v1_QueryRequest_Market_BOOK)
         from.gaps = (struct query_gaps){ count_gaps, read_gaps(o, log) };

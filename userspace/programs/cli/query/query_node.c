@@ -14,6 +14,7 @@
 #include "query/index/format/fields.h"
 #include "query/market/event_list.h"
 #include "query/bars/options.h"
+#include "query/bars/warnings.h"
 
 #define PROGRESS_MS 1000u
 #define LAG_TOLD_NS NS_PER_S
@@ -191,6 +192,9 @@ int query_node(struct query_options *o)
     o->events = r.end.events;
     if (rc == CLI_OK)
         tell_lag(&r.end);
+    if (o->request.what == sluice_v1_QueryRequest_What_BARS && !r.end.checks_bars &&
+        r.end.events > 0)
+        r.end.bar_warnings |= 1u << BARS_UNCHECKED;
     if (rc == CLI_OK && depends_on_dates(&o->request) && !r.end.knows_dates)
         fputs("sluice: warning: the node runs an earlier release, which may give a date the daily "
               "bar of another day\n",

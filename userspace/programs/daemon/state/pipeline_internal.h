@@ -222,6 +222,8 @@ void keeper_close_ledger(struct pipeline *p);
 /* pipeline_founders.c. The step of a job; arg is the pipeline. */
 int pipeline_founders_step(void *arg, struct job *j);
 
+/* False while the upgrade to 0.9 is not finished, so that its settings cannot be set. */
+bool pipeline_has_new_defaults(struct pipeline *p);
 /* pipeline_zone.c. The job of pipeline_zone_copy.c runs if time.zone is to become the setting. */
 bool pipeline_zone_is_copied(const struct config *config);
 int pipeline_zone_step(void *arg, struct job *j);

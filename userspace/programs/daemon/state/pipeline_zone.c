@@ -20,17 +20,22 @@ bool pipeline_zone_is_copied(const struct config *config)
     return config->time.zone[0] != '\0' && !is_local(config);
 }
 
-bool pipeline_zone_list(struct pipeline *p, char value[SETTINGS_VALUE_BYTES])
+bool pipeline_has_new_defaults(struct pipeline *p)
 {
     static const uint8_t no_cluster[16];
     struct cluster_status status;
 
+    cluster_status(p->cluster, &status);
+    return cluster_writes(p->cluster, PEER_VERSION_DEFAULTS) ||
+           memcmp(status.cluster_id, no_cluster, sizeof no_cluster) == 0;
+}
+
+bool pipeline_zone_list(struct pipeline *p, char value[SETTINGS_VALUE_BYTES])
+{
     _Static_assert(sizeof p->config->time.zone == SETTINGS_VALUE_BYTES &&
                        ZONE_NAME_BYTES <= SETTINGS_VALUE_BYTES,
                    "both fit");
-    cluster_status(p->cluster, &status);
-    if (!cluster_writes(p->cluster, PEER_VERSION_DEFAULTS) &&
-        memcmp(status.cluster_id, no_cluster, sizeof no_cluster) != 0)
+    if (!pipeline_has_new_defaults(p))
         return false;
     if (value[0] == '\0' && is_local(p->config))
         zone_machine_name(value);

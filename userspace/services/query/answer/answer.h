@@ -10,6 +10,7 @@
 #define SLUICE_STORE_ANSWER_ANSWER_H
 
 #include "proto/admin.pb.h"
+#include "query/bars/bars.h"
 #include "query/engine/query.h"
 
 #define ANSWER_ERROR_BYTES 512u
@@ -41,6 +42,7 @@ struct answer_from {
     const struct calendar_set *calendars; /* for bars; NULL: only the built-in one */
     const struct tiers_hole **hole; /* as of struct query, for all slices; NULL: there is one */
     struct query_gaps gaps;
+    struct bars_setting bars_setting;
     struct dates *dates;       /* for all slices; NULL: there is one */
     struct standing *standing; /* the same */
     bool counts_withdrawn;     /* for query_result.withdrawn */

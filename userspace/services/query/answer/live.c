@@ -108,6 +108,7 @@ static void run(struct live_query *q, const struct record_source *log, struct pa
                                 .calendars = q->calendars,
                                 .gaps = q->gaps,
                                 .counts_withdrawn = q->counts_withdrawn && !q->has_begun,
+                                .bars_setting = q->bars_setting,
                                 .dates = &q->dates,
                                 .standing = &q->standing,
                                 .hole = &q->hole };
@@ -163,6 +164,7 @@ static void account(struct live_query *q, const struct query_result *done, uint6
     q->end.from_cuts_bar = done->from_cuts_bar;
     q->end.to_cuts_bar = done->to_cuts_bar;
     q->end.bar_warnings = done->bar_warnings;
+    q->end.checks_bars = true;
     q->end.knows_dates = r->from_date != 0 || r->to_date != 0;
     q->end.knows_as_sent = true;
     q->date_doubt = done->date_doubt;

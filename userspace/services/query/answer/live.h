@@ -40,6 +40,7 @@ struct live_query {
     const struct calendar_set *calendars; /* as of struct answer_from */
     struct query_gaps gaps;
     bool counts_withdrawn; /* the first slice sets end.withdrawn */
+    struct bars_setting bars_setting;
     sluice_v1_QueryRequest
         request;            /* the part that is not answered yet, with the rest of the limits */
     sluice_v1_QueryEnd end; /* of all slices so far; its lag is the caller's */

@@ -35,10 +35,10 @@ struct bar {
     uint64_t time_ns, trades;
     const struct calendar *calendar; /* of its first event */
     uint32_t symbol;
-    uint32_t waiting;       /* in bar_set_end(): its first conditional price, plus 1 */
-    uint32_t stored_source; /* the source of its last stored bar, plus 1 */
-    bool has_ticks;         /* trades or quotes count in it */
-    bool is_before; /* it has the day's trades before the range, and is not part of the answer */
+    uint32_t waiting;  /* in bar_set_end(): its first conditional price, plus 1 */
+    uint32_t currency; /* as a code of traits.h */
+    bool has_ticks;    /* trades or quotes count in it */
+    bool is_before;    /* it has the day's trades before the range, and is not part of the answer */
     bool has_open_close, has_high_low;
     bool open_is_tied, close_is_tied;  /* with a price from an index, so the order is not known */
     bool lacks_trades, lacks_turnover; /* a stored bar has not stated them */

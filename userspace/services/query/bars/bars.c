@@ -9,21 +9,24 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
+#include "base/text.h"
 #include "base/text_fault.h"
+#include "config/settings/settings_zone.h"
 #include "proto/event.pb.h"
 #include "query/bars/making.h"
 #include "query/bars/options.h"
 
 #define DAY_NS         (PERIODS_DAY_S * NS_PER_S)
+#define PAUSE_NS_MIN   (DAY_NS / 2) /* between two days of UTC that nobody has chosen */
 #define REFUSE(m, ...) text_refuse((m)->error, BARS_ERROR_BYTES, __VA_ARGS__)
 _Static_assert(BARS_ERROR_BYTES == MAKING_ERROR_BYTES && BARS_ERROR_BYTES >= ZONE_ERROR_BYTES,
                "the sentences fit");
 
 const struct bar_warning_text bar_warning_texts[BAR_WARNINGS] = {
     [BARS_STORED_LEFT_OUT] = { "stored-bars-left-out",
-                               "stored bars were left out, because the range also has trades; "
-                               "--with-stored uses both if the stored bars fit the periods, and "
-                               "--type bar or trade chooses one" },
+                               "stored bars were left out, because bars of this length cannot be "
+                               "made of them; "
+                               "ask for a multiple of their length, or give --type trade" },
     [BARS_SOURCES_ADDED] = { "sources-added",
                              "stored bars of several sources were added up, so a volume may count "
                              "twice; --source chooses one" },
@@ -33,6 +36,14 @@ const struct bar_warning_text bar_warning_texts[BAR_WARNINGS] = {
     [BARS_DAY_TWICE] = { "day-twice", "one source has two stored bars for the same day, as after "
                                       "two loads with different time zones, so a volume may count "
                                       "twice; withdraw the wrong load" },
+    [BARS_UNCHECKED] = { "unchecked", "these bars are unchecked, because an earlier release has "
+                                      "summed up some of their trades: they may count a trade "
+                                      "twice, mix currencies or ignore sale conditions; on an "
+                                      "upgraded node, --vwap reads and checks every trade" },
+    [BARS_CONDITIONS_IGNORED] = { "conditions-ignored",
+                                  "trades with special sale conditions have counted in full, which "
+                                  "is refused once the upgrade is finished; give --conditions cta, "
+                                  "utp or none" },
 };
 
 struct answering {
@@ -43,6 +54,11 @@ struct answering {
 };
 
 /* --- rules ------------------------------------------------------------------------------------ */
+
+static bool is_of_stored(const sluice_v1_QueryRequest *r)
+{
+    return r->types_count > 0 && r->types[0] == sluice_v1_EventType_BAR;
+}
 
 static int take_calendars(struct answering *a, const struct calendar_set *set)
 {
@@ -113,6 +129,29 @@ static int take_conditions(struct making *m)
     return number < 0 ? -ENOMEM : e;
 }
 
+/* Finds out whether the query has a table. Only two options need the setting at once. */
+static int choose_conditions(struct answering *a)
+{
+    struct making *m = &a->making;
+    sluice_v1_QueryRequest *r = &a->request;
+    const bool lacks_session =
+        r->bar_calendar[0] != '\0' && r->bar_session == sluice_v1_QueryRequest_Hours_ALL_DAY;
+    int e = 0;
+
+    m->asks_conditions = r->bar_conditions[0] == '\0';
+    if (m->asks_conditions)
+        conditions_undecided(&m->conditions);
+    if (strcmp(r->bar_conditions, CONDITIONS_NO_TABLE) == 0)
+        r->bar_conditions[0] = '\0';
+    if (r->bar_conditions[0] != '\0' || (!lacks_session && r->bar_listing_venue[0] == '\0'))
+        return 0;
+    if (r->bar_price == sluice_v1_QueryRequest_Price_TRADED && !is_of_stored(r) &&
+        (e = making_conditions(m)) < 0)
+        return e;
+    return REFUSE(m, lacks_session ? "a calendar needs a session or conditions"
+                                   : "a listing venue needs conditions, like cta or utp");
+}
+
 static int take_rules(struct answering *a, const struct calendar_set *calendars)
 {
     static const unsigned sessions[] = {
@@ -124,8 +163,8 @@ static int take_rules(struct answering *a, const struct calendar_set *calendars)
     struct making *m = &a->making;
     sluice_v1_QueryRequest *r = &a->request;
     const char *wrong = bars_options_end(r);
+    int e = wrong != NULL ? REFUSE(m, "%s", wrong) : choose_conditions(a);
     const bool has_conditions = r->bar_conditions[0] != '\0';
-    int e = wrong != NULL ? REFUSE(m, "%s", wrong) : 0;
 
     if (e == 0 && r->bar_zone[0] != '\0')
         e = zone_open(&a->zone, r->bar_zone, m->error);
@@ -149,19 +188,20 @@ static int take_rules(struct answering *a, const struct calendar_set *calendars)
 static int make(struct making *m)
 {
     const sluice_v1_QueryRequest *r = m->request;
-    const bool of_stored = r->types_count > 0 && r->types[0] == sluice_v1_EventType_BAR;
+    const bool of_stored = is_of_stored(r);
     const bool of_trades = m->query.type[0] == sluice_v1_EventType_TRADE && !of_stored;
     int e;
 
     if (m->from_ns >= m->query.to_ns) /* as for a holiday, whose trades have a later date */
         return 0;
+    const bool of_both = of_trades && r->types_count == 0 && stored_may_count(m);
+
     e = of_trades ? amendments_find(m) : 0;
-    if (e == 0 && r->bar_with_stored)
+    if (e == 0 && of_both)
         e = stored_cover(m);
     if (e == 0 && !of_stored)
         e = ticks_add(m);
-    if (e == 0 && (of_stored || r->bar_with_stored ||
-                   (of_trades && r->types_count == 0 && r->bar_conditions[0] == '\0')))
+    if (e == 0 && (of_stored || of_both))
         e = stored_add(m);
     return e ?: bar_set_end(&m->set, &m->symbols);
 }
@@ -236,7 +276,7 @@ static void note_cuts(const struct giving *g, const struct bar *b)
 {
     const struct making *m = g->making;
     uint64_t by_from_ns = g->cut_by_from_ns, by_to_ns = g->cut_by_to_ns;
-    const bool has_own_days = b->is_of_dates && !m->request->bar_with_stored;
+    const bool has_own_days = b->is_of_dates && !making_continues(m, b->symbol);
 
     if (has_own_days && g->range.from_date == 0 && g->range.from_ns > 0)
         by_from_ns = cut_of_dates(m, b->open.ns, g->range.from_ns);
@@ -309,7 +349,7 @@ static uint64_t period_time_ns(const struct making *m, const struct bar *b)
 {
     const uint32_t date = b->is_of_dates ? making_date(m, b->open.ns, DAY_NS) : 0;
 
-    if (m->periods.sessions != 0 || m->request->bar_with_stored)
+    if (m->periods.sessions != 0 || making_continues(m, b->symbol))
         return b->time_ns;
     return periods_find(&m->periods, NULL,
                         date != 0 ? periods_date_ns(&m->periods, NULL, date) : b->time_ns)
@@ -322,6 +362,30 @@ static bool has_assumed_utc(const struct making *m, const struct bar *b)
 {
     return periods_are_days(&m->periods) && m->periods.zone == NULL && m->periods.sessions == 0 &&
            !b->is_of_dates && !b->is_whole;
+}
+
+/* Refuses days of UTC that nobody has chosen if their midnight divides a symbol's hours of trading.
+ * Until the upgrade is finished, the cluster can have no zone, and the warning has to do. */
+static int check_days(struct making *m)
+{
+    char time[TEXT_TIME_BYTES_MAX];
+
+    for (uint32_t i = 1; i < m->set.n; i++) {
+        const struct bar *a = &m->set.at[m->set.order[i - 1]], *b = &m->set.at[m->set.order[i]];
+
+        if (!has_assumed_utc(m, a) || !has_assumed_utc(m, b) || a->symbol != b->symbol ||
+            a->is_before || !a->has_open_close || !b->has_open_close ||
+            b->open.ns - a->close.ns >= PAUSE_NS_MIN)
+            continue;
+        if (making_read_setting(m) == 0 && m->chosen == CONDITIONS_NOT_LISTED)
+            return 0;
+        text_time_put(time, b->time_ns);
+        return REFUSE(m,
+                      "%s trades on both sides of %.19sZ, so these bars depend on the time zone: "
+                      "give --time-zone, which may be UTC, or --session, " SETTINGS_ZONE_ADVICE,
+                      m->symbols.at[b->symbol].text, time);
+    }
+    return 0;
 }
 
 static int give_all(const struct making *m, const struct bars_wanted *wanted, uint64_t now_ns)
@@ -358,7 +422,7 @@ static int answer(struct answering *a, const struct bars_wanted *wanted)
 {
     struct making *m = &a->making;
     const uint64_t now_ns = clock_unix_ns();
-    int e = take_rules(a, wanted->calendars) ?: make(m);
+    int e = take_rules(a, wanted->calendars) ?: make(m) ?: check_days(m);
 
     if (e == 0 && a->request.bar_fill) /* too many are refused before the first is given */
         e = give_all(m, NULL, now_ns);
@@ -369,8 +433,10 @@ static int answer(struct answering *a, const struct bars_wanted *wanted)
     return e == 0 && !m->result->late ? give_all(m, wanted, now_ns) : MIN(e, 0);
 }
 
-int bars_answer(struct parts *p, const struct query *q, const struct bars_wanted *wanted,
-                struct query_result *ret, char error[BARS_ERROR_BYTES])
+/* *table: the setting's table if the query is to use it, and afterwards what is known of it. */
+static int attempt(struct parts *p, const struct query *q, const struct bars_wanted *wanted,
+                   enum bars_conditions *table, struct query_result *ret,
+                   char error[BARS_ERROR_BYTES])
 {
     struct answering *a = calloc(1, sizeof *a);
     struct making *m;
@@ -381,16 +447,31 @@ int bars_answer(struct parts *p, const struct query *q, const struct bars_wanted
     if (a == NULL)
         return -ENOMEM;
     a->request = *wanted->request;
+    if (*table != CONDITIONS_NOT_SET)
+        strcpy(a->request.bar_conditions, settings_conditions_name(*table));
     m = &a->making;
     m->parts = p;
     m->request = &a->request;
     m->query = *q;
+    m->setting = wanted->setting;
     m->result = ret;
     m->error = error;
     e = answer(a, wanted);
+    *table = m->chosen;
     making_fini(m);
     calendar_set_fini(&a->built_in);
     zone_close(a->zone);
     free(a);
     return e;
+}
+
+/* A table makes a query read every trade. So the setting's table is used only after the query has
+ * met trades for which it may matter. */
+int bars_answer(struct parts *p, const struct query *q, const struct bars_wanted *wanted,
+                struct query_result *ret, char error[BARS_ERROR_BYTES])
+{
+    enum bars_conditions table = CONDITIONS_NOT_SET;
+    const int e = attempt(p, q, wanted, &table, ret, error);
+
+    return e == -ERESTART ? attempt(p, q, wanted, &table, ret, error) : e;
 }

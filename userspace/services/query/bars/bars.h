@@ -8,6 +8,7 @@
 #ifndef SLUICE_STORE_BARS_BARS_H
 #define SLUICE_STORE_BARS_BARS_H
 
+#include "config/settings/settings_bars.h"
 #include "proto/admin.pb.h"
 #include "query/engine/query.h"
 
@@ -15,12 +16,19 @@
 
 struct calendar_set;
 
+/* Finds the setting bars.conditions, which can take long. Returns 0 or a negative errno. */
+struct bars_setting {
+    int (*read)(void *arg, enum bars_conditions *ret); /* NULL: it is not set */
+    void *arg;
+};
+
 struct bars_wanted {
     const sluice_v1_QueryRequest *request; /* its options of bars, its types and its limit */
     const struct calendar_set *calendars;  /* NULL: only the built-in one */
     /* Gets the bars by symbol, then by time. Returns 0, 1 to end, or a negative errno. */
     int (*each)(void *arg, const sluice_v1_QueryBar *bar);
     void *arg;
+    struct bars_setting setting;
 };
 
 /* q chooses the events, but not their type. If it ends late or full, there are no bars. */

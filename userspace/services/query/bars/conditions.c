@@ -9,6 +9,7 @@
 #include <strings.h>
 
 #include "config/quantity.h"
+#include "query/index/format/traits.h"
 
 #define SHIPPED(name)                                                                              \
     ".global conditions_" name "\nconditions_" name                                                \
@@ -64,6 +65,12 @@ static const char *shipped(const char *name)
 }
 
 bool conditions_is_shipped(const char *name) { return shipped(name) != NULL; }
+
+void conditions_undecided(struct conditions *ret)
+{
+    for (unsigned c = 0; c < 256; c++)
+        ret->rule[c] = traits_is_regular((uint8_t)c) ? 0 : SALE_UNDECIDED;
+}
 
 /* Returns the restrictions that this key states. */
 static int read_key(const struct reading *r, const struct yaml_node *n)
@@ -125,7 +132,7 @@ static int read_root(struct reading *r, const struct yaml_node *root)
     int e = 0;
 
     if (root->type != YAML_MAPPING)
-        return REFUSE(r, root, "a table is cta, utp, or a mapping with the key conditions");
+        return REFUSE(r, root, "a table is cta, utp, none, or a mapping with the key conditions");
     if (base != NULL)
         e = shipped(base->text) != NULL ? read_text(r, shipped(base->text))
                                         : REFUSE(r, base, "extends takes cta or utp");

@@ -23,11 +23,17 @@ enum condition_rule {
     SALE_NO_VOLUME = 1 << 8,
     SALE_LISTING_ONLY = 1 << 9,
     SALE_AUCTION = 1 << 10,
+    SALE_UNDECIDED = 1 << 11, /* it is special, and the query has no table */
 };
 
 struct conditions {
     uint16_t rule[256];
 };
+
+#define CONDITIONS_NO_TABLE "none" /* in place of a table: all trades count in full */
+
+/* The table of a query that has none: it only marks the special conditions. */
+void conditions_undecided(struct conditions *ret);
 
 /* Is this the name of a table that ships with Sluice? */
 bool conditions_is_shipped(const char *name);

@@ -18,7 +18,7 @@ static int by_beginning(const void *a, const void *b)
 {
     const struct bar_span *x = a, *y = b;
 
-    return COMPARE(x->symbol, y->symbol) ?: COMPARE(x->from_ns, y->from_ns);
+    return COMPARE(x->key, y->key) ?: COMPARE(x->from_ns, y->from_ns);
 }
 
 void bar_cover_merge(struct bar_cover *c)
@@ -29,7 +29,7 @@ void bar_cover_merge(struct bar_cover *c)
         return;
     qsort(c->at, c->n, sizeof *c->at, by_beginning);
     for (const struct bar_span *s = c->at + 1; s < c->at + c->n; s++) {
-        if (s->symbol == last->symbol && s->from_ns <= last->until_ns)
+        if (s->key == last->key && s->from_ns <= last->until_ns)
             last->until_ns = MAX(last->until_ns, s->until_ns);
         else
             *++last = *s;
@@ -51,17 +51,18 @@ int bar_cover_add(struct bar_cover *c, struct bar_span span)
     return 0;
 }
 
-static int find_moment(const void *moment, const void *span)
+/* The wanted span includes its until_ns. */
+static int find_meeting(const void *wanted, const void *span)
 {
-    const struct bar_span *m = moment, *s = span;
+    const struct bar_span *w = wanted, *s = span;
 
-    return COMPARE(m->symbol, s->symbol) ?: (m->from_ns >= s->until_ns) - (m->from_ns < s->from_ns);
+    return COMPARE(w->key, s->key) ?: (w->from_ns >= s->until_ns) - (w->until_ns < s->from_ns);
 }
 
-bool bar_cover_has(const struct bar_cover *c, uint32_t symbol, uint64_t ns)
+bool bar_cover_meets(const struct bar_cover *c, uint32_t key, uint64_t first_ns, uint64_t last_ns)
 {
-    const struct bar_span moment = { .from_ns = ns, .symbol = symbol };
+    const struct bar_span wanted = { first_ns, last_ns, key };
 
-    assert(c->merged == c->n);
-    return c->n > 0 && bsearch(&moment, c->at, c->n, sizeof *c->at, find_moment) != NULL;
+    assert(c->merged == c->n && first_ns <= last_ns);
+    return c->n > 0 && bsearch(&wanted, c->at, c->n, sizeof *c->at, find_meeting) != NULL;
 }

@@ -1,6 +1,6 @@
 /*
- * cover.h - the times that each symbol's stored bars cover. With the option with-stored, trades
- * count only outside these times.
+ * cover.h - a set of times for each of several keys, such as the times that a symbol's stored bars
+ * cover.
  *
  * Thread:  one owner.
  * Memory:  24 bytes for each run of adjacent bars; at most QUERY_GROUPS_MAX runs.
@@ -14,7 +14,7 @@
 
 struct bar_span {
     uint64_t from_ns, until_ns; /* until_ns is not included */
-    uint32_t symbol;
+    uint32_t key;
 };
 
 /* A zeroed cover is empty. Its owner frees `at`. */
@@ -26,8 +26,9 @@ struct bar_cover {
 };
 
 int bar_cover_add(struct bar_cover *c, struct bar_span span);
-/* Sorts and joins the spans. Call it between the last bar_cover_add() and bar_cover_has(). */
+/* Sorts and joins the spans. Call it between the last bar_cover_add() and bar_cover_meets(). */
 void bar_cover_merge(struct bar_cover *c);
-bool bar_cover_has(const struct bar_cover *c, uint32_t symbol, uint64_t ns);
+/* Does it have a moment from first_ns to last_ns, which is included? */
+bool bar_cover_meets(const struct bar_cover *c, uint32_t key, uint64_t first_ns, uint64_t last_ns);
 
 #endif

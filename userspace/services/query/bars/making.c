@@ -4,10 +4,13 @@
 #include "query/bars/making.h"
 
 #include <errno.h>
+#include <stdio.h>
 
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "base/protobuf/wire.h"
+#include "base/text.h"
+#include "base/text_fault.h"
 #include "proto/event.pb.h"
 #include "query/index/format/fields.h"
 
@@ -19,6 +22,10 @@ void making_fini(struct making *m)
     amendments_fini(&m->changes);
     free(m->stale);
     free(m->cover.at);
+    for (uint32_t i = 0; i < m->stored_n; i++)
+        free(m->stored[i].venue);
+    free(m->stored);
+    feeds_fini(&m->feeds);
 }
 
 /* --- an event --------------------------------------------------------------------------------- */
@@ -134,6 +141,56 @@ void making_period(struct making *m, const struct calendar *c, uint64_t ns)
     m->period_calendar = c;
 }
 
+int making_read_setting(struct making *m)
+{
+    const int e = m->knows_setting || m->setting.read == NULL
+                      ? 0
+                      : m->setting.read(m->setting.arg, &m->chosen);
+
+    m->knows_setting = e == 0;
+    return e == 0 ? 0
+                  : text_fail(m->error, MAKING_ERROR_BYTES, -EAGAIN,
+                              "the setting " SETTINGS_CONDITIONS_KEY
+                              " cannot be read, so give --conditions: %s",
+                              strerror(-e));
+}
+
+int making_conditions(struct making *m)
+{
+    const int e = m->asks_conditions ? making_read_setting(m) : 0;
+
+    if (e < 0 || !m->asks_conditions)
+        return e;
+    if (m->chosen == CONDITIONS_CTA || m->chosen == CONDITIONS_UTP)
+        return -ERESTART;
+    m->asks_conditions = m->chosen != CONDITIONS_NONE;
+    return m->asks_conditions;
+}
+
+static const char *currency_text(char ret[sizeof(uint32_t) + 1], uint32_t code)
+{
+    for (unsigned i = 0; i < sizeof code; i++)
+        ret[i] = (char)(code >> 8 * i);
+    ret[sizeof code] = '\0';
+    return (code & CURRENCY_IS_HASH) != 0 ? "one with a longer name" : ret;
+}
+
+int making_currency(const struct making *m, struct bar *b, uint32_t currency)
+{
+    char time[TEXT_TIME_BYTES_MAX], one[sizeof currency + 1], other[sizeof currency + 1];
+
+    b->currency = b->currency ?: currency;
+    if (currency == 0 || currency == b->currency || b->is_before)
+        return 0;
+    text_time_put(time, b->time_ns);
+    return text_refuse(
+        m->error, MAKING_ERROR_BYTES,
+        "the bar of %s at %.19sZ would mix two currencies, %s and %s: choose one with "
+        "--source, or with --where and a pattern like {\"currency\": [\"EUR\"]}",
+        m->symbols.at[b->symbol].text, time, currency_text(one, b->currency),
+        currency_text(other, currency));
+}
+
 int making_stale(struct making *m, uint32_t symbol, uint64_t ns)
 {
     if (!ALLOC_GROW(m->stale, m->stales_room, m->stales + 1))
@@ -177,8 +234,8 @@ int making_read(struct making *m, struct opened *o, uint32_t row, uint64_t from_
     return e;
 }
 
-int making_rows(const struct making *m, struct opened *o, int (*each)(void *arg, uint32_t row),
-                void *arg)
+int making_rows(const struct making *m, const struct opened *o,
+                int (*each)(void *arg, uint32_t row), void *arg)
 {
     const struct query *q = &m->query;
     int e = 0;

@@ -12,11 +12,14 @@
 #include "proto/admin.pb.h"
 #include "query/bars/amendments.h"
 #include "query/bars/bar_set.h"
+#include "query/bars/bars.h"
 #include "query/bars/conditions.h"
 #include "query/bars/cover.h"
 #include "query/bars/dates.h"
+#include "query/bars/feeds.h"
 #include "query/bars/warnings.h"
 #include "query/engine/selection.h"
+#include "query/index/format/traits.h"
 
 /* The fields of a trade, quote or stored bar, by their numbers. */
 #define DETAIL_FIELDS 14u
@@ -30,6 +33,21 @@ static inline size_t detail_bytes(const struct detail *d, uint32_t field)
 {
     return d->text[field] != NULL ? MIN(d->number[field], NAMES_BYTES_MAX) : 0;
 }
+
+static inline uint32_t detail_currency(const struct detail *d, uint32_t field)
+{
+    return traits_currency(d->text[field], detail_bytes(d, field));
+}
+
+/* What stored.c has found out about a symbol before its trades are read. */
+struct stored_symbol {
+    bool has_trades;
+    uint32_t venues, venues_room;
+    struct stored_venue {
+        uint32_t venue; /* feeds_venue() of some of its stored bars */
+        uint32_t key;   /* of their times in making.cover */
+    } * venue;
+};
 
 /* A minute of a symbol whose bars in the indexes do not answer the query. */
 struct stale_minute {
@@ -51,7 +69,11 @@ struct making {
     const struct calendar_set *calendars; /* NULL: no option needs them */
     const struct calendar *calendar;      /* of all events; NULL: that of each one's venue */
     struct conditions conditions;
-    uint32_t listing_venue; /* UINT32_MAX: none */
+    bool asks_conditions; /* nobody has chosen a table or `none` so far */
+    struct bars_setting setting;
+    bool knows_setting;
+    enum bars_conditions chosen; /* by the setting */
+    uint32_t listing_venue;      /* UINT32_MAX: none */
 
     struct names symbols, names; /* names: sources and venues */
     uint32_t symbol_hint, source_hint, venue_hint;
@@ -62,7 +84,12 @@ struct making {
     bool has_hidden_trades; /* which release 0.3 has put into the indexes' kinds of amendments */
     struct stale_minute *stale;
     uint32_t stales, stales_room;
+    struct stored_symbol *stored; /* for the first symbols */
+    uint32_t stored_n, stored_room, stored_keys;
+    bool continues_stored;  /* trades may continue the stored bars of some symbol */
+    bool has_stored_venues; /* a stored bar in the cover has a venue */
     struct bar_cover cover;
+    struct feeds feeds;
     struct bar_set set;
 
     struct run run;
@@ -72,6 +99,12 @@ struct making {
 static inline void making_warn(const struct making *m, enum bar_warning warning)
 {
     m->result->bar_warnings |= 1u << warning;
+}
+
+/* May trades continue this symbol's stored bars? Those then follow the query's periods. */
+static inline bool making_continues(const struct making *m, uint32_t symbol)
+{
+    return m->request->bar_with_stored || (symbol < m->stored_n && m->stored[symbol].has_trades);
 }
 
 /* --- making.c --- */
@@ -94,6 +127,13 @@ struct dated_range making_range(const struct making *m, const struct calendar *c
 uint32_t making_date(const struct making *m, uint64_t ns, uint64_t length_ns);
 /* Finds the period of a moment as m->period, and the calendar's range as m->range. */
 void making_period(struct making *m, const struct calendar *c, uint64_t ns);
+/* Finds m->chosen, once. Returns 0, or an error with a sentence. */
+int making_read_setting(struct making *m);
+/* For trades that may have special sale conditions. Returns 0 if they need no look, 1 if nobody has
+ * chosen what they mean, or an error. -ERESTART: the query has to begin again with m->chosen. */
+int making_conditions(struct making *m);
+/* Gives a bar this currency, which may be 0. It refuses a second one. */
+int making_currency(const struct making *m, struct bar *b, uint32_t currency);
 /* Notes that the trades of this minute have to be read one by one. */
 int making_stale(struct making *m, uint32_t symbol, uint64_t ns);
 
@@ -104,8 +144,8 @@ int making_run(struct making *m, const struct query *q, int (*work)(struct makin
 int making_read(struct making *m, struct opened *o, uint32_t row, uint64_t from_ns, uint64_t to_ns,
                 int (*each)(void *arg, const struct event_out *event, bool matches), void *arg);
 /* Calls each() for the row of every wanted symbol. */
-int making_rows(const struct making *m, struct opened *o, int (*each)(void *arg, uint32_t row),
-                void *arg);
+int making_rows(const struct making *m, const struct opened *o,
+                int (*each)(void *arg, uint32_t row), void *arg);
 /* As query_events(), within the limits that are left. */
 int making_events(struct making *m, struct query *q,
                   int (*each)(void *arg, const struct event_out *event), void *arg);
@@ -118,13 +158,24 @@ bool making_may_have_bars(struct parts *p, const struct query *q);
 
 /* amendments.c: finds the changes, and their stale minutes. */
 int amendments_find(struct making *m);
-/* stored.c: finds m->cover. */
+/* stored.c: may the query have stored bars? If not, it needs neither of their steps. */
+bool stored_may_count(struct making *m);
+/* stored.c: finds the symbols with trades, and m->cover. */
 int stored_cover(struct making *m);
 /* ticks.c: makes the bars of trades or quotes. */
 int ticks_add(struct making *m);
-/* stored.c: joins the stored bars of the named symbols that have no bars yet, or of all symbols if
- * the query names none and has no bars. It warns if that leaves stored bars out. With the option
- * with-stored, it joins all stored bars. */
+/* stored.c: joins the stored bars. */
 int stored_add(struct making *m);
+
+/* --- stored.c, after stored_cover() --- */
+
+#define STORED_ANY_VENUE UINT32_MAX
+
+/* Does a stored bar take the place of this trade? venue: feeds_venue(), or STORED_ANY_VENUE. */
+bool stored_covers(const struct making *m, uint32_t symbol, uint32_t venue, uint64_t ns);
+/* May such a trade count although a stored bar has its time, because they are of two venues? The
+ * trade is in a minute from that of first_ns to that of last_ns. */
+bool stored_may_spare(const struct making *m, uint32_t symbol, uint32_t venue, uint64_t first_ns,
+                      uint64_t last_ns);
 
 #endif

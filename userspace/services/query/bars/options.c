@@ -109,10 +109,6 @@ const char *bars_options_end(sluice_v1_QueryRequest *r)
         return "bars cannot be that long";
     if (has_session && length_s > PERIODS_DAY_S && length_s % PERIODS_DAY_S != 0)
         return "bars of a session are shorter than a day, or have whole days";
-    if (r->bar_calendar[0] != '\0' && !has_session && r->bar_conditions[0] == '\0')
-        return "a calendar needs a session or conditions";
-    if (r->bar_listing_venue[0] != '\0' && r->bar_conditions[0] == '\0')
-        return "a listing venue needs conditions, like cta or utp";
     if (r->bar_with_stored && (r->types_count > 0 || r->bar_price != 0))
         return "with-stored combines stored bars and trades, so it takes no type or price";
     return check_type(r);

@@ -2,12 +2,11 @@
  * stored.c - joins events of the type BAR to longer bars.
  *
  * They are read in the order of their times. A feed may send a bar again while its period lasts, so
- * the last one of each series waits until one with another time follows.
+ * the last one of each series waits until one with another time follows. Meanwhile, the bars
+ * of other sources for its period have come, and it is compared with those.
  */
-#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
-#include <stdio.h>
 
 #include "base/alloc.h"
 #include "base/clock.h"
@@ -20,36 +19,60 @@
 
 #define DAY_NS        (PERIODS_DAY_S * NS_PER_S)
 #define MONTH_NS      (30 * DAY_NS)
-#define HAS_TRADES    UINT64_MAX
+#define SERIES_MAX    1024u                  /* of one symbol */
 #define OFFSET_NS_MAX (14 * 3600 * NS_PER_S) /* of any time zone from UTC */
 
 struct stored {
     uint64_t ns;
     const struct calendar *calendar;
     uint32_t source, symbol;
-    uint32_t date; /* making_date() */
+    uint32_t venue; /* feeds_venue() */
+    uint32_t currency;
+    uint32_t date;     /* making_date() */
+    bool is_continued; /* making_continues() */
     uint64_t number[sluice_v1_Bar_vwap_tag + 1];
+};
+
+struct series {
+    struct stored last;
+    bool waits;    /* that bar is not joined yet */
+    uint32_t next; /* the number of the symbol's next series, plus 1 */
+};
+
+struct joined_symbol {
+    uint64_t length_ns;     /* of its stored bars; 0: it has none yet */
+    uint32_t first, series; /* the number of its first series, plus 1; and how many it has */
 };
 
 struct joining {
     struct making *making;
     struct query query;
     struct dates dates;
-    bool finds_cover;    /* the bars go into the cover, and are not joined */
-    uint64_t *length_ns; /* of each symbol's stored bars; 0: it has none yet; or HAS_TRADES */
-    uint32_t lengths, lengths_room;
-    struct names series; /* symbol, source and venue */
-    struct stored *last; /* of each series */
-    uint32_t last_room;
+    bool finds_cover; /* the bars go into the cover, and are not joined */
+    struct joined_symbol *symbol;
+    uint32_t symbols, symbols_room;
+    struct names keys; /* of the series: symbol, source and venue */
+    struct series *series;
+    uint32_t series_room;
 };
 
 static int know_symbols(struct joining *j)
 {
-    if (!ALLOC_GROW(j->length_ns, j->lengths_room, j->making->symbols.n))
+    if (!ALLOC_GROW(j->symbol, j->symbols_room, j->making->symbols.n))
         return -ENOMEM;
-    while (j->lengths < j->making->symbols.n)
-        j->length_ns[j->lengths++] = 0;
+    while (j->symbols < j->making->symbols.n)
+        j->symbol[j->symbols++] = (struct joined_symbol){ 0 };
     return 0;
+}
+
+/* Returns NULL without memory. */
+static struct stored_symbol *stored_symbol(struct making *m, uint32_t symbol)
+{
+    if (!ALLOC_GROW(m->stored, m->stored_room, symbol + 1))
+        return NULL;
+    while (m->stored_n <= symbol)
+        m->stored[m->stored_n++] = (struct stored_symbol){ 0 };
+    return &m->stored[symbol];
 }
 
 static int refuse(const struct making *m, const struct stored *s, const char *why)
@@ -59,9 +82,10 @@ static int refuse(const struct making *m, const struct stored *s, const char *wh
 
     text_time_put(time, s->ns);
     return text_refuse(m->error, MAKING_ERROR_BYTES,
-                       "the stored bar of %.*s at %.19sZ, of %" PRIu64 " s, %s", symbol->bytes,
+                       "the stored bar of %.*s at %.19sZ, of %" PRIu64 " s, %s%s", symbol->bytes,
                        symbol->text, time,
-                       (uint64_t)(s->number[sluice_v1_Bar_length_ns_tag] / NS_PER_S), why);
+                       (uint64_t)(s->number[sluice_v1_Bar_length_ns_tag] / NS_PER_S), why,
+                       m->continues_stored ? "; --type trade leaves stored bars out" : "");
 }
 
 /* The number of months that a stored bar has, or 0. Its length counts from the first of its month,
@@ -113,19 +137,27 @@ static bool has_own_zone(const struct making *m)
     return m->periods.zone != NULL && !m->request->bar_zone_is_default;
 }
 
+static bool divides_periods(const struct making *m, const struct stored *s)
+{
+    const uint32_t months = m->periods.months > 0 ? months_of(s) : 0;
+
+    if (months > 0)
+        return m->periods.months % months == 0;
+    return (uint64_t)m->periods.length_s * NS_PER_S % s->number[sluice_v1_Bar_length_ns_tag] == 0;
+}
+
 /* Finds the time of the bar that takes this one. Returns 1, 0 outside the sessions, or an error. */
 static int place(struct making *m, const struct stored *s, uint64_t *ret_ns)
 {
     const uint64_t length_ns = s->number[sluice_v1_Bar_length_ns_tag];
     const uint64_t wanted_ns = (uint64_t)m->periods.length_s * NS_PER_S;
     const uint64_t short_day_ns = length_ns % DAY_NS == 0 ? 3600 * NS_PER_S : 0;
-    const uint32_t months = m->periods.months > 0 ? months_of(s) : 0;
 
-    if (months > 0 ? m->periods.months % months != 0 : wanted_ns % length_ns != 0)
+    if (!divides_periods(m, s))
         return refuse(m, s, "does not divide that length");
     *ret_ns = s->ns;
     if (length_ns == wanted_ns && m->periods.months == 0 && m->periods.sessions == 0 &&
-        !m->request->bar_with_stored && (short_day_ns == 0 || !has_own_zone(m)))
+        !s->is_continued && (short_day_ns == 0 || !has_own_zone(m)))
         return 1;
     if (s->date != 0)
         return place_by_date(m, s, ret_ns);
@@ -133,7 +165,7 @@ static int place(struct making *m, const struct stored *s, uint64_t *ret_ns)
     *ret_ns = m->period.time_ns;
     if (length_ns - short_day_ns <= m->period.until_ns - s->ns)
         return m->period.is_open;
-    if (m->periods.sessions == 0 && m->request->bar_with_stored)
+    if (m->periods.sessions == 0 && s->is_continued)
         return refuse(m, s,
                       "lies in two periods, so trades cannot continue it; hours that count from a "
                       "market's opening need a session");
@@ -165,44 +197,141 @@ static struct bar_span span_of(const struct making *m, const struct stored *s)
     int64_t first;
 
     if (s->date == 0 || !periods_are_days(&m->periods))
-        return (struct bar_span){ s->ns, until_ns, s->symbol };
+        return (struct bar_span){ s->ns, until_ns, 0 };
     if (months_of(s) > 0)
         date_from_days((int32_t)s->date, &year, &month, &day);
     first = (int64_t)s->date - (day - 1);
     return (struct bar_span){
         periods_date_ns(&m->periods, NULL, first),
-        periods_date_ns(&m->periods, NULL, first + (int64_t)(length_ns / DAY_NS)), s->symbol
+        periods_date_ns(&m->periods, NULL, first + (int64_t)(length_ns / DAY_NS)), 0
     };
+}
+
+/* Finds the key in the cover for this bar's symbol and venue. */
+static int find_key(struct making *m, const struct stored *s, uint32_t *ret)
+{
+    struct stored_symbol *symbol = stored_symbol(m, s->symbol);
+    uint32_t i = 0;
+
+    if (symbol == NULL || !ALLOC_GROW(symbol->venue, symbol->venues_room, symbol->venues + 1))
+        return -ENOMEM;
+    while (i < symbol->venues && symbol->venue[i].venue != s->venue)
+        i++;
+    if (i == SERIES_MAX)
+        return refuse(m, s, "is one of too many venues; choose some with a pattern");
+    if (i == symbol->venues)
+        symbol->venue[symbol->venues++] = (struct stored_venue){ s->venue, m->stored_keys++ };
+    m->has_stored_venues |= m->names.at[s->venue].bytes > 0;
+    *ret = symbol->venue[i].key;
+    return 0;
 }
 
 static int cover(struct making *m, const struct stored *s)
 {
-    const struct bar_span span = span_of(m, s);
+    struct bar_span span = span_of(m, s);
     uint64_t time_ns;
     const int is_used = place(m, s, &time_ns);
 
     if (is_used <= 0) /* a bar outside the session must not hide the closing auction */
         return is_used;
-    return bar_cover_add(&m->cover, span);
+    return find_key(m, s, &span.key) ?: bar_cover_add(&m->cover, span);
 }
 
-static int join(struct making *m, const struct stored *s)
+bool stored_covers(const struct making *m, uint32_t symbol, uint32_t venue, uint64_t ns)
 {
+    for (uint32_t i = 0; symbol < m->stored_n && i < m->stored[symbol].venues; i++) {
+        const struct stored_venue *v = &m->stored[symbol].venue[i];
+
+        if (bar_cover_meets(&m->cover, v->key, ns, ns) &&
+            (venue == STORED_ANY_VENUE || feeds_may_share_venue(m, v->venue, venue)))
+            return true;
+    }
+    return false;
+}
+
+bool stored_may_spare(const struct making *m, uint32_t symbol, uint32_t venue, uint64_t first_ns,
+                      uint64_t last_ns)
+{
+    for (uint32_t i = 0; symbol < m->stored_n && i < m->stored[symbol].venues; i++) {
+        const struct stored_venue *v = &m->stored[symbol].venue[i];
+
+        if (m->names.at[v->venue].bytes > 0 &&
+            bar_cover_meets(&m->cover, v->key, first_ns, last_ns) &&
+            (venue == STORED_ANY_VENUE || !feeds_may_share_venue(m, v->venue, venue)))
+            return true;
+    }
+    return false;
+}
+
+/* Are two bars of one length for the same time, or a part of it? Whole days may lack an hour. */
+static bool overlap(const struct stored *a, const struct stored *b)
+{
+    const struct stored *first = a->ns < b->ns ? a : b, *second = a->ns < b->ns ? b : a;
+    const uint64_t length_ns = first->number[sluice_v1_Bar_length_ns_tag];
+
+    if (a->date != 0 && b->date != 0)
+        return MAX(a->date, b->date) - MIN(a->date, b->date) <
+               length_ns / DAY_NS - (months_of(first) > 0 ? 7 : 0);
+    return second->ns - first->ns < length_ns - (length_ns % DAY_NS == 0 ? 3600 * NS_PER_S : 0);
+}
+
+static unsigned __int128 volume_of(const struct stored *s)
+{
+    return (unsigned __int128)s->number[sluice_v1_Bar_volume_tag] *
+           decimal_power(DECIMAL_SCALE_MAX - (unsigned)s->number[sluice_v1_Bar_size_scale_tag]);
+}
+
+static bool are_equal(const struct stored *a, const struct stored *b)
+{
+    for (uint32_t field = sluice_v1_Bar_open_tag; field <= sluice_v1_Bar_close_tag; field++)
+        if (price_of(a, field) != price_of(b, field))
+            return false;
+    return (a->ns == b->ns || (a->date != 0 && a->date == b->date)) &&
+           volume_of(a) == volume_of(b) &&
+           (a->currency == b->currency || a->currency == 0 || b->currency == 0);
+}
+
+/* Returns 1 if this bar counts, 0 if another source's equal bar will count instead, or an error. */
+static int compare(const struct joining *j, const struct stored *s)
+{
+    const struct making *m = j->making;
+    int counts = 1;
+
+    for (uint32_t i = j->symbol[s->symbol].first; i != 0; i = j->series[i - 1].next) {
+        const struct stored *other = &j->series[i - 1].last;
+
+        if (!j->series[i - 1].waits || !overlap(s, other) ||
+            feeds_add_up(m, s->source, other->source) ||
+            !feeds_may_share_venue(m, s->venue, other->venue))
+            continue;
+        if (!are_equal(s, other))
+            return feeds_refuse(m, "different stored bars", s->symbol, s->source, other->source,
+                                s->ns);
+        counts = 0;
+    }
+    return counts;
+}
+
+static int join(struct joining *j, struct series *series)
+{
+    struct making *m = j->making;
+    const struct stored *s = &series->last;
     const uint64_t volume = s->number[sluice_v1_Bar_volume_tag];
     const unsigned scale = (unsigned)s->number[sluice_v1_Bar_size_scale_tag];
     uint64_t time_ns = 0, ns;
     struct bar *b;
     int e = place(m, s, &time_ns);
 
-    if (e <= 0 || (e = bar_set_get(&m->set, s->symbol, time_ns, false, &b)) < 0)
+    series->waits = false;
+    if (e <= 0 || (e = compare(j, s)) <= 0)
+        return e;
+    e = bar_set_get(&m->set, s->symbol, time_ns, false, &b) ?: making_currency(m, b, s->currency);
+    if (e < 0)
         return e;
     m->result->events++;
     b->calendar = s->calendar;
     b->is_whole = has_wanted_length(m, s);
     b->is_of_dates = s->date != 0 && !b->has_ticks;
-    if (b->stored_source != 0 && b->stored_source != s->source + 1)
-        making_warn(m, BARS_SOURCES_ADDED);
-    b->stored_source = s->source + 1;
     b->trades += s->number[sluice_v1_Bar_trades_tag];
     b->lacks_trades |= volume > 0 && s->number[sluice_v1_Bar_trades_tag] == 0;
     b->lacks_turnover |= volume > 0 && s->number[sluice_v1_Bar_vwap_tag] == 0;
@@ -229,34 +358,48 @@ static bool is_same_day(const struct stored *a, const struct stored *b)
  * given as they are stored, so the answer shows both. */
 static bool is_date_twice(const struct making *m, const struct stored *a, const struct stored *b)
 {
-    const bool are_joined = has_own_zone(m) || m->periods.months > 0 ||
-                            m->request->bar_with_stored || !has_wanted_length(m, b);
+    const bool are_joined =
+        has_own_zone(m) || m->periods.months > 0 || b->is_continued || !has_wanted_length(m, b);
 
     return a->date != 0 && a->date == b->date && a->ns != b->ns && are_joined;
 }
 
-static int keep(struct joining *j, const struct detail *d, const struct stored *s)
+static int begin_series(struct joining *j, const struct stored *s, uint32_t number)
+{
+    struct joined_symbol *symbol = &j->symbol[s->symbol];
+
+    j->series[number] = (struct series){ *s, true, symbol->first };
+    symbol->first = number + 1;
+    if (++symbol->series > SERIES_MAX)
+        return refuse(j->making, s,
+                      "is one of too many sources and venues; choose some with a pattern");
+    return number < QUERY_GROUPS_MAX ? 0 : -E2BIG;
+}
+
+static int keep(struct joining *j, const struct stored *s)
 {
     struct making *m = j->making;
-    const int64_t venue =
-        names_get(&m->names, 0, d->text[sluice_v1_Bar_venue_tag] ?: (const uint8_t *)"",
-                  detail_bytes(d, sluice_v1_Bar_venue_tag));
-    const uint32_t key[] = { s->symbol, s->source, (uint32_t)venue }, known = j->series.n;
-    const int64_t series = names_get(&j->series, 0, key, sizeof key);
+    const uint32_t key[] = { s->symbol, s->source, s->venue }, known = j->keys.n;
+    const int64_t number = names_get(&j->keys, 0, key, sizeof key);
+    struct series *series;
     int e = 0;
 
-    if (venue < 0 || series < 0 || !ALLOC_GROW(j->last, j->last_room, j->series.n))
+    if (number < 0 || !ALLOC_GROW(j->series, j->series_room, j->keys.n))
         return -ENOMEM;
-    if (series < known && is_date_twice(m, &j->last[series], s))
+    if (number == known)
+        return begin_series(j, s, known);
+    series = &j->series[number];
+    if (is_date_twice(m, &series->last, s))
         return refuse(
             m, s,
             "has the date of the bar before it, as after two loads with different time zones");
-    if (series < known && is_same_day(&j->last[series], s))
+    if (is_same_day(&series->last, s))
         making_warn(m, BARS_DAY_TWICE);
-    if (series < known && j->last[series].ns != s->ns)
-        e = join(m, &j->last[series]);
-    j->last[series] = *s;
-    return series < QUERY_GROUPS_MAX ? e : -E2BIG;
+    if (series->last.ns != s->ns)
+        e = join(j, series);
+    series->last = *s;
+    series->waits = true;
+    return e;
 }
 
 /* A daily bar without a date goes by its timestamp, as it does in a query for events. Beside
@@ -266,9 +409,17 @@ static bool is_in_range(const struct making *m, const struct stored *s)
     const uint64_t length_ns = s->number[sluice_v1_Bar_length_ns_tag];
     const bool lacks_date = m->periods.sessions == 0 && s->date == 0 && length_ns % DAY_NS == 0;
 
-    if (m->request->bar_with_stored && s->date != 0 && periods_are_days(&m->periods))
+    if (s->is_continued && s->date != 0 && periods_are_days(&m->periods))
         return dates_include(&m->range, periods_date_ns(&m->periods, NULL, s->date), 0);
     return dates_include(lacks_date ? &m->asked : &m->range, s->ns, length_ns);
+}
+
+/* Bars of 5 minutes cannot be made of daily ones. If the query has trades to answer with, such bars
+ * are left out, and otherwise place() refuses them. */
+static bool is_left_out(const struct making *m, const struct stored *s)
+{
+    return !m->request->bar_with_stored && !divides_periods(m, s) &&
+           (m->query.symbols > 0 ? s->is_continued : m->continues_stored);
 }
 
 static int on_bar(void *arg, const struct event_out *event)
@@ -276,6 +427,7 @@ static int on_bar(void *arg, const struct event_out *event)
     struct joining *j = arg;
     struct stored s = { .ns = event->time_ns };
     uint64_t *length_ns;
+    int64_t market;
     uint32_t venue;
     struct detail d;
     int e = making_detail(j->making, event, sluice_v1_Event_bar_tag, &d);
@@ -285,8 +437,10 @@ static int on_bar(void *arg, const struct event_out *event)
     s.source = d.source;
     s.symbol = d.symbol;
     memcpy(s.number, d.number, sizeof s.number);
-    length_ns = &j->length_ns[s.symbol];
-    if (*length_ns == HAS_TRADES || s.number[sluice_v1_Bar_length_ns_tag] == 0 ||
+    s.currency = detail_currency(&d, sluice_v1_Bar_currency_tag);
+    s.is_continued = making_continues(j->making, s.symbol);
+    length_ns = &j->symbol[s.symbol].length_ns;
+    if ((j->finds_cover && !s.is_continued) || s.number[sluice_v1_Bar_length_ns_tag] == 0 ||
         s.number[sluice_v1_Bar_price_scale_tag] > DECIMAL_SCALE_MAX ||
         s.number[sluice_v1_Bar_size_scale_tag] > DECIMAL_SCALE_MAX)
         return 0;
@@ -298,12 +452,21 @@ static int on_bar(void *arg, const struct event_out *event)
         j->dates.doubt = DATE_IS_AMBIGUOUS;
     if (e < 0 || !is_in_range(j->making, &s))
         return e;
+    if (is_left_out(j->making, &s)) {
+        making_warn(j->making, BARS_STORED_LEFT_OUT);
+        return 0;
+    }
     if (*length_ns != 0 && *length_ns != nominal_length_ns(&s))
         return refuse(j->making, &s,
                       "follows bars of another length; choose one by its source, or with a "
                       "pattern like {\"lengthNs\": [60000000000]}");
     *length_ns = nominal_length_ns(&s);
-    return j->finds_cover ? cover(j->making, &s) : keep(j, &d, &s);
+    market = feeds_venue(j->making, s.source, d.text[sluice_v1_Bar_venue_tag],
+                         detail_bytes(&d, sluice_v1_Bar_venue_tag));
+    if (market < 0)
+        return (int)market;
+    s.venue = (uint32_t)market;
+    return j->finds_cover ? cover(j->making, &s) : keep(j, &s);
 }
 
 /* Narrows the query to the times of the parts that have stored bars. */
@@ -336,9 +499,9 @@ static int read_bars(struct joining *j)
     e = dates_find(&j->dates, m->parts, &j->query, m->asked.from_date, 0, m->result)
             ?: m->result->late;
     dates_widen(&j->dates, &j->query);
-    if (m->request->bar_with_stored && periods_are_days(&m->periods) && m->asked.from_date == 0)
+    if (m->continues_stored && periods_are_days(&m->periods) && m->asked.from_date == 0)
         j->query.from_ns -= MIN(j->query.from_ns, DAY_NS); /* for a midnight further east */
-    if (m->request->bar_with_stored && periods_are_days(&m->periods) && m->asked.to_date == 0)
+    if (m->continues_stored && periods_are_days(&m->periods) && m->asked.to_date == 0)
         m->query.to_ns += MIN(UINT64_MAX - m->query.to_ns, DAY_NS);
     m->query.from_ns = j->query.from_ns;
     m->query.to_ns = MAX(m->query.to_ns, m->asked.to_ns); /* for bars without a date */
@@ -347,91 +510,88 @@ static int read_bars(struct joining *j)
     return e;
 }
 
-int stored_cover(struct making *m)
+/* It counts whole minutes and ignores the pattern, so that summaries can answer. A daily bar of the
+ * range may have a timestamp up to a day outside it. */
+bool stored_may_count(struct making *m)
 {
-    const uint64_t from_ns = m->query.from_ns, to_ns = m->query.to_ns;
-    struct joining j = { .making = m, .query = m->query, .finds_cover = true };
-    const int e = read_bars(&j);
-
-    m->query.from_ns = from_ns; /* read_bars() has widened the range */
-    m->query.to_ns = to_ns;
-    bar_cover_merge(&m->cover);
-    free(j.length_ns);
-    return e;
-}
-
-/* Is one of these minutes with stored bars in the range? A few minutes in the hours before a date
- * are taken for daily bars of a zone further east. */
-static bool has_minute_in_range(const struct making *m, const struct query_count *minutes, size_t n)
-{
-    for (size_t i = 0; i < n; i++) {
-        const uint64_t ns = minutes[i].minute * INDEX_MINUTE_NS;
-
-        if (ns + INDEX_MINUTE_NS > m->from_ns ||
-            (n <= DATES_DAILY_MINUTES_MAX && dates_include(&m->range, ns, DAY_NS)))
-            return true;
-    }
-    return false;
-}
-
-/* Warns if the range has stored bars of the named symbols that have trades, or of any symbol if
- * none is named. It counts whole minutes and ignores the pattern, so that summaries can answer.
- * The query's own result is complete by now, so a count that fails only warns, too. */
-static void warn_if_left_out(const struct joining *j)
-{
-    struct making *m = j->making;
+    const uint64_t around_ns = periods_are_days(&m->periods) ? DAY_NS : 0;
     struct query q = m->query;
     struct query_result result = { 0 };
     struct query_count *counts = NULL;
     size_t n = 0;
     int e;
 
-    q.symbols = 0;
-    for (uint32_t i = 0; m->query.symbols > 0 && i < j->lengths; i++) {
-        if (j->length_ns[i] == HAS_TRADES) {
-            assert(q.symbols < m->query.symbols);
-            snprintf(q.symbol[q.symbols++].text, sizeof q.symbol[0].text, "%.*s",
-                     m->symbols.at[i].bytes, m->symbols.at[i].text);
-        }
-    }
     q.type[0] = sluice_v1_EventType_BAR;
-    if (m->asked.from_date != 0)
-        q.from_ns -= MIN(q.from_ns, DAY_NS);
+    q.from_ns = m->from_ns - MIN(m->from_ns, around_ns);
     q.from_ns -= q.from_ns % INDEX_MINUTE_NS;
-    if (q.to_ns < UINT64_MAX - INDEX_MINUTE_NS)
-        q.to_ns = roundup(q.to_ns, INDEX_MINUTE_NS);
+    q.to_ns = MAX(q.to_ns, m->asked.to_ns);
+    q.to_ns = q.to_ns < UINT64_MAX - 2 * DAY_NS ? roundup(q.to_ns + around_ns, INDEX_MINUTE_NS)
+                                                : UINT64_MAX;
     q.match = NULL;
     q.hole = NULL;
     q.events_read_max = 0;
     if (!making_may_have_bars(m->parts, &q))
-        return;
-    e = query_counts(m->parts, &q, GROUP_MINUTE, &counts, &n, &result);
-    if (e < 0 || result.late || has_minute_in_range(m, counts, n))
-        making_warn(m, BARS_STORED_LEFT_OUT);
+        return false;
+    e = query_counts(m->parts, &q, GROUP_NONE, &counts, &n, &result);
     free(counts);
+    return e < 0 || result.late || result.events > 0;
+}
+
+static int find_traded(struct making *m)
+{
+    struct query q = m->query;
+    struct query_result result = { 0 };
+    struct query_count *counts = NULL;
+    size_t n = 0;
+    int e;
+
+    q.from_ns = m->from_ns;
+    q.events_read_max = 0;
+    e = query_counts(m->parts, &q, GROUP_SYMBOL, &counts, &n, &result);
+    for (size_t i = 0; e == 0 && i < n; i++) {
+        const int64_t number =
+            names_get(&m->symbols, 0, counts[i].name.text, strlen(counts[i].name.text));
+        struct stored_symbol *symbol = number >= 0 ? stored_symbol(m, (uint32_t)number) : NULL;
+
+        if (symbol != NULL)
+            symbol->has_trades = true;
+        e = symbol != NULL ? 0 : -ENOMEM;
+    }
+    free(counts);
+    m->continues_stored = n > 0;
+    m->result->late = result.late;
+    return e ?: result.late;
+}
+
+int stored_cover(struct making *m)
+{
+    const uint64_t from_ns = m->query.from_ns, to_ns = m->query.to_ns;
+    struct joining j = { .making = m, .query = m->query, .finds_cover = true };
+    int e;
+
+    m->continues_stored = m->request->bar_with_stored;
+    e = m->continues_stored ? 0 : find_traded(m);
+    if (e == 0 && m->continues_stored)
+        e = read_bars(&j);
+    m->query.from_ns = from_ns; /* read_bars() has widened the range */
+    m->query.to_ns = to_ns;
+    bar_cover_merge(&m->cover);
+    free(j.symbol);
+    return e;
 }
 
 int stored_add(struct making *m)
 {
     struct joining j = { .making = m, .query = m->query };
-    uint32_t traded = 0;
-    int e = know_symbols(&j);
+    int e;
 
-    for (uint32_t i = 0; e == 0 && i < m->set.n; i++) {
+    for (uint32_t i = 0; i < m->set.n; i++)
         m->set.at[i].has_ticks = true;
-        if (m->set.at[i].is_before || m->request->bar_with_stored)
-            continue;
-        traded += j.length_ns[m->set.at[i].symbol] != HAS_TRADES;
-        j.length_ns[m->set.at[i].symbol] = HAS_TRADES;
-    }
-    if (e == 0 && traded > 0)
-        warn_if_left_out(&j);
-    if (e == 0 && traded < MAX(j.query.symbols, 1))
-        e = read_bars(&j);
-    for (uint32_t i = 0; e == 0 && i < j.series.n; i++)
-        e = join(m, &j.last[i]);
-    free(j.length_ns);
-    free(j.last);
-    names_fini(&j.series);
+    e = read_bars(&j);
+    for (uint32_t i = 0; e == 0 && i < j.keys.n; i++)
+        e = join(&j, &j.series[i]);
+    free(j.symbol);
+    free(j.series);
+    names_fini(&j.keys);
     return e;
 }

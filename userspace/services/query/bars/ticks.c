@@ -1,15 +1,25 @@
 /*
  * ticks.c - adds trades or quotes to their bars. It joins the one-minute bars of the indexes where
  * these answer the query, and reads single events everywhere else.
+ *
+ * If the first pass finds rival feeds, a second one leaves out their contested minutes. The trades
+ * of those are then read in the order of time, and compared (twins.h).
  */
 #include <errno.h>
 #include <stdlib.h>
 
 #include "base/protobuf/wire.h"
+#include "base/text.h"
+#include "base/text_fault.h"
 #include "proto/event.pb.h"
 #include "query/bars/patch.h"
+#include "query/bars/row_kinds.h"
+#include "query/bars/twins.h"
 
 #define CONDITIONAL (SALE_FIRST | SALE_SAME_VENUE | SALE_OFFICIAL_OPEN | SALE_OFFICIAL_CLOSE)
+/* A summary of a release before 0.9 lacks the traits. For so many events, a query reads local packs
+ * instead, which takes about a second. */
+#define RECHECKED_EVENTS_MAX 2000000u
 
 struct adding {
     struct making *making;
@@ -19,6 +29,12 @@ struct adding {
     uint64_t from_ns, to_ns; /* in that part */
     bool by_minutes;
     struct unpacked *patch; /* for the minutes of that part, or NULL */
+    bool has_traits;        /* that part's index has them, and `kinds` is open */
+    struct row_kinds kinds;
+    uint64_t first_ns, last_ns; /* of the trades that the current row's minutes have added */
+    uint64_t rechecked;         /* events */
+    bool has_contested;         /* the first pass is over */
+    struct twins *twins;        /* not NULL while the contested minutes are read */
 };
 
 /* --- single events ---------------------------------------------------------------------------- */
@@ -31,8 +47,7 @@ static int find_bar(struct making *m, uint32_t symbol, const struct calendar *c,
     int e;
 
     making_period(m, c, counts_ns);
-    if (!m->period.is_open || ns >= m->range.to_ns ||
-        (m->cover.n > 0 && bar_cover_has(&m->cover, symbol, ns)))
+    if (!m->period.is_open || ns >= m->range.to_ns)
         return 0;
     is_before = ns < m->range.from_ns;
     e = bar_set_get(&m->set, symbol, is_before ? 0 : m->period.time_ns, is_before, ret);
@@ -69,6 +84,8 @@ static int add_trade(struct making *m, const struct detail *d, const struct trad
                  (rule & SALE_AUCTION) != 0 ? periods_auction_ns(&m->periods, c, ns) : ns, &b);
     if (e <= 0)
         return e;
+    if ((e = making_currency(m, b, detail_currency(d, sluice_v1_Trade_currency_tag))) < 0)
+        return e;
     m->result->events += !b->is_before;
     if ((rule & SALE_NO_VOLUME) == 0) {
         b->trades++;
@@ -84,6 +101,78 @@ static int add_trade(struct making *m, const struct detail *d, const struct trad
                                      : bar_add_open_close(&m->set, b, p, p);
 }
 
+/* Returns 0 if the trade, which has special sale conditions, may count in full. */
+static int decide_conditions(struct making *m, const struct detail *d, uint64_t ns)
+{
+    char time[TEXT_TIME_BYTES_MAX];
+    const int e = making_conditions(m);
+
+    if (e <= 0)
+        return e;
+    if (m->chosen == CONDITIONS_NOT_LISTED) {
+        m->asks_conditions = false;
+        return 0;
+    }
+    text_time_put(time, ns);
+    return text_refuse(
+        m->error, MAKING_ERROR_BYTES,
+        "a trade of %s at %.19sZ has special sale conditions, as an odd lot has: give "
+        "--conditions cta or utp for the rules of a US tape, or none to count all "
+        "trades in full; or choose once with `sluice config set " SETTINGS_CONDITIONS_KEY " TABLE`",
+        m->symbols.at[d->symbol].text, time);
+}
+
+/* Returns 1 if a stored bar takes this trade's place, 0, or an error. */
+static int is_stored(struct making *m, const struct detail *d, uint64_t ns)
+{
+    const int64_t venue = !m->has_stored_venues
+                              ? STORED_ANY_VENUE
+                              : feeds_venue(m, d->source, d->text[sluice_v1_Trade_venue_tag],
+                                            detail_bytes(d, sluice_v1_Trade_venue_tag));
+
+    return venue < 0 ? (int)venue : stored_covers(m, d->symbol, (uint32_t)venue, ns);
+}
+
+/* Returns 1 unless a twin of this trade has counted, or an error. */
+static int compare_trade(struct adding *a, const struct detail *d, const struct trade *t,
+                         uint64_t ns)
+{
+    struct making *m = a->making;
+    const struct calendar *c;
+    uint32_t venue;
+    const int e = making_venue(m, d, sluice_v1_Trade_venue_tag, &venue, &c);
+
+    if (e < 0)
+        return e;
+    making_period(m, c, ns);
+    return twins_take(a->twins, d, t, ns,
+                      m->period.is_open ? m->period.time_ns : m->period.from_ns);
+}
+
+/* t is NULL for a cancelled trade, whose twin must not count either. */
+static int take_trade(struct adding *a, const struct detail *d, const struct trade *t, uint64_t ns)
+{
+    struct making *m = a->making;
+    int e;
+
+    if (bar_cover_meets(&m->feeds.contested, d->symbol, ns, ns) != (a->twins != NULL))
+        return 0;
+    if (m->cover.n > 0 && (e = is_stored(m, d, ns)) != 0)
+        return MIN(e, 0);
+    if (t != NULL && (t->rule & SALE_UNDECIDED) != 0 && (e = decide_conditions(m, d, ns)) < 0)
+        return e;
+    if (!a->has_contested) {
+        const uint8_t venue = traits_venue(d->text[sluice_v1_Trade_venue_tag],
+                                           detail_bytes(d, sluice_v1_Trade_venue_tag));
+
+        if ((e = feeds_note(m, d->symbol, d->source, venue, ns, ns)) < 0)
+            return e;
+    }
+    if (a->twins != NULL && (e = compare_trade(a, d, t, ns)) <= 0)
+        return e;
+    return t != NULL ? add_trade(m, d, t, ns) : 0;
+}
+
 static int on_trade(void *arg, const struct event_out *event, bool matches)
 {
     struct adding *a = arg;
@@ -91,7 +180,9 @@ static int on_trade(void *arg, const struct event_out *event, bool matches)
     const struct change *change = amendments_change(&m->changes, event);
     struct detail d;
     struct trade t;
-    int e = change != NULL ? amendments_match(&m->changes, change, event, &m->query) : matches;
+    int e = change != NULL && !change->is_cancelled
+                ? amendments_match(&m->changes, change, event, &m->query)
+                : matches;
 
     if (e == 1 && m->has_hidden_trades)
         e = making_is_trade(event);
@@ -100,7 +191,11 @@ static int on_trade(void *arg, const struct event_out *event, bool matches)
     if (e <= 0 || !making_trade(m, &d, &t))
         return MIN(e, 0);
     a->has_sequences |= d.number[sluice_v1_Trade_sequence_tag] != 0;
-    return add_trade(m, &d, change != NULL ? &change->trade : &t, event->time_ns);
+    return take_trade(a, &d,
+                      change == NULL         ? &t
+                      : change->is_cancelled ? NULL
+                                             : &change->trade,
+                      event->time_ns);
 }
 
 /* False if the quote lacks a side that the price needs. */
@@ -153,6 +248,8 @@ static int on_quote(void *arg, const struct event_out *event, bool matches)
     e = e ?: find_bar(m, d.symbol, c, p.ns, p.ns, &b);
     if (e <= 0)
         return e;
+    if ((e = making_currency(m, b, detail_currency(&d, sluice_v1_Quote_currency_tag))) < 0)
+        return e;
     m->result->events++;
     b->trades++;
     bar_add_high_low(b, p.price, p.price);
@@ -204,9 +301,18 @@ static int add_minute(struct adding *a, uint32_t row, uint32_t symbol, const str
                                               : read_ticks(a, row, ns, ns + INDEX_MINUTE_NS);
     if (more->trades == 0) /* a patch has removed them */
         return 0;
+    if (bar_cover_meets(&m->feeds.contested, symbol, ns, ns) ||
+        stored_covers(m, symbol, STORED_ANY_VENUE, ns))
+        return 0;
     e = find_bar(m, symbol, m->calendar, more->first_ns, more->first_ns, &b);
     if (e <= 0)
         return e;
+    if (!a->has_traits)
+        making_warn(m, BARS_UNCHECKED);
+    else if ((e = making_currency(m, b, row_kinds_currency(&a->kinds, more->minute))) < 0)
+        return e;
+    a->first_ns = MIN(a->first_ns, more->first_ns);
+    a->last_ns = more->last_ns;
     m->result->events += more->trades;
     b->trades += more->trades;
     decimal_join(&b->volume, &more->volume);
@@ -239,6 +345,10 @@ static int add_row(void *arg, uint32_t row)
     patch = patch_cursor_of(a->patch, &name);
     if (first > 0)
         e = read_ticks(a, row, a->from_ns, first * INDEX_MINUTE_NS);
+    if (e == 0 && a->has_traits)
+        e = row_kinds_read(&a->kinds, row);
+    a->first_ns = UINT64_MAX;
+    a->last_ns = 0;
     e = e ?: index_bars_open(&l, o->index, row);
     while (e == 0 && (e = index_bars_next(&l, &bar)) == 1) {
         e = bar->minute >= first && bar->minute < end
@@ -247,6 +357,8 @@ static int add_row(void *arg, uint32_t row)
         if (bar->minute >= end)
             break;
     }
+    if (e == 0 && a->has_traits && !a->has_contested)
+        e = row_kinds_note(&a->kinds, (uint32_t)symbol, a->first_ns, a->last_ns);
     if (e == 0 && end != UINT64_MAX)
         e = read_ticks(a, row, end * INDEX_MINUTE_NS, a->to_ns);
     return e;
@@ -265,6 +377,21 @@ static int find_patch(struct adding *a, const struct opened *o, struct whole_min
         !withdrawn_meets(query_withdrawn(&a->making->query), o->part->first, o->part->next - 1))
         return 0;
     return patch_get(a->making, o, minutes, &a->patch);
+}
+
+/* Says whether the index's bars hide nothing that the query has to check. An old summary has to
+ * do without the checks, unless the setting has a table of conditions. */
+static int check_traits(struct adding *a, const struct opened *o, uint64_t from_ns, uint64_t to_ns,
+                        bool *ret)
+{
+    a->has_traits = index_has_traits(o->index);
+    if (a->has_traits)
+        return row_kinds_open(&a->kinds, a->making, o, from_ns, to_ns)
+                   ?: row_kinds_suffice(&a->kinds, ret);
+    *ret = part_has_frames(o->part);
+    const int e = *ret && wants_any_kind(o) ? making_conditions(a->making) : 0;
+
+    return MIN(e, 0);
 }
 
 /* The bars of an index do not distinguish sources, and before version 5 they ignore `sequence`.
@@ -292,8 +419,10 @@ static int may_use_minutes(struct adding *a, const struct opened *o, uint64_t fr
         needs_patch |= !opened_wants(o, i);
         a->has_sequences |= (kind.flags & KIND_SEQUENCED) != 0;
     }
+    if (*ret)
+        e = check_traits(a, o, from_ns, to_ns, ret);
     a->patch = NULL;
-    if (*ret && needs_patch) {
+    if (e == 0 && *ret && needs_patch) {
         e = find_patch(a, o, visible_minutes(o->part, from_ns, to_ns));
         *ret = a->patch != NULL;
     }
@@ -309,6 +438,11 @@ static int summary_suffices(void *arg, const struct opened *o, bool *ret)
     *ret = false;
     if (next_stale(a->making, first).minute <= o->part->time_max / INDEX_MINUTE_NS)
         return 0;
+    if (o->part->segment.tier == SEALED_PACKED && !index_has_traits(o->index) &&
+        wants_any_kind(o) && a->rechecked + o->part->events <= RECHECKED_EVENTS_MAX) {
+        a->rechecked += o->part->events;
+        return 0;
+    }
     return may_use_minutes(a, o, a->making->query.from_ns, a->making->query.to_ns, ret);
 }
 
@@ -327,16 +461,79 @@ static int add_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_n
 
 static int add_all(struct making *m, void *arg)
 {
+    struct adding *a = arg;
+
     bar_set_fini(&m->set);
+    a->rechecked = 0;
     m->result->events = 0;
     if (m->stales > 0)
         qsort(m->stale, m->stales, sizeof *m->stale, by_minute);
     return run_aggregate(&m->run, &(struct aggregate){ add_part, summary_suffices, arg });
 }
 
+/* --- contested minutes ------------------------------------------------------------------------ */
+
+/* The pattern is asked here, because that of a corrected trade does not decide. */
+static int on_contested(void *arg, const struct event_out *event)
+{
+    const struct query *q = &((struct adding *)arg)->making->query;
+    const int matches = q->match != NULL ? q->match(q->match_arg, event) : 1;
+
+    return matches < 0 ? matches : on_trade(arg, event, matches == 1);
+}
+
+/* Narrows the query to the symbols with rivals, if it has room for them. */
+static void choose_contested(const struct making *m, struct query *q)
+{
+    const struct bar_cover *c = &m->feeds.contested;
+
+    q->symbols = 0;
+    for (uint32_t i = 0; i < c->n; i++) {
+        if (i > 0 && c->at[i].key == c->at[i - 1].key)
+            continue;
+        if (q->symbols == QUERY_NAMES_MAX) {
+            q->symbols = 0;
+            return;
+        }
+        memcpy(q->symbol[q->symbols++].text, m->symbols.at[c->at[i].key].text,
+               sizeof q->symbol[0].text);
+    }
+}
+
+static int add_contested(struct adding *a)
+{
+    struct making *m = a->making;
+    const struct bar_cover *times = &m->feeds.times;
+    struct query q = m->query;
+    int e = 0;
+
+    a->twins = twins_open(m);
+    if (a->twins == NULL)
+        return -ENOMEM;
+    q.match = NULL;
+    choose_contested(m, &q);
+    for (uint32_t i = 0; e == 0 && i < times->n; i++) {
+        q.from_ns = MAX(times->at[i].from_ns, m->query.from_ns);
+        q.to_ns = MIN(times->at[i].until_ns, m->query.to_ns);
+        e = making_events(m, &q, on_contested, a);
+    }
+    e = e ?: twins_end(a->twins);
+    twins_close(a->twins);
+    a->twins = NULL;
+    return e;
+}
+
+static int add_again(struct adding *a)
+{
+    struct making *m = a->making;
+
+    return making_run(m, &m->query, add_all, a) ?: m->feeds.rivalries > 0 ? add_contested(a) : 0;
+}
+
 int ticks_add(struct making *m)
 {
     const uint32_t stales = m->stales;
+    const bool asked_conditions = m->asks_conditions;
     struct adding a = {
         .making = m,
         .minutes_suffice = m->query.type[0] == sluice_v1_EventType_TRADE &&
@@ -344,8 +541,11 @@ int ticks_add(struct making *m)
                            !m->cover.divides_minutes && m->request->bar_conditions[0] == '\0' &&
                            (m->calendars == NULL || m->calendar != NULL),
     };
-    int e = making_run(m, &m->query, add_all, &a);
+    int e = making_run(m, &m->query, add_all, &a) ?: feeds_contest(m);
 
+    a.has_contested = true;
+    if (e == 0 && m->feeds.rivalries > 0)
+        e = add_again(&a);
 #ifdef PLANT_BARS_TIES_BY_SEGMENT
     a.has_sequences = false;
 #endif
@@ -359,7 +559,10 @@ int ticks_add(struct making *m)
             e = making_stale(m, b->symbol, b->close.ns);
     }
     if (e == 0 && m->stales > stales)
-        e = making_run(m, &m->query, add_all, &a);
+        e = add_again(&a);
+    if (asked_conditions && !m->asks_conditions && m->chosen == CONDITIONS_NOT_LISTED)
+        making_warn(m, BARS_CONDITIONS_IGNORED);
+    row_kinds_fini(&a.kinds);
     unpacked_put(a.patch);
     return e;
 }

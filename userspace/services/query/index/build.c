@@ -21,6 +21,7 @@
 #include "proto/event.pb.h"
 #include "query/index/format/fields.h"
 #include "query/index/format/pack.h"
+#include "query/index/format/traits.h"
 #include "query/index/minute_bars.h"
 #include "query/index/risk/risk.h"
 
@@ -41,6 +42,12 @@ struct listed {
     uint32_t row;
     uint32_t next;                   /* the place of its next event in `scratch` */
     uint8_t price_scale, size_scale; /* that can hold each of its trades */
+};
+
+/* What the trades of a kind have in common, while the lists are written. */
+struct kind_traits {
+    bool has_trades, is_special;
+    uint8_t venue;
 };
 
 static _Atomic uint64_t events_taken;
@@ -166,6 +173,25 @@ static void take_trade(struct item *item, unsigned type, const struct index_fiel
     item->sequence = f->number[sluice_v1_Trade_sequence_tag];
     item->price_scale = (uint8_t)f->price_scale;
     item->size_scale = (uint8_t)f->size_scale;
+    item->venue = traits_venue(f->trade.venue.at, f->trade.venue.bytes);
+    item->is_special = traits_are_special(f->trade.conditions.at, f->trade.conditions.bytes);
+}
+
+/* A kind's name is its source. That of trades has the code of their currency in front. */
+static inline int64_t find_kind(struct index_build *b, uint32_t *hint, uint8_t type,
+                                const struct index_fields *f)
+{
+    uint8_t name[sizeof(uint32_t) + INDEX_SOURCE_BYTES];
+    uint32_t currency;
+
+    if (type != sluice_v1_EventType_TRADE)
+        return names_get_hinted(&b->kinds, hint, type, f->source, f->source_bytes);
+    if (f->amends)
+        return names_get_hinted(&b->kinds, hint, type | TAG_AMENDS, f->source, f->source_bytes);
+    currency = traits_currency(f->trade.currency.at, f->trade.currency.bytes);
+    memcpy(name, &currency, sizeof currency);
+    short_copy(name + sizeof currency, f->source, f->source_bytes);
+    return names_get_hinted(&b->kinds, hint, type, name, sizeof currency + f->source_bytes);
 }
 
 static int take_event(struct index_build *b, const struct block_view *view, uint32_t slot,
@@ -182,10 +208,7 @@ static int take_event(struct index_build *b, const struct block_view *view, uint
     index_fields_at(&f, view, slot);
     score = b->risk != NULL ? risk_take_event(b->risk, view, slot, &f) : scores[slot];
     symbol = names_get_hinted(&b->symbols, &hint->symbol, 0, f.symbol, f.symbol_bytes);
-    kind = names_get_hinted(&b->kinds, &hint->kind,
-                            f.amends && d->type == sluice_v1_EventType_TRADE ? d->type | TAG_AMENDS
-                                                                             : d->type,
-                            f.source, f.source_bytes);
+    kind = find_kind(b, &hint->kind, d->type, &f);
     if (!b->without_copies)
         copy = copies_add(&b->copies, d, view->payload + d->offset, &f, (uint32_t)kind,
                           (uint8_t)score);
@@ -555,6 +578,15 @@ static void give_to_symbol(struct index_build *b, const struct item *item)
     symbol->size_scale = MAX(symbol->size_scale, item->size_scale);
 }
 
+static inline void note_traits(struct kind_traits *t, const struct item *item)
+{
+    if (!item->is_trade)
+        return;
+    t->venue = t->has_trades && t->venue != item->venue ? VENUE_SEVERAL : item->venue;
+    t->is_special |= item->is_special;
+    t->has_trades = true;
+}
+
 /* Writes the row and the lists of all events. Meanwhile it sorts the events by symbol into
  * b->scratch, where each symbol's are in the order of their times. */
 static int write_lists_of_all(struct index_build *b)
@@ -572,6 +604,7 @@ static int write_lists_of_all(struct index_build *b)
             if (end - item > ITEMS_AHEAD)
                 item_prefetch_later(item);
             give_to_symbol(b, item);
+            note_traits(&b->traits[item->kind], item);
             e = write_event(b, item, NULL, &l.before, true) ?: count_event(b, &l, item);
         }
     }
@@ -658,13 +691,17 @@ static int write_kinds(struct index_build *b)
 
     for (uint32_t k = 0; e == 0 && k < b->kinds.n; k++) {
         const struct name *name = &b->kinds.at[k];
+        const uint8_t source_at = name->tag == sluice_v1_EventType_TRADE ? sizeof(uint32_t) : 0;
         struct index_kind row = { .events = name->uses,
                                   .type = name->tag & ~TAG_AMENDS,
-                                  .source_bytes = name->bytes };
+                                  .source_bytes = name->bytes - source_at,
+                                  .venue = b->traits[k].venue };
 
         row.flags = ((name->tag & TAG_AMENDS) != 0 ? KIND_AMENDS : 0) |
-                    (b->has_sequences ? KIND_SEQUENCED : 0);
-        memcpy(row.source, name->text, sizeof row.source);
+                    (b->has_sequences ? KIND_SEQUENCED : 0) | KIND_HAS_TRAITS |
+                    (b->traits[k].is_special ? KIND_SPECIAL : 0);
+        memcpy(&row.currency, name->text, source_at);
+        memcpy(row.source, name->text + source_at, sizeof row.source);
         e = pages_row(&b->section[SECTION_KINDS], &row, sizeof row);
     }
     return e;
@@ -710,14 +747,15 @@ static int write_sections(struct index_build *b)
     b->touched = malloc((b->kinds.n + 1) * sizeof *b->touched);
     b->touched_n = 0; /* the last build may have failed in the middle of a minute */
     b->listed = malloc((b->symbols.n + 1) * sizeof *b->listed);
-    e = b->count != NULL && b->touched != NULL && b->listed != NULL ? 0 : -ENOMEM;
+    b->traits = calloc(b->kinds.n + 1, sizeof *b->traits);
+    e = b->count != NULL && b->touched != NULL && b->listed != NULL && b->traits != NULL ? 0
+                                                                                         : -ENOMEM;
     if (e == 0)
         e = pages_expect(&b->section[SECTION_EVENTS],
                          b->n * INDEX_EVENT_BYTES_MAX / 2 + copies_bytes(&b->copies));
     if (e == 0)
-        e = write_kinds(b);
-    if (e == 0)
-        e = write_lists(b);
+        e = write_lists(b) ?: write_kinds(b);
+    free(b->traits);
     free(b->count);
     free(b->touched);
     free(b->listed);

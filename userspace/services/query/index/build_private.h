@@ -39,9 +39,10 @@ struct index_build {
     struct pages section[SECTION_N];
     struct index_page header_page;
     /* Used while lists are written: */
-    struct listed *listed; /* for each symbol */
-    uint32_t *count;       /* events of each kind in the current minute */
-    uint32_t *touched;     /* the kinds whose count is not 0 */
+    struct listed *listed;      /* for each symbol */
+    struct kind_traits *traits; /* for each kind */
+    uint32_t *count;            /* events of each kind in the current minute */
+    uint32_t *touched;          /* the kinds whose count is not 0 */
     uint32_t touched_n, long_symbols;
     unsigned kind_bits, low_bits; /* of an entry in the list of all */
 };

@@ -48,7 +48,7 @@ static int write_summary(struct pack_writer *w, int dir, const struct sealed_seg
 }
 
 /* A summary is never renewed, so an index with the scores of version 2 is of no use, and neither is
- * one whose bars ignore `sequence`. */
+ * one whose bars ignore `sequence`, or whose kinds lack their traits. */
 static int from_file(struct pack_writer *w, int dir, const struct sealed_segment *s)
 {
     struct index *x;
@@ -56,7 +56,7 @@ static int from_file(struct pack_writer *w, int dir, const struct sealed_segment
 
     if (e < 0)
         return e;
-    e = x->header.version >= 5 ? write_summary(w, dir, s, x) : -ENOENT;
+    e = x->header.version >= 5 && index_has_traits(x) ? write_summary(w, dir, s, x) : -ENOENT;
     index_close(x);
     return e;
 }

@@ -248,6 +248,14 @@ int index_get_kind(const struct index *x, uint32_t number, struct index_kind *re
     return e == 0 && ret->source_bytes > sizeof ret->source ? -EILSEQ : e;
 }
 
+bool index_has_traits(const struct index *x)
+{
+    struct index_kind kind;
+
+    return x->header.kinds == 0 ||
+           (index_get_kind(x, 0, &kind) == 0 && (kind.flags & KIND_HAS_TRAITS) != 0);
+}
+
 static int get_symbol(const struct index *x, struct index_cache *cache, uint32_t number,
                       struct index_symbol *ret)
 {

@@ -40,6 +40,8 @@ int index_check(const struct index *x);
 
 int index_get_record(const struct index *x, uint32_t number, struct index_record *ret);
 int index_get_kind(const struct index *x, uint32_t number, struct index_kind *ret);
+/* False if a release before 0.9 has made the index, or if it is damaged. */
+bool index_has_traits(const struct index *x);
 int index_get_symbol(const struct index *x, uint32_t number, struct index_symbol *ret);
 /* The same for reading one row after the other: the last page is kept. number 0: there is none. */
 struct index_cache {

@@ -13,7 +13,9 @@ struct item {
     uint64_t time_ns, place;
     uint32_t symbol, kind; /* numbers by first appearance */
     uint32_t copy;
-    bool is_trade; /* the rest is 0 for other events */
+    bool is_trade : 1;   /* the rest is 0 for other events */
+    bool is_special : 1; /* this and venue: see format/traits.h */
+    uint8_t venue;
     uint8_t price_scale, size_scale;
     int64_t price;
     uint64_t size, sequence;

@@ -259,8 +259,8 @@ int index_verify(int dir, const struct sealed_segment *s, struct index_maker *m)
     if (e == 0)
         e = compare(x, image, bytes);
     if (e == -EILSEQ && image != NULL &&
-        (x->header.version < INDEX_VERSION || x->header.risk_origin != 1 || log_begins_late(dir) ||
-         (m->risk != NULL && risk_differs_from_earlier(m->risk))))
+        (x->header.version < INDEX_VERSION || !index_has_traits(x) || x->header.risk_origin != 1 ||
+         log_begins_late(dir) || (m->risk != NULL && risk_differs_from_earlier(m->risk))))
         e = index_check(x);
     index_maker_rest(&once);
     free(image);

@@ -161,7 +161,8 @@ struct admin_source {
 
     /* The most that this node may be behind, for QueryEnd. Any thread. */
     uint64_t (*lag_ns)(void *arg);
-    struct query_gaps gaps; /* any thread */
+    struct query_gaps gaps;           /* any thread */
+    struct bars_setting bars_setting; /* any thread */
 
     /* Answers the requests that may wait, because other nodes are asked. On a thread of its own,
      * several at a time. Fills in the request's member of a zeroed answer. Returns 0, or a negative

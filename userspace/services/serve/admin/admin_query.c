@@ -119,6 +119,7 @@ static void make_slice(struct admin_query *q)
         parts_watch(q->source->parts);
     q->query.gaps = q->source->gaps;
     q->query.counts_withdrawn = true;
+    q->query.bars_setting = q->source->bars_setting;
     live_query_slice(&q->query, &q->source->log, q->source->parts, &q->task.stop, &sink);
     if (!q->query.more)
         q->query.end.lag_ns = q->source->lag_ns(q->source->arg);

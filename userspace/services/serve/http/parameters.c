@@ -391,7 +391,7 @@ static int end_request(struct reading *r, uint64_t *ret_log_epoch)
     if (r->has_all_others)
         q->other_types_count = 0;
     if (r->conditions != NULL && r->conditions[0] == '\0')
-        return REFUSE(r->error, "conditions takes cta, utp, or a table as YAML or JSON");
+        return REFUSE(r->error, "conditions takes cta, utp, none, or a table as YAML or JSON");
     e = COPY(r, "where", q->pattern, r->where) ?: COPY(r, "venue", q->book_venue, r->venue);
     e = e ?: read_after(r, ret_log_epoch) ?: read_times(r, &q->from_ns, &q->to_ns);
     if (e < 0 || q->what != sluice_v1_QueryRequest_What_BARS)

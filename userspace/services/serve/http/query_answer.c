@@ -192,6 +192,7 @@ static void make_slice(struct query_stream *q)
     q->type_name = ask->log.type_names(ask->log.arg);
     q->query.gaps = ask->gaps;
     q->query.counts_withdrawn = true;
+    q->query.bars_setting = ask->bars_setting;
     if (!q->query.is_get && !q->query.request.log_order)
         parts_watch(ask->parts);
     if (e == 0)
@@ -299,7 +300,7 @@ static const char *cutting_bounds(const struct query_stream *q)
     return end->to_cuts_bar ? "to" : "";
 }
 
-#define WARNINGS_BYTES 192u /* of all codes with their separators */
+#define WARNINGS_BYTES 256u /* of all codes with their separators */
 
 /* Lists the codes of the response's warnings, the most serious one first. Returns that first code,
  * or "". Released clients expect a single code, so it also has a header and a field of its own. */

@@ -9,8 +9,19 @@
 #include "proto/event.pb.h"
 #include "query/index/format/format.h"
 
-/* Adds the fields from w on, in any order, to ret and texts. Returns the texts. */
-static uint32_t read_numbers(uint64_t ret[FIELDS_NUMBERS], struct wire w, uint32_t texts)
+static inline void note_text(struct trade_texts *t, uint32_t field, struct index_text text)
+{
+    if (field == sluice_v1_Trade_venue_tag)
+        t->venue = text;
+    else if (field == sluice_v1_Trade_conditions_tag)
+        t->conditions = text;
+    else if (field == sluice_v1_Trade_currency_tag)
+        t->currency = text;
+}
+
+/* Adds the fields from w on, in any order, to ret, trade and texts. Returns the texts. */
+static uint32_t read_numbers(uint64_t ret[FIELDS_NUMBERS], struct trade_texts *trade, struct wire w,
+                             uint32_t texts)
 {
     uint32_t field;
     unsigned type;
@@ -23,6 +34,7 @@ static uint32_t read_numbers(uint64_t ret[FIELDS_NUMBERS], struct wire w, uint32
         } else if (!wire_varint(&w, &v) || (type == WIRE_LENGTH && v > wire_left(&w))) {
             break;
         } else if (type == WIRE_LENGTH) {
+            note_text(trade, field, (struct index_text){ w.at, (uint32_t)v });
             w.at += v;
             texts |= v > 0 && field < 32 ? 1u << field : 0;
         } else if (field < FIELDS_NUMBERS) {
@@ -34,8 +46,10 @@ static uint32_t read_numbers(uint64_t ret[FIELDS_NUMBERS], struct wire w, uint32
 
 uint32_t index_fields_numbers(uint64_t ret[FIELDS_NUMBERS], const uint8_t *data, uint32_t bytes)
 {
+    struct trade_texts unused;
+
     memset(ret, 0, FIELDS_NUMBERS * sizeof *ret);
-    return read_numbers(ret, wire_init(data, bytes), 0);
+    return read_numbers(ret, &unused, wire_init(data, bytes), 0);
 }
 
 /* Reads a varint of at most 8 bytes, and returns its end, or NULL for a longer one. The caller
@@ -59,15 +73,16 @@ __attribute__((always_inline)) static inline const uint8_t *read_short_varint(co
 /* As index_fields_numbers(), for a trade or a quote. The loop is unrolled, so that each field has
  * its own branches, which the processor predicts well. It leaves all that is unusual to
  * read_numbers(). */
-static uint32_t read_detail(uint64_t ret[FIELDS_NUMBERS], const uint8_t *at, uint32_t bytes)
+static uint32_t read_detail(uint64_t ret[FIELDS_NUMBERS], struct trade_texts *trade,
+                            const uint8_t *at, uint32_t bytes)
 {
     const uint8_t *const end = at + bytes;
     uint32_t texts = 0;
 
+    memset(ret, 0, FIELDS_NUMBERS * sizeof *ret);
     /* If the last byte would end a varint, then none goes past the end. */
     if (bytes == 0 || end[-1] >= 0x80)
-        return index_fields_numbers(ret, at, bytes);
-    memset(ret, 0, FIELDS_NUMBERS * sizeof *ret);
+        return read_numbers(ret, trade, wire_init(at, bytes), 0);
 #pragma GCC unroll 12
     for (unsigned field = 1; field <= 12; field++) {
         uint64_t unused;
@@ -84,12 +99,13 @@ static uint32_t read_detail(uint64_t ret[FIELDS_NUMBERS], const uint8_t *at, uin
             if ((int8_t)at[1] <= 0 || at[1] + 2 > end - at)
                 break;
             texts |= 1u << field;
+            note_text(trade, field, (struct index_text){ at + 2, at[1] });
             at += 2 + at[1];
         } else if (at[0] == (field << 3 | WIRE_FIXED64) && end - at >= 9) {
             at += 9;
         }
     }
-    return at == end ? texts : read_numbers(ret, (struct wire){ at, end }, texts);
+    return at == end ? texts : read_numbers(ret, trade, (struct wire){ at, end }, texts);
 }
 
 /* Takes the next field if it is this one, and has less than 128 bytes. */
@@ -170,12 +186,13 @@ void index_fields_read(struct index_fields *ret, const uint8_t *event, size_t by
     ret->source = ret->symbol = ret->id = w.at;
     ret->source_bytes = ret->symbol_bytes = ret->id_bytes = ret->which = 0;
     ret->time = NULL;
+    ret->trade.venue.bytes = ret->trade.conditions.bytes = ret->trade.currency.bytes = 0;
     if (!read_usual(ret, &w))
         read_rest(ret, w);
     ret->source_bytes = at_most(ret->source_bytes, INDEX_SOURCE_BYTES);
     ret->symbol_bytes = at_most(ret->symbol_bytes, INDEX_SYMBOL_BYTES);
     if (ret->which == sluice_v1_Event_trade_tag || ret->which == sluice_v1_Event_quote_tag)
-        texts = read_detail(ret->number, ret->detail, ret->detail_bytes);
+        texts = read_detail(ret->number, &ret->trade, ret->detail, ret->detail_bytes);
     ret->amends = ret->which == sluice_v1_Event_trade_tag && (texts & EVENT_AMENDMENT_BITS) != 0 &&
                   event_trade_amends(ret->detail, ret->detail_bytes);
     ret->has_trade = ret->which == sluice_v1_Event_trade_tag && !ret->amends;

@@ -18,6 +18,15 @@
 
 #define FIELDS_NUMBERS 8u
 
+struct index_text {
+    const uint8_t *at;
+    uint32_t bytes; /* 0: there is none, and `at` is not valid */
+};
+
+struct trade_texts {
+    struct index_text venue, conditions, currency;
+};
+
 struct index_fields {
     const uint8_t *source, *symbol, *id; /* never NULL */
     uint32_t source_bytes, symbol_bytes; /* at most INDEX_SOURCE_BYTES, INDEX_SYMBOL_BYTES */
@@ -35,6 +44,7 @@ struct index_fields {
     int64_t price;
     uint64_t size;
     uint32_t price_scale, size_scale;
+    struct trade_texts trade;
 };
 
 /* Goes by the bytes alone. */

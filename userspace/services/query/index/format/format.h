@@ -14,7 +14,8 @@
  *   records  a row for each record of the segment: where it is, its events' time range, and what
  *            they have in common
  *   kinds    a row for each (type, source) that occurs, in the order in which they appear; the
- *            cancels and corrections of a source's trades are a kind of their own
+ *            cancels and corrections of a source's trades are a kind of their own, and so are its
+ *            trades of each currency
  *   symbols  a row for each symbol, sorted by name, between one for all symbols together and one
  *            that only ends the last list. After them, a row with the end of each name of more
  *            than 32 bytes. A symbol's row says where its lists begin in the next three:
@@ -53,6 +54,8 @@
  *
  * Release 0.3 took some trades of earlier ones for cancels and corrections (fields.h), so such a
  * kind may have trades, too, which the bars and scores of that index leave out.
+ *
+ * Before release 0.9, kinds lack KIND_HAS_TRAITS, and one kind has the trades of all currencies.
  *
  * Before version 5, kinds have no flags, and bars ignore `sequence`, so queries do not use them.
  * Versions 2 and 3 are read, too, but their copies are not used. They have a sum for each event,
@@ -132,15 +135,19 @@ struct index_record {
 _Static_assert(sizeof(struct index_record) == 64, "stored");
 
 enum index_kind_flag {
-    KIND_AMENDS = 1,    /* cancels and corrections */
-    KIND_SEQUENCED = 2, /* a trade in this index has a sequence */
+    KIND_AMENDS = 1,     /* cancels and corrections */
+    KIND_SEQUENCED = 2,  /* a trade in this index has a sequence */
+    KIND_HAS_TRAITS = 4, /* venue, currency and the next flag are known */
+    KIND_SPECIAL = 8,    /* one of its trades has a special sale condition */
 };
 
 struct index_kind {
     uint64_t events;
     uint8_t type, source_bytes;
     char source[INDEX_SOURCE_BYTES]; /* not terminated */
-    uint8_t flags, zero[5];
+    uint8_t flags;
+    uint8_t venue; /* these two: of its trades, in the codes of traits.h */
+    uint32_t currency;
 };
 _Static_assert(sizeof(struct index_kind) == 80, "stored");
 

@@ -9,7 +9,7 @@ interface LogEvent {
   type: string, source: string, id: string, timestamp: string, ingestionId: string, symbol?: string, risk?: number
   price?: Decimal, size?: Decimal, cancels?: string, bids?: Level[], asks?: Level[]
   bidPrice?: Decimal, askPrice?: Decimal, bidSize?: Decimal, askSize?: Decimal
-  open?: Decimal, high?: Decimal, low?: Decimal, close?: Decimal, volume?: Decimal, lengthNs?: number
+  open?: Decimal, high?: Decimal, low?: Decimal, close?: Decimal, volume?: Decimal, lengthNs?: number, venue?: string
 }
 interface Bar { time: string, open?: Decimal | null, high?: Decimal | null, low?: Decimal | null, close?: Decimal | null, volume?: Decimal }
 interface Problem { severity: string, text: string, view: string, subject?: string, command?: string }

@@ -20,8 +20,9 @@ const WARNINGS = {
   withdrawn: 'Events of this time are withdrawn, and not replaced yet.',
   'ambiguous-date': 'A daily bar at an end of the range may be that of another date: give its zone.',
   'unread-date': 'Archived daily bars at an end of the range may be missing: give their zone.',
-  'stored-bars-left-out': 'Stored bars are left out, because the range also has trades: choose the type bar to see them.',
-  'sources-added': 'Stored bars of several sources are added up, so a volume may count twice: choose a source.',
+  'stored-bars-left-out': 'Stored bars are left out, because bars of this length cannot be made of them: choose longer bars.',
+  unchecked: 'An earlier release has summed up some of these trades, so they are not checked for second feeds, currencies or sale conditions.',
+  'conditions-ignored': 'Trades with special sale conditions count in full until the upgrade is finished: choose the sale conditions.',
   'utc-days': 'These bars have the days of UTC: give a zone, or set time.zone for the cluster.',
   'new-york-time': 'Until the upgrade is finished, a time without a zone is read as New York time.',
   'day-twice': 'One source has two stored bars for the same day, as after loads in two zones: withdraw the wrong load.'
@@ -35,6 +36,23 @@ export const gapsOf = gaps => Boolean(gaps) && bad(' Events may be missing: this
 
 const prices = new Intl.NumberFormat('en', { maximumSignificantDigits: 10 })
 
+/** The first and the last event, or none. @param {View} view @param {Query} query @returns {Promise<LogEvent[]>} */
+async function ends(view, query) {
+  const [last] = await view.events('/events', { ...query, limit: 1, order: 'newest' })
+  return last ? [(await view.events('/events', { ...query, limit: 1 }))[0] ?? last, last] : []
+}
+
+/** Days that the chart has chosen itself are those of its axis, if the node asks for a zone. @param {View} view @param {Query} query */
+async function askBars(view, query) {
+  try {
+    return await view.json('/bars', query)
+  } catch (error) {
+    if (!(error instanceof Refusal) || error.status !== 400 || view.query.length || query['time-zone'] || LENGTHS[String(query.length)] < LENGTHS['1d']) throw error
+    const answer = await view.json('/bars', { ...query, 'time-zone': 'UTC' })
+    return { ...answer, warnings: [...answer.warnings ?? [], 'utc-days'] }
+  }
+}
+
 /**
  * The bars of the first type that has events.
  * @param {View} view @param {Query} filter @param {number} room for so many bars
@@ -42,30 +60,37 @@ const prices = new Intl.NumberFormat('en', { maximumSignificantDigits: 10 })
  */
 async function load(view, filter, room) {
   for (const [type, origin] of TYPES.filter(([name]) => !filter.type || String(filter.type).replace(/^bar$/, '_bar') === name)) {
-    const query = { ...filter, type }
-    const [last] = await view.events('/events', { ...query, limit: 1, order: 'newest' })
+    const query = { ...filter, type }, own = await ends(view, query), last = own[1]
     if (!last) continue
-    const [first = last] = await view.events('/events', { ...query, limit: 1 })
-    const span = unix(last.timestamp) - unix(first.timestamp), stored = (last.lengthNs ?? 0) / 1e9, wanted = LENGTHS[view.query.length ?? '']
+    const wanted = LENGTHS[view.query.length ?? '']
+    // Without a type, the node continues stored bars with trades, if those bars divide the length.
+    const older = type === 'trade' && !filter.type ? await ends(view, { ...filter, type: '_bar' }) : []
+    const olderLength = (older[1]?.lengthNs ?? 0) / 1e9, joins = (wanted ?? LENGTHS['1w']) % olderLength === 0
+    const times = [...own, ...(joins ? older : [])].map(e => unix(e.timestamp)), span = Math.max(...times) - Math.min(...times)
+    const stored = (last.lengthNs ?? 0) / 1e9, unit = joins ? olderLength : stored
     const least = wanted ? Math.max(wanted, span / BARS_MAX) : span / room
-    const [name, length] = Object.entries(LENGTHS).find(([, s]) => s >= least && (!stored || s % stored === 0)) ?? ['1w', LENGTHS['1w']]
+    const [name, length] = Object.entries(LENGTHS).find(([, s]) => s >= least && (!unit || s % unit === 0)) ?? ['1w', LENGTHS['1w']]
+    const join = async () => {
+      const options = type === 'trade' ? { ...filter, conditions: view.query.conditions } : query
+      const { bars, cut, gaps, warnings } = await askBars(view, { ...options, length: name, price: type === 'quote' ? 'mid' : '' })
+      const cuts = cut ? ` The range cuts the ${cut === 'from' ? 'first' : cut === 'to' ? 'last' : 'first and the last'} bar's period.` : ''
+      return { bars, length, gaps, warnings, text: `${count(bars.length, 'bar')} of ${name}, from ${joins ? 'stored bars and ' : ''}${origin}.` + (length > wanted ? ' Zoom in for shorter ones.' : '') + cuts }
+    }
     // Stored bars are joined only if the node can do it: they must divide the period, and lie within it.
     if (!stored || stored < least) {
       try {
-        // Without a type, the node takes the trades, too, and warns if that leaves stored bars out.
-        const { bars, cut, gaps, warnings } = await view.json('/bars', { ...(type === 'trade' ? filter : query), length: name, price: type === 'quote' ? 'mid' : '' })
-        const cuts = cut ? ` The range cuts the ${cut === 'from' ? 'first' : cut === 'to' ? 'last' : 'first and the last'} bar's period.` : ''
-        return { bars, length, gaps, warnings, text: `${count(bars.length, 'bar')} of ${name}, from ${origin}.` + (length > wanted ? ' Zoom in for shorter ones.' : '') + cuts }
+        return await join()
       } catch (error) {
         if (!stored || !(error instanceof Refusal)) throw error
       }
     }
     // Months differ by up to a tenth. A bar that was sent again replaces the earlier one.
     const all = await view.events('/events', { ...query, limit: BARS_MAX, order: 'newest' })
-    const bars = [...new Map(all.filter(e => Math.abs((e.lengthNs ?? 0) / 1e9 / stored - 1) < 0.11).toReversed()
-      .map(e => [e.timestamp, { ...e, time: e.timestamp }])).values()]
-    const mixed = all.some(e => e.source !== last.source) ? ' Several sources have bars, and each time shows only one of them: choose a source.' : ''
-    return { bars, length: stored, text: `${count(bars.length, 'stored bar')} of ${seconds(stored)}.` + (all.length === BARS_MAX ? ' The range has older ones, too.' : '') + mixed }
+    const alike = all.filter(e => Math.abs((e.lengthNs ?? 0) / 1e9 / stored - 1) < 0.11)
+    // Only the node knows which sources and venues add up.
+    if (alike.some(e => e.source !== last.source || e.venue !== last.venue)) return join()
+    const bars = [...new Map(alike.toReversed().map(e => [e.timestamp, { ...e, time: e.timestamp }])).values()]
+    return { bars, length: stored, text: `${count(bars.length, 'stored bar')} of ${seconds(stored)}.` + (all.length === BARS_MAX ? ' The range has older ones, too.' : '') }
   }
 }
 

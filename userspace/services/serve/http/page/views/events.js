@@ -62,6 +62,7 @@ function search(view) {
     { name: 'symbol', label: 'Symbol', hint: 'AAPL' }, { name: 'type', label: 'Type', choices: ['all', 'trade', 'quote', 'orderbook', 'bar'] },
     { name: 'source', label: 'Source' }, { name: 'from', label: 'From', hint: '1h ago' }, { name: 'to', label: 'To', hint: '16:00' },
     { name: 'time-zone', label: 'Zone of these times', hint: "the cluster's time.zone" }, { name: 'length', label: 'Bars', choices: ['auto', ...Object.keys(LENGTHS)] },
+    { name: 'conditions', label: 'Sale conditions', choices: ['default', 'none', 'cta', 'utp'] },
     { name: 'where', label: 'Pattern', hint: '{"price": [{"numeric": [">", 100]}]}', kind: 'long' }, { name: 'paused', label: 'Pause', kind: 'check' },
     { name: 'as-sent', label: 'As sent', kind: 'check' }, { name: 'allow-stale', label: 'Allow stale data', kind: 'check' }])
   const types = /** @type {HTMLSelectElement} */ (form.elements.namedItem('type'))

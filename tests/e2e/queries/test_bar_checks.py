@@ -1,0 +1,254 @@
+"""test_bar_checks.py - bars count no trade twice, mix no currencies, ask for sale conditions, and use stored bars.
+
+Each case is a symbol, with the events that the log has and the trades that really happened. The expected bars are
+computed from those trades alone. All cases are asked of the log's open end, of indexes, of packs and of the archive.
+"""
+import dataclasses
+import datetime
+import glob
+import json
+import os
+import urllib.error
+import urllib.parse
+import urllib.request
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+import pytest
+
+from archive_rig import EAGER, freed
+from sluice_node import WORK, Node, free_port, stored, trade as filler
+
+S = 10**9
+NOON = 1_709_640_000 * S  # on 5 March 2024, in UTC
+LENGTHS = {"1s": S, "1m": 60 * S, "1d": 86400 * S}
+Event = dict[str, Any]
+Row = tuple[Any, ...]
+
+
+def sale(source: str, n: int, at_s: float | None = None, **more: object) -> Event:
+    """The market's trade number n, as this source reports it."""
+    ns = NOON + (n * 7 * S if at_s is None else round(at_s * S))
+    return {"type": "trade", "source": source, "timestamp": ns, "price": 100 + n * 37 % 11, "size": n + 1,
+            "venue": "XNAS", "tradeId": str(n), **more}
+
+
+def sales(source: str, numbers: Iterable[int], late_s: float = 0, **more: object) -> list[Event]:
+    return [sale(source, n, n * 7 + late_s, **more) for n in numbers]
+
+
+def minute(source: str, n: int, price: int = 5, **more: object) -> Event:
+    return {"type": "bar", "source": source, "timestamp": NOON + n * 60 * S, "length": "1m", "volume": 1000,
+            **dict.fromkeys(("open", "high", "low", "close"), price), **more}
+
+
+@dataclasses.dataclass
+class Case:
+    counted: list[Event]  # the trades that happened, and the stored bars that stand for others
+    others: list[Event] = dataclasses.field(default_factory=list)
+    refusal: str = ""
+    query: str = ""
+    lengths: tuple[str, ...] = ("1m", "1d")
+
+
+ALL, FIRST, SECOND = range(30), range(15), range(15, 30)
+TWICE, MIXED, SPECIAL = "might count twice", "two currencies", "special sale conditions"
+ODD_LOT = [sale("a", 30, price=999, conditions="@ I")]
+CASES = {
+    # Sources that add up.
+    "VENUES": Case(sales("a", ALL) + sales("b", ALL, venue="XNYS")),
+    "VENUE_SETS": Case([sale(source, n, venue=venues[n % 2]) for n in ALL
+                        for source, venues in (("a", ("XNAS", "BATS")), ("b", ("XNYS", "ARCX")))]),
+    "EXCHANGES": Case(sales("coinbase", ALL, venue="") + sales("kraken", ALL, venue="")),
+    "TAKE_OVER": Case(sales("a", FIRST, tradeId="") + sales("b", SECOND, tradeId="")),
+    "AND_BACK": Case(sales("a", [*range(10), *range(13, 30)], tradeId="") + sales("b", range(10, 13), tradeId="")),
+    "DAY_BY_DAY": Case([sale("ab"[n % 2], n, n * 86400) for n in range(5)]),
+    "MATCHED": Case(sales("binance", range(0, 30, 2), venue="") + sales("binance-trades", range(1, 30, 2), venue="")),
+    "NAMED": Case(sales("a", ALL) + sales("b", ALL), query="source=a&source=b"),
+    "CHOSEN": Case(sales("a", ALL), sales("b", ALL, price=1), query="source=a"),
+    # Equal trades count once.
+    "TWINS": Case(sales("a", ALL), sales("b", ALL) + sales("c", ALL, venue=""), lengths=("1s", "1m", "1d")),
+    "FINER": Case(sales("a", ALL), sales("b", ALL, 0.0004)),
+    "OVERLAP": Case(sales("a", range(20)) + sales("b", range(20, 30)), sales("b", range(10, 20))),
+    "LOST_ONE": Case(sales("a", ALL), sales("b", set(ALL) - {7})),
+    "BOTH_CANCEL": Case(sales("a", range(29)), [sale("a", 29), *sales("b", ALL),
+                                                *(sale(s, 31, cancels="29") for s in "ab")]),
+    # Others are refused.
+    "NO_IDS": Case([], sales("a", ALL, tradeId="") + sales("b", ALL, tradeId=""), TWICE),
+    "OWN_IDS": Case([], sales("a", ALL) + [sale("b", n, n * 7 + 0.02, tradeId=f"b{n}") for n in ALL], TWICE,
+                    lengths=("1s", "1m", "1d")),
+    "LATER": Case([], sales("a", ALL) + sales("b", ALL, 3), TWICE),
+    "ONE_EACH": Case([], [sale("a", 0, 59.99, tradeId=""), sale("b", 0, 60.01, tradeId="")], TWICE),
+    "OTHER_PRICE": Case([], sales("a", ALL) + sales("b", range(29)) + [sale("b", 29, price=1)], TWICE),
+    "ONE_CANCELS": Case([], sales("a", ALL) + sales("b", ALL) + [sale("a", 31, cancels="7")], TWICE),
+    "SPELLINGS": Case([], sales("a", ALL, tradeId="") + sales("b", ALL, tradeId="", venue="Q"), TWICE),
+    "AGGREGATES": Case([], sales("binance", ALL, venue="") + sales("binance-aggtrades", ALL, venue="", size=1), TWICE),
+    # Currencies.
+    "PENCE": Case([], sales("a", FIRST, currency="GBX") + sales("a", SECOND, currency="EUR"), MIXED),
+    "PENCE_NAMED": Case([], sales("a", ALL, currency="GBX") + sales("b", ALL, currency="EUR"), MIXED,
+                        "source=a&source=b"),
+    "EUROS": Case(sales("a", ALL, currency="EUR"), sales("a", ALL, currency="GBX", venue="XLON"),
+                  query='where={"currency":["EUR"]}'),
+    "LONDON": Case(sales("europe", ALL, currency="GBX")),
+    "PARIS": Case(sales("europe", ALL, currency="EUR")),
+    "UNSTATED": Case(sales("a", FIRST, currency="USD") + sales("b", SECOND)),
+    "NEW_MONEY": Case([sale("a", 0, currency="HRK"), sale("a", 1, 86400, currency="EUR")]),
+    "QUOTES": Case([], [{"type": "quote", "source": "a", "timestamp": NOON, "bidPrice": 1, "askPrice": 2,
+                         "currency": c} for c in ("GBX", "EUR")], MIXED, "price=mid"),
+    # Sale conditions.
+    "REGULAR": Case(sales("a", ALL, conditions="@F X")),
+    "ODD": Case([], sales("a", ALL) + ODD_LOT, SPECIAL),
+    "ODD_NONE": Case(sales("a", ALL) + ODD_LOT, query="conditions=none"),
+    "ODD_LATER": Case(sales("a", ALL), ODD_LOT, query="to=2024-03-05T12:03:30Z"),
+    "ODD_CORRECTED": Case([], sales("a", ALL) + [sale("a", 31, corrects="3", conditions="W")], SPECIAL),
+    # Stored bars.
+    "CONTINUED": Case([minute("v", n) for n in range(-3, 1)] + sales("a", range(9, 30)), sales("a", range(9))),
+    "BARS_TWINS": Case([minute("v", n) for n in range(4)], [minute("w", n) for n in range(1, 3)]),
+    "BARS_FOLLOW": Case([minute("v", 0), minute("w", 1, 6), minute("v", 2, 7)]),
+    "BARS_VENUES": Case([minute("v", 0, venue="XNAS"), minute("w", 0, venue="XNYS")]),
+    "BARS_NAMED": Case([minute("v", 0), minute("w", 0)], query="source=v&source=w"),
+    "BARS_DIFFER": Case([], [minute(s, n, 5 + (s == "w" and n == 1)) for s in "vw" for n in range(3)], TWICE),
+    "BARS_PENCE": Case([], [minute("v", 0, venue="XLON", currency="GBX"), minute("v", 0, venue="XAMS", currency="EUR")],
+                       MIXED),
+    "BAR_AND_EUROS": Case([], [minute("v", -1, currency="GBX"), sale("a", 1, currency="EUR")], MIXED, lengths=("1d",)),
+    "OTHER_VENUE": Case([minute("v", 0, venue="XNYS"), *sales("a", range(1, 30))], [sale("b", 1, venue="XNYS")]),
+}
+
+
+def expected(events: list[Event], length_ns: int) -> list[Row]:
+    """Returns the time, open, high, low, close and volume of each bar."""
+    periods: dict[int, list[Event]] = {}
+    for e in sorted(events, key=lambda e: e["timestamp"]):
+        periods.setdefault(e["timestamp"] // length_ns * length_ns, []).append(e)
+    rows: list[Row] = []
+    for ns, some in periods.items():
+        prices = [e.get("price", e.get("close")) for e in some]
+        volume = sum(e.get("size", e.get("volume")) for e in some)
+        rows.append((ns, prices[0], max(prices), min(prices), prices[-1], volume))
+    return rows
+
+
+class Market(Node):
+    def __init__(self, name: str, **settings: object) -> None:
+        self.http = f"127.0.0.1:{free_port()}"
+        super().__init__(name, http__listen=self.http, **{"dedupe__memory_bytes_max": "16MiB", **settings})
+
+    def load(self, events: list[Event]) -> None:
+        lines = "\n".join(json.dumps({"id": os.urandom(8).hex(), **{k: v for k, v in e.items() if v != ""}})
+                          for e in events)
+        self.cli("send", "--address", f"127.0.0.1:{self.port}", "--history", "--json", "-", text=lines.encode())
+
+    def bars(self, query: str, by: str = "http") -> list[Row] | str:
+        """Returns the rows, or the refusal."""
+        options = urllib.parse.parse_qsl(query)
+        if by == "http":
+            try:
+                with urllib.request.urlopen(f"http://{self.http}/bars?{urllib.parse.urlencode(options)}") as response:
+                    answer = json.load(response)
+            except urllib.error.HTTPError as error:
+                assert error.code == 400
+                return str(json.load(error))
+            assert "unchecked" not in answer.get("warnings", [])
+            rows = answer["bars"]
+        else:
+            words = [word for name, value in options for word in ("--bars" if name == "length" else "--" + name, value)]
+            done = self.cli("query", "--json", *words, *(["--dir", self.data, "--config", self.config] * (by == "dir")),
+                            code=None)
+            if done.returncode != 0:
+                return str(done.stderr.decode())
+            assert b"unchecked" not in done.stderr
+            rows = [json.loads(line) for line in done.stdout.splitlines()]
+        return [(int(datetime.datetime.fromisoformat(row["time"]).timestamp()) * S,
+                 *(row[name] for name in ("open", "high", "low", "close", "volume"))) for row in rows]
+
+    def check_cases(self, by: str = "http") -> None:
+        wrong = []
+        for symbol, case in CASES.items():
+            for length in case.lengths if by == "http" else case.lengths[-1:]:
+                got = self.bars(f"symbol={symbol}&length={length}&time-zone=UTC&{case.query}", by)
+                if not (case.refusal in got if case.refusal else got == expected(case.counted, LENGTHS[length])):
+                    wrong.append((symbol, length, got))
+        assert wrong == []
+
+    def end_segment(self) -> None:
+        def last_segment() -> str:
+            return max(glob.glob(self.data + "/log/0*.seg"))
+        before = last_segment()
+        while last_segment() == before:
+            stored(self.port, [filler("filler", os.urandom(60), n) for n in range(400)])
+
+
+@pytest.mark.parametrize("apart", [False, True], ids=["together", "each source in its own segment"])
+def test_all_cases_in_every_form_of_the_log(apart: bool) -> None:
+    events = [{**e, "symbol": symbol} for symbol, case in CASES.items() for e in case.counted + case.others]
+    with Market(f"cases-{apart}", log__segment_bytes="1MiB", log__pack_padded_after_s=3600) as node:
+        node.set("log.packs", "off")
+        node.load([e for e in events if e["source"] not in ("b", "w")])
+        if apart:
+            node.end_segment()
+        node.load([e for e in events if e["source"] in ("b", "w")])
+        node.check_cases()
+        node.end_segment()
+        last = node.status().last_index
+        node.cli("wait", "--for", "indexed")
+        node.check_cases("command" if apart else "dir")
+        node.set("log.packs", "on")
+    archive = {name.replace("__", "."): value for name, value in EAGER.items()}
+    os.mkdir(bucket := os.path.join(WORK, f"bucket-{apart}"))
+    node.configure({**node.keys, **archive, "archive.url": bucket})
+    with node:
+        freed(node, last)
+        node.check_cases()
+        for symbol in "EXCHANGES", "MATCHED", "LONDON", "PARIS", "ODD_NONE":  # the summaries answer these
+            query = f"symbol={symbol}&length=1m&scan-max=1&{CASES[symbol].query}"
+            assert node.bars(query) == expected(CASES[symbol].counted, LENGTHS["1m"])
+
+
+@pytest.fixture(scope="module")
+def node() -> Iterator[Market]:
+    with Market("choices") as market:
+        yield market
+
+
+def test_the_setting_chooses_sale_conditions_unless_the_query_does(node: Market) -> None:
+    node.load([sale("a", n, symbol="TAPE", price=price, size=size, conditions=conditions)
+               for n, (price, size, conditions) in enumerate([(100, 1, "@"), (101, 10, "@6"), (80, 100, "W"),
+                                                              (101, 10, "M")])])
+    tape, plain = [(NOON, 100, 101, 100, 101, 111)], [(NOON, 100, 101, 80, 101, 121)]
+    for setting, default in ("utp", tape), ("none", plain), ("", None):
+        node.set("bars.conditions", setting)
+        for by in "http", "command", "dir":
+            got = node.bars("symbol=TAPE&length=1m", by)
+            assert got == default if default else "bars.conditions" in got and "--conditions" in got
+            assert node.bars("symbol=TAPE&length=1m&conditions=none", by) == plain
+            assert node.bars("symbol=TAPE&length=1m&conditions=utp", by) == tape
+        official = node.bars("symbol=TAPE&length=1m&listing-venue=XNAS")
+        assert official == tape if setting == "utp" else "needs conditions" in official
+    assert b"cta, utp or none" in node.cli("config", "set", "bars.conditions", "tape", code=None).stderr
+
+
+def test_generated_events_are_not_refused(node: Market) -> None:
+    for seed, source in enumerate(("one", "two")):
+        node.cli("send", "--generate", "500", "--symbols", "1", "--types", "trade:1", "--source", source, "--seed",
+                 str(seed), "--history", "--time-from", "2020-01-02T12:00:00Z", "--address", f"127.0.0.1:{node.port}")
+    sent = [json.loads(line) for line in node.cli("query", "--json", "--to", "2021-01-01T00:00Z").stdout.splitlines()]
+    assert len(sent) == 1000
+    assert sum(row[-1] for row in node.bars("length=1m&to=2021-01-01T00:00Z")) == sum(e["size"] for e in sent)
+
+
+def test_a_trade_hides_no_stored_day(node: Market) -> None:
+    days = [minute("v", -720 - 1440 * n, length="1d", symbol="HISTORY") for n in range(1, 29)]
+    node.load([*days, sale("live", 0, symbol="ELSE")])
+    assert node.bars("length=1d&source=v&source=live") == expected([sale("", 0)], LENGTHS["1d"]) + expected(days, 1)
+    node.load([sale("live", 0, symbol="HISTORY")])
+    assert node.bars("length=1d&symbol=HISTORY") == expected([*days, sale("", 0)], LENGTHS["1d"])
+    assert node.bars("length=1m&symbol=HISTORY") == expected([sale("", 0)], 1)
+
+
+def test_days_of_utc_are_refused_if_they_divide_the_hours_of_trading(node: Market) -> None:
+    evening = [sale("a", n, hours * 3600, symbol="EVENING") for n, hours in enumerate((3, 11.5, 12.5))]
+    node.load(evening)
+    for by in "http", "command", "dir":
+        assert "time.zone" in node.bars("symbol=EVENING&length=1d", by)
+        assert node.bars("symbol=EVENING&length=1d&time-zone=UTC", by) == expected(evening, LENGTHS["1d"])
+    assert len(node.bars("symbol=EVENING&length=1d&time-zone=America/New_York")) == 1

@@ -1,0 +1,163 @@
+/*
+ * row_kinds.c - see row_kinds.h.
+ */
+#include "query/bars/row_kinds.h"
+
+#include "base/alloc.h"
+#include "query/index/format/traits.h"
+
+#define COMPARED_MAX 64u /* a row with more kinds, of which some have a currency, is read instead */
+
+struct row_kind {
+    uint64_t first, last; /* its minutes in the row */
+    uint32_t source, currency;
+    uint8_t venue;
+    bool is_special, is_present;
+};
+
+void row_kinds_fini(struct row_kinds *k)
+{
+    free(k->at);
+    free(k->present);
+}
+
+int row_kinds_open(struct row_kinds *k, struct making *m, const struct opened *o, uint64_t from_ns,
+                   uint64_t to_ns)
+{
+    const uint32_t kinds = o->index->header.kinds;
+    const struct row_kind *before = NULL;
+
+    *k = (struct row_kinds){ m,          o,       from_ns,         to_ns, k->at,
+                             k->present, k->room, k->present_room, 0,     m->has_stored_venues };
+    if (!ALLOC_GROW(k->at, k->room, kinds) || !ALLOC_GROW(k->present, k->present_room, kinds))
+        return -ENOMEM;
+    for (uint32_t i = 0; i < kinds; i++) {
+        struct index_kind kind;
+
+        if (!opened_wants(o, i))
+            continue;
+        const int64_t source = index_get_kind(o->index, i, &kind)
+                                   ?: names_get(&m->names, 0, kind.source, kind.source_bytes);
+
+        if (source < 0)
+            return (int)source;
+        k->at[i] = (struct row_kind){ .source = (uint32_t)source,
+                                      .currency = kind.currency,
+                                      .venue = kind.venue,
+                                      .is_special = (kind.flags & KIND_SPECIAL) != 0 };
+        k->needs_look |= (k->at[i].is_special && m->asks_conditions) ||
+                         (before != NULL && before->currency != kind.currency);
+        before = &k->at[i];
+    }
+    return 0;
+}
+
+int row_kinds_read(struct row_kinds *k, uint32_t row)
+{
+    struct index_count count;
+    struct index_list l;
+    int e = index_counts_open(&l, k->part->index, row);
+
+    while (k->n > 0)
+        k->at[k->present[--k->n]].is_present = false;
+    while (e >= 0 && (e = index_counts_next(&l, &count)) == 1 &&
+           count.minute <= (k->to_ns - 1) / INDEX_MINUTE_NS) {
+        struct row_kind *kind = &k->at[count.kind];
+
+        if (count.minute < k->from_ns / INDEX_MINUTE_NS || !opened_wants(k->part, count.kind))
+            continue;
+        if (!kind->is_present) {
+            k->present[k->n++] = count.kind;
+            kind->first = count.minute;
+        }
+        kind->is_present = true;
+        kind->last = count.minute;
+    }
+    return MIN(e, 0);
+}
+
+/* Does the row have two currencies? Trades without one are of none other. But if one source has
+ * both, they are two kinds, between which the index has ignored `sequence`. */
+static bool has_two_currencies(const struct row_kinds *k)
+{
+    for (uint32_t i = 0; i < k->n; i++) {
+        const struct row_kind *a = &k->at[k->present[i]];
+
+        for (uint32_t j = 0; a->currency != 0 && j < k->n; j++) {
+            const struct row_kind *b = &k->at[k->present[j]];
+
+            if (j == COMPARED_MAX ||
+                (b->currency != a->currency && (b->currency != 0 || b->source == a->source)))
+                return true;
+        }
+    }
+    return false;
+}
+
+/* Returns 1 if stored bars may take the place of only some of a minute's trades, 0, or an error. */
+static int is_partly_stored(const struct row_kinds *k, uint32_t row, const struct row_kind *kind)
+{
+    struct making *m = k->making;
+    struct index_symbol name;
+    const int64_t symbol = index_get_symbol(k->part->index, row, &name)
+                               ?: names_get(&m->symbols, 0, name.name, name.name_bytes);
+    const int64_t venue =
+        kind->venue == VENUE_NONE ? feeds_venue(m, kind->source, NULL, 0) : STORED_ANY_VENUE;
+
+    if (symbol < 0 || venue < 0)
+        return (int)MIN(symbol, venue);
+    return stored_may_spare(m, (uint32_t)symbol, (uint32_t)venue, kind->first * INDEX_MINUTE_NS,
+                            kind->last * INDEX_MINUTE_NS);
+}
+
+/* Returns 1 if the row's trades have to be read, 0, or an error. */
+static int look_at_row(void *arg, uint32_t row)
+{
+    struct row_kinds *k = arg;
+    int e = row_kinds_read(k, row);
+
+    for (uint32_t i = 0; e == 0 && i < k->n; i++) {
+        const struct row_kind *kind = &k->at[k->present[i]];
+
+        e = kind->is_special ? making_conditions(k->making) : 0;
+        if (e == 0 && k->making->has_stored_venues)
+            e = is_partly_stored(k, row, kind);
+    }
+    return e ?: has_two_currencies(k);
+}
+
+int row_kinds_suffice(struct row_kinds *k, bool *ret)
+{
+    const int e = k->needs_look ? making_rows(k->making, k->part, look_at_row, k) : 0;
+
+    *ret = e == 0;
+    return MIN(e, 0);
+}
+
+uint32_t row_kinds_currency(const struct row_kinds *k, uint64_t minute)
+{
+    for (uint32_t i = 0; i < k->n; i++) {
+        const struct row_kind *kind = &k->at[k->present[i]];
+
+        if (kind->currency != 0 && kind->first <= minute && minute <= kind->last)
+            return kind->currency;
+    }
+    return 0;
+}
+
+int row_kinds_note(const struct row_kinds *k, uint32_t symbol, uint64_t first_ns, uint64_t last_ns)
+{
+    int e = 0;
+
+    for (uint32_t i = 0; e == 0 && i < k->n; i++) {
+        const struct row_kind *kind = &k->at[k->present[i]];
+        const uint64_t from_ns = MAX(first_ns, kind->first * INDEX_MINUTE_NS);
+        const uint64_t to_ns = last_ns / INDEX_MINUTE_NS > kind->last
+                                   ? (kind->last + 1) * INDEX_MINUTE_NS - 1
+                                   : last_ns;
+
+        if (from_ns <= to_ns)
+            e = feeds_note(k->making, symbol, kind->source, kind->venue, from_ns, to_ns);
+    }
+    return e;
+}
