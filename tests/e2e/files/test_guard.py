@@ -118,6 +118,16 @@ def test_stored_events_reveal_an_unrecorded_reading(node: Node, wrong: list[str]
     assert stored(source) == TRUTH
 
 
+@releases.needs_releases
+def test_a_node_of_the_last_release_takes_a_load_with_a_warning() -> None:
+    node = Node("unguarded")
+    node.binaries = releases.earlier("0.8")
+    with node:
+        source = Source(node)
+        summary = send(source, file(source, trades()), *RIGHT)
+    assert summary["accepted"] == len(TRUTH) and "cannot check whether" in summary["said"]
+
+
 def test_the_same_command_is_refused_if_it_now_reads_the_file_differently(node: Node, tmp_path: pathlib.Path) -> None:
     """The zone's rules change, as a later release may change a reading. One row is too little for samples."""
     source = Source(node)

@@ -157,6 +157,8 @@ static int answer_wait(struct trade_check *c, struct asking *a, const sluice_v1_
     sluice_close(client);
     sem_destroy(&a->ended);
     free(addresses);
+    if (e == 0 && q->is_of_loads && a->status == -EPROTO) /* release 0.8 calls it malformed */
+        return -EINVAL;
     return e < 0 ? e : a->status;
 }
 
