@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/hex.h"
 #include "base/date.h"
+#include "base/decimal.h"
 
 #define SCALE_MAX  18
 #define DIGITS_MAX 2000 /* of a number as it is written; a double has at most 1,075 */
@@ -193,13 +194,13 @@ int text_time(const char *text, size_t bytes, uint64_t *ret_ns)
         fixed_digits(&at, end, 2, &t.tm_sec) < 0)
         return -EINVAL;
     if (at < end && *at == '.') {
-        uint64_t unit_ns = NS_PER_S / 10;
+        unsigned lacking = 9; /* digits of a nanosecond */
 
-        for (at++; at < end && is_digit(*at); at++, unit_ns /= 10) {
-            if (unit_ns == 0 && *at != '0')
-                return -EINVAL;
-            fraction_ns += (uint64_t)(*at - '0') * unit_ns;
-        }
+        for (at++; at < end && is_digit(*at) && lacking > 0; at++, lacking--)
+            fraction_ns = 10 * fraction_ns + (uint64_t)(*at - '0');
+        while (at < end && *at == '0')
+            at++;
+        fraction_ns *= decimal_power(lacking);
     }
     if (t.tm_mon < 1 || t.tm_mon > 12 || t.tm_mday < 1 || t.tm_year < 1969 ||
         t.tm_mday > date_month_days(t.tm_year, t.tm_mon) || t.tm_hour > 23 || t.tm_min > 59 ||

@@ -9,20 +9,14 @@
 
 #include "base/format_rest.h"
 #include "base/protobuf/event_clear.h"
-#include "base/protobuf/event_details.h"
 #include "base/text.h"
 #include "base/utf8.h"
 #include "import/event_form_private.h"
 
 /* --- tables --------------------------------------------------------------------------------- */
 
-#define ROW(message, at, rule, type, field, tag)                                                   \
-    { .name = #field,                                                                              \
-      .kind = FORM_##type,                                                                         \
-      .offset = offsetof(message, field),                                                          \
-      .bytes = sizeof(((message *)0)->field) },
 #define TABLE(lower, message)                                                                      \
-    static const struct form_field lower##_fields[] = { message##_FIELDLIST(ROW, message) };       \
+    static const struct form_field lower##_fields[] = { message##_FIELDLIST(FORM_ROW, message) };  \
     const struct form_message form_##lower = {                                                     \
         #lower, lower##_fields, sizeof(lower##_fields) / sizeof(lower##_fields[0])                 \
     }
@@ -50,12 +44,12 @@ _Static_assert(HAS_NO_GAP(trade, sluice_v1_Trade) && HAS_NO_GAP(quote, sluice_v1
 /* By hand: nanopb's list has the oneof and the map in a form of its own. */
 static const struct form_field event_fields[] = {
     // clang-format off
-    ROW(sluice_v1_Event, STATIC, SINGULAR, UENUM, type, 1)
-    ROW(sluice_v1_Event, STATIC, SINGULAR, STRING, source, 2)
-    ROW(sluice_v1_Event, STATIC, SINGULAR, BYTES, id, 3)
-    ROW(sluice_v1_Event, STATIC, SINGULAR, FIXED64, timestamp_ns, 4)
-    ROW(sluice_v1_Event, STATIC, SINGULAR, STRING, symbol, 5)
-    ROW(sluice_v1_Event, STATIC, SINGULAR, BYTES, traceparent, 11)
+    FORM_ROW(sluice_v1_Event, STATIC, SINGULAR, UENUM, type, 1)
+    FORM_ROW(sluice_v1_Event, STATIC, SINGULAR, STRING, source, 2)
+    FORM_ROW(sluice_v1_Event, STATIC, SINGULAR, BYTES, id, 3)
+    FORM_ROW(sluice_v1_Event, STATIC, SINGULAR, FIXED64, timestamp_ns, 4)
+    FORM_ROW(sluice_v1_Event, STATIC, SINGULAR, STRING, symbol, 5)
+    FORM_ROW(sluice_v1_Event, STATIC, SINGULAR, BYTES, traceparent, 11)
     // clang-format on
 };
 const struct form_message form_event = { "event", event_fields,
@@ -185,13 +179,7 @@ const struct form_field *form_find(const struct form_message *m, const char *nam
     return NULL;
 }
 
-#define IS_SIZE(ID, text, json, KIND, ...)                                                         \
-    || (EVENT_KIND_##KIND == EVENT_KIND_SIZE && strcmp(f->name, text) == 0)
-
-bool form_is_size(const struct form_field *f)
-{
-    return f->kind == FORM_UINT64 && (false EVENT_DETAILS(IS_SIZE));
-}
+bool form_is_size(const struct form_field *f) { return form_field_is_size(f); }
 
 /* --- one field ------------------------------------------------------------------------------ */
 

@@ -8,6 +8,7 @@
 #include <strings.h>
 
 #include "base/clock.h"
+#include "base/protobuf/event_details.h"
 #include "base/protobuf/wire.h"
 #include "base/text.h"
 #include "import/event_form.h"
@@ -37,6 +38,32 @@ static inline uint8_t *form_bytes_put(uint8_t *to, unsigned field, const void *d
         return to;
     *to++ = (uint8_t)(field << 3 | WIRE_LENGTH);
     return mempcpy(wire_put_varint(to, bytes), data, bytes);
+}
+
+/* A struct form_field, for nanopb's lists of fields. */
+#define FORM_ROW(message, at, rule, type, field, tag)                                              \
+    { .name = #field,                                                                              \
+      .kind = FORM_##type,                                                                         \
+      .offset = offsetof(message, field),                                                          \
+      .bytes = sizeof(((message *)0)->field) },
+
+/* The fields of a message as an array and its length. Unlike form_trade, the compiler sees these,
+ * so it can unroll a loop over them in a FORM_INLINE function, and drop all tests of kinds and
+ * names. Each row of a load passes through two such loops. */
+#define FORM_FIELDS_OF(array) array, sizeof array / sizeof *array
+#define FORM_INLINE           __attribute__((always_inline)) static inline
+
+static const struct form_field form_trade_fields[] = { sluice_v1_Trade_FIELDLIST(FORM_ROW,
+                                                                                 sluice_v1_Trade) };
+static const struct form_field form_quote_fields[] = { sluice_v1_Quote_FIELDLIST(FORM_ROW,
+                                                                                 sluice_v1_Quote) };
+
+#define FORM_IS_SIZE(ID, text, json, KIND, ...)                                                    \
+    || (EVENT_KIND_##KIND == EVENT_KIND_SIZE && strcmp(f->name, text) == 0)
+
+FORM_INLINE bool form_field_is_size(const struct form_field *f)
+{
+    return f->kind == FORM_UINT64 && (false EVENT_DETAILS(FORM_IS_SIZE));
 }
 
 static inline bool form_is_scale(const struct form_field *f)

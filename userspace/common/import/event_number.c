@@ -247,8 +247,10 @@ static bool scale_fits(const struct form *f, bool price, uint32_t scale)
 {
     for (unsigned i = 0; i < f->decimals; i++) {
         const struct form_decimal *d = &f->decimal[i];
+        int64_t scaled;
 
-        if (d->price == price && d->digits > INT64_MAX / decimal_power(scale - (uint32_t)d->scale))
+        if (d->price == price &&
+            __builtin_mul_overflow(d->digits, decimal_power(scale - (uint32_t)d->scale), &scaled))
             return false;
     }
     return true;

@@ -530,11 +530,15 @@ ssize_t frame_put_batch_head(uint8_t *buf, size_t buf_bytes, const struct frame_
 
 ssize_t frame_put_event_head(uint8_t *buf, size_t buf_bytes, uint32_t event_bytes)
 {
-    pb_ostream_t s = ostream(buf, buf_bytes);
-    bool ok = pb_encode_tag(&s, PB_WT_STRING, sluice_v1_EventBatch_events_tag) &&
-              pb_encode_varint(&s, event_bytes);
+    const size_t bytes = 1 + wire_varint_bytes(event_bytes);
 
-    return written(ok, &s);
+    if (buf == NULL)
+        return (ssize_t)bytes;
+    if (bytes > buf_bytes)
+        return -ENOBUFS;
+    *buf = sluice_v1_EventBatch_events_tag << 3 | WIRE_LENGTH;
+    wire_put_varint(buf + 1, event_bytes);
+    return (ssize_t)bytes;
 }
 
 ssize_t frame_put_welcome(uint8_t *buf, size_t buf_bytes, const sluice_v1_Welcome *welcome)

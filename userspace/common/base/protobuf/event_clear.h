@@ -9,6 +9,16 @@
 
 #include "proto/event.pb.h"
 
+/* For a constant size of some hundred bytes, gcc makes `rep stos` of one memset(), which takes
+ * several times as long as the stores of these pieces. */
+static inline void event_bytes_clear(void *at, size_t bytes)
+{
+#pragma GCC unroll 16
+    for (size_t i = 0; i < bytes / 64; i++)
+        memset((char *)at + 64 * i, 0, 64);
+    memset((char *)at + bytes / 64 * 64, 0, bytes % 64);
+}
+
 /* Leaves out the levels, the body and the attributes, which are valid only up to their counts. */
 static inline void event_clear(sluice_v1_Event *e)
 {
@@ -18,11 +28,13 @@ static inline void event_clear(sluice_v1_Event *e)
                        sizeof(sluice_v1_Trade) >= sizeof(sluice_v1_Bar) &&
                        sizeof(sluice_v1_Trade) >= offsetof(sluice_v1_Custom, body.bytes),
                    "a trade covers them");
-    memset(e, 0, offsetof(sluice_v1_Event, detail) + sizeof e->detail.trade);
+    event_bytes_clear(e, offsetof(sluice_v1_Event, detail) + sizeof e->detail.trade);
     book->asks_count = 0;
-    memset(&book->price_scale, 0, sizeof *book - offsetof(sluice_v1_OrderBook, price_scale));
+    event_bytes_clear((char *)book + offsetof(sluice_v1_OrderBook, price_scale),
+                      sizeof *book - offsetof(sluice_v1_OrderBook, price_scale));
     e->attributes_count = 0;
-    memset(&e->traceparent, 0, sizeof *e - offsetof(sluice_v1_Event, traceparent));
+    event_bytes_clear((char *)e + offsetof(sluice_v1_Event, traceparent),
+                      sizeof *e - offsetof(sluice_v1_Event, traceparent));
 }
 
 #endif

@@ -13,23 +13,19 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#include "base/text.h"
+#include "base/alloc.h"
 #include "import/event_form_private.h"
 
 #define SLOTS (2 * ROW_IDS_KEPT)
-
-struct row_seen {
-    uint64_t digest; /* 0: free */
-    uint64_t n;
-};
 
 int row_ids_init(struct row_ids *r)
 {
     r->now = calloc(SLOTS, sizeof(*r->now));
     r->before = calloc(SLOTS, sizeof(*r->before));
-    r->n = 0;
+    r->n = r->rotations = r->queued = r->entered = r->newest_ns = r->newest_from = 0;
     return r->now && r->before ? 0 : -ENOMEM;
 }
 
@@ -46,26 +42,26 @@ struct text {
     char *at, *end;
 };
 
-static void put(struct text *t, const void *data, size_t bytes)
+static inline void put(struct text *t, const void *data, size_t bytes)
 {
     assert(bytes <= (size_t)(t->end - t->at));
     memcpy(t->at, data, bytes);
     t->at += bytes;
 }
 
-static void put_number(struct text *t, uint64_t n)
+static inline void put_number(struct text *t, uint64_t n)
 {
     n = htole64(n);
     put(t, &n, sizeof(n));
 }
 
-static void put_text(struct text *t, const void *data, size_t bytes)
+static inline void put_text(struct text *t, const void *data, size_t bytes)
 {
     put_number(t, bytes);
     put(t, data, bytes);
 }
 
-static void put_scaled(struct text *t, uint64_t n, bool negative, uint32_t scale)
+static inline void put_scaled(struct text *t, uint64_t n, bool negative, uint32_t scale)
 {
     for (; scale > 0 && n % 10 == 0; scale--)
         n /= 10;
@@ -73,40 +69,42 @@ static void put_scaled(struct text *t, uint64_t n, bool negative, uint32_t scale
     put_number(t, scale);
 }
 
-static void put_field(struct text *t, const struct form_field *f, const uint8_t *at,
-                      uint32_t price_scale, uint32_t size_scale)
+FORM_INLINE void put_field(struct text *t, const struct form_field *f, const uint8_t *at,
+                           uint32_t price_scale, uint32_t size_scale)
 {
     const pb_bytes_array_t *data = (const void *)at;
-    uint64_t n;
 
     if (f->kind == FORM_STRING || f->kind == FORM_BYTES) {
-        size_t bytes = f->kind == FORM_STRING ? strlen((const char *)at) : data->size;
-
-        if (bytes == 0)
+        if (f->kind == FORM_STRING ? *at == '\0' : data->size == 0)
             return;
         put(t, f->name, strlen(f->name) + 1);
-        put_text(t, f->kind == FORM_STRING ? at : data->bytes, bytes);
+        put_text(t, f->kind == FORM_STRING ? at : data->bytes,
+                 f->kind == FORM_STRING ? strlen((const char *)at) : data->size);
         return;
     }
-    n = form_integer(f, at);
+    const uint64_t n = form_integer(f, at);
+
     if (n == 0)
         return;
     put(t, f->name, strlen(f->name) + 1);
     if (f->kind == FORM_SINT64)
         put_scaled(t, (int64_t)n < 0 ? 0 - n : n, (int64_t)n < 0, price_scale);
-    else if (form_is_size(f))
+    else if (form_field_is_size(f))
         put_scaled(t, n, false, size_scale);
     else
         put_number(t, n);
 }
 
-/* A detail has the scale of its prices before that of its sizes. */
-static void scales_find(const struct form_message *m, const uint8_t *message, uint32_t ret[2])
+/* Scales are said with the numbers. */
+FORM_INLINE void put_fields(struct text *t, const uint8_t *detail, const struct form_field *field,
+                            size_t fields, uint32_t price_scale, uint32_t size_scale,
+                            bool has_volume)
 {
-    for (size_t i = 0, n = 0; i < m->fields && n < 2; i++) {
-        if (form_is_scale(&m->field[i]))
-            ret[n++] = (uint32_t)form_integer(&m->field[i], message + m->field[i].offset);
-    }
+#pragma GCC unroll 16
+    for (size_t i = 0; i < fields; i++)
+        if (field[i].kind != FORM_MESSAGE && !form_is_scale(&field[i]) &&
+            (has_volume || strcmp(field[i].name, "volume") != 0))
+            put_field(t, &field[i], detail + field[i].offset, price_scale, size_scale);
 }
 
 static void put_levels(struct text *t, const char *name, const sluice_v1_Level *level, size_t n,
@@ -129,20 +127,26 @@ static void put_detail(struct text *t, const sluice_v1_Event *e, bool has_volume
 
     if (!m)
         return;
-    uint32_t scales[2] = { 0 };
-
-    scales_find(m, detail, scales);
-    const uint32_t price_scale = scales[0], size_scale = scales[1];
-
     put(t, m->name, strlen(m->name) + 1);
-    /* Scales are said with the numbers. */
-    for (size_t i = 0; i < m->fields; i++)
-        if (m->field[i].kind != FORM_MESSAGE && !form_is_scale(&m->field[i]) &&
-            (has_volume || strcmp(m->field[i].name, "volume") != 0))
-            put_field(t, &m->field[i], detail + m->field[i].offset, price_scale, size_scale);
+    switch (e->which_detail) {
+    case sluice_v1_Event_trade_tag:
+        put_fields(t, detail, FORM_FIELDS_OF(form_trade_fields), e->detail.trade.price_scale,
+                   e->detail.trade.size_scale, true);
+        break;
+    case sluice_v1_Event_quote_tag:
+        put_fields(t, detail, FORM_FIELDS_OF(form_quote_fields), e->detail.quote.price_scale,
+                   e->detail.quote.size_scale, true);
+        break;
+    case sluice_v1_Event_bar_tag:
+        put_fields(t, detail, m->field, m->fields, e->detail.bar.price_scale,
+                   e->detail.bar.size_scale, has_volume);
+        break;
+    default: /* a book has its prices and sizes in its levels, and a custom detail has none */
+        put_fields(t, detail, m->field, m->fields, 0, 0, true);
+    }
     if (e->which_detail == sluice_v1_Event_orderbook_tag) {
-        put_levels(t, "bids", book->bids, book->bids_count, price_scale, size_scale);
-        put_levels(t, "asks", book->asks, book->asks_count, price_scale, size_scale);
+        put_levels(t, "bids", book->bids, book->bids_count, book->price_scale, book->size_scale);
+        put_levels(t, "asks", book->asks, book->asks_count, book->price_scale, book->size_scale);
     }
 }
 
@@ -167,13 +171,16 @@ static void put_attributes(struct text *t, const sluice_v1_Event *e)
 
 size_t row_id_say(const sluice_v1_Event *e, bool has_volume, char ret[ROW_ID_TEXT_BYTES])
 {
+    static const struct form_field head[] = {
+        // clang-format off
+        FORM_ROW(sluice_v1_Event, STATIC, SINGULAR, UENUM, type, 1)
+        FORM_ROW(sluice_v1_Event, STATIC, SINGULAR, FIXED64, timestamp_ns, 4)
+        FORM_ROW(sluice_v1_Event, STATIC, SINGULAR, STRING, symbol, 5)
+        // clang-format on
+    };
     struct text t = { ret, ret + ROW_ID_TEXT_BYTES };
 
-    /* The type, the time and the symbol. */
-    for (const struct form_field *f = form_event.field; f < form_event.field + form_event.fields;
-         f++)
-        if (f->kind != FORM_BYTES && f->offset != offsetof(sluice_v1_Event, source))
-            put_field(&t, f, (const uint8_t *)e + f->offset, 0, 0);
+    put_fields(&t, (const uint8_t *)e, FORM_FIELDS_OF(head), 0, 0, true);
     put_detail(&t, e, has_volume);
     put_attributes(&t, e);
     return (size_t)(t.at - ret);
@@ -190,41 +197,91 @@ static struct row_seen *seen_find(struct row_seen *table, uint64_t digest)
     return &table[i];
 }
 
-/* How many equal rows there were before this one. */
-static uint64_t seen_count(struct row_ids *r, uint64_t digest)
+/* Returns the row's slot in the newer table. Its count is 0 if the row was not there. */
+static struct row_seen *seen_add(struct row_ids *r, uint64_t digest)
 {
     struct row_seen *s = seen_find(r->now, digest);
 
     if (!s->digest && r->n == ROW_IDS_KEPT) {
+        /* A long table gets large pages, because a miss of the TLB costs as much as the digest. */
+        struct row_seen *large = r->rotations++ < 2 ? alloc_large(SLOTS * sizeof *large) : NULL;
         struct row_seen *old = r->before;
 
         r->before = r->now;
-        r->now = old;
+        r->now = large ?: old;
+        if (large != NULL)
+            free(old);
         r->n = 0;
         memset(r->now, 0, SLOTS * sizeof(*r->now));
         s = seen_find(r->now, digest);
     }
-    if (!s->digest) {
-        *s = (struct row_seen){ digest, seen_find(r->before, digest)->n };
-        r->n++;
+    r->n += s->digest == 0;
+    s->digest = digest;
+    return s;
+}
+
+static void queue_shorten(struct row_ids *r, uint64_t rows_max)
+{
+    while (r->queued - r->entered > rows_max) {
+        const struct row_seen *row = &r->queue[r->entered++ % ROW_IDS_QUEUED];
+
+        seen_add(r, row->digest)->n = row->n;
     }
-    return s->n++;
+}
+
+/* How many equal rows there were before this one. Equal rows have one time, so in a table in the
+ * order of time they are all in the queue, and no row waits for the memory of the tables. */
+static uint64_t equal_count(struct row_ids *r, uint64_t digest, uint64_t ns)
+{
+    uint64_t before = 0;
+
+    if (ns > r->newest_ns) {
+        r->newest_ns = ns;
+        r->newest_from = r->queued;
+    }
+    if (ns < r->newest_ns || r->newest_from < r->entered) {
+        queue_shorten(r, 0);
+        r->entered = ++r->queued;
+        struct row_seen *s = seen_add(r, digest);
+
+        s->n = s->n ?: seen_find(r->before, digest)->n;
+        return s->n++;
+    }
+    for (uint64_t i = r->newest_from; i < r->queued; i++)
+        before += r->queue[i % ROW_IDS_QUEUED].digest == digest;
+    queue_shorten(r, ROW_IDS_QUEUED - 1);
+    r->queue[r->queued++ % ROW_IDS_QUEUED] = (struct row_seen){ digest, before + 1 };
+    return before;
 }
 
 /* --- the id --------------------------------------------------------------------------------- */
+
+/* The eight hexadecimal digits of 32 bits, as they lie in memory. */
+static inline uint64_t hex_of(uint64_t n)
+{
+    const uint64_t ones = 0x0101010101010101;
+
+    n = (n | n << 16) & 0x0000ffff0000ffff;
+    n = (n | n << 8) & 0x00ff00ff00ff00ff;
+    n = (n | n << 4) & 15 * ones; /* each byte has one digit */
+    return htobe64(n + '0' * ones + ((n + 6 * ones) >> 4 & ones) * ('a' - '0' - 10));
+}
 
 void row_id_put(const char *text, size_t bytes, uint64_t before, sluice_v1_Event *event)
 {
     XXH128_hash_t digest = XXH3_128bits_withSeed(text, bytes, before);
     /* RFC 9562, version 8: digits of one's own, beside version and variant. */
-    const uint64_t halves[] = { htobe64((digest.high64 & ~UINT64_C(0xf000)) | 0x8000),
-                                htobe64(digest.low64 << 2 >> 2 | UINT64_C(1) << 63) };
-    static const uint8_t groups[] = { 4, 2, 2, 2, 6 };
-    const uint8_t *from = (const uint8_t *)halves;
+    const uint64_t high = (digest.high64 & ~UINT64_C(0xf000)) | 0x8000;
+    const uint64_t low = digest.low64 << 2 >> 2 | UINT64_C(1) << 63;
+    const uint64_t hex[] = { hex_of(high >> 32), hex_of((uint32_t)high), hex_of(low >> 32),
+                             hex_of((uint32_t)low) };
+    static const uint8_t groups[] = { 8, 4, 4, 4, 12 };
+    const char *from = (const char *)hex;
     char *id = (char *)event->id.bytes;
 
+#pragma GCC unroll 5
     for (size_t i = 0; i < sizeof groups; from += groups[i++]) {
-        id += text_hex_put(id, from, groups[i]);
+        id = mempcpy(id, from, groups[i]);
         *id++ = '-';
     }
     event->id.size = ROW_ID_BYTES;
@@ -237,9 +294,10 @@ void row_id_make(struct row_ids *r, sluice_v1_Event *event)
 
     /* Most rows have no equal one before them, so their id is made while the tables are loaded. */
     __builtin_prefetch(&r->now[digest % SLOTS]);
-    __builtin_prefetch(&r->before[digest % SLOTS]);
+    if (event->timestamp_ns <= r->newest_ns)
+        __builtin_prefetch(&r->before[digest % SLOTS]);
     row_id_put(r->text, bytes, 0, event);
-    const uint64_t before = seen_count(r, digest);
+    const uint64_t before = equal_count(r, digest, event->timestamp_ns);
 
     if (before > 0)
         row_id_put(r->text, bytes, before, event);

@@ -20,14 +20,26 @@
 #include "import/event_form.h"
 
 #define ROW_IDS_KEPT      262144u
+#define ROW_IDS_QUEUED    64u
 #define ROW_ID_BYTES      36u
 #define ROW_ID_TEXT_BYTES 262144u
 
+struct row_seen {
+    uint64_t digest; /* 0: free */
+    uint64_t n;
+};
+
 struct row_ids {
     struct row_seen *now,
-        *before;       /* two tables of rows: the older one is dropped when one is full */
-    size_t n;          /* in now */
-    bool lacks_volume; /* a bar's does not count; the caller's to set */
+        *before;        /* two tables of rows: the older one is dropped when one is full */
+    size_t n;           /* in now */
+    uint64_t rotations; /* how often a table was dropped */
+    /* The last rows, which are not in the tables yet: a ring. */
+    struct row_seen queue[ROW_IDS_QUEUED];
+    uint64_t queued, entered; /* how many rows have gone into the ring, and from it to the tables */
+    uint64_t newest_ns;       /* the latest time of all rows */
+    uint64_t newest_from;     /* the value of `queued` before the first row of that time */
+    bool lacks_volume;        /* a bar's does not count; the caller's to set */
     char text[ROW_ID_TEXT_BYTES]; /* what the event says */
 };
 
