@@ -400,6 +400,7 @@ bench-peers: ## install databases, NATS, etcd and Valkey (needs micromamba), and
 	@$(MAKE) -s -j$$(nproc) BUILD=release all peers databases build/release/bench/bench_query
 	@tests/bench/databases.sh build/release
 	@SLUICE_BIN=build/release /usr/bin/python3 -B tests/bench/files.py peers
+	@SLUICE_BIN=build/release /usr/bin/python3 -B tests/bench/files.py load
 	@tests/bench/http_peers.sh build/release
 	@tests/bench/peers.sh build/release
 

@@ -13,7 +13,15 @@
 
 With the argument `peers`, DuckDB and ClickHouse import the same two files into tables on the same disk. They neither
 look for duplicates nor replicate. Other arguments choose among the names above, or `memory`.
-SLUICE_BENCH_EVENTS: how many (default 5 million). SLUICE_TICKS: a CSV file of real ticks, which is repeated.
+With the argument `load`, it times only a plain, uncompressed CSV file of trades, with the check before sending:
+
+  load_seconds, load_cpu_seconds, load_memory_mib
+                              the command's time from its start to the last receipt, its CPU time and peak memory
+  load_seconds_duckdb         that time by the time in which DuckDB's `read_csv` fills a table in memory
+  load_seconds_earlier        and by that of the programs in the directory SLUICE_BENCH_EARLIER, if it is set
+
+SLUICE_BENCH_EVENTS: how many (default 5 million, for `load` 8).
+SLUICE_TICKS: a CSV file of real ticks, which is repeated.
 """
 import csv
 import io
@@ -28,7 +36,7 @@ sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", f
 from measure import PAIRS, put, put_bare_rate, rest  # noqa: E402
 from sluice_node import BIN, WORK, Node, expect_equal  # noqa: E402
 
-EVENTS = int(os.environ.get("SLUICE_BENCH_EVENTS", 5_000_000))
+EVENTS = int(os.environ.get("SLUICE_BENCH_EVENTS", 8_000_000 if "load" in sys.argv else 5_000_000))
 ROUND = "\0"  # stands for the number of the repetition, in ids and times
 NUMBERS = {"price", "size", "bid_price", "bid_size", "ask_price", "ask_size", "sequence"}
 COLUMNS = ("type,source,id,timestamp,symbol,price,size,venue,bid_price,bid_size,ask_price,ask_size,bid_venue,ask_venue,"
@@ -42,6 +50,10 @@ DUCKDB = """import duckdb, sys, time
 db, began = duckdb.connect(sys.argv[1]), time.monotonic()
 db.execute("CREATE TABLE ticks AS SELECT * FROM read_%s(?)" % sys.argv[3], [sys.argv[2]])
 db.execute("CHECKPOINT")
+print(time.monotonic() - began, db.execute("SELECT count(*) FROM ticks").fetchone()[0])"""
+READ_CSV = """import duckdb, sys, time
+db, began = duckdb.connect(), time.monotonic()
+db.execute("CREATE TABLE ticks AS SELECT * FROM read_csv(?)", [sys.argv[1]])
 print(time.monotonic() - began, db.execute("SELECT count(*) FROM ticks").fetchone()[0])"""
 CLICKHOUSE = """const [dir, file, kind] = process.argv.slice(1);
 const db = new (require("chdb").Session)(dir), began = Date.now();
@@ -104,9 +116,11 @@ def cpu_ns(node: Node) -> float:
     return time.clock_gettime_ns(~node.process.pid << 3 | 2)  # the id that clock_getcpuclockid() makes
 
 
-def send(path: str, events: int, late: bool = False) -> dict[str, float]:
-    with Node("node-%d" % time.monotonic_ns()) as node:
-        command = [os.path.join(BIN, "sluice"), "send", "--address", "127.0.0.1:%d" % node.port, "--quiet",
+def send(path: str, events: int, late: bool = False, binaries: str = BIN) -> dict[str, float]:
+    node = Node("node-%d" % time.monotonic_ns())
+    node.binaries = binaries
+    with node:
+        command = [os.path.join(binaries, "sluice"), "send", "--address", "127.0.0.1:%d" % node.port, "--quiet",
                    "--json-summary"]
         if late:
             subprocess.run([*command, "--generate", "4000000", "--batch", "300"], check=True, stdout=subprocess.DEVNULL)
@@ -135,6 +149,38 @@ def peers(kind: str, path: str, ours: float) -> None:
         print("ratio send_%s_events_per_s_%s %.2f" % (kind, name, ours * float(seconds) / EVENTS))
 
 
+def load() -> None:
+    """The file has trades of 200 symbols, a millisecond apart."""
+    import programs
+    rng, path, earlier = random.Random(1), os.path.join(WORK, "trades.csv"), os.environ.get("SLUICE_BENCH_EARLIER")
+    values = [",S%03d,%.2f,%d,%s\n" % (rng.randrange(200), rng.uniform(10, 500), rng.randrange(1, 1000),
+                                       rng.choice(("buy", "sell"))) for _ in range(100_003)]
+    with open(path, "w", encoding="ascii") as f:
+        f.write("Time,Symbol,Price,Size,Side\n")
+        for first in range(0, EVENTS, 1000):
+            second = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(1704205800 + first // 1000))
+            f.writelines("%s.%03dZ%s" % (second, n % 1000, values[n % len(values)])
+                         for n in range(first, min(first + 1000, EVENTS)))
+        f.flush()
+        os.fsync(f.fileno())
+    print("note The file has %g million trades." % (EVENTS / 1e6))
+    for _ in range(PAIRS):
+        got = send(path, EVENTS)
+        seconds = EVENTS / got["per_s"]
+        put("load_seconds", seconds, "s")
+        put("load_cpu_seconds", got["send"] * EVENTS / 1e9, "s")
+        put("load_memory_mib", got["kib"] / 1024, "MiB")
+        took, rows = subprocess.run([programs.python(), "-c", READ_CSV, path], stdout=subprocess.PIPE, text=True,
+                                    check=True).stdout.split()[-2:]
+        expect_equal(int(rows), EVENTS, "DuckDB's rows")
+        others = {"duckdb": float(took)}
+        if earlier:
+            others["earlier"] = EVENTS / send(path, EVENTS, binaries=earlier)["per_s"]
+        for name, theirs in others.items():
+            print("peer %s load_seconds %.3f s" % (name, theirs))
+            print("ratio load_seconds_%s %.2f" % (name, seconds / theirs), flush=True)
+
+
 def main() -> None:
     rows, with_peers = ticks(), "peers" in sys.argv
     usual = ["csv", "json"] + ([] if with_peers else [*TRADES, "late", "memory"])
@@ -156,4 +202,7 @@ def main() -> None:
             peers(kind, path, got["per_s"])
 
 
-main()
+if "load" in sys.argv:
+    load()
+else:
+    main()

@@ -370,6 +370,29 @@ def test_a_bad_row_in_the_last_file_stops_the_load_of_all_files():
     expect_equal((summary["bad_lines"], count("late")), (1, 12010), "with --skip-bad")
 
 
+def test_a_load_is_the_same_whether_or_not_the_check_can_keep_its_events():
+    stream = '{"e":"trade","E":1704205800000,"s":"KEPT","t":%d,"p":"1.5","q":"2","T":1704205800000,"m":true}\n'
+    messages = "".join(stream % i + '{"result":null,"id":1}\n' * (i % 1000 == 0) for i in range(1, 5001))
+    members = {"a": HEADER + rows("A", 5000) + "Total,,,15\n", "b": HEADER + rows("B", 3), "c": LATE_BAD}
+    paths = [write("kept.zip", zipped(members)), write("kept.json", messages), write("kept", HEADER + rows("C", 9000))]
+    results = []
+    for i, before in enumerate(["", "export TMPDIR=/nowhere;", "ulimit -f 600;"]):
+        done = subprocess.run(["bash", "-c", before + ' exec "$@"', "bash", os.path.join(BIN, "sluice"), "send",
+                               "--address", "127.0.0.1:%d" % node.port, "--json-summary", "--skip-bad", "--source",
+                               "kept", *paths], env=dict(os.environ, XDG_STATE_HOME=os.path.join(WORK, "kept%d" % i)),
+                              capture_output=True, timeout=WAIT_S)
+        summary = json.loads(done.stdout)
+        results.append([summary[key] for key in ("accepted", "duplicates", "filtered", "footers", "bad_lines")])
+    expect_equal(results, [[31008, 0, 5, 1, 1], [0, 31008, 5, 1, 1], [0, 31008, 5, 1, 1]], "the counts")
+
+
+def test_equal_rows_get_the_same_ids_in_any_order():
+    lines = ["%d,TIE,1.5,%d\n" % (1704205800000 + i // ties, 1 + i % 3) for ties in (2, 7, 200) for i in range(600)]
+    for name, order, accepted in ("sorted", sorted(lines), 1800), ("mixed", chance.sample(lines, len(lines)), 0):
+        summary = send(write("ties-" + name, HEADER + "".join(order)), "--source", "ties")[0]
+        expect_equal((summary["accepted"], summary["duplicates"]), (accepted, 1800 - accepted), name)
+
+
 def test_a_file_as_standard_input_is_checked_and_sent_from_its_offset():
     for text, code, events in (LATE_BAD, 4, 0), (HEADER + rows("A", 3), 0, 3):
         with open(write("redirected", "PAR1" + text), "rb", buffering=0) as f:

@@ -10,7 +10,7 @@
 
 static struct digest_entry *entry_of(const struct digest_map *m, uint64_t key)
 {
-    size_t i = key & (m->room - 1);
+    size_t i = (key ^ key >> 32) & (m->room - 1); /* some keys have a type in their lowest byte */
 
     while (m->entry[i].key != 0 && m->entry[i].key != key)
         i = (i + 1) & (m->room - 1);

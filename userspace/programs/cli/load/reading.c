@@ -6,6 +6,7 @@
 #include <assert.h>
 #include <string.h>
 #include <sys/param.h>
+#define XXH_INLINE_ALL
 #include <xxhash.h>
 
 #define PRICED_ROWS 1024u /* only the prices of so many first rows count, which saves time */

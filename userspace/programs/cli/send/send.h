@@ -181,12 +181,13 @@ struct send_batch {
     uint8_t data[SEND_BATCH_BYTES_MAX + SEND_EVENT_BYTES_MAX];
 };
 
+enum send_kept_use { SEND_KEPT_UNUSED, SEND_KEPT_WRITES, SEND_KEPT_READS };
+
 /* --- send_events.c --- */
 struct send_events {
     const struct send_options *options;
     struct send_tcp *tcp; /* NULL until it is connected, and over UDP */
     struct generate *generate;
-    uint64_t next;
     bool only_reads;              /* the events are checked or compared, and not sent */
     struct checked_file *checked; /* for each file: its state when send_check() read it */
     bool is_checked;              /* the open file was read before, and its warnings are printed */
@@ -255,6 +256,13 @@ struct send_events {
     uint64_t records;          /* that were read of a planned member, good or bad */
     char error[2048];
     uint64_t place; /* place of the event that was read last */
+    uint64_t next;  /* the number of the next event that is generated or mapped */
+
+    struct send_kept *kept;      /* the events that the check has kept, or NULL */
+    enum send_kept_use kept_use; /* for the open member */
+    uint64_t member_events;      /* that were read of it, if `kept` is there */
+    uint64_t kept_bytes_read;    /* with SEND_KEPT_READS: for send_files_bytes_read() */
+    bool kept_ends_line;         /* and for send_events_behind() */
 };
 /* Returns 0, or an enum send_exit after an error message on stderr. send_events_close() must follow
  * in any case. */
@@ -584,7 +592,8 @@ void send_run_totals(const struct send_run *r, struct send_totals *ret);
 
 /* --- send_check.c --- */
 struct send_watcher {
-    /* For each event that the run will send, in order. e->files - 1 is the number of its file. */
+    /* For each event that the run will send, in order. e->files - 1 is the number of its file.
+     * After a member's first events, another thread may call it, while the reader goes on. */
     void (*on_event)(void *arg, const struct send_events *e, const void *event, size_t bytes);
     /* After the last event of a file that was read to its end. The file is still open. */
     void (*on_file_end)(void *arg, const struct send_events *e);
@@ -593,6 +602,11 @@ struct send_watcher {
 /* Reads all files but pipes, and rewinds them. The watcher may be NULL. Returns 0, or an exit code
  * after a message on stderr. */
 int send_check(struct send_run *r, const struct send_watcher *watcher);
+/* After the reader has returned rc, and appended its event: keeps that, or sets SEND_KEPT_READS. */
+void send_kept_follow(struct send_events *e, const struct send_batch *batch, int rc);
+/* Returns the bytes of the member's next event, and otherwise as send_events_next(). */
+int send_kept_next(struct send_events *e, uint8_t *to, bool *ret_is_scaled);
+void send_kept_close(struct send_kept *k); /* safe on NULL */
 
 /* --- send_compare.c --- */
 struct send_compare *send_compare_open(struct send_run *r);

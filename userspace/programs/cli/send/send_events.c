@@ -43,6 +43,7 @@ void send_events_close(struct send_events *e)
     free(e->hidden);
     zone_close(e->namesake_zone);
     free(e->checked);
+    send_kept_close(e->kept);
 }
 
 static void batch_took(struct send_batch *batch, size_t bytes, const void *id, size_t id_bytes)
@@ -71,10 +72,10 @@ static int generated_next(struct send_events *e, struct send_batch *batch)
     return 1;
 }
 
-static int captured_next(struct send_events *e, struct send_batch *batch)
+/* Appends the event that was written behind those of the batch, unless `bytes` is 0 or an error. */
+static int written_take(struct send_batch *batch, int bytes)
 {
-    const int bytes = send_capture_next(e, batch->data + batch->bytes);
-    uint32_t field, id_bytes = 0;
+    uint32_t field = 0, id_bytes = 0;
     const uint8_t *id = batch->data;
 
     if (bytes <= 0)
@@ -83,9 +84,25 @@ static int captured_next(struct send_events *e, struct send_batch *batch)
 
     while (wire_next_bytes(&w, &field, &id, &id_bytes) && field != sluice_v1_Event_id_tag)
         continue;
-    batch->scaled[batch->n] = batch->keeps_old_ids = false;
-    batch_took(batch, (size_t)bytes, id, id_bytes);
+    batch_took(batch, (size_t)bytes, id, field == sluice_v1_Event_id_tag ? id_bytes : 0);
     return 1;
+}
+
+static int captured_next(struct send_events *e, struct send_batch *batch)
+{
+    batch->scaled[batch->n] = batch->keeps_old_ids = false;
+    return written_take(batch, send_capture_next(e, batch->data + batch->bytes));
+}
+
+static int kept_next(struct send_events *e, struct send_batch *batch)
+{
+    uint8_t *to = batch->data + batch->bytes;
+    const int bytes = send_kept_next(e, to, &batch->scaled[batch->n]);
+
+    batch->keeps_old_ids = e->keeps_old_ids;
+    if (bytes > 0 && e->mapped && e->tcp != NULL && !e->only_reads)
+        send_trades_note(e, to, (size_t)bytes);
+    return written_take(batch, bytes);
 }
 
 const char *send_missing_say(const struct send_events *e, unsigned missing, char ret[512])
@@ -148,6 +165,8 @@ uint64_t send_events_behind(const struct send_events *e)
 {
     const struct csv_row *row = e->mapped ? &e->mapped->rows.row : &e->csv.row;
 
+    if (e->kept_use == SEND_KEPT_READS)
+        return e->place + e->kept_ends_line;
     return e->place +
            !(e->is_json ? send_events_lines(e)->number == e->place : row->tickers_left > 0);
 }
@@ -336,8 +355,11 @@ static int generation_append(struct send_events *e, struct send_batch *batch)
 
 int send_events_next(struct send_events *e, struct send_batch *batch)
 {
-    int rc = event_append(e, batch);
+    const bool is_kept = e->kept_use == SEND_KEPT_READS;
+    int rc = is_kept ? kept_next(e, batch) : event_append(e, batch);
 
+    if (e->kept != NULL && !is_kept)
+        send_kept_follow(e, batch, rc);
     if (rc > 0 && e->options->generation > 0)
         rc = generation_append(e, batch);
     if (rc <= 0 || e->hidden == NULL || (e->is_checked && !e->options->skip_bad))

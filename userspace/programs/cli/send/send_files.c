@@ -80,6 +80,8 @@ static void member_close(struct send_events *e)
     e->json.written = 0;
     e->csv.values.notices = 0;
     e->is_open = false;
+    e->kept_use = SEND_KEPT_UNUSED;
+    e->member_events = 0;
 }
 
 /* Vendors put notes and checksums beside their data. */
@@ -257,6 +259,8 @@ void send_files_rewind(struct send_events *e)
 
 uint64_t send_files_bytes_read(const struct send_events *e)
 {
+    if (e->kept_use == SEND_KEPT_READS)
+        return e->kept_bytes_read;
     return e->bytes_before + e->unpack.packed_bytes - (e->unpack.raw_end - e->unpack.raw_at);
 }
 
