@@ -36,6 +36,7 @@ No event in them expires, and they have no certificates, so they do not age.
     unfinished     a flow with more unfinished executions than the offsets of its lanes can list
     dismissed      a dismissed gap in a checkpoint, and another one after it
     withdrawn      withdrawals in a checkpoint, and another one and an undo after it
+    settled        a settled withdrawal in a checkpoint, and another one after it; a group that is newer than both
     narrow         a withdrawal by symbol and time in a checkpoint, and one by type and time after it
     long_list      more than 256 withdrawals, in a checkpoint and after it
     three          three nodes; one of them was killed under load
@@ -692,6 +693,21 @@ def withdrawn(target: str) -> None:
     pack("withdrawn", home, {"list": expected}, target)
 
 
+def settled(target: str) -> None:
+    home = os.path.join(WORK, "settled")
+    with kept_node(home, 1, {"node.id": 1}) as node:
+        keep_events(node)
+        record = "1-%d" % stored(node.port, [trade(source, b"1") for source in "abcd"], host=node.host).index
+        for source in "abc":
+            node.cli("withdraw", "add", source, record, record, "--yes")
+        node.cli("withdraw", "settle", "1")
+        node.cli("tail", "--group", "newer", "--from", "first", "--count", "1")
+        fill_until_checkpoint(node)
+        node.cli("withdraw", "settle", "3")
+        expected = node.json("withdraw", "list")
+    pack("settled", home, {"list": expected}, target)
+
+
 def narrow(target: str) -> None:
     home = os.path.join(WORK, "narrow")
     with kept_node(home, 1, {"node.id": 1}) as node:
@@ -1044,7 +1060,7 @@ def make(target: str, *parts: str) -> None:
                   editions, saved, claims, three, regions, packed_regions, secret_regions, commands, cluster_commands,
                   requests, streams, wide, homes, grants, unfinished, withdrawn, narrow, groups, skips, rollbacks,
                   fixed, long_list, spilled, reopened, reopened_stream, heartbeats, joining, paused, protocol,
-                  dismissed, loads, configuration):
+                  dismissed, settled, loads, configuration):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions)):
             write(target)
 

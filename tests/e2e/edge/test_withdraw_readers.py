@@ -103,6 +103,24 @@ def test_queries_report_until_replaced(node: Node) -> None:
     assert "warnings" not in get(node, "/events").json()
     node.cli("withdraw", "add", "feed", f"1-{again}", f"1-{again}", "--yes")
     assert reported(node) == 30  # and not 60: the first withdrawal's events were replaced
+    node.cli("withdraw", "settle", "2")
+    node.cli("withdraw", "undo", "1", "--yes")  # which moves the settled one in the list
+    assert (reported(node), reported(node, "--dir", node.data)) == (0, 0)
+    assert [w.get("settled") for w in node.json("withdraw", "list")] == [True]
+
+
+def test_a_replaced_file_leaves_no_report(node: Node, tmp_path: Path) -> None:
+    """although the correction has deleted a row"""
+    def load(seconds: list[int], *options: str) -> None:
+        file.write_text("time,symbol,price,size\n" + "".join(f"{moment(n)},A,{100 + n},1\n" for n in seconds))
+        subprocess.run([os.path.join(BIN, "sluice"), "send", "--address", f"127.0.0.1:{node.port}", file, *options],
+                       env={**os.environ, "XDG_STATE_HOME": str(tmp_path)}, timeout=WAIT_S, check=True)
+
+    file = tmp_path / "trades.csv"
+    load([1, 2, 3])
+    load([1, 3], "--replace")
+    assert len(node.json("withdraw", "list")) == 1 and reported(node) == 0
+    assert node.cli("query", "--count").stdout == b"2\n"
 
 
 def test_an_admin_reads_withdrawn_events(node: Node) -> None:

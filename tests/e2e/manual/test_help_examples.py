@@ -145,6 +145,7 @@ WAYS = [
     Way("sluice withdraw list"),
     Way("sluice withdraw add", codes=(1, 4), says="record"),
     Way("sluice withdraw add feed", codes=(1,), says="no such events"),
+    Way("sluice withdraw settle", codes=(1,), says="no withdrawal 1"),
     Way("sluice withdraw undo", codes=(1,), says="no withdrawal 1"),
     Way("sluice gaps accept", codes=(1,), says="no such open gap"),
     Way("sluice gaps dismiss", codes=(1,), says="no such open or accepted gap"),

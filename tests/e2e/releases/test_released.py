@@ -107,6 +107,17 @@ def test_narrow(commit: str) -> None:
             expect_equal([json.loads(row)["id"] for row in rows], ["A0", "B0", "B1"], "the events")
 
 
+@released("settled.tar.xz")
+def test_settled(commit: str) -> None:
+    """withdrawals that were settled before and after a checkpoint stay so, and queries report only the other one"""
+    home, expected = unpacked(commit, "settled")
+    with kept_node(home, 1) as node:
+        assert node.json("withdraw", "list") == expected["list"]
+        for where in (), ("--dir", node.data):
+            assert b"1 of this time is withdrawn, and not replaced yet (see withdrawal 2" in node.cli(
+                "query", "--count", *where).stderr
+
+
 @released("dismissed.tar.xz")
 def test_dismissed(commit: str) -> None:
     """dismissed gaps in a checkpoint and after it stay dismissed, with a node and without one"""

@@ -155,6 +155,8 @@ static const struct expected {
       ADMINS, WORK, "withdraw add: file 1-4 1-9", "withdraw add: file" },
     { OF(WITHDRAW, withdraw, Withdraw, UNDO, .has_withdrawal = true, .withdrawal.number = 3),
       ADMINS, WORK, "withdraw undo: 3" },
+    { OF(WITHDRAW, withdraw, Withdraw, SETTLE, .has_withdrawal = true, .withdrawal.number = 3),
+      ADMINS, WORK, "withdraw settle: 3" },
 };
 #define REQUESTS (sizeof requests / sizeof *requests)
 

@@ -150,8 +150,13 @@ bool withdrawal_to_setting(const struct withdrawal *w, sluice_v1_Setting *ret)
 
 /* --- the list --------------------------------------------------------------------------------- */
 
+static void mark_settled(struct withdrawn *list, size_t place)
+{
+    list->settled[place / 64] |= 1ull << place % 64;
+}
+
 /* Tables and the market's files store the digest, so its formula has to stay. */
-static void append(struct withdrawn *list, struct withdrawal w)
+static void append(struct withdrawn *list, struct withdrawal w, bool is_settled)
 {
     const uint64_t facts[] = { withdrawn_digest(list), w.first, w.last };
 
@@ -166,6 +171,8 @@ static void append(struct withdrawn *list, struct withdrawal w)
     }
     list->last = MAX(list->last, w.last);
     list->last_ns = MAX(list->last_ns, withdrawal_last_ns(&w));
+    if (is_settled)
+        mark_settled(list, list->n);
     list->at[list->n++] = w;
 }
 
@@ -209,7 +216,7 @@ struct withdrawal_entry withdrawal_entry_of(const void *payload, size_t bytes)
     sluice_v1_Setting setting;
 
     if (!pb_decode_ex(&in, sluice_v1_Setting_fields, &setting, PB_DECODE_NULLTERMINATED) ||
-        setting.value[0] == '\0')
+        !withdrawal_is_added_by(&setting))
         return (struct withdrawal_entry){ 0 };
     return (struct withdrawal_entry){ number_of(&setting), setting.time_ns };
 }
@@ -233,9 +240,26 @@ static struct withdrawn *copy_without(const struct withdrawn *list, uint32_t num
     *copy = (struct withdrawn){ .room = room, .at = copy->own };
     for (uint32_t i = 0; i < n; i++) {
         if (list->at[i].number != number)
-            append(copy, list->at[i]);
+            append(copy, list->at[i], withdrawn_is_settled(list, &list->at[i]));
     }
     return copy;
+}
+
+/* The new list shares the array, because the mark is no part of a withdrawal. */
+static int settle(const struct withdrawn *list, uint32_t number, struct withdrawn **ret)
+{
+    const struct withdrawal *w = withdrawn_by_number(list, number);
+
+    if (w == NULL)
+        return -EINVAL;
+    struct withdrawn *next = malloc(sizeof *next);
+
+    if (next == NULL)
+        return -ENOMEM;
+    *next = *list;
+    mark_settled(next, (size_t)(w - list->at));
+    *ret = next;
+    return 0;
 }
 
 int withdrawn_change(const struct withdrawn *list, const sluice_v1_Setting *setting, uint64_t index,
@@ -246,6 +270,8 @@ int withdrawn_change(const struct withdrawn *list, const sluice_v1_Setting *sett
     const bool shares = adds && list != NULL && list->n < list->room;
     struct withdrawal w;
 
+    if (strcmp(setting->value, WITHDRAWN_SETTLED) == 0)
+        return settle(list, number_of(setting), ret);
     if (!read_change(list, setting, index, &w))
         return -EINVAL;
     struct withdrawn *next = shares ? malloc(sizeof *next) : copy_without(list, w.number);
@@ -255,7 +281,7 @@ int withdrawn_change(const struct withdrawn *list, const sluice_v1_Setting *sett
     if (shares)
         *next = *list;
     if (adds)
-        append(next, w);
+        append(next, w, setting->is_settled);
     *ret = next;
     return 0;
 }

@@ -6,6 +6,9 @@
  *
  *   withdrawn.NUMBER = EPOCH-FIRST EPOCH-LAST SOURCE
  *
+ * The value `settled` says that a withdrawal's events need no replacement. A checkpoint has that in
+ * Setting.is_settled instead.
+ *
  * A narrow withdrawal has a scope. N is the length of a name, and the symbol is optional:
  *
  *   withdrawn.NUMBER = narrow EPOCH-FIRST EPOCH-LAST source(N)=SOURCE symbol(N)=SYMBOL
@@ -28,6 +31,7 @@
 #include "cluster/log/withdrawn_key.h"
 #include "proto/entry.pb.h"
 
+#define WITHDRAWN_SETTLED      "settled"
 #define WITHDRAWN_SOURCE_BYTES 64u
 #define WITHDRAWN_SYMBOL_BYTES 80u
 #define WITHDRAWN_TYPES_MAX    16u
@@ -60,6 +64,7 @@ struct withdrawn {
     struct withdrawn *older; /* lets the owner keep earlier lists, which readers may still use */
     uint64_t last, last_ns;  /* no later record, and no later timestamp, is hidden */
     uint32_t n, room;
+    uint64_t settled[WITHDRAWN_MAX / 64]; /* a bit for each place in `at` */
     struct withdrawal *at; /* in the order of addition; it is `own` of this or an earlier list */
     struct withdrawal own[];
 };
@@ -67,6 +72,20 @@ struct withdrawn {
 static inline uint32_t withdrawn_count(const struct withdrawn *list)
 {
     return list != NULL ? list->n : 0;
+}
+
+/* w is one of the list's withdrawals. */
+static inline bool withdrawn_is_settled(const struct withdrawn *list, const struct withdrawal *w)
+{
+    const size_t place = (size_t)(w - list->at);
+
+    return (list->settled[place / 64] >> place % 64 & 1) != 0;
+}
+
+/* Does a setting with a withdrawal's key ask to add one? */
+static inline bool withdrawal_is_added_by(const sluice_v1_Setting *setting)
+{
+    return setting->value[0] != '\0' && strcmp(setting->value, WITHDRAWN_SETTLED) != 0;
 }
 
 /* Identifies the list, for results that were computed with it. An empty list has 0. */

@@ -94,7 +94,7 @@ static int on_candidate(void *twin, const struct event_out *event)
                  : has_symbol || may_have_symbol_of(&f, &s->row) || may_have_symbol_of(&s->row, &f);
     t->reading = (sluice_v1_EarlierReading){
         .kind = is_moved     ? sluice_v1_EarlierReading_Kind_TIMES
-                : has_symbol ? sluice_v1_EarlierReading_Kind_VALUES
+                : has_symbol ? sluice_v1_EarlierReading_Kind_CONTENTS
                              : sluice_v1_EarlierReading_Kind_SYMBOLS,
         .first_epoch = event->epoch,
         .first = event->index,

@@ -38,6 +38,7 @@ void saved_put_settings(struct cluster_checkpoint *c, const struct settings *s,
         sluice_v1_Setting line = { 0 };
         const bool fits = withdrawal_to_setting(&withdrawn->at[i], &line);
 
+        line.is_settled = withdrawn_is_settled(withdrawn, &withdrawn->at[i]);
         assert(fits && c->settings < CLUSTER_SETTINGS_MAX);
         c->setting[c->settings++] = line;
     }

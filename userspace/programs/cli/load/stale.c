@@ -90,7 +90,7 @@ int stale_begin(struct stale_plan *p, const uint8_t cluster[16])
     return rc;
 }
 
-int stale_withdraw(const struct stale_plan *p, bool is_dry_run)
+int stale_withdraw(struct stale_plan *p, bool is_dry_run)
 {
     struct withdraw_answer *answer = cli_alloc(sizeof *answer);
     char text[STALE_TEXT_BYTES];
@@ -104,6 +104,7 @@ int stale_withdraw(const struct stale_plan *p, bool is_dry_run)
                                               .dry_run = is_dry_run };
 
         rc = withdraw_ask(p->admin, &r, answer);
+        p->withdrawal[i].number = rc == CLI_OK ? answer->withdrawals[0].number : 0;
         if (rc == CLI_OK)
             cli_error(CLI_OK, "withdrawal %u %s %s%s",
                       answer->withdrawals[0].number + (is_dry_run ? i : 0),
@@ -112,6 +113,24 @@ int stale_withdraw(const struct stale_plan *p, bool is_dry_run)
     }
     free(answer);
     return rc;
+}
+
+void stale_settle(const struct stale_plan *p)
+{
+    struct withdraw_answer *answer = cli_alloc(sizeof *answer);
+    char ignored[CLI_ERROR_BYTES];
+    int rc = CLI_OK;
+
+    cli_kept_error = ignored;
+    for (unsigned i = 0; rc == CLI_OK && i < p->n; i++) {
+        const sluice_v1_WithdrawRequest r = { .kind = sluice_v1_WithdrawRequest_Kind_SETTLE,
+                                              .withdrawal.number = p->withdrawal[i].number,
+                                              .while_running = true };
+
+        rc = withdraw_ask(p->admin, &r, answer);
+    }
+    cli_kept_error = NULL;
+    free(answer);
 }
 
 int stale_id_is_visible(const struct stale_plan *p, const struct row_fields *row, bool *ret)

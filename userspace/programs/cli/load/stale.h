@@ -65,7 +65,10 @@ int stale_warn_versions(struct stale_plan *p, const sluice_v1_Withdrawal *ranges
 /* Plans to hide the cover's stale events. Call it once, after all noted ranges. */
 int stale_plan_cover(struct stale_plan *p);
 /* Adds the withdrawals to the cluster, or only has them checked, and names each on stderr. */
-int stale_withdraw(const struct stale_plan *p, bool is_dry_run);
+int stale_withdraw(struct stale_plan *p, bool is_dry_run);
+/* After a complete replacement: tells the cluster that the withdrawals lack no events. If that
+ * fails, as during an upgrade, queries only go on reporting the rows that were deleted or moved. */
+void stale_settle(const struct stale_plan *p);
 /* Asks whether a visible event, of any time, has the row's source and id. */
 int stale_id_is_visible(const struct stale_plan *p, const struct row_fields *row, bool *ret);
 

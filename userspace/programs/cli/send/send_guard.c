@@ -182,7 +182,7 @@ static bool is_of_file(const struct guard *g, const sluice_v1_Load *load, struct
 
     if (own->file == 0 || (load->file == own->file && load->bytes == own->bytes))
         return own->file != 0;
-    if (g->answer.has_earlier && twins->kind != sluice_v1_EarlierReading_Kind_VALUES &&
+    if (g->answer.has_earlier && twins->kind != sluice_v1_EarlierReading_Kind_CONTENTS &&
         load->first <= twins->first && twins->last <= load->last &&
         reading_has_prices_of(&g->reading, load))
         return true;
@@ -283,7 +283,7 @@ static void recorded_refuse(struct guard *g, const sluice_v1_Load *load)
 static void unrecorded_refuse(struct guard *g)
 {
     const sluice_v1_EarlierReading *twins = &g->answer.earlier;
-    const bool is_covered = twins->kind == sluice_v1_EarlierReading_Kind_VALUES;
+    const bool is_covered = twins->kind == sluice_v1_EarlierReading_Kind_CONTENTS;
     char sample[CLI_TIME_BYTES], stored[CLI_TIME_BYTES], symbol[KNOWN_SYMBOL_BYTES];
     struct send_load *l = g->run->load;
     struct load_range r = { .first = { twins->first_epoch, twins->first },

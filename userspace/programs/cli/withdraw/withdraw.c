@@ -128,6 +128,8 @@ static json_t *withdrawal_json(const sluice_v1_Withdrawal *w, uint64_t first_ind
         json_object_set_new(all, "types", JSON_LIST(type, w->scope.types, *type));
     set_time(all, "from", w->scope.from_ns);
     set_time(all, "to", w->scope.to_ns);
+    if (w->is_settled)
+        json_object_set_new(all, "settled", json_true());
     if (w->by[0] != '\0')
         json_object_set_new(all, "by", json_string(w->by));
     set_time(all, "time", w->time_ns);
@@ -538,6 +540,24 @@ static int undo(const struct withdraw_options *o, struct withdraw_answer *answer
     return cli_finish(CLI_OK);
 }
 
+static int settle(const struct withdraw_options *o, struct withdraw_answer *answer)
+{
+    sluice_v1_WithdrawRequest r = { .kind = sluice_v1_WithdrawRequest_Kind_SETTLE };
+    uint64_t number;
+
+    if (!cli_number(o->common.words.arg[0], UINT32_MAX, &number))
+        return cli_usage("settle takes a number of `sluice withdraw list`");
+    r.withdrawal.number = (uint32_t)number;
+    const int rc = ask(o, &r, false, answer);
+
+    if (rc != CLI_OK)
+        return rc;
+    if (o->common.json)
+        return cli_print_json(change_json(o, answer), CLI_OK);
+    printf("withdrawal %" PRIu64 " is settled: queries no longer report its events\n", number);
+    return cli_finish(CLI_OK);
+}
+
 static int list(const struct withdraw_options *o, struct withdraw_answer *answer)
 {
     const sluice_v1_WithdrawRequest r = { .kind = sluice_v1_WithdrawRequest_Kind_LIST };
@@ -561,7 +581,10 @@ static int list(const struct withdraw_options *o, struct withdraw_answer *answer
         columns_text(t, "%s", w->source);
         columns_text(t, "%" PRIu64 "-%" PRIu64, w->first_epoch, w->first);
         columns_text(t, "%" PRIu64 "-%" PRIu64, w->last_epoch, w->last);
-        columns_text(t, "%s", w->last < answer->head.first_index ? "removed" : "stored");
+        columns_text(t, "%s",
+                     w->last < answer->head.first_index ? "removed"
+                     : w->is_settled                    ? "settled"
+                                                        : "stored");
         columns_text(t, "%s", w->time_ns != 0 ? cli_time(time, w->time_ns) : "unknown");
         columns_text(t, "%s", w->by[0] != '\0' ? w->by : "unknown");
         columns_text(t, "%s", w->has_scope ? withdrawal_scope_text(scope, &w->scope) : "all");
@@ -600,6 +623,15 @@ static const struct withdraw_command {
         .about = "Lists the withdrawals with their number, source, records, time and author.\n",
         .examples = "  sluice withdraw list\n" },
       list },
+    { { .name = "settle",
+        .usage = "NUMBER",
+        .args = { 1, 1, "the number of one withdrawal" },
+        .summary = "says that withdrawn events need no replacement",
+        .about = "Says that the events of a withdrawal need no further replacement, as for a\n"
+                 "load of test data. They stay hidden, and queries no longer report them.\n",
+        .examples = "  sluice withdraw settle 1\n",
+        .exits = SUBCOMMAND_EXITS("there is no such withdrawal") },
+      settle },
     { { .name = "undo",
         .usage = "NUMBER",
         .args = { 1, 1, "the number of one withdrawal" },

@@ -285,7 +285,7 @@ static bool note_number(const sluice_v1_Setting *change, uint64_t *number)
         return false;
     (void)text_number(change->key + strlen(WITHDRAWN_KEY), &own);
     *number = MAX(*number, own);
-    return change->value[0] != '\0';
+    return withdrawal_is_added_by(change);
 }
 
 /* Returns a number that no undone withdrawal has had. The latest addition has the highest one, so
@@ -446,10 +446,11 @@ static int check_extra(struct pipeline *p, const struct withdrawal *w,
 
 /* A client that ignores scopes must not conclude that the whole source is hidden, so it gets a
  * narrow withdrawal under another name. */
-static void put_withdrawal(struct response *to, const struct withdrawal *w)
+static void put_withdrawal(struct response *to, const struct withdrawal *w, bool is_settled)
 {
     sluice_v1_Withdrawal m = withdrawal_to_message(w);
 
+    m.is_settled = is_settled;
     if (m.has_scope && !to->knows_scopes) {
         snprintf(m.source, sizeof m.source, "part of %.56s", w->source);
         utf8_end_whole(m.source);
@@ -459,6 +460,25 @@ static void put_withdrawal(struct response *to, const struct withdrawal *w)
 }
 
 /* Checks an addition or an undo, and writes its setting and the answer. */
+/* Makes the setting that undoes or settles a withdrawal. */
+static int prepare_change(struct pipeline *p, const struct withdrawn *list,
+                          const sluice_v1_WithdrawRequest *r, sluice_v1_Setting *change,
+                          struct response *answer, char error[ADMIN_ERROR_BYTES])
+{
+    const struct withdrawal *w = withdrawn_by_number(list, r->withdrawal.number);
+    const bool settles = r->kind == sluice_v1_WithdrawRequest_Kind_SETTLE;
+
+    if (w == NULL)
+        return refuse(error, -ENOENT, "there is no withdrawal %" PRIu32, r->withdrawal.number);
+    if (settles && !cluster_writes(p->cluster, PEER_VERSION_DEFAULTS))
+        return refuse(error, -EOPNOTSUPP,
+                      "a withdrawal can be settled only after `sluice cluster upgrade finish`");
+    snprintf(change->key, sizeof change->key, WITHDRAWN_KEY "%" PRIu32, w->number);
+    strcpy(change->value, settles ? WITHDRAWN_SETTLED : "");
+    put_withdrawal(answer, w, settles || withdrawn_is_settled(list, w));
+    return 0;
+}
+
 static int prepare(struct pipeline *p, const sluice_v1_WithdrawRequest *r, uint64_t epoch,
                    sluice_v1_Setting *change, struct response *answer,
                    char error[ADMIN_ERROR_BYTES])
@@ -478,21 +498,15 @@ static int prepare(struct pipeline *p, const sluice_v1_WithdrawRequest *r, uint6
                             is_narrow ? " by symbol, type or time" : "");
     store_expiry(p->store, &x);
     answer->head.first_index = x.first;
-    if (r->kind == sluice_v1_WithdrawRequest_Kind_UNDO) {
-        const struct withdrawal *undone = withdrawn_by_number(x.withdrawn, r->withdrawal.number);
-
-        if (undone == NULL)
-            return refuse(error, -ENOENT, "there is no withdrawal %" PRIu32, r->withdrawal.number);
-        snprintf(change->key, sizeof change->key, WITHDRAWN_KEY "%" PRIu32, undone->number);
-        put_withdrawal(answer, undone);
-        return 0;
-    }
+    if (r->kind == sluice_v1_WithdrawRequest_Kind_UNDO ||
+        r->kind == sluice_v1_WithdrawRequest_Kind_SETTLE)
+        return prepare_change(p, x.withdrawn, r, change, answer, error);
     e = make_next(p, x.withdrawn, r, &added, error) ?: check_extra(p, &added, error);
     e = e ?: check_log(p, r, epoch, &added, &answer->head, error);
     if (e < 0)
         return e;
     added.number = next_number(p, x.withdrawn);
-    put_withdrawal(answer, &added);
+    put_withdrawal(answer, &added, false);
     return withdrawal_to_setting(&added, change)
                ? 0
                : refuse(error, -EINVAL, "the range and the source are too long");
@@ -543,7 +557,8 @@ static int put_list(struct pipeline *p, struct response *answer, char error[ADMI
     store_expiry(p->store, &x);
     answer->head.first_index = x.first;
     for (uint32_t i = 0; i < withdrawn_count(x.withdrawn); i++)
-        put_withdrawal(answer, &x.withdrawn->at[i]);
+        put_withdrawal(answer, &x.withdrawn->at[i],
+                       withdrawn_is_settled(x.withdrawn, &x.withdrawn->at[i]));
     return 0;
 }
 

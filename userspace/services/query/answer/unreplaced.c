@@ -204,7 +204,7 @@ void unreplaced_count(struct parts *p, const struct query *q, const sluice_v1_Qu
         c.hidden.skips =
             request->market != sluice_v1_QueryRequest_Market_NO_MARKET ? is_archived : NULL;
         take_types(&c.hidden, request);
-        if (!narrow(&c.hidden, &list->at[i]))
+        if (withdrawn_is_settled(list, &list->at[i]) || !narrow(&c.hidden, &list->at[i]))
             continue;
         const uint64_t key = key_of(p, &c.hidden, &list->at[i], is_past ? q->last : 0);
 

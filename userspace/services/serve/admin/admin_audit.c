@@ -93,9 +93,10 @@ static void describe_withdraw(struct audit_note *n, const sluice_v1_WithdrawRequ
 {
     const sluice_v1_Withdrawal *w = &r->withdrawal;
     char scope[WITHDRAWAL_SCOPE_TEXT_BYTES];
+    const bool settles = r->kind == sluice_v1_WithdrawRequest_Kind_SETTLE;
 
-    if (r->kind == sluice_v1_WithdrawRequest_Kind_UNDO) {
-        name(n, "withdraw undo", LOG_SETTING, "");
+    if (settles || r->kind == sluice_v1_WithdrawRequest_Kind_UNDO) {
+        name(n, settles ? "withdraw settle" : "withdraw undo", LOG_SETTING, "");
         ADD(n, "%" PRIu32, w->number);
         return;
     }
