@@ -79,13 +79,12 @@ static uint64_t rows_of(const char *type)
     return rows;
 }
 
-static void trades_without_a_cancel_after_them_need_no_query(void **state)
+static void a_lone_cancel_and_trades_long_before_it_need_no_query(void **state)
 {
     add(TRADE, 5, 8, 1);
     run(32);
     cancel(0, 0);
     run(32);
-    engine.questions = 0;
     add(TRADE, 5, 8, 1);
     add(QUOTE, 5, 0, 1);
     run(32);
@@ -178,7 +177,7 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, begin_with_engine, end_with_engine)
     const struct CMUnitTest tests[] = {
-        TEST(trades_without_a_cancel_after_them_need_no_query),
+        TEST(a_lone_cancel_and_trades_long_before_it_need_no_query),
         TEST(a_day_that_cannot_be_read_holds_up_no_other),
         TEST(the_pieces_of_a_file_survive_any_failure_of_the_bucket),
         TEST(a_verification_finds_a_cancel_that_the_table_lacks),

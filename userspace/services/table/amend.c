@@ -66,7 +66,8 @@ int amend_find(const struct amend_context *c, const struct data_file *f, struct 
                uint64_t *ret_digest)
 {
     struct changes found = { 0 };
-    const int e = amend_may_change(c->files, f) ? ask_engine(c, f, &found) : 0;
+    const bool has_trades = f->rows > f->amendments;
+    const int e = has_trades && amend_may_change(c->files, f) ? ask_engine(c, f, &found) : 0;
     uint64_t digest = 0;
     uint32_t kept = 0;
 
@@ -113,7 +114,7 @@ int amend_check_begin(struct amend_check *k, const struct data_files *files,
     for (size_t i = 0; e == 0 && i < files->n; i++) {
         const struct data_file *f = &files->at[i];
 
-        if (f->is_split && day_ranges_have(days, f->day) &&
+        if (f->is_split && f->rows > f->amendments && day_ranges_have(days, f->day) &&
             (f->digest != 0 || amend_may_change(files, f)))
             e = data_files_add(&k->files, f);
     }
