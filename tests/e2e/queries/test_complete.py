@@ -203,11 +203,11 @@ def test_the_audit_trail_is_exported_whole() -> None:
         def changes(text: str) -> int:
             return len({row["detail"] for row in csv.DictReader(io.StringIO(text)) if "gaps.wait_ms" in row["detail"]})
 
-        def ask(**query: object) -> requests.Response:
+        def ask(**query: str) -> requests.Response:
             return requests.get(f"http://{node.keys['http.listen']}/audit", params={"format": "csv", **query},
                                 headers={"Authorization": "Bearer " + token}, timeout=WAIT_S)
         wait_until(lambda: changes(node.cli("audit", "list", "--csv").stdout.decode()) == 1100, "all are listed")
         whole = json.loads(node.cli("audit", "list", "--json").stdout)
         assert len(whole["entries"]) >= 1100 and whole["next"] is None
         assert changes(ask().text) == 1100 and ask().text.count("time,") == 1 and "Sluice-Next" not in ask().headers
-        assert len(ask(limit=5).text.splitlines()) == 6 and ask(limit=5).headers["Sluice-Next"]
+        assert len(ask(limit="5").text.splitlines()) == 6 and ask(limit="5").headers["Sluice-Next"]

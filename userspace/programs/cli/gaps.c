@@ -184,7 +184,7 @@ static void print_sums(const json_t *gaps)
     puts("Permanent gaps need no action. --producer, --from or --to lists each one.");
 }
 
-/* Prints the accepted gaps and the sums first, so that the gaps that need action stay on the screen. */
+/* Prints the gaps that need action last, so that they stay on the screen. */
 static void print_rows(const struct gaps_options *o, const json_t *rows)
 {
     json_t *single = json_array(), *summed = json_array(), *accepted = json_array();

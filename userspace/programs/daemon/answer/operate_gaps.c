@@ -1,5 +1,5 @@
 /*
- * operate_gaps.c - gaps, for operators and queries: lists and counts them, and accepts or dismisses them.
+ * operate_gaps.c - gaps, for operators and queries: lists, counts, accepts and dismisses them.
  *
  * Thread:  any but workers and the cluster thread.
  */
