@@ -59,7 +59,7 @@ def stored(source: Source) -> list[tuple[Any, ...]]:
             for e in map(json.loads, lines)]
 
 
-def file(source: Source, text: str) -> pathlib.Path:
+def file(source: Source, text: str | list[Row]) -> pathlib.Path:
     return pathlib.Path(source.file(text))
 
 
@@ -149,9 +149,9 @@ def test_bars_whose_times_were_edited_replace_their_first_load(node: Node) -> No
 def test_a_file_that_has_grown_is_refused_only_in_another_reading(node: Node) -> None:
     source = Source(node)
     path = file(source, "")
-    for hours, words in ([10], []), ([10, 12], ["--round", "8"]):
+    for hours, decimals in ([10], "9"), ([10, 12], "8"):
         path.write_text(trades(hours=hours))
-        assert send(source, path, *maps(), *UTC, *words)["accepted"] == 1
+        assert send(source, path, *maps(), *UTC, "--round", decimals)["accepted"] == 1
     path.write_text(trades())
     follow(source, send(source, path, *RIGHT, code=1)["said"])
     assert stored(source) == TRUTH
@@ -169,7 +169,8 @@ def test_a_replacement_does_not_leave_the_unrecorded_beginning_of_a_file(node: N
 
 def test_ordinary_loads_need_no_option(node: Node) -> None:
     wide = "time,A,B,size\n" + "".join(f"2024-07-05T14:3{n}:00Z,1{n},2{n},5\n" for n in range(4))
-    columns = [["--symbol", own, "--map", own + "=price", "--map", other + "=-"] for own, other in ("AB", "BA")]
+    columns = [["--symbol", own, "--map", own + "=price", "--map", other + "=-"]
+               for own, other in (("A", "B"), ("B", "A"))]
     for events, loads in [(6, [(trades(hours=hours), RIGHT) for hours in ((10, 11, 12), (13, 14, 15))]),
                           (15, [(trades(range(day, day + 3)), RIGHT) for day in (1, 2, 3)]),
                           (40, [(bars(0, 20, volume), AT_START) for volume in (7, 8)]),

@@ -1,5 +1,5 @@
 /*
- * earlier_reading.c - see earlier_reading.h. A "move" is one way in which a reading may have changed
+ * earlier_reading.c - see earlier_reading.h. A "move" is one way in which a reading may change
  * the times of all rows, and a "twin" is the stored event that a move finds for a sample.
  */
 #include "trades/earlier_reading.h"

@@ -13,7 +13,7 @@
 
 /* Is it a regular file that begins as Parquet does? */
 bool parquet_is_file(int fd);
-/* Returns Load.file, or 0 after an error. It is made of SHA-256, so that Python can make it, too. */
+/* Returns Load.file, or 0 after an error. It is of SHA-256, which Python has, too. */
 uint64_t parquet_digest(int fd);
 /* Returns a new descriptor at the beginning of the file's CSV, or a negative errno with a sentence
  * that goes on from the file's name. */

@@ -33,6 +33,7 @@ struct guard {
     unsigned file;       /* whose events the reading has */
     size_t suffix_bytes; /* that a generation adds to an id */
     bool is_named;       /* the file's name may have given its symbol or day */
+    bool is_of_exchange; /* its trades are matched one by one (docs/design/trades.md) */
     int rc;              /* of the first failure */
     sluice_v1_LoadQuestion question;
     sluice_v1_LoadAnswer answer;
@@ -331,7 +332,8 @@ static int cluster_question(struct guard *g)
     g->question.has_asked = true;
     g->question.asked = g->reading.load;
     g->question.samples_count = 0;
-    if (!l->options->now && !l->options->allow_missing_ids && l->options->generation == 0)
+    if (!g->is_of_exchange && !l->options->now && !l->options->allow_missing_ids &&
+        l->options->generation == 0)
         reading_samples(&g->reading, &g->question);
     memset(&g->answer, 0, sizeof g->answer);
     if (g->question.asked.file == 0 && g->question.samples_count == 0)
@@ -400,9 +402,9 @@ static void on_event(void *guard, const struct send_events *e, const void *event
     if (g->reading.load.rows == 0) {
         g->file = e->files - 1;
         g->is_named = e->capture != NULL || (e->mapped != NULL && !e->is_planned);
-        g->question.matches_trades =
-            e->mapped != NULL && e->mapping_name != NULL &&
-            (trade_format_find(e->mapping_name) != NULL || send_compare_is_legacy(e));
+        g->is_of_exchange = e->mapped != NULL && e->mapping_name != NULL &&
+                            trade_format_find(e->mapping_name) != NULL;
+        g->question.matches_trades = send_compare_is_legacy(e);
     }
     if (row_fields_read(&f, event, bytes))
         reading_add(&g->reading, &f, g->suffix_bytes);

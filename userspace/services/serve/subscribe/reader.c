@@ -34,7 +34,7 @@
 _Static_assert(FRAME_BODY_MAX >= SUBSCRIPTION_ROOM_MIN, "the largest event fits into a frame");
 _Static_assert(PATTERN_BYTES_MAX + 1 == sizeof((sluice_v1_Subscribe *)0)->pattern, "wire.options");
 
-/* A producer's question about trades, rows or loads, which a task answers on a thread of its own. */
+/* A producer's question about trades, rows or loads, which a task answers on its own thread. */
 struct search_task {
     struct task task;
     struct trade_search trades;
