@@ -19,6 +19,7 @@
 #include "query/bars/making.h"
 #include "query/engine/visible.h"
 
+#define BETWEEN_EVENTS 256u   /* cost about as much as finding a minute in an index */
 #define STEP_EVENTS    65536u /* a step back in time should read about so many */
 #define FEW_AMENDMENTS 8192u
 #define STEP_NS_MIN    NS_PER_S
@@ -211,28 +212,35 @@ static int read_event(void *arg, const struct event_out *event, bool matches)
     return r->each(r->arg, event);
 }
 
+/* Reads the minutes that have amendments. Those with few events between them are read together. */
 static int read_row(void *arg, uint32_t row)
 {
     struct reading *r = arg;
-    uint64_t from_ns = r->from_ns;
+    uint64_t from_ns = 0, to_ns = 0, between = 0;
     struct index_count count;
     struct index_list l;
     int e = index_counts_open(&l, r->part->index, row);
 
     while (e == 0 && (e = index_counts_next(&l, &count)) == 1) {
         const uint64_t ns = count.minute * INDEX_MINUTE_NS;
-        const uint64_t to_ns = ns < r->to_ns ? ns + MIN(r->to_ns - ns, INDEX_MINUTE_NS) : 0;
 
         e = 0;
-        if (!opened_wants(r->part, count.kind) || to_ns <= from_ns)
+        if (ns >= r->to_ns)
+            break;
+        between += count.events;
+        if (!opened_wants(r->part, count.kind) || count.minute < r->from_ns / INDEX_MINUTE_NS)
             continue;
         r->has_any = true;
         if (r->each == NULL)
-            break;
-        e = making_read(r->making, r->part, row, MAX(from_ns, ns), to_ns, read_event, r);
-        from_ns = to_ns;
+            return 0;
+        if (to_ns == 0 || (ns >= to_ns && between > BETWEEN_EVENTS)) {
+            e = making_read(r->making, r->part, row, from_ns, to_ns, read_event, r);
+            from_ns = MAX(ns, r->from_ns);
+        }
+        to_ns = ns + MIN(r->to_ns - ns, INDEX_MINUTE_NS);
+        between = 0;
     }
-    return e;
+    return e ?: making_read(r->making, r->part, row, from_ns, to_ns, read_event, r);
 }
 
 /* Asks only the counts, which a summary has, too. */

@@ -219,16 +219,37 @@ static int recount_window(struct recounting *r, struct parts *p, struct query_re
     return e;
 }
 
+/* Limits the range to the times of the log's events, so that no window is narrowed in empty years. */
+static int fit_range(struct parts *p, struct query *q)
+{
+    uint64_t min_ns = UINT64_MAX, max_ns = 0;
+    struct part_list list = { 0 };
+    const int e = parts_get(p, q->last, &list);
+
+    for (size_t i = 0; e == 0 && i < list.n; i++) {
+        if (!part_overlaps(list.at[i], q->from_ns, q->to_ns))
+            continue;
+        min_ns = MIN(min_ns, list.at[i]->time_min);
+        max_ns = MAX(max_ns, list.at[i]->time_max);
+    }
+    parts_put(&list);
+    q->from_ns = MAX(q->from_ns, min_ns);
+    q->to_ns = MIN(q->to_ns - 1, max_ns) + 1;
+    return e;
+}
+
 int standing_counts(struct parts *p, const struct query *q, enum query_group group,
                     struct query_count **groups, size_t *n, struct query_result *result)
 {
     struct recounting r = { .standing.width_ns = UINT64_MAX, .query = q, .group = group };
-    int e = 0;
+    struct query range = *q;
+    int e;
 
     if (!wants_trades(q) || result->late || result->full)
         return 0;
-    for (uint64_t ns = q->from_ns; e == 0 && ns < q->to_ns; ns = r.standing.to_ns) {
-        e = move_window(&r.standing, p, q, ns, false, result) ?: recount_window(&r, p, result);
+    e = fit_range(p, &range);
+    for (uint64_t ns = range.from_ns; e == 0 && ns < range.to_ns; ns = r.standing.to_ns) {
+        e = move_window(&r.standing, p, &range, ns, false, result) ?: recount_window(&r, p, result);
         if (e == 0 && r.n > 0)
             e = query_counts_add(group, r.difference, r.n, groups, n, result);
     }
