@@ -107,6 +107,22 @@ CASES = [
     (f"Date,Time,{OHLC},Adj Close,Volume\n2024-01-02,14:30,{BAR},2,5",
      f"FILE --symbol A {UTC} --bar-length 1m --bar-time start --format yahoo",
      "~--format --map Time=timestamp", {"timestamp": AT[:-1]}),
+    (f"Time,Ticker,Last,Count\n{MS},A,2,5", "FILE", "--map Count=size", {"size": 5}),
+    (f"Time,Ticker,Bid,Ask,Count\n{MS},A,1,2,3", "FILE", "--map Count=ask_size", {"askSize": 3}),
+    (f"Date,Ticker,{OHLC},Count\n2024-01-02,A,{BAR},5", "FILE", "--map Count=volume", {"volume": 5}),
+    (HEAD + f"{MS},A,2,5", "FILE --time-zone Asia/Tokyo", "~--time-zone"),
+    (HEAD + "2024-07-02 10:30,A,2,5", "FILE --time-zone EST", "--time-zone America/New_York",
+     {"timestamp": "2024-07-02T14:30"}),
+    ("Expiry,Strike," + HEAD + f"H4,50,{MS},A,2,5", "FILE", "--add-to-symbol Expiry,Strike", {"symbol": "A_H4_50"}),
+    (f"Date,Ticker,Lot,{OHLC},Volume\n2024-01-02,A,1,{BAR},5\n2024-01-02,A,2,2,3,1,2,6", "FILE", "--add-to-symbol Lot",
+     {"symbol": "A_2"}),
+    (f"time,symbol,price,price_scale,size\n{MS},A,200,2,5", "FILE", "--numbers scaled"),
+    (HEAD + f"{MS},A,2,5", "FILE --only State=Done", "~--only"),
+    (f"{TARDIS}\nx,A,{MS}000,1,7,buy,2,5", "FILE --only State=Done", "~--only"),
+    (f"Date,{OHLC},Adj Close,Volume\n2024-01-05,{BAR},2,5\n2024-01-12,{BAR},2,5", "FILE --symbol A", "--bar-time end",
+     {"timestamp": "2024-01-08T00:00"}),
+    ("010000,4,7,3,2,1", f"FILE --format lobster --symbol A {DAY} {UTC}", "~--format --columns time,,,size,price,",
+     {"price": 2}),
     # Formats.
     (MT5 + "2024.01.02\t14:30:00\t1\t3\t1\t2\t5\t0\t3", "FILE", f"--symbol A {UTC} --bar-length 1m",
      {"timestamp": AT[:-1], "symbol": "A", "lengthNs": 60 * 10**9}),
@@ -198,6 +214,9 @@ NO_ADVICE = [
     "--replace", "--generation", " --from-line 1", " --count 0", "--profile ", "--if-needed",
     "query --order log",  # [test_replace.py]
     " --from %s --to %s ", "--socket", "--config", "in place of --symbol",  # [test_nightly.py]
+    "--columns has no names for them", "or the records have too many keys",  # [test_json_keys.py]
+    "a row that --only leaves out", "delete this case and give --bar-time",  # [test_readings.py]
+    "by --only or the format", "which is only for events that have none", "overrides --source",
     "ends with an unknown zone",  # [test_doubts.py]
     "under two names for one field",  # [test_doubts.py]
     "seems to have another", "does for cents",  # [test_units.py]
@@ -303,7 +322,7 @@ def test_each_piece_of_advice_is_complete_and_works():
         first_code, message, _ = start(text, first)
         unnamed = [w for w in re.findall("--[a-z0-9-]+", advice) if w not in message and w not in first.split()]
         got, second, source = start(text, first + " " + advice)
-        is_late = first_code == 0 and not re.search("may store them a second time|with volume 0", message)
+        is_late = first_code == 0 and not re.search("a second time|with (volume|size) 0|stored as 0", message)
         if unnamed or is_late or got != code or not has(last_event(source), wanted):
             faults.append(f"{text[:200]}\n{first}\n{message}{advice}\n{second}{last_event(source)}\n")
         said += message

@@ -80,7 +80,7 @@ def bars(first: int, n: int, volume: int = 7) -> str:
 
 
 RIGHT, TRUTH = [*maps(), *NEW_YORK], [(f"07-05T{hour + 4}:31", "ACME", 500.5 + hour, 5) for hour in (10, 12, 15)]
-AT_START = ["--bar-length", "5m"]
+AT_START = ["--bar-length", "5m", "--bar-time", "start"]
 MISREADINGS = pytest.mark.parametrize("wrong", [
     [*maps(Qty="attributes.Qty"), *NEW_YORK], [*maps(Clock="attributes.Clock"), *NEW_YORK],
     [*maps(Market="symbol", Name="attributes.Name"), *NEW_YORK], [*maps(), "--time-zone=-05:00"]],

@@ -164,9 +164,9 @@ def test_the_zone_of_parallel_loads_is_repaired_for_each_symbol(node: Node) -> N
         assert (count(source), count(source, "--to", "2024-01-02T06:00:00Z")) == (9, 3 * done)
 
 
-def test_a_preview_lists_the_doubts_in_its_summary(node: Node) -> None:
-    text = "Date,TIME_M,symbol,price,size\n2024-01-02,09:30:01,A,1,5\n"
-    assert Source(node).send(text, "--replace", "--dry-run")["warnings"] == ["time-incomplete"]
+def test_a_preview_lists_the_warnings_in_its_summary(node: Node) -> None:
+    text = "time,symbol,price\n2024-01-02T09:30:01Z,A,1\n"
+    assert Source(node).send(text, "--replace", "--dry-run")["warnings"] == ["size-missing"]
 
 
 @pytest.mark.parametrize("right", [bars([3, 4, 5]), bars([2], volume=1) + bars([3]) + bars([2, 3], "B")])
@@ -182,7 +182,8 @@ def test_replacing_one_type_of_a_growing_file_keeps_the_other(node: Node, first:
     path = pathlib.Path(source.file(""))
 
     def replace(kind: str) -> str:
-        summary = source.send(path, "--replace", "--type", kind, *["--bar-length", "1m"] * (kind == "bar"))
+        summary = source.send(path, "--replace", "--type", kind,
+                              *["--bar-length", "1m", "--bar-time", "start"] * (kind == "bar"))
         assert "warning: the earlier" not in summary["said"] and summary["withdrawals"] == 0
         return summary["said"]
 

@@ -35,7 +35,6 @@ FILES = {"events.jsonl": EVENTS, "bad.jsonl": "this is no event\n", "events.csv"
          "feed.json": '{"kind": "trade", "n": 1, "s": "A", "p": 1.50, "desk": "x"}',
          "machine.json": '{"StartAt": "A", "States": {"A": {"Type": "Pass", "End": true}}}',
          "bars.csv": '2024-03-01,1,3,1,2,"1,200"\n',
-         "rivals.csv": "time,price,last,size\n2024-03-01T10:00:00Z,1.5,2.5,100\n",
          "swiss.csv": "time,price,size\n2024-03-01T10:00:00Z,1'234.50,100\n",
          "lists.json": '{"trades": [{"symbol": "L", "price": 1, "size": 2}], "others": [{"a": 1}]}',
          "other.json": '{"symbol": "MSFT"}',

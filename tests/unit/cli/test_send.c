@@ -371,23 +371,24 @@ static void all_that_is_not_sent_is_counted(void **state)
 /* 188 beside a scale of 2 is 1.88, or it is not: only the user knows. */
 static void a_decimal_beside_a_scale_ends_the_run_whatever_is_skipped(void **state)
 {
-    static const char csv[] = "type,source,id,timestamp,price,price_scale\n"
-                              "trade,s,1,1767623400000000000,1.5,\n"
-                              "trade,s,2,1767623400000000000,188,2\n"
-                              "trade,s,3,1767623400000000000,189,2\n"
-                              "trade,s,4,1767623400000000000,187.5,2\n"
-                              "trade,s,5,1767623400000000000,190,2\n";
+#define TRADE(id, numbers)                                                                         \
+    "{\"type\":\"TRADE\",\"source\":\"s\",\"id\":\"text:" id                                       \
+    "\",\"timestampNs\":\"1767623400000000000\",\"trade\":{" numbers "}}\n"
+    static const char json[] = "\n" TRADE("1", "\"price\":1.5")
+        TRADE("2", "\"price\":188,\"priceScale\":2") TRADE("3", "\"price\":189,\"priceScale\":2")
+            TRADE("4", "\"price\":187.5,\"priceScale\":2")
+                TRADE("5", "\"price\":190,\"priceScale\":2");
 
-    file_write(csv);
+    file_write(json);
     server_start(SOCK_STREAM);
-    int rc = run("--csv", file_name, "--address", server.address, "--skip-bad", NULL);
+    int rc = run("--json", file_name, "--address", server.address, "--skip-bad", NULL);
 
     server_stop();
     assert_int_equal(rc, SEND_BAD_INPUT);
     assert_int_equal(server.events, 0);
-    stdin_pipe(csv);
+    stdin_pipe(json);
     server_start(SOCK_STREAM);
-    rc = run("--csv", "-", "--address", server.address, "--skip-bad", "--json-summary", NULL);
+    rc = run("--json", "-", "--address", server.address, "--skip-bad", "--json-summary", NULL);
     server_stop();
     assert_int_equal(rc, SEND_BAD_INPUT);
     assert_int_equal(server.events, 1); /* what had not left yet stays here */
@@ -396,20 +397,20 @@ static void a_decimal_beside_a_scale_ends_the_run_whatever_is_skipped(void **sta
     assert_non_null(strstr(contents(err_name), "--numbers value"));
     assert_non_null(strstr(contents(err_name), "no whole number beside a scale was stored"));
     server.events = 0;
-    stdin_pipe(csv);
+    stdin_pipe(json);
     server_start(SOCK_STREAM);
-    rc = run("--csv", "-", "--address", server.address, "--batch", "2", "--skip-bad", NULL);
+    rc = run("--json", "-", "--address", server.address, "--batch", "2", "--skip-bad", NULL);
     server_stop();
     assert_int_equal(rc, SEND_BAD_INPUT);
     assert_int_equal(server.events, 2);
     assert_non_null(strstr(contents(err_name), ": 1 events before that line have whole numbers"));
     server.events = 0;
     server_start(SOCK_STREAM);
-    rc = run("--csv", file_name, "--address", server.address, "--numbers", "value", NULL);
+    rc = run("--json", file_name, "--address", server.address, "--numbers", "value", NULL);
     server_stop();
     assert_int_equal(rc, SEND_OK);
     assert_int_equal(server.events, 5);
-    assert_int_equal(run("--csv", file_name, "--numbers", "both", NULL), SEND_USAGE);
+    assert_int_equal(run("--json", file_name, "--numbers", "both", NULL), SEND_USAGE);
 }
 
 static void a_type_of_the_users_own_goes_by_its_name(void **state)

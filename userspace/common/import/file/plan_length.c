@@ -289,20 +289,19 @@ static enum plan_stamp stamp_find(const struct plan *p, struct gaps *g, bool is_
     const size_t n = MIN(g->times, TIMES_KEPT_MAX);
     size_t last_moments = 0;
 
-    if (time == NULL || p->survey.records == 0 || column_name_has(time->name, PLAN_START_WORDS))
+    if (time == NULL || p->survey.records == 0 ||
+        (p->options.day_is_time && p->length_ns <= FORM_DAY_NS) ||
+        column_name_has(time->name, PLAN_START_WORDS))
         return PLAN_STAMP_START;
     for (size_t i = 0; i < n; i++)
         last_moments += is_last_moment(g->kept[i], p->length_ns);
-    if (column_name_has(time->name, PLAN_END_WORDS) &&
-        !(p->options.day_is_time && p->length_ns == FORM_DAY_NS))
-        return PLAN_STAMP_END;
-    if (2 * last_moments > n)
+    if (column_name_has(time->name, PLAN_END_WORDS) || 2 * last_moments > n)
         return PLAN_STAMP_END;
     if (p->is_own &&
         (plan_column(p, "type") || plan_column(p, "length_ns") || plan_column(p, "length")))
         return PLAN_STAMP_START;
     if (n == 0)
-        return p->options.day_is_time ? PLAN_STAMP_START : PLAN_STAMP_UNKNOWN;
+        return PLAN_STAMP_UNKNOWN;
     qsort(g->kept, n, sizeof *g->kept, times_compare);
     return p->length_ns >= FORM_DAY_NS ? days_stamp(p, g->kept, n)
                                        : sessions_stamp(p, g->kept, n, is_all && n == g->times);
