@@ -65,3 +65,16 @@ def test_a_member_that_stays_paused_loses_its_locks(example: PostgresExample) ->
     assert paused.wait(WAIT_S) != 0
     example.check(feed.log())
     example.stop()
+
+
+def test_withdrawn_trades_are_deleted(example: PostgresExample) -> None:
+    feed = Feed([example.node])
+    example.start()
+    for _ in range(2):
+        feed.store(50)
+    example.check(feed.log())
+    example.node.cli("withdraw", "add", feed.source, "--from", "1h ago", "--to", "now", "--symbol", feed.log()["7"],
+                     "--yes")
+    assert len(feed.log()) == 98
+    example.check(feed.log())
+    example.stop()

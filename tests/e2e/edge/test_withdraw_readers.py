@@ -188,6 +188,36 @@ def test_tails_and_browsers_get_a_warning(node: Node, tmp_path: Path) -> None:
     assert not warns("--after", f"1-{bad}-9")
 
 
+@pytest.mark.parametrize("group", [False, True], ids=["named", "group"])
+def test_a_failing_handler_is_called_again(node: Node, group: bool) -> None:
+    """by the name's next consumer, also after the node's restart, and no more once it has succeeded"""
+    def read(count: int, fails: bool = False) -> None:
+        def undo(withdrawal: sluice.Withdrawal) -> None:
+            calls.append(withdrawal.spans)
+            if fails:
+                raise KeyError
+
+        wait_until(lambda: not any(s["held"] for s in node.json("subscription", "list")), "the name is free")
+        events = sluice.Client(f"127.0.0.1:{node.port}").subscribe("c", start="first", group=group, on_withdrawal=undo)
+        for number, _ in enumerate(events, 1):
+            if number == count:
+                events.close()
+
+    calls: list[list[sluice.Span]] = []
+    bad = send(node, "feed", range(3))
+    read(6)
+    node.cli("withdraw", "add", "feed", *between(1, 3), "--yes")
+    send(node, "feed", range(3, 5))
+    with pytest.raises(KeyError):
+        read(2, fails=True)
+    wait_until(lambda: not any(s["held"] for s in node.json("subscription", "list")), "the name is free")
+    node.stop()
+    node.start()
+    read(2)
+    read(2)
+    assert calls == [[(bad, 2, bad, 5)]] * 2
+
+
 def test_the_runbooks_incident(node: Node, tmp_path: Path) -> None:
     """after ten minutes of prices that are 100 times too high, the log and a consumer have each right trade once"""
     def consume() -> None:
