@@ -452,7 +452,7 @@ def test_the_same_name_on_another_day_is_another_session():
     assert books("twice") == OTHER_BOOKS and book("twice", "AAA", "--at", "2024-07-03T23:00:00Z") == BOOKS["AAA"]
     assert "--date names only one" in send("dated", data, "--date", "2024-07-03", code=4)
     assert "another day at message 601" in send("dated", blocks(DAY + OTHER_DAY), code=4)
-    assert books("dated") == BOOKS
+    assert "duplicates  0 " in send("dated", blocks(DAY)) and books("dated") == BOOKS
     send("back-days", pcap([segment(TOPS, n, [iex(b"Q", 0, day * 86400 * 10**9 + n, 1, 2, 3, 4)])
                             for day in (1, 0) for n in (1, 2)]))
     assert len(events("back-days")) == 4

@@ -283,7 +283,8 @@ static int member_check(struct check *c)
         b->n = b->bytes = 0;
         const int rc = send_events_next(e, b);
 
-        if (send_events_skips(e, rc))
+        /* A capture's holes are no bad rows: its events mark the books as doubtful. */
+        if (send_events_skips(e, rc) || (rc == -EINVAL && e->capture != NULL))
             continue;
         if (rc <= 0)
             return rc;
