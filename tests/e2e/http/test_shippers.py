@@ -160,7 +160,7 @@ def test_warnings(node: Node, tmp_path: Path) -> None:
     query = time.strftime("format=lean&file=%Y%m%d_a_minute_trade.csv", time.gmtime(NOW_NS // 10**9 - 2 * 86400))
     body = "34200000,250000,300000,200000,250000,1\n34260000,250000,300000,200000,250000%s\n"
     answer = post(body % ".5,1", query + "&shipper=true", "text/csv", status=400)
-    expect("this price has decimals" in answer["error"] and answer["line"] == 2, answer)
+    expect("has decimals" in answer["error"] and answer["line"] == 2, answer)
     for ending, warnings in [(",", ["volume-missing"]), (",1", None)]:
         answer = post(body % ending, query, "text/csv")
         expect_equal((answer["refused"], answer.get("warnings")), (0, warnings), "with " + ending)
@@ -175,6 +175,9 @@ def test_open_stores_no_trade_with_doubtful_numbers(node: Node) -> None:
             ({"price": 2}, ("trade", 2, 0), ["size-missing"]), ({"note": 1}, ("trade", None, None), ["prices-missing"]),
             ({"price": "1,234", "size": 3}, ("unread-trade", None, None), ["prices-missing"]),
             ({"price": 2, "quantity": -3}, ("unread-trade", None, None), ["prices-missing"]),
+            ({"price": 0, "size": 0}, ("unread-trade", None, None), ["prices-missing"]),
+            ({"price": 0, "size": 1}, ("trade", 0, 1), None),
+            ({"type": "quote", "bid": -1, "bidSize": 0, "ask": 2}, ("unread-quote", None, None), ["prices-missing"]),
             ({"last": 2, "size": 3}, ("unread-trade", None, None), ["prices-missing"]),
             ({"price": 2, "size": 3, "qty": 4}, ("unread-trade", None, None), ["column-ambiguous", "prices-missing"])]):
         record = json.dumps({"type": "trade", "symbol": "OPEN%d" % i, **members})
@@ -184,6 +187,9 @@ def test_open_stores_no_trade_with_doubtful_numbers(node: Node) -> None:
     answer = post('{"type":"trade","symbol":"RIVAL","price":1,"size":1}\n' + record, "format=open", status=400)
     expect("size: is 3, but qty is 4" in answer["error"] and answer["line"] == 2, answer)
     expect_equal(node.cli("query", "--json", "--symbol", "RIVAL").stdout, b"", "of a refused body")
+    for zone, status in ("EST", 400), ("Etc/GMT-3", 400), ("America/New_York", 200):
+        answer = post('{"type":"note"}', "format=open&time-zone=" + zone, status=status)
+        expect_equal("time-zone is ambiguous" in answer.get("error", ""), status == 400, zone)
 
 
 def test_generation() -> None:

@@ -456,6 +456,23 @@ static void refused_note(struct mapper *x, const struct mapping_case *k)
         mapper_book_lose(x, x->draft);
 }
 
+static bool is_empty_side(const struct quick_json *q, unsigned price, unsigned size)
+{
+    const struct decimal *d = &q->decimal[price];
+
+    return (q->seen & BIT(price)) != 0 && (q->seen & BIT(size)) != 0 &&
+           q->decimal[size].digits == 0 &&
+           (price == PRICE ? d->digits == 0 : d->negative && d->digits == decimal_power(d->scale));
+}
+
+static bool has_placeholder(const struct quick_json *q)
+{
+    return q->detail == sluice_v1_Event_trade_tag
+               ? is_empty_side(q, PRICE, SIZE) && (q->seen & (BIT(CANCELS) | BIT(CORRECTS))) == 0
+               : q->detail == sluice_v1_Event_quote_tag && (is_empty_side(q, BID_PRICE, BID_SIZE) ||
+                                                            is_empty_side(q, ASK_PRICE, ASK_SIZE));
+}
+
 /* With `invalid: store`. Market data whose numbers are there, but were not read, gets a type of its
  * own, so that nobody takes it for a trade without a price. */
 static void detail_drop(struct draft *d)
@@ -496,6 +513,11 @@ static int event_make(struct mapper *x, const struct mapping_case *k, struct dra
         return mapper_book_join(x);
     if (x->holds)
         mapper_book_flush(x);
+    if (x->mapping->stores_invalid && x->left_out.sentence[0] == '\0' &&
+        has_placeholder(&d->event)) {
+        mapper_refuse(x, "", "a price of 0 or -1 with the size 0 stands for no price");
+        x->left_out = x->fault;
+    }
     if (x->left_out.sentence[0] == '\0') {
         const int e = draft_give(x, d);
 

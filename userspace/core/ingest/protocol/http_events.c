@@ -309,7 +309,8 @@ static int mapped_take(void *arg, const struct mapped *m)
         snprintf(x->ret->member, sizeof x->ret->member, "%s", m->member);
         x->ret->kind = m->member[0] != '\0' ? FORM_FAULT_VALUE : FORM_FAULT_OTHER;
         refuse(x->ret, 400, "%s", m->why);
-        return bad_record_pass(x) - 1;
+        /* A number in another unit shows that the other records would be misread. */
+        return mapper_mismatch(r->mapper) == NULL && bad_record_pass(x) ? 0 : -1;
     }
     if (m->notices != 0 && !doubts_pass(x, m))
         return -1;

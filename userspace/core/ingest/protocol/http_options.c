@@ -48,6 +48,12 @@ static int mapping_option_find(struct http_text name)
     return -1;
 }
 
+static bool is_misleading_zone(const char *name)
+{
+    return strcmp(name, "EST") == 0 || strcmp(name, "MST") == 0 ||
+           (strncmp(name, "Etc/GMT", 7) == 0 && strpbrk(name, "123456789") != NULL);
+}
+
 const char *http_mapping_options_read(struct http_mapping_options *o, struct http_text query,
                                       struct http_form *form)
 {
@@ -75,6 +81,9 @@ const char *http_mapping_options_read(struct http_mapping_options *o, struct htt
                    "UTF-8";
         *to[i].in_form = to[i].text;
     }
+    if (form->zone != NULL && is_misleading_zone(form->zone))
+        return "time-zone is ambiguous, because EST and MST stay the same in summer, and Etc/GMT "
+               "reverses its sign: write a name like America/New_York, or an offset like -05:00";
     return NULL;
 }
 
