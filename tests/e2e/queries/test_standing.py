@@ -140,6 +140,16 @@ def test_latest_as_of_a_time_does_not_look_ahead(market: Market) -> None:
     expect_equal([e["price"] for e in market.command({**asked, "to": then})], [2], "what was known")
 
 
+def test_many_cancels_after_the_range_are_not_read_for_each_trade(market: Market) -> None:
+    def event(n: int, time_ns: int, **trade: Any) -> Any:
+        return ev.Event(type=ev.TRADE, source="many", id=b"%d" % n, symbol="MANY", timestamp_ns=BEGIN_NS + time_ns,
+                        trade=ev.Trade(**trade))
+    market.store([event(n, n * 2 * S, price=1, size=1, trade_id=str(n)) for n in range(100)] +
+                 [event(100 + n, DAY + n, cancels=str(2 * n)) for n in range(35000)])
+    rows = market.command({"symbol": "MANY", "to": text(BEGIN_NS + DAY), "scan-max": 20 * 35000})
+    expect_equal([int(e["id"]) for e in rows], list(range(1, 100, 2)), "the trades")
+
+
 def make_history(r: random.Random) -> list[Tick]:
     """Ids repeat, and amendments come up to nine days after their trades, in any order. Of the 40 symbols, most are
     rare, so that a step of the search has now few and now too many of them."""

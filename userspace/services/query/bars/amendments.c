@@ -334,7 +334,8 @@ static int collect_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t 
          at += sizeof event + event.event_bytes) {
         memcpy(&event, c->data + at, sizeof event);
         event.event = c->data + at + sizeof event;
-        e = event.time_ns >= from_ns && event.time_ns < to_ns ? collect_event(f, &event) : 0;
+        if (event.time_ns >= from_ns && event.time_ns < to_ns)
+            e = run_count(&f->making->run) ?: collect_event(f, &event);
     }
     unpacked_put(cached);
     return e;

@@ -35,7 +35,7 @@ static int move_window(struct standing *s, struct parts *p, const struct query *
         e = amendments_of(p, &window, result, &s->changes);
         if (e == -EMLINK)
             s->width_ns = width_ns / WIDTH_GROWTH;
-        else if (s->changes.amendments < AMENDMENTS_MAX / WIDTH_GROWTH)
+        else if (s->changes.voids_n < AMENDMENTS_MAX / 4 / WIDTH_GROWTH) /* not the week after */
             s->width_ns = MIN(width_ns, UINT64_MAX / WIDTH_GROWTH) * WIDTH_GROWTH;
     } while (e == -EMLINK && s->width_ns > AMENDMENTS_WINDOW_NS / WIDTH_GROWTH / WIDTH_GROWTH);
     if (e == 0) {
