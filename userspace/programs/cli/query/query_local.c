@@ -101,6 +101,20 @@ static void warn_of_doubt(const struct query_options *o, const struct answer_fro
         fprintf(stderr, "sluice: warning: %s\n", warning.message);
 }
 
+static sluice_v1_QueryEnd end_of(const struct query_result *result)
+{
+    return (sluice_v1_QueryEnd){ .events = result->events,
+                                 .scanned = result->events_read,
+                                 .late = result->late,
+                                 .full = result->full,
+                                 .from_cuts_bar = result->from_cuts_bar,
+                                 .to_cuts_bar = result->to_cuts_bar,
+                                 .bar_warnings = result->bar_warnings,
+                                 .withdrawn = result->withdrawn,
+                                 .withdrawal = result->withdrawal,
+                                 .gaps = result->gaps };
+}
+
 int query_local(struct query_options *o)
 {
     const struct answer_sink sink = { o, on_event, on_count, on_bar, NULL };
@@ -163,15 +177,6 @@ int query_local(struct query_options *o)
     }
     if (result.date_doubt != DATE_IS_SURE)
         fprintf(stderr, "sluice: warning: %s\n", dates_warning(result.date_doubt));
-    end = (sluice_v1_QueryEnd){ .events = result.events,
-                                .scanned = result.events_read,
-                                .late = result.late,
-                                .full = result.full,
-                                .from_cuts_bar = result.from_cuts_bar,
-                                .to_cuts_bar = result.to_cuts_bar,
-                                .bar_warnings = result.bar_warnings,
-                                .withdrawn = result.withdrawn,
-                                .withdrawal = result.withdrawal,
-                                .gaps = result.gaps };
+    end = end_of(&result);
     return query_ended(o, &end);
 }
