@@ -146,6 +146,15 @@ def test_bars_whose_times_were_edited_replace_their_first_load(node: Node) -> No
     assert [bar[2] for bar in stored(source)] == list(range(100, 178)) and stored(source)[0][0] == "07-05T14:30"
 
 
+@pytest.mark.parametrize("is_recorded", [True, False])
+def test_bars_that_were_stored_one_length_late_are_replaced(node: Node, is_recorded: bool) -> None:
+    source = Source(node)
+    path, words = file(source, bars(1, 78)), ["--bar-length", "5m", "--bar-time"]
+    (send if is_recorded else send_unrecorded)(source, path, *words, "start")
+    follow(source, send(source, path, *words, "end", code=1)["said"])
+    assert [bar[2] for bar in stored(source)] == list(range(100, 178)) and stored(source)[0][0] == "07-05T14:30"
+
+
 def test_a_file_that_has_grown_is_refused_only_in_another_reading(node: Node) -> None:
     source = Source(node)
     path = file(source, "")
@@ -171,9 +180,11 @@ def test_ordinary_loads_need_no_option(node: Node) -> None:
     wide = "time,A,B,size\n" + "".join(f"2024-07-05T14:3{n}:00Z,1{n},2{n},5\n" for n in range(4))
     columns = [["--symbol", own, "--map", own + "=price", "--map", other + "=-"]
                for own, other in (("A", "B"), ("B", "A"))]
+    two_names = trades() + trades(hours=(11, 13, 14)).partition("\n")[2].replace("ACME", "B")
     for events, loads in [(6, [(trades(hours=hours), RIGHT) for hours in ((10, 11, 12), (13, 14, 15))]),
                           (15, [(trades(range(day, day + 3)), RIGHT) for day in (1, 2, 3)]),
                           (40, [(bars(0, 20, volume), AT_START) for volume in (7, 8)]),
+                          (6, [(two_names, [*RIGHT, "--only", "Name=" + name]) for name in ("ACME", "B")]),
                           (8, [(wide, words) for words in 2 * columns])]:
         source = Source(node)
         path = file(source, "")
