@@ -48,7 +48,7 @@ def answers_of(node):
 def market_of(node):
     """Answers that need the index's long symbols and its kinds of cancels."""
     return [node.cli(*args, "--json").stdout.decode() for args in (
-        ["query", "--symbol", "S" * 80, "--bars", "1d"],
+        ["query", "--symbol", "S" * 80, "--bars", "1d", "--type", "trade"],
         ["query", "--symbol", "S" * 80, "--bars", "1h", "--type", "bar"],
         ["query", "--source", "released", "--latest", "--columns", "symbol,time,price"])]
 
