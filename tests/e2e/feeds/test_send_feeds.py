@@ -151,11 +151,15 @@ def test_a_second_start_knows_which_trades_are_paired(node: Node) -> None:
     load(node, "stream", [bybit(0, "PUSDT", str(10**18))])
     path = os.path.join(WORK, "PUSDT_2025-03-04.csv")
     with open(path, "wb") as f:
-        f.write(lines(*DAYS["rows"][2], *(f"{i},{MS},{px},2,sell,0" for i, px in enumerate([10.5, "x", 10.5], 1))))
+        f.write(lines(*DAYS["rows"][2], *(f"{i},{ms},10.5,2,sell,0" for i, ms in enumerate([MS, MS + 1, MS], 1))))
     command = "send", "--address", f"127.0.0.1:{node.port}", path
-    node.cli(*command, code=4)
-    assert b"earlier run" in node.cli(*command, "--skip-bad", code=None).stderr
-    assert count(node, "--symbol", "PUSDT") == 2
+    with subprocess.Popen([os.path.join(BIN, "sluice"), *command, "--rate", "0.0001", "--batch", "1",
+                           "--receipts-file", "-"], stdout=subprocess.PIPE) as first:
+        assert first.stdout and first.stdout.readline()
+        first.terminate()
+        first.communicate(timeout=WAIT_S)
+    assert b"its first" in node.cli(*command).stderr
+    assert count(node, "--symbol", "PUSDT") == 3
 
 
 def test_a_known_trade_is_degraded_as_its_receipt_would_be(node: Node) -> None:

@@ -220,7 +220,7 @@ exits 0 sluice get c1 --source csv --json
 expect "$(json "$work/out" trade price)/$(json "$work/out" trade priceScale)" '18750/2' 'a price of 187.50'
 printf '{"type":"TRADE"\n' >"$work/bad.jsonl"
 exits 4 sluice send --json "$work/bad.jsonl" --address "$to" --quiet
-says '^bad lines +1 \(nothing behind it was sent'
+says 'nothing was sent.*--skip-bad'
 cat "$work/bad.jsonl" "$work/again.jsonl" >"$work/mixed.jsonl"
 exits 4 sluice send --json "$work/mixed.jsonl" --address "$to" --quiet --skip-bad
 says '^bad lines +1$'

@@ -61,6 +61,10 @@ struct mapped {
     unsigned lacks;     /* of a refusal, as in struct mapping_fault */
 };
 
+/* Returns the cause and the remedy if an event's notices show a second reading of its input, and
+ * otherwise NULL. Rivals are two different values for one price or size. */
+const char *mapped_doubt(const struct mapped *m, bool counts_rivals);
+
 /* The facts that the records do not have. The mapper borrows it, and the caller may change now_ns
  * and the id at any time. */
 struct mapping_context {

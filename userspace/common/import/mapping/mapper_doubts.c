@@ -93,7 +93,9 @@ static int rival_refuse(struct mapper *x, const struct mapping_field *f, const c
 {
     const struct text v = mapper_scalar(other);
 
-    return mapper_refuse(x, name, "is %.*s, but %s is %.*s, and either may be the %s",
+    return mapper_refuse(x, name,
+                         "is %.*s, but %s is %.*s, and either may be the %s: send only one, or "
+                         "name it in a mapping of your own",
                          SHOWN(value.at, value.bytes), other_name, SHOWN(v.at, v.bytes), f->name);
 }
 
@@ -145,4 +147,20 @@ bool mapper_has_value_for(struct mapper *x, const struct mapping_field *f)
 
     return mapper_try(x, x->scope.record, f->from, &n) != NULL ||
            (f->member == PRICE && other_price_find(x, mapping_text("")) != NULL);
+}
+
+const char *mapped_doubt(const struct mapped *m, bool counts_rivals)
+{
+    if ((m->notices & CSV_NOTICE_RIVAL_COLUMN) != 0 && counts_rivals)
+        return m->why;
+    if ((m->notices & CSV_NOTICE_NEARLY_ZERO) != 0)
+        return "the format reads counts of small units, but this price would be nearly 0: use a "
+               "mapping whose `unit` fits the prices";
+    if ((m->notices & CSV_NOTICE_TIME_PART) != 0)
+        return "the format reads only a date, but the record also has a time of day: read it with "
+               "a mapping's key `date`, or list it in `ignore`";
+    if ((m->notices & CSV_NOTICE_SHORT_CLOCK) != 0)
+        return "a time like 34200 is 03:42:00, or counts from midnight: write 034200, or give the "
+               "mapping a `unit`";
+    return NULL;
 }

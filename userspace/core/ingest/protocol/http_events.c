@@ -19,7 +19,6 @@
 #include "base/protobuf/event_extra.h"
 #include "base/protobuf/wire.h"
 #include "base/text.h"
-#include "import/csv/csv_notice.h"
 #include "import/json/json_event.h"
 #include "import/json/quick_json.h"
 #include "import/mapping/mapping_rows.h"
@@ -259,39 +258,6 @@ static size_t id_make(const struct reading *x, uint32_t n, char ret[HTTP_KEY_BYT
 
 /* --- mappings ------------------------------------------------------------------------------- */
 
-/* The doubts of a mapping, which concern the whole body. */
-static const struct {
-    unsigned notices;
-    const char *text;
-} doubts[] = {
-    { CSV_NOTICE_NEARLY_ZERO,
-      "the format reads counts of small units, but this price would be nearly 0: "
-      "use a mapping whose `unit` fits the prices" },
-    { CSV_NOTICE_TIME_PART,
-      "the format reads only a date, but the record also has a time of day: read it with a "
-      "mapping's key `date`, or list it in `ignore`" },
-    { CSV_NOTICE_SHORT_CLOCK,
-      "a time like 34200 is 03:42:00, or counts from midnight: write 034200, or give the mapping "
-      "a `unit`" },
-};
-
-/* Returns false after a refusal. A shipper could not correct an ambiguous record, so it is stored
- * without its prices and sizes. */
-static bool doubts_pass(struct reading *x, const struct mapped *m)
-{
-    const char *text =
-        (m->notices & CSV_NOTICE_RIVAL_COLUMN) != 0 && !x->is_shipper ? m->why : NULL;
-    const char *advice = text != NULL ? ": send only one, or name it in a mapping of your own" : "";
-
-    for (size_t i = 0; text == NULL && i < sizeof doubts / sizeof *doubts; i++)
-        text = (m->notices & doubts[i].notices) != 0 ? doubts[i].text : NULL;
-    if (text == NULL)
-        return true;
-    x->ret->event = x->ret->n + 1;
-    x->ret->line = (uint32_t)m->line;
-    return refuse(x->ret, 400, "%s%s", text, advice);
-}
-
 /* A record that is left out is no fault. The caller adds the line to a refusal. */
 static int mapped_take(void *arg, const struct mapped *m)
 {
@@ -312,8 +278,12 @@ static int mapped_take(void *arg, const struct mapped *m)
         /* A number in another unit shows that the other records would be misread. */
         return mapper_mismatch(r->mapper) == NULL && bad_record_pass(x) ? 0 : -1;
     }
-    if (m->notices != 0 && !doubts_pass(x, m))
-        return -1;
+    /* A shipper could not correct a record with two values, which is stored as unread. */
+    if (m->notices != 0 && mapped_doubt(m, !x->is_shipper) != NULL) {
+        x->ret->event = x->ret->n + 1;
+        x->ret->line = (uint32_t)m->line;
+        return refuse(x->ret, 400, "%s", mapped_doubt(m, !x->is_shipper)) - 1;
+    }
     if (m->bytes > r->events_bytes_max - r->used)
         return no_room(x) - 1;
     memcpy(to, m->event, m->bytes);
