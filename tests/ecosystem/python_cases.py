@@ -372,6 +372,8 @@ def round_trip():
         assert client.send(frame) == sluice.SendResult(duplicates=len(events)), i
     client.send(answer.to_pandas().assign(source="copy"))
     assert contents("copy") == contents("trip")
+    client.send(answer.to_pandas().head(1).assign(source="repaired", price=12.5))  # `raw` has the old price
+    assert [(e.price, e.sequence) for e in stored("repaired")] == [(Decimal("12.5"), 2 ** 64 - 1)]
 
 
 def numbers():

@@ -239,6 +239,20 @@ def levels(given: Iterable[Any]) -> list[tuple[tuple[int, int], tuple[int, int],
     return out
 
 
+def is_inexact_copy(kind: str, given: Any, stored: Any) -> bool:
+    """May an export have made this value of the stored one? If not, the user has changed it, and that counts."""
+    try:
+        if kind == "levels":
+            pairs = [pair for a, b in zip(levels(given), levels(stored), strict=True) for pair in zip(a[:2], b[:2])]
+        elif kind in ("price", "size", "count", "length"):
+            pairs = [(values.scaled(given), values.scaled(stored))]
+        else:
+            return False
+    except ValueError:  # a float of a very large or small number, or another number of levels
+        return kind != "levels" or len(given) == len(stored)
+    return all(values.is_rounded_from(*pair) for pair in pairs)
+
+
 def attribute(key: Any, value: Any) -> bytes:
     if values.is_missing(value) and not isinstance(value, str):
         return b""
@@ -340,10 +354,10 @@ def type_number(name: str, own_types: Mapping[str, int]) -> int:
 def encode(given: Mapping[str, Any], rules: Rules) -> Encoded | Skipped:
     """`given` has the names of members."""
     row: dict[str, Any] = rules.defaults | {name: v for name, v in given.items() if not values.is_missing(v)}
-    if "raw" in row:  # a copy whose numbers its columns could not hold
+    if "raw" in row:  # a copy with fields of its own, or with numbers that its columns could not hold
         stored = read(row, "raw", read_event, {}).to_dict()
         row |= {name: stored[name] for name, kind in KINDS.items() if name in stored
-                and not (kind == "time" and name in row)}
+                and (name not in row or is_inexact_copy(kind, row[name], stored[name]))}
     for name in "time_ns", "venue_timestamp_ns":
         if (rough := read(row, ROUGH + name, values.nanoseconds, rules.zone)) is not None:
             row.setdefault(name, rough)

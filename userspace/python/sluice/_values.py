@@ -65,6 +65,12 @@ def scaled(value: Any) -> tuple[int, int]:
     return digits, scale
 
 
+def is_rounded_from(number: tuple[int, int], exact: tuple[int, int]) -> bool:
+    """Do the results of scaled() differ by no more than rounding to the first one's decimals, or to a float?"""
+    a, b = (digits * 10 ** (SCALE_MAX - scale) for digits, scale in (number, exact))
+    return bool(abs(a - b) <= 10 ** (SCALE_MAX - number[1]) // 2 + abs(b) // 10 ** 14)
+
+
 def scaled_to_fit(value: Any) -> tuple[int, int]:
     number = scaled(value)
     return rescaled(number, number[1], True), number[1]
