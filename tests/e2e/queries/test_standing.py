@@ -113,7 +113,7 @@ def test_an_unmatched_cancel_is_no_trade(market: Market) -> None:
     market.send({**of, "id": "a", "timestamp": 1, "price": 10, "size": 1},
                 {**of, "id": "b", "timestamp": 2, "price": 999, "size": 500, "cancels": "5001"},
                 {**of, "id": "c", "timestamp": 3, "price": 999, "size": 500, "corrects": "5002"})
-    for options in {}, {"latest": "true"}, {"with-quote": "true"}:
+    for options in {"type": "trade"}, {"latest": "true"}, {"with-quote": "true"}:
         expect_equal([e["id"] for e in market.command({**of, **options})], ["a"], options)
     expect_equal([(b["high"], b["volume"]) for b in market.command({**of, "bars": "1m"})], [(10, 1)], "the bar")
 

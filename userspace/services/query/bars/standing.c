@@ -219,7 +219,7 @@ static int recount_window(struct recounting *r, struct parts *p, struct query_re
     return e;
 }
 
-/* Limits the range to the times of the log's events, so that no window is narrowed in empty years. */
+/* Limits the range to the times of the log's events, so that no window covers empty years. */
 static int fit_range(struct parts *p, struct query *q)
 {
     uint64_t min_ns = UINT64_MAX, max_ns = 0;
