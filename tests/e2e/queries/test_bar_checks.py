@@ -8,6 +8,7 @@ import datetime
 import glob
 import json
 import os
+import time
 import urllib.error
 import urllib.parse
 import urllib.request
@@ -16,8 +17,9 @@ from typing import Any
 
 import pytest
 
-from archive_rig import EAGER, freed
-from sluice_node import WORK, Node, free_port, stored, trade as filler
+from archive_rig import EAGER, state
+from releases import earlier
+from sluice_node import BIN, WORK, Node, ev, free_port, stored, trade as filler, wait_until
 
 S = 10**9
 NOON = 1_709_640_000 * S  # on 5 March 2024, in UTC
@@ -170,6 +172,13 @@ class Market(Node):
                     wrong.append((symbol, length, got))
         assert wrong == []
 
+    def archive(self, index: int) -> None:
+        """A segment stays on the disk until later events have brought a checkpoint."""
+        def has_left() -> bool:
+            stored(self.port, [filler("filler", os.urandom(60))])
+            return bool(state(self).first_local_index > index)
+        wait_until(has_left, f"record {index} is only in the archive")
+
     def end_segment(self) -> None:
         def last_segment() -> str:
             return max(glob.glob(self.data + "/log/0*.seg"))
@@ -197,11 +206,42 @@ def test_all_cases_in_every_form_of_the_log(apart: bool) -> None:
     os.mkdir(bucket := os.path.join(WORK, f"bucket-{apart}"))
     node.configure({**node.keys, **archive, "archive.url": bucket})
     with node:
-        freed(node, last)
+        node.archive(last)
         node.check_cases()
         for symbol in "EXCHANGES", "MATCHED", "LONDON", "PARIS", "ODD_NONE":  # the summaries answer these
             query = f"symbol={symbol}&length=1m&scan-max=1&{CASES[symbol].query}"
             assert node.bars(query) == expected(CASES[symbol].counted, LENGTHS["1m"])
+
+
+def test_the_data_of_release_0_8_is_checked_or_says_that_it_is_not() -> None:
+    def ask(symbol: str, *more: str, code: int = 0) -> bytes:
+        return bytes(old.cli("query", "--symbol", symbol, "--bars", "1m", *more, code=code).stderr)
+
+    def load(*symbols: str) -> int:
+        stored(old.port, [ev.Event(type=ev.TRADE, source="a", id=os.urandom(8), symbol=symbol,
+                                   timestamp_ns=time.time_ns() // LENGTHS["1d"] * LENGTHS["1d"],
+                                   trade=ev.Trade(price=1, size=1, currency=currency, conditions="I")
+                                   ).SerializeToString() for symbol in symbols for currency in ("GBX", "EUR")])
+        old.end_segment()
+        return int(old.status().last_index)
+
+    os.mkdir(bucket := os.path.join(WORK, "bucket-old"))
+    old = Market("old", **EAGER, archive__url=bucket)
+    old.binaries = earlier("0.8")
+    with old:
+        old.archive(load("ARCHIVED"))
+        assert b"unchecked" in ask("ARCHIVED")
+    old.configure({**old.keys, "archive.local_days": 30, "archive.delay_s_max": 3600})
+    with old:
+        load("LOCAL")
+    old.binaries = BIN
+    with old:
+        assert b"unchecked" in ask("ARCHIVED")
+        assert MIXED.encode() in ask("ARCHIVED", "--vwap", code=4) and MIXED.encode() in ask("LOCAL", code=4)
+        euros = "--where", '{"currency": ["EUR"]}'
+        assert b"counted in full" in ask("LOCAL", *euros)
+        old.cli("cluster", "upgrade", "finish")
+        assert SPECIAL.encode() in ask("LOCAL", *euros, code=4)
 
 
 @pytest.fixture(scope="module")

@@ -598,16 +598,6 @@ def test_archived(commit, source):
         node.cli("archive", "verify")
 
 
-def test_old_summaries_answer_unchecked():
-    """bars from an archived pack of 0.8 say that they are unchecked, and are checked if their trades are read"""
-    home, _ = unpacked("release-0.8", "archived")
-    with with_bucket(home) as node:
-        question = "query", "--symbol", "SYM3", "--bars", "1m", "--format", "csv", "--columns", "time,close,volume"
-        summed, read = node.cli(*question), node.cli(*question, "--vwap")
-        expect(summed.stdout == read.stdout and len(read.stdout.splitlines()) > 1, summed.stdout, read.stdout)
-        expect_equal([b"unchecked" in done.stderr for done in (summed, read)], [True, False], "the warnings")
-
-
 @released("editions.tar.xz")
 def test_editions(commit):
     """the last edition of a day is listed, and its loss is noticed"""
