@@ -702,6 +702,7 @@ def test_the_projects_samples_get_no_warning(tmp_path: Path) -> None:
         done = send(tmp_path / str(i) / name.lstrip("/"), text, "--dry-run", *options)
         read += done.returncode == 0
         warnings += [(options[1], said) for said in re.findall("warning: (.*)", done.stderr)]
-    without_volume = "mt5-bars", "histdata-bars"  # these samples really lack it
-    assert [said for form, said in warnings if form not in without_volume or "with volume 0" not in said] == []
+    # These samples really lack a size.
+    lacks = {"mt5-bars": "with volume 0", "histdata-bars": "with volume 0", "eventbridge": "with size 0"}
+    assert [said for form, said in warnings if form not in lacks or lacks[form] not in said] == []
     assert read >= 75  # the others show refusals

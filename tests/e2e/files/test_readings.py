@@ -193,6 +193,10 @@ CASES: dict[str, Case] = {
     "row: a deposit without a price": Case(
         trades("Time,Action", f"{T[0]},Buy", f"{T[1]},Sell") + f"\n{T[2]},Deposit,,,", "", "size", SIZES[:2],
         "--only Action=Buy,Sell ", "--only Action=Buy,Sell"),
+    "row: a broker's own word": Case(
+        trades("Time,Trans Code", f"{T[0]},Buy", f"{T[1]},CDIV", f"{T[2]},Sell Short"), "", "timestamp", [":30", ":32"],
+        "--only 'Trans Code=Buy,Sell Short'", "--only 'Trans Code=Buy,Sell Short'"),
+    "row: only sides": Case(trades("Time,Action", f"{T[0]},Buy", f"{T[1]},Sell Short"), "", "size", SIZES[:2]),
     "row: --only names no column": Case(trades("Time", T[0]), "--only State=Done", refusal='no column "State"'),
     "row: ids like 1.0 and 1.1": Case(
         trades("Time,TradeId", f"{T[0]},1.0", f"{T[1]},1.1"), "", "tradeId", ["1.0", "1.1"]),

@@ -31,6 +31,21 @@ static bool marks_quotes(const struct doubts *d, const struct survey_column *c)
 
 #define STATUS_WORDS " open new pending submitted accepted live active placed "
 
+#define SIDE_WORDS " buy sell b s bought sold short cover bto btc sto stc trade "
+
+/* Does a column like Action have Buy or Sell in some rows, and a word for neither in others? */
+static bool has_other_actions(const struct survey_column *c)
+{
+    bool has_side = false, has_other = false;
+
+    for (unsigned i = 0; c->words <= SURVEY_WORDS_MAX && i < c->words; i++) {
+        has_side |= survey_is_among(c->word[i], " buy sell ");
+        has_other |= !column_name_has(c->word[i], SIDE_WORDS);
+    }
+    return has_side && has_other &&
+           column_name_has(c->name, " action activity transaction trans type operation ");
+}
+
 /* Is it a column like Status, with a value like Open? */
 static bool has_open_orders(const struct survey_column *c)
 {
@@ -57,7 +72,7 @@ static const char *only_put(char ret[PLAN_OPTION_BYTES], const struct doubts *d,
             is_flag ? word[strspn(word, "0.")] == '\0' ||
                           survey_is_among(word, " false f no n none null ")
             : has_sides
-                ? column_name_has(word, " buy sell b s bought sold trade ")
+                ? column_name_has(word, SIDE_WORDS)
                 : !column_name_has(word, SURVEY_NO_TRADE_WORDS SURVEY_BOOKING_WORDS STATUS_WORDS
                                    "bid ask offer b a q ");
 
@@ -87,7 +102,8 @@ static void no_trade_check(const struct doubts *d, const struct survey_column *c
                          " action activity transaction trans type event kind operation ")) &&
         !column_name_has(c->name, " security instrument fund account ");
     const bool has_word =
-        ((c->kinds & SURVEY_NO_TRADE) != 0 || has_booking || has_open_orders(c)) &&
+        ((c->kinds & SURVEY_NO_TRADE) != 0 || has_booking || has_other_actions(c) ||
+         has_open_orders(c)) &&
         !column_name_has(
             c->name,
             " name description company issuer tif force duration validity fee currency asset ");

@@ -295,8 +295,10 @@ static void options_print(FILE *out, const struct plan *p)
     for (unsigned i = 0; i < TABLE_PARTS; i++)
         has_parts |= o->part_column[i] > 0;
     if (has_parts || o->bar_time == TABLE_BAR_END) {
+        const struct survey_column *time = plan_column(p, "timestamp") ?: plan_column(p, "day");
+
         fputs("  - when: { ", out);
-        path_print(out, p, plan_column(p, "timestamp") ?: plan_column(p, "day") ?: p->survey.column);
+        path_print(out, p, time ?: p->survey.column);
         fprintf(
             out, ": { exists: true } }\n    refuse: %s\n",
             has_parts
