@@ -375,7 +375,8 @@ CSV file of real ticks.
 
 `make bench-release` compares the build with the last release, or with `RELEASE=COMMIT`, also on a throttled disk. `make
 bench-peers` installs NATS, etcd, Valkey and databases, and gives them the same load and queries. `make bench` compares
-with rsyslog and xdp-tools if they are installed.
+with rsyslog and xdp-tools if they are installed. `tests/bench/files.py load` times a load of 8 million rows beside
+DuckDB's `read_csv`.
 
 ## Known limits
 
