@@ -230,7 +230,7 @@ def test_described():
                 "fill": "false", "producer": "feed-1", "skip": 1, "reason": "bad_request", "address": "127.0.0.1",
                 "identity": "feed-1", "id": "t-1", "transport": "http",
                 "from": "2020-01-01T00:00Z", "to": "now", "time-zone": "UTC", "where": '{"symbol": ["SYM1"]}',
-                "as-of": "9999999",
+                "as-of": "9999999", "as-sent": "true",
                 "type": "trade", "timeout": "10", "scan-max": "1000000", "limit": "3", "source": "feed-1",
                 "symbol": "SYM1", "length": "1h", "count": "", "verbatim": "true",
                 "barrier": "true", "allow-stale": "true", "allow-doubtful": "true", "max-lag-s": 60, "heartbeat-s": 3,
@@ -252,7 +252,7 @@ def test_described():
         target = target.replace("{old}/{new}", "1/%d" % size)
         values = {**examples, **special.get(path, {})}
         queries = [""] + [urlencode({p["name"]: p["schema"].get("enum", [values.get(p["name"])])[0]})
-                          for p in parameters if p["in"] == "query"]
+                          for p in parameters if p["in"] == "query" and p["name"] != "withdrawal"]  # this log has none
         for query in queries:
             if path == "/subscribe" and not query.startswith("to="):
                 query += "&to=now"  # or the answer has no end
