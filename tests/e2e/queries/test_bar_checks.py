@@ -131,16 +131,17 @@ def expected(events: list[Event], length_ns: int) -> list[Row]:
 
 
 class Market(Node):
-    def __init__(self, name: str, **settings: object) -> None:
+    def __init__(self, name: str, **settings: Any) -> None:
         self.http = f"127.0.0.1:{free_port()}"
-        super().__init__(name, http__listen=self.http, **{"dedupe__memory_bytes_max": "16MiB", **settings})
+        settings.setdefault("dedupe__memory_bytes_max", "16MiB")
+        super().__init__(name, http__listen=self.http, **settings)
 
     def load(self, events: list[Event]) -> None:
         lines = "\n".join(json.dumps({"id": os.urandom(8).hex(), **{k: v for k, v in e.items() if v != ""}})
                           for e in events)
         self.cli("send", "--address", f"127.0.0.1:{self.port}", "--history", "--json", "-", text=lines.encode())
 
-    def bars(self, query: str, by: str = "http") -> list[Row] | str:
+    def bars(self, query: str, by: str = "http") -> Any:
         """Returns the rows, or the refusal."""
         options = urllib.parse.parse_qsl(query)
         if by == "http":
@@ -202,7 +203,7 @@ def test_all_cases_in_every_form_of_the_log(apart: bool) -> None:
         node.cli("wait", "--for", "indexed")
         node.check_cases("command" if apart else "dir")
         node.set("log.packs", "on")
-    archive = {name.replace("__", "."): value for name, value in EAGER.items()}
+    archive: dict[str, Any] = {name.replace("__", "."): value for name, value in EAGER.items()}
     os.mkdir(bucket := os.path.join(WORK, f"bucket-{apart}"))
     node.configure({**node.keys, **archive, "archive.url": bucket})
     with node:

@@ -941,7 +941,9 @@ def test_script(commit):
     """a script finds every command, option, exit code and member of JSON output that it knows"""
     node = released_commands.scripted_node("script-" + commit, os.path.join(RELEASED, commit))
     released_commands.with_readers(node)
-    follows(commit, "commands", lambda script: released_commands.run(node, script, renamed=GENERATED_SYMBOLS))
+    # Two sources of 0.2's script report the same symbol at the same time, so its bars have to name them.
+    steps = GENERATED_SYMBOLS | ({"--bars": "--source script --source other --bars"} if commit == "release-0.2" else {})
+    follows(commit, "commands", lambda script: released_commands.run(node, script, renamed=steps))
 
 
 @released("cluster.txt")
