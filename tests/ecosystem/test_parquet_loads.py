@@ -55,8 +55,8 @@ class Desk:
 
     def stored(self) -> list[str]:
         rows = self.run("sluice", "query", "--source", self.source, "--barrier", "--format", "csv", "--columns",
-                        "timestamp,symbol,price,size").splitlines()[1:]
-        return [row[:16] + " " + " ".join(row.split(",")[1:]) for row in rows]
+                        "timestamp,symbol,price,size").splitlines()
+        return [row[:16] + " " + " ".join(row.split(",")[1:]) for row in rows if row[0].isdigit()]
 
 
 @pytest.fixture(scope="module", name="node")

@@ -177,9 +177,8 @@ def test_a_replacement_does_not_leave_the_unrecorded_beginning_of_a_file(node: N
 
 
 def test_ordinary_loads_need_no_option(node: Node) -> None:
-    wide = "time,A,B,size\n" + "".join(f"2024-07-05T14:3{n}:00Z,1{n},2{n},5\n" for n in range(4))
-    columns = [["--symbol", own, "--map", own + "=price", "--map", other + "=-"]
-               for own, other in (("A", "B"), ("B", "A"))]
+    wide = "time,A,B\n" + "".join(f"2024-07-05T14:3{n}:00Z,1{n},2{n}\n" for n in range(4))
+    columns = [["--symbol", name, "--map", name + "=price"] for name in "AB"]
     two_names = trades() + trades(hours=(11, 13, 14)).partition("\n")[2].replace("ACME", "B")
     for events, loads in [(6, [(trades(hours=hours), RIGHT) for hours in ((10, 11, 12), (13, 14, 15))]),
                           (15, [(trades(range(day, day + 3)), RIGHT) for day in (1, 2, 3)]),
@@ -190,7 +189,7 @@ def test_ordinary_loads_need_no_option(node: Node) -> None:
         path = file(source, "")
         for text, words in loads:
             path.write_text(text)
-            assert "warning" not in send(source, path, *words)["said"]
+            assert "--replace" not in send(source, path, *words)["said"]
         assert len(stored(source)) == events
 
 

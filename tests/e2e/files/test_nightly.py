@@ -217,7 +217,8 @@ def test_a_wide_file_keeps_other_columns_and_a_wrong_symbol_is_repaired(node: No
     source = Source(node)
     path = pathlib.Path(source.file("time,AAPL,MSFT\n2024-02-01T15:00:00Z,180,400\n"))
     for symbol, column in ("AAPL", "AAPL"), ("TYPO", "MSFT"), ("MSFT", "MSFT"):
-        said = source.send(path, "--replace", "--symbol", symbol, "--map", column + "=price")["said"]
+        said = source.send(path, "--replace", "--symbol", symbol, "--map", column + "=price",
+                           *["--map", "AAPL=-"] * (symbol == "TYPO"))["said"]
     assert sorted(row.symbol for row in source.shown()) == ["AAPL", "MSFT"]
     follow(node, said)
     assert [row.symbol for row in source.shown()] == ["MSFT"]

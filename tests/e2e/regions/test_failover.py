@@ -481,16 +481,16 @@ def test_most_of_a_region_is_lost_for_good():
 
 def test_a_second_start_of_send_brings_what_a_failover_has_lost():
     other = Cluster("resent", 6, tls=False, second_region=4)
-    files = {"whole.csv": "time,symbol,price,size\n1704205800,A,1,1\n", "broken.csv": "PAR1"}
+    files = {"whole.csv": "time,symbol,price,size\n1704205800,A,1,1\n"}
     for name, text in files.items():
         with open(os.path.join(WORK, name), "w", encoding="ascii") as f:
             f.write(text)
 
     def send(*names):
         command = [os.path.join(BIN, "sluice"), "send", "--json-summary", "--durability", "quorum", "--address",
-                   "127.0.0.1:%d" % other.leader().port, *(os.path.join(WORK, name) for name in names)]
+                   "127.0.0.1:%d" % other.leader().port, *(os.path.join(WORK, name) for name in names), "-"]
         summary = json.loads(subprocess.run(command, env=dict(os.environ, XDG_STATE_HOME=WORK), capture_output=True,
-                                            check=False).stdout)
+                                            input=b"PAR1", check=False).stdout)
         return summary["accepted"], summary.get("sent_before", 0)
 
     other.start()
@@ -499,7 +499,7 @@ def test_a_second_start_of_send_brings_what_a_failover_has_lost():
     other.together()
     for n in TWO:
         other[n].kill()
-    expect_equal([send(*files), send(*files)], [(1, 0), (0, 1)], "the broken file keeps the note of the first one")
+    expect_equal([send(*files), send(*files)], [(1, 0), (0, 1)], "the broken pipe keeps the note of the file")
     for n in ONE:
         other[n].kill()
     for n in TWO:

@@ -2,6 +2,7 @@
  * doubts_empty.c - finds unused columns with unknown names that may have a price or a size that
  * the events lack. A field is empty if it has no column, or one with only zeros and blanks.
  */
+#include <ctype.h>
 #include <math.h>
 #include <string.h>
 
@@ -41,6 +42,16 @@ static const char *price_field_find(const struct doubts *d, const struct survey_
     return NULL;
 }
 
+/* Does the name of the prices' column begin with the word of --symbol? Then the table has a column
+ * for each instrument. */
+static bool is_one_of_instruments(const struct doubts *d, const struct survey_column *price)
+{
+    const char *symbol = d->given->symbol;
+
+    return symbol != NULL && strncasecmp(price->name, symbol, strlen(symbol)) == 0 &&
+           !isalnum((unsigned char)price->name[strlen(symbol)]);
+}
+
 /* Sizes are not negative, do not follow the price, and do not rise in every row as counters do.
  * Bars often have indicators beside them, so only whole or large numbers count there. */
 static bool may_be_size(const struct doubts *d, const struct survey_column *c,
@@ -54,7 +65,7 @@ static bool may_be_size(const struct doubts *d, const struct survey_column *c,
 
     if (column_name_has(c->name, COLUMN_SIZE_WORDS "shares "))
         return true;
-    return c->lowest >= 0 && !follows_price && !is_counter &&
+    return !is_one_of_instruments(d, price) && c->lowest >= 0 && !follows_price && !is_counter &&
            !column_name_has(c->name, " price px ") &&
            (!d->has_bars || (is_whole && c->highest > 1) ||
             (c->highest > 100 && c->highest > 10 * price->highest));
