@@ -289,7 +289,8 @@ static void take_frame(struct program *p, const uint8_t *body, size_t size)
                   ? wire_varint(&w, &p->epoch)
                   : type == WIRE_LENGTH && wire_bytes(&w, &data, &bytes)))
             violation("reader %u gets a frame that cannot be read", p->number);
-        if (field == sluice_v1_Events_epoch_tag || field == sluice_v1_Events_warning_tag)
+        if (field == sluice_v1_Events_epoch_tag || field == sluice_v1_Events_warning_tag ||
+            field == sluice_v1_Events_withdrawn_tag)
             continue;
         if (field == sluice_v1_Events_events_tag) {
             take_event(p, data, bytes);

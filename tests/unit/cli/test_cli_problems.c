@@ -119,7 +119,7 @@ static void each_code_has_its_exit_codes_its_metric_and_its_alert(void **state)
 
         s->problems.problems_count = 0;
         problem_say(&(struct problem_sink){ &s->problems }, kind, "", "something");
-        expect_exit(x, "status", p.code, 0); /* the list alone does not change it */
+        expect_exit(x, "status", p.code, strcmp(p.severity, "critical") == 0);
         expect_exit(x, "status --check", p.code, strcmp(p.severity, "info") != 0);
         expect_exit(x, "cluster status", p.code, !p.is_note);
         put_series(tests, &s->problems, &p);

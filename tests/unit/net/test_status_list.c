@@ -14,8 +14,8 @@
 #include "net/fault.h"
 #include "net/status_list.h"
 
-/* That of release 0.5, and the number RuleCounts.backfilled, which an older decoder skips. */
-#define LAYOUT_OF_0_5 UINT64_C(0x928ba63ad9440947)
+/* That of release 0.5, and the numbers `backfilled` and `dismissed`, which old decoders skip. */
+#define LAYOUT_OF_0_5 UINT64_C(0x4a2851d745375805)
 
 /* Hashes the number, type and limits of each field, also in the messages within (FNV-1a). */
 static uint64_t hash_layout(uint64_t hash, const pb_msgdesc_t *message)
