@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 import requests
 
+import archive_rig
 import sluice
 from pages import blocks, section, shell
 from sluice_node import BIN, WAIT_S, Node, ev, free_port, stored, wait_until
@@ -54,7 +55,7 @@ def get(node: Node, path: str, **parameters: object) -> requests.Response:
 
 
 def reported(node: Node, *options: str) -> int:
-    found = re.search(rb"(\d+) of this time (is|are) withdrawn", errors := node.cli("query", *options).stderr)
+    found = re.search(rb"(\d+) [a-z ]+ (is|are) withdrawn", errors := node.cli("query", *options).stderr)
     assert found or b"withdraw" not in errors
     return int(found[1]) if found else 0
 
@@ -74,6 +75,7 @@ def test_times_need_no_records(node: Node) -> None:
         done = node.cli(*words, "--yes", code=None)
         assert done.returncode != 0 and sentence in done.stderr.decode(), words
     added = node.json(*add, "--yes")
+    assert "overlap" not in unasked
     assert (added["first"], added["last"]) == (f"1-{first}", f"1-{last}")
     assert b"withdrawn already" in node.cli(*add, "--yes", code=1).stderr
     rows = [json.loads(line) for line in node.cli("query", "--source", "feed", "--format", "json").stdout.splitlines()]
@@ -107,6 +109,88 @@ def test_queries_report_until_replaced(node: Node) -> None:
     node.cli("withdraw", "undo", "1", "--yes")  # which moves the settled one in the list
     assert (reported(node), reported(node, "--dir", node.data)) == (0, 0)
     assert [w.get("settled") for w in node.json("withdraw", "list")] == [True]
+
+
+def send_trades(node: Node, *trades: tuple[int, dict[str, object]]) -> None:
+    stored(node.port, [ev.Event(type=ev.TRADE, source="feed", id=os.urandom(8), symbol="A", trade=detail,
+                                timestamp_ns=(BEGUN_S + second) * 10**9).SerializeToString()
+                       for second, detail in trades])
+
+
+def sale(trade_id: str, size: int = 1) -> dict[str, object]:
+    return {"trade_id": trade_id, "price": 5, "size": size}
+
+
+def test_other_trades_replace_nothing(node: Node) -> None:
+    """neither at another time of the window, nor with another trade id, and no trade replaces a cancel"""
+    send_trades(node, (10, sale("a")), (12, sale("b")), (14, {"cancels": "b"}))
+    node.cli("withdraw", "add", "feed", *between(10, 20), "--yes")
+    send_trades(node, (11, sale("a")), (12, sale("c")), (14, sale("b")))
+    assert reported(node) == 3
+    send_trades(node, (10, sale("a", 2)), (10, sale("a", 2)))
+    assert reported(node) == 2
+    send_trades(node, (12, sale("b", 2)), (14, {"cancels": "b"}))
+    assert reported(node) == 0
+
+
+def test_many_events_are_compared(node: Node) -> None:
+    """more than in one batch, which ends between equal timestamps"""
+    def send_all(suffix: str, seconds: range) -> None:
+        for begin in range(0, len(seconds), 10):
+            send(node, "feed", seconds[begin:begin + 10], symbols=symbols, suffix=suffix)
+
+    symbols = tuple(f"S{n}_" for n in range(100))
+    send_all("", range(700))
+    node.cli("withdraw", "add", "feed", *between(0, 700), "--yes")
+    send_all("~2", range(1, 699))
+    assert reported(node, "--count") == 200
+
+
+def test_trades_that_lose_their_cancels_are_reported(node: Node) -> None:
+    """by queries that end before the withdrawn time, until the cancel or correction is sent again"""
+    def reports() -> set[int]:
+        return {reported(node, *between(0, 60), *options.split())
+                for options in ("", "--count", "--bars 1m", "--with-quote", f"--dir {node.data}")}
+
+    amendments = (70, {"cancels": "a"}), (71, {"corrects": "b", "price": 5, "size": 7})
+    send_trades(node, (1, sale("a")), (2, sale("b")), (3, sale("c")), (65, sale("d")), (72, {"cancels": "d"}),
+                *amendments)
+    node.cli("withdraw", "add", "feed", *between(60, 120), "--yes")
+    assert reports() == {2}
+    assert [reported(node, *between(*times)) for times in ((2, 60), (3, 60), (0, 68), (0, 120))] == [1, 0, 3, 4]
+    assert [reported(node, *between(0, 60), *o.split()) for o in ("--as-sent", "--order log", "--latest")] == [0] * 3
+    for left, amendment in zip((1, 0), amendments):
+        send_trades(node, amendment)
+        assert reports() == {left}
+
+
+def quote(symbol: str, second: int) -> bytes:
+    return ev.Event(type=ev.QUOTE, source="feed", id=os.urandom(8), symbol=symbol,
+                    timestamp_ns=(BEGUN_S + second) * 10**9, quote={"bid_price": 1, "ask_price": 2}).SerializeToString()
+
+
+def test_quotes_before_the_range_are_reported(node: Node) -> None:
+    """as long as one of them would be in force"""
+    def report(*options: str) -> int:
+        return reported(node, "--with-quote", *between(300, 360), *options)
+
+    stored(node.port, [quote(symbol, second) for second in (0, 10) for symbol in SYMBOLS])
+    send(node, "feed", range(300, 302))
+    node.cli("withdraw", "add", "feed", *between(10, 20), "--yes")
+    assert (report(), report("--quote-age-max", "10s"), reported(node, *between(300, 360))) == (2, 0, 0)
+    stored(node.port, [quote("A", 200)])
+    assert (report(), report("--symbol", "A")) == (1, 0)
+    stored(node.port, [quote("B", 10)])
+    assert report() == 0
+
+
+def test_archived_events_are_reported(tmp_path: Path) -> None:
+    """by the state of the market"""
+    with Node("archived", archive__url=str(tmp_path), **archive_rig.EAGER) as node:
+        stored(node.port, [quote("A", 0), quote("A", 10)])
+        archive_rig.freed(node, send(node, "feed", range(30, 31)))
+        node.cli("withdraw", "add", "feed", *between(10, 20), "--yes")
+        assert [reported(node, option) for option in ("--latest", "--with-quote")] == [1, 1]
 
 
 def test_a_replaced_file_leaves_no_report(node: Node, tmp_path: Path) -> None:
@@ -186,6 +270,26 @@ def test_tails_and_browsers_get_a_warning(node: Node, tmp_path: Path) -> None:
     assert 'event: warning\ndata: {"warning":"withdrawal 1 hides' in browser.text
     node.cli("withdraw", "undo", "1", "--yes")
     assert not warns("--after", f"1-{bad}-9")
+
+
+def test_a_tail_that_loses_its_node_is_not_warned_again(node: Node, tmp_path: Path) -> None:
+    """its position, with which it would go to another node, is past the withdrawal"""
+    send(node, "feed", range(2))
+    output = tmp_path / "output"
+    with output.open("wb") as file, subprocess.Popen(
+            [os.path.join(BIN, "sluice"), "tail", "--socket", node.socket, "--from", "first"],
+            stdout=file, stderr=file) as running:
+        try:
+            wait_until(lambda: output.read_text().count("\n") == 4, "the tail has printed the events")
+            node.cli("withdraw", "add", "feed", *between(0, 1), "--yes")
+            wait_until(lambda: "withdrawal 1 hides" in output.read_text(), "the tail has warned")
+            node.stop()
+            running.wait(WAIT_S)
+        finally:
+            running.kill()
+    node.start()
+    [position] = re.findall(r"--after (\S+)", output.read_text())
+    assert b"withdrawal" not in node.cli("tail", "--no-follow", "--after", position).stderr
 
 
 @pytest.mark.parametrize("group", [False, True], ids=["named", "group"])

@@ -114,7 +114,7 @@ def test_settled(commit: str) -> None:
     with kept_node(home, 1) as node:
         assert node.json("withdraw", "list") == expected["list"]
         for where in (), ("--dir", node.data):
-            assert b"1 of this time is withdrawn, and not replaced yet (see withdrawal 2" in node.cli(
+            assert b"1 that this answer needs is withdrawn, and not replaced yet (see withdrawal 2" in node.cli(
                 "query", "--count", *where).stderr
 
 

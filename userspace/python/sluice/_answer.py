@@ -128,7 +128,7 @@ class Answer:
                 if doubt := DATE_DOUBTS.get(code):
                     warnings.warn(f"{doubt}; give the daily bars' time_zone, or add 00:00 to the dates", DateWarning, 4)
                 if code == "withdrawn":
-                    warnings.warn("events of this time are withdrawn, and not replaced yet: see `sluice withdraw list`",
+                    warnings.warn("the answer needs withdrawn events that are not replaced: see `sluice withdraw list`",
                                   GapWarning, 4)
                 if code == "new-york-time":
                     warnings.warn(NEW_YORK_TIME, DateWarning, 4)

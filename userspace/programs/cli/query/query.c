@@ -54,8 +54,8 @@ static void warn_of_withdrawn(const sluice_v1_QueryEnd *end)
 {
     if (end->withdrawn > 0)
         cli_error(CLI_OK,
-                  "events are missing: %" PRIu64 " of this time %s withdrawn, and not replaced yet "
-                  "(see withdrawal %" PRIu32 " in sluice withdraw list)",
+                  "events are missing: %" PRIu64 " that this answer needs %s withdrawn, and not "
+                  "replaced yet (see withdrawal %" PRIu32 " in sluice withdraw list)",
                   end->withdrawn, end->withdrawn > 1 ? "are" : "is", end->withdrawal);
     else if (end->withdrawal != 0)
         cli_error(CLI_OK,

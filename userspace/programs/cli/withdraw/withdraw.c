@@ -81,6 +81,8 @@ static const struct command_line command = {
     .arguments = true,
 };
 
+static bool has_records(const struct withdraw_options *o) { return o->common.words.args == 3; }
+
 static int ask(const struct withdraw_options *o, const sluice_v1_WithdrawRequest *request,
                bool dry_run, struct withdraw_answer *answer)
 {
@@ -235,12 +237,13 @@ static void print_load(FILE *out, const sluice_v1_Withdrawal *w, const struct co
         fprintf(out, "Before: %s\n", times_text(time, w->scope.to_ns));
 }
 
-/* A duplicate leaves no trace in the log, so the node cannot tell whether such files exist. */
-static void warn_of_overlaps(void)
+/* A duplicate leaves no trace in the log, so the node cannot tell whether such files exist. A
+ * withdrawal by times alone is meant for the events of all loads. */
+static void warn_of_overlaps(const struct withdraw_options *o)
 {
-    fputs("sluice: warning: files that overlap this load lose their shared rows; send them again "
-          "with `sluice send FILE --replace`\n",
-          stderr);
+    if (has_records(o))
+        cli_error(CLI_OK, "warning: files that overlap this load lose their shared rows; send them "
+                          "again with `sluice send FILE --replace`");
 }
 
 static void tell_of_gaps(const sluice_v1_WithdrawResponse *r)
@@ -304,7 +307,7 @@ static int preview(const struct withdraw_options *o, const sluice_v1_WithdrawReq
     rc = rc ?: check_count(o, &c);
     if (rc == CLI_OK) {
         tell_of_gaps(&answer->head);
-        warn_of_overlaps();
+        warn_of_overlaps(o);
     }
     json_decref(c.symbols);
     return rc;
@@ -467,16 +470,15 @@ static int add(const struct withdraw_options *o, struct withdraw_answer *answer)
                                     .reopens_gaps = true };
     sluice_v1_Withdrawal *w = &r.withdrawal;
     const char *source = o->common.words.arg[0];
-    const bool has_records = o->common.words.args == 3;
     char range[RANGE_BYTES];
     int rc;
 
     if (o->common.words.args == 2)
         return cli_usage("give both records, FIRST and LAST, or neither");
     rc = read_name("source", source, w->source, sizeof w->source);
-    rc = rc ?: has_records ? read_records(o, w) : CLI_OK;
+    rc = rc ?: has_records(o) ? read_records(o, w) : CLI_OK;
     rc = rc ?: read_scope(o, w);
-    rc = rc ?: has_records ? CLI_OK : find_records(o, &r, answer);
+    rc = rc ?: has_records(o) ? CLI_OK : find_records(o, &r, answer);
     const int reported = rc == CLI_OK && o->if_needed ? report_known(o, w, answer) : -1;
 
     if (reported >= 0)
@@ -494,7 +496,7 @@ static int add(const struct withdraw_options *o, struct withdraw_answer *answer)
         return rc;
     if (o->yes) {
         tell_of_gaps(&answer->head);
-        warn_of_overlaps();
+        warn_of_overlaps(o);
     }
     if (o->common.json)
         return cli_print_json(change_json(o, answer), CLI_OK);

@@ -1,9 +1,9 @@
 /*
- * unreplaced.h - counts the events of a query's range that are withdrawn, and not replaced yet
+ * unreplaced.h - counts the events that an answer needs, but that are withdrawn and not replaced
  * (docs/design/withdraw.md#withdrawn-and-not-replaced).
  *
  * Thread:  any.
- * Memory:  as query_counts(), and 64 KiB for the process.
+ * Memory:  as query_counts() and amendments.h, about 1 MiB, and 64 KiB for the process.
  */
 #ifndef SLUICE_QUERY_ANSWER_UNREPLACED_H
 #define SLUICE_QUERY_ANSWER_UNREPLACED_H

@@ -188,14 +188,6 @@ static void open_recall(struct admin_tail *t, const sluice_v1_TailRequest *reque
         r->past[0].began = t->follower->at;
 }
 
-static void warn_of_withdrawal(struct admin_connection *c, const sluice_v1_Withdrawn *notice)
-{
-    sluice_v1_QueryEnd end = { .withdrawal = notice->number };
-
-    snprintf(end.warning, sizeof end.warning, "%s", notice->message);
-    connection_reply(c, false, ADMIN_BODY_QUERY_END, sluice_v1_QueryEnd_fields, &end);
-}
-
 void tail_close(struct admin_tail *t)
 {
     if (t->follower != NULL)
@@ -309,6 +301,19 @@ static void put_heartbeat(struct admin_connection *c, const struct record_source
     c->tail.heartbeat_ns = now_ns + c->tail.heartbeat_interval_ns;
 }
 
+/* A heartbeat gives the position past the entry, so that the next node does not warn again. */
+static void warn_of_withdrawal(struct admin_connection *c, const struct record_source *log,
+                               uint64_t now_ns)
+{
+    const sluice_v1_Withdrawn *notice = &c->tail.filter->recall.notice;
+    sluice_v1_QueryEnd end = { .withdrawal = notice->number };
+
+    snprintf(end.warning, sizeof end.warning, "%s", notice->message);
+    connection_reply(c, false, ADMIN_BODY_QUERY_END, sluice_v1_QueryEnd_fields, &end);
+    if (c->tail.heartbeat_ns != 0)
+        put_heartbeat(c, log, now_ns);
+}
+
 bool tail_is_due(const struct admin_connection *c, const struct record_source *log, uint64_t now_ns)
 {
     if (is_heartbeat_due(&c->tail, now_ns))
@@ -368,7 +373,7 @@ int tail_work(struct admin_answerer *a, struct admin_connection *c, uint64_t now
         FOLLOW_OK)
         fail(c, &fault);
     else if (recall->has_notice)
-        warn_of_withdrawal(c, &recall->notice);
+        warn_of_withdrawal(c, &a->source.log, now_ns);
     else if (f->ended)
         tail_end(c);
     return 1;

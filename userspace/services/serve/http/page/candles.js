@@ -17,7 +17,7 @@ const TYPES = [['trade', 'trades'], ['_bar', 'stored bars'], ['quote', 'the mid 
 /** By the codes of a response's warnings. @type {Record<string, string>} */
 const WARNINGS = {
   stale: 'The range reaches beyond what this node knows, so events may be missing.',
-  withdrawn: 'Events of this time are withdrawn, and not replaced yet.',
+  withdrawn: 'These bars need withdrawn events that are not replaced yet.',
   'ambiguous-date': 'A daily bar at an end of the range may be that of another date: give its zone.',
   'unread-date': 'Archived daily bars at an end of the range may be missing: give their zone.',
   'stored-bars-left-out': 'Stored bars are left out, because bars of this length cannot be made of them: choose longer bars.',
