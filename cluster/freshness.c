@@ -30,3 +30,12 @@ sluice_v1_Freshness freshness_of_cluster(const struct cluster *c, uint64_t now_n
     assert(c->config.links > 0);
     return freshness_of_link(c->config.link, now_ns);
 }
+
+uint64_t freshness_safe_index(const struct cluster *c)
+{
+    assert(c->config.links > 0);
+    const struct cluster_common *common = cluster_common(c->config.link);
+    const bool is_given_up = common->region_owes_ns == 1;
+
+    return common->region_is_pair && !is_given_up ? common->region_index : UINT64_MAX;
+}

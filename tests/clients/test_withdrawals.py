@@ -9,6 +9,7 @@ from adapters import serialize
 from example_rig import Example
 from group_rig import Feed, Fleet
 from programs_rig import Program, Programs, addresses, expect_next, fails, ids, place_of, single_node
+from sluice_cluster import Cluster
 from sluice_node import WORK, Node, stored, trade, wait_until
 
 Place = tuple[int, ...]
@@ -175,3 +176,61 @@ def test_the_examples_undo_withdrawn_trades(programs: Programs) -> None:
         check()
         for e in examples:
             e.stop()
+
+
+def test_the_examples_await_the_other_region(programs: Programs) -> None:
+    """so a failover that loses a withdrawal costs them no trade that they have undone, or would have skipped"""
+    def kill(nodes: list[Node]) -> None:
+        for node in nodes:
+            node.kill()
+
+    def launch(nodes: list[Node]) -> None:
+        for node in nodes:
+            node.launch()
+        wait_until(lambda: all(node.answers() for node in nodes), "the region responds")
+
+    def check() -> None:
+        for e in early + late:
+            e.check(feed.log())
+
+    six = Cluster("withdrawn", 6, tls=False, second_region=4)
+    six.start()
+    six.init()
+    six.healthy()
+    active, standby = list(six)[:3], list(six)[3:]
+    feed = Feed(six)
+    early, late = ([Example(pool, list(six)) for pool in programs.pools] for _ in range(2))
+    for e in early + late:
+        e.start()
+    feed.store(50)
+    check()
+    for e in late:
+        e.stop()
+    feed.store(50)
+    bad, whole = feed.last_index, feed.log()
+    feed.store(1)
+    for e in early:
+        e.check(feed.log())
+    six.together()
+    kill(standby)
+    withdraw(active[0], feed.source, bad, bad)
+    for e in late:
+        e.start()
+        wait_until(lambda: e.holders() == 1, "the example reads")
+    feed.store(1)
+    active[0].cli("tail", "--group", "witness", "--from", "first", "--count", str(len(feed.log())))
+    kill(active)
+    launch(standby)
+    standby[0].insist("cluster", "failover", "--to", "2", "--yes")
+    feed.last_index = bad
+    assert whole.keys() <= feed.log().keys()
+    check()
+
+    launch(active)
+    six.healthy()
+    withdraw(standby[0], feed.source, bad, bad)
+    assert not whole.keys() <= feed.log().keys()
+    check()
+    for e in early + late:
+        e.stop()
+    six.stop()

@@ -280,6 +280,7 @@ int withdrawn_change(const struct withdrawn *list, const sluice_v1_Setting *sett
         return -ENOMEM;
     if (shares)
         *next = *list;
+    w.entry = index != UINT64_MAX ? index : 0;
     if (adds)
         append(next, w, setting->is_settled);
     *ret = next;

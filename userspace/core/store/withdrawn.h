@@ -49,6 +49,7 @@ struct withdrawal {
     uint64_t first, last; /* the indexes of its first and its last record */
     uint64_t first_epoch, last_epoch;
     uint64_t digest; /* of the list up to and including this withdrawal */
+    uint64_t entry;  /* the index of the record that has added it; 0: it is from a checkpoint */
     uint32_t number;
     bool is_extra; /* at least WITHDRAWN_OLD_MAX withdrawals precede it in the list */
     uint8_t source_bytes;

@@ -66,7 +66,8 @@ static int take_answer(void *arg, const struct admin_response *r)
     rc = cli_decode(r, ADMIN_BODY_WITHDRAW, sluice_v1_WithdrawResponse_fields, &a->head);
     if (rc == CLI_OK && a->head.lacks_region)
         cli_error(CLI_OK, "warning: the other region has not confirmed this change of the "
-                          "withdrawals, so a failover may lose it");
+                          "withdrawals, so a failover may lose it. Consumers that undo its events "
+                          "wait for that region");
     return rc;
 }
 

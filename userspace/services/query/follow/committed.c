@@ -518,6 +518,11 @@ static sluice_v1_Freshness source_freshness(void *arg, uint64_t now_ns)
     return freshness_of_cluster(((const struct committed *)arg)->cluster, now_ns);
 }
 
+static uint64_t source_safe(void *arg)
+{
+    return freshness_safe_index(((const struct committed *)arg)->cluster);
+}
+
 static uint64_t source_history(void *arg)
 {
     return cluster_history(((const struct committed *)arg)->cluster);
@@ -594,6 +599,7 @@ struct record_source committed_source(struct committed *c,
                                    .wait_receipted = source_wait_receipted,
                                    .log_id = source_log_id,
                                    .freshness = source_freshness,
+                                   .safe = source_safe,
                                    .kept = source_kept,
                                    .find = source_find,
                                    .find_archived = source_find_archived,

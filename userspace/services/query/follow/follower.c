@@ -36,7 +36,7 @@ void follower_seek(struct follower *f, const struct record_source *log, uint64_t
     f->at = (struct ingestion_id){ 0 };
     f->start = f->next = index;
     f->next_slot = f->withdrawal.number = 0;
-    f->epoch = f->epoch_from = f->expired = f->tell_at = 0;
+    f->epoch = f->epoch_from = f->expired = f->tell_at = f->awaited = 0;
     end_scout(f);
     f->ended = false;
     log->expiry(log->arg, &f->expiry);
@@ -274,11 +274,24 @@ static int prepare_event(const struct follower *f, const struct record_source *l
     return 0;
 }
 
+static bool may_be_lost(const struct follower *f, const struct record_source *log, uint64_t entry)
+{
+    return f->awaits_region && log->safe != NULL && log->safe(log->arg) < entry;
+}
+
+bool follower_must_wait(struct follower *f, const struct record_source *log, uint64_t entry)
+{
+    f->awaited = may_be_lost(f, log, entry) ? entry : 0;
+    return f->awaited != 0;
+}
+
 /* Offers one event of the record. Returns 0 to go on, or what the receiver has returned. */
 static int offer(struct follower *f, const struct record_source *log, const struct receiver *to,
                  uint32_t slot)
 {
     const bool has_expired = follower_has_expired(f, slot);
+    const struct block_desc *d = &f->view.desc[slot];
+    const struct withdrawal *by = NULL;
     struct event_out event;
     int e =
         has_expired || to->take != NULL ? to->selects(to->arg, f->record.index, &f->view, slot) : 0;
@@ -286,15 +299,20 @@ static int offer(struct follower *f, const struct record_source *log, const stru
     if (e != 1)
         return e;
 #ifndef PLANT_FOLLOWS_WITHDRAWN
-    if (follower_is_withdrawn(f, f->expiry.withdrawn, slot))
-        return 0;
+    if (f->expiry.withdrawn != NULL)
+        by = withdrawn_find_event(f->expiry.withdrawn, f->record.index, f->record.index,
+                                  f->view.payload + d->offset, d->bytes);
 #endif
+    if (by != NULL && (has_expired || !may_be_lost(f, log, by->entry)))
+        return 0;
     if (has_expired && !f->counts_expired && !is_seen(f, &f->known, slot))
         return 0;
     if ((e = prepare_event(f, log, slot, &event)) < 0)
         return e;
     if (to->matches != NULL && (e = to->matches(to->arg, &event)) <= 0)
         return e;
+    if (by != NULL)
+        return follower_must_wait(f, log, by->entry) ? RECEIVER_PAUSE : 0;
     if (has_expired) {
 #ifndef PLANT_EXPIRED_UNTOLD
         f->expired++;
@@ -452,7 +470,11 @@ enum follow_code follower_run(struct follower *f, const struct record_source *lo
 
 bool follower_is_due(const struct follower *f, const struct record_source *log)
 {
-    return !f->ended && (f->next <= log->last(log->arg) || f->next > f->last ||
+    const uint64_t last = log->last(log->arg);
+    const bool waits =
+        f->awaited != 0 && f->awaited_last == last && may_be_lost(f, log, f->awaited);
+
+    return !f->ended && ((f->next <= last && !waits) || f->next > f->last ||
                          f->history != log->history(log->arg));
 }
 

@@ -30,6 +30,7 @@ struct follower {
     bool counts_expired; /* wanted events that have expired are no fault, and are all counted */
     bool is_untold;      /* whatever its position, it has not been told of expired events yet */
     bool stops_at_withdrawals; /* see `withdrawal` */
+    bool awaits_region;        /* see follower_must_wait() */
     struct reader_name name;
 
     /* It may look at these. */
@@ -47,6 +48,8 @@ struct follower {
     uint64_t history; /* of the log that surely has `at` */
     /* The epochs of the records since the start: epoch_before for those in front of epoch_from. */
     uint64_t epoch, epoch_before, epoch_from;
+    uint64_t awaited;      /* the withdrawal's entry that the other region lacks; 0: none */
+    uint64_t awaited_last; /* the log's last record at that time, since a later one may undo it */
     struct expiry expiry;
     struct expiry known; /* the reader does not expect the events that had expired by this one */
     struct risk_follow risk;
@@ -104,6 +107,11 @@ bool follower_is_due(const struct follower *f, const struct record_source *log);
 enum follow_code follower_run(struct follower *f, const struct record_source *log,
                               const struct receiver *to, unsigned records_max,
                               struct follow_fault *ret_fault);
+
+/* May a failover still lose the withdrawal of this entry? A reader with `awaits_region` then
+ * neither skips nor undoes its events, because nothing would give them to it again. The follower is
+ * not due until the answer may have changed. */
+bool follower_must_wait(struct follower *f, const struct record_source *log, uint64_t entry);
 
 /* Moves the position past the entry at which the follower waits. */
 void follower_pass_withdrawal(struct follower *f);

@@ -209,10 +209,17 @@ static void settle(struct recall *r, struct follower *f, const struct record_sou
                    const struct receiver *to, unsigned records_max)
 {
     enum outcome outcome = r->search == NULL ? begin_search(r, f, log) : GOES_ON;
+    struct expiry now;
 
+    log->expiry(log->arg, &now);
+    if (withdrawn_by_entry(now.withdrawn, f->withdrawal) == NULL) { /* it is undone */
+        r->notice.spans_count = 0;
+        outcome = SEARCH_IS_DONE;
+    }
     if (outcome == GOES_ON)
         outcome = search(r, log, to, records_max);
-    if (outcome == GOES_ON)
+    /* The next search ends where this one has, so the notice is kept. */
+    if (outcome == GOES_ON || (r->notice.spans_count > 0 && follower_must_wait(f, log, r->entry)))
         return;
     /* The spans that were found before a failure go first, and the search then tries again. */
     if (outcome == SEARCH_HAS_FAILED && r->notice.spans_count > 0)
@@ -233,6 +240,8 @@ enum follow_code recall_run(struct recall *r, struct follower *f, const struct r
     const struct ingestion_id before = f->at;
 
     assert(r->shares >= 1 && r->shares <= RECALL_SHARES_MAX);
+    f->awaited = 0;
+    f->awaited_last = log->last(log->arg);
     if (r->has_notice) {
         r->has_notice = r->is_span_open = false;
         r->notice.spans_count = 0;

@@ -210,6 +210,7 @@ static void open_recall(struct subscription *s, const sluice_v1_Subscribe *r)
         r->on_withdrawal != sluice_v1_OnWithdrawal_ON_WITHDRAWAL_IGNORE;
     s->warns_of_withdrawals = r->on_withdrawal == sluice_v1_OnWithdrawal_ON_WITHDRAWAL_WARN;
     s->recall.lists_spans = r->on_withdrawal == sluice_v1_OnWithdrawal_ON_WITHDRAWAL_UNDO;
+    s->follower.awaits_region = s->recall.lists_spans;
     s->recall.is_member = s->member != NULL;
     s->recall.shares = s->member != NULL ? s->shares : 1;
     s->recall.past[0] = (struct recall_past){ .is_assigned = true, .start = s->begun };
