@@ -214,6 +214,11 @@ def test_the_examples_await_the_other_region(programs: Programs) -> None:
     six.together()
     kill(standby)
     withdraw(active[0], feed.source, bad, bad)
+    active[0].insist("withdraw", "undo", "1", "--yes")  # which ends the wait
+    feed.store(1)
+    for e in early:
+        e.check(feed.log())
+    withdraw(active[0], feed.source, bad, bad)
     for e in late:
         e.start()
         wait_until(lambda: e.holders() == 1, "the example reads")
@@ -226,10 +231,13 @@ def test_the_examples_await_the_other_region(programs: Programs) -> None:
     assert whole.keys() <= feed.log().keys()
     check()
 
+    withdraw(standby[0], feed.source, bad, bad, "--symbol", whole["50"])  # nobody waits for the lost region
+    assert "50" not in feed.log()
+    check()
     launch(active)
     six.healthy()
     withdraw(standby[0], feed.source, bad, bad)
-    assert not whole.keys() <= feed.log().keys()
+    wait_until(lambda: "99" not in feed.log(), "the first node hides the trades")
     check()
     for e in early + late:
         e.stop()
