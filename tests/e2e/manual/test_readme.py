@@ -146,14 +146,15 @@ def test_cluster():
 
 
 def test_regions():
-    """the commands of docs/operate/regions.md fail over, rejoin and switch back"""
+    """the commands of docs/operate/regions.md fail over, rejoin, switch back, and remove a region"""
     page = Path(ROOT, "docs/operate/regions.md").read_text("utf-8")
     # The page shows the status of an idle cluster, but the standbys may still be a record behind.
     status = "sluice cluster status --profile dev"
     idle = 'until s=$(%s) && [[ $s = *"lose nothing"* ]]; do sleep 0.1; done; echo "$s"' % status
     with_dev_cluster(page.replace(status, idle), "six",
                      ("region 2 is the active one: node ", "accepted    1000\n", "all 6 members are of epoch 2",
-                      "region 2: active, 3 of 3", "region 1 is the active one; node "))
+                      "region 2: active, 3 of 3", "region 1 is the active one; node ",
+                      "node 6 is no member", "accepted    10\n"))
 
 
 def test_local_cluster():
