@@ -241,7 +241,7 @@ SECTIONS = [
                  for path in ("afxdp", "socket"))),
     ]),
     Section("Outages", """
-        Failovers and other faults have [their own measurements](fault-measurements.md).""", [
+        [Measured faults](fault-measurements.md) has single runs of other faults, for each kind of client.""", [
         Part("kill", "cluster SLUICE_BENCH_CLUSTER_ONLY=kill SLUICE_BENCH_CLUSTER_KILLS=5", [
             Row("leader_kill_gap_ms", "pause of receipts under load, when the leader of three is killed", MS_AS_S),
         ]),
@@ -527,28 +527,21 @@ def verdicts(figures: dict[str, Figure]) -> str:
 
 
 def headlines(results: Results) -> list[str]:
-    """The paragraphs and the table of the README."""
+    """The paragraphs of the README."""
     def median(part: str, name: str) -> str:
-        figure = results[part].figures.get(name)
-        return shown(figure and figure._replace(runs=1), units_of(PARTS[part])[name])
+        return shown(results[part].figures[name]._replace(runs=1), units_of(PARTS[part])[name])
 
-    machines = machines_of([name for name in ("nats_batch", "nats_single", "curve", "kill") if name in results],
-                           results)
-    head = ["three nodes", "sustained", "burst", "busiest node's CPU time for an event"]
-    rows = [[c.words, *(median("nats_" + c.load, name) for name in (c.sustained, c.burst, c.cpu))]
-            for c in (*BATCHES, *SINGLES) if c.burst in results["nats_" + c.load].figures]
-    before = f"""Sluice and NATS JetStream get the same batches of events, at equal durability.
-        {verdicts(results["nats_batch"].figures)} Sustained throughput includes indexing, the Merkle tree and merges,
-        but leaves out packs, the archive and the table."""
+    machines = machines_of([name for name in ("nats_batch", "curve", "kill") if name in results], results)
     receipts = ""
     if CURVE.name in results and "curve_3_p99_20000" in results[CURVE.name].figures:
         receipts = f"""At 20,000 events/s, a receipt takes {median("curve", "curve_3_p50_20000")} at the median and
             {median("curve", "curve_3_p99_20000")} at p99."""
-    after = f"""{receipts} Killing the leader pauses receipts for {median("kill", "leader_kill_gap_ms")}.
-        A ratio is the median of paired runs, and can differ from the table.
-        Events have 128 bytes. The producer and all nodes share {", or for some figures ".join(machines)}.
-        {notes_of(["nats_batch", "nats_single"], results)}"""
-    return [paragraphs(before), table(head, rows), paragraphs(after)]
+    own = f"""Three nodes sustain {median("nats_batch", BATCHES[0].sustained)}, in batches of 200 events of 128 bytes.
+        That includes indexing and the Merkle tree, but leaves out packs, the archive and the table. {receipts}
+        Killing the leader pauses receipts for {median("kill", "leader_kill_gap_ms")}. The producer and all nodes share
+        {", or for some figures ".join(machines)}."""
+    rival = f"NATS JetStream gets the same load, at equal durability. {verdicts(results['nats_batch'].figures)}"
+    return [paragraphs(own), paragraphs(rival)]
 
 
 def readme(old: str, results: Results) -> str:

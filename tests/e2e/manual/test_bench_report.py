@@ -79,10 +79,7 @@ def test_each_program_has_both_rates_and_its_cpu_time(tree: pathlib.Path) -> Non
     page, readme, _ = texts(tree)
     assert "200, in a burst | 1,200,000 events/s | 3,000,000 events/s | 1 |" in page
     assert "200**, sustained | 460,000 events/s |" in page and "| NATS, the same job, CPU time | 15 µs |" in page
-    assert "| Sluice, batches of 200 | 460,000 events/s | 1,200,000 events/s | 2.5 µs |" in readme
-    assert "| NATS, the same job | 40,000 events/s | 41,000 events/s | 15 µs |" in readme
-    assert "| NATS, opaque batches | 310,000 events/s | 320,000 events/s | 1.5 µs |" in readme
-    assert "version 9.9" in " ".join(readme.split())
+    assert "version 9.9" in " ".join(page.split()) and "Three nodes sustain 460,000 events/s" in readme
 
 
 @pytest.mark.parametrize("ratio, words", [(1.47, "faster: it sustains 1.5"), (0.67, "slower: it sustains 0.67"),
@@ -91,7 +88,7 @@ def test_the_readme_says_who_is_faster_in_both_comparisons(tree: pathlib.Path, r
     assert renew(tree, "nats_batch", batch_output(ratio)).returncode == 0
     readme = " ".join(texts(tree)[1].split())
     assert "an id for each event, Sluice is faster: it sustains 11 times" in readme
-    assert re.search(f"opaque message[^.]*, Sluice is {words} times[^.]*. Sustained [^.]* leaves out packs", readme)
+    assert re.search(f"opaque message[^.]*, Sluice is {words} times", readme) and "leaves out packs" in readme
 
 
 def test_what_is_not_measured_yet_is_left_out(tree: pathlib.Path) -> None:
@@ -106,7 +103,7 @@ def test_what_is_not_measured_yet_is_left_out(tree: pathlib.Path) -> None:
     assert call(tree).returncode == 0
     page, readme, _ = texts(tree)
     assert "## Backlog" not in page and "| NATS, the same job" not in page and "same job" not in readme
-    assert "| NATS, opaque batches | 310,000 events/s | 320,000 events/s |" in readme
+    assert "opaque batches**, sustained | 310,000 events/s |" in page and "opaque message" in " ".join(readme.split())
 
 
 def test_a_comparison_with_the_last_release_is_only_printed(tree: pathlib.Path) -> None:
