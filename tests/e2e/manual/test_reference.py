@@ -46,15 +46,19 @@ def test_a_row_is_shared_only_where_it_has_the_same_meaning() -> None:
     head = "| status | text |\n|---|---|\n"
     shared, own = factor_out("Usual", ["status", "text"], [[["404", "no event"]]] * 3 + [[["404", "no rule"]]] * 2)
     assert shared == "## Usual\n\n" + head + "| 404 | no event |\n\n"
-    assert own == ["[Usual](#usual): 404.\n\n"] * 3 + [head + "| 404 | no rule |\n\n"] * 2
+    assert own == [("", "404")] * 3 + [(head + "| 404 | no rule |\n\n", "")] * 2
 
 
-def test_each_command_keeps_all_its_flags_on_the_page() -> None:
-    _, *parts = re.split(r"^##+ (.*)\n", generated_part("docs/reference/commands.md"), flags=re.MULTILINE)
-    sections = dict(zip(parts[::2], parts[1::2]))
+def test_each_command_names_all_its_flags_and_the_page_has_all_its_help() -> None:
+    page = generated_part("docs/reference/commands.md")
+    _, *parts = re.split(r"^##+ (.*)\n", page, flags=re.MULTILINE)
+    sections, lines = dict(zip(parts[::2], parts[1::2])), {line.strip() for line in page.splitlines()}
     for name, usage in sluice_helps(Path(BIN, "sluice")).items():
         text = sections[name].replace("#connection-options", sections["Connection options"])
-        assert set(OPTION.findall(text)) | {"--help"} == set(OPTION.findall(usage)) | {"--help"}, name
+        flags = set(re.findall(f"^  ({OPTION.pattern})", usage, re.MULTILINE))
+        assert flags - {"--help"} <= set(OPTION.findall(text)), name
+        usage = re.sub(r"^(Subcommands:|For a subcommand's|Exit codes:).*\n(.+\n)*", "", usage, flags=re.MULTILINE)
+        assert {line.strip() for line in usage.splitlines()} - {"Common options:"} <= lines, name
 
 
 def test_the_guides_name_only_commands_and_options_that_exist() -> None:
