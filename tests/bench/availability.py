@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""availability.py - injects faults into six nodes, and writes docs/reference/fault-measurements.md. As root.
+"""availability.py - injects faults into six nodes, and writes docs/design/fault-measurements.md. As root.
 
 It needs `make all build/release/wan build/release/bench/bench_tool`.
 Each row has a process and a cluster of its own, whose messages are saved in
@@ -24,7 +24,7 @@ from lab import why_impossible
 from outage import measure_outage
 from sluice_node import BIN, ROOT, WORK, at_end, nodes
 
-PAGE, FIGURES = Path(ROOT, "docs/reference/fault-measurements.md"), Path(here, "availability.json")
+PAGE, FIGURES = Path(ROOT, "docs/design/fault-measurements.md"), Path(here, "availability.json")
 LOGS = Path(ROOT, "build/bench-page")
 NAMES = [*ROWS, "datagrams", "outage"]
 KINDS = {"udp": "plain UDP", "udp_receipts": "UDP with receipts", "tcp": "TCP", "tcp_region": "TCP, `region`",

@@ -241,7 +241,7 @@ SECTIONS = [
                  for path in ("afxdp", "socket"))),
     ]),
     Section("Outages", """
-        [Measured faults](fault-measurements.md) has single runs of other faults, for each kind of client.""", [
+        [Measured faults](../design/fault-measurements.md) has single runs of other faults, for each client.""", [
         Part("kill", "cluster SLUICE_BENCH_CLUSTER_ONLY=kill SLUICE_BENCH_CLUSTER_KILLS=5", [
             Row("leader_kill_gap_ms", "pause of receipts under load, when the leader of three is killed", MS_AS_S),
         ]),
@@ -357,26 +357,7 @@ As root, `make bench-page` measures all parts, and compares the build with the l
 [report.py](../../tests/bench/report.py) then writes this page. `make bench-page PARTS='lone curve'` measures only those
 parts. The command downloads the newest NATS that Debian has into `build/nats/bin`, and leaves the system's packages
 alone. On another system, put `nats-server` 2.15 or later there, because earlier versions sync every message by itself.
-
-`make bench` prints many more figures, as lines `bench NAME VALUE UNIT`. For example, `SLUICE_BENCHES=cluster make
-bench` includes the cost of TLS between nodes, and `SLUICE_BENCH_NODE_ONLY=engines` makes `node` compare epoll with
-io_uring. Each file in [tests/bench/](../../tests/bench) describes its figures.
-
-- **Ingest:** `node`, `cluster`, `regions`, `region_rates`, `disk`, `http`, `files`, `collect`, `itch` and `dedupe`.
-- **Datagrams:** `netns` for the rate without loss, `pause` for the longest stall without loss, `class` for class 0 in a
-  flood, `xdp`, and `feeds` for multicast.
-- **Reading:** `query`, `subscribe`, `market`, `replay`, `export`, and `dataframes`, which needs pandas and pyarrow.
-- **Old events:** `packed`, `archive`, `restore`, and `age` for a cluster after 400 days.
-
-`SLUICE_BENCH_DIR` is the directory for the nodes' data (default `/tmp`). `SLUICE_BENCH_PAIRS` sets the number of
-runs. `SLUICE_BENCH_SUSTAINED_S`, `SLUICE_BENCH_BURST_S`, `SLUICE_BENCH_BACKLOG_S` and `SLUICE_BENCH_LATENCY_S` set
-their lengths, and `SLUICE_BENCH_RATE` the events a second of the part `backlog`. `SLUICE_TICKS=FILE` adds figures for a
-CSV file of real ticks.
-
-`make bench-release` compares the build with the last release, or with `RELEASE=COMMIT`, also on a throttled disk. `make
-bench-peers` installs NATS, etcd, Valkey and databases, and gives them the same load and queries. `make bench` compares
-with rsyslog and xdp-tools if they are installed. `tests/bench/files.py load` times a load of 8 million rows beside
-DuckDB's `read_csv`.
+There are [many more benchmarks](../design/testing.md#benchmarks).
 
 ## Known limits
 
