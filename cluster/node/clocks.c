@@ -13,6 +13,7 @@
 
 /* An answer that was long on its way makes that clock seem behind. */
 #define ANSWER_NS LOG_TIME_NEAR_NS
+#define HURRY_NS  (50 * NS_PER_MS) /* between the calls that lag_awaits() */
 
 static void take_clock(struct cluster *c, const sluice_v1_NodeStatus *s)
 {
@@ -44,9 +45,13 @@ static void on_timed_answer(void *arg, const struct peer_answer *a)
     const int e = node_reply_decode(&reply, a);
 
     if (e == 0 && reply.has_status) {
-        peer_delay_measure(d, is_busy(d->c, &reply.status));
+        const sluice_v1_NodeStatus *s = &reply.status;
+
+        lag_note_answer(d->c, (uint16_t)s->node, s->term,
+                        s->leader == s->node ? s->commit_index : 0, d->called_ns / NS_PER_MS);
+        peer_delay_measure(d, is_busy(d->c, s));
         if (d->last.round_trip_ns <= ANSWER_NS)
-            take_clock(d->c, &reply.status);
+            take_clock(d->c, s);
     }
     d->called_ns = 0;
 }
@@ -68,19 +73,31 @@ static int ask(struct cluster *c, uint16_t node)
     return e;
 }
 
+static bool is_awaited(struct cluster *c, uint16_t node)
+{
+    const struct peer_delay *d = peer_delay_of(c->peers, node);
+
+    return d != NULL && d->called_ns == 0 && lag_awaits(c, node);
+}
+
 int clocks_turn(struct cluster *c, uint64_t now_ns)
 {
+    const bool is_due = now_ns >= c->time.ask_ns;
+    struct silence *silence = &c->engine->silence;
     struct member member[CLUSTER_MEMBERS_MAX];
     int n, asked = 0;
 
-    if (now_ns < c->time.ask_ns)
+    if (!is_due && (!lag_is_in_doubt(c) || now_ns < silence->ask_ns))
         return 0;
-    c->time.ask_ns = now_ns + LOG_TIME_ASK_NS;
-    c->time.slept_ns = clock_slept_ns();
+    silence->ask_ns = now_ns + HURRY_NS;
+    if (is_due) {
+        c->time.ask_ns = now_ns + LOG_TIME_ASK_NS;
+        c->time.slept_ns = clock_slept_ns();
+    }
     n = c->peers != NULL && c->log != NULL ? consensus_newest_members(c, member) : 0;
     assert(n <= (int)CLUSTER_MEMBERS_MAX);
     for (int i = 0; i < n; i++) {
-        if (member[i].node != c->config.node)
+        if (member[i].node != c->config.node && (is_due || is_awaited(c, member[i].node)))
             asked += ask(c, member[i].node) == 0;
     }
     return asked;

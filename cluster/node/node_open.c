@@ -406,6 +406,7 @@ static void node_shut(struct cluster *c)
     c->engine->raft_timeout_ms = c->heard_ms = c->engine->ticked_ms = c->engine->current_ms = 0;
     c->engine->promise = (struct promise){ .ms = 0 };
     c->engine->following = (struct following){ .term = 0 };
+    c->engine->silence = (struct silence){ .contact_ms = 0 };
     c->engine->lacks = 0;
     c->engine->forget.removed_elsewhere = c->engine->forget.archived_elsewhere = 0;
     c->engine->forget.has_spare = false;

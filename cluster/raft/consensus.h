@@ -102,6 +102,17 @@ struct promise {
     uint64_t index, term, ms; /* ms 0: there is none */
 };
 
+/* A time in which this node has neither heard a leader nor had a turn as one (lag.c). */
+struct silence {
+    uint64_t contact_ms; /* the last such message or turn; 0: there was none */
+    uint64_t began_ms, ended_ms;
+    uint64_t led_term; /* of this node's last turn as a leader */
+    uint64_t ask_ns;   /* no member is asked out of turn before */
+    /* The members that were still in this leader's term after ended_ms. */
+    uint16_t witness[CLUSTER_MEMBERS_MAX];
+    unsigned witnesses;
+};
+
 /* forget.c */
 struct forget {
     struct cluster_checkpoint *state; /* what is to be the next base; NULL: nothing is under way */
@@ -194,6 +205,7 @@ struct engine {
     uint64_t ticked_ms;     /* RAFT_TIMEOUT was told */
     struct promise promise; /* of a leader: how far everything was committed */
     struct following following;
+    struct silence silence;
     struct patience patience;
     uint64_t lacks;    /* this node had confirmed its log to there, and has less; 0: it does not */
     bool has_started;  /* the engine was, once in this process */
@@ -431,9 +443,17 @@ int consensus_take_over(struct cluster *c, unsigned members);
 /* lag.c */
 /* A leader of this term has spoken, just now. */
 void lag_note(struct cluster *c, const struct raft_append_entries *a, uint64_t arrived_ms);
+/* Has a silence ended, after which this node does not know yet that it is current? */
+bool lag_is_in_doubt(const struct cluster *c);
+/* Should this member be asked for its status at once, because a silence has ended? */
+bool lag_awaits(const struct cluster *c, uint16_t node);
+/* Takes a member's answer to a call that was made at called_ms. commit: its commit index if it
+ * leads, or else 0. */
+void lag_note_answer(struct cluster *c, uint16_t node, uint64_t term, uint64_t commit,
+                     uint64_t called_ms);
 /* How far this node is behind: it has applied everything that was committed so many milliseconds
- * ago. 0 for a leader. UINT64_MAX if it is not known, which is so for one election timeout after a
- * leader was deposed. */
+ * ago. 0 for a leader, except after a silence. UINT64_MAX if it is not known, which is so for one
+ * election timeout after a leader was deposed. */
 uint64_t lag_ms(const struct cluster *c);
 /* The same, but 0 while the lag is no more than that of a node that keeps up. */
 uint64_t lag_behind_ms(const struct cluster *c);
@@ -442,7 +462,7 @@ void lag_note_disk(struct cluster *c, uint64_t now_ns);
 /* For how long this node's log has not grown, although its leader has committed more; 0: it does.
  * For a leader, that is the log on its disk. */
 uint64_t lag_still_ms(const struct cluster *c);
-/* Updates cluster_common.current_ns and leaderless_ns, once a turn. */
+/* Notes a leader's turn, and updates cluster_common.current_ns and leaderless_ns, once a turn. */
 void lag_publish(struct cluster *c, uint64_t now_ns);
 
 /* confirmed.c */

@@ -60,6 +60,9 @@ def check_stale(node: Node, history_ms: int, last_index: int) -> None:
     for accepted in ("--allow-stale",), ("--max-lag-s", "3600"):
         done = node.cli("query", "--count", *accepted)
         assert done.stdout == b"10\n" and b"events may be missing" in done.stderr
+    assert not node.cli("tail", "--no-follow", code=4).stdout
+    for accepted in ("--to", str(history_ms)), ("--max-lag-s", "3600"):
+        assert len(node.cli("tail", "--no-follow", *accepted).stdout.splitlines()) == 10
     page = get(node, "/events?allow-stale").json()
     assert (len(page["events"]), page["complete"], page["warnings"]) == (10, False, ["stale"])
     answer = get(node, "/events?allow-stale&format=parquet")
@@ -102,6 +105,32 @@ def test_only_a_stale_node_refuses() -> None:
     done = leader.cli("query", "--count", code=None)
     assert done.stdout == b"10\n" or time.monotonic() - launched_s >= LEADER_WAIT_S, done
     idle.stop()
+
+
+def test_a_paused_node_trusts_no_old_message() -> None:
+    """A follower and a leader wake up when the others are gone, and so find only what has waited in their sockets.
+
+    A third cluster is paused as a whole, and recovers."""
+    clusters = behind, deposed, whole = started("behind"), started("deposed"), started("whole")
+    sleepers = [next(m for m in behind if m is not behind.leader()), deposed.leader()]
+    for m in *sleepers, *whole:
+        m.pause()
+    paused_s = time.monotonic()
+    for cluster in behind, deposed:
+        send(cluster.leader(), "new", 10)
+        for m in cluster.running():
+            m.kill()
+    wait_until(lambda: time.monotonic() > paused_s + 16, "the pause makes a node stale", 16 + WAIT_S)
+    for m in sleepers:
+        m.resume()
+        answer = get(m, "/events?count")
+        assert (answer.status_code, answer.headers.get("Sluice-Fault")) == (503, "behind"), answer.text
+        m.cli("query", "--count", code=4)
+    for m in whole:
+        m.resume()
+    wait_until(lambda: all(get(m, "/events?count&max-lag-s=2").ok for m in whole), "all nodes are current again")
+    for cluster in clusters:
+        cluster.stop()
 
 
 def reported(node: Node, *options: str) -> set[int]:

@@ -25,7 +25,8 @@ static const char about[] =
     "\n"
     "With a profile, the command switches to another node if its node fails, does not respond\n"
     "for 10 s, or is 15 s behind the cluster. Without a profile, an unresponsive node causes\n"
-    "exit code 3. A lagging node causes a warning, or exit code 4 with --max-lag-s.\n"
+    "exit code 3. A lagging node causes a warning, or exit code 4 with --max-lag-s or\n"
+    "--no-follow.\n"
     "\n"
     "With --group, the command reads from the ingest port, commits what it has written, and\n"
     "keeps trying through outages. If it has warned of expired events or a rollback, its exit\n"
@@ -241,15 +242,34 @@ static void take_after(struct tail_options *o)
 
 /* --- the tail --------------------------------------------------------------------------------- */
 
+/* Refuses to read to the end of a stale node's log, as a query does. The node itself reports an
+ * unconfirmed end. */
+static int refuse_stale(const struct query_options *q, sluice_v1_StatusResponse *s)
+{
+    if (!read_point_is_stale(s) || s->unconfirmed || s->applied_index == 0 || q->common.barrier ||
+        q->common.lag_s_max > 0)
+        return CLI_OK;
+    const int rc = read_point_status(&q->common, s);
+    const uint64_t now_ns = clock_unix_ns(), to_ns = q->request.to_ns;
+
+    if (rc != CLI_OK || !read_point_is_stale(s) ||
+        (to_ns != 0 && to_ns <= now_ns && s->lag_ns <= now_ns - to_ns))
+        return rc;
+    return cli_error(CLI_REFUSED, "this node is behind its cluster, so events may be missing: "
+                                  "ask another node, or accept stale data with --max-lag-s");
+}
+
 /* Looks at the node before a tail that has an end. */
 static int check_node(struct tail_options *o)
 {
     sluice_v1_StatusResponse *s = cli_alloc(sizeof *s);
-    const int rc = cli_status(&o->query.common, s);
+    int rc = cli_status(&o->query.common, s);
 
     if (rc == CLI_OK && strcmp(s->role, "waiting") == 0)
         fputs("sluice: warning: this node is of no cluster yet, so it has no events\n", stderr);
     o->node_ends_it = rc == CLI_OK && strverscmp(s->version, "0.5") >= 0;
+    if (rc == CLI_OK && o->no_follow)
+        rc = refuse_stale(&o->query, s);
     free(s);
     return rc;
 }
