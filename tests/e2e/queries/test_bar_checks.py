@@ -64,6 +64,10 @@ CASES = {
     "EXCHANGES": Case(sales("coinbase", ALL, venue="") + sales("kraken", ALL, venue="")),
     "TAKE_OVER": Case(sales("a", FIRST, tradeId="") + sales("b", SECOND, tradeId="")),
     "AND_BACK": Case(sales("a", [*range(10), *range(13, 30)], tradeId="") + sales("b", range(10, 13), tradeId="")),
+    "SOON_AFTER": Case(sales("a", FIRST) + sales("b", SECOND, -5.5)),
+    "OWN_NUMBERS": Case(sales("a", FIRST) + sales("b", FIRST, 600, size=77)),
+    "IDS_OF_A_DAY": Case(sales("a", FIRST) + sales("b", FIRST, 86400)),
+    "LATER_VENUE": Case(sales("a", FIRST) + sales("b", FIRST, 600, venue="XNYS")),
     "DAY_BY_DAY": Case([sale("ab"[n % 2], n, n * 86400) for n in range(5)]),
     "MATCHED": Case(sales("binance", range(0, 30, 2), venue="") + sales("binance-trades", range(1, 30, 2), venue="")),
     "NAMED": Case(sales("a", ALL) + sales("b", ALL), query="source=a&source=b"),
@@ -80,6 +84,12 @@ CASES = {
     "OWN_IDS": Case([], sales("a", ALL) + [sale("b", n, n * 7 + 0.02, tradeId=f"b{n}") for n in ALL], TWICE,
                     lengths=("1s", "1m", "1d")),
     "LATER": Case([], sales("a", ALL) + sales("b", ALL, 3), TWICE),
+    "ECHO": Case([], sales("a", ALL) + sales("b", ALL, 1.5), TWICE, lengths=("1s", "1m", "1d")),
+    "ECHO_OF_BURST": Case([], [sale(s, n, at_s + n / 100) for s, at_s in (("a", 59), ("b", 60.5)) for n in ALL], TWICE,
+                          lengths=("1s", "1m", "1d")),
+    "ECHO_OF_RARE": Case([], [sale(s, n, at_s + n * 600) for s, at_s in (("a", 59), ("b", 60.5)) for n in ALL], TWICE),
+    "ECHO_OF_LAST": Case([], sales("a", range(16)) + sales("b", SECOND, 1.5), TWICE),
+    "OTHER_ZONE": Case([], sales("a", ALL) + sales("b", ALL, 5 * 3600), TWICE),
     "ONE_EACH": Case([], [sale("a", 0, 59.99, tradeId=""), sale("b", 0, 60.01, tradeId="")], TWICE),
     "OTHER_PRICE": Case([], sales("a", ALL) + sales("b", range(29)) + [sale("b", 29, price=1)], TWICE),
     "ONE_CANCELS": Case([], sales("a", ALL) + sales("b", ALL) + [sale("a", 31, cancels="7")], TWICE),
@@ -284,6 +294,20 @@ def test_a_trade_hides_no_stored_day(node: Market) -> None:
     node.load([sale("live", 0, symbol="HISTORY")])
     assert node.bars("length=1d&symbol=HISTORY") == expected([*days, sale("", 0)], LENGTHS["1d"])
     assert node.bars("length=1m&symbol=HISTORY") == expected([sale("", 0)], 1)
+
+
+def test_an_unfinished_bar_hides_no_later_trade(node: Market) -> None:
+    """The first trade precedes the bar's arrival, and the second one follows it, usually in the same minute."""
+    def trade_now(n: int) -> Event:
+        return sale("live", n, symbol="UNFINISHED", timestamp=time.time_ns())
+
+    def volume() -> int:
+        return sum(row[-1] for row in node.bars("symbol=UNFINISHED&length=1d&time-zone=UTC"))
+    day = minute("v", 0, length="1d", symbol="UNFINISHED", timestamp=time.time_ns() // LENGTHS["1d"] * LENGTHS["1d"])
+    node.load([day, trade_now(0)])
+    later = trade_now(9)
+    node.load([later])
+    assert volume() == day["volume"] + later["size"]
 
 
 def test_days_of_utc_are_refused_if_they_divide_the_hours_of_trading(node: Market) -> None:

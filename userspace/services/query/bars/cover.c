@@ -46,8 +46,6 @@ int bar_cover_add(struct bar_cover *c, struct bar_span span)
     if (!ALLOC_GROW(c->at, c->room, c->n + 1))
         return -ENOMEM;
     c->at[c->n++] = span;
-    c->divides_minutes |=
-        span.from_ns % INDEX_MINUTE_NS != 0 || span.until_ns % INDEX_MINUTE_NS != 0;
     return 0;
 }
 

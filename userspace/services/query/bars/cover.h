@@ -22,7 +22,7 @@ struct bar_cover {
     struct bar_span *at;
     uint32_t n, room;
     uint32_t merged;      /* the number of spans after the last merge */
-    bool divides_minutes; /* a span begins or ends within a minute */
+    bool divides_minutes; /* set by the owner: a period begins or ends within a minute */
 };
 
 int bar_cover_add(struct bar_cover *c, struct bar_span span);

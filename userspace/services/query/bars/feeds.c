@@ -125,6 +125,32 @@ static int add_rival(struct making *m, uint32_t number, uint32_t other)
     return 0;
 }
 
+/* Contests these minutes of a symbol, and so many on each side. */
+static int contest_minutes(struct feeds *f, uint32_t symbol, uint64_t first_ns, uint64_t last_ns,
+                           uint64_t around)
+{
+    const uint64_t first = first_ns / INDEX_MINUTE_NS, end = last_ns / INDEX_MINUTE_NS + around + 1;
+    struct bar_span span = { (first - MIN(first, around)) * INDEX_MINUTE_NS,
+                             end <= UINT64_MAX / INDEX_MINUTE_NS ? end * INDEX_MINUTE_NS
+                                                                 : UINT64_MAX,
+                             symbol };
+    const int e = bar_cover_add(&f->contested, span);
+
+    span.key = 0;
+    return e ?: bar_cover_add(&f->times, span);
+}
+
+/* Contests a feed's first and last trades. If it repeats a neighbour, whether all of it or only the
+ * end, then their ends have trades in common. */
+static int contest_ends(struct feeds *f, struct feed *feed)
+{
+    if (feed->has_neighbour)
+        return 0;
+    feed->has_neighbour = true;
+    return contest_minutes(f, feed->symbol, feed->first_ns, feed->first_ns, 1)
+               ?: contest_minutes(f, feed->symbol, feed->last_ns, feed->last_ns, 1);
+}
+
 /* Contests the time that both feeds have, and the trades around it that tell how they alternate.
  * b does not begin before a. If b only takes over from a, a minute of those is enough. */
 static int contest(struct making *m, const struct feed *a, const struct feed *b)
@@ -133,16 +159,8 @@ static int contest(struct making *m, const struct feed *a, const struct feed *b)
         b->last_ns > a->last_ns && a->last_ns / INDEX_MINUTE_NS <= b->first_ns / INDEX_MINUTE_NS;
     const uint64_t around =
         takes_over ? 1 : (uint64_t)MIN(m->periods.length_s, PERIODS_DAY_S) / 60 + 1;
-    const uint64_t first = b->first_ns / INDEX_MINUTE_NS;
-    const uint64_t end = MIN(a->last_ns, b->last_ns) / INDEX_MINUTE_NS + around + 1;
-    struct bar_span span = { (first - MIN(first, around)) * INDEX_MINUTE_NS,
-                             end <= UINT64_MAX / INDEX_MINUTE_NS ? end * INDEX_MINUTE_NS
-                                                                 : UINT64_MAX,
-                             a->symbol };
-    const int e = bar_cover_add(&m->feeds.contested, span);
 
-    span.key = 0;
-    return e ?: bar_cover_add(&m->feeds.times, span);
+    return contest_minutes(&m->feeds, a->symbol, b->first_ns, MIN(a->last_ns, b->last_ns), around);
 }
 
 static int by_symbol_and_beginning(const void *a, const void *b, void *feeds)
@@ -153,19 +171,23 @@ static int by_symbol_and_beginning(const void *a, const void *b, void *feeds)
     return COMPARE(x->symbol, y->symbol) ?: COMPARE(x->first_ns, y->first_ns);
 }
 
-/* Finds the rivals of order[0] among the n - 1 feeds that follow it. */
+/* Finds the rivals and neighbours of order[0] among the n - 1 feeds that follow it. */
 static int find_rivals(struct making *m, const uint32_t *order, uint32_t n)
 {
-    const struct feed *a = &m->feeds.at[order[0]];
+    struct feed *a = &m->feeds.at[order[0]];
     int e = 0;
 
     for (uint32_t i = 1; e == 0 && i < n; i++) {
-        const struct feed *b = &m->feeds.at[order[i]];
+        struct feed *b = &m->feeds.at[order[i]];
+        const uint64_t apart_ns = b->first_ns - MIN(b->first_ns, a->last_ns);
 
-        if (b->symbol != a->symbol || b->first_ns - MIN(b->first_ns, FEEDS_NEAR_NS) > a->last_ns)
+        if (b->symbol != a->symbol || apart_ns > FEEDS_ECHO_NS)
             break;
         if ((traits_venues_compare(a->venue, b->venue) && a->venue != b->venue) ||
             feeds_add_up(m, a->source, b->source))
+            continue;
+        e = contest_ends(&m->feeds, a) ?: contest_ends(&m->feeds, b);
+        if (e < 0 || apart_ns > FEEDS_NEAR_NS)
             continue;
         e = add_rival(m, order[0], order[i]) ?: add_rival(m, order[i], order[0]);
         e = e ?: contest(m, a, b);

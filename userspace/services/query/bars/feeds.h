@@ -2,7 +2,8 @@
  * feeds.h - finds the times in which two sources may report the same trades (docs/design/bars.md).
  *
  * A feed is the trades of one source in one symbol. Two feeds are rivals if their times meet, they
- * may have the same venue, and neither Sluice nor the user has said that they add up.
+ * may have the same venue, and neither Sluice nor the user has said that they add up. If only their
+ * times do not meet, they are neighbours, and one may repeat the other's trades with later times.
  *
  * Thread:  that of the query.
  * Memory:  200 bytes for each feed; at most QUERY_GROUPS_MAX feeds, and as many rivalries.
@@ -15,8 +16,11 @@
 #include "query/bars/cover.h"
 #include "query/index/format/names.h"
 
-#define FEEDS_NEAR_NS    NS_PER_S /* two feeds may stamp one trade so differently */
-#define FEEDS_RIVALS_MAX 64u      /* of one feed */
+#define FEEDS_NEAR_NS NS_PER_S /* two feeds may stamp one trade so differently */
+/* An echo is at most so much later: as much as a wrong time zone, and less than the night after
+ * which a venue uses its trade ids again. */
+#define FEEDS_ECHO_NS    (14 * 3600 * NS_PER_S)
+#define FEEDS_RIVALS_MAX 64u /* of one feed */
 
 struct making;
 
@@ -25,6 +29,7 @@ struct feed {
     uint32_t symbol, source;
     uint8_t venue;        /* of all its trades, as a code of traits.h */
     uint8_t source_venue; /* the code for those that name none */
+    bool has_neighbour;   /* or a rival */
     uint32_t rivals, rivals_room;
     struct rival {
         uint32_t feed;
@@ -48,7 +53,7 @@ int64_t feeds_get(struct making *m, uint32_t symbol, uint32_t source);
 /* Notes trades of this time. venue: their code. */
 int feeds_note(struct making *m, uint32_t symbol, uint32_t source, uint8_t venue, uint64_t first_ns,
                uint64_t last_ns);
-/* After the last feeds_note(): finds the rivals, and their contested times. */
+/* After the last feeds_note(): finds the rivals and neighbours, and their contested times. */
 int feeds_contest(struct making *m);
 
 /* These three take and return numbers of making.names. */

@@ -23,7 +23,7 @@
 #define OFFSET_NS_MAX (14 * 3600 * NS_PER_S) /* of any time zone from UTC */
 
 struct stored {
-    uint64_t ns;
+    uint64_t ns, record_ns;
     const struct calendar *calendar;
     uint32_t source, symbol;
     uint32_t venue; /* feeds_venue() */
@@ -234,6 +234,13 @@ static int cover(struct making *m, const struct stored *s)
 
     if (is_used <= 0) /* a bar outside the session must not hide the closing auction */
         return is_used;
+    m->cover.divides_minutes |=
+        span.from_ns % INDEX_MINUTE_NS != 0 || span.until_ns % INDEX_MINUTE_NS != 0;
+    /* A bar that was stored during its period cannot contain the later trades. */
+    if (s->record_ns > s->ns && s->record_ns - s->ns < s->number[sluice_v1_Bar_length_ns_tag])
+        span.until_ns = MIN(span.until_ns, s->record_ns);
+    if (span.until_ns <= span.from_ns)
+        return 0;
     return find_key(m, s, &span.key) ?: bar_cover_add(&m->cover, span);
 }
 
@@ -425,7 +432,7 @@ static bool is_left_out(const struct making *m, const struct stored *s)
 static int on_bar(void *arg, const struct event_out *event)
 {
     struct joining *j = arg;
-    struct stored s = { .ns = event->time_ns };
+    struct stored s = { .ns = event->time_ns, .record_ns = event->record_ns };
     uint64_t *length_ns;
     int64_t market;
     uint32_t venue;
@@ -563,6 +570,22 @@ static int find_traded(struct making *m)
     return e ?: result.late;
 }
 
+/* An unfinished bar covers a part of a minute, whose trades then have to be read. */
+static int note_divided_minutes(struct making *m)
+{
+    uint32_t *symbol_of_key = calloc(m->stored_keys + 1, sizeof *symbol_of_key);
+    int e = symbol_of_key != NULL ? 0 : -ENOMEM;
+
+    for (uint32_t symbol = 0; e == 0 && symbol < m->stored_n; symbol++)
+        for (uint32_t i = 0; i < m->stored[symbol].venues; i++)
+            symbol_of_key[m->stored[symbol].venue[i].key] = symbol;
+    for (uint32_t i = 0; e == 0 && i < m->cover.n; i++)
+        if (m->cover.at[i].until_ns % INDEX_MINUTE_NS != 0)
+            e = making_stale(m, symbol_of_key[m->cover.at[i].key], m->cover.at[i].until_ns);
+    free(symbol_of_key);
+    return e;
+}
+
 int stored_cover(struct making *m)
 {
     const uint64_t from_ns = m->query.from_ns, to_ns = m->query.to_ns;
@@ -577,7 +600,7 @@ int stored_cover(struct making *m)
     m->query.to_ns = to_ns;
     bar_cover_merge(&m->cover);
     free(j.symbol);
-    return e;
+    return e != 0 || m->cover.divides_minutes ? e : note_divided_minutes(m);
 }
 
 int stored_add(struct making *m)

@@ -2,8 +2,8 @@
  * ticks.c - adds trades or quotes to their bars. It joins the one-minute bars of the indexes where
  * these answer the query, and reads single events everywhere else.
  *
- * If the first pass finds rival feeds, a second one leaves out their contested minutes. The trades
- * of those are then read in the order of time, and compared (twins.h).
+ * If the first pass finds rivals or neighbours, a second one leaves out their contested minutes.
+ * The trades of those are then read in the order of time, and compared (twins.h).
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -482,7 +482,7 @@ static int on_contested(void *arg, const struct event_out *event)
     return matches < 0 ? matches : on_trade(arg, event, matches == 1);
 }
 
-/* Narrows the query to the symbols with rivals, if it has room for them. */
+/* Narrows the query to the contested symbols, if it has room for them. */
 static void choose_contested(const struct making *m, struct query *q)
 {
     const struct bar_cover *c = &m->feeds.contested;
@@ -527,7 +527,7 @@ static int add_again(struct adding *a)
 {
     struct making *m = a->making;
 
-    return making_run(m, &m->query, add_all, a) ?: m->feeds.rivalries > 0 ? add_contested(a) : 0;
+    return making_run(m, &m->query, add_all, a) ?: m->feeds.times.n > 0 ? add_contested(a) : 0;
 }
 
 int ticks_add(struct making *m)
@@ -544,7 +544,7 @@ int ticks_add(struct making *m)
     int e = making_run(m, &m->query, add_all, &a) ?: feeds_contest(m);
 
     a.has_contested = true;
-    if (e == 0 && m->feeds.rivalries > 0)
+    if (e == 0 && m->feeds.times.n > 0)
         e = add_again(&a);
 #ifdef PLANT_BARS_TIES_BY_SEGMENT
     a.has_sequences = false;

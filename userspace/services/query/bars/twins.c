@@ -1,6 +1,7 @@
 /*
  * twins.c - keeps each trade for FEEDS_NEAR_NS, in which a twin can find it by its id. Then it
- * follows the turns in which two rivals have reported their other trades.
+ * follows the turns in which two rivals have reported their other trades. A sample of the older
+ * trades stays, in which an echo finds its original. One echo is enough to refuse the query.
  */
 #include "query/bars/twins.h"
 
@@ -13,6 +14,7 @@
 
 #define GENERATED_END '~' /* GENERATE_SYMBOL_END of cli/generate/generate.h */
 #define BUCKETS       65536u
+#define ECHO_PLACES   32768u
 #define CHAIN_MAX     1024u /* of trades that are looked at, if a feed gives all the same id */
 #define VENUES_MAX    32u   /* a feed with more may have any */
 
@@ -41,6 +43,18 @@ struct venues {
     uint32_t n, at[VENUES_MAX];
 };
 
+/* A judged sale, which another feed may repeat later. */
+struct original {
+    uint64_t key; /* echo_key(); 0: there is none */
+    uint64_t ns;
+    uint32_t feed, venue;
+};
+
+/* The first original stays for FEEDS_ECHO_NS, so that no number of trades hides a late echo. */
+struct echo_place {
+    struct original first, last;
+};
+
 struct twins {
     struct making *making;
     uint32_t feeds;
@@ -51,6 +65,7 @@ struct twins {
     uint64_t base, oldest, next;
     uint32_t room;
     uint64_t bucket[BUCKETS]; /* the number of its last sale, plus 1 */
+    struct echo_place place[ECHO_PLACES];
 };
 
 struct twins *twins_open(struct making *m)
@@ -62,7 +77,7 @@ struct twins *twins_open(struct making *m)
     t->making = m;
     t->feeds = m->feeds.keys.n;
     t->venues = calloc(t->feeds, sizeof *t->venues);
-    t->turn = calloc(m->feeds.rivalries, sizeof *t->turn);
+    t->turn = calloc(m->feeds.rivalries + 1, sizeof *t->turn);
     if (t->venues != NULL && t->turn != NULL)
         return t;
     twins_close(t);
@@ -89,6 +104,44 @@ static int refuse(const struct twins *t, const struct sale *a, const struct sale
         return 0;
     return feeds_refuse(t->making, "trades", feed[a->feed].symbol, feed[a->feed].source,
                         feed[b->feed].source, MAX(a->ns, b->ns));
+}
+
+/* --- echoes ----------------------------------------------------------------------------------- */
+
+/* A hash of the symbol, trade id, price and size; 0 for a sale that lacks them. */
+static uint64_t echo_key(const struct sale *s)
+{
+    const __int128 values[] = { s->price, (__int128)s->size };
+
+    return s->id == 0 || s->is_void ? 0 : XXH3_64bits_withSeed(values, sizeof values, s->id) ?: 1;
+}
+
+static void note_original(struct twins *t, const struct sale *s)
+{
+    const struct original o = { echo_key(s), s->ns, s->feed, s->venue };
+    struct echo_place *p = &t->place[o.key % ECHO_PLACES];
+
+    if (o.key != 0)
+        *(p->first.key == 0 || s->ns - p->first.ns > FEEDS_ECHO_NS ? &p->first : &p->last) = o;
+}
+
+/* Returns an error if another feed has had this trade at an earlier time, or else 0. */
+static int check_echo(const struct twins *t, const struct sale *s)
+{
+    const struct making *m = t->making;
+    const uint64_t key = echo_key(s);
+    const struct echo_place *p = &t->place[key % ECHO_PLACES];
+    const struct original *both[] = { &p->first, &p->last };
+
+    for (unsigned i = 0; key != 0 && i < 2; i++) {
+        const struct original *o = both[i];
+
+        if (o->key == key && s->ns - o->ns <= FEEDS_ECHO_NS &&
+            !feeds_add_up(m, m->feeds.at[o->feed].source, m->feeds.at[s->feed].source) &&
+            feeds_may_share_venue(m, o->venue, s->venue))
+            return refuse(t, &(struct sale){ .feed = o->feed }, s);
+    }
+    return 0;
 }
 
 /* --- turns ------------------------------------------------------------------------------------ */
@@ -161,6 +214,7 @@ static int judge(struct twins *t)
     const struct feed *f = &t->making->feeds.at[s->feed];
     int e = 0;
 
+    note_original(t, s);
     for (uint32_t i = 0; e == 0 && i < f->rivals; i++) {
         if ((s->twins >> i & 1) != 0)
             t->turn[f->rival[i].rivalry] = (struct turn){ .last = *s, .follows_rival = true };
@@ -258,7 +312,7 @@ int twins_take(struct twins *t, const struct detail *d, const struct trade *trad
                       .is_void = trade == NULL };
     int e = (int)MIN(MIN(feed, venue), 0);
 
-    if (e < 0 || m->feeds.at[feed].rivals == 0)
+    if (e < 0 || !m->feeds.at[feed].has_neighbour)
         return e ?: 1;
     assert(feed < t->feeds);
     while (e == 0 && t->oldest < t->next && ns - t->at[t->oldest - t->base].ns >= FEEDS_NEAR_NS)
@@ -274,7 +328,7 @@ int twins_take(struct twins *t, const struct detail *d, const struct trade *trad
         s.id =
             XXH3_64bits_withSeed(d->text[sluice_v1_Trade_trade_id_tag], id_bytes, d->symbol) ?: 1;
         s.previous = t->bucket[s.id % BUCKETS];
-        e = find_twin(t, &s);
+        e = find_twin(t, &s) ?: check_echo(t, &s);
     }
     return e != 0 ? MIN(e, 0) : keep(t, &s) ?: 1;
 }

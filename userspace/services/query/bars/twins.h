@@ -1,10 +1,11 @@
 /*
- * twins.h - compares the trades of rival feeds (feeds.h). Two trades that are provably one are
- * twins, and count once. The others count only if their feeds follow one another
- * (docs/design/bars.md).
+ * twins.h - compares the trades of rivals and neighbours (feeds.h). Two trades that are provably
+ * one are twins, and count once. The others count only if their feeds follow one another, and
+ * neither has an echo of the other: a trade that differs only in its time (docs/design/bars.md).
  *
  * Thread:  that of the query.
- * Memory:  128 bytes for each trade of the last FEEDS_NEAR_NS, of at most QUERY_GROUPS_MAX.
+ * Memory:  128 bytes for each trade of the last FEEDS_NEAR_NS, of at most QUERY_GROUPS_MAX;
+ *          and 2 MiB.
  * Errors:  -EINVAL with a sentence if trades might count twice; -ENOMEM.
  */
 #ifndef SLUICE_STORE_BARS_TWINS_H
