@@ -102,10 +102,11 @@ def test_example():
     expect_equal(got, [None] * 2 + [0] * 126 + [int(score) for _, _, score in rows], "the scores")
 
 
-def test_backfill() -> None:
+@pytest.mark.parametrize("history_s", [3600, 900, 120])
+def test_backfill(history_s: int) -> None:
     """a load of old prices has averages of its own, so live events score as if it had not happened"""
     long = "L" * 32
-    with Node("backfill", log__segment_bytes="1MiB") as own:
+    with Node(f"backfill-{history_s}", log__segment_bytes="1MiB") as own:
         def store(source: str, age_s: int, prices: list[int]) -> None:
             rows = [trade(f"{symbol}{i}-{price}", price, 100, symbol) | {
                 "source": source, "timestamp": time.time_ns() - age_s * 10**9}
@@ -113,13 +114,33 @@ def test_backfill() -> None:
             own.cli("send", "--address", "127.0.0.1:%d" % own.port, "--json", "-", "--history", "--quiet",
                     text="".join(json.dumps(row) + "\n" for row in rows).encode())
         store("live", 0, [400] * 200)
-        store("vendor", 3600, [100] * 300 + [400])
+        store("vendor", history_s, [100] * 300 + [400])
         store("live", 0, [401, 100])
         for where in (), ("--dir", own.data):
             models = {"live": Model(), "vendor": Model()}
             found = lines(own.cli("query", "--json", "--order", "log", *where))
-            assert [e.get("risk") for e in found] == [models[e["source"]].score(e) for e in found]
-            assert [e["risk"] // 50 for e in found[-6:]] == [2, 2, 0, 0, 2, 2]
+            alone = found if history_s == 3600 else [e for e in found if e["source"] == "live"]
+            assert [e.get("risk") for e in alone] == [models[e["source"]].score(e) for e in alone]
+            assert [e["risk"] // 50 for e in found[-4:]] == [0, 0, 2, 2]
+
+
+def test_delayed_feeds() -> None:
+    """a delayed feed has scores, alone and beside others, and so has a live feed that is held up"""
+    with Node("delayed") as own:
+        def store(source: str, age_s: int, prices: list[int]) -> list[int]:
+            rows = [trade(os.urandom(8).hex(), price, 100) | {
+                "source": source, "timestamp": time.time_ns() - age_s * 10**9} for price in prices]
+            own.cli("send", "--address", "127.0.0.1:%d" % own.port, "--json", "-", "--quiet",
+                    text="".join(json.dumps(row) + "\n" for row in rows).encode())
+            return [e["risk"] for e in lines(own.cli("query", "--json", "--order", "log"))[-2:]]
+        assert store("delayed", 900, [300] * 200 + [75]) == [0, 100]
+        store("vendor", 900, [100] * 300)
+        assert store("live", 0, [400] * 200 + [100]) == [0, 100]
+        assert store("delayed", 900, [300, 75]) == [0, 100]
+        assert store("live", 120, [400, 100]) == [0, 100]
+        store("live", 120, [400] * 200)
+        store("live", 0, [500] * 2000)
+        assert store("live", 120, [500, 100]) == [0, 100]
 
 
 def test_settings():

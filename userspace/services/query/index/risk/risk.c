@@ -9,6 +9,7 @@
 #include <pb_decode.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <xxhash.h>
 
 #include "base/alloc.h"
@@ -259,52 +260,80 @@ static bool is_full(const struct risk_usual *u, const struct risk_weights *w)
     return u->prices >> w->memory != 0 || u->sides >> w->memory != 0;
 }
 
-static bool is_backfill(const struct block_view *view, uint32_t slot)
+enum age { AGE_LIVE, AGE_DELAYED, AGE_BACKFILL };
+
+static enum age age_of(const struct block_view *view, uint32_t slot)
 {
     const uint64_t received_ns = view->header->receive_time_ns;
+    const uint64_t age_ns = received_ns - MIN(received_ns, view->desc[slot].timestamp_ns);
 
-    return received_ns > RISK_BACKFILL_NS &&
-           view->desc[slot].timestamp_ns < received_ns - RISK_BACKFILL_NS;
+    return age_ns > RISK_BACKFILL_NS  ? AGE_BACKFILL
+           : age_ns > RISK_DELAYED_NS ? AGE_DELAYED
+                                      : AGE_LIVE;
 }
 
-/* Turns a symbol into the name of its means, with the help of NUL, which no symbol has. A long
- * symbol goes by its hash, after a NUL. The name for backfills ends with a further NUL. */
-static inline void make_name(const uint8_t **name, uint32_t *bytes, bool of_backfill,
-                             uint8_t room[RISK_SYMBOL_BYTES])
+/* Gives the name of an event's means, with the help of NUL, which no symbol has. A long symbol goes
+ * by its hash, after a NUL, and so do the symbol and source of a delayed event, before a 1. The
+ * name for backfills ends with a further NUL. */
+static inline const uint8_t *make_name(const struct index_fields *f, enum age age,
+                                       uint8_t room[RISK_SYMBOL_BYTES], uint32_t *ret_bytes)
 {
-    if (*bytes + of_backfill > RISK_SYMBOL_BYTES) {
-        const XXH128_hash_t all = XXH3_128bits(*name, *bytes);
+    const uint8_t *name = f->symbol;
+    uint32_t bytes = f->symbol_bytes;
+
+    if (age == AGE_DELAYED || bytes + (age == AGE_BACKFILL) > RISK_SYMBOL_BYTES) {
+        const XXH128_hash_t all = XXH3_128bits_withSeed(
+            name, bytes, age == AGE_DELAYED ? XXH3_64bits(f->source, f->source_bytes) : 0);
 
         room[0] = 0;
         memcpy(room + 1, &all, sizeof all);
-        *name = room;
-        *bytes = 1 + sizeof all;
+        name = room;
+        bytes = 1 + sizeof all;
     }
-    if (of_backfill) {
-        *name = memmove(room, *name, *bytes);
-        room[(*bytes)++] = 0;
+    if (age != AGE_LIVE) {
+        name = memmove(room, name, bytes);
+        room[bytes++] = age == AGE_DELAYED;
     }
+    *ret_bytes = bytes;
+    return name;
+}
+
+/* Returns the score that an event would have had if it were live, or RISK_UNKNOWN. */
+static unsigned score_as_live(const struct risk *r, const struct index_fields *f,
+                              const struct risk_sight *sight)
+{
+    uint8_t room[RISK_SYMBOL_BYTES];
+    uint32_t bytes;
+    const uint8_t *name = make_name(f, AGE_LIVE, room, &bytes);
+    const struct known *k = find(r, name, bytes, hash_name(name, bytes));
+    struct risk_usual copy;
+
+    if (k == NULL || !is_full(&k->usual, &r->weights) ||
+        !risk_can_score(&k->usual, sight, &r->weights))
+        return RISK_UNKNOWN;
+    copy = k->usual;
+    return risk_score(&copy, sight, &r->weights);
 }
 
 int risk_take_event(struct risk *r, const struct block_view *view, uint32_t slot,
                     const struct index_fields *f)
 {
-    const bool of_backfill = is_backfill(view, slot);
-    const uint8_t *name = f->symbol;
+    const enum age age = age_of(view, slot);
+    const uint8_t *name;
     struct risk_sight sight;
-    uint32_t name_bytes = f->symbol_bytes, hash;
+    uint32_t name_bytes, hash;
     uint8_t room[RISK_SYMBOL_BYTES];
     struct known *k;
-    unsigned score;
-    bool is_known;
+    unsigned score, as_live;
+    bool is_known, was_full;
 
     if (f->may_be_trade && f->has_trade)
         r->differs_from_earlier = true;
     risk_sight_of(&sight, f);
-    if (name_bytes == 0 || (!sight.has_price && !sight.has_sides))
+    if (f->symbol_bytes == 0 || (!sight.has_price && !sight.has_sides))
         return 0;
-    r->differs_from_earlier |= of_backfill;
-    make_name(&name, &name_bytes, of_backfill, room);
+    r->differs_from_earlier |= age != AGE_LIVE;
+    name = make_name(f, age, room, &name_bytes);
     hash = hash_name(name, name_bytes);
     k = find(r, name, name_bytes, hash);
     if (k == NULL)
@@ -313,9 +342,13 @@ int risk_take_event(struct risk *r, const struct block_view *view, uint32_t slot
         return -ENOMEM;
     k->used = r->now++;
     r->begun_late = r->begun_late && r->now < RISK_BEGUN_EVENTS;
-    is_known = r->begun_late ? is_full(&k->usual, &r->weights)
-                             : risk_can_score(&k->usual, &sight, &r->weights);
+    was_full = is_full(&k->usual, &r->weights);
+    is_known = r->begun_late ? was_full : risk_can_score(&k->usual, &sight, &r->weights);
     score = risk_score(&k->usual, &sight, &r->weights);
+    /* A live feed that is held up has no delayed means, or only those of its last hold-up. */
+    as_live = age == AGE_DELAYED ? score_as_live(r, f, &sight) : RISK_UNKNOWN;
+    if (as_live != RISK_UNKNOWN)
+        return (int)(was_full ? MIN(score, as_live) : as_live);
     return is_known ? (int)score : (int)RISK_UNKNOWN;
 }
 
@@ -634,11 +667,13 @@ void risk_list_record_symbols(const struct log_record *record, const void *paylo
     for (uint32_t i = 0; i < view.header->events; i++) {
         uint8_t room[RISK_SYMBOL_BYTES];
         struct index_fields f;
+        const uint8_t *name;
+        uint32_t bytes;
 
         index_fields_at(&f, &view, i);
         if (f.symbol_bytes == 0)
             continue;
-        make_name(&f.symbol, &f.symbol_bytes, is_backfill(&view, i), room);
-        to->each(to->arg, hash_name(f.symbol, f.symbol_bytes));
+        name = make_name(&f, age_of(&view, i), room, &bytes);
+        to->each(to->arg, hash_name(name, bytes));
     }
 }

@@ -5,8 +5,8 @@
  * Its state depends only on the records in front of that place. So two of them at the same place of
  * the same log are equal, even if one of them was saved and loaded.
  *
- * A symbol has one set of means for its live events and one for its backfills. Each set counts as a
- * symbol in the limits and in the saved form.
+ * A symbol has one set of means for its live events, one for the delayed events of each source,
+ * and one for its backfills. Each set counts as a symbol in the limits and in the saved form.
  *
  * Thread:  one owner.
  * Memory:  some KiB, and about 160 bytes for each symbol; 190 MB with RISK_SYMBOLS_MAX.
@@ -25,8 +25,9 @@
 
 #define RISK_SYMBOLS_KEPT 1000000u
 #define RISK_SYMBOLS_MAX  1250000u
-/* An event that is older on its arrival is a backfill. Feeds with the usual delay of 15 minutes
- * still count as live. */
+/* An event that is older on its arrival is delayed, or a backfill. Feeds with the usual delay of 15
+ * minutes stay apart from the backfills. */
+#define RISK_DELAYED_NS  (30 * UINT64_C(1000000000))
 #define RISK_BACKFILL_NS (20 * 60 * UINT64_C(1000000000))
 #define RISK_UNKNOWN     255u /* in place of a score */
 /* With events of symbols. After so many, the missing beginning of the log does not matter. */
@@ -64,7 +65,7 @@ struct block_view;
 int risk_take_event(struct risk *r, const struct block_view *view, uint32_t slot,
                     const struct index_fields *f);
 /* Has it taken an event, since it was opened, that an earlier release scored in another way? That
- * is a backfill, or a trade that release 0.3 took for a cancel or a correction. */
+ * is a late one, or a trade that release 0.3 took for a cancel or a correction. */
 bool risk_differs_from_earlier(const struct risk *r);
 
 /* --- its place -------------------------------------------------------------------------------- */
