@@ -12,12 +12,12 @@ from sluice_node import BIN, ROOT, WAIT_S, Node
 
 WRITE = """
 from datetime import datetime
-import decimal, pyarrow as pa, pyarrow.parquet
+import decimal, os, pyarrow as pa, pyarrow.parquet
 times = pa.array([datetime(2024, 7, 5, hour + 4 * bool(zone), 31) for hour in (10, 12, 15)], pa.timestamp("us"))
 pyarrow.parquet.write_table(pa.table({
     "time": times.cast(pa.timestamp("us", zone)), "symbol": pa.array(3 * ["ACME"]).dictionary_encode(),
     "price": [510.5, 512.5, 515.5], "size": pa.array(3 * [decimal.Decimal(5)], pa.decimal128(38, 18)), **more
-}), "day.parquet")
+}, metadata={"desk": os.getcwd()}), "day.parquet")
 """
 TRUTH = [f"2024-07-05T{hour + 4}:31 ACME {500.5 + hour} 5" for hour in (10, 12, 15)]
 
@@ -89,8 +89,23 @@ def test_python_records_a_file_and_either_tool_replaces_it(desk: Desk, is_async:
     assert "was loaded before" in said
     desk.follow(said, "withdraw")
     assert "accepted=3" in desk.package('"day.parquet", time_zone="Asia/Tokyo", generation=2', is_async)
-    desk.follow(desk.command("--time-zone", "America/New_York", code=1), "send")
+    desk.follow(desk.command("--time-zone", "America/New_York", code=4), "send")
     assert desk.stored() == TRUTH
+
+
+def test_another_source_takes_a_copy_but_no_other_reading(desk: Desk) -> None:
+    desk.write()
+    first = desk.source
+    desk.package('"day.parquet", time_zone="UTC"')
+    desk.source = first + "-right"
+    assert "was loaded before" in desk.command("--time-zone", "America/New_York", code=4)
+    right = '"day.parquet", time_zone="America/New_York", generation=2'
+    desk.follow(desk.package(right, code=1), "withdraw")
+    desk.package(right)
+    desk.source = first + "-copy"
+    assert f"also in the source '{first}-right'" in desk.package(right) and desk.stored() == TRUTH
+    desk.source = first
+    assert desk.stored() == []
 
 
 def test_a_file_that_cannot_be_read_says_why(desk: Desk) -> None:

@@ -259,7 +259,8 @@ def options_of(words):
 
 def start(text, words, command=None):
     """Returns the exit code, all that was printed, and the source of the events."""
-    source, path = next(sources), write("file", text)
+    source = next(sources)
+    path = write("file-" + source, text)  # under one name, a second reading would be refused
     given = ["--address", "127.0.0.1:%d" % node.port, "--history", "--source", source]
     words = [{"FILE": path, "NAME": source}.get(w, w) for w in options_of(given + words.split())]
     words = [write("m.yaml", MAPPING % re.sub("([:,])", r"\1 ", w[8:])) if w[:8] == "MAPPING=" else w for w in words]

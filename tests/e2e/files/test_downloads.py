@@ -5,6 +5,7 @@ import itertools
 import json
 import os
 import re
+import shutil
 import subprocess
 
 import pytest
@@ -29,6 +30,11 @@ def write(name, text, encoding="utf-8"):
     with open(path, "w", encoding=encoding) as f:
         f.write(text + "\n")
     return path
+
+
+def renamed(path):
+    """Under its own name, a file is refused in a second reading, also for another source."""
+    return shutil.copy(path, os.path.join(WORK, next(sources)))
 
 
 def run(*args, code=0, stdin=None):
@@ -245,7 +251,7 @@ def test_any_bar_without_a_volume_gets_a_warning(name, text, options):
 def test_volumes_may_have_a_letter_or_stand_for_none(separator, cells, volumes):
     rows = [("2024-01-%02d" % (i + 1), "2", "1", "3", "1", cell) for i, cell in enumerate(cells)]
     path = write("letters", "\n".join(map(separator.join, [("Date", "Price", "Open", "High", "Low", "Vol."), *rows])))
-    assert pick(load(path, "--symbol", "A")[0], "volume") == volumes
+    assert pick(load(renamed(path), "--symbol", "A")[0], "volume") == volumes
     source = next(sources)
     send(path, "--format", printed_mapping(path, "--symbol", "A", "--source", source))
     assert pick(stored("--source", source), "volume") == volumes
@@ -419,9 +425,9 @@ def table(records):
      [None, 3])])
 def test_what_happens_to_an_order_is_no_trade_by_the_printed_mapping_either(text, options, prices):
     path, source, code = write("actions", text), next(sources), 4 if len(prices) == 2 else 0
-    direct = load(path, "--skip-bad", *options, code=code)[0]
+    direct = load(renamed(path), "--skip-bad", *options, code=code)[0]
     mapping = write("actions.yaml", run(path, "--dry-run", "--source", source, *options, code=code).stdout)
-    send(path, "--format", mapping, "--skip-bad", code=code)
+    send(renamed(path), "--format", mapping, "--skip-bad", code=code)
     assert pick(direct, "price") == prices
     assert pick(stored("--order", "log", "--source", source), "id", "price") == pick(direct, "id", "price")
 
@@ -449,7 +455,7 @@ def test_the_mapping_for_a_pipe_finds_a_volume_that_changes_places_with_its_wort
 
 @pytest.mark.parametrize("before", [0, 3000])
 def test_flat_json_has_its_volume_where_it_has_changed_places_with_its_worth(before):
-    events, said = load(write("worth", worths(WORTHS[:1] * before + WORTHS, True)), "--bar-length", "1m")
+    events, said = load(renamed(write("worth", worths(WORTHS[:1] * before + WORTHS, True))), "--bar-length", "1m")
     assert pick(events, "volume") == [2] * before + VOLUMES
     assert f"line {before + 2}: warning: the volume and its worth" in said, said
 
@@ -481,5 +487,5 @@ def test_the_printed_mapping_names_an_action_that_blanks_hide_from_it():
 @pytest.mark.parametrize("cases", ["[{when: {n: {not: x}, p: 1}}, {skip: other}]", "[{when: {p: 1}}]"])
 def test_a_line_of_numbers_in_a_cell_is_no_row_that_the_cases_leave_out(cases):
     path = write("lines.csv", f't,p,n\n{MS},1,"lots of\n1st, 200, 300"\n{MS},1,c')
-    events = load(path, "--format", write("own.yaml", f"{OWN}cases: {cases}"))[0]
+    events = load(renamed(path), "--format", write("own.yaml", f"{OWN}cases: {cases}"))[0]
     assert pick(events, "attributes") == [{"n": "lots of\n1st, 200, 300"}, {"n": "c"}]

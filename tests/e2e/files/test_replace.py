@@ -103,14 +103,14 @@ def test_the_commands_for_a_second_load_leave_only_the_corrected_rows():
     file = seasons("A")
     send(f"{file} {WRONG}")
     send(ticks("BETWEEN", 3))
-    summary, said = send(f"{file} {RIGHT}", 1)
+    summary, said = send(f"{file} {RIGHT}", 4)
     assert (summary["sent"], len(stored("A"))) == (0, 4) and "loaded before with another reading" in said
     assert summary["replace"] == commands_in(said) and summary["replace_complete"]
     assert len(summary["replace"]) == 1 and summary["replace"][0].endswith(" --replace")
     follow(commands_in(said))
     assert (hours("A"), len(stored("BETWEEN"))) == (CORRECTED, 3)
     assert send(f"{file} {RIGHT}")[0]["duplicates"] == 4 and hours("A") == CORRECTED
-    follow(send(f"{file} --generation=2 --time-zone UTC --count 1", 1)[0]["replace"])
+    follow(send(f"{file} --generation=2 --time-zone UTC --count 1", 4)[0]["replace"])
     assert hours("A") == [at[:11] + "10" for at in CORRECTED]
 
 
@@ -125,7 +125,7 @@ def test_a_replacement_covers_all_files_of_its_command_and_no_others():
     assert [each["events"] for each in send(f"{b} {c} {d} {WRONG}")[0]["withdraw"]] == [12]
     send(f"{e} {RIGHT}")
     untouched = hours("C")
-    follow(send(f"{b} {d} {e} {f} {RIGHT}", 1)[0]["replace"])
+    follow(send(f"{b} {d} {e} {f} {RIGHT}", 4)[0]["replace"])
     assert [hours(symbol) for symbol in "BCDEF"] == [CORRECTED, untouched, CORRECTED, CORRECTED, CORRECTED]
 
 
@@ -133,7 +133,7 @@ def test_a_generation_without_a_withdrawal_is_refused_and_harmless_options_are_n
     send(f"{seasons('G')} {WRONG}")
     summary, said = send(f"{seasons('G')} {WRONG} --round 8")
     assert summary["withdraw"] == [] and "warning" not in said
-    follow(send(f"{seasons('G')} {RIGHT} --generation 2", 1)[0]["replace"])
+    follow(send(f"{seasons('G')} {RIGHT} --generation 2", 4)[0]["replace"])
     assert hours("G") == CORRECTED
 
 
@@ -157,7 +157,7 @@ def test_an_unrecorded_load_in_another_zone_stops_a_load_until_it_is_withdrawn(z
     file = morning(f"ZONE{rows}", "a", prices=range(1, rows + 1))
     summary = send(f"- <{file} --time-zone={zone}")[0]
     for words in "--replace --dry-run", "", "--replace":
-        refusal, said = send(f"{file} {RIGHT} {words}", 1)
+        refusal, said = send(f"{file} {RIGHT} {words}", 4)
         assert "with other times" in said and not refusal["replace_complete"]
         assert refusal["replace"][0].split()[-3:] == summary["withdraw"][0]["command"].split()[-3:]
     undo(summary)
@@ -189,7 +189,7 @@ def test_a_file_that_has_grown_keeps_its_earlier_loads():
 
     for days in 1, 2:
         load(days, "--time-zone UTC")
-    follow(load(3, RIGHT, 1)[0]["replace"])
+    follow(load(3, RIGHT, 4)[0]["replace"])
     assert not commands_in(load(4, RIGHT)[1])
     assert hours("GROWN") == [f"2024-07-0{day}T14" for day in range(1, 5)]
     assert "keep 1 event outside" in load(3, RIGHT + " --replace")[1]
@@ -206,7 +206,7 @@ def test_a_generation_of_the_same_reading_is_stored_with_a_warning():
 def test_a_killed_run_is_named_with_its_remedy():
     file = ticks("Z", 5000)
     stopped(file + " --source wrong", "Z", signal.SIGKILL)
-    summary = send(file, 1)[0]
+    summary = send(file, 4)[0]
     assert "was killed" in run(summary["replace"][0], 1)[1] and not summary["replace_complete"]
     undo(send(file + " --source wrong")[0])
     follow(summary["replace"])

@@ -463,7 +463,7 @@ def test_loads(commit: str, has_checkpoint: bool) -> None:
         shutil.rmtree(os.path.join(node.data, "checkpoint"))
     node.start()
     send = "send", os.path.join(home, "day.csv"), "--address", "%s:%d" % (node.host, node.port), "--time-zone"
-    expect(b"another reading" in node.cli(*send, "Asia/Tokyo", code=1).stderr, "the refusal")
+    expect(b"another reading" in node.cli(*send, "Asia/Tokyo", code=4).stderr, "the refusal")
     holds(node, expected)
     expect(b"duplicates  1" in node.cli(*send, "UTC", "--round", "8").stdout, "the same reading")
 

@@ -3,6 +3,7 @@
 docs/design/loads.md#the-guard has the rules. A table is judged by its first slice, because it is encoded only once.
 """
 import hashlib
+import operator
 import os
 import shlex
 import struct
@@ -23,8 +24,9 @@ FIRST_SAMPLES, SPREAD_SAMPLES, SAMPLE_BYTES_MAX, SAMPLES_MIN = 8, 14, 500, 3
 ROWS_COUNT = 3  # in net/trades/known_rows.h, with the two structs below
 COUNT_QUESTION, COUNT_ANSWER = struct.Struct("<BxH12xQQ24xQQ88x"), struct.Struct("<32x256s112xQ")
 # The fields of Load in proto/wire.proto.
-FILE, BYTES, OPTIONS, LABEL, READING, RUN, PART, SOURCE, FIRST_EPOCH, FIRST, LAST_EPOCH, LAST, EVENTS, IS_OPEN = (
-    1, 2, 5, 6, 8, 15, 16, 18, 19, 20, 21, 22, 23, 24)
+FILE, BYTES, NAME, OPTIONS, LABEL, RUN, PART, SOURCE, FIRST_EPOCH, FIRST, LAST_EPOCH, LAST, EVENTS, IS_OPEN = (
+    1, 2, 4, 5, 6, 15, 16, 18, 19, 20, 21, 22, 23, 24)
+LABEL_GIVEN = 0xffffffff00000000  # as in cli/load/reading.h
 DIFFERENCES = ("values or ids", "symbols", "times")  # by EarlierReading.Kind
 
 
@@ -51,6 +53,7 @@ class Guard:
     def __init__(self, cluster: Cluster, data: Any, rules: Rules) -> None:
         self.cluster, self.rules = cluster, rules
         self.path = os.fspath(data) if isinstance(data, (str, os.PathLike)) else None
+        self.rows = 0 if self.path else operator.length_hint(data)  # 0: unknown
         self.load: dict[int, int] = {}  # the digests of a file whose load the cluster records
         self.source = b""
         self.is_checked = False
@@ -101,53 +104,69 @@ class Guard:
             pb.message(3, sample) for sample in samples if len(sample) <= SAMPLE_BYTES_MAX and not self.rules.id_suffix)
         answer = pb.fields(self.ask(self.source, question) or b"")
         loads = [dict(pb.fields(value)) for field, value in answer if field == 1]
-        self.refuse_other_reading(load, [each for each in loads if load and each.get(FILE) == load[FILE]])
+        self.refuse_other_reading(load, [each for each in loads if load and each.get(FILE) == load[FILE]], samples)
         if 2 in dict(answer):
-            self.refuse_unrecorded(dict(pb.fields(dict(answer)[2])))
+            self.refuse_unrecorded(dict(pb.fields(dict(answer)[2])), len(events))
         if load and dict(answer).get(3):
             self.load = load
             self.save(self.source, {IS_OPEN: True})
 
-    def describe(self, samples: list[bytes]) -> dict[int, int]:
+    def options(self, samples: list[bytes], source: bytes) -> int:
         """The samples show how this release reads the file. The zone also counts, since it may change later rows."""
-        assert self.path
-        rows = [value for sample in samples for tag, value in pb.split(sample) if tag >> 3 != 3]
-        given = [self.rules.defaults.get(name, "") for name in ("symbol", "type")]
-        return {FILE: file_digest(self.path), OPTIONS: digest(str(self.rules.zone).encode(), *rows),
-                LABEL: digest(repr(given).encode()) if any(given) else 0, RUN: time.time_ns()}
+        rows = [pb.text(2, source) if tag >> 3 == 2 else value
+                for sample in samples for tag, value in pb.split(sample) if tag >> 3 != 3]
+        return digest(str(self.rules.zone).encode(), *rows)
 
-    def refuse_other_reading(self, own: dict[int, int], loads: list[dict[int, Any]]) -> None:
-        """A load of another source, or with another given symbol or type, is one of other data."""
-        loads = [each for each in loads if each.get(SOURCE) == self.source
-                 and not (each.get(LABEL) and own[LABEL] and each[LABEL] != own[LABEL])]
+    def describe(self, samples: list[bytes]) -> dict[int, int]:
+        assert self.path
+        given = [self.rules.defaults.get(name, "") for name in ("symbol", "type")]
+        return {FILE: file_digest(self.path), NAME: digest(os.fsencode(os.path.basename(self.path))),
+                OPTIONS: self.options(samples, self.source),
+                LABEL: digest(repr(given).encode()) & LABEL_GIVEN if any(given) else 0, RUN: time.time_ns()}
+
+    def refuse_other_reading(self, own: dict[int, int], loads: list[dict[int, Any]], samples: list[bytes]) -> None:
+        """A load with another given symbol or type, or with another source and file name, is one of other data."""
+        loads = [each for each in loads if (each[SOURCE] == self.source or each.get(NAME) == own[NAME])
+                 and not (own[LABEL] and each.get(LABEL, 0) & LABEL_GIVEN not in (0, own[LABEL]))]
         repeated = max((each[FIRST] for each in loads if each.get(OPTIONS) == own[OPTIONS] and PART in each), default=0)
-        others = [each for each in loads if each.get(OPTIONS) != own[OPTIONS] and each[LAST] >= repeated
-                  and self.is_visible(each)]
+        others = []
+        for each in loads:
+            if each.get(OPTIONS) == own[OPTIONS] or each[LAST] < repeated or self.count(
+                    each[SOURCE], each[FIRST], 2 ** 64 - 1 if each.get(IS_OPEN) else each[LAST]) == 0:
+                continue
+            if each.get(OPTIONS) == self.options(samples, each[SOURCE]):
+                log.warning("%s is also in the source %r, and queries without a source count both", self.path,
+                            each[SOURCE].decode())
+            else:
+                others.append([each[field] for field in (SOURCE, FIRST_EPOCH, FIRST, LAST_EPOCH, LAST)])
         if others:
             self.refuse(f"{self.path} was loaded before with another reading: with other arguments, by `sluice send` "
-                        "or by an earlier release", "run",
-                        [[each[field] for field in (FIRST_EPOCH, FIRST, LAST_EPOCH, LAST)] for each in others])
+                        "or by an earlier release", others)
 
-    def is_visible(self, load: dict[int, Any]) -> bool:
-        last = 2 ** 64 - 1 if load.get(IS_OPEN) else load[LAST]
-        answer = self.ask(self.source, COUNT_QUESTION.pack(ROWS_COUNT, 1, 0, 2 ** 63 - 1, load[FIRST], last), False)
-        error, events = COUNT_ANSWER.unpack(answer) if answer else (b"?", 0)
-        return bool(error[0] or events)
+    def count(self, source: bytes, first: int, last: int) -> int | None:
+        """The visible events in these records, or None in a doubt. A source that this sender may not write has none."""
+        answer = self.ask(source, COUNT_QUESTION.pack(ROWS_COUNT, 1, 0, 2 ** 63 - 1, first, last), False)
+        error, events = COUNT_ANSWER.unpack(answer) if answer else (b"\0", 0)
+        return None if error[0] else events
 
-    def refuse_unrecorded(self, twins: dict[int, Any]) -> None:
+    def refuse_unrecorded(self, twins: dict[int, Any], rows: int) -> None:
+        """The twins' records are named only if they have all rows, since a new generation would double the rest."""
+        is_whole = rows == self.rows == self.count(self.source, twins[3], twins[5])
         self.refuse(f"the cluster has these rows in another reading, with other {DIFFERENCES[twins.get(1, 0)]}. For "
                     f"example, the row of {shown(twins[6])} is stored as {twins.get(8, b'').decode()!r} at "
-                    f"{shown(twins[7])}", "check that the earlier load begins and ends in these records, and run",
-                    [[twins[field] for field in (2, 3, 4, 5)]])
+                    f"{shown(twins[7])}", [[self.source, *(twins[field] for field in (2, 3, 4, 5))]] * is_whole)
 
-    def refuse(self, cause: str, verb: str, ranges: list[list[int]]) -> None:
-        commands = "".join("\n  " + LoadRange(self.source.decode(), f"{a}-{b}", f"{c}-{d}").command
-                           for a, b, c, d in ranges)
+    def refuse(self, cause: str, ranges: list[list[Any]]) -> None:
+        commands = "".join("\n  " + LoadRange(source.decode(), f"{a}-{b}", f"{c}-{d}").command
+                           for source, a, b, c, d in ranges)
         generation = int(self.rules.id_suffix[1:] or 1) + 1
-        other = f"\nOr load the file with its options:\n  sluice send {shlex.quote(self.path)} --source " \
-                f"{shlex.quote(self.source.decode())} --replace" if self.path else ""
-        raise DataError(f"{cause}. Its rows would count twice, so nothing was sent. To keep only this reading, {verb}:"
-                        f"{commands}\nThen send all rows with generation={generation}.{other}")
+        ways = [f"run:{commands}\nThen send all rows with generation={generation}."] * bool(ranges)
+        if self.path or not ranges:
+            ways.append(f"load {'the file' if self.path else 'all rows from a CSV or Parquet file'}, with the options "
+                        f"that they need:\n  sluice send {shlex.quote(self.path or 'FILE')} --source "
+                        f"{shlex.quote(self.source.decode())} --replace")
+        raise DataError(f"{cause}. Its rows would count twice, so nothing was sent. To keep only this reading, "
+                        + "\nOr ".join(ways))
 
     def save(self, source: bytes, numbers: dict[int, int]) -> None:
         assert self.path

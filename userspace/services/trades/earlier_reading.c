@@ -7,6 +7,7 @@
 #include <ctype.h>
 #include <errno.h>
 #include <string.h>
+#include <time.h>
 
 #include "base/clock.h"
 #include "net/trades/known_rows.h"
@@ -16,10 +17,15 @@
 #define PRICES_MIN  3u /* with fewer distinct prices, all samples may have twins by chance */
 #define PRICES_PART 8u /* with so many at one end of the file, the other samples need no twins */
 #define STEP_NS     (1800 * NS_PER_S)
+#define HOUR_NS     (3600 * (int64_t)NS_PER_S)
 #define DAY_NS      (86400 * NS_PER_S)
 #define ZONE_STEPS  40 /* to each side; a whole day would match data that is repeated daily */
 
+/* The part of a date that has changed places with its day. */
+enum swap { SWAP_NONE, SWAP_MONTH, SWAP_YEAR };
+
 struct move {
+    enum swap swap;
     int64_t shift_ns;
     /* If period_ns is not 0, times were cut back to this offset in their period. */
     uint64_t period_ns, offset_ns;
@@ -43,7 +49,8 @@ struct search {
     struct parts *parts;
     struct query query;
     struct sample sample[SAMPLES_MAX]; /* only those that are not stored */
-    size_t n;
+    struct sample stored[SAMPLES_MAX];
+    size_t n, stored_n;
     int error;
 };
 
@@ -87,8 +94,8 @@ static int on_candidate(void *twin, const struct event_out *event)
     t->is_stored =
         !is_moved && (row_digest_make(&f).name == s->name || row_stem_name(&f) == s->name ||
                       (has_prices && has_symbol && f.type == sluice_v1_EventType_BAR));
-    if (t->is_stored || t->is_found || !has_prices)
-        return t->is_stored;
+    if (!t->is_stored && (t->is_found || !has_prices))
+        return 0;
     t->is_found =
         is_moved ? has_symbol && (values.size == s->values.size || values.size == 0)
                  : has_symbol || may_have_symbol_of(&f, &s->row) || may_have_symbol_of(&s->row, &f);
@@ -104,7 +111,7 @@ static int on_candidate(void *twin, const struct event_out *event)
         .stored_ns = f.ns,
     };
     memcpy(t->reading.stored_symbol, f.symbol.at, f.symbol.n);
-    return t->is_found && is_moved;
+    return t->is_stored || (t->is_found && is_moved);
 }
 
 static struct twin twin_find(struct search *s, const struct sample *sample, struct move move)
@@ -130,6 +137,41 @@ static struct twin twin_find(struct search *s, const struct sample *sample, stru
     /* The times around a file may be in frozen or damaged packs, which must not stop its load. */
     if (e != -EREMOTEIO && e != -ENOKEY && e != -EILSEQ)
         s->error = e < 0 ? e : result.late ? -ETIME : 0;
+    return t;
+}
+
+/* Returns how far the swap moves the date that the time has in UTC, or false if that gives none. */
+static bool swap_shift(uint64_t ns, enum swap swap, int64_t *ret_ns)
+{
+    const time_t seconds = (time_t)(ns / NS_PER_S);
+    struct tm date;
+
+    gmtime_r(&seconds, &date);
+    const int day = date.tm_mday;
+
+    date.tm_mday = swap == SWAP_MONTH ? date.tm_mon + 1 : date.tm_year % 100;
+    date.tm_mon = swap == SWAP_MONTH ? day - 1 : date.tm_mon;
+    date.tm_year = swap == SWAP_YEAR ? 100 + day : date.tm_year;
+    if (date.tm_mon >= 12 || date.tm_mday < 1 || date.tm_mday > 31)
+        return false;
+    *ret_ns = (timegm(&date) - seconds) * (int64_t)NS_PER_S;
+    return true;
+}
+
+/* The file's zone is unknown. So its date may be a day before or after that in UTC, and summer time
+ * may add an hour to one of the two dates. */
+static struct twin swapped_twin_find(struct search *s, const struct sample *sample, enum swap swap)
+{
+    struct twin t = { 0 };
+    int64_t shift_ns;
+
+    for (uint64_t ns = sample->row.ns - DAY_NS; ns <= sample->row.ns + DAY_NS; ns += DAY_NS) {
+        for (int64_t hours = -1; hours <= 1 && swap_shift(ns, swap, &shift_ns); hours++) {
+            t = twin_find(s, sample, (struct move){ .shift_ns = shift_ns + hours * HOUR_NS });
+            if (t.is_found || t.is_stored)
+                return t;
+        }
+    }
     return t;
 }
 
@@ -166,21 +208,29 @@ static bool end_has_twins(struct search *s, struct move move, bool is_backward,
                           sluice_v1_EarlierReading *ret)
 {
     const struct sample *counted[SAMPLES_MAX];
-    size_t twins = 0, distinct = 0;
+    size_t distinct = 0;
+    bool may_have_stopped = false; /* at a row that the move makes a bad one */
 
-    for (; twins < s->n; twins++) {
-        const struct sample *sample = &s->sample[is_backward ? s->n - 1 - twins : twins];
-        const struct twin t = twin_find(s, sample, move);
+    for (size_t i = 0; i < s->n; i++) {
+        const struct sample *sample = &s->sample[is_backward ? s->n - 1 - i : i];
+        const struct twin t = move.swap != SWAP_NONE ? swapped_twin_find(s, sample, move.swap)
+                                                     : twin_find(s, sample, move);
+        int64_t shift_ns;
 
+        if (!t.is_found && move.swap != SWAP_NONE &&
+            !swap_shift(sample->row.ns, move.swap, &shift_ns)) {
+            may_have_stopped = true;
+            continue;
+        }
         if (!t.is_found)
-            break;
-        if (twins == 0)
+            return distinct >= (may_have_stopped ? PRICES_MIN : PRICES_PART);
+        if (distinct == 0)
             *ret = t.reading;
         reading_widen(ret, &t.reading);
-        if (adds_evidence(sample, move.shift_ns != 0 || move.period_ns != 0, counted, distinct))
+        if (adds_evidence(sample, move.swap || move.shift_ns || move.period_ns, counted, distinct))
             counted[distinct++] = sample;
     }
-    return distinct >= (twins == s->n ? PRICES_MIN : PRICES_PART);
+    return distinct >= PRICES_MIN;
 }
 
 /* Leaves *ret as it is unless it returns true. */
@@ -195,16 +245,43 @@ static bool move_fits(struct search *s, struct move move, sluice_v1_EarlierReadi
     return fits;
 }
 
-/* Tries other time zones, and a bar's other end. If several shifts fit, the data is periodic. */
+/* Widens the reading by the rows on the other side of a change to summer time. */
+static void seasons_widen(struct search *s, int64_t shift_ns, sluice_v1_EarlierReading *reading)
+{
+    for (size_t i = 0; i < s->n; i++) {
+        struct twin t = twin_find(s, &s->sample[i], (struct move){ .shift_ns = shift_ns });
+
+        for (int64_t side = -1; side <= 1 && !t.is_found; side += 2)
+            t = twin_find(s, &s->sample[i], (struct move){ .shift_ns = shift_ns + side * HOUR_NS });
+        if (t.is_found)
+            reading_widen(reading, &t.reading);
+    }
+}
+
+/* Tries other time zones, and a bar's other end. If several shifts fit, the data is periodic,
+ * unless the file's two ends have one each, as in two seasons. */
 static bool shift_fits(struct search *s, sluice_v1_EarlierReading *ret)
 {
     const uint64_t bar_ns = row_bar_ns(&s->sample[0].row);
     const bool is_step = bar_ns % STEP_NS == 0 && bar_ns <= ZONE_STEPS * STEP_NS;
-    unsigned fitting = 0;
+    unsigned fitting = 0, fitting_first = 0;
+    int64_t shift_ns = 0;
 
-    for (int64_t step = -ZONE_STEPS; step <= ZONE_STEPS && fitting < 2; step++)
-        fitting +=
-            step != 0 && move_fits(s, (struct move){ .shift_ns = step * (int64_t)STEP_NS }, ret);
+    for (int64_t step = -ZONE_STEPS; step <= ZONE_STEPS; step++) {
+        const struct move move = { .shift_ns = step * (int64_t)STEP_NS };
+
+        if (step == 0 || !move_fits(s, move, ret))
+            continue;
+        fitting_first += twin_find(s, &s->sample[0], move).is_found;
+        if (fitting > 0 &&
+            (fitting > 1 || fitting_first != 1 || move.shift_ns - shift_ns > HOUR_NS))
+            return false;
+        fitting++;
+        shift_ns = move.shift_ns;
+    }
+    if (fitting > 0)
+        seasons_widen(s, shift_ns, ret);
+    fitting = fitting > 0;
     for (int64_t side = -1; side <= 1 && !is_step && bar_ns <= INT64_MAX; side += 2)
         fitting += move_fits(s, (struct move){ .shift_ns = side * (int64_t)bar_ns }, ret);
     return fitting == 1;
@@ -223,6 +300,20 @@ static bool cut_fits(struct search *s, sluice_v1_EarlierReading *ret)
     return fits;
 }
 
+/* A date like 1 January survives a swap, so its stored row shows how far the load reaches. */
+static bool swap_fits(struct search *s, enum swap swap, sluice_v1_EarlierReading *ret)
+{
+    if (!move_fits(s, (struct move){ .swap = swap }, ret))
+        return false;
+    for (size_t i = 0; i < s->stored_n; i++) {
+        const struct twin t = swapped_twin_find(s, &s->stored[i], swap);
+
+        if (t.is_stored)
+            reading_widen(ret, &t.reading);
+    }
+    return true;
+}
+
 int earlier_reading_find(struct parts *parts, const struct query *within,
                          const sluice_v1_LoadQuestion *q, sluice_v1_EarlierReading *ret)
 {
@@ -239,10 +330,14 @@ int earlier_reading_find(struct parts *parts, const struct query *within,
         sample->name = row_digest_make(&sample->row).name;
         const struct twin t = twin_find(&s, sample, none);
 
+        if (t.is_stored)
+            s.stored[s.stored_n++] = *sample;
         s.n += !t.is_stored && !(t.is_found && q->matches_trades);
     }
-    const bool is_found = s.n >= PRICES_MIN && (move_fits(&s, none, &found) ||
-                                                shift_fits(&s, &found) || cut_fits(&s, &found));
+    const bool is_found =
+        s.n >= PRICES_MIN &&
+        (move_fits(&s, none, &found) || shift_fits(&s, &found) || cut_fits(&s, &found) ||
+         swap_fits(&s, SWAP_MONTH, &found) || swap_fits(&s, SWAP_YEAR, &found));
 
     if (is_found)
         *ret = found;

@@ -53,6 +53,15 @@ uint64_t parquet_digest(int fd)
     return first;
 }
 
+uint64_t parquet_name_digest(const char *name)
+{
+    uint64_t digest[EVP_MAX_MD_SIZE / sizeof(uint64_t)];
+
+    return EVP_Digest(name, strlen(name), (uint8_t *)digest, NULL, EVP_sha256(), NULL) == 1
+               ? digest[0]
+               : 0;
+}
+
 /* Returns the exit code of the conversion, or -1 if it was killed. */
 static int python_run(int from, int to)
 {

@@ -15,6 +15,8 @@
 bool parquet_is_file(int fd);
 /* Returns Load.file, or 0 after an error. It is of SHA-256, which Python has, too. */
 uint64_t parquet_digest(int fd);
+/* The same of a file's name. */
+uint64_t parquet_name_digest(const char *name);
 /* Returns a new descriptor at the beginning of the file's CSV, or a negative errno with a sentence
  * that goes on from the file's name. */
 int parquet_text_open(int fd, char *error, size_t error_bytes);

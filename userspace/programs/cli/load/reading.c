@@ -48,10 +48,15 @@ static void spread_sample_add(struct reading *r, const struct row_fields *f)
 }
 
 /* The lowest byte of a series is its type. */
+static uint64_t series_hash(uint64_t source, const void *symbol, size_t bytes, uint8_t type)
+{
+    return XXH3_64bits_withSeed(symbol, bytes, source) << 8 | type;
+}
+
 static void series_add(struct reading *r, const struct row_fields *f)
 {
     const uint64_t source = XXH3_64bits(f->source.at, f->source.n);
-    const uint64_t series = XXH3_64bits_withSeed(f->symbol.at, f->symbol.n, source) << 8 | f->type;
+    const uint64_t series = series_hash(source, f->symbol.at, f->symbol.n, (uint8_t)f->type);
 
     if (r->load.rows == 0) {
         r->load.series = series;
@@ -130,24 +135,55 @@ bool reading_has_prices_of(const struct reading *r, const sluice_v1_Load *load)
     return load->rows == r->load.rows && has_first_prices_of(r, load);
 }
 
+static uint64_t source_hash(const sluice_v1_Load *load)
+{
+    return XXH3_64bits(load->source, strlen(load->source));
+}
+
+/* Returns the series that the first event would have in the load's source. */
+static uint64_t first_series_in(const struct reading *r, const sluice_v1_Load *load)
+{
+    return series_hash(source_hash(load), r->symbol, strlen(r->symbol), (uint8_t)r->load.series);
+}
+
+/* Has the load a type or symbol that this reading lacks? */
+static bool has_other_series(const struct reading *r, const sluice_v1_Load *load)
+{
+    return load->series != 0 && digest_map_find(&r->names, load->series) == NULL &&
+           load->series != first_series_in(r, load);
+}
+
+static bool labels_differ(const struct reading *r, const sluice_v1_Load *load, uint64_t part)
+{
+    const uint64_t own = r->load.label & part, other = load->label & part;
+
+    return own != 0 && other != 0 && own != other;
+}
+
+bool reading_has_other_columns(const struct reading *r, const sluice_v1_Load *load)
+{
+    return has_other_series(r, load) && labels_differ(r, load, LABEL_COLUMNS);
+}
+
 enum kinship reading_kinship(const struct reading *r, const sluice_v1_Load *load)
 {
     const sluice_v1_Load *own = &r->load;
     const bool are_known = own->reading != 0 && load->reading != 0;
-    const bool lacks_series = load->series != 0 && digest_map_find(&r->names, load->series) == NULL;
+    const bool lacks_series = has_other_series(r, load);
 
     if (are_known ? own->reading == load->reading : own->options == load->options)
         return KIN_SAME_READING;
     /* Each load has taken its own columns or rows. */
-    if (lacks_series && !has_first_prices_of(r, load))
+    if (lacks_series && (!has_first_prices_of(r, load) || labels_differ(r, load, LABEL_COLUMNS) ||
+                         labels_differ(r, load, LABEL_ROWS)))
         return KIN_OTHER_DATA;
     if (lacks_series && own->has_given_type && load->has_given_type &&
-        own->series >> 8 == load->series >> 8)
+        first_series_in(r, load) >> 8 == load->series >> 8)
         return KIN_OTHER_DATA;
     /* Two files with equal contents, such as the prices of two funds. */
-    if (own->path != load->path && own->label != 0 && load->label != 0 && own->label != load->label)
+    if (own->path != load->path && labels_differ(r, load, LABEL_GIVEN))
         return KIN_OTHER_DATA;
-    if (digest_map_find(&r->names, XXH3_64bits(load->source, strlen(load->source))) != NULL)
+    if (digest_map_find(&r->names, source_hash(load)) != NULL)
         return KIN_OTHER_READING;
     return own->name == load->name ? KIN_OTHER_SOURCE : KIN_OTHER_DATA;
 }

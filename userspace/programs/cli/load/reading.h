@@ -32,6 +32,11 @@ struct reading {
     unsigned firsts, spreads, distance_log2;
 };
 
+/* Load.label has three digests, each of which may be 0. */
+#define LABEL_GIVEN   UINT64_C(0xffffffff00000000) /* the symbol or day that all rows got */
+#define LABEL_ROWS    UINT64_C(0x00000000ffff0000) /* the options that choose rows */
+#define LABEL_COLUMNS UINT64_C(0x000000000000ffff) /* the names of the columns of prices */
+
 /* What an earlier load of the same file is to this reading. */
 enum kinship {
     KIN_SAME_READING,
@@ -47,6 +52,8 @@ void reading_samples(const struct reading *r, sluice_v1_LoadQuestion *q);
 bool reading_begins_like(const struct reading *r, const sluice_v1_Load *load);
 /* Has the load as many rows, with the same prices? */
 bool reading_has_prices_of(const struct reading *r, const sluice_v1_Load *load);
+/* Has the load another series, whose prices come from other columns? */
+bool reading_has_other_columns(const struct reading *r, const sluice_v1_Load *load);
 enum kinship reading_kinship(const struct reading *r, const sluice_v1_Load *load);
 /* Leaves zeros. */
 void reading_fini(struct reading *r);

@@ -46,8 +46,9 @@ static const char examples[] =
     "\n"
     "Exit codes: 0 all accepted (over UDP: sent), 1 some refused or without receipt (or the\n"
     "receipts file or the summary could not be written), 2 usage, 3 cannot connect or connection\n"
-    "lost, 4 an input line is not an event, 5 all are stored, but the other region has not\n"
-    "confirmed some of them in time, as --durability region or the settings ask for.\n"
+    "lost, 4 the input is refused: it has a bad line, is ambiguous, or is already stored in\n"
+    "another reading, 5 all are stored, but the other region has not confirmed some of them in\n"
+    "time, as --durability region or the settings ask for.\n"
     "On a signal, the program prints its progress and exits; a shell then shows 130 (Ctrl-C)\n"
     "or 143. With --generate 0 a signal is the ordinary end.\n";
 

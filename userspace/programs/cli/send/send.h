@@ -374,8 +374,9 @@ struct send_resume {
     uint64_t saved;  /* events in the note */
     bool is_saved;   /* a note of this run is on the disk */
 };
-/* A digest of the options that change what a row becomes, but for the generation. */
-uint64_t send_meaning_digest(const struct send_events *e);
+/* A digest of the options that change what a row becomes, but for the generation. `source` takes
+ * the place of --source. */
+uint64_t send_meaning_digest(const struct send_events *e, const char *source);
 void send_resume_init(struct send_resume *s, const struct send_options *o);
 /* Reads the note of the file that was just opened. It is void if its events may be withdrawn. */
 void send_resume_load(struct send_resume *s, const struct send_events *e, bool may_be_withdrawn);

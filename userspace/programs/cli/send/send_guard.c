@@ -81,6 +81,24 @@ static uint64_t selection_hash(const struct send_options *o)
                            : 0;
 }
 
+/* Tells loads apart that take different columns or rows, even if their values are equal. */
+static uint64_t choice_label(const struct send_events *e)
+{
+    const struct table_options *t = &e->options->table;
+    uint64_t columns = 0, rows = 0;
+
+    for (const char *const *field =
+             (const char *const[]){ "price", "close", "bid_price", "ask_price", NULL };
+         e->is_planned && *field != NULL; field++) {
+        const struct survey_column *column = plan_column(e->plan, *field);
+
+        columns = column != NULL ? text_hash(column->name, columns) : columns;
+    }
+    for (unsigned i = 0; i < t->onlys; i++)
+        rows += text_hash(t->only[i].values, 0);
+    return (columns & LABEL_COLUMNS) | (rows & LABEL_ROWS);
+}
+
 /* Completes the reading's record. Standard input has no name, and gets no record. */
 static void file_describe(struct guard *g, int fd)
 {
@@ -97,14 +115,17 @@ static void file_describe(struct guard *g, int fd)
                                      : digest_up_to(&(struct file_digest){ .fd = fd }, load->bytes);
     load->file += load->file != 0 ? selection_hash(o) : 0;
     load->path = text_hash(absolute, selection_hash(o));
-    load->name = text_hash(basename(path), 0);
+    load->name =
+        parquet_is_file(fd) ? parquet_name_digest(basename(path)) : text_hash(basename(path), 0);
     load->options = g->run->load->meaning;
     load->has_given_type = o->table.type != NULL;
     load->run = g->run->load->run;
     load->generation = o->generation;
     if (o->table.symbol != NULL || o->table.date != NULL || g->is_named)
-        load->label = text_hash(g->reading.symbol, text_hash(o->table.date ?: "", 0)) +
-                      (g->is_named ? load->from_ns / (86400 * NS_PER_S) : 0);
+        load->label |= LABEL_GIVEN &
+                       text_hash(g->reading.symbol,
+                                 text_hash(o->table.date ?: "",
+                                           g->is_named ? load->from_ns / (86400 * NS_PER_S) : 0));
     if (o->now || o->count > 0 || o->from_line > 1) /* these are not the events of the file */
         load->reading = load->head = 0;
 }
@@ -152,7 +173,8 @@ static void range_keep(struct send_load *l, struct load_range range)
         exit(send_error(SEND_SOME_REFUSED, "no memory"));
 }
 
-/* Does the cluster still show events of this load? In a doubt it does. */
+/* Does the cluster still show events of this load? In a doubt it does, but a source that this
+ * sender may not write is somebody else's. */
 static bool is_visible(struct guard *g, const sluice_v1_Load *load)
 {
     struct row_check check = { .via = g->run->load->via };
@@ -164,7 +186,9 @@ static bool is_visible(struct guard *g, const sluice_v1_Load *load)
                                                   .last =
                                                       load->is_open ? UINT64_MAX : load->last } };
 
-    return row_check_ask(&check, load->source, &q) < 0 || check.known.events[0] > 0;
+    const int e = row_check_ask(&check, load->source, &q);
+
+    return e < 0 ? e != -EACCES : check.known.events[0] > 0;
 }
 
 static int size_compare(const void *left, const void *right)
@@ -226,8 +250,13 @@ static bool other_load_take(struct guard *g, const sluice_v1_Load *load)
         return false;
     if (is_superseded(g, load) || !is_visible(g, load))
         return false;
-    if (kinship == KIN_OTHER_SOURCE && (o->source != NULL || o->format != NULL) && !o->replaces) {
-        l->file[g->file].has_other_source = true;
+    /* A replay is a copy on purpose, and so is a command that differs only in its --source. */
+    if (kinship == KIN_OTHER_SOURCE && o->source != NULL && !o->replaces &&
+        (o->now || load->options == send_meaning_digest(&g->run->events, load->source))) {
+        send_error(0,
+                   "%s: is also in the source \"%s\", and queries without --source count both. "
+                   "--replace would hide that load",
+                   o->files[g->file], load->source);
         return false;
     }
     range_keep(l, range_of(load, g->file, KIN_OTHER_READING));
@@ -273,10 +302,14 @@ static void recorded_refuse(struct guard *g, const sluice_v1_Load *load)
 
     g->run->load->has_other_reading = true;
     send_error(0,
-               "%s: was loaded before with another reading (at %s, from record %ju-%ju on), by "
-               "other options, another program or an earlier release. Its rows would count twice",
-               g->run->options->files[g->file], cli_time(time, load->run),
-               (uintmax_t)load->first_epoch, (uintmax_t)load->first);
+               "%s: was loaded before with another reading (at %s, into the source \"%s\" from "
+               "record %ju-%ju on), by "
+               "other options, another program or an earlier release. Its rows would count twice%s",
+               g->run->options->files[g->file], cli_time(time, load->run), load->source,
+               (uintmax_t)load->first_epoch, (uintmax_t)load->first,
+               reading_kinship(&g->reading, load) == KIN_OTHER_SOURCE
+                   ? ". To have it in both sources, send a copy with another file name"
+                   : "");
 }
 
 /* --replace hides the events that have the rows' symbols and times. Only the user can tell whether
@@ -307,17 +340,26 @@ static void unrecorded_refuse(struct guard *g)
                                                                     : "symbols",
                cli_time(sample, twins->sample_ns), symbol, cli_time(stored, twins->stored_ns));
     strcpy(r.source, g->reading.load.source);
-    if (!is_covered || send_replace_obstacle(l->options) != NULL)
+    /* Of a pipe, only the first batch is known. A new generation would double its other rows. */
+    if (send_replace_obstacle(l->options) != NULL)
+        l->has_foreign = true;
+    else if (!is_covered)
         range_keep(l, r);
 }
 
-/* Is the record in the range of a recorded load? A replacement hides that load, or names it. */
-static bool is_recorded(const struct guard *g, uint64_t index)
+/* Does a recorded load explain the twins? It is the other reading that has been found, or has taken
+ * other columns. A file that has grown may also have an unrecorded beginning. */
+static bool are_twins_recorded(const struct guard *g, bool has_other_reading)
 {
+    const uint64_t index = g->answer.earlier.first;
+
     for (pb_size_t i = 0; i < g->answer.loads_count; i++) {
         const sluice_v1_Load *load = &g->answer.loads[i];
 
-        if (load->first <= index && (index <= load->last || load->is_open))
+        if (load->first <= index && (index <= load->last || load->is_open) &&
+            (has_other_reading ||
+             (g->answer.earlier.kind == sluice_v1_EarlierReading_Kind_SYMBOLS &&
+              reading_has_other_columns(&g->reading, load))))
             return true;
     }
     return false;
@@ -364,8 +406,7 @@ static void file_judge(struct guard *g)
 
         if (other != NULL && !l->options->replaces)
             recorded_refuse(g, other);
-        /* A file that has grown may have an unrecorded beginning. */
-        if (g->answer.has_earlier && (other == NULL || !is_recorded(g, g->answer.earlier.first)))
+        if (g->answer.has_earlier && !are_twins_recorded(g, other != NULL))
             unrecorded_refuse(g);
         if (l->ranges > file->noted_begin)
             qsort(l->range + file->noted_begin, l->ranges - file->noted_begin, sizeof *l->range,
@@ -374,11 +415,6 @@ static void file_judge(struct guard *g)
         if (g->answer.keeps_records)
             file->record = g->reading.load;
     }
-    if (file->has_other_source)
-        send_error(0,
-                   "%s: was also loaded into another source, and queries without --source "
-                   "count both. --replace would hide that load",
-                   path);
     if (fd >= 0)
         close(fd);
 }
@@ -401,6 +437,7 @@ static void on_event(void *guard, const struct send_events *e, const void *event
         on_file_end(g, e);
     if (g->reading.load.rows == 0) {
         g->file = e->files - 1;
+        g->reading.load.label = choice_label(e);
         g->is_named = e->capture != NULL || (e->mapped != NULL && !e->is_planned);
         g->is_of_exchange = e->mapped != NULL && e->mapping_name != NULL &&
                             trade_format_find(e->mapping_name) != NULL;
@@ -430,7 +467,7 @@ static int guard_close(struct guard *g, int rc)
     rc = g->rc;
     free(g);
     l->is_refused |= l->has_other_reading;
-    return rc ?: l->has_other_reading ? SEND_SOME_REFUSED : 0;
+    return rc ?: l->has_other_reading ? SEND_BAD_INPUT : 0;
 }
 
 int send_guard_files(struct send_run *r)

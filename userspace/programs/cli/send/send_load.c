@@ -27,7 +27,7 @@ struct send_load *send_load_open(const struct send_events *e)
     l->options = e->options;
     l->tcp = e->tcp;
     l->run = clock_unix_ns();
-    l->meaning = send_meaning_digest(e);
+    l->meaning = send_meaning_digest(e, e->options->source);
     l->epoch = send_tcp_epoch(e->tcp);
     l->withdrawn_last = send_tcp_withdrawn_last(e->tcp);
     l->can_compare = sluice_compares_rows(e->tcp->client);

@@ -67,7 +67,6 @@ struct load_file {
     sluice_v1_Load record; /* as in its ranges */
     bool has_stored;       /* this run has stored events of it */
     bool is_announced; /* the cluster has been told that its load begins, and not that it ends */
-    bool has_other_source;
     size_t noted_begin, noted_end; /* the places of earlier runs' ranges in send_load.range */
     bool is_continued, is_ended;   /* this run has skipped its beginning; has reached its end */
 };

@@ -422,9 +422,10 @@ static void replace_print(const struct send_load *l, const char *why)
     const struct choice c = choice_make(l, TO_CHECK);
 
     send_error(0, "%s, %srun:", why,
-               c.n > 0 ? "check that these records have only the earlier load, whose range is not "
-                         "recorded, and "
-                       : "");
+               c.n > 0
+                   ? "check that these records have all of the earlier load, whose range is not "
+                     "recorded, and nothing else, and "
+                   : "");
     withdrawals_print(l, &c);
     free(c.range);
     fputs("  ", stderr);

@@ -15,7 +15,7 @@
 const char *send_replace_obstacle(const struct send_options *o)
 {
     if (o->from == SEND_FROM_GENERATOR || send_files_have_pipe(o))
-        return "needs regular files, because it reads them several times";
+        return "needs regular files: save the input to a file, and send that with these options";
     if (o->udp)
         return "is for TCP";
     return o->now || o->allow_missing_ids ? "needs rows with their own times and reproducible ids"

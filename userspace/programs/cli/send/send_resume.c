@@ -67,11 +67,11 @@ static uint64_t text_digest(const char *text, uint64_t before)
     return XXH3_64bits_withSeed(text, strlen(text) + 1, before);
 }
 
-uint64_t send_meaning_digest(const struct send_events *e)
+uint64_t send_meaning_digest(const struct send_events *e, const char *source)
 {
     const struct send_options *o = e->options;
     const struct table_options *t = &o->table;
-    const char *const texts[] = { o->source,      o->list,
+    const char *const texts[] = { source,         o->list,
                                   o->format_name, o->format != NULL ? e->own_text : NULL,
                                   t->type,        t->symbol,
                                   t->date,        t->time_zone,
@@ -112,8 +112,9 @@ static bool name_make(struct send_resume *s, const struct send_events *e)
     fwrite(cluster, sizeof cluster, 1, out);
     fwrite(&epoch, sizeof epoch, 1, out);
     fprintf(out, "%s%c%s%c", path, '\0', basename(e->path), '\0'); /* a link's name may say more */
-    fprintf(out, "%s %" PRIu64 " %d %u ", SLUICE_VERSION, send_meaning_digest(e),
-            e->options->durability, e->options->generation);
+    fprintf(out, "%s %" PRIu64 " %d %u ", SLUICE_VERSION,
+            send_meaning_digest(e, e->options->source), e->options->durability,
+            e->options->generation);
     fwrite(mapping_ready_list, mapping_ready_list_bytes, 1, out);
     if (fclose(out) == 0) {
         const XXH128_hash_t hash = XXH3_128bits(key, bytes);
