@@ -92,7 +92,7 @@ def test_orders_become_trades_and_each_share_counts_once():
     assert book("kinds", "AAA") == {(True, 1875000): 350}
     assert events("kinds")[3]["timestamp"].startswith("2024-07-03T13:30:00.000002")
     assert "--date" in send("winter", day, name="day", code=4)
-    send("winter", day, "--date", "2024-01-03")
+    send("winter", day, "--date", "2024-01-03", name="07032024.copy.NASDAQ_ITCH50")
     assert events("winter")[3]["timestamp"].startswith("2024-01-03T14:30:00.000002")
 
 
