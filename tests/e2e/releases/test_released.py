@@ -393,7 +393,10 @@ def test_fixed(commit: str, has_checkpoint: bool) -> None:
         shutil.rmtree(os.path.join(node.data, "checkpoint"))
     node.start()
     expect(not has_checkpoint or node.status().checkpoint_index > 0, "it has not read its checkpoint")
-    expect_equal(shares_of(node), expected["shares"], "the shares")
+    shares = expected["shares"]
+    if commit == "format-groups-fixed" and not has_checkpoint:  # its checkpoint lacks began_entry, which the log gives
+        shares = [share + " 31=16" if share.startswith("1=ahead ") else share for share in shares]
+    expect_equal(shares_of(node), shares, "the shares")
     for name in "early", "late":
         seen: list[int] = []
         client = sluice.Client("%s:%d" % (node.host, node.port))
