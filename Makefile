@@ -81,11 +81,9 @@ BPFTOOL    := $(or $(lastword $(wildcard /usr/lib/linux-tools/*/bpftool)), \
                 $(shell PATH="$$PATH:/usr/sbin:/sbin" command -v bpftool),bpftool)
 
 # --- what is built from what --------------------------------------------------------------------
-PROTO     := $(wildcard proto/*.proto)
-LAYOUT    := $(PROTO:proto/%=proto/sluice/v1/%)
-# What others define, so it is neither copied nor installed.
-FOREIGN   := proto/otlp/trace.proto
-GEN_C     := $(patsubst %.proto,$(GEN)/%.pb.c,$(PROTO) $(FOREIGN))
+PROTO     := $(wildcard proto/sluice/v1/*.proto)
+PROTO_C   := $(PROTO:proto/sluice/v1/%=$(GEN)/proto/%)
+GEN_C     := $(PROTO_C:.proto=.pb.c) $(GEN)/proto/otlp/trace.pb.c
 GEN_H     := $(GEN_C:.c=.h)
 BPF       := $(wildcard bpf/*.bpf.c tests/lib/*.bpf.c)
 SKEL_H    := $(BPF:%.bpf.c=$(GEN)/%.skel.h)
@@ -105,7 +103,7 @@ BENCH     := $(patsubst tests/bench/%.c,$(OUT)/bench/%,$(wildcard tests/bench/be
 .DELETE_ON_ERROR:
 .SECONDARY:
 
-all: $(OUT)/sluiced $(OUT)/sluice $(OUT)/sluice-runner $(OUT)/libsluice.a $(LAYOUT) ## build sluiced, sluice and libsluice (BUILD=release|debug|asan|tsan)
+all: $(OUT)/sluiced $(OUT)/sluice $(OUT)/sluice-runner $(OUT)/libsluice.a $(PROTO_C) ## build sluiced, sluice and libsluice (BUILD=release|debug|asan|tsan)
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
@@ -128,15 +126,18 @@ libraries: ## list the libraries and tools that the build needs, and what is fou
 libraries-found:
 	@$(NEEDS) >/dev/null
 
-# The same definitions as other languages want them. They are in the repository, for those who copy them.
-proto/sluice/v1/%.proto: proto/%.proto proto/layout.awk
+# C includes "proto/NAME.pb.h", so nanopb reads copies under that name, without the options for other languages.
+# They are installed, too, for programs that import "proto/NAME.proto".
+$(PROTO_C): $(GEN)/proto/%: proto/sluice/v1/%
 	@mkdir -p $(@D)
-	@awk -f proto/layout.awk $< >$@.$$$$ && mv $@.$$$$ $@
+	@sed -e '/^option go_package/,/^$$/d' -e 's|^import "sluice/v1/|import "proto/|' $< >$@
+
+$(GEN)/proto/otlp/trace.proto: proto/otlp/trace.proto
+	@install -D -m644 $< $@
 
 # nanopb 0.4.9 announces that it makes Receipt.stored a callback, although wire.options asks for just that.
-$(GEN)/%.pb.c $(GEN)/%.pb.h &: %.proto %.options | libraries-found
-	@mkdir -p $(@D)
-	@said=$$(protoc --plugin=protoc-gen-nanopb=$(NANOPB_PLUGIN) -I. --nanopb_out="-q -f$*.options:$(GEN)" $< 2>&1); \
+$(GEN)/%.pb.c $(GEN)/%.pb.h &: $(GEN)/%.proto %.options | $(PROTO_C) libraries-found
+	@said=$$(protoc --plugin=protoc-gen-nanopb=$(NANOPB_PLUGIN) -I$(GEN) --nanopb_out="-q -f$*.options:$(GEN)" $< 2>&1); \
 	  code=$$?; printf %s "$$said" | grep -v '^Breaking circular dependency at message sluice_v1_Receipt ' >&2; exit $$code
 
 $(GEN)/%.o: $(GEN)/%.c $(GEN_H)
@@ -415,7 +416,8 @@ VERSION := $(shell sed -n 's/^\#define SLUICE_VERSION "\(.*\)"/\1/p' userspace/c
 RUNNER  := $(DESTDIR)$(PREFIX)/share/sluice/runner
 DOC     := $(DESTDIR)$(PREFIX)/share/doc/sluice
 # The manual links to these, so they are installed at the same paths beside it.
-DOC_LINKED := deploy/config/sluiced.yaml $(wildcard deploy/examples/python/*.py) proto/event.proto proto/wire.proto \
+DOC_LINKED := deploy/config/sluiced.yaml $(wildcard deploy/examples/python/*.py) \
+  proto/sluice/v1/event.proto proto/sluice/v1/wire.proto \
   tests/released/pages.txt userspace/client/sluice.h $(wildcard deploy/examples/producers/*) \
   deploy/demo/consumer.py deploy/examples/kubernetes/producer.yaml tests/bench/report.py tests/released/make.py \
   $(addprefix userspace/typescript/src/,options.ts send/types.ts read/types.ts) \
@@ -435,8 +437,8 @@ install: all ## install under PREFIX (/usr/local) and /etc/sluice, or all of it 
 	install -D -m644 userspace/client/sluice.h $(DESTDIR)$(PREFIX)/include/sluice.h
 	install -d $(DESTDIR)$(LIBDIR)/pkgconfig $(DESTDIR)$(UNITDIR) $(DESTDIR)$(PREFIX)/share/man/man1 $(DESTDIR)$(PREFIX)/share/man/man8
 	sed -e 's|@PREFIX@|$(PREFIX)|; s|@LIBDIR@|$(LIBDIR)|; s|@VERSION@|$(VERSION)|' deploy/sluice.pc.in >$(DESTDIR)$(LIBDIR)/pkgconfig/sluice.pc
-	install -D -m644 -t $(DESTDIR)$(PREFIX)/share/sluice/proto/proto $(PROTO)
-	install -D -m644 -t $(DESTDIR)$(PREFIX)/share/sluice/proto/sluice/v1 $(LAYOUT)
+	install -D -m644 -t $(DESTDIR)$(PREFIX)/share/sluice/proto/proto $(PROTO_C)
+	install -D -m644 -t $(DESTDIR)$(PREFIX)/share/sluice/proto/sluice/v1 $(PROTO)
 	$(OUT)/sluice --man >$(DESTDIR)$(PREFIX)/share/man/man1/sluice.1
 	for c in $$($(OUT)/sluice --complete '' | grep -v '^help$$'); do \
 	  $(OUT)/sluice --man $$c >$(DESTDIR)$(PREFIX)/share/man/man1/sluice-$$c.1 || exit 1; done

@@ -51,11 +51,6 @@ have=$(git ls-files 'tests/*.c' 'tests/*.h' 'tests/*.py' 'tests/*.sh' | xargs ca
 want=$(cat "${source[@]}" | wc -l)
 echo "tidy: $have lines of tests for $want lines of source"
 
-# The two layouts of the .proto files have the same definitions.
-for f in proto/*.proto; do
-  awk -f proto/layout.awk "$f" | cmp -s - "proto/sluice/v1/${f#proto/}" || bad "proto/sluice/v1/${f#proto/} is not as $f: run make, and commit it"
-done
-
 # Pages and comments name only files and headings that exist.
 tests/paths.py || rc=1
 

@@ -1,5 +1,5 @@
 /*
- * node_call.h - requests of operators and of other nodes: the messages of proto/node.proto, and
+ * node_call.h - requests of operators and of other nodes: the messages of node.proto, and
  * their answers. For the cluster thread, except for the functions of cluster.h.
  */
 #ifndef SLUICE_CLUSTER_NODE_CALL_H

@@ -143,7 +143,7 @@ static unsigned add_field(struct kind *k, unsigned field, const void *data, unsi
     return k->bytes - bytes;
 }
 
-/* proto/event.proto: type, source, id, time, symbol, and a trade's or a custom detail. */
+/* event.proto: type, source, id, time, symbol, and a trade's or a custom detail. */
 static void add_event(struct kind *k, unsigned run)
 {
     static const uint8_t trade[] = { 0x08, 0xfc, 0xa4, 0x02, 0x10, 0x02, 0x18, 0x64 };

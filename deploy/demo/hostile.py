@@ -155,7 +155,7 @@ UNKNOWN: list[tuple[str, Make]] = [
     ("type 2^32+1", lambda n: event(n, type_=num(1, (1 << 32) + 1))),
 ]
 
-# Events that only decode and validate find wrong: the reason (proto/wire.proto, lower case) comes second.
+# Events that only decode and validate find wrong: the reason (wire.proto, lower case) comes second.
 REFUSED: list[tuple[str, str, int, Make]] = [
     ("a source that is a number", "decode_malformed", 1, lambda n: event(n, source=num(2, 7))),
     ("a price that is a double", "decode_malformed", 1, lambda n: event(n, detail=trade(price=fixed64(1, 1)))),

@@ -258,7 +258,8 @@ def settings(programs: Path, part: str) -> str:
 
 
 def reasons(programs: Path, part: str) -> str:
-    values = re.findall(r"^ *(\w+) *= *(\d+)", between(read("proto/wire.proto"), "enum Reason {", "\n}"), re.M)
+    values = re.findall(r"^ *(\w+) *= *(\d+)", between(read("proto/sluice/v1/wire.proto"), "enum Reason {", "\n}"),
+                        re.M)
     return merge(part, {name: {"number": number} for name, number in values if number != "0"})
 
 

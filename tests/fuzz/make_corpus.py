@@ -19,10 +19,10 @@ CORPUS = "tests/fuzz/corpus"
 TIME_NS = 1772548200000000000  # SAMPLE_TIME_NS of tests/lib/sample.h
 
 out = tempfile.TemporaryDirectory()
-# Another package may be named proto, so the generated files go without their folder.
+# The client's package is named sluice, so the generated files go without their folder.
 for name in ("event", "wire", "rule", "entry", "node", "admin"):
-    with open("proto/%s.proto" % name, encoding="utf-8") as f:
-        text = f.read().replace('import "proto/', 'import "')
+    with open("proto/sluice/v1/%s.proto" % name, encoding="utf-8") as f:
+        text = f.read().replace('import "sluice/v1/', 'import "')
     with open(os.path.join(out.name, name + ".proto"), "w", encoding="utf-8") as f:
         f.write(text)
 subprocess.run(

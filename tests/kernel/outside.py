@@ -31,7 +31,7 @@ def field(number: int, data: bytes) -> bytes:
 
 
 def trade(padding: int) -> bytes:
-    """A new Event of proto/event.proto."""
+    """A new Event of event.proto."""
     kind, timestamp, price_and_size = b"\x08\x01", struct.pack("<BQ", 0x21, time.time_ns()), b"\x08\x02\x18\x01"
     return b"".join([kind, field(2, b"outside"), field(3, b"%d" % next(ids)), timestamp, field(5, b"SYM"),
                      field(6, price_and_size), field(100, bytes(padding)) if padding else b""])

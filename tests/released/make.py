@@ -1037,8 +1037,8 @@ def protocol(target: str) -> None:
     commit = releases.COMMITS[os.path.basename(target).removeprefix("release-")]
     archive = subprocess.check_output(["git", "-C", ROOT, "archive", commit, "proto"])
     subprocess.run(["tar", "-x", "-C", WORK], input=archive, check=True)
-    subprocess.run(["protoc", "--include_imports", "--descriptor_set_out", os.path.join(target, "protocol.binpb")]
-                   + ["proto/%s.proto" % n for n in ("event", "wire", "admin")], cwd=WORK, check=True)
+    subprocess.run(["protoc", "-Iproto", "--include_imports", "-o", os.path.join(target, "protocol.binpb")]
+                   + ["sluice/v1/%s.proto" % n for n in ("event", "wire", "admin")], cwd=WORK, check=True)
 
 
 def configuration(target: str) -> None:

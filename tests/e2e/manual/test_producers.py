@@ -54,13 +54,19 @@ def write(where, name, text):
 def test_install():
     """make install brings all definitions, in both layouts"""
     run(["make", "-s", "-C", ROOT, "BUILD=" + os.path.basename(BIN), "DESTDIR=" + TREE, "PREFIX=/usr", "install"], ROOT)
-    names = sorted(n for n in os.listdir(os.path.join(ROOT, "proto")) if n.endswith(".proto"))
+    names = sorted(os.listdir(os.path.join(ROOT, "proto/sluice/v1")))
     expect(len(names) >= 5, names)
     for layout in ("proto", "sluice/v1"):
         expect_equal(sorted(os.listdir(os.path.join(PROTO, layout))), names, layout)
         out = os.path.join(WORK, "all-" + layout.replace("/", "-"))
         os.mkdir(out)
         run(["protoc", "-I", PROTO, "--python_out", out] + [layout + "/" + n for n in names], WORK)
+
+
+def test_short_path():
+    """the source tree has event.proto directly in proto/, too"""
+    run(["protoc", "-Iproto", "--python_out", WORK, "event.proto"], ROOT)
+    expect(os.path.exists(os.path.join(WORK, "event_pb2.py")), "no module is generated")
 
 
 def program(where, port):

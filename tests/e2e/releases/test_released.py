@@ -841,8 +841,8 @@ def descriptors_of(path):
 def test_protocol(commit):
     """no field or number of the protocol has changed, and a client with the old definitions is served"""
     now = os.path.join(WORK, "protocol.binpb")
-    subprocess.run(["protoc", "-I", ROOT, "--include_imports", "--descriptor_set_out", now]
-                   + ["proto/%s.proto" % n for n in ("event", "wire", "admin")], cwd=ROOT, check=True)
+    subprocess.run(["protoc", "-Iproto", "--include_imports", "--descriptor_set_out", now]
+                   + ["sluice/v1/%s.proto" % n for n in ("event", "wire", "admin")], cwd=ROOT, check=True)
     released, present = descriptors_of(os.path.join(RELEASED, commit, "protocol.binpb")), fields(descriptors_of(now))
     changed = ["%s: %s is %s" % (k, v, present.get(k)) for k, v in fields(released).items() if present.get(k) != v]
     expect(not changed, "\n".join(changed))

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """The reference reader of test_differential: Google's protobuf for Python.
 
-usage: differential.py <directory for generated code> <protoc include root>
+usage: differential.py <directory for generated code> <source tree>
 
 Reads varint-delimited messages from stdin until it ends. For each one writes a line, `-` when
 Event.ParseFromString() refuses it, else its fields as the C side prints them: type, timestamp, then
@@ -13,9 +13,9 @@ import sys
 
 out, root = sys.argv[1], sys.argv[2]
 subprocess.run(
-    ["protoc", "-I" + root, "--python_out=" + out, os.path.join(root, "proto/event.proto")], check=True
+    ["protoc", "-I" + os.path.join(root, "proto/sluice/v1"), "--python_out=" + out, "event.proto"], check=True
 )
-sys.path.insert(0, os.path.join(out, "proto"))  # another package may be named proto
+sys.path.insert(0, out)
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 from google.protobuf.message import DecodeError
 import event_pb2

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Pairs of events for test_event_meaning, made and judged by Google's protobuf for Python.
 
-usage: event_meaning.py <directory for generated code> <protoc include root> <seed> <pairs>
+usage: event_meaning.py <directory for generated code> <source tree> <seed> <pairs>
 
 Writes to stdout for each pair: `=` (one event) or `!` (two), then both, each behind its length as
 4 little-endian bytes. The second one is the first written in another way: fields and map entries in
@@ -18,9 +18,9 @@ from decimal import Decimal
 out, root = sys.argv[1], sys.argv[2]
 random.seed(int(sys.argv[3]))
 subprocess.run(
-    ["protoc", "-I" + root, "--python_out=" + out, os.path.join(root, "proto/event.proto")], check=True
+    ["protoc", "-I" + os.path.join(root, "proto/sluice/v1"), "--python_out=" + out, "event.proto"], check=True
 )
-sys.path.insert(0, os.path.join(out, "proto"))  # another package may be named proto
+sys.path.insert(0, out)
 from google.protobuf.descriptor import FieldDescriptor as F
 import event_pb2 as pb
 

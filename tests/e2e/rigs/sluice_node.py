@@ -1,7 +1,7 @@
 """sluice_node.py - what the end-to-end tests in Python share: a node in a temporary directory, and
 clients of it that have no line in common with ours.
 
-Everything is spoken with protobuf's own library, from classes that protoc makes of proto/*.proto when
+Everything is spoken with protobuf's own library, from classes that protoc makes of the .proto files when
 a test starts. Only one thing is changed in them: EventResponse.event is read as bytes, so that what the
 log holds can be compared byte by byte with what was sent.
 
@@ -91,14 +91,14 @@ signal.signal(signal.SIGTERM, give_up)
 
 
 def make_messages():
-    """The generated modules event_pb2, wire_pb2, admin_pb2. Not in a package named proto: there is
-    another one of that name."""
+    """The generated modules event_pb2, wire_pb2, admin_pb2. Not in the package sluice, which is
+    the client's."""
     source, target = os.path.join(WORK, "in"), os.path.join(WORK, "py")
     os.makedirs(os.path.join(source, "sluice_pb"))
     os.makedirs(target)
     for name in MESSAGES:
-        with open(os.path.join(ROOT, "proto", name + ".proto"), encoding="utf-8") as f:
-            text = f.read().replace('import "proto/', 'import "sluice_pb/')
+        with open(os.path.join(ROOT, "proto/sluice/v1", name + ".proto"), encoding="utf-8") as f:
+            text = f.read().replace('import "sluice/v1/', 'import "sluice_pb/')
         if name == "admin":
             text, event = text.replace('import "sluice_pb/event.proto";', ""), text
             text = text.replace("  Event event = 1; ", "  bytes event = 1; ")

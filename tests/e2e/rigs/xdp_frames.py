@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Frames for test_xdp_peers: headers by scapy, payloads by Google's protobuf for Python.
 
-usage: xdp_frames.py <file to write> <protoc include root> <how many> <seed>
+usage: xdp_frames.py <file to write> <source tree> <how many> <seed>
 
 Every frame is put together by scapy, cut from its bytes again by scapy, and written with what scapy
 sees in it. A record, little-endian:
@@ -40,10 +40,10 @@ for _number, _header in BEHIND.items():
 path, root, count, seed = sys.argv[1], sys.argv[2], int(sys.argv[3]), int(sys.argv[4])
 out = tempfile.TemporaryDirectory()
 subprocess.run(
-    ["protoc", "-I" + root, "--python_out=" + out.name, os.path.join(root, "proto/event.proto")],
+    ["protoc", "-I" + os.path.join(root, "proto/sluice/v1"), "--python_out=" + out.name, "event.proto"],
     check=True,
 )
-sys.path.insert(0, os.path.join(out.name, "proto"))
+sys.path.insert(0, out.name)
 import event_pb2 as ev
 
 rng = random.Random(seed)

@@ -165,7 +165,8 @@ static void googles_protobuf_reads_it_too(void **state)
     fputs(script, f);
     assert_int_equal(fclose(f), 0);
     snprintf(command, sizeof command,
-             "protoc -Iproto --python_out=%s event.proto && /usr/bin/python3 %s/read.py %s; rc=$?; "
+             "protoc -Iproto/sluice/v1 --python_out=%s event.proto && "
+             "/usr/bin/python3 %s/read.py %s; rc=$?; "
              "rm -rf %s; exit $rc",
              dir, dir, dir, dir);
     status = system(command);

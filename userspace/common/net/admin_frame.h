@@ -1,5 +1,5 @@
 /*
- * admin_frame.h - AdminRequest and AdminResponse on the wire (proto/admin.proto): a varint length,
+ * admin_frame.h - AdminRequest and AdminResponse on the wire (admin.proto): a varint length,
  * then the message. The daemon and the CLI share this one reader and writer.
  *
  * The two messages are framed by hand, so that neither side keeps a union of every body in memory;

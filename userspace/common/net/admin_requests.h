@@ -1,5 +1,5 @@
 /*
- * admin_requests.h - the table of the requests of proto/admin.proto.
+ * admin_requests.h - the table of the requests of admin.proto.
  *
  * The table is a macro, so that each layer takes only the columns that it may use: net/ takes the
  * numbers and messages, serve/ the roles, classes and words, and daemon/ its handlers.

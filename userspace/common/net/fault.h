@@ -2,7 +2,7 @@
  * fault.h - tells the kind of an error or a note that has come from a node.
  *
  * A sentence is for people, so a program decides by the kind beside it (FaultKind in
- * proto/wire.proto). Nodes up to release 0.4 send no kind. Read a kind only with these functions,
+ * wire.proto). Nodes up to release 0.4 send no kind. Read a kind only with these functions,
  * which recognise the sentences of those nodes. They never return FAULT_KIND(UNSPECIFIED), and may
  * return a kind that only a later release knows.
  *

@@ -1,4 +1,4 @@
-"""An event as Python has it, the layout of proto/event.proto, and the reading of the one from the other."""
+"""An event as Python has it, the layout of event.proto, and the reading of the one from the other."""
 import dataclasses
 import json
 import re

@@ -12,7 +12,7 @@ PAUSE_S = 3.0  # between two rounds, for each address
 
 
 class Freshness(NamedTuple):
-    """The message of this name in proto/wire.proto."""
+    """The message of this name in wire.proto."""
     lag_ms: int
     epoch: int
     region_silent_ms: int

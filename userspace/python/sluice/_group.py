@@ -62,7 +62,7 @@ class Membership(NamedTuple):
 
 
 class Frame(NamedTuple):
-    """The message Events of proto/wire.proto."""
+    """The message Events of wire.proto."""
     events: list[bytes]
     shares: bytes
     position: Position

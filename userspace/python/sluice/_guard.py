@@ -23,7 +23,7 @@ LIVE_NS = 60 * 10 ** 9  # a table of younger rows is part of a live feed
 FIRST_SAMPLES, SPREAD_SAMPLES, SAMPLE_BYTES_MAX, SAMPLES_MIN = 8, 14, 500, 3
 ROWS_COUNT = 3  # in net/trades/known_rows.h, with the two structs below
 COUNT_QUESTION, COUNT_ANSWER = struct.Struct("<BxH12xQQ24xQQ88x"), struct.Struct("<32x256s112xQ")
-# The fields of Load in proto/wire.proto.
+# The fields of Load in wire.proto.
 FILE, BYTES, NAME, OPTIONS, LABEL, RUN, PART, SOURCE, FIRST_EPOCH, FIRST, LAST_EPOCH, LAST, EVENTS, IS_OPEN = (
     1, 2, 4, 5, 6, 15, 16, 18, 19, 20, 21, 22, 23, 24)
 LABEL_GIVEN = 0xffffffff00000000  # as in cli/load/reading.h

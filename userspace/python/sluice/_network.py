@@ -33,7 +33,7 @@ TIMEOUTS_KEPT_S = 300.0  # a later outage begins with the shortest limit again
 LEFT_MAX = 64
 WARN_AFTER_S, WARN_EVERY_S = 3.0, 60.0  # of retries, which would otherwise look like a hang
 FRAME_BYTES_MAX = 1 << 24
-# By the ErrorCode of proto/wire.proto. After any other code, the client connects again.
+# By the ErrorCode of wire.proto. After any other code, the client connects again.
 ERRORS: dict[int, type[Error]] = {
     1: RequestError, 2: RequestError, 4: RequestError, 5: AccessError, 10: AccessError, 11: TLSError, 12: AccessError,
     13: RequestError, 14: RequestError, 15: RollbackError, 16: RetentionError, 18: AccessError, 20: InUseError}

@@ -1,4 +1,4 @@
-"""The part of protobuf's wire format that proto/event.proto and proto/wire.proto use.
+"""The part of protobuf's wire format that event.proto and wire.proto use.
 
 Writers leave out a field that has its default value. Readers raise ValueError for bytes that are no message.
 """

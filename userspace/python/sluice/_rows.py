@@ -1,4 +1,4 @@
-"""Turns one row into an event of proto/event.proto, and makes ids for rows that have none.
+"""Turns one row into an event of event.proto, and makes ids for rows that have none.
 
 All rules for rows are here. _frames.py and _shapes.py are faster ways for usual rows, which must give the same bytes.
 """

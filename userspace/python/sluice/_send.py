@@ -30,7 +30,7 @@ SOURCES_MAX = 255  # whose ranges of records are kept
 STRAY_S = 1.0  # a node that takes nothing for so long is left for the next one
 QUORUM, REGION, DEGRADED = 1, 2, 3
 DUPLICATE, BATCH_TOO_LARGE = 100, 18
-# By the Reason of proto/wire.proto.
+# By the Reason of wire.proto.
 PASSING = {14: "the node is overloaded", 15: "the disk is full", 16: "the node is stopping",
            17: "the node is too slow", 22: "the node has no leader, or a stalled disk or link",
            23: "the other region does not confirm",

@@ -26,7 +26,7 @@ Handler = Callable[[Withdrawal], object]
 
 
 def request_field(handler: Handler | None, ignores: bool) -> bytes:
-    """Subscribe.on_withdrawal of proto/wire.proto."""
+    """Subscribe.on_withdrawal of wire.proto."""
     if handler and ignores:
         raise RequestError("give on_withdrawal or ignore_withdrawals, not both")
     return pb.number(15, 2 if handler else 3 if ignores else 1)

@@ -158,7 +158,7 @@ static const struct flag flags[] = {
       "or text:..." },
     { "csv", "FILE", FLAG_CALL_ALL(take_input),
       "a table. Its first line names the columns like the fields in\n"
-      "proto/event.proto:\n"
+      "event.proto:\n"
       "type,source,id,timestamp,symbol,price,size,venue,... and\n"
       "attributes.KEY. Or a table that `sluice query --format csv` wrote" },
     { "generate", "N", FLAG_CALL_ALL(take_input, .takes = "a number"),

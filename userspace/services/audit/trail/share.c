@@ -1,5 +1,5 @@
 /*
- * share.c - both ends of a TrailRequest (proto/node.proto).
+ * share.c - both ends of a TrailRequest (node.proto).
  */
 #include "audit/trail/share.h"
 

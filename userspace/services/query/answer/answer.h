@@ -1,5 +1,5 @@
 /*
- * answer.h - answers a QueryRequest (proto/admin.proto) from a log's parts: the same for `sluice
+ * answer.h - answers a QueryRequest (admin.proto) from a log's parts: the same for `sluice
  * query --dir` and for a node.
  *
  * Thread:  any.

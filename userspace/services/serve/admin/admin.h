@@ -1,5 +1,5 @@
 /*
- * admin.h - the admin server: answers the CLI (proto/admin.proto) over a Unix stream socket and,
+ * admin.h - the admin server: answers the CLI (admin.proto) over a Unix stream socket and,
  * for other machines, over mutual TLS.
  *
  * The socket belongs to the daemon's user alone, and the peer's credentials are checked again when

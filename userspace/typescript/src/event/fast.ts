@@ -2,7 +2,7 @@
 //
 // An event is usual if its fields are known and in order, its varints fit into 53 bits, and it amends no trade.
 // The result equals that of `decodeGeneral`, which also reports all errors;
-// tests/clients/typescript/decode.test.mjs compares the two. The field numbers are those of proto/event.proto.
+// tests/clients/typescript/decode.test.mjs compares the two. The field numbers are those of event.proto.
 import { pb } from '../protobuf.js';
 import { Cursor } from './cursor.js';
 import { formatSmallDecimal, SCALE_MAX } from './decimal.js';
