@@ -418,7 +418,7 @@ DOC     := $(DESTDIR)$(PREFIX)/share/doc/sluice
 # The manual links to these, so they are installed at the same paths beside it.
 DOC_LINKED := deploy/config/sluiced.yaml $(wildcard deploy/examples/python/*.py) \
   proto/sluice/v1/event.proto proto/sluice/v1/wire.proto \
-  tests/released/pages.txt userspace/client/sluice.h $(wildcard deploy/examples/producers/*) \
+  userspace/client/sluice.h $(wildcard deploy/examples/producers/*) \
   deploy/demo/consumer.py deploy/examples/kubernetes/producer.yaml tests/bench/report.py tests/released/make.py \
   $(addprefix userspace/typescript/src/,options.ts send/types.ts read/types.ts) \
   $(addprefix userspace/java/src/sluice/client/,ClientBuilder.java SluiceProducer.java SluiceConsumer.java) \
@@ -453,7 +453,6 @@ install: all ## install under PREFIX (/usr/local) and /etc/sluice, or all of it 
 	install -D -m644 deploy/systemd/tmpfiles.conf $(DESTDIR)$(PREFIX)/lib/tmpfiles.d/sluice.conf
 	install -D -m644 -t $(DOC) README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md STYLE.md LICENSE deploy/systemd/xdp.conf deploy/container/seccomp.json
 	for d in $(sort $(dir $(wildcard docs/*.md docs/*/*.md docs/*/*/*.md))); do install -D -m644 -t $(DOC)/$$d $$d*.* || exit 1; done
-	deploy/docs/moved.py $(DOC)
 	install -D -m644 -t $(DOC)/$(CONDITIONS_INSTALLED) $(CONDITIONS)/*.yaml
 	sed -i 's|$(CONDITIONS)/|$(CONDITIONS_INSTALLED)/|' $(DOC)/docs/read/bars.md
 	install -D -m644 -t $(DOC) deploy/config/multicast.yaml deploy/config/prod.yaml

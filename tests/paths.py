@@ -5,10 +5,8 @@
 - Pages and comments may name a source file or a folder by the end of its path: `raft/guard.c`, or `guard.c`.
 - A page that is named anywhere else, as in a --help text or a test, must exist, too.
 - docs/README.md must link to every page.
-- A page or heading that a release names must exist, or have its new place in tests/released/pages.txt.
 
-With the directory of an installed manual as its argument, the script checks the links there, and that the old places
-of tests/released/pages.txt exist, too.
+With the directory of an installed manual as its argument, the script checks the links there.
 
 Prints one line for each mistake, and then exits with 1.
 """
@@ -33,12 +31,10 @@ ELSEWHERE = (
 )
 # Inputs of tests, and records of earlier releases.
 NOT_READ = ('tests/fuzz/corpus/', 'tests/released/*/', 'tests/paths.py')
-RELEASED_PAGES = 'tests/released/pages.txt'
 
 LINK = re.compile(r'\]\((?!\w+:)([^)#\s]*)(?:#([^)\s]*))?\)')
 FENCE = re.compile(r'^ *```.*?^ *```$', re.S | re.M)
 PAGE = re.compile(r'(?<![\w.-])(docs/[\w/-]+\.md)(?:#([\w-]+))?')
-OLD_PLACE = re.compile(r'^docs/\S+(?=[ \t]+\S)', re.M)  # the first of two columns
 BEGIN = r'(?<![\w./*$~<{}:%-])'
 SOURCE = re.compile(BEGIN + r'\w[\w./*-]*\.(?:c|h|\[ch\]|py|sh|md|proto|options|awk)(?![\w(/-]|\.\w)')
 FOLDER = re.compile(BEGIN + r'(?:[a-z][\w-]+/)+(?=[\s`,:;)]|\.\s|$)')
@@ -91,8 +87,6 @@ def broken_links(path: str, text: str) -> Iterator[tuple[int, str]]:
 
 
 def mistakes(path: str, text: str, known: set[str]) -> Iterator[tuple[int, str]]:
-    if path == RELEASED_PAGES:
-        text = OLD_PLACE.sub(blank, text)
     yield from broken_links(path, text)
     for at, part in prose(path, text):
         for m in (m for kind in (SOURCE, FOLDER, ROOTED) for m in kind.finditer(part)):
@@ -104,7 +98,7 @@ def mistakes(path: str, text: str, known: set[str]) -> Iterator[tuple[int, str]]
 
 def check_installed(directory: str) -> list[str]:
     os.chdir(directory)
-    return [f'{path}: {what}' for path in ['README.md', RELEASED_PAGES, *glob.glob('docs/**/*.md', recursive=True)]
+    return [f'{path}: {what}' for path in ['README.md', *glob.glob('docs/**/*.md', recursive=True)]
             for _, what in broken_links(path, read(path))]
 
 

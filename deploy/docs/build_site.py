@@ -2,8 +2,7 @@
 """build_site.py DIRECTORY - builds the manual as a searchable site, with MkDocs.
 
 The site has the repository's layout, so the pages' links stay as they are. Its navigation follows docs/README.md.
-Exits with 1 if a link is broken, if a place that a release names is missing, or if a page would load anything from
-another host.
+Exits with 1 if a link is broken, or if a page would load anything from another host.
 """
 import json
 import os
@@ -16,8 +15,6 @@ from collections.abc import Iterator
 from html.parser import HTMLParser
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
-
-from moved import places, write_pointers
 
 ROOT = Path(__file__).resolve().parents[2]
 INDEX = Path("docs/README.md")
@@ -85,18 +82,12 @@ def mistakes(site: Path) -> Iterator[str]:
                     yield f"{path}: loads {text}"
             elif not target.exists() or (target in pages and url.fragment not in pages[target].anchors):
                 yield f"{path}: broken link to {text}"
-    for place in places():
-        name, _, anchor = place.partition("#")
-        path = (site / name).with_suffix(".html")
-        if path not in pages or anchor not in pages[path].anchors:
-            yield f"the site lacks {place}, which a release names"
 
 
 def main() -> int:
     site = Path(sys.argv[1]).resolve()
     with tempfile.TemporaryDirectory() as directory:
         copy_linked(Path("README.md"), Path(directory, "docs"))
-        write_pointers(Path(directory, "docs"))
         config = Path(directory, "mkdocs.yml")
         config.write_text(json.dumps({"INHERIT": str(ROOT / "deploy/docs/mkdocs.yml"), "nav": navigation()}))
         if subprocess.run([sys.executable, "-m", "mkdocs", "build", "-f", config, "-d", site], check=False).returncode:
