@@ -239,7 +239,7 @@ def own_columns():
     holes = trades(3).assign(symbol=["A", "", None])
     with raises(sluice.RefusedError, "2 of 3 .*\n.*row 1: symbol is missing"):
         client.send(holes, source="holes")
-    assert client.send(holes, source="holes", symbol="") == sluice.SendResult(accepted=2, duplicates=1)
+    assert client.send(holes, source="holes", symbol="") == sluice.SendResult(accepted=3)
     assert client.send(client.query(source="holes").to_pandas()).duplicates == 3
 
 
@@ -306,6 +306,7 @@ def bad_frames():
     with raises(sluice.RefusedError, "3 of 40,000 .*\n.*row 1: price is missing or NaN.*\n.*row 20000: time is missing"
                                      ".*\n.*row 39999: price: inf"):
         client.send(frame, source="bad")
+    assert stored("bad") == []
     frame = trades(2)
     for bad, words in ((frame.assign(time=frame.time.dt.tz_localize(None)), "no time zone: give time_zone="),
                        (frame.assign(desk=1, book=2), "unknown columns: desk, book"), (frame.price, "Series"),
@@ -313,9 +314,9 @@ def bad_frames():
                        (__file__, "no Parquet file")):
         with raises(sluice.DataError, words):
             client.send(bad, source="unsent")
-    with raises(sluice.RefusedError, "1 of 2 .*\n.*row 1: time: .* ambiguous"):
-        client.send(frame.assign(time=pd.to_datetime(["2013-11-03 00:30:00.000000001", "2013-11-03 01:30:00.0"])),
-                    source="clocks", time_zone="America/New_York", history=True)
+    clocks = frame.assign(time=pd.to_datetime(["2013-11-03 00:30:00.000000001", "2013-11-03 01:30:00.0"]))
+    refusal, = client.send(clocks, source="clocks", time_zone="America/New_York", history=True, check=False).refusals
+    assert refusal.row == 1 and "ambiguous" in refusal.message
     assert [e.time_ns for e in stored("clocks")] == [pd.Timestamp("2013-11-03T04:30Z").value + 1]
     for bad, words in ((frame.assign(price=[[1], [2]]), "price: "), (frame.assign(price=True), "no number"),
                        (frame.assign(time=pd.Timedelta(NOW)), "no time"), (frame.assign(size=pd.Timedelta(1)), "size"),

@@ -145,7 +145,7 @@ def test_times():
 
 
 def test_refusals():
-    """the good rows are stored, and each other one is named with its reason"""
+    """an invalid row stops a list; with check=False the good rows are stored, and each other one has its reason"""
     bad = [({"price": float("nan")}, "price is missing or NaN"), ({"price": float("inf")}, "price: inf is out of"),
            ({"price": 1e-30}, "would become 0"), ({"price": Decimal("1e-19")}, "out of range"),
            ({"price": "1.0000000000000000001"}, "more than 18 decimals"), ({"price": 2 ** 63 - 1}, "too many digits"),
@@ -162,9 +162,14 @@ def test_refusals():
     rows = trades(3000)
     for i, (change, _) in enumerate(bad):
         rows[100 * i + 1] |= change
+    for send in client.send, lambda *data, **options: asyncio.run(client.send_async(*data, **options)):
+        with pytest.raises(sluice.RefusedError, match="1 of 20,001 .*none was sent.*\n.*row 20000: price is missing"):
+            send(trades(20000) + [rows[1]], source="bad", type="trade")
+    assert stored("bad") == []
     with pytest.raises(sluice.RefusedError, match="row 1: price is missing(.|\n)*history=True") as raised:
-        client.send(rows, source="bad", type="trade")
+        client.send(iter(rows), source="bad", type="trade")
     result = raised.value.result
+    assert client.send(rows, source="bad", type="trade", check=False).duplicates == result.accepted
     assert (result.accepted, result.refused, len(stored("bad"))) == (3000 - len(bad), len(bad), 3000 - len(bad))
     for i, (refusal, (_, words)) in enumerate(zip(result.refusals, bad, strict=True)):
         assert refusal.row == 100 * i + 1 and words in refusal.message + refusal.reason
@@ -185,12 +190,12 @@ def changed(rows, **cells):
 
 @pytest.mark.parametrize("call", ["send", "send_async"])
 @pytest.mark.parametrize("rows, options, words, similar", [
-    (QUOTES, {}, "bid is always above the ask, as 11 and 10", QUOTES + changed(QUOTES[:1], ask_price=12)),
+    (QUOTES, {}, "bid is always above the ask, as 11 and 10", QUOTES * 900 + changed(QUOTES[:1], ask_price=12)),
     ([row | {"time": row["time"] - 10 ** 6} for row in BARS], {}, "ends of the bars", BARS),
     ([TRADE] * 5000 + BARS + changed(BARS[:1], open=3), {}, "rows 5000 and 5006", BARS + BARS[:1]),
     ([TRADE | {"time": "2024-01-08 09:30"}] * 5000 + [TRADE | {"time": "2024-07-08 09:30"}], {"time_zone": "EST"},
      '2024-07-08 09:30:00 is in summer.*America/New_York.*"-05:00"', [TRADE | {"time": "2024-01-08 09:30"}]),
-    ([TRADE | {"id": "1.2E+11"}], {}, "rounded by a spreadsheet", [TRADE | {"id": "12E11"}]),
+    ([TRADE] * 20000 + [TRADE | {"id": "1.2E+11"}], {}, "rounded by a spreadsheet", [TRADE | {"id": "12E11"}]),
     ([TRADE | {"time": "2024-01-08T00:00Z", "TIME_M": "9:30"}], {}, "at midnight", [TRADE | {"TIME_M": "9:30"}]),
     ([TRADE, TRADE | {"Action": "Dividend"}], {}, "Action is 'Dividend'", [TRADE | {"Action": "Buy"}]),
     ([TRADE | {"Strike": 50}, TRADE | {"Strike": 55}], {}, "several instruments", [TRADE | {"Strike": 50}] * 2)])

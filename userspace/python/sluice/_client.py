@@ -131,7 +131,8 @@ class Client:
         durability      By default, receipts wait for both regions, if there are two, and go on as `degraded` in an
                         outage. "quorum" waits only for the active region, and "region" always for both.
         history         Allows events of any age. This is for admins.
-        check           Raises RefusedError at the end if rows were refused.
+        check           Raises RefusedError if rows are refused. An invalid row stops a table or a list before
+                        any row is sent.
         generation      Appends ~N to every id, so that corrected rows go in whole after `sluice withdraw`.
         """
         rules = send_rules(data, source, symbol, type, time_zone, rename, other_columns, ids, durability, generation)

@@ -4,7 +4,6 @@ The rules for single rows are in _rows.py. Those here need several rows, so they
 can be read twice. An entry of `rename` that keeps a column's name confirms its reading.
 """
 import contextlib
-import itertools
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import timezone
@@ -17,7 +16,7 @@ from ._input import chunks, is_event, piece_of
 from ._rows import ATTRIBUTE, Chunk, Rules, is_copy, plain_name
 
 HELD_CHUNKS_MAX = 32  # a longer call is encoded a second time
-SAMPLE_ROWS = 4096  # a sign that so many rows have counts as that of all rows
+UNREADABLE = ValueError, TypeError, LookupError, AttributeError, ArithmeticError  # the node will refuse such an event
 MINUTE_NS, DAY_NS = 60 * 10 ** 9, 86400 * 10 ** 9
 CONFIRM = '. To confirm the reading, call the column "{0}", and give rename={{"{0}": "{0}"}}'
 INSTRUMENT = re.compile("ticker|sym|code|instrument|contract|pair|strike(price)?|expiry|expiration|right|series")
@@ -47,17 +46,10 @@ def lacks_clock(e: Event, rules: Rules) -> bool:
             and any("time" in plain_name(column) for column in rules.unused))
 
 
-def is_rounded(ident: str | None) -> object:
-    return re.fullmatch(r"\d(\.\d+)?E\+\d\d(~\d+)?", ident or "")
-
-
 SIGNS = [Sign("bid_price", 5, is_crossed, "the bid is always above the ask, as {0.bid_price} and {0.ask_price} are: "
               "if the columns are swapped, correct them with rename"),
          Sign("time_ns", 2, is_end_of_bar, "times like {0.time} seem to be the ends of the bars, but a bar's time is "
               "its start: subtract the length, and round up"),
-         Sign("id", 1, lambda e, _: is_rounded(e.id), "ids like {0.id} were rounded by a spreadsheet: drop them"),
-         Sign("trade_id", 1, lambda e, _: is_rounded(e.trade_id),
-              "trade ids like {0.trade_id} were rounded by a spreadsheet: drop them"),
          Sign("", 1, lacks_clock, "all times are at midnight, like {0.time}, and another column seems to have the time "
               "of day: add it to the date, or drop that column")]
 
@@ -72,20 +64,15 @@ class Evidence:
 
     def add(self, chunk: Chunk) -> None:
         for field in chunk.events:
-            if not self.signs or self.rows == SAMPLE_ROWS:
+            if not self.signs:
                 return
             try:
                 event = read_event(pb.fields(field)[0][1], {})
                 self.signs = [sign for sign in self.signs if sign.shows(event, self.rules)]
-            except (ValueError, TypeError, LookupError, AttributeError, ArithmeticError):  # the node will refuse it
+            except UNREADABLE:
                 self.signs = []
             else:
                 self.first, self.rows = self.first or event, self.rows + 1
-
-    def needs_more(self) -> bool:
-        rules = self.rules
-        return (bool(self.signs and self.rows < SAMPLE_ROWS) or isinstance(rules.zone, values.WinterZone)
-                or "open" in rules.used)
 
     def judge(self) -> None:
         for sign in self.signs:
@@ -93,6 +80,21 @@ class Evidence:
                 name = sign.member.removesuffix("_ns")
                 raise DataError(sign.cause.format(self.first)
                                 + (CONFIRM.format(name) if name else ""))
+
+
+def check_ids(chunk: Chunk, rules: Rules) -> None:
+    """Only the few events with a text like E+11 are decoded."""
+    if b"E+" not in b"".join(chunk.events) or is_copy(rules.used):
+        return
+    for field in filter(re.compile(rb"\dE\+\d\d").search, chunk.events):
+        try:
+            event = read_event(pb.fields(field)[0][1], {})
+            ids = {"id": event.id, "trade_id": event.trade_id}
+        except UNREADABLE:
+            continue
+        for name, ident in ids.items():
+            if re.fullmatch(r"\d(\.\d+)?E\+\d\d(~\d+)?", ident or "") and name not in rules.confirmed_members():
+                raise DataError(f"{name}s like {ident} were rounded by a spreadsheet: drop them" + CONFIRM.format(name))
 
 
 def doubt_of(rules: Rules) -> str:
@@ -138,39 +140,25 @@ def check_columns(items: Sequence[Any], rules: Rules) -> None:
                             f"instruments: give each its own symbol in a column. {confirm}")
 
 
-def until_doubt(given: Iterable[Chunk], rules: Rules) -> Iterator[Chunk]:
-    for chunk in given:
-        if doubt := doubt_of(rules):
-            raise DataError(doubt)
-        yield chunk
-
-
-def may_have_doubts(events: Sequence[Any], rules: Rules) -> bool:
-    """A quick look at the columns and the first event."""
-    note_columns(events, rules)
-    evidence = Evidence(rules)
-    for chunk in chunks([piece_of(event, rules) for event in events[:1]], rules):
-        evidence.add(chunk)
-    return evidence.needs_more() or bool(rules.unused)
-
-
-def checked_chunks(items: Sequence[Any], rules: Rules) -> Iterator[Chunk]:
-    """Reads as many rows as it takes to rule out every doubt, or raises DataError. Returns the chunks of all rows."""
+def checked_chunks(items: Sequence[Any], rules: Rules, on_chunk: Callable[[Chunk], None]) -> Iterable[Chunk]:
+    """Encodes all rows, and raises DataError for a doubt. Returns their chunks."""
     def encode() -> Iterator[Chunk]:
-        return until_doubt(chunks((piece_of(item, rules) for item in items), rules), rules)
+        return chunks((piece_of(item, rules) for item in items), rules)
 
     note_columns(items, rules)
-    evidence, rest = Evidence(rules), encode()
+    evidence = Evidence(rules)
     held: list[Chunk] = []
-    for chunk in rest:
+    for chunk in encode():
+        if doubt := doubt_of(rules):
+            raise DataError(doubt)
+        check_ids(chunk, rules)
         evidence.add(chunk)
+        on_chunk(chunk)
         if len(held) <= HELD_CHUNKS_MAX:
             held.append(chunk)
-        if not evidence.needs_more():
-            break
     evidence.judge()
     check_columns(items, rules)
     if len(held) <= HELD_CHUNKS_MAX:
-        return itertools.chain(held, rest)
+        return held
     rules.rewind()
     return encode()

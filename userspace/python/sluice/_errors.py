@@ -76,7 +76,7 @@ class InUseError(Error):
 
 
 class RefusedError(Error):
-    """Some rows were refused, and all others are stored. `result.refusals` says which, and why."""
+    """Some rows were refused. `result.refusals` says which and why, and `result.accepted` how many are stored."""
     result: SendResult
 
 

@@ -177,6 +177,21 @@ class Tally:
         for row, _, message in self.result.refusals[:1]:
             log.warning("%d rows were refused, such as row %d: %s", self.result.refused, row, message)
 
+    @staticmethod
+    def checked(items: Sequence[Any], rules: Rules, check: bool) -> Iterable[Chunk]:
+        """As checked_chunks(). With `check`, an invalid row also stops the call before any row is sent."""
+        trial, valid = Tally(), []
+
+        def on_chunk(chunk: Chunk) -> None:
+            valid.append(len(chunk.rows))
+            for refusal in chunk.invalid:
+                trial.refuse(*refusal)
+
+        given = checked_chunks(items, rules, on_chunk)
+        if check and trial.result.refused:
+            raise trial.refused_error(rules, sum(valid))
+        return given
+
     def conclude(self, rules: Rules, check: bool) -> SendResult:
         result = self.result
         result.refusals.sort()
@@ -187,12 +202,13 @@ class Tally:
             raise self.refused_error(rules)
         return result
 
-    def refused_error(self, rules: Rules) -> RefusedError:
+    def refused_error(self, rules: Rules, unsent: int = 0) -> RefusedError:
         result = self.result
         first = {refusal.reason: refusal for refusal in reversed(result.refusals)}
         shown = sorted({*result.refusals[:3], *first.values()})
-        text = (f"{result.refused:,} of {self.done():,} rows were refused"
-                + ", and the others are stored" * (result.refused < self.done())
+        text = (f"{result.refused:,} of {self.done() + unsent:,} rows were refused"
+                + (", so none was sent; check=False stores the others" if unsent
+                   else ", and the others are stored" * (result.accepted + result.duplicates > 0))
                 + "".join(f"\n  row {row}: {message} ({reason})" for row, reason, message in shown))
         if "WITHDRAWN" in first:
             text += ("\nTo store each row once, " + "withdraw this call, too, and " * bool(result.withdraw)
@@ -361,7 +377,7 @@ class Sender(Tally, Pipeline):
         self.sources = rules.sources
         guard = Guard(self.cluster, data, rules)
         try:
-            self.send_all(data, rules, guard)
+            self.send_all(data, rules, guard, check)
         except BaseException as e:
             self.annotate(e, bool(self.sent or self.waiting))
             raise
@@ -369,16 +385,16 @@ class Sender(Tally, Pipeline):
             guard.finish(self.load.ranges, self.load.events, self.load.is_complete)
         return self.conclude(rules, check)
 
-    def send_all(self, data: Any, rules: Rules, guard: Guard) -> None:
+    def send_all(self, data: Any, rules: Rules, guard: Guard, check: bool) -> None:
         for _ in self.passes(data, rules, is_iterator(data)):
             try:
-                self.run(data, rules, guard)
+                self.run(data, rules, guard, check)
             except UnavailableError as e:
                 if not self.requests:
                     raise
                 raise UnavailableError(f"{e}. {self.done():,} rows are done, and later ones may be stored") from None
 
-    def run(self, data: Any, rules: Rules, guard: Guard) -> None:
+    def run(self, data: Any, rules: Rules, guard: Guard, check: bool) -> None:
         connection = self.connect()
         rules.set_own_types(connection.type_numbers())
         is_guarded = connection.compares_rows and (self.history or is_table(data))
@@ -389,7 +405,7 @@ class Sender(Tally, Pipeline):
         if is_event(data):
             self.deliver(chunks([piece_of(data, rules)], rules), connection)
         elif is_at_hand(items := items_of(data)):
-            deliver(checked_chunks(list(items), rules))
+            deliver(self.checked(list(items), rules, check))
         else:
             self.follow(items, Handover(rules, deliver))
 

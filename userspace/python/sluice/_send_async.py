@@ -16,7 +16,6 @@ from collections.abc import AsyncIterable, Callable, Iterable, Iterator
 from typing import Any, NamedTuple
 
 from . import _protobuf as pb
-from ._doubts import checked_chunks, may_have_doubts
 from ._errors import Error, SendResult, WindowFullError, require
 from ._guard import Guard
 from ._input import Piece, chunks, is_at_hand, is_event, is_iterator, is_stream, items_of
@@ -219,7 +218,7 @@ class Call(Tally):
             await self.fetch_types()
             for _ in self.passes(data, self.rules, is_read_once):
                 self.taken = 0
-                await self.run(data, is_read_once)
+                await self.run(data, is_read_once, check)
         except BaseException as e:
             self.annotate(e, self.is_pending())
             raise
@@ -251,9 +250,9 @@ class Call(Tally):
             self.changed.clear()
             await self.changed.wait()
 
-    async def run(self, data: Any, is_read_once: bool) -> None:
+    async def run(self, data: Any, is_read_once: bool, check: bool) -> None:
         if not is_event(data) and not is_read_once and is_at_hand(items := items_of(data)):
-            await self.check(list(items))
+            await self.check(list(items), check)
         try:
             await self.take_all(data)
             await self.wait_while(self.is_pending)
@@ -263,11 +262,12 @@ class Call(Tally):
             raise
         self.raise_error()
 
-    async def check(self, items: list[Any]) -> None:
-        """Usual events need no thread, so that the rows of concurrent calls keep their order."""
-        if not all(map(is_event, items)) or may_have_doubts(items, self.rules):
-            self.rules.rewind()
-            await asyncio.to_thread(checked_chunks, items, self.rules)
+    async def check(self, items: list[Any], check: bool) -> None:
+        """A short list of events needs no thread, so that the rows of concurrent calls keep their order."""
+        if len(items) <= TURN_ROWS and all(map(is_event, items)):
+            self.checked(items, self.rules, check)
+        else:
+            await asyncio.to_thread(self.checked, items, self.rules, check)
         self.rules.rewind()
 
     async def settle(self, seconds: float | None) -> None:
